@@ -47,8 +47,7 @@ rt_err ps_store_checkpoint(struct ps_store *store, const char *dir, struct rt_er
 	char *fresh = ps_path(dir, "db.new");
 	char *place = ps_path(dir, "db");
 	/* Before the copy is made, so that it holds at least this much. */
-	uint64_t *durable = calloc(store->log_count, sizeof(*durable));
-	RT_ASSERT(durable != NULL);
+	uint64_t *durable = RT_MUST(calloc(store->log_count, sizeof(*durable)));
 	rt_err err = ps_db_writable(store, info);
 	if (err == RT_OK && ps_exists(place)) {
 		err = rt_errinfo_set(info, RT_E_EXISTS, "%s holds a store already", dir);

@@ -91,14 +91,12 @@ void ps_staged_put(
 
 struct ps_chunk *ps_chunk_new(struct ps_store *store)
 {
-	struct ps_chunk *chunk = calloc(1, sizeof(*chunk));
-	RT_ASSERT(chunk != NULL);
+	struct ps_chunk *chunk = RT_MUST(calloc(1, sizeof(*chunk)));
 	chunk->store = store;
-	chunk->last = calloc(store->log_count, sizeof(*chunk->last));
-	chunk->wipes = calloc(store->log_count, sizeof(*chunk->wipes));
-	chunk->start = calloc(store->log_count + 1u, sizeof(*chunk->start));
+	chunk->last = RT_MUST(calloc(store->log_count, sizeof(*chunk->last)));
+	chunk->wipes = RT_MUST(calloc(store->log_count, sizeof(*chunk->wipes)));
+	chunk->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*chunk->start)));
 	chunk->batch = rocksdb_writebatch_create();
-	RT_ASSERT(chunk->last != NULL && chunk->wipes != NULL && chunk->start != NULL);
 	return chunk;
 }
 

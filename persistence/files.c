@@ -18,8 +18,7 @@ rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *pat
 char *ps_path(const char *dir, const char *name)
 {
 	size_t size = strlen(dir) + strlen(name) + 2;
-	char *path = malloc(size);
-	RT_ASSERT(path != NULL);
+	char *path = RT_MUST(malloc(size));
 	snprintf(path, size, "%s/%s", dir, name);
 	return path;
 }
@@ -154,8 +153,7 @@ rt_err ps_file_write(const char *dir, const char *name, const char *text, struct
 {
 	char *path = ps_path(dir, name);
 	size_t size = strlen(path) + sizeof(".new");
-	char *fresh = malloc(size);
-	RT_ASSERT(fresh != NULL);
+	char *fresh = RT_MUST(malloc(size));
 	snprintf(fresh, size, "%s.new", path);
 	int code = write_synced(fresh, text);
 	rt_err err = code < 0 ? ps_file_failed(info, "write", fresh, code) : RT_OK;

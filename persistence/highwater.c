@@ -109,8 +109,7 @@ static rt_err write_file(const char *path, const char *id, const struct pair *pa
 	struct rt_errinfo *info)
 {
 	size_t size = HEAD_BYTES + count * sizeof(struct pair);
-	uint8_t *image = calloc(1, size);
-	RT_ASSERT(image != NULL);
+	uint8_t *image = RT_MUST(calloc(1, size));
 	struct head head = {.magic = MAGIC, .version = VERSION, .log_count = count};
 	memcpy(head.id, id, sizeof(head.id));
 	head.check = head_check(&head);
@@ -132,8 +131,7 @@ static rt_err write_file(const char *path, const char *id, const struct pair *pa
 rt_err ps_highwater_create(
 	const char *path, const char *id, uint32_t log_count, struct rt_errinfo *info)
 {
-	struct pair *pairs = calloc(log_count, sizeof(*pairs));
-	RT_ASSERT(pairs != NULL);
+	struct pair *pairs = RT_MUST(calloc(log_count, sizeof(*pairs)));
 	for (uint32_t i = 0; i < log_count; i++) {
 		pairs[i] = empty_pair(i);
 	}
@@ -179,8 +177,7 @@ static rt_err check_pairs(struct ps_highwater *high, uint32_t count, struct rt_e
 /* Makes a file of this version beside the older one and moves it there: a crash leaves either. */
 static rt_err highwater_upgrade(struct ps_highwater *high, const char *id, struct rt_errinfo *info)
 {
-	char *dir = strdup(high->path);
-	RT_ASSERT(dir != NULL);
+	char *dir = RT_MUST(strdup(high->path));
 	*strrchr(dir, '/') = '\0';
 	char *fresh = ps_path(dir, PS_HIGHWATER_NAME ".new");
 	rt_err err = write_file(fresh, id, high->pairs, high->log_count, info);
@@ -231,17 +228,15 @@ static rt_err highwater_load(struct ps_highwater *high, const char *id, struct r
 rt_err ps_highwater_open(const char *path, const char *id, uint32_t log_count,
 	struct ps_highwater **out, struct rt_errinfo *info)
 {
-	struct ps_highwater *high = calloc(1, sizeof(*high));
-	RT_ASSERT(high != NULL);
+	struct ps_highwater *high = RT_MUST(calloc(1, sizeof(*high)));
 	int failed = uv_mutex_init(&high->lock);
 	RT_ASSERT(failed == 0);
 	high->file = -1;
 	high->log_count = log_count;
 	high->low = log_count;
-	high->path = strdup(path);
-	high->pairs = calloc(log_count, sizeof(*high->pairs));
-	high->turn = calloc(log_count, 1);
-	RT_ASSERT(high->path != NULL && high->pairs != NULL && high->turn != NULL);
+	high->path = RT_MUST(strdup(path));
+	high->pairs = RT_MUST(calloc(log_count, sizeof(*high->pairs)));
+	high->turn = RT_MUST(calloc(log_count, 1));
 	high->file = highwater_open_file(path, UV_FS_O_RDWR);
 	rt_err err = high->file == UV_ENOENT
 			     ? rt_errinfo_set(info, RT_E_NOTFOUND, "%s: missing", path)

@@ -230,8 +230,7 @@ static void release_blocks(struct ps_indexer *indexer)
 
 static void indexer_fail(struct ps_indexer *indexer, const struct rt_errinfo *info)
 {
-	char *message = strdup(info->text);
-	RT_ASSERT(message != NULL);
+	char *message = RT_MUST(strdup(info->text));
 	(void)ps_db_fail(indexer->store, message, NULL, "index");
 }
 
@@ -485,8 +484,7 @@ rt_err ps_indexer_start(
 	struct ps_store *store, uint32_t workers, struct ps_indexer **out, struct rt_errinfo *info)
 {
 	RT_ASSERT(workers > 0);
-	struct ps_indexer *indexer = calloc(1, sizeof(*indexer));
-	RT_ASSERT(indexer != NULL);
+	struct ps_indexer *indexer = RT_MUST(calloc(1, sizeof(*indexer)));
 	int code = uv_mutex_init(&indexer->lock);
 	RT_ASSERT(code == 0);
 	code = uv_cond_init(&indexer->wake);
@@ -495,8 +493,7 @@ rt_err ps_indexer_start(
 	indexer->kept_ms = indexer_now_ms();
 	indexer->snapshots_tail = &indexer->snapshots;
 	indexer->chunk = ps_chunk_new(store);
-	indexer->stages = aligned_alloc(RT_CACHELINE, workers * sizeof(*indexer->stages));
-	RT_ASSERT(indexer->stages != NULL);
+	indexer->stages = RT_MUST(aligned_alloc(RT_CACHELINE, workers * sizeof(*indexer->stages)));
 	memset(indexer->stages, 0, workers * sizeof(*indexer->stages));
 	indexer->stage_count = workers;
 	for (uint32_t i = 0; i < workers; i++) {

@@ -61,8 +61,7 @@ static rt_err log_fail(struct ps_store *store, rt_err err, struct rt_errinfo *in
 	struct rt_errinfo local = {0};
 	const struct rt_errinfo *from = info == NULL ? &local : info;
 	size_t size = strlen(from->text) + 1;
-	char *message = malloc(size);
-	RT_ASSERT(message != NULL);
+	char *message = RT_MUST(malloc(size));
 	memcpy(message, from->text, size);
 	(void)ps_db_fail(store, message, NULL, "store");
 	return err;

@@ -25,8 +25,7 @@
 
 static struct ps_store *store_new(const struct ps_store_options *options)
 {
-	struct ps_store *store = calloc(1, sizeof(*store));
-	RT_ASSERT(store != NULL);
+	struct ps_store *store = RT_MUST(calloc(1, sizeof(*store)));
 	int failed = uv_mutex_init(&store->lock) | uv_mutex_init(&store->indexing) |
 		     uv_cond_init(&store->room);
 	RT_ASSERT(failed == 0);
@@ -286,11 +285,9 @@ static rt_err load_shard(struct ps_store *store, uint32_t shard, struct rt_errin
 
 static rt_err load_shards(struct ps_store *store, struct rt_errinfo *info)
 {
-	store->shards = calloc(store->log_count, sizeof(*store->shards));
-	store->writing.dirty = calloc(store->log_count, sizeof(*store->writing.dirty));
-	store->writing.runs = calloc(store->log_count, sizeof(*store->writing.runs));
-	RT_ASSERT(store->shards != NULL && store->writing.dirty != NULL &&
-		  store->writing.runs != NULL);
+	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
+	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
+	store->writing.runs = RT_MUST(calloc(store->log_count, sizeof(*store->writing.runs)));
 	char *path = ps_path(store->db_dir, PS_HIGHWATER_NAME);
 	rt_err err = ps_highwater_open(path, store->id, store->log_count, &store->highwater, info);
 	free(path);
@@ -375,8 +372,7 @@ static rt_err opening_reindex(struct ps_store *store, struct rt_errinfo *info)
 		}
 		if (job.chunk == NULL) {
 			job.chunk = ps_chunk_new(store);
-			job.memory = calloc(job.cap, sizeof(*job.memory));
-			RT_ASSERT(job.memory != NULL);
+			job.memory = RT_MUST(calloc(job.cap, sizeof(*job.memory)));
 		}
 		job.shard = i;
 		if (job.count + (shard->last - shard->watermark) > job.cap) {

@@ -115,9 +115,8 @@ rt_err ps_reader_start(
 	if (threads > THREADS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%u reader threads are too many", threads);
 	}
-	struct ps_reader *reader = calloc(1, sizeof(*reader));
-	uv_thread_t *list = calloc(threads, sizeof(*list));
-	RT_ASSERT(reader != NULL && list != NULL);
+	struct ps_reader *reader = RT_MUST(calloc(1, sizeof(*reader)));
+	uv_thread_t *list = RT_MUST(calloc(threads, sizeof(*list)));
 	reader->store = store;
 	reader->threads = list;
 	STAILQ_INIT(&reader->jobs);

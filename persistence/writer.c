@@ -384,18 +384,16 @@ static void writer_run(void *arg)
 rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct ps_writer **out,
 	struct rt_errinfo *info)
 {
-	struct ps_writer *writer = calloc(1, sizeof(*writer));
-	RT_ASSERT(writer != NULL);
+	struct ps_writer *writer = RT_MUST(calloc(1, sizeof(*writer)));
 	writer->store = store;
 	writer->tail = &writer->head;
 	writer->worker_count = rt_system_worker_count(system);
-	writer->workers = calloc(writer->worker_count, sizeof(*writer->workers));
-	writer->start = calloc(store->log_count + 1u, sizeof(*writer->start));
+	writer->workers = RT_MUST(calloc(writer->worker_count, sizeof(*writer->workers)));
+	writer->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*writer->start)));
 	int code = uv_mutex_init(&writer->lock);
 	RT_ASSERT(code == 0);
 	code = uv_cond_init(&writer->queued);
 	RT_ASSERT(code == 0);
-	RT_ASSERT(writer->workers != NULL && writer->start != NULL);
 	for (uint32_t i = 0; i < writer->worker_count; i++) {
 		writer->workers[i] = rt_system_worker(system, i);
 	}

@@ -46,8 +46,7 @@ static uint8_t *call_room(struct ac_call *call, size_t size)
 	if (size <= AC_ANSWER_INLINE) {
 		return call->inline_;
 	}
-	call->heap = malloc(size);
-	RT_ASSERT(call->heap != NULL);
+	call->heap = RT_MUST(malloc(size));
 	return call->heap;
 }
 

@@ -163,8 +163,7 @@ void *troupe_realloc(void *block, size_t size)
 	if (account != NULL && block != NULL) {
 		*account -= malloc_usable_size(block);
 	}
-	void *moved = realloc(block, size == 0 ? 1 : size);
-	RT_ASSERT(moved != NULL);
+	void *moved = RT_MUST(realloc(block, size == 0 ? 1 : size));
 	if (account != NULL) {
 		*account += malloc_usable_size(moved);
 	}

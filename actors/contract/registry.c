@@ -40,10 +40,8 @@ struct ac_registry {
 
 struct ac_registry *ac_registry_new(void)
 {
-	struct ac_registry *registry = calloc(1, sizeof(*registry));
-	RT_ASSERT(registry != NULL);
-	registry->stored = calloc(1, sizeof(struct stored));
-	RT_ASSERT(registry->stored != NULL);
+	struct ac_registry *registry = RT_MUST(calloc(1, sizeof(*registry)));
+	registry->stored = RT_MUST(calloc(1, sizeof(struct stored)));
 	return registry;
 }
 

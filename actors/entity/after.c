@@ -48,8 +48,7 @@ bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale)
 	if (is_ripe(shard, call) || call->in.kind == TROUPE__KIND__KIND_COMMAND) {
 		return false;
 	}
-	struct ac_after *after = calloc(1, sizeof(*after));
-	RT_ASSERT(after != NULL);
+	struct ac_after *after = RT_MUST(calloc(1, sizeof(*after)));
 	after->shard = shard;
 	after->call = call;
 	after->stale = stale;

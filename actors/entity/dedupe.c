@@ -38,8 +38,7 @@ static uint64_t dedupe_mix(const uint8_t key[AC_KEY_BYTES])
 void ac_filter_add(struct ac_filter *filter, uint64_t hash)
 {
 	if (filter->bits == NULL) {
-		filter->bits = calloc(1, AC_FILTER_BYTES);
-		RT_ASSERT(filter->bits != NULL);
+		filter->bits = RT_MUST(calloc(1, AC_FILTER_BYTES));
 	}
 	uint64_t h = rt_hash_mix(hash);
 	uint64_t *block = filter->bits + (h >> 40) % BLOCKS * BLOCK_WORDS;
@@ -151,9 +150,8 @@ static void place_all(struct ac_dedupe *dedupe)
 static void dedupe_grow(struct ac_dedupe *dedupe)
 {
 	uint32_t size = dedupe->order == NULL ? 64 : (dedupe->order_mask + 1) * 2;
-	struct ac_recent *order = malloc(size * sizeof(*order));
-	uint32_t *slots = calloc((size_t)size * 4, sizeof(*slots));
-	RT_ASSERT(order != NULL && slots != NULL);
+	struct ac_recent *order = RT_MUST(malloc(size * sizeof(*order)));
+	uint32_t *slots = RT_MUST(calloc((size_t)size * 4, sizeof(*slots)));
 	RT_ASSERT(dedupe->order != NULL || dedupe->order_count == 0);
 	for (uint32_t i = 0; i < dedupe->order_count; i++) {
 		order[i] = dedupe->order[(dedupe->order_head + i) & dedupe->order_mask];

@@ -295,8 +295,7 @@ void ac_entity_quarantine(struct ac_entity *entity, const char *format, ...)
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	rt_log(RT_LOG_ERROR, "entity", "%s is quarantined: %s", entity->pid, text);
-	entity->reason = strdup(text);
-	RT_ASSERT(entity->reason != NULL);
+	entity->reason = RT_MUST(strdup(text));
 	entity->status = AC_QUARANTINED;
 	LIST_INSERT_HEAD(&host->quarantined, entity, quarantine);
 	ac_count(&host->count.quarantined, 1);

@@ -17,8 +17,7 @@ void ac_read_init(
 	read->load.upto_seq = UINT64_MAX;
 	read->tail_count = ac_unindexed_find(&shard->unindexed, hash, &read->tail);
 	if (read->tail_count > 0) {
-		read->tail_records = calloc(read->tail_count, sizeof(*read->tail_records));
-		RT_ASSERT(read->tail_records != NULL);
+		read->tail_records = RT_MUST(calloc(read->tail_count, sizeof(*read->tail_records)));
 	}
 }
 

@@ -220,8 +220,7 @@ static bool restore_known(struct ac_entity *entity)
 void ac_entity_load(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
-	struct recovery *recovery = calloc(1, sizeof(*recovery));
-	RT_ASSERT(recovery != NULL);
+	struct recovery *recovery = RT_MUST(calloc(1, sizeof(*recovery)));
 	ac_read_init(&recovery->read, entity->shard, ac_entity_pid(entity), entity->hash);
 	recovery->entity = entity;
 	recovery->read.done = page_read;

@@ -133,8 +133,7 @@ static void repeat_work(struct ps_job *job, struct ps_store *store)
 void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset)
 {
 	struct ac_host *host = entity->shard->host;
-	struct repeat *repeat = calloc(1, sizeof(*repeat));
-	RT_ASSERT(repeat != NULL);
+	struct repeat *repeat = RT_MUST(calloc(1, sizeof(*repeat)));
 	repeat->entity = entity;
 	repeat->call = call;
 	repeat->paused = offset == 0;

@@ -60,8 +60,7 @@ static void make_state(struct ac_waiter *waiter)
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
 	clear_state(waiter);
 	waiter->seq = 0;
-	waiter->state = calloc(1, aggregate->state_size);
-	RT_ASSERT(waiter->state != NULL);
+	waiter->state = RT_MUST(calloc(1, aggregate->state_size));
 	if (aggregate->init != NULL) {
 		char id[PR_ID_MAX + 1] = {0};
 		memcpy(id, waiter->call->in.id.data, waiter->call->in.id.size);
@@ -499,8 +498,7 @@ static const char *stream_read_request(struct ac_waiter *waiter)
 
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call)
 {
-	struct ac_waiter *waiter = calloc(1, sizeof(*waiter));
-	RT_ASSERT(waiter != NULL);
+	struct ac_waiter *waiter = RT_MUST(calloc(1, sizeof(*waiter)));
 	waiter->shard = shard;
 	waiter->type = type;
 	waiter->call = call;

@@ -14,8 +14,7 @@ static const struct ac_unindexed_row *row_at(const struct ac_unindexed *list, ui
 static void unindexed_grow(struct ac_unindexed *list)
 {
 	uint32_t size = list->rows == NULL ? ROWS_MIN : (list->mask + 1) * 2;
-	struct ac_unindexed_row *rows = malloc(size * sizeof(*rows));
-	RT_ASSERT(rows != NULL);
+	struct ac_unindexed_row *rows = RT_MUST(malloc(size * sizeof(*rows)));
 	for (uint32_t i = 0; i < list->count; i++) {
 		rows[i] = *row_at(list, i);
 	}
@@ -55,8 +54,7 @@ uint32_t ac_unindexed_find(const struct ac_unindexed *list, uint64_t hash, uint6
 	if (found == 0) {
 		return 0;
 	}
-	uint64_t *offsets = malloc(found * sizeof(*offsets));
-	RT_ASSERT(offsets != NULL);
+	uint64_t *offsets = RT_MUST(malloc(found * sizeof(*offsets)));
 	found = 0;
 	for (uint32_t i = 0; i < list->count; i++) {
 		if (row_at(list, i)->hash == hash) {

@@ -29,8 +29,7 @@ static bool committed_has_tag(const struct troupe_process *process, struct rt_by
 
 static const char *committed_ended(struct ac_committed *committed, struct rt_bytes text)
 {
-	const char *copy = rt_arena_copy(&committed->texts, text.data, text.size);
-	RT_ASSERT(copy != NULL);
+	const char *copy = RT_MUST(rt_arena_copy(&committed->texts, text.data, text.size));
 	return copy;
 }
 
@@ -39,10 +38,10 @@ static void committed_show(struct ac_committed *committed, const struct ps_event
 	const struct ps_record *record = committed->record;
 	struct ac_projection_event *event = &committed->event;
 	rt_arena_reset(&committed->texts);
-	const char **tags = rt_arena_alloc(&committed->texts, (PS_TAGS_MAX + 1) * sizeof(*tags));
+	const char **tags =
+		RT_MUST(rt_arena_alloc(&committed->texts, (PS_TAGS_MAX + 1) * sizeof(*tags)));
 	struct rt_bytes cursor = stored->tags;
 	struct rt_bytes tag;
-	RT_ASSERT(tags != NULL);
 	event->tags = tags;
 	event->tag_count = 0;
 	while (ps_record_next_tag(&cursor, &tag)) {

@@ -71,8 +71,7 @@ struct ac_deed *ac_deed_new(const struct ac_projection_event *event)
 	for (size_t i = 0; i < event->tag_count; i++) {
 		size += text_size(event->tags[i]);
 	}
-	struct ac_deed *deed = calloc(1, sizeof(*deed) + size);
-	RT_ASSERT(deed != NULL);
+	struct ac_deed *deed = RT_MUST(calloc(1, sizeof(*deed) + size));
 	uint8_t *at = (uint8_t *)(deed->tags + event->tag_count);
 	deed->event = *event;
 	deed->event.type = put_text(&at, event->type);
@@ -156,8 +155,7 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 	struct ac_deed *deed = orders->deed;
 	size_t payload = protobuf_c_message_get_packed_size(message);
 	size_t names = strlen(type) + strlen(id) + strlen(command);
-	struct ac_order *order = calloc(1, sizeof(*order) + names + payload);
-	RT_ASSERT(order != NULL);
+	struct ac_order *order = RT_MUST(calloc(1, sizeof(*order) + names + payload));
 	uint8_t *at = order->bytes;
 	deed_make_id(orders->deeds, deed, order->id);
 	int cause = snprintf(order->cause, sizeof(order->cause), "%" PRIu32 ":%" PRIu64,

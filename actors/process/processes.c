@@ -26,10 +26,9 @@ static uint32_t count_all(const struct ac_registry *registry)
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options)
 {
 	const struct ac_registry *registry = options->registry;
-	struct ac_processes *processes = calloc(1, sizeof(*processes));
-	RT_ASSERT(processes != NULL);
-	processes->runners = calloc(count_all(registry) + 1, sizeof(struct ac_process_runner *));
-	RT_ASSERT(processes->runners != NULL);
+	struct ac_processes *processes = RT_MUST(calloc(1, sizeof(*processes)));
+	processes->runners =
+		RT_MUST(calloc(count_all(registry) + 1, sizeof(struct ac_process_runner *)));
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_process *const *process =
 			ac_registry_application_at(registry, i)->processes;

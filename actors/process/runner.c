@@ -126,9 +126,8 @@ static void process_kept(struct ac_process_runner *runner, struct ac_errand *err
 static void process_keep(struct ac_process_runner *runner)
 {
 	uint32_t shards = runner->options.shard_count;
-	struct ac_keeping *keeping =
-		calloc(1, sizeof(*keeping) + shards * (sizeof(uint64_t) + sizeof(uint32_t)));
-	RT_ASSERT(keeping != NULL);
+	struct ac_keeping *keeping = RT_MUST(
+		calloc(1, sizeof(*keeping) + shards * (sizeof(uint64_t) + sizeof(uint32_t))));
 	Troupe__Process__Reach *reach = &keeping->reach;
 	troupe__process__reach__init(reach);
 	reach->offsets = keeping->offsets;
@@ -146,8 +145,7 @@ static void process_keep(struct ac_process_runner *runner)
 		return;
 	}
 	size_t size = troupe__process__reach__get_packed_size(reach);
-	keeping->errand.payload = malloc(size);
-	RT_ASSERT(keeping->errand.payload != NULL);
+	keeping->errand.payload = RT_MUST(malloc(size));
 	troupe__process__reach__pack(reach, keeping->errand.payload);
 	keeping->errand.done = process_kept;
 	runner->keeping = true;
@@ -277,10 +275,9 @@ static void poll_feed(struct ac_process_runner *runner)
 {
 	const struct troupe_process *process = runner->deeds.process;
 	uint32_t shards = runner->options.shard_count;
-	struct ac_poll *poll = calloc(1, sizeof(*poll) + shards * sizeof(uint64_t));
-	uint32_t *wanted = calloc(shards, sizeof(*wanted));
-	char *position = malloc(PR_POSITION_MAX(shards));
-	RT_ASSERT(poll != NULL && wanted != NULL && position != NULL);
+	struct ac_poll *poll = RT_MUST(calloc(1, sizeof(*poll) + shards * sizeof(uint64_t)));
+	uint32_t *wanted = RT_MUST(calloc(shards, sizeof(*wanted)));
+	char *position = RT_MUST(malloc(PR_POSITION_MAX(shards)));
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	for (uint32_t i = 0; i < shards; i++) {
 		if (wants_more(runner, &runner->places[i])) {
@@ -301,8 +298,7 @@ static void poll_feed(struct ac_process_runner *runner)
 	}
 	struct ac_errand *errand = &poll->errand;
 	size_t size = troupe__read_feed__get_packed_size(&request);
-	errand->payload = malloc(size + 1);
-	RT_ASSERT(errand->payload != NULL);
+	errand->payload = RT_MUST(malloc(size + 1));
 	troupe__read_feed__pack(&request, errand->payload);
 	free(wanted);
 	free(position);
@@ -355,8 +351,8 @@ static void learn_partings(
 		return;
 	}
 	free(deeds->partings);
-	deeds->partings = calloc(progress->n_parted * shards + 1, sizeof(*deeds->partings));
-	RT_ASSERT(deeds->partings != NULL);
+	deeds->partings =
+		RT_MUST(calloc(progress->n_parted * shards + 1, sizeof(*deeds->partings)));
 	deeds->shard_count = shards;
 	deeds->parting_count = (uint32_t)progress->n_parted;
 	for (size_t i = 0; i < progress->n_parted; i++) {
@@ -402,8 +398,7 @@ static void process_learnt(struct ac_process_runner *runner, struct ac_errand *e
 
 static void process_learn(struct ac_process_runner *runner)
 {
-	struct ac_errand *errand = calloc(1, sizeof(*errand));
-	RT_ASSERT(errand != NULL);
+	struct ac_errand *errand = RT_MUST(calloc(1, sizeof(*errand)));
 	errand->done = process_learnt;
 	runner->asking = true;
 	ask_progress(runner, errand, TROUPE__KIND__KIND_QUERY, "Offsets", 0);
@@ -462,8 +457,7 @@ static void process_beat(struct rt_worker *worker, struct rt_timer *timer)
 struct ac_process_runner *ac_process_runner_new(
 	const struct ac_processes_options *options, const struct troupe_process *process)
 {
-	struct ac_process_runner *runner = calloc(1, sizeof(*runner));
-	RT_ASSERT(runner != NULL);
+	struct ac_process_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->post.run = process_work;
 	runner->options = *options;
 	runner->beat_ms = runner->late_ms = UINT64_MAX;
@@ -471,8 +465,7 @@ struct ac_process_runner *ac_process_runner_new(
 	ac_committed_init(&runner->committed, process);
 	ac_deeds_init(&runner->deeds, process, options->registry, ac_process_order_answered);
 	ac_agenda_init(&runner->agenda, options->shard_count);
-	runner->places = calloc(options->shard_count, sizeof(*runner->places));
-	RT_ASSERT(runner->places != NULL);
+	runner->places = RT_MUST(calloc(options->shard_count, sizeof(*runner->places)));
 	for (uint32_t i = 0; i < options->shard_count; i++) {
 		runner->places[i].deeds = &runner->agenda.shards[i];
 	}

@@ -32,8 +32,7 @@ void ac_process_halt(struct ac_process_runner *runner, const struct ac_projectio
 	}
 	place->standing = AC_PLACE_HALTED;
 	place->halted = event->offset;
-	place->why = strdup(info->text);
-	RT_ASSERT(place->why != NULL);
+	place->why = RT_MUST(strdup(info->text));
 	runner->halted++;
 	runner->hear_ms = ac_process_now_ms(runner);
 	rt_log(RT_LOG_ERROR, "process",
@@ -56,8 +55,7 @@ void ac_process_learn_skips(
 {
 	free(runner->skips);
 	runner->skip_count = progress->n_skipped;
-	runner->skips = calloc(runner->skip_count + 1, sizeof(*runner->skips));
-	RT_ASSERT(runner->skips != NULL);
+	runner->skips = RT_MUST(calloc(runner->skip_count + 1, sizeof(*runner->skips)));
 	for (size_t i = 0; i < runner->skip_count; i++) {
 		const Troupe__Process__Skipped *skip = progress->skipped[i];
 		runner->skips[i] = (struct ac_skip){skip->shard, skip->offset};

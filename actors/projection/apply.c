@@ -23,8 +23,7 @@ void ac_projection_apply_init(struct ac_projection_apply *apply,
 	*apply = (struct ac_projection_apply){.projection = projection};
 	ac_codec_init(&apply->codec, registry);
 	ac_projection_track_init(&apply->track, shard_count);
-	apply->cause = calloc(shard_count, sizeof(*apply->cause));
-	RT_ASSERT(apply->cause != NULL);
+	apply->cause = RT_MUST(calloc(shard_count, sizeof(*apply->cause)));
 }
 
 void ac_projection_apply_done(struct ac_projection_apply *apply)

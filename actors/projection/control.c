@@ -135,9 +135,8 @@ static rt_err control_check_position(const struct ac_projection_order *order, co
 	uint32_t count, const uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct troupe_answer answer;
-	uint64_t *ignored = calloc(count, sizeof(*ignored));
-	uint32_t *marks = calloc(count, sizeof(*marks));
-	RT_ASSERT(ignored != NULL && marks != NULL);
+	uint64_t *ignored = RT_MUST(calloc(count, sizeof(*ignored)));
+	uint32_t *marks = RT_MUST(calloc(count, sizeof(*marks)));
 	/* Marks stay 0 for SHARD:OFFSET,..., which has none. */
 	(void)pr_position_parse_marked(text, ignored, marks, count);
 	const struct ac_projection_ask ask = {
@@ -291,8 +290,7 @@ static rt_err prepare_reset(struct ac_projection_verb_mail *mail, struct rt_erri
 	if (err != RT_OK) {
 		return err;
 	}
-	mail->offsets = calloc(count, sizeof(*mail->offsets));
-	RT_ASSERT(mail->offsets != NULL);
+	mail->offsets = RT_MUST(calloc(count, sizeof(*mail->offsets)));
 	return reset_position(order, count, mail->offsets, &mail->clear, info);
 }
 

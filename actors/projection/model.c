@@ -273,8 +273,7 @@ static rt_err model_learn(struct ac_model *model, uint32_t *out_count, struct rt
 	if (err != RT_OK) {
 		return err;
 	}
-	uint64_t *head = calloc(count, sizeof(*head));
-	RT_ASSERT(head != NULL);
+	uint64_t *head = RT_MUST(calloc(count, sizeof(*head)));
 	err = ac_projection_source_end(model->source, count, head, info);
 	if (err != RT_OK) {
 		free(head);
@@ -303,14 +302,12 @@ static bool model_begin(struct ac_model *model)
 	if (closing) {
 		return false;
 	}
-	model->at = calloc(count, sizeof(*model->at));
-	model->next = calloc(count, sizeof(*model->next));
-	model->marks = calloc(count, sizeof(*model->marks));
-	model->page.upto = calloc(count, sizeof(*model->page.upto));
-	model->page.marks = calloc(count, sizeof(*model->page.marks));
-	uint64_t *reached = calloc(count, sizeof(*reached));
-	RT_ASSERT(model->at != NULL && model->next != NULL && model->marks != NULL &&
-		  model->page.upto != NULL && model->page.marks != NULL && reached != NULL);
+	model->at = RT_MUST(calloc(count, sizeof(*model->at)));
+	model->next = RT_MUST(calloc(count, sizeof(*model->next)));
+	model->marks = RT_MUST(calloc(count, sizeof(*model->marks)));
+	model->page.upto = RT_MUST(calloc(count, sizeof(*model->page.upto)));
+	model->page.marks = RT_MUST(calloc(count, sizeof(*model->page.marks)));
+	uint64_t *reached = RT_MUST(calloc(count, sizeof(*reached)));
 	model_relieved(model);
 	model->retry_ns = 0;
 	uv_mutex_lock(&model->lock);
@@ -390,8 +387,7 @@ rt_err ac_model_open(
 	if (err != RT_OK) {
 		return err;
 	}
-	struct ac_model *model = calloc(1, sizeof(*model));
-	RT_ASSERT(model != NULL);
+	struct ac_model *model = RT_MUST(calloc(1, sizeof(*model)));
 	model_init(model, options);
 	model->state = options->model->open();
 	err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "no memory") : RT_OK;

@@ -42,8 +42,7 @@ void troupe_text_printf(struct troupe_text *out, const char *format, ...)
 		pr_text_add(out->text, small, (size_t)size);
 		return;
 	}
-	char *large = malloc((size_t)size + 1);
-	RT_ASSERT(large != NULL);
+	char *large = RT_MUST(malloc((size_t)size + 1));
 	va_start(list, format);
 	(void)vsnprintf(large, (size_t)size + 1, format, list);
 	va_end(list);
@@ -60,8 +59,7 @@ static void model_ask_add_position(struct ac_model *model, struct pr_text *out)
 {
 	uv_mutex_lock(&model->lock);
 	uint32_t count = model->standing.reached == NULL ? 0 : model->standing.shard_count;
-	char *token = malloc(PR_POSITION_MAX(count + 1));
-	RT_ASSERT(token != NULL);
+	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));
 	token[0] = '\0';
 	if (count > 0) {
 		pr_position_print(model->standing.reached, count, token);
@@ -197,8 +195,7 @@ static rt_err model_ask_reach(
 		err = rt_errinfo_set(
 			info, RT_E_AGAIN, "model %s is starting", model->options.model->name);
 	} else if (position[0] != '\0') {
-		wants = calloc(count, sizeof(*wants));
-		RT_ASSERT(wants != NULL);
+		wants = RT_MUST(calloc(count, sizeof(*wants)));
 		if (!ac_projection_track_read(count, position, wants)) {
 			err = rt_errinfo_set(info, RT_E_INVAL,
 				"position: neither a feed's token nor SHARD:OFFSET");
@@ -366,8 +363,7 @@ void ac_model_status(
 	const struct ac_model_standing *standing = &model->standing;
 	struct rt_errinfo info = {0};
 	uint32_t count = ac_model_shard_count(model);
-	uint64_t *head = calloc(count + 1, sizeof(*head));
-	RT_ASSERT(head != NULL);
+	uint64_t *head = RT_MUST(calloc(count + 1, sizeof(*head)));
 	bool known = count > 0 && ac_projection_source_end(source, count, head, &info) == RT_OK;
 	uv_mutex_lock(&model->lock);
 	if (known && model_ask_behind(standing, head, count) > 0) {

@@ -125,9 +125,8 @@ rt_err ac_projection_position_at(struct ac_projection_source *source, uint32_t s
 	uint64_t time_ms, uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct search search = {.source = source, .time_ms = time_ms};
-	bool *shards = calloc(shard_count, sizeof(*shards));
-	search.position = calloc(shard_count, sizeof(*search.position));
-	RT_ASSERT(shards != NULL && search.position != NULL);
+	bool *shards = RT_MUST(calloc(shard_count, sizeof(*shards)));
+	search.position = RT_MUST(calloc(shard_count, sizeof(*search.position)));
 	search.ask = (struct ac_projection_ask){.position = search.position,
 		.shard_count = shard_count,
 		.shards = shards,

@@ -131,18 +131,14 @@ static rt_err add_all(struct ac_projections *projections,
 rt_err ac_projections_open(const struct ac_projections_options *options,
 	struct ac_projections **out, struct rt_errinfo *info)
 {
-	struct ac_projections *projections = calloc(1, sizeof(*projections));
-	RT_ASSERT(projections != NULL);
+	struct ac_projections *projections = RT_MUST(calloc(1, sizeof(*projections)));
 	uv_mutex_init(&projections->lock);
 	uv_cond_init(&projections->bell);
-	projections->view_url = strdup(options->view_url);
-	projections->feed_url = strdup(options->feed_url);
-	projections->instance = strdup(options->instance);
-	projections->all = calloc(AC_PROJECTIONS_MAX, sizeof(*projections->all));
-	projections->models = calloc(AC_PROJECTIONS_MAX, sizeof(struct ac_model *));
-	RT_ASSERT(projections->view_url != NULL && projections->feed_url != NULL &&
-		  projections->instance != NULL && projections->all != NULL &&
-		  projections->models != NULL);
+	projections->view_url = RT_MUST(strdup(options->view_url));
+	projections->feed_url = RT_MUST(strdup(options->feed_url));
+	projections->instance = RT_MUST(strdup(options->instance));
+	projections->all = RT_MUST(calloc(AC_PROJECTIONS_MAX, sizeof(*projections->all)));
+	projections->models = RT_MUST(calloc(AC_PROJECTIONS_MAX, sizeof(struct ac_model *)));
 	rt_err err = ac_projection_source_open(projections->feed_url, &projections->lock,
 		&projections->bell, &projections->source, info);
 	if (err == RT_OK) {
@@ -374,8 +370,7 @@ static void projections_nudge(struct ac_projections *projections)
 void ac_projections_learn(struct ac_projections *projections)
 {
 	uint32_t count = shard_count(projections);
-	uint64_t *head = calloc(count + 1, sizeof(*head));
-	RT_ASSERT(head != NULL);
+	uint64_t *head = RT_MUST(calloc(count + 1, sizeof(*head)));
 	struct rt_errinfo info = {0};
 	if (count == 0 ||
 		ac_projection_source_end(projections->source, count, head, &info) != RT_OK) {

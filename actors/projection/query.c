@@ -29,8 +29,7 @@ struct ac_projection_queries {
 
 struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_runner *runner)
 {
-	struct ac_projection_queries *queries = calloc(1, sizeof(*queries));
-	RT_ASSERT(queries != NULL);
+	struct ac_projection_queries *queries = RT_MUST(calloc(1, sizeof(*queries)));
 	queries->runner = runner;
 	uv_mutex_init(&queries->lock);
 	uv_cond_init(&queries->given_back);
@@ -281,8 +280,7 @@ static rt_err check_history(
 /* wait->count is set. The caller frees wait->wants, which holds both positions. */
 static rt_err query_read_position(struct wait *wait, const char *position, struct rt_errinfo *info)
 {
-	wait->wants = calloc(2 * (size_t)wait->count, sizeof(*wait->wants));
-	RT_ASSERT(wait->wants != NULL);
+	wait->wants = RT_MUST(calloc(2 * (size_t)wait->count, sizeof(*wait->wants)));
 	wait->has = wait->wants + wait->count;
 	return ac_projection_track_read(wait->count, position, wait->wants)
 		       ? RT_OK
@@ -434,9 +432,8 @@ static void query_add_position(const struct seen *seen, uint32_t count, struct p
 {
 	const uint64_t *seen_at = seen->offsets;
 	const uint64_t *stored = seen->offsets + count;
-	uint64_t *offsets = calloc(count, sizeof(*offsets));
-	char *token = malloc(PR_POSITION_MAX(count));
-	RT_ASSERT(token != NULL && offsets != NULL);
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	char *token = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	for (uint32_t i = 0; i < count; i++) {
 		offsets[i] = seen_at[i] > stored[i] ? seen_at[i] : stored[i];
 	}

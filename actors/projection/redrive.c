@@ -108,9 +108,8 @@ static rt_err redrive_fetch(struct ac_projection_runner *runner, const struct pa
 	struct ac_projection_page *page, struct rt_errinfo *info)
 {
 	uint32_t count = runner->shard_count;
-	uint64_t *position = calloc(count, sizeof(*position));
-	bool *shards = calloc(count, sizeof(*shards));
-	RT_ASSERT(position != NULL && shards != NULL);
+	uint64_t *position = RT_MUST(calloc(count, sizeof(*position)));
+	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
 	position[item->shard] = item->offset - 1;
 	shards[item->shard] = true;
 	const struct ac_projection_ask ask = {
@@ -121,8 +120,7 @@ static rt_err redrive_fetch(struct ac_projection_runner *runner, const struct pa
 		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
 			troupe_code_name(answer.code), answer.error);
 	} else {
-		uint8_t *bytes = malloc(answer.payload_size + 1);
-		RT_ASSERT(bytes != NULL);
+		uint8_t *bytes = RT_MUST(malloc(answer.payload_size + 1));
 		memcpy(bytes, answer.payload, answer.payload_size);
 		err = ac_projection_page_read(page, bytes, answer.payload_size);
 	}

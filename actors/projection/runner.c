@@ -484,8 +484,7 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	if (err != RT_OK) {
 		return err;
 	}
-	struct ac_projection_runner *runner = calloc(1, sizeof(*runner));
-	RT_ASSERT(runner != NULL);
+	struct ac_projection_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->options = *options;
 	runner->live = live;
 	runner->shard_count = options->shard_count;

@@ -42,8 +42,7 @@ rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *b
 	struct ac_projection_source **out, struct rt_errinfo *info)
 {
 	char error[128] = "";
-	struct ac_projection_source *source = calloc(1, sizeof(*source));
-	RT_ASSERT(source != NULL);
+	struct ac_projection_source *source = RT_MUST(calloc(1, sizeof(*source)));
 	source->lock = lock;
 	source->bell = bell;
 	source->client = troupe_client_open(

@@ -26,9 +26,8 @@ static void status_look(struct ac_projection_runner *runner, struct view_of *out
 	uv_mutex_lock(&runner->lock);
 	out->standing = runner->standing;
 	out->count = runner->published.offsets != NULL ? runner->standing.shard_count : 0;
-	out->at = calloc(out->count + 1, sizeof(*out->at));
-	out->mine = calloc(out->count + 1, sizeof(*out->mine));
-	RT_ASSERT(out->at != NULL && out->mine != NULL);
+	out->at = RT_MUST(calloc(out->count + 1, sizeof(*out->at)));
+	out->mine = RT_MUST(calloc(out->count + 1, sizeof(*out->mine)));
 	for (uint32_t i = 0; i < out->count; i++) {
 		out->at[i] = runner->published.offsets[i];
 		out->mine[i] = runner->published.mine[i];
@@ -87,8 +86,7 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	struct view_of *view, uint64_t *out_events, uint64_t *out_ms)
 {
 	struct rt_errinfo info = {0};
-	uint64_t *head = calloc(view->count + 1, sizeof(*head));
-	RT_ASSERT(head != NULL);
+	uint64_t *head = RT_MUST(calloc(view->count + 1, sizeof(*head)));
 	/* An instance without shards is still opening the view. */
 	bool known = view->count > 0 && view->standing.instances > 0 && !view->standing.gone &&
 		     ac_projection_source_end(source, view->count, head, &info) == RT_OK;
@@ -122,8 +120,7 @@ static void add_text(struct pr_text *out, const char *name, const char *text)
 
 static void status_add_position(struct pr_text *out, const struct view_of *view)
 {
-	char *token = malloc(PR_POSITION_MAX(view->count + 1));
-	RT_ASSERT(token != NULL);
+	char *token = RT_MUST(malloc(PR_POSITION_MAX(view->count + 1)));
 	pr_position_print(view->at, view->count, token);
 	add_text(out, "position", token);
 	free(token);
@@ -165,9 +162,8 @@ static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner
 	for (uint32_t i = 0; i < view.count; i++) {
 		sum += view.at[i];
 	}
-	uint64_t *head = calloc(view.count + 1, sizeof(*head));
+	uint64_t *head = RT_MUST(calloc(view.count + 1, sizeof(*head)));
 	struct rt_errinfo info = {0};
-	RT_ASSERT(head != NULL);
 	if (view.count > 0 && ac_projection_source_end(source, view.count, head, &info) == RT_OK) {
 		events = status_behind(&view, head);
 	}

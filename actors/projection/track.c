@@ -26,17 +26,14 @@ bool ac_projection_track_read(uint32_t count, const char *text, uint64_t *offset
 void ac_projection_track_init(struct ac_projection_track *track, uint32_t count)
 {
 	*track = (struct ac_projection_track){.count = count};
-	track->mine = calloc(count, sizeof(*track->mine));
-	track->applied = calloc(count, sizeof(*track->applied));
-	track->begun = calloc(count, sizeof(*track->begun));
-	track->stored = calloc(count, sizeof(*track->stored));
-	track->marks = calloc(count, sizeof(*track->marks));
-	track->marked = calloc(count, sizeof(*track->marked));
-	track->others = calloc(count, sizeof(*track->others));
-	track->holds = calloc(count, sizeof(*track->holds));
-	RT_ASSERT(track->mine != NULL && track->applied != NULL && track->begun != NULL &&
-		  track->stored != NULL && track->marks != NULL && track->marked != NULL &&
-		  track->others != NULL && track->holds != NULL);
+	track->mine = RT_MUST(calloc(count, sizeof(*track->mine)));
+	track->applied = RT_MUST(calloc(count, sizeof(*track->applied)));
+	track->begun = RT_MUST(calloc(count, sizeof(*track->begun)));
+	track->stored = RT_MUST(calloc(count, sizeof(*track->stored)));
+	track->marks = RT_MUST(calloc(count, sizeof(*track->marks)));
+	track->marked = RT_MUST(calloc(count, sizeof(*track->marked)));
+	track->others = RT_MUST(calloc(count, sizeof(*track->others)));
+	track->holds = RT_MUST(calloc(count, sizeof(*track->holds)));
 }
 
 void ac_projection_track_done(struct ac_projection_track *track)
@@ -146,8 +143,7 @@ void ac_projection_track_hold(struct ac_projection_track *track, uint32_t shard,
 	struct ac_projection_hold *hold = &track->holds[shard];
 	RT_ASSERT(!hold->held);
 	if (hold->wants == NULL) {
-		hold->wants = calloc(track->count, sizeof(*hold->wants));
-		RT_ASSERT(hold->wants != NULL);
+		hold->wants = RT_MUST(calloc(track->count, sizeof(*hold->wants)));
 	}
 	memcpy(hold->wants, wants, track->count * sizeof(*wants));
 	if (hold->offset != offset) {

@@ -16,8 +16,7 @@ void ps_fold_init(struct ps_fold *fold, const struct ps_view_schema *schema)
 {
 	*fold = (struct ps_fold){.table_count = schema->table_count, .mark = 1};
 	rt_arena_init(&fold->arena, BLOCK_BYTES, PS_FOLD_BYTES);
-	fold->tables = calloc(schema->table_count + 1, sizeof(*fold->tables));
-	RT_ASSERT(fold->tables != NULL);
+	fold->tables = RT_MUST(calloc(schema->table_count + 1, sizeof(*fold->tables)));
 	for (uint32_t i = 0; i < schema->table_count; i++) {
 		fold->tables[i].table = &schema->tables[i];
 	}
@@ -137,8 +136,7 @@ static int compare_key(const struct troupe_value *a, const struct troupe_value *
 void ps_fold_watch(struct ps_fold *fold)
 {
 	ps_fold_unwatch(fold); /* the tables may have been made twice: a commit can fail */
-	fold->seen = calloc((size_t)1 << SEEN_BITS, sizeof(*fold->seen));
-	RT_ASSERT(fold->seen != NULL);
+	fold->seen = RT_MUST(calloc((size_t)1 << SEEN_BITS, sizeof(*fold->seen)));
 }
 
 void ps_fold_unwatch(struct ps_fold *fold)

@@ -151,9 +151,8 @@ static void meta_done(struct meta *meta)
 static bool take_meta(void *arg, const struct ps_view_row *row)
 {
 	struct meta *meta = arg;
-	char *value = strndup(row->values[1].bytes.data, row->values[1].bytes.size);
+	char *value = RT_MUST(strndup(row->values[1].bytes.data, row->values[1].bytes.size));
 	char name[16] = "";
-	RT_ASSERT(value != NULL);
 	snprintf(name, sizeof(name), "%.*s", (int)row->values[0].bytes.size,
 		(const char *)row->values[0].bytes.data);
 	if (strcmp(name, "projection") == 0) {

@@ -53,8 +53,7 @@ struct parked_each {
 /* A string of its own, ended by a zero byte as texts in a row need not be. */
 static char *string_of(const struct troupe_value *value)
 {
-	char *text = strndup(value->bytes.data, value->bytes.size);
-	RT_ASSERT(text != NULL);
+	char *text = RT_MUST(strndup(value->bytes.data, value->bytes.size));
 	return text;
 }
 

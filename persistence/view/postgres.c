@@ -341,8 +341,7 @@ static rt_err postgres_compare_with(struct ps_view *view, int64_t live, struct r
 	char schema[PS_SCHEMA_MAX];
 	char table[PS_SCHEMA_MAX + 24];
 	char lock[PS_SCHEMA_MAX + 64];
-	uint64_t *offsets = calloc(2 * (size_t)view->shard_count, sizeof(*offsets));
-	RT_ASSERT(offsets != NULL);
+	uint64_t *offsets = RT_MUST(calloc(2 * (size_t)view->shard_count, sizeof(*offsets)));
 	uint64_t *next = offsets + view->shard_count;
 	ps_catalog_schema(schema, view->projection->name, (uint64_t)live);
 	snprintf(table, sizeof(table), "\"%s\".troupe_offsets", schema);

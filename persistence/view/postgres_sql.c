@@ -303,8 +303,7 @@ static void reserve_scratch(struct postgres *postgres, const PGresult *result, i
 	}
 	if (size > postgres->scratch_size) {
 		free(postgres->scratch);
-		postgres->scratch = malloc(size);
-		RT_ASSERT(postgres->scratch != NULL);
+		postgres->scratch = RT_MUST(malloc(size));
 		postgres->scratch_size = size;
 	}
 }
@@ -545,8 +544,7 @@ rt_err ps_postgres_connect(
 	if (err != RT_OK) {
 		return err;
 	}
-	struct postgres *postgres = calloc(1, sizeof(*postgres));
-	RT_ASSERT(postgres != NULL);
+	struct postgres *postgres = RT_MUST(calloc(1, sizeof(*postgres)));
 	postgres->sql.ops = &ops;
 	postgres->conn = postgres_sql_connect_to(url, purpose);
 	RT_ASSERT(postgres->conn != NULL);

@@ -67,13 +67,11 @@ rt_err ps_view_reader_open(
 	if (backend == NULL) {
 		return RT_E_INVAL;
 	}
-	struct ps_view_reader *reader = calloc(1, sizeof(*reader));
-	RT_ASSERT(reader != NULL);
+	struct ps_view_reader *reader = RT_MUST(calloc(1, sizeof(*reader)));
 	reader->backend = backend;
 	reader->shard_count = options->shard_count;
-	reader->url = strdup(options->url);
-	reader->name = strdup(options->projection->name);
-	RT_ASSERT(reader->url != NULL && reader->name != NULL);
+	reader->url = RT_MUST(strdup(options->url));
+	reader->name = RT_MUST(strdup(options->projection->name));
 	*out = reader;
 	return RT_OK;
 }

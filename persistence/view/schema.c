@@ -265,8 +265,7 @@ void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
 	while (tables[schema->table_count].name != NULL) {
 		schema->table_count++;
 	}
-	schema->tables = calloc(schema->table_count + 1, sizeof(*schema->tables));
-	RT_ASSERT(schema->tables != NULL);
+	schema->tables = RT_MUST(calloc(schema->table_count + 1, sizeof(*schema->tables)));
 	for (uint32_t i = 0; i < schema->table_count; i++) {
 		table_init(&schema->tables[i], dialect, &tables[i]);
 		create_table(&create, dialect, &schema->tables[i]);

@@ -173,8 +173,7 @@ rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine, uint
 		return err;
 	}
 	struct share share = {.view = view, .info = info};
-	share.owners = calloc(view->shard_count, sizeof(*share.owners));
-	RT_ASSERT(share.owners != NULL);
+	share.owners = RT_MUST(calloc(view->shard_count, sizeof(*share.owners)));
 	err = in_transaction(&share, ttl_ms);
 	for (uint32_t i = 0; i < view->shard_count && err == RT_OK; i++) {
 		out_mine[i] = share.owners[i] == OWNER_ME;

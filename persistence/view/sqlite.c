@@ -227,10 +227,9 @@ static rt_err sqlite_seal(struct ps_view *view, struct rt_errinfo *info)
 /* ---- swapping ---- */
 static rt_err sqlite_compare_with(struct ps_view *view, uint64_t live, struct rt_errinfo *info)
 {
-	uint64_t *offsets = calloc(2 * (size_t)view->shard_count, sizeof(*offsets));
+	uint64_t *offsets = RT_MUST(calloc(2 * (size_t)view->shard_count, sizeof(*offsets)));
 	struct ps_sql *sql = NULL;
 	char *path = ps_view_file(view->dir, "view", live);
-	RT_ASSERT(offsets != NULL);
 	rt_err err = ps_sqlite_open(path, PS_SQLITE_READ, &sql, info);
 	if (err == RT_OK) {
 		err = ps_meta_offsets(sql, "troupe_offsets", offsets, view->shard_count, info);

@@ -125,8 +125,7 @@ rt_err ps_view_file_remove(
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]) && err == RT_OK; i++) {
 		size_t size = strlen(path) + strlen(ends[i]) + 1;
-		char *one = malloc(size);
-		RT_ASSERT(one != NULL);
+		char *one = RT_MUST(malloc(size));
 		snprintf(one, size, "%s%s", path, ends[i]);
 		if (unlink(one) != 0 && errno != ENOENT) {
 			err = ps_file_failed(info, "remove", one, -errno);

@@ -417,8 +417,7 @@ static bool log_left(const char *path)
 {
 	uv_fs_t req;
 	size_t size = strlen(path) + 5;
-	char *log = malloc(size);
-	RT_ASSERT(log != NULL);
+	char *log = RT_MUST(malloc(size));
 	snprintf(log, size, "%s-wal", path);
 	bool left = uv_fs_stat(NULL, &req, log, NULL) == 0 && req.statbuf.st_size > 0;
 	uv_fs_req_cleanup(&req);
@@ -496,11 +495,9 @@ rt_err ps_sqlite_open(
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: missing", path);
 	}
 	bool crashed = mode == PS_SQLITE_WRITE && log_left(path);
-	struct sqlite *sqlite = calloc(1, sizeof(*sqlite));
-	RT_ASSERT(sqlite != NULL);
+	struct sqlite *sqlite = RT_MUST(calloc(1, sizeof(*sqlite)));
 	sqlite->sql.ops = &ops;
-	sqlite->path = strdup(path);
-	RT_ASSERT(sqlite->path != NULL);
+	sqlite->path = RT_MUST(strdup(path));
 	int rc = sqlite3_open_v2(path, &sqlite->db, flags_of(mode), NULL);
 	RT_ASSERT(sqlite->db != NULL);
 	rt_err err = rc == SQLITE_OK ? sqlite_sql_configure(sqlite, mode, info)

@@ -29,20 +29,17 @@ static rt_err view_load(void *arg, uint32_t table, const struct troupe_value *ke
 static struct ps_view *view_make(
 	const struct ps_view_options *options, const struct ps_view_backend *backend)
 {
-	struct ps_view *view = calloc(1, sizeof(*view));
-	RT_ASSERT(view != NULL);
+	struct ps_view *view = RT_MUST(calloc(1, sizeof(*view)));
 	view->backend = backend;
 	view->projection = options->projection;
 	view->shard_count = options->shard_count;
 	view->instead_of = options->instead_of;
 	view->lock = -1;
-	view->url = strdup(options->url);
-	view->instance = strdup(options->instance);
-	view->advanced = calloc(options->shard_count, sizeof(*view->advanced));
-	view->marks = calloc(options->shard_count, sizeof(*view->marks));
-	view->moved = calloc(options->shard_count, sizeof(*view->moved));
-	RT_ASSERT(view->url != NULL && view->instance != NULL && view->advanced != NULL &&
-		  view->marks != NULL && view->moved != NULL);
+	view->url = RT_MUST(strdup(options->url));
+	view->instance = RT_MUST(strdup(options->instance));
+	view->advanced = RT_MUST(calloc(options->shard_count, sizeof(*view->advanced)));
+	view->marks = RT_MUST(calloc(options->shard_count, sizeof(*view->marks)));
+	view->moved = RT_MUST(calloc(options->shard_count, sizeof(*view->moved)));
 	ps_schema_init(&view->schema, backend->dialect, options->projection);
 	ps_tx_init(&view->tx, &view->schema);
 	view->tx.load = view_load;

@@ -18,8 +18,7 @@ static struct rt_actor *cell_new(struct rt_worker *worker)
 	}
 	struct rt_actor **slab = &worker->cells.slabs[index / RT_SLAB_CELLS];
 	if (*slab == NULL) {
-		*slab = aligned_alloc(128, RT_SLAB_CELLS * sizeof(struct rt_actor));
-		RT_ASSERT(*slab != NULL);
+		*slab = RT_MUST(aligned_alloc(128, RT_SLAB_CELLS * sizeof(struct rt_actor)));
 	}
 	worker->cells.made++;
 	struct rt_actor *actor = &(*slab)[index % RT_SLAB_CELLS];
@@ -75,8 +74,7 @@ static void cell_fill(
 struct rt_more *rt_more_of(struct rt_actor *actor)
 {
 	if (actor->more == NULL) {
-		actor->more = calloc(1, sizeof(*actor->more));
-		RT_ASSERT(actor->more != NULL);
+		actor->more = RT_MUST(calloc(1, sizeof(*actor->more)));
 		actor->more->actor = actor;
 		actor->more->alarms = RT_NO_INDEX;
 	}
@@ -87,8 +85,7 @@ static void actor_make_state(struct rt_actor *actor, void *arg)
 {
 	const struct rt_behaviour *behaviour = actor->behaviour;
 	if (is_outside(actor)) {
-		actor->data.outside = calloc(1, behaviour->state_size);
-		RT_ASSERT(actor->data.outside != NULL);
+		actor->data.outside = RT_MUST(calloc(1, behaviour->state_size));
 	}
 	if (behaviour->supervision.policy == RT_POLICY_RESTART && arg != NULL) {
 		rt_more_of(actor)->arg = arg;

@@ -55,13 +55,11 @@ static struct rt_pending *slot_new(struct rt_worker *worker)
 	}
 	if (worker->asks.chunks == NULL) {
 		worker->asks.chunks =
-			calloc(RT_PENDING_MAX / CHUNK_SLOTS, sizeof(*worker->asks.chunks));
-		RT_ASSERT(worker->asks.chunks != NULL);
+			RT_MUST(calloc(RT_PENDING_MAX / CHUNK_SLOTS, sizeof(*worker->asks.chunks)));
 	}
 	struct rt_pending **chunk = &worker->asks.chunks[slot / CHUNK_SLOTS];
 	if (*chunk == NULL) {
-		*chunk = calloc(CHUNK_SLOTS, sizeof(struct rt_pending));
-		RT_ASSERT(*chunk != NULL);
+		*chunk = RT_MUST(calloc(CHUNK_SLOTS, sizeof(struct rt_pending)));
 	}
 	worker->asks.made++;
 	struct rt_pending *pending = ask_slot_at(worker, slot);
@@ -131,8 +129,8 @@ static void on_list_timer(struct rt_worker *worker, struct rt_timer *timer)
 static struct rt_timeouts *ask_list_of(struct rt_worker *worker, uint32_t timeout_ms)
 {
 	if (__builtin_expect(worker->asks.timeouts == NULL, 0)) {
-		worker->asks.timeouts = calloc(TIMEOUT_LISTS, sizeof(*worker->asks.timeouts));
-		RT_ASSERT(worker->asks.timeouts != NULL);
+		worker->asks.timeouts =
+			RT_MUST(calloc(TIMEOUT_LISTS, sizeof(*worker->asks.timeouts)));
 	}
 	for (uint32_t i = 0; i < TIMEOUT_LISTS; i++) {
 		struct rt_timeouts *list = &worker->asks.timeouts[i];

@@ -11,8 +11,7 @@
 static RT_COLD void pool_grow(struct rt_worker *worker)
 {
 	struct rt_envelope *chunk =
-		aligned_alloc(RT_CACHELINE, CHUNK_ENVELOPES * sizeof(struct rt_envelope));
-	RT_ASSERT(chunk != NULL);
+		RT_MUST(aligned_alloc(RT_CACHELINE, CHUNK_ENVELOPES * sizeof(struct rt_envelope)));
 	chunk->next = worker->pool.chunks;
 	worker->pool.chunks = chunk;
 	worker->pool.left = CHUNK_ENVELOPES - 1;

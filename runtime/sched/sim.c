@@ -40,8 +40,7 @@ static void sim_build(struct rt_sim *sim, const struct rt_system_options *option
 
 struct rt_sim *rt_sim_new(const struct rt_system_options *options, uint64_t seed)
 {
-	struct rt_sim *sim = calloc(1, sizeof(*sim));
-	RT_ASSERT(sim != NULL);
+	struct rt_sim *sim = RT_MUST(calloc(1, sizeof(*sim)));
 	rt_random_seed(&sim->random, seed);
 	sim->now_ns = UINT64_C(1000000000);
 	sim->world = (struct rt_sim_world){sim_now_ns, sim, &sim->random};
@@ -52,8 +51,7 @@ struct rt_sim *rt_sim_new(const struct rt_system_options *options, uint64_t seed
 struct rt_sim *rt_sim_join(
 	const struct rt_system_options *options, const struct rt_sim_world *world)
 {
-	struct rt_sim *sim = calloc(1, sizeof(*sim));
-	RT_ASSERT(sim != NULL);
+	struct rt_sim *sim = RT_MUST(calloc(1, sizeof(*sim)));
 	sim->world = *world;
 	sim_build(sim, options);
 	return sim;

@@ -36,8 +36,7 @@ static void build_lanes(struct rt_system *system)
 {
 	uint32_t n = system->worker_count;
 	size_t bytes = (size_t)2 * n * n * sizeof(struct rt_lane);
-	system->lanes = aligned_alloc(RT_CACHELINE, bytes);
-	RT_ASSERT(system->lanes != NULL);
+	system->lanes = RT_MUST(aligned_alloc(RT_CACHELINE, bytes));
 	memset(system->lanes, 0, bytes);
 	for (uint32_t i = 0; i < 2 * n * n; i++) {
 		uint32_t from = i / n % n;
@@ -54,23 +53,21 @@ static void build_lanes(struct rt_system *system)
 static void build_worker(struct rt_system *system, uint32_t index)
 {
 	size_t bytes = (sizeof(struct rt_worker) + 127) & ~(size_t)127;
-	struct rt_worker *worker = aligned_alloc(128, bytes);
-	RT_ASSERT(worker != NULL);
+	struct rt_worker *worker = RT_MUST(aligned_alloc(128, bytes));
 	memset(worker, 0, bytes);
 	system->workers[index] = worker;
 	worker->system = system;
 	worker->index = index;
 	worker->loop.armed_ms = UINT64_MAX;
 	worker->loop.spin_ns = (uint64_t)system->options.spin_us * 1000;
-	worker->cells.slabs = calloc(RT_ACTORS_MAX / RT_SLAB_CELLS, sizeof(*worker->cells.slabs));
-	RT_ASSERT(worker->cells.slabs != NULL);
+	worker->cells.slabs =
+		RT_MUST(calloc(RT_ACTORS_MAX / RT_SLAB_CELLS, sizeof(*worker->cells.slabs)));
 }
 
 struct rt_system *rt_system_build(
 	const struct rt_system_options *options, const struct rt_ports *ports)
 {
-	struct rt_system *system = calloc(1, sizeof(*system));
-	RT_ASSERT(system != NULL);
+	struct rt_system *system = RT_MUST(calloc(1, sizeof(*system)));
 	if (options != NULL) {
 		system->options = *options;
 	}
@@ -79,8 +76,7 @@ struct rt_system *rt_system_build(
 	(void)uv_mutex_init(&system->mutex);
 	(void)uv_cond_init(&system->idle);
 	uint32_t count = system->options.workers;
-	system->workers = calloc(count, sizeof(struct rt_worker *));
-	RT_ASSERT(system->workers != NULL);
+	system->workers = RT_MUST(calloc(count, sizeof(struct rt_worker *)));
 	system->worker_count = count;
 	for (uint32_t i = 0; i < count; i++) {
 		build_worker(system, i);

@@ -55,8 +55,7 @@ void sh_feed_send(struct sh_feed_request *request)
 {
 	uint32_t shards = request->feed->options.shard_count;
 	struct ac_page *page = &request->page;
-	page->position = malloc(PR_POSITION_MAX(shards));
-	RT_ASSERT(page->position != NULL);
+	page->position = RT_MUST(malloc(PR_POSITION_MAX(shards)));
 	pr_position_print_marked(
 		request->position, request->marked ? request->marks : NULL, shards, page->position);
 	request->call->out.code = TROUPE__CODE__CODE_OK;
@@ -238,8 +237,7 @@ static void read_by_threads(struct sh_feed_request *request)
 	struct ac_host *host = request->feed->options.host;
 	uint32_t count = pieces_for(request);
 	bool patient = !keeps_up(request);
-	request->pieces = calloc(count, sizeof(*request->pieces));
-	RT_ASSERT(request->pieces != NULL);
+	request->pieces = RT_MUST(calloc(count, sizeof(*request->pieces)));
 	begin_read(request);
 	ac_count(&request->feed->threads, 1);
 	request->slice = request->max_bytes / (2 * count);
@@ -364,9 +362,9 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	const char *wrong = sh_filter_read(&request->filter, in, feed->options.shard_count);
 	request->marked = in->marked;
 	if (in->marked || strncmp(in->position, "f2.", 3) == 0) {
-		request->marks = calloc(feed->options.shard_count, sizeof(*request->marks));
-		request->marked_at = calloc(feed->options.shard_count, sizeof(uint64_t));
-		RT_ASSERT(request->marks != NULL && request->marked_at != NULL);
+		request->marks =
+			RT_MUST(calloc(feed->options.shard_count, sizeof(*request->marks)));
+		request->marked_at = RT_MUST(calloc(feed->options.shard_count, sizeof(uint64_t)));
 	}
 	if (wrong == NULL) {
 		wrong = feed_read_position(request, in->position);
@@ -412,12 +410,10 @@ static void note_interest(struct sh_feed *feed)
 
 static struct sh_feed_request *new_request(struct sh_feed *feed, struct ac_call *call)
 {
-	struct sh_feed_request *request = calloc(1, sizeof(*request));
-	RT_ASSERT(request != NULL);
+	struct sh_feed_request *request = RT_MUST(calloc(1, sizeof(*request)));
 	request->feed = feed;
 	request->call = call;
-	request->position = calloc(feed->options.shard_count, sizeof(*request->position));
-	RT_ASSERT(request->position != NULL);
+	request->position = RT_MUST(calloc(feed->options.shard_count, sizeof(*request->position)));
 	rt_timer_init(&request->timer, sh_feed_time_is_up);
 	LIST_INSERT_HEAD(&feed->requests, request, at);
 	return request;

@@ -42,8 +42,7 @@ static uint64_t feed_away_patience(const struct sh_feed_request *request)
 static struct sh_feed_away *away_new(const struct sh_feed_request *request)
 {
 	struct rt_bytes payload = request->call->in.payload;
-	struct sh_feed_away *away = calloc(1, sizeof(*away));
-	RT_ASSERT(away != NULL);
+	struct sh_feed_away *away = RT_MUST(calloc(1, sizeof(*away)));
 	away->until_ms = feed_away_patience(request);
 	away->in = troupe__read_feed__unpack(NULL, payload.size, payload.data);
 	RT_ASSERT(away->in != NULL);
@@ -245,8 +244,8 @@ void sh_feed_seek(struct sh_feed_request *request)
 	struct sh_feed_away *away = request->away;
 	uint32_t shards = feed->options.shard_count;
 	sh_parts_adopt(request);
-	struct inquiry *inquiry = calloc(1, sizeof(*inquiry) + shards * sizeof(struct sh_place));
-	RT_ASSERT(inquiry != NULL);
+	struct inquiry *inquiry =
+		RT_MUST(calloc(1, sizeof(*inquiry) + shards * sizeof(struct sh_place)));
 	inquiry->post.run = feed_away_inquire;
 	inquiry->request = request;
 	for (uint32_t i = 0; i < shards; i++) {

@@ -74,8 +74,7 @@ static struct rt_bytes reader_of(const struct sh_feed_request *request)
 	same.wait_ms = 0;
 	same.n_shards = 0;
 	size_t size = troupe__read_feed__get_packed_size(&same);
-	uint8_t *bytes = malloc(size + 1);
-	RT_ASSERT(bytes != NULL);
+	uint8_t *bytes = RT_MUST(malloc(size + 1));
 	bytes[0] = request->call->in.json;
 	troupe__read_feed__pack(&same, bytes + 1);
 	return rt_bytes_of(bytes, size + 1);
@@ -110,10 +109,8 @@ static struct sh_feed_part *part_new(
 {
 	struct sh_feed *feed = request->feed;
 	uint32_t count = feed->options.shard_count;
-	struct sh_feed_part *part = calloc(1, sizeof(*part));
-	RT_ASSERT(part != NULL);
-	part->from = calloc(count, 2 * sizeof(uint64_t) + sizeof(uint32_t));
-	RT_ASSERT(part->from != NULL);
+	struct sh_feed_part *part = RT_MUST(calloc(1, sizeof(*part)));
+	part->from = RT_MUST(calloc(count, 2 * sizeof(uint64_t) + sizeof(uint32_t)));
 	part->upto = part->from + count;
 	part->marks = (uint32_t *)(void *)(part->upto + count);
 	part->request = request;
@@ -151,16 +148,14 @@ static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *pa
 	/* The other half of the page is for events that are here, or at other nodes. */
 	read.max_bytes = request->sized ? request->max_bytes / 2 : 0;
 	size_t size = troupe__read_feed__get_packed_size(&read);
-	uint8_t *payload = malloc(size + 1);
-	RT_ASSERT(payload != NULL);
+	uint8_t *payload = RT_MUST(malloc(size + 1));
 	const struct pr_call call = {.call_id = part->id,
 		.kind = TROUPE__KIND__KIND_FEED,
 		.json = request->call->in.json,
 		.timeout_ms = wait_ms + ANSWER_MS,
 		.payload = rt_bytes_of(payload, troupe__read_feed__pack(&read, payload))};
 	size = pr_call_size(&call);
-	uint8_t *frame = malloc(size + 1);
-	RT_ASSERT(frame != NULL);
+	uint8_t *frame = RT_MUST(malloc(size + 1));
 	frame[0] = SH_FRAME_FEED;
 	pr_call_put(frame + 1, &call);
 	rt_err err = wire->send(wire->arg, part->node, SH_LANE_CALL, rt_bytes_of(frame, size + 1));
@@ -190,9 +185,8 @@ void sh_parts_ask(
 		away->reader = reader_of(request);
 	}
 	struct sh_feed_part *part = part_new(request, node, shards);
-	uint32_t *list = calloc(count, sizeof(*list));
-	char *position = malloc(PR_POSITION_MAX(count));
-	RT_ASSERT(list != NULL && position != NULL);
+	uint32_t *list = RT_MUST(calloc(count, sizeof(*list)));
+	char *position = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	part->waits = wait_ms > 0;
 	part->behind = sh_bits_meet(shards, away->more);
 	part->until_ms = rt_worker_now_ms(worker) + wait_ms + ANSWER_MS;
@@ -301,8 +295,7 @@ static void feed_parts_keep(struct sh_feed_part *part, const struct pr_answer *a
 	struct rt_bytes from = good ? answer->payload : answer->error;
 	part->answered = true;
 	part->code = answer->code;
-	part->bytes = malloc(from.size + 1);
-	RT_ASSERT(part->bytes != NULL);
+	part->bytes = RT_MUST(malloc(from.size + 1));
 	if (from.size > 0) {
 		memcpy(part->bytes, from.data, from.size);
 	}
@@ -317,8 +310,8 @@ static bool feed_parts_read_page(const struct sh_feed *feed, struct sh_feed_part
 	if (!pr_page_read(rt_bytes_of(part->bytes, part->size), &part->page)) {
 		return false;
 	}
-	char *position = strndup((const char *)part->page.position.data, part->page.position.size);
-	RT_ASSERT(position != NULL);
+	char *position =
+		RT_MUST(strndup((const char *)part->page.position.data, part->page.position.size));
 	bool good = pr_position_parse_marked(position, part->upto, part->marks, count);
 	free(position);
 	return good;

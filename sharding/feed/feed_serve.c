@@ -19,8 +19,7 @@ static rt_err send_answer(struct sh_feed *feed, uint64_t to, const struct pr_ans
 {
 	const struct sh_wire *wire = feed->options.wire;
 	size_t size = pr_answer_size(out);
-	uint8_t *frame = malloc(size + 1);
-	RT_ASSERT(frame != NULL);
+	uint8_t *frame = RT_MUST(malloc(size + 1));
 	frame[0] = SH_FRAME_PAGES;
 	pr_answer_put(frame + 1, out);
 	rt_err err = wire->send(wire->arg, to, SH_LANE_CALL, rt_bytes_of(frame, size + 1));
@@ -59,8 +58,7 @@ void sh_feed_serve(struct sh_feed *feed, uint64_t from, struct rt_bytes batch)
 			feed_serve_answer(feed, from, &out);
 			continue;
 		}
-		struct served *served = malloc(sizeof(*served) + in.payload.size);
-		RT_ASSERT(served != NULL);
+		struct served *served = RT_MUST(malloc(sizeof(*served) + in.payload.size));
 		*served = (struct served){.feed = feed, .from = from};
 		if (in.payload.size > 0) {
 			memcpy(served->payload, in.payload.data, in.payload.size);

@@ -40,8 +40,7 @@ static void link_up(struct sh_feed_request *request)
 						     : filter->type;
 	if (request->links == NULL) {
 		uint32_t most = key.size > 0 || filter->every ? 1 : filter->count;
-		request->links = calloc(most, sizeof(*request->links));
-		RT_ASSERT(request->links != NULL);
+		request->links = RT_MUST(calloc(most, sizeof(*request->links)));
 	}
 	if (key.size > 0) {
 		add_link(request, feed_wait_list_of(feed, key));

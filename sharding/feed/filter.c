@@ -17,8 +17,7 @@ static struct rt_bytes filter_join(const char *type, const char *id)
 {
 	size_t type_size = strlen(type);
 	size_t id_size = strlen(id);
-	uint8_t *own = malloc(type_size + 1 + id_size);
-	RT_ASSERT(own != NULL);
+	uint8_t *own = RT_MUST(malloc(type_size + 1 + id_size));
 	memcpy(own, type, type_size);
 	own[type_size] = '|';
 	memcpy(own + type_size + 1, id, id_size);

@@ -82,8 +82,7 @@ static void join_pack(struct sh_joining *joining, const char *key, const char *n
 	join.key = (char *)(uintptr_t)key; /* protobuf-c only reads it */
 	join.name = (char *)(uintptr_t)name;
 	joining->payload_size = troupe__cluster__join__get_packed_size(&join);
-	joining->payload = malloc(joining->payload_size + 1);
-	RT_ASSERT(joining->payload != NULL);
+	joining->payload = RT_MUST(malloc(joining->payload_size + 1));
 	troupe__cluster__join__pack(&join, joining->payload);
 }
 
@@ -92,8 +91,7 @@ rt_err sh_joining_begin(const char *urls, const char *key, const char *name,
 {
 	char why[256] = "";
 	const struct troupe_client_options options = {.url = urls};
-	struct sh_joining *joining = calloc(1, sizeof(*joining));
-	RT_ASSERT(joining != NULL);
+	struct sh_joining *joining = RT_MUST(calloc(1, sizeof(*joining)));
 	uv_mutex_init(&joining->lock);
 	join_pack(joining, key, name);
 	joining->client = troupe_client_open(&options, why, sizeof(why));

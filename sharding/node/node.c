@@ -92,8 +92,7 @@ static void store_failed(void *arg, rt_err err)
 	ps_store_stats(node->store, &stats);
 	rt_log(RT_LOG_ERROR, "node", "the store failed (%s): %s", rt_err_text(err), stats.failure);
 	for (uint32_t i = 0; i < node->worker_count; i++) {
-		struct rt_post *post = calloc(1, sizeof(*post));
-		RT_ASSERT(post != NULL);
+		struct rt_post *post = RT_MUST(calloc(1, sizeof(*post)));
 		*post = (struct rt_post){.run = drop_region};
 		rt_worker_post_always(rt_system_worker(node->system, i), post);
 	}
@@ -268,8 +267,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 
 static void open_processes(struct sh_node *node)
 {
-	node->processes = calloc(node->worker_count, sizeof(struct ac_processes *));
-	RT_ASSERT(node->processes != NULL);
+	node->processes = RT_MUST(calloc(node->worker_count, sizeof(struct ac_processes *)));
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		const struct ac_processes_options options = {.registry = node->registry,
 			.worker = rt_system_worker(node->system, i),

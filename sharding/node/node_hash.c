@@ -141,13 +141,11 @@ static void hash_begin(struct rt_worker *worker, struct rt_post *post)
 
 void sh_node_answer_hash(struct sh_node *node, struct ac_call *call)
 {
-	struct hash_walk *walk = calloc(1, sizeof(*walk));
-	RT_ASSERT(walk != NULL);
+	struct hash_walk *walk = RT_MUST(calloc(1, sizeof(*walk)));
 	walk->node = node;
 	walk->call = call;
 	walk->group_count = node->shard_count + 1;
-	walk->upto = calloc(walk->group_count, sizeof(*walk->upto));
-	RT_ASSERT(walk->upto != NULL);
+	walk->upto = RT_MUST(calloc(walk->group_count, sizeof(*walk->upto)));
 	walk->begin.run = hash_begin;
 	rt_worker_post_always(rt_system_worker(node->system, 0), &walk->begin);
 }

@@ -156,8 +156,7 @@ static void status_begin(struct status_walk *walk)
 
 void sh_node_answer_status(struct sh_node *node, struct ac_call *call)
 {
-	struct status_walk *walk = calloc(1, sizeof(*walk));
-	RT_ASSERT(walk != NULL);
+	struct status_walk *walk = RT_MUST(calloc(1, sizeof(*walk)));
 	walk->node = node;
 	walk->call = call;
 	status_begin(walk);

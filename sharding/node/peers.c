@@ -128,8 +128,7 @@ static void on_receive(void *arg, struct sh_frame *frame)
 		if ((workers >> i & 1) == 0) {
 			continue;
 		}
-		struct parcel *parcel = malloc(sizeof(*parcel));
-		RT_ASSERT(parcel != NULL);
+		struct parcel *parcel = RT_MUST(malloc(sizeof(*parcel)));
 		*parcel =
 			(struct parcel){.post.run = peers_deliver, .peers = peers, .frame = frame};
 		if (frame->lane == SH_LANE_RAFT) {
@@ -184,8 +183,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	peers->refused_since_ms = up ? 0 : peers->refused_since_ms;
 	uv_mutex_unlock(&peers->lock);
 	for (uint32_t i = 0; i < rt_system_worker_count(system); i++) {
-		struct news *news = malloc(sizeof(*news));
-		RT_ASSERT(news != NULL);
+		struct news *news = RT_MUST(malloc(sizeof(*news)));
 		*news = (struct news){
 			.post.run = peers_tell, .peers = peers, .node = node, .up = up};
 		rt_worker_post_always(rt_system_worker(system, i), &news->post);
@@ -224,8 +222,7 @@ static void peers_dial(struct rt_worker *worker, struct rt_post *post)
 
 static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 {
-	struct dial *later = malloc(sizeof(*later));
-	RT_ASSERT(later != NULL);
+	struct dial *later = RT_MUST(malloc(sizeof(*later)));
 	*later = (struct dial){.post.run = peers_dial, .peers = peers, .node = node};
 	snprintf(later->url, sizeof(later->url), "%s", url);
 	rt_worker_post_always(rt_system_worker(peers->options.system, 0), &later->post);

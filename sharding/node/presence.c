@@ -29,8 +29,7 @@ struct sh_presences {
 uint8_t *sh_presence_pack(const Troupe__Cluster__Presence *presence, size_t *size)
 {
 	*size = troupe__cluster__presence__get_packed_size(presence);
-	uint8_t *packed = malloc(*size + 1);
-	RT_ASSERT(packed != NULL);
+	uint8_t *packed = RT_MUST(malloc(*size + 1));
 	troupe__cluster__presence__pack(presence, packed);
 	return packed;
 }
@@ -93,9 +92,8 @@ static rt_err presence_add(struct sh_presences *presences, const char *url, stru
 
 rt_err sh_presences_open(const char *urls, struct sh_presences **out, struct rt_errinfo *info)
 {
-	struct sh_presences *presences = calloc(1, sizeof(*presences));
-	char *copy = strdup(urls);
-	RT_ASSERT(presences != NULL && copy != NULL);
+	struct sh_presences *presences = RT_MUST(calloc(1, sizeof(*presences)));
+	char *copy = RT_MUST(strdup(urls));
 	uv_mutex_init(&presences->lock);
 	rt_err err = RT_OK;
 	for (char *rest = copy; err == RT_OK && rest != NULL;) {

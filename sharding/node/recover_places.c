@@ -22,9 +22,8 @@ static struct sh_place_of *recover_places_find(struct sh_places *places, struct 
 			return &places->at[i];
 		}
 	}
-	uint8_t *copy = malloc(pid.size);
-	uint64_t *offsets = calloc(places->shard_count, sizeof(*offsets));
-	RT_ASSERT(copy != NULL && offsets != NULL);
+	uint8_t *copy = RT_MUST(malloc(pid.size));
+	uint64_t *offsets = RT_MUST(calloc(places->shard_count, sizeof(*offsets)));
 	RT_ARRAY_GROW(places->at, places->cap, places->count + 1);
 	memcpy(copy, pid.data, pid.size);
 	places->at[places->count] =
@@ -52,8 +51,7 @@ static void take_reached(
 
 static void recover_places_add_parting(struct sh_place_of *place, struct rt_bytes payload)
 {
-	uint8_t *copy = malloc(payload.size + 1);
-	RT_ASSERT(copy != NULL);
+	uint8_t *copy = RT_MUST(malloc(payload.size + 1));
 	RT_ARRAY_GROW(place->partings, place->parting_cap, place->parting_count + 1);
 	if (payload.size > 0) {
 		memcpy(copy, payload.data, payload.size);
@@ -117,8 +115,7 @@ void sh_places_done(struct sh_places *places)
 static struct rt_bytes recover_places_pack(const ProtobufCMessage *message)
 {
 	size_t size = protobuf_c_message_get_packed_size(message);
-	uint8_t *bytes = malloc(size + 1);
-	RT_ASSERT(bytes != NULL);
+	uint8_t *bytes = RT_MUST(malloc(size + 1));
 	return rt_bytes_of(bytes, protobuf_c_message_pack(message, bytes));
 }
 
@@ -126,9 +123,8 @@ static struct rt_bytes pack_reached(
 	const struct sh_places *places, const struct sh_place_of *place, const uint64_t *last)
 {
 	Troupe__Process__Reached reached = TROUPE__PROCESS__REACHED__INIT;
-	reached.shards = calloc(places->shard_count, sizeof(*reached.shards));
-	reached.offsets = calloc(places->shard_count, sizeof(*reached.offsets));
-	RT_ASSERT(reached.shards != NULL && reached.offsets != NULL);
+	reached.shards = RT_MUST(calloc(places->shard_count, sizeof(*reached.shards)));
+	reached.offsets = RT_MUST(calloc(places->shard_count, sizeof(*reached.offsets)));
 	for (uint32_t i = 0; i < places->shard_count; i++) {
 		uint64_t offset = place->offsets[i] < last[i] ? place->offsets[i] : last[i];
 		if (offset > 0) {
@@ -153,8 +149,7 @@ struct rt_bytes sh_places_record(
 	struct rt_bytes reached = pack_reached(places, place, last);
 	recover_places_add_parting(place, now);
 	uint32_t count = place->parting_count + 1;
-	struct ps_event_out *events = calloc(count, sizeof(*events));
-	RT_ASSERT(events != NULL);
+	struct ps_event_out *events = RT_MUST(calloc(count, sizeof(*events)));
 	events[0] = (struct ps_event_out){
 		.manifest = rt_bytes_str(REACHED), .version = 1, .payload = reached};
 	for (uint32_t i = 1; i < count; i++) {
@@ -168,8 +163,7 @@ struct rt_bytes sh_places_record(
 		.pid = place->pid,
 		.first_seq = 1,
 		.event_count = count};
-	uint8_t *bytes = malloc(ps_record_size(&record, events));
-	RT_ASSERT(bytes != NULL);
+	uint8_t *bytes = RT_MUST(malloc(ps_record_size(&record, events)));
 	size_t size = (size_t)(ps_record_encode(bytes, &record, events) - bytes);
 	free(events);
 	rt_bytes_free(reached);

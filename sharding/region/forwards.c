@@ -138,8 +138,7 @@ static void forwards_copy_answer(struct ac_call *call, const struct pr_answer *f
 		ac_call_payload(call, from->payload);
 	} else {
 		size_t size = from->payload.size + from->error.size;
-		uint8_t *bytes = malloc(size);
-		RT_ASSERT(bytes != NULL);
+		uint8_t *bytes = RT_MUST(malloc(size));
 		if (from->payload.size > 0) {
 			memcpy(bytes, from->payload.data, from->payload.size);
 		}

@@ -42,8 +42,7 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 {
 	size_t size = in->type.size + in->id.size + in->name.size + in->payload.size +
 		      in->command_id.size + in->depends_on.size;
-	struct remote *remote = malloc(sizeof(*remote) + size);
-	RT_ASSERT(remote != NULL);
+	struct remote *remote = RT_MUST(malloc(sizeof(*remote) + size));
 	*remote = (struct remote){.region = region, .from = from};
 	uint8_t *at = remote->bytes;
 	struct ac_call *call = &remote->call;

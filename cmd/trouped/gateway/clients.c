@@ -35,8 +35,7 @@ void td_server_on_connection(void *arg, struct MHD_Connection *connection, void 
 	struct td_gateway *gateway = arg;
 	struct td_client *client = *context;
 	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-		client = calloc(1, sizeof(*client));
-		RT_ASSERT(client != NULL);
+		client = RT_MUST(calloc(1, sizeof(*client)));
 		client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)
 				     ->connect_fd;
 		client->since_ms = clients_now_ms(); /* all that comes is of a header */

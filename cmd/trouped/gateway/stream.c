@@ -66,9 +66,8 @@ static void sse_fetch(struct td_request *request)
 	size_t size = troupe__read_feed__get_packed_size(&read);
 	if (size > stream->payload_cap) {
 		free(stream->payload);
-		stream->payload = malloc(size);
+		stream->payload = RT_MUST(malloc(size));
 		stream->payload_cap = size;
-		RT_ASSERT(stream->payload != NULL);
 	}
 	troupe__read_feed__pack(&read, stream->payload);
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
@@ -103,8 +102,7 @@ void td_stream_start(struct td_request *request, const char *position)
 		stream_put_off(request, "");
 		return;
 	}
-	request->stream = calloc(1, sizeof(*request->stream));
-	RT_ASSERT(request->stream != NULL);
+	request->stream = RT_MUST(calloc(1, sizeof(*request->stream)));
 	gateway->streams++;
 	position = position == NULL ? "end" : position[0] == '\0' ? "f1." : position;
 	bool moved = move_to(request->stream, rt_bytes_str(position));

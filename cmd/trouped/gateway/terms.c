@@ -20,8 +20,7 @@ static void terms_hash_key(struct td_request *request, const char *method, const
 	const char *key, uint64_t words[2])
 {
 	size_t size = sizeof(*words) + strlen(method) + strlen(path) + strlen(key) + 3;
-	char *text = rt_arena_alloc(&request->arena, size);
-	RT_ASSERT(text != NULL);
+	char *text = RT_MUST(rt_arena_alloc(&request->arena, size));
 	memset(text, 0, sizeof(*words));
 	snprintf(text + sizeof(*words), size - sizeof(*words), "%s %s %s", method, path, key);
 	words[0] = rt_hash(text, size);

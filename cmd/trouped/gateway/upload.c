@@ -132,8 +132,7 @@ void td_files_begin(struct td_request *request)
 		td_request_fail(request, 503, "too many files are being sent");
 		return;
 	}
-	struct td_files *files = calloc(1, sizeof(*files));
-	RT_ASSERT(files != NULL);
+	struct td_files *files = RT_MUST(calloc(1, sizeof(*files)));
 	request->body.files = files;
 	gateway->uploads++;
 	files->request = request;
