@@ -43,6 +43,16 @@ typedef enum rt_err {
 	RT_ERR_COUNT
 } rt_err;
 
+/* Returns the error of `call` from the function that it stands in. Only where that function holds
+ * nothing that it has to release. */
+#define RT_TRY(call)                            \
+	do {                                    \
+		const rt_err rt_tried = (call); \
+		if (rt_tried != RT_OK) {        \
+			return rt_tried;        \
+		}                               \
+	} while (0)
+
 #define RT_ERRINFO_TEXT 512
 
 struct rt_errinfo {
