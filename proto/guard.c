@@ -126,3 +126,12 @@ rt_err pr_guard_check(const ProtobufCMessageDescriptor *descriptor, struct rt_by
 	struct scan scan = {.start = bytes.data, .info = info};
 	return check_message(&scan, descriptor, bytes);
 }
+
+void *pr_guard_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
+	struct rt_bytes bytes)
+{
+	if (pr_guard_check(descriptor, bytes, NULL) != RT_OK) {
+		return NULL;
+	}
+	return protobuf_c_message_unpack(descriptor, allocator, bytes.size, bytes.data);
+}

@@ -6,7 +6,7 @@
  * bounded stack and memory.
  *
  * Threads:  any.
- * Blocking: never. Nothing is allocated.
+ * Blocking: never. The check allocates nothing.
  */
 #ifndef PROTO_GUARD_H
 #define PROTO_GUARD_H
@@ -24,6 +24,11 @@
  * field path and the byte position. */
 RT_NODISCARD rt_err pr_guard_check(const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes bytes, struct rt_errinfo *info);
+
+/* The message in bytes that pass the check; NULL: they do not, or there is no memory. Without an
+ * allocator the caller frees it with protobuf_c_message_free_unpacked, which takes NULL too. */
+void *pr_guard_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
+	struct rt_bytes bytes);
 
 /* How a field of that type is sent: enum pr_wire of field.h. */
 uint32_t pr_guard_wire(ProtobufCType type);

@@ -430,11 +430,9 @@ static void stream_start(struct ac_waiter *waiter)
 
 static const char *read_events_request(struct ac_waiter *waiter)
 {
-	Troupe__ReadEvents *request = NULL;
 	struct rt_bytes payload = waiter->call->in.payload;
-	if (pr_guard_check(&troupe__read_events__descriptor, payload, NULL) == RT_OK) {
-		request = troupe__read_events__unpack(NULL, payload.size, payload.data);
-	}
+	Troupe__ReadEvents *request =
+		pr_guard_unpack(&troupe__read_events__descriptor, NULL, payload);
 	if (request == NULL) {
 		return "payload is not a ReadEvents";
 	}
@@ -454,11 +452,9 @@ static const char *read_state_request(struct ac_waiter *waiter)
 	if (aggregate->save == NULL) {
 		return "this aggregate has no snapshot message, so its state cannot be shown";
 	}
-	Troupe__ReadState *request = NULL;
 	struct rt_bytes payload = waiter->call->in.payload;
-	if (pr_guard_check(&troupe__read_state__descriptor, payload, NULL) == RT_OK) {
-		request = troupe__read_state__unpack(NULL, payload.size, payload.data);
-	}
+	Troupe__ReadState *request =
+		pr_guard_unpack(&troupe__read_state__descriptor, NULL, payload);
 	if (request == NULL) {
 		return "payload is not a ReadState";
 	}

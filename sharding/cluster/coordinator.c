@@ -191,10 +191,8 @@ static void coordinator_found(struct sh_coordinator *coordinator)
 
 static void take_state(struct sh_coordinator *coordinator, uint64_t seq, struct rt_bytes payload)
 {
-	Troupe__Cluster__ClusterState *state = NULL;
-	if (pr_guard_check(&troupe__cluster__cluster_state__descriptor, payload, NULL) == RT_OK) {
-		state = troupe__cluster__cluster_state__unpack(NULL, payload.size, payload.data);
-	}
+	Troupe__Cluster__ClusterState *state =
+		pr_guard_unpack(&troupe__cluster__cluster_state__descriptor, NULL, payload);
 	if (state == NULL || !sh_cluster_valid(state) ||
 		(coordinator->state != NULL &&
 			state->shard_count != coordinator->state->shard_count) ||

@@ -36,10 +36,8 @@ uint8_t *sh_presence_pack(const Troupe__Cluster__Presence *presence, size_t *siz
 
 static bool read_answer(struct rt_bytes bytes, struct sh_presence *out)
 {
-	Troupe__Cluster__Presence *said = NULL;
-	if (pr_guard_check(&troupe__cluster__presence__descriptor, bytes, NULL) == RT_OK) {
-		said = troupe__cluster__presence__unpack(NULL, bytes.size, bytes.data);
-	}
+	Troupe__Cluster__Presence *said =
+		pr_guard_unpack(&troupe__cluster__presence__descriptor, NULL, bytes);
 	if (said == NULL) {
 		return false;
 	}

@@ -68,10 +68,8 @@ static void report_keep(struct sh_region *region, struct rt_bytes packed)
 
 void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 {
-	Troupe__Cluster__ClusterTable *table = NULL;
-	if (pr_guard_check(&troupe__cluster__cluster_table__descriptor, packed, NULL) == RT_OK) {
-		table = troupe__cluster__cluster_table__unpack(NULL, packed.size, packed.data);
-	}
+	Troupe__Cluster__ClusterTable *table =
+		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
 	if (table == NULL || !report_makes_sense(region, table) ||
 		!report_is_newer(region, table)) {
 		if (table != NULL) {

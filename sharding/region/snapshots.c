@@ -128,10 +128,7 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body)
 {
 	const ProtobufCMessageDescriptor *type = &troupe__cluster__entity_snapshots__descriptor;
-	Troupe__Cluster__EntitySnapshots *message = NULL;
-	if (pr_guard_check(type, body, NULL) == RT_OK) {
-		message = troupe__cluster__entity_snapshots__unpack(NULL, body.size, body.data);
-	}
+	Troupe__Cluster__EntitySnapshots *message = pr_guard_unpack(type, NULL, body);
 	for (size_t i = 0; message != NULL && i < message->n_list; i++) {
 		snapshots_take(region, message->list[i]);
 	}

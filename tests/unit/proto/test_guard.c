@@ -36,6 +36,19 @@ static void refuses_a_nesting_bomb(void **state)
 	assert_err(pr_guard_check(node, chain(buffer, sizeof(buffer), 15000), NULL), RT_E_TOOLARGE);
 }
 
+/* protobuf-c alone would take both. */
+static void unpacks_only_what_passes(void **state)
+{
+	(void)state;
+	uint8_t buffer[256];
+	Kinds__Node *root =
+		pr_guard_unpack(node, NULL, chain(buffer, sizeof(buffer), PR_DEPTH_MAX));
+	assert_non_null(root);
+	assert_non_null(root->child);
+	kinds__node__free_unpacked(root, NULL);
+	assert_null(pr_guard_unpack(node, NULL, chain(buffer, sizeof(buffer), PR_DEPTH_MAX + 1)));
+}
+
 static void refuses_a_megabyte_of_empty_messages(void **state)
 {
 	(void)state;
@@ -138,6 +151,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(refuses_a_nesting_bomb),
+		cmocka_unit_test(unpacks_only_what_passes),
 		cmocka_unit_test(refuses_a_megabyte_of_empty_messages),
 		cmocka_unit_test(counts_fields_across_levels),
 		cmocka_unit_test(names_the_field_and_the_place),
