@@ -127,11 +127,6 @@ static void fail_read(struct ac_waiter *waiter)
 	stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, waiter->read.load.info.text);
 }
 
-static uint64_t stream_now_ms(void)
-{
-	return rt_clock_now_ns() / 1000000;
-}
-
 static void events_read(struct ac_read *read)
 {
 	struct ac_waiter *waiter = (struct ac_waiter *)read;
@@ -165,7 +160,7 @@ static void events_read(struct ac_read *read)
 		return;
 	}
 	waiter->page.more = !room;
-	uint64_t waited = stream_now_ms() - waiter->started_ms;
+	uint64_t waited = rt_clock_now_ms() - waiter->started_ms;
 	if (waiter->page.count > 0 || waited >= waiter->wait_ms || waiter->stale) {
 		finish_events(waiter);
 	} else if (waiter->wake) {
@@ -498,7 +493,7 @@ void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct a
 	waiter->shard = shard;
 	waiter->type = type;
 	waiter->call = call;
-	waiter->started_ms = stream_now_ms();
+	waiter->started_ms = rt_clock_now_ms();
 	rt_timer_init(&waiter->timer, stream_time_is_up);
 	waiter->stale = !shard->leading;
 	LIST_INSERT_HEAD(&shard->waiters, waiter, place);

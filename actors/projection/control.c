@@ -7,7 +7,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define MS         UINT64_C(1000000)
 #define EXCLUDE_MS 30000u
 #define AGAIN_MS   100u
 
@@ -268,7 +267,7 @@ static const struct verb *find_verb(const char *name)
  * shards. */
 static rt_err tell_until(struct ac_projection_runner *runner, struct ac_projection_verb_mail *mail)
 {
-	uint64_t until = rt_clock_now_ns() + EXCLUDE_MS * MS;
+	uint64_t until = rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS;
 	for (;;) {
 		mail->mail.info.text[0] = '\0';
 		rt_err err = ac_projection_runner_tell(runner, &mail->mail);
@@ -276,7 +275,7 @@ static rt_err tell_until(struct ac_projection_runner *runner, struct ac_projecti
 			return err;
 		}
 		uv_mutex_lock(&runner->lock);
-		uv_cond_timedwait(&runner->news, &runner->lock, AGAIN_MS * MS);
+		uv_cond_timedwait(&runner->news, &runner->lock, AGAIN_MS * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
 	}
 }
@@ -286,7 +285,7 @@ static rt_err prepare_reset(struct ac_projection_verb_mail *mail, struct rt_erri
 	const struct ac_projection_order *order = mail->order;
 	uint32_t count = 0;
 	rt_err err = ac_projection_runner_shards(
-		order->runner, rt_clock_now_ns() + EXCLUDE_MS * MS, &count, info);
+		order->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info);
 	if (err != RT_OK) {
 		return err;
 	}

@@ -10,7 +10,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define MS             UINT64_C(1000000)
 #define POLL_MS        5000u
 #define POLL_BEHIND_MS 20u
 #define PAGE           (512u << 10)
@@ -86,7 +85,8 @@ static void model_publish(struct ac_model *model, uint64_t applied)
 		standing->caught_up = true;
 		rt_log(RT_LOG_INFO, "model", "%s: caught up with %llu events in %llu ms",
 			model->options.model->name, (unsigned long long)standing->applied,
-			(unsigned long long)((rt_clock_now_ns() - standing->started_ns) / MS));
+			(unsigned long long)((rt_clock_now_ns() - standing->started_ns) /
+					     RT_NS_PER_MS));
 	}
 	if (page->count > 0) {
 		standing->newest_ms = page->events[page->count - 1].time_ms;
@@ -117,7 +117,7 @@ static void model_trouble(struct ac_model *model, const char *error)
 {
 	uint32_t next = model->backoff_ms * 2;
 	model->backoff_ms = next == 0 ? BACKOFF_MS : next > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : next;
-	model->retry_ns = rt_clock_now_ns() + model->backoff_ms * MS;
+	model->retry_ns = rt_clock_now_ns() + model->backoff_ms * RT_NS_PER_MS;
 	uv_mutex_lock(&model->lock);
 	model->standing.feed_waits = true;
 	snprintf(model->standing.error, sizeof(model->standing.error), "%s", error);
@@ -295,7 +295,8 @@ static bool model_begin(struct ac_model *model)
 		uv_mutex_lock(&model->lock);
 		closing = model->closing;
 		if (!closing) {
-			uv_cond_timedwait(&model->bell, &model->lock, model->backoff_ms * MS);
+			uv_cond_timedwait(
+				&model->bell, &model->lock, model->backoff_ms * RT_NS_PER_MS);
 		}
 		uv_mutex_unlock(&model->lock);
 	}

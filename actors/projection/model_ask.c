@@ -12,8 +12,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define MS UINT64_C(1000000)
-
 struct troupe_text {
 	struct pr_text *text;
 	struct ac_model *model;
@@ -80,7 +78,7 @@ static uint64_t lag_ms(const struct ac_model_standing *standing)
 	uint64_t now = rt_clock_wall_ms();
 	bool behind = standing->more || !standing->caught_up;
 	if (standing->newest_ms == 0) {
-		return behind ? (rt_clock_now_ns() - standing->started_ns) / MS : 0;
+		return behind ? (rt_clock_now_ns() - standing->started_ns) / RT_NS_PER_MS : 0;
 	}
 	return behind && now > standing->newest_ms ? now - standing->newest_ms : 0;
 }
@@ -267,7 +265,7 @@ rt_err ac_model_ask(struct ac_model *model, const struct ac_projection_question 
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	struct rt_bytes text = question->parameters;
-	uint64_t until_ns = rt_clock_now_ns() + question->timeout_ms * MS;
+	uint64_t until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS;
 	uint32_t query = 0;
 	rt_err err = find_query(model->options.model, question->query, &query, info);
 	if (err != RT_OK) {
@@ -368,7 +366,7 @@ void ac_model_status(
 	uv_mutex_lock(&model->lock);
 	if (known && model_ask_behind(standing, head, count) > 0) {
 		/* The events may all be of other types: then a look at the feed is enough. */
-		(void)look_until(model, head, rt_clock_now_ns() + 50 * MS, &info);
+		(void)look_until(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, &info);
 	}
 	(void)add_standing(model, known ? head : NULL, count, out);
 	double seconds = (double)(rt_clock_now_ns() - standing->started_ns) / 1e9;

@@ -12,7 +12,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define MS            UINT64_C(1000000)
 #define LOOK_MS       2u
 #define LOOK_MAX_MS   50u
 #define SHOWN         8u   /* shards that are behind */
@@ -109,7 +108,7 @@ static void give_reader(struct ac_projection_queries *queries, struct ps_view_re
 static uint32_t left_ms(uint64_t until_ns)
 {
 	uint64_t now = rt_clock_now_ns();
-	return now >= until_ns ? 0 : (uint32_t)((until_ns - now) / MS) + 1;
+	return now >= until_ns ? 0 : (uint32_t)((until_ns - now) / RT_NS_PER_MS) + 1;
 }
 
 /* ---- waiting for a position ---- */
@@ -203,8 +202,8 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 		}
 		ac_projection_runner_nudge(runner);
 		uint64_t left = until_ns - now;
-		if (wait->others && left > pause_ms * MS) {
-			left = pause_ms * MS;
+		if (wait->others && left > pause_ms * RT_NS_PER_MS) {
+			left = pause_ms * RT_NS_PER_MS;
 		}
 		uv_cond_timedwait(&runner->news, &runner->lock, left);
 		if (wait->others) {
@@ -233,8 +232,8 @@ static rt_err query_glance(
 	}
 	uv_mutex_unlock(&runner->lock);
 	if (!there && wait->others) {
-		rt_err err =
-			query_look(queries, rt_clock_now_ns() + GLANCE_MS * MS, wait->has, info);
+		rt_err err = query_look(
+			queries, rt_clock_now_ns() + GLANCE_MS * RT_NS_PER_MS, wait->has, info);
 		if (err != RT_OK && err != RT_E_AGAIN) { /* AGAIN: there is no view yet. */
 			return err;
 		}
@@ -496,7 +495,7 @@ static rt_err run_until(const struct asked *asked, struct pr_text *out, struct r
 			return err;
 		}
 		uv_mutex_lock(&runner->lock);
-		uv_cond_timedwait(&runner->news, &runner->lock, pause_ms * MS);
+		uv_cond_timedwait(&runner->news, &runner->lock, pause_ms * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
 		pause_ms = pause_ms * 2 > LOOK_MAX_MS ? LOOK_MAX_MS : pause_ms * 2;
 	}
@@ -508,7 +507,7 @@ rt_err ac_projection_queries_ask(struct ac_projection_queries *queries,
 	const struct troupe_projection *projection = queries->runner->options.projection;
 	struct asked asked = {.queries = queries,
 		.query = query_find(projection, question->query),
-		.until_ns = rt_clock_now_ns() + question->timeout_ms * MS};
+		.until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS};
 	if (asked.query == NULL) {
 		return no_query(projection, question->query, info);
 	}

@@ -8,7 +8,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define MS             UINT64_C(1000000)
 #define SHARE_EVERY_MS 2000u
 #define BACKOFF_MIN_MS 50u
 #define BACKOFF_MAX_MS 5000u
@@ -17,7 +16,7 @@
 /* ---- what others see ---- */
 static void runner_sample(struct ac_projection_standing *standing, uint64_t now_ns)
 {
-	if (now_ns - standing->sample_ns >= 1000 * MS) {
+	if (now_ns - standing->sample_ns >= 1000 * RT_NS_PER_MS) {
 		standing->before_ns = standing->sample_ns;
 		standing->before_applied = standing->sample_applied;
 		standing->sample_ns = now_ns;
@@ -95,7 +94,7 @@ static uint64_t next_try_ns(uint32_t *backoff_ms)
 	*backoff_ms = next < BACKOFF_MIN_MS   ? BACKOFF_MIN_MS
 		      : next > BACKOFF_MAX_MS ? BACKOFF_MAX_MS
 					      : next;
-	return rt_clock_now_ns() + *backoff_ms * MS;
+	return rt_clock_now_ns() + *backoff_ms * RT_NS_PER_MS;
 }
 
 void ac_projection_runner_fell_behind(struct ac_projection_runner *runner)
@@ -336,7 +335,7 @@ static void unlink_mail(struct ac_projection_runner *runner, struct ac_projectio
 rt_err ac_projection_runner_tell(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
-	uint64_t until = rt_clock_now_ns() + MAIL_MS * MS;
+	uint64_t until = rt_clock_now_ns() + MAIL_MS * RT_NS_PER_MS;
 	uv_mutex_lock(&runner->lock);
 	if (runner->closing) {
 		uv_mutex_unlock(&runner->lock);
@@ -356,8 +355,8 @@ rt_err ac_projection_runner_tell(
 				"the projection is busy: an event or the database takes long");
 			break;
 		}
-		uv_cond_timedwait(
-			&runner->news, &runner->lock, now < until ? until - now : 1000 * MS);
+		uv_cond_timedwait(&runner->news, &runner->lock,
+			now < until ? until - now : 1000 * RT_NS_PER_MS);
 	}
 	uv_mutex_unlock(&runner->lock);
 	return mail->err;
@@ -388,7 +387,7 @@ static void runner_turn(struct ac_projection_runner *runner)
 		ac_projection_runner_work(runner);
 		return;
 	}
-	uint64_t until = rt_clock_now_ns() + SHARE_EVERY_MS * MS;
+	uint64_t until = rt_clock_now_ns() + SHARE_EVERY_MS * RT_NS_PER_MS;
 	if (!runner->outdated && runner->share.renew_ns < until) {
 		until = runner->share.renew_ns;
 	}

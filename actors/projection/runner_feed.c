@@ -6,7 +6,6 @@
 #include "actors/projection/runner.h"
 #include "runtime/base/clock.h"
 
-#define MS               UINT64_C(1000000)
 #define POLL_MS          5000u
 #define POLL_BEHIND_MS   20u   /* while a shard or a caller waits for the feed's position */
 #define STORE_EVERY_MS   1000u /* offsets that only moved past events of other types */
@@ -119,7 +118,7 @@ static void look_at_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 		runner->feed.others_wait_ms = next < HELD_LOOK_MS       ? HELD_LOOK_MS
 					      : next > HELD_LOOK_MAX_MS ? HELD_LOOK_MAX_MS
 									: next;
-		runner->feed.others_ns = now_ns + runner->feed.others_wait_ms * MS;
+		runner->feed.others_ns = now_ns + runner->feed.others_wait_ms * RT_NS_PER_MS;
 	}
 	if (ac_projection_track_release(track) > 0) {
 		runner->feed.others_wait_ms = 0;
@@ -136,11 +135,13 @@ static void tell_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 	char text[sizeof(runner->standing.held)] = "";
 	for (uint32_t i = 0; track->held > 0 && i < track->count && text[0] == '\0'; i++) {
 		const struct ac_projection_hold *hold = &track->holds[i];
-		if (hold->held && now_ns - hold->since_ns >= HELD_BOUND_MS * MS) {
+		if (hold->held && now_ns - hold->since_ns >= HELD_BOUND_MS * RT_NS_PER_MS) {
 			snprintf(text, sizeof(text),
 				"shard %u waits since %llu s at offset %llu for events that its "
 				"command depends on",
-				i, (unsigned long long)((now_ns - hold->since_ns) / (1000 * MS)),
+				i,
+				(unsigned long long)((now_ns - hold->since_ns) /
+						     (1000 * RT_NS_PER_MS)),
 				(unsigned long long)hold->offset);
 		}
 	}
@@ -197,7 +198,7 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 	struct ac_projection_apply *apply = &runner->apply;
 	bool dirty = ac_projection_track_dirty(&apply->track);
 	bool store = (apply->open && !runner_feed_may_wait(runner)) ||
-		     (dirty && now >= runner->stored_ns + STORE_EVERY_MS * MS);
+		     (dirty && now >= runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS);
 	if (store && !ac_projection_runner_settle(runner)) {
 		return;
 	}
@@ -229,11 +230,11 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 			runner_feed_ask(runner, AC_PROJECTION_PEEK, 0);
 		}
 	}
-	if (dirty && until > runner->stored_ns + STORE_EVERY_MS * MS) {
-		until = runner->stored_ns + STORE_EVERY_MS * MS;
+	if (dirty && until > runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS) {
+		until = runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS;
 	}
-	if (apply->track.held > 0 && until > now + HELD_LOOK_MS * MS) {
-		until = now + HELD_LOOK_MS * MS;
+	if (apply->track.held > 0 && until > now + HELD_LOOK_MS * RT_NS_PER_MS) {
+		until = now + HELD_LOOK_MS * RT_NS_PER_MS;
 	}
 	ac_projection_runner_wait(runner, until, true);
 }
@@ -274,6 +275,6 @@ void ac_projection_runner_work(struct ac_projection_runner *runner)
 	} else {
 		ac_projection_runner_publish(runner);
 		ac_projection_runner_wait(
-			runner, rt_clock_now_ns() + runner->apply.retry_ms * MS, false);
+			runner, rt_clock_now_ns() + runner->apply.retry_ms * RT_NS_PER_MS, false);
 	}
 }

@@ -9,7 +9,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define MS         UINT64_C(1000000)
 #define WATCH_MS   2000u
 #define REBUILD_MS 10000u /* after a build that failed */
 
@@ -142,7 +141,7 @@ void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t un
 		return;
 	}
 	if (wants && !busy && now >= runner->watch_ns) {
-		runner->watch_ns = now + WATCH_MS * MS;
+		runner->watch_ns = now + WATCH_MS * RT_NS_PER_MS;
 		runner_history_ask(runner);
 	}
 	ac_projection_runner_wait(runner, until_ns, wants);
@@ -160,7 +159,7 @@ void ac_projection_runner_build_anew(struct ac_projection_runner *runner)
 	if (outdated) {
 		runner->rebuild.swapped_back = true; /* An outdated view is built by itself once. */
 	}
-	runner->rebuild.after_ns = now + REBUILD_MS * MS;
+	runner->rebuild.after_ns = now + REBUILD_MS * RT_NS_PER_MS;
 	if (ac_projection_runner_build(runner, &info) != RT_OK) {
 		ac_projection_runner_enter(runner, AC_PROJECTION_STOPPED, info.text);
 	}

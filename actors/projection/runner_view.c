@@ -8,7 +8,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define MS              UINT64_C(1000000)
 #define SHARE_TTL_MS    10000u
 #define SHARE_EVERY_MS  2000u
 #define SHARE_UNEVEN_MS 250u    /* while other instances have yet to give up shards */
@@ -68,7 +67,7 @@ bool ac_projection_runner_is_full(void *arg)
 	bool build = runner->live != NULL;
 	return apply->events >= (build ? BUILD_EVENTS : LIVE_EVENTS) ||
 	       apply->bytes >= BATCH_BYTES ||
-	       now - apply->opened_ns >= (build ? BUILD_AGE_MS : LIVE_AGE_MS) * MS ||
+	       now - apply->opened_ns >= (build ? BUILD_AGE_MS : LIVE_AGE_MS) * RT_NS_PER_MS ||
 	       now >= runner->share.renew_ns;
 }
 
@@ -263,7 +262,7 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	}
 	bool uneven = runner->share.leaving || mine < runner->shard_count / instances;
 	uint64_t now = rt_clock_now_ns();
-	runner->share.renew_ns = now + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * MS;
+	runner->share.renew_ns = now + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * RT_NS_PER_MS;
 	runner->stored_ns = now;
 	runner->restart = false;
 	ac_projection_runner_relieved(runner, true);
@@ -312,7 +311,7 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner)
 	}
 	bool uneven = runner->share.leaving || mine < track->count / instances;
 	runner->share.renew_ns =
-		rt_clock_now_ns() + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * MS;
+		rt_clock_now_ns() + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * RT_NS_PER_MS;
 	uv_mutex_lock(&runner->lock);
 	runner->standing.instances = instances;
 	uv_mutex_unlock(&runner->lock);
@@ -340,7 +339,8 @@ bool ac_projection_runner_prepare(struct ac_projection_runner *runner)
 	bool dead = runner->state == AC_PROJECTION_STOPPED && runner->view == NULL;
 	uint64_t now = rt_clock_now_ns();
 	if (dead || now < runner->retry_ns) {
-		ac_projection_runner_wait(runner, dead ? now + 1000 * MS : runner->retry_ns, false);
+		ac_projection_runner_wait(
+			runner, dead ? now + 1000 * RT_NS_PER_MS : runner->retry_ns, false);
 		return false;
 	}
 	if (!learn_shards(runner) || (runner->view == NULL && !runner_view_open(runner))) {

@@ -7,7 +7,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define MS       UINT64_C(1000000)
 #define NUDGE_MS 50u
 
 static const char *const state_names[] = {
@@ -58,7 +57,7 @@ static double status_rate(const struct ac_projection_standing *standing)
 	}
 	/* The last sample is old when nothing was applied for a while: the rate counts from
 	 * there. */
-	bool old = now - standing->sample_ns > 2000 * MS;
+	bool old = now - standing->sample_ns > 2000 * RT_NS_PER_MS;
 	uint64_t since = old ? standing->sample_ns : standing->before_ns;
 	uint64_t base = old ? standing->sample_applied : standing->before_applied;
 	return (double)(standing->applied - base) * 1e9 / (double)(now - since);
@@ -90,12 +89,12 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	/* An instance without shards is still opening the view. */
 	bool known = view->count > 0 && view->standing.instances > 0 && !view->standing.gone &&
 		     ac_projection_source_end(source, view->count, head, &info) == RT_OK;
-	uint64_t until = rt_clock_now_ns() + NUDGE_MS * MS;
+	uint64_t until = rt_clock_now_ns() + NUDGE_MS * RT_NS_PER_MS;
 	while (known && status_behind(view, head) > 0 &&
 		view->standing.state == AC_PROJECTION_RUNNING && rt_clock_now_ns() < until) {
 		uv_mutex_lock(&runner->lock);
 		ac_projection_runner_nudge(runner);
-		uv_cond_timedwait(&runner->news, &runner->lock, NUDGE_MS * MS / 5);
+		uv_cond_timedwait(&runner->news, &runner->lock, NUDGE_MS * RT_NS_PER_MS / 5);
 		uv_mutex_unlock(&runner->lock);
 		status_forget(view);
 		status_look(runner, view);

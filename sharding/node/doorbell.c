@@ -57,10 +57,9 @@ static void doorbell_refuse(int fd)
 
 bool sh_doorbell_wait(int socket, uint32_t for_ms, struct sh_handshake *out)
 {
-	uint64_t end = rt_clock_now_ns() / 1000000 + for_ms;
+	uint64_t end = rt_clock_now_ms() + for_ms;
 	bool called = false;
-	for (uint64_t now = end - for_ms; !called && now <= end;
-		now = rt_clock_now_ns() / 1000000) {
+	for (uint64_t now = end - for_ms; !called && now <= end; now = rt_clock_now_ms()) {
 		int fd = doorbell_readable(socket, (uint32_t)(end - now))
 				 ? accept4(socket, NULL, NULL, SOCK_CLOEXEC)
 				 : -1;

@@ -19,11 +19,6 @@
 #define SAY_MS   10000u
 #define WHY_MAX  1024u
 
-static uint64_t newcomer_now_ms(void)
-{
-	return rt_clock_now_ns() / 1000000;
-}
-
 static bool newcomer_stopped(const struct sh_node *node)
 {
 	const struct sh_node_options *options = &node->options;
@@ -190,13 +185,13 @@ static void newcomer_say(struct sh_node *node, struct sh_presences *others)
 static rt_err wait_to_join(struct sh_node *node, struct sh_joining *joining,
 	struct sh_presences *others, Troupe__Cluster__Joined **joined, struct rt_errinfo *info)
 {
-	uint64_t began = newcomer_now_ms();
+	uint64_t began = rt_clock_now_ms();
 	uint64_t round_at = began;
 	uint64_t say_at = began + 1000;
 	struct sh_handshake caller;
 	rt_err err = RT_E_AGAIN;
 	while ((err = sh_joining_look(joining, joined, info)) == RT_E_AGAIN) {
-		uint64_t now = newcomer_now_ms();
+		uint64_t now = rt_clock_now_ms();
 		if (newcomer_stopped(node)) {
 			return RT_E_CLOSED;
 		}

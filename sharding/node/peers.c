@@ -271,7 +271,7 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 	if (peers_begins(why, SH_REFUSAL_OTHER) || peers_begins(why, SH_REFUSAL_NEW)) {
 		return; /* A stranger has that address now. The node may be back any time. */
 	}
-	uint64_t now_ms = rt_clock_now_ns() / 1000000u;
+	uint64_t now_ms = rt_clock_now_ms();
 	uv_mutex_lock(&peers->lock);
 	if (peers->refused_since_ms == 0) {
 		peers->refused_since_ms = now_ms;

@@ -28,11 +28,6 @@
 #define NEVER            UINT64_MAX
 #define EVENTS           64
 
-static uint64_t transport_now_ms(void)
-{
-	return rt_clock_now_ns() / 1000000;
-}
-
 void sh_transport_wake(struct sh_transport *transport)
 {
 	uint64_t one = 1;
@@ -85,7 +80,7 @@ static bool said_lately(
 	struct sh_transport *transport, uint64_t node, const char *text, uint64_t period_ms)
 {
 	uint64_t hash = rt_hash(text, strlen(text)) ^ rt_hash_mix(node);
-	uint64_t now = transport_now_ms();
+	uint64_t now = rt_clock_now_ms();
 	struct sh_note *note = &transport->notes[hash % SH_NOTES];
 	if (note->hash == hash && now < note->at + period_ms) {
 		return true;
@@ -338,7 +333,7 @@ static void transport_keep(void *arg)
 {
 	struct sh_transport *transport = arg;
 	struct epoll_event events[EVENTS];
-	uint64_t now = transport_now_ms();
+	uint64_t now = rt_clock_now_ms();
 	transport->changed = true;
 	(void)prctl(PR_SET_NAME, "sh-transport");
 	while (!atomic_load(&transport->stopping)) {
@@ -349,7 +344,7 @@ static void transport_keep(void *arg)
 		}
 		int count = epoll_wait(
 			transport->epoll, events, EVENTS, transport_patience(transport, now));
-		now = transport_now_ms();
+		now = rt_clock_now_ms();
 		for (int i = 0; i < count; i++) {
 			struct sh_watch *watch = events[i].data.ptr;
 			if (watch->fd >= 0) {

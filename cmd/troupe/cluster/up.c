@@ -232,11 +232,6 @@ static void up_pump(struct up *up, uint64_t wait_ms)
 	}
 }
 
-static uint64_t up_now_ms(void)
-{
-	return rt_clock_now_ns() / 1000000;
-}
-
 static size_t up_running(const struct up *up)
 {
 	size_t count = 0;
@@ -299,7 +294,7 @@ static rt_err start_node(struct up *up, struct up_node *node, struct rt_errinfo 
 /* Waits for all that were started. False: one has ended or takes too long, or we are to stop. */
 static bool wait_ready(struct up *up)
 {
-	uint64_t deadline = up_now_ms() + READY_WITHIN_MS;
+	uint64_t deadline = rt_clock_now_ms() + READY_WITHIN_MS;
 	for (;;) {
 		const struct up_node *missing = NULL;
 		for (size_t i = 0; i < up->count; i++) {
@@ -311,7 +306,7 @@ static bool wait_ready(struct up *up)
 				missing = node;
 			}
 		}
-		uint64_t now = up_now_ms();
+		uint64_t now = rt_clock_now_ms();
 		if (missing == NULL || up->stops > 0) {
 			return up->stops == 0;
 		}
@@ -403,7 +398,7 @@ static bool up_look(
 
 static bool wait_even(struct up *up, struct troupe_client *client, struct tr_view *view)
 {
-	uint64_t deadline = up_now_ms() + EVEN_WITHIN_MS;
+	uint64_t deadline = rt_clock_now_ms() + EVEN_WITHIN_MS;
 	char text[300] = "", last[300] = "";
 	while (up->stops == 0 && up_running(up) > 0) {
 		if (up_look(client, up->count, view, text, sizeof(text))) {
@@ -413,7 +408,7 @@ static bool wait_even(struct up *up, struct troupe_client *client, struct tr_vie
 			fprintf(stderr, "troupe: %s\n", text);
 			snprintf(last, sizeof(last), "%s", text);
 		}
-		if (up_now_ms() >= deadline) {
+		if (rt_clock_now_ms() >= deadline) {
 			fprintf(stderr, "troupe: the shards are not spread evenly after %u s\n",
 				EVEN_WITHIN_MS / 1000);
 			return view->root != NULL;
@@ -467,7 +462,7 @@ static void signal_all(const struct up *up, int number)
 /* All at once, then a limit; who is told a second time means it. */
 static void up_stop(struct up *up)
 {
-	uint64_t deadline = up_now_ms() + STOP_WITHIN_MS;
+	uint64_t deadline = rt_clock_now_ms() + STOP_WITHIN_MS;
 	unsigned stops = up->stops;
 	if (up_running(up) > 0) {
 		fprintf(stderr, "troupe: stopping %zu nodes\n", up_running(up));
@@ -475,7 +470,7 @@ static void up_stop(struct up *up)
 	up->stops += up->stops == 0 ? 1 : 0;
 	signal_all(up, SIGTERM);
 	while (up_running(up) > 0) {
-		uint64_t now = up_now_ms();
+		uint64_t now = rt_clock_now_ms();
 		if (up->stops > (stops == 0 ? 1 : stops) || now >= deadline) {
 			up->killed = true;
 			signal_all(up, SIGKILL);

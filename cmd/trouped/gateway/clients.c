@@ -15,11 +15,6 @@
 #define READING_MS 60000u
 #define ENDING_MS  1000u /* of each, once the gateway closes */
 
-static uint64_t clients_now_ms(void)
-{
-	return rt_clock_now_ns() / 1000000u;
-}
-
 void td_server_client(struct td_client *client, enum td_client_state state)
 {
 	client->state = state;
@@ -38,7 +33,7 @@ void td_server_on_connection(void *arg, struct MHD_Connection *connection, void 
 		client = RT_MUST(calloc(1, sizeof(*client)));
 		client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)
 				     ->connect_fd;
-		client->since_ms = clients_now_ms(); /* all that comes is of a header */
+		client->since_ms = rt_clock_now_ms(); /* all that comes is of a header */
 		client->next = gateway->clients;
 		client->at = &gateway->clients;
 		if (client->next != NULL) {
@@ -86,7 +81,7 @@ static uint64_t limit_ms(const struct td_gateway *gateway, const struct td_clien
 static void on_sweep(uv_timer_t *timer)
 {
 	struct td_gateway *gateway = timer->data;
-	uint64_t now = clients_now_ms();
+	uint64_t now = rt_clock_now_ms();
 	if (gateway->clients == NULL) {
 		uv_timer_stop(timer); /* an idle node sleeps */
 	}

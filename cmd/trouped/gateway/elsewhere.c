@@ -52,7 +52,7 @@ bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
 			in->kind != TROUPE__KIND__KIND_FEED)) {
 		return false;
 	}
-	uint64_t now_ms = rt_clock_now_ns() / 1000000u;
+	uint64_t now_ms = rt_clock_now_ms();
 	struct name type = elsewhere_name_of(in->type), id = elsewhere_name_of(in->id),
 		    name = elsewhere_name_of(in->name);
 	const struct troupe_call passed = {.kind = (enum troupe_kind)in->kind,

@@ -16,7 +16,7 @@
 
 static uint64_t silent_ms(const struct td_gateway *gateway)
 {
-	uint64_t now = rt_clock_now_ns() / 1000000u;
+	uint64_t now = rt_clock_now_ms();
 	return gateway->asked_ms == 0 || now < gateway->asked_ms ? 0 : now - gateway->asked_ms;
 }
 
@@ -185,8 +185,7 @@ void td_health_ready(struct td_request *request)
 	} else if (silent_ms(gateway) > SILENT_MS) {
 		respond_not(request, "a worker does not answer");
 	} else {
-		gateway->asked_ms =
-			gateway->asked_ms != 0 ? gateway->asked_ms : rt_clock_now_ns() / 1000000u;
+		gateway->asked_ms = gateway->asked_ms != 0 ? gateway->asked_ms : rt_clock_now_ms();
 		troupe_http_query(&request->http, "", "", "", NULL);
 		request->kind = TROUPE__KIND__KIND_STATUS;
 	}

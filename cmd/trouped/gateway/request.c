@@ -163,7 +163,7 @@ static enum MHD_Result request_respond(struct td_request *request)
 /* ---- steps ---- */
 void td_request_call(struct td_request *request, uint32_t within_ms)
 {
-	request->call.deadline_ms = rt_clock_now_ns() / 1000000u + within_ms;
+	request->call.deadline_ms = rt_clock_now_ms() + within_ms;
 	request->call.owner = request;
 	request->state = TD_CALLING;
 	td_server_call(request->gateway, &request->call);

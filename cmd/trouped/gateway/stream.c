@@ -181,7 +181,7 @@ static void put_id(struct td_request *request, const char *position)
 	pr_text_str(&http->text, "\n\n");
 	http->event_open = false;
 	request->stream->owes_id = false;
-	request->stream->id_ms = rt_clock_now_ns() / 1000000u;
+	request->stream->id_ms = rt_clock_now_ms();
 }
 
 /* A mark holds from one place to the next with the same; what lies between two different ones has
@@ -314,7 +314,7 @@ static void sse_begin(struct td_request *request)
 static void say_alive(struct td_request *request)
 {
 	struct td_stream *stream = request->stream;
-	if (rt_clock_now_ns() / 1000000u - stream->id_ms >= STREAM_WAIT_MS) {
+	if (rt_clock_now_ms() - stream->id_ms >= STREAM_WAIT_MS) {
 		put_id(request, stream->position);
 	} else {
 		pr_text_str(&request->http.text, ":\n\n");

@@ -255,7 +255,7 @@ static rt_err door_take_apart(struct td_door *door, struct rt_bytes body, struct
 	if (err != RT_OK) {
 		return err;
 	}
-	uint64_t now_ms = rt_clock_now_ns() / 1000000u;
+	uint64_t now_ms = rt_clock_now_ms();
 	struct pr_call in;
 	int more = 0;
 	while ((more = pr_batch_next(&body, &in)) == 1) {

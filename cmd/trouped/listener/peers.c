@@ -113,7 +113,7 @@ uint32_t td_peers_sweep(struct td_peers *peers, const uint64_t *living, size_t c
 
 static void listener_peers_sweep(struct td_peers *peers)
 {
-	uint64_t now_ms = rt_clock_now_ns() / 1000000u;
+	uint64_t now_ms = rt_clock_now_ms();
 	uint64_t last_ms = atomic_load(&peers->swept_ms);
 	if (now_ms < last_ms + SWEEP_EVERY_MS ||
 		!atomic_compare_exchange_strong(&peers->swept_ms, &last_ms, now_ms)) {

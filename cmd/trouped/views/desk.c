@@ -67,7 +67,7 @@ static void list_move(struct list *from, struct list *to)
 /* ---- serving ---- */
 static uint64_t desk_now_ms(void)
 {
-	return rt_clock_now_ns() / 1000000u;
+	return rt_clock_now_ms();
 }
 
 static void desk_look_again(struct td_desk *desk)

@@ -128,7 +128,7 @@ static enum td_served serve_order(void *arg, struct ac_call *call, bool late)
 /* Until the deadline; at least a moment, because a question that waited gets its chance. */
 static uint32_t time_left_ms(const struct ac_call *call)
 {
-	uint64_t now = rt_clock_now_ns() / 1000000u;
+	uint64_t now = rt_clock_now_ms();
 	uint64_t left = call->deadline_ms > now ? call->deadline_ms - now : 1;
 	return call->deadline_ms == 0 || left > QUERY_MS ? QUERY_MS : (uint32_t)left;
 }
