@@ -2,7 +2,6 @@
 persistence_PREFIX := ps|troupe
 persistence_SRCS := \
 	persistence/catchup.c \
-	persistence/checkpoint.c \
 	persistence/chunk.c \
 	persistence/db.c \
 	persistence/derived.c \

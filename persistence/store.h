@@ -94,9 +94,6 @@ RT_NODISCARD rt_err ps_store_append(struct ps_store *store, const struct ps_log_
 	size_t row_count, const struct ps_meta_row *meta, size_t meta_count,
 	struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info);
-/* Hard-linked copy that opens as a store of its own. */
-RT_NODISCARD rt_err ps_store_checkpoint(
-	struct ps_store *store, const char *dir, struct rt_errinfo *info);
 
 /* Reads records of one shard in order, from..upto inclusive. The visitor returns false to stop.
  * The bytes are borrowed for the call. RT_E_CORRUPT also when an offset is missing in between. */

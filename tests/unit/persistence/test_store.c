@@ -667,28 +667,6 @@ static void finds_records_that_contradict_each_other(void **state)
 	assert_int_equal(report.problems, 1);
 }
 
-static void a_checkpoint_is_a_store_of_its_own(void **state)
-{
-	struct world *world = *state;
-	world_open(world);
-	world_fill(world, 300);
-	char copy[80];
-	snprintf(copy, sizeof(copy), "%s.copy", world->dir);
-	struct rt_errinfo info = {0};
-	assert_err(ps_store_checkpoint(world->store, copy, &info), RT_OK);
-	assert_err(ps_store_checkpoint(world->store, copy, &info), RT_E_EXISTS);
-	world_fill(world, 50);
-	struct ps_store_options options = {.dir = copy};
-	struct ps_store *other = NULL;
-	assert_err(ps_store_open(&options, &other, &info), RT_OK);
-	assert_string_equal(ps_store_id(other), ps_store_id(world->store));
-	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
-		assert_int_equal(ps_store_last_offset(other, shard), 300);
-	}
-	ps_store_close(other);
-	assert_int_equal(world_readable(world, 0), 350);
-}
-
 static void the_tail_can_be_cut_and_written_again(void **state)
 {
 	struct world *world = *state;
@@ -735,7 +713,6 @@ int main(void)
 		TEST(makes_no_store_unless_told),
 		TEST(counts_what_is_stored),
 		TEST(finds_records_that_contradict_each_other),
-		TEST(a_checkpoint_is_a_store_of_its_own),
 		TEST(the_tail_can_be_cut_and_written_again),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
