@@ -278,16 +278,15 @@ static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items,
 	struct rt_errinfo *info)
 {
 	uint64_t end = chunk->store->shards[items[0]->shard].chunk_end;
-	rt_err err = RT_OK;
-	for (size_t i = 1; err == RT_OK && i < count && items[i]->offset <= end; i++) {
+	for (size_t i = 1; i < count && items[i]->offset <= end; i++) {
 		uint8_t key[PS_KEY_NAMED];
 		size_t size = ps_key_named(key, items[i]->shard,
 			rt_bytes_of(items[i]->bytes, items[i]->pid_size), items[i]->first_seq);
 		rocksdb_writebatch_delete_cf(chunk->batch, chunk->store->rocks.family[PS_INDEX],
 			(const char *)key, size);
-		err = chunk_added(chunk, info);
+		RT_TRY(chunk_added(chunk, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
@@ -305,13 +304,8 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 		size_t used = index_row(&items[i], count - i, value, &size);
 		size_t key_size = ps_key_named(key, first->shard,
 			rt_bytes_of(first->bytes, first->pid_size), first->first_seq);
-		rt_err err = put_index(chunk, key, key_size, rt_bytes_of(value, size), info);
-		if (err == RT_OK) {
-			err = drop_stale(chunk, &items[i], used, info);
-		}
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(put_index(chunk, key, key_size, rt_bytes_of(value, size), info));
+		RT_TRY(drop_stale(chunk, &items[i], used, info));
 		i += used;
 	}
 	return RT_OK;
@@ -455,21 +449,17 @@ static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 	if (chunk->start[chunk->store->log_count - 1] == 0) {
 		return RT_OK; /* only watermarks move, nothing is sorted */
 	}
-	rt_err err = write_dedupe(chunk, info);
-	if (err == RT_OK) {
-		err = write_tags(chunk, info);
-	}
-	if (err == RT_OK) {
-		err = write_open(chunk, info);
-	}
+	RT_TRY(write_dedupe(chunk, info));
+	RT_TRY(write_tags(chunk, info));
+	RT_TRY(write_open(chunk, info));
 	size_t begin = 0;
-	for (uint32_t shard = 0; err == RT_OK && shard < chunk->store->log_count; shard++) {
+	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
 		size_t end = chunk->start[shard];
 		qsort(&chunk->sorted[begin], end - begin, sizeof(*chunk->sorted), by_entity);
-		err = write_index(chunk, &chunk->sorted[begin], end - begin, info);
+		RT_TRY(write_index(chunk, &chunk->sorted[begin], end - begin, info));
 		begin = end;
 	}
-	return err == RT_OK ? flush_batch(chunk, info) : err;
+	return flush_batch(chunk, info);
 }
 
 static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)
@@ -477,18 +467,16 @@ static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)
 	struct ps_store *store = chunk->store;
 	forget_wiped(chunk);
 	sort_by_shard(chunk);
-	rt_err err = chunk_write_rows(chunk, info);
-	if (err == RT_OK) {
-		err = write_watermarks(chunk, info);
-	}
-	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
+	RT_TRY(chunk_write_rows(chunk, info));
+	RT_TRY(write_watermarks(chunk, info));
+	for (uint32_t shard = 0; shard < store->log_count; shard++) {
 		if (chunk->last[shard] != 0) {
 			/* Release: pairs with readers that look for the rows below it. */
 			atomic_store_explicit(&store->shards[shard].watermark, chunk->last[shard],
 				memory_order_release);
 		}
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info)

@@ -260,10 +260,7 @@ rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, uint64_t
 	struct rt_errinfo *info)
 {
 	store->rocks.cache = rocksdb_cache_create_lru(cache_bytes);
-	rt_err err = make_options(store, create, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(make_options(store, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();
 	rocksdb_writeoptions_disable_WAL(store->rocks.no_wal, 1);

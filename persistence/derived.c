@@ -118,10 +118,7 @@ static rt_err derived_walk_rows(struct index_walk *walk, struct ps_iter *iter)
 	for (; ps_iter_valid(iter); rocksdb_iter_next(iter->it)) {
 		struct rt_bytes key = ps_iter_key(iter);
 		uint64_t seq = ps_get_u64(key.data + key.size - 8);
-		rt_err err = walk_row(walk, seq, ps_iter_value(iter));
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(walk_row(walk, seq, ps_iter_value(iter)));
 	}
 	return RT_OK;
 }
@@ -311,16 +308,14 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 	return ps_iter_done(&iter, info, "scan dedupe");
 }
 
-/* Reads the record that a row points to. RT_E_NOTFOUND: it is of another command. */
+/* Reads the record that a row points to. RT_E_NOTFOUND: it is of another command, or was
+ * trimmed meanwhile. */
 static rt_err derived_take_record(struct ps_store *store, const struct ps_id *id, uint64_t offset,
 	struct ps_found *out, struct rt_errinfo *info)
 {
 	struct ps_record record;
-	rt_err err = ps_store_get(store, id->shard, offset, &out->record, info);
-	if (err != RT_OK) {
-		return err; /* not found: trimmed meanwhile */
-	}
-	err = ps_record_decode(out->record, &record);
+	RT_TRY(ps_store_get(store, id->shard, offset, &out->record, info));
+	rt_err err = ps_record_decode(out->record, &record);
 	if (err == RT_OK && rt_bytes_equal(record.command_id, id->bytes) &&
 		rt_bytes_equal(record.pid, id->pid)) {
 		out->offset = offset;
@@ -492,11 +487,11 @@ rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard, struct rt_b
 	const struct ps_snapshot *snapshot, struct rt_errinfo *info)
 {
 	RT_ASSERT(shard < store->log_count && pid.size > 0 && pid.size <= PS_PID_MAX);
-	rt_err err = ps_db_writable(store, info);
+	RT_TRY(ps_db_writable(store, info));
 	size_t size = SNAPSHOT_HEAD + snapshot->state.size;
-	uint8_t *value = err == RT_OK ? malloc(size) : NULL;
+	uint8_t *value = malloc(size);
 	if (value == NULL) {
-		return err != RT_OK ? err : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
 	uint8_t *at = ps_put_u64(value, snapshot->offset);
 	at = ps_put_u32(at, snapshot->version);
@@ -505,7 +500,8 @@ rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard, struct rt_b
 	size_t key_size = ps_key_named(key, shard, pid, ~snapshot->seq);
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	uint64_t newest = 0;
-	err = drop_older(store, &(struct ps_id){.shard = shard, .pid = pid}, batch, &newest, info);
+	rt_err err = drop_older(
+		store, &(struct ps_id){.shard = shard, .pid = pid}, batch, &newest, info);
 	rocksdb_writebatch_put_cf(batch, store->rocks.family[PS_SNAPSHOTS], (const char *)key,
 		key_size, (const char *)value, size);
 	char *message = NULL;

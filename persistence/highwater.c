@@ -189,9 +189,7 @@ static rt_err highwater_upgrade(struct ps_highwater *high, const char *id, struc
 	}
 	free(fresh);
 	free(dir);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(err);
 	highwater_close_file(high->file);
 	high->file = highwater_open_file(high->path, UV_FS_O_RDWR);
 	return high->file < 0 ? ps_file_failed(info, "open", high->path, high->file) : RT_OK;
@@ -203,10 +201,7 @@ static rt_err highwater_load(struct ps_highwater *high, const char *id, struct r
 	uint32_t count = high->log_count;
 	ssize_t code = highwater_transfer(high->file, &head, sizeof(head), 0, false);
 	if (code == 0) {
-		rt_err err = check_head(&head, high, id, info);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(check_head(&head, high, id, info));
 		count = head.log_count;
 		code = highwater_transfer(
 			high->file, high->pairs, count * sizeof(struct pair), HEAD_BYTES, false);
@@ -217,12 +212,12 @@ static rt_err highwater_load(struct ps_highwater *high, const char *id, struct r
 	if (code < 0) {
 		return ps_file_failed(info, "read", high->path, (int)code);
 	}
-	rt_err err = check_pairs(high, count, info);
-	if (err == RT_OK && count < high->log_count) {
+	RT_TRY(check_pairs(high, count, info));
+	if (count < high->log_count) {
 		high->pairs[count] = empty_pair(count);
-		err = highwater_upgrade(high, id, info);
+		RT_TRY(highwater_upgrade(high, id, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err ps_highwater_open(const char *path, const char *id, uint32_t log_count,

@@ -77,12 +77,11 @@ static rt_err get_batch(
 static rt_err get_all(
 	const struct batch *batch, const uint64_t *offsets, size_t count, take_fn *take, void *arg)
 {
-	rt_err err = RT_OK;
-	for (size_t at = 0; err == RT_OK && at < count; at += GET_BATCH) {
+	for (size_t at = 0; at < count; at += GET_BATCH) {
 		size_t some = count - at < GET_BATCH ? count - at : GET_BATCH;
-		err = get_batch(batch, offsets + at, some, take, arg);
+		RT_TRY(get_batch(batch, offsets + at, some, take, arg));
 	}
-	return err;
+	return RT_OK;
 }
 
 /* ---- an entity ---- */
@@ -290,9 +289,7 @@ static rt_err loading_walk_rows(struct walking *walking)
 			err = get_all(&walking->batch, found.at, found.count, walk_record, walking);
 		}
 		free(found.at);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(err);
 		if (found.count < INDEX_PAGE) {
 			walk->next = end + 1;
 		}
@@ -367,10 +364,7 @@ static rt_err scan_record(struct scanning *scanning, uint64_t offset, struct rt_
 		return not_a_record(&scanning->batch, offset);
 	}
 	if (match) {
-		rt_err err = ps_page_add(&scanning->page, offset, bytes);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(ps_page_add(&scanning->page, offset, bytes));
 	}
 	bool full =
 		scanning->page.used + scanning->page.count * RECORD_OVERHEAD >= scanning->max_bytes;

@@ -289,9 +289,7 @@ rt_err ps_log_finish_wipe(struct ps_store *store, rocksdb_writebatch_t *batch, u
 		return log_fail(
 			store, err, info); /* half deleted: the store has to be opened again */
 	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(err);
 	return end_wipe(store, batch, shard, info);
 }
 
@@ -324,11 +322,9 @@ static rt_err erase_rows(struct ps_store *store, rocksdb_writebatch_t *batch,
 	}
 	uint64_t below = run->first < end ? run->first : end;
 	uint64_t above = run->last + 1 > run->had_first ? run->last + 1 : run->had_first;
-	rt_err err = log_delete_rows(store, batch, run->shard, run->had_first, below, info);
-	if (err == RT_OK) {
-		err = log_delete_rows(store, batch, run->shard, above, end, info);
-	}
-	return err == RT_OK ? end_wipe(store, batch, run->shard, info) : err;
+	RT_TRY(log_delete_rows(store, batch, run->shard, run->had_first, below, info));
+	RT_TRY(log_delete_rows(store, batch, run->shard, above, end, info));
+	return end_wipe(store, batch, run->shard, info);
 }
 
 static void log_count_wipes(struct ps_store *store)
@@ -341,29 +337,22 @@ static void log_count_wipes(struct ps_store *store)
 	}
 }
 
-/* The batch is durable before the first row of the log is deleted. The indexer waits for `indexing`
- * meanwhile; then it finds another number of wipes, and drops what was staged before. */
+/* The batch is durable before the first row of the log is deleted. The caller holds `indexing`:
+ * the indexer waits, then finds another number of wipes, and drops what was staged before. */
 static rt_err write_wiping(struct ps_store *store, struct rt_errinfo *info)
 {
-	uv_mutex_lock(&store->indexing);
-	rt_err err = log_write_batch(store, store->writing.batch, info, "append");
-	if (err == RT_OK) {
-		err = sync_wal(store, info);
-	}
-	if (err == RT_OK) {
-		log_count_wipes(store);
-	}
-	for (uint32_t i = 0; err == RT_OK && i < store->writing.run_count; i++) {
+	RT_TRY(log_write_batch(store, store->writing.batch, info, "append"));
+	RT_TRY(sync_wal(store, info));
+	log_count_wipes(store);
+	for (uint32_t i = 0; i < store->writing.run_count; i++) {
 		const struct ps_run *run = &store->writing.runs[i];
-		if (run->erase) {
-			err = erase_rows(store, store->writing.batch, run, info);
+		if (!run->erase) {
+			continue;
 		}
+		RT_TRY(erase_rows(store, store->writing.batch, run, info));
 	}
-	if (err == RT_OK) {
-		log_publish(store);
-	}
-	uv_mutex_unlock(&store->indexing);
-	return err;
+	log_publish(store);
+	return RT_OK;
 }
 
 static rt_err log_write_rows(struct ps_store *store, struct rt_errinfo *info)
@@ -379,7 +368,9 @@ static rt_err log_write_rows(struct ps_store *store, struct rt_errinfo *info)
 	}
 	step_cuts(store);
 	if (erases) {
+		uv_mutex_lock(&store->indexing);
 		err = write_wiping(store, info);
+		uv_mutex_unlock(&store->indexing);
 	} else {
 		/* A wipe of what never had a record only says where the next one stands. */
 		err = log_write_batch(store, store->writing.batch, info, "append");
@@ -500,20 +491,12 @@ void ps_erase_done(const struct ps_erase *erase, struct ps_store *store)
 rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, size_t row_count,
 	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info)
 {
-	rt_err err = ps_db_writable(store, info);
-	if (err == RT_OK) {
-		err = add_rows(store, rows, row_count, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_db_writable(store, info));
+	RT_TRY(add_rows(store, rows, row_count, info));
 	for (size_t i = 0; i < meta_count; i++) {
 		batch_meta(store, store->writing.batch, meta[i].key, meta[i].value);
 	}
-	err = log_write_rows(store, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(log_write_rows(store, info));
 	uint64_t bytes = 0;
 	uint64_t records = 0;
 	for (size_t i = 0; i < row_count; i++) {
@@ -527,13 +510,8 @@ rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, si
 
 rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
 {
-	rt_err err = ps_db_writable(store, info);
-	if (err == RT_OK) {
-		err = sync_wal(store, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_db_writable(store, info));
+	RT_TRY(sync_wal(store, info));
 	for (uint32_t i = 0; i < store->writing.dirty_count; i++) {
 		struct ps_shard *shard = &store->shards[store->writing.dirty[i]];
 		uint64_t last = atomic_load_explicit(&shard->last, memory_order_relaxed);
@@ -543,6 +521,6 @@ rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
 	}
 	store->writing.dirty_count = 0;
 	atomic_fetch_add_explicit(&store->counts.syncs, 1, memory_order_relaxed);
-	err = ps_highwater_write(store->highwater, info);
+	rt_err err = ps_highwater_write(store->highwater, info);
 	return err == RT_OK ? RT_OK : log_fail(store, err, info);
 }

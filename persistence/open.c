@@ -92,53 +92,46 @@ static rt_err write_identity(
 	for (size_t i = 0; i < sizeof(random); i++) {
 		snprintf(&store->id[2 * i], 3, "%02x", random[i]);
 	}
-	rt_err err = write_format(store, shards_wanted(options), info);
+	RT_TRY(write_format(store, shards_wanted(options), info));
 	const struct ps_meta_row *first = options->first_row;
-	if (err == RT_OK && first != NULL) {
-		err = opening_put_row(store, first->key, first->value, info, "write first row");
+	if (first != NULL) {
+		RT_TRY(opening_put_row(store, first->key, first->value, info, "write first row"));
 	}
-	return err == RT_OK ? ps_db_flush(store, PS_META, info) : err;
+	return ps_db_flush(store, PS_META, info);
 }
 
 static rt_err fill_new(struct ps_store *store, const char *dir,
 	const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	rt_err err = ps_db_open(store, dir, true, CACHE_BYTES, info);
-	if (err != RT_OK) {
-		return err;
-	}
-	err = write_identity(store, options, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_db_open(store, dir, true, CACHE_BYTES, info));
+	RT_TRY(write_identity(store, options, info));
 	char *path = ps_path(dir, PS_HIGHWATER_NAME);
-	err = ps_highwater_create(path, store->id, shards_wanted(options) + 1, info);
+	rt_err err = ps_highwater_create(path, store->id, shards_wanted(options) + 1, info);
 	free(path);
 	return err;
 }
 
+static rt_err opening_make(struct ps_store *store, const char *fresh,
+	const struct ps_store_options *options, struct rt_errinfo *info)
+{
+	RT_TRY(ps_dir_remove(fresh, info));
+	RT_TRY(fill_new(store, fresh, options, info));
+	ps_db_close(store);
+	RT_TRY(ps_dir_sync(fresh, info));
+	RT_TRY(ps_dir_rename(fresh, store->db_dir, info));
+	return ps_dir_sync(options->dir, info);
+}
+
 static rt_err opening_create(const struct ps_store_options *options, struct rt_errinfo *info)
 {
+	RT_TRY(ps_dir_make(options->dir, info));
 	if (shards_wanted(options) > SHARDS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "a new store needs 1 to %u shards, not %u",
 			SHARDS_MAX, options->shard_count);
 	}
 	struct ps_store *store = store_new(options);
 	char *fresh = ps_path(options->dir, "db.new");
-	rt_err err = ps_dir_remove(fresh, info);
-	if (err == RT_OK) {
-		err = fill_new(store, fresh, options, info);
-	}
-	ps_db_close(store);
-	if (err == RT_OK) {
-		err = ps_dir_sync(fresh, info);
-	}
-	if (err == RT_OK) {
-		err = ps_dir_rename(fresh, store->db_dir, info);
-	}
-	if (err == RT_OK) {
-		err = ps_dir_sync(options->dir, info);
-	}
+	rt_err err = opening_make(store, fresh, options, info);
 	free(fresh);
 	store_free(store);
 	return err;
@@ -156,9 +149,7 @@ static rt_err read_identity(
 		return rt_errinfo_set(
 			info, RT_E_CORRUPT, "%s: the format row is missing", store->db_dir);
 	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(err);
 	uint32_t version = row.size >= 4 ? ps_get_u32(row.data) : 0;
 	store->older = version < FORMAT_VERSION;
 	if (version >= 1 && version <= FORMAT_VERSION && row.size == STORE_ROW_BYTES) {
@@ -247,40 +238,29 @@ static rt_err load_shard(struct ps_store *store, uint32_t shard, struct rt_errin
 	uint64_t first = 1;
 	uint64_t watermark = 0;
 	uint64_t wiped = UINT64_MAX;
-	rt_err err = opening_read_number(
-		store, PS_META, ps_meta_shard(key, PS_META_FLOOR, shard), &first, info);
-	if (err == RT_OK) {
-		err = opening_read_number(
-			store, PS_META, ps_meta_shard(key, PS_META_WIPE, shard), &wiped, info);
+	RT_TRY(opening_read_number(
+		store, PS_META, ps_meta_shard(key, PS_META_FLOOR, shard), &first, info));
+	RT_TRY(opening_read_number(
+		store, PS_META, ps_meta_shard(key, PS_META_WIPE, shard), &wiped, info));
+	if (wiped != UINT64_MAX) {
+		RT_TRY(ps_log_finish_wipe(store, store->writing.batch, shard, first, wiped, info));
 	}
-	if (err == RT_OK && wiped != UINT64_MAX) {
-		err = ps_log_finish_wipe(store, store->writing.batch, shard, first, wiped, info);
-	}
-	if (err == RT_OK) {
-		err = opening_read_number(
-			store, PS_INDEX, ps_key_mark(mark_key, shard, false), &watermark, info);
-	}
-	if (err == RT_OK) {
-		err = opening_read_number(store, PS_INDEX, ps_key_mark(mark_key, shard, true),
-			&store->shards[shard].chunk_end, info);
-	}
+	RT_TRY(opening_read_number(
+		store, PS_INDEX, ps_key_mark(mark_key, shard, false), &watermark, info));
+	RT_TRY(opening_read_number(store, PS_INDEX, ps_key_mark(mark_key, shard, true),
+		&store->shards[shard].chunk_end, info));
 	uint64_t last = first - 1;
-	if (err == RT_OK) {
-		err = read_last(store, shard, &last, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(read_last(store, shard, &last, info));
 	struct ps_shard *at = &store->shards[shard];
 	at->first = first;
 	at->watermark = watermark > first - 1 ? watermark : first - 1;
 	at->last = last;
 	at->durable = last; /* recovery put what it found into table files */
-	err = check_end(store, shard, last, info);
-	if (err == RT_OK && last != ps_highwater_get(store->highwater, shard)) {
+	RT_TRY(check_end(store, shard, last, info));
+	if (last != ps_highwater_get(store->highwater, shard)) {
 		ps_highwater_set(store->highwater, shard, last);
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err load_shards(struct ps_store *store, struct rt_errinfo *info)
@@ -291,15 +271,15 @@ static rt_err load_shards(struct ps_store *store, struct rt_errinfo *info)
 	char *path = ps_path(store->db_dir, PS_HIGHWATER_NAME);
 	rt_err err = ps_highwater_open(path, store->id, store->log_count, &store->highwater, info);
 	free(path);
-	if (err == RT_E_NOTFOUND) {
-		err = RT_E_CORRUPT;
+	if (err != RT_OK) {
+		return err == RT_E_NOTFOUND ? RT_E_CORRUPT : err;
 	}
-	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
-		err = load_shard(store, shard, info);
+	for (uint32_t shard = 0; shard < store->log_count; shard++) {
+		RT_TRY(load_shard(store, shard, info));
 	}
 	/* Release: pairs with the compaction filter of dedupe. */
-	atomic_store_explicit(&store->loaded, err == RT_OK, memory_order_release);
-	return err == RT_OK ? ps_highwater_write(store->highwater, info) : err;
+	atomic_store_explicit(&store->loaded, true, memory_order_release);
+	return ps_highwater_write(store->highwater, info);
 }
 
 /* ---- rows that a crash took from the index are made again from the log ---- */
@@ -457,40 +437,20 @@ static rt_err renew_format(
 	if (!store->older || !writes) {
 		return RT_OK;
 	}
-	rt_err err = write_format(store, store->shard_count, info);
-	return err == RT_OK ? ps_db_flush(store, PS_META, info) : err;
+	RT_TRY(write_format(store, store->shard_count, info));
+	return ps_db_flush(store, PS_META, info);
 }
 
 static rt_err open_existing(
-	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info)
+	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	struct ps_store *store = store_new(options);
-	rt_err err = open_database(store, options, info);
-	if (err == RT_OK) {
-		err = ps_dir_remove(store->tmp_dir, info); /* left by a crash; ours now */
-	}
-	if (err == RT_OK) {
-		err = ps_dir_make(store->tmp_dir, info);
-	}
-	if (err == RT_OK) {
-		err = read_identity(store, options, info);
-	}
-	if (err == RT_OK) {
-		err = load_shards(store, info);
-	}
-	if (err == RT_OK) {
-		err = renew_format(store, options, info);
-	}
-	if (err == RT_OK && !options->leave_tail) {
-		err = opening_reindex(store, info);
-	}
-	if (err != RT_OK) {
-		store_free(store);
-		return err;
-	}
-	ps_store_update_space(store);
-	*out = store;
-	return RT_OK;
+	RT_TRY(open_database(store, options, info));
+	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* left by a crash; ours now */
+	RT_TRY(ps_dir_make(store->tmp_dir, info));
+	RT_TRY(read_identity(store, options, info));
+	RT_TRY(load_shards(store, info));
+	RT_TRY(renew_format(store, options, info));
+	return options->leave_tail ? RT_OK : opening_reindex(store, info);
 }
 
 rt_err ps_store_open(
@@ -504,20 +464,21 @@ rt_err ps_store_open(
 	char *db_dir = ps_path(options->dir, "db");
 	bool exists = ps_exists(db_dir);
 	free(db_dir);
-	rt_err err = RT_OK;
 	if (!exists && !options->create) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "no store in %s", options->dir);
 	}
-	if (!exists) {
-		err = ps_dir_make(options->dir, info);
-		if (err == RT_OK) {
-			err = opening_create(options, info);
-		}
-	}
+	struct ps_store *store = store_new(options);
+	rt_err err = exists ? RT_OK : opening_create(options, info);
 	if (err == RT_OK) {
-		err = open_existing(options, out, info);
+		err = open_existing(store, options, info);
 	}
-	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "open store");
+	if (err != RT_OK) {
+		store_free(store);
+		return rt_errinfo_wrap(info, err, "open store");
+	}
+	ps_store_update_space(store);
+	*out = store;
+	return RT_OK;
 }
 
 void ps_store_close(struct ps_store *store)

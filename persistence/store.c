@@ -137,11 +137,11 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 		go = visit(arg, next, ps_iter_value(&iter));
 		next++;
 	}
-	rt_err err = ps_iter_done(&iter, info, "read log");
-	if (err == RT_OK && go && next <= upto && !was_cut(at, cuts)) {
+	RT_TRY(ps_iter_done(&iter, info, "read log"));
+	if (go && next <= upto && !was_cut(at, cuts)) {
 		return store_gap(store, shard, next, info);
 	}
-	return err;
+	return RT_OK;
 }
 
 /* NOLINTNEXTLINE(readability-function-size): a range and its visitor */

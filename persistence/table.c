@@ -107,10 +107,7 @@ rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info)
 		return fail_file(table, info);
 	}
 	/* Rows of the range in the memtable would be flushed with all writers held up. */
-	rt_err err = ps_db_flush(store, table->family, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_db_flush(store, table->family, info));
 	rocksdb_ingestexternalfileoptions_t *options = rocksdb_ingestexternalfileoptions_create();
 	rocksdb_ingestexternalfileoptions_set_move_files(options, 1);
 	const char *files[1] = {table->path};

@@ -134,12 +134,11 @@ static rt_err verify_check_log(struct verify *verify, struct rt_errinfo *info)
 	uint64_t first = ps_store_first_offset(store, verify->shard);
 	verify->trimmed = first > 1;
 	verify->next = first;
-	rt_err err =
-		ps_store_read(store, verify->shard, first, UINT64_MAX, check_record, verify, info);
-	if (err == RT_OK && verify->next <= ps_store_last_offset(store, verify->shard)) {
-		err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	RT_TRY(ps_store_read(store, verify->shard, first, UINT64_MAX, check_record, verify, info));
+	if (verify->next <= ps_store_last_offset(store, verify->shard)) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
-	return err;
+	return RT_OK;
 }
 
 /* Each row against the log: right entity, right sequence numbers. */
@@ -239,19 +238,11 @@ static rt_err check_shard(struct verify *verify, struct rt_errinfo *info)
 	}
 	rt_err err = verify_check_log(verify, info);
 	verify->report.entities += verify->known_count;
-	if (err == RT_OK) {
-		err = check_index(verify, info);
-	}
-	if (err == RT_OK) {
-		err = check_family(verify, PS_DEDUPE, &rows, info);
-	}
-	if (err == RT_OK) {
-		err = check_family(verify, PS_TAGS, &rows, info);
-	}
-	if (err == RT_OK) {
-		err = check_family(verify, PS_SNAPSHOTS, &verify->report.snapshots, info);
-	}
-	return err;
+	RT_TRY(err);
+	RT_TRY(check_index(verify, info));
+	RT_TRY(check_family(verify, PS_DEDUPE, &rows, info));
+	RT_TRY(check_family(verify, PS_TAGS, &rows, info));
+	return check_family(verify, PS_SNAPSHOTS, &verify->report.snapshots, info);
 }
 
 rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *line), void *arg,

@@ -129,9 +129,9 @@ rt_err ps_round_wipe(struct ps_round *round, uint32_t shard, uint64_t first)
 {
 	struct ps_entry entry = {
 		.kind = PS_ROW_WIPE, .shard = shard, .offset = first, .next = UINT32_MAX};
-	rt_err err = add_step(round, &entry);
-	round->wipes = round->wipes || err == RT_OK;
-	return err;
+	RT_TRY(add_step(round, &entry));
+	round->wipes = true;
+	return RT_OK;
 }
 
 void ps_round_drop(struct ps_round *round, uint32_t entry)
@@ -316,8 +316,8 @@ static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *roun
 			writer->meta[meta++] = round->meta[i];
 		}
 	}
-	rt_err err = ps_store_append(writer->store, writer->rows, count, writer->meta, meta, NULL);
-	return err == RT_OK ? ps_store_sync(writer->store, NULL) : err;
+	RT_TRY(ps_store_append(writer->store, writer->rows, count, writer->meta, meta, NULL));
+	return ps_store_sync(writer->store, NULL);
 }
 
 /* One chain of posts per worker, so that each is woken once. A round that was posted may be in use
