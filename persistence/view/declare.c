@@ -139,8 +139,8 @@ static rt_err check_table(
 		return rt_errinfo_set(info, RT_E_INVAL, "table %s: %s", name,
 			index == TABLES_MAX ? "more than 64 tables" : "there are two of that name");
 	}
-	rt_err err = check_columns(&tables[index], info);
-	return err == RT_OK ? check_indexes(&tables[index], info) : err;
+	RT_TRY(check_columns(&tables[index], info));
+	return check_indexes(&tables[index], info);
 }
 
 static rt_err check_queries(const struct troupe_view_query *queries, struct rt_errinfo *info)
@@ -182,14 +182,11 @@ static rt_err check_migrations(const struct troupe_projection *projection, struc
 static rt_err check_parts(const struct troupe_projection *projection, struct rt_errinfo *info)
 {
 	const struct troupe_table *tables = projection->tables;
-	rt_err err = RT_OK;
-	for (uint32_t i = 0; err == RT_OK && tables != NULL && tables[i].name != NULL; i++) {
-		err = check_table(tables, i, info);
+	for (uint32_t i = 0; tables != NULL && tables[i].name != NULL; i++) {
+		RT_TRY(check_table(tables, i, info));
 	}
-	if (err == RT_OK) {
-		err = check_queries(projection->queries, info);
-	}
-	return err == RT_OK ? check_migrations(projection, info) : err;
+	RT_TRY(check_queries(projection->queries, info));
+	return check_migrations(projection, info);
 }
 
 rt_err ps_view_check(const struct troupe_projection *projection, struct rt_errinfo *info)

@@ -59,17 +59,16 @@ static rt_err put_version(struct ps_view *view, struct ps_sql *sql, struct rt_er
 static rt_err put_offsets(
 	struct ps_view *view, struct ps_sql *sql, bool building, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (uint32_t i = 0; i < view->shard_count && err == RT_OK; i++) {
+	for (uint32_t i = 0; i < view->shard_count; i++) {
 		struct troupe_value values[] = {
 			troupe_integer(i), troupe_text(building ? view->instance : NULL)};
 		struct ps_sql_query query = {
 			.text = "INSERT INTO troupe_offsets (shard, pos, owner) VALUES ($1, 0, $2)",
 			.parameters = values,
 			.count = 2};
-		err = ps_sql_run(sql, &query, info);
+		RT_TRY(ps_sql_run(sql, &query, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err create_tables(
@@ -89,23 +88,15 @@ static rt_err create_tables(
 rt_err ps_meta_create(
 	struct ps_view *view, struct ps_sql *sql, bool building, struct rt_errinfo *info)
 {
-	rt_err err = create_tables(view, sql, building, info);
-	if (err == RT_OK) {
-		err = meta_put(sql, "projection", view->projection->name, info);
-	}
-	if (err == RT_OK) {
-		err = put_number(sql, "shards", view->shard_count, info);
-	}
-	if (err == RT_OK) {
-		err = put_version(view, sql, info);
-	}
-	if (err == RT_OK) {
-		err = put_offsets(view, sql, building, info);
-	}
-	if (err == RT_OK && building) {
+	RT_TRY(create_tables(view, sql, building, info));
+	RT_TRY(meta_put(sql, "projection", view->projection->name, info));
+	RT_TRY(put_number(sql, "shards", view->shard_count, info));
+	RT_TRY(put_version(view, sql, info));
+	RT_TRY(put_offsets(view, sql, building, info));
+	if (building) {
 		ps_fold_watch(&view->tx.fold);
 	}
-	return err;
+	return RT_OK;
 }
 
 /* ---- opening what is there ---- */
@@ -124,15 +115,15 @@ static rt_err add_marks(struct ps_view *view, struct rt_errinfo *info)
 	struct ps_sql_query query = {.text = "SELECT * FROM troupe_offsets WHERE shard = 0",
 		.each = find_mark,
 		.arg = &there};
-	rt_err err = ps_sql_run(view->sql, &query, info);
-	if (err != RT_OK || there) {
-		return err;
+	RT_TRY(ps_sql_run(view->sql, &query, info));
+	if (there) {
+		return RT_OK;
 	}
 	struct pr_text text = {0};
 	ps_schema_expand(view->schema.dialect,
 		"ALTER TABLE troupe_offsets ADD COLUMN mark {integer} NOT NULL DEFAULT 0", &text);
 	char *sql = ps_text_take(&text);
-	err = ps_sql_script(view->sql, sql, info);
+	rt_err err = ps_sql_script(view->sql, sql, info);
 	free(sql);
 	return err;
 }
@@ -177,11 +168,11 @@ static rt_err read_meta(struct ps_sql *sql, struct meta *out, struct rt_errinfo 
 					     "('projection', 'tables', 'version', 'shards')",
 		.each = take_meta,
 		.arg = out};
-	rt_err err = ps_sql_run(sql, &query, info);
-	if (err == RT_OK && (out->projection == NULL || out->tables == NULL || out->version == 0)) {
-		err = rt_errinfo_set(info, RT_E_CORRUPT, "rows are missing in troupe_view");
+	RT_TRY(ps_sql_run(sql, &query, info));
+	if (out->projection == NULL || out->tables == NULL || out->version == 0) {
+		return rt_errinfo_set(info, RT_E_CORRUPT, "rows are missing in troupe_view");
 	}
-	return err;
+	return RT_OK;
 }
 
 static bool meta_is_declared(const struct ps_view *view, const struct meta *meta)
@@ -271,50 +262,35 @@ static rt_err meta_probe(struct ps_view *view, struct rt_errinfo *info)
 
 static rt_err meta_migrate(struct ps_view *view, uint32_t version, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	while (err == RT_OK && version < view->projection->version) {
-		err = migrate_to(view, ++version, info);
+	while (version < view->projection->version) {
+		RT_TRY(migrate_to(view, ++version, info));
 	}
-	if (err == RT_OK) {
-		err = meta_probe(view, info);
-	}
-	return err == RT_OK ? put_version(view, view->sql, info) : err;
+	RT_TRY(meta_probe(view, info));
+	return put_version(view, view->sql, info);
 }
 
-static rt_err meta_adopt(struct ps_view *view, struct rt_errinfo *info)
+static rt_err meta_adopt(struct ps_view *view, struct meta *meta, struct rt_errinfo *info)
 {
-	struct meta meta;
 	uint32_t wanted = view->projection->version;
-	rt_err err = read_meta(view->sql, &meta, info);
-	if (err == RT_OK) {
-		err = check_place(view, &meta, info);
-	}
-	if (err == RT_OK) {
-		err = add_marks(view, info);
-	}
-	view->state = meta.version > wanted ? PS_VIEW_NEWER : PS_VIEW_READY;
-	if (err == RT_OK && meta.version < wanted) {
-		if (can_migrate(view, meta.version)) {
-			err = meta_migrate(view, meta.version, info);
-		} else {
-			view->state = PS_VIEW_OLDER;
+	RT_TRY(ps_sql_begin_locked(view->sql, info));
+	RT_TRY(read_meta(view->sql, meta, info));
+	RT_TRY(check_place(view, meta, info));
+	RT_TRY(add_marks(view, info));
+	view->state = meta->version > wanted ? PS_VIEW_NEWER : PS_VIEW_READY;
+	if (meta->version < wanted) {
+		if (can_migrate(view, meta->version)) {
+			return meta_migrate(view, meta->version, info);
 		}
+		view->state = PS_VIEW_OLDER;
 	}
-	meta_done(&meta);
-	return err;
+	return RT_OK;
 }
 
 rt_err ps_meta_adopt(struct ps_view *view, struct rt_errinfo *info)
 {
-	const struct ps_sql_ops *ops = view->sql->ops;
-	rt_err err = ps_sql_script(view->sql, ops->begin, info);
-	if (err == RT_OK && ops->lock != NULL) {
-		err = ps_sql_script(view->sql, ops->lock, info);
-	}
-	if (err == RT_OK) {
-		err = meta_adopt(view, info);
-	}
-	err = ps_sql_end(view->sql, err, info);
+	struct meta meta = {0};
+	rt_err err = ps_sql_end(view->sql, meta_adopt(view, &meta, info), info);
+	meta_done(&meta);
 	return err == RT_OK ? RT_OK
 			    : rt_errinfo_wrap(info, err, "view of %s", view->projection->name);
 }
@@ -324,8 +300,8 @@ rt_err ps_meta_own(struct ps_view *view, struct rt_errinfo *info)
 	struct troupe_value values[] = {troupe_text(view->instance)};
 	struct ps_sql_query query = {
 		.text = "UPDATE troupe_offsets SET owner = $1", .parameters = values, .count = 1};
-	rt_err err = add_marks(view, info);
-	return err == RT_OK ? ps_sql_run(view->sql, &query, info) : err;
+	RT_TRY(add_marks(view, info));
+	return ps_sql_run(view->sql, &query, info);
 }
 
 /* ---- offsets ---- */
@@ -353,12 +329,12 @@ rt_err ps_meta_offsets(struct ps_sql *sql, const char *table, uint64_t *offsets,
 	into.offsets = offsets;
 	snprintf(text, sizeof(text), "SELECT shard, pos FROM %s", table);
 	struct ps_sql_query query = {.text = text, .each = take_offset, .arg = &into};
-	rt_err err = ps_sql_run(sql, &query, info);
-	if (err == RT_OK && into.seen != shard_count) {
+	RT_TRY(ps_sql_run(sql, &query, info));
+	if (into.seen != shard_count) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "offsets of %u shards, %u are wanted",
 			into.seen, shard_count);
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err ps_meta_compare(
@@ -376,10 +352,8 @@ rt_err ps_meta_compare(
 
 rt_err ps_view_offsets(struct ps_view *view, uint64_t *offsets, struct rt_errinfo *info)
 {
-	rt_err err = ps_view_connect(view, info);
-	return err == RT_OK ? ps_meta_offsets(
-				      view->sql, "troupe_offsets", offsets, view->shard_count, info)
-			    : err;
+	RT_TRY(ps_view_connect(view, info));
+	return ps_meta_offsets(view->sql, "troupe_offsets", offsets, view->shard_count, info);
 }
 
 struct marks {
@@ -407,6 +381,6 @@ rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct rt_errinfo *i
 	struct ps_sql_query query = {.text = "SELECT shard, pos, mark FROM troupe_offsets",
 		.each = take_mark,
 		.arg = &into};
-	rt_err err = ps_view_connect(view, info);
-	return err == RT_OK ? ps_sql_run(view->sql, &query, info) : err;
+	RT_TRY(ps_view_connect(view, info));
+	return ps_sql_run(view->sql, &query, info);
 }

@@ -29,8 +29,8 @@ rt_err ps_view_park(
 			"attempts = excluded.attempts, parked_ms = excluded.parked_ms",
 		.parameters = values,
 		.count = sizeof(values) / sizeof(values[0])};
-	rt_err err = ps_view_enter(view, info);
-	return err == RT_OK ? ps_view_blame(view, ps_sql_run(view->sql, &query, info)) : err;
+	RT_TRY(ps_view_enter(view, info));
+	return ps_view_blame(view, ps_sql_run(view->sql, &query, info));
 }
 
 rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index)
@@ -41,8 +41,8 @@ rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uin
 		.text = "DELETE FROM troupe_parked WHERE shard = $1 AND pos = $2 AND idx = $3",
 		.parameters = values,
 		.count = 3};
-	rt_err err = ps_view_enter(view, NULL);
-	return err == RT_OK ? ps_sql_run(view->sql, &query, NULL) : err;
+	RT_TRY(ps_view_enter(view, NULL));
+	return ps_sql_run(view->sql, &query, NULL);
 }
 
 struct parked_each {
@@ -98,8 +98,8 @@ rt_err ps_view_parked_each(struct ps_view *view,
 			"ORDER BY shard, pos, idx",
 		.each = give_parked,
 		.arg = &to};
-	rt_err err = ps_view_connect(view, info);
-	return err == RT_OK ? ps_sql_run(view->sql, &query, info) : err;
+	RT_TRY(ps_view_connect(view, info));
+	return ps_sql_run(view->sql, &query, info);
 }
 
 /* ---- settings ---- */
@@ -125,14 +125,9 @@ rt_err ps_view_setting_put(
 		.parameters = values,
 		.count = value == NULL ? 1 : 2};
 	RT_ASSERT(!view->begun);
-	rt_err err = ps_view_connect(view, info);
-	if (err == RT_OK) {
-		err = ps_sql_script(view->sql, view->sql->ops->begin, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
-	err = ps_sql_run(view->sql, &query, info);
+	RT_TRY(ps_view_connect(view, info));
+	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
+	rt_err err = ps_sql_run(view->sql, &query, info);
 	/* The check comes after the write, which waits for a swap that is under way: the swap
 	 * copied the settings that were there before. */
 	if (err == RT_OK && !parked_stays(name)) {
@@ -161,16 +156,16 @@ static rt_err put_settings(struct ps_sql *sql, const char *schema, const struct 
 {
 	char text[192];
 	snprintf(text, sizeof(text), "DELETE FROM %stroupe_settings " CARRIED, schema);
-	rt_err err = ps_sql_script(sql, text, info);
+	RT_TRY(ps_sql_script(sql, text, info));
 	snprintf(text, sizeof(text), "INSERT INTO %stroupe_settings (name, value) VALUES ($1, $2)",
 		schema);
-	for (size_t i = 0; i < settings->count && err == RT_OK; i++) {
+	for (size_t i = 0; i < settings->count; i++) {
 		struct troupe_value values[] = {
 			troupe_text(settings->names[i]), troupe_text(settings->values[i])};
 		struct ps_sql_query query = {.text = text, .parameters = values, .count = 2};
-		err = ps_sql_run(sql, &query, info);
+		RT_TRY(ps_sql_run(sql, &query, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_settings_place *to,
@@ -208,10 +203,8 @@ rt_err ps_view_setting_get(
 		.count = 1,
 		.each = parked_take_text,
 		.arg = &found};
-	rt_err err = ps_view_connect(view, info);
-	if (err == RT_OK) {
-		err = ps_sql_run(view->sql, &query, info);
-	}
+	RT_TRY(ps_view_connect(view, info));
+	rt_err err = ps_sql_run(view->sql, &query, info);
 	if (err == RT_OK) {
 		*out = found;
 	} else {

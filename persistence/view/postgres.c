@@ -58,21 +58,14 @@ static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 	char schema[PS_SCHEMA_MAX];
 	char text[PS_SCHEMA_MAX + 32];
 	const char *name = view->projection->name;
-	rt_err err = next_generation(view, info);
-	if (err == RT_OK) {
-		ps_catalog_schema(schema, name, view->generation);
-		snprintf(text, sizeof(text), "CREATE SCHEMA \"%s\"", schema);
-		err = ps_sql_script(view->sql, text, info);
-	}
-	if (err == RT_OK) {
-		err = ps_catalog_enter(view->sql, name, view->generation, true, info);
-	}
-	if (err == RT_OK) {
-		err = ps_meta_create(view, view->sql, view->phase == PS_PHASE_BUILDING, info);
-	}
-	return err == RT_OK ? ps_catalog_set_state(view->sql, name, view->generation,
-				      state_words[view->phase], info)
-			    : err;
+	RT_TRY(next_generation(view, info));
+	ps_catalog_schema(schema, name, view->generation);
+	snprintf(text, sizeof(text), "CREATE SCHEMA \"%s\"", schema);
+	RT_TRY(ps_sql_script(view->sql, text, info));
+	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
+	RT_TRY(ps_meta_create(view, view->sql, view->phase == PS_PHASE_BUILDING, info));
+	return ps_catalog_set_state(
+		view->sql, name, view->generation, state_words[view->phase], info);
 }
 
 static rt_err postgres_drop(struct ps_view *view, uint64_t generation, struct rt_errinfo *info)
@@ -81,39 +74,48 @@ static rt_err postgres_drop(struct ps_view *view, uint64_t generation, struct rt
 	char text[PS_SCHEMA_MAX + 48];
 	ps_catalog_schema(schema, view->projection->name, generation);
 	snprintf(text, sizeof(text), "DROP SCHEMA IF EXISTS \"%s\" CASCADE", schema);
-	rt_err err = ps_sql_script(view->sql, text, info);
+	RT_TRY(ps_sql_script(view->sql, text, info));
 	struct troupe_value values[] = {
 		troupe_text(view->projection->name), troupe_integer((int64_t)generation)};
 	struct ps_sql_query query = {
 		.text = "DELETE FROM troupe.generations WHERE projection = $1 AND generation = $2",
 		.parameters = values,
 		.count = 2};
-	return err == RT_OK ? ps_sql_run(view->sql, &query, info) : err;
+	return ps_sql_run(view->sql, &query, info);
 }
 
 static rt_err find_or_create(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t live = 0;
-	rt_err err = ps_catalog_find(view->sql, view->projection->name, "live", &live, info);
+	RT_TRY(ps_catalog_find(view->sql, view->projection->name, "live", &live, info));
 	view->generation = (uint64_t)live;
-	return err == RT_OK && live == 0 ? postgres_create(view, info) : err;
+	return live == 0 ? postgres_create(view, info) : RT_OK;
+}
+
+/* Runs step in a transaction in which nobody else changes the generations. */
+static rt_err postgres_in_catalog(struct ps_view *view,
+	rt_err (*step)(struct ps_view *view, struct rt_errinfo *info), struct rt_errinfo *info)
+{
+	rt_err err = ps_catalog_begin(view->sql, info);
+	return ps_sql_end(view->sql, err == RT_OK ? step(view, info) : err, info);
+}
+
+/* Points the session at the view's generation. A build does not wait for the disk: a server that
+ * dies may take the last transactions back, offsets and rows together. */
+static rt_err postgres_set_session(struct ps_view *view, struct rt_errinfo *info)
+{
+	RT_TRY(ps_catalog_enter(view->sql, view->projection->name, view->generation, false, info));
+	return view->phase == PS_PHASE_BUILDING
+		       ? ps_sql_script(view->sql, "SET synchronous_commit = off", info)
+		       : RT_OK;
 }
 
 static rt_err postgres_open_view(struct ps_view *view, struct rt_errinfo *info)
 {
 	view->phase = PS_PHASE_LIVE;
-	rt_err err = connect_for(view, info);
-	if (err != RT_OK) {
-		return err;
-	}
-	err = ps_catalog_begin(view->sql, info);
-	if (err == RT_OK) {
-		err = find_or_create(view, info);
-	}
-	err = ps_sql_end(view->sql, err, info);
-	return err == RT_OK ? ps_catalog_enter(view->sql, view->projection->name, view->generation,
-				      false, info)
-			    : err;
+	RT_TRY(connect_for(view, info));
+	RT_TRY(postgres_in_catalog(view, find_or_create, info));
+	return postgres_set_session(view, info);
 }
 
 /* ---- building ---- */
@@ -123,12 +125,10 @@ static rt_err lock_build(struct ps_view *view, struct rt_errinfo *info)
 	const char *name = view->projection->name;
 	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
 	int64_t locked = 0;
-	rt_err err =
-		ps_sql_ask(view->sql, "SELECT pg_try_advisory_lock($1)", values, 1, &locked, info);
-	return err == RT_OK && locked == 0
-		       ? rt_errinfo_set(info, RT_E_AGAIN,
-				 "another instance is building a view of %s", name)
-		       : err;
+	RT_TRY(ps_sql_ask(view->sql, "SELECT pg_try_advisory_lock($1)", values, 1, &locked, info));
+	return locked == 0 ? rt_errinfo_set(info, RT_E_AGAIN,
+				     "another instance is building a view of %s", name)
+			   : RT_OK;
 }
 
 static rt_err unlock_build(struct ps_view *view, struct rt_errinfo *info)
@@ -142,8 +142,8 @@ static rt_err unlock_build(struct ps_view *view, struct rt_errinfo *info)
 static rt_err postgres_drop_kept(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t kept = 0;
-	rt_err err = ps_catalog_find(view->sql, view->projection->name, "kept", &kept, info);
-	return err == RT_OK && kept != 0 ? postgres_drop(view, (uint64_t)kept, info) : err;
+	RT_TRY(ps_catalog_find(view->sql, view->projection->name, "kept", &kept, info));
+	return kept != 0 ? postgres_drop(view, (uint64_t)kept, info) : RT_OK;
 }
 
 /* Goes on with a generation that was begun, if it is of this declaration; else drops it. */
@@ -153,73 +153,41 @@ static rt_err postgres_resume(
 	int64_t begun = 0;
 	const char *name = view->projection->name;
 	*out_resumed = false;
-	rt_err err = ps_catalog_find(view->sql, name, state_words[phase], &begun, info);
-	if (err != RT_OK || begun == 0) {
-		return err;
+	RT_TRY(ps_catalog_find(view->sql, name, state_words[phase], &begun, info));
+	if (begun == 0) {
+		return RT_OK;
 	}
 	view->generation = (uint64_t)begun;
-	err = ps_catalog_enter(view->sql, name, view->generation, true, info);
-	if (err == RT_OK) {
-		err = ps_meta_same(view, view->sql, out_resumed, info);
-	}
-	if (err == RT_OK && !*out_resumed) {
+	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
+	RT_TRY(ps_meta_same(view, view->sql, out_resumed, info));
+	if (!*out_resumed) {
 		return postgres_drop(view, view->generation, info);
 	}
-	if (err == RT_OK) {
-		view->phase = phase;
-		err = ps_meta_own(view, info);
-	}
-	return err;
+	view->phase = phase;
+	return ps_meta_own(view, info);
 }
 
 static rt_err begin_build(struct ps_view *view, struct rt_errinfo *info)
 {
 	bool resumed = false;
 	int64_t live = 0;
-	rt_err err = ps_catalog_find(view->sql, view->projection->name, "live", &live, info);
-	if (err == RT_OK) {
-		err = ps_view_still_wanted(view, (uint64_t)live, info);
+	RT_TRY(ps_catalog_find(view->sql, view->projection->name, "live", &live, info));
+	RT_TRY(ps_view_still_wanted(view, (uint64_t)live, info));
+	RT_TRY(postgres_drop_kept(view, info));
+	RT_TRY(postgres_resume(view, PS_PHASE_SEALED, &resumed, info));
+	if (!resumed) {
+		RT_TRY(postgres_resume(view, PS_PHASE_BUILDING, &resumed, info));
 	}
-	if (err == RT_OK) {
-		err = postgres_drop_kept(view, info);
-	}
-	if (err == RT_OK) {
-		err = postgres_resume(view, PS_PHASE_SEALED, &resumed, info);
-	}
-	if (err == RT_OK && !resumed) {
-		err = postgres_resume(view, PS_PHASE_BUILDING, &resumed, info);
-	}
-	return err == RT_OK && !resumed ? postgres_create(view, info) : err;
-}
-
-/* A build does not wait for the disk: a server that dies may take the last transactions back,
- * offsets and rows together. */
-static rt_err postgres_hurry(struct ps_view *view, struct rt_errinfo *info)
-{
-	return view->phase == PS_PHASE_BUILDING
-		       ? ps_sql_script(view->sql, "SET synchronous_commit = off", info)
-		       : RT_OK;
+	return !resumed ? postgres_create(view, info) : RT_OK;
 }
 
 static rt_err postgres_build_view(struct ps_view *view, struct rt_errinfo *info)
 {
 	view->phase = PS_PHASE_BUILDING;
-	rt_err err = connect_for(view, info);
-	if (err == RT_OK) {
-		err = lock_build(view, info);
-	}
-	if (err == RT_OK) {
-		err = ps_catalog_begin(view->sql, info);
-		if (err == RT_OK) {
-			err = begin_build(view, info);
-		}
-		err = ps_sql_end(view->sql, err, info);
-	}
-	if (err == RT_OK) {
-		err = ps_catalog_enter(
-			view->sql, view->projection->name, view->generation, false, info);
-	}
-	return err == RT_OK ? postgres_hurry(view, info) : err;
+	RT_TRY(connect_for(view, info));
+	RT_TRY(lock_build(view, info));
+	RT_TRY(postgres_in_catalog(view, begin_build, info));
+	return postgres_set_session(view, info);
 }
 
 static rt_err postgres_reopen(struct ps_view *view, struct rt_errinfo *info)
@@ -231,11 +199,7 @@ static rt_err postgres_reopen(struct ps_view *view, struct rt_errinfo *info)
 		err = lock_build(view, info);
 	}
 	if (err == RT_OK) {
-		err = ps_catalog_enter(
-			view->sql, view->projection->name, view->generation, false, info);
-	}
-	if (err == RT_OK) {
-		err = postgres_hurry(view, info);
+		err = postgres_set_session(view, info);
 	}
 	if (err != RT_OK) {
 		postgres_disconnect(view);
@@ -248,12 +212,12 @@ static rt_err postgres_check(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t found = 0;
 	const char *state = state_words[view->phase];
-	rt_err err = ps_catalog_find(view->sql, view->projection->name, state, &found, info);
-	if (err == RT_OK && (uint64_t)found != view->generation) {
+	RT_TRY(ps_catalog_find(view->sql, view->projection->name, state, &found, info));
+	if ((uint64_t)found != view->generation) {
 		return rt_errinfo_set(info, RT_E_FENCED, "generation %" PRIu64 " is no longer %s",
 			view->generation, state);
 	}
-	return err;
+	return RT_OK;
 }
 
 static void list_moved(const struct ps_view *view, struct pr_text *shards, struct pr_text *offsets,
@@ -317,23 +281,22 @@ static rt_err postgres_advance(struct ps_view *view, struct rt_errinfo *info)
 /* ---- seal and swap ---- */
 static rt_err postgres_finish(struct ps_view *view, struct rt_errinfo *info)
 {
-	rt_err err = ps_sql_script(view->sql, view->schema.indexes, info);
-	for (uint32_t i = 0; i < view->schema.table_count && err == RT_OK; i++) {
+	RT_TRY(ps_sql_script(view->sql, view->schema.indexes, info));
+	for (uint32_t i = 0; i < view->schema.table_count; i++) {
 		char text[80];
 		snprintf(text, sizeof(text), "ANALYZE \"%s\"",
 			view->schema.tables[i].declared->name);
-		err = ps_sql_script(view->sql, text, info);
+		RT_TRY(ps_sql_script(view->sql, text, info));
 	}
-	return err == RT_OK ? ps_catalog_set_state(view->sql, view->projection->name,
-				      view->generation, state_words[PS_PHASE_SEALED], info)
-			    : err;
+	return ps_catalog_set_state(view->sql, view->projection->name, view->generation,
+		state_words[PS_PHASE_SEALED], info);
 }
 
 /* Commits of the build did not wait for the disk. This one does, and thereby for all of them. */
 static rt_err postgres_seal(struct ps_view *view, struct rt_errinfo *info)
 {
-	rt_err err = ps_sql_script(view->sql, "SET synchronous_commit = on; BEGIN", info);
-	return err == RT_OK ? ps_sql_end(view->sql, postgres_finish(view, info), info) : err;
+	RT_TRY(ps_sql_script(view->sql, "SET synchronous_commit = on; BEGIN", info));
+	return ps_sql_end(view->sql, postgres_finish(view, info), info);
 }
 
 static rt_err postgres_compare_with(struct ps_view *view, int64_t live, struct rt_errinfo *info)
@@ -374,10 +337,9 @@ static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection
 		snprintf(places[i], sizeof(places[i]), "\"%s\".", schemas[i]);
 	}
 	snprintf(lock, sizeof(lock), "LOCK TABLE %stroupe_settings IN SHARE MODE", places[0]);
-	rt_err err = ps_sql_script(sql, lock, info);
-	return err == RT_OK ? ps_meta_carry(&(struct ps_settings_place){sql, places[0]},
-				      &(struct ps_settings_place){sql, places[1]}, info)
-			    : err;
+	RT_TRY(ps_sql_script(sql, lock, info));
+	return ps_meta_carry(&(struct ps_settings_place){sql, places[0]},
+		&(struct ps_settings_place){sql, places[1]}, info);
 }
 
 /* Only one generation can be live, so the old one changes its state first. */
@@ -385,62 +347,44 @@ static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 {
 	const char *name = view->projection->name;
 	int64_t live = 0;
-	rt_err err = ps_catalog_find(view->sql, name, "live", &live, info);
-	if (err == RT_OK && live != 0) {
-		err = view->apart ? RT_OK : postgres_compare_with(view, live, info);
-		if (err == RT_OK) {
-			err = postgres_carry_settings(
-				view->sql, name, live, (int64_t)view->generation, info);
-		}
-		if (err == RT_OK) {
-			err = ps_catalog_set_state(view->sql, name, (uint64_t)live, "kept", info);
-		}
+	RT_TRY(ps_catalog_find(view->sql, name, "live", &live, info));
+	if (live != 0 && !view->apart) {
+		RT_TRY(postgres_compare_with(view, live, info));
 	}
-	return err == RT_OK ? ps_catalog_set_state(view->sql, name, view->generation, "live", info)
-			    : err;
+	if (live != 0) {
+		RT_TRY(postgres_carry_settings(
+			view->sql, name, live, (int64_t)view->generation, info));
+		RT_TRY(ps_catalog_set_state(view->sql, name, (uint64_t)live, "kept", info));
+	}
+	return ps_catalog_set_state(view->sql, name, view->generation, "live", info);
 }
 
 static rt_err postgres_swap(struct ps_view *view, struct rt_errinfo *info)
 {
-	rt_err err = ps_catalog_begin(view->sql, info);
-	if (err == RT_OK) {
-		err = postgres_swap_in(view, info);
-	}
-	err = ps_sql_end(view->sql, err, info);
-	return err == RT_OK ? unlock_build(view, info) : err;
+	RT_TRY(postgres_in_catalog(view, postgres_swap_in, info));
+	return unlock_build(view, info);
 }
 
 static rt_err postgres_exchange(struct ps_sql *sql, const char *name, struct rt_errinfo *info)
 {
 	int64_t live = 0;
 	int64_t kept = 0;
-	rt_err err = ps_catalog_find(sql, name, "live", &live, info);
-	if (err == RT_OK) {
-		err = ps_catalog_find(sql, name, "kept", &kept, info);
-	}
-	if (err == RT_OK && kept == 0) {
+	RT_TRY(ps_catalog_find(sql, name, "live", &live, info));
+	RT_TRY(ps_catalog_find(sql, name, "kept", &kept, info));
+	if (kept == 0) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "no generation of %s is kept", name);
 	}
-	if (err == RT_OK) {
-		err = postgres_carry_settings(sql, name, live, kept, info);
-	}
-	if (err == RT_OK) {
-		err = ps_catalog_set_state(sql, name, (uint64_t)live, "leaving", info);
-	}
-	if (err == RT_OK) {
-		err = ps_catalog_set_state(sql, name, (uint64_t)kept, "live", info);
-	}
-	return err == RT_OK ? ps_catalog_set_state(sql, name, (uint64_t)live, "kept", info) : err;
+	RT_TRY(postgres_carry_settings(sql, name, live, kept, info));
+	RT_TRY(ps_catalog_set_state(sql, name, (uint64_t)live, "leaving", info));
+	RT_TRY(ps_catalog_set_state(sql, name, (uint64_t)kept, "live", info));
+	return ps_catalog_set_state(sql, name, (uint64_t)live, "kept", info);
 }
 
 static rt_err postgres_swap_back(const struct ps_view_options *options, struct rt_errinfo *info)
 {
 	struct ps_sql *sql = NULL;
-	rt_err err = ps_postgres_connect(options->url, "troupe", &sql, info);
-	if (err != RT_OK) {
-		return err;
-	}
-	err = ps_catalog_begin(sql, info);
+	RT_TRY(ps_postgres_connect(options->url, "troupe", &sql, info));
+	rt_err err = ps_catalog_begin(sql, info);
 	if (err == RT_OK) {
 		err = postgres_exchange(sql, options->projection->name, info);
 	}
@@ -493,15 +437,11 @@ static rt_err postgres_snapshot(
 	struct ps_view_reader *reader, uint32_t timeout_ms, struct rt_errinfo *info)
 {
 	char purpose[64];
-	rt_err err = RT_OK;
 	snprintf(purpose, sizeof(purpose), "troupe %s reader", reader->name);
 	if (reader->sql == NULL) {
-		err = ps_postgres_connect(reader->url, purpose, &reader->sql, info);
+		RT_TRY(ps_postgres_connect(reader->url, purpose, &reader->sql, info));
 	}
-	if (err != RT_OK) {
-		return err;
-	}
-	err = begin_reading(reader, timeout_ms == 0 ? 1 : timeout_ms, info);
+	rt_err err = begin_reading(reader, timeout_ms == 0 ? 1 : timeout_ms, info);
 	if (err == RT_OK) {
 		err = postgres_follow(reader, info);
 	}

@@ -45,10 +45,10 @@ rt_err ps_catalog_enter(struct ps_sql *sql, const char *projection, uint64_t gen
 static rt_err catalog_make(struct ps_sql *sql, struct rt_errinfo *info)
 {
 	int64_t there = 0;
-	rt_err err = ps_sql_ask(
-		sql, "SELECT to_regclass('troupe.generations') IS NOT NULL", NULL, 0, &there, info);
-	if (err != RT_OK || there != 0) {
-		return err;
+	RT_TRY(ps_sql_ask(sql, "SELECT to_regclass('troupe.generations') IS NOT NULL", NULL, 0,
+		&there, info));
+	if (there != 0) {
+		return RT_OK;
 	}
 	return ps_sql_script(sql,
 		"CREATE SCHEMA IF NOT EXISTS troupe; "
@@ -61,8 +61,8 @@ static rt_err catalog_make(struct ps_sql *sql, struct rt_errinfo *info)
 
 rt_err ps_catalog_begin(struct ps_sql *sql, struct rt_errinfo *info)
 {
-	rt_err err = ps_sql_script(sql,
+	RT_TRY(ps_sql_script(sql,
 		"BEGIN; SET LOCAL lock_timeout = 10000; SELECT pg_advisory_xact_lock(1414682192)",
-		info);
-	return err == RT_OK ? catalog_make(sql, info) : err;
+		info));
+	return catalog_make(sql, info);
 }

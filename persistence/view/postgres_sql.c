@@ -174,21 +174,17 @@ static rt_err postgres_sql_prepare(struct postgres *postgres, uint32_t index, co
 	char name[16];
 	char old[32];
 	postgres_sql_name_of(index, name);
-	rt_err err = RT_OK;
 	if (place->hash != 0) {
 		snprintf(old, sizeof(old), "DEALLOCATE %s", name);
-		err = postgres_sql_script(&postgres->sql, old, info);
-	}
-	if (err != RT_OK) {
-		return err;
+		RT_TRY(postgres_sql_script(&postgres->sql, old, info));
 	}
 	free(place->text);
 	*place = (struct statement){0};
 	PGresult *result =
 		PQprepare(postgres->conn, name, text, parameters->count, parameters->types);
-	err = PQresultStatus(result) == PGRES_COMMAND_OK
-		      ? RT_OK
-		      : postgres_sql_failed(postgres, result, info);
+	rt_err err = PQresultStatus(result) == PGRES_COMMAND_OK
+			     ? RT_OK
+			     : postgres_sql_failed(postgres, result, info);
 	PQclear(result);
 	return err;
 }
@@ -205,10 +201,7 @@ static rt_err postgres_sql_statement_of(struct postgres *postgres, const char *t
 		}
 	}
 	uint32_t index = postgres->next % STATEMENTS;
-	rt_err err = postgres_sql_prepare(postgres, index, text, parameters, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(postgres_sql_prepare(postgres, index, text, parameters, info));
 	postgres->next++;
 	struct statement *place = &postgres->statements[index];
 	*place = (struct statement){.hash = hash, .text = strdup(text), .count = parameters->count};
@@ -360,10 +353,7 @@ rt_err ps_postgres_send(struct ps_sql *sql, const char *text,
 	struct postgres *postgres = postgres_sql_from(sql);
 	static const int binary[PARAMETERS_MAX] = {[0 ... PARAMETERS_MAX - 1] = 1};
 	char name[16];
-	rt_err err = postgres_sql_statement_of(postgres, text, parameters, name, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(postgres_sql_statement_of(postgres, text, parameters, name, info));
 	if (PQsendQueryPrepared(postgres->conn, name, parameters->count, parameters->values,
 		    parameters->lengths, binary, 0) == 0) {
 		sql->lost = true;
@@ -405,8 +395,8 @@ rt_err ps_postgres_copy_end(struct ps_sql *sql, const char *failure, struct rt_e
 {
 	struct postgres *postgres = postgres_sql_from(sql);
 	struct ps_sql_query query = {0};
-	rt_err err = postgres_sql_copied(postgres, PQputCopyEnd(postgres->conn, failure), info);
-	return err == RT_OK ? ps_postgres_take(sql, &query, info) : err;
+	RT_TRY(postgres_sql_copied(postgres, PQputCopyEnd(postgres->conn, failure), info));
+	return ps_postgres_take(sql, &query, info);
 }
 
 /* ---- one statement ---- */
@@ -450,8 +440,8 @@ static rt_err postgres_sql_run(
 		values[i] = postgres_sql_encode(&query->parameters[i], &words[i], &lengths[i]);
 	}
 	struct ps_postgres_parameters parameters = {(int)query->count, types, values, lengths};
-	rt_err err = ps_postgres_send(sql, query->text, &parameters, info);
-	return err == RT_OK ? ps_postgres_take(sql, query, info) : err;
+	RT_TRY(ps_postgres_send(sql, query->text, &parameters, info));
+	return ps_postgres_take(sql, query, info);
 }
 
 static const struct ps_sql_ops ops = {
@@ -540,14 +530,12 @@ static rt_err check_url(const char *url, struct rt_errinfo *info)
 rt_err ps_postgres_connect(
 	const char *url, const char *purpose, struct ps_sql **out, struct rt_errinfo *info)
 {
-	rt_err err = check_url(url, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(check_url(url, info));
 	struct postgres *postgres = RT_MUST(calloc(1, sizeof(*postgres)));
 	postgres->sql.ops = &ops;
 	postgres->conn = postgres_sql_connect_to(url, purpose);
 	RT_ASSERT(postgres->conn != NULL);
+	rt_err err;
 	if (PQstatus(postgres->conn) == CONNECTION_OK) {
 		PQsetNoticeProcessor(postgres->conn, postgres_sql_silent, NULL);
 		err = check_server(postgres, info);

@@ -123,13 +123,6 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_fold_row
 	return err;
 }
 
-static rt_err write_new(struct ps_sql *sql, const struct ps_view_table *table,
-	struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info)
-{
-	rt_err err = ps_postgres_copy(sql, table->write[PS_WRITE_NEW], info);
-	return err == RT_OK ? copy_rows(sql, table->column_count, rows, count, info) : err;
-}
-
 /* The next arrays are made while the server works on the ones before. */
 rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
 	struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info)
@@ -140,7 +133,8 @@ rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, 
 	rt_err err = RT_OK;
 	RT_ASSERT(columns <= COLUMNS_MAX);
 	if (how == PS_WRITE_NEW) {
-		return write_new(sql, table, rows, count, info);
+		RT_TRY(ps_postgres_copy(sql, table->write[how], info));
+		return copy_rows(sql, columns, rows, count, info);
 	}
 	for (size_t i = 0; i < count && err == RT_OK; i += ROWS_MAX) {
 		size_t some = count - i < ROWS_MAX ? count - i : ROWS_MAX;

@@ -164,12 +164,12 @@ static rt_err view_query_explain(
 rt_err ps_view_try_queries(struct ps_view *view, struct rt_errinfo *info)
 {
 	const struct troupe_view_query *query = view->projection->queries;
-	rt_err err = ps_view_connect(view, info);
-	for (; err == RT_OK && query != NULL && query->name != NULL; query++) {
-		err = view_query_explain(view, query, info);
+	RT_TRY(ps_view_connect(view, info));
+	for (; query != NULL && query->name != NULL; query++) {
+		rt_err err = view_query_explain(view, query, info);
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "query %s", query->name);
 		}
 	}
-	return err;
+	return RT_OK;
 }

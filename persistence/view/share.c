@@ -36,18 +36,12 @@ static rt_err share_see(struct share *share, uint32_t ttl_ms)
 	char text[160];
 	int64_t now_ms = 0;
 	snprintf(text, sizeof(text), "SELECT %s", ops->now_ms);
-	rt_err err = ps_sql_ask(share->view->sql, text, NULL, 0, &now_ms, share->info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_sql_ask(share->view->sql, text, NULL, 0, &now_ms, share->info));
 	struct troupe_value me[] = {troupe_text(share->view->instance), troupe_integer(now_ms)};
-	err = share_run(share,
+	RT_TRY(share_run(share,
 		"INSERT INTO troupe_instances (name, seen_ms) VALUES ($1, $2) "
 		"ON CONFLICT (name) DO UPDATE SET seen_ms = excluded.seen_ms",
-		me, 2);
-	if (err != RT_OK) {
-		return err;
-	}
+		me, 2));
 	/* An instance that was seen in the future goes too: the database's clock was set back, and
 	 * nobody knows when. */
 	struct troupe_value old[] = {troupe_integer(now_ms - (int64_t)ttl_ms),
@@ -98,14 +92,12 @@ static rt_err share_look(struct share *share)
 	struct ps_sql_query owners = {.text = "SELECT shard, owner FROM troupe_offsets",
 		.each = note_owner,
 		.arg = share};
-	rt_err err = share_run(share,
+	RT_TRY(share_run(share,
 		"UPDATE troupe_offsets SET owner = NULL WHERE owner IS NOT NULL AND "
 		"owner NOT IN (SELECT name FROM troupe_instances)",
-		NULL, 0);
-	if (err == RT_OK) {
-		err = ps_sql_run(share->view->sql, &names, share->info);
-	}
-	return err == RT_OK ? ps_sql_run(share->view->sql, &owners, share->info) : err;
+		NULL, 0));
+	RT_TRY(ps_sql_run(share->view->sql, &names, share->info));
+	return ps_sql_run(share->view->sql, &owners, share->info);
 }
 
 static rt_err share_give(struct share *share, uint32_t shard, bool to_me)
@@ -139,42 +131,23 @@ static rt_err share_divide(struct share *share)
 	return err;
 }
 
-static rt_err in_transaction(struct share *share, uint32_t ttl_ms)
+static rt_err share_renew(struct share *share, uint32_t ttl_ms)
 {
-	struct ps_sql *sql = share->view->sql;
-	rt_err err = ps_sql_script(sql, sql->ops->begin, share->info);
-	if (err != RT_OK) {
-		return err;
-	}
-	if (sql->ops->lock != NULL) {
-		err = ps_sql_script(sql, sql->ops->lock, share->info);
-	}
-	if (err == RT_OK) {
-		err = share->view->backend->check(share->view, share->info);
-	}
-	if (err == RT_OK) {
-		err = share_see(share, ttl_ms);
-	}
-	if (err == RT_OK) {
-		err = share_look(share);
-	}
-	if (err == RT_OK) {
-		err = share_divide(share);
-	}
-	return ps_sql_end(sql, err, share->info);
+	RT_TRY(ps_sql_begin_locked(share->view->sql, share->info));
+	RT_TRY(share->view->backend->check(share->view, share->info));
+	RT_TRY(share_see(share, ttl_ms));
+	RT_TRY(share_look(share));
+	return share_divide(share);
 }
 
 rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine, uint32_t *out_instances,
 	struct rt_errinfo *info)
 {
 	RT_ASSERT(!view->begun);
-	rt_err err = ps_view_connect(view, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_view_connect(view, info));
 	struct share share = {.view = view, .info = info};
 	share.owners = RT_MUST(calloc(view->shard_count, sizeof(*share.owners)));
-	err = in_transaction(&share, ttl_ms);
+	rt_err err = ps_sql_end(view->sql, share_renew(&share, ttl_ms), info);
 	for (uint32_t i = 0; i < view->shard_count && err == RT_OK; i++) {
 		out_mine[i] = share.owners[i] == OWNER_ME;
 	}
@@ -188,24 +161,15 @@ rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine, uint
 static rt_err share_leave(struct share *share)
 {
 	struct troupe_value me[] = {troupe_text(share->view->instance)};
-	rt_err err =
-		share_run(share, "UPDATE troupe_offsets SET owner = NULL WHERE owner = $1", me, 1);
-	return err == RT_OK
-		       ? share_run(share, "DELETE FROM troupe_instances WHERE name = $1", me, 1)
-		       : err;
+	RT_TRY(ps_sql_begin_locked(share->view->sql, share->info));
+	RT_TRY(share_run(share, "UPDATE troupe_offsets SET owner = NULL WHERE owner = $1", me, 1));
+	return share_run(share, "DELETE FROM troupe_instances WHERE name = $1", me, 1);
 }
 
 rt_err ps_view_leave(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_ASSERT(!view->begun);
-	rt_err err = ps_view_connect(view, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_view_connect(view, info));
 	struct share share = {.view = view, .info = info};
-	err = ps_sql_script(view->sql, view->sql->ops->begin, info);
-	if (err == RT_OK && view->sql->ops->lock != NULL) {
-		err = ps_sql_script(view->sql, view->sql->ops->lock, info);
-	}
-	return ps_sql_end(view->sql, err == RT_OK ? share_leave(&share) : err, info);
+	return ps_sql_end(view->sql, share_leave(&share), info);
 }

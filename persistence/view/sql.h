@@ -55,6 +55,14 @@ static inline rt_err ps_sql_script(struct ps_sql *sql, const char *text, struct 
 	return sql->ops->script(sql, text, info);
 }
 
+/* Begins a transaction during which no other instance divides the shards. ps_sql_end has to follow,
+ * also after an error. */
+static inline rt_err ps_sql_begin_locked(struct ps_sql *sql, struct rt_errinfo *info)
+{
+	RT_TRY(ps_sql_script(sql, sql->ops->begin, info));
+	return sql->ops->lock == NULL ? RT_OK : ps_sql_script(sql, sql->ops->lock, info);
+}
+
 /* Ends the transaction: commits when err is RT_OK, else rolls back and returns err. */
 static inline rt_err ps_sql_end(struct ps_sql *sql, rt_err err, struct rt_errinfo *info)
 {

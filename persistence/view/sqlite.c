@@ -33,17 +33,10 @@ static rt_err sqlite_open_file(struct ps_view *view, const char *kind, enum ps_s
 /* build-<generation>.db with empty tables. */
 static rt_err make_file(struct ps_view *view, bool building, struct rt_errinfo *info)
 {
-	rt_err err = ps_view_file_remove(view->dir, "build", view->generation, info);
-	if (err == RT_OK) {
-		err = sqlite_open_file(view, "build", PS_SQLITE_BUILD, &view->sql, info);
-	}
-	if (err == RT_OK) {
-		err = ps_sql_script(view->sql, view->sql->ops->begin, info);
-	}
-	if (err == RT_OK) {
-		err = ps_sql_end(view->sql, ps_meta_create(view, view->sql, building, info), info);
-	}
-	return err;
+	RT_TRY(ps_view_file_remove(view->dir, "build", view->generation, info));
+	RT_TRY(sqlite_open_file(view, "build", PS_SQLITE_BUILD, &view->sql, info));
+	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
+	return ps_sql_end(view->sql, ps_meta_create(view, view->sql, building, info), info);
 }
 
 static void sqlite_close_file(struct ps_view *view)
@@ -59,11 +52,9 @@ static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = ps_sql_script(view->sql, "PRAGMA journal_mode=DELETE", info);
 	sqlite_close_file(view);
-	if (err == RT_OK) {
-		err = ps_view_file_seal(view->dir, view->generation, info);
-	}
-	return err == RT_OK ? sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info)
-			    : err;
+	RT_TRY(err);
+	RT_TRY(ps_view_file_seal(view->dir, view->generation, info));
+	return sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
 }
 
 /* CURRENT is missing: takes the generation that was complete when it got lost, or makes the first
@@ -72,40 +63,30 @@ static rt_err make_current(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
 	struct ps_view_files found;
-	rt_err err = ps_view_scan(view->dir, current, &found, info);
-	if (err != RT_OK) {
-		return err;
+	RT_TRY(ps_view_scan(view->dir, current, &found, info));
+	view->generation = found.unfinished;
+	if (found.unfinished == 0) {
+		view->generation = found.highest + 1;
+		rt_err err = make_file(view, false, info);
+		if (err == RT_OK) {
+			err = seal_file(view, info);
+		}
+		sqlite_close_file(view);
+		RT_TRY(err);
 	}
-	bool make = found.unfinished == 0;
-	view->generation = make ? found.highest + 1 : found.unfinished;
-	if (make) {
-		err = make_file(view, false, info);
-	}
-	if (make && err == RT_OK) {
-		err = seal_file(view, info);
-	}
-	sqlite_close_file(view);
-	if (err == RT_OK) {
-		current->live = view->generation;
-		err = ps_current_write(view->dir, current, info);
-	}
-	return err;
+	current->live = view->generation;
+	return ps_current_write(view->dir, current, info);
 }
 
 static rt_err open_live(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
-	rt_err err = ps_current_read(view->dir, current, info);
-	if (err == RT_OK && current->live == 0) {
-		err = make_current(view, current, info);
-	}
-	if (err != RT_OK) {
-		return err;
+	RT_TRY(ps_current_read(view->dir, current, info));
+	if (current->live == 0) {
+		RT_TRY(make_current(view, current, info));
 	}
 	view->generation = current->live;
-	err = ps_view_lock(view->dir, view->generation, &view->lock, info);
-	if (err == RT_OK) {
-		err = sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
-	}
+	RT_TRY(ps_view_lock(view->dir, view->generation, &view->lock, info));
+	rt_err err = sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
 	return err == RT_E_NOTFOUND ? rt_errinfo_wrap(info, RT_E_CORRUPT, "named by CURRENT") : err;
 }
 
@@ -115,10 +96,8 @@ static rt_err in_directory(struct ps_view *view,
 {
 	struct ps_current current;
 	int lock = -1;
-	rt_err err = ps_view_lock(view->dir, 0, &lock, info);
-	if (err == RT_OK) {
-		err = step(view, &current, info);
-	}
+	RT_TRY(ps_view_lock(view->dir, 0, &lock, info));
+	rt_err err = step(view, &current, info);
 	sqlite_release(&lock);
 	return err;
 }
@@ -127,8 +106,8 @@ static rt_err sqlite_open_view(struct ps_view *view, struct rt_errinfo *info)
 {
 	view->dir = ps_view_dir(view->url, view->projection->name);
 	view->phase = PS_PHASE_LIVE;
-	rt_err err = ps_dir_make(view->dir, info);
-	return err == RT_OK ? in_directory(view, open_live, info) : err;
+	RT_TRY(ps_dir_make(view->dir, info));
+	return in_directory(view, open_live, info);
 }
 
 /* ---- building ---- */
@@ -138,10 +117,8 @@ static rt_err sqlite_drop_kept(const char *dir, struct ps_current *current, stru
 	if (current->kept == 0) {
 		return RT_OK;
 	}
-	rt_err err = ps_view_lock(dir, current->kept, &lock, info);
-	if (err == RT_OK) {
-		err = ps_view_file_remove(dir, "view", current->kept, info);
-	}
+	RT_TRY(ps_view_lock(dir, current->kept, &lock, info));
+	rt_err err = ps_view_file_remove(dir, "view", current->kept, info);
 	if (err == RT_OK) {
 		current->kept = 0;
 		err = ps_current_write(dir, current, info);
@@ -171,47 +148,38 @@ static rt_err build_next(
 	struct ps_view *view, const struct ps_view_files *found, struct rt_errinfo *info)
 {
 	bool resumed = false;
-	rt_err err = ps_view_lock(view->dir, view->generation, &view->lock, info);
-	if (err == RT_OK && found->unfinished != 0) {
-		err = sqlite_resume(view, &resumed, info);
+	RT_TRY(ps_view_lock(view->dir, view->generation, &view->lock, info));
+	if (found->unfinished != 0) {
+		RT_TRY(sqlite_resume(view, &resumed, info));
 	}
-	if (err == RT_OK && !resumed) {
-		err = make_file(view, true, info);
+	if (!resumed) {
+		RT_TRY(make_file(view, true, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 /* An unfinished one keeps its number, so that two builders meet at its lock. */
 static rt_err build_live(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
 	struct ps_view_files found;
-	rt_err err = ps_current_read(view->dir, current, info);
-	if (err == RT_OK) {
-		err = ps_view_still_wanted(view, current->live, info);
-	}
-	if (err == RT_OK) {
-		err = ps_view_scan(view->dir, current, &found, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_current_read(view->dir, current, info));
+	RT_TRY(ps_view_still_wanted(view, current->live, info));
+	RT_TRY(ps_view_scan(view->dir, current, &found, info));
 	uint64_t top = current->live > current->kept ? current->live : current->kept;
 	view->generation = found.unfinished != 0 ? found.unfinished
 			   : found.highest > top ? found.highest
 						 : top + 1;
-	err = build_next(view, &found, info);
-	if (err == RT_OK) {
-		err = sqlite_drop_kept(view->dir, current, info);
-	}
-	return err == RT_OK ? ps_view_clean(view->dir, current, view->generation, info) : err;
+	RT_TRY(build_next(view, &found, info));
+	RT_TRY(sqlite_drop_kept(view->dir, current, info));
+	return ps_view_clean(view->dir, current, view->generation, info);
 }
 
 static rt_err sqlite_build_view(struct ps_view *view, struct rt_errinfo *info)
 {
 	view->dir = ps_view_dir(view->url, view->projection->name);
 	view->phase = PS_PHASE_BUILDING;
-	rt_err err = ps_dir_make(view->dir, info);
-	return err == RT_OK ? in_directory(view, build_live, info) : err;
+	RT_TRY(ps_dir_make(view->dir, info));
+	return in_directory(view, build_live, info);
 }
 
 static rt_err sqlite_seal(struct ps_view *view, struct rt_errinfo *info)
@@ -264,18 +232,15 @@ static rt_err sqlite_carry_settings(
 static rt_err sqlite_swap_in(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
-	rt_err err = ps_current_read(view->dir, current, info);
-	if (err == RT_OK && current->live != 0 && !view->apart) {
-		err = sqlite_compare_with(view, current->live, info);
+	RT_TRY(ps_current_read(view->dir, current, info));
+	if (current->live != 0 && !view->apart) {
+		RT_TRY(sqlite_compare_with(view, current->live, info));
 	}
-	if (err == RT_OK && current->live != 0) {
-		err = sqlite_carry_settings(view->dir, current->live, view->sql, info);
+	if (current->live != 0) {
+		RT_TRY(sqlite_carry_settings(view->dir, current->live, view->sql, info));
 	}
-	if (err == RT_OK) {
-		*current = (struct ps_current){.live = view->generation, .kept = current->live};
-		err = ps_current_write(view->dir, current, info);
-	}
-	return err;
+	*current = (struct ps_current){.live = view->generation, .kept = current->live};
+	return ps_current_write(view->dir, current, info);
 }
 
 static rt_err sqlite_swap(struct ps_view *view, struct rt_errinfo *info)
@@ -305,19 +270,16 @@ static rt_err carry_to_kept(
 static rt_err sqlite_exchange(const char *dir, struct rt_errinfo *info)
 {
 	struct ps_current current;
-	rt_err err = ps_current_read(dir, &current, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_current_read(dir, &current, info));
 	char *path = ps_view_file(dir, "view", current.kept);
 	bool kept = current.kept != 0 && ps_exists(path);
 	free(path);
 	if (!kept) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: no generation is kept", dir);
 	}
-	err = carry_to_kept(dir, &current, info);
+	RT_TRY(carry_to_kept(dir, &current, info));
 	current = (struct ps_current){.live = current.kept, .kept = current.live};
-	return err == RT_OK ? ps_current_write(dir, &current, info) : err;
+	return ps_current_write(dir, &current, info);
 }
 
 static rt_err sqlite_swap_back(const struct ps_view_options *options, struct rt_errinfo *info)
@@ -364,18 +326,18 @@ static rt_err sqlite_check(struct ps_view *view, struct rt_errinfo *info)
 	if (view->phase != PS_PHASE_LIVE) {
 		return RT_OK;
 	}
-	rt_err err = ps_current_read(view->dir, &current, info);
-	if (err == RT_OK && current.live != view->generation) {
+	RT_TRY(ps_current_read(view->dir, &current, info));
+	if (current.live != view->generation) {
 		return rt_errinfo_set(info, RT_E_FENCED, "generation %llu is no longer live",
 			(unsigned long long)view->generation);
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err sqlite_advance(struct ps_view *view, struct rt_errinfo *info)
 {
-	rt_err err = sqlite_check(view, info);
-	for (uint32_t i = 0; i < view->moved_count && err == RT_OK; i++) {
+	RT_TRY(sqlite_check(view, info));
+	for (uint32_t i = 0; i < view->moved_count; i++) {
 		uint32_t shard = view->moved[i];
 		struct troupe_value values[] = {troupe_integer((int64_t)view->advanced[shard]),
 			troupe_integer(shard), troupe_text(view->instance),
@@ -385,14 +347,14 @@ static rt_err sqlite_advance(struct ps_view *view, struct rt_errinfo *info)
 				"WHERE shard = $2 AND owner = $3 AND pos <= $1",
 			.parameters = values,
 			.count = 4};
-		err = ps_sql_run(view->sql, &query, info);
-		if (err == RT_OK && query.changed != 1) {
-			err = rt_errinfo_set(info, RT_E_FENCED,
+		RT_TRY(ps_sql_run(view->sql, &query, info));
+		if (query.changed != 1) {
+			return rt_errinfo_set(info, RT_E_FENCED,
 				"shard %u is not of instance %s, or further than %llu", shard,
 				view->instance, (unsigned long long)view->advanced[shard]);
 		}
 	}
-	return err;
+	return RT_OK;
 }
 
 /* ---- reading ---- */
@@ -414,15 +376,12 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 		return RT_OK;
 	}
 	sqlite_forget(reader);
-	rt_err err = ps_current_read(reader->dir, &current, info);
-	if (err == RT_OK && current.live == 0) {
+	RT_TRY(ps_current_read(reader->dir, &current, info));
+	if (current.live == 0) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "%s: there is no view yet", reader->dir);
 	}
-	if (err != RT_OK) {
-		return err;
-	}
 	char *path = ps_view_file(reader->dir, "view", current.live);
-	err = ps_sqlite_open(path, PS_SQLITE_READ, &reader->sql, info);
+	rt_err err = ps_sqlite_open(path, PS_SQLITE_READ, &reader->sql, info);
 	free(path);
 	reader->generation = current.live;
 	reader->stamp = stamp;
@@ -436,15 +395,10 @@ static rt_err sqlite_snapshot(
 	if (reader->dir == NULL) {
 		reader->dir = ps_view_dir(reader->url, reader->name);
 	}
-	rt_err err = sqlite_follow(reader, info);
-	if (err == RT_OK) {
-		err = ps_sql_script(reader->sql, "BEGIN", info);
-	}
-	if (err == RT_OK) {
-		ps_sqlite_guard(
-			reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);
-	}
-	return err;
+	RT_TRY(sqlite_follow(reader, info));
+	RT_TRY(ps_sql_script(reader->sql, "BEGIN", info));
+	ps_sqlite_guard(reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);
+	return RT_OK;
 }
 
 static void sqlite_release_reader(struct ps_view_reader *reader)

@@ -150,10 +150,7 @@ static rt_err sqlite_sql_statement_of(
 			return RT_OK;
 		}
 	}
-	rt_err err = sqlite_sql_prepare(sqlite, text, out, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sqlite_sql_prepare(sqlite, text, out, info));
 	struct statement *place = &sqlite->statements[sqlite->next++ % STATEMENTS];
 	sqlite_sql_forget(place);
 	*place = (struct statement){.hash = hash, .text = strdup(text), .stmt = *out};
@@ -265,11 +262,8 @@ static rt_err sqlite_sql_run(
 {
 	struct sqlite *sqlite = sqlite_sql_from(sql);
 	sqlite3_stmt *stmt;
-	rt_err err = sqlite_sql_statement_of(sqlite, query->text, &stmt, info);
-	if (err != RT_OK) {
-		return err;
-	}
-	err = bind_all(sqlite, stmt, query, info);
+	RT_TRY(sqlite_sql_statement_of(sqlite, query->text, &stmt, info));
+	rt_err err = bind_all(sqlite, stmt, query, info);
 	if (err == RT_OK) {
 		err = step_all(sqlite, stmt, query, info);
 	}
@@ -306,11 +300,11 @@ static rt_err sqlite_sql_write_rows(struct ps_sql *sql, const struct ps_view_tab
 	struct sqlite *sqlite = sqlite_sql_from(sql);
 	sqlite3_stmt *stmt;
 	uint32_t columns = how == PS_WRITE_DELETE ? table->key_count : table->column_count;
-	rt_err err = sqlite_sql_statement_of(sqlite, table->write[how], &stmt, info);
-	for (size_t i = 0; i < count && err == RT_OK; i++) {
-		err = sqlite_sql_write_row(sqlite, stmt, rows[i]->values, columns, info);
+	RT_TRY(sqlite_sql_statement_of(sqlite, table->write[how], &stmt, info));
+	for (size_t i = 0; i < count; i++) {
+		RT_TRY(sqlite_sql_write_row(sqlite, stmt, rows[i]->values, columns, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static void sqlite_sql_rollback(struct ps_sql *sql)
@@ -378,19 +372,17 @@ static rt_err check_ours(struct sqlite *sqlite, struct rt_errinfo *info)
 {
 	int64_t id = 0;
 	int64_t version = 0;
-	rt_err err = ps_sql_ask(&sqlite->sql, "PRAGMA application_id", NULL, 0, &id, info);
-	if (err == RT_OK) {
-		err = ps_sql_ask(&sqlite->sql, "PRAGMA user_version", NULL, 0, &version, info);
-	}
-	if (err == RT_OK && id != APPLICATION_ID) {
+	RT_TRY(ps_sql_ask(&sqlite->sql, "PRAGMA application_id", NULL, 0, &id, info));
+	RT_TRY(ps_sql_ask(&sqlite->sql, "PRAGMA user_version", NULL, 0, &version, info));
+	if (id != APPLICATION_ID) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"%s: a database of something else, not a view", sqlite->path);
 	}
-	if (err == RT_OK && version != FORMAT_VERSION) {
+	if (version != FORMAT_VERSION) {
 		return rt_errinfo_set(info, RT_E_VERSION, "%s: format %lld, this program knows %d",
 			sqlite->path, (long long)version, FORMAT_VERSION);
 	}
-	return err;
+	return RT_OK;
 }
 
 static bool first_text(void *arg, const struct ps_view_row *row)
@@ -406,11 +398,11 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 	char text[RT_ERRINFO_TEXT / 2] = "";
 	struct ps_sql_query query = {
 		.text = "PRAGMA quick_check(1)", .each = first_text, .arg = text};
-	rt_err err = ps_sql_run(&sqlite->sql, &query, info);
-	if (err == RT_OK && strcmp(text, "ok") != 0) {
+	RT_TRY(ps_sql_run(&sqlite->sql, &query, info));
+	if (strcmp(text, "ok") != 0) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "%s: damaged: %s", sqlite->path, text);
 	}
-	return err;
+	return RT_OK;
 }
 
 static bool log_left(const char *path)
@@ -459,24 +451,19 @@ static rt_err sqlite_sql_configure(
 	/* Else a column that is not there is a text of that name. */
 	sqlite3_db_config(sqlite->db, SQLITE_DBCONFIG_DQS_DML, 0, NULL);
 	sqlite3_db_config(sqlite->db, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
-	rt_err err = RT_OK;
-	if (mode != PS_SQLITE_BUILD) {
-		err = check_ours(sqlite, info);
-	}
 	if (mode == PS_SQLITE_READ) {
 		sqlite3_db_config(sqlite->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
 	}
-	if (err == RT_OK) {
-		err = ps_sql_script(&sqlite->sql, set_up[mode], info);
+	if (mode != PS_SQLITE_BUILD) {
+		RT_TRY(check_ours(sqlite, info));
 	}
-	if (err == RT_OK) {
-		err = size_cache(sqlite, mode, info);
-	}
+	RT_TRY(ps_sql_script(&sqlite->sql, set_up[mode], info));
+	RT_TRY(size_cache(sqlite, mode, info));
 	if (mode == PS_SQLITE_READ) {
 		sqlite3_set_authorizer(sqlite->db, sqlite_sql_authorize, sqlite);
 		sqlite3_progress_handler(sqlite->db, PROGRESS_STEPS, sqlite_sql_late, sqlite);
 	}
-	return err;
+	return RT_OK;
 }
 
 static int flags_of(enum ps_sqlite_mode mode)

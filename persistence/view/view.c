@@ -60,16 +60,13 @@ static rt_err check_options(const struct ps_view_options *options, struct rt_err
 static rt_err open_any(const struct ps_view_options *options, bool build, struct ps_view **out,
 	struct rt_errinfo *info)
 {
-	rt_err err = check_options(options, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(check_options(options, info));
 	const struct ps_view_backend *backend = ps_backend_of(options->url, info);
 	if (backend == NULL) {
 		return RT_E_INVAL;
 	}
 	struct ps_view *view = view_make(options, backend);
-	err = build ? backend->build(view, info) : backend->open(view, info);
+	rt_err err = build ? backend->build(view, info) : backend->open(view, info);
 	if (err == RT_OK && !build) {
 		err = ps_meta_adopt(view, info);
 	}
@@ -85,11 +82,11 @@ static rt_err open_any(const struct ps_view_options *options, bool build, struct
 rt_err ps_view_open(const struct ps_view_options *options, struct ps_view **out,
 	enum ps_view_state *out_state, struct rt_errinfo *info)
 {
-	rt_err err = open_any(options, false, out, info);
-	if (err == RT_OK && out_state != NULL) {
+	RT_TRY(open_any(options, false, out, info));
+	if (out_state != NULL) {
 		*out_state = (*out)->state;
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err ps_view_still_wanted(const struct ps_view *view, uint64_t live, struct rt_errinfo *info)
@@ -160,12 +157,10 @@ static rt_err view_usable(struct ps_view *view, struct rt_errinfo *info)
 rt_err ps_view_begin(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_ASSERT(!view->begun);
-	rt_err err = view_usable(view, info);
-	if (err == RT_OK) {
-		ps_tx_reset(&view->tx);
-		view->begun = true;
-	}
-	return err;
+	RT_TRY(view_usable(view, info));
+	ps_tx_reset(&view->tx);
+	view->begun = true;
+	return RT_OK;
 }
 
 struct troupe_tx *ps_view_tx(struct ps_view *view)
@@ -214,9 +209,9 @@ rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info)
 	if (view->in_db) {
 		return RT_OK;
 	}
-	rt_err err = ps_sql_script(view->sql, view->sql->ops->begin, info);
-	view->in_db = err == RT_OK;
-	return err;
+	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
+	view->in_db = true;
+	return RT_OK;
 }
 
 /* The row that project() asks for. */
@@ -251,15 +246,13 @@ static rt_err view_load(void *arg, uint32_t index, const struct troupe_value *ke
 		.count = table->key_count,
 		.each = view_take_row,
 		.arg = &wanted};
-	rt_err err = ps_view_enter(view, info);
-	if (err == RT_OK) {
-		err = ps_sql_run(view->sql, &query, info);
-	}
-	if (err == RT_OK && !wanted.kept) {
-		err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	RT_TRY(ps_view_enter(view, info));
+	RT_TRY(ps_sql_run(view->sql, &query, info));
+	if (!wanted.kept) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
 	*out_found = wanted.found;
-	return err;
+	return RT_OK;
 }
 
 /* Values have been checked: what the database can still find too large is a sum. */
@@ -301,20 +294,17 @@ rt_err ps_view_blame(const struct ps_view *view, rt_err err)
  * one has locked. */
 static rt_err view_write_all(struct ps_view *view, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
 	if (view->tx.failed) {
 		return rt_errinfo_set(info, RT_E_INVAL, "an event failed: %s", view->tx.failure);
 	}
 	if (view->moved_count > 0) {
-		err = ps_view_enter(view, info);
+		RT_TRY(ps_view_enter(view, info));
+		RT_TRY(view->backend->advance(view, info));
 	}
-	if (view->moved_count > 0 && err == RT_OK) {
-		err = view->backend->advance(view, info);
+	for (uint32_t i = 0; i < view->schema.table_count; i++) {
+		RT_TRY(write_table(view, i, info));
 	}
-	for (uint32_t i = 0; i < view->schema.table_count && err == RT_OK; i++) {
-		err = write_table(view, i, info);
-	}
-	return err;
+	return RT_OK;
 }
 
 static void view_end(struct ps_view *view)
@@ -354,26 +344,23 @@ void ps_view_rollback(struct ps_view *view)
 static rt_err view_reset(
 	struct ps_view *view, const uint64_t *offsets, bool clear_tables, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (uint32_t i = 0; i < view->shard_count && err == RT_OK; i++) {
+	for (uint32_t i = 0; i < view->shard_count; i++) {
 		struct troupe_value values[] = {troupe_integer((int64_t)offsets[i]),
 			troupe_integer(i), troupe_text(view->instance)};
 		struct ps_sql_query query = {.text = "UPDATE troupe_offsets SET pos = $1, mark = 0 "
 						     "WHERE shard = $2 AND owner = $3",
 			.parameters = values,
 			.count = 3};
-		err = ps_sql_run(view->sql, &query, info);
-		if (err == RT_OK && query.changed != 1) {
-			err = rt_errinfo_set(info, RT_E_FENCED, "shard %u is not of instance %s", i,
-				view->instance);
+		RT_TRY(ps_sql_run(view->sql, &query, info));
+		if (query.changed != 1) {
+			return rt_errinfo_set(info, RT_E_FENCED, "shard %u is not of instance %s",
+				i, view->instance);
 		}
 	}
-	for (uint32_t i = 0; clear_tables && i < view->schema.table_count && err == RT_OK; i++) {
-		err = ps_sql_script(view->sql, view->schema.tables[i].clear, info);
+	for (uint32_t i = 0; clear_tables && i < view->schema.table_count; i++) {
+		RT_TRY(ps_sql_script(view->sql, view->schema.tables[i].clear, info));
 	}
-	return clear_tables && err == RT_OK
-		       ? ps_sql_script(view->sql, "DELETE FROM troupe_parked", info)
-		       : err;
+	return clear_tables ? ps_sql_script(view->sql, "DELETE FROM troupe_parked", info) : RT_OK;
 }
 
 rt_err ps_view_reset(
@@ -401,15 +388,11 @@ rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info)
 	if (view->phase != PS_PHASE_BUILDING) {
 		return RT_OK;
 	}
-	rt_err err = view_usable(view, info);
-	if (err == RT_OK) {
-		err = view->backend->seal(view, info);
-	}
-	if (err == RT_OK) {
-		view->phase = PS_PHASE_SEALED;
-		ps_fold_unwatch(&view->tx.fold);
-	}
-	return err;
+	RT_TRY(view_usable(view, info));
+	RT_TRY(view->backend->seal(view, info));
+	view->phase = PS_PHASE_SEALED;
+	ps_fold_unwatch(&view->tx.fold);
+	return RT_OK;
 }
 
 rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info)
@@ -419,14 +402,10 @@ rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info)
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "only a sealed generation can be swapped in");
 	}
-	rt_err err = view_usable(view, info);
-	if (err == RT_OK) {
-		err = view->backend->swap(view, info);
-	}
-	if (err == RT_OK) {
-		view->phase = PS_PHASE_LIVE;
-	}
-	return err;
+	RT_TRY(view_usable(view, info));
+	RT_TRY(view->backend->swap(view, info));
+	view->phase = PS_PHASE_LIVE;
+	return RT_OK;
 }
 
 rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info)
@@ -437,10 +416,7 @@ rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info)
 
 rt_err ps_view_swap_back(const struct ps_view_options *options, struct rt_errinfo *info)
 {
-	rt_err err = check_options(options, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(check_options(options, info));
 	const struct ps_view_backend *backend = ps_backend_of(options->url, info);
 	return backend == NULL ? RT_E_INVAL : backend->swap_back(options, info);
 }
