@@ -23,12 +23,10 @@ static rt_err meta_put(
 	struct ps_sql *sql, const char *name, const char *value, struct rt_errinfo *info)
 {
 	struct troupe_value values[] = {troupe_text(name), troupe_text(value)};
-	struct ps_sql_query query = {
-		.text = "INSERT INTO troupe_view (name, value) VALUES ($1, $2) "
-			"ON CONFLICT (name) DO UPDATE SET value = excluded.value",
-		.parameters = values,
-		.count = 2};
-	return ps_sql_run(sql, &query, info);
+	return ps_sql_change(sql,
+		"INSERT INTO troupe_view (name, value) VALUES ($1, $2) "
+		"ON CONFLICT (name) DO UPDATE SET value = excluded.value",
+		values, 2, info);
 }
 
 static rt_err put_number(
@@ -62,11 +60,9 @@ static rt_err put_offsets(
 	for (uint32_t i = 0; i < view->shard_count; i++) {
 		struct troupe_value values[] = {
 			troupe_integer(i), troupe_text(building ? view->instance : NULL)};
-		struct ps_sql_query query = {
-			.text = "INSERT INTO troupe_offsets (shard, pos, owner) VALUES ($1, 0, $2)",
-			.parameters = values,
-			.count = 2};
-		RT_TRY(ps_sql_run(sql, &query, info));
+		RT_TRY(ps_sql_change(sql,
+			"INSERT INTO troupe_offsets (shard, pos, owner) VALUES ($1, 0, $2)", values,
+			2, info));
 	}
 	return RT_OK;
 }
@@ -298,10 +294,8 @@ rt_err ps_meta_adopt(struct ps_view *view, struct rt_errinfo *info)
 rt_err ps_meta_own(struct ps_view *view, struct rt_errinfo *info)
 {
 	struct troupe_value values[] = {troupe_text(view->instance)};
-	struct ps_sql_query query = {
-		.text = "UPDATE troupe_offsets SET owner = $1", .parameters = values, .count = 1};
 	RT_TRY(add_marks(view, info));
-	return ps_sql_run(view->sql, &query, info);
+	return ps_sql_change(view->sql, "UPDATE troupe_offsets SET owner = $1", values, 1, info);
 }
 
 /* ---- offsets ---- */

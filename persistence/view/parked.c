@@ -37,12 +37,10 @@ rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uin
 {
 	struct troupe_value values[] = {
 		troupe_integer(shard), troupe_integer((int64_t)offset), troupe_integer(index)};
-	struct ps_sql_query query = {
-		.text = "DELETE FROM troupe_parked WHERE shard = $1 AND pos = $2 AND idx = $3",
-		.parameters = values,
-		.count = 3};
 	RT_TRY(ps_view_enter(view, NULL));
-	return ps_sql_run(view->sql, &query, NULL);
+	return ps_sql_change(view->sql,
+		"DELETE FROM troupe_parked WHERE shard = $1 AND pos = $2 AND idx = $3", values, 3,
+		NULL);
 }
 
 struct parked_each {
@@ -53,8 +51,7 @@ struct parked_each {
 /* A string of its own, ended by a zero byte as texts in a row need not be. */
 static char *string_of(const struct troupe_value *value)
 {
-	char *text = RT_MUST(strndup(value->bytes.data, value->bytes.size));
-	return text;
+	return RT_MUST(strndup(value->bytes.data, value->bytes.size));
 }
 
 static bool give_parked(void *arg, const struct ps_view_row *row)
@@ -162,8 +159,7 @@ static rt_err put_settings(struct ps_sql *sql, const char *schema, const struct 
 	for (size_t i = 0; i < settings->count; i++) {
 		struct troupe_value values[] = {
 			troupe_text(settings->names[i]), troupe_text(settings->values[i])};
-		struct ps_sql_query query = {.text = text, .parameters = values, .count = 2};
-		RT_TRY(ps_sql_run(sql, &query, info));
+		RT_TRY(ps_sql_change(sql, text, values, 2, info));
 	}
 	return RT_OK;
 }

@@ -21,14 +21,6 @@ static rt_err connect_for(struct ps_view *view, struct rt_errinfo *info)
 	return ps_postgres_connect(view->url, purpose, &view->sql, info);
 }
 
-static void postgres_disconnect(struct ps_view *view)
-{
-	if (view->sql != NULL) {
-		view->sql->ops->close(view->sql);
-		view->sql = NULL;
-	}
-}
-
 /* Gives the lock back first: the server notices the end of a connection some time later, and the
  * next builder would find the view locked. */
 static void postgres_close_view(struct ps_view *view)
@@ -37,7 +29,7 @@ static void postgres_close_view(struct ps_view *view)
 		rt_err err = ps_sql_script(view->sql, "SELECT pg_advisory_unlock_all()", NULL);
 		(void)err; /* Then the connection was lost, and with it the lock. */
 	}
-	postgres_disconnect(view);
+	ps_sql_close(&view->sql);
 }
 
 /* ---- making and dropping a generation, in a transaction ---- */
@@ -77,11 +69,9 @@ static rt_err postgres_drop(struct ps_view *view, uint64_t generation, struct rt
 	RT_TRY(ps_sql_script(view->sql, text, info));
 	struct troupe_value values[] = {
 		troupe_text(view->projection->name), troupe_integer((int64_t)generation)};
-	struct ps_sql_query query = {
-		.text = "DELETE FROM troupe.generations WHERE projection = $1 AND generation = $2",
-		.parameters = values,
-		.count = 2};
-	return ps_sql_run(view->sql, &query, info);
+	return ps_sql_change(view->sql,
+		"DELETE FROM troupe.generations WHERE projection = $1 AND generation = $2", values,
+		2, info);
 }
 
 static rt_err find_or_create(struct ps_view *view, struct rt_errinfo *info)
@@ -202,7 +192,7 @@ static rt_err postgres_reopen(struct ps_view *view, struct rt_errinfo *info)
 		err = postgres_set_session(view, info);
 	}
 	if (err != RT_OK) {
-		postgres_disconnect(view);
+		ps_sql_close(&view->sql);
 	}
 	return err;
 }
@@ -389,7 +379,7 @@ static rt_err postgres_swap_back(const struct ps_view_options *options, struct r
 		err = postgres_exchange(sql, options->projection->name, info);
 	}
 	err = ps_sql_end(sql, err, info);
-	sql->ops->close(sql);
+	ps_sql_close(&sql);
 	return err;
 }
 
@@ -427,8 +417,7 @@ static void postgres_release_reader(struct ps_view_reader *reader)
 	if (reader->sql != NULL) {
 		reader->sql->ops->rollback(reader->sql);
 		if (reader->sql->lost) {
-			reader->sql->ops->close(reader->sql);
-			reader->sql = NULL;
+			ps_sql_close(&reader->sql);
 		}
 	}
 }

@@ -8,13 +8,11 @@ rt_err ps_catalog_set_state(struct ps_sql *sql, const char *projection, uint64_t
 {
 	struct troupe_value values[] = {
 		troupe_text(projection), troupe_integer((int64_t)generation), troupe_text(state)};
-	struct ps_sql_query query = {
-		.text = "INSERT INTO troupe.generations (projection, generation, state) "
-			"VALUES ($1, $2, $3) ON CONFLICT (projection, generation) "
-			"DO UPDATE SET state = excluded.state",
-		.parameters = values,
-		.count = 3};
-	return ps_sql_run(sql, &query, info);
+	return ps_sql_change(sql,
+		"INSERT INTO troupe.generations (projection, generation, state) "
+		"VALUES ($1, $2, $3) ON CONFLICT (projection, generation) "
+		"DO UPDATE SET state = excluded.state",
+		values, 3, info);
 }
 
 rt_err ps_catalog_find(struct ps_sql *sql, const char *projection, const char *state, int64_t *out,

@@ -204,8 +204,8 @@ static rt_err postgres_sql_statement_of(struct postgres *postgres, const char *t
 	RT_TRY(postgres_sql_prepare(postgres, index, text, parameters, info));
 	postgres->next++;
 	struct statement *place = &postgres->statements[index];
-	*place = (struct statement){.hash = hash, .text = strdup(text), .count = parameters->count};
-	RT_ASSERT(place->text != NULL);
+	*place = (struct statement){
+		.hash = hash, .text = RT_MUST(strdup(text)), .count = parameters->count};
 	memcpy(place->types, parameters->types, (size_t)parameters->count * sizeof(Oid));
 	postgres_sql_name_of(index, name);
 	return RT_OK;
@@ -445,7 +445,6 @@ static rt_err postgres_sql_run(
 }
 
 static const struct ps_sql_ops ops = {
-	.dialect = PS_POSTGRES,
 	.begin = "BEGIN",
 	.lock = "LOCK TABLE troupe_instances IN EXCLUSIVE MODE",
 	.now_ms = "CAST(floor(extract(epoch FROM clock_timestamp()) * 1000) AS bigint)",

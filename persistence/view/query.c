@@ -81,9 +81,7 @@ void ps_view_reader_close(struct ps_view_reader *reader)
 	if (reader == NULL) {
 		return;
 	}
-	if (reader->sql != NULL) {
-		reader->sql->ops->close(reader->sql);
-	}
+	ps_sql_close(&reader->sql);
 	free(reader->dir);
 	free(reader->url);
 	free(reader->name);

@@ -1,7 +1,6 @@
 /* Which instance writes which shard: rows in the view, which every instance keeps up to date. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "persistence/view/handle.h"
 #include "runtime/base/assert.h"
@@ -24,8 +23,7 @@ struct share {
 static rt_err share_run(
 	struct share *share, const char *text, const struct troupe_value *values, size_t count)
 {
-	struct ps_sql_query query = {.text = text, .parameters = values, .count = count};
-	return ps_sql_run(share->view->sql, &query, share->info);
+	return ps_sql_change(share->view->sql, text, values, count, share->info);
 }
 
 /* Notes that this instance lives, and removes those that are gone. In a database without a lock for
@@ -57,9 +55,8 @@ static rt_err share_see(struct share *share, uint32_t ttl_ms)
 
 static bool is_me(const struct share *share, const struct troupe_value *value)
 {
-	const char *me = share->view->instance;
-	return value->bytes.size == strlen(me) &&
-	       memcmp(value->bytes.data, me, value->bytes.size) == 0;
+	return rt_bytes_equal(rt_bytes_of(value->bytes.data, value->bytes.size),
+		rt_bytes_str(share->view->instance));
 }
 
 static bool count_instance(void *arg, const struct ps_view_row *row)

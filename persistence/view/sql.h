@@ -24,7 +24,6 @@ struct ps_sql_query {
 };
 
 struct ps_sql_ops {
-	enum ps_dialect dialect;
 	const char *begin;  /* of a transaction that will write */
 	const char *lock;   /* in it: against another who divides the shards; NULL: nobody can be */
 	const char *now_ms; /* the database's clock, as an expression */
@@ -50,6 +49,14 @@ static inline rt_err ps_sql_run(
 	return sql->ops->run(sql, query, info);
 }
 
+/* Runs a statement that gives no rows. */
+static inline rt_err ps_sql_change(struct ps_sql *sql, const char *text,
+	const struct troupe_value *values, size_t count, struct rt_errinfo *info)
+{
+	struct ps_sql_query query = {.text = text, .parameters = values, .count = count};
+	return ps_sql_run(sql, &query, info);
+}
+
 static inline rt_err ps_sql_script(struct ps_sql *sql, const char *text, struct rt_errinfo *info)
 {
 	return sql->ops->script(sql, text, info);
@@ -73,6 +80,15 @@ static inline rt_err ps_sql_end(struct ps_sql *sql, rt_err err, struct rt_errinf
 		sql->ops->rollback(sql);
 	}
 	return err;
+}
+
+/* Closes *sql, if there is one, and leaves NULL. */
+static inline void ps_sql_close(struct ps_sql **sql)
+{
+	if (*sql != NULL) {
+		(*sql)->ops->close(*sql);
+		*sql = NULL;
+	}
 }
 
 /* The first column of a row that holds an integer; 0: no row. */

@@ -19,8 +19,6 @@ static void sqlite_release(int *lock)
 	*lock = -1;
 }
 
-static void sqlite_close_view(struct ps_view *view);
-
 static rt_err sqlite_open_file(struct ps_view *view, const char *kind, enum ps_sqlite_mode mode,
 	struct ps_sql **out, struct rt_errinfo *info)
 {
@@ -39,19 +37,11 @@ static rt_err make_file(struct ps_view *view, bool building, struct rt_errinfo *
 	return ps_sql_end(view->sql, ps_meta_create(view, view->sql, building, info), info);
 }
 
-static void sqlite_close_file(struct ps_view *view)
-{
-	if (view->sql != NULL) {
-		view->sql->ops->close(view->sql);
-		view->sql = NULL;
-	}
-}
-
 /* The building file becomes one that survives a crash and that others can read. */
 static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = ps_sql_script(view->sql, "PRAGMA journal_mode=DELETE", info);
-	sqlite_close_file(view);
+	ps_sql_close(&view->sql);
 	RT_TRY(err);
 	RT_TRY(ps_view_file_seal(view->dir, view->generation, info));
 	return sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
@@ -71,7 +61,7 @@ static rt_err make_current(
 		if (err == RT_OK) {
 			err = seal_file(view, info);
 		}
-		sqlite_close_file(view);
+		ps_sql_close(&view->sql);
 		RT_TRY(err);
 	}
 	current->live = view->generation;
@@ -139,7 +129,7 @@ static rt_err sqlite_resume(struct ps_view *view, bool *out_resumed, struct rt_e
 		view->phase = PS_PHASE_SEALED;
 		return ps_meta_own(view, info);
 	}
-	sqlite_close_file(view);
+	ps_sql_close(&view->sql);
 	bool useless = err == RT_OK || err == RT_E_CORRUPT || err == RT_E_VERSION;
 	return useless ? ps_view_file_remove(view->dir, "view", view->generation, info) : err;
 }
@@ -314,7 +304,7 @@ static void sqlite_close_view(struct ps_view *view)
 	if (view->sql != NULL && view->phase == PS_PHASE_BUILDING && !view->spoiled) {
 		(void)sqlite_seal(view, NULL);
 	}
-	sqlite_close_file(view);
+	ps_sql_close(&view->sql);
 	sqlite_release(&view->lock);
 	free(view->dir);
 	view->dir = NULL;
@@ -358,14 +348,6 @@ static rt_err sqlite_advance(struct ps_view *view, struct rt_errinfo *info)
 }
 
 /* ---- reading ---- */
-static void sqlite_forget(struct ps_view_reader *reader)
-{
-	if (reader->sql != NULL) {
-		reader->sql->ops->close(reader->sql);
-		reader->sql = NULL;
-	}
-}
-
 /* The stamp is taken before CURRENT is read: if it changes in between, the next query reads it
  * again. */
 static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *info)
@@ -375,7 +357,7 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 	if (reader->sql != NULL && !reader->sql->lost && stamp != 0 && stamp == reader->stamp) {
 		return RT_OK;
 	}
-	sqlite_forget(reader);
+	ps_sql_close(&reader->sql);
 	RT_TRY(ps_current_read(reader->dir, &current, info));
 	if (current.live == 0) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "%s: there is no view yet", reader->dir);
@@ -407,7 +389,7 @@ static void sqlite_release_reader(struct ps_view_reader *reader)
 		ps_sqlite_guard(reader->sql, 0);
 		reader->sql->ops->rollback(reader->sql);
 		if (reader->sql->lost) {
-			sqlite_forget(reader);
+			ps_sql_close(&reader->sql);
 		}
 	}
 }

@@ -153,8 +153,7 @@ static rt_err sqlite_sql_statement_of(
 	RT_TRY(sqlite_sql_prepare(sqlite, text, out, info));
 	struct statement *place = &sqlite->statements[sqlite->next++ % STATEMENTS];
 	sqlite_sql_forget(place);
-	*place = (struct statement){.hash = hash, .text = strdup(text), .stmt = *out};
-	RT_ASSERT(place->text != NULL);
+	*place = (struct statement){.hash = hash, .text = RT_MUST(strdup(text)), .stmt = *out};
 	return RT_OK;
 }
 
@@ -329,7 +328,6 @@ static void sqlite_sql_close(struct ps_sql *sql)
 }
 
 static const struct ps_sql_ops ops = {
-	.dialect = PS_SQLITE,
 	.begin = "BEGIN IMMEDIATE",
 	.lock = NULL,
 	.now_ms = "CAST((julianday('now') - 2440587.5) * 86400000.0 AS INTEGER)",

@@ -10,42 +10,6 @@
 
 static const char *const type_names[] = {"NULL", "INTEGER", "REAL", "TEXT", "BLOB"};
 
-void ps_tx_init(struct troupe_tx *tx, const struct ps_view_schema *schema)
-{
-	*tx = (struct troupe_tx){.schema = schema};
-	ps_fold_init(&tx->fold, schema);
-}
-
-void ps_tx_done(struct troupe_tx *tx)
-{
-	ps_fold_done(&tx->fold);
-}
-
-static void tx_forgive(struct troupe_tx *tx)
-{
-	tx->failed = tx->unavailable = false;
-	tx->failure[0] = '\0';
-}
-
-void ps_tx_reset(struct troupe_tx *tx)
-{
-	ps_fold_reset(&tx->fold);
-	tx_forgive(tx);
-}
-
-void ps_tx_mark(struct troupe_tx *tx)
-{
-	ps_fold_mark(&tx->fold);
-	tx_forgive(tx);
-}
-
-/* The text stays for ps_view_failure. */
-void ps_tx_undo(struct troupe_tx *tx)
-{
-	ps_fold_undo(&tx->fold);
-	tx->failed = false;
-}
-
 /* The first failure of an event is the one that is told. */
 bool troupe_tx_fail(struct troupe_tx *tx, const char *format, ...)
 {
@@ -122,13 +86,6 @@ static struct ps_fold_row *tx_row_of(
 	return row;
 }
 
-static bool tx_overflows(
-	struct troupe_tx *tx, const struct ps_view_table *table, const struct troupe_column *column)
-{
-	return troupe_tx_fail(
-		tx, "table %s: column %s: the sum overflows", table->declared->name, column->name);
-}
-
 /* Merges the columns behind the key of next into values. */
 static bool tx_merge(struct troupe_tx *tx, const struct ps_view_table *table,
 	struct troupe_value *values, const struct troupe_value *next)
@@ -137,7 +94,8 @@ static bool tx_merge(struct troupe_tx *tx, const struct ps_view_table *table,
 		const struct troupe_column *column = &table->declared->columns[i];
 		const void *before = values[i].type >= TROUPE_TEXT ? values[i].bytes.data : NULL;
 		if (ps_fold_merge(column->rule, &values[i], next[i]) != RT_OK) {
-			return tx_overflows(tx, table, column);
+			return troupe_tx_fail(tx, "table %s: column %s: the sum overflows",
+				table->declared->name, column->name);
 		}
 		bool taken = values[i].type >= TROUPE_TEXT && values[i].bytes.data != before;
 		if (taken && !ps_fold_keep(&tx->fold, &values[i])) {

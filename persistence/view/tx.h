@@ -21,10 +21,4 @@ struct troupe_tx {
 	char failure[PS_TX_FAILURE];
 };
 
-void ps_tx_init(struct troupe_tx *tx, const struct ps_view_schema *schema);
-void ps_tx_done(struct troupe_tx *tx);
-void ps_tx_reset(struct troupe_tx *tx);
-void ps_tx_mark(struct troupe_tx *tx);
-void ps_tx_undo(struct troupe_tx *tx);
-
 #endif

@@ -41,9 +41,8 @@ static struct ps_view *view_make(
 	view->marks = RT_MUST(calloc(options->shard_count, sizeof(*view->marks)));
 	view->moved = RT_MUST(calloc(options->shard_count, sizeof(*view->moved)));
 	ps_schema_init(&view->schema, backend->dialect, options->projection);
-	ps_tx_init(&view->tx, &view->schema);
-	view->tx.load = view_load;
-	view->tx.arg = view;
+	view->tx = (struct troupe_tx){.schema = &view->schema, .load = view_load, .arg = view};
+	ps_fold_init(&view->tx.fold, &view->schema);
 	return view;
 }
 
@@ -111,7 +110,7 @@ void ps_view_close(struct ps_view *view)
 	}
 	ps_view_rollback(view);
 	view->backend->close(view);
-	ps_tx_done(&view->tx);
+	ps_fold_done(&view->tx.fold);
 	ps_schema_done(&view->schema);
 	free(view->advanced);
 	free(view->marks);
@@ -130,8 +129,7 @@ uint64_t ps_view_generation(const struct ps_view *view)
 static void drop_lost(struct ps_view *view)
 {
 	if (view->sql != NULL && view->sql->lost) {
-		view->sql->ops->close(view->sql);
-		view->sql = NULL;
+		ps_sql_close(&view->sql);
 	}
 }
 
@@ -158,7 +156,8 @@ rt_err ps_view_begin(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_ASSERT(!view->begun);
 	RT_TRY(view_usable(view, info));
-	ps_tx_reset(&view->tx);
+	ps_fold_reset(&view->tx.fold);
+	ps_view_mark(view);
 	view->begun = true;
 	return RT_OK;
 }
@@ -180,12 +179,15 @@ bool ps_view_unavailable(const struct ps_view *view)
 
 void ps_view_mark(struct ps_view *view)
 {
-	ps_tx_mark(&view->tx);
+	ps_fold_mark(&view->tx.fold);
+	view->tx.failed = view->tx.unavailable = false;
+	view->tx.failure[0] = '\0';
 }
 
 void ps_view_undo(struct ps_view *view)
 {
-	ps_tx_undo(&view->tx);
+	ps_fold_undo(&view->tx.fold);
+	view->tx.failed = false; /* the text stays for ps_view_failure */
 }
 
 void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset)
