@@ -23,6 +23,14 @@ char *ps_path(const char *dir, const char *name)
 	return path;
 }
 
+char *ps_joined(const char *text, const char *ending)
+{
+	char *joined = NULL;
+	int size = asprintf(&joined, "%s%s", text, ending);
+	RT_ASSERT(size >= 0);
+	return joined;
+}
+
 bool ps_exists(const char *path)
 {
 	uv_fs_t req;
@@ -152,9 +160,7 @@ static int write_synced(const char *path, const char *text)
 rt_err ps_file_write(const char *dir, const char *name, const char *text, struct rt_errinfo *info)
 {
 	char *path = ps_path(dir, name);
-	size_t size = strlen(path) + sizeof(".new");
-	char *fresh = RT_MUST(malloc(size));
-	snprintf(fresh, size, "%s.new", path);
+	char *fresh = ps_joined(path, ".new");
 	int code = write_synced(fresh, text);
 	rt_err err = code < 0 ? ps_file_failed(info, "write", fresh, code) : RT_OK;
 	if (err == RT_OK) {

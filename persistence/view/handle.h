@@ -91,12 +91,11 @@ static inline int64_t ps_meta_mark(uint64_t offset, uint32_t mark)
 		       : (int64_t)((offset & ((UINT64_C(1) << 39) - 1)) << 24 | (mark & 0xffffffu));
 }
 /* Makes them, empty. In a transaction. */
-rt_err ps_meta_create(
-	struct ps_view *view, struct ps_sql *sql, bool building, struct rt_errinfo *info);
+rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info);
 /* Compares what is there with the projection, migrates when it can, fills view->state. */
 rt_err ps_meta_adopt(struct ps_view *view, struct rt_errinfo *info);
 /* *out: was made from this very declaration. */
-rt_err ps_meta_same(struct ps_view *view, struct ps_sql *sql, bool *out, struct rt_errinfo *info);
+rt_err ps_meta_same(struct ps_view *view, bool *out, struct rt_errinfo *info);
 /* Of a build: is the live one still the one to be replaced? */
 rt_err ps_view_still_wanted(const struct ps_view *view, uint64_t live, struct rt_errinfo *info);
 /* All shards become this instance's: of a build. */
@@ -104,8 +103,8 @@ rt_err ps_meta_own(struct ps_view *view, struct rt_errinfo *info);
 rt_err ps_meta_offsets(struct ps_sql *sql, const char *table, uint64_t *offsets,
 	uint32_t shard_count, struct rt_errinfo *info);
 /* RT_E_AGAIN: a shard of the new generation is behind the live one: readers would step back. */
-rt_err ps_meta_compare(
-	const uint64_t *live, const uint64_t *next, uint32_t shard_count, struct rt_errinfo *info);
+rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char *live_table,
+	struct rt_errinfo *info);
 
 /* Where settings are: the schema with its dot, "" in SQLite. */
 struct ps_settings_place {

@@ -37,26 +37,31 @@ static rt_err put_number(
 	return meta_put(sql, name, text, info);
 }
 
-/* The declaration as text: another one under the same version is a mistake to be told. */
-static char *meta_declaration(const struct ps_view *view)
+static rt_err put_version(struct ps_view *view, struct rt_errinfo *info)
 {
-	struct pr_text out = {0};
-	pr_text_str(&out, view->schema.create);
-	pr_text_str(&out, view->schema.indexes);
-	return ps_text_take(&out);
+	RT_TRY(meta_put(view->sql, "tables", view->schema.declaration, info));
+	return put_number(view->sql, "version", view->projection->version, info);
 }
 
-static rt_err put_version(struct ps_view *view, struct ps_sql *sql, struct rt_errinfo *info)
+/* Runs statements in which {integer} and the like stand for the words of the database. */
+static rt_err meta_script(struct ps_view *view, const char *text, struct rt_errinfo *info)
 {
-	char *tables = meta_declaration(view);
-	rt_err err = meta_put(sql, "tables", tables, info);
-	free(tables);
-	return err == RT_OK ? put_number(sql, "version", view->projection->version, info) : err;
+	char *expanded = ps_schema_expand(view->schema.dialect, text);
+	rt_err err = ps_sql_script(view->sql, expanded, info);
+	free(expanded);
+	return err;
 }
 
-static rt_err put_offsets(
-	struct ps_view *view, struct ps_sql *sql, bool building, struct rt_errinfo *info)
+rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 {
+	struct ps_sql *sql = view->sql;
+	bool building = view->phase == PS_PHASE_BUILDING;
+	RT_TRY(meta_script(view, meta_tables, info));
+	/* A build gets its indexes at the seal: sorted rows enter a tree faster than row by row. */
+	RT_TRY(ps_sql_script(sql, building ? view->schema.create : view->schema.declaration, info));
+	RT_TRY(meta_put(sql, "projection", view->projection->name, info));
+	RT_TRY(put_number(sql, "shards", view->shard_count, info));
+	RT_TRY(put_version(view, info));
 	for (uint32_t i = 0; i < view->shard_count; i++) {
 		struct troupe_value values[] = {
 			troupe_integer(i), troupe_text(building ? view->instance : NULL)};
@@ -64,31 +69,6 @@ static rt_err put_offsets(
 			"INSERT INTO troupe_offsets (shard, pos, owner) VALUES ($1, 0, $2)", values,
 			2, info));
 	}
-	return RT_OK;
-}
-
-static rt_err create_tables(
-	struct ps_view *view, struct ps_sql *sql, bool building, struct rt_errinfo *info)
-{
-	struct pr_text text = {0};
-	ps_schema_expand(view->schema.dialect, meta_tables, &text);
-	pr_text_str(&text, view->schema.create);
-	/* Rows in the order of their keys come into a tree faster than row by row. */
-	pr_text_str(&text, building ? "" : view->schema.indexes);
-	char *all = ps_text_take(&text);
-	rt_err err = ps_sql_script(sql, all, info);
-	free(all);
-	return err;
-}
-
-rt_err ps_meta_create(
-	struct ps_view *view, struct ps_sql *sql, bool building, struct rt_errinfo *info)
-{
-	RT_TRY(create_tables(view, sql, building, info));
-	RT_TRY(meta_put(sql, "projection", view->projection->name, info));
-	RT_TRY(put_number(sql, "shards", view->shard_count, info));
-	RT_TRY(put_version(view, sql, info));
-	RT_TRY(put_offsets(view, sql, building, info));
 	if (building) {
 		ps_fold_watch(&view->tx.fold);
 	}
@@ -115,13 +95,8 @@ static rt_err add_marks(struct ps_view *view, struct rt_errinfo *info)
 	if (there) {
 		return RT_OK;
 	}
-	struct pr_text text = {0};
-	ps_schema_expand(view->schema.dialect,
-		"ALTER TABLE troupe_offsets ADD COLUMN mark {integer} NOT NULL DEFAULT 0", &text);
-	char *sql = ps_text_take(&text);
-	rt_err err = ps_sql_script(view->sql, sql, info);
-	free(sql);
-	return err;
+	return meta_script(view,
+		"ALTER TABLE troupe_offsets ADD COLUMN mark {integer} NOT NULL DEFAULT 0", info);
 }
 
 struct meta {
@@ -171,20 +146,13 @@ static rt_err read_meta(struct ps_sql *sql, struct meta *out, struct rt_errinfo 
 	return RT_OK;
 }
 
-static bool meta_is_declared(const struct ps_view *view, const struct meta *meta)
-{
-	char *tables = meta_declaration(view);
-	bool same = strcmp(tables, meta->tables) == 0;
-	free(tables);
-	return same;
-}
-
-rt_err ps_meta_same(struct ps_view *view, struct ps_sql *sql, bool *out, struct rt_errinfo *info)
+rt_err ps_meta_same(struct ps_view *view, bool *out, struct rt_errinfo *info)
 {
 	struct meta meta;
-	rt_err err = read_meta(sql, &meta, info);
+	rt_err err = read_meta(view->sql, &meta, info);
 	*out = err == RT_OK && meta.version == view->projection->version &&
-	       meta.shards == view->shard_count && meta_is_declared(view, &meta) &&
+	       meta.shards == view->shard_count &&
+	       strcmp(meta.tables, view->schema.declaration) == 0 &&
 	       strcmp(meta.projection, view->projection->name) == 0;
 	meta_done(&meta);
 	return err;
@@ -204,7 +172,8 @@ static rt_err check_place(
 			"keep views elsewhere",
 			meta->shards, view->shard_count);
 	}
-	if (meta->version == view->projection->version && !meta_is_declared(view, meta)) {
+	if (meta->version == view->projection->version &&
+		strcmp(meta->tables, view->schema.declaration) != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"version %u was made from other tables: raise the projection's version "
 			"when its tables change",
@@ -232,17 +201,6 @@ static bool can_migrate(const struct ps_view *view, uint32_t version)
 	return version == view->projection->version;
 }
 
-static rt_err migrate_to(struct ps_view *view, uint32_t version, struct rt_errinfo *info)
-{
-	struct pr_text text = {0};
-	ps_schema_expand(view->schema.dialect, migration_to(view, version)->sql, &text);
-	char *sql = ps_text_take(&text);
-	rt_err err = ps_sql_script(view->sql, sql, info);
-	free(sql);
-	return err == RT_OK ? RT_OK
-			    : rt_errinfo_wrap(info, err, "migration to version %u", version);
-}
-
 /* Did the migrations lead to the tables that are declared? */
 static rt_err meta_probe(struct ps_view *view, struct rt_errinfo *info)
 {
@@ -259,10 +217,14 @@ static rt_err meta_probe(struct ps_view *view, struct rt_errinfo *info)
 static rt_err meta_migrate(struct ps_view *view, uint32_t version, struct rt_errinfo *info)
 {
 	while (version < view->projection->version) {
-		RT_TRY(migrate_to(view, ++version, info));
+		version++;
+		rt_err err = meta_script(view, migration_to(view, version)->sql, info);
+		if (err != RT_OK) {
+			return rt_errinfo_wrap(info, err, "migration to version %u", version);
+		}
 	}
 	RT_TRY(meta_probe(view, info));
-	return put_version(view, view->sql, info);
+	return put_version(view, info);
 }
 
 static rt_err meta_adopt(struct ps_view *view, struct meta *meta, struct rt_errinfo *info)
@@ -331,17 +293,24 @@ rt_err ps_meta_offsets(struct ps_sql *sql, const char *table, uint64_t *offsets,
 	return RT_OK;
 }
 
-rt_err ps_meta_compare(
-	const uint64_t *live, const uint64_t *next, uint32_t shard_count, struct rt_errinfo *info)
+rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char *live_table,
+	struct rt_errinfo *info)
 {
-	for (uint32_t i = 0; i < shard_count; i++) {
+	uint64_t *live = RT_MUST(calloc(2 * (size_t)view->shard_count, sizeof(*live)));
+	uint64_t *next = live + view->shard_count;
+	rt_err err = ps_meta_offsets(live_sql, live_table, live, view->shard_count, info);
+	if (err == RT_OK) {
+		err = ps_meta_offsets(view->sql, "troupe_offsets", next, view->shard_count, info);
+	}
+	for (uint32_t i = 0; err == RT_OK && i < view->shard_count; i++) {
 		if (next[i] < live[i]) {
-			return rt_errinfo_set(info, RT_E_AGAIN,
+			err = rt_errinfo_set(info, RT_E_AGAIN,
 				"shard %u of the new generation is at %llu, the live one at %llu",
 				i, (unsigned long long)next[i], (unsigned long long)live[i]);
 		}
 	}
-	return RT_OK;
+	free(live);
+	return err;
 }
 
 rt_err ps_view_offsets(struct ps_view *view, uint64_t *offsets, struct rt_errinfo *info)

@@ -4,11 +4,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "persistence/view/handle.h"
-#include "runtime/base/assert.h"
+#include "proto/json.h"
 #include "runtime/base/hash.h"
 
 static const char *const state_words[] = {
@@ -55,7 +54,7 @@ static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 	snprintf(text, sizeof(text), "CREATE SCHEMA \"%s\"", schema);
 	RT_TRY(ps_sql_script(view->sql, text, info));
 	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
-	RT_TRY(ps_meta_create(view, view->sql, view->phase == PS_PHASE_BUILDING, info));
+	RT_TRY(ps_meta_create(view, info));
 	return ps_catalog_set_state(
 		view->sql, name, view->generation, state_words[view->phase], info);
 }
@@ -149,7 +148,7 @@ static rt_err postgres_resume(
 	}
 	view->generation = (uint64_t)begun;
 	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
-	RT_TRY(ps_meta_same(view, view->sql, out_resumed, info));
+	RT_TRY(ps_meta_same(view, out_resumed, info));
 	if (!*out_resumed) {
 		return postgres_drop(view, view->generation, info);
 	}
@@ -294,24 +293,12 @@ static rt_err postgres_compare_with(struct ps_view *view, int64_t live, struct r
 	char schema[PS_SCHEMA_MAX];
 	char table[PS_SCHEMA_MAX + 24];
 	char lock[PS_SCHEMA_MAX + 64];
-	uint64_t *offsets = RT_MUST(calloc(2 * (size_t)view->shard_count, sizeof(*offsets)));
-	uint64_t *next = offsets + view->shard_count;
 	ps_catalog_schema(schema, view->projection->name, (uint64_t)live);
 	snprintf(table, sizeof(table), "\"%s\".troupe_offsets", schema);
 	/* Waits for transactions that write the live generation; later ones are fenced. */
 	snprintf(lock, sizeof(lock), "LOCK TABLE %s IN SHARE MODE", table);
-	rt_err err = ps_sql_script(view->sql, lock, info);
-	if (err == RT_OK) {
-		err = ps_meta_offsets(view->sql, table, offsets, view->shard_count, info);
-	}
-	if (err == RT_OK) {
-		err = ps_meta_offsets(view->sql, "troupe_offsets", next, view->shard_count, info);
-	}
-	if (err == RT_OK) {
-		err = ps_meta_compare(offsets, next, view->shard_count, info);
-	}
-	free(offsets);
-	return err;
+	RT_TRY(ps_sql_script(view->sql, lock, info));
+	return ps_meta_compare(view, view->sql, table, info);
 }
 
 /* Waits for transactions that write settings of the old generation; later ones are fenced. */

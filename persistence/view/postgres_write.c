@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "persistence/view/postgres.h"
+#include "proto/json.h"
 #include "runtime/base/assert.h"
 
 #define ROWS_MAX    5000u /* of a statement */

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "persistence/files.h"
 #include "persistence/view/handle.h"
 #include "runtime/base/assert.h"
 
@@ -141,15 +142,12 @@ static rt_err view_query_explain(
 		[TROUPE_TEXT] = troupe_text(""),
 		[TROUPE_BLOB] = troupe_bytes(TROUPE_BLOB, "", 0)};
 	struct troupe_value values[PARAMETERS_MAX] = {{0}};
-	struct pr_text text = {0};
 	struct ps_sql_query asked = {.parameters = values};
 	const struct troupe_parameter *at = query->parameters;
 	for (; at != NULL && at->name != NULL && asked.count < PARAMETERS_MAX; at++) {
 		values[asked.count++] = samples[at->type];
 	}
-	pr_text_str(&text, "EXPLAIN ");
-	pr_text_str(&text, query->sql);
-	char *sql = ps_text_take(&text);
+	char *sql = ps_joined("EXPLAIN ", query->sql);
 	asked.text = sql;
 	rt_err err = query_reads(query->sql)
 			     ? ps_sql_run(view->sql, &asked, info)

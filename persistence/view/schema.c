@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "persistence/files.h"
+#include "proto/json.h"
 #include "runtime/base/assert.h"
 
 /* Text of PostgreSQL is compared byte by byte as in SQLite. */
@@ -21,7 +23,8 @@ static const char *const array_words[5] = {[TROUPE_INTEGER] = "bigint[]",
 	[TROUPE_TEXT] = "text[]",
 	[TROUPE_BLOB] = "bytea[]"};
 
-char *ps_text_take(struct pr_text *text)
+/* The text as a string that the caller frees; clears it. */
+static char *schema_take(struct pr_text *text)
 {
 	pr_text_add(text, "", 1);
 	RT_ASSERT(!text->failed);
@@ -30,8 +33,9 @@ char *ps_text_take(struct pr_text *text)
 	return data;
 }
 
-void ps_schema_expand(enum ps_dialect dialect, const char *text, struct pr_text *out)
+char *ps_schema_expand(enum ps_dialect dialect, const char *text)
 {
+	struct pr_text out = {0};
 	const struct {
 		const char *name, *word;
 	} words[] = {{"{integer}", type_words[dialect][TROUPE_INTEGER]},
@@ -46,15 +50,16 @@ void ps_schema_expand(enum ps_dialect dialect, const char *text, struct pr_text 
 			i++;
 		}
 		if (i < count) {
-			pr_text_str(out, words[i].word);
+			pr_text_str(&out, words[i].word);
 			text += strlen(words[i].name);
 		} else {
-			pr_text_add(out, text++, 1);
+			pr_text_add(&out, text++, 1);
 		}
 	}
+	return schema_take(&out);
 }
 
-/* "a", "b": columns from..to with something before and behind each. */
+/* "a", "b": the names of the first count columns. */
 static void schema_list(struct pr_text *out, const struct ps_view_table *table, uint32_t count)
 {
 	for (uint32_t i = 0; i < count; i++) {
@@ -165,7 +170,7 @@ static char *schema_insert(enum ps_dialect dialect, const struct ps_view_table *
 	} else {
 		pr_text_str(&out, "FROM STDIN (FORMAT binary)");
 	}
-	return ps_text_take(&out);
+	return schema_take(&out);
 }
 
 static char *schema_upsert(enum ps_dialect dialect, const struct ps_view_table *table, bool whole)
@@ -182,7 +187,7 @@ static char *schema_upsert(enum ps_dialect dialect, const struct ps_view_table *
 		pr_text_str(&out, i == table->key_count ? "" : ", ");
 		schema_rule(&out, name, &table->declared->columns[i], whole);
 	}
-	return ps_text_take(&out);
+	return schema_take(&out);
 }
 
 static void where_key(struct pr_text *out, const struct ps_view_table *table, const char *form)
@@ -200,7 +205,7 @@ static char *schema_delete_rows(enum ps_dialect dialect, const struct ps_view_ta
 	pr_text_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
 	if (dialect == PS_SQLITE) {
 		where_key(&out, table, "?");
-		return ps_text_take(&out);
+		return schema_take(&out);
 	}
 	pr_text_str(&out, " USING (");
 	schema_source(&out, dialect, table, table->key_count);
@@ -210,7 +215,7 @@ static char *schema_delete_rows(enum ps_dialect dialect, const struct ps_view_ta
 	}
 	pr_text_str(&out, ")");
 	where_key(&out, table, "gone.k");
-	return ps_text_take(&out);
+	return schema_take(&out);
 }
 
 static char *select_rows(enum ps_dialect dialect, const struct ps_view_table *table, bool by_key)
@@ -225,14 +230,14 @@ static char *select_rows(enum ps_dialect dialect, const struct ps_view_table *ta
 	} else {
 		pr_text_str(&out, " LIMIT 0");
 	}
-	return ps_text_take(&out);
+	return schema_take(&out);
 }
 
 static char *clear_rows(const struct ps_view_table *table)
 {
 	struct pr_text out = {0};
 	pr_text_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
-	return ps_text_take(&out);
+	return schema_take(&out);
 }
 
 static void table_init(
@@ -271,8 +276,9 @@ void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
 		create_table(&create, dialect, &schema->tables[i]);
 		create_indexes(&indexes, &schema->tables[i]);
 	}
-	schema->create = ps_text_take(&create);
-	schema->indexes = ps_text_take(&indexes);
+	schema->create = schema_take(&create);
+	schema->indexes = schema_take(&indexes);
+	schema->declaration = ps_joined(schema->create, schema->indexes);
 }
 
 void ps_schema_done(struct ps_view_schema *schema)
@@ -289,5 +295,6 @@ void ps_schema_done(struct ps_view_schema *schema)
 	free(schema->tables);
 	free(schema->create);
 	free(schema->indexes);
+	free(schema->declaration);
 	*schema = (struct ps_view_schema){0};
 }

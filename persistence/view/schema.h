@@ -9,8 +9,6 @@
 
 #include <troupe/projection.h>
 
-#include "proto/json.h"
-
 enum ps_dialect {
 	PS_SQLITE,
 	PS_POSTGRES
@@ -41,15 +39,15 @@ struct ps_view_schema {
 	struct ps_view_table *tables;
 	char *create;  /* the tables */
 	char *indexes; /* their indexes */
+	/* Both. It is stored: another one under the same version is a mistake to be told. */
+	char *declaration;
 };
 
 void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
 	const struct troupe_projection *projection);
 void ps_schema_done(struct ps_view_schema *schema);
 
-/* {integer} {real} {text} {blob} {strict} become the words of the database. */
-void ps_schema_expand(enum ps_dialect dialect, const char *text, struct pr_text *out);
-/* The text as a string that the caller frees; clears it. */
-char *ps_text_take(struct pr_text *text);
+/* {integer} {real} {text} {blob} {strict} become the words of the database; malloc'd. */
+char *ps_schema_expand(enum ps_dialect dialect, const char *text);
 
 #endif

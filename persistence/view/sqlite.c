@@ -3,12 +3,10 @@
 #include "persistence/view/sqlite.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "persistence/files.h"
 #include "persistence/view/handle.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
 static void sqlite_release(int *lock)
@@ -19,22 +17,22 @@ static void sqlite_release(int *lock)
 	*lock = -1;
 }
 
-static rt_err sqlite_open_file(struct ps_view *view, const char *kind, enum ps_sqlite_mode mode,
+static rt_err sqlite_open_file(const char *dir, uint64_t generation, enum ps_sqlite_mode mode,
 	struct ps_sql **out, struct rt_errinfo *info)
 {
-	char *path = ps_view_file(view->dir, kind, view->generation);
+	char *path = ps_view_file(dir, mode == PS_SQLITE_BUILD ? "build" : "view", generation);
 	rt_err err = ps_sqlite_open(path, mode, out, info);
 	free(path);
 	return err;
 }
 
 /* build-<generation>.db with empty tables. */
-static rt_err make_file(struct ps_view *view, bool building, struct rt_errinfo *info)
+static rt_err make_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_view_file_remove(view->dir, "build", view->generation, info));
-	RT_TRY(sqlite_open_file(view, "build", PS_SQLITE_BUILD, &view->sql, info));
+	RT_TRY(sqlite_open_file(view->dir, view->generation, PS_SQLITE_BUILD, &view->sql, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
-	return ps_sql_end(view->sql, ps_meta_create(view, view->sql, building, info), info);
+	return ps_sql_end(view->sql, ps_meta_create(view, info), info);
 }
 
 /* The building file becomes one that survives a crash and that others can read. */
@@ -44,7 +42,7 @@ static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 	ps_sql_close(&view->sql);
 	RT_TRY(err);
 	RT_TRY(ps_view_file_seal(view->dir, view->generation, info));
-	return sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
+	return sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
 }
 
 /* CURRENT is missing: takes the generation that was complete when it got lost, or makes the first
@@ -57,7 +55,7 @@ static rt_err make_current(
 	view->generation = found.unfinished;
 	if (found.unfinished == 0) {
 		view->generation = found.highest + 1;
-		rt_err err = make_file(view, false, info);
+		rt_err err = make_file(view, info);
 		if (err == RT_OK) {
 			err = seal_file(view, info);
 		}
@@ -76,7 +74,8 @@ static rt_err open_live(struct ps_view *view, struct ps_current *current, struct
 	}
 	view->generation = current->live;
 	RT_TRY(ps_view_lock(view->dir, view->generation, &view->lock, info));
-	rt_err err = sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
+	rt_err err =
+		sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
 	return err == RT_E_NOTFOUND ? rt_errinfo_wrap(info, RT_E_CORRUPT, "named by CURRENT") : err;
 }
 
@@ -120,10 +119,11 @@ static rt_err sqlite_drop_kept(const char *dir, struct ps_current *current, stru
 /* A sealed generation that was not swapped in yet; false when it is of another declaration. */
 static rt_err sqlite_resume(struct ps_view *view, bool *out_resumed, struct rt_errinfo *info)
 {
-	rt_err err = sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
+	rt_err err =
+		sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
 	*out_resumed = false;
 	if (err == RT_OK) {
-		err = ps_meta_same(view, view->sql, out_resumed, info);
+		err = ps_meta_same(view, out_resumed, info);
 	}
 	if (err == RT_OK && *out_resumed) {
 		view->phase = PS_PHASE_SEALED;
@@ -143,7 +143,7 @@ static rt_err build_next(
 		RT_TRY(sqlite_resume(view, &resumed, info));
 	}
 	if (!resumed) {
-		RT_TRY(make_file(view, true, info));
+		RT_TRY(make_file(view, info));
 	}
 	return RT_OK;
 }
@@ -185,23 +185,10 @@ static rt_err sqlite_seal(struct ps_view *view, struct rt_errinfo *info)
 /* ---- swapping ---- */
 static rt_err sqlite_compare_with(struct ps_view *view, uint64_t live, struct rt_errinfo *info)
 {
-	uint64_t *offsets = RT_MUST(calloc(2 * (size_t)view->shard_count, sizeof(*offsets)));
 	struct ps_sql *sql = NULL;
-	char *path = ps_view_file(view->dir, "view", live);
-	rt_err err = ps_sqlite_open(path, PS_SQLITE_READ, &sql, info);
-	if (err == RT_OK) {
-		err = ps_meta_offsets(sql, "troupe_offsets", offsets, view->shard_count, info);
-		sql->ops->close(sql);
-	}
-	uint64_t *next = offsets + view->shard_count;
-	if (err == RT_OK) {
-		err = ps_meta_offsets(view->sql, "troupe_offsets", next, view->shard_count, info);
-	}
-	if (err == RT_OK) {
-		err = ps_meta_compare(offsets, next, view->shard_count, info);
-	}
-	free(path);
-	free(offsets);
+	RT_TRY(sqlite_open_file(view->dir, live, PS_SQLITE_READ, &sql, info));
+	rt_err err = ps_meta_compare(view, sql, "troupe_offsets", info);
+	ps_sql_close(&sql);
 	return err;
 }
 
@@ -209,13 +196,9 @@ static rt_err sqlite_carry_settings(
 	const char *dir, uint64_t from, struct ps_sql *to, struct rt_errinfo *info)
 {
 	struct ps_settings_place source = {.schema = ""};
-	char *path = ps_view_file(dir, "view", from);
-	rt_err err = ps_sqlite_open(path, PS_SQLITE_READ, &source.sql, info);
-	if (err == RT_OK) {
-		err = ps_meta_carry(&source, &(struct ps_settings_place){to, ""}, info);
-		source.sql->ops->close(source.sql);
-	}
-	free(path);
+	RT_TRY(sqlite_open_file(dir, from, PS_SQLITE_READ, &source.sql, info));
+	rt_err err = ps_meta_carry(&source, &(struct ps_settings_place){to, ""}, info);
+	ps_sql_close(&source.sql);
 	return err;
 }
 
@@ -243,17 +226,13 @@ static rt_err carry_to_kept(
 {
 	int lock = -1;
 	struct ps_sql *kept = NULL;
-	char *path = ps_view_file(dir, "view", current->kept);
-	rt_err err = ps_view_lock(dir, current->kept, &lock, info);
-	if (err == RT_OK) {
-		err = ps_sqlite_open(path, PS_SQLITE_WRITE, &kept, info);
-	}
+	RT_TRY(ps_view_lock(dir, current->kept, &lock, info));
+	rt_err err = sqlite_open_file(dir, current->kept, PS_SQLITE_WRITE, &kept, info);
 	if (err == RT_OK) {
 		err = sqlite_carry_settings(dir, current->live, kept, info);
-		kept->ops->close(kept);
+		ps_sql_close(&kept);
 	}
 	sqlite_release(&lock);
-	free(path);
 	return err;
 }
 
@@ -295,7 +274,7 @@ static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 		view->spoiled = true;
 		return rt_errinfo_set(info, RT_E_IO, "the build has to be begun anew");
 	}
-	return sqlite_open_file(view, "view", PS_SQLITE_WRITE, &view->sql, info);
+	return sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
 }
 
 /* A build that is closed in order is not lost: the next one goes on with it. */
@@ -362,9 +341,8 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 	if (current.live == 0) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "%s: there is no view yet", reader->dir);
 	}
-	char *path = ps_view_file(reader->dir, "view", current.live);
-	rt_err err = ps_sqlite_open(path, PS_SQLITE_READ, &reader->sql, info);
-	free(path);
+	rt_err err =
+		sqlite_open_file(reader->dir, current.live, PS_SQLITE_READ, &reader->sql, info);
 	reader->generation = current.live;
 	reader->stamp = stamp;
 	/* Two swaps since CURRENT was read, and the file is gone. */

@@ -11,7 +11,6 @@
 
 #include "persistence/files.h"
 #include "persistence/view/sqlite.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
 #define CURRENT_TEXT 128
@@ -124,9 +123,7 @@ rt_err ps_view_file_remove(
 	char *path = ps_view_file(dir, kind, generation);
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]) && err == RT_OK; i++) {
-		size_t size = strlen(path) + strlen(ends[i]) + 1;
-		char *one = RT_MUST(malloc(size));
-		snprintf(one, size, "%s%s", path, ends[i]);
+		char *one = ps_joined(path, ends[i]);
 		if (unlink(one) != 0 && errno != ENOENT) {
 			err = ps_file_failed(info, "remove", one, -errno);
 		}
@@ -146,11 +143,7 @@ static rt_err each_file(const char *dir,
 	uv_fs_t list;
 	uv_dirent_t at;
 	int code = uv_fs_scandir(NULL, &list, dir, 0, NULL);
-	rt_err err = RT_OK;
-	if (code < 0) {
-		errno = -code;
-		err = ps_file_failed(info, "read directory", dir, -errno);
-	}
+	rt_err err = code < 0 ? ps_file_failed(info, "read directory", dir, code) : RT_OK;
 	while (err == RT_OK && uv_fs_scandir_next(&list, &at) == 0) {
 		uint64_t sealed = sqlite_files_number_of(at.name, "view");
 		uint64_t built = sqlite_files_number_of(at.name, "build");

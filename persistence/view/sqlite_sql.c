@@ -406,9 +406,7 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 static bool log_left(const char *path)
 {
 	uv_fs_t req;
-	size_t size = strlen(path) + 5;
-	char *log = RT_MUST(malloc(size));
-	snprintf(log, size, "%s-wal", path);
+	char *log = ps_joined(path, "-wal");
 	bool left = uv_fs_stat(NULL, &req, log, NULL) == 0 && req.statbuf.st_size > 0;
 	uv_fs_req_cleanup(&req);
 	free(log);
