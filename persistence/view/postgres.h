@@ -21,6 +21,9 @@ extern const struct ps_postgres_type ps_postgres_types[5];
 rt_err ps_postgres_connect(
 	const char *url, const char *purpose, struct ps_sql **out, struct rt_errinfo *info);
 
+/* The value's bytes as the server wants them; numbers are put into *word. NULL: a null. */
+const char *ps_postgres_encode(const struct troupe_value *value, uint64_t *word, int *out_length);
+
 struct ps_postgres_parameters {
 	int count;
 	const Oid *types;

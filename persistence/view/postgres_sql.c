@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "persistence/view/postgres.h"
-#include "runtime/base/assert.h"
+#include "runtime/base/array.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
@@ -83,6 +83,12 @@ static rt_err postgres_sql_tell(struct rt_errinfo *info, rt_err err, const char 
 	return rt_errinfo_set(info, err, "PostgreSQL: %.*s", (int)length, message);
 }
 
+static rt_err postgres_sql_lost(struct postgres *postgres, struct rt_errinfo *info)
+{
+	postgres->sql.lost = true;
+	return postgres_sql_tell(info, RT_E_IO, PQerrorMessage(postgres->conn));
+}
+
 /* Data that cannot be stored, a rule that it breaks, a key that is too long for an index. All else
  * says something of the server: it only reads for a while, a right was taken away, it is full. */
 static bool postgres_sql_is_of_rows(const char *state)
@@ -97,8 +103,7 @@ static rt_err postgres_sql_failed(
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
 	if (PQstatus(postgres->conn) == CONNECTION_BAD || state == NULL || message == NULL) {
-		postgres->sql.lost = true;
-		return postgres_sql_tell(info, RT_E_IO, PQerrorMessage(postgres->conn));
+		return postgres_sql_lost(postgres, info);
 	}
 	rt_err err = postgres_sql_code_of(state);
 	postgres->sql.blameless = !postgres_sql_is_of_rows(state);
@@ -194,8 +199,7 @@ static rt_err postgres_sql_statement_of(struct postgres *postgres, const char *t
 {
 	uint64_t hash = postgres_sql_hash_of(text, parameters);
 	for (uint32_t i = 0; i < STATEMENTS; i++) {
-		if (postgres->statements[i].hash != 0 &&
-			postgres_sql_is(&postgres->statements[i], hash, text, parameters)) {
+		if (postgres_sql_is(&postgres->statements[i], hash, text, parameters)) {
 			postgres_sql_name_of(i, name);
 			return RT_OK;
 		}
@@ -259,11 +263,11 @@ static rt_err check_sums(const PGresult *result, struct rt_errinfo *info)
 }
 
 static struct troupe_value postgres_sql_cell(
-	struct postgres *postgres, const PGresult *result, int row, int column, size_t *used)
+	struct postgres *postgres, const PGresult *result, int column, size_t *used)
 {
-	const char *text = PQgetvalue(result, row, column);
+	const char *text = PQgetvalue(result, 0, column);
 	struct troupe_value number;
-	if (PQgetisnull(result, row, column)) {
+	if (PQgetisnull(result, 0, column)) {
 		return (struct troupe_value){.type = TROUPE_NULL};
 	}
 	switch (PQftype(result, column)) {
@@ -282,23 +286,19 @@ static struct troupe_value postgres_sql_cell(
 	case OID_BYTEA:
 		return postgres_sql_blob(postgres, text, used);
 	default:
-		return troupe_bytes(TROUPE_TEXT, text, (size_t)PQgetlength(result, row, column));
+		return troupe_bytes(TROUPE_TEXT, text, (size_t)PQgetlength(result, 0, column));
 	}
 }
 
-static void reserve_scratch(struct postgres *postgres, const PGresult *result, int row)
+static void reserve_scratch(struct postgres *postgres, const PGresult *result)
 {
 	size_t size = 1;
 	for (int i = 0; i < PQnfields(result); i++) {
 		if (PQftype(result, i) == OID_BYTEA) {
-			size += (size_t)PQgetlength(result, row, i) / 2;
+			size += (size_t)PQgetlength(result, 0, i) / 2;
 		}
 	}
-	if (size > postgres->scratch_size) {
-		free(postgres->scratch);
-		postgres->scratch = RT_MUST(malloc(size));
-		postgres->scratch_size = size;
-	}
+	RT_ARRAY_GROW(postgres->scratch, postgres->scratch_size, size);
 }
 
 static bool postgres_sql_give_row(
@@ -308,10 +308,10 @@ static bool postgres_sql_give_row(
 	const char *names[COLUMNS_MAX];
 	size_t used = 0;
 	int count = PQnfields(result) < COLUMNS_MAX ? PQnfields(result) : COLUMNS_MAX;
-	reserve_scratch(postgres, result, 0);
+	reserve_scratch(postgres, result);
 	for (int i = 0; i < count; i++) {
 		names[i] = PQfname(result, i);
-		values[i] = postgres_sql_cell(postgres, result, 0, i, &used);
+		values[i] = postgres_sql_cell(postgres, result, i, &used);
 	}
 	struct ps_view_row row = {.count = (size_t)count, .names = names, .values = values};
 	return query->each(query->arg, &row);
@@ -356,8 +356,7 @@ rt_err ps_postgres_send(struct ps_sql *sql, const char *text,
 	RT_TRY(postgres_sql_statement_of(postgres, text, parameters, name, info));
 	if (PQsendQueryPrepared(postgres->conn, name, parameters->count, parameters->values,
 		    parameters->lengths, binary, 0) == 0) {
-		sql->lost = true;
-		return postgres_sql_tell(info, RT_E_IO, PQerrorMessage(postgres->conn));
+		return postgres_sql_lost(postgres, info);
 	}
 	(void)PQsetSingleRowMode(postgres->conn);
 	return RT_OK;
@@ -375,34 +374,24 @@ rt_err ps_postgres_copy(struct ps_sql *sql, const char *text, struct rt_errinfo 
 	return err;
 }
 
-static rt_err postgres_sql_copied(struct postgres *postgres, int result, struct rt_errinfo *info)
-{
-	if (result == 1) {
-		return RT_OK;
-	}
-	postgres->sql.lost = true;
-	return postgres_sql_tell(info, RT_E_IO, PQerrorMessage(postgres->conn));
-}
-
 rt_err ps_postgres_copy_data(
 	struct ps_sql *sql, const void *data, size_t size, struct rt_errinfo *info)
 {
 	struct postgres *postgres = postgres_sql_from(sql);
-	return postgres_sql_copied(postgres, PQputCopyData(postgres->conn, data, (int)size), info);
+	int sent = PQputCopyData(postgres->conn, data, (int)size);
+	return sent == 1 ? RT_OK : postgres_sql_lost(postgres, info);
 }
 
 rt_err ps_postgres_copy_end(struct ps_sql *sql, const char *failure, struct rt_errinfo *info)
 {
 	struct postgres *postgres = postgres_sql_from(sql);
 	struct ps_sql_query query = {0};
-	RT_TRY(postgres_sql_copied(postgres, PQputCopyEnd(postgres->conn, failure), info));
-	return ps_postgres_take(sql, &query, info);
+	int sent = PQputCopyEnd(postgres->conn, failure);
+	return sent == 1 ? ps_postgres_take(sql, &query, info) : postgres_sql_lost(postgres, info);
 }
 
 /* ---- one statement ---- */
-/* The value's bytes as the server wants them; numbers are put into *word. */
-static const char *postgres_sql_encode(
-	const struct troupe_value *value, uint64_t *word, int *out_length)
+const char *ps_postgres_encode(const struct troupe_value *value, uint64_t *word, int *out_length)
 {
 	switch (value->type) {
 	case TROUPE_INTEGER:
@@ -437,7 +426,7 @@ static rt_err postgres_sql_run(
 	}
 	for (size_t i = 0; i < query->count; i++) {
 		types[i] = ps_postgres_types[query->parameters[i].type].one;
-		values[i] = postgres_sql_encode(&query->parameters[i], &words[i], &lengths[i]);
+		values[i] = ps_postgres_encode(&query->parameters[i], &words[i], &lengths[i]);
 	}
 	struct ps_postgres_parameters parameters = {(int)query->count, types, values, lengths};
 	RT_TRY(ps_postgres_send(sql, query->text, &parameters, info));
@@ -532,8 +521,7 @@ rt_err ps_postgres_connect(
 	RT_TRY(check_url(url, info));
 	struct postgres *postgres = RT_MUST(calloc(1, sizeof(*postgres)));
 	postgres->sql.ops = &ops;
-	postgres->conn = postgres_sql_connect_to(url, purpose);
-	RT_ASSERT(postgres->conn != NULL);
+	postgres->conn = RT_MUST(postgres_sql_connect_to(url, purpose));
 	rt_err err;
 	if (PQstatus(postgres->conn) == CONNECTION_OK) {
 		PQsetNoticeProcessor(postgres->conn, postgres_sql_silent, NULL);

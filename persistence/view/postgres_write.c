@@ -1,7 +1,4 @@
 /* Writes rows in the server's binary form: new ones by COPY, others in an array for each column. */
-#include <stdlib.h>
-#include <string.h>
-
 #include "persistence/view/postgres.h"
 #include "proto/json.h"
 #include "runtime/base/assert.h"
@@ -14,12 +11,6 @@
 static void postgres_bulk_put_u32(struct pr_text *out, uint32_t value)
 {
 	value = __builtin_bswap32(value);
-	pr_text_add(out, (const char *)&value, sizeof(value));
-}
-
-static void postgres_bulk_put_u64(struct pr_text *out, uint64_t value)
-{
-	value = __builtin_bswap64(value);
 	pr_text_add(out, (const char *)&value, sizeof(value));
 }
 
@@ -37,24 +28,11 @@ static void put_head(struct pr_text *out, enum troupe_value_type type, size_t co
 static void put_value(struct pr_text *out, const struct troupe_value *value)
 {
 	uint64_t word = 0;
-	switch (value->type) {
-	case TROUPE_NULL:
-		postgres_bulk_put_u32(out, UINT32_MAX);
-		break;
-	case TROUPE_INTEGER:
-		postgres_bulk_put_u32(out, sizeof(word));
-		postgres_bulk_put_u64(out, (uint64_t)value->integer);
-		break;
-	case TROUPE_REAL:
-		memcpy(&word, &value->real, sizeof(word));
-		postgres_bulk_put_u32(out, sizeof(word));
-		postgres_bulk_put_u64(out, word);
-		break;
-	case TROUPE_TEXT:
-	case TROUPE_BLOB:
-		postgres_bulk_put_u32(out, (uint32_t)value->bytes.size);
-		pr_text_add(out, value->bytes.data, value->bytes.size);
-		break;
+	int length = 0;
+	const char *bytes = ps_postgres_encode(value, &word, &length);
+	postgres_bulk_put_u32(out, bytes == NULL ? UINT32_MAX : (uint32_t)length);
+	if (bytes != NULL) {
+		pr_text_add(out, bytes, (size_t)length);
 	}
 }
 
