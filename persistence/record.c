@@ -23,12 +23,6 @@ enum {
 	EV_PAYLOAD,
 	EV_TAG,
 };
-enum {
-	WIRE_VARINT = 0,
-	WIRE_I64 = 1,
-	WIRE_LEN = 2,
-	WIRE_I32 = 5,
-};
 
 struct field {
 	uint32_t number, wire;
@@ -39,21 +33,12 @@ struct field {
 
 static bool take_varint_slowly(const uint8_t **at, const uint8_t *end, uint64_t *out)
 {
-	uint64_t value = 0;
-	const uint8_t *p = *at;
-	for (unsigned shift = 0; shift < 64 && p < end; shift += 7) {
-		uint8_t byte = *p++;
-		if (shift == 63 && byte > 1) {
-			return false;
-		}
-		value |= (uint64_t)(byte & 0x7f) << shift;
-		if (byte < 0x80) {
-			*at = p;
-			*out = value;
-			return true;
-		}
+	const uint8_t *next = pr_varint_get(*at, end, out);
+	if (next == NULL) {
+		return false;
 	}
-	return false;
+	*at = next;
+	return true;
 }
 
 /* Nearly all are of one byte. */
@@ -78,17 +63,18 @@ static inline bool record_take_field(const uint8_t **at, const uint8_t *end, str
 	out->number_value = 0;
 	uint64_t size;
 	switch (out->wire) {
-	case WIRE_VARINT:
+	case PR_WIRE_VARINT:
+		out->bytes = (struct rt_bytes){0};
 		return take_varint(at, end, &out->number_value);
-	case WIRE_LEN:
+	case PR_WIRE_BYTES:
 		if (!take_varint(at, end, &size)) {
 			return false;
 		}
 		break;
-	case WIRE_I64:
+	case PR_WIRE_64:
 		size = 8;
 		break;
-	case WIRE_I32:
+	case PR_WIRE_32:
 		size = 4;
 		break;
 	default:
@@ -109,11 +95,6 @@ static bool in_order(uint32_t last, uint32_t number, uint32_t repeated)
 	return number > last || (number == last && number == repeated);
 }
 
-static bool wire_is(const struct field *f, uint32_t wire)
-{
-	return f->wire == wire;
-}
-
 static void record_extend(struct rt_bytes *run, const struct field *f, const uint8_t *end)
 {
 	if (run->size == 0) {
@@ -122,9 +103,10 @@ static void record_extend(struct rt_bytes *run, const struct field *f, const uin
 	run->size = (size_t)(end - run->data);
 }
 
-static bool text_ok(struct rt_bytes text, size_t max)
+static bool record_is_text(const struct field *f, size_t max)
 {
-	return text.size > 0 && text.size <= max && memchr(text.data, 0, text.size) == NULL;
+	return f->wire == PR_WIRE_BYTES && f->bytes.size > 0 && f->bytes.size <= max &&
+	       memchr(f->bytes.data, 0, f->bytes.size) == NULL;
 }
 
 static bool record_event_field(struct ps_event *event, const struct field *f, const uint8_t *end)
@@ -132,16 +114,16 @@ static bool record_event_field(struct ps_event *event, const struct field *f, co
 	switch (f->number) {
 	case EV_MANIFEST:
 		event->manifest = f->bytes;
-		return wire_is(f, WIRE_LEN) && text_ok(f->bytes, PS_MANIFEST_MAX);
+		return record_is_text(f, PS_MANIFEST_MAX);
 	case EV_VERSION:
 		event->version = (uint32_t)f->number_value;
-		return wire_is(f, WIRE_VARINT) && f->number_value <= UINT32_MAX;
+		return f->wire == PR_WIRE_VARINT && f->number_value <= UINT32_MAX;
 	case EV_PAYLOAD:
 		event->payload = f->bytes;
-		return wire_is(f, WIRE_LEN);
+		return f->wire == PR_WIRE_BYTES;
 	case EV_TAG:
 		record_extend(&event->tags, f, end);
-		return wire_is(f, WIRE_LEN) && text_ok(f->bytes, PS_TAG_MAX);
+		return record_is_text(f, PS_TAG_MAX);
 	default:
 		return true;
 	}
@@ -166,81 +148,47 @@ static bool parse_event(struct rt_bytes bytes, struct ps_event *event)
 	return event->manifest.size > 0 && tags <= PS_TAGS_MAX;
 }
 
-static bool record_number(struct ps_record *record, const struct field *f)
+static bool record_field(struct ps_record *record, const struct field *f, const uint8_t *end)
 {
-	if (!wire_is(f, WIRE_VARINT)) {
-		return false;
-	}
+	struct ps_event event;
 	switch (f->number) {
 	case REC_TERM:
 		record->term = f->number_value;
-		return true;
+		return f->wire == PR_WIRE_VARINT;
 	case REC_KIND:
 		record->kind = (uint32_t)f->number_value;
-		return f->number_value <= 255;
+		return f->wire == PR_WIRE_VARINT && f->number_value <= 255;
 	case REC_TIME:
 		record->time_ms = f->number_value;
-		return true;
-	default:
-		record->first_seq = f->number_value;
-		return true;
-	}
-}
-
-static bool record_bytes(struct ps_record *record, const struct field *f, const uint8_t *end)
-{
-	struct ps_event event;
-	if (!wire_is(f, WIRE_LEN)) {
-		return false;
-	}
-	switch (f->number) {
+		return f->wire == PR_WIRE_VARINT;
 	case REC_PID:
 		record->pid = f->bytes;
-		return text_ok(f->bytes, PS_PID_MAX);
+		return record_is_text(f, PS_PID_MAX);
+	case REC_FIRST_SEQ:
+		record->first_seq = f->number_value;
+		return f->wire == PR_WIRE_VARINT;
 	case REC_COMMAND_ID:
 		record->command_id = f->bytes;
-		return f->bytes.size <= PS_COMMAND_ID_MAX;
+		return f->wire == PR_WIRE_BYTES && f->bytes.size <= PS_COMMAND_ID_MAX;
 	case REC_EVENT:
 		record_extend(&record->events, f, end);
-		return ++record->event_count <= PS_EVENTS_MAX && parse_event(f->bytes, &event);
+		return f->wire == PR_WIRE_BYTES && ++record->event_count <= PS_EVENTS_MAX &&
+		       parse_event(f->bytes, &event);
+	case REC_ANSWER:
+		record->answer = f->bytes;
+		return f->wire == PR_WIRE_BYTES;
 	case REC_DEPENDS:
 		record->depends_on = f->bytes;
-		return text_ok(f->bytes, PS_DEPENDS_MAX);
+		return record_is_text(f, PS_DEPENDS_MAX);
 	case REC_REFUSAL:
 		record->refusal = f->bytes;
-		return text_ok(f->bytes, PS_REFUSAL_MAX);
-	default:
-		record->answer = f->bytes;
-		return true;
-	}
-}
-
-static bool record_content(struct ps_record *record, const struct field *f)
-{
-	if (!wire_is(f, WIRE_I32)) {
-		return false;
-	}
-	record->content = (uint32_t)rt_get_le(f->bytes.data, 4);
-	return true;
-}
-
-static bool record_field(struct ps_record *record, const struct field *f, const uint8_t *end)
-{
-	switch (f->number) {
-	case REC_TERM:
-	case REC_KIND:
-	case REC_TIME:
-	case REC_FIRST_SEQ:
-		return record_number(record, f);
-	case REC_PID:
-	case REC_COMMAND_ID:
-	case REC_EVENT:
-	case REC_ANSWER:
-	case REC_DEPENDS:
-	case REC_REFUSAL:
-		return record_bytes(record, f, end);
+		return record_is_text(f, PS_REFUSAL_MAX);
 	case REC_CONTENT:
-		return record_content(record, f);
+		if (f->wire != PR_WIRE_32) {
+			return false;
+		}
+		record->content = (uint32_t)rt_get_le(f->bytes.data, 4);
+		return true;
 	default:
 		return true;
 	}
@@ -317,8 +265,7 @@ static struct rt_bytes find_depends(const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
 	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_DEPENDS) {
-		if (f.number == REC_DEPENDS && wire_is(&f, WIRE_LEN) &&
-			text_ok(f.bytes, PS_DEPENDS_MAX)) {
+		if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
 			return f.bytes;
 		}
 	}
@@ -372,7 +319,7 @@ int ps_record_step(struct rt_bytes *cursor, struct ps_event *out)
 		return 0;
 	}
 	*cursor = rt_bytes_of(at, (size_t)(end - at));
-	return f.wire == WIRE_LEN && parse_event(f.bytes, out) ? 1 : -1;
+	return f.wire == PR_WIRE_BYTES && parse_event(f.bytes, out) ? 1 : -1;
 }
 
 bool ps_record_next_event(struct rt_bytes *cursor, struct ps_event *out)
@@ -380,12 +327,8 @@ bool ps_record_next_event(struct rt_bytes *cursor, struct ps_event *out)
 	if (cursor->size == 0) {
 		return false;
 	}
-	const uint8_t *at = cursor->data;
-	const uint8_t *end = at + cursor->size;
-	struct field f = {0};
-	bool good = record_take_field(&at, end, &f) && parse_event(f.bytes, out);
-	RT_ASSERT(good); /* decode saw every event of this run */
-	*cursor = rt_bytes_of(at, (size_t)(end - at));
+	int found = ps_record_step(cursor, out);
+	RT_ASSERT(found == 1); /* decode saw every event of this run */
 	return true;
 }
 
@@ -430,7 +373,7 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 
 static uint8_t *record_put_event(uint8_t *at, const struct ps_event_out *event)
 {
-	*at++ = (uint8_t)(REC_EVENT << 3 | WIRE_LEN);
+	*at++ = (uint8_t)(REC_EVENT << 3 | PR_WIRE_BYTES);
 	at = pr_varint_put(at, event_size(event));
 	at = pr_bytes_put(at, EV_MANIFEST, event->manifest);
 	at = pr_number_put(at, EV_VERSION, event->version);
@@ -446,7 +389,7 @@ static uint8_t *put_content(uint8_t *at, uint32_t content)
 	if (content == 0) {
 		return at;
 	}
-	*at++ = (uint8_t)(REC_CONTENT << 3 | WIRE_I32);
+	*at++ = (uint8_t)(REC_CONTENT << 3 | PR_WIRE_32);
 	return rt_put_le(at, content, 4);
 }
 
@@ -468,6 +411,5 @@ uint8_t *ps_record_encode(
 	at = pr_bytes_put(at, REC_REFUSAL, head->refusal);
 	at = put_content(at, head->content);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
-	(void)start;
 	return at;
 }
