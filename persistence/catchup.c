@@ -1,7 +1,5 @@
 #include "persistence/catchup.h"
 
-#include <stdio.h>
-
 #include "persistence/db.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"

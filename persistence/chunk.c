@@ -487,7 +487,6 @@ rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info)
 	uv_mutex_unlock(&store->indexing);
 	if (err == RT_OK) {
 		ps_chunk_clear(chunk);
-		atomic_fetch_add_explicit(&store->counts.chunks, 1, memory_order_relaxed);
 	}
 	return err;
 }

@@ -1,11 +1,11 @@
 #include "persistence/db.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "runtime/base/assert.h"
 #include "runtime/base/memory.h"
 
+#define CACHE_BYTES  (64u * 1024u * 1024u)
 #define LOCK_TRIES   60
 #define LOCK_WAIT_MS 50u
 
@@ -53,16 +53,6 @@ static const char *const family_options[PS_FAMILIES] = {
 	"write_buffer_size=33554432;enable_blob_files=true;min_blob_size=4096;"
 	"blob_compression_type=kLZ4Compression;enable_blob_garbage_collection=true",
 	[PS_META] = COMMON "write_buffer_size=4194304",
-};
-
-static const size_t block_bytes[PS_FAMILIES] = {
-	[PS_DEFAULT] = 4096,
-	[PS_LOG] = 8192,
-	[PS_INDEX] = 8192,
-	[PS_DEDUPE] = 8192,
-	[PS_TAGS] = 8192,
-	[PS_SNAPSHOTS] = 8192,
-	[PS_META] = 4096,
 };
 
 /* The prefix of a key with a name inside is all but its number. */
@@ -152,7 +142,6 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 	}
 	uv_mutex_lock(&store->lock);
 	if (!atomic_load_explicit(&store->failed, memory_order_relaxed)) {
-		store->failure_code = code;
 		snprintf(store->failure, sizeof(store->failure), "%.255s", own.text);
 		/* Release: who sees failed may read the text under the lock. */
 		atomic_store_explicit(&store->failed, true, memory_order_release);
@@ -185,7 +174,8 @@ static rocksdb_block_based_table_options_t *table_options(
 {
 	rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
 	rocksdb_block_based_options_set_block_cache(table, store->rocks.cache);
-	rocksdb_block_based_options_set_block_size(table, block_bytes[family]);
+	bool few_rows = family == PS_DEFAULT || family == PS_META;
+	rocksdb_block_based_options_set_block_size(table, few_rows ? 4096 : 8192);
 	rocksdb_block_based_options_set_format_version(table, 5);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
@@ -256,10 +246,9 @@ static rt_err make_options(struct ps_store *store, bool create, struct rt_errinf
 	return RT_OK;
 }
 
-rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, uint64_t cache_bytes,
-	struct rt_errinfo *info)
+rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
-	store->rocks.cache = rocksdb_cache_create_lru(cache_bytes);
+	store->rocks.cache = rocksdb_cache_create_lru(rt_memory_share(CACHE_BYTES));
 	RT_TRY(make_options(store, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();
@@ -301,28 +290,24 @@ void ps_db_close(struct ps_store *store)
 			rocksdb_column_family_handle_destroy(store->rocks.family[i]);
 		}
 		rocksdb_close(store->rocks.db);
-		store->rocks.db = NULL;
 	}
 	for (int i = 0; i < PS_FAMILIES; i++) {
 		if (store->rocks.options[i] != NULL) {
 			rocksdb_options_destroy(store->rocks.options[i]);
-			store->rocks.options[i] = NULL;
 		}
 	}
 	if (store->rocks.filter != NULL) {
 		rocksdb_compactionfilter_destroy(store->rocks.filter);
-		store->rocks.filter = NULL;
 	}
 	if (store->rocks.wal != NULL) {
 		rocksdb_writeoptions_destroy(store->rocks.wal);
 		rocksdb_writeoptions_destroy(store->rocks.no_wal);
 		rocksdb_readoptions_destroy(store->rocks.point);
-		store->rocks.wal = NULL;
 	}
 	if (store->rocks.cache != NULL) {
 		rocksdb_cache_destroy(store->rocks.cache);
-		store->rocks.cache = NULL;
 	}
+	store->rocks = (struct ps_rocks){0};
 }
 
 rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_errinfo *info)

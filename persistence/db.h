@@ -77,7 +77,7 @@ struct ps_writing {
 /* For status pages. */
 struct ps_counts {
 	_Atomic uint64_t syncs, appended_records, appended_bytes;
-	_Atomic uint64_t staged, indexed, chunks; /* records handed to and done by the indexer */
+	_Atomic uint64_t staged, indexed; /* records handed to and done by the indexer */
 };
 
 struct ps_store {
@@ -108,7 +108,6 @@ struct ps_store {
 	_Atomic bool failed;
 	uv_mutex_t lock; /* failure, and with room the waiting writer */
 	uv_cond_t room;  /* the backlog shrank or the store failed */
-	rt_err failure_code;
 	char failure[256];
 	uv_mutex_t indexing; /* derived rows are being written or wiped */
 };
@@ -121,8 +120,7 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info);
 
 /* Opens or creates the database in dir with all families; fills db, family, options, cache. */
-rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, uint64_t cache_bytes,
-	struct rt_errinfo *info);
+rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info);
 void ps_db_close(struct ps_store *store);
 /* Flushes one family's memtable and waits. */
 rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_errinfo *info);

@@ -1,6 +1,5 @@
 #include "persistence/highwater.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uv.h>
@@ -226,7 +225,6 @@ rt_err ps_highwater_open(const char *path, const char *id, uint32_t log_count,
 	struct ps_highwater *high = RT_MUST(calloc(1, sizeof(*high)));
 	int failed = uv_mutex_init(&high->lock);
 	RT_ASSERT(failed == 0);
-	high->file = -1;
 	high->log_count = log_count;
 	high->low = log_count;
 	high->path = RT_MUST(strdup(path));

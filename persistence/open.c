@@ -9,12 +9,10 @@
 #include "persistence/torn.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
-#include "runtime/base/memory.h"
 
 /* Format 2: a command id belongs to an entity. An older build would not find the rows of dedupe. */
 #define FORMAT_VERSION  2u
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
-#define CACHE_BYTES     rt_memory_share(64u * 1024u * 1024u)
 #define FREE_LOW_BYTES  (256u * 1024u * 1024u)
 #define DIR_MAX         400u /* bytes of its path */
 #define SHARDS_MAX      65535u
@@ -31,7 +29,7 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 	RT_ASSERT(failed == 0);
 	store->free_low =
 		options->free_space_low_bytes == 0 ? FREE_LOW_BYTES : options->free_space_low_bytes;
-	store->dir = strdup(options->dir);
+	store->dir = RT_MUST(strdup(options->dir));
 	store->db_dir = ps_path(options->dir, "db");
 	store->tmp_dir = ps_path(options->dir, "tmp");
 	store->writing.batch = rocksdb_writebatch_create();
@@ -103,7 +101,7 @@ static rt_err write_identity(
 static rt_err fill_new(struct ps_store *store, const char *dir,
 	const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	RT_TRY(ps_db_open(store, dir, true, CACHE_BYTES, info));
+	RT_TRY(ps_db_open(store, dir, true, info));
 	RT_TRY(write_identity(store, options, info));
 	char *path = ps_path(dir, PS_HIGHWATER_NAME);
 	rt_err err = ps_highwater_create(path, store->id, shards_wanted(options) + 1, info);
@@ -399,19 +397,16 @@ static bool names_a_file(const char *text)
 	       strstr(text, "CURRENT") != NULL;
 }
 
-static rt_err open_database(
-	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
+static rt_err open_database(struct ps_store *store, struct rt_errinfo *info)
 {
-	uint64_t cache = options->block_cache_bytes == 0 ? CACHE_BYTES : options->block_cache_bytes;
 	ps_wal_names(store->db_dir, store->wal_names, sizeof(store->wal_names));
-	rt_err err = ps_db_open(store, store->db_dir, false, cache, info);
+	rt_err err = ps_db_open(store, store->db_dir, false, info);
 	err = missing_is_corrupt(err, info);
 	bool mended = false;
-	if (err == RT_E_CORRUPT && ps_torn_mend(store->db_dir, &mended, NULL) == RT_OK && mended) {
+	if (err == RT_E_CORRUPT && ps_torn_mend(store->db_dir, &mended) == RT_OK && mended) {
 		ps_db_close(store);
 		*info = (struct rt_errinfo){0};
-		err = missing_is_corrupt(
-			ps_db_open(store, store->db_dir, false, cache, info), info);
+		err = missing_is_corrupt(ps_db_open(store, store->db_dir, false, info), info);
 	}
 	if (err == RT_OK) {
 		return ps_footers_check(store->rocks.db, store->db_dir, info);
@@ -444,7 +439,7 @@ static rt_err renew_format(
 static rt_err open_existing(
 	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	RT_TRY(open_database(store, options, info));
+	RT_TRY(open_database(store, info));
 	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* left by a crash; ours now */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
 	RT_TRY(read_identity(store, options, info));

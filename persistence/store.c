@@ -1,5 +1,3 @@
-#include <stdio.h>
-#include <stdlib.h>
 #include <sys/statvfs.h>
 
 #include "persistence/db.h"
@@ -261,7 +259,6 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		.appended_records = store_load(&store->counts.appended_records),
 		.appended_bytes = store_load(&store->counts.appended_bytes),
 		.index_backlog = ps_store_backlog(store),
-		.index_chunks = store_load(&store->counts.chunks),
 		.space_low = ps_store_space_low(store),
 		.failed = atomic_load_explicit(&store->failed, memory_order_acquire),
 	};

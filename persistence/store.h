@@ -36,7 +36,6 @@ struct ps_store_options {
 	bool create;          /* make a new store when dir holds none */
 	uint32_t shard_count; /* for a new store, 0 is 64; an existing one must agree or 0 */
 	const struct ps_meta_row *first_row; /* a new store is never there without it; NULL: none */
-	uint64_t block_cache_bytes;          /* 0: 64 MiB */
 	uint64_t free_space_low_bytes; /* refuse proposals below this much free disk; 0: 256 MiB */
 	bool look_only;  /* one of an older format stays so, unless there is something to index */
 	bool leave_tail; /* records above the index watermark may be uncommitted: leave them without
@@ -191,7 +190,7 @@ RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg,
 /* Numbers for status pages. Any thread. */
 struct ps_store_stats {
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes;
-	uint64_t syncs, appended_records, appended_bytes, index_backlog, index_chunks;
+	uint64_t syncs, appended_records, appended_bytes, index_backlog;
 	bool failed; /* a write or sync failed; text says which */
 	bool space_low;
 	char failure[256];

@@ -1,6 +1,5 @@
 #include "persistence/torn.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -37,11 +36,6 @@ struct fragment {
 	bool good;   /* whole, and its checksum right */
 };
 
-struct file {
-	const uint8_t *data;
-	size_t size;
-};
-
 static uint32_t torn_crc32c(const uint8_t *at, size_t size)
 {
 	uint32_t crc = UINT32_MAX;
@@ -55,7 +49,7 @@ static uint32_t torn_crc32c(const uint8_t *at, size_t size)
 }
 
 /* The fragment at a place where a head fits. */
-static struct fragment torn_look(const struct file *file, size_t at)
+static struct fragment torn_look(const struct rt_bytes *file, size_t at)
 {
 	const uint8_t *head = file->data + at;
 	struct fragment found = {
@@ -71,7 +65,7 @@ static struct fragment torn_look(const struct file *file, size_t at)
 }
 
 /* Where the next fragment's head can be; the end of the file when there is none. */
-static size_t next_head(const struct file *file, size_t at)
+static size_t next_head(const struct rt_bytes *file, size_t at)
 {
 	size_t left = BLOCK - at % BLOCK;
 	at = left < HEAD ? at + left : at;
@@ -79,7 +73,7 @@ static size_t next_head(const struct file *file, size_t at)
 }
 
 /* A page after `from` that is nothing but zeros, to its end or that of the file. */
-static bool has_missing_page(const struct file *file, size_t from)
+static bool has_missing_page(const struct rt_bytes *file, size_t from)
 {
 	for (size_t page = (from / PAGE + 1) * PAGE; page < file->size; page += PAGE) {
 		size_t end = page + PAGE < file->size ? page + PAGE : file->size;
@@ -95,7 +89,7 @@ static bool has_missing_page(const struct file *file, size_t from)
 }
 
 /* Does a record begin behind the bad fragment at `at`? Then that is no torn end. */
-static bool has_later_record(const struct file *file, size_t at)
+static bool has_later_record(const struct rt_bytes *file, size_t at)
 {
 	struct fragment bad = torn_look(file, at);
 	size_t left = BLOCK - at % BLOCK;
@@ -111,7 +105,7 @@ static bool has_later_record(const struct file *file, size_t at)
 }
 
 /* Where the torn last record begins; file->size when the file does not end in one. */
-static size_t find_torn(const struct file *file)
+static size_t find_torn(const struct rt_bytes *file)
 {
 	size_t start = 0;
 	bool inside = false;
@@ -133,21 +127,7 @@ static size_t find_torn(const struct file *file)
 	return file->size;
 }
 
-static rt_err torn_cut(const char *path, int fd, size_t from, size_t size, struct rt_errinfo *info)
-{
-	rt_log(RT_LOG_WARN, "store",
-		"%s: the last record was never synced and is half-written after a power cut; %zu "
-		"bytes from %zu on are dropped",
-		path, size - from, from);
-	if (ftruncate(fd, (off_t)from) != 0 || fsync(fd) != 0) {
-		char why[64];
-		uv_strerror_r(-errno, why, sizeof(why));
-		return rt_errinfo_set(info, RT_E_IO, "%s: cut at %zu: %s", path, from, why);
-	}
-	return RT_OK;
-}
-
-static rt_err mend_open(const char *path, int fd, bool *out_mended, struct rt_errinfo *info)
+static rt_err mend_open(const char *path, int fd, bool *out_mended)
 {
 	struct stat stat;
 	if (fstat(fd, &stat) != 0 || stat.st_size == 0) {
@@ -156,28 +136,29 @@ static rt_err mend_open(const char *path, int fd, bool *out_mended, struct rt_er
 	size_t size = (size_t)stat.st_size;
 	void *data = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
 	if (data == MAP_FAILED) {
-		char why[64];
-		uv_strerror_r(-errno, why, sizeof(why));
-		return rt_errinfo_set(info, RT_E_IO, "%s: map: %s", path, why);
+		return RT_E_IO;
 	}
-	struct file file = {data, size};
+	struct rt_bytes file = {data, size};
 	size_t from = find_torn(&file);
 	munmap(data, size);
 	if (from == size) {
 		return RT_OK;
 	}
 	*out_mended = true;
-	return torn_cut(path, fd, from, size, info);
+	rt_log(RT_LOG_WARN, "store",
+		"%s: the last record was never synced and is half-written after a power cut; %zu "
+		"bytes from %zu on are dropped",
+		path, size - from, from);
+	return ftruncate(fd, (off_t)from) == 0 && fsync(fd) == 0 ? RT_OK : RT_E_IO;
 }
 
-static rt_err torn_mend(
-	const char *dir, const char *name, bool *out_mended, struct rt_errinfo *info)
+static rt_err torn_mend(const char *dir, const char *name, bool *out_mended)
 {
 	char *path = ps_path(dir, name);
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 	rt_err err = RT_OK;
 	if (fd >= 0) { /* what cannot be opened is not torn; the open will name it */
-		err = mend_open(path, fd, out_mended, info);
+		err = mend_open(path, fd, out_mended);
 		close(fd);
 	}
 	free(path);
@@ -229,15 +210,14 @@ static void newest_wal_name(const char *dir, char name[NAME_MAX_])
 	uv_fs_req_cleanup(&list);
 }
 
-rt_err ps_torn_mend(const char *dir, bool *out_mended, struct rt_errinfo *info)
+rt_err ps_torn_mend(const char *dir, bool *out_mended)
 {
 	char name[NAME_MAX_];
 	*out_mended = false;
 	manifest_name(dir, name);
-	rt_err err = name[0] == '\0' ? RT_OK : torn_mend(dir, name, out_mended, info);
-	newest_wal_name(dir, name);
-	if (err == RT_OK && name[0] != '\0') {
-		err = torn_mend(dir, name, out_mended, info);
+	if (name[0] != '\0') {
+		RT_TRY(torn_mend(dir, name, out_mended));
 	}
-	return err;
+	newest_wal_name(dir, name);
+	return name[0] == '\0' ? RT_OK : torn_mend(dir, name, out_mended);
 }

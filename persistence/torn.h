@@ -18,6 +18,6 @@
 /* Cuts, synced, the torn last record of the manifest or of the newest write-ahead log in dir, with
  * a line in the log. *out_mended: there was one. Whether durable records are missing afterwards is
  * for the high-water mark to say. RT_E_IO. */
-RT_NODISCARD rt_err ps_torn_mend(const char *dir, bool *out_mended, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_torn_mend(const char *dir, bool *out_mended);
 
 #endif

@@ -2,9 +2,7 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
-#include "persistence/files.h"
 #include "persistence/scratch.h"
-#include "runtime/base/assert.h"
 
 #define READAHEAD      (2u * 1024u * 1024u)
 #define PROGRESS_EVERY 1000000u
