@@ -121,22 +121,19 @@ static bool chunk_room(struct ps_chunk *chunk)
 	       RT_ARRAY_RESERVE(chunk->sorted, chunk->cap, chunk->count + 1);
 }
 
-static uint16_t wipes_now(const struct ps_chunk *chunk, uint32_t shard)
-{
-	return (uint16_t)atomic_load_explicit(
-		&chunk->store->shards[shard].wipes, memory_order_relaxed);
-}
-
 /* Takes the records of a shard out of the chunk. */
 static void chunk_forget(struct ps_chunk *chunk, uint32_t shard)
 {
+	if (chunk->last[shard] == 0) {
+		return;
+	}
 	size_t kept = 0;
-	for (size_t i = 0; i < chunk->count && chunk->last[shard] != 0; i++) {
+	for (size_t i = 0; i < chunk->count; i++) {
 		if (chunk->items[i]->shard != shard) {
 			chunk->items[kept++] = chunk->items[i];
 		}
 	}
-	chunk->count = chunk->last[shard] != 0 ? kept : chunk->count;
+	chunk->count = kept;
 	chunk->last[shard] = 0;
 }
 
@@ -144,7 +141,9 @@ static void chunk_forget(struct ps_chunk *chunk, uint32_t shard)
 static void forget_wiped(struct ps_chunk *chunk)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		if (chunk->last[shard] != 0 && chunk->wipes[shard] != wipes_now(chunk, shard)) {
+		uint32_t wipes = atomic_load_explicit(
+			&chunk->store->shards[shard].wipes, memory_order_relaxed);
+		if (chunk->wipes[shard] != (uint16_t)wipes) {
 			chunk_forget(chunk, shard);
 		}
 	}
@@ -236,14 +235,6 @@ static rt_err chunk_added(struct ps_chunk *chunk, struct rt_errinfo *info)
 	return ++chunk->batch_rows < PS_ROWS_PER_BATCH ? RT_OK : flush_batch(chunk, info);
 }
 
-static rt_err put_index(struct ps_chunk *chunk, const uint8_t *key, size_t key_size,
-	struct rt_bytes value, struct rt_errinfo *info)
-{
-	rocksdb_writebatch_put_cf(chunk->batch, chunk->store->rocks.family[PS_INDEX],
-		(const char *)key, key_size, (const char *)value.data, value.size);
-	return chunk_added(chunk, info);
-}
-
 static bool same_entity(const struct ps_staged *a, const struct ps_staged *b)
 {
 	return a->locate == b->locate && a->pid_size == b->pid_size &&
@@ -304,7 +295,9 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 		size_t used = index_row(&items[i], count - i, value, &size);
 		size_t key_size = ps_key_named(key, first->shard,
 			rt_bytes_of(first->bytes, first->pid_size), first->first_seq);
-		RT_TRY(put_index(chunk, key, key_size, rt_bytes_of(value, size), info));
+		rocksdb_writebatch_put_cf(chunk->batch, chunk->store->rocks.family[PS_INDEX],
+			(const char *)key, key_size, (const char *)value, size);
+		RT_TRY(chunk_added(chunk, info));
 		RT_TRY(drop_stale(chunk, &items[i], used, info));
 		i += used;
 	}
@@ -325,8 +318,8 @@ static rt_err write_dedupe(struct ps_chunk *chunk, struct rt_errinfo *info)
 				continue;
 			}
 			uint8_t key[PS_KEY_DEDUPE];
-			ps_key_dedupe(key, shard, item->hash, item->offset);
-			ps_table_put(&table, rt_bytes_of(key, sizeof(key)), rt_bytes_of("\1", 1));
+			ps_table_put(&table, ps_key_dedupe(key, shard, item->hash, item->offset),
+				rt_bytes_of("\1", 1));
 		}
 		begin = end;
 	}

@@ -30,12 +30,6 @@ uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id)
 	return derived_mum(hash ^ k1, k0) >> 16 | (entity == 0 ? PS_DEDUPE_PLAIN : 0);
 }
 
-static uint64_t derived_watermark(const struct ps_store *store, uint32_t shard)
-{
-	RT_ASSERT(shard < store->log_count);
-	return atomic_load_explicit(&store->shards[shard].watermark, memory_order_acquire);
-}
-
 static bool derived_push(struct ps_offsets *list, uint64_t offset)
 {
 	if (!RT_ARRAY_RESERVE(list->at, list->cap, list->count + 1)) {
@@ -43,6 +37,24 @@ static bool derived_push(struct ps_offsets *list, uint64_t offset)
 	}
 	list->at[list->count++] = offset;
 	return true;
+}
+
+/* Moves the list to *out, or frees it after an error. Returns err. */
+static rt_err derived_give(struct ps_offsets list, rt_err err, struct ps_offsets *out)
+{
+	if (err == RT_OK) {
+		*out = list;
+	} else {
+		free(list.at);
+	}
+	return err;
+}
+
+/* The number at the end of the key at which the iterator stands. */
+static uint64_t derived_key_number(const struct ps_iter *iter)
+{
+	struct rt_bytes key = ps_iter_key(iter);
+	return ps_get_u64(key.data + key.size - 8);
 }
 
 static rt_err derived_damaged(struct ps_store *store, const char *what, uint32_t shard,
@@ -67,7 +79,6 @@ static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size, cha
 /* ---- index ---- */
 
 struct index_walk {
-	struct ps_store *store;
 	uint64_t from_seq, watermark, next_seq; /* next_seq: what the next row has to begin with */
 	struct ps_offsets list;
 };
@@ -113,16 +124,6 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	return RT_OK;
 }
 
-static rt_err derived_walk_rows(struct index_walk *walk, struct ps_iter *iter)
-{
-	for (; ps_iter_valid(iter); rocksdb_iter_next(iter->it)) {
-		struct rt_bytes key = ps_iter_key(iter);
-		uint64_t seq = ps_get_u64(key.data + key.size - 8);
-		RT_TRY(walk_row(walk, seq, ps_iter_value(iter)));
-	}
-	return RT_OK;
-}
-
 /* All rows of an entity. */
 static void index_begin(struct ps_iter *iter, struct ps_store *store, const struct ps_id *entity)
 {
@@ -152,9 +153,8 @@ static rt_err index_end(struct ps_store *store, struct ps_iter *iter, const stru
 rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64_t from_seq,
 	struct ps_offsets *out, struct rt_errinfo *info)
 {
-	struct index_walk walk = {.store = store,
-		.from_seq = from_seq,
-		.watermark = derived_watermark(store, entity->shard),
+	struct index_walk walk = {.from_seq = from_seq,
+		.watermark = ps_store_index_watermark(store, entity->shard),
 		.list = {.max = out->max}};
 	struct ps_iter iter;
 	index_begin(&iter, store, entity);
@@ -165,14 +165,15 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	if (from_seq <= 1 || !seek_back(&iter, at, size, &message)) {
 		rocksdb_iter_seek(iter.it, (const char *)iter.lower, size);
 	}
-	rt_err err = message == NULL ? derived_walk_rows(&walk, &iter) : RT_OK;
-	err = index_end(store, &iter, entity, message, err, info);
-	if (err != RT_OK) {
-		free(walk.list.at);
-		return err;
+	rt_err err = RT_OK;
+	for (; message == NULL && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+		err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
+		if (err != RT_OK) {
+			break;
+		}
 	}
-	*out = walk.list;
-	return RT_OK;
+	err = index_end(store, &iter, entity, message, err, info);
+	return derived_give(walk.list, err, out);
 }
 
 /* The offset of the first record of the row at which the iterator stands; 0: damaged. */
@@ -182,12 +183,6 @@ static uint64_t row_offset(const struct ps_iter *iter)
 	uint64_t offset = 0;
 	(void)ps_get_varint(value.data, value.data + value.size, &offset);
 	return offset;
-}
-
-static uint64_t row_seq(const struct ps_iter *iter)
-{
-	struct rt_bytes key = ps_iter_key(iter);
-	return ps_get_u64(key.data + key.size - 8);
 }
 
 /* Seeks the last row that begins at or before span->from, or the first row. Rows are sorted by
@@ -203,14 +198,14 @@ static char *seek_offset(struct ps_iter *iter, const struct ps_entity_span *span
 		return NULL; /* a reader near the end */
 	}
 	uint64_t low = 0; /* a row that begins at or before it has this number */
-	uint64_t high = found ? row_seq(iter) - 1 : 0;
+	uint64_t high = found ? derived_key_number(iter) - 1 : 0;
 	while (low < high && message == NULL) {
 		uint64_t middle = low + (high - low + 1) / 2;
 		(void)ps_key_named(key, span->shard, span->pid, middle);
 		if (!seek_back(iter, key, size, &message) || row_offset(iter) <= span->from) {
 			low = middle;
 		} else {
-			high = row_seq(iter) - 1;
+			high = derived_key_number(iter) - 1;
 		}
 	}
 	(void)ps_key_named(key, span->shard, span->pid, low);
@@ -249,7 +244,7 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 {
 	const struct ps_id entity = {.shard = span->shard, .pid = span->pid};
 	struct ps_entity_span want = *span;
-	uint64_t mark = derived_watermark(store, span->shard);
+	uint64_t mark = ps_store_index_watermark(store, span->shard);
 	want.upto = want.upto < mark ? want.upto : mark;
 	struct ps_offsets list = {.max = out->max};
 	struct ps_iter iter;
@@ -261,38 +256,25 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 		err = derived_take_row(&want, ps_iter_value(&iter), &list);
 	}
 	err = index_end(store, &iter, &entity, message, err, info);
-	if (err != RT_OK) {
-		free(list.at);
-		return err;
-	}
-	*out = list;
-	return RT_OK;
+	return derived_give(list, err, out);
 }
 
 /* ---- dedupe ---- */
 
-static void dedupe_range(uint8_t low[PS_KEY_DEDUPE], uint8_t high[PS_KEY_DEDUPE], uint32_t shard,
-	uint64_t low_hash, uint64_t high_hash)
-{
-	ps_key_dedupe(low, shard, low_hash, 0);
-	ps_key_dedupe(high, shard, high_hash, UINT64_MAX);
-}
-
 static bool in_window(const struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t mark)
 {
-	uint64_t first = atomic_load_explicit(&store->shards[shard].first, memory_order_acquire);
+	uint64_t first = ps_store_first_offset(store, shard);
 	return offset >= first && offset <= mark && offset + PS_DEDUPE_WINDOW > mark;
 }
 
 rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,
 	void *arg, struct rt_errinfo *info)
 {
-	uint64_t mark = derived_watermark(store, shard);
+	uint64_t mark = ps_store_index_watermark(store, shard);
 	uint8_t low[PS_KEY_DEDUPE];
 	uint8_t high[PS_KEY_DEDUPE];
-	dedupe_range(low, high, shard, 0, UINT64_MAX >> 16);
-	struct ps_range range = {rt_bytes_of(low, sizeof(low)), rt_bytes_of(high, sizeof(high)),
-		true, READAHEAD_BYTES};
+	struct ps_range range = {ps_key_dedupe(low, shard, 0, 0),
+		ps_key_dedupe(high, shard, UINT64_MAX >> 16, UINT64_MAX), true, READAHEAD_BYTES};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_DEDUPE, &range);
 	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
@@ -332,12 +314,11 @@ static rt_err derived_take_record(struct ps_store *store, const struct ps_id *id
 static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t hash,
 	struct ps_found *out, struct rt_errinfo *info)
 {
-	uint64_t mark = derived_watermark(store, id->shard);
+	uint64_t mark = ps_store_index_watermark(store, id->shard);
 	uint8_t low[PS_KEY_DEDUPE];
 	uint8_t high[PS_KEY_DEDUPE];
-	dedupe_range(low, high, id->shard, hash, hash);
-	struct ps_range range = {
-		rt_bytes_of(low, sizeof(low)), rt_bytes_of(high, sizeof(high)), false, 0};
+	struct ps_range range = {ps_key_dedupe(low, id->shard, hash, 0),
+		ps_key_dedupe(high, id->shard, hash, UINT64_MAX), false, 0};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_DEDUPE, &range);
 	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
@@ -373,7 +354,7 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	uint64_t upto, struct ps_offsets *out, struct rt_errinfo *info)
 {
 	RT_ASSERT(tag.size > 0 && tag.size <= PS_TAG_MAX);
-	uint64_t mark = derived_watermark(store, shard);
+	uint64_t mark = ps_store_index_watermark(store, shard);
 	upto = upto < mark ? upto : mark;
 	if (from > upto) {
 		*out = (struct ps_offsets){.max = out->max};
@@ -391,19 +372,12 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	rocksdb_iter_seek(iter.it, (const char *)low, size);
 	for (; err == RT_OK && ps_iter_valid(&iter) && list.count < list.max;
 		rocksdb_iter_next(iter.it)) {
-		struct rt_bytes key = ps_iter_key(&iter);
-		if (!derived_push(&list, ps_get_u64(key.data + key.size - 8))) {
+		if (!derived_push(&list, derived_key_number(&iter))) {
 			err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 		}
 	}
 	rt_err ended = ps_iter_done(&iter, info, "read tags");
-	err = ended != RT_OK ? ended : err;
-	if (err != RT_OK) {
-		free(list.at);
-		return err;
-	}
-	*out = list;
-	return RT_OK;
+	return derived_give(list, ended != RT_OK ? ended : err, out);
 }
 
 /* ---- snapshots ---- */
@@ -422,12 +396,11 @@ static void snapshot_range(struct ps_iter *iter, struct ps_store *store, uint32_
 
 static rt_err take_snapshot(const struct ps_iter *iter, uint64_t last, struct ps_snapshot *out)
 {
-	struct rt_bytes key = ps_iter_key(iter);
 	struct rt_bytes value = ps_iter_value(iter);
 	if (value.size < SNAPSHOT_HEAD) {
 		return RT_E_CORRUPT;
 	}
-	struct ps_snapshot found = {.seq = ~ps_get_u64(key.data + key.size - 8),
+	struct ps_snapshot found = {.seq = ~derived_key_number(iter),
 		.offset = ps_get_u64(value.data),
 		.version = ps_get_u32(value.data + 8)};
 	if (found.offset > last) {
@@ -448,7 +421,7 @@ rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_b
 	uint64_t upto_seq, struct ps_snapshot *out, struct rt_errinfo *info)
 {
 	RT_ASSERT(shard < store->log_count && pid.size > 0 && pid.size <= PS_PID_MAX);
-	uint64_t last = atomic_load_explicit(&store->shards[shard].last, memory_order_acquire);
+	uint64_t last = ps_store_last_offset(store, shard);
 	struct ps_iter iter;
 	snapshot_range(&iter, store, shard, pid, upto_seq);
 	rt_err err = RT_E_NOTFOUND;
@@ -474,7 +447,7 @@ static rt_err drop_older(struct ps_store *store, const struct ps_id *entity,
 	snapshot_range(&iter, store, entity->shard, entity->pid, UINT64_MAX);
 	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
 		struct rt_bytes key = ps_iter_key(&iter);
-		*newest = seen == 0 ? ~ps_get_u64(key.data + key.size - 8) : *newest;
+		*newest = seen == 0 ? ~derived_key_number(&iter) : *newest;
 		if (++seen >= SNAPSHOTS_KEPT) {
 			rocksdb_writebatch_delete_cf(batch, store->rocks.family[PS_SNAPSHOTS],
 				(const char *)key.data, key.size);

@@ -76,9 +76,10 @@ static inline struct rt_bytes ps_key_shard_end(uint8_t out[PS_KEY_NAMED + 1], ui
 	return rt_bytes_of(out, PS_KEY_NAMED + 1);
 }
 
-static inline void ps_key_log(uint8_t out[PS_KEY_LOG], uint32_t shard, uint64_t offset)
+static inline struct rt_bytes ps_key_log(uint8_t out[PS_KEY_LOG], uint32_t shard, uint64_t offset)
 {
 	ps_put_u64(ps_put_u16(out, shard), offset);
+	return rt_bytes_of(out, PS_KEY_LOG);
 }
 
 /* pid or tag; returns the size. */
@@ -92,12 +93,13 @@ static inline size_t ps_key_named(
 	return (size_t)(ps_put_u64(at, number) - out);
 }
 
-static inline void ps_key_dedupe(
+static inline struct rt_bytes ps_key_dedupe(
 	uint8_t out[PS_KEY_DEDUPE], uint32_t shard, uint64_t hash, uint64_t offset)
 {
 	uint8_t *at = ps_put_u16(out, shard);
 	ps_put_u64(at, hash << 16);
 	ps_put_u64(at + 6, offset);
+	return rt_bytes_of(out, PS_KEY_DEDUPE);
 }
 
 static inline uint64_t ps_key_dedupe_hash(const uint8_t *key)

@@ -1,6 +1,4 @@
 /* What changes a shard's log: batches of records, cuts and wipes, and the sync. */
-#include <stdlib.h>
-
 #include "persistence/db.h"
 #include "persistence/reader.h"
 #include "persistence/table.h"
@@ -58,11 +56,7 @@ static rt_err log_fail(struct ps_store *store, rt_err err, struct rt_errinfo *in
 {
 	/* RocksDB is well, but a file beside it could not be written: the store takes no more
 	 * writes either. */
-	struct rt_errinfo local = {0};
-	const struct rt_errinfo *from = info == NULL ? &local : info;
-	size_t size = strlen(from->text) + 1;
-	char *message = RT_MUST(malloc(size));
-	memcpy(message, from->text, size);
+	char *message = RT_MUST(strdup(info == NULL ? "" : info->text));
 	(void)ps_db_fail(store, message, NULL, "store");
 	return err;
 }
@@ -178,6 +172,15 @@ static rt_err add_rows(struct ps_store *store, const struct ps_log_row *rows, si
 
 /* ---- the batch onto the disk ---- */
 
+static rt_err log_save_marks(struct ps_store *store, struct rt_errinfo *info)
+{
+	rt_err err = ps_highwater_write(store->highwater, info);
+	if (err == RT_OK) {
+		err = ps_highwater_sync(store->highwater, info);
+	}
+	return err == RT_OK ? RT_OK : log_fail(store, err, info);
+}
+
 /* Lowers the high-water marks, synced, before rows are deleted. After a crash the log ends where it
  * does now or where the batch ends it, so a tail that is cut and written again needs nothing. */
 static rt_err lower_marks(struct ps_store *store, struct rt_errinfo *info)
@@ -190,14 +193,7 @@ static rt_err lower_marks(struct ps_store *store, struct rt_errinfo *info)
 			lower = true;
 		}
 	}
-	if (!lower) {
-		return RT_OK;
-	}
-	rt_err err = ps_highwater_write(store->highwater, info);
-	if (err == RT_OK) {
-		err = ps_highwater_sync(store->highwater, info);
-	}
-	return err == RT_OK ? RT_OK : log_fail(store, err, info);
+	return lower ? log_save_marks(store, info) : RT_OK;
 }
 
 static bool takes_away(const struct ps_run *run)
@@ -252,7 +248,6 @@ static rt_err drop_rows(struct ps_store *store, uint32_t shard, uint64_t from, u
 	uint8_t high[PS_KEY_LOG];
 	ps_key_log(low, shard, from);
 	ps_key_log(last, shard, end - 1);
-	ps_key_log(high, shard, end);
 	char *message = NULL;
 	/* For this call the range includes its end. */
 	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_LOG],
@@ -262,8 +257,7 @@ static rt_err drop_rows(struct ps_store *store, uint32_t shard, uint64_t from, u
 	}
 	struct ps_table table;
 	ps_table_init(&table, store, PS_LOG, 0);
-	ps_table_delete_range(
-		&table, rt_bytes_of(low, sizeof(low)), rt_bytes_of(high, sizeof(high)));
+	ps_table_delete_range(&table, rt_bytes_of(low, sizeof(low)), ps_key_log(high, shard, end));
 	return ps_table_ingest(&table, info);
 }
 
@@ -401,11 +395,7 @@ static rt_err lower_erased(struct ps_store *store, struct ps_erase *erase)
 			ps_highwater_set(store->highwater, erase->shards[i], 0);
 		}
 	}
-	rt_err err = ps_highwater_write(store->highwater, &erase->info);
-	if (err == RT_OK) {
-		err = ps_highwater_sync(store->highwater, &erase->info);
-	}
-	return err == RT_OK ? RT_OK : log_fail(store, err, &erase->info);
+	return log_save_marks(store, &erase->info);
 }
 
 static void publish_erased(struct ps_store *store, const struct ps_erase *erase)

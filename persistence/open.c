@@ -200,10 +200,8 @@ static rt_err read_last(
 {
 	uint8_t low[PS_KEY_LOG];
 	uint8_t high[PS_KEY_LOG];
-	ps_key_log(low, shard, 0);
-	ps_key_log(high, shard, UINT64_MAX);
 	struct ps_range range = {
-		rt_bytes_of(low, sizeof(low)), rt_bytes_of(high, sizeof(high)), true, 0};
+		ps_key_log(low, shard, 0), ps_key_log(high, shard, UINT64_MAX), true, 0};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_LOG, &range);
 	rocksdb_iter_seek_to_last(iter.it);

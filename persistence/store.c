@@ -7,7 +7,7 @@
 #define SCAN_READAHEAD  (2u * 1024u * 1024u)
 #define SCAN_LONG       4096u /* records: worth reading so far ahead for */
 #define PIECE_READAHEAD (256u * 1024u)
-#define PIECE_LONG      128u /* as one reads who does not come back: not worth a place in the cache */
+#define PIECE_LONG      128u /* records: a longer read is not worth a place in the cache */
 
 uint32_t ps_store_shard_count(const struct ps_store *store)
 {
@@ -85,13 +85,13 @@ static bool was_cut(const struct ps_shard *at, uint64_t cuts)
 
 /* Each iterator reads all of it, so no more than what is wanted. Blocks hold more records on disk
  * than in memory: half of the bytes is plenty. */
-static size_t ahead_of(const struct ps_span *span)
+static size_t ahead_of(uint64_t records, size_t bytes)
 {
-	uint64_t records = span->upto - span->from + 1;
-	size_t ahead = records > SCAN_LONG    ? SCAN_READAHEAD
-		       : records > PIECE_LONG ? PIECE_READAHEAD
-					      : 0;
-	return ahead > span->bytes / 2 ? span->bytes / 2 : ahead;
+	if (records <= PIECE_LONG) {
+		return 0;
+	}
+	size_t ahead = records > SCAN_LONG ? SCAN_READAHEAD : PIECE_READAHEAD;
+	return ahead > bytes / 2 ? bytes / 2 : ahead;
 }
 
 rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps_visit_fn *visit,
@@ -118,11 +118,8 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 	}
 	uint8_t low[PS_KEY_LOG];
 	uint8_t high[PS_KEY_LOG];
-	ps_key_log(low, shard, from);
-	ps_key_log(high, shard, upto + 1);
-	struct ps_range range = {rt_bytes_of(low, sizeof(low)), rt_bytes_of(high, sizeof(high)),
-		true,
-		ahead_of(&(struct ps_span){.from = from, .upto = upto, .bytes = span->bytes})};
+	struct ps_range range = {ps_key_log(low, shard, from), ps_key_log(high, shard, upto + 1),
+		true, ahead_of(upto - from + 1, span->bytes)};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_LOG, &range);
 	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
