@@ -102,9 +102,6 @@ struct ps_chunk *ps_chunk_new(struct ps_store *store)
 
 void ps_chunk_free(struct ps_chunk *chunk)
 {
-	if (chunk == NULL) {
-		return;
-	}
 	rocksdb_writebatch_destroy(chunk->batch);
 	free(chunk->items);
 	free(chunk->sorted);

@@ -7,6 +7,7 @@
 #include "persistence/footer.h"
 #include "persistence/indexer.h"
 #include "persistence/torn.h"
+#include "runtime/base/arena.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
@@ -284,24 +285,17 @@ struct reindex {
 	struct ps_store *store;
 	struct ps_chunk *chunk;
 	uint32_t shard;
-	void **memory; /* staged records of the chunk */
-	size_t count, cap;
+	struct rt_arena staged; /* the chunk's records */
+	size_t count;
 	rt_err err;
 	struct rt_errinfo *info;
 };
 
-static void reindex_drop(struct reindex *job)
-{
-	for (size_t i = 0; i < job->count; i++) {
-		free(job->memory[i]);
-	}
-	job->count = 0;
-}
-
 static rt_err reindex_write(struct reindex *job)
 {
 	rt_err err = ps_chunk_write(job->chunk, job->info);
-	reindex_drop(job);
+	rt_arena_reset(&job->staged);
+	job->count = 0;
 	return err;
 }
 
@@ -315,62 +309,63 @@ static bool reindex_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 			(unsigned long long)offset);
 		return false;
 	}
-	struct ps_staged *staged = malloc(ps_staged_size(&record));
+	struct ps_staged *staged = rt_arena_alloc(&job->staged, ps_staged_size(&record));
 	if (staged == NULL) {
 		job->err = rt_errinfo_set(job->info, RT_E_NOMEM, "out of memory");
 		return false;
 	}
-	job->memory[job->count++] = staged;
+	job->count++;
 	ps_staged_put(staged, job->shard, offset, &record);
 	job->err = ps_chunk_add(job->chunk, staged);
-	if (job->err == RT_OK && job->count == job->cap) {
+	if (job->err == RT_OK && job->count == REINDEX_CHUNK) {
 		job->err = reindex_write(job);
 	}
 	return job->err == RT_OK;
 }
 
+static rt_err reindex_shard(struct reindex *job)
+{
+	const struct ps_shard *shard = &job->store->shards[job->shard];
+	if (shard->watermark >= shard->last) {
+		return RT_OK;
+	}
+	if (job->count + (shard->last - shard->watermark) > REINDEX_CHUNK) {
+		RT_TRY(reindex_write(job));
+	}
+	rt_err err = ps_store_read(job->store, job->shard, shard->watermark + 1, shard->last,
+		reindex_record, job, job->info);
+	return job->err != RT_OK ? job->err : err;
+}
+
+static rt_err reindex_shards(struct reindex *job)
+{
+	for (job->shard = 0; job->shard < job->store->log_count; job->shard++) {
+		RT_TRY(reindex_shard(job));
+	}
+	return reindex_write(job);
+}
+
 static rt_err opening_reindex(struct ps_store *store, struct rt_errinfo *info)
 {
-	struct reindex job = {.store = store, .cap = REINDEX_CHUNK, .info = info};
 	uint64_t behind = 0;
 	for (uint32_t i = 0; i < store->log_count; i++) {
 		const struct ps_shard *shard = &store->shards[i];
 		behind += shard->last > shard->watermark ? shard->last - shard->watermark : 0;
 	}
-	if (behind > 0) {
-		rt_log(RT_LOG_INFO, "store", "%s was not closed: indexing %llu records again",
-			store->dir, (unsigned long long)behind);
+	if (behind == 0) {
+		return RT_OK;
 	}
-	for (uint32_t i = 0; i < store->log_count && job.err == RT_OK; i++) {
-		struct ps_shard *shard = &store->shards[i];
-		if (shard->watermark >= shard->last) {
-			continue;
-		}
-		if (job.chunk == NULL) {
-			job.chunk = ps_chunk_new(store);
-			job.memory = RT_MUST(calloc(job.cap, sizeof(*job.memory)));
-		}
-		job.shard = i;
-		if (job.count + (shard->last - shard->watermark) > job.cap) {
-			job.err = reindex_write(&job);
-			if (job.err != RT_OK) {
-				break;
-			}
-		}
-		rt_err err = ps_store_read(
-			store, i, shard->watermark + 1, shard->last, reindex_record, &job, info);
-		job.err = job.err != RT_OK ? job.err : err;
-	}
-	if (job.err == RT_OK && job.chunk != NULL) {
-		job.err = reindex_write(&job);
-	}
-	reindex_drop(&job);
-	free(job.memory);
+	rt_log(RT_LOG_INFO, "store", "%s was not closed: indexing %llu records again", store->dir,
+		(unsigned long long)behind);
+	struct reindex job = {.store = store, .chunk = ps_chunk_new(store), .info = info};
+	rt_arena_init(&job.staged, 0, 0);
+	rt_err err = reindex_shards(&job);
+	rt_arena_done(&job.staged);
 	ps_chunk_free(job.chunk);
-	if (job.err == RT_OK && behind >= REINDEX_CHUNK) {
-		job.err = ps_db_flush(store, PS_INDEX, info); /* not again after the next crash */
+	if (err == RT_OK && behind >= REINDEX_CHUNK) {
+		err = ps_db_flush(store, PS_INDEX, info); /* not again after the next crash */
 	}
-	return job.err;
+	return err;
 }
 
 /* RocksDB says "missing" of a file in several ways; in an existing store all are damage. */
@@ -418,8 +413,8 @@ static rt_err open_database(struct ps_store *store, struct rt_errinfo *info)
 	return err;
 }
 
-/* Writes the new format number before the first row that an older build would not understand. Who
- * only looks at a store that was closed in order writes no such row. */
+/* Writes the new format number before the first row that an older build would not understand. A
+ * caller that only looks at a store that was closed in order writes no such row. */
 static rt_err renew_format(
 	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
