@@ -1,9 +1,8 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
-#include "persistence/page.h"
 #include "persistence/reader.h"
-#include "runtime/base/assert.h"
+#include "runtime/base/array.h"
 #include "runtime/base/log.h"
 
 #define LOAD_BYTES      (1024u * 1024u)
@@ -12,6 +11,40 @@
 #define INDEX_PAGE      1024u
 #define GET_BATCH       64u
 #define RECORD_OVERHEAD 32u /* of the lists, counted against max_bytes */
+
+/* ---- copied records, the result of a read ---- */
+
+struct load_page {
+	uint8_t *memory;
+	size_t used, cap;
+	struct rt_bytes *records; /* without data until load_page_finish */
+	uint64_t *offsets;
+	size_t count, record_cap, offset_cap;
+};
+
+static rt_err load_page_add(struct load_page *page, uint64_t offset, struct rt_bytes record)
+{
+	if (!RT_ARRAY_RESERVE(page->records, page->record_cap, page->count + 1) ||
+		!RT_ARRAY_RESERVE(page->offsets, page->offset_cap, page->count + 1) ||
+		!RT_ARRAY_RESERVE(page->memory, page->cap, page->used + record.size)) {
+		return RT_E_NOMEM;
+	}
+	memcpy(page->memory + page->used, record.data, record.size);
+	page->records[page->count] = rt_bytes_of(NULL, record.size);
+	page->offsets[page->count++] = offset;
+	page->used += record.size;
+	return RT_OK;
+}
+
+/* Makes records point at their bytes; nothing is added after it. */
+static void load_page_finish(struct load_page *page)
+{
+	const uint8_t *at = page->memory;
+	for (size_t i = 0; i < page->count; i++) {
+		page->records[i].data = at;
+		at += page->records[i].size;
+	}
+}
 
 /* ---- many records by offset ---- */
 
@@ -41,10 +74,7 @@ static rt_err get_batch(
 	rocksdb_pinnableslice_t *values[GET_BATCH];
 	char *messages[GET_BATCH];
 	struct ps_store *store = batch->store;
-	RT_ASSERT(count <= GET_BATCH);
-	if (count == 0) {
-		return RT_OK;
-	}
+	RT_ASSERT(count > 0 && count <= GET_BATCH);
 	for (size_t i = 0; i < count; i++) {
 		ps_key_log(keys[i], batch->shard, offsets[i]);
 		list[i] = (const char *)keys[i];
@@ -89,7 +119,7 @@ static rt_err get_all(
 struct loading {
 	struct ps_load *load;
 	struct batch batch;
-	struct ps_page page;
+	struct load_page page;
 	uint64_t next_seq;
 	size_t max_bytes;
 };
@@ -121,7 +151,7 @@ static rt_err load_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		return RT_E_FULL;
 	}
 	loading->next_seq = record.first_seq + record.event_count;
-	return ps_page_add(&loading->page, offset, bytes);
+	return load_page_add(&loading->page, offset, bytes);
 }
 
 static rt_err find_snapshot(struct ps_load *load, struct ps_store *store)
@@ -183,7 +213,7 @@ void ps_load_run(struct ps_load *load, struct ps_store *store)
 	if (load->err == RT_OK) {
 		load->err = load_records(&loading);
 	}
-	ps_page_finish(&loading.page);
+	load_page_finish(&loading.page);
 	load->records = loading.page.records;
 	load->offsets = loading.page.offsets;
 	load->record_count = loading.page.count;
@@ -316,7 +346,7 @@ rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *vi
 struct scanning {
 	struct ps_scan *scan;
 	struct batch batch;
-	struct ps_page page;
+	struct load_page page;
 	size_t max_bytes;
 	uint64_t looks;
 	rt_err err;
@@ -364,7 +394,7 @@ static rt_err scan_record(struct scanning *scanning, uint64_t offset, struct rt_
 		return not_a_record(&scanning->batch, offset);
 	}
 	if (match) {
-		RT_TRY(ps_page_add(&scanning->page, offset, bytes));
+		RT_TRY(load_page_add(&scanning->page, offset, bytes));
 	}
 	bool full =
 		scanning->page.used + scanning->page.count * RECORD_OVERHEAD >= scanning->max_bytes;
@@ -389,10 +419,9 @@ void ps_scan_run(struct ps_scan *scan, struct ps_store *store)
 		.tag = scan->tag,
 		.bytes = scanning.max_bytes};
 	rt_err err = ps_walk_run(&walk, store, scan_visit, &scanning, &scan->info);
-	err = err == RT_OK && scanning.err != RT_E_FULL ? scanning.err : err;
-	scan->err = err;
+	scan->err = err == RT_OK && scanning.err != RT_E_FULL ? scanning.err : err;
 	scan->next = walk.next;
-	ps_page_finish(&scanning.page);
+	load_page_finish(&scanning.page);
 	scan->records = scanning.page.records;
 	scan->offsets = scanning.page.offsets;
 	scan->record_count = scanning.page.count;

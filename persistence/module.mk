@@ -12,7 +12,6 @@ persistence_SRCS := \
 	persistence/load.c \
 	persistence/log.c \
 	persistence/open.c \
-	persistence/page.c \
 	persistence/reader.c \
 	persistence/record.c \
 	persistence/scratch.c \
