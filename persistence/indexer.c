@@ -1,11 +1,11 @@
 #include "persistence/indexer.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 
 #include "persistence/chunk.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
 #define BLOCK_BYTES      65536u
@@ -73,11 +73,6 @@ struct ps_indexer {
 	struct ps_barrier *waiting;
 };
 
-static uint64_t indexer_now_ms(void)
-{
-	return uv_hrtime() / 1000000u;
-}
-
 /* ---- worker side ---- */
 
 static struct block *block_new(struct ps_indexer *indexer, size_t size)
@@ -94,8 +89,8 @@ static struct block *block_new(struct ps_indexer *indexer, size_t size)
 		size = BLOCK_BYTES;
 	}
 	if (block == NULL) {
-		block = malloc(sizeof(*block) + size);
-		RT_ASSERT(block != NULL); /* a committed record must not go missing */
+		/* A committed record must not go missing. */
+		block = RT_MUST(malloc(sizeof(*block) + size));
 		block->cap = size;
 	}
 	atomic_init(&block->next, NULL);
@@ -228,10 +223,9 @@ static void release_blocks(struct ps_indexer *indexer)
 	}
 }
 
-static void indexer_fail(struct ps_indexer *indexer, const struct rt_errinfo *info)
+static void indexer_fail(struct ps_indexer *indexer, const char *text)
 {
-	char *message = RT_MUST(strdup(info->text));
-	(void)ps_db_fail(indexer->store, message, NULL, "index");
+	(void)ps_db_fail(indexer->store, RT_MUST(strdup(text)), NULL, "index");
 }
 
 /* Keeps the chunk while the disk is full, to try again later. Nothing is lost: the node refuses
@@ -242,7 +236,7 @@ static bool no_room(struct ps_indexer *indexer, const struct rt_errinfo *info)
 		rt_log(RT_LOG_WARN, "store", "the index waits for room on the disk: %s",
 			info->text);
 	}
-	indexer->full_ms = indexer_now_ms();
+	indexer->full_ms = rt_clock_now_ms();
 	uv_mutex_lock(&indexer->store->lock);
 	atomic_store(&indexer->store->index_waits, true);
 	uv_cond_broadcast(&indexer->store->room);
@@ -255,7 +249,7 @@ static bool write_chunk(struct ps_indexer *indexer)
 {
 	struct ps_store *store = indexer->store;
 	struct rt_errinfo info = {0};
-	if (indexer->full_ms != 0 && indexer_now_ms() - indexer->full_ms < RETRY_MS) {
+	if (indexer->full_ms != 0 && rt_clock_now_ms() - indexer->full_ms < RETRY_MS) {
 		return false;
 	}
 	rt_err err = ps_db_writable(store, NULL);
@@ -265,7 +259,7 @@ static bool write_chunk(struct ps_indexer *indexer)
 			return no_room(indexer, &info);
 		}
 		if (err != RT_OK) {
-			indexer_fail(indexer, &info);
+			indexer_fail(indexer, info.text);
 		}
 	}
 	indexer->full_ms = 0;
@@ -293,15 +287,12 @@ static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 		while (block->taken < end && indexer->pending < PS_CHUNK_RECORDS) {
 			const struct ps_staged *staged =
 				(const struct ps_staged *)(void *)(block->bytes + block->taken);
-			rt_err err = ps_chunk_add(indexer->chunk, staged);
-			if (err != RT_OK) {
-				struct rt_errinfo info = {0};
-				(void)rt_errinfo_set(&info, err, "out of memory");
-				indexer_fail(indexer, &info);
+			if (ps_chunk_add(indexer->chunk, staged) != RT_OK) {
+				indexer_fail(indexer, "out of memory");
 			}
 			block->taken += ps_staged_bytes(staged);
 			if (indexer->pending++ == 0) {
-				indexer->since_ms = indexer_now_ms();
+				indexer->since_ms = rt_clock_now_ms();
 			}
 		}
 		/* next was read before published: all of a block with a successor is seen. */
@@ -368,7 +359,7 @@ static void flush_wal(struct ps_store *store)
 static void keep_house(struct ps_indexer *indexer)
 {
 	struct ps_store *store = indexer->store;
-	uint64_t now = indexer_now_ms();
+	uint64_t now = rt_clock_now_ms();
 	if (now - indexer->kept_ms < HOUSEKEEPING_MS) {
 		return;
 	}
@@ -382,7 +373,7 @@ static void keep_house(struct ps_indexer *indexer)
 		struct rt_errinfo info = {0};
 		store->highwater_syncs = syncs;
 		if (ps_highwater_sync(store->highwater, &info) != RT_OK) {
-			indexer_fail(indexer, &info);
+			indexer_fail(indexer, info.text);
 		}
 	}
 	if (indexer->unsaved >= FLUSH_RECORDS && !ps_store_space_low(store) &&
@@ -397,7 +388,7 @@ static bool indexer_wait_for_work(struct ps_indexer *indexer)
 {
 	uv_mutex_lock(&indexer->lock);
 	if (!indexer->woken && !indexer->stopping) {
-		uv_cond_timedwait(&indexer->wake, &indexer->lock, TICK_MS * UINT64_C(1000000));
+		uv_cond_timedwait(&indexer->wake, &indexer->lock, TICK_MS * RT_NS_PER_MS);
 	}
 	indexer->woken = false;
 	bool stopping = indexer->stopping;
@@ -429,7 +420,7 @@ static bool write_ripe(struct ps_indexer *indexer, bool now)
 			drain_stage(indexer, &indexer->stages[i]);
 		}
 		bool full = indexer->pending >= PS_CHUNK_RECORDS;
-		bool old = indexer_now_ms() - indexer->since_ms >= PS_CHUNK_MS;
+		bool old = rt_clock_now_ms() - indexer->since_ms >= PS_CHUNK_MS;
 		bool ripe = indexer->pending > 0 && (full || old || now);
 		if (ripe && !write_chunk(indexer)) {
 			return false;
@@ -490,7 +481,7 @@ rt_err ps_indexer_start(
 	code = uv_cond_init(&indexer->wake);
 	RT_ASSERT(code == 0);
 	indexer->store = store;
-	indexer->kept_ms = indexer_now_ms();
+	indexer->kept_ms = rt_clock_now_ms();
 	indexer->snapshots_tail = &indexer->snapshots;
 	indexer->chunk = ps_chunk_new(store);
 	indexer->stages = RT_MUST(aligned_alloc(RT_CACHELINE, workers * sizeof(*indexer->stages)));

@@ -93,8 +93,11 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_worker *worker, stru
 	return err;
 }
 
-static void reader_join(struct ps_reader *reader)
+void ps_reader_stop(struct ps_reader *reader)
 {
+	if (reader == NULL) {
+		return;
+	}
 	uv_mutex_lock(&reader->lock);
 	reader->stopping = true;
 	uv_mutex_unlock(&reader->lock);
@@ -130,7 +133,7 @@ rt_err ps_reader_start(
 		reader->thread_count++;
 	}
 	if (reader->thread_count < threads) {
-		reader_join(reader);
+		ps_reader_stop(reader);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the reader threads");
 	}
 	*out = reader;
@@ -140,11 +143,4 @@ rt_err ps_reader_start(
 uint32_t ps_reader_threads(const struct ps_reader *reader)
 {
 	return reader->thread_count;
-}
-
-void ps_reader_stop(struct ps_reader *reader)
-{
-	if (reader != NULL) {
-		reader_join(reader);
-	}
 }

@@ -14,8 +14,7 @@ struct ps_writer {
 	/* Set at start. */
 	struct ps_store *store;
 	uv_thread_t thread;
-	struct rt_worker **workers;
-	uint32_t worker_count;
+	struct rt_system *system;
 
 	/* Under lock. */
 	uv_mutex_t lock;
@@ -36,9 +35,6 @@ struct ps_writer {
 
 static void round_free(struct ps_round *round)
 {
-	for (uint32_t i = 0; i < round->meta_count; i++) {
-		rt_bytes_free(round->meta[i].key);
-	}
 	free(round->meta);
 	free(round->entries);
 	free(round->bytes);
@@ -54,7 +50,6 @@ static void writer_free(struct ps_writer *writer)
 	}
 	uv_cond_destroy(&writer->queued);
 	uv_mutex_destroy(&writer->lock);
-	free(writer->workers);
 	free(writer->rows);
 	free(writer->meta);
 	free(writer->start);
@@ -71,13 +66,10 @@ struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_worker *wo
 		writer->idle = round->next;
 		writer->idle_count--;
 	} else {
-		round = calloc(1, sizeof(*round));
+		round = RT_MUST(calloc(1, sizeof(*round)));
 	}
-	writer->rounds_out += round != NULL;
+	writer->rounds_out++;
 	uv_mutex_unlock(&writer->lock);
-	if (round == NULL) {
-		return NULL;
-	}
 	round->writer = writer;
 	round->worker = worker;
 	round->next = NULL;
@@ -254,22 +246,8 @@ static bool writer_make_room(struct ps_writer *writer, const struct ps_round *ro
 		rows += round->entry_count;
 		meta += round->meta_count;
 	}
-	if (rows > writer->row_cap) {
-		free(writer->rows);
-		writer->row_cap = rows * 2;
-		writer->rows = calloc(writer->row_cap, sizeof(*writer->rows));
-	}
-	if (meta > writer->meta_cap) {
-		free(writer->meta);
-		writer->meta_cap = meta * 2;
-		writer->meta = calloc(writer->meta_cap, sizeof(*writer->meta));
-	}
-	if ((rows > 0 && writer->rows == NULL) || (meta > 0 && writer->meta == NULL)) {
-		writer->row_cap = writer->rows == NULL ? 0 : writer->row_cap;
-		writer->meta_cap = writer->meta == NULL ? 0 : writer->meta_cap;
-		return false;
-	}
-	return true;
+	return RT_ARRAY_RESERVE(writer->rows, writer->row_cap, rows) &&
+	       RT_ARRAY_RESERVE(writer->meta, writer->meta_cap, meta);
 }
 
 /* Sorted by shard; within a shard in the order of submits and adds. */
@@ -324,13 +302,14 @@ static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *roun
  * again at once, so it leaves the list first. */
 static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err err)
 {
-	for (uint32_t i = 0; rounds != NULL && i < writer->worker_count; i++) {
+	for (uint32_t i = 0; rounds != NULL && i < rt_system_worker_count(writer->system); i++) {
+		struct rt_worker *worker = rt_system_worker(writer->system, i);
 		struct rt_post *first = NULL;
 		struct rt_post **last = &first;
 		struct ps_round *rest = NULL;
 		struct ps_round **tail = &rest;
 		for (struct ps_round *round = rounds; round != NULL; round = round->next) {
-			if (round->worker == writer->workers[i]) {
+			if (round->worker == worker) {
 				round->result = err;
 				round->post.next = NULL;
 				*last = &round->post;
@@ -343,7 +322,7 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 		*tail = NULL;
 		rounds = rest;
 		if (first != NULL) {
-			rt_worker_post_always(writer->workers[i], first);
+			rt_worker_post_always(worker, first);
 		}
 	}
 	RT_ASSERT(rounds == NULL); /* every round belongs to a worker of this system */
@@ -368,11 +347,8 @@ static void writer_run(void *arg)
 	struct ps_writer *writer = arg;
 	prctl(PR_SET_NAME, "ps-writer");
 	rocksdb_set_perf_level(rocksdb_disable);
-	for (;;) {
-		struct ps_round *rounds = writer_take(writer);
-		if (rounds == NULL) {
-			return;
-		}
+	struct ps_round *rounds;
+	while ((rounds = writer_take(writer)) != NULL) {
 		wait_for_indexer(writer->store);
 		if (writer->failed == RT_OK) {
 			writer->failed = write_rounds(writer, rounds);
@@ -387,16 +363,12 @@ rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct 
 	struct ps_writer *writer = RT_MUST(calloc(1, sizeof(*writer)));
 	writer->store = store;
 	writer->tail = &writer->head;
-	writer->worker_count = rt_system_worker_count(system);
-	writer->workers = RT_MUST(calloc(writer->worker_count, sizeof(*writer->workers)));
+	writer->system = system;
 	writer->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*writer->start)));
 	int code = uv_mutex_init(&writer->lock);
 	RT_ASSERT(code == 0);
 	code = uv_cond_init(&writer->queued);
 	RT_ASSERT(code == 0);
-	for (uint32_t i = 0; i < writer->worker_count; i++) {
-		writer->workers[i] = rt_system_worker(system, i);
-	}
 	if (uv_thread_create(&writer->thread, writer_run, writer) != 0) {
 		writer_free(writer);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the writer thread");

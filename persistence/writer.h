@@ -59,7 +59,7 @@ RT_NODISCARD rt_err ps_writer_start(struct ps_store *store, struct rt_system *sy
  * rounds may be released after it. NULL is a no-op. */
 void ps_writer_stop(struct ps_writer *writer);
 
-/* An empty round, recycled when possible. NULL only when memory is short. */
+/* An empty round, recycled when possible. */
 struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_worker *worker);
 /* Room for size bytes at the end of the round's buffer (it may move), and the entry that takes
  * them: returns the entry's index and where to write. The caller links `next` and sets `offset`. */
