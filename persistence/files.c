@@ -120,12 +120,12 @@ rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info)
 	return code == 0 ? RT_OK : ps_file_failed(info, "remove", dir, code);
 }
 
-rt_err ps_dir_rename(const char *from, const char *to, struct rt_errinfo *info)
+rt_err ps_dir_rename(const char *dir, const char *from, const char *to, struct rt_errinfo *info)
 {
 	uv_fs_t req;
 	int code = uv_fs_rename(NULL, &req, from, to, NULL);
 	uv_fs_req_cleanup(&req);
-	return code == 0 ? RT_OK : ps_file_failed(info, "rename to", to, code);
+	return code == 0 ? ps_dir_sync(dir, info) : ps_file_failed(info, "rename to", to, code);
 }
 
 rt_err ps_dir_sync(const char *dir, struct rt_errinfo *info)
@@ -162,13 +162,8 @@ rt_err ps_file_write(const char *dir, const char *name, const char *text, struct
 	char *path = ps_path(dir, name);
 	char *fresh = ps_joined(path, ".new");
 	int code = write_synced(fresh, text);
-	rt_err err = code < 0 ? ps_file_failed(info, "write", fresh, code) : RT_OK;
-	if (err == RT_OK) {
-		err = ps_dir_rename(fresh, path, info);
-	}
-	if (err == RT_OK) {
-		err = ps_dir_sync(dir, info);
-	}
+	rt_err err = code < 0 ? ps_file_failed(info, "write", fresh, code)
+			      : ps_dir_rename(dir, fresh, path, info);
 	free(fresh);
 	free(path);
 	return err;

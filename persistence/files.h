@@ -24,7 +24,9 @@ bool ps_exists(const char *path);
 RT_NODISCARD rt_err ps_dir_make(const char *dir, struct rt_errinfo *info);
 /* A directory of files, without subdirectories; a missing one is fine. */
 RT_NODISCARD rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_dir_rename(const char *from, const char *to, struct rt_errinfo *info);
+/* Renames within dir, durably. */
+RT_NODISCARD rt_err ps_dir_rename(
+	const char *dir, const char *from, const char *to, struct rt_errinfo *info);
 /* Makes names in a directory durable. */
 RT_NODISCARD rt_err ps_dir_sync(const char *dir, struct rt_errinfo *info);
 /* The file is there whole, durably, or as it was before. */

@@ -181,10 +181,7 @@ static rt_err highwater_upgrade(struct ps_highwater *high, const char *id, struc
 	char *fresh = ps_path(dir, PS_HIGHWATER_NAME ".new");
 	rt_err err = write_file(fresh, id, high->pairs, high->log_count, info);
 	if (err == RT_OK) {
-		err = ps_dir_rename(fresh, high->path, info);
-	}
-	if (err == RT_OK) {
-		err = ps_dir_sync(dir, info);
+		err = ps_dir_rename(dir, fresh, high->path, info);
 	}
 	free(fresh);
 	free(dir);

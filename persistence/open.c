@@ -117,8 +117,7 @@ static rt_err opening_make(struct ps_store *store, const char *fresh,
 	RT_TRY(fill_new(store, fresh, options, info));
 	ps_db_close(store);
 	RT_TRY(ps_dir_sync(fresh, info));
-	RT_TRY(ps_dir_rename(fresh, store->db_dir, info));
-	return ps_dir_sync(options->dir, info);
+	return ps_dir_rename(options->dir, fresh, store->db_dir, info);
 }
 
 static rt_err opening_create(const struct ps_store_options *options, struct rt_errinfo *info)

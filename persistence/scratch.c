@@ -9,15 +9,10 @@
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 
-static bool is_read_only(const char *path)
-{
-	return access(path, W_OK) != 0 && errno == EROFS;
-}
-
 bool ps_scratch_needed(const char *dir)
 {
 	char *db = ps_path(dir, "db");
-	bool needed = is_read_only(db);
+	bool needed = access(db, W_OK) != 0 && errno == EROFS;
 	free(db);
 	return needed;
 }

@@ -225,10 +225,7 @@ rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo
 	char *to = ps_view_file(dir, "view", generation);
 	rt_err err = sqlite_files_sync_file(from, info);
 	if (err == RT_OK) {
-		err = ps_dir_rename(from, to, info);
-	}
-	if (err == RT_OK) {
-		err = ps_dir_sync(dir, info);
+		err = ps_dir_rename(dir, from, to, info);
 	}
 	free(from);
 	free(to);
