@@ -143,7 +143,7 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 	uv_mutex_lock(&store->lock);
 	if (!atomic_load_explicit(&store->failed, memory_order_relaxed)) {
 		snprintf(store->failure, sizeof(store->failure), "%.255s", own.text);
-		/* Release: who sees failed may read the text under the lock. */
+		/* Release: a thread that sees `failed` may read the text under the lock. */
 		atomic_store_explicit(&store->failed, true, memory_order_release);
 	}
 	uv_cond_broadcast(&store->room);

@@ -38,7 +38,7 @@ struct ps_shard {
 	uint64_t chunk_end; /* `indexing`: a chunk reached to here and a crash may have left rows of
 			     * it above the watermark; 0: none */
 	_Atomic uint64_t cuts;  /* odd while rows are being taken from the log */
-	_Atomic uint32_t wipes; /* written; what was staged with another number is of no more */
+	_Atomic uint32_t wipes; /* written; records staged with another number are dropped */
 	uint32_t wipes_done;    /* the shard's worker: completed, numbers what it stages */
 	bool dirty;             /* writer: written since the last sync */
 };

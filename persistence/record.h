@@ -7,7 +7,7 @@
  *
  * Memory: a decoded record borrows the bytes it was decoded from.
  * Limits: bytes from a disk or a peer are never trusted: order, counts and lengths are checked, and
- *         what does not fit is RT_E_CORRUPT. Who encodes keeps to the limits below.
+ *         what does not fit is RT_E_CORRUPT. Callers of encode keep to the limits below.
  */
 #ifndef PERSISTENCE_RECORD_H
 #define PERSISTENCE_RECORD_H

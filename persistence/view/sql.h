@@ -25,7 +25,7 @@ struct ps_sql_query {
 
 struct ps_sql_ops {
 	const char *begin;  /* of a transaction that will write */
-	const char *lock;   /* in it: against another who divides the shards; NULL: nobody can be */
+	const char *lock;   /* in it: keeps other instances out; NULL: there are none */
 	const char *now_ms; /* the database's clock, as an expression */
 	rt_err (*run)(struct ps_sql *sql, struct ps_sql_query *query, struct rt_errinfo *info);
 	/* Statements with semicolons, without parameters and rows. */

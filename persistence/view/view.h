@@ -99,10 +99,10 @@ RT_NODISCARD rt_err ps_view_offsets(
 RT_NODISCARD rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct rt_errinfo *info);
 /* Says that this instance lives, and divides the shards evenly over those that do: gives up what is
  * beyond its share, takes what is free or whose owner was silent for ttl_ms (by the database's
- * clock). out_mine[shard_count]; out_instances: how many live. Outside a transaction. Who does not
- * call it within ttl_ms loses its shards to others; commits for them are then fenced, as they are
- * before the first call. After everybody has called twice nothing moves. RT_E_FENCED: the
- * generation is no longer live. SQLite: there is one instance, which gets all. */
+ * clock). out_mine[shard_count]; out_instances: how many live. Outside a transaction. An instance
+ * that does not call it within ttl_ms loses its shards to others; commits for them are then fenced,
+ * as they are before the first call. After everybody has called twice nothing moves. RT_E_FENCED:
+ * the generation is no longer live. SQLite: there is one instance, which gets all. */
 RT_NODISCARD rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine,
 	uint32_t *out_instances, struct rt_errinfo *info);
 /* Gives up all shards at once. */
@@ -115,8 +115,8 @@ RT_NODISCARD rt_err ps_view_reset(
 /* ---- generations ---- */
 /* Of a building one: makes it crash-safe and readable. */
 RT_NODISCARD rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info);
-/* The sealed generation becomes the live one, atomically for readers; the live one is kept, and who
- * writes it is fenced. RT_E_AGAIN: it is behind the live one in some shard, where readers would
+/* The sealed generation becomes the live one, atomically for readers; the live one is kept, and its
+ * writers are fenced. RT_E_AGAIN: it is behind the live one in some shard, where readers would
  * step back. PostgreSQL: the comparison and the swap are one step; SQLite: the live one's writer
  * has to rest meanwhile. */
 RT_NODISCARD rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info);
