@@ -38,9 +38,9 @@ static struct rt_actor *cell_take(struct rt_worker *worker)
 	return cell_new(worker);
 }
 
-static void actor_release(struct rt_worker *worker, struct rt_actor *actor)
+void rt_actor_release(struct rt_worker *worker, struct rt_actor *actor)
 {
-	RT_DASSERT(actor->state == RT_ACTOR_DEAD && actor->head == NULL);
+	RT_ASSERT(actor->state == RT_ACTOR_DEAD && actor->head == NULL);
 	actor->run_next = worker->cells.free;
 	worker->cells.free = actor;
 }
@@ -128,29 +128,6 @@ rt_err rt_spawn(struct rt_worker *worker, const struct rt_behaviour *behaviour, 
 	return RT_OK;
 }
 
-void rt_actor_ready(struct rt_worker *worker, struct rt_actor *actor)
-{
-	if ((actor->flags & RT_ACTOR_LISTED) != 0) {
-		actor->flags &= (uint8_t)~RT_ACTOR_LISTED;
-		actor->state = RT_ACTOR_RUNNABLE;
-	} else if (actor->head != NULL) {
-		actor->state = RT_ACTOR_RUNNABLE;
-		rt_run_push(worker, actor);
-	} else {
-		actor->state = RT_ACTOR_IDLE;
-	}
-}
-
-void rt_actor_unlist(struct rt_worker *worker, struct rt_actor *actor)
-{
-	RT_ASSERT(actor->state == RT_ACTOR_DEAD || actor->state == RT_ACTOR_WAITING);
-	if (actor->state == RT_ACTOR_DEAD) {
-		actor_release(worker, actor);
-	} else {
-		actor->flags &= (uint8_t)~RT_ACTOR_LISTED;
-	}
-}
-
 /* ---- end ---- */
 
 static void end_mailbox(struct rt_worker *worker, struct rt_actor *actor)
@@ -169,8 +146,7 @@ static void end_mailbox(struct rt_worker *worker, struct rt_actor *actor)
 void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor)
 {
 	RT_ASSERT(actor->state != RT_ACTOR_DEAD && actor->state != RT_ACTOR_RUNNING);
-	bool listed = actor->state == RT_ACTOR_RUNNABLE || actor->state == RT_ACTOR_STALLED ||
-		      (actor->flags & RT_ACTOR_LISTED) != 0;
+	bool listed = actor->state == RT_ACTOR_RUNNABLE || actor->state == RT_ACTOR_STALLED;
 	struct rt_worker *outer = rt_worker_current;
 	rt_worker_current = worker;
 	actor->state = RT_ACTOR_RUNNING; /* nothing schedules it while `stopped` sends */
@@ -194,7 +170,7 @@ void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor)
 		end_mailbox(worker, actor);
 	}
 	if (!listed) {
-		actor_release(worker, actor);
+		rt_actor_release(worker, actor);
 	}
 	rt_worker_current = outer;
 }

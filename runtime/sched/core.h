@@ -50,13 +50,12 @@ enum rt_actor_state {
 	RT_ACTOR_RUNNING,  /* in its turn, in no list */
 	RT_ACTOR_STALLED,  /* in the stalled list: its last send was refused */
 	RT_ACTOR_WAITING,  /* backs off before a restart */
-	RT_ACTOR_DEAD      /* free, or LISTED */
+	RT_ACTOR_DEAD      /* free, or still in the run queue or stalled list */
 };
 
 enum {
 	RT_ACTOR_STOP_ASKED = 1, /* it stops after its turn */
-	RT_ACTOR_LISTED = 2,     /* WAITING or DEAD, and still in the run queue or stalled list */
-	RT_ACTOR_UNSTARTED = 4   /* started has failed: nothing for stopped to release */
+	RT_ACTOR_UNSTARTED = 2   /* started has failed: nothing for stopped to release */
 };
 
 /* What few actors need: alarms and restarts. */
@@ -245,10 +244,8 @@ void rt_envelope_pool_done(struct rt_worker *worker);
 /* Stops it now. Not the one whose turn it is. */
 void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor);
 void rt_actor_bury_all(struct rt_worker *worker);
-/* A popped actor that is not RUNNABLE. */
-void rt_actor_unlist(struct rt_worker *worker, struct rt_actor *actor);
-/* Into the run queue if it has messages. */
-void rt_actor_ready(struct rt_worker *worker, struct rt_actor *actor);
+/* Makes the cell of a DEAD actor free, once it is in no list. */
+void rt_actor_release(struct rt_worker *worker, struct rt_actor *actor);
 
 /* The actor's, made on first use. */
 struct rt_more *rt_more_of(struct rt_actor *actor);
@@ -299,6 +296,7 @@ static inline bool rt_is_owner(const struct rt_worker *worker)
 
 static inline void rt_run_push(struct rt_worker *worker, struct rt_actor *actor)
 {
+	actor->state = RT_ACTOR_RUNNABLE;
 	actor->run_next = NULL;
 	if (worker->run.first == NULL) {
 		worker->run.first = actor;
@@ -306,6 +304,16 @@ static inline void rt_run_push(struct rt_worker *worker, struct rt_actor *actor)
 		worker->run.last->run_next = actor;
 	}
 	worker->run.last = actor;
+}
+
+/* Into the run queue if it has messages. */
+static inline void rt_actor_ready(struct rt_worker *worker, struct rt_actor *actor)
+{
+	if (actor->head != NULL) {
+		rt_run_push(worker, actor);
+	} else {
+		actor->state = RT_ACTOR_IDLE;
+	}
 }
 
 static inline struct rt_ref rt_actor_self(const struct rt_actor *actor)

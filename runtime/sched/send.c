@@ -85,7 +85,6 @@ void rt_deliver(struct rt_worker *worker, struct rt_actor *actor, struct rt_enve
 	actor->count++;
 	worker->run.queued++;
 	if (actor->state == RT_ACTOR_IDLE) {
-		actor->state = RT_ACTOR_RUNNABLE;
 		rt_run_push(worker, actor);
 	}
 }

@@ -98,11 +98,8 @@ static void after_turn(struct rt_worker *worker, struct rt_actor *actor, enum rt
 		actor->state = RT_ACTOR_STALLED;
 		actor->run_next = worker->run.stalled;
 		worker->run.stalled = actor;
-	} else if (actor->head != NULL) {
-		actor->state = RT_ACTOR_RUNNABLE;
-		rt_run_push(worker, actor);
 	} else {
-		actor->state = RT_ACTOR_IDLE;
+		rt_actor_ready(worker, actor);
 	}
 }
 
@@ -149,8 +146,7 @@ static bool run_actors(struct rt_worker *worker)
 		struct rt_actor *actor = worker->run.first;
 		worker->run.first = actor->run_next;
 		if (__builtin_expect(actor->state != RT_ACTOR_RUNNABLE, 0)) {
-			rt_actor_unlist(
-				worker, actor); /* stopped or suspended while it was listed */
+			rt_actor_release(worker, actor); /* stopped while it was listed */
 			continue;
 		}
 		run_actor(worker, actor);
@@ -166,10 +162,9 @@ static void slice_unstall(struct rt_worker *worker)
 	worker->run.stalled = NULL;
 	while (actor != NULL) {
 		struct rt_actor *next = actor->run_next;
-		if (actor->state == RT_ACTOR_DEAD || actor->state == RT_ACTOR_WAITING) {
-			rt_actor_unlist(worker, actor);
+		if (actor->state == RT_ACTOR_DEAD) {
+			rt_actor_release(worker, actor);
 		} else {
-			actor->state = RT_ACTOR_RUNNABLE;
 			rt_run_push(worker, actor);
 		}
 		actor = next;

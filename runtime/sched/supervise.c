@@ -69,16 +69,6 @@ static void on_backoff(struct rt_worker *worker, struct rt_timer *timer)
 	restart_now(worker, RT_CONTAINER(timer, struct rt_more, backoff)->actor);
 }
 
-/* Takes an actor out of scheduling until its restart. Its mailbox takes messages up to its cap
- * meanwhile. */
-static void supervise_suspend(struct rt_actor *actor)
-{
-	if (actor->state == RT_ACTOR_RUNNABLE || actor->state == RT_ACTOR_STALLED) {
-		actor->flags |= RT_ACTOR_LISTED;
-	}
-	actor->state = RT_ACTOR_WAITING;
-}
-
 static bool restart_later(struct rt_worker *worker, struct rt_actor *actor, uint64_t least_ms)
 {
 	const struct rt_supervision *supervision = &actor->behaviour->supervision;
@@ -88,7 +78,9 @@ static bool restart_later(struct rt_worker *worker, struct rt_actor *actor, uint
 	}
 	rt_alarms_end_all(worker, more);
 	rt_timer_stop(worker, &more->backoff);
-	supervise_suspend(actor);
+	/* The actor is in no list. Its mailbox takes messages up to its cap until the restart. */
+	RT_ASSERT(actor->state == RT_ACTOR_IDLE || actor->state == RT_ACTOR_WAITING);
+	actor->state = RT_ACTOR_WAITING;
 	uint64_t delay_ms = backoff_ms(supervision, more->restarts);
 	if (more->restarts == 1) {
 		rt_log(RT_LOG_WARN, "actor", "%s failed; restarts in %llu ms",
