@@ -110,7 +110,7 @@ static void ask_list_remove(struct rt_worker *worker, struct rt_pending *pending
 	pending->list = RT_NO_INDEX;
 }
 
-/* The timer is not stopped when the first one is answered: it looks who is first when it fires. */
+/* The timer is not stopped when the first one is answered: it looks at the list when it fires. */
 static void on_list_timer(struct rt_worker *worker, struct rt_timer *timer)
 {
 	struct rt_timeouts *list = (struct rt_timeouts *)timer;
@@ -237,9 +237,6 @@ void rt_pending_done(struct rt_worker *worker)
 	}
 	free(worker->asks.chunks);
 	free(worker->asks.timeouts);
-	worker->asks.timeouts = NULL;
-	worker->asks.chunks = NULL;
-	worker->asks.made = 0;
 }
 
 /* The time is over. The slot stays until its message is handled: an answer that is in the mailbox
@@ -346,13 +343,15 @@ enum rt_turn rt_answer_turn(
 
 /* ---- answers ---- */
 
-void rt_turn_round(struct rt_envelope *env, uint32_t type)
+void rt_answer_send(struct rt_worker *worker, struct rt_envelope *env, uint32_t type)
 {
 	struct rt_ref from = env->from;
 	env->from = env->to;
 	env->to = from;
 	env->lane = RT_ANSWER;
 	env->type = type;
+	rt_err err = rt_send(worker, env);
+	RT_ASSERT(err == RT_OK); /* answers are never refused */
 }
 
 void rt_reply(struct rt_actor *self, struct rt_envelope *env, uint32_t type, const void *bytes,
@@ -374,9 +373,7 @@ void rt_reply(struct rt_actor *self, struct rt_envelope *env, uint32_t type, con
 		rt_dead_letter(worker, env, RT_DEAD_LATE);
 		return;
 	}
-	rt_turn_round(env, type);
-	rt_err err = rt_send(worker, env);
-	RT_ASSERT(err == RT_OK); /* answers are never refused */
+	rt_answer_send(worker, env, type);
 }
 
 /* ---- alarms ---- */

@@ -79,7 +79,6 @@ struct rt_actor {
 	struct rt_more *more;
 	uint8_t state, flags;
 	uint16_t refusals; /* unread RT_MSG_REFUSED */
-	uint32_t spare;
 	union {
 		uint64_t words[RT_CELL_STATE / 8];
 		void *outside; /* a state that does not fit */
@@ -92,10 +91,6 @@ struct rt_out {
 	struct rt_lane *lane[2];
 	struct rt_envelope *owed_first, *owed_last; /* answers that found no room */
 	uint32_t unpublished;
-};
-
-struct rt_in {
-	struct rt_lane *lane[2];
 };
 
 /* The outside world, so that a simulator can take its place. */
@@ -113,7 +108,7 @@ struct rt_run {
 	uint32_t queued;             /* messages in mailboxes */
 	uint32_t rounds;             /* since the hook ran */
 	bool refused, in_slice;
-	uint64_t now_ms, now_ns;
+	uint64_t now_ms;
 	struct rt_post *posts_first, *posts_last; /* taken from `posts`, oldest first */
 	void (*hook)(struct rt_worker *worker, void *arg);
 	void *hook_arg;
@@ -132,7 +127,7 @@ struct rt_lanes {
 	uint64_t dirty;           /* receivers with unpublished or owed envelopes */
 	uint32_t refusals_unread; /* RT_MSG_REFUSED in all mailboxes */
 	struct rt_out out[RT_WORKERS_MAX];
-	struct rt_in in[RT_WORKERS_MAX];
+	struct rt_lane *in[RT_WORKERS_MAX][2]; /* by sender and class */
 };
 
 /* actor.c */
@@ -203,7 +198,6 @@ struct rt_system {
 	struct rt_ports ports;
 	uint32_t worker_count;
 	enum rt_system_state state;
-	bool simulated;
 	struct rt_worker **workers;
 	struct rt_lane *lanes;     /* [class][from][to] */
 	_Atomic uint32_t stopping; /* 1: park when idle; 2: leave */
@@ -224,15 +218,14 @@ void rt_loop_close(struct rt_worker *worker);
 void rt_loop_wake(void *arg, struct rt_worker *worker);
 
 /* slice.c. Runs what is there for about budget_ns: no clock, thread or kernel but through the
- * ports. True: something ran. */
-bool rt_slice(struct rt_worker *worker, uint64_t budget_ns);
+ * ports. */
+void rt_slice(struct rt_worker *worker, uint64_t budget_ns);
 /* Nothing to do but wait for others: nothing runnable and nothing called. */
 bool rt_slice_is_idle(const struct rt_worker *worker);
 /* Waits for room elsewhere: stalled actors, refused lanes, owed answers. */
 bool rt_slice_is_stuck(const struct rt_worker *worker);
 
 /* send.c */
-void rt_deliver(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env);
 void rt_publish(struct rt_worker *worker);
 void rt_intake(struct rt_worker *worker);
 /* Counts it and frees it; a request that asks gets RT_MSG_GONE instead. */
@@ -256,7 +249,8 @@ void rt_actor_failed(struct rt_worker *worker, struct rt_actor *actor);
 /* ask.c. A turn for an envelope of the answers' class. */
 enum rt_turn rt_answer_turn(
 	struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env);
-void rt_turn_round(struct rt_envelope *env, uint32_t type);
+/* Turns a request around and sends it back as an answer of that type; moves env in. */
+void rt_answer_send(struct rt_worker *worker, struct rt_envelope *env, uint32_t type);
 /* An answer that will not be handled: its question is over. */
 void rt_pending_drop(struct rt_worker *worker, const struct rt_envelope *env);
 void rt_pending_done(struct rt_worker *worker);
@@ -326,7 +320,6 @@ static inline struct rt_worker *rt_worker_here(const struct rt_actor *actor)
 {
 	struct rt_worker *worker = rt_worker_current;
 	RT_DASSERT(worker != NULL && worker->index == actor->address >> RT_INDEX_BITS);
-	(void)actor;
 	return worker;
 }
 

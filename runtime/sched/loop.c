@@ -41,8 +41,8 @@ static void arm_wakeup(struct rt_worker *worker)
 static void on_idle(uv_idle_t *handle);
 
 /* When the other worker answers just after the spin was over, both park for every message and a
- * message takes as long as two wake-ups, for good. Who was woken so soon by a worker spins longer
- * next time. */
+ * message takes as long as two wake-ups, for good. A worker that another one woke so soon spins
+ * longer next time. */
 static void adapt_spin(struct rt_worker *worker)
 {
 	uint64_t least_ns = (uint64_t)worker->system->options.spin_us * 1000;
@@ -142,7 +142,7 @@ static void on_idle(uv_idle_t *handle)
 	}
 	uint64_t end = uv_hrtime() + RT_SLICE_NS;
 	do {
-		(void)rt_slice(worker, RT_SLICE_NS);
+		rt_slice(worker, RT_SLICE_NS);
 		if (!rt_slice_is_idle(worker)) {
 			continue;
 		}

@@ -37,8 +37,6 @@ void rt_envelope_pool_done(struct rt_worker *worker)
 		worker->pool.chunks = chunk->next;
 		free(chunk);
 	}
-	worker->pool.free = NULL;
-	worker->pool.left = 0;
 }
 
 struct rt_envelope *rt_envelope_new(struct rt_worker *worker, uint32_t type)
@@ -73,7 +71,7 @@ void rt_envelope_free(struct rt_worker *worker, struct rt_envelope *env)
 
 /* ---- here ---- */
 
-void rt_deliver(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
+static void send_deliver(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	env->next = NULL;
 	if (actor->head == NULL) {
@@ -205,7 +203,7 @@ rt_err rt_send(struct rt_worker *worker, struct rt_envelope *env)
 		worker->run.refused = true;
 		return RT_E_FULL;
 	}
-	rt_deliver(worker, actor, env);
+	send_deliver(worker, actor, env);
 	return RT_OK;
 }
 
@@ -272,13 +270,11 @@ static void send_back(struct rt_worker *worker, struct rt_envelope *env)
 	}
 	worker->stats.bounced++;
 	if (env->ask != 0) {
-		rt_turn_round(env, RT_MSG_BUSY);
+		rt_answer_send(worker, env, RT_MSG_BUSY);
 	} else {
 		env->ask = env->type;
-		rt_turn_round(env, RT_MSG_REFUSED);
+		rt_answer_send(worker, env, RT_MSG_REFUSED);
 	}
-	rt_err err = rt_send(worker, env);
-	RT_ASSERT(err == RT_OK); /* answers are never refused */
 }
 
 static void take_in(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
@@ -291,14 +287,14 @@ static void take_in(struct rt_worker *worker, struct rt_actor *actor, struct rt_
 		actor->refusals++;
 		worker->lanes.refusals_unread++;
 	}
-	rt_deliver(worker, actor, env);
+	send_deliver(worker, actor, env);
 }
 
 /* False: envelopes stay in the lane because their refusals would find no room. Answers are always
  * taken, so this cannot be a circle. */
 static bool send_drain(struct rt_worker *worker, uint32_t from, enum rt_class class)
 {
-	struct rt_lane *lane = worker->lanes.in[from].lane[class];
+	struct rt_lane *lane = worker->lanes.in[from][class];
 	const struct rt_envelope *in;
 	rt_lane_look(lane);
 	while ((in = rt_lane_peek(lane)) != NULL) {

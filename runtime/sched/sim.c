@@ -16,12 +16,6 @@ static uint64_t sim_now_ns(void *arg)
 	return ((struct rt_sim *)arg)->now_ns;
 }
 
-static uint64_t world_now_ns(void *arg)
-{
-	const struct rt_sim_world *world = &((struct rt_sim *)arg)->world;
-	return world->now_ns(world->arg);
-}
-
 static void sim_wake(void *arg, struct rt_worker *worker)
 {
 	(void)arg;
@@ -30,9 +24,9 @@ static void sim_wake(void *arg, struct rt_worker *worker)
 
 static void sim_build(struct rt_sim *sim, const struct rt_system_options *options)
 {
-	const struct rt_ports ports = {.now_ns = world_now_ns, .wake = sim_wake, .arg = sim};
+	const struct rt_ports ports = {
+		.now_ns = sim->world.now_ns, .wake = sim_wake, .arg = sim->world.arg};
 	sim->system = rt_system_build(options, &ports);
-	sim->system->simulated = true;
 	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
 		sim->system->workers[i]->chaos = sim->world.random;
 	}
@@ -70,37 +64,12 @@ struct rt_system *rt_sim_system(struct rt_sim *sim)
 	return sim->system;
 }
 
-static bool has_work(const struct rt_worker *worker)
-{
-	return !rt_slice_is_idle(worker) || rt_slice_is_stuck(worker);
-}
-
-static bool sim_is_idle(struct rt_worker *worker)
-{
-	return !has_work(worker) && rt_timers_next_ms(worker) > rt_worker_now_ms(worker);
-}
-
-/* Moves the clock to the next timer. False: there is none. */
-static bool sim_jump(struct rt_sim *sim)
-{
-	uint64_t next_ms = UINT64_MAX;
-	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
-		uint64_t due_ms = rt_timers_next_ms(sim->system->workers[i]);
-		next_ms = due_ms < next_ms ? due_ms : next_ms;
-	}
-	if (next_ms >= UINT64_MAX / 1000000) {
-		return false;
-	}
-	sim->now_ns = next_ms * 1000000;
-	return true;
-}
-
 uint64_t rt_sim_next_ms(const struct rt_sim *sim)
 {
 	uint64_t next_ms = UINT64_MAX;
 	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
 		const struct rt_worker *worker = sim->system->workers[i];
-		if (has_work(worker)) {
+		if (!rt_slice_is_idle(worker) || rt_slice_is_stuck(worker)) {
 			return rt_sim_now_ms(sim);
 		}
 		uint64_t due_ms = rt_timers_next_ms(worker);
@@ -116,7 +85,7 @@ bool rt_sim_settle(struct rt_sim *sim, uint32_t most_slices)
 			return true;
 		}
 		uint32_t next = rt_random_below(sim->world.random, sim->system->worker_count);
-		(void)rt_slice(sim->system->workers[next], 0);
+		rt_slice(sim->system->workers[next], 0);
 	}
 	return false;
 }
@@ -124,16 +93,16 @@ bool rt_sim_settle(struct rt_sim *sim, uint32_t most_slices)
 bool rt_sim_step(struct rt_sim *sim)
 {
 	RT_ASSERT(sim->world.random == &sim->random);
-	bool idle = true;
-	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
-		idle = idle && sim_is_idle(sim->system->workers[i]);
-	}
-	if (idle && !sim_jump(sim)) {
+	uint64_t next_ms = rt_sim_next_ms(sim);
+	if (next_ms >= UINT64_MAX / 1000000) {
 		return false;
+	}
+	if (next_ms > rt_sim_now_ms(sim)) {
+		sim->now_ns = next_ms * 1000000; /* all are idle: the clock jumps to the timer */
 	}
 	sim->now_ns += rt_random_below(&sim->random, 50000);
 	uint32_t next = rt_random_below(&sim->random, sim->system->worker_count);
-	(void)rt_slice(sim->system->workers[next], 0);
+	rt_slice(sim->system->workers[next], 0);
 	return true;
 }
 

@@ -1,6 +1,13 @@
 #include "runtime/base/hash.h"
 #include "runtime/sched/core.h"
 
+/* The limit as it is; in a simulation any number from 1 to it. */
+static inline uint32_t slice_limit(struct rt_worker *worker, uint32_t limit)
+{
+	bool simulated = __builtin_expect(worker->chaos != NULL, 0);
+	return simulated ? 1 + rt_random_below(worker->chaos, limit) : limit;
+}
+
 static void put_back(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	env->next = actor->head;
@@ -18,9 +25,7 @@ static void end_failed_message(struct rt_worker *worker, struct rt_envelope *env
 	worker->run.current = NULL;
 	rt_envelope_drop(env);
 	if (env->ask != 0 && env->lane == RT_REQUEST) {
-		rt_turn_round(env, RT_MSG_FAILED);
-		rt_err err = rt_send(worker, env);
-		RT_ASSERT(err == RT_OK); /* answers are never refused */
+		rt_answer_send(worker, env, RT_MSG_FAILED);
 	} else {
 		rt_envelope_free(worker, env);
 	}
@@ -108,10 +113,7 @@ static void run_actor(struct rt_worker *worker, struct rt_actor *actor)
 	RT_DASSERT(actor->state == RT_ACTOR_RUNNABLE);
 	actor->state = RT_ACTOR_RUNNING;
 	worker->run.refused = false;
-	uint32_t quantum = RT_QUANTUM;
-	if (__builtin_expect(worker->chaos != NULL, 0)) {
-		quantum = 1 + rt_random_below(worker->chaos, RT_QUANTUM);
-	}
+	uint32_t quantum = slice_limit(worker, RT_QUANTUM);
 	uint32_t count = 0;
 	enum rt_turn turn = RT_DONE;
 	while (turn <= RT_KEEP && count < quantum && actor->head != NULL) {
@@ -138,10 +140,7 @@ static void run_actor(struct rt_worker *worker, struct rt_actor *actor)
 static bool run_actors(struct rt_worker *worker)
 {
 	uint32_t turns = 0;
-	uint32_t most = RT_ROUND_TURNS;
-	if (__builtin_expect(worker->chaos != NULL, 0)) {
-		most = 1 + rt_random_below(worker->chaos, RT_ROUND_TURNS);
-	}
+	uint32_t most = slice_limit(worker, RT_ROUND_TURNS);
 	while (worker->run.first != NULL && turns < most) {
 		struct rt_actor *actor = worker->run.first;
 		worker->run.first = actor->run_next;
@@ -185,9 +184,9 @@ bool rt_slice_is_stuck(const struct rt_worker *worker)
 static uint64_t look_at_clock(struct rt_worker *worker)
 {
 	const struct rt_ports *ports = &worker->system->ports;
-	worker->run.now_ns = ports->now_ns(ports->arg);
-	worker->run.now_ms = worker->run.now_ns / 1000000;
-	return worker->run.now_ns;
+	uint64_t now_ns = ports->now_ns(ports->arg);
+	worker->run.now_ms = now_ns / 1000000;
+	return now_ns;
 }
 
 /* Runs the hook at the end of a turn. While more work waits, the hook waits too, for some rounds:
@@ -195,19 +194,16 @@ static uint64_t look_at_clock(struct rt_worker *worker)
  * commands. */
 static void end_turn(struct rt_worker *worker)
 {
-	uint32_t most = RT_TURN_ROUNDS;
-	if (__builtin_expect(worker->chaos != NULL, 0)) {
-		most = 1 + rt_random_below(worker->chaos, RT_TURN_ROUNDS);
-	}
+	uint32_t most = slice_limit(worker, RT_TURN_ROUNDS);
 	if (++worker->run.rounds >= most || rt_slice_is_idle(worker)) {
 		worker->run.rounds = 0;
 		worker->run.hook(worker, worker->run.hook_arg);
 	}
 }
 
-static bool run_round(struct rt_worker *worker)
+static void run_round(struct rt_worker *worker)
 {
-	(void)rt_intake(worker);
+	rt_intake(worker);
 	bool ran = rt_timers_fire(worker);
 	ran |= rt_posts_run(worker, RT_ROUND_POSTS);
 	slice_unstall(worker);
@@ -216,20 +212,17 @@ static bool run_round(struct rt_worker *worker)
 		end_turn(worker);
 	}
 	rt_publish(worker);
-	return ran;
 }
 
-bool rt_slice(struct rt_worker *worker, uint64_t budget_ns)
+void rt_slice(struct rt_worker *worker, uint64_t budget_ns)
 {
 	struct rt_worker *outer = rt_worker_current;
 	rt_worker_current = worker;
 	worker->run.in_slice = true;
-	bool any = false;
 	uint64_t end = look_at_clock(worker) + budget_ns;
 	do {
-		any |= run_round(worker);
+		run_round(worker);
 	} while (worker->run.first != NULL && look_at_clock(worker) < end);
 	worker->run.in_slice = false;
 	rt_worker_current = outer;
-	return any;
 }

@@ -21,9 +21,7 @@ void rt_dead_letter(struct rt_worker *worker, struct rt_envelope *env, enum rt_d
 	worker->stats.dead[kind] += is_silent(env) ? 0 : 1;
 	bool answers_here = env->lane == RT_ANSWER && rt_ref_worker(env->to) == worker->index;
 	if (env->lane == RT_REQUEST && env->ask != 0 && !rt_ref_is_none(env->from)) {
-		rt_turn_round(env, RT_MSG_GONE);
-		rt_err err = rt_send(worker, env);
-		RT_ASSERT(err == RT_OK); /* answers are never refused */
+		rt_answer_send(worker, env, RT_MSG_GONE);
 		return;
 	}
 	if (env->type == RT_MSG_REFUSED) {

@@ -43,7 +43,7 @@ static void build_lanes(struct rt_system *system)
 		uint32_t to = i % n;
 		struct rt_lane *lane = &system->lanes[i];
 		system->workers[from]->lanes.out[to].lane[i / (n * n)] = lane;
-		system->workers[to]->lanes.in[from].lane[i / (n * n)] = lane;
+		system->workers[to]->lanes.in[from][i / (n * n)] = lane;
 		if (from != to) {
 			rt_lane_init(lane, n <= 4 ? 2048 : 512);
 		}
@@ -193,11 +193,9 @@ void rt_system_stop(struct rt_system *system)
 	}
 	RT_ASSERT(rt_worker_current == NULL);
 	system->state = RT_SYSTEM_STOPPED;
-	if (!system->simulated) {
-		call_all(system, 1);
-		wait_until_idle(system);
-		call_all(system, 2);
-	}
+	call_all(system, 1);
+	wait_until_idle(system);
+	call_all(system, 2);
 	for (uint32_t i = 0; i < system->worker_count; i++) {
 		if (system->workers[i]->loop.threaded) {
 			uv_thread_join(&system->workers[i]->loop.thread);
@@ -221,9 +219,7 @@ static void free_in_lane(struct rt_lane *lane)
 
 static void free_worker(struct rt_worker *worker)
 {
-	rt_worker_current = worker;
 	rt_actor_bury_all(worker);
-	rt_worker_current = NULL;
 	for (uint32_t i = 0; i < worker->system->worker_count; i++) {
 		struct rt_envelope *env = worker->lanes.out[i].owed_first;
 		for (; env != NULL; env = env->next) {
@@ -303,11 +299,7 @@ uint64_t rt_worker_clock_ms(struct rt_worker *worker)
 
 uint64_t rt_worker_now_ms(struct rt_worker *worker)
 {
-	if (worker->run.in_slice) {
-		return worker->run.now_ms;
-	}
-	const struct rt_ports *ports = &worker->system->ports;
-	return ports->now_ns(ports->arg) / 1000000;
+	return worker->run.in_slice ? worker->run.now_ms : rt_worker_clock_ms(worker);
 }
 
 struct rt_worker *rt_worker_self(void)

@@ -44,7 +44,7 @@ static void on_closed(uv_handle_t *handle)
 {
 	struct rt_wake *wake = handle->data;
 	close(wake->fd);
-	wake->fd = -1; /* who still sends is told, instead of writing into another file */
+	wake->fd = -1; /* a late send fails instead of writing into another file */
 }
 
 void rt_wake_close(struct rt_wake *wake)

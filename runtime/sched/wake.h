@@ -1,8 +1,8 @@
 /*
  * wake.h - how another thread wakes a libuv loop.
  *
- * uv_async_t does that too, but whom it wakes spins until the sender is back from the kernel. Where
- * both share a core that is for ever: 50 us, and a tenth of a worker's time under load.
+ * uv_async_t does that too, but the woken thread spins until the sender is back from the kernel.
+ * Where both share a core that is for ever: 50 us, and a tenth of a worker's time under load.
  *
  * Threads: send from any until close; the rest on the loop's thread, or while that does not run.
  */
