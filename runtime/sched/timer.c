@@ -2,19 +2,9 @@
 #include "runtime/sched/core.h"
 
 enum {
-	CHILD,
-	NEXT,
-	PREV
-}; /* PREV of a first child is its parent */
-enum {
 	IDLE,
 	ARMED
 };
-
-static struct rt_timer *link_of(const struct rt_timer *timer, int which)
-{
-	return timer->heap[which];
-}
 
 static bool timer_before(const struct rt_timer *a, const struct rt_timer *b)
 {
@@ -32,14 +22,14 @@ static struct rt_timer *timer_meld(struct rt_timer *a, struct rt_timer *b)
 		a = b;
 		b = swap;
 	}
-	struct rt_timer *child = link_of(a, CHILD);
-	b->heap[NEXT] = child;
-	b->heap[PREV] = a;
+	struct rt_timer *child = a->child;
+	b->next = child;
+	b->prev = a;
 	if (child != NULL) {
-		child->heap[PREV] = b;
+		child->prev = b;
 	}
-	a->heap[CHILD] = b;
-	a->heap[NEXT] = a->heap[PREV] = NULL;
+	a->child = b;
+	a->next = a->prev = NULL;
 	return a;
 }
 
@@ -48,20 +38,20 @@ static struct rt_timer *meld_pairs(struct rt_timer *first)
 	struct rt_timer *pairs = NULL;
 	while (first != NULL) {
 		struct rt_timer *a = first;
-		struct rt_timer *b = link_of(a, NEXT);
-		first = b != NULL ? link_of(b, NEXT) : NULL;
-		a->heap[NEXT] = a->heap[PREV] = NULL;
+		struct rt_timer *b = a->next;
+		first = b != NULL ? b->next : NULL;
+		a->next = a->prev = NULL;
 		if (b != NULL) {
-			b->heap[NEXT] = b->heap[PREV] = NULL;
+			b->next = b->prev = NULL;
 		}
 		struct rt_timer *pair = timer_meld(a, b);
-		pair->heap[NEXT] = pairs;
+		pair->next = pairs;
 		pairs = pair;
 	}
 	struct rt_timer *root = NULL;
 	while (pairs != NULL) {
-		struct rt_timer *next = link_of(pairs, NEXT);
-		pairs->heap[NEXT] = NULL;
+		struct rt_timer *next = pairs->next;
+		pairs->next = NULL;
 		root = timer_meld(root, pairs);
 		pairs = next;
 	}
@@ -70,15 +60,15 @@ static struct rt_timer *meld_pairs(struct rt_timer *first)
 
 static void timer_cut(struct rt_timer *timer)
 {
-	struct rt_timer *next = link_of(timer, NEXT);
-	struct rt_timer *prev = link_of(timer, PREV);
-	if (link_of(prev, CHILD) == timer) {
-		prev->heap[CHILD] = next;
+	struct rt_timer *next = timer->next;
+	struct rt_timer *prev = timer->prev;
+	if (prev->child == timer) {
+		prev->child = next;
 	} else {
-		prev->heap[NEXT] = next;
+		prev->next = next;
 	}
 	if (next != NULL) {
-		next->heap[PREV] = prev;
+		next->prev = prev;
 	}
 }
 
@@ -94,14 +84,14 @@ void rt_timer_stop(struct rt_worker *worker, struct rt_timer *timer)
 		return;
 	}
 	RT_ASSERT(timer->place == ARMED && worker->timers.first != NULL);
-	struct rt_timer *below = meld_pairs(link_of(timer, CHILD));
+	struct rt_timer *below = meld_pairs(timer->child);
 	if (timer == worker->timers.first) {
 		worker->timers.first = below;
 	} else {
 		timer_cut(timer);
 		worker->timers.first = timer_meld(worker->timers.first, below);
 	}
-	timer->heap[CHILD] = timer->heap[NEXT] = timer->heap[PREV] = NULL;
+	timer->child = timer->next = timer->prev = NULL;
 	timer->place = IDLE;
 }
 

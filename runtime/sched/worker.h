@@ -60,7 +60,7 @@ void rt_worker_set_turn_hook(
 
 /* One-shot timers in milliseconds, intrusive, on the owning worker. Start moves a running one. */
 struct rt_timer {
-	void *heap[3];
+	struct rt_timer *child, *next, *prev; /* in the heap; prev of a first child is its parent */
 	uint64_t due_ms, order;
 	uint32_t place;
 	void (*fire)(struct rt_worker *worker, struct rt_timer *timer);
