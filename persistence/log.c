@@ -56,7 +56,7 @@ static rt_err log_fail(struct ps_store *store, rt_err err, struct rt_errinfo *in
 {
 	/* RocksDB is well, but a file beside it could not be written: the store takes no more
 	 * writes either. */
-	char *message = RT_MUST(strdup(info == NULL ? "" : info->text));
+	char *message = RT_MUST(strdup(info->text));
 	(void)ps_db_fail(store, message, NULL, "store");
 	return err;
 }
@@ -481,6 +481,8 @@ void ps_erase_done(const struct ps_erase *erase, struct ps_store *store)
 rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, size_t row_count,
 	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info)
 {
+	struct rt_errinfo local = {0};
+	info = info == NULL ? &local : info; /* log_fail keeps the text */
 	RT_TRY(ps_db_writable(store, info));
 	RT_TRY(add_rows(store, rows, row_count, info));
 	for (size_t i = 0; i < meta_count; i++) {
@@ -500,6 +502,8 @@ rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, si
 
 rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
 {
+	struct rt_errinfo local = {0};
+	info = info == NULL ? &local : info; /* log_fail keeps the text */
 	RT_TRY(ps_db_writable(store, info));
 	RT_TRY(sync_wal(store, info));
 	for (uint32_t i = 0; i < store->writing.dirty_count; i++) {

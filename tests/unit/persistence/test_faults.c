@@ -201,6 +201,18 @@ static void a_high_water_mark_that_cannot_be_written(void **state)
 	everything_acknowledged_is_there(*state);
 }
 
+/* The writer asks for no detail; the node logs what the store kept. */
+static void the_store_keeps_why_a_mark_was_not_written(void **state)
+{
+	struct world *world = *state;
+	struct ps_store_stats stats;
+	assert_err(world_append(world, 0, 1), RT_OK);
+	arm("HIGHWATER", EIO, false, true);
+	assert_err(ps_store_sync(world->store, NULL), RT_E_IO);
+	ps_store_stats(world->store, &stats);
+	assert_non_null(strstr(stats.failure, "HIGHWATER: i/o error"));
+}
+
 /* Memtables cannot be flushed at close: the next open replays the log instead. */
 static void close_under(struct world *world, const char *file, int code)
 {
@@ -512,6 +524,7 @@ int main(void)
 		TEST(a_full_disk_under_the_log),
 		TEST(a_full_disk_at_the_sync),
 		TEST(a_high_water_mark_that_cannot_be_written),
+		TEST(the_store_keeps_why_a_mark_was_not_written),
 		TEST(a_close_that_cannot_write_table_files),
 		TEST(a_close_on_a_full_disk),
 		TEST(a_close_that_cannot_write_the_manifest),
