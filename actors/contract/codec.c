@@ -29,10 +29,7 @@ static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_typ
 		step++;
 	}
 	for (; step != NULL && step->from != NULL; step++) {
-		rt_err err = pr_guard_check(step->from, *payload, info);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(pr_guard_check(step->from, *payload, info));
 		ProtobufCMessage *old = protobuf_c_message_unpack(
 			step->from, &codec->allocator, payload->size, payload->data);
 		if (old == NULL) {
@@ -64,20 +61,16 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	int index;
 	int shown = (int)stored->manifest.size;
 	const char *name = (const char *)stored->manifest.data;
-	rt_err err = ac_type_reads(type, stored->manifest, stored->version, &index, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ac_type_reads(type, stored->manifest, stored->version, &index, info));
 	const struct troupe_event_type *event = &ac_type_aggregate(type)->events[index];
 	struct rt_bytes payload = stored->payload;
 	if (stored->version != event->version) {
-		err = codec_upcast(codec, event, stored, &payload, info);
+		rt_err err = codec_upcast(codec, event, stored, &payload, info);
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
 		}
 	}
-	err = pr_guard_check(event->message, payload, info);
-	if (err != RT_OK) {
+	if (pr_guard_check(event->message, payload, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_CORRUPT, "event %.*s", shown, name);
 	}
 	out->message = protobuf_c_message_unpack(

@@ -176,10 +176,7 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggregate *aggregate,
 	struct rt_errinfo *info)
 {
-	rt_err err = registry_check(aggregate, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(registry_check(aggregate, info));
 	const struct ac_type *same = ac_registry_find(registry, rt_bytes_str(aggregate->name));
 	if (same != NULL) {
 		return rt_errinfo_set(info, RT_E_EXISTS, "aggregate %s: the name is taken by %s%s",
@@ -209,10 +206,7 @@ rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggrega
 rt_err ac_registry_add_projection(struct ac_registry *registry,
 	const struct troupe_projection *projection, struct rt_errinfo *info)
 {
-	rt_err err = ps_view_check(projection, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_view_check(projection, info));
 	if (ac_registry_projection(registry, projection->name) != NULL) {
 		return rt_errinfo_set(info, RT_E_EXISTS, "projection %s: the name is known already",
 			projection->name);
@@ -267,15 +261,13 @@ static rt_err add_processes(struct ac_registry *registry,
 	if (process == NULL || *process == NULL) {
 		return RT_OK;
 	}
-	rt_err err = RT_OK;
-	for (; err == RT_OK && *process != NULL; process++) {
-		err = check_process(registry, *process, info);
+	for (; *process != NULL; process++) {
+		RT_TRY(check_process(registry, *process, info));
 	}
-	if (err == RT_OK &&
-		ac_registry_find(registry, rt_bytes_str(ac_progress_aggregate.name)) == NULL) {
-		err = ac_registry_add(registry, &ac_progress_aggregate, info);
+	if (ac_registry_find(registry, rt_bytes_str(ac_progress_aggregate.name)) != NULL) {
+		return RT_OK;
 	}
-	return err;
+	return ac_registry_add(registry, &ac_progress_aggregate, info);
 }
 
 rt_err ac_registry_add_all(struct ac_registry *registry, const char *from,

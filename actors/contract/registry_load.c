@@ -66,13 +66,10 @@ static rt_err add_projections(struct ac_registry *registry, const struct troupe_
 			"built for projection interface %u, this node has %u", module->abi,
 			TROUPE_PROJECTION_ABI);
 	}
-	rt_err err = RT_OK;
-	for (uint32_t i = 0;
-		err == RT_OK && module->projections != NULL && module->projections[i] != NULL;
-		i++) {
-		err = ac_registry_add_projection(registry, module->projections[i], info);
+	for (uint32_t i = 0; module->projections != NULL && module->projections[i] != NULL; i++) {
+		RT_TRY(ac_registry_add_projection(registry, module->projections[i], info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err add_application(struct ac_registry *registry,
@@ -108,16 +105,11 @@ static rt_err open_module(const char *file, void **out_handle, struct rt_errinfo
 static rt_err module_load(struct ac_registry *registry, const char *file, struct rt_errinfo *info)
 {
 	void *handle = NULL;
-	rt_err err = check_file(file, info);
-	if (err == RT_OK) {
-		err = open_module(file, &handle, info);
-	}
-	if (err == RT_OK && !ac_registry_keep(registry, handle)) {
+	RT_TRY(check_file(file, info));
+	RT_TRY(open_module(file, &handle, info));
+	if (!ac_registry_keep(registry, handle)) {
 		dlclose(handle);
-		err = rt_errinfo_set(info, RT_E_FULL, "more than %u modules", AC_TYPES_MAX);
-	}
-	if (err != RT_OK) {
-		return err;
+		return rt_errinfo_set(info, RT_E_FULL, "more than %u modules", AC_TYPES_MAX);
 	}
 	const struct troupe_module *module = dlsym(handle, "troupe_module");
 	const struct troupe_projections *projections = dlsym(handle, "troupe_projections");
@@ -127,14 +119,13 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 			"exports no symbol troupe_module, troupe_projections or "
 			"troupe_application");
 	}
-	err = module == NULL ? RT_OK : add_aggregates(registry, module, info);
-	if (err == RT_OK && projections != NULL) {
-		err = add_projections(registry, projections, info);
+	if (module != NULL) {
+		RT_TRY(add_aggregates(registry, module, info));
 	}
-	if (err == RT_OK && application != NULL) {
-		err = add_application(registry, application, info);
+	if (projections != NULL) {
+		RT_TRY(add_projections(registry, projections, info));
 	}
-	return err;
+	return application == NULL ? RT_OK : add_application(registry, application, info);
 }
 
 rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct rt_errinfo *info)

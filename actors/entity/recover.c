@@ -37,10 +37,7 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 				(unsigned long long)at, (unsigned long long)*seq);
 		}
 		struct troupe_event event = {.seq = at, .time_ms = head.time_ms};
-		rt_err err = ac_codec_read(codec, type, &stored, &event, info);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(ac_codec_read(codec, type, &stored, &event, info));
 		rt_crash_doing("evolve", head.pid, stored.manifest);
 		bool good = ac_type_aggregate(type)->evolve(state, &event);
 		rt_crash_done();

@@ -150,11 +150,9 @@ static rt_err versions_note(struct ac_versions *versions, struct ps_round *round
 	if (is_known) {
 		return found;
 	}
-	rt_err err = ps_round_add_meta(round, key, rt_bytes_of("", 1));
-	if (err == RT_OK) {
-		versions_remember(versions, key, hash, found == RT_OK);
-	}
-	return err == RT_OK ? found : err;
+	RT_TRY(ps_round_add_meta(round, key, rt_bytes_of("", 1)));
+	versions_remember(versions, key, hash, found == RT_OK);
+	return found;
 }
 
 rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round, struct rt_bytes pid,

@@ -184,9 +184,12 @@ static rt_err view_of(struct ac_deeds *deeds, const struct ac_projection_event *
 	struct troupe_view_event *out, struct rt_errinfo *info)
 {
 	rt_err err = ac_projection_event_read(&deeds->codec, event, out, info);
-	return err == RT_OK ? RT_OK
-			    : rt_errinfo_wrap(info, err, "%s/%s event %" PRIu64, event->type,
-				      event->id, event->seq);
+	if (err == RT_OK) {
+		return RT_OK;
+	}
+	rt_arena_reset(&deeds->codec.arena);
+	return rt_errinfo_wrap(
+		info, err, "%s/%s event %" PRIu64, event->type, event->id, event->seq);
 }
 
 /* The orders of this run are to be sent, or are taken back after a defect. */
@@ -219,11 +222,7 @@ rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *e
 {
 	struct troupe_view_event view;
 	struct troupe_orders orders = {.deeds = deeds, .event = event, .deed = *deed};
-	rt_err err = view_of(deeds, event, &view, info);
-	if (err != RT_OK) {
-		rt_arena_reset(&deeds->codec.arena);
-		return err;
-	}
+	RT_TRY(view_of(deeds, event, &view, info));
 	rt_crash_doing("react", rt_bytes_str(deeds->process->name), rt_bytes_str(view.id));
 	deeds->process->react(&view, &orders);
 	rt_crash_done();
@@ -263,11 +262,10 @@ static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struc
 	const struct ac_call *call = &order->call;
 	struct ac_order **first = deed->orders_end;
 	char why[512];
-	rt_err err = view_of(deeds, &deed->event, &view, info);
-	if (err != RT_OK) {
-		rt_arena_reset(&deeds->codec.arena);
-		return err;
+	if (deeds->process->outcome == NULL) {
+		return RT_OK;
 	}
+	RT_TRY(view_of(deeds, &deed->event, &view, info));
 	snprintf(why, sizeof(why), "%.*s", (int)call->out.error.size,
 		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
 	const struct troupe_outcome outcome = {.tag = order->tag,
@@ -285,12 +283,7 @@ rt_err ac_deed_tell(struct ac_deeds *deeds, struct ac_deed *deed, struct rt_erri
 {
 	while (deed->orders != NULL && deed->orders->over) {
 		struct ac_order *order = deed->orders;
-		if (deeds->process->outcome != NULL) {
-			rt_err err = tell_one(deeds, deed, order, info);
-			if (err != RT_OK) {
-				return err;
-			}
-		}
+		RT_TRY(tell_one(deeds, deed, order, info));
 		deed->orders = order->next;
 		if (deed->orders == NULL) {
 			deed->orders_end = &deed->orders;

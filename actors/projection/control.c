@@ -284,11 +284,8 @@ static rt_err prepare_reset(struct ac_projection_verb_mail *mail, struct rt_erri
 {
 	const struct ac_projection_order *order = mail->order;
 	uint32_t count = 0;
-	rt_err err = ac_projection_runner_shards(
-		order->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ac_projection_runner_shards(
+		order->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info));
 	mail->offsets = RT_MUST(calloc(count, sizeof(*mail->offsets)));
 	return reset_position(order, count, mail->offsets, &mail->clear, info);
 }
@@ -322,10 +319,8 @@ rt_err ac_projection_order_run(const struct ac_projection_order *order, struct r
 			info, RT_E_NOTFOUND, "projections have no verb \"%.40s\"", order->verb);
 	}
 	struct ac_projection_verb_mail mail = {.mail.run = verb->run, .order = order};
-	rt_err err = check_selection(order, info);
-	if (err == RT_OK && verb->run == control_reset) {
-		err = prepare_reset(&mail, info);
-	}
+	RT_TRY(check_selection(order, info));
+	rt_err err = verb->run == control_reset ? prepare_reset(&mail, info) : RT_OK;
 	if (err == RT_OK) {
 		err = tell_until(order->runner, &mail);
 		if (err != RT_OK && info != NULL) {

@@ -269,12 +269,11 @@ static void model_follow(struct ac_model *model)
 static rt_err model_learn(struct ac_model *model, uint32_t *out_count, struct rt_errinfo *info)
 {
 	uint32_t count = model->options.shard_count;
-	rt_err err = count > 0 ? RT_OK : ac_projection_source_shards(model->source, &count, info);
-	if (err != RT_OK) {
-		return err;
+	if (count == 0) {
+		RT_TRY(ac_projection_source_shards(model->source, &count, info));
 	}
 	uint64_t *head = RT_MUST(calloc(count, sizeof(*head)));
-	err = ac_projection_source_end(model->source, count, head, info);
+	rt_err err = ac_projection_source_end(model->source, count, head, info);
 	if (err != RT_OK) {
 		free(head);
 		return err;
@@ -384,14 +383,11 @@ static void free_model(struct ac_model *model)
 rt_err ac_model_open(
 	const struct ac_model_options *options, struct ac_model **out, struct rt_errinfo *info)
 {
-	rt_err err = model_check(options, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(model_check(options, info));
 	struct ac_model *model = RT_MUST(calloc(1, sizeof(*model)));
 	model_init(model, options);
 	model->state = options->model->open();
-	err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "no memory") : RT_OK;
+	rt_err err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "no memory") : RT_OK;
 	if (err == RT_OK) {
 		err = ac_projection_source_open(
 			options->feed_url, &model->lock, &model->bell, &model->source, info);

@@ -267,17 +267,14 @@ rt_err ac_model_ask(struct ac_model *model, const struct ac_projection_question 
 	struct rt_bytes text = question->parameters;
 	uint64_t until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS;
 	uint32_t query = 0;
-	rt_err err = find_query(model->options.model, question->query, &query, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(find_query(model->options.model, question->query, &query, info));
 	json_t *given = text.size == 0 ? json_object()
 				       : json_loadb((const char *)text.data, text.size,
 						 JSON_REJECT_DUPLICATES, NULL);
+	rt_err err;
 	if (!json_is_object(given)) {
 		err = rt_errinfo_set(info, RT_E_INVAL, "parameters: expected a JSON object");
-	}
-	if (err == RT_OK) {
+	} else {
 		err = model_ask_reach(model, question->position, until_ns, info);
 		err = err == RT_E_AGAIN ? RT_E_TIMEOUT : err;
 	}

@@ -40,7 +40,7 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 	}
 	size_t first_tag = page->tag_count;
 	/* Before the strings are ended: one of them may lie in front of the tags. */
-	rt_err err = projection_page_add_tags(page, view->tags);
+	RT_TRY(projection_page_add_tags(page, view->tags));
 	page->events[page->count++] =
 		(struct ac_projection_event){.type = projection_page_ended(view->type),
 			.id = projection_page_ended(view->id),
@@ -55,7 +55,7 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 			.shard = view->shard,
 			.version = view->version,
 			.index = view->index};
-	return err;
+	return RT_OK;
 }
 
 /* Points the events to their tags, now that the table of tags does not move any more. */
@@ -72,16 +72,15 @@ static void give_tags(struct ac_projection_page *page)
 static rt_err projection_page_take_apart(struct ac_projection_page *page, struct rt_bytes cursor)
 {
 	struct pr_event views[2];
-	rt_err err = RT_OK;
 	unsigned turn = 0;
 	int got = pr_page_next(&cursor, &views[0]);
-	while (err == RT_OK && got > 0) {
+	while (got > 0) {
 		unsigned this = turn;
 		turn = 1 - turn;
 		got = pr_page_next(&cursor, &views[turn]);
-		err = projection_page_add(page, &views[this]);
+		RT_TRY(projection_page_add(page, &views[this]));
 	}
-	return err == RT_OK && got < 0 ? RT_E_PROTO : err;
+	return got < 0 ? RT_E_PROTO : RT_OK;
 }
 
 rt_err ac_projection_page_read(struct ac_projection_page *page, uint8_t *bytes, size_t size)

@@ -84,10 +84,10 @@ static rt_err check_names(
 rt_err ac_projection_parameters(const struct troupe_view_query *query, json_t *given,
 	json_t *fallbacks, struct troupe_value *values, size_t *out_count, struct rt_errinfo *info)
 {
-	rt_err err = check_names(query, given, info);
+	RT_TRY(check_names(query, given, info));
 	size_t count = 0;
-	for (const struct troupe_parameter *at = query->parameters;
-		err == RT_OK && at != NULL && at->name != NULL; at++) {
+	for (const struct troupe_parameter *at = query->parameters; at != NULL && at->name != NULL;
+		at++) {
 		json_t *json = json_object_get(given, at->name);
 		if (json == NULL && at->fallback != NULL) {
 			json = json_loads(at->fallback, JSON_DECODE_ANY, NULL);
@@ -101,8 +101,8 @@ rt_err ac_projection_parameters(const struct troupe_view_query *query, json_t *g
 			return rt_errinfo_set(info, RT_E_TOOLARGE, "query %s: over %u parameters",
 				query->name, AC_PROJECTION_PARAMETERS);
 		}
-		err = value_of(at, json, &values[count++], info);
+		RT_TRY(value_of(at, json, &values[count++], info));
 	}
 	*out_count = count;
-	return err;
+	return RT_OK;
 }

@@ -42,12 +42,10 @@ static rt_err projections_add(struct ac_projections *projections,
 		.moved = options->moved,
 		.arg = options->arg};
 	struct one *one = &projections->all[projections->count];
-	rt_err err = ac_projection_runner_open(&own, NULL, &one->runner, info);
-	if (err == RT_OK) {
-		one->queries = ac_projection_queries_open(one->runner);
-		projections->count++;
-	}
-	return err;
+	RT_TRY(ac_projection_runner_open(&own, NULL, &one->runner, info));
+	one->queries = ac_projection_queries_open(one->runner);
+	projections->count++;
+	return RT_OK;
 }
 
 static rt_err add_model(struct ac_projections *projections,
@@ -64,9 +62,9 @@ static rt_err add_model(struct ac_projections *projections,
 	if (projections->model_count == AC_PROJECTIONS_MAX) {
 		return rt_errinfo_set(info, RT_E_FULL, "over %u models", AC_PROJECTIONS_MAX);
 	}
-	rt_err err = ac_model_open(&own, &projections->models[projections->model_count], info);
-	projections->model_count += err == RT_OK;
-	return err;
+	RT_TRY(ac_model_open(&own, &projections->models[projections->model_count], info));
+	projections->model_count++;
+	return RT_OK;
 }
 
 static const struct troupe_model *find_declared(
@@ -87,45 +85,43 @@ static const struct troupe_model *find_declared(
 static rt_err add_named(struct ac_projections *projections,
 	const struct ac_projections_options *options, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (size_t i = 0; err == RT_OK && options->names[i] != NULL; i++) {
+	for (const char *const *name = options->names; *name != NULL; name++) {
 		const struct troupe_projection *projection =
-			ac_registry_projection(options->registry, options->names[i]);
-		const struct troupe_model *model =
-			find_declared(options->registry, options->names[i]);
-		err = projection != NULL ? projections_add(projections, options, projection, info)
-		      : model != NULL
-			      ? add_model(projections, options, model, info)
-			      : rt_errinfo_set(info, RT_E_NOTFOUND,
-					"there is no projection %.60s here", options->names[i]);
+			ac_registry_projection(options->registry, *name);
+		const struct troupe_model *model = find_declared(options->registry, *name);
+		if (projection == NULL && model == NULL) {
+			return rt_errinfo_set(
+				info, RT_E_NOTFOUND, "there is no projection %.60s here", *name);
+		}
+		RT_TRY(projection != NULL ? projections_add(projections, options, projection, info)
+					  : add_model(projections, options, model, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err add_all_models(struct ac_projections *projections,
-	const struct ac_projections_options *options, struct rt_errinfo *info)
+	const struct ac_projections_options *options, const struct troupe_model *const *models,
+	struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (uint32_t i = 0; i < ac_registry_application_count(options->registry); i++) {
-		const struct troupe_model *const *at =
-			ac_registry_application_at(options->registry, i)->models;
-		for (; err == RT_OK && at != NULL && *at != NULL; at++) {
-			err = add_model(projections, options, *at, info);
-		}
+	for (; models != NULL && *models != NULL; models++) {
+		RT_TRY(add_model(projections, options, *models, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err add_all(struct ac_projections *projections,
 	const struct ac_projections_options *options, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	uint32_t count = ac_registry_projection_count(options->registry);
-	for (uint32_t i = 0; err == RT_OK && i < count; i++) {
-		err = projections_add(projections, options,
-			ac_registry_projection_at(options->registry, i), info);
+	const struct ac_registry *registry = options->registry;
+	for (uint32_t i = 0; i < ac_registry_projection_count(registry); i++) {
+		RT_TRY(projections_add(
+			projections, options, ac_registry_projection_at(registry, i), info));
 	}
-	return err == RT_OK ? add_all_models(projections, options, info) : err;
+	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
+		RT_TRY(add_all_models(projections, options,
+			ac_registry_application_at(registry, i)->models, info));
+	}
+	return RT_OK;
 }
 
 rt_err ac_projections_open(const struct ac_projections_options *options,

@@ -124,12 +124,10 @@ static rt_err query_look(struct ac_projection_queries *queries, uint64_t until_n
 	uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct ps_view_reader *reader = NULL;
-	rt_err err = take_reader(queries, until_ns, &reader, info);
-	if (err == RT_OK) {
-		err = ps_view_query(reader, "SELECT 1", NULL, 0, left_ms(until_ns), ignore_row,
-			NULL, offsets, info);
-		give_reader(queries, reader);
-	}
+	RT_TRY(take_reader(queries, until_ns, &reader, info));
+	rt_err err = ps_view_query(
+		reader, "SELECT 1", NULL, 0, left_ms(until_ns), ignore_row, NULL, offsets, info);
+	give_reader(queries, reader);
 	return err;
 }
 
@@ -291,10 +289,8 @@ static rt_err wait_for_position(struct ac_projection_queries *queries, const cha
 	uint64_t until_ns, struct rt_errinfo *info)
 {
 	struct wait wait = {0};
-	rt_err err = ac_projection_runner_shards(queries->runner, until_ns, &wait.count, info);
-	if (err == RT_OK) {
-		err = query_read_position(&wait, position, info);
-	}
+	RT_TRY(ac_projection_runner_shards(queries->runner, until_ns, &wait.count, info));
+	rt_err err = query_read_position(&wait, position, info);
 	if (err == RT_OK) {
 		err = query_wait_for(queries, &wait, until_ns, info);
 	}
@@ -306,18 +302,17 @@ rt_err ac_projection_queries_reached(
 	struct ac_projection_queries *queries, const char *position, struct rt_errinfo *info)
 {
 	struct wait wait = {0};
-	rt_err err = ac_projection_runner_shards(queries->runner, 0, &wait.count, info);
-	if (err == RT_OK) {
-		uv_mutex_lock(&queries->runner->lock);
-		err = is_unsure(queries->runner)
-			      ? rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting")
-			      : RT_OK;
-		uv_mutex_unlock(&queries->runner->lock);
+	RT_TRY(ac_projection_runner_shards(queries->runner, 0, &wait.count, info));
+	uv_mutex_lock(&queries->runner->lock);
+	bool unsure = is_unsure(queries->runner);
+	uv_mutex_unlock(&queries->runner->lock);
+	if (unsure) {
+		return rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting");
 	}
-	if (err != RT_OK || position[0] == '\0') {
-		return err;
+	if (position[0] == '\0') {
+		return RT_OK;
 	}
-	err = query_read_position(&wait, position, info);
+	rt_err err = query_read_position(&wait, position, info);
 	if (err == RT_OK) {
 		err = query_glance(queries, &wait, info);
 	}
@@ -453,18 +448,14 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 	struct ac_projection_queries *queries = asked->queries;
 	struct ps_view_reader *reader = NULL;
 	struct rows rows = {.out = out, .first = true};
-	struct seen seen = {.offsets = calloc(2 * (size_t)shard_count, sizeof(uint64_t))};
-	RT_ASSERT(seen.offsets != NULL);
-	rt_err err = take_reader(queries, asked->until_ns, &reader, info);
-	if (err == RT_OK) {
-		query_see(queries->runner, &seen, shard_count);
-		out->size = 0;
-		pr_text_str(out, "{\"rows\":[");
-		err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
-			left_ms(asked->until_ns), query_add_row, &rows, seen.offsets + shard_count,
-			info);
-		give_reader(queries, reader);
-	}
+	RT_TRY(take_reader(queries, asked->until_ns, &reader, info));
+	struct seen seen = {.offsets = RT_MUST(calloc(2 * (size_t)shard_count, sizeof(uint64_t)))};
+	query_see(queries->runner, &seen, shard_count);
+	out->size = 0;
+	pr_text_str(out, "{\"rows\":[");
+	rt_err err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
+		left_ms(asked->until_ns), query_add_row, &rows, seen.offsets + shard_count, info);
+	give_reader(queries, reader);
 	if (err == RT_OK) {
 		query_add_position(&seen, shard_count, out);
 	}
@@ -482,15 +473,10 @@ static rt_err run_until(const struct asked *asked, struct pr_text *out, struct r
 {
 	struct ac_projection_runner *runner = asked->queries->runner;
 	uint32_t shard_count = 0;
-	rt_err err = ac_projection_runner_shards(runner, asked->until_ns, &shard_count, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ac_projection_runner_shards(runner, asked->until_ns, &shard_count, info));
 	for (uint32_t pause_ms = LOOK_MS;;) {
-		err = check_history(runner, asked->until_ns, info);
-		if (err == RT_OK) {
-			err = query_run(asked, shard_count, out, info);
-		}
+		RT_TRY(check_history(runner, asked->until_ns, info));
+		rt_err err = query_run(asked, shard_count, out, info);
 		if (err != RT_E_AGAIN || rt_clock_now_ns() >= asked->until_ns) {
 			return err;
 		}

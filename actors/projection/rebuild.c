@@ -215,14 +215,12 @@ rt_err ac_projection_runner_build(struct ac_projection_runner *runner, struct rt
 	struct ac_projection_options options = runner->options;
 	options.shard_count = runner->shard_count;
 	options.instead_of = runner->view != NULL ? ps_view_generation(runner->view) : 0;
-	rt_err err = ac_projection_runner_open(&options, runner, &builder, info);
-	if (err == RT_OK) {
-		uv_mutex_lock(&runner->lock);
-		runner->rebuild.builder = builder;
-		runner->standing.rebuild[0] = '\0';
-		uv_mutex_unlock(&runner->lock);
-	}
-	return err;
+	RT_TRY(ac_projection_runner_open(&options, runner, &builder, info));
+	uv_mutex_lock(&runner->lock);
+	runner->rebuild.builder = builder;
+	runner->standing.rebuild[0] = '\0';
+	uv_mutex_unlock(&runner->lock);
+	return RT_OK;
 }
 
 void ac_projection_runner_build_over(struct ac_projection_runner *runner)
@@ -266,18 +264,15 @@ rt_err ac_projection_runner_exclude(struct ac_projection_runner *runner, struct 
 		char text[160];
 		snprintf(text, sizeof(text), "%llu %s",
 			(unsigned long long)rt_clock_wall_ms() + 60000u, runner->options.instance);
-		rt_err err = ps_view_setting_put(runner->view, "hold", text, info);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(ps_view_setting_put(runner->view, "hold", text, info));
 		runner->share.excludes = true;
 	}
-	rt_err err = ac_projection_runner_restart(runner, info);
-	if (err == RT_OK && runner->standing.mine < runner->shard_count) {
-		err = rt_errinfo_set(
+	RT_TRY(ac_projection_runner_restart(runner, info));
+	if (runner->standing.mine < runner->shard_count) {
+		return rt_errinfo_set(
 			info, RT_E_AGAIN, "other instances have not given up their shards yet");
 	}
-	return err;
+	return RT_OK;
 }
 
 void ac_projection_runner_include(struct ac_projection_runner *runner)

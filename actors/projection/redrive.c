@@ -51,8 +51,8 @@ static rt_err list_parked(struct ac_projection_runner *runner,
 	struct ac_projection_verb_mail *order, struct parked_list *out, struct rt_errinfo *info)
 {
 	*out = (struct parked_list){.args = order->order->args};
-	rt_err err = ac_projection_need_view(runner, info);
-	return err == RT_OK ? ps_view_parked_each(runner->view, add_item, out, info) : err;
+	RT_TRY(ac_projection_need_view(runner, info));
+	return ps_view_parked_each(runner->view, add_item, out, info);
 }
 
 /* Commits the transaction, or rolls it back after an error. */
@@ -140,26 +140,18 @@ static rt_err park_again(struct ac_projection_runner *runner, const struct parke
 {
 	struct ps_view_parked parked =
 		ac_projection_parked(event, item->attempts + 1, runner->apply.error);
-	rt_err err = ps_view_begin(runner->view, info);
-	if (err == RT_OK) {
-		err = redrive_finish(runner, ps_view_park(runner->view, &parked, info), info);
-	}
-	return err;
+	RT_TRY(ps_view_begin(runner->view, info));
+	return redrive_finish(runner, ps_view_park(runner->view, &parked, info), info);
 }
 
 /* RT_OK: *out_applied says whether the projection took the event this time. */
 static rt_err redrive_one(struct ac_projection_runner *runner, const struct parked_item *item,
 	struct ac_projection_page *page, bool *out_applied, struct rt_errinfo *info)
 {
-	rt_err err = redrive_fetch(runner, item, page, info);
-	if (err == RT_OK) {
-		err = ps_view_begin(runner->view, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(redrive_fetch(runner, item, page, info));
+	RT_TRY(ps_view_begin(runner->view, info));
 	const struct ac_projection_event *event = find_event(page, item);
-	err = ac_projection_apply_one(&runner->apply, event);
+	rt_err err = ac_projection_apply_one(&runner->apply, event);
 	bool failed = err == RT_E_INVAL;
 	if (err == RT_OK) {
 		err = ps_view_unpark(runner->view, item->shard, item->offset, item->index);

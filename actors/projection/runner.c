@@ -479,10 +479,7 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	struct ac_projection_runner *live, struct ac_projection_runner **out,
 	struct rt_errinfo *info)
 {
-	rt_err err = check_types(options, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(check_types(options, info));
 	struct ac_projection_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->options = *options;
 	runner->live = live;
@@ -493,7 +490,7 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	uv_mutex_init(&runner->lock);
 	uv_cond_init(&runner->bell);
 	uv_cond_init(&runner->news);
-	err = ac_projection_source_open(
+	rt_err err = ac_projection_source_open(
 		options->feed_url, &runner->lock, &runner->bell, &runner->feed.source, info);
 	if (err == RT_OK && uv_thread_create(&runner->thread, runner_run, runner) != 0) {
 		err = rt_errinfo_set(

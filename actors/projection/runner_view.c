@@ -80,19 +80,28 @@ static struct ps_view_options view_options(const struct ac_projection_runner *ru
 		.instead_of = runner->options.instead_of};
 }
 
+/* Is the setting there, and not empty? */
+static rt_err runner_view_flag(
+	struct ac_projection_runner *runner, const char *name, bool *out, struct rt_errinfo *info)
+{
+	char *value = NULL;
+	rt_err err = ps_view_setting_get(runner->view, name, &value, info);
+	*out = value != NULL && value[0] != '\0';
+	free(value);
+	return err;
+}
+
 /* A rebuild that a restart cut short is taken up again. */
 static void resume_build(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
-	char *wanted = NULL;
+	bool wanted;
 	if (runner->live == NULL && runner->rebuild.builder == NULL &&
-		ps_view_setting_get(runner->view, "rebuild", &wanted, &info) == RT_OK &&
-		wanted != NULL && wanted[0] != '\0' &&
+		runner_view_flag(runner, "rebuild", &wanted, &info) == RT_OK && wanted &&
 		ac_projection_runner_build(runner, &info) != RT_OK) {
 		rt_log(RT_LOG_WARN, "projection", "%s: its rebuild does not go on: %s",
 			runner->options.projection->name, info.text);
 	}
-	free(wanted);
 }
 
 /* Of a view that is not written: the feed is asked whether it has the history of these offsets. */
@@ -182,38 +191,28 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 /* Pause and the like reach all instances through the view. */
 static rt_err read_settings(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
-	char *paused = NULL;
+	bool gone, pause;
 	char *held = NULL;
-	char *gone = NULL;
-	rt_err err = ps_view_setting_get(runner->view, "gone", &gone, info);
-	if (err == RT_OK) {
-		err = ps_view_setting_get(runner->view, "paused", &paused, info);
+	RT_TRY(runner_view_flag(runner, "gone", &gone, info));
+	RT_TRY(runner_view_flag(runner, "paused", &pause, info));
+	RT_TRY(ps_view_setting_get(runner->view, "hold", &held, info));
+	ac_projection_runner_hear_gone(runner, gone);
+	/* "TIME NAME": until that wall time only the instance NAME writes. */
+	char *name = NULL;
+	uint64_t until = held != NULL ? strtoull(held, &name, 10) : 0;
+	uint64_t now = rt_clock_wall_ms();
+	/* A time further off than anybody asks for: a clock was set back. */
+	bool out = until > now && until - now < HOLD_MAX_MS && name != NULL && *name == ' ' &&
+		   strcmp(name + 1, runner->options.instance) != 0;
+	if (runner->state == AC_PROJECTION_RUNNING && pause) {
+		ac_projection_runner_enter(runner, AC_PROJECTION_PAUSED, "");
+	} else if (runner->state == AC_PROJECTION_PAUSED && !pause) {
+		ac_projection_runner_fell_behind(runner);
+		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
 	}
-	if (err == RT_OK) {
-		err = ps_view_setting_get(runner->view, "hold", &held, info);
-	}
-	if (err == RT_OK) {
-		bool pause = paused != NULL && paused[0] != '\0';
-		ac_projection_runner_hear_gone(runner, gone != NULL && gone[0] != '\0');
-		/* "TIME NAME": until that wall time only the instance NAME writes. */
-		char *name = NULL;
-		uint64_t until = held != NULL ? strtoull(held, &name, 10) : 0;
-		uint64_t now = rt_clock_wall_ms();
-		/* A time further off than anybody asks for: a clock was set back. */
-		bool out = until > now && until - now < HOLD_MAX_MS && name != NULL &&
-			   *name == ' ' && strcmp(name + 1, runner->options.instance) != 0;
-		if (runner->state == AC_PROJECTION_RUNNING && pause) {
-			ac_projection_runner_enter(runner, AC_PROJECTION_PAUSED, "");
-		} else if (runner->state == AC_PROJECTION_PAUSED && !pause) {
-			ac_projection_runner_fell_behind(runner);
-			ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
-		}
-		runner->share.leaving = out;
-	}
-	free(gone);
-	free(paused);
+	runner->share.leaving = out;
 	free(held);
-	return err;
+	return RT_OK;
 }
 
 static bool count_parked(void *arg, const struct ps_view_parked *parked)
@@ -228,31 +227,22 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	uint32_t instances = 1;
 	ac_projection_runner_drop_page(runner);
 	/* Reconnects, if it must. */
-	rt_err err = ps_view_begin(runner->view, info);
-	if (err == RT_OK) {
-		ps_view_rollback(runner->view);
-		err = runner->live == NULL ? read_settings(runner, info) : RT_OK;
+	RT_TRY(ps_view_begin(runner->view, info));
+	ps_view_rollback(runner->view);
+	if (runner->live == NULL) {
+		RT_TRY(read_settings(runner, info));
 	}
-	if (err == RT_OK && runner->share.leaving) {
+	if (runner->share.leaving) {
 		memset(runner->share.mine, 0, runner->shard_count * sizeof(*runner->share.mine));
-		err = ps_view_leave(runner->view, info);
-	} else if (err == RT_OK) {
-		err = ps_view_share(
-			runner->view, SHARE_TTL_MS, runner->share.mine, &instances, info);
+		RT_TRY(ps_view_leave(runner->view, info));
+	} else {
+		RT_TRY(ps_view_share(
+			runner->view, SHARE_TTL_MS, runner->share.mine, &instances, info));
 	}
-	if (err == RT_OK) {
-		err = ps_view_offsets(runner->view, runner->offsets, info);
-	}
-	if (err == RT_OK) {
-		err = ps_view_marks(runner->view, runner->marks, info);
-	}
+	RT_TRY(ps_view_offsets(runner->view, runner->offsets, info));
+	RT_TRY(ps_view_marks(runner->view, runner->marks, info));
 	uint64_t parked = 0;
-	if (err == RT_OK) {
-		err = ps_view_parked_each(runner->view, count_parked, &parked, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ps_view_parked_each(runner->view, count_parked, &parked, info));
 	runner->apply.parked = parked;
 	ac_projection_track_restart(
 		&runner->apply.track, runner->offsets, runner->marks, runner->share.mine);
