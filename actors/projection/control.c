@@ -24,6 +24,17 @@ rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_er
 		info, RT_E_UNAVAILABLE, "the view is not open: %.400s", standing->error);
 }
 
+/* The view is open, and of this program's version. */
+static rt_err control_need_version(struct ac_projection_runner *runner, struct rt_errinfo *info)
+{
+	RT_TRY(ac_projection_need_view(runner, info));
+	if (runner->outdated) {
+		return rt_errinfo_set(
+			info, RT_E_VERSION, "the view is of another version: rebuild it");
+	}
+	return RT_OK;
+}
+
 /* Writes a setting of the live generation. RT_E_AGAIN: another generation has just taken its
  * place. */
 static rt_err put_setting(struct ac_projection_runner *runner, const char *name, const char *value,
@@ -38,79 +49,60 @@ static rt_err put_setting(struct ac_projection_runner *runner, const char *name,
 }
 
 /* ---- pause and resume ---- */
-static void pause_it(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err pause_it(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
-	mail->err = ac_projection_need_view(runner, &mail->info);
-	if (mail->err == RT_OK) {
-		mail->err = put_setting(runner, "paused", "1", &mail->info);
-	}
-	if (mail->err == RT_OK && runner->state == AC_PROJECTION_RUNNING) {
+	RT_TRY(ac_projection_need_view(runner, &mail->info));
+	RT_TRY(put_setting(runner, "paused", "1", &mail->info));
+	if (runner->state == AC_PROJECTION_RUNNING) {
 		ac_projection_runner_drop_page(runner);
 		ac_projection_runner_enter(runner, AC_PROJECTION_PAUSED, "");
 		ac_projection_runner_publish(runner);
 	}
+	return RT_OK;
 }
 
 /* From paused or stopped. Events that failed before are tried as if for the first time. */
-static void control_resume(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_resume(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	if (runner->view == NULL && runner->state == AC_PROJECTION_STOPPED) {
 		ac_projection_runner_enter(runner, AC_PROJECTION_STARTING, "");
-		mail->err = RT_OK;
-		return;
+		return RT_OK;
 	}
-	mail->err = ac_projection_need_view(runner, &mail->info);
-	if (mail->err == RT_OK && runner->outdated) {
-		mail->err = rt_errinfo_set(
-			&mail->info, RT_E_VERSION, "the view is of another version: rebuild it");
-	}
-	if (mail->err == RT_OK) {
-		mail->err = put_setting(runner, "paused", "", &mail->info);
-	}
-	if (mail->err == RT_OK &&
-		(runner->state == AC_PROJECTION_PAUSED || runner->state == AC_PROJECTION_STOPPED)) {
+	RT_TRY(control_need_version(runner, &mail->info));
+	RT_TRY(put_setting(runner, "paused", "", &mail->info));
+	if (runner->state == AC_PROJECTION_PAUSED || runner->state == AC_PROJECTION_STOPPED) {
 		ac_projection_apply_forgive(&runner->apply);
 		ac_projection_runner_fell_behind(runner);
 		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
 	}
+	return RT_OK;
 }
 
-static void control_skip(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
-	mail->err = ac_projection_need_view(runner, &mail->info);
-	if (mail->err != RT_OK) {
-		return;
-	}
+	RT_TRY(ac_projection_need_view(runner, &mail->info));
 	if (runner->state == AC_PROJECTION_STOPPED && ac_projection_apply_skip(&runner->apply)) {
 		ac_projection_runner_fell_behind(runner);
 		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
 	} else if (ac_projection_track_ignore(&runner->apply.track) > 0) {
 		ac_projection_runner_drop_page(runner);
 	} else {
-		mail->err = rt_errinfo_set(&mail->info, RT_E_INVAL,
+		return rt_errinfo_set(&mail->info, RT_E_INVAL,
 			"there is nothing to skip: no event has stopped it and none waits");
 	}
+	return RT_OK;
 }
 
 /* ---- reset ---- */
-static void control_reset(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_reset(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	const struct ac_projection_verb_mail *order = (struct ac_projection_verb_mail *)mail;
-	mail->err = ac_projection_need_view(runner, &mail->info);
-	if (mail->err == RT_OK && runner->outdated) {
-		mail->err = rt_errinfo_set(
-			&mail->info, RT_E_VERSION, "the view is of another version: rebuild it");
-	}
-	if (mail->err == RT_OK) {
-		mail->err = ac_projection_runner_exclude(runner, &mail->info);
-	}
-	if (mail->err != RT_OK) {
-		return;
-	}
-	mail->err = ps_view_reset(runner->view, order->offsets, order->clear, &mail->info);
-	if (mail->err == RT_OK && runner->standing.gone) {
+	RT_TRY(control_need_version(runner, &mail->info));
+	RT_TRY(ac_projection_runner_exclude(runner, &mail->info));
+	rt_err err = ps_view_reset(runner->view, order->offsets, order->clear, &mail->info);
+	if (err == RT_OK && runner->standing.gone) {
 		/* The operator chose where it goes on: no builder replaces it. */
-		mail->err = put_setting(runner, "gone", NULL, &mail->info);
+		err = put_setting(runner, "gone", NULL, &mail->info);
 		if (runner->rebuild.builder != NULL) {
 			ac_projection_runner_stop(runner->rebuild.builder);
 		}
@@ -119,13 +111,14 @@ static void control_reset(struct ac_projection_runner *runner, struct ac_project
 	ac_projection_runner_drop_page(runner);
 	ac_projection_runner_fell_behind(runner);
 	runner->restart = true;
-	if (mail->err == RT_OK) {
-		mail->err = ac_projection_runner_restart(runner, &mail->info);
+	if (err == RT_OK) {
+		err = ac_projection_runner_restart(runner, &mail->info);
 	}
-	if (mail->err == RT_OK && runner->state == AC_PROJECTION_STOPPED) {
+	if (err == RT_OK && runner->state == AC_PROJECTION_STOPPED) {
 		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
 	}
 	ac_projection_apply_forgive(&runner->apply);
+	return err;
 }
 
 /* The store must have the history of the position, else the view would be taken for one of another
@@ -188,31 +181,31 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 	}
 }
 
-static void control_rebuild(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
-	mail->err = runner->shard_count == 0
-			    ? rt_errinfo_set(&mail->info, RT_E_AGAIN, "the projection is starting")
-			    : ac_projection_runner_build(runner, &mail->info);
-	if (mail->err == RT_OK) {
-		note_rebuild(runner, "1");
+	if (runner->shard_count == 0) {
+		return rt_errinfo_set(&mail->info, RT_E_AGAIN, "the projection is starting");
 	}
+	RT_TRY(ac_projection_runner_build(runner, &mail->info));
+	note_rebuild(runner, "1");
+	return RT_OK;
 }
 
-static void abort_build(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err abort_build(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	ac_projection_runner_reap(runner);
 	struct ac_projection_runner *builder = runner->rebuild.builder;
 	if (builder == NULL) {
-		mail->err = rt_errinfo_set(&mail->info, RT_E_NOTFOUND, "it is not being rebuilt");
-		return;
+		return rt_errinfo_set(&mail->info, RT_E_NOTFOUND, "it is not being rebuilt");
 	}
 	ac_projection_runner_stop(builder);
 	runner->rebuild.after_ns = UINT64_MAX; /* Only an operator begins the next one. */
 	note_rebuild(runner, "");
-	mail->err = RT_OK;
+	return RT_OK;
 }
 
-static void control_swap_back(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_swap_back(
+	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	const struct ps_view_options options = {.url = runner->options.view_url,
 		.projection = runner->options.projection,
@@ -220,32 +213,32 @@ static void control_swap_back(struct ac_projection_runner *runner, struct ac_pro
 		.instance = runner->options.instance};
 	ac_projection_runner_reap(runner);
 	if (runner->rebuild.builder != NULL) {
-		mail->err = rt_errinfo_set(&mail->info, RT_E_EXISTS, "it is being rebuilt");
-		return;
+		return rt_errinfo_set(&mail->info, RT_E_EXISTS, "it is being rebuilt");
 	}
-	mail->err = ac_projection_need_view(runner, &mail->info);
-	if (mail->err == RT_OK) {
-		mail->err = ac_projection_runner_exclude(runner, &mail->info);
+	rt_err err = ac_projection_need_view(runner, &mail->info);
+	if (err == RT_OK) {
+		err = ac_projection_runner_exclude(runner, &mail->info);
 	}
-	if (mail->err == RT_OK) {
-		mail->err = ps_view_swap_back(&options, &mail->info);
+	if (err == RT_OK) {
+		err = ps_view_swap_back(&options, &mail->info);
 	}
-	if (mail->err == RT_OK) {
+	if (err == RT_OK) {
 		runner->rebuild.swapped_back = true;
 		ac_projection_runner_include(runner);
 		ac_projection_runner_reopen(runner);
 		runner->outdated = false;
 		ac_projection_apply_forgive(&runner->apply);
 		ac_projection_runner_enter(runner, AC_PROJECTION_STARTING, "");
-	} else if (mail->err != RT_E_AGAIN) {
+	} else if (err != RT_E_AGAIN) {
 		ac_projection_runner_include(runner);
 	}
+	return err;
 }
 
 /* ---- the table of verbs ---- */
 static const struct verb {
 	const char *name;
-	void (*run)(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
 	bool answers; /* false: the status is the answer */
 } verbs[] = {{"pause", pause_it, false}, {"resume", control_resume, false},
 	{"skip", control_skip, false}, {"reset", control_reset, false},

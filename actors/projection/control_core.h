@@ -16,10 +16,11 @@ struct ac_projection_verb_mail {
 RT_NODISCARD rt_err ac_projection_need_view(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 
-void ac_projection_verb_parked(
+RT_NODISCARD rt_err ac_projection_verb_parked(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
-void ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
-void ac_projection_verb_redrive(
+RT_NODISCARD rt_err ac_projection_verb_drop(
+	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+RT_NODISCARD rt_err ac_projection_verb_redrive(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
 
 #endif

@@ -19,48 +19,44 @@ struct handover {
 	struct ac_projection_runner *builder;
 };
 
-static void rebuild_hold(struct ac_projection_runner *live, struct ac_projection_mail *mail)
+static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projection_mail *mail)
 {
 	const struct ac_projection_runner *builder = ((struct handover *)mail)->builder;
-	mail->err = ac_projection_runner_exclude(live, &mail->info);
-	if (mail->err == RT_OK && !live->outdated) {
+	RT_TRY(ac_projection_runner_exclude(live, &mail->info));
+	if (!live->outdated) {
 		/* Else the rebuild would begin again if this generation were swapped back. */
-		mail->err = ps_view_setting_put(live->view, "rebuild", "", &mail->info);
+		RT_TRY(ps_view_setting_put(live->view, "rebuild", "", &mail->info));
 	}
-	if (mail->err == RT_OK) {
-		mail->err = ps_view_offsets(live->view, builder->takeover.target, &mail->info);
-	}
-	if (mail->err == RT_OK) {
-		mail->err = ps_view_marks(live->view, builder->takeover.marks, &mail->info);
-	}
-	if (mail->err == RT_OK && !live->outdated) {
+	RT_TRY(ps_view_offsets(live->view, builder->takeover.target, &mail->info));
+	RT_TRY(ps_view_marks(live->view, builder->takeover.marks, &mail->info));
+	if (!live->outdated) {
 		ac_projection_runner_drop_page(live);
 		ac_projection_runner_enter(live, AC_PROJECTION_HELD, "");
 	}
+	return RT_OK;
 }
 
 /* The live runner goes on, on the generation that is live now. */
-static void rebuild_let_go(struct ac_projection_runner *live, struct ac_projection_mail *mail)
+static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projection_mail *mail)
 {
+	(void)mail;
 	ac_projection_runner_include(live); /* Other instances read that from the old generation. */
 	ac_projection_runner_reopen(live);
 	live->outdated = false;
 	ac_projection_runner_enter(live, AC_PROJECTION_STARTING, "");
-	mail->err = RT_OK;
+	return RT_OK;
 }
 
 /* Runs on the live runner's thread, as everything that writes settings does, so that none is lost
  * between the generations. The builder waits meanwhile. */
-static void rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_mail *mail)
+static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_mail *mail)
 {
 	struct ac_projection_runner *builder = ((struct handover *)mail)->builder;
-	mail->err = builder->takeover.gone ? ps_view_replace(builder->view, &mail->info)
-					   : ps_view_swap(builder->view, &mail->info);
-	if (mail->err == RT_OK) {
-		ps_view_close(builder->view); /* Only one runner writes a generation. */
-		builder->view = builder->apply.view = NULL;
-		rebuild_let_go(live, mail);
-	}
+	RT_TRY(builder->takeover.gone ? ps_view_replace(builder->view, &mail->info)
+				      : ps_view_swap(builder->view, &mail->info));
+	ps_view_close(builder->view); /* Only one runner writes a generation. */
+	builder->view = builder->apply.view = NULL;
+	return rebuild_let_go(live, mail);
 }
 
 static void release_live(struct ac_projection_runner *runner)

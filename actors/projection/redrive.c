@@ -66,27 +66,28 @@ static rt_err redrive_finish(
 	return err;
 }
 
-void ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	struct ac_projection_verb_mail *order = (struct ac_projection_verb_mail *)mail;
 	struct parked_list list;
-	mail->err = list_parked(runner, order, &list, &mail->info);
-	if (mail->err == RT_OK) {
-		mail->err = ps_view_begin(runner->view, &mail->info);
+	rt_err err = list_parked(runner, order, &list, &mail->info);
+	if (err == RT_OK) {
+		err = ps_view_begin(runner->view, &mail->info);
 	}
-	if (mail->err == RT_OK) {
-		for (size_t i = 0; mail->err == RT_OK && i < list.count; i++) {
-			mail->err = ps_view_unpark(runner->view, list.items[i].shard,
+	if (err == RT_OK) {
+		for (size_t i = 0; err == RT_OK && i < list.count; i++) {
+			err = ps_view_unpark(runner->view, list.items[i].shard,
 				list.items[i].offset, list.items[i].index);
 		}
-		mail->err = redrive_finish(runner, mail->err, &mail->info);
+		err = redrive_finish(runner, err, &mail->info);
 	}
-	if (mail->err == RT_OK) {
+	if (err == RT_OK) {
 		runner->apply.parked -= list.count;
 		pr_text_printf(order->order->out, "{\"dropped\":%zu}", list.count);
 		ac_projection_runner_publish(runner);
 	}
 	free(list.items);
+	return err;
 }
 
 /* Which event of the page it is, or NULL. */
@@ -163,27 +164,28 @@ static rt_err redrive_one(struct ac_projection_runner *runner, const struct park
 	return failed ? park_again(runner, item, event, info) : err;
 }
 
-void ac_projection_verb_redrive(
+rt_err ac_projection_verb_redrive(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	struct ac_projection_verb_mail *order = (struct ac_projection_verb_mail *)mail;
 	struct ac_projection_page page = {0};
 	struct parked_list list;
 	size_t applied = 0;
-	mail->err = list_parked(runner, order, &list, &mail->info);
-	for (size_t i = 0; mail->err == RT_OK && i < list.count; i++) {
+	rt_err err = list_parked(runner, order, &list, &mail->info);
+	for (size_t i = 0; err == RT_OK && i < list.count; i++) {
 		bool good = false;
-		mail->err = redrive_one(runner, &list.items[i], &page, &good, &mail->info);
+		err = redrive_one(runner, &list.items[i], &page, &good, &mail->info);
 		applied += good;
 	}
 	runner->apply.parked -= applied;
 	ac_projection_runner_publish(runner);
-	if (mail->err == RT_OK) {
+	if (err == RT_OK) {
 		pr_text_printf(order->order->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
 			list.count - applied);
 	}
 	ac_projection_page_done(&page);
 	free(list.items);
+	return err;
 }
 
 struct shown {
@@ -226,7 +228,8 @@ static bool redrive_show(void *arg, const struct ps_view_parked *parked)
 	return --shown->left > 0 && !out->failed;
 }
 
-void ac_projection_verb_parked(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+rt_err ac_projection_verb_parked(
+	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
 	const struct ac_projection_order *order = ((struct ac_projection_verb_mail *)mail)->order;
 	json_int_t limit = json_integer_value(json_object_get(order->args, "limit"));
@@ -234,11 +237,9 @@ void ac_projection_verb_parked(struct ac_projection_runner *runner, struct ac_pr
 		.out = order->out,
 		.left = limit < 1 || limit > SHOWN_MAX ? SHOWN : (uint64_t)limit,
 		.first = true};
-	mail->err = ac_projection_need_view(runner, &mail->info);
-	if (mail->err == RT_OK) {
-		pr_text_printf(
-			order->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
-		mail->err = ps_view_parked_each(runner->view, redrive_show, &shown, &mail->info);
-		pr_text_str(order->out, "]}");
-	}
+	RT_TRY(ac_projection_need_view(runner, &mail->info));
+	pr_text_printf(order->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
+	rt_err err = ps_view_parked_each(runner->view, redrive_show, &shown, &mail->info);
+	pr_text_str(order->out, "]}");
+	return err;
 }

@@ -298,7 +298,7 @@ static void serve_mail(struct ac_projection_runner *runner)
 	while (!runner->closing && (mail = next_mail(runner)) != NULL) {
 		uv_mutex_unlock(&runner->lock);
 		(void)ac_projection_runner_settle(runner);
-		mail->run(runner, mail);
+		mail->err = mail->run(runner, mail);
 		uv_mutex_lock(&runner->lock);
 		mail->done = true;
 		uv_cond_broadcast(&runner->news);

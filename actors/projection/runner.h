@@ -76,7 +76,7 @@ struct ac_projection_standing {
 
 struct ac_projection_runner;
 struct ac_projection_mail {
-	void (*run)(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
 	rt_err err;
 	struct rt_errinfo info;
 	bool begun, done;
@@ -177,7 +177,7 @@ void ac_projection_runner_stop(struct ac_projection_runner *runner);
 void ac_projection_runner_close(struct ac_projection_runner *runner); /* NULL is a no-op */
 
 /* Runs the mail on the runner's thread and waits for it. RT_E_CLOSED, RT_E_TIMEOUT: it did not run.
- * Else what it left in err and info. */
+ * Else what run returned, and left in info. */
 RT_NODISCARD rt_err ac_projection_runner_tell(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
 /* How many shards there are, which a runner learns from the feed's node when it starts. RT_E_AGAIN:
