@@ -49,8 +49,8 @@ uint32_t ac_content_of(
 	uint64_t sum = plain ? sum_of(call->payload, &plain) : 0;
 	if (!plain) {
 		size_t size = protobuf_c_message_get_packed_size(message);
-		uint8_t *packed = rt_arena_alloc(arena, size);
-		RT_ASSERT(packed != NULL); /* It is no larger than the unpacked message. */
+		/* It is no larger than the unpacked message. */
+		uint8_t *packed = RT_MUST(rt_arena_alloc(arena, size));
 		size = protobuf_c_message_pack(message, packed);
 		sum = sum_of(rt_bytes_of(packed, size), &plain);
 	}

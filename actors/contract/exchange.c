@@ -354,10 +354,13 @@ static void exchange_add_field(struct troupe_http *http, const char *field, cons
 
 /* The first invalid field stands in "field" and "message", for programs that know of one only. From
  * the second on all of them stand in the list "fields" too, the first one included. */
-static void add_invalid(struct troupe_http *http, const char *field, const char *message)
+void ac_exchange_invalid(struct troupe_http *http, const char *field, const char *message)
 {
 	struct pr_text *text = &http->text;
 	static const char head[] = "{\"error\":\"validation\",";
+	if (http->invalid == 0 && !exchange_respond(http, 400, "application/json")) {
+		return;
+	}
 	if (http->invalid++ == 0) {
 		pr_text_str(text, head);
 		exchange_add_field(http, field, message);
@@ -376,13 +379,6 @@ static void add_invalid(struct troupe_http *http, const char *field, const char 
 		pr_text_str(text, "}]");
 	}
 	pr_text_str(text, "}");
-}
-
-void ac_exchange_invalid(struct troupe_http *http, const char *field, const char *message)
-{
-	if (http->invalid > 0 || exchange_respond(http, 400, "application/json")) {
-		add_invalid(http, field, message);
-	}
 }
 
 void troupe_http_invalid(struct troupe_http *http, const char *field, const char *format, ...)

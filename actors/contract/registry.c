@@ -16,7 +16,6 @@ struct ac_type {
 	const struct troupe_aggregate *aggregate;
 	const char *from; /* who brought it, for people */
 	size_t name_size;
-	uint32_t command_count, query_count, event_count;
 };
 
 /* Types without an aggregate, one behind the other, a zero byte behind each. */
@@ -63,14 +62,7 @@ static bool type_name_is_good(const char *name)
 	if (name == NULL || name[0] < 'a' || name[0] > 'z' || strlen(name) > 32) {
 		return false;
 	}
-	for (const char *at = name; *at != '\0'; at++) {
-		bool good = (*at >= 'a' && *at <= 'z') || (*at >= '0' && *at <= '9') ||
-			    *at == '-' || *at == '_';
-		if (!good) {
-			return false;
-		}
-	}
-	return true;
+	return name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_")] == '\0';
 }
 
 static bool message_name_is_good(const char *name)
@@ -191,15 +183,6 @@ rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggrega
 	type->aggregate = aggregate;
 	type->from = registry->adding;
 	type->name_size = strlen(aggregate->name);
-	while (aggregate->commands[type->command_count].name != NULL) {
-		type->command_count++;
-	}
-	while (aggregate->queries[type->query_count].name != NULL) {
-		type->query_count++;
-	}
-	while (aggregate->events[type->event_count].name != NULL) {
-		type->event_count++;
-	}
 	return RT_OK;
 }
 
@@ -329,8 +312,7 @@ const struct ac_type *ac_registry_find(const struct ac_registry *registry, struc
 static bool is_stored(const struct stored *stored, struct rt_bytes type)
 {
 	for (size_t at = 0; at < stored->size; at += strlen(stored->names + at) + 1) {
-		if (strlen(stored->names + at) == type.size &&
-			memcmp(stored->names + at, type.data, type.size) == 0) {
+		if (rt_bytes_equal(rt_bytes_str(stored->names + at), type)) {
 			return true;
 		}
 	}
@@ -340,13 +322,10 @@ static bool is_stored(const struct stored *stored, struct rt_bytes type)
 void ac_registry_note_stored(const struct ac_registry *registry, struct rt_bytes type)
 {
 	struct stored *stored = registry->stored;
-	char *names = is_stored(stored, type)
-			      ? NULL
-			      : realloc(stored->names, stored->size + type.size + 1);
-	if (names != NULL) {
-		memcpy(names + stored->size, type.data, type.size);
-		names[stored->size + type.size] = '\0';
-		stored->names = names;
+	if (!is_stored(stored, type)) {
+		stored->names = RT_MUST(realloc(stored->names, stored->size + type.size + 1));
+		memcpy(stored->names + stored->size, type.data, type.size);
+		stored->names[stored->size + type.size] = '\0';
 		stored->size += type.size + 1;
 	}
 }
@@ -385,7 +364,7 @@ static bool registry_named(const char *name, struct rt_bytes wanted)
 
 int ac_type_command(const struct ac_type *type, struct rt_bytes name)
 {
-	for (uint32_t i = 0; i < type->command_count; i++) {
+	for (uint32_t i = 0; type->aggregate->commands[i].name != NULL; i++) {
 		if (registry_named(type->aggregate->commands[i].name, name)) {
 			return (int)i;
 		}
@@ -395,7 +374,7 @@ int ac_type_command(const struct ac_type *type, struct rt_bytes name)
 
 int ac_type_query(const struct ac_type *type, struct rt_bytes name)
 {
-	for (uint32_t i = 0; i < type->query_count; i++) {
+	for (uint32_t i = 0; type->aggregate->queries[i].name != NULL; i++) {
 		if (registry_named(type->aggregate->queries[i].name, name)) {
 			return (int)i;
 		}
@@ -405,7 +384,7 @@ int ac_type_query(const struct ac_type *type, struct rt_bytes name)
 
 int ac_type_event(const struct ac_type *type, struct rt_bytes manifest)
 {
-	for (uint32_t i = 0; i < type->event_count; i++) {
+	for (uint32_t i = 0; type->aggregate->events[i].name != NULL; i++) {
 		if (registry_named(type->aggregate->events[i].name, manifest)) {
 			return (int)i;
 		}
