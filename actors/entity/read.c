@@ -139,7 +139,8 @@ bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offs
 	return false;
 }
 
-void ac_read_clear(struct ac_read *read)
+/* Frees the page; the tail stays for the next one. */
+static void read_clear(struct ac_read *read)
 {
 	ps_load_clear(&read->load);
 	for (uint32_t i = 0; i < read->tail_read; i++) {
@@ -150,9 +151,17 @@ void ac_read_clear(struct ac_read *read)
 	read->tail_read = 0;
 }
 
+void ac_read_from(struct ac_read *read, struct ac_host *host, uint64_t from_seq)
+{
+	read_clear(read);
+	read->load.want_snapshot = false;
+	read->load.from_seq = from_seq;
+	ac_read_start(read, host);
+}
+
 void ac_read_done(struct ac_read *read)
 {
-	ac_read_clear(read);
+	read_clear(read);
 	free(read->tail);
 	free(read->tail_records);
 	read->tail = NULL;

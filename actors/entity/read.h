@@ -5,7 +5,7 @@
  * (unindexed.h).
  *
  * Threads: start and done on the worker, in between a reader thread has it.
- * Memory:  the owner's; ac_read_clear frees what a page brought.
+ * Memory:  the owner's; what a page brought stays until ac_read_from or ac_read_done.
  */
 #ifndef ACTORS_ENTITY_READ_H
 #define ACTORS_ENTITY_READ_H
@@ -34,8 +34,8 @@ void ac_read_start(struct ac_read *read, struct ac_host *host);
 /* The records of the page in order, then, when it was the last, those of the tail. */
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,
 	struct rt_bytes *out_record);
-/* Frees the page; the tail stays for the next one. */
-void ac_read_clear(struct ac_read *read);
+/* Frees the page, and starts to read the one at from_seq, without a snapshot. */
+void ac_read_from(struct ac_read *read, struct ac_host *host, uint64_t from_seq);
 void ac_read_done(struct ac_read *read);
 
 #endif

@@ -12,7 +12,6 @@
 struct recovery {
 	struct ac_read read; /* first */
 	struct ac_entity *entity;
-	bool without_snapshot; /* it was of another version or could not be restored */
 };
 
 /* NOLINTNEXTLINE(readability-function-size): a state and its position */
@@ -55,12 +54,11 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate, void *state,
 	const struct ps_snapshot *snapshot)
 {
-	if (aggregate->restore == NULL || snapshot->version != aggregate->snapshot_version ||
-		pr_guard_check(aggregate->snapshot, snapshot->state, NULL) != RT_OK) {
+	if (aggregate->restore == NULL || snapshot->version != aggregate->snapshot_version) {
 		return false;
 	}
-	ProtobufCMessage *message = protobuf_c_message_unpack(
-		aggregate->snapshot, &codec->allocator, snapshot->state.size, snapshot->state.data);
+	ProtobufCMessage *message =
+		pr_guard_unpack(aggregate->snapshot, &codec->allocator, snapshot->state);
 	bool good = message != NULL && aggregate->restore(state, message);
 	rt_arena_reset(&codec->arena);
 	return good;
@@ -93,17 +91,6 @@ static void renew_state(struct ac_entity *entity)
 	memset(entity->state, 0, entity->aggregate->state_size);
 	init_state(entity);
 	entity->seq = 0;
-}
-
-static void start_over(struct recovery *recovery)
-{
-	struct ac_entity *entity = recovery->entity;
-	renew_state(entity);
-	recovery->without_snapshot = true;
-	ac_read_clear(&recovery->read);
-	recovery->read.load.want_snapshot = false;
-	recovery->read.load.from_seq = 1;
-	ac_read_start(&recovery->read, entity->shard->host);
 }
 
 /* The store could not be read: fails the calls that wait, and frees the entity. */
@@ -160,9 +147,10 @@ static void page_read(struct ac_read *read)
 	}
 	size_t *last = ac_memory_account(&entity->memory);
 	rt_err err = RT_OK;
-	if (read->load.has_snapshot && entity->seq == 0 && !recovery->without_snapshot &&
+	if (read->load.has_snapshot && entity->seq == 0 &&
 		!recovery_restore(entity, &read->load.snapshot)) {
-		start_over(recovery);
+		renew_state(entity);
+		ac_read_from(read, host, 1);
 		ac_memory_account(last);
 		return;
 	}
@@ -185,11 +173,7 @@ static void page_read(struct ac_read *read)
 		free(recovery);
 		ac_entity_quarantine(entity, "%s", info.text);
 	} else if (read->load.more) {
-		uint64_t next = read->load.next_seq;
-		ac_read_clear(read);
-		read->load.want_snapshot = false;
-		read->load.from_seq = next;
-		ac_read_start(read, host);
+		ac_read_from(read, host, read->load.next_seq);
 	} else {
 		recovery_finish(recovery);
 	}

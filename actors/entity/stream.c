@@ -26,7 +26,7 @@ struct ac_waiter {
 	struct ac_call *call;
 	struct ac_page page;
 	uint64_t from_seq, upto_seq;
-	uint32_t limit, wait_ms;
+	uint32_t wait_ms;
 	uint64_t started_ms;
 	uint64_t term; /* of the shard when reading began */
 	uint32_t resets;
@@ -40,7 +40,6 @@ struct ac_waiter {
 	uint64_t at_time_ms; /* KIND_STATE as of a time: looks for upto_seq first; 0: it is known */
 	uint64_t first_ms;   /* time of the first event that was looked at */
 	bool looking;        /* some of its pages were looked at */
-	bool without_snapshot; /* it was tried, or is not wanted */
 };
 
 static void stream_start(struct ac_waiter *waiter);
@@ -121,23 +120,10 @@ static bool is_overtaken(struct ac_waiter *waiter)
 	return true;
 }
 
-static void fail_read(struct ac_waiter *waiter)
+static void events_read(struct ac_waiter *waiter)
 {
-	waiter->call->out.retry_after_ms = 100;
-	stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, waiter->read.load.info.text);
-}
-
-static void events_read(struct ac_read *read)
-{
-	struct ac_waiter *waiter = (struct ac_waiter *)read;
+	struct ac_read *read = &waiter->read;
 	struct ac_host *host = waiter->shard->host;
-	if (is_overtaken(waiter)) {
-		return;
-	}
-	if (read->load.err != RT_OK) {
-		fail_read(waiter);
-		return;
-	}
 	size_t cursor = 0;
 	uint64_t offset;
 	struct rt_bytes record;
@@ -153,10 +139,7 @@ static void events_read(struct ac_read *read)
 		       RT_OK;
 	}
 	if (room && read->load.more) {
-		uint64_t next = read->load.next_seq;
-		ac_read_clear(read);
-		read->load.from_seq = next;
-		ac_read_start(read, host);
+		ac_read_from(read, waiter->shard->host, read->load.next_seq);
 		return;
 	}
 	waiter->page.more = !room;
@@ -286,34 +269,23 @@ static bool use_snapshot(struct ac_waiter *waiter)
 {
 	struct ac_read *read = &waiter->read;
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
-	if (waiter->without_snapshot || !read->load.has_snapshot) {
+	if (!read->load.has_snapshot) {
 		return true;
 	}
-	waiter->without_snapshot = true;
 	if (ac_restore(
 		    &waiter->shard->host->codec, aggregate, waiter->state, &read->load.snapshot)) {
 		waiter->seq = read->load.snapshot.seq;
 		return true;
 	}
 	make_state(waiter);
-	ac_read_clear(read);
-	read->load.want_snapshot = false;
-	read->load.from_seq = 1;
-	ac_read_start(read, waiter->shard->host);
+	ac_read_from(read, waiter->shard->host, 1);
 	return false;
 }
 
-static void state_read(struct ac_read *read)
+static void state_read(struct ac_waiter *waiter)
 {
-	struct ac_waiter *waiter = (struct ac_waiter *)read;
+	struct ac_read *read = &waiter->read;
 	struct ac_host *host = waiter->shard->host;
-	if (is_overtaken(waiter)) {
-		return;
-	}
-	if (read->load.err != RT_OK) {
-		fail_read(waiter);
-		return;
-	}
 	if (!use_snapshot(waiter)) {
 		return;
 	}
@@ -330,11 +302,7 @@ static void state_read(struct ac_read *read)
 	if (err != RT_OK) {
 		stream_fail(waiter, TROUPE__CODE__CODE_QUARANTINED, info.text);
 	} else if (read->load.more && waiter->seq < waiter->upto_seq) {
-		uint64_t next = read->load.next_seq;
-		ac_read_clear(read);
-		read->load.want_snapshot = false;
-		read->load.from_seq = next;
-		ac_read_start(read, host);
+		ac_read_from(read, waiter->shard->host, read->load.next_seq);
 	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_QUERY) {
 		answer_query(waiter);
 	} else if (waiter->seq == 0 ||
@@ -370,22 +338,12 @@ static void look_for_time(struct ac_waiter *waiter)
 	}
 }
 
-static void time_read(struct ac_read *read)
+static void time_read(struct ac_waiter *waiter)
 {
-	struct ac_waiter *waiter = (struct ac_waiter *)read;
-	if (is_overtaken(waiter)) {
-		return;
-	}
-	if (read->load.err != RT_OK) {
-		fail_read(waiter);
-		return;
-	}
+	struct ac_read *read = &waiter->read;
 	look_for_time(waiter);
 	if (read->load.more) {
-		uint64_t next = read->load.next_seq;
-		ac_read_clear(read);
-		read->load.from_seq = next;
-		ac_read_start(read, waiter->shard->host);
+		ac_read_from(read, waiter->shard->host, read->load.next_seq);
 	} else if (waiter->upto_seq > 0) {
 		waiter->at_time_ms = 0;
 		stream_start(waiter);
@@ -393,6 +351,24 @@ static void time_read(struct ac_read *read)
 		not_yet(waiter);
 	} else {
 		not_found(waiter);
+	}
+}
+
+static void stream_page_read(struct ac_read *read)
+{
+	struct ac_waiter *waiter = (struct ac_waiter *)read;
+	if (is_overtaken(waiter)) {
+		return;
+	}
+	if (read->load.err != RT_OK) {
+		waiter->call->out.retry_after_ms = 100;
+		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
+	} else if (waiter->at_time_ms != 0) {
+		time_read(waiter);
+	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_EVENTS) {
+		events_read(waiter);
+	} else {
+		state_read(waiter);
 	}
 }
 
@@ -410,12 +386,12 @@ static void stream_start(struct ac_waiter *waiter)
 	ac_read_done(&waiter->read);
 	ac_read_init(&waiter->read, shard, ac_call_pid(call, at), call->hash);
 	bool events = call->in.kind == TROUPE__KIND__KIND_EVENTS;
-	waiter->read.done = events ? events_read : state_read;
+	waiter->read.done = stream_page_read;
 	waiter->read.load.from_seq = events ? waiter->from_seq : 1;
 	waiter->read.load.upto_seq = waiter->upto_seq;
-	waiter->read.load.want_snapshot = !events && !waiter->without_snapshot;
+	waiter->read.load.want_snapshot =
+		!events && ac_type_aggregate(waiter->type)->restore != NULL;
 	if (waiter->at_time_ms != 0) {
-		waiter->read.done = time_read;
 		waiter->read.at_time_ms = waiter->at_time_ms;
 		waiter->read.load.upto_seq = UINT64_MAX;
 		waiter->read.load.want_snapshot = false;
@@ -432,11 +408,9 @@ static const char *read_events_request(struct ac_waiter *waiter)
 		return "payload is not a ReadEvents";
 	}
 	waiter->from_seq = request->from_seq == 0 ? 1 : request->from_seq;
-	waiter->limit = request->limit;
 	waiter->wait_ms = request->wait_ms < WAIT_MAX_MS ? request->wait_ms : WAIT_MAX_MS;
-	waiter->upto_seq = UINT64_MAX;
+	ac_page_init(&waiter->page, waiter->call->in.json, request->limit);
 	troupe__read_events__free_unpacked(request, NULL);
-	ac_page_init(&waiter->page, waiter->call->in.json, waiter->limit);
 	waiter->page.next_seq = waiter->from_seq;
 	return NULL;
 }
@@ -467,14 +441,6 @@ static const char *read_state_request(struct ac_waiter *waiter)
 	return NULL;
 }
 
-static const char *read_query_request(struct ac_waiter *waiter)
-{
-	waiter->upto_seq = UINT64_MAX;
-	waiter->without_snapshot = ac_type_aggregate(waiter->type)->restore == NULL;
-	make_state(waiter);
-	return NULL;
-}
-
 static const char *stream_read_request(struct ac_waiter *waiter)
 {
 	switch (waiter->call->in.kind) {
@@ -483,7 +449,8 @@ static const char *stream_read_request(struct ac_waiter *waiter)
 	case TROUPE__KIND__KIND_STATE:
 		return read_state_request(waiter);
 	default:
-		return read_query_request(waiter);
+		make_state(waiter);
+		return NULL;
 	}
 }
 
@@ -493,6 +460,7 @@ void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct a
 	waiter->shard = shard;
 	waiter->type = type;
 	waiter->call = call;
+	waiter->upto_seq = UINT64_MAX;
 	waiter->started_ms = rt_clock_now_ms();
 	rt_timer_init(&waiter->timer, stream_time_is_up);
 	waiter->stale = !shard->leading;
