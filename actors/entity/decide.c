@@ -92,9 +92,8 @@ static struct rt_bytes depends_on(struct ac_host *host, const struct ac_call *ca
 	const char *wrong = pr_places_parse(call->in.depends_on, UINT32_MAX, &places);
 	RT_ASSERT(wrong == NULL);
 	size_t size = pr_places_print(&places, text);
-	const uint8_t *copy = rt_arena_copy(&host->codec.arena, text, size);
-	RT_ASSERT(copy != NULL); /* The arena holds only the command so far. */
-	return rt_bytes_of(copy, size);
+	/* The arena holds only the command so far. */
+	return rt_bytes_of(RT_MUST(rt_arena_copy(&host->codec.arena, text, size)), size);
 }
 
 /* Applies the events to the state and appends the record to the shard's log; the answer waits for

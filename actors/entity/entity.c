@@ -48,24 +48,13 @@ static void entity_take(struct ac_entity *entity, struct ac_call *call)
 	if (entity->leaving) {
 		ac_hand_back(entity->shard->host, call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the shard is no longer served here");
-		return;
-	}
-	switch (entity->status) {
-	case AC_READY:
-		if (entity->reload) {
-			wait_for_state(entity, call);
-		} else {
-			ac_entity_handle(entity, call);
-		}
-		return;
-	case AC_LOADING:
-	case AC_PAUSED:
-		wait_for_state(entity, call);
-		return;
-	case AC_QUARANTINED:
+	} else if (entity->status == AC_QUARANTINED) {
 		ac_call_fail(call, TROUPE__CODE__CODE_QUARANTINED, "%s", entity->reason);
 		ac_answer(entity->shard->host, call);
-		return;
+	} else if (entity->status == AC_READY && !entity->reload) {
+		ac_entity_handle(entity, call);
+	} else {
+		wait_for_state(entity, call);
 	}
 }
 

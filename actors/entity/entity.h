@@ -47,7 +47,6 @@ struct ac_entity {
 	uint32_t queued;  /* calls told to the actor, not yet handled */
 	uint32_t pending; /* what holds it here: answers in the shard's queue, lookups, a run */
 	uint64_t seq;     /* of the state in memory */
-	uint64_t committed; /* sequence number of the last committed event */
 	uint64_t last_offset;
 	struct ac_calls waiting; /* while loading or paused */
 	struct ac_snapshots snapshots;
@@ -57,7 +56,7 @@ struct ac_entity {
 	char pid[]; /* "type|id", NUL-terminated */
 };
 
-/* Finds or makes the entity (then it starts loading). NULL: memory is short. */
+/* Makes the entity, which starts loading. NULL: memory is short. */
 struct ac_entity *ac_entity_get(
 	struct ac_shard *shard, const struct ac_type *type, const struct ac_call *call);
 struct ac_entity *ac_entity_find(const struct ac_shard *shard, uint64_t hash, struct rt_bytes pid);

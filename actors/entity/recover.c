@@ -121,7 +121,6 @@ static void recovery_finish(struct recovery *recovery)
 	struct ac_entity *entity = recovery->entity;
 	ac_read_done(&recovery->read);
 	free(recovery);
-	entity->committed = entity->seq;
 	ac_count(&entity->shard->host->count.recoveries, 1);
 	ac_snapshot_if_due(entity); /* The next load is faster, even if no command comes. */
 	ac_entity_resume(entity);

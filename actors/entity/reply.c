@@ -12,12 +12,10 @@ ProtobufCMessage *ac_payload_read(
 {
 	struct rt_errinfo info = {0};
 	struct rt_bytes payload = call->in.payload;
-	uint8_t *heap = NULL;
+	struct rt_bytes packed = {0};
 	rt_err err;
 	if (call->in.json) {
-		struct rt_bytes packed = {0};
 		err = pr_json_parse(descriptor, payload, &packed, &info);
-		heap = (uint8_t *)(uintptr_t)packed.data;
 		payload = packed;
 	} else {
 		err = pr_guard_check(descriptor, payload, &info);
@@ -30,7 +28,7 @@ ProtobufCMessage *ac_payload_read(
 			rt_errinfo_set(&info, RT_E_PROTO, "payload is not a %s", descriptor->name);
 		}
 	}
-	free(heap);
+	rt_bytes_free(packed);
 	if (message == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	}

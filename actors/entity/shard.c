@@ -242,8 +242,8 @@ uint64_t ac_shard_append(
 static void grow_pending(struct ac_shard *shard)
 {
 	uint32_t size = shard->pending == NULL ? 64 : (shard->pending_mask + 1) * 2;
-	struct ac_pending *ring = malloc(size * sizeof(*ring));
-	RT_ASSERT(ring != NULL && (shard->pending != NULL || shard->pending_count == 0));
+	struct ac_pending *ring = RT_MUST(malloc(size * sizeof(*ring)));
+	RT_ASSERT(shard->pending != NULL || shard->pending_count == 0);
 	for (uint32_t i = 0; i < shard->pending_count; i++) {
 		ring[i] = shard->pending[(shard->pending_head + i) & shard->pending_mask];
 	}
@@ -306,7 +306,6 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 		struct ac_entity *entity = item.entity;
 		switch (item.kind) {
 		case AC_PENDING_RECORD:
-			entity->committed = item.call->out.seq;
 			if (!LIST_EMPTY(&shard->waiters)) {
 				ac_stream_wake(shard, entity);
 			}

@@ -164,7 +164,7 @@ static inline uint64_t ac_shard_proposed(const struct ac_shard *shard)
 /* Everything up to `upto` is committed: releases answers. While it leads. */
 void ac_shard_commit(struct ac_shard *shard, uint64_t upto);
 /* Before leadership goes to another node, with everything committed: takes and stores a snapshot of
- * each entity that was used lately, so that who leads next need not read their events. */
+ * each entity that was used lately, so that the next leader need not read their events. */
 void ac_shard_hand(struct ac_shard *shard);
 /* Leadership or the store was lost. Commands with a record at or below kept_upto, whose fate is
  * open, are answered UNKNOWN; those above it were surely not written (ac_shard_proposed: the open

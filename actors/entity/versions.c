@@ -42,8 +42,7 @@ static struct rt_bytes versions_key_of(uint8_t key[KEY_MAX], const struct event_
 	RT_ASSERT(name->type.size <= PS_PID_MAX && name->manifest.size <= PS_MANIFEST_MAX);
 	memcpy(key, prefix, sizeof(prefix));
 	uint8_t *at = versions_put(versions_put(key + sizeof(prefix), name->type), name->manifest);
-	at = ps_put_u16(at, name->version >> 16);
-	at = ps_put_u16(at, name->version & 0xffff);
+	at = ps_put_u32(at, name->version);
 	return rt_bytes_of(key, (size_t)(at - key));
 }
 
@@ -66,14 +65,11 @@ static struct ac_version *versions_place_of(
 	}
 }
 
-static bool versions_grow(struct ac_versions *versions)
+static void versions_grow(struct ac_versions *versions)
 {
 	uint32_t size = versions->table == NULL ? 64 : (versions->mask + 1) * 2;
 	struct ac_versions bigger = {.mask = size - 1, .count = versions->count};
-	bigger.table = calloc(size, sizeof(*bigger.table));
-	if (bigger.table == NULL) {
-		return false;
-	}
+	bigger.table = RT_MUST(calloc(size, sizeof(*bigger.table)));
 	for (uint32_t i = 0; versions->table != NULL && i <= versions->mask; i++) {
 		const struct ac_version *old = &versions->table[i];
 		if (old->key != NULL) {
@@ -83,22 +79,19 @@ static bool versions_grow(struct ac_versions *versions)
 	}
 	free(versions->table);
 	*versions = bigger;
-	return true;
 }
 
-/* Without memory to remember it, the row is written again with the next event. */
 static void versions_remember(
 	struct ac_versions *versions, struct rt_bytes key, uint64_t hash, bool readable)
 {
-	bool full = versions->table == NULL || versions->count >= versions->mask / 2;
-	if (versions->count == COUNT_MAX || (full && !versions_grow(versions))) {
+	if (versions->count == COUNT_MAX) {
 		return;
+	}
+	if (versions->table == NULL || versions->count >= versions->mask / 2) {
+		versions_grow(versions);
 	}
 	struct ac_version *place = versions_place_of(versions, key, hash);
-	uint8_t *copy = malloc(key.size);
-	if (copy == NULL) {
-		return;
-	}
+	uint8_t *copy = RT_MUST(malloc(key.size));
 	memcpy(copy, key.data, key.size);
 	*place = (struct ac_version){
 		.hash = hash, .key = copy, .size = key.size, .readable = readable};
@@ -192,7 +185,7 @@ struct check {
 	char stranger[PS_PID_MAX + 1]; /* the last type that no aggregate was found for */
 };
 
-/* Takes the part up to the next NUL off `rest`. False: there is no NUL. */
+/* Takes the part up to the next NUL off the key. False: there is no NUL. */
 static bool take_part(struct rt_bytes *key, struct rt_bytes *out)
 {
 	const uint8_t *end = memchr(key->data, 0, key->size);
@@ -206,8 +199,7 @@ static bool take_part(struct rt_bytes *key, struct rt_bytes *out)
 
 static void tell_stranger(struct check *check, struct rt_bytes type)
 {
-	if (strlen(check->stranger) == type.size &&
-		memcmp(check->stranger, type.data, type.size) == 0) {
+	if (rt_bytes_equal(rt_bytes_str(check->stranger), type)) {
 		return;
 	}
 	snprintf(check->stranger, sizeof(check->stranger), "%.*s", (int)type.size,
@@ -230,7 +222,7 @@ static bool versions_look(void *arg, struct rt_bytes key, struct rt_bytes value)
 			check->info, RT_E_CORRUPT, "the row of an event type's version is damaged");
 		return false;
 	}
-	name.version = ps_get_u16(key.data) << 16 | ps_get_u16(key.data + 2);
+	name.version = ps_get_u32(key.data);
 	if (ac_registry_find(check->registry, name.type) == NULL) {
 		ac_registry_note_stored(check->registry, name.type);
 		tell_stranger(check, name.type);
