@@ -226,10 +226,9 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 static enum ac_projection_lane wait_for_answer(struct ac_model *model)
 {
 	struct ac_projection_source *source = model->source;
-	for (enum ac_projection_lane lane = 0; lane < AC_PROJECTION_LANES; lane++) {
-		if (ac_projection_source_answered(source, lane)) {
-			return lane;
-		}
+	enum ac_projection_lane lane = ac_projection_source_ready(source);
+	if (lane != AC_PROJECTION_LANES) {
+		return lane;
 	}
 	uint64_t now = rt_clock_now_ns();
 	if (now < model->retry_ns) {
@@ -265,22 +264,15 @@ static void model_follow(struct ac_model *model)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* Asks how many shards there are, and where the feed ends now. */
-static rt_err model_learn(struct ac_model *model, uint32_t *out_count, struct rt_errinfo *info)
+/* Asks where the feed ends now. Returns how many shards there are; 0: info says what failed. */
+static uint32_t model_learn(struct ac_model *model, struct rt_errinfo *info)
 {
 	uint32_t count = model->options.shard_count;
-	if (count == 0) {
-		RT_TRY(ac_projection_source_shards(model->source, &count, info));
+	if (count == 0 && ac_projection_source_shards(model->source, &count, info) != RT_OK) {
+		return 0;
 	}
-	uint64_t *head = RT_MUST(calloc(count, sizeof(*head)));
-	rt_err err = ac_projection_source_end(model->source, count, head, info);
-	if (err != RT_OK) {
-		free(head);
-		return err;
-	}
-	model->head = head;
-	*out_count = count;
-	return RT_OK;
+	model->head = ac_projection_source_head(model->source, count, info);
+	return model->head == NULL ? 0 : count;
 }
 
 /* False: the model closes. */
@@ -289,7 +281,7 @@ static bool model_begin(struct ac_model *model)
 	struct rt_errinfo info = {0};
 	uint32_t count = 0;
 	bool closing = false;
-	while (!closing && model_learn(model, &count, &info) != RT_OK) {
+	while (!closing && (count = model_learn(model, &info)) == 0) {
 		model_trouble(model, info.text);
 		uv_mutex_lock(&model->lock);
 		closing = model->closing;

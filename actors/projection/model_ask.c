@@ -356,16 +356,14 @@ void ac_model_status(
 	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out)
 {
 	const struct ac_model_standing *standing = &model->standing;
-	struct rt_errinfo info = {0};
 	uint32_t count = ac_model_shard_count(model);
-	uint64_t *head = RT_MUST(calloc(count + 1, sizeof(*head)));
-	bool known = count > 0 && ac_projection_source_end(source, count, head, &info) == RT_OK;
+	uint64_t *head = ac_projection_source_head(source, count, NULL);
 	uv_mutex_lock(&model->lock);
-	if (known && model_ask_behind(standing, head, count) > 0) {
+	if (head != NULL && model_ask_behind(standing, head, count) > 0) {
 		/* The events may all be of other types: then a look at the feed is enough. */
-		(void)look_until(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, &info);
+		(void)look_until(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
 	}
-	(void)add_standing(model, known ? head : NULL, count, out);
+	(void)add_standing(model, head, count, out);
 	double seconds = (double)(rt_clock_now_ns() - standing->started_ns) / 1e9;
 	pr_text_printf(out,
 		",\"applied\":%" PRIu64

@@ -14,73 +14,40 @@
 struct search {
 	struct ac_projection_source *source;
 	struct ac_projection_ask ask; /* of one shard */
+	struct ac_projection_page page;
 	uint64_t *position;
 	uint32_t shard;
 	uint64_t time_ms;
 };
 
-/* Reads a page from behind the offset and hands its events to `each` until that returns false. */
-static rt_err read_behind(struct search *search, uint64_t offset, uint32_t limit,
-	bool (*each)(void *arg, const struct pr_event *event), void *arg, struct rt_errinfo *info)
+/* Reads search->page from behind the offset. */
+static rt_err read_behind(
+	struct search *search, uint64_t offset, uint32_t limit, struct rt_errinfo *info)
 {
-	struct troupe_answer answer;
-	struct pr_event event;
-	rt_err err = RT_OK;
-	int got = 0;
 	search->position[search->shard] = offset;
 	search->ask.limit = limit;
-	if (ac_projection_source_read(search->source, &search->ask, &answer) != TROUPE_OK) {
-		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
-			troupe_code_name(answer.code), answer.error);
-	} else {
-		struct rt_bytes cursor = rt_bytes_of(answer.payload, answer.payload_size);
-		while ((got = pr_page_next(&cursor, &event)) > 0 && each(arg, &event)) {
-		}
-		err = got < 0 ? rt_errinfo_set(info, RT_E_PROTO, "feed: a page cannot be read")
-			      : RT_OK;
-	}
-	troupe_answer_free(&answer);
-	return err;
-}
-
-struct place {
-	uint64_t offset, time_ms; /* offset 0: none */
-};
-
-static bool take_first(void *arg, const struct pr_event *event)
-{
-	*(struct place *)arg = (struct place){event->offset, event->time_ms};
-	return false;
-}
-
-struct scan {
-	uint64_t time_ms, upto;
-	uint64_t last, found;
-};
-
-static bool moment_look(void *arg, const struct pr_event *event)
-{
-	struct scan *scan = arg;
-	scan->last = event->offset;
-	if (event->time_ms >= scan->time_ms && event->offset <= scan->upto) {
-		scan->found = event->offset;
-	}
-	return scan->found == 0 && event->offset < scan->upto;
+	rt_err err = ac_projection_source_fetch(search->source, &search->ask, &search->page, info);
+	return err == RT_E_PROTO ? rt_errinfo_set(info, err, "feed: a page cannot be read") : err;
 }
 
 /* Looks at one event after the other. */
 static rt_err scan_all(struct search *search, uint64_t low, uint64_t high, uint64_t *out_found,
 	struct rt_errinfo *info)
 {
-	struct scan scan = {.time_ms = search->time_ms, .upto = high, .last = low};
-	rt_err err = RT_OK;
 	uint64_t from;
 	do {
-		from = scan.last;
-		err = read_behind(search, from, 0, moment_look, &scan, info);
-	} while (err == RT_OK && scan.found == 0 && scan.last < high && scan.last > from);
-	*out_found = scan.found;
-	return err;
+		from = low;
+		RT_TRY(read_behind(search, from, 0, info));
+		for (size_t i = 0; i < search->page.count && low < high; i++) {
+			const struct ac_projection_event *event = &search->page.events[i];
+			if (event->time_ms >= search->time_ms && event->offset <= high) {
+				*out_found = event->offset;
+				return RT_OK;
+			}
+			low = event->offset;
+		}
+	} while (low < high && low > from);
+	return RT_OK;
 }
 
 /* The first event in low + 1 .. high of that time or later; 0: none. Looks at
@@ -91,34 +58,34 @@ static rt_err moment_find(struct search *search, uint64_t low, uint64_t high, ui
 	struct rt_errinfo *info)
 {
 	uint64_t step = (high - low) / PROBES;
-	struct place before = {low, 0};
-	rt_err err = RT_OK;
+	uint64_t before = low, before_ms = 0; /* of the event at the end of the last part */
 	*out_found = 0;
 	if (high - low <= SCANNED) {
 		return scan_all(search, low, high, out_found, info);
 	}
-	for (uint64_t i = 1; err == RT_OK && *out_found == 0 && i <= PROBES; i++) {
+	for (uint64_t i = 1; *out_found == 0 && i <= PROBES; i++) {
 		uint64_t at = i == PROBES ? high : low + i * step;
-		struct place place = {0};
-		if (at <= before.offset) {
+		if (at <= before) {
 			continue;
 		}
-		err = read_behind(search, at - 1, 1, take_first, &place, info);
-		bool ends = place.offset == 0 || place.offset > high;
-		bool late = !ends && place.time_ms >= search->time_ms;
-		bool suspect = ends || late || place.time_ms + STEP_MS < before.time_ms;
-		if (err == RT_OK && suspect && at - 1 > before.offset) {
-			err = moment_find(search, before.offset, at - 1, out_found, info);
-		}
+		RT_TRY(read_behind(search, at - 1, 1, info));
+		uint64_t offset = search->page.count > 0 ? search->page.events[0].offset : 0;
+		uint64_t time_ms = search->page.count > 0 ? search->page.events[0].time_ms : 0;
+		bool ends = offset == 0 || offset > high;
+		bool late = !ends && time_ms >= search->time_ms;
+		bool suspect = ends || late || time_ms + STEP_MS < before_ms;
+		bool look = suspect && at - 1 > before;
+		RT_TRY(look ? moment_find(search, before, at - 1, out_found, info) : RT_OK);
 		if (*out_found == 0 && late) {
-			*out_found = place.offset;
+			*out_found = offset;
 		}
 		if (ends) {
 			break;
 		}
-		before = place;
+		before = offset;
+		before_ms = time_ms;
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err ac_projection_position_at(struct ac_projection_source *source, uint32_t shard_count,
@@ -141,6 +108,7 @@ rt_err ac_projection_position_at(struct ac_projection_source *source, uint32_t s
 		shards[i] = false;
 		search.position[i] = 0;
 	}
+	ac_projection_page_done(&search.page);
 	free(search.position);
 	free(shards);
 	return err;

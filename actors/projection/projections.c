@@ -366,13 +366,7 @@ static void projections_nudge(struct ac_projections *projections)
 void ac_projections_learn(struct ac_projections *projections)
 {
 	uint32_t count = shard_count(projections);
-	uint64_t *head = RT_MUST(calloc(count + 1, sizeof(*head)));
-	struct rt_errinfo info = {0};
-	if (count == 0 ||
-		ac_projection_source_end(projections->source, count, head, &info) != RT_OK) {
-		free(head);
-		head = NULL;
-	}
+	uint64_t *head = ac_projection_source_head(projections->source, count, NULL);
 	uv_mutex_lock(&projections->lock);
 	free(projections->head);
 	projections->head = head;

@@ -115,17 +115,7 @@ static rt_err redrive_fetch(struct ac_projection_runner *runner, const struct pa
 	shards[item->shard] = true;
 	const struct ac_projection_ask ask = {
 		.position = position, .shard_count = count, .shards = shards, .limit = 1};
-	struct troupe_answer answer;
-	rt_err err = RT_OK;
-	if (ac_projection_source_read(runner->feed.source, &ask, &answer) != TROUPE_OK) {
-		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
-			troupe_code_name(answer.code), answer.error);
-	} else {
-		uint8_t *bytes = RT_MUST(malloc(answer.payload_size + 1));
-		memcpy(bytes, answer.payload, answer.payload_size);
-		err = ac_projection_page_read(page, bytes, answer.payload_size);
-	}
-	troupe_answer_free(&answer);
+	rt_err err = ac_projection_source_fetch(runner->feed.source, &ask, page, info);
 	free(position);
 	free(shards);
 	if (err == RT_OK && find_event(page, item) == NULL) {

@@ -231,21 +231,14 @@ bool ac_projection_runner_settle(struct ac_projection_runner *runner)
 }
 
 /* ---- waiting ---- */
-
-/* With the lock. */
-static bool any_answer(const struct ac_projection_runner *runner)
-{
-	return ac_projection_source_answered(runner->feed.source, AC_PROJECTION_POLL) ||
-	       ac_projection_source_answered(runner->feed.source, AC_PROJECTION_PEEK);
-}
-
 void ac_projection_runner_wait(
 	struct ac_projection_runner *runner, uint64_t until_ns, bool for_answer)
 {
 	uv_mutex_lock(&runner->lock);
 	for (;;) {
 		uint64_t now = rt_clock_now_ns();
-		bool answered = for_answer && (runner->nudged || any_answer(runner));
+		bool ready = ac_projection_source_ready(runner->feed.source) != AC_PROJECTION_LANES;
+		bool answered = for_answer && (runner->nudged || ready);
 		if (now >= until_ns || answered || runner->closing || runner->mail.first != NULL ||
 			runner->rebuild.ended) {
 			break;

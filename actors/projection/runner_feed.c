@@ -155,11 +155,7 @@ static void tell_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
-	enum ac_projection_lane lane = AC_PROJECTION_POLL;
-	while (lane < AC_PROJECTION_LANES &&
-		!ac_projection_source_answered(runner->feed.source, lane)) {
-		lane++;
-	}
+	enum ac_projection_lane lane = ac_projection_source_ready(runner->feed.source);
 	uv_mutex_unlock(&runner->lock);
 	return lane;
 }
@@ -168,13 +164,12 @@ static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner 
 static bool runner_feed_is_near(struct ac_projection_runner *runner)
 {
 	const struct ac_projection_track *track = &runner->apply.track;
-	struct rt_errinfo info = {0};
 	uint64_t left = 0;
 	if (!runner->feed.more) {
 		return true;
 	}
 	if (ac_projection_source_end(
-		    runner->feed.source, runner->shard_count, runner->feed.head, &info) != RT_OK) {
+		    runner->feed.source, runner->shard_count, runner->feed.head, NULL) != RT_OK) {
 		return false; /* Asked again after the next page. */
 	}
 	for (uint32_t i = 0; i < track->count; i++) {

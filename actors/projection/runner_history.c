@@ -108,14 +108,9 @@ static void runner_history_ask(struct ac_projection_runner *runner)
 
 static void runner_history_hear(struct ac_projection_runner *runner)
 {
-	uint8_t *bytes = NULL;
-	size_t size = 0;
-	char error[256];
 	uv_mutex_lock(&runner->lock);
-	int code = ac_projection_source_take(
-		runner->feed.source, AC_PROJECTION_PEEK, &bytes, &size, error);
+	int code = ac_projection_source_take_code(runner->feed.source, AC_PROJECTION_PEEK);
 	uv_mutex_unlock(&runner->lock);
-	free(bytes);
 	if (code == TROUPE_GONE) {
 		ac_projection_runner_gone(runner);
 	} else {

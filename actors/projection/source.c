@@ -35,7 +35,7 @@ struct flight {
 	struct lane *lane;
 	uint64_t turn;
 	struct rt_bytes request; /* malloc'd */
-	uint32_t shard_count, timeout_ms;
+	uint32_t timeout_ms;
 };
 
 rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *bell,
@@ -66,45 +66,39 @@ void ac_projection_source_close(struct ac_projection_source *source)
 	}
 }
 
-/* A packed ReadFeed, malloc'd; size 0: no memory. */
+/* A packed ReadFeed, malloc'd. */
 static struct rt_bytes source_pack(const struct ac_projection_ask *ask)
 {
 	static char end[] = "end";
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	char *position = malloc(PR_POSITION_MAX(ask->shard_count));
-	uint32_t *shards = calloc(ask->shard_count, sizeof(*shards));
-	struct rt_bytes packed = {0};
-	if (position != NULL && shards != NULL) {
-		for (uint32_t i = 0; ask->shards != NULL && i < ask->shard_count; i++) {
-			if (ask->shards[i]) {
-				shards[request.n_shards++] = i;
-			}
-		}
-		request.shards = shards;
-		if (request.n_shards == ask->shard_count) {
-			request.n_shards = 0;
-		}
-		request.position = end;
-		if (ask->position != NULL) {
-			pr_position_print_marked(
-				ask->position, ask->marks, ask->shard_count, position);
-			request.position = position;
-		}
-		request.type = ask->type != NULL ? (char *)(uintptr_t)ask->type : request.type;
-		request.tag = ask->tag != NULL ? (char *)(uintptr_t)ask->tag : request.tag;
-		request.types = (char **)(uintptr_t)ask->types;
-		while (ask->types != NULL && ask->types[request.n_types] != NULL) {
-			request.n_types++;
-		}
-		request.limit = ask->limit;
-		request.wait_ms = ask->wait_ms;
-		request.max_bytes = ask->max_bytes;
-		request.marked = ask->marks != NULL;
-		uint8_t *bytes = malloc(troupe__read_feed__get_packed_size(&request) + 1);
-		if (bytes != NULL) {
-			packed = rt_bytes_of(bytes, troupe__read_feed__pack(&request, bytes));
+	char *position = RT_MUST(malloc(PR_POSITION_MAX(ask->shard_count)));
+	uint32_t *shards = RT_MUST(calloc(ask->shard_count, sizeof(*shards)));
+	for (uint32_t i = 0; ask->shards != NULL && i < ask->shard_count; i++) {
+		if (ask->shards[i]) {
+			shards[request.n_shards++] = i;
 		}
 	}
+	request.shards = shards;
+	if (request.n_shards == ask->shard_count) {
+		request.n_shards = 0;
+	}
+	request.position = end;
+	if (ask->position != NULL) {
+		pr_position_print_marked(ask->position, ask->marks, ask->shard_count, position);
+		request.position = position;
+	}
+	request.type = ask->type != NULL ? (char *)(uintptr_t)ask->type : request.type;
+	request.tag = ask->tag != NULL ? (char *)(uintptr_t)ask->tag : request.tag;
+	request.types = (char **)(uintptr_t)ask->types;
+	while (ask->types != NULL && ask->types[request.n_types] != NULL) {
+		request.n_types++;
+	}
+	request.limit = ask->limit;
+	request.wait_ms = ask->wait_ms;
+	request.max_bytes = ask->max_bytes;
+	request.marked = ask->marks != NULL;
+	uint8_t *bytes = RT_MUST(malloc(troupe__read_feed__get_packed_size(&request) + 1));
+	struct rt_bytes packed = rt_bytes_of(bytes, troupe__read_feed__pack(&request, bytes));
 	free(shards);
 	free(position);
 	return packed;
@@ -119,26 +113,16 @@ static struct troupe_call call_of(struct rt_bytes packed, uint32_t timeout_ms)
 		.timeout_ms = timeout_ms};
 }
 
-/* Takes the marks out of the question, for nodes that do not know them. False: it had none, or no
- * memory. */
-static bool without_marks(struct rt_bytes *packed, uint32_t shard_count)
+/* Takes the marks out of the question, for nodes that do not know them. False: it had none. */
+static bool without_marks(struct rt_bytes *packed)
 {
-	Troupe__ReadFeed *request = troupe__read_feed__unpack(NULL, packed->size, packed->data);
-	uint64_t *offsets = calloc(shard_count, sizeof(*offsets));
-	char *position = malloc(PR_POSITION_MAX(shard_count));
-	bool marked = request != NULL && offsets != NULL && position != NULL &&
-		      strncmp(request->position, "f2.", 3) == 0 &&
-		      pr_position_parse(request->position, offsets, shard_count);
+	Troupe__ReadFeed *request =
+		RT_MUST(troupe__read_feed__unpack(NULL, packed->size, packed->data));
+	bool marked = pr_position_unmark(request->position);
 	if (marked) {
-		char *before = request->position;
-		pr_position_print(offsets, shard_count, position);
-		request->position = position;
 		uint8_t *bytes = (uint8_t *)(uintptr_t)packed->data; /* shorter than it was */
 		packed->size = troupe__read_feed__pack(request, bytes);
-		request->position = before;
 	}
-	free(position);
-	free(offsets);
 	troupe__read_feed__free_unpacked(request, NULL);
 	return marked;
 }
@@ -180,8 +164,7 @@ static void source_answered(void *arg, const struct troupe_answer *answer)
 	struct flight *flight = arg;
 	struct ac_projection_source *source = flight->source;
 	struct lane *lane = flight->lane;
-	if (answer->code == TROUPE_BAD_REQUEST &&
-		without_marks(&flight->request, flight->shard_count) &&
+	if (answer->code == TROUPE_BAD_REQUEST && without_marks(&flight->request) &&
 		send_off(flight) == TROUPE_OK) {
 		return;
 	}
@@ -210,34 +193,23 @@ void ac_projection_source_drop(struct ac_projection_source *source)
 	}
 }
 
-/* Answers with a failure that no node sent. */
-static void source_refuse(struct lane *lane, int code)
-{
-	const struct troupe_answer answer = {.code = code, .error = troupe_code_name(code)};
-	source_keep(lane, &answer);
-}
-
 void ac_projection_source_ask(struct ac_projection_source *source, enum ac_projection_lane which,
 	const struct ac_projection_ask *ask)
 {
 	struct lane *lane = &source->lanes[which];
 	source_drop(lane);
 	lane->asked = true;
-	struct flight *flight = calloc(1, sizeof(*flight));
-	if (flight == NULL) {
-		source_refuse(lane, TROUPE_BUSY);
-		return;
-	}
+	struct flight *flight = RT_MUST(malloc(sizeof(*flight)));
 	*flight = (struct flight){.source = source,
 		.lane = lane,
 		.turn = lane->turn,
 		.request = source_pack(ask),
-		.shard_count = ask->shard_count,
 		.timeout_ms = ask->wait_ms + CALL_MS};
 	/* The callback does not run inside, where the lock is held. */
-	int code = flight->request.data == NULL ? TROUPE_BUSY : send_off(flight);
+	int code = send_off(flight);
 	if (code != TROUPE_OK) {
-		source_refuse(lane, code);
+		const struct troupe_answer answer = {.code = code, .error = troupe_code_name(code)};
+		source_keep(lane, &answer);
 		source_land(flight);
 	}
 }
@@ -254,34 +226,37 @@ bool ac_projection_source_answered(
 	return source->lanes[lane].answered;
 }
 
-int ac_projection_source_take(struct ac_projection_source *source, enum ac_projection_lane which,
-	uint8_t **out_bytes, size_t *out_size, char error[256])
+enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_source *source)
 {
-	struct lane *lane = &source->lanes[which];
-	RT_ASSERT(lane->answered);
-	*out_bytes = lane->bytes;
-	*out_size = lane->size;
-	snprintf(error, 256, "%s", lane->error);
-	lane->bytes = NULL;
-	lane->asked = lane->answered = false;
-	return lane->code;
+	enum ac_projection_lane lane = AC_PROJECTION_POLL;
+	while (lane < AC_PROJECTION_LANES && !source->lanes[lane].answered) {
+		lane++;
+	}
+	return lane;
+}
+
+int ac_projection_source_take_code(
+	struct ac_projection_source *source, enum ac_projection_lane lane)
+{
+	RT_ASSERT(source->lanes[lane].answered);
+	source_drop(&source->lanes[lane]);
+	return source->lanes[lane].code;
 }
 
 int ac_projection_source_take_page(struct ac_projection_source *source,
 	enum ac_projection_lane lane, uint32_t shard_count, struct ac_projection_page *page,
 	char error[320])
 {
-	uint8_t *bytes = NULL;
-	size_t size = 0;
-	char words[256];
 	uv_mutex_lock(source->lock);
-	int code = ac_projection_source_take(source, lane, &bytes, &size, words);
+	const struct lane taken = source->lanes[lane];
+	source->lanes[lane].bytes = NULL; /* They move into the page. */
+	int code = ac_projection_source_take_code(source, lane);
 	uv_mutex_unlock(source->lock);
 	if (code != TROUPE_OK) {
-		snprintf(error, 320, "%s: %s", troupe_code_name(code), words);
+		snprintf(error, 320, "%s: %s", troupe_code_name(code), taken.error);
 		return code;
 	}
-	if (ac_projection_page_read(page, bytes, size) != RT_OK ||
+	if (ac_projection_page_read(page, taken.bytes, taken.size) != RT_OK ||
 		!pr_position_parse_marked(page->position, page->upto, page->marks, shard_count)) {
 		snprintf(error, 320, "a page of the feed cannot be read, or is of another cluster");
 		return TROUPE_E_PROTOCOL;
@@ -293,15 +268,10 @@ int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_ask *ask, struct troupe_answer *out)
 {
 	struct rt_bytes packed = source_pack(ask);
-	if (packed.data == NULL) {
-		out->error = NULL;
-		troupe_answer_free(out); /* leaves an answer that may be freed again */
-		return out->code = TROUPE_BUSY;
-	}
 	const uint32_t timeout_ms = ask->wait_ms + CALL_MS;
 	struct troupe_call call = call_of(packed, timeout_ms);
 	int code = troupe_client_call(source->client, &call, out);
-	if (code == TROUPE_BAD_REQUEST && without_marks(&packed, ask->shard_count)) {
+	if (code == TROUPE_BAD_REQUEST && without_marks(&packed)) {
 		troupe_answer_free(out);
 		call = call_of(packed, timeout_ms);
 		code = troupe_client_call(source->client, &call, out);
@@ -310,30 +280,50 @@ int ac_projection_source_read(struct ac_projection_source *source,
 	return code;
 }
 
-static bool source_read_position(struct rt_bytes text, uint32_t shard_count, uint64_t *offsets)
+rt_err ac_projection_source_fetch(struct ac_projection_source *source,
+	const struct ac_projection_ask *ask, struct ac_projection_page *page,
+	struct rt_errinfo *info)
 {
-	char *token = strndup((const char *)text.data, text.size);
-	bool good = token != NULL && pr_position_parse(token, offsets, shard_count);
-	free(token);
-	return good;
+	struct troupe_answer answer;
+	uint8_t *bytes;
+	rt_err err;
+	if (ac_projection_source_read(source, ask, &answer) != TROUPE_OK) {
+		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
+			troupe_code_name(answer.code), answer.error);
+	} else if ((bytes = malloc(answer.payload_size + 1)) == NULL) {
+		err = rt_errinfo_set(info, RT_E_NOMEM, "no memory");
+	} else {
+		memcpy(bytes, answer.payload, answer.payload_size);
+		err = ac_projection_page_read(page, bytes, answer.payload_size);
+	}
+	troupe_answer_free(&answer);
+	return err;
 }
 
 rt_err ac_projection_source_end(struct ac_projection_source *source, uint32_t shard_count,
 	uint64_t *offsets, struct rt_errinfo *info)
 {
 	const struct ac_projection_ask ask = {.shard_count = shard_count, .limit = 1};
-	struct troupe_answer answer;
-	struct pr_page page;
-	rt_err err = RT_OK;
-	if (ac_projection_source_read(source, &ask, &answer) != TROUPE_OK) {
-		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
-			troupe_code_name(answer.code), answer.error);
-	} else if (!pr_page_read(rt_bytes_of(answer.payload, answer.payload_size), &page) ||
-		   !source_read_position(page.position, shard_count, offsets)) {
+	struct ac_projection_page page = {0};
+	rt_err err = ac_projection_source_fetch(source, &ask, &page, info);
+	if (err == RT_E_PROTO ||
+		(err == RT_OK && !pr_position_parse(page.position, offsets, shard_count))) {
 		err = rt_errinfo_set(info, RT_E_PROTO, "feed: the page cannot be read");
 	}
-	troupe_answer_free(&answer);
+	ac_projection_page_done(&page);
 	return err;
+}
+
+uint64_t *ac_projection_source_head(
+	struct ac_projection_source *source, uint32_t shard_count, struct rt_errinfo *info)
+{
+	uint64_t *head = RT_MUST(calloc(shard_count + 1, sizeof(*head)));
+	if (shard_count == 0 ||
+		ac_projection_source_end(source, shard_count, head, info) != RT_OK) {
+		free(head);
+		return NULL;
+	}
+	return head;
 }
 
 rt_err ac_projection_source_shards(

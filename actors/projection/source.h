@@ -8,10 +8,10 @@
  * Positions go with the marks of their histories, and come with them. A node that is older than
  * marks is asked again without them.
  *
- * Threads:  ask, drop and take with the owner's lock held, on the owner's thread; answers come on
- *           threads of the client library, which take the lock and signal the bell.
+ * Threads:  ask, drop and take_code with the owner's lock held, on the owner's thread; answers come
+ *           on threads of the client library, which take the lock and signal the bell.
  * Memory:   at most one answer of each is kept. That of a poll that was dropped is freed.
- * Blocking: open and close (waits for callbacks), end and call.
+ * Blocking: open and close (waits for callbacks), and the questions at the end of this file.
  */
 #ifndef ACTORS_PROJECTION_SOURCE_H
 #define ACTORS_PROJECTION_SOURCE_H
@@ -54,13 +54,14 @@ bool ac_projection_source_busy(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
 bool ac_projection_source_answered(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
-/* Moves the answer out: its code; bytes (malloc'd) are an EventPage when that is TROUPE_OK; error
- * holds the words else. Needs answered. */
-int ac_projection_source_take(struct ac_projection_source *source, enum ac_projection_lane lane,
-	uint8_t **out_bytes, size_t *out_size, char error[256]);
+/* The first lane that has an answer. LANES: none has. */
+enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_source *source);
+/* Throws the answer away, and returns its code. Needs answered. */
+int ac_projection_source_take_code(
+	struct ac_projection_source *source, enum ac_projection_lane lane);
 
-/* The same without the lock, for an answer that is taken as a page of the feed: fills *page, its
- * upto and marks. TROUPE_GONE: the feed does not have what was asked from. error holds the words of
+/* Without the lock; needs answered. Takes the answer as a page of the feed: fills *page, its upto
+ * and marks. TROUPE_GONE: the feed does not have what was asked from. error holds the words of
  * other codes. */
 int ac_projection_source_take_page(struct ac_projection_source *source,
 	enum ac_projection_lane lane, uint32_t shard_count, struct ac_projection_page *page,
@@ -70,9 +71,17 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
  * troupe_answer_free. */
 int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_ask *ask, struct troupe_answer *out);
+/* The same into *page. RT_E_UNAVAILABLE: the feed did not answer; RT_E_NOMEM. RT_E_PROTO: the page
+ * cannot be read, which info does not say. */
+RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *source,
+	const struct ac_projection_ask *ask, struct ac_projection_page *page,
+	struct rt_errinfo *info);
 /* What "end" means now: offsets[shard_count]. */
 RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source,
 	uint32_t shard_count, uint64_t *offsets, struct rt_errinfo *info);
+/* The same, malloc'd. NULL: the feed cannot be asked, or shard_count is 0. */
+uint64_t *ac_projection_source_head(
+	struct ac_projection_source *source, uint32_t shard_count, struct rt_errinfo *info);
 /* How many shards the cluster has. */
 RT_NODISCARD rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info);

@@ -84,11 +84,10 @@ static uint64_t next_event_ms(struct ac_projection_source *source, const struct 
 static bool status_lag(struct ac_projection_runner *runner, struct ac_projection_source *source,
 	struct view_of *view, uint64_t *out_events, uint64_t *out_ms)
 {
-	struct rt_errinfo info = {0};
-	uint64_t *head = RT_MUST(calloc(view->count + 1, sizeof(*head)));
 	/* An instance without shards is still opening the view. */
-	bool known = view->count > 0 && view->standing.instances > 0 && !view->standing.gone &&
-		     ac_projection_source_end(source, view->count, head, &info) == RT_OK;
+	bool open = view->standing.instances > 0 && !view->standing.gone;
+	uint64_t *head = open ? ac_projection_source_head(source, view->count, NULL) : NULL;
+	bool known = head != NULL;
 	uint64_t until = rt_clock_now_ns() + NUDGE_MS * RT_NS_PER_MS;
 	while (known && status_behind(view, head) > 0 &&
 		view->standing.state == AC_PROJECTION_RUNNING && rt_clock_now_ns() < until) {
@@ -140,8 +139,6 @@ static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner
 	struct ac_projection_source *source)
 {
 	struct view_of view = {0};
-	uint64_t events = 0;
-	uint64_t ms = 0;
 	uv_mutex_lock(&runner->lock);
 	struct ac_projection_runner *builder = runner->rebuild.builder;
 	char last[sizeof(runner->standing.rebuild)];
@@ -161,15 +158,12 @@ static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner
 	for (uint32_t i = 0; i < view.count; i++) {
 		sum += view.at[i];
 	}
-	uint64_t *head = RT_MUST(calloc(view.count + 1, sizeof(*head)));
-	struct rt_errinfo info = {0};
-	if (view.count > 0 && ac_projection_source_end(source, view.count, head, &info) == RT_OK) {
-		events = status_behind(&view, head);
-	}
+	uint64_t *head = ac_projection_source_head(source, view.count, NULL);
+	uint64_t events = head != NULL ? status_behind(&view, head) : 0;
 	free(head);
 	double passed_s = (double)(rt_clock_now_ns() - own->started_ns) / 1e9;
 	double per_s = passed_s > 0 ? (double)sum / passed_s : 0;
-	ms = per_s > 0 ? (uint64_t)((double)events / per_s * 1000) : 0;
+	uint64_t ms = per_s > 0 ? (uint64_t)((double)events / per_s * 1000) : 0;
 	pr_text_printf(out,
 		",\"rebuild\":{\"generation\":%" PRIu64 ",\"state\":\"%s\",\"done\":%" PRIu64
 		",\"left\":%" PRIu64 ",\"applied\":%" PRIu64
