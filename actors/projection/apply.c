@@ -173,14 +173,12 @@ static rt_err apply_commit(struct ac_projection_apply *apply)
 
 enum ac_projection_end ac_projection_apply_commit(struct ac_projection_apply *apply)
 {
-	if (!apply->open) {
-		if (!ac_projection_track_dirty(&apply->track)) {
-			return AC_PROJECTION_PAGE_DONE;
-		}
-		enum ac_projection_end end = apply_begin(apply, 0);
-		if (end != AC_PROJECTION_PAGE_DONE) {
-			return end;
-		}
+	if (!apply->open && !ac_projection_track_dirty(&apply->track)) {
+		return AC_PROJECTION_PAGE_DONE;
+	}
+	enum ac_projection_end end = apply_begin(apply, 0);
+	if (end != AC_PROJECTION_PAGE_DONE) {
+		return end;
 	}
 	uint32_t records = apply->records;
 	rt_err err = apply_commit(apply);

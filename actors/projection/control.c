@@ -207,10 +207,7 @@ static rt_err abort_build(struct ac_projection_runner *runner, struct ac_project
 static rt_err control_swap_back(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
-	const struct ps_view_options options = {.url = runner->options.view_url,
-		.projection = runner->options.projection,
-		.shard_count = runner->shard_count,
-		.instance = runner->options.instance};
+	const struct ps_view_options options = ac_projection_runner_view_options(runner);
 	ac_projection_runner_reap(runner);
 	if (runner->rebuild.builder != NULL) {
 		return rt_errinfo_set(&mail->info, RT_E_EXISTS, "it is being rebuilt");

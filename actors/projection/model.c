@@ -115,8 +115,7 @@ static void apply_page(struct ac_model *model)
 /* ---- the feed ---- */
 static void model_trouble(struct ac_model *model, const char *error)
 {
-	uint32_t next = model->backoff_ms * 2;
-	model->backoff_ms = next == 0 ? BACKOFF_MS : next > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : next;
+	model->backoff_ms = ac_projection_backoff(model->backoff_ms, BACKOFF_MS, BACKOFF_MAX_MS);
 	model->retry_ns = rt_clock_now_ns() + model->backoff_ms * RT_NS_PER_MS;
 	uv_mutex_lock(&model->lock);
 	model->standing.feed_waits = true;

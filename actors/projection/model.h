@@ -54,7 +54,7 @@ void ac_model_status(
 /* Like ac_projection_brief. */
 uint64_t ac_model_brief(
 	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out);
-/* Somebody wants to know: it looks at once how far the feed is. */
+/* Makes the model look at once how far the feed is. */
 void ac_model_nudge(struct ac_model *model);
 uint32_t ac_model_shard_count(struct ac_model *model); /* 0: not known yet */
 /* Has it been where the feed's end was when it started, or has it stopped? */

@@ -20,8 +20,8 @@ struct ac_model {
 	struct ac_projection_source *source;
 	uv_thread_t thread;
 
-	/* Whoever wants the state passes the gate and leaves it open behind: who applies waits in
-	 * it, so that questions without end do not hold the model back. Before `lock` where both
+	/* A thread holds the gate while it waits for state_lock. So new questions queue behind the
+	 * model's thread, and questions without end do not hold it back. Before `lock` where both
 	 * are taken. */
 	uv_mutex_t gate;
 	uv_rwlock_t state_lock;

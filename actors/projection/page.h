@@ -28,7 +28,7 @@ struct ac_projection_page {
 	size_t count;
 	const char *position; /* "" when it has none */
 	bool more;
-	/* Of who applies it. */
+	/* Set by the runner or model that applies the page. */
 	uint64_t *from, *upto; /* positions */
 	uint32_t *marks;       /* of upto */
 	size_t at;             /* next event */

@@ -15,9 +15,9 @@ struct one {
 
 struct ac_projections {
 	char *view_url, *feed_url, *instance;
-	struct one *all;
+	struct one all[AC_PROJECTIONS_MAX];
 	uint32_t count;
-	struct ac_model **models;
+	struct ac_model *models[AC_PROJECTIONS_MAX];
 	uint32_t model_count;
 	/* For questions on callers' threads. Lock and bell are for its polls, of which there
 	 * are none. */
@@ -133,8 +133,6 @@ rt_err ac_projections_open(const struct ac_projections_options *options,
 	projections->view_url = RT_MUST(strdup(options->view_url));
 	projections->feed_url = RT_MUST(strdup(options->feed_url));
 	projections->instance = RT_MUST(strdup(options->instance));
-	projections->all = RT_MUST(calloc(AC_PROJECTIONS_MAX, sizeof(*projections->all)));
-	projections->models = RT_MUST(calloc(AC_PROJECTIONS_MAX, sizeof(struct ac_model *)));
 	rt_err err = ac_projection_source_open(projections->feed_url, &projections->lock,
 		&projections->bell, &projections->source, info);
 	if (err == RT_OK) {
@@ -177,8 +175,6 @@ void ac_projections_close(struct ac_projections *projections)
 	uv_cond_destroy(&projections->bell);
 	uv_mutex_destroy(&projections->lock);
 	free(projections->head);
-	free(projections->models);
-	free(projections->all);
 	free(projections->instance);
 	free(projections->feed_url);
 	free(projections->view_url);

@@ -37,9 +37,6 @@ struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_ru
 
 void ac_projection_queries_close(struct ac_projection_queries *queries)
 {
-	if (queries == NULL) {
-		return;
-	}
 	RT_ASSERT(queries->free_count == queries->open_count);
 	for (uint32_t i = 0; i < queries->free_count; i++) {
 		ps_view_reader_close(queries->free[i]);
@@ -50,21 +47,6 @@ void ac_projection_queries_close(struct ac_projection_queries *queries)
 }
 
 /* ---- readers ---- */
-static rt_err open_reader(
-	struct ac_projection_queries *queries, struct ps_view_reader **out, struct rt_errinfo *info)
-{
-	const struct ac_projection_runner *runner = queries->runner;
-	uv_mutex_lock(&queries->runner->lock);
-	uint32_t shard_count = runner->standing.shard_count;
-	uv_mutex_unlock(&queries->runner->lock);
-	RT_ASSERT(shard_count > 0); /* The caller has waited for it. */
-	const struct ps_view_options options = {.url = runner->options.view_url,
-		.projection = runner->options.projection,
-		.shard_count = shard_count,
-		.instance = runner->options.instance};
-	return ps_view_reader_open(&options, out, info);
-}
-
 static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_ns,
 	struct ps_view_reader **out, struct rt_errinfo *info)
 {
@@ -86,7 +68,10 @@ static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_
 	}
 	uv_mutex_unlock(&queries->lock);
 	if (open) {
-		err = open_reader(queries, out, info);
+		const struct ps_view_options options =
+			ac_projection_runner_view_options(queries->runner);
+		RT_ASSERT(options.shard_count > 0); /* The caller has waited for it. */
+		err = ps_view_reader_open(&options, out, info);
 	}
 	if (err != RT_OK) {
 		uv_mutex_lock(&queries->lock);
@@ -161,7 +146,7 @@ static rt_err query_fail_gone(
 		AC_PROJECTION_GONE_TEXT);
 }
 
-/* Says where what is missing is. With the runner's lock. */
+/* Says where the view is in the shards that are behind. With the runner's lock. */
 static rt_err too_late(const struct ac_projection_runner *runner, const struct wait *wait,
 	rt_err err, struct rt_errinfo *info)
 {
@@ -210,7 +195,7 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 			if (err != RT_OK && err != RT_E_AGAIN) {
 				return err;
 			}
-			pause_ms = pause_ms * 2 > LOOK_MAX_MS ? LOOK_MAX_MS : pause_ms * 2;
+			pause_ms = ac_projection_backoff(pause_ms, LOOK_MS, LOOK_MAX_MS);
 			uv_mutex_lock(&runner->lock);
 		}
 	}
@@ -352,7 +337,6 @@ static void add_value(struct pr_text *out, const struct troupe_value *value)
 
 struct rows {
 	struct pr_text *out;
-	size_t start; /* of the answer in it */
 	bool first;
 };
 
@@ -421,17 +405,15 @@ static void query_see(struct ac_projection_runner *runner, struct seen *seen, ui
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* And how many events its rows lack. */
-static void query_add_position(const struct seen *seen, uint32_t count, struct pr_text *out)
+/* Ends the answer with its position, and with how many events its rows lack. */
+static void query_add_position(struct seen *seen, uint32_t count, struct pr_text *out)
 {
-	const uint64_t *seen_at = seen->offsets;
 	const uint64_t *stored = seen->offsets + count;
-	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	for (uint32_t i = 0; i < count; i++) {
-		offsets[i] = seen_at[i] > stored[i] ? seen_at[i] : stored[i];
+		seen->offsets[i] = seen->offsets[i] > stored[i] ? seen->offsets[i] : stored[i];
 	}
-	pr_position_print(offsets, count, token);
+	pr_position_print(seen->offsets, count, token);
 	pr_text_str(out, "],\"position\":");
 	pr_text_json_string(out, rt_bytes_str(token));
 	if (seen->parked > 0) {
@@ -439,7 +421,6 @@ static void query_add_position(const struct seen *seen, uint32_t count, struct p
 	}
 	pr_text_str(out, "}");
 	free(token);
-	free(offsets);
 }
 
 static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct pr_text *out,
@@ -483,7 +464,7 @@ static rt_err run_until(const struct asked *asked, struct pr_text *out, struct r
 		uv_mutex_lock(&runner->lock);
 		uv_cond_timedwait(&runner->news, &runner->lock, pause_ms * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
-		pause_ms = pause_ms * 2 > LOOK_MAX_MS ? LOOK_MAX_MS : pause_ms * 2;
+		pause_ms = ac_projection_backoff(pause_ms, LOOK_MS, LOOK_MAX_MS);
 	}
 }
 

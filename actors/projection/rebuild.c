@@ -59,7 +59,7 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 	return rebuild_let_go(live, mail);
 }
 
-static void release_live(struct ac_projection_runner *runner)
+void ac_projection_runner_build_end(struct ac_projection_runner *runner)
 {
 	struct ac_projection_mail mail = {.run = rebuild_let_go};
 	if (runner->takeover.live_held) {
@@ -69,17 +69,12 @@ static void release_live(struct ac_projection_runner *runner)
 	}
 }
 
-void ac_projection_runner_build_end(struct ac_projection_runner *runner)
-{
-	release_live(runner);
-}
-
 static void rebuild_give_up(struct ac_projection_runner *runner, const char *why)
 {
 	rt_log(RT_LOG_ERROR, "projection", "%s: rebuild ended: %s",
 		runner->options.projection->name, why);
 	ac_projection_runner_reopen(runner);
-	release_live(runner);
+	ac_projection_runner_build_end(runner);
 	ac_projection_runner_enter(runner, AC_PROJECTION_ENDED, why);
 }
 
@@ -88,12 +83,9 @@ static bool hold_live(struct ac_projection_runner *runner)
 {
 	struct handover handover = {.mail.run = rebuild_hold, .builder = runner};
 	if (runner->takeover.target == NULL) {
-		runner->takeover.target =
-			calloc(runner->shard_count, sizeof(*runner->takeover.target));
-		runner->takeover.marks =
-			calloc(runner->shard_count, sizeof(*runner->takeover.marks));
+		runner->takeover.target = RT_MUST(calloc(runner->shard_count, sizeof(uint64_t)));
+		runner->takeover.marks = RT_MUST(calloc(runner->shard_count, sizeof(uint32_t)));
 	}
-	RT_ASSERT(runner->takeover.target != NULL && runner->takeover.marks != NULL);
 	rt_err err = ac_projection_runner_tell(runner->live, &handover.mail);
 	if (err == RT_E_CLOSED) {
 		ac_projection_runner_enter(

@@ -90,10 +90,7 @@ void ac_projection_runner_enter(
 /* ---- trouble ---- */
 static uint64_t next_try_ns(uint32_t *backoff_ms)
 {
-	uint32_t next = *backoff_ms * 2;
-	*backoff_ms = next < BACKOFF_MIN_MS   ? BACKOFF_MIN_MS
-		      : next > BACKOFF_MAX_MS ? BACKOFF_MAX_MS
-					      : next;
+	*backoff_ms = ac_projection_backoff(*backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
 	return rt_clock_now_ns() + *backoff_ms * RT_NS_PER_MS;
 }
 
@@ -142,11 +139,9 @@ void ac_projection_runner_drop_page(struct ac_projection_runner *runner)
 	runner->feed.has_page = false;
 	/* A builder has more to read until a page says otherwise. */
 	runner->feed.more = runner->live != NULL;
-	if (runner->feed.source != NULL) {
-		uv_mutex_lock(&runner->lock);
-		ac_projection_source_drop(runner->feed.source);
-		uv_mutex_unlock(&runner->lock);
-	}
+	uv_mutex_lock(&runner->lock);
+	ac_projection_source_drop(runner->feed.source);
+	uv_mutex_unlock(&runner->lock);
 }
 
 void ac_projection_runner_reopen(struct ac_projection_runner *runner)
@@ -239,8 +234,8 @@ void ac_projection_runner_wait(
 		uint64_t now = rt_clock_now_ns();
 		bool ready = ac_projection_source_ready(runner->feed.source) != AC_PROJECTION_LANES;
 		bool answered = for_answer && (runner->nudged || ready);
-		if (now >= until_ns || answered || runner->closing || runner->mail.first != NULL ||
-			runner->rebuild.ended) {
+		if (now >= until_ns || answered || runner->closing ||
+			!TAILQ_EMPTY(&runner->mail.queue) || runner->rebuild.ended) {
 			break;
 		}
 		uv_cond_timedwait(&runner->bell, &runner->lock, until_ns - now);
@@ -272,15 +267,13 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner)
 /* ---- mail ---- */
 static struct ac_projection_mail *next_mail(struct ac_projection_runner *runner)
 {
-	struct ac_projection_mail *mail = runner->mail.first;
+	struct ac_projection_mail *mail = TAILQ_FIRST(&runner->mail.queue);
 	if (mail != NULL) {
-		runner->mail.first = mail->next;
-		runner->mail.end =
-			runner->mail.first == NULL ? &runner->mail.first : runner->mail.end;
+		TAILQ_REMOVE(&runner->mail.queue, mail, place);
 		mail->begun = true;
 	}
 	atomic_store_explicit(&runner->mail.attention,
-		runner->mail.first != NULL || runner->closing, memory_order_relaxed);
+		!TAILQ_EMPTY(&runner->mail.queue) || runner->closing, memory_order_relaxed);
 	return mail;
 }
 
@@ -313,18 +306,6 @@ static void return_mail(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&runner->lock);
 }
 
-static void unlink_mail(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
-{
-	struct ac_projection_mail **slot = &runner->mail.first;
-	while (*slot != mail) {
-		slot = &(*slot)->next;
-	}
-	*slot = mail->next;
-	if (runner->mail.end == &mail->next) {
-		runner->mail.end = slot;
-	}
-}
-
 rt_err ac_projection_runner_tell(
 	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
@@ -334,16 +315,14 @@ rt_err ac_projection_runner_tell(
 		uv_mutex_unlock(&runner->lock);
 		return rt_errinfo_set(&mail->info, RT_E_CLOSED, "the projection is closing");
 	}
-	mail->next = NULL;
 	mail->begun = mail->done = false;
-	*runner->mail.end = mail;
-	runner->mail.end = &mail->next;
+	TAILQ_INSERT_TAIL(&runner->mail.queue, mail, place);
 	atomic_store_explicit(&runner->mail.attention, true, memory_order_relaxed);
 	uv_cond_signal(&runner->bell);
 	while (!mail->done) {
 		uint64_t now = rt_clock_now_ns();
 		if (now >= until && !mail->begun) {
-			unlink_mail(runner, mail);
+			TAILQ_REMOVE(&runner->mail.queue, mail, place);
 			mail->err = rt_errinfo_set(&mail->info, RT_E_TIMEOUT,
 				"the projection is busy: an event or the database takes long");
 			break;
@@ -477,7 +456,7 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	runner->options = *options;
 	runner->live = live;
 	runner->shard_count = options->shard_count;
-	runner->mail.end = &runner->mail.first;
+	TAILQ_INIT(&runner->mail.queue);
 	runner->restart = true;
 	runner->standing.started_ns = rt_clock_now_ns();
 	uv_mutex_init(&runner->lock);

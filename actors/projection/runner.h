@@ -23,6 +23,7 @@
 #define ACTORS_PROJECTION_RUNNER_H
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 #include <uv.h>
 
 #include "actors/projection/apply.h"
@@ -80,12 +81,12 @@ struct ac_projection_mail {
 	rt_err err;
 	struct rt_errinfo info;
 	bool begun, done;
-	struct ac_projection_mail *next;
+	TAILQ_ENTRY(ac_projection_mail) place;
 };
 
 /* ---- guarded by the runner's lock ---- */
 struct ac_projection_mailbox {
-	struct ac_projection_mail *first, **end;
+	TAILQ_HEAD(, ac_projection_mail) queue;
 	_Atomic bool attention; /* mail or closing: looked at between records, without the lock */
 };
 
@@ -188,6 +189,13 @@ RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *run
  * feed is. */
 void ac_projection_runner_nudge(struct ac_projection_runner *runner);
 
+/* A wait that doubles each time, from least_ms up to most_ms. */
+static inline uint32_t ac_projection_backoff(uint32_t last_ms, uint32_t least_ms, uint32_t most_ms)
+{
+	uint32_t next_ms = last_ms == 0 ? least_ms : last_ms * 2;
+	return next_ms < most_ms ? next_ms : most_ms;
+}
+
 /* ---- on the runner's thread ---- */
 /* Commits the open transaction, outside of pages. False: it failed, and the runner has seen to
  * it. */
@@ -219,6 +227,8 @@ void ac_projection_runner_wait(
 	struct ac_projection_runner *runner, uint64_t until_ns, bool for_answer);
 
 /* ---- runner_view.c ---- */
+/* From other threads too, once ac_projection_runner_shards has told them the number of shards. */
+struct ps_view_options ac_projection_runner_view_options(const struct ac_projection_runner *runner);
 /* True: the view is open and the offsets are those of the database. */
 bool ac_projection_runner_prepare(struct ac_projection_runner *runner);
 /* Says in the view that this instance lives, and reads what others have set there. */
@@ -246,7 +256,7 @@ void ac_projection_runner_build_anew(struct ac_projection_runner *runner);
 /* ---- rebuild.c, of a builder ---- */
 /* Goes one step towards being the live view, when the feed has little or nothing more. */
 void ac_projection_runner_build_step(struct ac_projection_runner *runner);
-/* Its thread ends: the live runner goes on if it was held. */
+/* The build or its thread ends: the live runner goes on if it was held. */
 void ac_projection_runner_build_end(struct ac_projection_runner *runner);
 /* The last thing that its thread does: the live runner may free it. */
 void ac_projection_runner_build_over(struct ac_projection_runner *runner);

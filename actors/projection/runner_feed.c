@@ -114,10 +114,8 @@ static void look_at_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 			ac_projection_runner_database_trouble(runner, info.text);
 			return;
 		}
-		uint32_t next = runner->feed.others_wait_ms * 2;
-		runner->feed.others_wait_ms = next < HELD_LOOK_MS       ? HELD_LOOK_MS
-					      : next > HELD_LOOK_MAX_MS ? HELD_LOOK_MAX_MS
-									: next;
+		runner->feed.others_wait_ms = ac_projection_backoff(
+			runner->feed.others_wait_ms, HELD_LOOK_MS, HELD_LOOK_MAX_MS);
 		runner->feed.others_ns = now_ns + runner->feed.others_wait_ms * RT_NS_PER_MS;
 	}
 	if (ac_projection_track_release(track) > 0) {

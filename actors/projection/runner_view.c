@@ -29,22 +29,17 @@ static void runner_view_allocate(struct ac_projection_runner *runner)
 		return;
 	}
 	ac_projection_apply_init(&runner->apply, options->projection, options->registry, count);
-	runner->feed.page.from = calloc(count, sizeof(uint64_t));
-	runner->feed.page.upto = calloc(count, sizeof(uint64_t));
-	runner->feed.page.marks = calloc(count, sizeof(uint32_t));
-	runner->marks = calloc(count, sizeof(uint32_t));
-	runner->feed.asked_from[AC_PROJECTION_POLL] = calloc(count, sizeof(uint64_t));
-	runner->feed.asked_from[AC_PROJECTION_PEEK] = calloc(count, sizeof(uint64_t));
-	runner->offsets = calloc(count, sizeof(uint64_t));
-	runner->feed.head = calloc(count, sizeof(uint64_t));
-	runner->share.mine = calloc(count, sizeof(bool));
-	uint64_t *published = calloc(count, sizeof(uint64_t));
-	bool *published_mine = calloc(count, sizeof(bool));
-	RT_ASSERT(runner->feed.page.from != NULL && runner->feed.page.upto != NULL &&
-		  runner->feed.page.marks != NULL && runner->marks != NULL &&
-		  runner->feed.asked_from[0] != NULL && runner->feed.asked_from[1] != NULL &&
-		  runner->offsets != NULL && runner->feed.head != NULL &&
-		  runner->share.mine != NULL && published != NULL && published_mine != NULL);
+	runner->feed.page.from = RT_MUST(calloc(count, sizeof(uint64_t)));
+	runner->feed.page.upto = RT_MUST(calloc(count, sizeof(uint64_t)));
+	runner->feed.page.marks = RT_MUST(calloc(count, sizeof(uint32_t)));
+	runner->marks = RT_MUST(calloc(count, sizeof(uint32_t)));
+	runner->feed.asked_from[AC_PROJECTION_POLL] = RT_MUST(calloc(count, sizeof(uint64_t)));
+	runner->feed.asked_from[AC_PROJECTION_PEEK] = RT_MUST(calloc(count, sizeof(uint64_t)));
+	runner->offsets = RT_MUST(calloc(count, sizeof(uint64_t)));
+	runner->feed.head = RT_MUST(calloc(count, sizeof(uint64_t)));
+	runner->share.mine = RT_MUST(calloc(count, sizeof(bool)));
+	uint64_t *published = RT_MUST(calloc(count, sizeof(uint64_t)));
+	bool *published_mine = RT_MUST(calloc(count, sizeof(bool)));
 	uv_mutex_lock(&runner->lock);
 	runner->published.offsets = published;
 	runner->published.mine = published_mine;
@@ -71,7 +66,7 @@ bool ac_projection_runner_is_full(void *arg)
 	       now >= runner->share.renew_ns;
 }
 
-static struct ps_view_options view_options(const struct ac_projection_runner *runner)
+struct ps_view_options ac_projection_runner_view_options(const struct ac_projection_runner *runner)
 {
 	return (struct ps_view_options){.url = runner->options.view_url,
 		.projection = runner->options.projection,
@@ -166,7 +161,7 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 static bool runner_view_open(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
-	const struct ps_view_options options = view_options(runner);
+	const struct ps_view_options options = ac_projection_runner_view_options(runner);
 	enum ps_view_state state = PS_VIEW_READY;
 	rt_err err = runner->live != NULL ? ps_view_build(&options, &runner->view, &info)
 					  : ps_view_open(&options, &runner->view, &state, &info);
@@ -222,6 +217,19 @@ static bool count_parked(void *arg, const struct ps_view_parked *parked)
 	return true;
 }
 
+/* Sets when this instance renews its share next. Returns how many shards it has. */
+static uint32_t runner_view_plan_renewal(struct ac_projection_runner *runner, uint32_t instances)
+{
+	uint32_t mine = 0;
+	for (uint32_t i = 0; i < runner->shard_count; i++) {
+		mine += runner->share.mine[i];
+	}
+	bool uneven = runner->share.leaving || mine < runner->shard_count / instances;
+	runner->share.renew_ns =
+		rt_clock_now_ns() + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * RT_NS_PER_MS;
+	return mine;
+}
+
 rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	uint32_t instances = 1;
@@ -246,14 +254,8 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	runner->apply.parked = parked;
 	ac_projection_track_restart(
 		&runner->apply.track, runner->offsets, runner->marks, runner->share.mine);
-	uint32_t mine = 0;
-	for (uint32_t i = 0; i < runner->shard_count; i++) {
-		mine += runner->share.mine[i];
-	}
-	bool uneven = runner->share.leaving || mine < runner->shard_count / instances;
-	uint64_t now = rt_clock_now_ns();
-	runner->share.renew_ns = now + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * RT_NS_PER_MS;
-	runner->stored_ns = now;
+	uint32_t mine = runner_view_plan_renewal(runner, instances);
+	runner->stored_ns = rt_clock_now_ns();
 	runner->restart = false;
 	ac_projection_runner_relieved(runner, true);
 	ac_projection_runner_publish(runner);
@@ -295,13 +297,7 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner)
 		runner->restart = true;
 		return;
 	}
-	uint32_t mine = 0;
-	for (uint32_t i = 0; i < track->count; i++) {
-		mine += runner->share.mine[i];
-	}
-	bool uneven = runner->share.leaving || mine < track->count / instances;
-	runner->share.renew_ns =
-		rt_clock_now_ns() + (uneven ? SHARE_UNEVEN_MS : SHARE_EVERY_MS) * RT_NS_PER_MS;
+	(void)runner_view_plan_renewal(runner, instances);
 	uv_mutex_lock(&runner->lock);
 	runner->standing.instances = instances;
 	uv_mutex_unlock(&runner->lock);
@@ -310,14 +306,11 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner)
 static bool learn_shards(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
-	if (runner->shard_count == 0) {
-		uint32_t count = 0;
-		if (ac_projection_source_shards(runner->feed.source, &count, &info) != RT_OK) {
-			ac_projection_runner_feed_trouble(runner, info.text);
-			runner->retry_ns = runner->feed.retry_ns;
-			return false;
-		}
-		runner->shard_count = count;
+	if (runner->shard_count == 0 && ac_projection_source_shards(runner->feed.source,
+						&runner->shard_count, &info) != RT_OK) {
+		ac_projection_runner_feed_trouble(runner, info.text);
+		runner->retry_ns = runner->feed.retry_ns;
+		return false;
 	}
 	runner_view_allocate(runner);
 	return true;
