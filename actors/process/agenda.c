@@ -8,8 +8,8 @@
 
 void ac_agenda_init(struct ac_agenda *agenda, uint32_t shard_count)
 {
-	*agenda = (struct ac_agenda){.shards = calloc(shard_count, sizeof(*agenda->shards))};
-	RT_ASSERT(agenda->shards != NULL);
+	*agenda = (struct ac_agenda){0};
+	agenda->shards = RT_MUST(calloc(shard_count, sizeof(*agenda->shards)));
 	for (uint32_t i = 0; i < shard_count; i++) {
 		TAILQ_INIT(&agenda->shards[i].list);
 	}

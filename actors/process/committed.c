@@ -29,8 +29,7 @@ static bool committed_has_tag(const struct troupe_process *process, struct rt_by
 
 static const char *committed_ended(struct ac_committed *committed, struct rt_bytes text)
 {
-	const char *copy = RT_MUST(rt_arena_copy(&committed->texts, text.data, text.size));
-	return copy;
+	return RT_MUST(rt_arena_copy(&committed->texts, text.data, text.size));
 }
 
 static void committed_show(struct ac_committed *committed, const struct ps_event *stored)

@@ -18,8 +18,7 @@
 struct troupe_orders {
 	struct ac_deeds *deeds;
 	const struct ac_projection_event *event;
-	struct ac_deed *deed;    /* NULL: nothing was ordered so far */
-	struct ac_order **first; /* of this run */
+	struct ac_deed *deed; /* NULL: nothing was ordered so far */
 	const char *defect;
 };
 
@@ -121,8 +120,7 @@ static void deed_make_id(const struct ac_deeds *deeds, const struct ac_deed *dee
 {
 	uint8_t offset[8];
 	ps_put_u64(offset, deed->event.offset);
-	ps_put_u16(ps_put_u16(ps_put_u16(out, deeds->key >> 16), deeds->key & 0xffff),
-		deed->event.shard);
+	ps_put_u16(ps_put_u32(out, deeds->key), deed->event.shard);
 	memcpy(out + 6, offset + 2, 6);
 	ps_put_u16(out + 12, deed->event.index);
 	out[14] = (uint8_t)deed->count;
@@ -246,12 +244,10 @@ static const ProtobufCMessage *deed_reply_of(struct ac_deeds *deeds, const struc
 		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].reply;
 	struct rt_bytes payload = call->out.payload;
 	/* A refusal without bytes has no reply; that of an accepted command may be all zeroes. */
-	if (reply == NULL || (payload.size == 0 && call->out.code != TROUPE__CODE__CODE_OK) ||
-		pr_guard_check(reply, payload, NULL) != RT_OK) {
+	if (reply == NULL || (payload.size == 0 && call->out.code != TROUPE__CODE__CODE_OK)) {
 		return NULL;
 	}
-	return protobuf_c_message_unpack(
-		reply, &deeds->codec.allocator, payload.size, payload.data);
+	return pr_guard_unpack(reply, &deeds->codec.allocator, payload);
 }
 
 static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struct ac_order *order,

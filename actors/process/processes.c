@@ -3,36 +3,22 @@
 #include <stdlib.h>
 
 #include "actors/process/runner.h"
-#include "runtime/base/assert.h"
+#include "runtime/base/array.h"
 
 struct ac_processes {
 	struct ac_process_runner **runners;
-	uint32_t count;
+	uint32_t count, cap;
 };
-
-static uint32_t count_all(const struct ac_registry *registry)
-{
-	uint32_t count = 0;
-	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
-		const struct troupe_process *const *process =
-			ac_registry_application_at(registry, i)->processes;
-		for (; process != NULL && *process != NULL; process++) {
-			count++;
-		}
-	}
-	return count;
-}
 
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options)
 {
 	const struct ac_registry *registry = options->registry;
 	struct ac_processes *processes = RT_MUST(calloc(1, sizeof(*processes)));
-	processes->runners =
-		RT_MUST(calloc(count_all(registry) + 1, sizeof(struct ac_process_runner *)));
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_process *const *process =
 			ac_registry_application_at(registry, i)->processes;
 		for (; process != NULL && *process != NULL; process++) {
+			RT_ARRAY_GROW(processes->runners, processes->cap, processes->count + 1);
 			processes->runners[processes->count++] =
 				ac_process_runner_new(options, *process);
 		}

@@ -71,24 +71,30 @@ static void errand_answered(struct ac_call *call)
 	ac_process_post_back(((struct ac_errand *)call)->runner, call, errand_back);
 }
 
-void ac_process_submit(struct ac_process_runner *runner, struct ac_call *chain)
+/* Sends errand->call with the message as its payload; NULL: without one. */
+static void errand_send(
+	struct ac_process_runner *runner, struct ac_errand *errand, const ProtobufCMessage *message)
 {
-	runner->options.submit(runner->options.arg, chain);
+	if (message != NULL) {
+		errand->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
+		size_t size = protobuf_c_message_pack(message, errand->payload);
+		errand->call.in.payload = rt_bytes_of(errand->payload, size);
+	}
+	errand->runner = runner;
+	errand->call.done = errand_answered;
+	runner->options.submit(runner->options.arg, &errand->call);
 }
 
 /* Sends a command or query to the entity that keeps this process manager's progress. */
 static void ask_progress(struct ac_process_runner *runner, struct ac_errand *errand, uint32_t kind,
-	const char *name, size_t size)
+	const char *name, const ProtobufCMessage *message)
 {
-	errand->runner = runner;
 	errand->call.in = (struct pr_call){.kind = kind,
 		.type = rt_bytes_str(AC_PROGRESS_TYPE),
 		.id = rt_bytes_str(runner->deeds.process->name),
-		.name = rt_bytes_str(name),
-		.payload = rt_bytes_of(errand->payload, size)};
+		.name = rt_bytes_str(name)};
 	errand->call.deadline_ms = ac_process_now_ms(runner) + ASK_MS;
-	errand->call.done = errand_answered;
-	ac_process_submit(runner, &errand->call);
+	errand_send(runner, errand, message);
 }
 
 /* ---- how far it is ---- */
@@ -110,13 +116,12 @@ static uint64_t process_reached(const struct ac_place *place)
 static void process_kept(struct ac_process_runner *runner, struct ac_errand *errand)
 {
 	const struct ac_keeping *keeping = (const struct ac_keeping *)errand;
+	bool kept = errand->call.out.code == TROUPE__CODE__CODE_OK;
 	runner->keeping = false;
-	if (errand->call.out.code != TROUPE__CODE__CODE_OK) {
+	if (!kept) {
 		ac_process_moved(runner); /* Again, later. */
 	}
-	for (size_t i = 0;
-		errand->call.out.code == TROUPE__CODE__CODE_OK && i < keeping->reach.n_shards;
-		i++) {
+	for (size_t i = 0; kept && i < keeping->reach.n_shards; i++) {
 		struct ac_place *place = &runner->places[keeping->reach.shards[i]];
 		place->kept = keeping->offsets[i] > place->kept ? keeping->offsets[i] : place->kept;
 	}
@@ -144,12 +149,9 @@ static void process_keep(struct ac_process_runner *runner)
 		free(keeping);
 		return;
 	}
-	size_t size = troupe__process__reach__get_packed_size(reach);
-	keeping->errand.payload = RT_MUST(malloc(size));
-	troupe__process__reach__pack(reach, keeping->errand.payload);
 	keeping->errand.done = process_kept;
 	runner->keeping = true;
-	ask_progress(runner, &keeping->errand, TROUPE__KIND__KIND_COMMAND, "Reach", size);
+	ask_progress(runner, &keeping->errand, TROUPE__KIND__KIND_COMMAND, "Reach", &reach->base);
 }
 
 /* ---- the feed ---- */
@@ -195,11 +197,10 @@ static bool process_take_page(
 {
 	uint32_t shards = runner->options.shard_count;
 	struct rt_bytes payload = poll->errand.call.out.payload;
-	uint8_t *bytes = malloc(payload.size + 1);
-	RT_ASSERT(bytes != NULL && shards > 0);
+	uint8_t *bytes = RT_MUST(malloc(payload.size + 1));
+	RT_ASSERT(shards > 0);
 	memcpy(bytes, payload.data, payload.size);
-	uint64_t *upto = page->upto = calloc(shards, sizeof(*upto));
-	RT_ASSERT(upto != NULL);
+	uint64_t *upto = page->upto = RT_MUST(calloc(shards, sizeof(*upto)));
 	if (ac_projection_page_read(page, bytes, payload.size) != RT_OK ||
 		!pr_position_parse(page->position, upto, shards)) {
 		return false;
@@ -296,18 +297,11 @@ static void poll_feed(struct ac_process_runner *runner)
 	if (process->tag != NULL) {
 		request.tag = (char *)(uintptr_t)process->tag;
 	}
-	struct ac_errand *errand = &poll->errand;
-	size_t size = troupe__read_feed__get_packed_size(&request);
-	errand->payload = RT_MUST(malloc(size + 1));
-	troupe__read_feed__pack(&request, errand->payload);
+	poll->errand.done = process_polled;
+	poll->errand.call.in.kind = TROUPE__KIND__KIND_FEED;
+	errand_send(runner, &poll->errand, &request.base);
 	free(wanted);
 	free(position);
-	errand->runner = runner;
-	errand->done = process_polled;
-	errand->call.in = (struct pr_call){
-		.kind = TROUPE__KIND__KIND_FEED, .payload = rt_bytes_of(errand->payload, size)};
-	errand->call.done = errand_answered;
-	ac_process_submit(runner, &errand->call);
 }
 
 /* ---- what is committed now ---- */
@@ -369,9 +363,8 @@ static void process_learnt(struct ac_process_runner *runner, struct ac_errand *e
 	Troupe__Process__Progress *progress = NULL;
 	struct rt_bytes payload = call->out.payload;
 	runner->asking = false;
-	if (call->out.code == TROUPE__CODE__CODE_OK &&
-		pr_guard_check(&troupe__process__progress__descriptor, payload, NULL) == RT_OK) {
-		progress = troupe__process__progress__unpack(NULL, payload.size, payload.data);
+	if (call->out.code == TROUPE__CODE__CODE_OK) {
+		progress = pr_guard_unpack(&troupe__process__progress__descriptor, NULL, payload);
 	}
 	if (progress != NULL) {
 		learn_partings(runner, progress);
@@ -388,9 +381,6 @@ static void process_learnt(struct ac_process_runner *runner, struct ac_errand *e
 							    : 0;
 		}
 	}
-	if (progress != NULL) {
-		troupe__process__progress__free_unpacked(progress, NULL);
-	}
 	runner->ask_ms = known ? 0 : ac_process_now_ms(runner) + ASK_AGAIN_MS;
 	runner->hear_ms = ac_process_now_ms(runner) + HEAR_MS;
 	ac_process_soon(runner);
@@ -401,7 +391,7 @@ static void process_learn(struct ac_process_runner *runner)
 	struct ac_errand *errand = RT_MUST(calloc(1, sizeof(*errand)));
 	errand->done = process_learnt;
 	runner->asking = true;
-	ask_progress(runner, errand, TROUPE__KIND__KIND_QUERY, "Offsets", 0);
+	ask_progress(runner, errand, TROUPE__KIND__KIND_QUERY, "Offsets", NULL);
 }
 
 /* ---- turns ---- */
@@ -474,14 +464,11 @@ struct ac_process_runner *ac_process_runner_new(
 
 void ac_process_runner_free(struct ac_process_runner *runner)
 {
-	if (runner == NULL) {
-		return;
-	}
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
 		ac_process_go_on(runner, &runner->places[i]);
 		ac_process_drop_all(runner, &runner->places[i]);
 	}
-	free(runner->skips);
+	troupe__process__progress__free_unpacked(runner->heard, NULL);
 	for (struct ac_order *order = runner->late, *next; order != NULL; order = next) {
 		next = order->next_late;
 		ac_process_let_go(order->deed);

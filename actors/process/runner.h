@@ -36,7 +36,7 @@ struct ac_process_runner;
 
 struct ac_process_runner *ac_process_runner_new(
 	const struct ac_processes_options *options, const struct troupe_process *process);
-/* Its calls are answered. NULL is a no-op. */
+/* Its calls are answered. */
 void ac_process_runner_free(struct ac_process_runner *runner);
 /* As those of processes.h. */
 void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, uint64_t upto);

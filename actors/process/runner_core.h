@@ -66,12 +66,8 @@ struct ac_process_runner {
 	uint64_t keep_ms;
 	struct ac_committed committed;
 	uint64_t events, orders, refused;
-	struct ac_skip {
-		uint32_t shard;
-		uint64_t offset;
-	} * skips; /* as last heard */
-	size_t skip_count;
-	uint32_t halted; /* shards */
+	Troupe__Process__Progress *heard; /* last, for its skips; NULL: none yet */
+	uint32_t halted;                  /* shards */
 	uint64_t hear_ms;
 };
 
@@ -81,7 +77,6 @@ uint64_t ac_process_now_ms(const struct ac_process_runner *runner);
 void ac_process_soon(struct ac_process_runner *runner);
 void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call,
 	void (*run)(struct rt_worker *, struct rt_post *));
-void ac_process_submit(struct ac_process_runner *runner, struct ac_call *chain);
 void ac_process_moved(struct ac_process_runner *runner);
 
 /* ---- runner_orders.c ---- */
@@ -102,9 +97,8 @@ void ac_process_halt(struct ac_process_runner *runner, const struct ac_projectio
 	const struct rt_errinfo *info);
 /* The shard is not halted any more. */
 void ac_process_go_on(struct ac_process_runner *runner, struct ac_place *place);
-/* Takes the skips from the progress. A shard that has halted at one of them begins anew. */
-void ac_process_learn_skips(
-	struct ac_process_runner *runner, const Troupe__Process__Progress *progress);
+/* Moves the progress in, for its skips. A shard that has halted at one of them begins anew. */
+void ac_process_learn_skips(struct ac_process_runner *runner, Troupe__Process__Progress *progress);
 
 /* ---- runner_status.c ---- */
 void ac_process_describe(const struct ac_order *order, char *out, size_t size);

@@ -10,9 +10,9 @@
 bool ac_process_is_skipped(struct ac_process_runner *runner,
 	const struct ac_projection_event *event, const struct rt_errinfo *info)
 {
-	for (size_t i = 0; i < runner->skip_count; i++) {
-		if (runner->skips[i].shard == event->shard &&
-			runner->skips[i].offset == event->offset) {
+	for (size_t i = 0; runner->heard != NULL && i < runner->heard->n_skipped; i++) {
+		const Troupe__Process__Skipped *skip = runner->heard->skipped[i];
+		if (skip->shard == event->shard && skip->offset == event->offset) {
 			rt_log(RT_LOG_WARN, "process", "%s skips %" PRIu32 ":%" PRIu64 ": %s",
 				runner->deeds.process->name, event->shard, event->offset,
 				info->text);
@@ -50,15 +50,12 @@ void ac_process_go_on(struct ac_process_runner *runner, struct ac_place *place)
 	}
 }
 
-void ac_process_learn_skips(
-	struct ac_process_runner *runner, const Troupe__Process__Progress *progress)
+void ac_process_learn_skips(struct ac_process_runner *runner, Troupe__Process__Progress *progress)
 {
-	free(runner->skips);
-	runner->skip_count = progress->n_skipped;
-	runner->skips = RT_MUST(calloc(runner->skip_count + 1, sizeof(*runner->skips)));
-	for (size_t i = 0; i < runner->skip_count; i++) {
+	troupe__process__progress__free_unpacked(runner->heard, NULL);
+	runner->heard = progress;
+	for (size_t i = 0; i < progress->n_skipped; i++) {
 		const Troupe__Process__Skipped *skip = progress->skipped[i];
-		runner->skips[i] = (struct ac_skip){skip->shard, skip->offset};
 		if (skip->shard < runner->options.shard_count &&
 			runner->places[skip->shard].standing == AC_PLACE_HALTED &&
 			runner->places[skip->shard].halted == skip->offset) {

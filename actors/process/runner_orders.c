@@ -151,7 +151,7 @@ void ac_process_send_out(struct ac_process_runner *runner)
 		ac_calls_add(&due, call);
 	}
 	if (due.count > 0) {
-		ac_process_submit(runner, due.first);
+		runner->options.submit(runner->options.arg, due.first);
 	}
 }
 
