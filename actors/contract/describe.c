@@ -1,11 +1,7 @@
-#include <stdlib.h>
-#include <string.h>
-
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
-#include "runtime/base/assert.h"
 
 static const char *field_type(const ProtobufCFieldDescriptor *field)
 {

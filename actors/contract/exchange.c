@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
 #define TEXT_MAX 512u

@@ -7,7 +7,6 @@
 
 #include "actors/contract/progress.h"
 #include "persistence/view/view.h"
-#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
 #define NAME_MAX_BYTES 64u

@@ -1,6 +1,4 @@
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "actors/contract/content.h"
 #include "actors/entity/entity.h"
@@ -10,7 +8,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/crash.h"
 #include "runtime/base/hash.h"
-#include "runtime/base/log.h"
 
 _Static_assert(PS_DEPENDS_MAX >= PR_PLACES_BYTES, "a record holds what a call may name");
 _Static_assert(PS_EVENTS_MAX >= AC_EMIT_MAX, "a record holds what a decide may emit");

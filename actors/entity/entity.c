@@ -1,6 +1,5 @@
 #include "actors/entity/entity.h"
 
-#include <malloc.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

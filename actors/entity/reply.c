@@ -1,7 +1,5 @@
 #include "actors/entity/reply.h"
 
-#include <stdlib.h>
-
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/crash.h"

@@ -1,14 +1,12 @@
 #include "actors/entity/shard.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "actors/entity/entity.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
-#include "runtime/base/log.h"
 
 #define TRIM_TRIES 64u
 

@@ -7,7 +7,6 @@
 
 #include "actors/contract/content.h"
 #include "actors/contract/progress.h"
-#include "actors/entity/entity.h"
 #include "persistence/key.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"

@@ -1,6 +1,4 @@
 /* Sees to events, one after the other within an entity, and sends what they order. */
-#include <stdlib.h>
-
 #include "actors/process/runner_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "actors/projection/control.h"
-#include "proto/event_page.h"
 #include "runtime/base/assert.h"
 
 #define PROBES     32u

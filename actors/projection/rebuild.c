@@ -6,7 +6,6 @@
  * Whatever fails before the swap leaves the live view as it was. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "actors/projection/runner.h"
 #include "runtime/base/assert.h"

@@ -1,7 +1,6 @@
 /* The events of a projection that are parked: shown, dropped, or tried again. */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "actors/entity/page.h"
 #include "actors/projection/control_core.h"

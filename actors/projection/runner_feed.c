@@ -1,6 +1,5 @@
 /* A runner and its feed: asking, applying pages, shards that wait for causes. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "actors/projection/runner.h"

@@ -1,11 +1,9 @@
 /* Whether the view of a runner is of the store's history. A store that was put back from a copy,
  * recovered or made anew has other events at the same offsets than the one that the view was filled
  * from. The feed tells by the marks of positions, and then the view is built anew. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "actors/projection/runner.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 

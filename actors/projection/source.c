@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/event_page.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
