@@ -107,7 +107,8 @@ void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 		}
 	}
 	if (out->event_count == AC_EMIT_MAX) {
-		out_set_defect(out, "more than 1000 events of one command", out->aggregate->name);
+		out_set_defect(out, "more than 1000 events of one command",
+			out->only != NULL ? out->only->name : out->aggregate->name);
 		return;
 	}
 	RT_ARRAY_GROW(out->events, out->event_cap, out->event_count + 1);

@@ -7,6 +7,7 @@
 #include "actors/apps/account/account.h"
 #include "actors/apps/calculator/calculator.h"
 #include "actors/contract/call.h"
+#include "actors/contract/codec.h"
 #include "actors/contract/registry.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
@@ -97,6 +98,38 @@ static void upcasters_must_lead_to_the_current_version(void **state)
 	assert_err(add(&aggregate), RT_OK);
 }
 
+static void step_too_often(const ProtobufCMessage *old, struct troupe_out *out)
+{
+	for (uint32_t i = 0; i <= AC_EMIT_MAX; i++) {
+		troupe_emit(out, old);
+	}
+}
+
+static void an_upcaster_that_emits_too_many_events_has_a_defect(void **state)
+{
+	(void)state;
+	struct troupe_event_type events[] = {account_aggregate.events[0], {0}};
+	struct troupe_upcast upcasts[] = {{1, events[0].message, step_too_often}, {0}};
+	struct troupe_aggregate aggregate = account_aggregate;
+	events[0].version = 2;
+	events[0].upcasts = upcasts;
+	aggregate.events = events;
+	struct ac_registry *registry = ac_registry_new();
+	assert_err(ac_registry_add(registry, &aggregate, NULL), RT_OK);
+	/* A field that the message does not know: any message may have one. */
+	const struct ps_event stored = {.manifest = rt_bytes_str(events[0].name),
+		.version = 1,
+		.payload = rt_bytes_str("\x78\x01")};
+	struct troupe_event event;
+	struct ac_codec codec;
+	ac_codec_init(&codec, registry);
+	assert_err(ac_codec_read(&codec, ac_registry_at(registry, 0), &stored, &event, &info),
+		RT_E_INVAL);
+	assert_non_null(strstr(info.text, "upcaster from version 1: more than 1000 events"));
+	ac_codec_done(&codec);
+	ac_registry_free(registry);
+}
+
 static void refuses_files_that_are_no_modules(void **state)
 {
 	(void)state;
@@ -149,6 +182,7 @@ int main(void)
 		cmocka_unit_test(finds_types_and_messages_by_name),
 		cmocka_unit_test(refuses_tables_that_cannot_work),
 		cmocka_unit_test(upcasters_must_lead_to_the_current_version),
+		cmocka_unit_test(an_upcaster_that_emits_too_many_events_has_a_defect),
 		cmocka_unit_test(refuses_files_that_are_no_modules),
 		cmocka_unit_test(describes_types_with_their_fields),
 	};
