@@ -541,14 +541,3 @@ bool sh_transport_up(const struct sh_transport *transport, uint64_t node)
 	const struct sh_remote *remote = transport_find(transport, node);
 	return remote != NULL && atomic_load(&remote->up);
 }
-
-void sh_transport_stats(const struct sh_transport *transport, struct sh_transport_stats *out)
-{
-	*out = (struct sh_transport_stats){.frames_out = atomic_load(&transport->frames_out),
-		.bytes_out = atomic_load(&transport->bytes_out),
-		.frames_in = atomic_load(&transport->frames_in),
-		.bytes_in = atomic_load(&transport->bytes_in),
-		.dropped = atomic_load(&transport->dropped),
-		.connects = atomic_load(&transport->connects),
-		.refused = atomic_load(&transport->refused)};
-}

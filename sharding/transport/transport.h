@@ -101,13 +101,4 @@ RT_NODISCARD rt_err sh_transport_send(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
 
-struct sh_transport_stats {
-	uint64_t frames_out, bytes_out; /* taken by send */
-	uint64_t frames_in, bytes_in;
-	uint64_t dropped;  /* frames of frames_out that were still queued when a connection broke */
-	uint64_t connects; /* lanes that we dialled and that stood */
-	uint64_t refused;  /* handshakes, on either side */
-};
-void sh_transport_stats(const struct sh_transport *transport, struct sh_transport_stats *out);
-
 #endif

@@ -46,9 +46,6 @@ static void inlet_deliver(struct sh_box *box)
 	struct sh_transport *transport = inlet->transport;
 	atomic_fetch_add(&inlet->references, 1);
 	atomic_fetch_add(&inlet->unreleased, box->size);
-	atomic_fetch_add_explicit(&transport->frames_in, 1, memory_order_relaxed);
-	atomic_fetch_add_explicit(
-		&transport->bytes_in, box->frame.bytes.size, memory_order_relaxed);
 	transport->options.port->receive(transport->options.arg, &box->frame);
 }
 
@@ -367,7 +364,6 @@ static void inlet_refuse(struct sh_inlet *inlet, const char *why)
 	struct sh_transport *transport = inlet->transport;
 	struct sh_handshake words = {
 		.kind = SH_REFUSAL, .version_min = SH_VERSION_MIN, .version_max = SH_VERSION_MAX};
-	atomic_fetch_add(&transport->refused, 1);
 	sh_transport_log(transport, inlet->hello->who.node, SH_NOTE_MS, "refused %s: %s",
 		inlet->address, why);
 	(void)snprintf(words.text, sizeof(words.text), "%s", why);

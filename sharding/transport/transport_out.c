@@ -31,7 +31,6 @@ static void chunk_put(struct sh_chunk *chunk, struct rt_bytes frame)
 	RT_ASSERT(SH_LENGTH + frame.size <= chunk->room - chunk->used);
 	memcpy(rt_put_le(at, frame.size, SH_LENGTH), frame.data, frame.size);
 	chunk->used += SH_LENGTH + frame.size;
-	chunk->frames++;
 }
 
 static void queue_link(struct sh_outlet *outlet, struct sh_chunk *chunk)
@@ -196,7 +195,6 @@ static void outlet_launch(struct sh_outlet *outlet)
 
 rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame)
 {
-	struct sh_transport *transport = outlet->remote->transport;
 	struct sh_chunk *own = NULL;
 	if (SH_LENGTH + frame.size > CHUNK_BYTES) {
 		own = chunk_new(SH_LENGTH + frame.size);
@@ -218,11 +216,8 @@ rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame)
 	}
 	if (err != RT_OK) {
 		free(own);
-		return err;
 	}
-	atomic_fetch_add_explicit(&transport->frames_out, 1, memory_order_relaxed);
-	atomic_fetch_add_explicit(&transport->bytes_out, frame.size, memory_order_relaxed);
-	return RT_OK;
+	return err;
 }
 
 /* ---- a try ---- */
@@ -230,14 +225,6 @@ rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame)
 /* Frees what was not sent. No thread sends any more. */
 static void queue_drop(struct sh_outlet *outlet)
 {
-	uint64_t frames = 0;
-	for (struct sh_chunk *at = outlet->flight; at != NULL; at = at->next) {
-		frames += at->frames;
-	}
-	for (struct sh_chunk *at = outlet->queue; at != NULL; at = at->next) {
-		frames += at->frames;
-	}
-	atomic_fetch_add(&outlet->remote->transport->dropped, frames);
 	chunks_free(outlet->flight);
 	chunks_free(outlet->queue);
 	outlet->flight = NULL;
@@ -320,7 +307,6 @@ static void fall_refused(struct sh_outlet *outlet, bool theirs, const char *why,
 {
 	struct sh_remote *remote = outlet->remote;
 	struct sh_transport *transport = remote->transport;
-	atomic_fetch_add(&transport->refused, 1);
 	sh_transport_log(transport, remote->node, SH_NOTE_MS, "%s %s: %s",
 		theirs ? "was refused by" : "refused", remote->dialled, why);
 	if (theirs) {
@@ -419,7 +405,6 @@ static void outlet_stand(struct sh_outlet *outlet, const struct sh_identity *who
 	RT_ASSERT(!outlet->standing && outlet->queue == NULL && !outlet->sending);
 	outlet->standing = true;
 	uv_mutex_unlock(&outlet->lock);
-	atomic_fetch_add(&remote->transport->connects, 1);
 	sh_remote_update(remote, NULL);
 }
 

@@ -45,7 +45,6 @@ struct sh_watch {
 struct sh_chunk {
 	struct sh_chunk *next;
 	size_t room, used;
-	uint32_t frames;
 	uint8_t data[];
 };
 
@@ -155,8 +154,6 @@ struct sh_transport {
 	_Atomic uint32_t count;
 	struct sh_remote *remotes[SH_REMOTES_MAX];
 	_Atomic(struct sh_remote *) slots[SH_SLOTS]; /* by hash; never taken out */
-
-	_Atomic uint64_t frames_out, bytes_out, frames_in, bytes_in, dropped, connects, refused;
 };
 
 /* ---- transport.c ---- */

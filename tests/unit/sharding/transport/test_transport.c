@@ -60,22 +60,22 @@ static void delivers_frames_in_order_on_every_lane(void **state)
 	pair_open();
 	bed_connect(&one, &two);
 	wait_for_bulk();
+	static const size_t spread[SH_LANES] = {300, 3000, 9000};
+	uint64_t frames[SH_LANES] = {[SH_LANE_BULK] = 1}; /* of wait_for_bulk */
+	uint64_t bytes[SH_LANES] = {[SH_LANE_BULK] = 8};
 	for (uint64_t i = 0; i < 5000; i++) {
-		assert_err(bed_send(&one, 2, SH_LANE_RAFT, i, 8 + i % 300), RT_OK);
-		assert_err(bed_send(&one, 2, SH_LANE_CALL, i, 8 + i % 3000), RT_OK);
-		assert_err(bed_send(&one, 2, SH_LANE_BULK, i + 1, 8 + i % 9000), RT_OK);
+		for (enum sh_lane lane = 0; lane < SH_LANES; lane++) {
+			size_t size = 8 + i % spread[lane];
+			assert_err(bed_send(&one, 2, lane, frames[lane]++, size), RT_OK);
+			bytes[lane] += size;
+		}
 	}
-	for (uint32_t lane = 0; lane < SH_LANES; lane++) {
-		bed_wait_frames(&two, 1, (enum sh_lane)lane, 5000 + (lane == SH_LANE_BULK));
+	for (enum sh_lane lane = 0; lane < SH_LANES; lane++) {
+		bed_wait_frames(&two, 1, lane, frames[lane]);
+		assert_int_equal(bed_frames(&two, 1, lane), frames[lane]);
+		assert_int_equal(two.bytes[1][lane], bytes[lane]);
 	}
 	assert_false(two.disordered);
-	struct sh_transport_stats sent, received;
-	sh_transport_stats(one.transport, &sent);
-	sh_transport_stats(two.transport, &received);
-	assert_int_equal(sent.frames_out, 15001);
-	assert_int_equal(received.frames_in, 15001);
-	assert_int_equal(sent.bytes_out, received.bytes_in);
-	assert_int_equal(sent.dropped, 0);
 	pair_done();
 }
 
