@@ -217,13 +217,10 @@ rt_err sh_handshake_decode(struct rt_bytes whole, struct sh_handshake *out)
 	}
 	out->version_min = (uint32_t)parts.number[F_VERSION_MIN];
 	out->version_max = (uint32_t)parts.number[F_VERSION_MAX];
-	switch (out->kind) {
-	case SH_HELLO:
+	if (out->kind == SH_HELLO) {
 		return hello_of(&parts, out);
-	case SH_WELCOME:
-		return who_of(&parts, out) ? RT_OK : RT_E_PROTO;
-	case SH_REFUSAL:
-		break;
 	}
-	return refusal_of(parts.text[F_TEXT], out) ? RT_OK : RT_E_PROTO;
+	bool good =
+		out->kind == SH_WELCOME ? who_of(&parts, out) : refusal_of(parts.text[F_TEXT], out);
+	return good ? RT_OK : RT_E_PROTO;
 }

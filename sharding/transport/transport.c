@@ -126,30 +126,12 @@ static struct sh_remote *transport_find(const struct sh_transport *transport, ui
 	}
 }
 
-static void remote_free(struct sh_remote *remote, uint32_t outlets)
+static void remote_free(struct sh_remote *remote)
 {
-	for (uint32_t i = 0; i < outlets; i++) {
+	for (uint32_t i = 0; i < SH_LANES; i++) {
 		sh_outlet_done(&remote->outlet[i]);
 	}
-	free(remote->url);
 	free(remote);
-}
-
-static struct sh_remote *transport_remote_new(struct sh_transport *transport, uint64_t node)
-{
-	struct sh_remote *remote = calloc(1, sizeof(*remote));
-	if (remote == NULL) {
-		return NULL;
-	}
-	remote->transport = transport;
-	remote->node = node;
-	for (uint32_t i = 0; i < SH_LANES; i++) {
-		if (sh_outlet_init(&remote->outlet[i], remote, (enum sh_lane)i) != RT_OK) {
-			remote_free(remote, i);
-			return NULL;
-		}
-	}
-	return remote;
 }
 
 /* Under the lock. */
@@ -160,9 +142,14 @@ static struct sh_remote *find_or_make(struct sh_transport *transport, uint64_t n
 	if (remote != NULL || count == SH_REMOTES_MAX) {
 		return remote;
 	}
-	remote = transport_remote_new(transport, node);
+	remote = calloc(1, sizeof(*remote));
 	if (remote == NULL) {
 		return NULL;
+	}
+	remote->transport = transport;
+	remote->node = node;
+	for (uint32_t i = 0; i < SH_LANES; i++) {
+		sh_outlet_init(&remote->outlet[i], remote, (enum sh_lane)i);
 	}
 	uint32_t at = transport_slot_of(node);
 	while (atomic_load(&transport->slots[at]) != NULL) {
@@ -213,10 +200,10 @@ static void transport_redirect(struct sh_remote *remote)
 {
 	struct sh_transport *transport = remote->transport;
 	uv_mutex_lock(&transport->lock);
-	bool changed = remote->url_seen != remote->url_change;
+	bool changed = remote->url_changed;
 	char url[SH_URL_MAX + 1];
-	(void)snprintf(url, sizeof(url), "%s", remote->url == NULL ? "" : remote->url);
-	remote->url_seen = remote->url_change;
+	memcpy(url, remote->url, sizeof(url));
+	remote->url_changed = false;
 	uv_mutex_unlock(&transport->lock);
 	if (!changed) {
 		return;
@@ -414,7 +401,7 @@ static rt_err take_options(struct sh_transport *transport,
 static void transport_dismantle(struct sh_transport *transport)
 {
 	for (uint32_t i = 0; i < atomic_load(&transport->count); i++) {
-		remote_free(transport->remotes[i], SH_LANES);
+		remote_free(transport->remotes[i]);
 	}
 	if (transport->listener.fd >= 0) {
 		sh_watch_close(&transport->listener);
@@ -451,10 +438,7 @@ rt_err sh_transport_open(const struct sh_transport_options *options, struct sh_t
 		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no memory");
 	}
 	transport->inlets_tail = &transport->inlets;
-	if (uv_mutex_init(&transport->lock) != 0) {
-		free(transport);
-		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no mutex");
-	}
+	uv_mutex_init(&transport->lock);
 	transport->epoll = -1;
 	transport->listener = (struct sh_watch){.ready = on_accept, .fd = -1};
 	transport->waker = (struct sh_watch){.ready = on_woken, .fd = -1};
@@ -485,42 +469,26 @@ const char *sh_transport_url(const struct sh_transport *transport)
 	return transport->url;
 }
 
-/* Under the lock. Takes url. */
-static rt_err set_url(struct sh_transport *transport, uint64_t node, char *url)
-{
-	struct sh_remote *remote =
-		url == NULL ? transport_find(transport, node) : find_or_make(transport, node);
-	if (remote == NULL) {
-		free(url);
-		return url == NULL ? RT_OK : RT_E_NOMEM;
-	}
-	bool same = url == NULL ? remote->url == NULL
-				: remote->url != NULL && strcmp(url, remote->url) == 0;
-	if (same) {
-		free(url);
-		return RT_OK;
-	}
-	free(remote->url);
-	remote->url = url;
-	remote->url_change++;
-	sh_transport_wake(transport);
-	return RT_OK;
-}
-
 rt_err sh_transport_peer(struct sh_transport *transport, uint64_t node, const char *url)
 {
-	char *copy = NULL;
 	if (node == 0 || node == transport->options.self.node ||
 		(url != NULL && (url[0] == '\0' || strlen(url) > SH_URL_MAX))) {
 		return RT_E_INVAL;
 	}
-	if (url != NULL && (copy = strdup(url)) == NULL) {
-		return RT_E_NOMEM;
+	struct sh_remote *remote = url == NULL ? transport_find(transport, node)
+					       : sh_transport_remote(transport, node);
+	if (remote == NULL) {
+		return url == NULL ? RT_OK : RT_E_NOMEM;
 	}
+	const char *wanted = url == NULL ? "" : url;
 	uv_mutex_lock(&transport->lock);
-	rt_err err = set_url(transport, node, copy);
+	if (strcmp(remote->url, wanted) != 0) {
+		(void)snprintf(remote->url, sizeof(remote->url), "%s", wanted);
+		remote->url_changed = true;
+		sh_transport_wake(transport);
+	}
 	uv_mutex_unlock(&transport->lock);
-	return err;
+	return RT_OK;
 }
 
 rt_err sh_transport_send(

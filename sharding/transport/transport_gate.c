@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -7,6 +8,8 @@
 #include "runtime/base/assert.h"
 #include "sharding/transport/socket.h"
 #include "sharding/transport/transport_parts.h"
+
+#define REASON_BYTES 512u
 
 rt_err sh_gate_recv(
 	int fd, uint8_t *buffer, size_t *have, struct sh_handshake *out, const char **why)
@@ -37,11 +40,17 @@ static const char *gate_place_of(const struct sh_identity *who)
 	return who->peer != NULL && who->peer[0] != '\0' ? who->peer : "an unknown URL";
 }
 
-/* Says the reason, then which node refuses which. */
+/* Says the reason, then which node refuses which. Always false. */
+RT_PRINTF(4, 5)
 static bool gate_refuse(struct sh_transport *transport, const struct sh_identity *whom, char *why,
-	const char *reason)
+	const char *format, ...)
 {
 	const struct sh_identity *self = &transport->options.self;
+	char reason[REASON_BYTES];
+	va_list args;
+	va_start(args, format);
+	(void)vsnprintf(reason, sizeof(reason), format, args);
+	va_end(args);
 	(void)snprintf(why, SH_REFUSAL_MAX + 1,
 		"%s (node %" PRIu64 " at %s refuses node %" PRIu64 " at %s)", reason, self->node,
 		gate_place_of(self), whom->node, gate_place_of(whom));
@@ -50,104 +59,82 @@ static bool gate_refuse(struct sh_transport *transport, const struct sh_identity
 
 bool sh_gate_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why)
 {
-	char reason[128];
-	(void)snprintf(reason, sizeof(reason),
+	return gate_refuse(transport, &hello->who, why,
 		"this node speaks versions %u to %u of the protocol between nodes, not %u to %u",
 		SH_VERSION_MIN, SH_VERSION_MAX, hello->version_min, hello->version_max);
-	return gate_refuse(transport, &hello->who, why, reason);
 }
 
 static bool gate_running(struct sh_transport *transport, const struct sh_identity *old,
 	const struct sh_identity *new, char *why)
 {
-	char reason[512];
-	(void)snprintf(reason, sizeof(reason),
+	return gate_refuse(transport, new, why,
 		"node %" PRIu64 " is already running as another process (instance %016" PRIx64
 		", %s; this one is instance %016" PRIx64 ")",
 		old->node, old->instance, gate_place_of(old), new->instance);
-	return gate_refuse(transport, new, why, reason);
 }
 
-static bool check_hello(
-	struct sh_transport *transport, const struct sh_handshake *hello, char *reason, size_t room)
+static bool gate_check_who(struct sh_transport *transport, const struct sh_identity *who, char *why)
 {
-	const struct sh_identity *self = &transport->options.self;
-	if (strcmp(self->cluster, hello->who.cluster) != 0) {
-		const struct sh_transport_port *port = transport->options.port;
-		if (port->stranger != NULL) {
-			port->stranger(transport->options.arg, &hello->who, hello->target);
+	char reason[REASON_BYTES] = "";
+	if (!transport->options.port->known(transport->options.arg, who, reason, sizeof(reason))) {
+		reason[sizeof(reason) - 1] = '\0';
+		if (reason[0] != '\0') {
+			return gate_refuse(transport, who, why, "%s", reason);
 		}
-		(void)snprintf(reason, room, SH_REFUSAL_OTHER "%s, not %s", self->cluster,
-			hello->who.cluster);
-		return false;
-	}
-	if (hello->target != self->node) {
-		(void)snprintf(reason, room, "you wanted node %" PRIu64 ", this is node %" PRIu64,
-			hello->target, self->node);
-		return false;
-	}
-	return true;
-}
-
-static bool check_who(
-	struct sh_transport *transport, const struct sh_identity *who, char *reason, size_t room)
-{
-	reason[0] = '\0';
-	if (!transport->options.port->known(transport->options.arg, who, reason, room)) {
-		reason[room - 1] = '\0';
-		if (reason[0] == '\0') {
-			(void)snprintf(
-				reason, room, "node %" PRIu64 " is not known here", who->node);
-		}
-		return false;
+		return gate_refuse(
+			transport, who, why, "node %" PRIu64 " is not known here", who->node);
 	}
 	const struct sh_remote *remote = sh_transport_remote(transport, who->node);
 	if (remote != NULL && who->incarnation < remote->incarnation) {
-		(void)snprintf(reason, room,
+		return gate_refuse(transport, who, why,
 			"an old copy of the data of node %" PRIu64 ": incarnation %" PRIu64
 			", but %" PRIu64 " was here already",
 			who->node, who->incarnation, remote->incarnation);
-		return false;
 	}
 	return true;
 }
 
 bool sh_gate_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why)
 {
+	const struct sh_transport_port *port = transport->options.port;
 	const struct sh_identity *self = &transport->options.self;
-	char reason[512];
-	if (!check_hello(transport, hello, reason, sizeof(reason))) {
-		return gate_refuse(transport, &hello->who, why, reason);
+	const struct sh_identity *who = &hello->who;
+	if (strcmp(self->cluster, who->cluster) != 0) {
+		if (port->stranger != NULL) {
+			port->stranger(transport->options.arg, who, hello->target);
+		}
+		return gate_refuse(transport, who, why, SH_REFUSAL_OTHER "%s, not %s",
+			self->cluster, who->cluster);
 	}
-	if (hello->who.node == self->node) {
-		return gate_running(transport, self, &hello->who, why);
+	if (hello->target != self->node) {
+		return gate_refuse(transport, who, why,
+			"you wanted node %" PRIu64 ", this is node %" PRIu64, hello->target,
+			self->node);
 	}
-	return check_who(transport, &hello->who, reason, sizeof(reason)) ||
-	       gate_refuse(transport, &hello->who, why, reason);
+	if (who->node == self->node) {
+		return gate_running(transport, self, who, why);
+	}
+	return gate_check_who(transport, who, why);
 }
 
 bool sh_gate_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why)
 {
 	struct sh_transport *transport = remote->transport;
 	const struct sh_identity *self = &transport->options.self;
-	char reason[512];
+	const struct sh_identity *who = &welcome->who;
 	if (welcome->version_min != welcome->version_max || welcome->version_min < SH_VERSION_MIN ||
 		welcome->version_min > SH_VERSION_MAX) {
 		return sh_gate_version(transport, welcome, why);
 	}
-	if (strcmp(self->cluster, welcome->who.cluster) != 0) {
-		(void)snprintf(reason, sizeof(reason), "it is of cluster %s, not %s",
-			welcome->who.cluster, self->cluster);
-		return gate_refuse(transport, &welcome->who, why, reason);
+	if (strcmp(self->cluster, who->cluster) != 0) {
+		return gate_refuse(transport, who, why, "it is of cluster %s, not %s", who->cluster,
+			self->cluster);
 	}
-	if (welcome->who.node != remote->node) {
-		(void)snprintf(reason, sizeof(reason),
-			"wanted node %" PRIu64 ", found node %" PRIu64, remote->node,
-			welcome->who.node);
-		return gate_refuse(transport, &welcome->who, why, reason);
+	if (who->node != remote->node) {
+		return gate_refuse(transport, who, why,
+			"wanted node %" PRIu64 ", found node %" PRIu64, remote->node, who->node);
 	}
-	return check_who(transport, &welcome->who, reason, sizeof(reason)) ||
-	       gate_refuse(transport, &welcome->who, why, reason);
+	return gate_check_who(transport, who, why);
 }
 
 void sh_gate_clone(const struct sh_inlet *old, const struct sh_handshake *hello, char *why)

@@ -105,18 +105,6 @@ static void inlet_pong(struct sh_inlet *inlet, uint64_t now)
 	(void)send(inlet->watch.fd, word, sizeof(word), MSG_NOSIGNAL);
 }
 
-/* A frame that the buffer does not hold whole. False: no memory. */
-static bool big_begin(struct sh_inlet *inlet, size_t size, struct rt_bytes start)
-{
-	inlet->big = box_new(inlet, size);
-	if (inlet->big == NULL) {
-		return false;
-	}
-	memcpy(inlet->big->data, start.data, start.size);
-	inlet->big_have = start.size;
-	return true;
-}
-
 static size_t big_fill(struct sh_inlet *inlet, size_t size)
 {
 	struct sh_box *big = inlet->big;
@@ -150,17 +138,19 @@ static size_t inlet_take(
 		*why = "a frame is too large, or it is none";
 		return 0;
 	}
-	if (size > rest.size) {
-		if (size < LARGE_BYTES) {
-			return 0;
-		}
-		*why = big_begin(inlet, size, rest) ? NULL : "no memory for a frame";
-		return SH_LENGTH + rest.size;
+	if (size > rest.size && size < LARGE_BYTES) {
+		return 0;
 	}
 	struct sh_box *box = box_new(inlet, size);
 	if (box == NULL) {
 		*why = "no memory for a frame";
 		return 0;
+	}
+	if (size > rest.size) { /* The rest of the frame is read straight into the box. */
+		memcpy(box->data, rest.data, rest.size);
+		inlet->big = box;
+		inlet->big_have = rest.size;
+		return SH_LENGTH + rest.size;
 	}
 	memcpy(box->data, rest.data, size);
 	inlet_deliver(box);

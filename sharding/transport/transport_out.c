@@ -551,13 +551,13 @@ void sh_outlet_step(struct sh_outlet *outlet, uint64_t now)
 	}
 }
 
-rt_err sh_outlet_init(struct sh_outlet *outlet, struct sh_remote *remote, enum sh_lane lane)
+void sh_outlet_init(struct sh_outlet *outlet, struct sh_remote *remote, enum sh_lane lane)
 {
 	*outlet = (struct sh_outlet){.watch = {.ready = outlet_on_ready, .fd = -1},
 		.remote = remote,
 		.lane = lane,
 		.backoff = remote->transport->options.retry_ms};
-	return uv_mutex_init(&outlet->lock) == 0 ? RT_OK : RT_E_NOMEM;
+	uv_mutex_init(&outlet->lock);
 }
 
 void sh_outlet_done(struct sh_outlet *outlet)

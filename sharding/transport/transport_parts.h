@@ -119,9 +119,8 @@ struct sh_inlet {
 struct sh_remote {
 	struct sh_transport *transport;
 	uint64_t node;
-	char *url;           /* transport->lock; NULL: hung up */
-	uint64_t url_change; /* transport->lock */
-	uint64_t url_seen;
+	char url[SH_URL_MAX + 1];     /* transport->lock; empty: hung up */
+	bool url_changed;             /* transport->lock; since the keeper looked */
 	char dialled[SH_URL_MAX + 1]; /* empty: hung up */
 	struct sh_outlet outlet[SH_LANES];
 	struct sh_inlet *inlet[SH_LANES];
@@ -186,8 +185,7 @@ bool sh_gate_welcome(const struct sh_remote *remote, const struct sh_handshake *
 void sh_gate_clone(const struct sh_inlet *old, const struct sh_handshake *hello, char *why);
 
 /* ---- transport_out.c ---- */
-RT_NODISCARD rt_err sh_outlet_init(
-	struct sh_outlet *outlet, struct sh_remote *remote, enum sh_lane lane);
+void sh_outlet_init(struct sh_outlet *outlet, struct sh_remote *remote, enum sh_lane lane);
 void sh_outlet_done(struct sh_outlet *outlet);
 RT_NODISCARD rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame);
 void sh_outlet_step(struct sh_outlet *outlet, uint64_t now);
