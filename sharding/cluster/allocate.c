@@ -140,6 +140,7 @@ static void mend_preferred(struct plan *plan, struct sh_placement *placement)
 		allocate_usable(plan->in, placement->preferred) != NOWHERE) {
 		return;
 	}
+	count_lead(plan, placement, -1);
 	for (uint32_t i = 0; i < placement->count; i++) {
 		uint32_t at = allocate_usable(plan->in, placement->node[i]);
 		if (at != NOWHERE && (best == NOWHERE || plan->leads[at] < plan->leads[best])) {
@@ -152,6 +153,7 @@ static void mend_preferred(struct plan *plan, struct sh_placement *placement)
 	} else if (!sh_placement_has(placement, placement->preferred)) {
 		placement->preferred = placement->node[0];
 	}
+	count_lead(plan, placement, 1);
 }
 
 /* One node hands groups to the next along a chain of nodes, so that the first leads one less and
@@ -419,9 +421,7 @@ static void repair_all(struct plan *plan)
 			continue;
 		}
 		plan->budget -= is_settled(&in->groups[g]) ? 1 : 0;
-		count_lead(plan, next, -1);
 		mend_preferred(plan, next);
-		count_lead(plan, next, 1);
 	}
 }
 
@@ -455,11 +455,9 @@ static uint32_t group_to_swap(const struct plan *plan, uint32_t from, uint32_t t
 static void allocate_swap(struct plan *plan, uint32_t g, uint32_t from, uint32_t to)
 {
 	struct sh_placement *placement = &plan->next[g];
-	count_lead(plan, placement, -1);
 	allocate_take_out(placement, plan->in->nodes[from].node);
 	allocate_put(placement, plan->in->nodes[to].node);
 	mend_preferred(plan, placement);
-	count_lead(plan, placement, 1);
 	plan->load[from]--;
 	plan->load[to]++;
 	plan->budget--;
@@ -508,9 +506,7 @@ static void allocate_plan(const struct sh_allocation *in, struct sh_placement *n
 		count_lead(&plan, &next[g], 1);
 	}
 	for (uint32_t g = 0; g < in->group_count; g++) {
-		count_lead(&plan, &next[g], -1);
 		mend_preferred(&plan, &next[g]);
-		count_lead(&plan, &next[g], 1);
 	}
 	repair_all(&plan);
 	while (plan.budget > 0 && even_out_once(&plan)) {

@@ -94,7 +94,6 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Found *command, struct troupe_out *out)
 {
 	Troupe__Cluster__ClusterFounded event = TROUPE__CLUSTER__CLUSTER_FOUNDED__INIT;
-	Troupe__Cluster__Member founder = TROUPE__CLUSTER__MEMBER__INIT;
 	if (state != NULL) {
 		return troupe_refuse(out, "cluster %s is founded already", state->cluster);
 	}
@@ -114,7 +113,7 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	event.moves_max = SH_CLUSTER_MOVES;
 	event.dead_after_ms =
 		command->dead_after_ms != 0 ? command->dead_after_ms : SH_CLUSTER_DEAD_AFTER;
-	founder = *command->founder;
+	Troupe__Cluster__Member founder = *command->founder;
 	founder.node = 1;
 	founder.state = SH_NODE_UP;
 	founder.drain = false;
@@ -131,12 +130,17 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-static void emit_announced(uint64_t node, const char *rpc, const char *peer, struct troupe_out *out)
+/* Nothing is emitted if the member has these URLs already. */
+static void emit_announced(
+	const Troupe__Cluster__Member *member, char *rpc, char *peer, struct troupe_out *out)
 {
 	Troupe__Cluster__NodeAnnounced event = TROUPE__CLUSTER__NODE_ANNOUNCED__INIT;
-	event.node = node;
-	event.rpc = (char *)(uintptr_t)rpc;
-	event.peer = (char *)(uintptr_t)peer;
+	if (strcmp(member->rpc, rpc) == 0 && strcmp(member->peer, peer) == 0) {
+		return;
+	}
+	event.node = member->node;
+	event.rpc = rpc;
+	event.peer = peer;
 	troupe_emit(out, &event.base);
 }
 
@@ -176,10 +180,8 @@ static bool join_again(const Troupe__Cluster__ClusterState *state,
 			"node %" PRIu64 " has left the cluster; join with an empty data folder",
 			known->node);
 	}
-	bool said = command->rpc[0] != '\0' || command->peer[0] != '\0';
-	if (said && (strcmp(known->rpc, command->rpc) != 0 ||
-			    strcmp(known->peer, command->peer) != 0)) {
-		emit_announced(known->node, command->rpc, command->peer, out);
+	if (command->rpc[0] != '\0' || command->peer[0] != '\0') {
+		emit_announced(known, command->rpc, command->peer, out);
 		member.rpc = command->rpc;
 		member.peer = command->peer;
 	}
@@ -228,9 +230,7 @@ static bool decide_announce(const Troupe__Cluster__ClusterState *state,
 	if (member == NULL || !refuse_urls(out, command->rpc, command->peer)) {
 		return false;
 	}
-	if (strcmp(member->rpc, command->rpc) != 0 || strcmp(member->peer, command->peer) != 0) {
-		emit_announced(command->node, command->rpc, command->peer, out);
-	}
+	emit_announced(member, command->rpc, command->peer, out);
 	return true;
 }
 

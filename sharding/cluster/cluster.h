@@ -58,6 +58,7 @@ uint32_t sh_cluster_count(
 	const Troupe__Cluster__ClusterState *state, Troupe__Cluster__NodeState wanted);
 /* It is whole and free of contradictions, as if the aggregate had made it. */
 bool sh_cluster_valid(const Troupe__Cluster__ClusterState *state);
+bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node);
 bool sh_cluster_url_valid(const char *url);
 /* Shard in range; replicas 1 to 5, ascending; preferred one of them. */
 bool sh_cluster_placement_valid(const Troupe__Cluster__Placement *placement, uint32_t shard_count);

@@ -169,9 +169,7 @@ static void set_text(char **field, const char *text)
 void sh_cluster_done(void *state)
 {
 	struct sh_cluster *cluster = state;
-	if (cluster->at != NULL) {
-		cluster_state_drop(cluster->at);
-	}
+	cluster_state_drop(cluster->at);
 }
 
 /* ---- events ---- */

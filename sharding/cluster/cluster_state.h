@@ -27,7 +27,6 @@ bool sh_cluster_id_valid(const char *text);
 /* The node if it has not left; NULL after a refusal. */
 const Troupe__Cluster__Member *sh_cluster_present(
 	const Troupe__Cluster__ClusterState *state, uint64_t node, struct troupe_out *out);
-bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node);
 /* Shards the node is to hold. */
 uint32_t sh_cluster_load(const Troupe__Cluster__ClusterState *state, uint64_t node);
 

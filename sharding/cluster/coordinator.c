@@ -32,12 +32,6 @@ rt_err sh_coordinator_new(const struct sh_coordinator_options *options, struct s
 	return RT_OK;
 }
 
-static void coordinator_drop_state(struct sh_coordinator *coordinator)
-{
-	troupe__cluster__cluster_state__free_unpacked(coordinator->state, NULL);
-	coordinator->state = NULL;
-}
-
 static void drop_buffers(struct sh_coordinator *coordinator)
 {
 	free(coordinator->groups);
@@ -51,7 +45,8 @@ static void drop_buffers(struct sh_coordinator *coordinator)
 /* The next coordinator finds everything out anew. */
 static void coordinator_forget(struct sh_coordinator *coordinator)
 {
-	coordinator_drop_state(coordinator);
+	troupe__cluster__cluster_state__free_unpacked(coordinator->state, NULL);
+	coordinator->state = NULL;
 	drop_buffers(coordinator);
 	coordinator->awake = false;
 	coordinator->version = 0;
@@ -203,7 +198,7 @@ static void take_state(struct sh_coordinator *coordinator, uint64_t seq, struct 
 		return;
 	}
 	sh_coordinator_note_left(coordinator, state);
-	coordinator_drop_state(coordinator);
+	troupe__cluster__cluster_state__free_unpacked(coordinator->state, NULL);
 	coordinator->state = state;
 	coordinator->version = seq;
 }

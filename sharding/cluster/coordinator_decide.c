@@ -145,7 +145,7 @@ static uint32_t decide_list_nodes(
 	return count;
 }
 
-static bool decide_placements(struct sh_coordinator *coordinator)
+static void decide_placements(struct sh_coordinator *coordinator)
 {
 	struct sh_alloc_node nodes[SH_CLUSTER_KNOWN_MAX];
 	Troupe__Cluster__Placement changed[SH_CLUSTER_GROUPS_MAX], *list[SH_CLUSTER_GROUPS_MAX];
@@ -160,7 +160,7 @@ static bool decide_placements(struct sh_coordinator *coordinator)
 		sh_coordinator_group(coordinator, i, coordinator->now, &coordinator->groups[i]);
 	}
 	if (!decide_knows_enough(coordinator) || sh_allocate(&in, coordinator->next) == 0) {
-		return false;
+		return;
 	}
 	message.placements = list;
 	for (uint32_t i = 0; i < in.group_count; i++) {
@@ -176,7 +176,7 @@ static bool decide_placements(struct sh_coordinator *coordinator)
 			list[message.n_placements++] = placement;
 		}
 	}
-	return sh_coordinator_command(coordinator, "Place", &message.base);
+	(void)sh_coordinator_command(coordinator, "Place", &message.base);
 }
 
 void sh_coordinator_decide(struct sh_coordinator *coordinator)
@@ -184,6 +184,6 @@ void sh_coordinator_decide(struct sh_coordinator *coordinator)
 	if (coordinator->state != NULL && !coordinator->stale && coordinator->query.ticket == 0 &&
 		coordinator->command.ticket == 0 && coordinator->now >= coordinator->hold_ms &&
 		!decide_nodes(coordinator)) {
-		(void)decide_placements(coordinator);
+		decide_placements(coordinator);
 	}
 }

@@ -4,18 +4,6 @@
 
 static const char *const states[] = {"up", "draining", "dead", "left"};
 
-/* How many groups have the node as a member, and how many it leads. */
-static void coordinator_status_count_groups(const struct sh_coordinator *coordinator, uint64_t node,
-	uint64_t now_ms, uint32_t *replicas, uint32_t *leaders)
-{
-	*replicas = *leaders = 0;
-	for (uint32_t i = 0; i < coordinator->group_count; i++) {
-		const struct sh_seen_group *seen = &coordinator->reports.groups[i];
-		*replicas += sh_members_find(&seen->actual, node) >= 0;
-		*leaders += sh_reports_leader(&coordinator->reports, i, now_ms) == node;
-	}
-}
-
 static void coordinator_status_print_text(struct pr_text *out, const char *name, const char *text)
 {
 	pr_text_printf(out, ",\"%s\":", name);
@@ -25,11 +13,15 @@ static void coordinator_status_print_text(struct pr_text *out, const char *name,
 static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms,
 	const Troupe__Cluster__Member *member, struct pr_text *out)
 {
-	const struct sh_seen_node *seen = sh_reports_node(&coordinator->reports, member->node);
-	uint32_t replicas, leaders;
+	const struct sh_reports *reports = &coordinator->reports;
+	const struct sh_seen_node *seen = sh_reports_node(reports, member->node);
+	uint32_t replicas = 0, leaders = 0;
 	bool heard = member->node == coordinator->options.node ||
-		     sh_reports_reachable(&coordinator->reports, member->node, now_ms);
-	coordinator_status_count_groups(coordinator, member->node, now_ms, &replicas, &leaders);
+		     sh_reports_reachable(reports, member->node, now_ms);
+	for (uint32_t i = 0; i < coordinator->group_count; i++) {
+		replicas += sh_members_find(&reports->groups[i].actual, member->node) >= 0;
+		leaders += sh_reports_leader(reports, i, now_ms) == member->node;
+	}
 	pr_text_printf(out, "{\"node\":%" PRIu64, member->node);
 	coordinator_status_print_text(out, "name", member->name);
 	coordinator_status_print_text(out, "rpc", member->rpc);

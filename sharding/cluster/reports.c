@@ -26,9 +26,7 @@ rt_err sh_reports_init(struct sh_reports *reports, uint32_t group_count, uint64_
 
 void sh_reports_done(struct sh_reports *reports)
 {
-	if (reports->group_count > 0) {
-		rt_arena_done(&reports->arena);
-	}
+	rt_arena_done(&reports->arena);
 	free(reports->groups);
 	free(reports->nodes);
 	*reports = (struct sh_reports){0};

@@ -2,19 +2,10 @@
  * time: missing nodes are added without a vote, get one when they have caught up, those that should
  * not be there are removed, and leadership goes to the node that should have it. */
 #include "runtime/base/assert.h"
+#include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
 #define MEMBERS_SPARE 1u
-
-static bool reconcile_has(const Troupe__Cluster__Placement *target, uint64_t node)
-{
-	for (size_t i = 0; i < target->n_replicas; i++) {
-		if (target->replicas[i] == node) {
-			return true;
-		}
-	}
-	return false;
-}
 
 /* Without one more of them the voters still have a majority that answers. */
 static bool reconcile_may_go(const struct sh_members *set, uint32_t alive, int at)
@@ -29,7 +20,7 @@ bool sh_reconcile_next(const Troupe__Cluster__Placement *target, uint64_t self, 
 {
 	uint32_t strangers = 0;
 	for (int i = 0; i < set->count; i++) {
-		strangers += !reconcile_has(target, set->node[i]);
+		strangers += !sh_cluster_holds(target, set->node[i]);
 	}
 	bool room = set->count + MEMBERS_SPARE <= SH_MEMBERS_MAX;
 	for (size_t i = 0; (room || strangers == 0) && i < target->n_replicas; i++) {
@@ -40,7 +31,7 @@ bool sh_reconcile_next(const Troupe__Cluster__Placement *target, uint64_t self, 
 		}
 	}
 	for (int i = 0; strangers > 0 && i < set->count; i++) {
-		if (set->node[i] != self && !reconcile_has(target, set->node[i]) &&
+		if (set->node[i] != self && !sh_cluster_holds(target, set->node[i]) &&
 			reconcile_may_go(set, alive, i)) {
 			sh_members_remove(set, set->node[i]);
 			return true;
@@ -92,7 +83,7 @@ static void reconcile_step(
 		reconcile_change(group, &set);
 		return;
 	}
-	bool stays = reconcile_has(target, region->options.node);
+	bool stays = sh_cluster_holds(target, region->options.node);
 	if (!stays || target->preferred != region->options.node) {
 		sh_hand_over_prefer(group, target, stays, now_ms);
 	}
