@@ -443,29 +443,17 @@ void sh_feed_frame(struct sh_feed *feed, uint64_t from, struct rt_bytes frame)
 
 rt_err sh_feed_open(const struct sh_feed_options *options, struct sh_feed **out)
 {
-	struct sh_feed *feed = aligned_alloc(RT_CACHELINE, sizeof(*feed));
-	if (feed == NULL) {
-		return RT_E_NOMEM;
-	}
+	RT_ASSERT(options->shard_count <= SH_SHARDS_MAX);
+	struct sh_feed *feed = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*feed)));
 	memset(feed, 0, sizeof(*feed));
 	feed->post.run = sh_feed_committed_more;
 	feed->options = *options;
 	rt_timer_init(&feed->quiet, go_quiet);
-	feed->keyed = calloc(SH_FEED_KEYS, sizeof(*feed->keyed));
-	feed->by_shard = calloc(options->shard_count, sizeof(*feed->by_shard));
-	feed->seen = calloc(options->shard_count, sizeof(*feed->seen));
-	feed->routes = calloc(options->shard_count, sizeof(*feed->routes));
-	feed->refused = calloc(options->shard_count, sizeof(*feed->refused));
 	rt_timer_init(&feed->tick, sh_parts_tick);
 	const struct sh_history_options past = {.shard_count = options->shard_count,
 		.committed = options->committed,
 		.since = options->since};
-	if (feed->keyed == NULL || feed->by_shard == NULL || feed->seen == NULL ||
-		feed->routes == NULL || feed->refused == NULL ||
-		sh_history_new(&past, &feed->history) != RT_OK) {
-		sh_feed_free(feed);
-		return RT_E_NOMEM;
-	}
+	feed->history = sh_history_new(&past);
 	*out = feed;
 	return RT_OK;
 }
@@ -500,13 +488,8 @@ void sh_feed_stats(const struct sh_feed *feed, struct sh_feed_stats *out)
 void sh_feed_free(struct sh_feed *feed)
 {
 	if (feed != NULL) {
-		free(feed->keyed);
-		free(feed->by_shard);
-		free(feed->seen);
-		free(feed->routes);
-		free(feed->refused);
 		sh_parts_free(feed);
-		sh_history_free(feed->history);
+		free(feed->history);
 		free(feed);
 	}
 }

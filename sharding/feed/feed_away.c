@@ -44,8 +44,7 @@ static struct sh_feed_away *away_new(const struct sh_feed_request *request)
 	struct rt_bytes payload = request->call->in.payload;
 	struct sh_feed_away *away = RT_MUST(calloc(1, sizeof(*away)));
 	away->until_ms = feed_away_patience(request);
-	away->in = troupe__read_feed__unpack(NULL, payload.size, payload.data);
-	RT_ASSERT(away->in != NULL);
+	away->in = RT_MUST(troupe__read_feed__unpack(NULL, payload.size, payload.data));
 	return away;
 }
 

@@ -20,6 +20,7 @@
 #include "sharding/feed/filter.h"
 #include "sharding/replica/history.h"
 
+#define SH_FEED_KEYS       1024u
 #define SH_FEED_PIECES     4u
 #define SH_FEED_PART_LISTS 256u
 
@@ -95,14 +96,14 @@ struct sh_feed {
 	uint64_t part_ids, kept_bytes;
 	uint32_t part_count;
 	struct rt_timer tick;
-	uint64_t *routes;  /* per shard: the node that had it last; 0: not known */
-	uint64_t *refused; /* per shard: the node that failed to read it last; 0: none */
+	uint64_t routes[SH_SHARDS_MAX];  /* the node that had the shard last; 0: not known */
+	uint64_t refused[SH_SHARDS_MAX]; /* the node that failed to read it last; 0: none */
 
 	/* Requests that wait: for an entity, a tag or a type, by its hash; for all events of all
 	 * shards; for all events of some shards. */
-	struct sh_feed_links *keyed, everywhere, *by_shard;
+	struct sh_feed_links keyed[SH_FEED_KEYS], everywhere, by_shard[SH_SHARDS_MAX];
 	uint32_t keyed_count, tag_count;
-	uint64_t *seen; /* per shard: commits were looked through up to here */
+	uint64_t seen[SH_SHARDS_MAX]; /* per shard: commits were looked through up to here */
 
 	/* Written by worker 0, read by any thread (relaxed). */
 	_Atomic uint64_t reads, spot, threads, woken;
@@ -137,7 +138,6 @@ static inline void sh_feed_set_mark(struct sh_feed_request *request, uint32_t sh
 }
 
 /* ---- feed.c ---- */
-#define SH_FEED_KEYS 1024u
 /* The request is answered, and gone. The page is moved out. */
 void sh_feed_finish(struct sh_feed_request *request, struct ac_page *page);
 void sh_feed_finish_empty(struct sh_feed_request *request);

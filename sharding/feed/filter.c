@@ -8,9 +8,7 @@
 static struct rt_bytes filter_copy(const char *text)
 {
 	size_t size = strlen(text);
-	char *own = size == 0 ? NULL : strdup(text);
-	RT_ASSERT(size == 0 || own != NULL);
-	return rt_bytes_of(own, size);
+	return rt_bytes_of(size == 0 ? NULL : RT_MUST(strdup(text)), size);
 }
 
 static struct rt_bytes filter_join(const char *type, const char *id)

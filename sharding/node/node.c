@@ -146,8 +146,8 @@ void sh_node_identity(
 
 void sh_node_advertise(struct sh_node *node, const char *rpc)
 {
-	char *copy = strdup(rpc);
-	RT_ASSERT(copy != NULL && atomic_load(&node->rpc) == NULL);
+	RT_ASSERT(atomic_load(&node->rpc) == NULL);
+	char *copy = RT_MUST(strdup(rpc));
 	atomic_store_explicit(&node->rpc, copy, memory_order_release);
 }
 
@@ -211,13 +211,10 @@ uint64_t sh_node_random(void)
 static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
-	node->regions = calloc(node->worker_count, sizeof(struct sh_region *));
-	node->committed = calloc(node->shard_count + 1u, sizeof(*node->committed));
-	node->since = calloc(node->shard_count + 1u, sizeof(*node->since));
-	if (node->regions == NULL || node->committed == NULL || node->since == NULL ||
-		sh_tails_new(node->shard_count, &node->tails) != RT_OK) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "regions");
-	}
+	node->regions = RT_MUST(calloc(node->worker_count, sizeof(struct sh_region *)));
+	node->committed = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->committed)));
+	node->since = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->since)));
+	RT_TRY(sh_tails_new(node->shard_count, &node->tails));
 	bool coordinates = ac_registry_find(node->registry, rt_bytes_str("cluster")) != NULL;
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		struct sh_region_options region = {
@@ -351,10 +348,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 		return rt_errinfo_set(info, RT_E_INVAL, "%u shards: a store has at most %u",
 			options->shard_count, SH_SHARDS_MAX);
 	}
-	struct sh_node *node = calloc(1, sizeof(*node));
-	if (node == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "node");
-	}
+	struct sh_node *node = RT_MUST(calloc(1, sizeof(*node)));
 	node->options = *options;
 	node->registry = registry;
 	node->opened_ns = rt_clock_now_ns();

@@ -392,15 +392,12 @@ const char *sh_peers_url(const struct sh_peers *peers)
 rt_err sh_peers_open(
 	const struct sh_peers_options *options, struct sh_peers **out, struct rt_errinfo *info)
 {
-	struct sh_peers *peers = calloc(1, sizeof(*peers));
-	if (peers == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "peers");
-	}
+	struct sh_peers *peers = RT_MUST(calloc(1, sizeof(*peers)));
 	peers->options = *options;
 	uv_mutex_init(&peers->lock);
 	peers->worker_count = rt_system_worker_count(options->system);
-	peers->inboxes = calloc(peers->worker_count, sizeof(*peers->inboxes));
-	for (uint32_t i = 0; peers->inboxes != NULL && i < peers->worker_count; i++) {
+	peers->inboxes = RT_MUST(calloc(peers->worker_count, sizeof(*peers->inboxes)));
+	for (uint32_t i = 0; i < peers->worker_count; i++) {
 		struct inbox *inbox = &peers->inboxes[i];
 		*inbox = (struct inbox){.post.run = empty_by_post, .peers = peers};
 		inbox->last = &inbox->first;
@@ -421,9 +418,7 @@ rt_err sh_peers_open(
 			.peer = options->advertise}};
 	memcpy(transport.self.cluster, options->self.cluster, sizeof(transport.self.cluster));
 	memcpy(transport.self.key, options->self.key, sizeof(transport.self.key));
-	rt_err err = peers->inboxes == NULL
-			     ? rt_errinfo_set(info, RT_E_NOMEM, "peers")
-			     : sh_transport_open(&transport, &peers->transport, info);
+	rt_err err = sh_transport_open(&transport, &peers->transport, info);
 	if (err != RT_OK) {
 		sh_peers_close(peers);
 		sh_peers_free(peers);
@@ -448,7 +443,7 @@ void sh_peers_close(struct sh_peers *peers)
 void sh_peers_free(struct sh_peers *peers)
 {
 	if (peers != NULL) {
-		for (uint32_t i = 0; peers->inboxes != NULL && i < peers->worker_count; i++) {
+		for (uint32_t i = 0; i < peers->worker_count; i++) {
 			peers_empty(&peers->inboxes[i], NULL, false);
 			uv_mutex_destroy(&peers->inboxes[i].lock);
 		}

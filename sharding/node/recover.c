@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/recover_places.h"
 #include "sharding/replica/mark.h"
@@ -159,24 +160,21 @@ static rt_err keep_places(struct recovery *recovery, struct rt_errinfo *info)
 	uint32_t shards = recovery->group_count - 1;
 	struct sh_places *places = &recovery->places;
 	places->shard_count = shards;
-	rt_err err = sh_places_read(recovery->store, shards, places, info);
-	uint64_t *last = calloc(shards, sizeof(*last));
-	recovery->kept = calloc(places->count + 1, sizeof(*recovery->kept));
+	RT_TRY(sh_places_read(recovery->store, shards, places, info));
+	uint64_t *last = RT_MUST(calloc(shards, sizeof(*last)));
+	recovery->kept = RT_MUST(calloc(places->count + 1, sizeof(*recovery->kept)));
 	/* One for each log, and those that are kept of the meta group's. */
-	recovery->rows = calloc(recovery->group_count + places->count + 1, sizeof(*recovery->rows));
-	if (last == NULL || recovery->kept == NULL || recovery->rows == NULL) {
-		free(last);
-		return rt_errinfo_set(info, RT_E_NOMEM, "recover");
-	}
+	recovery->rows =
+		RT_MUST(calloc(recovery->group_count + places->count + 1, sizeof(*recovery->rows)));
 	for (uint32_t i = 0; i < shards; i++) {
 		last[i] = recovery->groups[i].last;
 	}
-	for (uint32_t i = 0; err == RT_OK && i < places->count; i++) {
+	for (uint32_t i = 0; i < places->count; i++) {
 		recovery->kept[recovery->kept_count++] =
 			sh_places_record(places, i, recovery->groups[shards].term, last);
 	}
 	free(last);
-	return err;
+	return RT_OK;
 }
 
 static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *info)
@@ -201,19 +199,9 @@ static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *in
 	return err == RT_OK ? ps_store_sync(recovery->store, info) : err;
 }
 
-static rt_err recover_reserve(struct recovery *recovery, struct sh_recovered *out)
-{
-	recovery->groups = calloc(recovery->group_count, sizeof(*recovery->groups));
-	recovery->meta = calloc(2u * recovery->group_count + 2, sizeof(*recovery->meta));
-	out->missing = calloc(recovery->group_count, sizeof(*out->missing));
-	return recovery->groups != NULL && recovery->meta != NULL && out->missing != NULL
-		       ? RT_OK
-		       : RT_E_NOMEM;
-}
-
 static void recover_done(struct recovery *recovery)
 {
-	for (uint32_t i = 0; recovery->groups != NULL && i < recovery->group_count; i++) {
+	for (uint32_t i = 0; i < recovery->group_count; i++) {
 		rt_bytes_free(recovery->groups[i].mark);
 	}
 	for (uint32_t i = 0; i < recovery->kept_count; i++) {
@@ -231,12 +219,10 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 {
 	struct recovery recovery = {.store = store, .group_count = ps_store_log_count(store)};
 	*out = (struct sh_recovered){.shard_count = ps_store_shard_count(store)};
-	rt_err err = recover_reserve(&recovery, out);
-	if (err != RT_OK) {
-		(void)rt_errinfo_set(info, err, "recover");
-	} else {
-		err = look_at_all(&recovery, out, info);
-	}
+	out->missing = RT_MUST(calloc(recovery.group_count, sizeof(*out->missing)));
+	recovery.groups = RT_MUST(calloc(recovery.group_count, sizeof(*recovery.groups)));
+	recovery.meta = RT_MUST(calloc(2u * recovery.group_count + 2, sizeof(*recovery.meta)));
+	rt_err err = look_at_all(&recovery, out, info);
 	if (err == RT_OK && out->missing_count > 0 && !accept_missing) {
 		err = rt_errinfo_set(info, RT_E_NOTFOUND,
 			"this node has no whole replica of %u of %u shards", out->missing_count,

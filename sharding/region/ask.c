@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
@@ -59,10 +60,7 @@ static bool is_ask(const struct ac_call *call)
 
 static struct ask *ask_new(struct sh_region *region, const char *name, struct rt_bytes payload)
 {
-	struct ask *ask = calloc(1, sizeof(*ask) + payload.size);
-	if (ask == NULL) {
-		return NULL;
-	}
+	struct ask *ask = RT_MUST(calloc(1, sizeof(*ask) + payload.size));
 	ask->region = region;
 	/* A node leads a term once, so no two of these are the same. */
 	ask->id[0] = region->options.node << 40 ^
@@ -91,9 +89,6 @@ static rt_err region_ask_entity(void *arg, const char *name, bool command, struc
 		return RT_E_FULL;
 	}
 	struct ask *question = ask_new(region, name, payload);
-	if (question == NULL) {
-		return RT_E_FULL;
-	}
 	struct ac_call *call = &question->call;
 	question->ticket = ticket;
 	call->in.kind = command ? TROUPE__KIND__KIND_COMMAND : TROUPE__KIND__KIND_QUERY;

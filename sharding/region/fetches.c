@@ -118,16 +118,14 @@ rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read)
 {
 	struct sh_group *group = arg;
 	struct sh_region *region = group->region;
-	struct sh_fetch *fetch = region->life == SH_STOPPED ? NULL : calloc(1, sizeof(*fetch));
-	if (fetch == NULL) {
+	if (region->life == SH_STOPPED) {
 		return RT_E_FULL;
 	}
 	RT_ASSERT(read->max_count <= SH_PIECE_RECORDS);
+	struct sh_fetch *fetch = RT_MUST(calloc(1, sizeof(*fetch)));
+	fetch->job = (struct ps_job){.work = fetch_work, .done = fetch_done, .patient = true};
 	fetch->group = group;
 	fetch->read = *read;
-	fetch->job.patient = true;
-	fetch->job.work = fetch_work;
-	fetch->job.done = fetch_done;
 	STAILQ_INSERT_TAIL(&region->fetches.waiting, fetch, next);
 	rt_timer_start(region->host.worker, &region->fetches.timer, 0);
 	return RT_OK;

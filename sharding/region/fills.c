@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "persistence/reader.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
@@ -50,23 +51,16 @@ static void fill_done(struct ps_job *job)
 	sh_fills_next(region);
 }
 
-static bool fills_start(struct sh_region *region, struct sh_group *group)
+static void fills_start(struct sh_region *region, struct sh_group *group)
 {
-	struct sh_fill *fill = calloc(1, sizeof(*fill));
-	if (fill == NULL) {
-		return false;
-	}
+	struct sh_fill *fill = RT_MUST(calloc(1, sizeof(*fill)));
+	fill->job = (struct ps_job){.work = fill_work, .done = fill_done, .patient = true};
 	fill->group = group;
 	fill->fills = group->serve.fills;
-	fill->job.patient = true;
-	fill->job.work = fill_work;
-	fill->job.done = fill_done;
-	if (ac_host_read(&region->host, &fill->job) != RT_OK) {
+	region->fills.busy = ac_host_read(&region->host, &fill->job) == RT_OK;
+	if (!region->fills.busy) {
 		free(fill);
-		return false;
 	}
-	region->fills.busy = true;
-	return true;
 }
 
 /* One shard after the other, so that readers stay free for entities. */
@@ -77,7 +71,7 @@ void sh_fills_next(struct sh_region *region)
 		struct sh_group *group = &region->groups[region->fills.next++];
 		if (!group->shard.dedupe.complete && !group->serve.catching &&
 			group->serve.committed > 0) {
-			(void)fills_start(region, group);
+			fills_start(region, group);
 		}
 	}
 	if (region->fills.told != region->fills.busy) {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "actors/entity/entity.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "sharding/region/region_core.h"
 
@@ -104,10 +105,7 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *info)
 {
 	const struct sh_region_options *options = &region->options;
-	region->groups = calloc(sh_region_most_groups(region), sizeof(*region->groups));
-	if (region->groups == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "region");
-	}
+	region->groups = RT_MUST(calloc(sh_region_most_groups(region), sizeof(*region->groups)));
 	rt_err err = RT_OK;
 	for (uint32_t shard = rt_worker_index(options->host.worker);
 		err == RT_OK && shard <= options->shard_count; shard += options->worker_count) {
@@ -116,8 +114,10 @@ static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *in
 	return err;
 }
 
-static void region_init(struct sh_region *region, const struct sh_region_options *options)
+rt_err sh_region_open(
+	const struct sh_region_options *options, struct sh_region **out, struct rt_errinfo *info)
 {
+	struct sh_region *region = RT_MUST(calloc(1, sizeof(*region)));
 	region->options = *options;
 	sh_region_host_init(region);
 	region->outgoing =
@@ -126,16 +126,6 @@ static void region_init(struct sh_region *region, const struct sh_region_options
 	sh_timeouts_open(&region->timeouts);
 	sh_fetches_open(&region->fetches);
 	sh_calls_open(&region->calls);
-}
-
-rt_err sh_region_open(
-	const struct sh_region_options *options, struct sh_region **out, struct rt_errinfo *info)
-{
-	struct sh_region *region = calloc(1, sizeof(*region));
-	if (region == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "region");
-	}
-	region_init(region, options);
 	ac_host_init(&region->host);
 	rt_err err = region_open_groups(region, info);
 	if (err == RT_OK) {

@@ -4,6 +4,7 @@
 #include "persistence/writer.h"
 #include "proto/field.h"
 #include "proto/guard.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/reports.h"
 #include "sharding/region/region_core.h"
@@ -165,15 +166,12 @@ static bool report_describe(const struct sh_group *group, struct report_entry *e
 	return true;
 }
 
-static bool report_fill(struct sh_region *region, struct report_paper *paper)
+static void report_fill(struct sh_region *region, struct report_paper *paper)
 {
 	uint32_t count = region->count;
 	troupe__cluster__node_report__init(&paper->report);
-	paper->list = calloc(count + 1u, sizeof(*paper->list));
-	paper->entries = calloc(count + 1u, sizeof(*paper->entries));
-	if (paper->list == NULL || paper->entries == NULL) {
-		return false;
-	}
+	paper->list = RT_MUST(calloc(count + 1u, sizeof(*paper->list)));
+	paper->entries = RT_MUST(calloc(count + 1u, sizeof(*paper->entries)));
 	for (uint32_t i = 0; i < count; i++) {
 		struct report_entry *entry = &paper->entries[paper->report.n_replicas];
 		if (report_describe(&region->groups[i], entry)) {
@@ -192,7 +190,6 @@ static bool report_fill(struct sh_region *region, struct report_paper *paper)
 	paper->report.space_low = region->host.read_only;
 	paper->report.rpc = (char *)(uintptr_t)rpc; /* protobuf-c only reads it */
 	paper->report.peer = (char *)(uintptr_t)peer;
-	return true;
 }
 
 static bool report_is_up(const struct sh_region *region, uint64_t node)
@@ -248,29 +245,22 @@ static void report_deliver(struct sh_region *region, uint64_t to, struct rt_byte
 }
 
 /* To one node; to = 0: none is known to coordinate, so to all that can be reached. */
-static void send_report(struct sh_region *region, uint64_t to)
+static void report_send(struct sh_region *region, uint64_t to, enum sh_frame_kind kind,
+	const ProtobufCMessage *message)
 {
-	struct report_paper paper = {0};
-	uint8_t *frame = NULL;
-	size_t size = 0;
-	if (report_fill(region, &paper)) {
-		size = troupe__cluster__node_report__get_packed_size(&paper.report);
-		frame = malloc(size + 1);
+	uint8_t *bytes = malloc(1 + protobuf_c_message_get_packed_size(message));
+	if (bytes == NULL) {
+		return; /* The next report makes up for it. */
 	}
-	if (frame != NULL) {
-		frame[0] = SH_FRAME_REPORT;
-		troupe__cluster__node_report__pack(&paper.report, frame + 1);
-		struct rt_bytes bytes = rt_bytes_of(frame, size + 1);
-		for (uint32_t i = 0; to == 0 && i < region->report.up_count; i++) {
-			report_deliver(region, region->report.up[i], bytes);
-		}
-		if (to != 0) {
-			report_deliver(region, to, bytes);
-		}
+	bytes[0] = (uint8_t)kind;
+	struct rt_bytes frame = rt_bytes_of(bytes, 1 + protobuf_c_message_pack(message, bytes + 1));
+	for (uint32_t i = 0; to == 0 && i < region->report.up_count; i++) {
+		report_deliver(region, region->report.up[i], frame);
 	}
-	free(frame);
-	free(paper.list);
-	free(paper.entries);
+	if (to != 0) {
+		report_deliver(region, to, frame);
+	}
+	free(bytes);
 }
 
 void sh_report_tick(struct sh_region *region, uint64_t now_ms)
@@ -278,7 +268,12 @@ void sh_report_tick(struct sh_region *region, uint64_t now_ms)
 	if (region->report.soon || now_ms >= region->report.at_ms) {
 		region->report.soon = false;
 		region->report.at_ms = now_ms + REPORT_MS;
-		send_report(region, report_coordinator(region));
+		struct report_paper paper;
+		report_fill(region, &paper);
+		report_send(
+			region, report_coordinator(region), SH_FRAME_REPORT, &paper.report.base);
+		free(paper.list);
+		free(paper.entries);
 	}
 }
 
@@ -306,12 +301,5 @@ void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes re
 		version >= table->version) {
 		return;
 	}
-	size_t size = troupe__cluster__cluster_table__get_packed_size(table);
-	uint8_t *frame = malloc(size + 1);
-	if (frame != NULL) { /* or with the next report */
-		frame[0] = SH_FRAME_TABLE;
-		troupe__cluster__cluster_table__pack(table, frame + 1);
-		report_deliver(region, from, rt_bytes_of(frame, size + 1));
-	}
-	free(frame);
+	report_send(region, from, SH_FRAME_TABLE, &table->base);
 }

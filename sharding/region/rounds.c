@@ -19,7 +19,7 @@ struct sh_flight {
 };
 
 /* ---- writes of this turn ---- */
-static struct sh_flight *rounds_open_flight(struct sh_region *region)
+static void rounds_open_flight(struct sh_region *region)
 {
 	struct sh_rounds *rounds = &region->rounds;
 	struct sh_flight *flight = rounds->kept;
@@ -28,29 +28,24 @@ static struct sh_flight *rounds_open_flight(struct sh_region *region)
 		rounds->kept_count--;
 	} else {
 		size_t most = sh_region_most_groups(region);
-		flight = malloc(sizeof(*flight) + most * sizeof(flight->part[0]));
+		flight = RT_MUST(malloc(sizeof(*flight) + most * sizeof(flight->part[0])));
 	}
-	if (flight != NULL) {
-		flight->region = region;
-		flight->count = 0;
-		rounds->open = flight;
-	}
-	return flight;
+	flight->region = region;
+	flight->count = 0;
+	rounds->open = flight;
 }
 
-static rt_err rounds_note(struct sh_group *group)
+static void rounds_note(struct sh_group *group)
 {
+	struct sh_rounds *rounds = &group->region->rounds;
 	if (group->in_round) {
-		return RT_OK;
+		return;
 	}
-	struct sh_flight *flight = group->region->rounds.open;
-	flight = flight == NULL ? rounds_open_flight(group->region) : flight;
-	if (flight == NULL) {
-		return RT_E_NOMEM;
+	if (rounds->open == NULL) {
+		rounds_open_flight(group->region);
 	}
-	flight->part[flight->count++].group = group;
+	rounds->open->part[rounds->open->count++].group = group;
 	group->in_round = true;
-	return RT_OK;
 }
 
 struct ps_round *sh_rounds_join(struct sh_group *group)
@@ -59,7 +54,10 @@ struct ps_round *sh_rounds_join(struct sh_group *group)
 	if (host->round == NULL) {
 		host->round = ps_round_acquire(host->writer, host->worker);
 	}
-	return host->round == NULL || rounds_note(group) != RT_OK ? NULL : host->round;
+	if (host->round != NULL) {
+		rounds_note(group);
+	}
+	return host->round;
 }
 
 /* Notes the newest write of each replica in the round. NULL: nothing was written. */
@@ -145,9 +143,10 @@ static rt_err rounds_propose(struct sh_region *region, struct ac_shard *shard)
 	struct sh_group *group = sh_region_group(region, shard->index);
 	struct ps_round *round = region->host.round;
 	uint64_t first = 0;
-	if (!rounds_collect(region, shard) || rounds_note(group) != RT_OK) {
+	if (!rounds_collect(region, shard)) {
 		return RT_E_NOMEM;
 	}
+	rounds_note(group);
 	rt_err err = shard->leading ? sh_replica_propose(group->replica, region->rounds.views,
 					      shard->entry_count, &first)
 				    : RT_E_FENCED;

@@ -189,13 +189,8 @@ bool sh_tails_wanted(const struct sh_tails *tails)
 
 rt_err sh_tails_new(uint32_t shard_count, struct sh_tails **out)
 {
-	struct sh_tails *tails = calloc(1, sizeof(*tails));
-	struct tail *list = aligned_alloc(RT_CACHELINE, (size_t)shard_count * sizeof(struct tail));
-	if (tails == NULL || list == NULL) {
-		free(tails);
-		free(list);
-		return RT_E_NOMEM;
-	}
+	struct sh_tails *tails = RT_MUST(calloc(1, sizeof(*tails)));
+	struct tail *list = RT_MUST(aligned_alloc(RT_CACHELINE, shard_count * sizeof(*list)));
 	uint32_t most = SH_TAIL_BYTES / shard_count;
 	*tails = (struct sh_tails){.shard_count = shard_count, .tails = list};
 	tails->most = most < SHARD_LEAST ? SHARD_LEAST : most > SHARD_MOST ? SHARD_MOST : most;

@@ -16,31 +16,15 @@ struct known {
 
 struct sh_history {
 	struct sh_history_options options;
-	struct known (*known)[SH_HISTORY_KNOWN]; /* of each shard, the newest first */
+	struct known known[][SH_HISTORY_KNOWN]; /* of each shard, the newest first */
 };
 
-rt_err sh_history_new(const struct sh_history_options *options, struct sh_history **out)
+struct sh_history *sh_history_new(const struct sh_history_options *options)
 {
-	struct sh_history *history = calloc(1, sizeof(*history));
-	if (history == NULL) {
-		return RT_E_NOMEM;
-	}
+	struct sh_history *history = RT_MUST(
+		calloc(1, sizeof(*history) + options->shard_count * sizeof(*history->known)));
 	history->options = *options;
-	history->known = calloc(options->shard_count, sizeof(*history->known));
-	if (history->known == NULL) {
-		free(history);
-		return RT_E_NOMEM;
-	}
-	*out = history;
-	return RT_OK;
-}
-
-void sh_history_free(struct sh_history *history)
-{
-	if (history != NULL) {
-		free(history->known);
-		free(history);
-	}
+	return history;
 }
 
 /* All places of a term have the same mark, so one stands for them all: where the newest term

@@ -29,9 +29,7 @@ struct sh_history_options {
 	const _Atomic uint64_t *committed, *since;
 };
 
-RT_NODISCARD rt_err sh_history_new(
-	const struct sh_history_options *options, struct sh_history **out);
-void sh_history_free(struct sh_history *history); /* NULL is a no-op */
+struct sh_history *sh_history_new(const struct sh_history_options *options); /* malloc'd */
 
 enum sh_history_answer {
 	SH_HISTORY_KNOWN_MARK,
