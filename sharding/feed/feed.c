@@ -63,7 +63,8 @@ void sh_feed_send(struct sh_feed_request *request)
 	feed_end(request);
 }
 
-void sh_feed_finish(struct sh_feed_request *request, struct ac_page *page)
+/* The page is moved out. */
+static void feed_finish(struct sh_feed_request *request, struct ac_page *page)
 {
 	request->page = *page;
 	*page = (struct ac_page){0};
@@ -78,7 +79,7 @@ void sh_feed_finish_empty(struct sh_feed_request *request)
 {
 	struct ac_page page;
 	ac_page_init(&page, false, 0);
-	sh_feed_finish(request, &page);
+	feed_finish(request, &page);
 }
 
 void sh_feed_fail(struct sh_feed_request *request, uint32_t code, const char *format, ...)
@@ -92,7 +93,7 @@ void sh_feed_fail(struct sh_feed_request *request, uint32_t code, const char *fo
 	feed_end(request);
 }
 
-bool sh_feed_has_news(const struct sh_feed_request *request, uint32_t shard)
+static bool feed_has_news(const struct sh_feed_request *request, uint32_t shard)
 {
 	return sh_filter_has(&request->filter, shard) &&
 	       sh_feed_committed(request->feed, shard) > request->position[shard];
@@ -102,7 +103,7 @@ bool sh_feed_something_new(const struct sh_feed_request *request)
 {
 	uint32_t shards = request->feed->options.shard_count;
 	uint32_t shard = 0;
-	while (shard < shards && !sh_feed_has_news(request, shard)) {
+	while (shard < shards && !feed_has_news(request, shard)) {
 		shard++;
 	}
 	return shard < shards;
@@ -120,7 +121,7 @@ void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 				     : enough              ? SH_FEED_FULL
 							   : SH_FEED_HUNGRY;
 	if (joined == SH_FEED_FULL) {
-		sh_feed_finish(request, page);
+		feed_finish(request, page);
 	}
 	if (joined != SH_FEED_HUNGRY) {
 		return;
@@ -147,10 +148,9 @@ static void pieces_read(struct sh_feed_request *request)
 	for (uint32_t i = 0; i < request->piece_count; i++) {
 		struct sh_feed_piece *piece = &request->pieces[i];
 		if (piece->err != RT_OK) {
-			char text[sizeof(piece->info.text)];
-			memcpy(text, piece->info.text, sizeof(text));
 			request->call->out.retry_after_ms = 100;
-			sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE, "%s", text);
+			sh_feed_fail(
+				request, TROUPE__CODE__CODE_UNAVAILABLE, "%s", piece->info.text);
 			return;
 		}
 		if (i > 0) {
@@ -209,7 +209,7 @@ static uint32_t pieces_for(const struct sh_feed_request *request)
 	uint32_t shards = 0;
 	uint64_t records = 0;
 	for (uint32_t i = 0; most > 1 && i < feed->options.shard_count; i++) {
-		if (sh_feed_has_news(request, i)) {
+		if (feed_has_news(request, i)) {
 			shards++;
 			records += sh_feed_committed(feed, i) - request->position[i];
 		}
@@ -225,7 +225,7 @@ static bool keeps_up(const struct sh_feed_request *request)
 	struct sh_feed *feed = request->feed;
 	uint32_t shard = 0;
 	while (shard < feed->options.shard_count &&
-		(!sh_feed_has_news(request, shard) ||
+		(!feed_has_news(request, shard) ||
 			sh_tails_has(feed->options.tails, shard, request->position[shard] + 1))) {
 		shard++;
 	}
@@ -267,7 +267,7 @@ static bool is_at_hand(const struct sh_feed_request *request)
 	size_t sum = 0;
 	for (uint32_t i = 0; i < feed->options.shard_count; i++) {
 		size_t bytes;
-		if (!sh_feed_has_news(request, i)) {
+		if (!feed_has_news(request, i)) {
 			continue;
 		}
 		if (!sh_tails_bytes(feed->options.tails, i, request->position[i] + 1,
@@ -310,12 +310,8 @@ void sh_feed_go_on(struct sh_feed_request *request)
 
 void sh_feed_go_on_later(struct sh_feed_request *request)
 {
-	if (request->unsure) {
-		request->later = true;
-		sh_feed_check(request);
-	} else {
-		read_by_threads(request);
-	}
+	request->later = true;
+	sh_feed_go_on(request);
 }
 
 /* ---- calls ---- */

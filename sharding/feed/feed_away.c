@@ -53,6 +53,7 @@ void sh_feed_lack(struct sh_feed_request *request, uint32_t shard)
 	bool here = sh_feed_committed(request->feed, shard) > 0;
 	if (request->away == NULL) {
 		request->away = away_new(request);
+		sh_parts_begin(request);
 	}
 	struct sh_feed_away *away = request->away;
 	request->unsure = true;
@@ -93,8 +94,7 @@ static uint32_t first_unclear(const struct sh_feed_request *request)
 
 static void feed_away_fail(struct sh_feed_request *request, uint32_t shard)
 {
-	char why[sizeof(request->away->why)];
-	memcpy(why, request->away->why, sizeof(why));
+	const char *why = request->away->why;
 	request->call->out.retry_after_ms = 100;
 	sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE,
 		request->part ? "shard %u is not held by this node (now)%s%s"

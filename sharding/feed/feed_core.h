@@ -138,13 +138,11 @@ static inline void sh_feed_set_mark(struct sh_feed_request *request, uint32_t sh
 }
 
 /* ---- feed.c ---- */
-/* The request is answered, and gone. The page is moved out. */
-void sh_feed_finish(struct sh_feed_request *request, struct ac_page *page);
+/* The request is answered, and gone. */
 void sh_feed_finish_empty(struct sh_feed_request *request);
 void sh_feed_send(struct sh_feed_request *request); /* request->page */
 void sh_feed_fail(struct sh_feed_request *request, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
-bool sh_feed_has_news(const struct sh_feed_request *request, uint32_t shard);
 bool sh_feed_something_new(const struct sh_feed_request *request);
 /* Reads new events, and answers or waits. */
 void sh_feed_go_on(struct sh_feed_request *request);

@@ -80,10 +80,11 @@ static struct rt_bytes reader_of(const struct sh_feed_request *request)
 	return rt_bytes_of(bytes, size + 1);
 }
 
-static uint64_t feed_parts_hash_of(const struct sh_feed_request *request)
+void sh_parts_begin(struct sh_feed_request *request)
 {
-	struct rt_bytes reader = request->away->reader;
-	return rt_hash(reader.data, reader.size);
+	struct rt_bytes reader = reader_of(request);
+	request->away->reader = reader;
+	request->away->parts = feed_parts_list_of(request->feed, rt_hash(reader.data, reader.size));
 }
 
 /* The request's first part in the list, from `part` on. */
@@ -98,10 +99,7 @@ static struct sh_feed_part *feed_parts_own(
 
 static struct sh_feed_part *first_of(const struct sh_feed_request *request)
 {
-	return request->away->reader.data == NULL
-		       ? NULL
-		       : feed_parts_own(request,
-				 *feed_parts_list_of(request->feed, feed_parts_hash_of(request)));
+	return feed_parts_own(request, *request->away->parts);
 }
 
 static struct sh_feed_part *part_new(
@@ -118,7 +116,7 @@ static struct sh_feed_part *part_new(
 	part->reader = reader_of(request);
 	/* An answer finds the part by its id, a request by the reader's hash: so the id is made to
 	 * lead to the same list. */
-	struct sh_feed_part **list = feed_parts_list_of(feed, feed_parts_hash_of(request));
+	struct sh_feed_part **list = request->away->parts;
 	part->id = ++feed->part_ids * SH_FEED_PART_LISTS + (uint64_t)(list - feed->parts);
 	memcpy(part->shards, shards, sizeof(part->shards));
 	sh_bits_join(request->away->asked, shards);
@@ -131,10 +129,11 @@ static struct sh_feed_part *part_new(
 /* ---- asking ---- */
 
 static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *part,
-	uint32_t wait_ms, char *position, uint32_t *shards)
+	uint32_t wait_ms, char *position)
 {
 	const struct sh_feed *feed = request->feed;
 	const struct sh_wire *wire = feed->options.wire;
+	uint32_t shards[SH_SHARDS_MAX];
 	Troupe__ReadFeed read = *request->away->in;
 	read.n_shards = 0;
 	read.shards = shards;
@@ -181,11 +180,7 @@ void sh_parts_ask(
 	struct rt_worker *worker = feed->options.host->worker;
 	struct sh_feed_away *away = request->away;
 	uint32_t count = feed->options.shard_count;
-	if (away->reader.data == NULL) {
-		away->reader = reader_of(request);
-	}
 	struct sh_feed_part *part = part_new(request, node, shards);
-	uint32_t *list = RT_MUST(calloc(count, sizeof(*list)));
 	char *position = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	part->waits = wait_ms > 0;
 	part->behind = sh_bits_meet(shards, away->more);
@@ -201,31 +196,26 @@ void sh_parts_ask(
 	if (sh_bits_meet(shards, away->at_end)) {
 		snprintf(position, PR_POSITION_MAX(count), "end");
 	}
-	rt_err err = feed->part_count > SH_PARTS_MAX
-			     ? RT_E_FULL
-			     : send_read(request, part, wait_ms, position, list);
+	rt_err err = feed->part_count > SH_PARTS_MAX ? RT_E_FULL
+						     : send_read(request, part, wait_ms, position);
 	if (err != RT_OK) {
 		forget_route(feed, part);
 		feed_parts_drop(feed, part);
 	} else if (feed->part_count == 1) {
 		rt_timer_start(worker, &feed->tick, TICK_MS);
 	}
-	free(list);
 	free(position);
 }
 
 /* ---- from one request to the next ---- */
 
-static void feed_parts_leave(struct sh_feed *feed, struct sh_feed_part *part)
+/* The part has come and has no request: its page waits for the next one, if it is of use. */
+static void feed_parts_shelve(struct sh_feed *feed, struct sh_feed_part *part)
 {
-	sh_bits_leave(part->request->away->asked, part->shards);
-	part->request = NULL;
 	feed->kept_bytes += part->size;
-	if (part->answered) {
-		part->until_ms = rt_worker_now_ms(feed->options.host->worker) + KEPT_MS;
-	}
-	if (part->answered && (part->code != TROUPE__CODE__CODE_OK || part->page.events == 0 ||
-				      feed->kept_bytes > SH_PARTS_BYTES)) {
+	part->until_ms = rt_worker_now_ms(feed->options.host->worker) + KEPT_MS;
+	if (part->code != TROUPE__CODE__CODE_OK || part->page.events == 0 ||
+		feed->kept_bytes > SH_PARTS_BYTES) {
 		feed_parts_drop(feed, part);
 	}
 }
@@ -234,7 +224,11 @@ void sh_parts_leave(struct sh_feed_request *request)
 {
 	for (struct sh_feed_part *part = first_of(request), *next; part != NULL; part = next) {
 		next = feed_parts_own(request, part->next);
-		feed_parts_leave(request->feed, part);
+		sh_bits_leave(request->away->asked, part->shards);
+		part->request = NULL;
+		if (part->answered) {
+			feed_parts_shelve(request->feed, part);
+		}
 	}
 }
 
@@ -265,14 +259,7 @@ void sh_parts_adopt(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
 	struct sh_feed_away *away = request->away;
-	if (feed->part_count == 0) {
-		return;
-	}
-	if (away->reader.data == NULL) {
-		away->reader = reader_of(request);
-	}
-	for (struct sh_feed_part *part = *feed_parts_list_of(feed, feed_parts_hash_of(request));
-		part != NULL; part = part->next) {
+	for (struct sh_feed_part *part = *away->parts; part != NULL; part = part->next) {
 		if (part->request == NULL && feed_parts_fits(request, part)) {
 			part->request = request;
 			feed->kept_bytes -= part->size;
@@ -329,14 +316,8 @@ static void feed_parts_came(
 	}
 	if (request != NULL) {
 		sh_feed_part_came(request);
-		return;
-	}
-	feed->kept_bytes += part->size;
-	if (part->code != TROUPE__CODE__CODE_OK || part->page.events == 0 ||
-		feed->kept_bytes > SH_PARTS_BYTES) {
-		feed_parts_drop(feed, part);
 	} else {
-		part->until_ms = rt_worker_now_ms(feed->options.host->worker) + KEPT_MS;
+		feed_parts_shelve(feed, part);
 	}
 }
 
@@ -500,7 +481,6 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 	}
 	for (struct sh_feed_part *part = first_of(request), *next; part != NULL; part = next) {
 		next = feed_parts_own(request, part->next);
-		bool left = false;
 		if (!part->answered) {
 			continue;
 		}
@@ -509,14 +489,11 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 		} else if (!stands_there(request, part)) {
 			/* These events were read here meanwhile. */
 			sh_bits_leave(request->away->clear, part->shards);
-		} else {
-			left = !feed_parts_add(request, part, page);
+		} else if (!feed_parts_add(request, part, page)) {
+			page->more = true; /* The part stays for the next page. */
+			continue;
 		}
-		if (left) {
-			page->more = true;
-		} else {
-			feed_parts_drop(request->feed, part);
-		}
+		feed_parts_drop(request->feed, part);
 	}
 	return true;
 }

@@ -47,8 +47,9 @@ static inline bool sh_bits_meet(const uint64_t *bits, const uint64_t *others)
 /* Of a request that wants shards which are not here. One bit for each shard. */
 struct sh_feed_away {
 	Troupe__ReadFeed *in;
-	struct rt_bytes reader;   /* malloc'd: what is asked for, without places and time */
-	uint64_t shards[SH_BITS]; /* to be read at other nodes */
+	struct rt_bytes reader;      /* malloc'd: what is asked for, without places and time */
+	struct sh_feed_part **parts; /* the list of feed->parts that has this reader's */
+	uint64_t shards[SH_BITS];    /* to be read at other nodes */
 	uint64_t stay[SH_BITS];   /* the position is ahead of the log here, which will get there */
 	uint64_t at_end[SH_BITS]; /* the position is the end, wherever that is */
 	uint64_t asked[SH_BITS];  /* in a part */
@@ -61,6 +62,8 @@ struct sh_feed_away {
 };
 
 /* ---- feed_parts.c ---- */
+/* Sets reader and parts of request->away, which is new. */
+void sh_parts_begin(struct sh_feed_request *request);
 /* Asks the node for these shards; it may wait for events for so long. */
 void sh_parts_ask(
 	struct sh_feed_request *request, uint64_t node, const uint64_t *shards, uint32_t wait_ms);

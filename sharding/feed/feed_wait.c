@@ -20,16 +20,6 @@ static void add_link(struct sh_feed_request *request, struct sh_feed_links *list
 	LIST_INSERT_HEAD(list, link, at);
 }
 
-static void link_to_shards(struct sh_feed_request *request)
-{
-	struct sh_feed *feed = request->feed;
-	for (uint32_t shard = 0; shard < feed->options.shard_count; shard++) {
-		if (sh_filter_has(&request->filter, shard)) {
-			add_link(request, &feed->by_shard[shard]);
-		}
-	}
-}
-
 /* Puts the request into the narrowest list that every record it wants leads to. */
 static void link_up(struct sh_feed_request *request)
 {
@@ -49,7 +39,11 @@ static void link_up(struct sh_feed_request *request)
 	} else if (filter->every) {
 		add_link(request, &feed->everywhere);
 	} else {
-		link_to_shards(request);
+		for (uint32_t shard = 0; shard < feed->options.shard_count; shard++) {
+			if (sh_filter_has(filter, shard)) {
+				add_link(request, &feed->by_shard[shard]);
+			}
+		}
 	}
 }
 

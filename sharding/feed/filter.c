@@ -104,21 +104,14 @@ const char *sh_filter_read(
 	return wrong;
 }
 
-static void filter_drop(struct rt_bytes *text)
-{
-	rt_bytes_free(*text);
-	*text = (struct rt_bytes){0};
-}
-
 void sh_filter_done(struct sh_filter *filter)
 {
-	filter_drop(&filter->type);
-	filter_drop(&filter->tag);
-	filter_drop(&filter->pid);
+	rt_bytes_free(filter->type);
+	rt_bytes_free(filter->tag);
+	rt_bytes_free(filter->pid);
 	for (uint32_t i = 0; i < filter->type_count; i++) {
-		filter_drop(&filter->types[i]);
+		rt_bytes_free(filter->types[i]);
 	}
-	filter->type_count = 0;
 }
 
 static bool has_type(struct rt_bytes pid, struct rt_bytes type)
