@@ -27,9 +27,7 @@ static rt_err read_reply(
 	const struct troupe_answer *answer, Troupe__Cluster__Joined **out, struct rt_errinfo *info)
 {
 	struct rt_bytes bytes = rt_bytes_of(answer->payload, answer->payload_size);
-	if (pr_guard_check(&troupe__cluster__joined__descriptor, bytes, NULL) == RT_OK) {
-		*out = troupe__cluster__joined__unpack(NULL, bytes.size, bytes.data);
-	}
+	*out = pr_guard_unpack(&troupe__cluster__joined__descriptor, NULL, bytes);
 	if (*out == NULL || (*out)->node == 0 || strlen((*out)->cluster) != 32 ||
 		(*out)->shard_count == 0) {
 		troupe__cluster__joined__free_unpacked(*out, NULL);

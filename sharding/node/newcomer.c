@@ -29,7 +29,7 @@ static bool newcomer_stopped(const struct sh_node *node)
 static void newcomer_wait(struct sh_node *node, const char *why, bool stranded)
 {
 	atomic_store(&node->door.stranded, stranded);
-	sh_node_door_shut(node, why);
+	sh_node_door_set(node, SH_DOOR_SHUT, why);
 }
 
 /* Nodes of an old cluster may know the port where this one listens. */
@@ -40,14 +40,15 @@ static bool newcomer_knows_port(const struct sh_node *node)
 	       (cluster->listen != NULL && strcmp(cluster->listen, node->place.listens) == 0);
 }
 
-/* Nodes that call meanwhile are told that this one is new. True: one did. */
-static bool newcomer_pause_ms(struct sh_node *node, uint32_t ms, struct sh_handshake *caller)
+/* Nodes that call meanwhile are told that this one is new. */
+static void newcomer_pause(struct sh_node *node)
 {
+	struct sh_handshake caller;
 	if (node->place.socket >= 0) {
-		return sh_doorbell_wait(node->place.socket, ms, caller);
+		(void)sh_doorbell_wait(node->place.socket, LOOK_MS, &caller);
+	} else {
+		uv_sleep(LOOK_MS);
 	}
-	uv_sleep(ms);
-	return false;
 }
 
 /* ---- taken for a node of another cluster ---- */
@@ -59,46 +60,26 @@ void sh_newcomer_explain(
 	(void)snprintf(out, room,
 		"node %llu of cluster %s calls this node as its node %llu, but there is no data of "
 		"that in %s: is it lost? Nothing is served here, so that no second cluster begins; "
-		"to "
-		"be in that one again, %sstart with --join %s",
+		"to be in that one again, %sstart with --join %s",
 		(unsigned long long)who->node, who->cluster, (unsigned long long)who->wanted, dir,
 		founded ? "move the folder away and " : "", url);
 }
 
-static void say_stranded(const char *dir, const char *why)
-{
-	rt_log(RT_LOG_ERROR, "node", "%s", why);
-	rt_log(RT_LOG_ERROR, "node",
-		"to have a cluster beside it instead, let that one forget this address (troupe "
-		"cluster "
-		"remove), remove the file " SH_STRANDED " in %s, and start again",
-		dir);
-}
-
-static bool read_reason(const char *dir, char *out, size_t room)
-{
-	char *path = ps_path(dir, SH_STRANDED);
-	FILE *file = fopen(path, "re");
-	free(path);
-	if (file == NULL) {
-		return false;
-	}
-	out[fread(out, 1, room - 1, file)] = '\0';
-	(void)fclose(file);
-	return true;
-}
-
 rt_err sh_newcomer_strand(struct sh_node *node, const char *why)
 {
-	struct sh_handshake caller;
 	char reason[WHY_MAX] = "";
-	if (why == NULL && read_reason(node->options.dir, reason, sizeof(reason))) {
+	if (why == NULL &&
+		sh_self_read_file(node->options.dir, SH_STRANDED, reason, sizeof(reason))) {
 		why = reason;
 	}
 	newcomer_wait(node, why, true);
-	say_stranded(node->options.dir, why);
+	rt_log(RT_LOG_ERROR, "node", "%s", why);
+	rt_log(RT_LOG_ERROR, "node",
+		"to have a cluster beside it instead, let that one forget this address (troupe "
+		"cluster remove), remove the file " SH_STRANDED " in %s, and start again",
+		node->options.dir);
 	while (!newcomer_stopped(node)) {
-		(void)newcomer_pause_ms(node, LOOK_MS, &caller);
+		newcomer_pause(node);
 	}
 	return RT_E_CLOSED;
 }
@@ -107,7 +88,7 @@ static rt_err newcomer_found(struct sh_node *node, struct rt_errinfo *info)
 {
 	struct sh_handshake caller;
 	char why[WHY_MAX];
-	if (read_reason(node->options.dir, why, sizeof(why))) {
+	if (sh_self_read_file(node->options.dir, SH_STRANDED, why, sizeof(why))) {
 		return sh_newcomer_strand(node, why);
 	}
 	int socket = node->place.socket;
@@ -151,18 +132,16 @@ static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 
 static void newcomer_describe(struct sh_presences *others, char *out, size_t room)
 {
+	static const char *const words[] = {[SH_PRESENCE_NEW] = "is new as well",
+		[SH_PRESENCE_JOINED] = "is a member and waits for a majority of its cluster",
+		[SH_PRESENCE_OLD] = "is a member"};
 	size_t at = 0;
 	out[0] = '\0';
 	for (uint32_t i = 0; i < sh_presences_count(others) && at < room; i++) {
 		struct sh_presence heard;
 		char why[256];
 		const char *url = sh_presences_get(others, i, &heard);
-		const char *what = heard.kind == SH_PRESENCE_NEW ? "is new as well"
-				   : heard.kind == SH_PRESENCE_JOINED
-					   ? "is a member and waits for a "
-					     "majority of its cluster"
-				   : heard.kind == SH_PRESENCE_OLD ? "is a member"
-								   : heard.why;
+		const char *what = heard.kind == SH_PRESENCE_NONE ? heard.why : words[heard.kind];
 		if (heard.kind == SH_PRESENCE_NONE && sh_socket_try(url, why, sizeof(why))) {
 			what = why;
 		}
@@ -188,7 +167,6 @@ static rt_err wait_to_join(struct sh_node *node, struct sh_joining *joining,
 	uint64_t began = rt_clock_now_ms();
 	uint64_t round_at = began;
 	uint64_t say_at = began + 1000;
-	struct sh_handshake caller;
 	rt_err err = RT_E_AGAIN;
 	while ((err = sh_joining_look(joining, joined, info)) == RT_E_AGAIN) {
 		uint64_t now = rt_clock_now_ms();
@@ -206,7 +184,7 @@ static rt_err wait_to_join(struct sh_node *node, struct sh_joining *joining,
 			say_at = now + SAY_MS;
 			newcomer_say(node, others);
 		}
-		(void)newcomer_pause_ms(node, LOOK_MS, &caller);
+		newcomer_pause(node);
 	}
 	return err;
 }

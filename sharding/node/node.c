@@ -9,7 +9,7 @@
 #include "sharding/shard.h"
 
 #define MIB              (1024u * 1024u)
-#define CLOSE_WAIT_NS    (2000u * UINT64_C(1000000))
+#define CLOSE_WAIT_NS    (2000u * RT_NS_PER_MS)
 #define HAND_OVER_MS     1000u
 #define READERS          2u
 #define MEMORY_DEFAULT   (256u * MIB)
@@ -371,7 +371,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	rt_err err = open_parts(node, info);
 	if (err == RT_OK) {
-		sh_node_door_open(node);
+		sh_node_door_set(node, SH_DOOR_OPEN, "");
 	}
 	return err;
 }
@@ -416,7 +416,7 @@ bool sh_node_drain(struct sh_node *node)
 {
 	sh_node_hand_over(node);
 	if (node != NULL && atomic_load(&node->door.state) != SH_DOOR_OPEN) {
-		sh_node_door_shut(node, "the node is shutting down");
+		sh_node_door_set(node, SH_DOOR_SHUT, "the node is shutting down");
 	}
 	if (node == NULL || atomic_exchange(&node->closing, true) || !node->running) {
 		return true;
@@ -425,7 +425,7 @@ bool sh_node_drain(struct sh_node *node)
 	uint64_t end = rt_clock_now_ns() + CLOSE_WAIT_NS;
 	uv_mutex_lock(&node->mutex);
 	while (atomic_load(&node->calls) > 0 && rt_clock_now_ns() < end) {
-		uv_cond_timedwait(&node->changed, &node->mutex, 50u * UINT64_C(1000000));
+		uv_cond_timedwait(&node->changed, &node->mutex, 50u * RT_NS_PER_MS);
 	}
 	uv_mutex_unlock(&node->mutex);
 	if (atomic_load(&node->calls) > 0) {
@@ -445,18 +445,12 @@ void sh_node_close(struct sh_node *node)
 	if (node->running) {
 		sh_node_on_workers(node, drop_rest);
 	}
-	if (node->writer != NULL) {
-		ps_writer_stop(node->writer);
-	}
-	if (node->reader != NULL) {
-		ps_reader_stop(node->reader);
-	}
+	ps_writer_stop(node->writer);
+	ps_reader_stop(node->reader);
 	if (node->running) {
 		sh_node_on_workers(node, stop_region);
 	}
-	if (node->indexer != NULL) {
-		ps_indexer_stop(node->indexer);
-	}
+	ps_indexer_stop(node->indexer);
 	if (node->running) {
 		rt_system_stop(node->system);
 	}

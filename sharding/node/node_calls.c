@@ -9,8 +9,7 @@
 
 #define CALLS_MAX 65536u /* under way on the node */
 
-/* The call was answered on the listener's own thread. */
-static void node_calls_return(struct ac_call *call)
+void sh_node_return(struct ac_call *call)
 {
 	call->out.call_id = call->in.call_id;
 	call->done(call);
@@ -32,12 +31,16 @@ static void make_command_id(struct ac_call *call)
 	call->in.made = true;
 }
 
-/* False: the call was answered. */
-static bool check_entity_call(struct sh_node *node, struct ac_call *call)
+/* False: the call has failed. */
+static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum pr_by by)
 {
+	if (by != PR_BY_ENTITY && by != PR_BY_CLUSTER) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field kind: %u is not known",
+			call->in.kind);
+		return false;
+	}
 	if (call->in.kind != TROUPE__KIND__KIND_CLUSTER &&
 		!sh_calls_check(node->registry, node->shard_count, call)) {
-		node_calls_return(call);
 		return false;
 	}
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND && call->in.command_id.size == 0) {
@@ -53,24 +56,15 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call)
 /* False: the call has to go to a worker. */
 static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 {
-	switch (call->in.kind) {
-	case TROUPE__KIND__KIND_PING:
-		node_calls_return(call);
-		return true;
-	case TROUPE__KIND__KIND_CLUSTER:
-		if (!sh_node_is_presence(call)) {
-			return false;
-		}
-		sh_node_presence(node, call);
-		node_calls_return(call);
-		return true;
-	case TROUPE__KIND__KIND_TYPES:
+	if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
 		ac_registry_describe(node->registry, call);
-		node_calls_return(call);
 		return true;
-	default:
-		return false;
 	}
+	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER && sh_node_is_presence(call)) {
+		sh_node_presence(node, call);
+		return true;
+	}
+	return call->in.kind == TROUPE__KIND__KIND_PING;
 }
 
 static void take_chain(struct rt_worker *worker, struct rt_post *post)
@@ -91,29 +85,22 @@ static void take_feed(struct rt_worker *worker, struct rt_post *post)
 	sh_feed_call(node->feed, RT_CONTAINER(post, struct ac_call, post));
 }
 
-/* False: the node stops, or has too many calls. The call was answered. */
+/* False: the node stops, or has too many calls. The call has failed. */
 static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 {
 	if (atomic_load_explicit(&node->closing, memory_order_acquire) ||
 		atomic_load_explicit(&node->failed, memory_order_relaxed)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is %s",
 			node->closing ? "shutting down" : "stopped after a failed write");
-		node_calls_return(call);
 		return false;
 	}
 	if (atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed) >= CALLS_MAX) {
 		atomic_fetch_sub_explicit(&node->calls, 1, memory_order_relaxed);
 		call->out.retry_after_ms = 20;
 		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%u calls are under way", CALLS_MAX);
-		node_calls_return(call);
 		return false;
 	}
 	return true;
-}
-
-static void node_calls_unadmit(struct sh_node *node)
-{
-	atomic_fetch_sub_explicit(&node->calls, 1, memory_order_relaxed);
 }
 
 static bool is_hash(const struct ac_call *call)
@@ -146,9 +133,9 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		call->heap = NULL;
 		call->out = (struct pr_answer){0};
 		if (answer_at_once(node, call) || !node_calls_admit(node, call)) {
+			sh_node_return(call);
 			continue;
 		}
-		uint32_t worker = 0;
 		enum pr_by by = pr_kind_of(call->in.kind)->by;
 		if (by == PR_BY_FEED) {
 			call->feed_reads = feeds;
@@ -164,18 +151,12 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 			sh_node_answer_hash(node, call);
 			continue;
 		}
-		if (by != PR_BY_ENTITY && by != PR_BY_CLUSTER) {
-			ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-				"field kind: %u is not known", call->in.kind);
-			node_calls_unadmit(node);
-			node_calls_return(call);
+		if (!check_entity_call(node, call, by)) {
+			sh_node_return(call);
+			atomic_fetch_sub_explicit(&node->calls, 1, memory_order_relaxed);
 			continue;
 		}
-		if (!check_entity_call(node, call)) {
-			node_calls_unadmit(node);
-			continue;
-		}
-		worker = call->shard % node->worker_count;
+		uint32_t worker = call->shard % node->worker_count;
 		if (first[worker] == NULL) {
 			first[worker] = call;
 		} else {

@@ -95,11 +95,13 @@ void sh_node_answered(struct sh_node *node, struct ac_call *call);
 /* A seed that differs between nodes, and between two starts of one. */
 uint64_t sh_node_random(void);
 
+/* ---- node_calls.c ---- */
+/* The call has its answer: its listener gets it back. */
+void sh_node_return(struct ac_call *call);
+
 /* ---- node_door.c ---- */
-void sh_node_door_shut(struct sh_node *node, const char *why);
-/* While the store is opened. */
-void sh_node_door_hold(struct sh_node *node);
-void sh_node_door_open(struct sh_node *node);
+/* Calls that waited are submitted if the door opens, and told why if it shuts. */
+void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char *why);
 /* Takes a chain of calls that comes while the door is not open. */
 void sh_node_door_take(struct sh_node *node, struct ac_call *chain);
 /* The question of presence.h, which a node answers in any state. */

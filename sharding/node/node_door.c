@@ -1,9 +1,11 @@
 /* Calls that come while the node does not serve: because it opens its store, waits for a cluster,
  * or needs a decision of an operator. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"
 
@@ -23,7 +25,6 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 {
 	char founder[SH_ID_CHARS + 1];
 	Troupe__Cluster__Presence presence = TROUPE__CLUSTER__PRESENCE__INIT;
-	size_t size;
 	uv_mutex_lock(&node->mutex);
 	memcpy(founder, node->place.founder, sizeof(founder));
 	uv_mutex_unlock(&node->mutex);
@@ -35,9 +36,10 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 		presence.key = node->self.key;
 		presence.founder = founder;
 	}
-	uint8_t *packed = sh_presence_pack(&presence, &size);
+	uint8_t *packed =
+		RT_MUST(malloc(troupe__cluster__presence__get_packed_size(&presence) + 1));
 	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, packed, size);
+	ac_call_payload_take(call, packed, troupe__cluster__presence__pack(&presence, packed));
 }
 
 /* ---- the door ---- */
@@ -54,26 +56,16 @@ static void node_door_status(struct ac_call *call, const char *why)
 
 static void node_door_answer(struct ac_call *call, const char *why)
 {
-	call->out.call_id = call->in.call_id;
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		node_door_status(call, why);
 	} else {
 		call->out.retry_after_ms = RETRY_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
 	}
-	call->done(call);
+	sh_node_return(call);
 }
 
-static void node_door_answer_all(struct ac_call *chain, const char *why)
-{
-	for (struct ac_call *next; chain != NULL; chain = next) {
-		next = chain->next;
-		chain->next = NULL;
-		node_door_answer(chain, why);
-	}
-}
-
-static void node_door_set(struct sh_node *node, enum sh_door_state state, const char *why)
+void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char *why)
 {
 	struct sh_door *door = &node->door;
 	struct ac_call *chain = NULL;
@@ -88,24 +80,13 @@ static void node_door_set(struct sh_node *node, enum sh_door_state state, const 
 	uv_mutex_unlock(&node->mutex);
 	if (state == SH_DOOR_OPEN && chain != NULL) {
 		sh_node_submit(node, chain);
-	} else {
-		node_door_answer_all(chain, why);
+		return;
 	}
-}
-
-void sh_node_door_shut(struct sh_node *node, const char *why)
-{
-	node_door_set(node, SH_DOOR_SHUT, why);
-}
-
-void sh_node_door_hold(struct sh_node *node)
-{
-	node_door_set(node, SH_DOOR_OPENING, "the node opens its store");
-}
-
-void sh_node_door_open(struct sh_node *node)
-{
-	node_door_set(node, SH_DOOR_OPEN, "");
+	for (struct ac_call *next; chain != NULL; chain = next) {
+		next = chain->next;
+		chain->next = NULL;
+		node_door_answer(chain, why);
+	}
 }
 
 bool sh_node_started(const struct sh_node *node)
@@ -138,8 +119,7 @@ static bool node_door_take(struct sh_node *node, struct ac_call *call)
 	uv_mutex_unlock(&node->mutex);
 	if (state == SH_DOOR_SHUT && sh_node_is_presence(call)) {
 		sh_node_presence(node, call);
-		call->out.call_id = call->in.call_id;
-		call->done(call);
+		sh_node_return(call);
 	} else if (state == SH_DOOR_SHUT) {
 		node_door_answer(call, why);
 	}
@@ -180,7 +160,7 @@ static bool node_door_ready(struct sh_node *node)
 
 bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms)
 {
-	uint64_t end = rt_clock_now_ns() + timeout_ms * UINT64_C(1000000);
+	uint64_t end = rt_clock_now_ns() + timeout_ms * RT_NS_PER_MS;
 	while (!node_door_ready(node)) {
 		if (rt_clock_now_ns() >= end) {
 			return false;

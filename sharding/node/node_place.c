@@ -78,7 +78,7 @@ static rt_err make_store(struct sh_node *node, struct ps_store_options *store,
 	if (err != RT_OK) {
 		return err;
 	}
-	sh_node_door_hold(node);
+	sh_node_door_set(node, SH_DOOR_OPENING, "the node opens its store");
 	store->create = true;
 	return *joined == NULL ? ps_store_open(store, &node->store, info)
 			       : make_joined(node, store, *joined, info);
@@ -146,13 +146,11 @@ rt_err sh_node_open_store(
 static void read_table(struct sh_node *node)
 {
 	struct rt_bytes row = {0};
-	Troupe__Cluster__ClusterTable *table = NULL;
 	if (ps_store_meta_get(node->store, rt_bytes_str("table"), &row, NULL) != RT_OK) {
 		return;
 	}
-	if (pr_guard_check(&troupe__cluster__cluster_table__descriptor, row, NULL) == RT_OK) {
-		table = troupe__cluster__cluster_table__unpack(NULL, row.size, row.data);
-	}
+	Troupe__Cluster__ClusterTable *table =
+		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
 	if (table != NULL && table->state != NULL) {
 		sh_peers_nodes(node->place.peers, table->state->members, table->state->n_members);
 	}
@@ -191,7 +189,7 @@ static void node_place_stranger(void *arg, const struct sh_stranger *who)
 	}
 	sh_newcomer_explain(node->options.dir, who, true, why, sizeof(why));
 	atomic_store(&node->door.stranded, true);
-	sh_node_door_shut(node, why);
+	sh_node_door_set(node, SH_DOOR_SHUT, why);
 	rt_log(RT_LOG_ERROR, "node", "%s", why);
 	if (ps_file_write(node->options.dir, SH_STRANDED, why, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "node", "%s", info.text);

@@ -33,7 +33,6 @@ struct parcel;
  * list before it looks at the clock. */
 struct inbox {
 	struct rt_post post; /* first */
-	struct sh_peers *peers;
 	uv_mutex_t lock;
 	struct parcel *first, **last;
 	bool posted;
@@ -120,7 +119,7 @@ static void on_receive(void *arg, struct sh_frame *frame)
 {
 	struct sh_peers *peers = arg;
 	struct rt_system *system = peers->options.system;
-	uint32_t count = rt_system_worker_count(system);
+	uint32_t count = peers->worker_count;
 	uint64_t workers = sh_region_frame_workers(
 		frame->lane, frame->bytes, peers->options.shard_count, count);
 	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(workers));
@@ -182,7 +181,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	peers->up_count -= up || peers->up_count == 0 ? 0u : 1u;
 	peers->refused_since_ms = up ? 0 : peers->refused_since_ms;
 	uv_mutex_unlock(&peers->lock);
-	for (uint32_t i = 0; i < rt_system_worker_count(system); i++) {
+	for (uint32_t i = 0; i < peers->worker_count; i++) {
 		struct news *news = RT_MUST(malloc(sizeof(*news)));
 		*news = (struct news){
 			.post.run = peers_tell, .peers = peers, .node = node, .up = up};
@@ -399,7 +398,7 @@ rt_err sh_peers_open(
 	peers->inboxes = RT_MUST(calloc(peers->worker_count, sizeof(*peers->inboxes)));
 	for (uint32_t i = 0; i < peers->worker_count; i++) {
 		struct inbox *inbox = &peers->inboxes[i];
-		*inbox = (struct inbox){.post.run = empty_by_post, .peers = peers};
+		*inbox = (struct inbox){.post.run = empty_by_post};
 		inbox->last = &inbox->first;
 		uv_mutex_init(&inbox->lock);
 	}
@@ -420,7 +419,6 @@ rt_err sh_peers_open(
 	memcpy(transport.self.key, options->self.key, sizeof(transport.self.key));
 	rt_err err = sh_transport_open(&transport, &peers->transport, info);
 	if (err != RT_OK) {
-		sh_peers_close(peers);
 		sh_peers_free(peers);
 		return err;
 	}

@@ -26,14 +26,6 @@ struct sh_presences {
 	struct asked asked[SH_PRESENCE_URLS];
 };
 
-uint8_t *sh_presence_pack(const Troupe__Cluster__Presence *presence, size_t *size)
-{
-	*size = troupe__cluster__presence__get_packed_size(presence);
-	uint8_t *packed = RT_MUST(malloc(*size + 1));
-	troupe__cluster__presence__pack(presence, packed);
-	return packed;
-}
-
 static bool read_answer(struct rt_bytes bytes, struct sh_presence *out)
 {
 	Troupe__Cluster__Presence *said =

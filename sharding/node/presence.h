@@ -44,7 +44,4 @@ uint32_t sh_presences_count(const struct sh_presences *presences);
 const char *sh_presences_get(
 	struct sh_presences *presences, uint32_t index, struct sh_presence *out);
 
-/* What a node answers, malloc'd. */
-uint8_t *sh_presence_pack(const Troupe__Cluster__Presence *presence, size_t *size);
-
 #endif

@@ -34,11 +34,8 @@ static struct sh_place_of *recover_places_find(struct sh_places *places, struct 
 static void take_reached(
 	const struct sh_places *places, struct sh_place_of *place, struct rt_bytes payload)
 {
-	if (pr_guard_check(&troupe__process__reached__descriptor, payload, NULL) != RT_OK) {
-		return;
-	}
 	Troupe__Process__Reached *reached =
-		troupe__process__reached__unpack(NULL, payload.size, payload.data);
+		pr_guard_unpack(&troupe__process__reached__descriptor, NULL, payload);
 	for (size_t i = 0; reached != NULL && i < reached->n_shards && i < reached->n_offsets;
 		i++) {
 		uint32_t shard = reached->shards[i];
@@ -59,16 +56,6 @@ static void recover_places_add_parting(struct sh_place_of *place, struct rt_byte
 	place->partings[place->parting_count++] = rt_bytes_of(copy, payload.size);
 }
 
-static void recover_places_take_event(
-	const struct sh_places *places, struct sh_place_of *place, const struct ps_event *event)
-{
-	if (rt_bytes_equal(event->manifest, rt_bytes_str(REACHED))) {
-		take_reached(places, place, event->payload);
-	} else if (rt_bytes_equal(event->manifest, rt_bytes_str(PARTED))) {
-		recover_places_add_parting(place, event->payload);
-	}
-}
-
 static bool recover_places_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_places *places = arg;
@@ -83,7 +70,11 @@ static bool recover_places_take_record(void *arg, uint64_t offset, struct rt_byt
 	}
 	struct sh_place_of *place = recover_places_find(places, record.pid);
 	while (ps_record_next_event(&record.events, &event)) {
-		recover_places_take_event(places, place, &event);
+		if (rt_bytes_equal(event.manifest, rt_bytes_str(REACHED))) {
+			take_reached(places, place, event.payload);
+		} else if (rt_bytes_equal(event.manifest, rt_bytes_str(PARTED))) {
+			recover_places_add_parting(place, event.payload);
+		}
 	}
 	return true;
 }

@@ -25,24 +25,24 @@ void sh_self_random(char out[SH_ID_CHARS + 1])
 	out[SH_ID_CHARS] = '\0';
 }
 
-/* A file that cannot be read is as good as none. */
-static bool read_key(const char *dir, char out[SH_ID_CHARS + 1])
+bool sh_self_read_file(const char *dir, const char *name, char *out, size_t room)
 {
-	char *path = ps_path(dir, JOINING);
+	char *path = ps_path(dir, name);
 	FILE *file = fopen(path, "re");
 	free(path);
 	if (file == NULL) {
 		return false;
 	}
-	size_t size = fread(out, 1, SH_ID_CHARS, file);
-	out[size] = '\0';
+	out[fread(out, 1, room - 1, file)] = '\0';
 	(void)fclose(file);
-	return strspn(out, digits) == SH_ID_CHARS;
+	return true;
 }
 
 rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info)
 {
-	if (read_key(dir, out)) {
+	/* A file that cannot be read is as good as none. */
+	if (sh_self_read_file(dir, JOINING, out, SH_ID_CHARS + 1) &&
+		strspn(out, digits) == SH_ID_CHARS) {
 		return RT_OK;
 	}
 	sh_self_random(out);
