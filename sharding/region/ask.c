@@ -53,11 +53,6 @@ static void ask_done(struct ac_call *call)
 	}
 }
 
-static bool is_ask(const struct ac_call *call)
-{
-	return call->done == ask_done;
-}
-
 static struct ask *ask_new(struct sh_region *region, const char *name, struct rt_bytes payload)
 {
 	struct ask *ask = RT_MUST(calloc(1, sizeof(*ask) + payload.size));
@@ -183,7 +178,7 @@ void sh_ask_report(struct sh_region *region, uint64_t from, struct rt_bytes repo
 void sh_ask_answered(struct sh_region *region, const struct ac_call *call)
 {
 	if (region->ask.coordinator != NULL && call->shard == region->options.shard_count &&
-		call->out.events > 0 && !is_ask(call)) {
+		call->out.events > 0 && call->done != ask_done) {
 		sh_coordinator_changed(region->ask.coordinator);
 		region_ask_arm(region);
 	}
@@ -192,29 +187,22 @@ void sh_ask_answered(struct sh_region *region, const struct ac_call *call)
 void sh_ask_call(struct sh_region *region, struct ac_call *call)
 {
 	struct pr_text text = {0};
-	rt_err err = RT_E_INVAL;
+	uint64_t now_ms = sh_region_now_ms(region);
 	if (!rt_bytes_equal(call->in.name, rt_bytes_str("status"))) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field name: \"%.*s\" is not known; there are status and hash",
 			(int)call->in.name.size, (const char *)call->in.name.data);
 	} else if (region->ask.coordinator == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is in no cluster");
+	} else if (sh_coordinator_status(region->ask.coordinator, now_ms, &text) != RT_OK) {
+		pr_text_clear(&text);
+		call->out.retry_after_ms = RETRY_MS;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the coordinator is starting");
 	} else {
-		err = sh_coordinator_status(
-			region->ask.coordinator, sh_region_now_ms(region), &text);
-		if (err != RT_OK) {
-			call->out.retry_after_ms = RETRY_MS;
-			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-				"the coordinator is starting");
-		}
-	}
-	if (err == RT_OK) {
 		call->out.code = TROUPE__CODE__CODE_OK;
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	} else {
-		pr_text_clear(&text);
 	}
-	region->host.answered(&region->host, call);
+	sh_calls_answer(region, call);
 }
 
 void sh_ask_done(struct sh_region *region)

@@ -77,7 +77,7 @@ static struct ac_call *calls_take_held(struct sh_group *group)
 	return calls_take(&group->held);
 }
 
-/* They keep their order, and those that must go on waiting are held again. */
+/* The calls keep their order, and those that must go on waiting are held again. */
 void sh_calls_wake(struct sh_group *group)
 {
 	for (struct ac_call *call = calls_take_held(group), *next; call != NULL; call = next) {
@@ -95,7 +95,7 @@ void sh_calls_link(struct sh_region *region, uint64_t node, bool up)
 		struct sh_group *group = &region->groups[i];
 		if (!up) {
 			sh_leader_moved(group, node, 0);
-		} else if (group->held.count > 0) {
+		} else {
 			sh_calls_wake(group);
 		}
 	}
@@ -154,7 +154,7 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (sh_region_is_dropped(region)) {
-		ac_shard_call(&group->shard, call); /* It says so. */
+		ac_shard_call(&group->shard, call); /* The shard says why it serves nothing. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unread[0] == '\0') {
 		ac_shard_read(&group->shard, call);

@@ -50,9 +50,8 @@ static void fetch_work(struct ps_job *job, struct ps_store *store)
 static void fetch_end(struct sh_fetch *fetch)
 {
 	struct sh_group *group = fetch->group;
-	rt_err err =
-		sh_replica_read_done(group->replica, rt_worker_now_ms(group->region->host.worker),
-			fetch->read.ticket, fetch->err, fetch->records, fetch->count);
+	rt_err err = sh_replica_read_done(group->replica, sh_region_now_ms(group->region),
+		fetch->read.ticket, fetch->err, fetch->records, fetch->count);
 	for (uint32_t i = 0; i < fetch->count; i++) {
 		rt_bytes_free(fetch->records[i]);
 	}

@@ -231,13 +231,11 @@ void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms)
 void sh_forwards_end(struct sh_region *region, const char *why)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
-		if (region->forwards.slots[i].call != NULL) {
-			struct ac_call *call = forwards_take(&region->forwards, i);
-			ac_call_fail(call,
-				sh_calls_is_read(call) ? TROUPE__CODE__CODE_UNAVAILABLE
-						       : TROUPE__CODE__CODE_UNKNOWN,
-				"%s", why);
-			sh_calls_answer(region, call);
+		const struct ac_call *call = region->forwards.slots[i].call;
+		if (call != NULL) {
+			uint32_t code = sh_calls_is_read(call) ? TROUPE__CODE__CODE_UNAVAILABLE
+							       : TROUPE__CODE__CODE_UNKNOWN;
+			forwards_give_up(region, i, code, why);
 		}
 	}
 }

@@ -5,7 +5,7 @@ bool sh_group_is_member(const struct sh_group *group)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	const struct sh_raft_set *set = sh_raft_members(raft);
-	return set != NULL && !raft->install.running && !raft->removed &&
+	return !raft->install.running && !raft->removed &&
 	       sh_members_find(&set->members, raft->settings.node) >= 0;
 }
 

@@ -125,9 +125,8 @@ static void port_installed(void *arg, uint64_t first, uint64_t last)
 static void port_members(void *arg, const struct sh_raft_set *set, bool removed)
 {
 	struct sh_group *group = arg;
-	struct sh_region *region = group->region;
 	(void)set;
-	sh_report_soon(region);
+	sh_report_soon(group->region);
 	if (removed) {
 		sh_renew_removed(group);
 		sh_serve_removed(group);

@@ -73,9 +73,7 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
 	if (table == NULL || !report_makes_sense(region, table) ||
 		!report_is_newer(region, table)) {
-		if (table != NULL) {
-			troupe__cluster__cluster_table__free_unpacked(table, NULL);
-		}
+		troupe__cluster__cluster_table__free_unpacked(table, NULL);
 		return;
 	}
 	bool changed = region->report.table == NULL ||
@@ -104,10 +102,8 @@ const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *regio
 
 void sh_report_done(struct sh_region *region)
 {
-	if (region->report.table != NULL) {
-		troupe__cluster__cluster_table__free_unpacked(region->report.table, NULL);
-		region->report.table = NULL;
-	}
+	troupe__cluster__cluster_table__free_unpacked(region->report.table, NULL);
+	region->report.table = NULL;
 }
 
 /* ---- reports ---- */
@@ -150,8 +146,7 @@ static bool report_describe(const struct sh_group *group, struct report_entry *e
 	Troupe__Cluster__ReplicaReport *out = &entry->replica;
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	const struct sh_raft_set *set = sh_raft_members(raft);
-	if (set == NULL || raft->removed ||
-		sh_members_find(&set->members, raft->settings.node) < 0) {
+	if (raft->removed || sh_members_find(&set->members, raft->settings.node) < 0) {
 		return false;
 	}
 	troupe__cluster__replica_report__init(out);

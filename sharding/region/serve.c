@@ -235,7 +235,7 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	struct sh_region *region = group->region;
 	uint32_t shard = group->shard.index;
 	group->serve.committed = upto;
-	/* Whoever sees what is committed sees this, or a newer one (history.c). */
+	/* A thread that sees the commit sees this `since`, or a newer one (history.c). */
 	atomic_store_explicit(&region->options.since[shard],
 		sh_raft_since(sh_replica_raft(group->replica), upto), memory_order_release);
 	/* Before the answers leave: a client that got one finds its events in the feed of another

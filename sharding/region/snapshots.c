@@ -74,12 +74,6 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 }
 
 /* ---- in ---- */
-static void snapshots_stage(const struct sh_group *group, const struct sh_snapshot *kept)
-{
-	ps_stage_snapshot(
-		group->region->host.stage, group->shard.index, kept->pid, &kept->snapshot);
-}
-
 static struct sh_snapshot *snapshots_copy(const Troupe__Cluster__EntitySnapshot *from)
 {
 	size_t size = sizeof(struct sh_snapshot) + from->pid.len + from->state.len;
@@ -122,7 +116,7 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 	kept->next = group->snapshots;
 	group->snapshots = kept;
 	region->snapshot_bytes += kept->size;
-	sh_snapshots_committed(group); /* It may be already. */
+	sh_snapshots_committed(group); /* The snapshot may be committed already. */
 }
 
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body)
@@ -132,9 +126,7 @@ void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body)
 	for (size_t i = 0; message != NULL && i < message->n_list; i++) {
 		snapshots_take(region, message->list[i]);
 	}
-	if (message != NULL) {
-		troupe__cluster__entity_snapshots__free_unpacked(message, NULL);
-	}
+	troupe__cluster__entity_snapshots__free_unpacked(message, NULL);
 }
 
 static void snapshots_drop_at(struct sh_group *group, struct sh_snapshot **at)
@@ -151,7 +143,8 @@ void sh_snapshots_committed(struct sh_group *group)
 	while (*at != NULL) {
 		struct sh_snapshot *kept = *at;
 		if (!kept->staged && kept->snapshot.offset <= group->serve.committed) {
-			snapshots_stage(group, kept);
+			ps_stage_snapshot(group->region->host.stage, group->shard.index, kept->pid,
+				&kept->snapshot);
 			kept->staged = true;
 		}
 		if (kept->staged && kept->until_ms == 0) {

@@ -65,7 +65,7 @@ static void parked_free(struct sh_parked *parked)
 	*parked = (struct sh_parked){0};
 }
 
-static void outbox_unpark(struct sh_replica *replica)
+void sh_outbox_unpark(struct sh_replica *replica)
 {
 	struct sh_parked *parked = &replica->parked;
 	uint32_t done = 0;
@@ -308,12 +308,6 @@ rt_err sh_outbox_resume(struct sh_replica *replica)
 		}
 	}
 	return RT_OK;
-}
-
-rt_err sh_outbox_durable(struct sh_replica *replica)
-{
-	outbox_unpark(replica);
-	return sh_outbox_resume(replica);
 }
 
 void sh_outbox_follow(struct sh_replica *replica)

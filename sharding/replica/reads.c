@@ -110,8 +110,3 @@ void sh_reads_end(struct sh_replica *replica, rt_err err)
 	}
 	free(reads.items);
 }
-
-uint64_t sh_reads_memory(const struct sh_replica *replica)
-{
-	return replica->reads.cap * sizeof(*replica->reads.items);
-}

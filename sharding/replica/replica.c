@@ -431,7 +431,8 @@ rt_err sh_replica_durable(struct sh_replica *replica, uint64_t now_ms, uint64_t 
 		}
 		return RT_OK;
 	}
-	err = sh_outbox_durable(replica);
+	sh_outbox_unpark(replica);
+	err = sh_outbox_resume(replica);
 	if (err == RT_OK) {
 		err = sh_replica_stored(replica);
 	}
@@ -483,10 +484,8 @@ rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms)
 	}
 	struct sh_raft old = replica->raft;
 	sh_raft_done(&replica->raft);
-	replica->first = (struct sh_members){
-		0}; /* the sets that added and removed this node are entries of the log */
 	/* The sets that added and removed this node are entries of the log. */
-
+	replica->first = (struct sh_members){0};
 	err = sh_replica_blank(replica, &old);
 	if (err == RT_OK) {
 		err = sh_replica_wipe(replica);
@@ -536,7 +535,8 @@ void sh_replica_stats(const struct sh_replica *replica, struct sh_replica_stats 
 				raft->changes.run_cap * sizeof(*raft->changes.runs) +
 				raft->changes.set_cap * sizeof(*raft->changes.sets) +
 				replica->cache.memory + sh_outbox_memory(replica) +
-				sh_install_memory(replica) + sh_reads_memory(replica),
+				sh_install_memory(replica) +
+				replica->reads.cap * sizeof(*replica->reads.items),
 		.refused = replica->refused,
 		.parked = replica->parked.count,
 		.installs = replica->installs};

@@ -137,8 +137,8 @@ RT_NODISCARD rt_err sh_outbox_send(struct sh_replica *replica, const struct sh_r
 /* FETCH and CHUNK, which the core knows nothing of. While term and vote are not durable the message
  * is dropped, as if it was lost on the way. */
 void sh_outbox_send_now(struct sh_replica *replica, const struct sh_message *message);
-/* After writes became durable: sends what waited for that. */
-RT_NODISCARD rt_err sh_outbox_durable(struct sh_replica *replica);
+/* After writes became durable: sends the messages that waited for that. */
+void sh_outbox_unpark(struct sh_replica *replica);
 /* Tries peers again whose records were not at hand. */
 RT_NODISCARD rt_err sh_outbox_resume(struct sh_replica *replica);
 /* RT_E_NOTFOUND: not a ticket of a peer that lags behind. */
@@ -170,6 +170,5 @@ RT_NODISCARD rt_err sh_reads_add(struct sh_replica *replica, void *ticket);
 RT_NODISCARD rt_err sh_reads_settle(struct sh_replica *replica);
 /* Answers all reads that wait with this code. */
 void sh_reads_end(struct sh_replica *replica, rt_err err);
-uint64_t sh_reads_memory(const struct sh_replica *replica);
 
 #endif

@@ -11,7 +11,6 @@
 
 struct scan {
 	struct sh_replica *replica;
-	struct rt_errinfo *info;
 	uint64_t next;  /* index expected */
 	uint64_t check; /* the mark describes this one already; only its term is compared */
 	uint64_t term;  /* of the records gathered */
