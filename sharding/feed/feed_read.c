@@ -21,13 +21,13 @@ static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, str
 	struct sh_feed_piece *piece = read->piece;
 	const struct sh_filter *filter = &piece->request->filter;
 	struct ps_record record;
-	rt_err err = ps_record_begin(bytes, &record);
-	if (err != RT_OK || !sh_filter_takes(filter, &record)) {
-		return err;
+	RT_TRY(ps_record_begin(bytes, &record));
+	if (!sh_filter_takes(filter, &record)) {
+		return RT_OK;
 	}
 	struct ac_page_row row = {
 		.shard = read->shard, .offset = offset, .record = &record, .tag = filter->tag};
-	err = ac_page_add(&piece->page, piece->codec, &row, NULL);
+	rt_err err = ac_page_add(&piece->page, piece->codec, &row, NULL);
 	return err == RT_E_FULL ? RT_OK : err;
 }
 

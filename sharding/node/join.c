@@ -119,8 +119,8 @@ rt_err sh_joining_look(
 		return RT_E_AGAIN;
 	}
 	if (err == RT_E_UNAVAILABLE) {
-		err = join_ask(joining, info);
-		return err == RT_OK ? RT_E_AGAIN : err;
+		RT_TRY(join_ask(joining, info));
+		return RT_E_AGAIN;
 	}
 	return err;
 }

@@ -102,11 +102,9 @@ static rt_err newcomer_found(struct sh_node *node, struct rt_errinfo *info)
 		.node = caller.who.node,
 		.wanted = caller.target};
 	sh_newcomer_explain(node->options.dir, &who, false, why, sizeof(why));
-	rt_err err = ps_dir_make(node->options.dir, info);
-	if (err == RT_OK) {
-		err = ps_file_write(node->options.dir, SH_STRANDED, why, info);
-	}
-	return err == RT_OK ? sh_newcomer_strand(node, why) : err;
+	RT_TRY(ps_dir_make(node->options.dir, info));
+	RT_TRY(ps_file_write(node->options.dir, SH_STRANDED, why, info));
+	return sh_newcomer_strand(node, why);
 }
 
 /* ---- joining ---- */

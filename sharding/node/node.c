@@ -254,10 +254,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.drain = node->place.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
 			.arg = node};
-		rt_err err = sh_region_open(&region, &node->regions[i], info);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(sh_region_open(&region, &node->regions[i], info));
 	}
 	return open_feed(node);
 }
@@ -286,22 +283,14 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	/* A worker waits for clients and for the disk, which take longer than a spin pays for, and
 	 * the writer and the threads of connections want the core. */
 	struct rt_system_options system = {.workers = o->workers, .spin_us = RT_SPIN_NONE};
-	rt_err err = rt_system_new(&system, &node->system, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(rt_system_new(&system, &node->system, info));
 	node->worker_count = rt_system_worker_count(node->system);
 	if (node->worker_count > SH_WORKERS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "more than %u workers", SH_WORKERS_MAX);
 	}
-	err = ps_indexer_start(node->store, node->worker_count, &node->indexer, info);
-	if (err == RT_OK) {
-		err = ps_writer_start(node->store, node->system, &node->writer, info);
-	}
-	if (err == RT_OK) {
-		err = ps_reader_start(node->store, READERS, &node->reader, info);
-	}
-	return err;
+	RT_TRY(ps_indexer_start(node->store, node->worker_count, &node->indexer, info));
+	RT_TRY(ps_writer_start(node->store, node->system, &node->writer, info));
+	return ps_reader_start(node->store, READERS, &node->reader, info);
 }
 
 static rt_err open_parts(struct sh_node *node, struct rt_errinfo *info)
@@ -316,20 +305,6 @@ static rt_err open_parts(struct sh_node *node, struct rt_errinfo *info)
 		err = sh_node_open_peers(node, joined, info);
 	}
 	troupe__cluster__joined__free_unpacked(joined, NULL);
-	if (err == RT_OK) {
-		open_processes(node);
-		err = open_regions(node, info);
-	}
-	if (err == RT_OK) {
-		err = rt_system_start(node->system, info);
-	}
-	if (err == RT_OK) {
-		node->running = true;
-		sh_node_on_workers(node, start_region);
-		if (node->failed) {
-			err = rt_errinfo_set(info, RT_E_IO, "the first write to the store failed");
-		}
-	}
 	return err;
 }
 
@@ -369,11 +344,17 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 
 rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
-	rt_err err = open_parts(node, info);
-	if (err == RT_OK) {
-		sh_node_door_set(node, SH_DOOR_OPEN, "");
+	RT_TRY(open_parts(node, info));
+	open_processes(node);
+	RT_TRY(open_regions(node, info));
+	RT_TRY(rt_system_start(node->system, info));
+	node->running = true;
+	sh_node_on_workers(node, start_region);
+	if (node->failed) {
+		return rt_errinfo_set(info, RT_E_IO, "the first write to the store failed");
 	}
-	return err;
+	sh_node_door_set(node, SH_DOOR_OPEN, "");
+	return RT_OK;
 }
 
 static void drop_rest(struct sh_node *node, struct sh_region *region)

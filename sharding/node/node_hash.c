@@ -112,18 +112,16 @@ static rt_err hash_read_request(struct hash_walk *walk)
 		walk->upto[i] =
 			atomic_load_explicit(&walk->node->committed[i], memory_order_acquire);
 	}
-	rt_err err = pr_json_parse(&troupe__cluster__hash_request__descriptor,
-		walk->call->in.payload, &packed, &walk->info);
-	Troupe__Cluster__HashRequest *request = NULL;
-	if (err == RT_OK) {
-		request = troupe__cluster__hash_request__unpack(NULL, packed.size, packed.data);
-	}
+	RT_TRY(pr_json_parse(&troupe__cluster__hash_request__descriptor, walk->call->in.payload,
+		&packed, &walk->info));
+	Troupe__Cluster__HashRequest *request =
+		troupe__cluster__hash_request__unpack(NULL, packed.size, packed.data);
 	if (request != NULL) {
 		ask_only(walk, request);
 		troupe__cluster__hash_request__free_unpacked(request, NULL);
 	}
 	rt_bytes_free(packed);
-	return err;
+	return RT_OK;
 }
 
 static void hash_begin(struct rt_worker *worker, struct rt_post *post)

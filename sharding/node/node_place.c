@@ -64,20 +64,12 @@ static rt_err make_store(struct sh_node *node, struct ps_store_options *store,
 	Troupe__Cluster__Joined **joined, struct rt_errinfo *info)
 {
 	const char *join = node->options.cluster.join;
-	rt_err err = RT_OK;
 	*info = (struct rt_errinfo){0};
 	if (join != NULL) {
-		err = sh_self_join_key(store->dir, node->self.key, info);
+		RT_TRY(sh_self_join_key(store->dir, node->self.key, info));
+		rt_log(RT_LOG_INFO, "node", "joining the cluster at %s", join);
 	}
-	if (err == RT_OK) {
-		if (join != NULL) {
-			rt_log(RT_LOG_INFO, "node", "joining the cluster at %s", join);
-		}
-		err = sh_newcomer_arrive(node, joined, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_newcomer_arrive(node, joined, info));
 	sh_node_door_set(node, SH_DOOR_OPENING, "the node opens its store");
 	store->create = true;
 	return *joined == NULL ? ps_store_open(store, &node->store, info)
@@ -87,21 +79,17 @@ static rt_err make_store(struct sh_node *node, struct ps_store_options *store,
 static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
-	rt_err err = sh_self_joined(o->dir, info);
-	if (err == RT_OK && made) {
-		err = ps_file_remove(o->dir, SH_STRANDED, info);
+	RT_TRY(sh_self_joined(o->dir, info));
+	if (made) {
+		RT_TRY(ps_file_remove(o->dir, SH_STRANDED, info));
 	}
-	if (err == RT_OK) {
-		err = sh_self_open(node->store, &node->self, info);
-	}
-	if (err == RT_OK) {
-		err = ac_versions_check(node->store, node->registry, info);
-	}
-	if (err == RT_OK && ps_store_shard_count(node->store) > SH_SHARDS_MAX) {
-		err = rt_errinfo_set(info, RT_E_INVAL, "%u shards: a node serves at most %u",
+	RT_TRY(sh_self_open(node->store, &node->self, info));
+	RT_TRY(ac_versions_check(node->store, node->registry, info));
+	if (ps_store_shard_count(node->store) > SH_SHARDS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "%u shards: a node serves at most %u",
 			ps_store_shard_count(node->store), SH_SHARDS_MAX);
 	}
-	return err;
+	return RT_OK;
 }
 
 static bool is_stranded(const struct sh_node *node)
@@ -128,16 +116,15 @@ rt_err sh_node_open_store(
 	if (absent) {
 		err = make_store(node, &store, joined, info);
 	}
-	if (err == RT_OK) {
-		err = open_self(node, absent, info);
-	}
-	if (err == RT_OK && absent && *joined == NULL) {
+	RT_TRY(err);
+	RT_TRY(open_self(node, absent, info));
+	if (absent && *joined == NULL) {
 		rt_log(RT_LOG_INFO, "node", "founded cluster %s", node->self.cluster);
-	} else if (err == RT_OK && !absent && o->cluster.join != NULL) {
+	} else if (!absent && o->cluster.join != NULL) {
 		rt_log(RT_LOG_INFO, "node", "this data is node %llu of cluster %s: nothing to join",
 			(unsigned long long)node->self.node, node->self.cluster);
 	}
-	return err;
+	return RT_OK;
 }
 
 /* ---- the others ---- */
@@ -226,14 +213,14 @@ rt_err sh_node_open_peers(
 		.left = peers_left,
 		.stranger = node_place_stranger,
 		.arg = node};
-	rt_err err = sh_peers_open(&options, &place->peers, info);
-	place->coordinator.peer = err == RT_OK ? sh_peers_url(place->peers) : NULL;
-	if (err == RT_OK && joined != NULL) {
+	RT_TRY(sh_peers_open(&options, &place->peers, info));
+	place->coordinator.peer = sh_peers_url(place->peers);
+	if (joined != NULL) {
 		sh_peers_nodes(place->peers, joined->members, joined->n_members);
-	} else if (err == RT_OK) {
+	} else {
 		read_table(node);
 	}
-	return err;
+	return RT_OK;
 }
 
 void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)

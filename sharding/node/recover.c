@@ -65,10 +65,7 @@ static rt_err recover_look(struct group *group, uint64_t node, struct rt_errinfo
 	const struct sh_replica_options options = {
 		.shard = group->number, .raft.node = node, .port = &port, .arg = group};
 	struct sh_replica *replica;
-	rt_err err = sh_replica_open(&options, &replica, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_replica_open(&options, &replica, info));
 	const struct sh_raft *raft = sh_replica_raft(replica);
 	group->last = raft->last; /* 0: removed, never there, or a copy that was not finished */
 	group->term = raft->term + 1;
@@ -81,24 +78,21 @@ static rt_err look_at_all(
 	struct recovery *recovery, struct sh_recovered *out, struct rt_errinfo *info)
 {
 	struct sh_self old;
-	rt_err err = sh_self_open(recovery->store, &old, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_self_open(recovery->store, &old, info));
 	recovery->self =
 		(struct sh_self){.node = 1, .incarnation = old.incarnation, .founder = true};
-	for (uint32_t i = 0; err == RT_OK && i < recovery->group_count; i++) {
+	for (uint32_t i = 0; i < recovery->group_count; i++) {
 		struct group *group = &recovery->groups[i];
 		*group = (struct group){.store = recovery->store, .number = i};
-		err = recover_look(group, old.node, info);
-		if (err == RT_OK && i < out->shard_count) {
+		RT_TRY(recover_look(group, old.node, info));
+		if (i < out->shard_count) {
 			out->records += group->last;
 			if (!group->whole) {
 				out->missing[out->missing_count++] = i;
 			}
 		}
 	}
-	return err;
+	return RT_OK;
 }
 
 /* ---- what is to be ---- */
@@ -181,10 +175,7 @@ static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *in
 {
 	uint8_t self[SH_SELF_BYTES];
 	uint32_t cluster = recovery->group_count - 1;
-	rt_err err = keep_places(recovery, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(keep_places(recovery, info));
 	for (uint32_t i = 0; i < recovery->group_count; i++) {
 		struct group *group = &recovery->groups[i];
 		if (recover_take_over(recovery, group, group->last == 0 || i == cluster) != RT_OK) {
@@ -194,9 +185,9 @@ static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *in
 	sh_self_encode(&recovery->self, self);
 	recover_put_meta(recovery, rt_bytes_str("self"), rt_bytes_of(self, sizeof(self)));
 	recover_put_meta(recovery, rt_bytes_str("table"), rt_bytes_of("", 0));
-	err = ps_store_append(recovery->store, recovery->rows, recovery->row_count, recovery->meta,
-		recovery->meta_count, info);
-	return err == RT_OK ? ps_store_sync(recovery->store, info) : err;
+	RT_TRY(ps_store_append(recovery->store, recovery->rows, recovery->row_count, recovery->meta,
+		recovery->meta_count, info));
+	return ps_store_sync(recovery->store, info);
 }
 
 static void recover_done(struct recovery *recovery)

@@ -46,8 +46,8 @@ rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_er
 		return RT_OK;
 	}
 	sh_self_random(out);
-	rt_err err = ps_dir_make(dir, info);
-	return err == RT_OK ? ps_file_write(dir, JOINING, out, info) : err;
+	RT_TRY(ps_dir_make(dir, info));
+	return ps_file_write(dir, JOINING, out, info);
 }
 
 rt_err sh_self_joined(const char *dir, struct rt_errinfo *info)
@@ -70,8 +70,8 @@ static rt_err self_write_row(
 	uint8_t row[SH_SELF_BYTES];
 	sh_self_encode(self, row);
 	struct ps_meta_row meta = {rt_bytes_str("self"), rt_bytes_of(row, sizeof(row))};
-	rt_err err = ps_store_append(store, NULL, 0, &meta, 1, info);
-	return err == RT_OK ? ps_store_sync(store, info) : err;
+	RT_TRY(ps_store_append(store, NULL, 0, &meta, 1, info));
+	return ps_store_sync(store, info);
 }
 
 static rt_err read_row(struct rt_bytes row, struct sh_self *out, struct rt_errinfo *info)
@@ -102,12 +102,9 @@ rt_err sh_self_open(struct ps_store *store, struct sh_self *out, struct rt_errin
 		sh_self_random(self.key);
 		strncpy(self.cluster, ps_store_id(store), SH_ID_CHARS);
 	}
-	if (err == RT_OK) {
-		self.incarnation++;
-		err = self_write_row(store, &self, info);
-	}
-	if (err == RT_OK) {
-		*out = self;
-	}
-	return err;
+	RT_TRY(err);
+	self.incarnation++;
+	RT_TRY(self_write_row(store, &self, info));
+	*out = self;
+	return RT_OK;
 }

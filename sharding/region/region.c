@@ -90,28 +90,25 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 		replica.first =
 			(struct sh_members){.node = {options->node}, .count = 1, .voters = 1};
 	}
-	rt_err err = sh_replica_open(&replica, &group->replica, info);
-	if (err == RT_OK) {
-		region->count++;
-		sh_replica_behind(group->replica,
-			group->serve.staged < sh_replica_raft(group->replica)->last);
-		if (sh_replica_removed(group->replica)) {
-			sh_renew_removed(group);
-		}
+	RT_TRY(sh_replica_open(&replica, &group->replica, info));
+	region->count++;
+	sh_replica_behind(
+		group->replica, group->serve.staged < sh_replica_raft(group->replica)->last);
+	if (sh_replica_removed(group->replica)) {
+		sh_renew_removed(group);
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *info)
 {
 	const struct sh_region_options *options = &region->options;
 	region->groups = RT_MUST(calloc(sh_region_most_groups(region), sizeof(*region->groups)));
-	rt_err err = RT_OK;
-	for (uint32_t shard = rt_worker_index(options->host.worker);
-		err == RT_OK && shard <= options->shard_count; shard += options->worker_count) {
-		err = region_open_group(region, shard, info);
+	for (uint32_t shard = rt_worker_index(options->host.worker); shard <= options->shard_count;
+		shard += options->worker_count) {
+		RT_TRY(region_open_group(region, shard, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err sh_region_open(

@@ -24,10 +24,7 @@ static rt_err port_write_record(
 	struct sh_group *group, struct ps_round *round, const struct sh_write *write)
 {
 	uint32_t shard = group->shard.index;
-	rt_err err = port_note_versions(group, write->bytes);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(port_note_versions(group, write->bytes));
 	uint32_t entry;
 	uint8_t *at = ps_round_add(round, shard, write->bytes.size, &entry);
 	if (at == NULL) {

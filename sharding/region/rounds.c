@@ -179,10 +179,7 @@ static rt_err rounds_propose_all(struct sh_region *region)
 	struct sh_rounds *rounds = &region->rounds;
 	struct ac_host *host = &region->host;
 	for (struct ac_shard *shard = host->touched; shard != NULL; shard = shard->touched_next) {
-		rt_err err = rounds_propose(region, shard);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(rounds_propose(region, shard));
 		sh_timeouts_changed(sh_region_group(region, shard->index));
 	}
 	if (rounds->records > 0) {

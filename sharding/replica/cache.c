@@ -117,10 +117,7 @@ static void remove_chunk(struct sh_cache *cache, struct sh_chunk *chunk)
 rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, size_t bytes)
 {
 	if (cache->slots == NULL || cache->count + count > cache->mask + 1u) {
-		rt_err err = grow_slots(cache, cache->count + count);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(grow_slots(cache, cache->count + count));
 	}
 	if (cache->tail == NULL || cache->tail->cap - cache->tail->used < bytes) {
 		return add_chunk(cache, bytes);

@@ -72,11 +72,8 @@ static rt_err term_at(struct ps_store *store, uint32_t shard, uint64_t offset, u
 {
 	struct rt_bytes bytes;
 	struct ps_record record;
-	rt_err err = ps_store_get(store, shard, offset, &bytes, info);
-	if (err != RT_OK) {
-		return err;
-	}
-	err = ps_record_peek(bytes, &record);
+	RT_TRY(ps_store_get(store, shard, offset, &bytes, info));
+	rt_err err = ps_record_peek(bytes, &record);
 	*out_term = record.term;
 	*out_mark = (uint32_t)(rt_hash_mix(rt_hash(bytes.data, bytes.size)) & PR_MARK_MAX);
 	*out_mark += *out_mark == 0;
@@ -93,11 +90,11 @@ static rt_err history_find(
 	uint64_t low = 1;
 	uint64_t high = place->upto, wanted, term;
 	uint32_t mark;
-	rt_err err = term_at(store, place->shard, high, &wanted, &place->mark, info);
+	RT_TRY(term_at(store, place->shard, high, &wanted, &place->mark, info));
 	/* The first look is at the place before: nearly always the term begins at `high` itself. */
-	for (uint64_t look = high - 1; err == RT_OK && low < high; look = low + (high - low) / 2) {
-		err = term_at(store, place->shard, look, &term, &mark, info);
-		if (err == RT_OK && term == wanted) {
+	for (uint64_t look = high - 1; low < high; look = low + (high - low) / 2) {
+		RT_TRY(term_at(store, place->shard, look, &term, &mark, info));
+		if (term == wanted) {
 			high = look;
 			place->mark = mark;
 		} else {
@@ -105,7 +102,7 @@ static rt_err history_find(
 		}
 	}
 	place->first = high;
-	return err;
+	return RT_OK;
 }
 
 static void history_work(struct ps_job *job, struct ps_store *store)

@@ -160,14 +160,16 @@ static rt_err write_records(
 	struct sh_replica *replica, const struct sh_message *message, bool from_start)
 {
 	struct sh_write write = {.kind = SH_WRITE_WIPE, .index = message->head.index};
-	rt_err err = from_start ? sh_replica_write(replica, &write) : RT_OK;
-	for (uint32_t i = 0; err == RT_OK && i < message->head.count; i++) {
+	if (from_start) {
+		RT_TRY(sh_replica_write(replica, &write));
+	}
+	for (uint32_t i = 0; i < message->head.count; i++) {
 		write = (struct sh_write){.kind = SH_WRITE_RECORD,
 			.index = message->head.index + i,
 			.bytes = message->records[i]};
-		err = sh_replica_write(replica, &write);
+		RT_TRY(sh_replica_write(replica, &write));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err write_end(struct sh_replica *replica, const struct sh_message *message)
@@ -218,11 +220,11 @@ rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *mes
 		return RT_E_PROTO;
 	}
 	uint64_t term = from_start ? 0 : in->term;
-	rt_err err = check_records(message, &term);
-	if (err == RT_OK && (head->flags & SH_FLAG_LAST) != 0) {
-		err = check_last(message, term, head->index + head->count - 1);
+	RT_TRY(check_records(message, &term));
+	if ((head->flags & SH_FLAG_LAST) != 0) {
+		RT_TRY(check_last(message, term, head->index + head->count - 1));
 	}
-	return err == RT_OK ? take_chunk(replica, message, from_start, term) : err;
+	return take_chunk(replica, message, from_start, term);
 }
 
 /* ---- source ---- */

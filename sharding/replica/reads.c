@@ -90,10 +90,7 @@ rt_err sh_reads_settle(struct sh_replica *replica)
 {
 	bool changed = true;
 	while (replica->reads.count > 0 && changed) {
-		rt_err err = step_round(replica, &changed);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(step_round(replica, &changed));
 	}
 	if (replica->reads.count > 0) {
 		reads_answer(replica);

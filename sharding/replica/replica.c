@@ -199,22 +199,17 @@ static uint64_t quiet_due(const struct sh_replica *replica)
 
 rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
 {
-	rt_err err = replica_enter(replica, now_ms);
-	if (err != RT_OK || sh_replica_inert(replica)) {
-		return err;
+	RT_TRY(replica_enter(replica, now_ms));
+	if (sh_replica_inert(replica)) {
+		return RT_OK;
 	}
 	if (quiet_due(replica) <= replica->now) {
 		sh_cache_clear(&replica->cache);
 	}
 	sh_install_tick(replica);
-	err = sh_replica_stored(replica); /* again, if there was no memory the last time */
-	if (err == RT_OK) {
-		err = sh_replica_pump(replica, sh_raft_tick(&replica->raft, replica->now));
-	}
-	if (err == RT_OK) {
-		err = sh_outbox_resume(replica);
-	}
-	return replica_settle(replica, err);
+	RT_TRY(sh_replica_stored(replica)); /* again, if there was no memory the last time */
+	RT_TRY(sh_replica_pump(replica, sh_raft_tick(&replica->raft, replica->now)));
+	return replica_settle(replica, sh_outbox_resume(replica));
 }
 
 uint64_t sh_replica_next_timeout(const struct sh_replica *replica)
@@ -309,11 +304,11 @@ static rt_err replica_dispatch(struct sh_replica *replica, const struct sh_messa
 rt_err sh_replica_recv(
 	struct sh_replica *replica, uint64_t now_ms, const struct sh_message *message)
 {
-	rt_err err = replica_enter(replica, now_ms);
-	if (err != RT_OK || sh_replica_inert(replica)) {
-		return err;
+	RT_TRY(replica_enter(replica, now_ms));
+	if (sh_replica_inert(replica)) {
+		return RT_OK;
 	}
-	err = replica_dispatch(replica, message);
+	rt_err err = replica_dispatch(replica, message);
 	replica->refused += err == RT_E_PROTO;
 	return replica_settle(replica, err);
 }
@@ -332,12 +327,9 @@ rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *rec
 	for (uint32_t i = 0; i < count; i++) {
 		bytes += records[i].size;
 	}
-	rt_err err = sh_cache_reserve(&replica->cache, count, bytes);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_cache_reserve(&replica->cache, count, bytes));
 	replica->records = records;
-	err = sh_replica_pump(replica, sh_raft_propose(&replica->raft, count, out_first));
+	rt_err err = sh_replica_pump(replica, sh_raft_propose(&replica->raft, count, out_first));
 	replica->records = NULL;
 	return replica_settle(replica, err);
 }
@@ -358,11 +350,11 @@ rt_err sh_replica_propose_members(
 
 rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t node)
 {
-	rt_err err = replica_enter(replica, now_ms);
-	if (err != RT_OK || sh_replica_inert(replica)) {
-		return err != RT_OK ? err : RT_E_FENCED;
+	RT_TRY(replica_enter(replica, now_ms));
+	if (sh_replica_inert(replica)) {
+		return RT_E_FENCED;
 	}
-	err = sh_raft_transfer(&replica->raft, replica->now, node);
+	rt_err err = sh_raft_transfer(&replica->raft, replica->now, node);
 	return replica_settle(replica, sh_replica_pump(replica, err));
 }
 
@@ -378,28 +370,24 @@ void sh_replica_listens(struct sh_replica *replica, bool listens)
 
 rt_err sh_replica_ask_removed(struct sh_replica *replica, uint64_t now_ms, uint64_t node)
 {
-	rt_err err = replica_enter(replica, now_ms);
-	if (err != RT_OK || sh_replica_inert(replica)) {
-		return err;
+	RT_TRY(replica_enter(replica, now_ms));
+	if (sh_replica_inert(replica)) {
+		return RT_OK;
 	}
-	err = sh_raft_ask_removed(&replica->raft, replica->now, node);
+	rt_err err = sh_raft_ask_removed(&replica->raft, replica->now, node);
 	return replica_settle(replica, sh_replica_pump(replica, err));
 }
 
 rt_err sh_replica_linearize(struct sh_replica *replica, uint64_t now_ms, void *ticket)
 {
-	rt_err err = replica_enter(replica, now_ms);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(replica_enter(replica, now_ms));
 	if (sh_replica_inert(replica) || !sh_raft_leads(&replica->raft)) {
 		return RT_E_FENCED;
 	}
 	if (!replica->led) {
 		return RT_E_AGAIN;
 	}
-	err = sh_reads_add(replica, ticket);
-	return replica_settle(replica, err);
+	return replica_settle(replica, sh_reads_add(replica, ticket));
 }
 
 /* ---- completions ---- */
@@ -419,10 +407,10 @@ static void replica_buried(struct sh_replica *replica)
 
 rt_err sh_replica_durable(struct sh_replica *replica, uint64_t now_ms, uint64_t written)
 {
-	rt_err err = replica_enter(replica, now_ms);
 	RT_ASSERT(written <= replica->disk.written);
-	if (err != RT_OK || written <= replica->disk.durable) {
-		return err;
+	RT_TRY(replica_enter(replica, now_ms));
+	if (written <= replica->disk.durable) {
+		return RT_OK;
 	}
 	replica->disk.durable = written;
 	if (replica->life == SH_REPLICA_REMOVED) {
@@ -432,14 +420,9 @@ rt_err sh_replica_durable(struct sh_replica *replica, uint64_t now_ms, uint64_t 
 		return RT_OK;
 	}
 	sh_outbox_unpark(replica);
-	err = sh_outbox_resume(replica);
-	if (err == RT_OK) {
-		err = sh_replica_stored(replica);
-	}
-	if (err == RT_OK) {
-		err = sh_install_durable(replica);
-	}
-	return replica_settle(replica, err);
+	RT_TRY(sh_outbox_resume(replica));
+	RT_TRY(sh_replica_stored(replica));
+	return replica_settle(replica, sh_install_durable(replica));
 }
 
 void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto)
@@ -455,10 +438,7 @@ void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t up
 rt_err sh_replica_read_done(struct sh_replica *replica, uint64_t now_ms, void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count)
 {
-	rt_err ended = replica_enter(replica, now_ms);
-	if (ended != RT_OK) {
-		return ended;
-	}
+	RT_TRY(replica_enter(replica, now_ms));
 	rt_err done = sh_outbox_read_done(replica, ticket, err, records, count);
 	if (done == RT_E_NOTFOUND) {
 		done = sh_install_read_done(replica, ticket, err, records, count);
@@ -475,10 +455,7 @@ void sh_replica_fail(struct sh_replica *replica)
 /* ---- rarely ---- */
 rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms)
 {
-	rt_err err = replica_enter(replica, now_ms);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(replica_enter(replica, now_ms));
 	if (replica->life != SH_REPLICA_REMOVED || replica->disk.tombstone != 0) {
 		return RT_E_INVAL;
 	}
@@ -486,7 +463,7 @@ rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms)
 	sh_raft_done(&replica->raft);
 	/* The sets that added and removed this node are entries of the log. */
 	replica->first = (struct sh_members){0};
-	err = sh_replica_blank(replica, &old);
+	rt_err err = sh_replica_blank(replica, &old);
 	if (err == RT_OK) {
 		err = sh_replica_wipe(replica);
 	}

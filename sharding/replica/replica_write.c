@@ -21,11 +21,9 @@ rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *m
 	struct sh_write write = {.kind = SH_WRITE_META, .key = sh_mark_key(replica->shard, key)};
 	struct sh_mark row = *mark;
 	row.bar = replica->raft.bar;
-	rt_err err = sh_mark_encode(&row, &write.bytes);
-	if (err == RT_OK) {
-		err = sh_replica_write(replica, &write);
-		rt_bytes_free(write.bytes);
-	}
+	RT_TRY(sh_mark_encode(&row, &write.bytes));
+	rt_err err = sh_replica_write(replica, &write);
+	rt_bytes_free(write.bytes);
 	return err;
 }
 
@@ -34,11 +32,9 @@ rt_err sh_replica_mark(struct sh_replica *replica)
 	struct sh_mark mark;
 	uint64_t index = replica->told > replica->raft.floor ? replica->told : replica->raft.floor;
 	sh_mark_of(&replica->raft, index, &mark);
-	rt_err err = sh_replica_write_mark(replica, &mark);
-	if (err == RT_OK) {
-		replica->marked = index;
-	}
-	return err;
+	RT_TRY(sh_replica_write_mark(replica, &mark));
+	replica->marked = index;
+	return RT_OK;
 }
 
 rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t vote)
@@ -68,11 +64,9 @@ static void remember_store(struct sh_replica *replica, uint64_t index, uint64_t 
 static rt_err write_entry(struct sh_replica *replica, uint64_t index, struct rt_bytes record)
 {
 	struct sh_write write = {.kind = SH_WRITE_RECORD, .index = index, .bytes = record};
-	rt_err err = sh_replica_write(replica, &write);
-	if (err == RT_OK) {
-		sh_cache_push(&replica->cache, index, record);
-	}
-	return err;
+	RT_TRY(sh_replica_write(replica, &write));
+	sh_cache_push(&replica->cache, index, record);
+	return RT_OK;
 }
 
 static rt_err write_own(
@@ -84,8 +78,8 @@ static rt_err write_own(
 		.salt = rt_hash_mix(replica->raft.settings.seed + index),
 		.members = members};
 	size_t size = sh_own_encode(&own, bytes);
-	rt_err err = sh_cache_reserve(&replica->cache, 1, size);
-	return err == RT_OK ? write_entry(replica, index, rt_bytes_of(bytes, size)) : err;
+	RT_TRY(sh_cache_reserve(&replica->cache, 1, size));
+	return write_entry(replica, index, rt_bytes_of(bytes, size));
 }
 
 rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)

@@ -80,13 +80,12 @@ static uint64_t mark_term_at(const struct sh_mark *mark, uint64_t index)
 static rt_err restore_give(
 	struct sh_replica *replica, uint64_t count, uint64_t term, const struct sh_members *members)
 {
-	rt_err err = RT_OK;
-	while (err == RT_OK && count > 0) {
+	while (count > 0) {
 		uint32_t some = count > UINT32_MAX ? UINT32_MAX : (uint32_t)count;
-		err = sh_raft_restore_entries(&replica->raft, some, term, members);
+		RT_TRY(sh_raft_restore_entries(&replica->raft, some, term, members));
 		count -= some;
 	}
-	return err;
+	return RT_OK;
 }
 
 /* Gives the core the entries between two changes, of term or of members, as one run. */
@@ -95,28 +94,26 @@ static rt_err give_marked(struct sh_replica *replica, const struct sh_mark *mark
 	uint64_t at = mark->floor + 1;
 	uint32_t run = 0;
 	uint32_t set = 0;
-	rt_err err = RT_OK;
-	while (err == RT_OK && at <= mark->mark) {
+	while (at <= mark->mark) {
 		while (run < mark->run_count && mark->runs[run].first <= at) {
 			run++;
 		}
 		uint64_t term = run == 0 ? mark->floor_term : mark->runs[run - 1].term;
-		if (set < mark->set_count && mark->sets[set].index == at) {
-			err = restore_give(replica, 1, term, &mark->sets[set++].members);
-			at++;
-			continue;
-		}
+		const struct sh_members *members = NULL;
 		uint64_t end = mark->mark + 1;
 		if (run < mark->run_count && mark->runs[run].first < end) {
 			end = mark->runs[run].first;
 		}
-		if (set < mark->set_count && mark->sets[set].index < end) {
+		if (set < mark->set_count && mark->sets[set].index == at) {
+			members = &mark->sets[set++].members;
+			end = at + 1;
+		} else if (set < mark->set_count && mark->sets[set].index < end) {
 			end = mark->sets[set].index;
 		}
-		err = restore_give(replica, end - at, term, NULL);
+		RT_TRY(restore_give(replica, end - at, term, members));
 		at = end;
 	}
-	return err;
+	return RT_OK;
 }
 
 /* ---- the log above it ---- */
@@ -141,23 +138,20 @@ static rt_err take_entry(struct scan *scan, uint64_t index, struct rt_bytes byte
 		scan->term = 0;
 		return record.term == term ? RT_OK : RT_E_CORRUPT;
 	}
-	rt_err err = RT_OK;
 	if (record.kind == PS_KIND_MEMBERS) {
 		if (ps_record_decode(bytes, &record) != RT_OK ||
 			sh_members_decode(record.answer, &members) != RT_OK) {
 			return RT_E_CORRUPT;
 		}
-		err = give_gathered(scan);
-		return err != RT_OK ? err
-				    : sh_raft_restore_entries(
-					      &scan->replica->raft, 1, record.term, &members);
+		RT_TRY(give_gathered(scan));
+		return sh_raft_restore_entries(&scan->replica->raft, 1, record.term, &members);
 	}
 	if (record.term != scan->term || scan->count == UINT32_MAX) {
-		err = give_gathered(scan);
+		RT_TRY(give_gathered(scan));
 		scan->term = record.term;
 	}
 	scan->count++;
-	return err;
+	return RT_OK;
 }
 
 static bool restore_visit(void *arg, uint64_t index, struct rt_bytes bytes)
@@ -241,21 +235,16 @@ static rt_err restore_replica(
 	uint64_t term;
 	uint64_t vote;
 	bool found = false;
-	rt_err err = read_hard(replica, &term, &vote, info);
-	if (err == RT_OK) {
-		err = read_mark(replica, &mark, &found, info);
-	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(read_hard(replica, &term, &vote, info));
+	RT_TRY(read_mark(replica, &mark, &found, info));
 	replica->life = found ? life_of[mark.state] : SH_REPLICA_NEW;
 	if (mark.base.index == 0) {
 		replica->first = mark.base.members;
 	}
 	struct sh_raft kept = {
 		.settings = replica->raft.settings, .term = term, .vote = vote, .bar = mark.bar};
-	err = mark.state == SH_MARK_NORMAL ? restore_normal(replica, &mark, term, vote, info)
-					   : sh_replica_blank(replica, &kept);
+	rt_err err = mark.state == SH_MARK_NORMAL ? restore_normal(replica, &mark, term, vote, info)
+						  : sh_replica_blank(replica, &kept);
 	sh_mark_clear(&mark);
 	return err;
 }
@@ -290,9 +279,9 @@ rt_err sh_replica_wipe(struct sh_replica *replica)
 {
 	struct sh_write wipe = {.kind = SH_WRITE_WIPE, .index = 1};
 	struct sh_mark mark = {.state = SH_MARK_NORMAL, .base.members = replica->first};
-	rt_err err = sh_replica_write(replica, &wipe);
 	replica->marked = 0;
-	return err == RT_OK ? sh_replica_write_mark(replica, &mark) : err;
+	RT_TRY(sh_replica_write(replica, &wipe));
+	return sh_replica_write_mark(replica, &mark);
 }
 
 void sh_replica_forget(struct sh_replica *replica)

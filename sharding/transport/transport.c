@@ -348,16 +348,12 @@ static rt_err listen_on(
 	struct sh_transport *transport, const char *listen, int *socket, struct rt_errinfo *info)
 {
 	int fd = -1;
-	rt_err err = RT_OK;
 	if (socket != NULL && *socket >= 0) {
 		fd = *socket;
 		*socket = -1;
 		(void)snprintf(transport->url, sizeof(transport->url), "%s", listen);
 	} else {
-		err = sh_socket_listen(listen, transport->url, sizeof(transport->url), &fd, info);
-	}
-	if (err != RT_OK) {
-		return err;
+		RT_TRY(sh_socket_listen(listen, transport->url, sizeof(transport->url), &fd, info));
 	}
 	int waker = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	transport->epoll = epoll_create1(EPOLL_CLOEXEC);
@@ -420,14 +416,12 @@ static void transport_dismantle(struct sh_transport *transport)
 static rt_err transport_build(struct sh_transport *transport,
 	const struct sh_transport_options *options, struct rt_errinfo *info)
 {
-	rt_err err = listen_on(transport, options->listen, options->socket, info);
-	if (err == RT_OK) {
-		err = take_options(transport, options, info);
+	RT_TRY(listen_on(transport, options->listen, options->socket, info));
+	RT_TRY(take_options(transport, options, info));
+	if (uv_thread_create(&transport->keeper, transport_keep, transport) != 0) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no thread");
 	}
-	if (err == RT_OK && uv_thread_create(&transport->keeper, transport_keep, transport) != 0) {
-		err = rt_errinfo_set(info, RT_E_NOMEM, "open transport: no thread");
-	}
-	return err;
+	return RT_OK;
 }
 
 rt_err sh_transport_open(const struct sh_transport_options *options, struct sh_transport **out,

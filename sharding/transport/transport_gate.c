@@ -24,9 +24,8 @@ rt_err sh_gate_recv(
 	}
 	*have += (size_t)got;
 	size_t size = SH_HANDSHAKE_HEAD;
-	rt_err err = *have < size ? RT_E_AGAIN : sh_handshake_size(buffer, &size);
-	if (err != RT_OK) {
-		return err;
+	if (*have >= size) {
+		RT_TRY(sh_handshake_size(buffer, &size));
 	}
 	return *have < size ? RT_E_AGAIN : sh_handshake_decode(rt_bytes_of(buffer, *have), out);
 }
