@@ -1,7 +1,6 @@
 #include "sharding/node/newcomer.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <uv.h>
 

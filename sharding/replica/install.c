@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "persistence/record.h"
-#include "runtime/base/assert.h"
 #include "sharding/replica/replica_core.h"
 
 #define SERVES_MAX     16u /* more than a group has members */

@@ -4,8 +4,6 @@
 
 #include "persistence/record.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/hash.h"
-#include "sharding/replica/own.h"
 #include "sharding/replica/replica_core.h"
 
 #define SETS_MAX 16u /* above the floor; SETS_MAX / 2 stay */

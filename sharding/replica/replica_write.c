@@ -1,7 +1,4 @@
 /* What a replica writes: entries of the log and the two rows beside it; and what of that is durable. */
-#include <stdlib.h>
-
-#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "sharding/replica/own.h"
 #include "sharding/replica/replica_core.h"

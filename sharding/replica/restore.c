@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "persistence/record.h"
-#include "runtime/base/assert.h"
 #include "sharding/replica/replica_core.h"
 
 #define CACHE_DEFAULT (1024u * 1024u)

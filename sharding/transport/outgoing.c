@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "runtime/base/array.h"
-#include "runtime/base/assert.h"
 #include "sharding/transport/transport.h"
 
 #define ROOM_MIN  4096u
