@@ -82,8 +82,10 @@ static void hash_next(struct hash_walk *walk)
 	}
 	walk->job.work = hash_work;
 	walk->job.done = hash_done;
-	walk->err = ac_host_read(sh_region_host(walk->node->regions[0]), &walk->job);
-	if (walk->err != RT_OK) {
+	/* Once the job is taken, walk->err is the reader thread's. */
+	rt_err err = ac_host_read(sh_region_host(walk->node->regions[0]), &walk->job);
+	if (err != RT_OK) {
+		walk->err = err;
 		hash_end(walk);
 	}
 }

@@ -99,8 +99,10 @@ static void fetches_begin(struct sh_region *region)
 		STAILQ_REMOVE_HEAD(&fetches->waiting, next);
 		fetches->busy++;
 		fetch->begun_ms = rt_worker_clock_ms(region->host.worker);
-		fetch->err = ac_host_read(&region->host, &fetch->job);
-		if (fetch->err != RT_OK) {
+		/* Once the job is taken, fetch->err is the reader thread's. */
+		rt_err err = ac_host_read(&region->host, &fetch->job);
+		if (err != RT_OK) {
+			fetch->err = err;
 			fetches->busy--;
 			fetch_end(fetch);
 		}
