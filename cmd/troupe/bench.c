@@ -9,6 +9,7 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/wire.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hist.h"
 #include "runtime/base/random.h"
@@ -228,28 +229,22 @@ enum tr_exit tr_bench(const struct tr_options *options)
 		!in_range("payload", options->bench.payload, PAYLOAD_MIN, PAYLOAD_MAX)) {
 		return TR_USAGE;
 	}
-	struct bench *bench = calloc(1, sizeof(*bench));
-	struct caller *callers = calloc(options->bench.callers, sizeof(*callers));
-	enum tr_exit code = TR_UNAVAILABLE;
-	if (bench != NULL && callers != NULL) {
-		bench->options = options;
-		bench->callers = callers;
-		pthread_mutex_init(&bench->lock, NULL);
-		pthread_cond_init(&bench->finished, NULL);
-		rt_random_seed(&bench->random, rt_clock_now_ns());
-		make_payload(bench);
-		for (uint64_t i = 0; i < options->bench.callers; i++) {
-			callers[i].bench = bench;
-		}
-		bench->client = tr_client_open(options);
-		code = bench->client != NULL ? run_bench(bench) : TR_USAGE;
-		if (bench->client != NULL) {
-			troupe_client_close(bench->client);
-		}
-		pthread_cond_destroy(&bench->finished);
-		pthread_mutex_destroy(&bench->lock);
+	struct bench *bench = RT_MUST(calloc(1, sizeof(*bench)));
+	bench->options = options;
+	bench->callers = RT_MUST(calloc(options->bench.callers, sizeof(*bench->callers)));
+	pthread_mutex_init(&bench->lock, NULL);
+	pthread_cond_init(&bench->finished, NULL);
+	rt_random_seed(&bench->random, rt_clock_now_ns());
+	make_payload(bench);
+	for (uint64_t i = 0; i < options->bench.callers; i++) {
+		bench->callers[i].bench = bench;
 	}
-	free(callers);
+	bench->client = tr_client_open(options);
+	enum tr_exit code = bench->client != NULL ? run_bench(bench) : TR_USAGE;
+	troupe_client_close(bench->client);
+	pthread_cond_destroy(&bench->finished);
+	pthread_mutex_destroy(&bench->lock);
+	free(bench->callers);
 	free(bench);
 	return code;
 }

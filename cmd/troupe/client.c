@@ -7,6 +7,7 @@
 #include "cmd/nearest.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
 
 #define NAMES_MAX 256u
 
@@ -33,11 +34,7 @@ bool tr_entity_of(const char *word, char **out_type, const char **out_id)
 			word);
 		return false;
 	}
-	char *copy = strdup(word);
-	if (copy == NULL) {
-		fprintf(stderr, "troupe: out of memory\n");
-		return false;
-	}
+	char *copy = RT_MUST(strdup(word));
 	copy[slash - word] = '\0';
 	*out_type = copy;
 	*out_id = copy + (slash - word) + 1;

@@ -10,6 +10,7 @@
 #include "proto/event_page.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
 
 #define FOLLOW_WAIT_MS 20000u /* of one long poll; then the next one is sent */
 #define LIMIT_MAX      UINT32_MAX
@@ -69,11 +70,7 @@ static size_t cli_read_pack(struct reading *reading, const ProtobufCMessage *mes
 {
 	size_t size = protobuf_c_message_get_packed_size(message);
 	free(reading->request);
-	reading->request = malloc(size + 1);
-	if (reading->request == NULL) {
-		fprintf(stderr, "troupe: out of memory\n");
-		exit(TR_UNAVAILABLE); /* NOLINT(concurrency-mt-unsafe): nothing to clean up */
-	}
+	reading->request = RT_MUST(malloc(size + 1));
 	protobuf_c_message_pack(message, reading->request);
 	return size;
 }

@@ -8,14 +8,14 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/wire.h"
+#include "runtime/base/assert.h"
 
 /* The JSON argument: a word, "-" for standard input, or nothing. Its data is malloc'd; NULL: said
  * why not. */
 static struct rt_bytes read_json(const char *word)
 {
 	if (word == NULL || strcmp(word, "-") != 0) {
-		char *copy = strdup(word != NULL ? word : "{}");
-		return rt_bytes_of(copy, copy != NULL ? strlen(copy) : 0);
+		return rt_bytes_str(RT_MUST(strdup(word != NULL ? word : "{}")));
 	}
 	size_t cap = (size_t)PR_PAYLOAD_MAX * 2 + 1;
 	char *text = malloc(cap);

@@ -8,6 +8,7 @@
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/value.h"
 #include "proto/client/url.h"
+#include "runtime/base/assert.h"
 
 /* The parts of a tcp or http URL, borrowed from it. A host in brackets keeps them. */
 struct address {
@@ -75,12 +76,6 @@ static bool first_address(const struct td_config *config, struct address *out, c
 	return false;
 }
 
-static rt_err set_cluster(struct td_config *config, const char *url, struct rt_errinfo *info)
-{
-	config->cluster = strdup(url);
-	return config->cluster != NULL ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-}
-
 /* A node that listens to all clients and was told of no cluster does not open a second port to
  * everybody: then it is the loopback one. So is that of HTTP. */
 static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
@@ -93,7 +88,8 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	}
 	if (!first_address(config, &rpc, &url)) {
 		snprintf(text, sizeof(text), "tcp://%s:0", pr_url_loopback());
-		return set_cluster(config, text, info);
+		td_value_text(&config->cluster, text);
+		return RT_OK;
 	}
 	char *end = NULL;
 	unsigned long port = strtoul(rpc.port, &end, 10);
@@ -111,35 +107,31 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	if (size >= (int)sizeof(text)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "rpc: %s is too long", url);
 	}
-	return set_cluster(config, text, info);
+	td_value_text(&config->cluster, text);
+	return RT_OK;
 }
 
 /* The rpc port + 10, or any free port if there is no such one. A node without a tcp URL serves no
  * HTTP. */
-static rt_err derive_http(struct td_config *config, struct rt_errinfo *info)
+static void derive_http(struct td_config *config)
 {
 	struct address rpc = {0};
 	const char *url = NULL;
 	if (config->http != NULL) {
-		return RT_OK;
-	}
-	int size = -1;
-	if (!first_address(config, &rpc, &url)) {
-		size = asprintf(&config->http, "none");
-	} else {
-		unsigned long port = strtoul(rpc.port, NULL, 10);
-		port = port == 0 || port > 65525 ? 0 : port + 10;
-		bool loopback = is_wildcard(url);
-		const char *host = loopback ? pr_url_loopback() : rpc.host;
-		size = asprintf(&config->http, "%.*s:%lu",
-			(int)(loopback ? strlen(host) : rpc.host_size), host, port);
+		return;
 	}
 	config->http_any_port = true;
-	if (size < 0) {
-		config->http = NULL;
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	if (!first_address(config, &rpc, &url)) {
+		td_value_text(&config->http, "none");
+		return;
 	}
-	return RT_OK;
+	unsigned long port = strtoul(rpc.port, NULL, 10);
+	port = port == 0 || port > 65525 ? 0 : port + 10;
+	bool loopback = is_wildcard(url);
+	const char *host = loopback ? pr_url_loopback() : rpc.host;
+	int size = asprintf(&config->http, "%.*s:%lu",
+		(int)(loopback ? strlen(host) : rpc.host_size), host, port);
+	RT_ASSERT(size >= 0);
 }
 
 /* ---- as they were meant ---- */
@@ -153,7 +145,8 @@ static rt_err address_clean(const char *name, char **url, struct rt_errinfo *inf
 	if (!pr_url_read(rt_bytes_str(*url), read, why, sizeof(why))) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: %s", name, why);
 	}
-	return td_value_text(url, read, info);
+	td_value_text(url, read);
+	return RT_OK;
 }
 
 static rt_err clean_list(const char *name, struct td_list *list, struct rt_errinfo *info)
@@ -182,7 +175,10 @@ rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info)
 	if (err == RT_OK) {
 		err = derive_cluster(config, info);
 	}
-	return err == RT_OK ? derive_http(config, info) : err;
+	if (err == RT_OK) {
+		derive_http(config);
+	}
+	return err;
 }
 
 static rt_err check_listen(
@@ -207,7 +203,8 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 	char url[300];
 	struct address address;
 	if (strcasecmp(config->http, "none") == 0) {
-		return td_value_text(&config->http, "none", info);
+		td_value_text(&config->http, "none");
+		return RT_OK;
 	}
 	const char *host =
 		strncasecmp(config->http, "http://", 7) == 0 ? config->http + 7 : config->http;
@@ -224,7 +221,10 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 			(int)address.host_size, address.host, address.port);
 	}
 	rt_err err = check_listen(config, "http", url, info);
-	return err == RT_OK ? td_value_text(&config->http, url + 6, info) : err;
+	if (err == RT_OK) {
+		td_value_text(&config->http, url + 6);
+	}
+	return err;
 }
 
 /* What others are told must be a URL that they can call. */

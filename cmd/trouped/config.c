@@ -138,7 +138,8 @@ static rt_err config_set(struct td_config *config, const struct setting *setting
 	const struct td_range range = {setting->kind == BYTES, setting->min, setting->max};
 	switch (setting->kind) {
 	case TEXT:
-		return td_value_text(field, value, info);
+		td_value_text(field, value);
+		return RT_OK;
 	case LIST:
 		return td_list_add(field, value, info);
 	case COMMAS:
@@ -251,9 +252,8 @@ static bool is_list(const struct setting *setting)
 static rt_err apply_flag(struct td_config *config, const struct flag *flag, struct rt_errinfo *info)
 {
 	struct rt_bytes text = rt_text_trim(rt_bytes_str(flag->value));
-	char *value = strndup((const char *)text.data, text.size);
-	rt_err err = value == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "out of memory")
-				   : config_apply(config, flag->setting, flag->value, value, info);
+	char *value = RT_MUST(strndup((const char *)text.data, text.size));
+	rt_err err = config_apply(config, flag->setting, flag->value, value, info);
 	free(value);
 	return err;
 }
@@ -349,7 +349,7 @@ static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 	default_to(&config->node.heartbeat_ms, (config->node.election_ms + 4) / 5);
 	default_to(&config->node.dead_after_s, 60);
 	if (config->data == NULL) {
-		err = td_value_text(&config->data, "./troupe-data", info);
+		td_value_text(&config->data, "./troupe-data");
 	}
 	if (err == RT_OK && config->rpc.count == 0) {
 		char url[32];

@@ -6,6 +6,7 @@
 
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/value.h"
+#include "runtime/base/assert.h"
 
 /* Views cost what they hold, so a node has them when something is said about them. */
 static rt_err take_roles(struct td_config *config, struct rt_errinfo *info)
@@ -36,10 +37,9 @@ rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info)
 			config->no_projections = true;
 		}
 	}
-	if (err == RT_OK && config->view == NULL &&
-		asprintf(&config->view, "sqlite:%s/views", config->data) < 0) {
-		config->view = NULL;
-		err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	if (err == RT_OK && config->view == NULL) {
+		int size = asprintf(&config->view, "sqlite:%s/views", config->data);
+		RT_ASSERT(size >= 0);
 	}
 	return err;
 }

@@ -8,17 +8,14 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
-rt_err td_value_text(char **field, const char *value, struct rt_errinfo *info)
+void td_value_text(char **field, const char *value)
 {
-	char *copy = strdup(value);
-	if (copy == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	char *copy = RT_MUST(strdup(value));
 	free(*field);
 	*field = copy;
-	return RT_OK;
 }
 
 void td_list_clear(struct td_list *list)
@@ -35,9 +32,8 @@ rt_err td_list_add(struct td_list *list, const char *value, struct rt_errinfo *i
 	if (list->count == TD_LIST_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", TD_LIST_MAX);
 	}
-	rt_err err = td_value_text(&list->items[list->count], value, info);
-	list->count += err == RT_OK ? 1 : 0;
-	return err;
+	td_value_text(&list->items[list->count++], value);
+	return RT_OK;
 }
 
 rt_err td_list_add_all(struct td_list *list, const char *value, struct rt_errinfo *info)
@@ -46,8 +42,8 @@ rt_err td_list_add_all(struct td_list *list, const char *value, struct rt_errinf
 	for (const char *item = value; err == RT_OK && item != NULL;) {
 		size_t size = strcspn(item, ",");
 		struct rt_bytes text = rt_text_trim(rt_bytes_of(item, size));
-		char *copy = strndup((const char *)text.data, text.size);
-		err = copy == NULL || text.size == 0
+		char *copy = RT_MUST(strndup((const char *)text.data, text.size));
+		err = text.size == 0
 			      ? rt_errinfo_set(info, RT_E_INVAL, "\"%s\" has an empty item", value)
 			      : td_list_add(list, copy, info);
 		free(copy);

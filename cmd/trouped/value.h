@@ -15,7 +15,7 @@ struct td_range {
 };
 
 /* A copy; what the field had is freed. */
-RT_NODISCARD rt_err td_value_text(char **field, const char *value, struct rt_errinfo *info);
+void td_value_text(char **field, const char *value);
 RT_NODISCARD rt_err td_value_number(
 	const struct td_range *range, uint64_t *field, const char *value, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_value_yes_no(bool *field, const char *value, struct rt_errinfo *info);

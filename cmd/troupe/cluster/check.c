@@ -7,6 +7,7 @@
 #include "cmd/troupe/cluster/commands.h"
 #include "cmd/troupe/cluster/hashes.h"
 #include "cmd/troupe/cluster/table.h"
+#include "runtime/base/assert.h"
 
 struct check {
 	const struct tr_options *options;
@@ -49,13 +50,10 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 
 /* The hashes of all that each node has. A node that the cluster has given up is no reason to fail,
  * one that only does not answer is. */
-static bool ask_all(struct check *check)
+static void ask_all(struct check *check)
 {
 	const struct tr_view *view = &check->view;
-	check->all = calloc(view->member_count + 1, sizeof(*check->all));
-	if (check->all == NULL) {
-		return false;
-	}
+	check->all = RT_MUST(calloc(view->member_count + 1, sizeof(*check->all)));
 	for (size_t i = 0; i < view->member_count; i++) {
 		const struct tr_member *member = &view->members[i];
 		struct tr_hashes *hashes = &check->all[check->count];
@@ -66,9 +64,7 @@ static bool ask_all(struct check *check)
 			say_not_compared(member, "is dead");
 			continue;
 		}
-		if (tr_hashes_init(hashes, member->node, view->group_count) != RT_OK) {
-			return false;
-		}
+		tr_hashes_init(hashes, member->node, view->group_count);
 		if (check_ask(check, member, "", hashes)) {
 			check->count++;
 		} else {
@@ -77,17 +73,16 @@ static bool ask_all(struct check *check)
 			check->silent++;
 		}
 	}
-	return true;
 }
 
 /* The longer ones once more, up to where the shortest ends. The ends are settled before the first
  * question: an answer must not move them. */
 static bool ask_again(struct check *check)
 {
-	struct pr_text *questions = calloc(check->count + 1, sizeof(*questions));
-	bool *needed = calloc(check->count + 1, sizeof(*needed));
-	bool good = questions != NULL && needed != NULL;
-	for (size_t i = 0; good && i < check->count; i++) {
+	struct pr_text *questions = RT_MUST(calloc(check->count + 1, sizeof(*questions)));
+	bool *needed = RT_MUST(calloc(check->count + 1, sizeof(*needed)));
+	bool good = true;
+	for (size_t i = 0; i < check->count; i++) {
 		needed[i] =
 			tr_hashes_question(check->all, check->count, &check->all[i], &questions[i]);
 		pr_text_add(&questions[i], "", 1);
@@ -96,7 +91,7 @@ static bool ask_again(struct check *check)
 		const struct tr_member *member = tr_view_member(&check->view, check->all[i].node);
 		good = !needed[i] || check_ask(check, member, questions[i].data, &check->all[i]);
 	}
-	for (size_t i = 0; questions != NULL && i < check->count; i++) {
+	for (size_t i = 0; i < check->count; i++) {
 		pr_text_clear(&questions[i]);
 	}
 	free(questions);
@@ -181,10 +176,7 @@ static void check_report(struct check *check, const struct tr_group *group)
 
 static enum tr_exit check_compare(struct check *check)
 {
-	if (!ask_all(check)) {
-		fprintf(stderr, "troupe: out of memory\n");
-		return TR_UNAVAILABLE;
-	}
+	ask_all(check);
 	if (!ask_again(check)) {
 		fprintf(stderr, "troupe: nothing was compared\n");
 		return TR_UNAVAILABLE;

@@ -5,11 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-rt_err tr_hashes_init(struct tr_hashes *hashes, uint64_t node, size_t count)
+#include "runtime/base/assert.h"
+
+void tr_hashes_init(struct tr_hashes *hashes, uint64_t node, size_t count)
 {
 	*hashes = (struct tr_hashes){.node = node, .count = count};
-	hashes->of = calloc(count + 1, sizeof(*hashes->of));
-	return hashes->of != NULL ? RT_OK : RT_E_NOMEM;
+	hashes->of = RT_MUST(calloc(count + 1, sizeof(*hashes->of)));
 }
 
 void tr_hashes_done(struct tr_hashes *hashes)

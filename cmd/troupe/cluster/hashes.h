@@ -34,7 +34,7 @@ struct tr_hashes {
 	size_t count;
 };
 
-RT_NODISCARD rt_err tr_hashes_init(struct tr_hashes *hashes, uint64_t node, size_t count);
+void tr_hashes_init(struct tr_hashes *hashes, uint64_t node, size_t count);
 void tr_hashes_done(struct tr_hashes *hashes); /* zeroed is a no-op */
 /* Takes what an answer says; once there was a question, of the shards in it only. RT_E_PROTO:
  * info. */

@@ -16,6 +16,7 @@
 #include "cmd/troupe/cluster/commands.h"
 #include "cmd/troupe/cluster/ports.h"
 #include "cmd/troupe/cluster/table.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
 #define READY_WITHIN_MS 60000u
@@ -568,11 +569,7 @@ enum tr_exit tr_cluster_up(const struct tr_options *options)
 	if (!check_rest(options)) {
 		return TR_USAGE;
 	}
-	struct up *up = calloc(1, sizeof(*up));
-	if (up == NULL) {
-		fprintf(stderr, "troupe: out of memory\n");
-		return TR_UNAVAILABLE;
-	}
+	struct up *up = RT_MUST(calloc(1, sizeof(*up)));
 	up->options = options;
 	up->dir = options->up.dir != NULL ? options->up.dir : "./cluster";
 	up->count = count;

@@ -38,10 +38,8 @@ void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit
 
 static void begin_gzip(struct td_request *request)
 {
-	request->body.gzip = calloc(1, sizeof(*request->body.gzip));
-	int made = request->body.gzip == NULL ? Z_MEM_ERROR
-					      : inflateInit2(request->body.gzip, GZIP_WINDOW);
-	if (made != Z_OK) {
+	request->body.gzip = RT_MUST(calloc(1, sizeof(*request->body.gzip)));
+	if (inflateInit2(request->body.gzip, GZIP_WINDOW) != Z_OK) {
 		free(request->body.gzip);
 		request->body.gzip = NULL;
 		td_request_fail(request, 503, "no memory to unpack the body");

@@ -184,10 +184,7 @@ struct td_request *td_server_request(struct td_gateway *gateway)
 		gateway->requests.idle = request->next;
 		gateway->requests.idle_count--;
 	} else {
-		request = aligned_alloc(_Alignof(struct td_request), sizeof(*request));
-		if (request == NULL) {
-			return NULL;
-		}
+		request = RT_MUST(aligned_alloc(_Alignof(struct td_request), sizeof(*request)));
 		memset(request, 0, sizeof(*request));
 		rt_arena_init(&request->arena, 0, 0);
 		request->gateway = gateway;
@@ -361,22 +358,18 @@ static void gateway_run(void *arg)
 	uv_run(&gateway->loop, UV_RUN_DEFAULT);
 }
 
-static rt_err make_busy(struct td_gateway *gateway, struct rt_errinfo *info)
+static void make_busy(struct td_gateway *gateway)
 {
 	static char text[] = "{\"error\":\"too many requests are under way\"}";
-	gateway->busy =
-		MHD_create_response_from_buffer(sizeof(text) - 1, text, MHD_RESPMEM_PERSISTENT);
+	gateway->busy = RT_MUST(
+		MHD_create_response_from_buffer(sizeof(text) - 1, text, MHD_RESPMEM_PERSISTENT));
 	static char later[] = "retry: 5000\n: too many requests are under way\n\n";
-	gateway->later =
-		MHD_create_response_from_buffer(sizeof(later) - 1, later, MHD_RESPMEM_PERSISTENT);
-	if (gateway->busy == NULL || gateway->later == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no memory");
-	}
+	gateway->later = RT_MUST(
+		MHD_create_response_from_buffer(sizeof(later) - 1, later, MHD_RESPMEM_PERSISTENT));
 	MHD_add_response_header(gateway->busy, "Content-Type", "application/json");
 	MHD_add_response_header(gateway->busy, "Retry-After", "1");
 	MHD_add_response_header(gateway->later, "Content-Type", "text/event-stream");
 	MHD_add_response_header(gateway->later, "Cache-Control", "no-store");
-	return RT_OK;
 }
 
 static bool always_there(const char *path)
@@ -387,7 +380,7 @@ static bool always_there(const char *path)
 static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 {
 	const struct ac_registry *registry = gateway->options.registry;
-	rt_err err = td_router_new(&gateway->router);
+	rt_err err = RT_OK;
 	for (uint32_t i = 0; err == RT_OK && i < ac_registry_application_count(registry); i++) {
 		const struct troupe_application *application =
 			ac_registry_application_at(registry, i);
@@ -416,10 +409,7 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 rt_err td_gateway_open(
 	const struct td_gateway_options *options, struct td_gateway **out, struct rt_errinfo *info)
 {
-	struct td_gateway *gateway = aligned_alloc(RT_CACHELINE, sizeof(*gateway));
-	if (gateway == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no memory");
-	}
+	struct td_gateway *gateway = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*gateway)));
 	memset(gateway, 0, sizeof(*gateway));
 	gateway->options = *options;
 	gateway->chain_end = &gateway->chain;
@@ -434,10 +424,9 @@ rt_err td_gateway_open(
 		td_files_sweep(options->spool_dir);
 	}
 	ac_codec_init(&gateway->codec, options->registry);
+	make_busy(gateway);
+	gateway->router = td_router_new();
 	rt_err err = add_routes(gateway, info);
-	if (err == RT_OK) {
-		err = make_busy(gateway, info);
-	}
 	if (err == RT_OK && options->elsewhere != NULL) {
 		err = td_elsewhere_open(options->elsewhere, &gateway->elsewhere, info);
 	}
@@ -507,12 +496,8 @@ void td_gateway_close(struct td_gateway *gateway)
 		close_loop(gateway);
 		MHD_stop_daemon(gateway->daemon);
 	}
-	if (gateway->busy != NULL) {
-		MHD_destroy_response(gateway->busy);
-	}
-	if (gateway->later != NULL) {
-		MHD_destroy_response(gateway->later);
-	}
+	MHD_destroy_response(gateway->busy);
+	MHD_destroy_response(gateway->later);
 	while (gateway->requests.idle != NULL) {
 		struct td_request *request = gateway->requests.idle;
 		gateway->requests.idle = request->next;

@@ -5,6 +5,7 @@
 #include "cmd/trouped/gateway/server.h"
 #include "proto/event_page.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
 
 /* One event, or a wait for it. */
 static void lookup_ask(struct td_request *request)
@@ -15,11 +16,7 @@ static void lookup_ask(struct td_request *request)
 	read.limit = 1;
 	read.wait_ms = TD_PATIENCE_MS;
 	size_t size = troupe__read_events__get_packed_size(&read);
-	uint8_t *payload = rt_arena_alloc(&request->arena, size);
-	if (payload == NULL) {
-		troupe_http_fail(&request->http, 413, "too many positions");
-		return;
-	}
+	uint8_t *payload = RT_MUST(rt_arena_alloc(&request->arena, size));
 	troupe__read_events__pack(&read, payload);
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_EVENTS,
 		.type = position->type,
@@ -68,10 +65,7 @@ static bool lookup_begin(struct td_request *request, const char *header, struct 
 			return false;
 		}
 		request->places.looking =
-			rt_arena_alloc(&request->arena, sizeof(*request->places.looking));
-		if (request->places.looking == NULL) {
-			return false;
-		}
+			RT_MUST(rt_arena_alloc(&request->arena, sizeof(*request->places.looking)));
 		td_position_begin(request->places.looking, text);
 	}
 	return lookup_go_on(request, header, out);

@@ -44,8 +44,7 @@ static json_t *models_take_answer(struct td_request *request)
 
 static void models_respond(struct td_request *request, int status, json_t *body)
 {
-	char *text = json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY);
-	RT_ASSERT(text != NULL);
+	char *text = RT_MUST(json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY));
 	troupe_http_respond_text(&request->http, status, NULL, text, strlen(text));
 	free(text);
 	json_decref(body);
@@ -65,8 +64,7 @@ static json_t *model_of(const json_t *standing)
 		json_object_get(standing, "position"), "lagMs", json_object_get(standing, "lagMs"),
 		"eventsApplied", json_object_get(standing, "applied"), "duplicatesSkipped",
 		duplicates, "gapsFilled", 0, "rebuild", json_object_get(standing, "rebuild"));
-	RT_ASSERT(model != NULL);
-	return model;
+	return RT_MUST(model);
 }
 
 static void respond_list(struct td_request *request, json_t *(*show)(const json_t *standing))
@@ -113,8 +111,7 @@ static json_t *consumer_of(const json_t *standing)
 	json_t *consumer = json_pack("{s:O, s:I, s:o}", "id", json_object_get(standing, "name"),
 		"offset", sum, "head",
 		json_is_integer(lag) ? json_integer(sum + json_integer_value(lag)) : json_null());
-	RT_ASSERT(consumer != NULL);
-	return consumer;
+	return RT_MUST(consumer);
 }
 
 void td_models_consumers(struct td_request *request)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "proto/utf8.h"
+#include "runtime/base/assert.h"
 
 #define ROUTES_MAX 256u
 
@@ -15,17 +16,13 @@ struct td_router {
 	char *words[ROUTES_MAX]; /* the paths' copies that segments point into */
 };
 
-rt_err td_router_new(struct td_router **out)
+struct td_router *td_router_new(void)
 {
-	*out = calloc(1, sizeof(**out));
-	return *out == NULL ? RT_E_NOMEM : RT_OK;
+	return RT_MUST(calloc(1, sizeof(struct td_router)));
 }
 
 void td_router_free(struct td_router *router)
 {
-	if (router == NULL) {
-		return;
-	}
 	for (uint32_t i = 0; i < router->count; i++) {
 		free(router->words[i]);
 	}

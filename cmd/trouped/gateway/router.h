@@ -44,7 +44,7 @@ struct td_route {
 };
 
 struct td_router;
-RT_NODISCARD rt_err td_router_new(struct td_router **out);
+struct td_router *td_router_new(void);
 void td_router_free(struct td_router *router);
 
 /* RT_E_INVAL: no path or method of this kind. RT_E_EXISTS: a request could be for either. What it

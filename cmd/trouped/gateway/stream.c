@@ -33,15 +33,10 @@ struct td_stream {
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
 };
 
-static bool move_to(struct td_stream *stream, struct rt_bytes position)
+static void move_to(struct td_stream *stream, struct rt_bytes position)
 {
-	char *copy = strndup((const char *)position.data, position.size);
-	if (copy == NULL) {
-		return false;
-	}
 	free(stream->position);
-	stream->position = copy;
-	return true;
+	stream->position = RT_MUST(strndup((const char *)position.data, position.size));
 }
 
 /* ---- asking ---- */
@@ -105,8 +100,7 @@ void td_stream_start(struct td_request *request, const char *position)
 	request->stream = RT_MUST(calloc(1, sizeof(*request->stream)));
 	gateway->streams++;
 	position = position == NULL ? "end" : position[0] == '\0' ? "f1." : position;
-	bool moved = move_to(request->stream, rt_bytes_str(position));
-	RT_ASSERT(moved);
+	move_to(request->stream, rt_bytes_str(position));
 	sse_fetch(request);
 }
 
@@ -262,9 +256,10 @@ static bool show_page(struct td_request *request, struct rt_bytes body)
 		}
 		event = next;
 	}
-	if (more != 0 || !move_to(stream, page.position)) {
+	if (more != 0) {
 		return false;
 	}
+	move_to(stream, page.position);
 	if (!page.more) {
 		say_caught_up(request);
 	}
@@ -297,9 +292,10 @@ static void sse_begin(struct td_request *request)
 	struct pr_page page = {0};
 	struct pr_event event;
 	bool from_now = strcmp(stream->position, "end") == 0;
-	if (!pr_page_read(rest, &page) ||
-		(from_now && page.position.size > 0 && !move_to(stream, page.position))) {
+	if (!pr_page_read(rest, &page)) {
 		stream->ended = true;
+	} else if (from_now && page.position.size > 0) {
+		move_to(stream, page.position);
 	}
 	stream->begun = true;
 	pr_text_str(&request->http.text, "retry: 1000\n");

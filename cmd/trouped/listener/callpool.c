@@ -11,23 +11,16 @@ struct td_callpool {
 	uint32_t made, max, out;
 };
 
-rt_err td_callpool_new(uint32_t calls, struct td_callpool **out)
+struct td_callpool *td_callpool_new(uint32_t calls)
 {
-	struct td_callpool *pool = calloc(1, sizeof(*pool));
-	if (pool == NULL) {
-		return RT_E_NOMEM;
-	}
+	struct td_callpool *pool = RT_MUST(calloc(1, sizeof(*pool)));
 	pthread_mutex_init(&pool->lock, NULL);
 	pool->max = (calls + TD_BLOCK_CALLS - 1) / TD_BLOCK_CALLS;
-	*out = pool;
-	return RT_OK;
+	return pool;
 }
 
 void td_callpool_free(struct td_callpool *pool)
 {
-	if (pool == NULL) {
-		return;
-	}
 	RT_ASSERT(pool->out == 0);
 	while (pool->idle != NULL) {
 		struct td_block *block = pool->idle;
@@ -53,13 +46,7 @@ struct td_block *td_callpool_take(struct td_callpool *pool)
 	}
 	pthread_mutex_unlock(&pool->lock);
 	if (make) {
-		block = calloc(1, sizeof(*block));
-		if (block == NULL) {
-			pthread_mutex_lock(&pool->lock);
-			pool->made--;
-			pool->out--;
-			pthread_mutex_unlock(&pool->lock);
-		}
+		block = RT_MUST(calloc(1, sizeof(*block)));
 	}
 	if (block != NULL) {
 		block->next = NULL;

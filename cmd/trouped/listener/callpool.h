@@ -10,7 +10,6 @@
 #define CMD_TROUPED_LISTENER_CALLPOOL_H
 
 #include "actors/contract/call.h"
-#include "runtime/base/err.h"
 
 #define TD_BLOCK_CALLS 16u
 
@@ -21,10 +20,10 @@ struct td_block {
 
 struct td_callpool;
 
-RT_NODISCARD rt_err td_callpool_new(uint32_t calls, struct td_callpool **out);
+struct td_callpool *td_callpool_new(uint32_t calls);
 void td_callpool_free(struct td_callpool *pool); /* every block is back */
 
-/* NULL: over the limit or out of memory. */
+/* NULL: over the limit. */
 struct td_block *td_callpool_take(struct td_callpool *pool);
 /* A chain of blocks; NULL is fine. */
 void td_callpool_give(struct td_callpool *pool, struct td_block *chain);

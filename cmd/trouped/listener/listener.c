@@ -7,6 +7,7 @@
 
 #include "cmd/trouped/listener/connection.h"
 #include "cmd/trouped/listener/listener_core.h"
+#include "runtime/base/assert.h"
 
 #define CLIENT_MESSAGES_MAX 256u
 #define CLIENT_BYTES_MAX    (32u * 1024u * 1024u)
@@ -40,10 +41,7 @@ static void listener_defaults(struct td_listener_options *options)
 static rt_err listener_open_doors(struct td_listener *listener, struct rt_errinfo *info)
 {
 	uint32_t count = listener->options.contexts;
-	listener->doors = aligned_alloc(RT_CACHELINE, count * sizeof(*listener->doors));
-	if (listener->doors == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no memory for %u contexts", count);
-	}
+	listener->doors = RT_MUST(aligned_alloc(RT_CACHELINE, count * sizeof(*listener->doors)));
 	memset(listener->doors, 0, count * sizeof(*listener->doors));
 	for (; listener->door_count < count; listener->door_count++) {
 		struct td_door *door = &listener->doors[listener->door_count];
@@ -69,13 +67,9 @@ static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *i
 		.messages = CLIENT_MESSAGES_MAX,
 		.calls = options->client_calls_max,
 		.bytes = CLIENT_BYTES_MAX};
-	rt_err err = td_peers_new(&limits, &listener->peers);
-	if (err == RT_OK) {
-		err = td_callpool_new(options->calls_max, &listener->pool);
-	}
-	if (err == RT_OK) {
-		err = td_socket_open(&listener->socket, listener_on_pipe, listener, info);
-	}
+	listener->peers = td_peers_new(&limits);
+	listener->pool = td_callpool_new(options->calls_max);
+	rt_err err = td_socket_open(&listener->socket, listener_on_pipe, listener, info);
 	if (err == RT_OK) {
 		err = listener_open_doors(listener, info);
 	}
@@ -94,10 +88,7 @@ rt_err td_listener_open(const struct td_listener_options *options, struct td_lis
 	if (options->url_count == 0 || options->url_count > TD_URLS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "1 to %u URLs", TD_URLS_MAX);
 	}
-	struct td_listener *listener = aligned_alloc(RT_CACHELINE, sizeof(*listener));
-	if (listener == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no memory");
-	}
+	struct td_listener *listener = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*listener)));
 	memset(listener, 0, sizeof(*listener));
 	listener->options = *options;
 	listener_defaults(&listener->options);

@@ -19,24 +19,18 @@ struct td_peers {
 	struct td_peer slots[TD_PEER_SLOTS];
 };
 
-rt_err td_peers_new(const struct td_peer_limits *limits, struct td_peers **out)
+struct td_peers *td_peers_new(const struct td_peer_limits *limits)
 {
-	struct td_peers *peers = calloc(1, sizeof(*peers));
-	if (peers == NULL) {
-		return RT_E_NOMEM;
-	}
+	struct td_peers *peers = RT_MUST(calloc(1, sizeof(*peers)));
 	peers->limits = *limits;
 	pthread_mutex_init(&peers->lock, NULL);
-	*out = peers;
-	return RT_OK;
+	return peers;
 }
 
 void td_peers_free(struct td_peers *peers)
 {
-	if (peers != NULL) {
-		pthread_mutex_destroy(&peers->lock);
-		free(peers);
-	}
+	pthread_mutex_destroy(&peers->lock);
+	free(peers);
 }
 
 static struct td_peer *listener_peers_slot_at(struct td_peers *peers, uint32_t id, uint32_t step)
@@ -119,10 +113,7 @@ static void listener_peers_sweep(struct td_peers *peers)
 		!atomic_compare_exchange_strong(&peers->swept_ms, &last_ms, now_ms)) {
 		return;
 	}
-	uint64_t *living = malloc(TD_PEER_SLOTS * sizeof(*living));
-	if (living == NULL) {
-		return;
-	}
+	uint64_t *living = RT_MUST(malloc(TD_PEER_SLOTS * sizeof(*living)));
 	uint32_t gone = td_peers_sweep(peers, living, td_connection_alive(living, TD_PEER_SLOTS));
 	if (gone > 0) {
 		rt_log(RT_LOG_WARN, "listener",

@@ -14,8 +14,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/base/err.h"
-
 #define TD_PEER_SLOTS 4096u
 
 struct td_peer {
@@ -34,7 +32,7 @@ struct td_peer_limits {
 
 struct td_peers;
 
-RT_NODISCARD rt_err td_peers_new(const struct td_peer_limits *limits, struct td_peers **out);
+struct td_peers *td_peers_new(const struct td_peer_limits *limits);
 void td_peers_free(struct td_peers *peers);
 
 /* False: over the limit of connections; refuse it. */

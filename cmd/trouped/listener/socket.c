@@ -96,11 +96,7 @@ rt_err td_socket_listen(struct td_socket *socket, const char *url, struct rt_err
 		return rt_errinfo_set(info, failed == NNG_EINVAL ? RT_E_INVAL : RT_E_IO,
 			"listen on %s: %s", url, nng_strerror(failed));
 	}
-	char *dialled = rep_socket_dialable(at, url);
-	if (dialled == NULL) {
-		return RT_E_NOMEM;
-	}
-	socket->urls[socket->url_count++] = dialled;
+	socket->urls[socket->url_count++] = RT_MUST(rep_socket_dialable(at, url));
 	return RT_OK;
 }
 

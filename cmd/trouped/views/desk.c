@@ -176,10 +176,7 @@ void td_desk_look_again(struct td_desk *desk)
 rt_err td_desk_open(
 	const struct td_desk_options *options, struct td_desk **out, struct rt_errinfo *info)
 {
-	struct td_desk *desk = calloc(1, sizeof(*desk));
-	if (desk == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no memory for a desk");
-	}
+	struct td_desk *desk = RT_MUST(calloc(1, sizeof(*desk)));
 	desk->options = *options;
 	RT_ASSERT(options->threads <= THREADS_MAX);
 	desk->options.calls_max = options->calls_max == 0 ? 1024 : options->calls_max;

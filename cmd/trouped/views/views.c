@@ -284,10 +284,7 @@ bool td_views_settled(struct td_views *views, uint64_t *out_behind)
 rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info)
 {
-	struct td_views *views = calloc(1, sizeof(*views));
-	if (views == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no memory for views");
-	}
+	struct td_views *views = RT_MUST(calloc(1, sizeof(*views)));
 	views->options = *options;
 	pr_wait_init(&views->lock, &views->ends);
 	const struct td_desk_options questions = {

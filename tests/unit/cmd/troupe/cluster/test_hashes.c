@@ -15,7 +15,7 @@ static int fresh(void **state)
 	(void)state;
 	for (size_t i = 0; i < NODES; i++) {
 		tr_hashes_done(&all[i]);
-		assert_err(tr_hashes_init(&all[i], i + 1, 3), RT_OK);
+		tr_hashes_init(&all[i], i + 1, 3);
 	}
 	memset(&info, 0, sizeof(info));
 	return 0;

@@ -22,7 +22,7 @@ static int set_up(void **state)
 {
 	(void)state;
 	rt_arena_init(&arena, 0, 0);
-	assert_err(td_router_new(&router), RT_OK);
+	router = td_router_new();
 	for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
 		const struct td_route given = {.application = "test", .route = &routes[i]};
 		assert_err(td_router_add(router, &given, NULL), RT_OK);

@@ -5,9 +5,7 @@ static struct td_peers *peers_of(uint32_t connections)
 {
 	const struct td_peer_limits limits = {
 		.connections = connections, .messages = 4, .calls = 10, .bytes = 1000};
-	struct td_peers *peers = NULL;
-	assert_err(td_peers_new(&limits, &peers), RT_OK);
-	return peers;
+	return td_peers_new(&limits);
 }
 
 static void finds_who_is_there_and_nobody_else(void **state)
