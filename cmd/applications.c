@@ -21,12 +21,10 @@ static const struct troupe_application *const examples_all[] = {
 
 rt_err cmd_applications_add(struct ac_registry *registry, bool examples, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (size_t i = 0; examples && err == RT_OK && examples_all[i] != NULL; i++) {
-		err = ac_registry_add_application(registry, examples_all[i], info);
+	for (size_t i = 0; examples && examples_all[i] != NULL; i++) {
+		RT_TRY(ac_registry_add_application(registry, examples_all[i], info));
 	}
-	return err == RT_OK ? ac_registry_add_application(registry, &browser_application, info)
-			    : err;
+	return ac_registry_add_application(registry, &browser_application, info);
 }
 
 rt_err cmd_applications_load(

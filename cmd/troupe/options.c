@@ -337,46 +337,36 @@ static rt_err set_flag(struct tr_options *options, const struct flag *flag, cons
 {
 	void *field = (char *)options + flag->at;
 	uint64_t number = 0;
-	rt_err err = RT_OK;
 	switch (flag->kind) {
 	case TEXT:
 		*(const char **)field = value;
 		break;
 	case NUMBER:
-		err = set_number(field, value, info);
-		break;
+		return set_number(field, value, info);
 	case SECONDS:
-		err = set_seconds(field, value, info);
-		break;
+		return set_seconds(field, value, info);
 	case EXPECT:
-		err = set_number(&number, value, info);
-		if (err == RT_OK && number > INT64_MAX) {
-			err = not_a("a sequence number", value, info);
+		RT_TRY(set_number(&number, value, info));
+		if (number > INT64_MAX) {
+			return not_a("a sequence number", value, info);
 		}
-		if (err == RT_OK) {
-			*(int64_t *)field = (int64_t)number;
-		}
+		*(int64_t *)field = (int64_t)number;
 		break;
 	case POSITION:
-		err = set_position(field, value, info);
-		break;
+		return set_position(field, value, info);
 	case MOMENT:
-		err = set_moment(field, value, info);
-		break;
+		return set_moment(field, value, info);
 	case PART:
-		err = set_part(field, value, info);
-		break;
+		return set_part(field, value, info);
 	case SHARDS:
-		err = set_shards(field, value, info);
-		break;
+		return set_shards(field, value, info);
 	case PORT:
-		err = set_port(field, value, info);
-		break;
+		return set_port(field, value, info);
 	case SWITCH:
 		*(bool *)field = true;
 		break;
 	}
-	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "--%s", flag->name);
+	return RT_OK;
 }
 
 /* Reads the flag at argv[*at] and moves past it and its value. */
@@ -402,7 +392,8 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 		}
 		value = argv[(*at)++];
 	}
-	return set_flag(options, flag, value, info);
+	rt_err err = set_flag(options, flag, value, info);
+	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "--%s", flag->name);
 }
 
 /* The word, or two of them, that name the command. */
@@ -485,18 +476,17 @@ rt_err tr_options_read(
 		.after = {.shard = -1},
 		.bench = {.callers = 256, .entities = 10000, .seconds = 5, .payload = 128}};
 	bool only_words = false;
-	rt_err err = RT_OK;
-	for (int at = 1; err == RT_OK && at < argc;) {
+	for (int at = 1; at < argc;) {
 		if (!only_words && strcmp(argv[at], "--") == 0) {
 			only_words = true;
 			at = take_rest(argc, argv, at + 1, out) ? argc : at + 1;
 		} else if (!only_words && strncmp(argv[at], "--", 2) == 0) {
-			err = take_flag(argc, argv, &at, out, info);
+			RT_TRY(take_flag(argc, argv, &at, out, info));
 		} else {
-			err = take_word(out, argv[at++], info);
+			RT_TRY(take_word(out, argv[at++], info));
 		}
 	}
-	return err == RT_OK ? options_check(out, info) : err;
+	return options_check(out, info);
 }
 
 static void options_print_summary(const struct tr_command *command, FILE *to)

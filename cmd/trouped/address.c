@@ -151,34 +151,23 @@ static rt_err address_clean(const char *name, char **url, struct rt_errinfo *inf
 
 static rt_err clean_list(const char *name, struct td_list *list, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (size_t i = 0; err == RT_OK && i < list->count; i++) {
-		err = address_clean(name, &list->items[i], info);
+	for (size_t i = 0; i < list->count; i++) {
+		RT_TRY(address_clean(name, &list->items[i], info));
 	}
-	return err;
-}
-
-static rt_err clean_all(struct td_config *config, struct rt_errinfo *info)
-{
-	rt_err err = clean_list("rpc", &config->rpc, info);
-	err = err == RT_OK ? clean_list("join", &config->join, info) : err;
-	err = err == RT_OK ? clean_list("feed", &config->feed, info) : err;
-	err = err == RT_OK ? address_clean("cluster", &config->cluster, info) : err;
-	err = err == RT_OK ? address_clean("advertise-rpc", &config->advertise_rpc, info) : err;
-	return err == RT_OK ? address_clean("advertise-cluster", &config->advertise_cluster, info)
-			    : err;
+	return RT_OK;
 }
 
 rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info)
 {
-	rt_err err = clean_all(config, info);
-	if (err == RT_OK) {
-		err = derive_cluster(config, info);
-	}
-	if (err == RT_OK) {
-		derive_http(config);
-	}
-	return err;
+	RT_TRY(clean_list("rpc", &config->rpc, info));
+	RT_TRY(clean_list("join", &config->join, info));
+	RT_TRY(clean_list("feed", &config->feed, info));
+	RT_TRY(address_clean("cluster", &config->cluster, info));
+	RT_TRY(address_clean("advertise-rpc", &config->advertise_rpc, info));
+	RT_TRY(address_clean("advertise-cluster", &config->advertise_cluster, info));
+	RT_TRY(derive_cluster(config, info));
+	derive_http(config);
+	return RT_OK;
 }
 
 static rt_err check_listen(
@@ -220,11 +209,9 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 			"http: an IPv6 address stands in brackets: [%.*s]:%s",
 			(int)address.host_size, address.host, address.port);
 	}
-	rt_err err = check_listen(config, "http", url, info);
-	if (err == RT_OK) {
-		td_value_text(&config->http, url + 6);
-	}
-	return err;
+	RT_TRY(check_listen(config, "http", url, info));
+	td_value_text(&config->http, url + 6);
+	return RT_OK;
 }
 
 /* What others are told must be a URL that they can call. */
@@ -251,9 +238,9 @@ static rt_err check_advertised(const char *name, const char *url, struct rt_erri
 static rt_err check_reachable(const struct td_config *config, struct rt_errinfo *info)
 {
 	bool loopback = true;
-	rt_err err = td_url_check(config->cluster, &loopback, info);
-	if (err != RT_OK || (loopback && config->join.count == 0)) {
-		return err;
+	RT_TRY(td_url_check(config->cluster, &loopback, info));
+	if (loopback && config->join.count == 0) {
+		return RT_OK;
 	}
 	if (config->advertise_cluster == NULL && is_wildcard(config->cluster)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -272,30 +259,23 @@ static rt_err check_reachable(const struct td_config *config, struct rt_errinfo 
 
 rt_err td_address_check(struct td_config *config, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
 	bool loopback = false;
-	for (size_t i = 0; err == RT_OK && i < config->rpc.count; i++) {
-		err = check_listen(config, "rpc", config->rpc.items[i], info);
+	for (size_t i = 0; i < config->rpc.count; i++) {
+		RT_TRY(check_listen(config, "rpc", config->rpc.items[i], info));
 	}
-	if (err == RT_OK) {
-		err = check_listen(config, "cluster", config->cluster, info);
-	}
-	if (err == RT_OK) {
-		err = check_http(config, info);
-	}
-	if (err == RT_OK && strncmp(config->cluster, "ws", 2) == 0) {
-		err = rt_errinfo_set(info, RT_E_INVAL,
+	RT_TRY(check_listen(config, "cluster", config->cluster, info));
+	RT_TRY(check_http(config, info));
+	if (strncmp(config->cluster, "ws", 2) == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
 			"cluster: \"%s\": nodes talk over tcp or ipc", config->cluster);
 	}
-	for (size_t i = 0; err == RT_OK && i < config->join.count; i++) {
-		err = td_url_check(config->join.items[i], &loopback, info);
-		err = err == RT_OK ? err : rt_errinfo_wrap(info, err, "join");
+	for (size_t i = 0; i < config->join.count; i++) {
+		rt_err err = td_url_check(config->join.items[i], &loopback, info);
+		if (err != RT_OK) {
+			return rt_errinfo_wrap(info, err, "join");
+		}
 	}
-	if (err == RT_OK) {
-		err = check_advertised("advertise-rpc", config->advertise_rpc, info);
-	}
-	if (err == RT_OK) {
-		err = check_advertised("advertise-cluster", config->advertise_cluster, info);
-	}
-	return err == RT_OK ? check_reachable(config, info) : err;
+	RT_TRY(check_advertised("advertise-rpc", config->advertise_rpc, info));
+	RT_TRY(check_advertised("advertise-cluster", config->advertise_cluster, info));
+	return check_reachable(config, info);
 }

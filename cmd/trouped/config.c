@@ -195,15 +195,14 @@ static rt_err config_apply(struct td_config *config, const struct setting *setti
 		}
 	}
 	char path[PATH_MAX];
-	rt_err err = RT_OK;
 	if (is_path(setting)) {
-		err = td_value_path(value, path, sizeof(path), info);
+		RT_TRY(td_value_path(value, path, sizeof(path), info));
 		value = path;
 	}
-	if (err == RT_OK && (setting->kind == TEXT || setting->kind == LIST)) {
-		err = check_meant(raw, value, info);
+	if (setting->kind == TEXT || setting->kind == LIST) {
+		RT_TRY(check_meant(raw, value, info));
 	}
-	return err == RT_OK ? config_set(config, setting, value, info) : err;
+	return config_set(config, setting, value, info);
 }
 
 /* ---- flags ---- */
@@ -264,17 +263,14 @@ static rt_err apply_flags(
 	bool seen[SETTING_COUNT] = {false};
 	for (int at = 1; at < argc;) {
 		struct flag flag;
-		rt_err err = next_flag(argc, argv, &at, &flag, info);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(next_flag(argc, argv, &at, &flag, info));
 		size_t index = (size_t)(flag.setting - settings);
 		if (!seen[index] && is_list(flag.setting)) {
 			td_list_clear(
 				(struct td_list *)(void *)((char *)config + flag.setting->at));
 		}
 		seen[index] = true;
-		err = apply_flag(config, &flag, info);
+		rt_err err = apply_flag(config, &flag, info);
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "--%s", flag.setting->name);
 		}
@@ -340,7 +336,6 @@ static void default_to(uint64_t *field, uint64_t value)
 
 static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
 	default_to(&config->node.memory_bytes, rt_memory_share(256u << 20));
 	default_to(&config->node.passivate_s, 120);
 	default_to(&config->node.snapshot_every, 50);
@@ -351,15 +346,13 @@ static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 	if (config->data == NULL) {
 		td_value_text(&config->data, "./troupe-data");
 	}
-	if (err == RT_OK && config->rpc.count == 0) {
+	if (config->rpc.count == 0) {
 		char url[32];
 		snprintf(url, sizeof(url), "tcp://%s:7470", pr_url_loopback());
-		err = td_list_add(&config->rpc, url, info);
+		RT_TRY(td_list_add(&config->rpc, url, info));
 	}
-	if (err == RT_OK) {
-		err = td_role_derive(config, info);
-	}
-	return err == RT_OK ? td_address_derive(config, info) : err;
+	RT_TRY(td_role_derive(config, info));
+	return td_address_derive(config, info);
 }
 
 /* A leader must be heard twice before its followers give it up. */
@@ -402,14 +395,10 @@ static rt_err config_check_name(const char *name, struct rt_errinfo *info)
 
 static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 {
-	rt_err err = check_timing(config, info);
-	if (err == RT_OK) {
-		err = config_check_name(config->name, info);
-	}
-	if (err == RT_OK) {
-		err = td_role_check(config, info);
-	}
-	return err == RT_OK ? td_address_check(config, info) : err;
+	RT_TRY(check_timing(config, info));
+	RT_TRY(config_check_name(config->name, info));
+	RT_TRY(td_role_check(config, info));
+	return td_address_check(config, info);
 }
 
 /* The file's name must be known before the file is read, and its settings before the flags'. */
@@ -418,12 +407,9 @@ static rt_err find_file(
 {
 	for (int at = 1; at < argc;) {
 		struct flag flag;
-		rt_err err = next_flag(argc, argv, &at, &flag, info);
-		if (err == RT_OK && strcmp(flag.setting->name, "config") == 0) {
-			err = apply_flag(config, &flag, info);
-		}
-		if (err != RT_OK) {
-			return err;
+		RT_TRY(next_flag(argc, argv, &at, &flag, info));
+		if (strcmp(flag.setting->name, "config") == 0) {
+			RT_TRY(apply_flag(config, &flag, info));
 		}
 	}
 	return RT_OK;
@@ -434,20 +420,13 @@ rt_err td_config_read(
 {
 	*out = (struct td_config){
 		.create = true, .examples = true, .general_routes = true, .log_level = RT_LOG_INFO};
-	rt_err err = find_file(argc, argv, out, info);
-	if (err == RT_OK && out->file != NULL) {
-		char *path = out->file;
-		out->file = NULL;
-		err = apply_file(out, path, info);
-		free(path);
+	RT_TRY(find_file(argc, argv, out, info));
+	if (out->file != NULL) {
+		RT_TRY(apply_file(out, out->file, info));
 	}
-	if (err == RT_OK) {
-		err = apply_flags(argc, argv, out, info);
-	}
-	if (err == RT_OK) {
-		err = apply_defaults(out, info);
-	}
-	return err == RT_OK ? config_check(out, info) : err;
+	RT_TRY(apply_flags(argc, argv, out, info));
+	RT_TRY(apply_defaults(out, info));
+	return config_check(out, info);
 }
 
 void td_config_done(struct td_config *config)

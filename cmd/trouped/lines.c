@@ -159,12 +159,10 @@ rt_err td_lines_next(struct td_lines *lines, struct td_line *out, struct rt_erri
 			(int)(line.size < 60 ? line.size : 60), text);
 	}
 	struct rt_bytes value = {0}, raw = lines_trim(equals + 1, end);
-	rt_err err = take_value(raw, &value, info);
-	if (err == RT_OK) {
-		out->name = lines_cut(lines, lines_trim(text, equals));
-		out->value = lines_cut(lines, value);
-		lines->text[(const char *)raw.data + raw.size - lines->text] = '\0';
-		out->raw = (const char *)raw.data;
-	}
-	return err;
+	RT_TRY(take_value(raw, &value, info));
+	out->name = lines_cut(lines, lines_trim(text, equals));
+	out->value = lines_cut(lines, value);
+	lines->text[(const char *)raw.data + raw.size - lines->text] = '\0';
+	out->raw = (const char *)raw.data;
+	return RT_OK;
 }

@@ -160,15 +160,13 @@ static rt_err fill_registry(struct house *house, struct rt_errinfo *info)
 {
 	bool examples = house->config.examples;
 	house->registry = ac_registry_new();
-	rt_err err = cmd_applications_add(house->registry, examples, info);
-	if (err == RT_OK) {
-		err = ac_registry_add(house->registry, &sh_cluster_aggregate, info);
+	RT_TRY(cmd_applications_add(house->registry, examples, info));
+	RT_TRY(ac_registry_add(house->registry, &sh_cluster_aggregate, info));
+	for (size_t i = 0; i < house->config.modules.count; i++) {
+		RT_TRY(cmd_applications_load(
+			house->registry, house->config.modules.items[i], examples, info));
 	}
-	for (size_t i = 0; err == RT_OK && i < house->config.modules.count; i++) {
-		err = cmd_applications_load(
-			house->registry, house->config.modules.items[i], examples, info);
-	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err daemon_with_commas(
@@ -197,10 +195,7 @@ static bool is_stopped(void *arg)
 static rt_err make_node(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_config *config = &house->config;
-	rt_err err = daemon_with_commas(&config->join, "join", house->join, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(daemon_with_commas(&config->join, "join", house->join, info));
 	const struct sh_node_options options = {
 		.dir = config->data,
 		.create = config->create,
@@ -271,13 +266,9 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	td_address_local(td_listener_url(house->listener, 0), url, sizeof(url));
-	rt_err err = RT_OK;
 	if (house->config.examples) {
-		err = td_loads_open(house->config.data, house->node != NULL ? url : house->feed,
-			&house->loads, info);
-	}
-	if (err != RT_OK) {
-		return err;
+		RT_TRY(td_loads_open(house->config.data, house->node != NULL ? url : house->feed,
+			&house->loads, info));
 	}
 	const struct td_gateway_options options = {
 		.address = house->config.http,
@@ -372,29 +363,23 @@ static rt_err start_views(struct house *house, struct rt_errinfo *info)
 static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_config *config = &house->config;
-	rt_err err = fill_registry(house, info);
-	if (err == RT_OK) {
-		err = name_projections(house, info);
+	RT_TRY(fill_registry(house, info));
+	RT_TRY(name_projections(house, info));
+	if (config->views) {
+		RT_TRY(make_views(house, info));
 	}
-	if (err == RT_OK && config->views) {
-		err = make_views(house, info);
+	if (config->writes) {
+		RT_TRY(make_node(house, info));
 	}
-	if (err == RT_OK && config->writes) {
-		err = make_node(house, info);
-	}
-	if (err == RT_OK) {
-		err = open_listener(house, info);
-	}
-	if (err == RT_OK) {
-		err = open_gateway(house, info);
-	}
-	if (err == RT_OK && config->writes) {
+	RT_TRY(open_listener(house, info));
+	RT_TRY(open_gateway(house, info));
+	if (config->writes) {
 		const char *given = config->advertise_rpc;
 		sh_node_advertise(
 			house->node, given != NULL ? given : td_listener_url(house->listener, 0));
-		err = sh_node_start(house->node, info);
+		RT_TRY(sh_node_start(house->node, info));
 	}
-	return err == RT_OK && config->views ? start_views(house, info) : err;
+	return config->views ? start_views(house, info) : RT_OK;
 }
 
 /* Before that the node cannot be used, so it says "ready" later. */

@@ -31,17 +31,17 @@ static rt_err take_roles(struct td_config *config, struct rt_errinfo *info)
 
 rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info)
 {
-	rt_err err = take_roles(config, info);
+	RT_TRY(take_roles(config, info));
 	for (size_t i = 0; i < config->projections.count; i++) {
 		if (strcmp(config->projections.items[i], "none") == 0) {
 			config->no_projections = true;
 		}
 	}
-	if (err == RT_OK && config->view == NULL) {
+	if (config->view == NULL) {
 		int size = asprintf(&config->view, "sqlite:%s/views", config->data);
 		RT_ASSERT(size >= 0);
 	}
-	return err;
+	return RT_OK;
 }
 
 /* What belongs to nodes with events. */
@@ -88,23 +88,24 @@ static rt_err check_view(const struct td_config *config, struct rt_errinfo *info
 rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info)
 {
 	bool loopback = false;
-	rt_err err = check_view(config, info);
-	for (size_t i = 0; err == RT_OK && i < config->feed.count; i++) {
-		err = td_url_check(config->feed.items[i], &loopback, info);
-		err = err == RT_OK ? err : rt_errinfo_wrap(info, err, "feed");
+	RT_TRY(check_view(config, info));
+	for (size_t i = 0; i < config->feed.count; i++) {
+		rt_err err = td_url_check(config->feed.items[i], &loopback, info);
+		if (err != RT_OK) {
+			return rt_errinfo_wrap(info, err, "feed");
+		}
 	}
-	if (err == RT_OK && config->no_projections && config->projections.count > 1) {
-		err = rt_errinfo_set(
+	if (config->no_projections && config->projections.count > 1) {
+		return rt_errinfo_set(
 			info, RT_E_INVAL, "projection: none, or names; not both at once");
 	}
-	if (err == RT_OK && !config->writes) {
-		err = check_view_only(config, info);
+	if (!config->writes) {
+		RT_TRY(check_view_only(config, info));
 	}
-	if (err == RT_OK && !config->views &&
-		(config->projections.count > 0 || config->feed.count > 0)) {
-		err = rt_errinfo_set(info, RT_E_INVAL,
+	if (!config->views && (config->projections.count > 0 || config->feed.count > 0)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s: says something about projections, and this node has not the view role",
 			config->feed.count > 0 ? "feed" : "projection");
 	}
-	return err;
+	return RT_OK;
 }

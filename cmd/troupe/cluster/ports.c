@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -112,17 +113,15 @@ rt_err tr_ports_settle(const char *file, size_t count, uint64_t base, struct tr_
 	struct rt_errinfo *info)
 {
 	struct tr_ports all[TR_NODES_MAX] = {{0}};
-	rt_err err = ports_load(file, TR_NODES_MAX, all, info);
-	if (err == RT_OK && base != 0) {
-		err = take_from(base, count, all, info);
+	RT_TRY(ports_load(file, TR_NODES_MAX, all, info));
+	if (base != 0) {
+		RT_TRY(take_from(base, count, all, info));
 	}
-	for (size_t i = 0; err == RT_OK && base == 0 && i < count; i++) {
+	for (size_t i = 0; base == 0 && i < count; i++) {
 		if (all[i].rpc == 0 || !ports_is_free(all[i].rpc) || !ports_is_free(all[i].peer)) {
-			err = ports_find_pair(all, i, info);
+			RT_TRY(ports_find_pair(all, i, info));
 		}
 	}
-	for (size_t i = 0; err == RT_OK && i < count; i++) {
-		out[i] = all[i];
-	}
-	return err == RT_OK ? ports_save(file, TR_NODES_MAX, all, info) : err;
+	memcpy(out, all, count * sizeof(*out));
+	return ports_save(file, TR_NODES_MAX, all, info);
 }

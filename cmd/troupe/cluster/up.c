@@ -126,12 +126,8 @@ static rt_err name_node(
 
 static rt_err name_nodes(struct up *up, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	for (size_t i = 0; err == RT_OK && i < up->count; i++) {
-		err = name_node(up, (uint8_t)(i + 1), &up->nodes[i], info);
-	}
-	if (err != RT_OK) {
-		return err;
+	for (size_t i = 0; i < up->count; i++) {
+		RT_TRY(name_node(up, (uint8_t)(i + 1), &up->nodes[i], info));
 	}
 	size_t founder = founder_of(up);
 	for (size_t i = 0; i < up->count; i++) {
@@ -157,8 +153,8 @@ static rt_err settle_ports(struct up *up, struct rt_errinfo *info)
 	struct tr_ports ports[TR_NODES_MAX];
 	char file[600];
 	snprintf(file, sizeof(file), "%s/ports", up->dir);
-	rt_err err = tr_ports_settle(file, up->count, up->options->up.base_port, ports, info);
-	for (size_t i = 0; err == RT_OK && i < up->count; i++) {
+	RT_TRY(tr_ports_settle(file, up->count, up->options->up.base_port, ports, info));
+	for (size_t i = 0; i < up->count; i++) {
 		struct up_node *node = &up->nodes[i];
 		size_t used = strlen(up->urls);
 		snprintf(node->rpc, sizeof(node->rpc), "tcp://127.0.0.1:%u", ports[i].rpc);
@@ -166,21 +162,16 @@ static rt_err settle_ports(struct up *up, struct rt_errinfo *info)
 		snprintf(up->urls + used, sizeof(up->urls) - used, "%s%s", i > 0 ? "," : "",
 			node->rpc);
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err up_prepare(struct up *up, struct rt_errinfo *info)
 {
 	find_trouped(up->options->up.trouped, up->trouped, sizeof(up->trouped));
-	rt_err err = make_folder(up->dir, info);
-	if (err == RT_OK) {
-		err = name_nodes(up, info);
-	}
-	if (err == RT_OK) {
-		warn_of_others(up);
-		err = settle_ports(up, info);
-	}
-	return err;
+	RT_TRY(make_folder(up->dir, info));
+	RT_TRY(name_nodes(up, info));
+	warn_of_others(up);
+	return settle_ports(up, info);
 }
 
 /* ---- events ---- */

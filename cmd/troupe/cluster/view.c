@@ -51,28 +51,20 @@ static rt_err read_member(const json_t *object, struct tr_member *out, struct rt
 {
 	const struct number numbers[] = {{"node", &out->node}, {"heardMs", &out->heard_ms},
 		{"replicas", &out->replicas}, {"leaders", &out->leaders}, {NULL, NULL}};
-	rt_err err = read_numbers(object, numbers, "a node", info);
-	if (err == RT_OK) {
-		err = read_text(object, "name", &out->name, "a node", info);
-	}
-	if (err == RT_OK) {
-		err = read_text(object, "rpc", &out->rpc, "a node", info);
-	}
-	if (err == RT_OK) {
-		err = read_text(object, "peer", &out->peer, "a node", info);
-	}
-	if (err == RT_OK) {
-		err = read_text(object, "state", &out->state, "a node", info);
-	}
+	RT_TRY(read_numbers(object, numbers, "a node", info));
+	RT_TRY(read_text(object, "name", &out->name, "a node", info));
+	RT_TRY(read_text(object, "rpc", &out->rpc, "a node", info));
+	RT_TRY(read_text(object, "peer", &out->peer, "a node", info));
+	RT_TRY(read_text(object, "state", &out->state, "a node", info));
 	out->space_low = json_is_true(json_object_get(object, "spaceLow"));
-	return err == RT_OK ? read_bool(object, "reachable", &out->reachable, "a node", info) : err;
+	return read_bool(object, "reachable", &out->reachable, "a node", info);
 }
 
 static rt_err read_replica(const json_t *object, struct tr_replica *out, struct rt_errinfo *info)
 {
 	const struct number numbers[] = {{"node", &out->node}, {"lag", &out->lag}, {NULL, NULL}};
-	rt_err err = read_numbers(object, numbers, "a replica", info);
-	return err == RT_OK ? read_bool(object, "voter", &out->voter, "a replica", info) : err;
+	RT_TRY(read_numbers(object, numbers, "a replica", info));
+	return read_bool(object, "voter", &out->voter, "a replica", info);
 }
 
 static rt_err read_group(const json_t *object, struct tr_group *out, struct rt_errinfo *info)
@@ -81,15 +73,11 @@ static rt_err read_group(const json_t *object, struct tr_group *out, struct rt_e
 	const struct number numbers[] = {{"shard", &shard}, {"leader", &out->leader},
 		{"term", &out->term}, {"commit", &out->commit}, {"preferred", &out->preferred},
 		{NULL, NULL}};
-	rt_err err = read_numbers(object, numbers, "a group", info);
-	if (err == RT_OK) {
-		err = read_text(object, "name", &out->name, "a group", info);
-	}
-	if (err == RT_OK) {
-		err = read_bool(object, "moving", &out->moving, "a group", info);
-	}
+	RT_TRY(read_numbers(object, numbers, "a group", info));
+	RT_TRY(read_text(object, "name", &out->name, "a group", info));
+	RT_TRY(read_bool(object, "moving", &out->moving, "a group", info));
 	out->shard = (uint32_t)shard;
-	return err == RT_OK && shard > UINT32_MAX ? not_as_expected("a group", "shard", info) : err;
+	return shard > UINT32_MAX ? not_as_expected("a group", "shard", info) : RT_OK;
 }
 
 /* Its replicas and target; *replicas and *targets are where there is room, and move on. */
@@ -100,21 +88,20 @@ static rt_err read_holders(const json_t *object, struct tr_group *out, struct tr
 	const json_t *item = NULL;
 	out->replicas = *replicas;
 	out->target = *targets;
-	rt_err err = RT_OK;
 	json_array_foreach(json_object_get(object, "replicas"), i, item)
 	{
-		err = err == RT_OK ? read_replica(item, (*replicas)++, info) : err;
+		RT_TRY(read_replica(item, (*replicas)++, info));
 		out->replica_count++;
 	}
 	json_array_foreach(json_object_get(object, "target"), i, item)
 	{
-		if (err == RT_OK && (!json_is_integer(item) || json_integer_value(item) < 0)) {
-			err = not_as_expected("a group", "target", info);
+		if (!json_is_integer(item) || json_integer_value(item) < 0) {
+			return not_as_expected("a group", "target", info);
 		}
 		*(*targets)++ = (uint64_t)json_integer_value(item);
 		out->target_count++;
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err read_groups(struct tr_view *view, const json_t *groups, struct rt_errinfo *info)
@@ -134,21 +121,19 @@ static rt_err read_groups(struct tr_view *view, const json_t *groups, struct rt_
 	}
 	struct tr_replica *replicas = view->replicas;
 	uint64_t *targets = view->targets;
-	rt_err err = RT_OK;
 	json_array_foreach(groups, i, item)
 	{
 		struct tr_group *group = &view->groups[view->group_count++];
-		err = err == RT_OK ? read_group(item, group, info) : err;
-		err = err == RT_OK ? read_holders(item, group, &replicas, &targets, info) : err;
+		RT_TRY(read_group(item, group, info));
+		RT_TRY(read_holders(item, group, &replicas, &targets, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err read_members(struct tr_view *view, const json_t *nodes, struct rt_errinfo *info)
 {
 	size_t i = 0;
 	const json_t *item = NULL;
-	rt_err err = RT_OK;
 	view->members = calloc(json_array_size(nodes) + 1, sizeof(*view->members));
 	if (view->members == NULL) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
@@ -156,9 +141,9 @@ static rt_err read_members(struct tr_view *view, const json_t *nodes, struct rt_
 	json_array_foreach(nodes, i, item)
 	{
 		struct tr_member *member = &view->members[view->member_count++];
-		err = err == RT_OK ? read_member(item, member, info) : err;
+		RT_TRY(read_member(item, member, info));
 	}
-	return err;
+	return RT_OK;
 }
 
 static rt_err read_view(struct tr_view *view, struct rt_errinfo *info)
@@ -170,17 +155,13 @@ static rt_err read_view(struct tr_view *view, struct rt_errinfo *info)
 		{"moves", &view->moves}, {NULL, NULL}};
 	const json_t *nodes = json_object_get(view->root, "nodes");
 	const json_t *groups = json_object_get(view->root, "groups");
-	rt_err err = read_numbers(view->root, numbers, "cluster", info);
-	if (err == RT_OK) {
-		err = read_text(view->root, "cluster", &view->cluster, "cluster", info);
+	RT_TRY(read_numbers(view->root, numbers, "cluster", info));
+	RT_TRY(read_text(view->root, "cluster", &view->cluster, "cluster", info));
+	if (!json_is_array(nodes) || !json_is_array(groups)) {
+		return not_as_expected("cluster", json_is_array(nodes) ? "groups" : "nodes", info);
 	}
-	if (err == RT_OK && (!json_is_array(nodes) || !json_is_array(groups))) {
-		err = not_as_expected("cluster", json_is_array(nodes) ? "groups" : "nodes", info);
-	}
-	if (err == RT_OK) {
-		err = read_members(view, nodes, info);
-	}
-	return err == RT_OK ? read_groups(view, groups, info) : err;
+	RT_TRY(read_members(view, nodes, info));
+	return read_groups(view, groups, info);
 }
 
 rt_err tr_view_read(struct rt_bytes json, struct tr_view *out, struct rt_errinfo *info)

@@ -380,30 +380,42 @@ static bool always_there(const char *path)
 static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 {
 	const struct ac_registry *registry = gateway->options.registry;
-	rt_err err = RT_OK;
-	for (uint32_t i = 0; err == RT_OK && i < ac_registry_application_count(registry); i++) {
+	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_application *application =
 			ac_registry_application_at(registry, i);
 		const struct troupe_route *route = application->routes;
-		for (; err == RT_OK && route != NULL && route->method != NULL; route++) {
+		for (; route != NULL && route->method != NULL; route++) {
 			const struct td_route given = {
 				.application = application->name, .route = route};
-			err = td_router_add(gateway->router, &given, info);
+			RT_TRY(td_router_add(gateway->router, &given, info));
 		}
 	}
-	for (const struct td_native *native = td_natives;
-		err == RT_OK && native->route.method != NULL; native++) {
+	for (const struct td_native *native = td_natives; native->route.method != NULL; native++) {
 		const struct td_route given = {.route = &native->route, .native = native};
 		if (!gateway->options.applications_only || always_there(native->route.path)) {
-			err = td_router_add(gateway->router, &given, info);
+			RT_TRY(td_router_add(gateway->router, &given, info));
 		}
 	}
 	const struct td_upload_route *const *upload = gateway->options.uploads;
-	for (; err == RT_OK && upload != NULL && *upload != NULL; upload++) {
+	for (; upload != NULL && *upload != NULL; upload++) {
 		const struct td_route given = {.route = &(*upload)->route, .upload = *upload};
-		err = td_router_add(gateway->router, &given, info);
+		RT_TRY(td_router_add(gateway->router, &given, info));
 	}
-	return err;
+	return RT_OK;
+}
+
+static rt_err gateway_start(struct td_gateway *gateway, struct rt_errinfo *info)
+{
+	int fd = -1;
+	RT_TRY(add_routes(gateway, info));
+	if (gateway->options.elsewhere != NULL) {
+		RT_TRY(td_elsewhere_open(gateway->options.elsewhere, &gateway->elsewhere, info));
+	}
+	RT_TRY(gateway_open_socket(gateway, &fd, info));
+	RT_TRY(start_daemon(gateway, fd, info));
+	open_loop(gateway);
+	gateway->runs = uv_thread_create(&gateway->thread, gateway_run, gateway) == 0;
+	return gateway->runs ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "http: no thread");
 }
 
 rt_err td_gateway_open(
@@ -419,28 +431,13 @@ rt_err td_gateway_open(
 	uint64_t seed = rt_clock_now_ns();
 	(void)uv_random(NULL, NULL, &seed, sizeof(seed), 0, NULL);
 	rt_random_seed(&gateway->random, seed);
-	int fd = -1;
 	if (options->spool_dir != NULL) {
 		td_files_sweep(options->spool_dir);
 	}
 	ac_codec_init(&gateway->codec, options->registry);
 	make_busy(gateway);
 	gateway->router = td_router_new();
-	rt_err err = add_routes(gateway, info);
-	if (err == RT_OK && options->elsewhere != NULL) {
-		err = td_elsewhere_open(options->elsewhere, &gateway->elsewhere, info);
-	}
-	if (err == RT_OK) {
-		err = gateway_open_socket(gateway, &fd, info);
-	}
-	if (err == RT_OK) {
-		err = start_daemon(gateway, fd, info);
-	}
-	if (err == RT_OK) {
-		open_loop(gateway);
-		gateway->runs = uv_thread_create(&gateway->thread, gateway_run, gateway) == 0;
-		err = gateway->runs ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "http: no thread");
-	}
+	rt_err err = gateway_start(gateway, info);
 	if (err != RT_OK) {
 		td_gateway_close(gateway);
 		return err;

@@ -251,10 +251,7 @@ static rt_err door_take_apart(struct td_door *door, struct rt_bytes body, struct
 		return rt_errinfo_set(
 			info, RT_E_TOOLARGE, "a message holds at most %u bytes", PR_FRAME_MAX);
 	}
-	rt_err err = pr_guard_check(&troupe__batch__descriptor, body, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(pr_guard_check(&troupe__batch__descriptor, body, info));
 	uint64_t now_ms = rt_clock_now_ms();
 	struct pr_call in;
 	int more = 0;
@@ -263,7 +260,7 @@ static rt_err door_take_apart(struct td_door *door, struct rt_bytes body, struct
 			return rt_errinfo_set(info, RT_E_TOOLARGE,
 				"a message holds at most %u calls", PR_CALLS_MAX);
 		}
-		err = door_add_call(door, &in, now_ms);
+		rt_err err = door_add_call(door, &in, now_ms);
 		if (err != RT_OK) {
 			return rt_errinfo_set(
 				info, err, "too many calls are under way on this node");

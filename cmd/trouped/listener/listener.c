@@ -69,17 +69,15 @@ static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *i
 		.bytes = CLIENT_BYTES_MAX};
 	listener->peers = td_peers_new(&limits);
 	listener->pool = td_callpool_new(options->calls_max);
-	rt_err err = td_socket_open(&listener->socket, listener_on_pipe, listener, info);
-	if (err == RT_OK) {
-		err = listener_open_doors(listener, info);
-	}
-	for (uint32_t i = 0; err == RT_OK && i < listener->door_count; i++) {
+	RT_TRY(td_socket_open(&listener->socket, listener_on_pipe, listener, info));
+	RT_TRY(listener_open_doors(listener, info));
+	for (uint32_t i = 0; i < listener->door_count; i++) {
 		td_door_receive(&listener->doors[i]);
 	}
-	for (size_t i = 0; err == RT_OK && i < options->url_count; i++) {
-		err = td_socket_listen(&listener->socket, options->urls[i], info);
+	for (size_t i = 0; i < options->url_count; i++) {
+		RT_TRY(td_socket_listen(&listener->socket, options->urls[i], info));
 	}
-	return err;
+	return RT_OK;
 }
 
 rt_err td_listener_open(const struct td_listener_options *options, struct td_listener **out,

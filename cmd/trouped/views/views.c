@@ -312,10 +312,7 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 		.names = views->options.names,
 		.moved = on_moved,
 		.arg = views};
-	rt_err err = ac_projections_open(&options, &views->projections, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ac_projections_open(&options, &views->projections, info));
 	atomic_store(&views->serving, views->projections);
 	td_desk_look_again(views->questions);
 	td_desk_look_again(views->orders);
