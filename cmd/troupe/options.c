@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/nearest.h"
+#include "cmd/text.h"
 #include "proto/client/url.h"
 #include "runtime/base/instant.h"
 
@@ -230,14 +231,7 @@ static rt_err not_a(const char *what, const char *value, struct rt_errinfo *info
 
 static rt_err set_number(uint64_t *field, const char *value, struct rt_errinfo *info)
 {
-	char *end = NULL;
-	errno = 0;
-	uint64_t number = strtoull(value, &end, 10);
-	if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0) {
-		return not_a("a number", value, info);
-	}
-	*field = number;
-	return RT_OK;
+	return cmd_text_number(value, field) ? RT_OK : not_a("a number", value, info);
 }
 
 static rt_err set_seconds(uint64_t *field_ms, const char *value, struct rt_errinfo *info)
@@ -260,9 +254,9 @@ static rt_err set_position(struct tr_after *field, const char *value, struct rt_
 	if (colon != NULL) {
 		snprintf(shard, sizeof(shard), "%.*s", (int)(colon - value), value);
 	}
-	if (set_number(&number, shard, NULL) != RT_OK || number > UINT32_MAX ||
+	if (!cmd_text_number(shard, &number) || number > UINT32_MAX ||
 		(colon != NULL && colon - value >= (ptrdiff_t)sizeof(shard)) ||
-		set_number(&field->offset, colon != NULL ? colon + 1 : value, NULL) != RT_OK ||
+		!cmd_text_number(colon != NULL ? colon + 1 : value, &field->offset) ||
 		field->offset == 0) {
 		return not_a("SHARD:OFFSET or OFFSET", value, info);
 	}
@@ -274,7 +268,7 @@ static rt_err set_moment(struct tr_at *field, const char *value, struct rt_errin
 {
 	uint64_t number = 0;
 	*field = (struct tr_at){0};
-	if (set_number(&number, value, NULL) == RT_OK && number > 0) {
+	if (cmd_text_number(value, &number) && number > 0) {
 		*(number < TIMES_FROM_MS ? &field->seq : &field->time_ms) = number;
 	} else if (!rt_instant_parse(value, &field->time_ms) || field->time_ms == 0) {
 		return not_a("a sequence number from 1, a time like 2026-11-29T12:00:00Z, or Unix "
@@ -293,8 +287,8 @@ static rt_err set_part(struct tr_part *field, const char *value, struct rt_errin
 	if (slash != NULL && slash - value < (ptrdiff_t)sizeof(index)) {
 		snprintf(index, sizeof(index), "%.*s", (int)(slash - value), value);
 	}
-	if (set_number(&k, index, NULL) != RT_OK || set_number(&n, slash + 1, NULL) != RT_OK ||
-		k >= n || n > UINT32_MAX) {
+	if (!cmd_text_number(index, &k) || !cmd_text_number(slash + 1, &n) || k >= n ||
+		n > UINT32_MAX) {
 		return not_a("K/N with K less than N", value, info);
 	}
 	*field = (struct tr_part){(uint32_t)k, (uint32_t)n};
@@ -324,12 +318,8 @@ static rt_err set_shards(struct tr_shards *field, const char *value, struct rt_e
 
 static rt_err set_port(uint64_t *field, const char *value, struct rt_errinfo *info)
 {
-	uint64_t number = 0;
-	if (set_number(&number, value, NULL) != RT_OK || number == 0 || number > 65535) {
-		return not_a("a port", value, info);
-	}
-	*field = number;
-	return RT_OK;
+	bool good = cmd_text_number(value, field) && *field > 0 && *field <= 65535;
+	return good ? RT_OK : not_a("a port", value, info);
 }
 
 static rt_err set_flag(struct tr_options *options, const struct flag *flag, const char *value,

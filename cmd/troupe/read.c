@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/event.h"
+#include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/event_page.h"
@@ -75,20 +76,15 @@ static size_t cli_read_pack(struct reading *reading, const ProtobufCMessage *mes
 	return size;
 }
 
-static char *cli_read_text(const char *option)
-{
-	return (char *)(uintptr_t)(option != NULL ? option : "");
-}
-
 static void next_request(struct reading *reading)
 {
 	if (reading->feed) {
 		Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 		const struct tr_options *options = reading->options;
 		request.position = reading->position;
-		request.type = cli_read_text(options->type);
-		request.tag = cli_read_text(options->tag);
-		request.id = cli_read_text(options->id);
+		request.type = cmd_text_field(options->type);
+		request.tag = cmd_text_field(options->tag);
+		request.id = cmd_text_field(options->id);
 		request.shards = (uint32_t *)(uintptr_t)options->only.at;
 		request.n_shards = options->only.count;
 		request.part = options->part.index;
@@ -149,7 +145,7 @@ static enum tr_exit check_type(const struct reading *reading)
 		return TR_DONE;
 	}
 	Troupe__ReadFeed first = TROUPE__READ_FEED__INIT;
-	first.type = cli_read_text(type);
+	first.type = cmd_text_field(type);
 	first.limit = 1;
 	uint8_t packed[300];
 	struct troupe_call feed = ask;
@@ -218,17 +214,10 @@ enum tr_exit tr_events(const struct tr_options *options)
 {
 	char *type = NULL;
 	struct reading reading = {.options = options, .next_seq = 1};
-	if (options->from != NULL) {
-		char *end = NULL;
-		errno = 0;
-		reading.next_seq = strtoull(options->from, &end, 10);
-		if (options->from[0] < '0' || options->from[0] > '9' || *end != '\0' ||
-			errno != 0) {
-			fprintf(stderr,
-				"troupe: --from: expected a sequence number, found \"%s\"\n",
-				options->from);
-			return TR_USAGE;
-		}
+	if (options->from != NULL && !cmd_text_number(options->from, &reading.next_seq)) {
+		fprintf(stderr, "troupe: --from: expected a sequence number, found \"%s\"\n",
+			options->from);
+		return TR_USAGE;
 	}
 	if (!tr_entity_of(options->words[0], &type, &reading.call.id)) {
 		return TR_USAGE;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "cmd/text.h"
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/value.h"
 #include "proto/client/url.h"
@@ -190,6 +191,7 @@ static rt_err check_listen(
 static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 {
 	char url[300];
+	uint64_t port = 0;
 	struct address address;
 	if (strcasecmp(config->http, "none") == 0) {
 		td_value_text(&config->http, "none");
@@ -199,8 +201,7 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 		strncasecmp(config->http, "http://", 7) == 0 ? config->http + 7 : config->http;
 	int size = snprintf(url, sizeof(url), "tcp://%.*s", (int)strcspn(host, "/"), host);
 	if (size >= (int)sizeof(url) || !address_of(url, &address) ||
-		strspn(address.port, "0123456789") != strlen(address.port) ||
-		address.port[0] == '\0' || strtoul(address.port, NULL, 10) > 65535) {
+		!cmd_text_number(address.port, &port) || port > 65535) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"http: expected HOST:PORT or none, found \"%.100s\"", config->http);
 	}

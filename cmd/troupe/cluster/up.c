@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/child.h"
 #include "cmd/troupe/cluster/commands.h"
@@ -548,11 +549,9 @@ static bool check_rest(const struct tr_options *options)
 
 enum tr_exit tr_cluster_up(const struct tr_options *options)
 {
-	char *end = NULL;
 	struct rt_errinfo info = {0};
-	unsigned long count = strtoul(options->words[0], &end, 10);
-	if (options->words[0][0] < '0' || options->words[0][0] > '9' || *end != '\0' ||
-		count == 0 || count > TR_NODES_MAX) {
+	uint64_t count = 0;
+	if (!cmd_text_number(options->words[0], &count) || count == 0 || count > TR_NODES_MAX) {
 		fprintf(stderr, "troupe: expected how many nodes, 1 to %u, found \"%s\"\n",
 			TR_NODES_MAX, options->words[0]);
 		return TR_USAGE;

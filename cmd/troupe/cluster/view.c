@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
+
 /* ---- reading ---- */
 
 static rt_err not_as_expected(const char *what, const char *why, struct rt_errinfo *info)
@@ -199,14 +201,6 @@ const struct tr_member *tr_view_member(const struct tr_view *view, uint64_t node
 	return NULL;
 }
 
-static bool cluster_view_read_number(const char *word, uint64_t *out)
-{
-	char *end = NULL;
-	errno = 0;
-	*out = strtoull(word, &end, 10);
-	return word[0] >= '0' && word[0] <= '9' && *end == '\0' && errno == 0;
-}
-
 /* "1 (n1), 2 (n2)" as far as there is room. */
 static void list_members(const struct tr_view *view, char *out, size_t room)
 {
@@ -226,7 +220,7 @@ const struct tr_member *tr_view_find(
 {
 	uint64_t node = 0;
 	const struct tr_member *found = NULL;
-	if (cluster_view_read_number(word, &node)) {
+	if (cmd_text_number(word, &node)) {
 		found = tr_view_member(view, node);
 	} else {
 		for (size_t i = 0; i < view->member_count; i++) {
@@ -252,8 +246,7 @@ const struct tr_group *tr_view_shard(
 	for (size_t i = 0; i < view->group_count; i++) {
 		uint64_t shard = 0;
 		if (strcmp(view->groups[i].name, word) == 0 ||
-			(cluster_view_read_number(word, &shard) &&
-				view->groups[i].shard == shard)) {
+			(cmd_text_number(word, &shard) && view->groups[i].shard == shard)) {
 			return &view->groups[i];
 		}
 	}

@@ -3,12 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A node of another version may say more or less: what is missing is empty. */
-static const char *standing_text(const json_t *object, const char *name)
-{
-	const char *value = json_string_value(json_object_get(object, name));
-	return value != NULL ? value : "";
-}
+#include "cmd/text.h"
 
 static uint64_t standing_number(const json_t *object, const char *name)
 {
@@ -20,16 +15,15 @@ static uint64_t standing_number(const json_t *object, const char *name)
 static struct tr_rebuild read_rebuild(const json_t *json)
 {
 	const char *last = json_string_value(json);
-	bool ended = strcmp(standing_text(json, "state"), "ended") == 0;
+	bool ended = strcmp(cmd_text_of(json, "state"), "ended") == 0;
 	if (ended) {
-		last = standing_text(json, "error")[0] != '\0' ? standing_text(json, "error")
-							       : "done";
+		last = cmd_text_of(json, "error")[0] != '\0' ? cmd_text_of(json, "error") : "done";
 	}
 	return (struct tr_rebuild){.runs = json_is_object(json) && !ended,
 		.failed = (ended && strcmp(last, "done") != 0) ||
 			  (last != NULL && strncmp(last, "failed", strlen("failed")) == 0),
-		.state = standing_text(json, "state"),
-		.error = standing_text(json, "error"),
+		.state = cmd_text_of(json, "state"),
+		.error = cmd_text_of(json, "error"),
 		.last = last != NULL ? last : "",
 		.generation = standing_number(json, "generation"),
 		.done = standing_number(json, "done"),
@@ -38,13 +32,14 @@ static struct tr_rebuild read_rebuild(const json_t *json)
 		.rate = json_number_value(json_object_get(json, "eventsPerSecond"))};
 }
 
+/* A node of another version may say more or less: what is missing is empty. */
 static struct tr_standing read_standing(const json_t *json)
 {
-	return (struct tr_standing){.name = standing_text(json, "name"),
-		.state = standing_text(json, "state"),
-		.error = standing_text(json, "error"),
-		.instance = standing_text(json, "instance"),
-		.position = standing_text(json, "position"),
+	return (struct tr_standing){.name = cmd_text_of(json, "name"),
+		.state = cmd_text_of(json, "state"),
+		.error = cmd_text_of(json, "error"),
+		.instance = cmd_text_of(json, "instance"),
+		.position = cmd_text_of(json, "position"),
 		.version = standing_number(json, "version"),
 		.generation = standing_number(json, "generation"),
 		.instances = standing_number(json, "instances"),

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "runtime/base/instant.h"
 
 #define NAME_WIDTH_MAX 32
@@ -196,12 +197,6 @@ static uint64_t projection_table_number(const json_t *object, const char *name)
 	return (uint64_t)json_integer_value(json_object_get(object, name));
 }
 
-static const char *projection_table_text(const json_t *object, const char *name)
-{
-	const char *value = json_string_value(json_object_get(object, name));
-	return value != NULL ? value : "";
-}
-
 static void projection_table_add_parked(const json_t *event, struct pr_text *out)
 {
 	char time[RT_INSTANT_CHARS];
@@ -209,11 +204,11 @@ static void projection_table_add_parked(const json_t *event, struct pr_text *out
 	rt_instant_print(projection_table_number(event, "timeMs"), time);
 	pr_text_printf(out, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s\n",
 		projection_table_number(event, "shard"), projection_table_number(event, "offset"),
-		projection_table_number(event, "index"), projection_table_text(event, "type"),
-		projection_table_text(event, "id"), projection_table_number(event, "seq"),
-		projection_table_text(event, "event"), time);
+		projection_table_number(event, "index"), cmd_text_of(event, "type"),
+		cmd_text_of(event, "id"), projection_table_number(event, "seq"),
+		cmd_text_of(event, "event"), time);
 	pr_text_printf(out, "  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
-	add_wrapped("", projection_table_text(event, "error"), out);
+	add_wrapped("", cmd_text_of(event, "error"), out);
 	char *payload =
 		json_dumps(json_object_get(event, "payload"), JSON_COMPACT | JSON_ENCODE_ANY);
 	if (payload != NULL) {

@@ -6,6 +6,7 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
@@ -58,11 +59,6 @@ void td_health_live(struct td_request *request)
 }
 
 /* ---- ready ---- */
-static const char *health_text_of(const json_t *object, const char *name)
-{
-	const char *text = json_string_value(json_object_get(object, name));
-	return text == NULL ? "" : text;
-}
 
 /* A node whose process manager has stopped is not ready: its orders are missing. */
 static bool say_halted(struct td_request *request, const json_t *status)
@@ -73,11 +69,11 @@ static bool say_halted(struct td_request *request, const json_t *status)
 	{
 		json_array_foreach(json_object_get(worker, "processes"), j, process)
 		{
-			if (health_text_of(process, "halted")[0] != '\0') {
+			if (cmd_text_of(process, "halted")[0] != '\0') {
 				troupe_http_fail(&request->http, 503,
 					"the process manager %s has stopped: %s",
-					health_text_of(process, "name"),
-					health_text_of(process, "halted"));
+					cmd_text_of(process, "name"),
+					cmd_text_of(process, "halted"));
 				return true;
 			}
 		}
@@ -112,10 +108,10 @@ static bool say_still(struct td_request *request)
 	bool still = false;
 	json_array_foreach(list, i, view)
 	{
-		still = stands_still(health_text_of(view, "state"));
+		still = stands_still(cmd_text_of(view, "state"));
 		if (still) {
 			troupe_http_fail(&request->http, 503, "the view %s stands still: %s",
-				health_text_of(view, "name"), health_text_of(view, "state"));
+				cmd_text_of(view, "name"), cmd_text_of(view, "state"));
 			break;
 		}
 	}

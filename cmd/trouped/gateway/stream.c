@@ -6,6 +6,7 @@
 
 #include "actors/entity/entity.h"
 #include "cmd/event.h"
+#include "cmd/text.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
@@ -40,20 +41,15 @@ static void move_to(struct td_stream *stream, struct rt_bytes position)
 }
 
 /* ---- asking ---- */
-static char *text_or_none(const char *text)
-{
-	return (char *)(uintptr_t)(text == NULL ? "" : text);
-}
-
 static void sse_fetch(struct td_request *request)
 {
 	struct td_stream *stream = request->stream;
 	const struct troupe_http_feed *feed = &request->http.feed;
 	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 	read.position = stream->position;
-	read.type = text_or_none(feed->type);
-	read.id = text_or_none(feed->id);
-	read.tag = text_or_none(feed->tag);
+	read.type = cmd_text_field(feed->type);
+	read.id = cmd_text_field(feed->id);
+	read.tag = cmd_text_field(feed->tag);
 	read.max_bytes = PAGE_BYTES;
 	read.marked = true;
 	read.limit = stream->begun ? 0 : 1;

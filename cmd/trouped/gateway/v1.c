@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/event.h"
+#include "cmd/text.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
@@ -159,9 +160,8 @@ void td_v1_query(struct td_request *request)
 static bool v1_number_of(struct td_request *request, const char *name, uint64_t most, uint64_t *out)
 {
 	const char *text = troupe_http_parameter(&request->http, name);
-	char *end = NULL;
-	*out = text == NULL ? 0 : strtoull(text, &end, 10);
-	if (text != NULL && (text[0] < '0' || text[0] > '9' || *end != '\0' || *out > most)) {
+	*out = 0;
+	if (text != NULL && (!cmd_text_number(text, out) || *out > most)) {
 		troupe_http_invalid(&request->http, name, "expected a number up to %" PRIu64, most);
 		return false;
 	}
@@ -233,12 +233,6 @@ void td_v1_events(struct td_request *request)
 	}
 }
 
-static char *v1_text_of(struct td_request *request, const char *name)
-{
-	const char *text = troupe_http_parameter(&request->http, name);
-	return (char *)(uintptr_t)(text == NULL ? "" : text);
-}
-
 static void v1_follow(struct td_request *request)
 {
 	const struct troupe_http_feed feed = {.type = troupe_http_parameter(&request->http, "type"),
@@ -290,10 +284,10 @@ void td_v1_feed(struct td_request *request)
 		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms)) {
 		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 		read.marked = true;
-		read.position = v1_text_of(request, "position");
-		read.type = v1_text_of(request, "type");
-		read.id = v1_text_of(request, "id");
-		read.tag = v1_text_of(request, "tag");
+		read.position = cmd_text_field(troupe_http_parameter(&request->http, "position"));
+		read.type = cmd_text_field(troupe_http_parameter(&request->http, "type"));
+		read.id = cmd_text_field(troupe_http_parameter(&request->http, "id"));
+		read.tag = cmd_text_field(troupe_http_parameter(&request->http, "tag"));
 		read.limit = (uint32_t)limit;
 		read.wait_ms = (uint32_t)wait_ms;
 		v1_ask(request, TROUPE__KIND__KIND_FEED, "", "", &read.base);
