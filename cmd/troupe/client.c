@@ -115,25 +115,22 @@ static const char *nearest_in(const Troupe__TypeList *list, const struct troupe_
 	return nearest_other(call->name, names);
 }
 
-void tr_suggest(const struct tr_options *options, struct troupe_client *client,
+/* "; did you mean ...?" for the part of the call that the node does not know, else "". */
+static void cli_call_suggest(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, char *out, size_t room)
 {
 	const struct troupe_call types = {
 		.kind = TROUPE_TYPES, .expected = -1, .timeout_ms = (uint32_t)options->timeout_ms};
 	struct troupe_answer answer;
 	out[0] = '\0';
-	if (troupe_client_call(client, &types, &answer) == TROUPE_OK &&
-		pr_guard_check(&troupe__type_list__descriptor,
-			rt_bytes_of(answer.payload, answer.payload_size), NULL) == RT_OK) {
-		Troupe__TypeList *list =
-			troupe__type_list__unpack(NULL, answer.payload_size, answer.payload);
+	if (troupe_client_call(client, &types, &answer) == TROUPE_OK) {
+		Troupe__TypeList *list = pr_guard_unpack(&troupe__type_list__descriptor, NULL,
+			rt_bytes_of(answer.payload, answer.payload_size));
 		const char *near = list != NULL ? nearest_in(list, call) : NULL;
 		if (near != NULL) {
 			snprintf(out, room, "; did you mean %s?", near);
 		}
-		if (list != NULL) {
-			troupe__type_list__free_unpacked(list, NULL);
-		}
+		troupe__type_list__free_unpacked(list, NULL);
 	}
 	troupe_answer_free(&answer);
 }
@@ -150,7 +147,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 		return;
 	}
 	if (answer->code == TROUPE_NOT_FOUND && call->kind <= TROUPE_TYPES && call->type != NULL) {
-		tr_suggest(options, client, call, hint, sizeof(hint));
+		cli_call_suggest(options, client, call, hint, sizeof(hint));
 	}
 	char name[40];
 	snprintf(name, sizeof(name), "%s", troupe_code_name(answer->code));
@@ -177,10 +174,17 @@ enum tr_exit tr_client_ask(const struct tr_options *options, struct troupe_clien
 	return tr_client_told(options, client, call, out);
 }
 
-void tr_read_options(const struct tr_options *options, struct troupe_call *call)
+enum tr_exit tr_client_ask_once(
+	const struct tr_options *options, const struct troupe_call *call, struct troupe_answer *out)
 {
-	call->stale = options->stale;
-	call->after = options->after.offset;
+	struct troupe_client *client = tr_client_open(options);
+	if (client == NULL) {
+		*out = (struct troupe_answer){0};
+		return TR_USAGE;
+	}
+	enum tr_exit code = tr_client_ask(options, client, call, out);
+	troupe_client_close(client);
+	return code;
 }
 
 enum tr_exit tr_check_after(const struct tr_options *options, const struct troupe_answer *answer)
@@ -193,11 +197,22 @@ enum tr_exit tr_check_after(const struct tr_options *options, const struct troup
 	return TR_USAGE;
 }
 
+bool tr_print_text(struct pr_text *text)
+{
+	bool written = text->size == 0 || fwrite(text->data, 1, text->size, stdout) == text->size;
+	bool good = !text->failed && written && fflush(stdout) == 0;
+	text->size = 0;
+	return good;
+}
+
 bool tr_print_line(struct pr_text *line)
 {
 	pr_text_str(line, "\n");
-	bool good = !line->failed && fwrite(line->data, 1, line->size, stdout) == line->size &&
-		    fflush(stdout) == 0;
-	line->size = 0;
-	return good;
+	return !line->failed && tr_print_text(line);
+}
+
+void tr_print_payload(const struct troupe_answer *answer)
+{
+	fwrite(answer->payload, 1, answer->payload_size, stdout);
+	putchar('\n');
 }

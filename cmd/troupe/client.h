@@ -22,31 +22,28 @@ bool tr_entity_of(const char *word, char **out_type, const char **out_id);
  * conflict. The answer is to be freed in any case. */
 enum tr_exit tr_client_ask(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, struct troupe_answer *out);
-/* Likewise of an answer that is there. */
+/* The same with a client of its own. */
+enum tr_exit tr_client_ask_once(const struct tr_options *options, const struct troupe_call *call,
+	struct troupe_answer *out);
+/* As tr_client_ask, of an answer that is there. */
 enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
 enum tr_exit tr_exit_of(int code);
 enum tr_exit tr_exit_of_store(rt_err err); /* of a stopped node */
 
-/* --stale and --after into a read. */
-void tr_read_options(const struct tr_options *options, struct troupe_call *call);
 /* The answer is about the shard that --after names, else said so: an offset of another shard means
  * nothing. */
 enum tr_exit tr_check_after(const struct tr_options *options, const struct troupe_answer *answer);
 
-/* What became of a command: one line. */
-void tr_print_sent(const struct troupe_call *call, const struct troupe_answer *answer);
-#define TR_MADE_ID_BYTES 33u
-/* A random command id, printable, so that it can be given again with --command-id. */
-void tr_make_id(char out[TR_MADE_ID_BYTES]);
-/* Sends a command and prints what became of it. */
-enum tr_exit tr_send_call(const struct tr_options *options, const struct troupe_call *call);
+/* Sends a command with a random command id, and prints what became of it. */
+enum tr_exit tr_send_command(const struct tr_options *options, const char *type, const char *id,
+	const char *name, struct rt_bytes json);
 
-/* Prints the line and empties it. False: nobody reads standard output any more. */
+/* Prints the text and empties it. False: nobody reads standard output any more. */
+bool tr_print_text(struct pr_text *text);
+/* The same with a line end behind it. */
 bool tr_print_line(struct pr_text *line);
-
-/* "; did you mean ...?" for the part of the call that the node does not know, else "". */
-void tr_suggest(const struct tr_options *options, struct troupe_client *client,
-	const struct troupe_call *call, char *out, size_t room);
+/* Prints the payload as a line. */
+void tr_print_payload(const struct troupe_answer *answer);
 
 #endif

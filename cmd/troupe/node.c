@@ -70,11 +70,8 @@ static void print_type(const Troupe__AggregateType *type, bool all)
 
 static enum tr_exit cli_node_print_types(const struct troupe_answer *answer, bool all)
 {
-	Troupe__TypeList *list = NULL;
-	if (pr_guard_check(&troupe__type_list__descriptor,
-		    rt_bytes_of(answer->payload, answer->payload_size), NULL) == RT_OK) {
-		list = troupe__type_list__unpack(NULL, answer->payload_size, answer->payload);
-	}
+	Troupe__TypeList *list = pr_guard_unpack(&troupe__type_list__descriptor, NULL,
+		rt_bytes_of(answer->payload, answer->payload_size));
 	if (list == NULL) {
 		fprintf(stderr, "troupe: the node's answer cannot be read\n");
 		return TR_UNAVAILABLE;
@@ -88,18 +85,13 @@ static enum tr_exit cli_node_print_types(const struct troupe_answer *answer, boo
 
 static enum tr_exit types_of(const struct tr_options *options, const char *type)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
 	const struct troupe_call call = {.kind = TROUPE_TYPES, .type = type, .expected = -1};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		code = cli_node_print_types(&answer, type != NULL);
 	}
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	return code;
 }
 
@@ -115,20 +107,12 @@ enum tr_exit tr_describe(const struct tr_options *options)
 
 enum tr_exit tr_status(const struct tr_options *options)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	if (code == TR_DONE) {
-		struct pr_text line = {0};
-		pr_text_add(&line, answer.payload, answer.payload_size);
-		tr_print_line(&line);
-		pr_text_clear(&line);
+		tr_print_payload(&answer);
 	}
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	return code;
 }

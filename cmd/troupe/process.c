@@ -124,14 +124,10 @@ enum tr_exit tr_process_list(const struct tr_options *options)
 /* What is told to one that does not exist is heard by nobody. */
 static enum tr_exit cli_process_check_name(const struct tr_options *options, const char *name)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
 	struct rows rows;
-	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	if (code == TR_DONE && cli_process_read_rows(&answer, &rows)) {
 		bool known = false;
 		for (size_t i = 0; i < rows.count; i++) {
@@ -149,14 +145,12 @@ static enum tr_exit cli_process_check_name(const struct tr_options *options, con
 		json_decref(rows.status);
 	}
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	return code;
 }
 
 enum tr_exit tr_process_skip(const struct tr_options *options)
 {
 	const char *name = options->words[0];
-	char id[TR_MADE_ID_BYTES];
 	json_t *args = json_object();
 	if (!tr_order_event(options->words[1], args)) {
 		json_decref(args);
@@ -169,18 +163,7 @@ enum tr_exit tr_process_skip(const struct tr_options *options)
 	if (json == NULL) {
 		return code;
 	}
-	tr_make_id(id);
-	const struct troupe_call call = {.kind = TROUPE_COMMAND,
-		.type = "process",
-		.id = name,
-		.name = "Skip",
-		.payload = json,
-		.payload_size = strlen(json),
-		.json = true,
-		.command_id = id,
-		.command_id_size = strlen(id),
-		.expected = -1};
-	code = tr_send_call(options, &call);
+	code = tr_send_command(options, "process", name, "Skip", rt_bytes_str(json));
 	free(json);
 	return code;
 }

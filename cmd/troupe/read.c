@@ -36,8 +36,7 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 	struct pr_text line = {0};
 	struct pr_event event;
 	int got = 1;
-	for (uint32_t i = 0; got == 1 && i < page->events && !reading->stop && reading->left > 0;
-		i++) {
+	for (uint32_t i = 0; i < page->events && !reading->stop && reading->left > 0; i++) {
 		got = pr_page_next(&body, &event);
 		if (got != 1) {
 			break;
@@ -185,13 +184,14 @@ static void cli_read_ask(struct reading *reading, struct troupe_answer *answer)
 
 static enum tr_exit read_all(struct reading *reading)
 {
-	enum tr_exit code = TR_DONE;
+	reading->call.json = true;
+	reading->call.expected = -1;
 	reading->left = reading->options->limit > 0 ? reading->options->limit : UINT64_MAX;
 	reading->client = tr_client_open(reading->options);
 	if (reading->client == NULL) {
 		return TR_USAGE;
 	}
-	code = check_type(reading);
+	enum tr_exit code = check_type(reading);
 	while (code == TR_DONE && !reading->stop) {
 		struct troupe_answer answer;
 		cli_read_ask(reading, &answer);
@@ -224,11 +224,9 @@ enum tr_exit tr_events(const struct tr_options *options)
 	}
 	reading.call.kind = TROUPE_EVENTS;
 	reading.call.type = type;
-	reading.call.json = true;
-	reading.call.expected = -1;
-	tr_read_options(options, &reading.call);
+	reading.call.stale = options->stale;
+	reading.call.after = options->after.offset;
 	enum tr_exit code = read_all(&reading);
-	free(reading.position);
 	free(type);
 	return code;
 }
@@ -238,8 +236,6 @@ enum tr_exit tr_feed(const struct tr_options *options)
 	struct reading reading = {.options = options, .feed = true};
 	reading.position = strdup(options->from != NULL ? options->from : "");
 	reading.call.kind = TROUPE_FEED;
-	reading.call.json = true;
-	reading.call.expected = -1;
 	enum tr_exit code = read_all(&reading);
 	if (reading.gone) {
 		fprintf(stderr, "troupe: without --from it begins with the first event, with "
@@ -259,11 +255,6 @@ enum tr_exit tr_state(const struct tr_options *options)
 	if (!tr_entity_of(options->words[0], &type, &id)) {
 		return TR_USAGE;
 	}
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		free(type);
-		return TR_USAGE;
-	}
 	Troupe__ReadState request = TROUPE__READ_STATE__INIT;
 	uint8_t packed[32];
 	request.at_seq = options->at.seq;
@@ -274,21 +265,18 @@ enum tr_exit tr_state(const struct tr_options *options)
 		.payload = packed,
 		.payload_size = troupe__read_state__pack(&request, packed),
 		.json = true,
-		.expected = -1};
-	tr_read_options(options, &call);
+		.expected = -1,
+		.stale = options->stale,
+		.after = options->after.offset};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		code = tr_check_after(options, &answer);
 	}
 	if (code == TR_DONE) {
-		struct pr_text line = {0};
-		pr_text_add(&line, answer.payload, answer.payload_size);
-		tr_print_line(&line);
-		pr_text_clear(&line);
+		tr_print_payload(&answer);
 	}
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	free(type);
 	return code;
 }

@@ -10,6 +10,8 @@
 #include "proto/wire.h"
 #include "runtime/base/assert.h"
 
+#define MADE_ID_BYTES 33u
+
 /* The JSON argument: a word, "-" for standard input, or nothing. Its data is malloc'd; NULL: said
  * why not. */
 static struct rt_bytes read_json(const char *word)
@@ -34,9 +36,10 @@ static struct rt_bytes read_json(const char *word)
 	return (struct rt_bytes){0};
 }
 
-void tr_make_id(char out[TR_MADE_ID_BYTES])
+/* A random command id, printable, so that it can be given again with --command-id. */
+static void send_make_id(char out[MADE_ID_BYTES])
 {
-	uint8_t bytes[(TR_MADE_ID_BYTES - 1) / 2];
+	uint8_t bytes[(MADE_ID_BYTES - 1) / 2];
 	if (getrandom(bytes, sizeof(bytes), 0) != (ssize_t)sizeof(bytes)) {
 		abort(); /* the kernel promises it for up to 256 bytes */
 	}
@@ -53,7 +56,7 @@ static void add_reply(struct pr_text *line, const struct troupe_answer *answer)
 	}
 }
 
-void tr_print_sent(const struct troupe_call *call, const struct troupe_answer *answer)
+static void send_print(const struct troupe_call *call, const struct troupe_answer *answer)
 {
 	struct pr_text line = {0};
 	if (answer->code == TROUPE_OK) {
@@ -87,59 +90,46 @@ static bool outcome_is_open(int code)
 	       code == TROUPE_E_PROTOCOL;
 }
 
-enum tr_exit tr_send_call(const struct tr_options *options, const struct troupe_call *call)
+static enum tr_exit send_command(const struct tr_options *options, const char *type, const char *id,
+	const char *name, struct rt_bytes json)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
+	char made[MADE_ID_BYTES];
+	send_make_id(made);
+	const char *command_id = options->command_id != NULL ? options->command_id : made;
+	const struct troupe_call call = {.kind = TROUPE_COMMAND,
+		.type = type,
+		.id = id,
+		.name = name,
+		.payload = json.data,
+		.payload_size = json.size,
+		.json = true,
+		.command_id = command_id,
+		.command_id_size = strlen(command_id),
+		.expected = options->expect,
+		.depends_on = options->depends_on};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(options, client, call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	if (code == TR_DONE || code == TR_REFUSED) {
-		tr_print_sent(call, &answer);
+		send_print(&call, &answer);
 	} else if (outcome_is_open(answer.code)) {
 		fprintf(stderr,
 			"troupe: it may or may not have been done; repeat it with --command-id "
 			"%s\n",
-			(const char *)call->command_id);
+			command_id);
 	}
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	return code;
 }
 
-enum tr_exit tr_send(const struct tr_options *options)
+enum tr_exit tr_send_command(const struct tr_options *options, const char *type, const char *id,
+	const char *name, struct rt_bytes json)
 {
-	char *type = NULL;
-	const char *id = NULL;
-	if (!tr_entity_of(options->words[0], &type, &id)) {
-		return TR_USAGE;
-	}
-	struct rt_bytes json = read_json(options->words[2]);
-	enum tr_exit code = TR_USAGE;
-	if (json.data != NULL) {
-		char made[TR_MADE_ID_BYTES];
-		tr_make_id(made);
-		const char *command_id = options->command_id != NULL ? options->command_id : made;
-		const struct troupe_call call = {.kind = TROUPE_COMMAND,
-			.type = type,
-			.id = id,
-			.name = options->words[1],
-			.payload = json.data,
-			.payload_size = json.size,
-			.json = true,
-			.command_id = command_id,
-			.command_id_size = strlen(command_id),
-			.expected = options->expect,
-			.depends_on = options->depends_on};
-		code = tr_send_call(options, &call);
-	}
-	free((void *)(uintptr_t)json.data);
-	free(type);
-	return code;
+	const struct tr_options plain = {
+		.url = options->url, .timeout_ms = options->timeout_ms, .expect = -1};
+	return send_command(&plain, type, id, name, json);
 }
 
-/* Who asks for a particular view wants to know whose it is. */
+/* With --stale or --after the line says which node and shard answered. */
 static void add_where(
 	struct pr_text *line, const struct tr_options *options, const struct troupe_answer *answer)
 {
@@ -149,15 +139,22 @@ static void add_where(
 	}
 }
 
-static enum tr_exit query_call(const struct tr_options *options, const struct troupe_call *call)
+static enum tr_exit send_query(const struct tr_options *options, const char *type, const char *id,
+	const char *name, struct rt_bytes json)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
+	const struct troupe_call call = {.kind = TROUPE_QUERY,
+		.type = type,
+		.id = id,
+		.name = name,
+		.payload = json.data,
+		.payload_size = json.size,
+		.json = true,
+		.expected = -1,
+		.stale = options->stale,
+		.after = options->after.offset};
 	struct troupe_answer answer;
 	struct pr_text line = {0};
-	enum tr_exit code = tr_client_ask(options, client, call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		pr_text_printf(&line, "{\"seq\":%" PRIu64, answer.seq);
 	} else if (code == TR_REFUSED) {
@@ -174,11 +171,13 @@ static enum tr_exit query_call(const struct tr_options *options, const struct tr
 	}
 	pr_text_clear(&line);
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	return code;
 }
 
-enum tr_exit tr_query(const struct tr_options *options)
+/* The words are TYPE/ID NAME [JSON]. */
+static enum tr_exit send_words(const struct tr_options *options,
+	enum tr_exit (*send)(const struct tr_options *options, const char *type, const char *id,
+		const char *name, struct rt_bytes json))
 {
 	char *type = NULL;
 	const char *id = NULL;
@@ -186,20 +185,19 @@ enum tr_exit tr_query(const struct tr_options *options)
 		return TR_USAGE;
 	}
 	struct rt_bytes json = read_json(options->words[2]);
-	enum tr_exit code = TR_USAGE;
-	if (json.data != NULL) {
-		struct troupe_call call = {.kind = TROUPE_QUERY,
-			.type = type,
-			.id = id,
-			.name = options->words[1],
-			.payload = json.data,
-			.payload_size = json.size,
-			.json = true,
-			.expected = -1};
-		tr_read_options(options, &call);
-		code = query_call(options, &call);
-	}
-	free((void *)(uintptr_t)json.data);
+	enum tr_exit code =
+		json.data != NULL ? send(options, type, id, options->words[1], json) : TR_USAGE;
+	rt_bytes_free(json);
 	free(type);
 	return code;
+}
+
+enum tr_exit tr_send(const struct tr_options *options)
+{
+	return send_words(options, send_command);
+}
+
+enum tr_exit tr_query(const struct tr_options *options)
+{
+	return send_words(options, send_query);
 }

@@ -9,14 +9,6 @@
 
 #include "cmd/troupe/frame.h"
 
-bool tr_print_text(struct pr_text *text)
-{
-	bool written = text->size == 0 || fwrite(text->data, 1, text->size, stdout) == text->size;
-	bool good = !text->failed && written && fflush(stdout) == 0;
-	text->size = 0;
-	return good;
-}
-
 /* One answer as JSON or as text. */
 static bool watch_add_answer(const struct tr_options *options, const struct tr_watch *watch,
 	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
@@ -29,13 +21,12 @@ static bool watch_add_answer(const struct tr_options *options, const struct tr_w
 	return watch->add(options, answer, out, info);
 }
 
-static enum tr_exit show_once(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_watch *watch)
+static enum tr_exit show_once(const struct tr_options *options, const struct tr_watch *watch)
 {
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
 	struct pr_text text = {0};
-	enum tr_exit code = tr_client_ask(options, client, &watch->call, &answer);
+	enum tr_exit code = tr_client_ask_once(options, &watch->call, &answer);
 	if (code == TR_DONE && !watch_add_answer(options, watch, &answer, &text, &info)) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		code = TR_UNAVAILABLE;
@@ -123,22 +114,23 @@ static bool watch_show(const struct tr_options *options, bool terminal,
 	struct pr_text out = {0};
 	if (terminal) {
 		tr_frame_add(picture, trouble, terminal_rows(), &out);
+	} else if (trouble->size == 0) {
+		pr_text_add(&out, picture->data, picture->size);
+		pr_text_str(&out, options->json ? "" : "\n");
 	} else {
-		if (trouble->size == 0) {
-			pr_text_add(&out, picture->data, picture->size);
-			pr_text_str(&out, options->json ? "" : "\n");
-		} else {
-			fprintf(stderr, "troupe: %.*s", (int)trouble->size, trouble->data);
-		}
+		fprintf(stderr, "troupe: %.*s", (int)trouble->size, trouble->data);
 	}
 	bool good = tr_print_text(&out);
 	pr_text_clear(&out);
 	return good;
 }
 
-static enum tr_exit show_for_ever(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_watch *watch)
+static enum tr_exit show_for_ever(const struct tr_options *options, const struct tr_watch *watch)
 {
+	struct troupe_client *client = tr_client_open(options);
+	if (client == NULL) {
+		return TR_USAGE;
+	}
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
 	struct pr_text picture = {0}, trouble = {0};
 	watch_catch_leaving(terminal);
@@ -150,17 +142,11 @@ static enum tr_exit show_for_ever(const struct tr_options *options, struct troup
 	} while (watch_show(options, terminal, &picture, &trouble) && (tr_pause_ms(1000), true));
 	pr_text_clear(&picture);
 	pr_text_clear(&trouble);
+	troupe_client_close(client);
 	return TR_DONE; /* nobody reads on */
 }
 
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
-	enum tr_exit code = options->watch ? show_for_ever(options, client, watch)
-					   : show_once(options, client, watch);
-	troupe_client_close(client);
-	return code;
+	return options->watch ? show_for_ever(options, watch) : show_once(options, watch);
 }

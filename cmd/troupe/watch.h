@@ -21,8 +21,6 @@ struct tr_watch {
 
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch);
 
-/* All of it to standard output, then empties it. False: nobody reads. */
-bool tr_print_text(struct pr_text *text);
 void tr_pause_ms(uint32_t ms);
 
 #endif

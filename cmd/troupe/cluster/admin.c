@@ -32,6 +32,12 @@ static enum tr_exit find_node(const struct tr_options *options, const char *word
 	return code;
 }
 
+/* The coordinator is the entity cluster/cluster. */
+static enum tr_exit admin_send(const struct tr_options *options, const char *name, const char *json)
+{
+	return tr_send_command(options, "cluster", "cluster", name, rt_bytes_str(json));
+}
+
 /* ---- drain ---- */
 
 /* One look at a draining node. TR_DONE with *out_left: it is gone. */
@@ -94,7 +100,7 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options)
 	if (code == TR_DONE) {
 		snprintf(json, sizeof(json), "{\"node\":%" PRIu64 ",\"cancel\":%s}", node,
 			options->cluster.cancel ? "true" : "false");
-		code = tr_cluster_command(options, "Drain", json);
+		code = admin_send(options, "Drain", json);
 	}
 	return code == TR_DONE && options->wait ? wait_drained(options, node) : code;
 }
@@ -120,7 +126,7 @@ enum tr_exit tr_cluster_move(const struct tr_options *options)
 			group->shard, node);
 	}
 	tr_view_done(&view);
-	return node != 0 ? tr_cluster_command(options, "Move", json) : TR_USAGE;
+	return node != 0 ? admin_send(options, "Move", json) : TR_USAGE;
 }
 
 enum tr_exit tr_cluster_remove(const struct tr_options *options)
@@ -132,7 +138,7 @@ enum tr_exit tr_cluster_remove(const struct tr_options *options)
 		return code;
 	}
 	snprintf(json, sizeof(json), "{\"node\":%" PRIu64 "}", node);
-	return tr_cluster_command(options, "Remove", json);
+	return admin_send(options, "Remove", json);
 }
 
 static bool is_at_most(const char *flag, uint64_t value, uint64_t most)
@@ -162,5 +168,5 @@ enum tr_exit tr_cluster_configure(const struct tr_options *options)
 		"}",
 		options->cluster.replication, options->cluster.moves_max,
 		options->cluster.dead_after_s * 1000);
-	return tr_cluster_command(options, "Configure", json);
+	return admin_send(options, "Configure", json);
 }

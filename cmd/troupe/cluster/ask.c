@@ -40,21 +40,3 @@ enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *o
 	troupe_client_close(client);
 	return code;
 }
-
-enum tr_exit tr_cluster_command(
-	const struct tr_options *options, const char *name, const char *json)
-{
-	char id[TR_MADE_ID_BYTES];
-	tr_make_id(id);
-	const struct troupe_call call = {.kind = TROUPE_COMMAND,
-		.type = "cluster",
-		.id = "cluster",
-		.name = name,
-		.payload = json,
-		.payload_size = strlen(json),
-		.json = true,
-		.command_id = id,
-		.command_id_size = strlen(id),
-		.expected = -1};
-	return tr_send_call(options, &call);
-}

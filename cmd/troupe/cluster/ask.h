@@ -1,5 +1,5 @@
 /*
- * ask.h - questions about the cluster, and commands to its coordinator.
+ * ask.h - questions about the cluster.
  *
  * Threads: one. Blocking: until the answer or --timeout.
  */
@@ -17,9 +17,5 @@ enum tr_exit tr_cluster_view(
 	const struct tr_options *options, struct troupe_client *client, struct tr_view *out);
 /* The same with a client of its own. */
 enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *out);
-
-/* Sends a command to the entity "cluster" and prints what became of it. */
-enum tr_exit tr_cluster_command(
-	const struct tr_options *options, const char *name, const char *json);
 
 #endif

@@ -30,21 +30,16 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 {
 	struct tr_options there = *check->options;
 	there.url = member->rpc;
-	struct troupe_client *client = tr_client_open(&there);
-	if (client == NULL) {
-		return false;
-	}
 	const struct troupe_call call = tr_cluster_call("hash", question);
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	bool good = tr_client_ask(&there, client, &call, &answer) == TR_DONE;
+	bool good = tr_client_ask_once(&there, &call, &answer) == TR_DONE;
 	if (good && tr_hashes_read(hashes, rt_bytes_of(answer.payload, answer.payload_size),
 			    &info) != RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		good = false;
 	}
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
 	return good;
 }
 
