@@ -161,20 +161,16 @@ static void print_result(const struct bench *bench, double seconds, double clien
 {
 	const struct rt_hist *h = &bench->latency;
 	double done = bench->done > 0 ? (double)bench->done : 1;
-	struct pr_text line = {0};
-	pr_text_printf(&line,
-		"{\"commands\":%" PRIu64 ",\"seconds\":%.3f,\"perSecond\":%.0f,\"p50Us\":%.0f,"
-		"\"p99Us\":%.0f,\"p999Us\":%.0f,\"maxUs\":%.0f,\"clientCpuUs\":%.2f,",
+	printf("{\"commands\":%" PRIu64 ",\"seconds\":%.3f,\"perSecond\":%.0f,\"p50Us\":%.0f,"
+	       "\"p99Us\":%.0f,\"p999Us\":%.0f,\"maxUs\":%.0f,\"clientCpuUs\":%.2f,",
 		bench->done, seconds, (double)bench->done / seconds,
 		(double)rt_hist_percentile(h, 50) / 1e3, (double)rt_hist_percentile(h, 99) / 1e3,
 		(double)rt_hist_percentile(h, 99.9) / 1e3, (double)h->max / 1e3, client_us / done);
-	pr_text_printf(&line,
-		"\"refused\":%" PRIu64 ",\"failed\":%" PRIu64 ",\"callers\":%" PRIu64
-		",\"entities\":%" PRIu64 ",\"payload\":%zu}",
+	printf("\"refused\":%" PRIu64 ",\"failed\":%" PRIu64 ",\"callers\":%" PRIu64
+	       ",\"entities\":%" PRIu64 ",\"payload\":%zu}\n",
 		bench->refused, bench->failed, bench->options->bench.callers,
 		bench->options->bench.entities, bench->payload_size);
-	tr_print_line(&line);
-	pr_text_clear(&line);
+	fflush(stdout);
 }
 
 /* A deposit of one cent whose reference makes it as large as asked. */

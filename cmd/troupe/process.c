@@ -61,13 +61,13 @@ static void add_process(struct rows *rows, const json_t *process)
 }
 
 /* False: it is no status. */
-static bool cli_process_read_rows(const struct troupe_answer *answer, struct rows *out)
+static bool cli_process_read_rows(struct rt_bytes json, struct rows *out)
 {
 	size_t i;
 	size_t j;
 	json_t *worker;
 	json_t *process;
-	*out = (struct rows){.status = json_loadb(answer->payload, answer->payload_size, 0, NULL)};
+	*out = (struct rows){.status = json_loadb((const char *)json.data, json.size, 0, NULL)};
 	json_array_foreach(json_object_get(out->status, "workers"), i, worker)
 	{
 		json_array_foreach(json_object_get(worker, "processes"), j, process)
@@ -78,16 +78,15 @@ static bool cli_process_read_rows(const struct troupe_answer *answer, struct row
 	return json_is_object(out->status);
 }
 
-static bool cli_process_add_table(const struct tr_options *options,
-	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
+static rt_err cli_process_add_table(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
 {
 	struct rows rows;
 	size_t i;
 	json_t *sentence;
 	(void)options;
-	if (!cli_process_read_rows(answer, &rows)) {
-		(void)rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
-		return false;
+	if (!cli_process_read_rows(json, &rows)) {
+		return rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
 	}
 	pr_text_printf(out, "%-16s %-8s %10s %10s %8s %10s %10s %7s\n", "PROCESS", "STATE",
 		"EVENTS", "ORDERS", "REFUSED", "UNDER WAY", "BEHIND MS", "SHARDS");
@@ -108,7 +107,7 @@ static bool cli_process_add_table(const struct tr_options *options,
 		pr_text_printf(out, "%s\n", json_string_value(sentence));
 	}
 	json_decref(rows.status);
-	return true;
+	return RT_OK;
 }
 
 enum tr_exit tr_process_list(const struct tr_options *options)
@@ -128,7 +127,8 @@ static enum tr_exit cli_process_check_name(const struct tr_options *options, con
 	struct troupe_answer answer;
 	struct rows rows;
 	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
-	if (code == TR_DONE && cli_process_read_rows(&answer, &rows)) {
+	if (code == TR_DONE &&
+		cli_process_read_rows(rt_bytes_of(answer.payload, answer.payload_size), &rows)) {
 		bool known = false;
 		for (size_t i = 0; i < rows.count; i++) {
 			known = known || strcmp(rows.at[i].name, name) == 0;

@@ -90,15 +90,12 @@ static bool cli_queue_failed(const struct senders *senders)
 static void print_stats(struct pr_sender *sender)
 {
 	struct pr_sender_stats s;
-	struct pr_text line = {0};
 	pr_sender_stats(sender, &s);
-	pr_text_printf(&line,
-		"{\"events\":%" PRIu64 ",\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64
-		",\"droppedEvents\":%" PRIu64 ",\"heads\":%" PRIu64 ",\"reads\":%" PRIu64
-		",\"connections\":%" PRIu64 "}",
+	printf("{\"events\":%" PRIu64 ",\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64
+	       ",\"droppedEvents\":%" PRIu64 ",\"heads\":%" PRIu64 ",\"reads\":%" PRIu64
+	       ",\"connections\":%" PRIu64 "}\n",
 		s.events, s.messages, s.bytes, s.dropped_events, s.heads, s.pages, s.connections);
-	tr_print_line(&line);
-	pr_text_clear(&line);
+	fflush(stdout);
 }
 
 static void wait_for_end(const struct senders *senders, const sigset_t *signals)

@@ -24,13 +24,9 @@ enum tr_exit tr_verify(const struct tr_options *options)
 		return tr_exit_of_store(err);
 	}
 	bool sound = err == RT_OK && report.problems == 0;
-	struct pr_text line = {0};
-	pr_text_printf(&line,
-		"{\"ok\":%s,\"records\":%" PRIu64 ",\"events\":%" PRIu64 ",\"entities\":%" PRIu64
-		",\"snapshots\":%" PRIu64 ",\"problems\":%" PRIu64 "}",
+	printf("{\"ok\":%s,\"records\":%" PRIu64 ",\"events\":%" PRIu64 ",\"entities\":%" PRIu64
+	       ",\"snapshots\":%" PRIu64 ",\"problems\":%" PRIu64 "}\n",
 		sound ? "true" : "false", report.records, report.events, report.entities,
 		report.snapshots, report.problems);
-	tr_print_line(&line);
-	pr_text_clear(&line);
 	return sound ? TR_DONE : TR_REFUSED;
 }

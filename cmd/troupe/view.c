@@ -48,16 +48,16 @@ static char *parameters_of(const struct tr_options *options)
 }
 
 /* Rows of a view line by line; what a model in memory answers as it is. */
-static bool cli_view_add_answer(const struct tr_options *options,
-	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
+static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)info;
-	json_t *root = json_loadb(answer->payload, answer->payload_size, 0, NULL);
+	json_t *root = json_loadb((const char *)json.data, json.size, 0, NULL);
 	const json_t *rows = json_object_get(root, "rows");
 	if (!json_is_array(rows)) {
-		const char *text = answer->payload;
-		bool ended = answer->payload_size > 0 && text[answer->payload_size - 1] == '\n';
-		pr_text_add(out, text, answer->payload_size);
+		const char *text = (const char *)json.data;
+		bool ended = json.size > 0 && text[json.size - 1] == '\n';
+		pr_text_add(out, text, json.size);
 		pr_text_str(out, ended ? "" : "\n");
 	}
 	for (size_t i = 0; i < json_array_size(rows); i++) {
@@ -75,7 +75,7 @@ static bool cli_view_add_answer(const struct tr_options *options,
 			(long long)parked, options->words[0]);
 	}
 	json_decref(root);
-	return true;
+	return RT_OK;
 }
 
 enum tr_exit tr_view(const struct tr_options *options)

@@ -18,7 +18,8 @@ static bool watch_add_answer(const struct tr_options *options, const struct tr_w
 		pr_text_str(out, "\n");
 		return true;
 	}
-	return watch->add(options, answer, out, info);
+	return watch->add(options, rt_bytes_of(answer->payload, answer->payload_size), out, info) ==
+	       RT_OK;
 }
 
 static enum tr_exit show_once(const struct tr_options *options, const struct tr_watch *watch)

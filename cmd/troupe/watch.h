@@ -11,12 +11,13 @@
 
 #include "cmd/troupe/client.h"
 
+/* Adds the payload of an answer as text for people. An error: it cannot be read, info says why. */
+typedef rt_err tr_watch_add(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info);
+
 struct tr_watch {
 	struct troupe_call call;
-	/* The answer as text for people. False: it cannot be read, info says why. With --json it is
-	 * shown as it came. */
-	bool (*add)(const struct tr_options *options, const struct troupe_answer *answer,
-		struct pr_text *out, struct rt_errinfo *info);
+	tr_watch_add *add; /* With --json the payload is shown as it came instead. */
 };
 
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch);

@@ -11,20 +11,17 @@
 
 static void cli_recover_print(const struct sh_recovered *done)
 {
-	struct pr_text line = {0};
 	bool good = done->cluster[0] != '\0';
-	pr_text_printf(&line, "{\"ok\":%s", good ? "true" : "false");
+	printf("{\"ok\":%s", good ? "true" : "false");
 	if (good) {
-		pr_text_printf(&line, ",\"cluster\":\"%s\",\"node\":1", done->cluster);
+		printf(",\"cluster\":\"%s\",\"node\":1", done->cluster);
 	}
-	pr_text_printf(&line, ",\"shards\":%" PRIu32 ",\"records\":%" PRIu64 ",\"missing\":[",
-		done->shard_count, done->records);
+	printf(",\"shards\":%" PRIu32 ",\"records\":%" PRIu64 ",\"missing\":[", done->shard_count,
+		done->records);
 	for (uint32_t i = 0; i < done->missing_count; i++) {
-		pr_text_printf(&line, "%s%" PRIu32, i == 0 ? "" : ",", done->missing[i]);
+		printf("%s%" PRIu32, i == 0 ? "" : ",", done->missing[i]);
 	}
-	pr_text_str(&line, "]}");
-	tr_print_line(&line);
-	pr_text_clear(&line);
+	printf("]}\n");
 }
 
 enum tr_exit tr_cluster_recover(const struct tr_options *options)

@@ -4,17 +4,14 @@
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/watch.h"
 
-static bool cluster_status_add_table(const struct tr_options *options,
-	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
+static rt_err cluster_status_add_table(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
 {
 	struct tr_view view;
-	if (tr_view_read(rt_bytes_of(answer->payload, answer->payload_size), &view, info) !=
-		RT_OK) {
-		return false;
-	}
+	RT_TRY(tr_view_read(json, &view, info));
 	tr_table_add(&view, options->cluster.shards, out);
 	tr_view_done(&view);
-	return true;
+	return RT_OK;
 }
 
 enum tr_exit tr_cluster_status(const struct tr_options *options)

@@ -4,8 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/troupe/projection/table.h"
-#include "cmd/troupe/watch.h"
 #include "runtime/base/instant.h"
 
 json_t *tr_order_args(const struct tr_options *options)
@@ -26,12 +24,6 @@ struct tr_order tr_order_new(const char *verb, json_t *args)
 					 .json = true,
 					 .expected = -1},
 		.payload = payload};
-}
-
-void tr_order_done(struct tr_order *order)
-{
-	free(order->payload);
-	order->payload = NULL;
 }
 
 /* Digits up to the end of the part; moves on behind the colon after them. */
@@ -90,30 +82,5 @@ bool tr_order_to(const char *word, json_t *args)
 			word);
 		return false;
 	}
-	return true;
-}
-
-enum tr_exit tr_order_show(const struct tr_options *options, const char *verb, json_t *args,
-	bool (*add)(const struct tr_options *options, const struct troupe_answer *answer,
-		struct pr_text *out, struct rt_errinfo *info))
-{
-	struct tr_order order = tr_order_new(verb, args);
-	const struct tr_watch watch = {.call = order.call, .add = add};
-	enum tr_exit code = tr_watch(options, &watch);
-	tr_order_done(&order);
-	return code;
-}
-
-bool tr_add_standings(const struct tr_options *options, const struct troupe_answer *answer,
-	struct pr_text *out, struct rt_errinfo *info)
-{
-	(void)options;
-	struct tr_standings standings;
-	if (tr_standings_read(rt_bytes_of(answer->payload, answer->payload_size), &standings,
-		    info) != RT_OK) {
-		return false;
-	}
-	tr_projection_table(&standings, out);
-	tr_standings_done(&standings);
 	return true;
 }

@@ -13,27 +13,17 @@
 /* A call and its JSON text. */
 struct tr_order {
 	struct troupe_call call;
-	char *payload;
+	char *payload; /* the caller frees it */
 };
 
 /* {"projection":NAME} from the command's first word. */
 json_t *tr_order_args(const struct tr_options *options);
 /* verb: borrowed. args: taken over; NULL: none. */
 struct tr_order tr_order_new(const char *verb, json_t *args);
-void tr_order_done(struct tr_order *order);
 
 /* SHARD:OFFSET or SHARD:OFFSET:INDEX into args. False: it is neither, said so on standard error. */
 bool tr_order_event(const char *word, json_t *args);
 /* --to into args: "to" or "time_ms". False: it is none of what may stand there, said so. */
 bool tr_order_to(const char *word, json_t *args);
-
-/* Asks, and hands the answer to add as tr_watch does. */
-enum tr_exit tr_order_show(const struct tr_options *options, const char *verb, json_t *args,
-	bool (*add)(const struct tr_options *options, const struct troupe_answer *answer,
-		struct pr_text *out, struct rt_errinfo *info));
-
-/* For tr_order_show and tr_watch: how projections stand, as a table. */
-bool tr_add_standings(const struct tr_options *options, const struct troupe_answer *answer,
-	struct pr_text *out, struct rt_errinfo *info);
 
 #endif

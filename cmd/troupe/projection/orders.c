@@ -1,38 +1,58 @@
 /* troupe projection list, status and what changes a projection. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/troupe/projection/ask.h"
 #include "cmd/troupe/projection/commands.h"
 #include "cmd/troupe/projection/table.h"
+#include "cmd/troupe/watch.h"
 
-enum tr_exit tr_projection_list(const struct tr_options *options)
+static enum tr_exit cli_orders_show(
+	const struct tr_options *options, const char *verb, json_t *args, tr_watch_add *add)
 {
-	return tr_order_show(options, "list", NULL, tr_add_standings);
+	struct tr_order order = tr_order_new(verb, args);
+	const struct tr_watch watch = {.call = order.call, .add = add};
+	enum tr_exit code = tr_watch(options, &watch);
+	free(order.payload);
+	return code;
 }
 
-static bool cli_orders_add_details(const struct tr_options *options,
-	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
+static rt_err cli_orders_add_standings(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)options;
 	struct tr_standings standings;
-	if (tr_standings_read(rt_bytes_of(answer->payload, answer->payload_size), &standings,
-		    info) != RT_OK) {
-		return false;
-	}
+	RT_TRY(tr_standings_read(json, &standings, info));
+	tr_projection_table(&standings, out);
+	tr_standings_done(&standings);
+	return RT_OK;
+}
+
+enum tr_exit tr_projection_list(const struct tr_options *options)
+{
+	return cli_orders_show(options, "list", NULL, cli_orders_add_standings);
+}
+
+static rt_err cli_orders_add_details(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
+{
+	(void)options;
+	struct tr_standings standings;
+	RT_TRY(tr_standings_read(json, &standings, info));
 	tr_projection_details(&standings.items[0], out);
 	tr_standings_done(&standings);
-	return true;
+	return RT_OK;
 }
 
 enum tr_exit tr_projection_status(const struct tr_options *options)
 {
-	return tr_order_show(options, "status", tr_order_args(options), cli_orders_add_details);
+	return cli_orders_show(options, "status", tr_order_args(options), cli_orders_add_details);
 }
 
 enum tr_exit tr_projection_order(const struct tr_options *options)
 {
 	const char *verb = strchr(options->command->name, ' ') + 1;
-	return tr_order_show(options, verb, tr_order_args(options), tr_add_standings);
+	return cli_orders_show(options, verb, tr_order_args(options), cli_orders_add_standings);
 }
 
 enum tr_exit tr_projection_reset(const struct tr_options *options)
@@ -54,16 +74,15 @@ enum tr_exit tr_projection_reset(const struct tr_options *options)
 	if (options->projection.clear || options->projection.keep) {
 		json_object_set_new(args, "clear", json_boolean(options->projection.clear));
 	}
-	return tr_order_show(options, "reset", args, tr_add_standings);
+	return cli_orders_show(options, "reset", args, cli_orders_add_standings);
 }
 
 /* ---- parked events ---- */
-static bool cli_orders_add_parked(const struct tr_options *options,
-	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
+static rt_err cli_orders_add_parked(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)options;
-	return tr_parked_table(rt_bytes_of(answer->payload, answer->payload_size), out, info) ==
-	       RT_OK;
+	return tr_parked_table(json, out, info);
 }
 
 enum tr_exit tr_projection_parked(const struct tr_options *options)
@@ -72,21 +91,20 @@ enum tr_exit tr_projection_parked(const struct tr_options *options)
 	if (options->limit > 0) {
 		json_object_set_new(args, "limit", json_integer((json_int_t)options->limit));
 	}
-	return tr_order_show(options, "parked", args, cli_orders_add_parked);
+	return cli_orders_show(options, "parked", args, cli_orders_add_parked);
 }
 
 /* "applied 3, failed 1" */
-static bool add_counts(const struct tr_options *options, const struct troupe_answer *answer,
+static rt_err add_counts(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)options;
 	const char *name;
 	json_t *value;
-	json_t *counts = json_loadb(answer->payload, answer->payload_size, 0, NULL);
+	json_t *counts = json_loadb((const char *)json.data, json.size, 0, NULL);
 	if (!json_is_object(counts)) {
 		json_decref(counts);
-		(void)rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
-		return false;
+		return rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
 	}
 	json_object_foreach(counts, name, value)
 	{
@@ -95,7 +113,7 @@ static bool add_counts(const struct tr_options *options, const struct troupe_ans
 	}
 	pr_text_str(out, "\n");
 	json_decref(counts);
-	return true;
+	return RT_OK;
 }
 
 static enum tr_exit order_events(
@@ -116,7 +134,7 @@ static enum tr_exit order_events(
 	if (options->projection.all) {
 		json_object_set_new(args, "all", json_true());
 	}
-	return tr_order_show(options, verb, args, add_counts);
+	return cli_orders_show(options, verb, args, add_counts);
 }
 
 enum tr_exit tr_projection_redrive(const struct tr_options *options)

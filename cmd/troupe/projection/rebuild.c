@@ -19,8 +19,7 @@ struct waiting {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	bool terminal;
-	uint64_t before;     /* generation that was live */
-	uint64_t generation; /* that is built; 0: not seen yet */
+	uint64_t before; /* generation that was live */
 	uint32_t looks, ended_looks;
 	bool done;
 };
@@ -85,7 +84,6 @@ static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_sta
 {
 	const struct tr_rebuild *rebuild = &standing->rebuild;
 	if (rebuild->runs) {
-		waiting->generation = rebuild->generation;
 		cli_rebuild_say(waiting, rebuild);
 		waiting->looks++;
 		return TR_DONE;
@@ -114,7 +112,7 @@ static enum tr_exit cli_rebuild_ask(
 		fprintf(stderr, "troupe: refused: %s\n", answer.error);
 	}
 	troupe_answer_free(&answer);
-	tr_order_done(&order);
+	free(order.payload);
 	return code;
 }
 
