@@ -28,7 +28,6 @@ cmd_SRCS := \
 	cmd/troupe/cluster/hashes.c \
 	cmd/troupe/cluster/ports.c \
 	cmd/troupe/cluster/recover.c \
-	cmd/troupe/cluster/status.c \
 	cmd/troupe/cluster/table.c \
 	cmd/troupe/cluster/up.c \
 	cmd/troupe/cluster/view.c \

@@ -1,9 +1,6 @@
 /* The subcommands of troupe: what each takes, says about itself and runs. */
 #include "cmd/troupe/commands.h"
 
-#include "cmd/troupe/cluster/commands.h"
-#include "cmd/troupe/projection/commands.h"
-
 const struct tr_command tr_commands[] = {
 	{"send", "TYPE/ID COMMAND [JSON]", "send a command to an entity",
 		"JSON holds the command's fields; - reads it from standard input, nothing means "

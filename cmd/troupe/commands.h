@@ -22,4 +22,27 @@ enum tr_exit tr_process_list(const struct tr_options *options);
 enum tr_exit tr_process_skip(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);
 
+/* ---- cluster/ ---- */
+enum tr_exit tr_cluster_status(const struct tr_options *options);
+enum tr_exit tr_cluster_drain(const struct tr_options *options);
+enum tr_exit tr_cluster_move(const struct tr_options *options);
+enum tr_exit tr_cluster_remove(const struct tr_options *options);
+enum tr_exit tr_cluster_configure(const struct tr_options *options);
+enum tr_exit tr_cluster_check(const struct tr_options *options);
+enum tr_exit tr_cluster_recover(const struct tr_options *options);
+enum tr_exit tr_cluster_up(const struct tr_options *options);
+
+/* ---- projection/ ---- */
+enum tr_exit tr_projection_list(const struct tr_options *options);
+enum tr_exit tr_projection_status(const struct tr_options *options);
+enum tr_exit tr_projection_rebuild(const struct tr_options *options);
+
+/* pause, resume, skip, abort, swap-back: the verb is the command's second word. */
+enum tr_exit tr_projection_order(const struct tr_options *options);
+enum tr_exit tr_projection_reset(const struct tr_options *options);
+
+enum tr_exit tr_projection_parked(const struct tr_options *options);
+enum tr_exit tr_projection_redrive(const struct tr_options *options);
+enum tr_exit tr_projection_drop(const struct tr_options *options);
+
 #endif

@@ -1,9 +1,9 @@
-/* troupe cluster drain, move, remove and configure: what an operator decides. */
+/* troupe cluster status, drain, move, remove and configure: what an operator sees and decides. */
 #include <inttypes.h>
 
 #include "cmd/troupe/cluster/ask.h"
-#include "cmd/troupe/cluster/commands.h"
 #include "cmd/troupe/cluster/table.h"
+#include "cmd/troupe/commands.h"
 #include "cmd/troupe/watch.h"
 
 #define LOOK_EVERY_MS 500
@@ -36,6 +36,25 @@ static enum tr_exit find_node(const struct tr_options *options, const char *word
 static enum tr_exit admin_send(const struct tr_options *options, const char *name, const char *json)
 {
 	return tr_send_command(options, "cluster", "cluster", name, rt_bytes_str(json));
+}
+
+/* ---- status ---- */
+
+static rt_err admin_add_table(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
+{
+	struct tr_view view;
+	RT_TRY(tr_view_read(json, &view, info));
+	tr_table_add(&view, options->cluster.shards, out);
+	tr_view_done(&view);
+	return RT_OK;
+}
+
+enum tr_exit tr_cluster_status(const struct tr_options *options)
+{
+	const struct tr_watch watch = {
+		.call = tr_cluster_call("status", ""), .add = admin_add_table};
+	return tr_watch(options, &watch);
 }
 
 /* ---- drain ---- */

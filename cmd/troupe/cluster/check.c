@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "cmd/troupe/cluster/ask.h"
-#include "cmd/troupe/cluster/commands.h"
 #include "cmd/troupe/cluster/hashes.h"
 #include "cmd/troupe/cluster/table.h"
+#include "cmd/troupe/commands.h"
 #include "runtime/base/assert.h"
 
 struct check {

@@ -63,8 +63,7 @@ static bool forget_asked(struct tr_hashes *hashes)
 
 rt_err tr_hashes_read(struct tr_hashes *hashes, struct rt_bytes json, struct rt_errinfo *info)
 {
-	json_error_t error;
-	json_t *root = json_loadb((const char *)json.data, json.size, 0, &error);
+	json_t *root = json_loadb((const char *)json.data, json.size, 0, NULL);
 	const json_t *shards = json_object_get(root, "shards");
 	rt_err err = RT_OK;
 	if (!json_is_array(shards)) {
@@ -79,7 +78,8 @@ rt_err tr_hashes_read(struct tr_hashes *hashes, struct rt_bytes json, struct rt_
 	return err;
 }
 
-uint64_t tr_hashes_common(const struct tr_hashes *all, size_t count, size_t shard)
+/* The end of the shortest replica; 0: no node has one. */
+static uint64_t hashes_common(const struct tr_hashes *all, size_t count, size_t shard)
 {
 	uint64_t least = UINT64_MAX;
 	for (size_t i = 0; i < count; i++) {
@@ -95,7 +95,7 @@ bool tr_hashes_question(
 	size_t asked = 0;
 	pr_text_str(out, "{\"upto\":[");
 	for (size_t shard = 0; shard < of->count; shard++) {
-		uint64_t common = tr_hashes_common(all, count, shard);
+		uint64_t common = hashes_common(all, count, shard);
 		if (of->of[shard].there && of->of[shard].upto > common) {
 			pr_text_printf(out, "%s{\"shard\":%zu,\"upto\":%" PRIu64 "}",
 				asked > 0 ? "," : "", shard, common);

@@ -41,10 +41,8 @@ void tr_hashes_done(struct tr_hashes *hashes); /* zeroed is a no-op */
 RT_NODISCARD rt_err tr_hashes_read(
 	struct tr_hashes *hashes, struct rt_bytes json, struct rt_errinfo *info);
 
-/* The end of the shortest replica; 0: nobody has one. */
-uint64_t tr_hashes_common(const struct tr_hashes *all, size_t count, size_t shard);
 /* The question for a node's hashes up to the common ends, of the shards where it is longer:
- * {"upto":[[shard,offset],...]}. False: there is nothing to ask. */
+ * {"upto":[{"shard":,"upto":},...]}. False: there is nothing to ask. */
 bool tr_hashes_question(
 	const struct tr_hashes *all, size_t count, const struct tr_hashes *of, struct pr_text *out);
 /* All that are there begin and end alike and say the same. Nobody there is equal. */

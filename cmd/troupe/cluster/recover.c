@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "cmd/troupe/client.h"
-#include "cmd/troupe/cluster/commands.h"
+#include "cmd/troupe/commands.h"
 #include "persistence/files.h"
 #include "sharding/node/newcomer.h"
 

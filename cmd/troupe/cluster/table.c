@@ -85,15 +85,10 @@ static void add_members(const struct tr_view *view, struct pr_text *out)
 
 typedef bool group_test(const struct tr_view *view, const struct tr_group *group);
 
-static bool is_led(const struct tr_view *view, const struct tr_group *group)
-{
-	(void)view;
-	return group->leader != 0;
-}
-
 static bool is_unled(const struct tr_view *view, const struct tr_group *group)
 {
-	return !is_led(view, group);
+	(void)view;
+	return group->leader == 0;
 }
 
 /* Not as many reachable voters as it should have holders. */
@@ -101,11 +96,6 @@ static bool is_short(const struct tr_view *view, const struct tr_group *group)
 {
 	return tr_group_sound(view, group) < group->target_count ||
 	       group->target_count < view->replication;
-}
-
-static bool is_whole(const struct tr_view *view, const struct tr_group *group)
-{
-	return !is_short(view, group);
 }
 
 static bool is_moving(const struct tr_view *view, const struct tr_group *group)
@@ -168,8 +158,8 @@ static void add_those(
 static void add_summary(const struct tr_view *view, struct pr_text *out)
 {
 	pr_text_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving\n",
-		view->group_count, cluster_table_count_groups(view, is_led),
-		cluster_table_count_groups(view, is_whole),
+		view->group_count, view->group_count - cluster_table_count_groups(view, is_unled),
+		view->group_count - cluster_table_count_groups(view, is_short),
 		cluster_table_count_groups(view, is_moving));
 	add_those(view, "without a leader", is_unled, out);
 	add_those(view, "short of replicas", is_short, out);

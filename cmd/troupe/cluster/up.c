@@ -14,9 +14,9 @@
 #include "cmd/text.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/child.h"
-#include "cmd/troupe/cluster/commands.h"
 #include "cmd/troupe/cluster/ports.h"
 #include "cmd/troupe/cluster/table.h"
+#include "cmd/troupe/commands.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
@@ -32,9 +32,10 @@
 
 struct up_node {
 	struct tr_child child;
+	struct tr_ports ports;
 	char data[512], rpc[URL_ROOM], peer[URL_ROOM];
 	bool old; /* its folder is from an earlier time */
-	bool joins, started;
+	bool started;
 };
 
 struct up {
@@ -64,14 +65,6 @@ static bool is_filled(const char *path)
 		closedir(dir);
 	}
 	return filled;
-}
-
-static rt_err make_folder(const char *path, struct rt_errinfo *info)
-{
-	if (mkdir(path, 0777) != 0 && errno != EEXIST) {
-		return rt_errinfo_set(info, RT_E_IO, "%s: %m", path);
-	}
-	return RT_OK;
 }
 
 /* Beside this program: installed, or in a build tree. Else PATH has to know it. */
@@ -125,18 +118,6 @@ static rt_err name_node(
 	return RT_OK;
 }
 
-static rt_err name_nodes(struct up *up, struct rt_errinfo *info)
-{
-	for (size_t i = 0; i < up->count; i++) {
-		RT_TRY(name_node(up, (uint8_t)(i + 1), &up->nodes[i], info));
-	}
-	size_t founder = founder_of(up);
-	for (size_t i = 0; i < up->count; i++) {
-		up->nodes[i].joins = i != founder;
-	}
-	return RT_OK;
-}
-
 static void warn_of_others(const struct up *up)
 {
 	char path[600];
@@ -158,6 +139,7 @@ static rt_err settle_ports(struct up *up, struct rt_errinfo *info)
 	for (size_t i = 0; i < up->count; i++) {
 		struct up_node *node = &up->nodes[i];
 		size_t used = strlen(up->urls);
+		node->ports = ports[i];
 		snprintf(node->rpc, sizeof(node->rpc), "tcp://127.0.0.1:%u", ports[i].rpc);
 		snprintf(node->peer, sizeof(node->peer), "tcp://127.0.0.1:%u", ports[i].peer);
 		snprintf(up->urls + used, sizeof(up->urls) - used, "%s%s", i > 0 ? "," : "",
@@ -169,8 +151,12 @@ static rt_err settle_ports(struct up *up, struct rt_errinfo *info)
 static rt_err up_prepare(struct up *up, struct rt_errinfo *info)
 {
 	find_trouped(up->options->up.trouped, up->trouped, sizeof(up->trouped));
-	RT_TRY(make_folder(up->dir, info));
-	RT_TRY(name_nodes(up, info));
+	if (mkdir(up->dir, 0777) != 0 && errno != EEXIST) {
+		return rt_errinfo_set(info, RT_E_IO, "%s: %m", up->dir);
+	}
+	for (size_t i = 0; i < up->count; i++) {
+		RT_TRY(name_node(up, (uint8_t)(i + 1), &up->nodes[i], info));
+	}
 	warn_of_others(up);
 	return settle_ports(up, info);
 }
@@ -244,44 +230,45 @@ static size_t add_words(const char **argv, size_t at, const char *const *words)
 	return at;
 }
 
-static unsigned long up_port_of(const char *url)
-{
-	const char *colon = strrchr(url, ':');
-	return colon == NULL ? 0 : strtoul(colon + 1, NULL, 10);
-}
-
 /* A node serves HTTP ten ports above clients, where another one of many may be called. */
 static bool is_called_there(const struct up *up, const struct up_node *node)
 {
-	unsigned long http = up_port_of(node->rpc) + 10;
+	int http = node->ports.rpc + 10;
 	for (size_t i = 0; i < up->count; i++) {
-		if (up_port_of(up->nodes[i].rpc) == http || up_port_of(up->nodes[i].peer) == http) {
+		if (up->nodes[i].ports.rpc == http || up->nodes[i].ports.peer == http) {
 			return true;
 		}
 	}
 	return false;
 }
 
-static rt_err start_node(struct up *up, struct up_node *node, struct rt_errinfo *info)
+static bool start_node(struct up *up, struct up_node *node)
 {
+	const struct up_node *founder = &up->nodes[founder_of(up)];
+	struct rt_errinfo info = {0};
 	const char *argv[ARGS_MAX];
 	const char *const own[] = {up->trouped, "--data", node->data, "--rpc", node->rpc,
 		"--cluster", node->peer, "--name", node->child.name, "--election-ms", ELECTION_MS,
 		NULL};
-	const char *const join[] = {"--join", up->nodes[founder_of(up)].rpc, NULL};
+	const char *const join[] = {"--join", founder->rpc, NULL};
 	static const char *const any_http[] = {"--http", "127.0.0.1:0", NULL};
 	size_t at = add_words(argv, 0, own);
 	if (is_called_there(up, node)) {
 		at = add_words(argv, at, any_http);
 	}
-	if (node->joins) {
+	if (node != founder) {
 		at = add_words(argv, at, join);
 	}
 	for (size_t i = 0; i < up->options->up.rest_count; i++) {
 		argv[at++] = up->options->up.rest[i];
 	}
 	argv[at] = NULL;
-	return tr_child_start(&node->child, argv, info);
+	node->started = true;
+	if (tr_child_start(&node->child, argv, &info) != RT_OK) {
+		fprintf(stderr, "troupe: %s\n", info.text);
+		return false;
+	}
+	return true;
 }
 
 /* Waits for all that were started. False: one has ended or takes too long, or we are to stop. */
@@ -313,17 +300,6 @@ static bool wait_ready(struct up *up)
 	}
 }
 
-static bool start_one(struct up *up, struct up_node *node)
-{
-	struct rt_errinfo info = {0};
-	node->started = true;
-	if (start_node(up, node, &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		return false;
-	}
-	return true;
-}
-
 /* Whoever has data first and all at once, since alone none of them may have a quorum; then who is
  * new, one by one, so that their numbers are in the order of their names. */
 static bool start_all(struct up *up)
@@ -331,14 +307,14 @@ static bool start_all(struct up *up)
 	size_t founder = founder_of(up);
 	for (size_t i = 0; i < up->count; i++) {
 		struct up_node *node = &up->nodes[i];
-		if ((node->old || i == founder) && !start_one(up, node)) {
+		if ((node->old || i == founder) && !start_node(up, node)) {
 			return false;
 		}
 	}
 	bool good = wait_ready(up);
 	for (size_t i = 0; good && i < up->count; i++) {
 		struct up_node *node = &up->nodes[i];
-		good = node->started || (start_one(up, node) && wait_ready(up));
+		good = node->started || (start_node(up, node) && wait_ready(up));
 	}
 	return good;
 }
@@ -353,10 +329,8 @@ static void say_progress(const struct tr_view *view, size_t nodes, char *text, s
 	}
 	for (size_t i = 0; i < view->group_count; i++) {
 		const struct tr_group *group = &view->groups[i];
-		placed += tr_group_is_placed(group) &&
-					  group->target_count >= tr_view_copies(view, nodes)
-				  ? 1
-				  : 0;
+		bool whole = group->target_count >= tr_view_copies(view, nodes);
+		placed += whole && tr_group_is_placed(group) ? 1 : 0;
 		led += group->leader != 0 && group->leader == group->preferred ? 1 : 0;
 	}
 	snprintf(text, room,

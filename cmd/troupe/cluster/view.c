@@ -82,68 +82,27 @@ static rt_err read_group(const json_t *object, struct tr_group *out, struct rt_e
 	return shard > UINT32_MAX ? not_as_expected("a group", "shard", info) : RT_OK;
 }
 
-/* Its replicas and target; *replicas and *targets are where there is room, and move on. */
-static rt_err read_holders(const json_t *object, struct tr_group *out, struct tr_replica **replicas,
-	uint64_t **targets, struct rt_errinfo *info)
+/* Its replicas and target. */
+static rt_err read_holders(const json_t *object, struct tr_group *out, struct rt_errinfo *info)
 {
-	size_t i = 0;
-	const json_t *item = NULL;
-	out->replicas = *replicas;
-	out->target = *targets;
-	json_array_foreach(json_object_get(object, "replicas"), i, item)
-	{
-		RT_TRY(read_replica(item, (*replicas)++, info));
-		out->replica_count++;
+	const json_t *replicas = json_object_get(object, "replicas");
+	const json_t *target = json_object_get(object, "target");
+	out->replica_count = json_array_size(replicas);
+	out->target_count = json_array_size(target);
+	out->replicas = calloc(out->replica_count + 1, sizeof(*out->replicas));
+	out->target = calloc(out->target_count + 1, sizeof(*out->target));
+	if (out->replicas == NULL || out->target == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
-	json_array_foreach(json_object_get(object, "target"), i, item)
-	{
-		if (!json_is_integer(item) || json_integer_value(item) < 0) {
+	for (size_t i = 0; i < out->replica_count; i++) {
+		RT_TRY(read_replica(json_array_get(replicas, i), &out->replicas[i], info));
+	}
+	for (size_t i = 0; i < out->target_count; i++) {
+		const json_t *node = json_array_get(target, i);
+		if (!json_is_integer(node) || json_integer_value(node) < 0) {
 			return not_as_expected("a group", "target", info);
 		}
-		*(*targets)++ = (uint64_t)json_integer_value(item);
-		out->target_count++;
-	}
-	return RT_OK;
-}
-
-static rt_err read_groups(struct tr_view *view, const json_t *groups, struct rt_errinfo *info)
-{
-	size_t i = 0, replica_count = 0, target_count = 0;
-	const json_t *item = NULL;
-	json_array_foreach(groups, i, item)
-	{
-		replica_count += json_array_size(json_object_get(item, "replicas"));
-		target_count += json_array_size(json_object_get(item, "target"));
-	}
-	view->groups = calloc(json_array_size(groups) + 1, sizeof(*view->groups));
-	view->replicas = calloc(replica_count + 1, sizeof(*view->replicas));
-	view->targets = calloc(target_count + 1, sizeof(*view->targets));
-	if (view->groups == NULL || view->replicas == NULL || view->targets == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
-	struct tr_replica *replicas = view->replicas;
-	uint64_t *targets = view->targets;
-	json_array_foreach(groups, i, item)
-	{
-		struct tr_group *group = &view->groups[view->group_count++];
-		RT_TRY(read_group(item, group, info));
-		RT_TRY(read_holders(item, group, &replicas, &targets, info));
-	}
-	return RT_OK;
-}
-
-static rt_err read_members(struct tr_view *view, const json_t *nodes, struct rt_errinfo *info)
-{
-	size_t i = 0;
-	const json_t *item = NULL;
-	view->members = calloc(json_array_size(nodes) + 1, sizeof(*view->members));
-	if (view->members == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
-	json_array_foreach(nodes, i, item)
-	{
-		struct tr_member *member = &view->members[view->member_count++];
-		RT_TRY(read_member(item, member, info));
+		out->target[i] = (uint64_t)json_integer_value(node);
 	}
 	return RT_OK;
 }
@@ -162,8 +121,21 @@ static rt_err read_view(struct tr_view *view, struct rt_errinfo *info)
 	if (!json_is_array(nodes) || !json_is_array(groups)) {
 		return not_as_expected("cluster", json_is_array(nodes) ? "groups" : "nodes", info);
 	}
-	RT_TRY(read_members(view, nodes, info));
-	return read_groups(view, groups, info);
+	view->members = calloc(json_array_size(nodes) + 1, sizeof(*view->members));
+	view->groups = calloc(json_array_size(groups) + 1, sizeof(*view->groups));
+	if (view->members == NULL || view->groups == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	}
+	view->member_count = json_array_size(nodes);
+	view->group_count = json_array_size(groups);
+	for (size_t i = 0; i < view->member_count; i++) {
+		RT_TRY(read_member(json_array_get(nodes, i), &view->members[i], info));
+	}
+	for (size_t i = 0; i < view->group_count; i++) {
+		RT_TRY(read_group(json_array_get(groups, i), &view->groups[i], info));
+		RT_TRY(read_holders(json_array_get(groups, i), &view->groups[i], info));
+	}
+	return RT_OK;
 }
 
 rt_err tr_view_read(struct rt_bytes json, struct tr_view *out, struct rt_errinfo *info)
@@ -181,10 +153,12 @@ rt_err tr_view_read(struct rt_bytes json, struct tr_view *out, struct rt_errinfo
 
 void tr_view_done(struct tr_view *view)
 {
+	for (size_t i = 0; i < view->group_count; i++) {
+		free(view->groups[i].replicas);
+		free(view->groups[i].target);
+	}
 	free(view->members);
 	free(view->groups);
-	free(view->replicas);
-	free(view->targets);
 	json_decref(view->root);
 	*view = (struct tr_view){0};
 }

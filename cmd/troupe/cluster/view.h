@@ -50,8 +50,6 @@ struct tr_view {
 	size_t member_count;
 	struct tr_group *groups;
 	size_t group_count;
-	struct tr_replica *replicas; /* of all groups */
-	uint64_t *targets;           /* of all groups */
 };
 
 /* RT_E_PROTO: info says what is missing. */

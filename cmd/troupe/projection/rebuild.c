@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cmd/troupe/commands.h"
 #include "cmd/troupe/projection/ask.h"
-#include "cmd/troupe/projection/commands.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/watch.h"
 

@@ -57,9 +57,8 @@ static struct tr_standing read_standing(const json_t *json)
 
 rt_err tr_standings_read(struct rt_bytes json, struct tr_standings *out, struct rt_errinfo *info)
 {
-	json_error_t error;
 	*out = (struct tr_standings){
-		.root = json_loadb((const char *)json.data, json.size, 0, &error)};
+		.root = json_loadb((const char *)json.data, json.size, 0, NULL)};
 	const json_t *list = json_object_get(out->root, "projections");
 	bool one = json_is_string(json_object_get(out->root, "name"));
 	if (!one && !json_is_array(list)) {
