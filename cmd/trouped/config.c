@@ -329,20 +329,11 @@ static rt_err apply_file(struct td_config *config, const char *path, struct rt_e
 
 /* ---- all of it ---- */
 
-static void default_to(uint64_t *field, uint64_t value)
-{
-	*field = *field == 0 ? value : *field;
-}
-
 static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 {
-	default_to(&config->node.memory_bytes, rt_memory_share(256u << 20));
-	default_to(&config->node.passivate_s, 120);
-	default_to(&config->node.snapshot_every, 50);
-	default_to(&config->node.replication, 3);
-	default_to(&config->node.election_ms, 1000);
-	default_to(&config->node.heartbeat_ms, (config->node.election_ms + 4) / 5);
-	default_to(&config->node.dead_after_s, 60);
+	if (config->node.heartbeat_ms == 0) {
+		config->node.heartbeat_ms = (config->node.election_ms + 4) / 5;
+	}
 	if (config->data == NULL) {
 		td_value_text(&config->data, "./troupe-data");
 	}
@@ -420,6 +411,12 @@ rt_err td_config_read(
 {
 	*out = (struct td_config){
 		.create = true, .examples = true, .general_routes = true, .log_level = RT_LOG_INFO};
+	out->node = (struct td_config_node){.memory_bytes = rt_memory_share(256u << 20),
+		.passivate_s = 120,
+		.snapshot_every = 50,
+		.replication = 3,
+		.election_ms = 1000,
+		.dead_after_s = 60};
 	RT_TRY(find_file(argc, argv, out, info));
 	if (out->file != NULL) {
 		RT_TRY(apply_file(out, out->file, info));
@@ -431,20 +428,14 @@ rt_err td_config_read(
 
 void td_config_done(struct td_config *config)
 {
-	free(config->data);
-	free(config->file);
-	free(config->cluster);
-	free(config->http);
-	free(config->advertise_rpc);
-	free(config->advertise_cluster);
-	free(config->name);
-	free(config->view);
-	td_list_clear(&config->rpc);
-	td_list_clear(&config->join);
-	td_list_clear(&config->modules);
-	td_list_clear(&config->roles);
-	td_list_clear(&config->projections);
-	td_list_clear(&config->feed);
+	for (size_t i = 0; i < SETTING_COUNT; i++) {
+		void *field = (char *)config + settings[i].at;
+		if (settings[i].kind == TEXT) {
+			free(*(char **)field);
+		} else if (is_list(&settings[i])) {
+			td_list_clear(field);
+		}
+	}
 	*config = (struct td_config){0};
 }
 

@@ -128,8 +128,7 @@ static void wait_for_the_end(struct sh_node *node)
 	while (node != NULL && !sh_node_seek(node) && wait_a_while(SEEK_MS)) {
 	}
 	while (!daemon_ended()) {
-		while (sem_wait(&something_happened) != 0 && errno == EINTR) {
-		}
+		(void)sem_wait(&something_happened);
 	}
 }
 
@@ -443,9 +442,7 @@ static void daemon_stop(struct house *house)
 	}
 	td_loads_close(house->loads);
 	td_views_free(house->views);
-	if (house->registry != NULL) {
-		ac_registry_free(house->registry);
-	}
+	ac_registry_free(house->registry);
 }
 
 static int daemon_serve(struct house *house)

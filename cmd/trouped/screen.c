@@ -14,15 +14,15 @@
 /* Names after a label, broken at the width of a terminal. */
 struct names {
 	FILE *to;
-	size_t column, label; /* label: where they begin */
+	size_t column;
 };
 
 static void names_add(struct names *names, const char *word)
 {
 	size_t size = strlen(word) + 1;
 	if (names->column + size > 88) {
-		fprintf(names->to, "\n%*s", (int)names->label, "");
-		names->column = names->label;
+		fprintf(names->to, "\n%*s", (int)LABEL, "");
+		names->column = LABEL;
 	}
 	fprintf(names->to, " %s", word);
 	names->column += size;
@@ -30,7 +30,7 @@ static void names_add(struct names *names, const char *word)
 
 static void screen_print_types(const struct td_screen *screen, FILE *to)
 {
-	struct names names = {.to = to, .column = LABEL, .label = LABEL};
+	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  aggregates   ");
 	for (uint32_t i = 0; i < ac_registry_count(screen->registry); i++) {
 		names_add(&names, ac_type_aggregate(ac_registry_at(screen->registry, i))->name);
@@ -57,7 +57,7 @@ static void print_store(const struct td_screen *screen, FILE *to)
 static void print_projections(const struct td_screen *screen, FILE *to)
 {
 	uint32_t count = ac_registry_projection_count(screen->registry);
-	struct names names = {.to = to, .column = LABEL, .label = LABEL};
+	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  projections  ");
 	for (uint32_t i = 0; screen->projections[i] != NULL; i++) {
 		names_add(&names, screen->projections[i]);

@@ -34,20 +34,13 @@ void td_server_on_connection(void *arg, struct MHD_Connection *connection, void 
 		client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)
 				     ->connect_fd;
 		client->since_ms = rt_clock_now_ms(); /* all that comes is of a header */
-		client->next = gateway->clients;
-		client->at = &gateway->clients;
-		if (client->next != NULL) {
-			client->next->at = &client->next;
-		} else {
+		if (LIST_EMPTY(&gateway->clients)) {
 			uv_timer_start(&gateway->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
 		}
-		gateway->clients = client;
+		LIST_INSERT_HEAD(&gateway->clients, client, link);
 		*context = client;
 	} else if (client != NULL) {
-		*client->at = client->next;
-		if (client->next != NULL) {
-			client->next->at = client->at;
-		}
+		LIST_REMOVE(client, link);
 		free(client);
 		*context = NULL;
 	}
@@ -82,10 +75,11 @@ static void on_sweep(uv_timer_t *timer)
 {
 	struct td_gateway *gateway = timer->data;
 	uint64_t now = rt_clock_now_ms();
-	if (gateway->clients == NULL) {
+	if (LIST_EMPTY(&gateway->clients)) {
 		uv_timer_stop(timer); /* an idle node sleeps */
 	}
-	for (struct td_client *client = gateway->clients; client != NULL; client = client->next) {
+	struct td_client *client;
+	LIST_FOREACH (client, &gateway->clients, link) {
 		if (client->state == TD_CLIENT_IDLE) {
 			look_at_idle(client);
 		}

@@ -206,8 +206,7 @@ static void gateway_give_back(struct td_gateway *gateway, struct td_request *req
 {
 	gateway->requests.under_way--;
 	if (gateway->requests.idle_count == IDLE_REQUESTS) {
-		td_request_done(request);
-		free(request);
+		td_request_free(request);
 		return;
 	}
 	td_request_reset(request);
@@ -276,7 +275,6 @@ static rt_err gateway_open_socket(struct td_gateway *gateway, int *out_fd, struc
 	const char *colon = strrchr(address, ':');
 	char host[256];
 	bool in_use = false;
-	*out_fd = -1;
 	if (colon == NULL || (size_t)(colon - address) >= sizeof(host)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "http: \"%s\" is not HOST:PORT", address);
 	}
@@ -498,13 +496,10 @@ void td_gateway_close(struct td_gateway *gateway)
 	while (gateway->requests.idle != NULL) {
 		struct td_request *request = gateway->requests.idle;
 		gateway->requests.idle = request->next;
-		td_request_done(request);
-		free(request);
+		td_request_free(request);
 	}
-	if (gateway->elsewhere != NULL) {
-		troupe_client_close(gateway->elsewhere);
-	}
-	td_keys_free(gateway->keys);
+	troupe_client_close(gateway->elsewhere);
+	free(gateway->keys);
 	td_router_free(gateway->router);
 	ac_codec_done(&gateway->codec);
 	free(gateway);

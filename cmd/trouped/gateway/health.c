@@ -85,13 +85,8 @@ static bool say_halted(struct td_request *request, const json_t *status)
  * somebody, and a missing database fails each question. */
 static bool stands_still(const char *state)
 {
-	static const char *const still[] = {"stopped", "outdated", "waiting for the feed"};
-	for (size_t i = 0; i < sizeof(still) / sizeof(still[0]); i++) {
-		if (strcmp(state, still[i]) == 0) {
-			return true;
-		}
-	}
-	return false;
+	return strcmp(state, "stopped") == 0 || strcmp(state, "outdated") == 0 ||
+	       strcmp(state, "waiting for the feed") == 0;
 }
 
 static bool say_still(struct td_request *request)

@@ -35,8 +35,3 @@ enum td_key td_keys_look(const struct td_keys *keys, const uint8_t *command_id, 
 	}
 	return keys->at[id % TD_KEYS_MAX].content == content ? TD_KEY_SAME : TD_KEY_DIFFERS;
 }
-
-void td_keys_free(struct td_keys *keys)
-{
-	free(keys);
-}

@@ -17,7 +17,7 @@
 
 #define TD_KEYS_MAX 65536u
 
-struct td_keys; /* NULL: none yet */
+struct td_keys; /* NULL: none yet; free() releases it */
 
 /* command_id: 16 bytes that follow from method, path and key. content: a hash. */
 void td_keys_note(struct td_keys **keys, const uint8_t *command_id, uint64_t content);
@@ -27,6 +27,5 @@ enum td_key {
 	TD_KEY_DIFFERS
 };
 enum td_key td_keys_look(const struct td_keys *keys, const uint8_t *command_id, uint64_t content);
-void td_keys_free(struct td_keys *keys);
 
 #endif

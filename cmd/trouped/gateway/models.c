@@ -69,6 +69,10 @@ static json_t *model_of(const json_t *standing)
 
 static void respond_list(struct td_request *request, json_t *(*show)(const json_t *standing))
 {
+	if (request->in.step == 0) {
+		models_order(request, "list", NULL);
+		return;
+	}
 	json_t *answer = models_take_answer(request);
 	if (answer == NULL) {
 		return;
@@ -86,11 +90,7 @@ static void respond_list(struct td_request *request, json_t *(*show)(const json_
 
 void td_models_list(struct td_request *request)
 {
-	if (request->in.step == 0) {
-		models_order(request, "list", NULL);
-	} else {
-		respond_list(request, model_of);
-	}
+	respond_list(request, model_of);
 }
 
 /* {"id","offset","head"}: records of all shards together, up to the next one it will see, and up to
@@ -116,11 +116,7 @@ static json_t *consumer_of(const json_t *standing)
 
 void td_models_consumers(struct td_request *request)
 {
-	if (request->in.step == 0) {
-		models_order(request, "list", NULL);
-	} else {
-		respond_list(request, consumer_of);
-	}
+	respond_list(request, consumer_of);
 }
 
 /* ---- orders ---- */

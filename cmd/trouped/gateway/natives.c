@@ -19,10 +19,9 @@ static const struct troupe_http_field feed_parameters[] = {
 	{0},
 };
 
-#define NATIVE(method, path, about, parameters, handle)                                      \
-	{                                                                                    \
-		{(method), (path), (about), NULL, NULL, (parameters), NULL}, (handle), NULL, \
-			false, false                                                         \
+#define NATIVE(method, path, about, handle)                                                       \
+	{                                                                                         \
+		{(method), (path), (about), NULL, NULL, NULL, NULL}, (handle), NULL, false, false \
 	}
 /* With parameters that are not listed here. */
 #define NATIVE_ANY(method, path, about, gives, handle)                                        \
@@ -51,20 +50,19 @@ const struct td_native td_natives[] = {
 		td_v1_feed, "Events", false, false},
 	NATIVE_ANY("GET", "/v1/views/{view}/{query}",
 		"Any query of any view; the parameters are its own.", "Rows", td_v1_view),
-	NATIVE("GET", "/v1/cluster", "The nodes, and where each shard is.", NULL, td_v1_cluster),
-	NATIVE("GET", "/v1/status", "Numbers of this node and its views.", NULL, td_v1_status),
-	NATIVE("GET", "/models", "The read models of this node, and how they stand.", NULL,
+	NATIVE("GET", "/v1/cluster", "The nodes, and where each shard is.", td_v1_cluster),
+	NATIVE("GET", "/v1/status", "Numbers of this node and its views.", td_v1_status),
+	NATIVE("GET", "/models", "The read models of this node, and how they stand.",
 		td_models_list),
-	NATIVE("POST", "/models/{name}/pause", "Holds a read model where it is.", NULL,
-		td_models_pause),
-	NATIVE("POST", "/models/{name}/resume", "Lets it go on.", NULL, td_models_resume),
+	NATIVE("POST", "/models/{name}/pause", "Holds a read model where it is.", td_models_pause),
+	NATIVE("POST", "/models/{name}/resume", "Lets it go on.", td_models_resume),
 	NATIVE("POST", "/models/{name}/rebuild",
-		"Builds it anew beside the one that answers, which it replaces then.", NULL,
+		"Builds it anew beside the one that answers, which it replaces then.",
 		td_models_rebuild),
-	NATIVE("GET", "/admin/consumers", "How much of the log each view has read.", NULL,
+	NATIVE("GET", "/admin/consumers", "How much of the log each view has read.",
 		td_models_consumers),
-	NATIVE("POST", "/admin/views/{name}/rebuild", "The same as for a model of that name.", NULL,
+	NATIVE("POST", "/admin/views/{name}/rebuild", "The same as for a model of that name.",
 		td_models_rebuild),
-	NATIVE("POST", "/admin/rebuild", "Builds all views anew.", NULL, td_models_rebuild_all),
+	NATIVE("POST", "/admin/rebuild", "Builds all views anew.", td_models_rebuild_all),
 	{{0}, NULL, NULL, false, false},
 };

@@ -38,7 +38,7 @@ void td_request_reset(struct td_request *request)
 	rt_arena_reset(&request->arena);
 }
 
-void td_request_done(struct td_request *request)
+void td_request_free(struct td_request *request)
 {
 	td_stream_free(request);
 	td_body_free(request);
@@ -46,6 +46,7 @@ void td_request_done(struct td_request *request)
 	pr_text_clear(&request->written);
 	ac_exchange_done(&request->http);
 	rt_arena_done(&request->arena);
+	free(request);
 }
 
 const char *td_request_header(const struct td_request *request, const char *name)

@@ -97,9 +97,9 @@ enum MHD_Result td_request_on(void *arg, struct MHD_Connection *connection, cons
 	const char *method, const char *version, const char *data, size_t *size, void **context);
 /* The call is back: the next step. */
 void td_request_answered(struct td_request *request);
-/* Forgets everything but memory that can be used again; done gives that back too. */
+/* Forgets everything but memory that can be used again; free gives that back too. */
 void td_request_reset(struct td_request *request);
-void td_request_done(struct td_request *request);
+void td_request_free(struct td_request *request);
 
 /* Hands request->call, whose `in` is filled, to the node. */
 void td_request_call(struct td_request *request, uint32_t within_ms);

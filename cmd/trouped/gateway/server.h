@@ -9,6 +9,7 @@
 
 #include <microhttpd.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 #include <uv.h>
 
 #include "actors/entity/shard.h"
@@ -18,7 +19,7 @@
 #include "runtime/base/random.h"
 #include "runtime/sched/wake.h"
 
-/* What a connection does; each but IDLE has a time limit of its own (sweep in gateway.c). */
+/* What a connection does; each but IDLE has a time limit of its own (sweep in clients.c). */
 enum td_client_state {
 	TD_CLIENT_IDLE,
 	TD_CLIENT_HEADER, /* some of one has come */
@@ -29,7 +30,7 @@ enum td_client_state {
 };
 
 struct td_client {
-	struct td_client *next, **at;
+	LIST_ENTRY(td_client) link;
 	int fd;
 	enum td_client_state state;
 	uint64_t since_ms;
@@ -61,7 +62,7 @@ struct td_gateway {
 	uv_sem_t stopped;
 
 	/* The gateway's thread only. */
-	struct td_client *clients;
+	LIST_HEAD(, td_client) clients;
 	struct td_requests requests;
 	uint32_t streams, uploads; /* of the requests under way */
 	struct ac_codec codec;

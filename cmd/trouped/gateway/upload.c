@@ -26,7 +26,6 @@ struct td_files {
 	char *paths[TD_UPLOAD_PARTS]; /* of files that have to have a name until the end */
 	uint32_t count;
 	struct td_request *request;
-	bool later;
 };
 
 static const char *upload_word(struct td_request *request, const char *text)
@@ -116,7 +115,7 @@ static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *n
 	(void)type;
 	(void)coding;
 	bool goes_on = part != NULL && strcmp(part->name, name != NULL ? name : "") == 0 &&
-		       part->size == at && (at > 0 || part->size == 0);
+		       part->size == at;
 	if (!goes_on) {
 		part = begin_part(files, name, filename);
 	}

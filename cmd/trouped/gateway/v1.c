@@ -83,9 +83,8 @@ static bool v1_is_text(const struct fields *fields, const char *name)
 /* A number, true or false; anything else is said to be wrong by who reads the field. */
 static bool v1_is_plain(const char *value)
 {
-	return value[0] != '\0' && strspn(value, "0123456789+-.eE") == strlen(value)
-		       ? true
-		       : strcmp(value, "true") == 0 || strcmp(value, "false") == 0;
+	bool number = value[0] != '\0' && strspn(value, "0123456789+-.eE") == strlen(value);
+	return number || strcmp(value, "true") == 0 || strcmp(value, "false") == 0;
 }
 
 static enum MHD_Result v1_add_field(
@@ -331,8 +330,7 @@ void td_v1_status(struct td_request *request)
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const struct td_listener_views *views = &request->gateway->options.views;
 	if (request->in.step == 0) {
-		troupe_http_query(&request->http, "", "", "", NULL);
-		request->kind = TROUPE__KIND__KIND_STATUS;
+		v1_ask(request, TROUPE__KIND__KIND_STATUS, "", "", NULL);
 		return;
 	}
 	struct pr_text text = {0};

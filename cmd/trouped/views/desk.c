@@ -65,15 +65,10 @@ static void list_move(struct list *from, struct list *to)
 }
 
 /* ---- serving ---- */
-static uint64_t desk_now_ms(void)
-{
-	return rt_clock_now_ms();
-}
-
 static void desk_look_again(struct td_desk *desk)
 {
 	list_move(&desk->waiting, &desk->ready);
-	desk->looked_at_ms = desk_now_ms();
+	desk->looked_at_ms = rt_clock_now_ms();
 }
 
 static void desk_wait_for_work(struct td_desk *desk)
@@ -89,7 +84,8 @@ static void desk_wait_for_work(struct td_desk *desk)
 /* Calls that wait are looked at again even if the threads always have others to serve. */
 static void look_if_due(struct td_desk *desk)
 {
-	if (desk->waiting.first != NULL && desk_now_ms() - desk->looked_at_ms >= TD_DESK_LOOK_MS) {
+	if (desk->waiting.first != NULL &&
+		rt_clock_now_ms() - desk->looked_at_ms >= TD_DESK_LOOK_MS) {
 		desk_look_again(desk);
 	}
 }
@@ -107,7 +103,7 @@ static struct ac_call *desk_next_call(struct td_desk *desk)
 
 static enum td_served desk_serve(struct td_desk *desk, struct ac_call *call)
 {
-	bool late = call->deadline_ms != 0 && desk_now_ms() >= call->deadline_ms;
+	bool late = call->deadline_ms != 0 && rt_clock_now_ms() >= call->deadline_ms;
 	enum td_served served = desk->options.serve(desk->options.arg, call, late);
 	RT_ASSERT(served == TD_SERVED || !late);
 	if (served == TD_SERVED) {

@@ -215,9 +215,8 @@ static void answer_alone(struct td_views *views, struct ac_call *call)
 	call->done(call);
 }
 
-void td_views_take(void *arg, struct ac_call *call)
+void td_views_take(struct td_views *views, struct ac_call *call)
 {
-	struct td_views *views = arg;
 	if (call->in.kind == TROUPE__KIND__KIND_VIEW) {
 		td_desk_take(views->questions, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION) {
@@ -253,9 +252,8 @@ static void *views_learn(void *arg)
 	return NULL;
 }
 
-void td_views_status(void *arg, struct pr_text *out)
+void td_views_status(struct td_views *views, struct pr_text *out)
 {
-	struct td_views *views = arg;
 	pthread_mutex_lock(&views->lock);
 	if (views->projections != NULL) {
 		(void)ac_projections_brief(views->projections, out);

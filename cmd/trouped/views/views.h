@@ -38,10 +38,10 @@ RT_NODISCARD rt_err td_views_start(
 void td_views_stop(struct td_views *views);
 void td_views_free(struct td_views *views); /* stops; NULL is a no-op */
 
-/* Answers the call, now or later on another thread. arg: views. */
-void td_views_take(void *arg, struct ac_call *call);
-/* Appends [{"name":...},...]. arg: views. */
-void td_views_status(void *arg, struct pr_text *out);
+/* Answers the call, now or later on another thread. */
+void td_views_take(struct td_views *views, struct ac_call *call);
+/* Appends [{"name":...},...]. */
+void td_views_status(struct td_views *views, struct pr_text *out);
 /* Has every projection that is not paused or stopped been where the events ended when it started?
  * *out_behind: events. */
 bool td_views_settled(struct td_views *views, uint64_t *out_behind);
