@@ -120,7 +120,7 @@ enum tr_exit tr_process_list(const struct tr_options *options)
 
 /* ---- skip ---- */
 
-/* What is told to one that does not exist is heard by nobody. */
+/* A Skip for a process manager that does not exist would have no effect. */
 static enum tr_exit cli_process_check_name(const struct tr_options *options, const char *name)
 {
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};

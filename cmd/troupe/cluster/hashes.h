@@ -45,7 +45,7 @@ RT_NODISCARD rt_err tr_hashes_read(
  * {"upto":[{"shard":,"upto":},...]}. False: there is nothing to ask. */
 bool tr_hashes_question(
 	const struct tr_hashes *all, size_t count, const struct tr_hashes *of, struct pr_text *out);
-/* All that are there begin and end alike and say the same. Nobody there is equal. */
+/* All replicas of the shard have the same range and hash; true also if there is none. */
 bool tr_hashes_equal(const struct tr_hashes *all, size_t count, size_t shard);
 
 #endif

@@ -35,7 +35,7 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 		err = sh_recover(store, options->cluster.accept_loss, &done, &info);
 		ps_store_close(store);
 	}
-	if (err == RT_OK) { /* Somebody has decided. */
+	if (err == RT_OK) { /* The operator has decided how the node goes on. */
 		err = ps_file_remove(options->words[0], SH_STRANDED, &info);
 	}
 	bool missing = err == RT_E_NOTFOUND && done.missing_count > 0;

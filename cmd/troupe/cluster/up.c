@@ -46,8 +46,8 @@ struct up {
 	size_t count;
 	char urls[TR_NODES_MAX * URL_ROOM];
 	int signals;     /* signalfd */
-	unsigned stops;  /* how often somebody said stop */
-	bool killed;     /* at least one had to be */
+	unsigned stops;  /* signals to stop that came */
+	bool killed;     /* a node needed SIGKILL */
 	sigset_t before; /* signal mask */
 };
 
@@ -90,7 +90,7 @@ static void find_trouped(const char *given, char *out, size_t room)
 }
 
 /* The first node founds the cluster, unless there is one already: then it is found by its oldest
- * node, and who is new joins that. */
+ * node, and new nodes join that. */
 static size_t founder_of(const struct up *up)
 {
 	for (size_t i = 0; i < up->count; i++) {
@@ -280,7 +280,7 @@ static bool wait_ready(struct up *up)
 		for (size_t i = 0; i < up->count; i++) {
 			const struct up_node *node = &up->nodes[i];
 			if (node->started && node->child.pid == 0) {
-				return false; /* has been said */
+				return false; /* say_ended has said so */
 			}
 			if (node->started && !node->child.ready) {
 				missing = node;
@@ -300,8 +300,8 @@ static bool wait_ready(struct up *up)
 	}
 }
 
-/* Whoever has data first and all at once, since alone none of them may have a quorum; then who is
- * new, one by one, so that their numbers are in the order of their names. */
+/* Nodes with data start first and all at once, since alone none of them may have a quorum; then
+ * new nodes, one by one, so that their numbers are in the order of their names. */
 static bool start_all(struct up *up)
 {
 	size_t founder = founder_of(up);
@@ -426,7 +426,7 @@ static void signal_all(const struct up *up, int number)
 	}
 }
 
-/* All at once, then a limit; who is told a second time means it. */
+/* SIGTERM to all nodes at once; SIGKILL after a time limit, or at a second signal to stop. */
 static void up_stop(struct up *up)
 {
 	uint64_t deadline = rt_clock_now_ms() + STOP_WITHIN_MS;

@@ -188,7 +188,7 @@ static void list_members(const struct tr_view *view, char *out, size_t room)
 	}
 }
 
-/* A name can be used again when its first node has left: who is still there wins. */
+/* A name can be used again when its first node has left: the node that is still there wins. */
 const struct tr_member *tr_view_find(
 	const struct tr_view *view, const char *word, struct rt_errinfo *info)
 {

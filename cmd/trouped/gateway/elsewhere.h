@@ -1,6 +1,6 @@
 /*
  * elsewhere.h - reads that a node without the write role passes on to those that have the events:
- * streams, feeds and queries of entities. Commands are not among them: who writes is told where.
+ * streams, feeds and queries of entities. Commands are not among them: their error names a node.
  *
  * Threads:  take and close from any; calls are done on threads of the client library.
  * Blocking: close waits for what is under way, at most 250 ms.

@@ -26,7 +26,7 @@ struct td_native {
 	/* As a route's handle: once with step 0, and again after each call. */
 	void (*handle)(struct td_request *request);
 	const char *gives;   /* its answer's schema, in openapi.c; NULL: anything */
-	bool any_parameters; /* who is asked says which there are, or nobody minds */
+	bool any_parameters; /* the aggregate or view checks them, or they are ignored */
 	bool takes_fields;   /* of a command, as JSON */
 };
 

@@ -49,7 +49,7 @@ struct td_gateway {
 	struct troupe_client *elsewhere; /* NULL: this node has the write role */
 	struct MHD_Daemon *daemon;
 	struct MHD_Response *busy;
-	struct MHD_Response *later; /* the same for who wants to follow events */
+	struct MHD_Response *later; /* the same for clients that follow events */
 	char url[300];
 
 	uv_thread_t thread;

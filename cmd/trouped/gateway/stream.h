@@ -2,10 +2,11 @@
  * stream.h - server-sent events: a response that follows the feed of events.
  *
  * A page of events is asked for, written out, and only when the client has taken it the next one is
- * asked for: each client holds one page and one waiting read, and who reads slowly is late himself.
+ * asked for: each client holds one page and one waiting read, and a slow one delays only itself.
  * A read that brings nothing within STREAM_WAIT_MS becomes a comment or an id, which also finds out
- * who has gone. The id of an event is the feed's position behind it; a record's events share the
- * last one's. The first id comes before any event: who loses a quiet stream goes on from there.
+ * whether the client has gone. The id of an event is the feed's position behind it; a record's
+ * events share the last one's. The first id comes before any event: a client that loses a quiet
+ * stream goes on from there.
  *
  * A browser's EventSource never comes again after any status but 200: what can be otherwise in a
  * moment is answered with a stream that ends at once.

@@ -80,7 +80,7 @@ static bool v1_is_text(const struct fields *fields, const char *name)
 	       field->type == PROTOBUF_C_TYPE_BYTES || field->type == PROTOBUF_C_TYPE_ENUM;
 }
 
-/* A number, true or false; anything else is said to be wrong by who reads the field. */
+/* A number, true or false; anything else goes as text, which the parser refuses. */
 static bool v1_is_plain(const char *value)
 {
 	bool number = value[0] != '\0' && strspn(value, "0123456789+-.eE") == strlen(value);

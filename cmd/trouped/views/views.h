@@ -33,7 +33,7 @@ RT_NODISCARD rt_err td_views_new(
  * one of the names. */
 RT_NODISCARD rt_err td_views_start(
 	struct td_views *views, const char *feed_url, struct rt_errinfo *info);
-/* Ends the projections, after what they have under way; who waits is answered, and who comes later
+/* Ends the projections, after what they have under way; waiting calls are answered, later ones
  * refused. */
 void td_views_stop(struct td_views *views);
 void td_views_free(struct td_views *views); /* stops; NULL is a no-op */
