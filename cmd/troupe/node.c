@@ -1,6 +1,4 @@
 /* troupe types, describe and status: what a node is. */
-#include <stdlib.h>
-#include <string.h>
 
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"

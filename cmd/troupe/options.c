@@ -1,6 +1,5 @@
 #include "cmd/troupe/options.h"
 
-#include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,11 +1,9 @@
 /* troupe queue: one sender for each receiver, until a signal comes or one of them cannot go on. */
 #include <inttypes.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/queue/sender.h"
 

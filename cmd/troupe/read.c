@@ -1,6 +1,4 @@
 /* troupe events, feed and state: what is stored. */
-#include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

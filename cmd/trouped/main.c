@@ -1,5 +1,4 @@
 /* trouped: one node. Wiring, life and death of the process. */
-#include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
 #include <semaphore.h>

@@ -1,7 +1,6 @@
 #include "cmd/trouped/role.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/trouped/listener/listener.h"

@@ -1,7 +1,6 @@
 /* troupe cluster check: do all replicas hold the same? */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/hashes.h"

@@ -15,7 +15,6 @@
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/child.h"
 #include "cmd/troupe/cluster/ports.h"
-#include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -1,6 +1,5 @@
 #include "cmd/troupe/cluster/view.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "cmd/trouped/gateway/request.h"
-#include "cmd/trouped/gateway/server.h"
 #include "proto/event_page.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/entity/entity.h"
 #include "cmd/event.h"
 #include "cmd/text.h"
 #include "cmd/trouped/gateway/server.h"

@@ -13,7 +13,6 @@
 
 #include "cmd/trouped/gateway/body.h"
 #include "cmd/trouped/gateway/server.h"
-#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 

@@ -1,7 +1,6 @@
 /* Routes for whatever is loaded: commands, queries, events and views by their names. Payloads stay
  * JSON all the way to the entity. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/event.h"

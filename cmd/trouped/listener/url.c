@@ -1,5 +1,4 @@
 #include <nng/nng.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/trouped/listener/listener.h"

@@ -1,6 +1,5 @@
 #include "cmd/trouped/views/desk.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 
