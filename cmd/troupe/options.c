@@ -201,8 +201,10 @@ static void list_words(const char *group, char (*words)[NAME_ROOM], const char *
 		}
 		const char *word = group != NULL ? c->name + strlen(group) + 1 : c->name;
 		snprintf(words[count], NAME_ROOM, "%.*s", (int)strcspn(word, " "), word);
-		names[count] = words[count];
-		count++;
+		if (count == 0 || strcmp(words[count], words[count - 1]) != 0) {
+			names[count] = words[count];
+			count++;
+		}
 	}
 	names[count] = NULL;
 }

@@ -85,6 +85,8 @@ static void suggests_what_was_meant(void **state)
 	(void)state;
 	assert_err(READ("sned", "a/b", "C"), RT_E_INVAL);
 	assert_says("unknown command \"sned\"; did you mean send?");
+	assert_err(READ("verfy"), RT_E_INVAL);
+	assert_says("unknown command \"verfy\"; did you mean verify?");
 	assert_err(READ("frobnicate"), RT_E_INVAL);
 	assert_says("unknown command \"frobnicate\"");
 	assert_err(READ("events", "a/b", "--folow"), RT_E_INVAL);
