@@ -143,6 +143,7 @@ class BankTest(unittest.TestCase):
             status, answer = self.ask("POST", "/accounts/%s/deposits" % self.opened(), {"amount": 2**63 - 1})
             self.assertEqual(status, 200, answer)
         until(self, lambda: self.browser.once("GET", "/bank")[2]["X-Parked"] == "1")
+        self.assertIsNone(self.browser.once("GET", "/health/live")[2]["X-Parked"])
 
     def test_transfers_arrive_or_come_back(self):
         source, target = self.opened(), self.opened()

@@ -428,6 +428,7 @@ static struct td_request *request_begin(
 	request->body.too_large = false;
 	request->kind = 0;
 	request->content = 0;
+	request->parked = 0;
 	request->terms = (struct td_terms){0};
 	request->from = NULL;
 	request->announces = false;
