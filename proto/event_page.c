@@ -27,30 +27,6 @@ enum {
 	PAGE_MORE,
 };
 
-static bool event_page_take_bytes(const struct pr_field *field, struct rt_bytes *out)
-{
-	*out = field->bytes;
-	return field->wire == PR_WIRE_BYTES;
-}
-
-static bool event_page_take_text(const struct pr_field *field, struct rt_bytes *out)
-{
-	return event_page_take_bytes(field, out) && pr_utf8_valid(field->bytes);
-}
-
-static bool event_page_take_u64(const struct pr_field *field, uint64_t *out)
-{
-	*out = field->value;
-	return field->wire == PR_WIRE_VARINT;
-}
-
-/* protobuf keeps the low half of a number that is too large. */
-static bool event_page_take_u32(const struct pr_field *field, uint32_t *out)
-{
-	*out = (uint32_t)field->value;
-	return field->wire == PR_WIRE_VARINT;
-}
-
 /* The run goes from the first tag to the end of the last one, whatever stands between them. */
 static bool take_tag(const struct pr_field *field, const uint8_t *start, struct rt_bytes *run)
 {
@@ -69,31 +45,31 @@ static bool event_page_field(
 {
 	switch (field->number) {
 	case EV_TYPE:
-		return event_page_take_text(field, &out->type);
+		return pr_field_text(field, &out->type);
 	case EV_ID:
-		return event_page_take_text(field, &out->id);
+		return pr_field_text(field, &out->id);
 	case EV_SEQ:
-		return event_page_take_u64(field, &out->seq);
+		return pr_field_u64(field, &out->seq);
 	case EV_SHARD:
-		return event_page_take_u32(field, &out->shard);
+		return pr_field_u32(field, &out->shard);
 	case EV_OFFSET:
-		return event_page_take_u64(field, &out->offset);
+		return pr_field_u64(field, &out->offset);
 	case EV_MANIFEST:
-		return event_page_take_text(field, &out->manifest);
+		return pr_field_text(field, &out->manifest);
 	case EV_VERSION:
-		return event_page_take_u32(field, &out->version);
+		return pr_field_u32(field, &out->version);
 	case EV_PAYLOAD:
-		return event_page_take_bytes(field, &out->payload);
+		return pr_field_bytes(field, &out->payload);
 	case EV_TIME:
-		return event_page_take_u64(field, &out->time_ms);
+		return pr_field_u64(field, &out->time_ms);
 	case EV_COMMAND_ID:
-		return event_page_take_bytes(field, &out->command_id);
+		return pr_field_bytes(field, &out->command_id);
 	case EV_TAG:
 		return take_tag(field, start, &out->tags);
 	case EV_DEPENDS_ON:
-		return event_page_take_text(field, &out->depends_on);
+		return pr_field_text(field, &out->depends_on);
 	case EV_INDEX:
-		return event_page_take_u32(field, &out->index);
+		return pr_field_u32(field, &out->index);
 	default:
 		return true;
 	}
@@ -143,15 +119,9 @@ bool pr_event_read(struct rt_bytes body, struct pr_event *out)
 
 int pr_page_next(struct rt_bytes *cursor, struct pr_event *out)
 {
-	struct pr_field field = {0};
-	int got;
-	while ((got = pr_field_next(cursor, &field)) > 0) {
-		if (field.number == PAGE_EVENT) {
-			bool good = field.wire == PR_WIRE_BYTES && pr_event_read(field.bytes, out);
-			return good ? 1 : -1;
-		}
-	}
-	return got;
+	struct rt_bytes body;
+	int got = pr_item_next(cursor, PAGE_EVENT, &body);
+	return got > 0 && !pr_event_read(body, out) ? -1 : got;
 }
 
 static bool page_field(const struct pr_field *field, struct pr_page *out)
@@ -161,12 +131,11 @@ static bool page_field(const struct pr_field *field, struct pr_page *out)
 		out->events++;
 		return field->wire == PR_WIRE_BYTES;
 	case PAGE_POSITION:
-		return event_page_take_text(field, &out->position);
+		return pr_field_text(field, &out->position);
 	case PAGE_NEXT_SEQ:
-		return event_page_take_u64(field, &out->next_seq);
+		return pr_field_u64(field, &out->next_seq);
 	case PAGE_MORE:
-		out->more = field->value != 0;
-		return field->wire == PR_WIRE_VARINT;
+		return pr_field_bool(field, &out->more);
 	default:
 		return true;
 	}
@@ -205,10 +174,7 @@ static uint8_t *tags_put(uint8_t *at, struct rt_bytes run)
 	while (run.size > 0) {
 		int got = pr_field_next(&run, &field);
 		RT_ASSERT(got > 0 && field.wire == PR_WIRE_BYTES);
-		*at++ = EV_TAG << 3 | PR_WIRE_BYTES;
-		at = pr_varint_put(at, field.bytes.size);
-		memcpy(at, field.bytes.data, field.bytes.size);
-		at += field.bytes.size;
+		at = pr_item_put(at, EV_TAG, field.bytes);
 	}
 	RT_ASSERT(at == end);
 	return at;
@@ -226,8 +192,7 @@ size_t pr_event_body_size(const struct pr_event *event)
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
 {
-	*at++ = PAGE_EVENT << 3 | PR_WIRE_BYTES;
-	at = pr_varint_put(at, body_size);
+	at = pr_item_begin(at, PAGE_EVENT, body_size);
 	at = pr_bytes_put(at, EV_TYPE, event->type);
 	at = pr_bytes_put(at, EV_ID, event->id);
 	at = pr_number_put(at, EV_SEQ, event->seq);

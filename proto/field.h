@@ -10,6 +10,7 @@
 #ifndef PROTO_FIELD_H
 #define PROTO_FIELD_H
 
+#include "proto/utf8.h"
 #include "proto/wire.h"
 
 enum pr_wire {
@@ -77,6 +78,52 @@ static inline int pr_field_next(struct rt_bytes *cursor, struct pr_field *out)
 	return 1;
 }
 
+/* Walks one repeated field and passes over all others: *cursor starts as the whole message. 1: an
+ * item; 0: the end; -1: malformed. */
+static inline int pr_item_next(struct rt_bytes *cursor, uint32_t number, struct rt_bytes *body)
+{
+	struct pr_field field;
+	int got;
+	while ((got = pr_field_next(cursor, &field)) > 0) {
+		if (field.number == number) {
+			*body = field.bytes;
+			return field.wire == PR_WIRE_BYTES ? 1 : -1;
+		}
+	}
+	return got;
+}
+
+/* ---- the value of a field; false: it is not of that type ---- */
+static inline bool pr_field_bytes(const struct pr_field *field, struct rt_bytes *out)
+{
+	*out = field->bytes;
+	return field->wire == PR_WIRE_BYTES;
+}
+
+static inline bool pr_field_text(const struct pr_field *field, struct rt_bytes *out)
+{
+	return pr_field_bytes(field, out) && pr_utf8_valid(field->bytes);
+}
+
+static inline bool pr_field_u64(const struct pr_field *field, uint64_t *out)
+{
+	*out = field->value;
+	return field->wire == PR_WIRE_VARINT;
+}
+
+/* protobuf keeps the low half of a number that is too large. */
+static inline bool pr_field_u32(const struct pr_field *field, uint32_t *out)
+{
+	*out = (uint32_t)field->value;
+	return field->wire == PR_WIRE_VARINT;
+}
+
+static inline bool pr_field_bool(const struct pr_field *field, bool *out)
+{
+	*out = field->value != 0;
+	return field->wire == PR_WIRE_VARINT;
+}
+
 /* ---- writing: tags that fit one byte; zero and empty are not sent, as proto3 says ---- */
 static inline size_t pr_number_size(uint64_t value)
 {
@@ -97,15 +144,26 @@ static inline uint8_t *pr_number_put(uint8_t *at, unsigned number, uint64_t valu
 	return pr_varint_put(at, value);
 }
 
+/* The tag and the length in front of an item of `size` bytes. */
+static inline uint8_t *pr_item_begin(uint8_t *at, unsigned number, size_t size)
+{
+	*at++ = (uint8_t)(number << 3 | PR_WIRE_BYTES);
+	return pr_varint_put(at, size);
+}
+
+/* An item of a repeated field is sent even if it is empty. */
+static inline uint8_t *pr_item_put(uint8_t *at, unsigned number, struct rt_bytes body)
+{
+	at = pr_item_begin(at, number, body.size);
+	if (body.size > 0) {
+		memcpy(at, body.data, body.size);
+	}
+	return at + body.size;
+}
+
 static inline uint8_t *pr_bytes_put(uint8_t *at, unsigned number, struct rt_bytes bytes)
 {
-	if (bytes.size == 0) {
-		return at;
-	}
-	*at++ = (uint8_t)(number << 3 | PR_WIRE_BYTES);
-	at = pr_varint_put(at, bytes.size);
-	memcpy(at, bytes.data, bytes.size);
-	return at + bytes.size;
+	return bytes.size == 0 ? at : pr_item_put(at, number, bytes);
 }
 
 #endif

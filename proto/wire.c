@@ -1,76 +1,47 @@
 #include "proto/wire.h"
 
 #include "proto/field.h"
-#include "proto/utf8.h"
 
-static bool wire_take_text(const struct pr_field *field, struct rt_bytes *out)
-{
-	*out = field->bytes;
-	return field->wire == PR_WIRE_BYTES && pr_utf8_valid(field->bytes);
-}
-
-static bool wire_take_bytes(const struct pr_field *field, struct rt_bytes *out)
-{
-	*out = field->bytes;
-	return field->wire == PR_WIRE_BYTES;
-}
-
-static bool wire_take_u64(const struct pr_field *field, uint64_t *out)
-{
-	*out = field->value;
-	return field->wire == PR_WIRE_VARINT;
-}
-
-/* protobuf keeps the low half of a number that is too large. */
-static bool wire_take_u32(const struct pr_field *field, uint32_t *out)
-{
-	*out = (uint32_t)field->value;
-	return field->wire == PR_WIRE_VARINT;
-}
-
-static bool take_bool(const struct pr_field *field, bool *out)
-{
-	*out = field->value != 0;
-	return field->wire == PR_WIRE_VARINT;
-}
+/* Batch and Answers have the same shape: this field, repeated. Others are from the future. */
+#define ITEM 1u
 
 static bool call_field(const struct pr_field *field, struct pr_call *out)
 {
 	switch (field->number) {
 	case 1:
-		return wire_take_u64(field, &out->call_id);
+		return pr_field_u64(field, &out->call_id);
 	case 2:
-		return wire_take_text(field, &out->type);
+		return pr_field_text(field, &out->type);
 	case 3:
-		return wire_take_text(field, &out->id);
+		return pr_field_text(field, &out->id);
 	case 4:
-		return wire_take_text(field, &out->name);
+		return pr_field_text(field, &out->name);
 	case 5:
-		return wire_take_bytes(field, &out->payload);
+		return pr_field_bytes(field, &out->payload);
 	case 6:
-		return wire_take_bytes(field, &out->command_id);
+		return pr_field_bytes(field, &out->command_id);
 	case 7:
-		return wire_take_u64(field, &out->expected);
+		return pr_field_u64(field, &out->expected);
 	case 8:
-		return wire_take_u32(field, &out->kind);
+		return pr_field_u32(field, &out->kind);
 	case 9:
-		return take_bool(field, &out->json);
+		return pr_field_bool(field, &out->json);
 	case 10:
-		return wire_take_u32(field, &out->timeout_ms);
+		return pr_field_u32(field, &out->timeout_ms);
 	case 11:
-		return take_bool(field, &out->stale);
+		return pr_field_bool(field, &out->stale);
 	case 12:
-		return wire_take_u64(field, &out->after);
+		return pr_field_u64(field, &out->after);
 	case 13:
-		return wire_take_text(field, &out->depends_on);
+		return pr_field_text(field, &out->depends_on);
 	case 14:
-		return wire_take_text(field, &out->position);
+		return pr_field_text(field, &out->position);
 	case 15:
-		return take_bool(field, &out->settled);
+		return pr_field_bool(field, &out->settled);
 	case 16:
-		return wire_take_u32(field, &out->content);
+		return pr_field_u32(field, &out->content);
 	case 17:
-		return take_bool(field, &out->made);
+		return pr_field_bool(field, &out->made);
 	default:
 		return true;
 	}
@@ -80,94 +51,68 @@ static bool answer_field(const struct pr_field *field, struct pr_answer *out)
 {
 	switch (field->number) {
 	case 1:
-		return wire_take_u64(field, &out->call_id);
+		return pr_field_u64(field, &out->call_id);
 	case 2:
-		return wire_take_u32(field, &out->code);
+		return pr_field_u32(field, &out->code);
 	case 3:
-		return wire_take_u32(field, &out->shard);
+		return pr_field_u32(field, &out->shard);
 	case 4:
-		return wire_take_u64(field, &out->offset);
+		return pr_field_u64(field, &out->offset);
 	case 5:
-		return wire_take_u64(field, &out->seq);
+		return pr_field_u64(field, &out->seq);
 	case 6:
-		return wire_take_bytes(field, &out->payload);
+		return pr_field_bytes(field, &out->payload);
 	case 7:
-		return wire_take_text(field, &out->error);
+		return pr_field_text(field, &out->error);
 	case 8:
-		return wire_take_u32(field, &out->retry_after_ms);
+		return pr_field_u32(field, &out->retry_after_ms);
 	case 9:
-		return wire_take_u32(field, &out->events);
+		return pr_field_u32(field, &out->events);
 	case 10:
-		return wire_take_bytes(field, &out->command_id);
+		return pr_field_bytes(field, &out->command_id);
 	case 11:
-		return take_bool(field, &out->repeated);
+		return pr_field_bool(field, &out->repeated);
 	case 12:
-		return wire_take_u64(field, &out->node);
+		return pr_field_u64(field, &out->node);
 	case 13:
-		return take_bool(field, &out->lasting);
+		return pr_field_bool(field, &out->lasting);
 	default:
 		return true;
 	}
 }
 
-/* Batch and Answers have the same shape: field 1, repeated. Other fields are from the future. */
-static int next_item(struct rt_bytes *cursor, struct rt_bytes *item)
-{
-	struct pr_field field;
-	int got;
-	while ((got = pr_field_next(cursor, &field)) > 0) {
-		if (field.number == 1) {
-			*item = field.bytes;
-			return field.wire == PR_WIRE_BYTES ? 1 : -1;
-		}
-	}
-	return got;
-}
-
-static bool wire_get_call(struct rt_bytes body, struct pr_call *out)
-{
-	memset(out, 0, sizeof(*out));
-	struct pr_field field;
-	int got;
-	while ((got = pr_field_next(&body, &field)) > 0) {
-		if (!call_field(&field, out)) {
-			return false;
-		}
-	}
-	return got == 0;
-}
-
-static bool wire_get_answer(struct rt_bytes body, struct pr_answer *out)
-{
-	memset(out, 0, sizeof(*out));
-	struct pr_field field;
-	int got;
-	while ((got = pr_field_next(&body, &field)) > 0) {
-		if (!answer_field(&field, out)) {
-			return false;
-		}
-	}
-	return got == 0;
-}
-
 int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out)
 {
-	struct rt_bytes item;
-	int got = next_item(cursor, &item);
+	struct rt_bytes body;
+	int got = pr_item_next(cursor, ITEM, &body);
 	if (got <= 0) {
 		return got;
 	}
-	return wire_get_call(item, out) ? 1 : -1;
+	memset(out, 0, sizeof(*out));
+	struct pr_field field;
+	while ((got = pr_field_next(&body, &field)) > 0) {
+		if (!call_field(&field, out)) {
+			return -1;
+		}
+	}
+	return got == 0 ? 1 : -1;
 }
 
 int pr_answers_next(struct rt_bytes *cursor, struct pr_answer *out)
 {
-	struct rt_bytes item;
-	int got = next_item(cursor, &item);
+	struct rt_bytes body;
+	int got = pr_item_next(cursor, ITEM, &body);
 	if (got <= 0) {
 		return got;
 	}
-	return wire_get_answer(item, out) ? 1 : -1;
+	memset(out, 0, sizeof(*out));
+	struct pr_field field;
+	while ((got = pr_field_next(&body, &field)) > 0) {
+		if (!answer_field(&field, out)) {
+			return -1;
+		}
+	}
+	return got == 0 ? 1 : -1;
 }
 
 /* Numbers whose tag takes two bytes: from field 16 on. */
@@ -216,8 +161,7 @@ size_t pr_call_size(const struct pr_call *call)
 
 uint8_t *pr_call_put(uint8_t *at, const struct pr_call *call)
 {
-	*at++ = 1 << 3 | PR_WIRE_BYTES;
-	at = pr_varint_put(at, pr_call_body_size(call));
+	at = pr_item_begin(at, ITEM, pr_call_body_size(call));
 	return pr_call_body_put(at, call);
 }
 
@@ -242,8 +186,9 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 	return long_put(at, 17, call->made);
 }
 
-static uint8_t *wire_put_answer(uint8_t *at, const struct pr_answer *answer)
+uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)
 {
+	at = pr_item_begin(at, ITEM, wire_answer_size(answer));
 	at = pr_number_put(at, 1, answer->call_id);
 	at = pr_number_put(at, 2, answer->code);
 	at = pr_number_put(at, 3, answer->shard);
@@ -263,11 +208,4 @@ size_t pr_answer_size(const struct pr_answer *answer)
 {
 	size_t body = wire_answer_size(answer);
 	return 1 + pr_varint_size(body) + body;
-}
-
-uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)
-{
-	*at++ = 1 << 3 | PR_WIRE_BYTES;
-	at = pr_varint_put(at, wire_answer_size(answer));
-	return wire_put_answer(at, answer);
 }

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/field.h"
 #include "proto/places.h"
 #include "proto/position.h"
-#include "proto/wire.h"
 
 #define POSITION_MAX   PR_POSITION_MAX(4096u)
 #define VIEW_MARGIN_MS 50u /* in which the node's word on a view's deadline comes back */
@@ -90,20 +90,14 @@ uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t 
 	}
 	left = left < most_ms ? left : most_ms;
 	bool settled = pending->command_id_size > 0 && !pending->outcome_known;
-	size_t size = 1 + pr_varint_size(index + 1) + pending->body_size + 1 +
-		      pr_varint_size(left) + 2u * settled;
-	*at++ = 0x0a;
-	at = pr_varint_put(at, size);
-	*at++ = 0x08;
-	at = pr_varint_put(at, index + 1);
+	size_t size = pr_number_size(index + 1) + pending->body_size + pr_number_size(settled) +
+		      pr_number_size(left);
+	at = pr_item_begin(at, 1, size);
+	at = pr_number_put(at, 1, index + 1);
 	memcpy(at, pending->body, pending->body_size);
 	at += pending->body_size;
-	if (settled) {
-		*at++ = 0x78;
-		*at++ = 1;
-	}
-	*at++ = 0x50;
-	return pr_varint_put(at, left);
+	at = pr_number_put(at, 15, settled);
+	return pr_number_put(at, 10, left);
 }
 
 /* Calls back and frees. No lock; the call is in no list. */

@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "proto/event_page.h"
+#include "proto/field.h"
 #include "runtime/base/bytes.h"
 #include "runtime/base/hash.h"
 
@@ -40,9 +41,6 @@ struct pr_delivery {
  * number that cannot be: no type or id, too long ones, seq 0. */
 bool pr_delivery_read(struct rt_bytes message, struct pr_delivery *out);
 
-/* Walks one repeated field of a message that was read: *cursor starts as the whole message. 1: an
- * item; 0: the end; -1: malformed, which is no answer for messages that were read. */
-int pr_item_next(struct rt_bytes *cursor, uint32_t number, struct rt_bytes *body);
 bool pr_head_read(struct rt_bytes body, struct pr_head *out);
 
 static inline uint64_t pr_entity_hash(struct rt_bytes type, struct rt_bytes id)
@@ -50,8 +48,7 @@ static inline uint64_t pr_entity_hash(struct rt_bytes type, struct rt_bytes id)
 	return rt_hash_mix(rt_hash(type.data, type.size)) ^ rt_hash(id.data, id.size);
 }
 
-#define PR_ITEM_OVERHEAD 6u /* tag and length in front of an item */
-uint8_t *pr_item_put(uint8_t *at, uint32_t number, struct rt_bytes body);
+#define PR_ITEM_OVERHEAD      6u /* tag and length in front of an item */
 #define PR_DELIVERY_FRONT_MAX (2u + PR_DELIVERY_SENDER_MAX + 22u)
 uint8_t *pr_delivery_front_put(uint8_t *at, const struct pr_delivery *delivery);
 uint8_t *pr_head_put(uint8_t *at, const struct pr_head *head); /* with tag and length */

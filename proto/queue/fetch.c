@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/field.h"
 #include "proto/queue/sequence.h"
-#include "proto/wire.h"
 
 static void fetch_answered(void *arg, const struct troupe_answer *answer)
 {
@@ -22,17 +22,6 @@ static void fetch_answered(void *arg, const struct troupe_answer *answer)
 	fetch->done(fetch);
 }
 
-/* ReadEvents. */
-static size_t fetch_put_request(uint8_t *at, uint64_t from, uint32_t limit)
-{
-	const uint8_t *begin = at;
-	*at++ = 1 << 3;
-	at = pr_varint_put(at, from);
-	*at++ = 2 << 3;
-	at = pr_varint_put(at, limit);
-	return (size_t)(at - begin);
-}
-
 int pr_fetch_start(struct troupe_client *client, struct pr_entity *entity, uint64_t from,
 	uint32_t limit, void (*done)(struct pr_fetch *fetch), void *owner)
 {
@@ -41,12 +30,14 @@ int pr_fetch_start(struct troupe_client *client, struct pr_entity *entity, uint6
 		return TROUPE_BUSY;
 	}
 	*fetch = (struct pr_fetch){.done = done, .owner = owner, .entity = entity};
-	uint8_t request[24];
+	uint8_t request[24]; /* ReadEvents */
+	uint8_t *end = pr_number_put(request, 1, from);
+	end = pr_number_put(end, 2, limit);
 	const struct troupe_call call = {.kind = TROUPE_EVENTS,
 		.type = entity->type,
 		.id = entity->id,
 		.payload = request,
-		.payload_size = fetch_put_request(request, from, limit),
+		.payload_size = (size_t)(end - request),
 		.expected = -1};
 	int code = troupe_client_submit(client, &call, fetch_answered, fetch);
 	if (code != TROUPE_OK) {

@@ -114,8 +114,7 @@ static void read_done(void *arg, const struct troupe_answer *answer)
 static bool append_event(nng_msg *msg, struct rt_bytes body)
 {
 	uint8_t front[PR_ITEM_OVERHEAD];
-	uint8_t *end = pr_item_put(front, PR_DELIVERY_EVENT, rt_bytes_of(NULL, 0));
-	end = pr_varint_put(end - 1, body.size);
+	uint8_t *end = pr_item_begin(front, PR_DELIVERY_EVENT, body.size);
 	return nng_msg_append(msg, front, (size_t)(end - front)) == 0 &&
 	       nng_msg_append(msg, body.data, body.size) == 0;
 }
