@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <float.h>
-#include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,30 +12,20 @@
 
 bool pr_json_wrong(const char *expected, const json_t *found, char *why)
 {
-	char text[64] = "?";
-	switch (json_typeof(found)) {
-	case JSON_STRING:
+	static const char *const names[] = {[JSON_OBJECT] = "an object",
+		[JSON_ARRAY] = "an array",
+		[JSON_TRUE] = "true",
+		[JSON_FALSE] = "false",
+		[JSON_NULL] = "null"};
+	char text[64];
+	if (json_is_string(found)) {
 		snprintf(text, sizeof(text), "\"%.40s\"", json_string_value(found));
-		break;
-	case JSON_INTEGER:
+	} else if (json_is_integer(found)) {
 		snprintf(text, sizeof(text), "%" JSON_INTEGER_FORMAT, json_integer_value(found));
-		break;
-	case JSON_REAL:
+	} else if (json_is_real(found)) {
 		snprintf(text, sizeof(text), "%.16g", json_real_value(found));
-		break;
-	case JSON_OBJECT:
-		snprintf(text, sizeof(text), "an object");
-		break;
-	case JSON_ARRAY:
-		snprintf(text, sizeof(text), "an array");
-		break;
-	case JSON_TRUE:
-	case JSON_FALSE:
-		snprintf(text, sizeof(text), json_is_true(found) ? "true" : "false");
-		break;
-	case JSON_NULL:
-		snprintf(text, sizeof(text), "null");
-		break;
+	} else {
+		snprintf(text, sizeof(text), "%s", names[json_typeof(found)]);
 	}
 	snprintf(why, PR_JSON_WRONG_MAX, "expected %s, found %s", expected, text);
 	return false;
@@ -56,15 +45,7 @@ static const struct range range_u64 = {"an unsigned integer", 0, UINT64_MAX};
 static bool digits_only(const char *text)
 {
 	text += *text == '-';
-	if (*text == '\0') {
-		return false;
-	}
-	for (; *text != '\0'; text++) {
-		if (*text < '0' || *text > '9') {
-			return false;
-		}
-	}
-	return true;
+	return *text != '\0' && strspn(text, "0123456789") == strlen(text);
 }
 
 /* The two's complement bits of the number; false: not a whole number or out of range. */

@@ -6,7 +6,7 @@
 #include "proto/json.h"
 #include "proto/json_bits.h"
 #include "proto/json_load.h"
-#include "proto/utf8.h"
+#include "runtime/base/assert.h"
 
 #define PATH_MAX_BYTES 192
 #define NAME_BYTES     128
@@ -84,12 +84,6 @@ static void put_tag(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 	put_varint(parse, (uint64_t)field->id << 3 | (uint64_t)wire);
 }
 
-static void parse_put_bytes(struct parse *parse, const char *data, size_t size)
-{
-	put_varint(parse, size);
-	pr_text_add(&parse->packed, data, size);
-}
-
 /* Makes room for the length in front of what was packed since `start`. */
 static void put_length_before(struct parse *parse, size_t start)
 {
@@ -133,12 +127,8 @@ static bool put_base64(struct parse *parse, const json_t *value)
 	}
 	const char *text = json_string_value(value);
 	size_t size = json_string_length(value);
-	for (int i = 0; i < 2 && size % 4 == 0 && size > 0 && text[size - 1] == '='; i++) {
-		size--;
-		if (i == 0 && text[size - 1] == '=') {
-			size--;
-			break;
-		}
+	if (size % 4 == 0 && size > 0 && text[size - 1] == '=') {
+		size -= text[size - 2] == '=' ? 2 : 1;
 	}
 	if (size % 4 == 1) {
 		return parse_fail(parse, "expected base64 text, found a part of one");
@@ -209,7 +199,8 @@ static bool put_run(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 	if (memchr(text, '\0', size) != NULL) {
 		return parse_fail(parse, "text has a NUL");
 	}
-	parse_put_bytes(parse, text, size);
+	put_varint(parse, size);
+	pr_text_add(&parse->packed, text, size);
 	return true;
 }
 
@@ -380,13 +371,9 @@ static bool put_message(
 			if (field->label == PROTOBUF_C_LABEL_REQUIRED) {
 				return parse_fail(parse, "missing");
 			}
-			path_pop(parse, before);
-			continue;
-		}
-		if (oneof_taken(parse, descriptor, i, object)) {
+		} else if (oneof_taken(parse, descriptor, i, object)) {
 			return parse_fail(parse, "only one of its oneof may be given");
-		}
-		if (!put_field(parse, field, value)) {
+		} else if (!put_field(parse, field, value)) {
 			return false;
 		}
 		path_pop(parse, before);
@@ -409,14 +396,12 @@ rt_err pr_json_parse(const ProtobufCMessageDescriptor *descriptor, struct rt_byt
 		parse.err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
 	json_decref(root);
-	if (parse.err == RT_OK && parse.packed.data == NULL) {
-		parse.packed.data =
-			malloc(1); /* an empty message, but still the caller's to free */
-		parse.err = parse.packed.data == NULL ? RT_E_NOMEM : RT_OK;
-	}
 	if (parse.err != RT_OK) {
 		pr_text_clear(&parse.packed);
 		return parse.err;
+	}
+	if (parse.packed.data == NULL) { /* an empty message, but still the caller's to free */
+		parse.packed.data = RT_MUST(malloc(1));
 	}
 	*out = rt_bytes_of(parse.packed.data, parse.packed.size);
 	return RT_OK;

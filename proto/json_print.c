@@ -1,4 +1,3 @@
-#include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,8 +6,6 @@
 #include "proto/json.h"
 
 #define EXACT_IN_DOUBLE ((uint64_t)1 << 53)
-
-static void print_message(const ProtobufCMessage *message, struct pr_text *out);
 
 static void print_u64(struct pr_text *out, uint64_t value, bool negative)
 {
@@ -127,7 +124,7 @@ static void print_json_value(
 		break;
 	}
 	case PROTOBUF_C_TYPE_MESSAGE:
-		print_message(*(const ProtobufCMessage *const *)at, out);
+		pr_json_print_message(*(const ProtobufCMessage *const *)at, out);
 		break;
 	}
 }
@@ -190,7 +187,7 @@ static bool is_present(const ProtobufCFieldDescriptor *field, const char *messag
 	return *(const protobuf_c_boolean *)quantifier != 0;
 }
 
-static void print_message(const ProtobufCMessage *message, struct pr_text *out)
+void pr_json_print_message(const ProtobufCMessage *message, struct pr_text *out)
 {
 	const char *base = (const char *)message;
 	const ProtobufCMessageDescriptor *descriptor = message->descriptor;
@@ -202,7 +199,7 @@ static void print_message(const ProtobufCMessage *message, struct pr_text *out)
 		if (!repeated && !is_present(field, base)) {
 			continue;
 		}
-		pr_text_add(out, ",\"", first ? 0 : 1);
+		pr_text_add(out, ",", first ? 0 : 1);
 		first = false;
 		pr_text_json_string(out, rt_bytes_str(field->name));
 		pr_text_add(out, ":", 1);
@@ -213,11 +210,6 @@ static void print_message(const ProtobufCMessage *message, struct pr_text *out)
 		}
 	}
 	pr_text_add(out, "}", 1);
-}
-
-void pr_json_print_message(const ProtobufCMessage *message, struct pr_text *out)
-{
-	print_message(message, out);
 }
 
 rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes packed,
@@ -232,7 +224,7 @@ rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor, struct rt_byt
 	if (message == NULL) {
 		return rt_errinfo_set(info, RT_E_PROTO, "%s cannot be unpacked", descriptor->name);
 	}
-	print_message(message, out);
+	pr_json_print_message(message, out);
 	protobuf_c_message_free_unpacked(message, NULL);
 	return out->failed ? rt_errinfo_set(info, RT_E_TOOLARGE, "text over its limit") : RT_OK;
 }
