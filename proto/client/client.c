@@ -6,6 +6,7 @@
 
 #include "proto/client/flights.h"
 #include "proto/client/now.h"
+#include "runtime/base/random.h"
 
 #define DRAIN_MS 250u
 
@@ -85,8 +86,7 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	client->nodes.lock = &client->lock;
 	client->nodes.wake = wake_up;
 	client->nodes.arg = client;
-	int result = 0;
-	result = start_thread(&client->clock, "troupe:clock", keep_time, client);
+	int result = start_thread(&client->clock, "troupe:clock", keep_time, client);
 	client->clock_started = result == 0;
 	if (result != 0 || (result = nng_aio_alloc(&client->kick, client_kicked, client)) != 0) {
 		return result;
@@ -264,7 +264,8 @@ int troupe_client_submit(struct troupe_client *client, const struct troupe_call 
 		return code;
 	}
 	uint64_t count = atomic_fetch_add_explicit(&client->ids, 1, memory_order_relaxed);
-	uint64_t id[2] = {client->id_salt[0], pr_client_mix(client->id_salt[1] + count)};
+	uint64_t seed = client->id_salt[1] + count;
+	uint64_t id[2] = {client->id_salt[0], rt_random_splitmix(&seed)}; /* a bijection of count */
 	struct pr_pending *pending = pr_pending_new(call, id);
 	if (pending == NULL) {
 		return TROUPE_BUSY;
@@ -282,8 +283,7 @@ int troupe_client_submit(struct troupe_client *client, const struct troupe_call 
 		free(pending);
 		return code;
 	}
-	pr_queue_push(pending->slow ? &client->slow : &client->fast, pending);
-	pr_wheel_add(&client->wheel, pending, pending->deadline_ms);
+	pr_client_enqueue(client, pending);
 	if (!pr_client_delivers(client)) {
 		pr_client_pump(client, &chores);
 	}

@@ -5,6 +5,7 @@
 #include "proto/client/now.h"
 #include "proto/guard.h"
 #include "proto/wire.h"
+#include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* no further call once a message is larger */
 #define SPREAD_AT      8u                         /* fewer calls than this go out together */
@@ -163,7 +164,7 @@ void pr_client_leave(struct troupe_client *client, struct pr_chores *chores)
 
 /* ---- answers ------------------------------------------------------------------------------- */
 
-/* Lock held. The flight is free, and whoever closes the client may wait for that. */
+/* Lock held. The flight is free, and troupe_client_close may wait for that. */
 static void flights_rest(struct pr_flight *flight)
 {
 	flight->state = PR_FLIGHT_IDLE;
@@ -179,16 +180,14 @@ static void back_off(struct troupe_client *client, struct pr_pending *pending, u
 	uint32_t shift = pending->attempts < 8 ? pending->attempts : 8;
 	uint64_t span = (uint64_t)BACKOFF_MIN_MS << (shift > 0 ? shift - 1 : 0);
 	span = span > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : span;
-	client->random += 0x9e3779b97f4a7c15u;
-	uint64_t wait = span / 2 + pr_client_mix(client->random) % (span / 2 + 1);
+	uint64_t wait = span / 2 + rt_random_splitmix(&client->random) % (span / 2 + 1);
 	uint64_t due = pr_now_ms() + (wait > at_least_ms ? wait : at_least_ms);
 	pending->flight = NULL;
 	pr_wheel_add(
 		&client->wheel, pending, due < pending->deadline_ms ? due : pending->deadline_ms);
 }
 
-/* Lock held. */
-static void flights_enqueue(struct troupe_client *client, struct pr_pending *pending)
+void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending)
 {
 	pending->flight = NULL;
 	pr_queue_push(pending->slow ? &client->slow : &client->fast, pending);
@@ -286,7 +285,7 @@ static void flights_try_again(struct pr_flight *flight, struct pr_pending *again
 		struct pr_pending *pending = again;
 		again = pending->queue_next;
 		if (others && pending->last_code == TROUPE_UNAVAILABLE && pending->attempts <= 1) {
-			flights_enqueue(client, pending);
+			pr_client_enqueue(client, pending);
 		} else {
 			back_off(client, pending, (uint32_t)pending->due_ms);
 		}
@@ -339,7 +338,7 @@ static void flights_failed(struct pr_flight *flight, int result)
 			pending->outcome_known = false;
 		}
 		if (client->nodes.count > 1 && pending->attempts <= 1) {
-			flights_enqueue(client, pending);
+			pr_client_enqueue(client, pending);
 		} else {
 			back_off(client, pending, 0);
 		}
@@ -411,7 +410,7 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 			pending->queue_next = expired;
 			expired = pending;
 		} else {
-			flights_enqueue(client, pending);
+			pr_client_enqueue(client, pending);
 		}
 	}
 	return expired;

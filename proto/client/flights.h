@@ -90,6 +90,8 @@ struct pr_chores {
 int pr_client_open_flights(
 	struct troupe_client *client, const struct troupe_client_options *options);
 
+/* Lock held. The call waits for a flight, until its deadline. */
+void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending);
 /* Lock held. Gives waiting calls to idle flights. */
 void pr_client_pump(struct troupe_client *client, struct pr_chores *chores);
 /* Unlocks and does what was found to do. */
@@ -101,13 +103,5 @@ void pr_client_tick(struct troupe_client *client);
 void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending);
 /* Is it a callback of the client's that runs on this thread? */
 bool pr_client_delivers(const struct troupe_client *client);
-
-/* A bijection of 64 bits (splitmix64's), so that a count becomes different and spread numbers. */
-static inline uint64_t pr_client_mix(uint64_t value)
-{
-	value = (value ^ value >> 30) * 0xbf58476d1ce4e5b9u;
-	value = (value ^ value >> 27) * 0x94d049bb133111ebu;
-	return value ^ value >> 31;
-}
 
 #endif

@@ -2,10 +2,9 @@
 
 #include <nng/protocol/reqrep0/req.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "proto/client/url.h"
+#include "runtime/base/assert.h"
 
 #define ANSWERS_MAX ((size_t)64 * 1024 * 1024) /* one message of a node */
 
@@ -272,12 +271,11 @@ static void pipe_changed(nng_pipe pipe, nng_pipe_ev event, void *arg)
 
 static int open_node(struct pr_node *node, const char *url)
 {
-	node->url = strdup(url);
-	int result = node->url == NULL ? NNG_ENOMEM : nng_req0_open(&node->socket);
+	memcpy(node->url, url, strlen(url) + 1); /* url.c writes none that is longer */
+	int result = nng_req0_open(&node->socket);
 	if (result != 0) {
 		return result;
 	}
-	node->opened = true;
 	nng_socket socket = node->socket;
 	if ((result = nng_socket_set_ms(socket, NNG_OPT_REQ_RESENDTIME, -1)) != 0 ||
 		(result = nng_socket_set_ms(socket, NNG_OPT_RECONNMINT, 20)) != 0 ||
@@ -286,11 +284,10 @@ static int open_node(struct pr_node *node, const char *url)
 		(result = nng_pipe_notify(socket, NNG_PIPE_EV_ADD_POST, pipe_changed, node)) != 0 ||
 		(result = nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, pipe_changed, node)) != 0 ||
 		(result = nng_ctx_open(&node->ping_context, socket)) != 0 ||
-		(result = nng_aio_alloc(&node->ping_aio, ping_done, node)) != 0 ||
-		(result = make_dialer(node, &node->dialer)) != 0) {
+		(result = nng_aio_alloc(&node->ping_aio, ping_done, node)) != 0) {
 		return result;
 	}
-	return 0;
+	return make_dialer(node, &node->dialer);
 }
 
 static bool add_node(struct pr_nodes *nodes, const char *url, char *why, size_t why_size)
@@ -319,44 +316,34 @@ static bool add_addresses(struct pr_nodes *nodes, const char *url, char *why, si
 	return added;
 }
 
-static bool nodes_open_all(struct pr_nodes *nodes, char *urls, char *why, size_t why_size)
-{
-	char all[PR_NODES_MAX][PR_URL_MAX];
-	uint32_t given = 0;
-	bool opened = true;
-	while (opened && urls != NULL) {
-		const char *url = strsep(&urls, ",");
-		if (given == PR_NODES_MAX) {
-			snprintf(why, why_size, "more than %u URLs", PR_NODES_MAX);
-			return false;
-		}
-		opened = pr_url_read(rt_bytes_str(url), all[given], why, why_size) &&
-			 add_node(nodes, all[given], why, why_size);
-		given++;
-	}
-	for (uint32_t i = 0; opened && i < given; i++) {
-		opened = add_addresses(nodes, all[i], why, why_size);
-	}
-	return opened;
-}
-
 bool pr_nodes_open(
 	struct pr_nodes *nodes, const char *urls, uint64_t random, char *why, size_t why_size)
 {
-	char *copy = strdup(urls);
-	if (copy == NULL) {
-		snprintf(why, why_size, "out of memory");
-		return false;
+	do {
+		char url[PR_URL_MAX];
+		size_t size = strcspn(urls, ",");
+		if (nodes->count == PR_NODES_MAX) {
+			snprintf(why, why_size, "more than %u URLs", PR_NODES_MAX);
+			return false;
+		}
+		if (!pr_url_read(rt_bytes_of(urls, size), url, why, why_size) ||
+			!add_node(nodes, url, why, why_size)) {
+			return false;
+		}
+		urls = urls[size] == ',' ? urls + size + 1 : NULL;
+	} while (urls != NULL);
+	uint32_t given = nodes->count;
+	for (uint32_t i = 0; i < given; i++) {
+		if (!add_addresses(nodes, nodes->all[i].url, why, why_size)) {
+			return false;
+		}
 	}
-	bool opened = nodes_open_all(nodes, copy, why, why_size);
-	free(copy);
-	if (opened) {
-		nodes->current = (uint32_t)(random % nodes->count);
-		struct pr_errands errands = {0};
-		(void)dial_next(nodes, &errands);
-		pr_errands_run(&errands);
-	}
-	return opened;
+	RT_ASSERT(nodes->count > 0);
+	nodes->current = (uint32_t)(random % nodes->count);
+	struct pr_errands errands = {0};
+	(void)dial_next(nodes, &errands);
+	pr_errands_run(&errands);
+	return true;
 }
 
 void pr_nodes_stop(struct pr_nodes *nodes)
@@ -372,9 +359,6 @@ void pr_nodes_stop(struct pr_nodes *nodes)
 void pr_nodes_close(struct pr_nodes *nodes)
 {
 	for (uint32_t i = 0; i < nodes->count; i++) {
-		if (nodes->all[i].opened) {
-			nng_close(nodes->all[i].socket);
-		}
-		free(nodes->all[i].url);
+		nng_close(nodes->all[i].socket); /* nng refuses one that was never opened */
 	}
 }

@@ -27,6 +27,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "proto/client/url.h"
 #include "runtime/base/err.h"
 
 #define PR_NODES_MAX 16u
@@ -44,21 +45,19 @@ struct pr_node {
 	uint32_t index;
 	nng_socket socket;
 	nng_dialer dialer;
-	bool opened;
 	atomic_int pipes; /* written by nng's threads; above 0: connected */
 
-	char *url;
+	char url[PR_URL_MAX];
 	bool dialled;
-	uint32_t apart_ticks;  /* since it was dialled without success */
-	uint32_t redial_ticks; /* how many are too many; 0: see there */
-	bool silent;           /* a ping was not answered, and still is not */
-	uint32_t owes;         /* messages that it has not answered */
-	uint32_t owes_soon;    /* of these, the ones that wait for no event */
-	uint32_t quiet;        /* how long it has said nothing while it owed something */
-	uint32_t doublings;    /* of its patience, when it is found silent again and again */
-	uint64_t silent_at_ms; /* when it was last found silent; 0: never */
-	uint32_t
-		doubt_ticks; /* other nodes go first: its connection broke, or another is dialled */
+	uint32_t apart_ticks;   /* since it was dialled without success */
+	uint32_t redial_ticks;  /* how many are too many; 0: see there */
+	bool silent;            /* a ping was not answered, and still is not */
+	uint32_t owes;          /* messages that it has not answered */
+	uint32_t owes_soon;     /* of these, the ones that wait for no event */
+	uint32_t quiet;         /* how long it has said nothing while it owed something */
+	uint32_t doublings;     /* of its patience, when it is found silent again and again */
+	uint64_t silent_at_ms;  /* when it was last found silent; 0: never */
+	uint32_t doubt_ticks;   /* others go first: its connection broke, or one is dialled */
 	struct pr_node *errand; /* the next to be pinged */
 	enum pr_ping ping;
 	nng_ctx ping_context;

@@ -15,9 +15,7 @@
 
 /* ---- how it is written ---- */
 
-static bool url_refuse(char *why, size_t why_size, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
-static bool url_refuse(char *why, size_t why_size, const char *format, ...)
+static RT_PRINTF(3, 4) bool url_refuse(char *why, size_t why_size, const char *format, ...)
 {
 	va_list args;
 	va_start(args, format);
