@@ -35,13 +35,12 @@ struct troupe_queue {
 	nng_socket socket;
 	nng_aio *aio;
 	pthread_t thread;
-	bool socket_open, thread_started;
+	bool thread_started;
 
 	/* Written by many. */
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
 	bool closing;
-	bool stopped; /* the socket gives nothing any more */
 	nng_msg *message;
 	struct pr_fetch *answers;
 	struct troupe_queue_stats shown;
@@ -65,8 +64,6 @@ static void receiver_received(void *arg)
 	pthread_mutex_lock(&q->lock);
 	if (result == 0) {
 		q->message = nng_aio_get_msg(q->aio);
-	} else {
-		q->stopped = true;
 	}
 	pthread_cond_signal(&q->wake);
 	pthread_mutex_unlock(&q->lock);
@@ -225,18 +222,6 @@ static void add_to_batch(
 	}
 }
 
-static void receiver_unstash(struct troupe_queue *q, struct pr_entity *e)
-{
-	struct pr_stashed *item;
-	while ((item = pr_sequence_unstash(&q->sequence, e)) != NULL) {
-		struct pr_event event;
-		if (pr_event_read(rt_bytes_of(item->body, item->size), &event)) {
-			add_to_batch(q, e, &event, false);
-		}
-		free(item);
-	}
-}
-
 /* ---- what came ----------------------------------------------------------------------------- */
 
 /* body is the event as it is packed. */
@@ -247,8 +232,16 @@ static void receiver_take_event(struct troupe_queue *q, struct pr_entity *e,
 	if (verdict == PR_NEXT) {
 		add_to_batch(q, e, event, fetched);
 	}
-	if (e->stash != NULL) {
-		receiver_unstash(q, e);
+	if (e->stash == NULL) {
+		return;
+	}
+	struct pr_stashed *item;
+	while ((item = pr_sequence_unstash(&q->sequence, e)) != NULL) {
+		struct pr_event stashed;
+		if (pr_event_read(rt_bytes_of(item->body, item->size), &stashed)) {
+			add_to_batch(q, e, &stashed, false);
+		}
+		free(item);
 	}
 }
 
@@ -457,7 +450,6 @@ static bool receiver_open_socket(struct troupe_queue *q, char *error, size_t err
 {
 	const struct troupe_queue_options *o = &q->options;
 	int result = nng_pull0_open(&q->socket);
-	q->socket_open = result == 0;
 	if (result != 0 || (result = nng_aio_alloc(&q->aio, receiver_received, q)) != 0 ||
 		(result = nng_socket_set_size(q->socket, NNG_OPT_RECVMAXSZ, PR_DELIVERY_MAX)) !=
 			0 ||
@@ -560,12 +552,8 @@ void troupe_queue_close(struct troupe_queue *q)
 	if (q->aio != NULL) {
 		let_rest(q);
 	}
-	if (q->client != NULL) {
-		troupe_client_close(q->client);
-	}
-	if (q->socket_open) {
-		nng_close(q->socket);
-	}
+	troupe_client_close(q->client);
+	nng_close(q->socket);
 	nng_aio_free(q->aio);
 	nng_msg_free(q->message);
 	while (q->answers != NULL) {

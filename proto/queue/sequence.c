@@ -22,16 +22,21 @@ bool pr_sequence_init(struct pr_sequence *s, uint32_t entities_max, size_t stash
 	return s->slots != NULL;
 }
 
+static struct pr_stashed *stash_pop(struct pr_sequence *s, struct pr_entity *e)
+{
+	struct pr_stashed *item = e->stash;
+	e->stash = item->next;
+	e->stash_last = e->stash == NULL ? NULL : e->stash_last;
+	e->stashed--;
+	s->stash_bytes -= sizeof(*item) + item->size;
+	return item;
+}
+
 static void drop_stash(struct pr_sequence *s, struct pr_entity *e)
 {
 	while (e->stash != NULL) {
-		struct pr_stashed *item = e->stash;
-		e->stash = item->next;
-		s->stash_bytes -= sizeof(*item) + item->size;
-		free(item);
+		free(stash_pop(s, e));
 	}
-	e->stash_last = NULL;
-	e->stashed = 0;
 }
 
 void pr_sequence_done(struct pr_sequence *s)
@@ -211,16 +216,6 @@ static void sequence_stash(
 	}
 }
 
-static struct pr_stashed *stash_pop(struct pr_sequence *s, struct pr_entity *e)
-{
-	struct pr_stashed *item = e->stash;
-	e->stash = item->next;
-	e->stash_last = e->stash == NULL ? NULL : e->stash_last;
-	e->stashed--;
-	s->stash_bytes -= sizeof(*item) + item->size;
-	return item;
-}
-
 enum pr_verdict pr_sequence_event(struct pr_sequence *s, struct pr_entity *e, uint64_t seq,
 	struct rt_bytes body, uint64_t now_ms)
 {
@@ -233,7 +228,6 @@ enum pr_verdict pr_sequence_event(struct pr_sequence *s, struct pr_entity *e, ui
 	raise_head(e, seq);
 	if (seq == e->current + 1) {
 		e->current = seq;
-		s->counts.next++;
 		if (e->stash == NULL) {
 			sequence_settle(s, e);
 		}
@@ -266,7 +260,6 @@ struct pr_stashed *pr_sequence_unstash(struct pr_sequence *s, struct pr_entity *
 	if (e->stash != NULL && e->stash->seq == e->current + 1) {
 		item = stash_pop(s, e);
 		e->current = item->seq;
-		s->counts.next++;
 	}
 	sequence_settle(s, e);
 	return item;
