@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "runtime/base/assert.h"
+
 #define FIRST_LINE "troupe-queue 1\n"
 
 static void mark_drop(struct pr_bookmark *b, uint32_t index)
@@ -17,17 +19,13 @@ static void mark_drop(struct pr_bookmark *b, uint32_t index)
 	memmove(&b->marks[index], &b->marks[index + 1], (b->count - index) * sizeof(b->marks[0]));
 }
 
-static bool mark_add(struct pr_bookmark *b, const char *position, size_t size, uint64_t time_ms)
+static void mark_add(struct pr_bookmark *b, const char *position, size_t size, uint64_t time_ms)
 {
-	char *copy = strndup(position, size);
-	if (copy == NULL) {
-		return false;
-	}
+	char *copy = RT_MUST(strndup(position, size));
 	if (b->count == PR_BOOKMARK_MARKS) {
 		mark_drop(b, 1); /* the oldest is the one that is old enough */
 	}
 	b->marks[b->count++] = (struct pr_mark){time_ms, copy};
-	return true;
 }
 
 /* "TIME POSITION"; the beginning is an empty position. */
@@ -37,8 +35,11 @@ static bool read_line(struct pr_bookmark *b, char *line)
 	errno = 0;
 	uint64_t time_ms = strtoull(line, &end, 10);
 	size_t size = strcspn(end, "\n");
-	return errno == 0 && end != line && *end == ' ' && end[size] == '\n' &&
-	       mark_add(b, end + 1, size - 1, time_ms);
+	if (errno != 0 || end == line || *end != ' ' || end[size] != '\n') {
+		return false;
+	}
+	mark_add(b, end + 1, size - 1, time_ms);
+	return true;
 }
 
 static bool bookmark_read_file(struct pr_bookmark *b, FILE *file)
@@ -55,11 +56,8 @@ static bool bookmark_read_file(struct pr_bookmark *b, FILE *file)
 
 static rt_err open_path(struct pr_bookmark *b, const char *path, struct rt_errinfo *info)
 {
-	b->path = strdup(path);
-	if (b->path == NULL || asprintf(&b->path_new, "%s.new", path) < 0) {
-		b->path_new = NULL;
-		return rt_errinfo_set(info, RT_E_NOMEM, "%s: out of memory", path);
-	}
+	b->path = RT_MUST(strdup(path));
+	RT_ASSERT(asprintf(&b->path_new, "%s.new", path) > 0);
 	FILE *file = fopen(path, "re");
 	if (file == NULL) {
 		return errno == ENOENT ? RT_OK
@@ -174,9 +172,7 @@ static void thin_out(struct pr_bookmark *b, uint64_t now_ms)
 
 rt_err pr_bookmark_put(struct pr_bookmark *b, const char *position, size_t size, uint64_t now_ms)
 {
-	if (!mark_add(b, position, size, now_ms)) {
-		return RT_E_NOMEM;
-	}
+	mark_add(b, position, size, now_ms);
 	thin_out(b, now_ms);
 	return bookmark_save(b);
 }

@@ -3,8 +3,8 @@
  * positions of the last seconds. What was sent in these may have been lost with the process, so
  * after a restart their entities are announced (not sent) again.
  *
- * Durability: replaced by rename, not synced. A killed process loses nothing; after a power cut the
- *             file may be an older one, then some events are sent twice.
+ * Durability: synced, then put in place by rename. After a power cut the file is whole but may be
+ *             the one before; then some events are sent twice.
  * Failure:    a file that cannot be understood is an error, never a fresh start.
  * Threads:    one owner. Blocking: on the file system.
  */
@@ -41,7 +41,7 @@ const char *pr_bookmark_newest(const struct pr_bookmark *b);
 /* The newest position that was reached window_ms before the newest one, or the oldest there is;
  * NULL: there is none. */
 const char *pr_bookmark_before(const struct pr_bookmark *b);
-/* Remembers and writes. RT_E_IO, RT_E_NOMEM: the old file is still there. */
+/* Remembers and writes. RT_E_IO: the old file is still there. */
 RT_NODISCARD rt_err pr_bookmark_put(
 	struct pr_bookmark *b, const char *position, size_t size, uint64_t now_ms);
 

@@ -3,14 +3,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "runtime/base/assert.h"
+
 #define SAVE_EVENTS 250u
 #define SAVE_MS     50u
 
 /* A position that cannot be read lies beyond everything: then the replay goes to the feed's end. */
 static uint64_t *cursor_make_goal(const char *newest)
 {
-	uint64_t *goal = calloc((size_t)2 * PR_CURSOR_SHARDS_MAX, sizeof(*goal));
-	if (goal != NULL && newest != NULL && newest[0] != '\0' &&
+	uint64_t *goal = RT_MUST(calloc((size_t)2 * PR_CURSOR_SHARDS_MAX, sizeof(*goal)));
+	if (newest != NULL && newest[0] != '\0' &&
 		!pr_position_parse(newest, goal, PR_CURSOR_SHARDS_MAX)) {
 		memset(goal, 0xff, PR_CURSOR_SHARDS_MAX * sizeof(*goal));
 	}
@@ -27,10 +29,8 @@ rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from, 
 	const char *before = pr_bookmark_before(&c->bookmark);
 	c->replays = before != NULL;
 	c->goal = cursor_make_goal(pr_bookmark_newest(&c->bookmark));
-	c->position = strdup(before != NULL ? before : from != NULL ? from : "");
-	if (c->goal == NULL || c->position == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory");
-	}
+	const char *start = c->replays ? before : from;
+	c->position = RT_MUST(strdup(start != NULL ? start : ""));
 	if (!c->replays && strcmp(c->position, "end") != 0 &&
 		pr_bookmark_put(&c->bookmark, c->position, strlen(c->position), wall_ms) != RT_OK) {
 		return rt_errinfo_set(info, RT_E_IO, "%s: cannot be written", state);
@@ -65,27 +65,21 @@ static bool cursor_is_replayed(const struct pr_cursor *c)
 	return true;
 }
 
-/* False: there is no memory, and the same is read once more. */
-static bool cursor_set(struct pr_cursor *c, struct rt_bytes position)
+static void cursor_set(struct pr_cursor *c, struct rt_bytes position)
 {
-	char *copy = strndup((const char *)position.data, position.size);
-	if (copy != NULL) {
-		free(c->position);
-		c->position = copy;
-	}
-	return copy != NULL;
+	free(c->position);
+	c->position = RT_MUST(strndup((const char *)position.data, position.size));
 }
 
 bool pr_cursor_move(struct pr_cursor *c, const struct pr_page *page)
 {
-	if (cursor_set(c, page->position)) {
-		c->unsaved = true;
-		c->unsaved_events += page->events;
-	}
-	if (!c->replays || (page->more && !cursor_is_replayed(c)) ||
-		!cursor_set(c, rt_bytes_str(pr_bookmark_newest(&c->bookmark)))) {
+	cursor_set(c, page->position);
+	c->unsaved = true;
+	c->unsaved_events += page->events;
+	if (!c->replays || (page->more && !cursor_is_replayed(c))) {
 		return false;
 	}
+	cursor_set(c, rt_bytes_str(pr_bookmark_newest(&c->bookmark)));
 	c->replays = false;
 	c->unsaved = false;
 	c->unsaved_events = 0;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/wire.h"
+#include "runtime/base/assert.h"
 
 struct pr_headed {
 	struct pr_headed *chain;
@@ -13,7 +14,7 @@ struct pr_headed {
 	char name[]; /* type, id */
 };
 
-bool pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms)
+void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms)
 {
 	uint64_t slots = 64;
 	while (slots < entities_max) {
@@ -26,8 +27,7 @@ bool pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_
 	}
 	TAILQ_INIT(&h->again.all);
 	TAILQ_INIT(&h->quiet.all);
-	h->slots = calloc(slots, sizeof(struct pr_headed *));
-	return h->slots != NULL;
+	h->slots = RT_MUST(calloc(slots, sizeof(struct pr_headed *)));
 }
 
 void pr_heads_done(struct pr_heads *h)
@@ -96,11 +96,10 @@ static struct pr_headed *heads_add(struct pr_heads *h, struct rt_bytes type, str
 	if (h->count >= h->entities_max && h->quiet.count > 0) {
 		heads_forget(h, TAILQ_FIRST(&h->quiet.all));
 	}
-	struct pr_headed *e = NULL;
-	if (h->count >= h->entities_max || type.size > PR_TYPE_MAX || id.size > PR_ID_MAX ||
-		(e = calloc(1, sizeof(*e) + type.size + id.size)) == NULL) {
+	if (h->count >= h->entities_max || type.size > PR_TYPE_MAX || id.size > PR_ID_MAX) {
 		return NULL;
 	}
+	struct pr_headed *e = RT_MUST(calloc(1, sizeof(*e) + type.size + id.size));
 	e->type_size = (uint8_t)type.size;
 	e->id_size = (uint8_t)id.size;
 	memcpy(e->name, type.data, type.size);

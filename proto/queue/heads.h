@@ -40,11 +40,10 @@ struct pr_heads {
 	struct pr_headed_list quiet;
 };
 
-/* False: out of memory. */
-bool pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms);
+void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms);
 void pr_heads_done(struct pr_heads *h);
 uint32_t pr_heads_room(const struct pr_heads *h);
-/* An event of this entity was sent. False: out of memory or no room. */
+/* An event of this entity was sent. False: no room. */
 bool pr_heads_note(struct pr_heads *h, struct rt_bytes type, struct rt_bytes id, uint64_t seq,
 	uint64_t now_ms);
 void pr_heads_again(struct pr_heads *h);

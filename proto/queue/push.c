@@ -6,6 +6,7 @@
 #include "proto/client/attach.h"
 #include "proto/client/url.h"
 #include "proto/queue/delivery.h"
+#include "runtime/base/assert.h"
 
 struct pr_pushed {
 	STAILQ_ENTRY(pr_pushed) next;
@@ -16,7 +17,6 @@ rt_err pr_push_open(struct pr_push *push, const struct pr_sender_options *option
 	void (*sent)(void *arg), nng_pipe_cb on_pipe, void *arg, struct rt_errinfo *info)
 {
 	int result = nng_push0_open(&push->socket);
-	push->open = result == 0;
 	if (result != 0 || (result = nng_aio_alloc(&push->aio, sent, arg)) != 0 ||
 		(result = nng_socket_set_ms(push->socket, NNG_OPT_RECONNMINT, 20)) != 0 ||
 		(result = nng_socket_set_ms(push->socket, NNG_OPT_RECONNMAXT, 500)) != 0 ||
@@ -46,9 +46,7 @@ void pr_push_close(struct pr_push *push)
 	if (push->aio != NULL) {
 		nng_aio_stop(push->aio);
 	}
-	if (push->open) {
-		nng_close(push->socket);
-	}
+	nng_close(push->socket);
 	nng_aio_free(push->aio);
 	while (!STAILQ_EMPTY(&push->queue)) {
 		nng_msg_free(push_take_first(push));
@@ -64,13 +62,8 @@ nng_msg *pr_push_message(struct pr_push *push)
 		.incarnation = push->incarnation,
 		.number = ++push->number};
 	size_t size = (size_t)(pr_delivery_front_put(front, &delivery) - front);
-	if (nng_msg_alloc(&msg, 0) != 0) {
-		return NULL;
-	}
-	if (nng_msg_append(msg, front, size) != 0) {
-		nng_msg_free(msg);
-		return NULL;
-	}
+	RT_ASSERT(nng_msg_alloc(&msg, size) == 0);
+	memcpy(nng_msg_body(msg), front, size);
 	return msg;
 }
 
@@ -92,13 +85,12 @@ static void push_next(struct pr_push *push)
 bool pr_push_send(struct pr_push *push, nng_msg *msg)
 {
 	size_t size = nng_msg_len(msg);
-	struct pr_pushed *last =
-		push->bytes + size <= push->bytes_max ? malloc(sizeof(*last)) : NULL;
-	if (last == NULL) {
+	if (push->bytes + size > push->bytes_max) {
 		push->stats->dropped_messages++;
 		nng_msg_free(msg);
 		return false;
 	}
+	struct pr_pushed *last = RT_MUST(malloc(sizeof(*last)));
 	last->msg = msg;
 	STAILQ_INSERT_TAIL(&push->queue, last, next);
 	push->bytes += size;

@@ -15,7 +15,6 @@
 struct pr_push {
 	nng_socket socket;
 	nng_aio *aio;
-	bool open;
 	char *name; /* with incarnation and number in front of each message */
 	uint64_t incarnation, number;
 	size_t bytes, bytes_max;
@@ -29,7 +28,7 @@ RT_NODISCARD rt_err pr_push_open(struct pr_push *push, const struct pr_sender_op
 	void (*sent)(void *arg), nng_pipe_cb on_pipe, void *arg, struct rt_errinfo *info);
 void pr_push_close(struct pr_push *push);
 
-/* A message with the next number and nothing in it; NULL: no memory. */
+/* A message with the next number and nothing in it. */
 nng_msg *pr_push_message(struct pr_push *push);
 /* It stayed empty: the next one gets its number. */
 void pr_push_unused(struct pr_push *push, nng_msg *msg);

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 #include <troupe/client.h>
 
 #include "proto/client/now.h"
@@ -19,6 +18,8 @@
 #include "proto/queue/delivery.h"
 #include "proto/queue/heads.h"
 #include "proto/queue/push.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 
 #define MESSAGE_SOFT ((size_t)256 * 1024) /* no further event once a message is larger */
 #define WAIT_MS      10000u               /* of a long poll */
@@ -138,7 +139,7 @@ static bool sender_send_some(struct pr_sender *s, struct rt_bytes *cursor)
 {
 	nng_msg *msg = pr_push_message(&s->push);
 	uint64_t count = 0;
-	bool good = msg != NULL && sender_fill(msg, cursor, &count);
+	bool good = sender_fill(msg, cursor, &count);
 	if (good && count > 0) {
 		bool kept = pr_push_send(&s->push, msg);
 		*(kept ? &s->stats.events : &s->stats.dropped_events) += count;
@@ -165,17 +166,11 @@ static void note_all(struct pr_sender *s, struct rt_bytes page)
 	}
 }
 
-static uint64_t unix_ms(void)
-{
-	struct timespec now;
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-static void sender_stop(struct pr_sender *s, rt_err err, const char *why, size_t size)
+static void sender_stop(struct pr_sender *s, rt_err err, struct rt_bytes why)
 {
 	s->stats.failed = err;
-	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s", (int)size, why);
+	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s", (int)why.size,
+		(const char *)why.data);
 }
 
 /* Only an operator can decide to begin anew, since everything is sent once more then. */
@@ -190,9 +185,8 @@ static void stop_gone(struct pr_sender *s, struct rt_bytes why)
 
 static void save_position(struct pr_sender *s)
 {
-	if (pr_cursor_save(&s->cursor, pr_now_ms(), unix_ms()) != RT_OK) {
-		static const char text[] = "the state file cannot be written";
-		sender_stop(s, RT_E_IO, text, sizeof(text) - 1);
+	if (pr_cursor_save(&s->cursor, pr_now_ms(), rt_clock_wall_ms()) != RT_OK) {
+		sender_stop(s, RT_E_IO, rt_bytes_str("the state file cannot be written"));
 	}
 }
 
@@ -200,8 +194,7 @@ static void sender_take_page(struct pr_sender *s, struct rt_bytes bytes)
 {
 	struct pr_page page;
 	if (!pr_page_read(bytes, &page) || page.position.size > PR_CURSOR_POSITION_MAX) {
-		static const char text[] = "the node's answer cannot be read";
-		sender_stop(s, RT_E_PROTO, text, sizeof(text) - 1);
+		sender_stop(s, RT_E_PROTO, rt_bytes_str("the node's answer cannot be read"));
 		return;
 	}
 	s->stats.pages++;
@@ -238,11 +231,7 @@ static void sender_read_on(struct pr_sender *s)
 		return;
 	}
 	size_t room = strlen(s->cursor.position) + strlen(s->type) + strlen(s->tag) + 64;
-	uint8_t *request = malloc(room);
-	if (request == NULL) {
-		s->next_read_ms = pr_now_ms() + TURN_MS;
-		return;
-	}
+	uint8_t *request = RT_MUST(malloc(room));
 	const struct troupe_call call = {.kind = TROUPE_FEED,
 		.payload = request,
 		.payload_size = sender_put_request(s, request),
@@ -267,7 +256,7 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 	} else if (code == TROUPE_BAD_REQUEST && pr_position_unmark(s->cursor.position)) {
 		s->next_read_ms = 0; /* An older node: it has no marks to compare. */
 	} else if (code == TROUPE_BAD_REQUEST || code == TROUPE_NOT_FOUND) {
-		sender_stop(s, RT_E_INVAL, (const char *)answer.data, answer.size);
+		sender_stop(s, RT_E_INVAL, answer);
 	} else {
 		s->pause_ms = pr_longer_pause_ms(s->pause_ms);
 		s->next_read_ms = pr_now_ms() + s->pause_ms;
@@ -288,14 +277,14 @@ static bool announce_some(struct pr_sender *s, uint64_t now)
 	uint8_t bytes[PR_TYPE_MAX + PR_ID_MAX + 32];
 	nng_msg *msg = pr_push_message(&s->push);
 	uint32_t count = 0;
-	bool good = msg != NULL;
+	bool good = true;
 	while (good && nng_msg_len(msg) < MESSAGE_SOFT / 4 && pr_heads_due(&s->heads, now, &head)) {
 		good = nng_msg_append(msg, bytes, (size_t)(pr_head_put(bytes, &head) - bytes)) == 0;
 		count++;
 	}
-	if (msg != NULL && count == 0) {
+	if (count == 0) {
 		pr_push_unused(&s->push, msg);
-	} else if (msg != NULL) {
+	} else {
 		pr_push_send(&s->push, msg);
 		s->stats.heads += count;
 	}
@@ -384,39 +373,20 @@ static void *sender_run(void *arg)
 
 /* ---- opening and closing ------------------------------------------------------------------- */
 
-static bool sender_copy_text(const char *text, const char *fallback, char **out)
-{
-	*out = strdup(text != NULL ? text : fallback);
-	return *out != NULL;
-}
-
-static rt_err open_state(struct pr_sender *s, const struct pr_sender_options *o, uint32_t heads_ms,
-	struct rt_errinfo *info)
-{
-	rt_err err = pr_cursor_open(&s->cursor, o->state, o->from,
-		(uint64_t)heads_ms * PR_HEADS_INTERVALS, unix_ms(), info);
-	if (err != RT_OK) {
-		return err;
-	}
-	if (!sender_copy_text(o->type, "", &s->type) || !sender_copy_text(o->tag, "", &s->tag) ||
-		!sender_copy_text(o->name, "troupe", &s->push.name) ||
-		!pr_heads_init(&s->heads, ENTITIES, heads_ms)) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory");
-	}
-	if (strlen(s->cursor.position) > PR_CURSOR_POSITION_MAX ||
-		strlen(s->push.name) > PR_DELIVERY_SENDER_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "open: position or name too long");
-	}
-	return RT_OK;
-}
-
 static rt_err sender_start(
 	struct pr_sender *s, const struct pr_sender_options *o, struct rt_errinfo *info)
 {
 	char error[256] = "";
-	rt_err err = open_state(s, o, o->heads_ms == 0 ? 200 : o->heads_ms, info);
+	uint32_t heads_ms = o->heads_ms == 0 ? 200 : o->heads_ms;
+	rt_err err = pr_cursor_open(&s->cursor, o->state, o->from,
+		(uint64_t)heads_ms * PR_HEADS_INTERVALS, rt_clock_wall_ms(), info);
 	if (err != RT_OK) {
 		return err;
+	}
+	pr_heads_init(&s->heads, ENTITIES, heads_ms);
+	if (strlen(s->cursor.position) > PR_CURSOR_POSITION_MAX ||
+		strlen(s->push.name) > PR_DELIVERY_SENDER_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "open: position or name too long");
 	}
 	const struct troupe_client_options client = {.url = o->node};
 	s->client = troupe_client_open(&client, error, sizeof(error));
@@ -432,26 +402,22 @@ static rt_err sender_start(
 		       : rt_errinfo_set(info, RT_E_NOMEM, "open: no thread");
 }
 
-static void sender_init(struct pr_sender *s, const struct pr_sender_options *o)
-{
-	pr_wait_init(&s->lock, &s->wake);
-	STAILQ_INIT(&s->push.queue);
-	s->push.stats = &s->stats;
-	s->page = o->page == 0 ? 500 : o->page;
-	s->push.bytes_max = o->queue_bytes == 0 ? (size_t)8 * 1024 * 1024 : o->queue_bytes;
-	if (getrandom(&s->push.incarnation, sizeof(s->push.incarnation), 0) < 0) {
-		s->push.incarnation = unix_ms();
-	}
-}
-
 rt_err pr_sender_open(
 	const struct pr_sender_options *options, struct pr_sender **out, struct rt_errinfo *info)
 {
-	struct pr_sender *s = calloc(1, sizeof(*s));
-	if (s == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory");
+	struct pr_sender *s = RT_MUST(calloc(1, sizeof(*s)));
+	pr_wait_init(&s->lock, &s->wake);
+	s->type = RT_MUST(strdup(options->type != NULL ? options->type : ""));
+	s->tag = RT_MUST(strdup(options->tag != NULL ? options->tag : ""));
+	s->page = options->page == 0 ? 500 : options->page;
+	STAILQ_INIT(&s->push.queue);
+	s->push.name = RT_MUST(strdup(options->name != NULL ? options->name : "troupe"));
+	s->push.stats = &s->stats;
+	s->push.bytes_max =
+		options->queue_bytes == 0 ? (size_t)8 * 1024 * 1024 : options->queue_bytes;
+	if (getrandom(&s->push.incarnation, sizeof(s->push.incarnation), 0) < 0) {
+		s->push.incarnation = rt_clock_wall_ms();
 	}
-	sender_init(s, options);
 	rt_err err = sender_start(s, options, info);
 	if (err != RT_OK) {
 		pr_sender_close(s);
@@ -487,9 +453,7 @@ void pr_sender_close(struct pr_sender *s)
 		return;
 	}
 	sender_close_thread(s);
-	if (s->client != NULL) {
-		troupe_client_close(s->client);
-	}
+	troupe_client_close(s->client);
 	pr_push_close(&s->push);
 	pr_heads_done(&s->heads);
 	pr_cursor_close(&s->cursor);

@@ -30,7 +30,7 @@ static void announces_an_interval_after_the_last_event(void **state)
 {
 	(void)state;
 	struct pr_heads h;
-	assert_true(pr_heads_init(&h, 8, INTERVAL));
+	pr_heads_init(&h, 8, INTERVAL);
 	assert_true(note(&h, "a", 1, 1000));
 	assert_true(note(&h, "b", 5, 1100));
 	assert_int_equal(pr_heads_due_ms(&h), 1200);
@@ -45,7 +45,7 @@ static void announces_four_times_with_growing_distance(void **state)
 {
 	(void)state;
 	struct pr_heads h;
-	assert_true(pr_heads_init(&h, 8, INTERVAL));
+	pr_heads_init(&h, 8, INTERVAL);
 	assert_true(note(&h, "a", 1, 0));
 	uint64_t said[8];
 	uint32_t count = 0;
@@ -66,7 +66,7 @@ static void a_new_connection_hears_of_all_that_is_remembered(void **state)
 {
 	(void)state;
 	struct pr_heads h;
-	assert_true(pr_heads_init(&h, 8, INTERVAL));
+	pr_heads_init(&h, 8, INTERVAL);
 	assert_true(note(&h, "a", 1, 0));
 	for (uint64_t now = 0; now < 5000; now += 100) {
 		due(&h, now);
@@ -87,7 +87,7 @@ static void forgets_nobody_who_was_not_announced_to_the_end(void **state)
 {
 	(void)state;
 	struct pr_heads h;
-	assert_true(pr_heads_init(&h, 2, INTERVAL));
+	pr_heads_init(&h, 2, INTERVAL);
 	assert_true(note(&h, "a", 1, 0));
 	assert_true(note(&h, "b", 1, 0));
 	assert_int_equal(pr_heads_room(&h), 0);
