@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "runtime/base/assert.h"
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
 
@@ -98,8 +99,8 @@ static void hash_content(int schedule_fd, int assignment_fd, char out[CONTENT_CH
 	static const size_t size = 65536;
 	const int files[] = {schedule_fd, assignment_fd};
 	uint64_t hash[2] = {0};
-	uint8_t *block = malloc(size);
-	for (int i = 0; block != NULL && i < 2; i++) {
+	uint8_t *block = RT_MUST(malloc(size));
+	for (int i = 0; i < 2; i++) {
 		ssize_t got;
 		for (off_t at = 0; (got = pread(files[i], block, size, at)) > 0; at += got) {
 			hash[i] = rt_hash_mix(hash[i] ^ rt_hash(block, (size_t)got));

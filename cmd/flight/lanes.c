@@ -7,6 +7,7 @@
 
 #include "proto/client/now.h"
 #include "proto/guard.h"
+#include "runtime/base/assert.h"
 
 #define PROGRESS_MS 200
 
@@ -89,12 +90,8 @@ static void wait_for_all(struct run *run)
 
 int ld_lanes_run(const struct ld_lanes *lanes, char error[LD_TEXT_BYTES])
 {
-	struct lane *all = calloc(lanes->count + 1, sizeof(*all));
+	struct lane *all = RT_MUST(calloc(lanes->count + 1, sizeof(*all)));
 	struct run run = {.lanes = lanes, .under_way = lanes->count};
-	if (all == NULL) {
-		snprintf(error, LD_TEXT_BYTES, "out of memory");
-		return TROUPE_INTERNAL;
-	}
 	pr_wait_init(&run.lock, &run.finished);
 	for (uint32_t i = 0; i < lanes->count; i++) {
 		all[i] = (struct lane){.run = &run, .index = i};

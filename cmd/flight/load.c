@@ -15,6 +15,7 @@
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/flight.pb-c.h"
 #include "actors/apps/flight/leg.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
 /* Their numbers are in the ids of commands: a load may be resumed by another release. */
@@ -312,7 +313,7 @@ int ld_load_run(const struct ld_order *order, struct ld_numbers *out, char error
 	uint32_t items = order->plan->rotation_count + order->plan->airplane_count;
 	uint32_t count_lanes = items < LD_LANES_MAX ? items : LD_LANES_MAX;
 	struct load load = {.order = order,
-		.lanes = calloc(count_lanes + 1, sizeof(*load.lanes)),
+		.lanes = RT_MUST(calloc(count_lanes + 1, sizeof(*load.lanes))),
 		.began_ns = rt_clock_now_ns()};
 	const struct ld_lanes lanes = {.client = order->client,
 		.count = count_lanes,
@@ -320,10 +321,6 @@ int ld_load_run(const struct ld_order *order, struct ld_numbers *out, char error
 		.progress = load_progress,
 		.arg = &load,
 		.stop = order->stop};
-	if (load.lanes == NULL) {
-		snprintf(error, LD_TEXT_BYTES, "out of memory");
-		return TROUPE_INTERNAL;
-	}
 	int code = ld_lanes_run(&lanes, error);
 	free(load.lanes);
 	*out = load.numbers;

@@ -11,6 +11,7 @@
 #include "cmd/flight/report.h"
 #include "cmd/trouped/gateway/upload.h"
 #include "proto/client/now.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/date.h"
 #include "runtime/base/log.h"
 
@@ -85,12 +86,10 @@ static void loads_sweep(struct td_loads *loads, bool all)
 
 static struct td_job *new_job(struct td_loads *loads)
 {
-	struct td_job *job = calloc(1, sizeof(*job));
-	if (job != NULL) {
-		job->jobs = &loads->shared;
-		job->files[0] = job->files[1] = -1;
-		job->terms.horizon = FLIGHT_OPEN;
-	}
+	struct td_job *job = RT_MUST(calloc(1, sizeof(*job)));
+	job->jobs = &loads->shared;
+	job->files[0] = job->files[1] = -1;
+	job->terms.horizon = FLIGHT_OPEN;
 	return job;
 }
 
@@ -161,10 +160,6 @@ static void take_load(void *arg, struct td_upload *upload)
 {
 	struct td_loads *loads = arg;
 	struct td_job *job = new_job(loads);
-	if (job == NULL) {
-		troupe_http_fail(upload->http, 503, "out of memory");
-		return;
-	}
 	job->files[0] = keep_part(upload, "ssim");
 	job->files[1] = keep_part(upload, "assignment");
 	snprintf(job->id, sizeof(job->id), "%s", upload->request->uuid);
@@ -183,11 +178,11 @@ static void take_load(void *arg, struct td_upload *upload)
 
 static void take_minima(struct td_loads *loads, struct td_upload *upload, enum ld_minima_of of)
 {
-	struct td_job *job = upload->part_count > 0 ? new_job(loads) : NULL;
-	if (job == NULL) {
+	if (upload->part_count == 0) {
 		troupe_http_fail(upload->http, 400, "expected a CSV file");
 		return;
 	}
+	struct td_job *job = new_job(loads);
 	job->of = of;
 	job->files[0] = td_upload_keep(&upload->parts[0]);
 	loads_hand_over(loads, upload, job);
@@ -285,9 +280,6 @@ static void take_up(struct td_loads *loads, const char *id)
 {
 	struct pr_text report = {0};
 	struct td_job *job = new_job(loads);
-	if (job == NULL) {
-		return;
-	}
 	memcpy(job->id, id, TD_JOB_ID_CHARS);
 	bool over = ld_folder_init(&job->folder, loads->dir, id) != RT_OK ||
 		    ld_folder_report(&job->folder, &report) == RT_OK;
@@ -321,10 +313,7 @@ static void take_up_all(struct td_loads *loads)
 rt_err td_loads_open(
 	const char *data, const char *url, struct td_loads **out, struct rt_errinfo *info)
 {
-	struct td_loads *loads = calloc(1, sizeof(*loads));
-	if (loads == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	struct td_loads *loads = RT_MUST(calloc(1, sizeof(*loads)));
 	int size = snprintf(loads->dir, sizeof(loads->dir), "%s/loads", data);
 	if (size < 0 || (size_t)size >= sizeof(loads->dir)) {
 		free(loads);

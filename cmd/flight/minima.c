@@ -11,6 +11,8 @@
 #include "cmd/flight/kinds.h"
 #include "cmd/flight/search.h"
 #include "cmd/flight/table.h"
+#include "runtime/base/array.h"
+#include "runtime/base/assert.h"
 
 #define NAMES_MAX 1000000u
 
@@ -22,7 +24,7 @@ struct minimum {
 struct ld_minima {
 	enum ld_minima_of of;
 	struct minimum *list;
-	uint32_t count;
+	uint32_t count, cap;
 	uint32_t names; /* of them; the others are the same names in capitals */
 };
 
@@ -44,20 +46,14 @@ static rt_err minima_put(
 	struct ld_minima *minima, struct ld_names *names, const char *name, uint32_t minutes)
 {
 	uint32_t number = ld_names_put(names, name, minima->count);
-	if (number == minima->count && number < NAMES_MAX) {
-		if ((number & (number - 1)) == 0) {
-			size_t room = number == 0 ? 1 : number * (size_t)2;
-			struct minimum *grown = realloc(minima->list, room * sizeof(*minima->list));
-			if (grown == NULL) {
-				return RT_E_NOMEM;
-			}
-			minima->list = grown;
+	if (number == minima->count) {
+		if (number == NAMES_MAX ||
+			!RT_ARRAY_RESERVE(minima->list, minima->cap, number + 1)) {
+			return RT_E_NOMEM;
 		}
-		minima->list[minima->count++].name = strdup(name);
+		minima->list[minima->count++].name = RT_MUST(strdup(name));
 	}
-	if (number >= minima->count || minima->list[number].name == NULL) {
-		return RT_E_NOMEM;
-	}
+	RT_ASSERT(number < minima->count);
 	minima->list[number].minutes = minutes;
 	return RT_OK;
 }
@@ -111,11 +107,11 @@ static rt_err minima_read_rows(
 	struct ld_minima *minima, struct ld_table *table, struct rt_errinfo *info)
 {
 	struct ld_names names = {0};
-	struct ld_kinds *wrong = calloc(1, sizeof(*wrong));
+	struct ld_kinds wrong = {0};
 	const char *cells[LD_COLUMNS_MAX];
 	struct ld_fault fault;
 	enum ld_got got;
-	rt_err err = wrong != NULL ? RT_OK : RT_E_NOMEM;
+	rt_err err = RT_OK;
 	while (err == RT_OK && (got = ld_table_next(table, cells, &fault)) != LD_END) {
 		bool good = got == LD_ROW;
 		err = good ? minima_take_row(minima, &names, cells, &fault, &good) : RT_OK;
@@ -125,15 +121,14 @@ static rt_err minima_read_rows(
 				.name = fault.column,
 				.expected = fault.expected};
 			memcpy(diagnostic.found, fault.found, sizeof(fault.found));
-			ld_kinds_add(wrong, &diagnostic);
+			ld_kinds_add(&wrong, &diagnostic);
 		}
 	}
 	ld_names_done(&names);
-	err = err != RT_OK       ? rt_errinfo_set(info, err, "out of memory")
-	      : wrong->count > 0 ? tell_faults(wrong, info)
-				 : ld_table_check(table, info);
-	free(wrong);
-	return err;
+	if (err != RT_OK) {
+		return rt_errinfo_set(info, err, "out of memory");
+	}
+	return wrong.count > 0 ? tell_faults(&wrong, info) : ld_table_check(table, info);
 }
 
 rt_err ld_minima_read(
@@ -144,10 +139,7 @@ rt_err ld_minima_read(
 	struct ld_table *table = NULL;
 	struct ld_fault fault;
 	uint32_t line = 0;
-	struct ld_minima *minima = calloc(1, sizeof(*minima));
-	if (minima == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	struct ld_minima *minima = RT_MUST(calloc(1, sizeof(*minima)));
 	minima->of = of;
 	rt_err err = ld_table_open(path, columns, &table, &line, &fault, info);
 	if (err == RT_OK) {
@@ -292,16 +284,12 @@ int ld_minima_set(const struct ld_minima *minima, struct troupe_client *client,
 {
 	uint32_t count = minima->count < LD_LANES_MAX ? minima->count : LD_LANES_MAX;
 	struct setting setting = {
-		.minima = minima, .lanes = calloc(count + 1, sizeof(*setting.lanes))};
+		.minima = minima, .lanes = RT_MUST(calloc(count + 1, sizeof(*setting.lanes)))};
 	const struct ld_lanes lanes = {.client = client,
 		.count = count,
 		.next = minima_next,
 		.arg = &setting,
 		.stop = stop};
-	if (setting.lanes == NULL) {
-		snprintf(error, LD_TEXT_BYTES, "out of memory");
-		return TROUPE_INTERNAL;
-	}
 	int code = ld_lanes_run(&lanes, error);
 	for (uint32_t i = 0; i < count; i++) { /* of lanes that were cut off */
 		forget_fleet(&setting.lanes[i]);

@@ -5,9 +5,9 @@
 
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/ssim.h"
-#include "cmd/flight/cells.h"
 #include "cmd/flight/row.h"
 #include "cmd/flight/search.h"
+#include "runtime/base/array.h"
 
 #define PIECE_BYTES 16384u
 
@@ -16,27 +16,9 @@ struct making {
 	struct ld_plan *plan;
 	struct ld_index index;
 	struct ld_names rotations, airplanes;
+	uint32_t leg_cap, row_cap, rotation_cap, airplane_cap, pair_cap; /* of the plan's lists */
 	bool no_memory;
 };
-
-/* Room for one more in a list of count: it doubles. NULL: no memory. */
-static void *plan_grow(void *list, uint32_t count, size_t size)
-{
-	bool full = count == 0 || (count >= 16 && (count & (count - 1)) == 0);
-	return full ? realloc(list, (count == 0 ? 16u : count * (size_t)2) * size) : list;
-}
-
-/* PUSH(making, list, count, value): appends, or notes that there is no memory. */
-#define PUSH(making, list, count, ...)                                     \
-	do {                                                               \
-		void *grown = plan_grow((list), (count), sizeof(*(list))); \
-		if (grown == NULL) {                                       \
-			(making)->no_memory = true;                        \
-		} else {                                                   \
-			(list) = grown;                                    \
-			(list)[(count)++] = __VA_ARGS__;                   \
-		}                                                          \
-	} while (0)
 
 static void plan_note(struct ld_plan *plan, const struct flight_diagnostic *diagnostic)
 {
@@ -58,9 +40,13 @@ static void plan_note(struct ld_plan *plan, const struct flight_diagnostic *diag
 static void on_leg(void *arg, const struct flight_dated_leg *leg)
 {
 	struct making *making = arg;
-	if (!making->no_memory) {
-		PUSH(making, making->plan->legs, making->plan->leg_count, *leg);
+	struct ld_plan *plan = making->plan;
+	if (making->no_memory ||
+		!RT_ARRAY_RESERVE(plan->legs, making->leg_cap, plan->leg_count + 1)) {
+		making->no_memory = true;
+		return;
 	}
+	plan->legs[plan->leg_count++] = *leg;
 }
 
 static void on_diagnostic(void *arg, const struct flight_diagnostic *diagnostic)
@@ -95,14 +81,10 @@ static rt_err read_schedule(
 	if (err != RT_OK) {
 		return err;
 	}
-	struct flight_ssim *ssim = calloc(1, sizeof(*ssim));
-	if (ssim == NULL) {
-		making->no_memory = true;
-	} else {
-		flight_ssim_init(ssim, &sink, files->horizon);
-		err = read_pieces(source, ssim, info);
-		making->plan->leg_records = ssim->leg_records;
-	}
+	struct flight_ssim *ssim = RT_MUST(calloc(1, sizeof(*ssim)));
+	flight_ssim_init(ssim, &sink, files->horizon);
+	err = read_pieces(source, ssim, info);
+	making->plan->leg_records = ssim->leg_records;
 	free(ssim);
 	ld_source_close(source);
 	return err;
@@ -131,23 +113,27 @@ static void note_unmatched(
 	plan->unmatched++;
 }
 
-/* LD_NONE: no memory. */
+/* Room for all that one row can add. False: no memory. */
+static bool plan_reserve_row(struct making *making)
+{
+	struct ld_plan *plan = making->plan;
+	return RT_ARRAY_RESERVE(plan->rows, making->row_cap, plan->row_count + 1) &&
+	       RT_ARRAY_RESERVE(plan->rotations, making->rotation_cap, plan->rotation_count + 1) &&
+	       RT_ARRAY_RESERVE(plan->airplanes, making->airplane_cap, plan->airplane_count + 1) &&
+	       RT_ARRAY_RESERVE(plan->pairs, making->pair_cap, plan->pair_count + 1);
+}
+
 static uint32_t find_rotation(struct making *making, const char *label)
 {
 	struct ld_plan *plan = making->plan;
 	uint32_t number = ld_names_put(&making->rotations, label, plan->rotation_count);
 	if (number == plan->rotation_count) {
-		PUSH(making, plan->rotations, plan->rotation_count,
-			(struct ld_rotation){
-				.first = LD_NONE, .last = LD_NONE, .airplane = LD_NONE});
+		plan->rotations[plan->rotation_count++] =
+			(struct ld_rotation){.label = RT_MUST(strdup(label)),
+				.first = LD_NONE,
+				.last = LD_NONE,
+				.airplane = LD_NONE};
 	}
-	if (number >= plan->rotation_count) {
-		making->no_memory = true;
-		return LD_NONE;
-	}
-	struct ld_rotation *rotation = &plan->rotations[number];
-	rotation->label = rotation->label != NULL ? rotation->label : strdup(label);
-	making->no_memory |= rotation->label == NULL;
 	return number;
 }
 
@@ -158,46 +144,31 @@ static uint32_t find_airplane(struct making *making, const char *registration)
 	(void)flight_registration_capitals(registration, capitals);
 	uint32_t number = ld_names_put(&making->airplanes, capitals, plan->airplane_count);
 	if (number == plan->airplane_count) {
-		PUSH(making, plan->airplanes, plan->airplane_count,
-			(struct ld_airplane){.first = LD_NONE, .last = LD_NONE});
+		plan->airplanes[plan->airplane_count++] =
+			(struct ld_airplane){.registration = RT_MUST(strdup(registration)),
+				.first = LD_NONE,
+				.last = LD_NONE};
 	}
-	if (number >= plan->airplane_count) {
-		making->no_memory = true;
-		return LD_NONE;
-	}
-	struct ld_airplane *airplane = &plan->airplanes[number];
-	airplane->registration =
-		airplane->registration != NULL ? airplane->registration : strdup(registration);
-	making->no_memory |= airplane->registration == NULL;
 	return number;
 }
 
-static void plan_add_row(struct making *making, uint32_t to, uint32_t leg)
+static void plan_add_row(struct ld_plan *plan, uint32_t to, uint32_t leg)
 {
-	struct ld_plan *plan = making->plan;
-	uint32_t row = plan->row_count;
-	PUSH(making, plan->rows, plan->row_count, (struct ld_row){.leg = leg, .next = LD_NONE});
-	if (!making->no_memory) {
-		struct ld_rotation *rotation = &plan->rotations[to];
-		*(rotation->first == LD_NONE ? &rotation->first
-					     : &plan->rows[rotation->last].next) = row;
-		rotation->last = row;
-	}
+	uint32_t row = plan->row_count++;
+	plan->rows[row] = (struct ld_row){.leg = leg, .next = LD_NONE};
+	struct ld_rotation *rotation = &plan->rotations[to];
+	*(rotation->first == LD_NONE ? &rotation->first : &plan->rows[rotation->last].next) = row;
+	rotation->last = row;
 }
 
-static void plan_add_pair(struct making *making, uint32_t from, uint32_t to)
+static void plan_add_pair(struct ld_plan *plan, uint32_t from, uint32_t to)
 {
-	struct ld_plan *plan = making->plan;
-	uint32_t pair = plan->pair_count;
-	PUSH(making, plan->pairs, plan->pair_count,
-		(struct ld_pair){.rotation = to, .next = LD_NONE});
-	if (!making->no_memory) {
-		struct ld_airplane *airplane = &plan->airplanes[from];
-		*(airplane->first == LD_NONE ? &airplane->first
-					     : &plan->pairs[airplane->last].next) = pair;
-		airplane->last = pair;
-		plan->rotations[to].airplane = from;
-	}
+	uint32_t pair = plan->pair_count++;
+	plan->pairs[pair] = (struct ld_pair){.rotation = to, .next = LD_NONE};
+	struct ld_airplane *airplane = &plan->airplanes[from];
+	*(airplane->first == LD_NONE ? &airplane->first : &plan->pairs[airplane->last].next) = pair;
+	airplane->last = pair;
+	plan->rotations[to].airplane = from;
 }
 
 static void plan_take_row(struct making *making, const char *const *cells, uint32_t line)
@@ -214,15 +185,16 @@ static void plan_take_row(struct making *making, const char *const *cells, uint3
 		note_unmatched(plan, line, &asked.leg);
 		return;
 	}
-	uint32_t rotation = find_rotation(making, asked.rotation);
-	if (rotation != LD_NONE) {
-		plan_add_row(making, rotation, leg);
+	if (!plan_reserve_row(making)) {
+		making->no_memory = true;
+		return;
 	}
-	uint32_t airplane = rotation != LD_NONE && asked.airplane[0] != '\0'
-				    ? find_airplane(making, asked.airplane)
-				    : LD_NONE;
+	uint32_t rotation = find_rotation(making, asked.rotation);
+	plan_add_row(plan, rotation, leg);
+	uint32_t airplane =
+		asked.airplane[0] != '\0' ? find_airplane(making, asked.airplane) : LD_NONE;
 	if (airplane != LD_NONE && plan->rotations[rotation].airplane != airplane) {
-		plan_add_pair(making, airplane, rotation);
+		plan_add_pair(plan, airplane, rotation);
 	}
 }
 
@@ -287,10 +259,7 @@ static rt_err plan_make(
 
 rt_err ld_plan_make(const struct ld_files *files, struct ld_plan **out, struct rt_errinfo *info)
 {
-	struct making making = {.plan = calloc(1, sizeof(*making.plan))};
-	if (making.plan == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	struct making making = {.plan = RT_MUST(calloc(1, sizeof(*making.plan)))};
 	rt_err err = plan_make(&making, files, info);
 	ld_index_done(&making.index);
 	ld_names_done(&making.rotations);

@@ -6,6 +6,7 @@
 #include <sys/random.h>
 
 #include "cmd/flight/plan.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
 struct name {
@@ -21,18 +22,14 @@ static int search_compare(const void *a, const void *b)
 uint32_t ld_names_put(struct ld_names *names, const char *text, uint32_t next)
 {
 	size_t size = strlen(text) + 1;
-	struct name *name = malloc(sizeof(*name) + size);
-	if (name == NULL) {
-		return LD_NONE;
-	}
+	struct name *name = RT_MUST(malloc(sizeof(*name) + size));
 	name->number = next;
 	memcpy(name->text, text, size);
-	struct name **found = tsearch(name, &names->root, search_compare);
-	uint32_t number = found == NULL ? LD_NONE : (*found)->number;
-	if (found == NULL || *found != name) {
+	struct name **found = RT_MUST(tsearch(name, &names->root, search_compare));
+	if (*found != name) {
 		free(name);
 	}
-	return number;
+	return (*found)->number;
 }
 
 void ld_names_done(struct ld_names *names)

@@ -15,7 +15,7 @@
 struct ld_names {
 	void *root;
 };
-/* The number of the name; a new one gets `next`. LD_NONE: out of memory. */
+/* The number of the name; a new one gets `next`. */
 uint32_t ld_names_put(struct ld_names *names, const char *text, uint32_t next);
 void ld_names_done(struct ld_names *names);
 

@@ -5,6 +5,7 @@
 #include <zlib.h>
 
 #include "proto/utf8.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
 #define PIECE_BYTES 16384u
@@ -135,10 +136,7 @@ static rt_err load_source_begin(struct ld_source *source, struct rt_errinfo *inf
 rt_err ld_source_open(
 	const char *path, bool letters, struct ld_source **out, struct rt_errinfo *info)
 {
-	struct ld_source *source = calloc(1, sizeof(*source));
-	if (source == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	struct ld_source *source = RT_MUST(calloc(1, sizeof(*source)));
 	source->letters = letters;
 	source->rest = rt_bytes_of(source->piece, 0);
 	source->file = gzopen(path, "rb");

@@ -2,7 +2,7 @@
  * source.h - the text of a file, whichever way it was saved: plain or packed with gzip, UTF-8 with
  * its mark or without, or UTF-16; without the bytes 0x1A at its end.
  *
- * Bytes that are no UTF-8 come as they are: who needs to know looks. Line ends are left alone.
+ * Bytes that are no UTF-8 come as they are: the caller checks them. Line ends are left alone.
  *
  * Limits:  LD_BYTES_MAX, unpacked.
  * Threads: one.
@@ -21,7 +21,7 @@
 struct ld_source;
 
 /* letters: each letter is one byte, as where columns are counted; beyond ASCII it is above 0x7F.
- * RT_E_INVAL: another kind of file, such as a workbook; RT_E_IO, RT_E_NOMEM. info says more. */
+ * RT_E_INVAL: another kind of file, such as a workbook; RT_E_IO. info says more. */
 RT_NODISCARD rt_err ld_source_open(
 	const char *path, bool letters, struct ld_source **out, struct rt_errinfo *info);
 /* Up to `room` bytes, which is at least 4. 0: the end, or no more can be read. */

@@ -6,6 +6,7 @@
 #include <uninorm.h>
 
 #include "proto/utf8.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
 #define CELLS_MAX  256u
@@ -366,10 +367,7 @@ static rt_err find_header(struct ld_table *table, uint32_t *out_line, struct ld_
 rt_err ld_table_open(const char *path, const char *const *names, struct ld_table **out,
 	uint32_t *out_line, struct ld_fault *out_fault, struct rt_errinfo *info)
 {
-	struct ld_table *table = calloc(1, sizeof(*table));
-	if (table == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	struct ld_table *table = RT_MUST(calloc(1, sizeof(*table)));
 	*out_line = 0;
 	table->names = names;
 	table->lines = 1;
