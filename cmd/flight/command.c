@@ -1,7 +1,5 @@
 /* troupe load ssim: an airline's schedule into the rotations of the flight application. */
-#include <inttypes.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -128,12 +126,11 @@ static enum tr_exit load_minima(enum ld_minima_of of, const char *path, const st
 		return TR_USAGE;
 	}
 	int code = ld_minima_set(minima, client, &interrupted, error);
-	fprintf(stderr,
-		code == TROUPE_OK ? "troupe: %s: %u minimal ground times set\n"
-				  : "troupe: %s: %u minimal ground times: ",
-		path, ld_minima_count(minima));
-	if (code != TROUPE_OK) {
-		fprintf(stderr, "%s: %s\n", troupe_code_name(code), error);
+	fprintf(stderr, "troupe: %s: %u minimal ground times", path, ld_minima_count(minima));
+	if (code == TROUPE_OK) {
+		fprintf(stderr, " set\n");
+	} else {
+		fprintf(stderr, ": %s: %s\n", troupe_code_name(code), error);
 	}
 	if (!ld_minima_fit(minima, plan)) {
 		fprintf(stderr, "troupe: %s: warning: none of the schedule's %s is in it\n", path,
@@ -154,7 +151,7 @@ static enum tr_exit ssim_load_carry_out(
 	order.progress = show_progress;
 	order.arg = &progress;
 	flight_uuid_write(order.id, id);
-	fprintf(stderr, "troupe: load %s\n", id); /* whoever kills this can go on with it */
+	fprintf(stderr, "troupe: load %s\n", id); /* for --resume, if this process is killed */
 	int code = ld_load_run(&order, numbers, error);
 	fprintf(stderr, "%stroupe: %u commands in %.2f s, %.0f/s\n", progress.terminal ? "\n" : "",
 		numbers->commands, numbers->seconds, numbers->commands / numbers->seconds);

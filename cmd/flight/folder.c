@@ -21,12 +21,12 @@ static rt_err folder_failed(const char *what, const char *path, struct rt_errinf
 	return rt_errinfo_set(info, RT_E_IO, "%s %s: %m", what, path);
 }
 
-rt_err ld_folder_init(struct ld_folder *folder, const char *dir, const char *id)
+void ld_folder_init(struct ld_folder *folder, const char *dir, const char *id)
 {
 	int size = snprintf(folder->path, sizeof(folder->path), "%s/%s", dir, id);
+	RT_ASSERT(size > 0 && (size_t)size < sizeof(folder->path));
 	snprintf(folder->schedule, sizeof(folder->schedule), "%s/ssim", folder->path);
 	snprintf(folder->assignment, sizeof(folder->assignment), "%s/assignment", folder->path);
-	return size > 0 && (size_t)size < sizeof(folder->path) ? RT_OK : RT_E_TOOLARGE;
 }
 
 static void name_file(const struct ld_folder *folder, const char *name, char out[LD_PATH_MAX])

@@ -27,8 +27,8 @@ struct ld_terms {
 	int32_t horizon; /* FLIGHT_OPEN: none */
 };
 
-/* Names only. RT_E_TOOLARGE. */
-RT_NODISCARD rt_err ld_folder_init(struct ld_folder *folder, const char *dir, const char *id);
+/* Names only; DIR/ID must fit into path. */
+void ld_folder_init(struct ld_folder *folder, const char *dir, const char *id);
 /* Puts the files there, which have no name yet and lie in the same file system. Leaves nothing
  * behind when it fails. RT_E_IO. RT_E_EXISTS: there is such a load, which is left alone. */
 RT_NODISCARD rt_err ld_folder_keep(const struct ld_folder *folder, int schedule_fd,

@@ -1,7 +1,6 @@
 #include "cmd/flight/job.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "actors/apps/flight/leg.h"
 #include "cmd/flight/report.h"
@@ -258,9 +257,7 @@ void td_job_minima(struct td_job *job)
 	struct troupe_client *client = job_open_client(job->jobs);
 	int code = client == NULL ? TROUPE_INTERNAL
 				  : ld_minima_set(minima, client, &job->jobs->stopping, error);
-	if (client != NULL) {
-		troupe_client_close(client);
-	}
+	troupe_client_close(client);
 	if (code == TROUPE_OK) {
 		struct pr_text json = {0};
 		pr_text_printf(&json, "{\"set\":%u}", ld_minima_count(minima));

@@ -11,9 +11,7 @@
 
 #define PROGRESS_MS 200
 
-struct run;
-
-/* Belongs to whoever sends its next command: the caller at first, then the thread with the
+/* Belongs to the thread that sends its next command: the caller at first, then the one with the
  * answer. */
 struct lane {
 	struct run *run;
@@ -38,10 +36,9 @@ static void lanes_fail(struct run *run, int code, const char *error)
 	}
 }
 
-static void lanes_answered(void *arg, const struct troupe_answer *answer);
-
-static void lanes_go_on(struct lane *lane, const struct troupe_answer *answer)
+static void lanes_go_on(void *arg, const struct troupe_answer *answer)
 {
+	struct lane *lane = arg;
 	struct run *run = lane->run;
 	const struct ld_lanes *lanes = run->lanes;
 	struct ld_message message;
@@ -53,7 +50,7 @@ static void lanes_go_on(struct lane *lane, const struct troupe_answer *answer)
 		run->code == TROUPE_OK && lanes->next(lanes->arg, lane->index, answer, &message);
 	if (more) {
 		pthread_mutex_unlock(&run->lock);
-		int code = troupe_client_submit(lanes->client, &message.call, lanes_answered, lane);
+		int code = troupe_client_submit(lanes->client, &message.call, lanes_go_on, lane);
 		if (code == TROUPE_OK) {
 			return;
 		}
@@ -66,11 +63,6 @@ static void lanes_go_on(struct lane *lane, const struct troupe_answer *answer)
 	pthread_mutex_unlock(&run->lock);
 }
 
-static void lanes_answered(void *arg, const struct troupe_answer *answer)
-{
-	lanes_go_on(arg, answer);
-}
-
 static void wait_for_all(struct run *run)
 {
 	const struct ld_lanes *lanes = run->lanes;
@@ -78,7 +70,7 @@ static void wait_for_all(struct run *run)
 	while (run->under_way > 0) {
 		const struct timespec until = pr_wait_until(PROGRESS_MS);
 		pthread_cond_timedwait(&run->finished, &run->lock, &until);
-		if (lanes->stop != NULL && atomic_load(lanes->stop)) {
+		if (atomic_load(lanes->stop)) {
 			lanes_fail(run, TROUPE_E_CLOSED, "stopped");
 		}
 		if (lanes->progress != NULL) {
@@ -105,11 +97,9 @@ int ld_lanes_run(const struct ld_lanes *lanes, char error[LD_TEXT_BYTES])
 	return run.code;
 }
 
-ProtobufCMessage *ld_answer_unpack(
+void *ld_answer_unpack(
 	const struct troupe_answer *answer, const ProtobufCMessageDescriptor *descriptor)
 {
-	const struct rt_bytes payload = rt_bytes_of(answer->payload, answer->payload_size);
-	return pr_guard_check(descriptor, payload, NULL) == RT_OK
-		       ? protobuf_c_message_unpack(descriptor, NULL, payload.size, payload.data)
-		       : NULL;
+	return pr_guard_unpack(
+		descriptor, NULL, rt_bytes_of(answer->payload, answer->payload_size));
 }

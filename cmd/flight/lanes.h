@@ -36,7 +36,7 @@ struct ld_lanes {
 		struct ld_message *out);
 	void (*progress)(void *arg); /* five times a second, and at the end; NULL: nobody asks */
 	void *arg;
-	const atomic_bool *stop; /* NULL: never */
+	const atomic_bool *stop;
 };
 
 /* TROUPE_OK: all lanes have ended. Else the code of the first command that got no answer of the
@@ -45,7 +45,7 @@ int ld_lanes_run(const struct ld_lanes *lanes, char error[LD_TEXT_BYTES]);
 
 /* What an answer says, to be freed with protobuf_c_message_free_unpacked; NULL: it is no such
  * message. */
-ProtobufCMessage *ld_answer_unpack(
+void *ld_answer_unpack(
 	const struct troupe_answer *answer, const ProtobufCMessageDescriptor *descriptor);
 
 #endif

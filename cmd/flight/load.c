@@ -2,8 +2,8 @@
  * A lane carries out one rotation or one airplane after the other:
  *
  *	rotation   CreateRotation, AddLegToRotation...
- *	airplane   AddAirplaneToRegistration (and to the same in capitals), CreateAirplane, and then
- *AssignRotationToAirplane for its only rotation, or AddRotationToAirplane...
+ *	airplane   AddAirplaneToRegistration (and to the same in capitals), CreateAirplane,
+ *	           AssignRotationToAirplane for its only rotation, or AddRotationToAirplane...
  */
 #include "cmd/flight/load.h"
 
@@ -234,16 +234,13 @@ static bool is_there_already(
 	if (strcmp(answer->error, FLIGHT_OVERLAP) != 0) {
 		return strstr(answer->error, "exists already") != NULL;
 	}
-	Flight__Overlap *overlap =
-		(Flight__Overlap *)ld_answer_unpack(answer, &flight__overlap__descriptor);
+	Flight__Overlap *overlap = ld_answer_unpack(answer, &flight__overlap__descriptor);
 	bool found = false;
 	make_text(load, 'l', lane->at, id);
 	for (size_t i = 0; overlap != NULL && i < overlap->n_leg_ids; i++) {
 		found |= strcmp(overlap->leg_ids[i], id) == 0;
 	}
-	if (overlap != NULL) {
-		flight__overlap__free_unpacked(overlap, NULL);
-	}
+	flight__overlap__free_unpacked(overlap, NULL);
 	return found;
 }
 
@@ -265,11 +262,9 @@ static void load_count(
 static uint32_t read_minutes(const struct troupe_answer *answer)
 {
 	Flight__Registration *registration =
-		(Flight__Registration *)ld_answer_unpack(answer, &flight__registration__descriptor);
+		ld_answer_unpack(answer, &flight__registration__descriptor);
 	uint32_t minutes = registration != NULL ? registration->minimal_ground_minutes : 0;
-	if (registration != NULL) {
-		flight__registration__free_unpacked(registration, NULL);
-	}
+	flight__registration__free_unpacked(registration, NULL);
 	return minutes;
 }
 
@@ -303,9 +298,7 @@ static void load_progress(void *arg)
 {
 	struct load *load = arg;
 	load->numbers.seconds = (double)(rt_clock_now_ns() - load->began_ns) / 1e9;
-	if (load->order->progress != NULL) {
-		load->order->progress(load->order->arg, &load->numbers);
-	}
+	load->order->progress(load->order->arg, &load->numbers);
 }
 
 int ld_load_run(const struct ld_order *order, struct ld_numbers *out, char error[LD_TEXT_BYTES])

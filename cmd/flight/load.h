@@ -27,9 +27,9 @@ struct ld_order {
 	struct troupe_client *client;
 	const struct ld_plan *plan;
 	uint8_t id[LD_ID_BYTES]; /* a UUID that no other load has */
-	void (*progress)(void *arg, const struct ld_numbers *numbers); /* as of lanes; NULL: none */
+	void (*progress)(void *arg, const struct ld_numbers *numbers); /* as of lanes */
 	void *arg;
-	const atomic_bool *stop; /* NULL: never */
+	const atomic_bool *stop;
 };
 
 /* As ld_lanes_run. */

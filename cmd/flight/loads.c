@@ -169,7 +169,8 @@ static void take_load(void *arg, struct td_upload *upload)
 			"must be a part of a multipart/form-data body");
 		good = false;
 	}
-	if (good && ld_folder_init(&job->folder, loads->dir, job->id) == RT_OK) {
+	if (good) {
+		ld_folder_init(&job->folder, loads->dir, job->id);
 		loads_hand_over(loads, upload, job);
 	} else {
 		free_job(job);
@@ -222,10 +223,11 @@ static void take_status(void *arg, struct td_upload *upload)
 	struct ld_folder folder;
 	uint8_t uuid[LD_ID_BYTES];
 	const char *id = upload->request->path[0];
-	bool found = flight_uuid_read(uuid, id) &&
-		     (report_running(loads, id, &json) ||
-			     (ld_folder_init(&folder, loads->dir, id) == RT_OK &&
-				     ld_folder_report(&folder, &json) == RT_OK));
+	bool found = flight_uuid_read(uuid, id);
+	if (found && !report_running(loads, id, &json)) {
+		ld_folder_init(&folder, loads->dir, id);
+		found = ld_folder_report(&folder, &json) == RT_OK;
+	}
 	if (found) {
 		troupe_http_respond_text(upload->http, 200, NULL, json.data, json.size);
 	} else {
@@ -281,8 +283,8 @@ static void take_up(struct td_loads *loads, const char *id)
 	struct pr_text report = {0};
 	struct td_job *job = new_job(loads);
 	memcpy(job->id, id, TD_JOB_ID_CHARS);
-	bool over = ld_folder_init(&job->folder, loads->dir, id) != RT_OK ||
-		    ld_folder_report(&job->folder, &report) == RT_OK;
+	ld_folder_init(&job->folder, loads->dir, id);
+	bool over = ld_folder_report(&job->folder, &report) == RT_OK;
 	pr_text_clear(&report);
 	if (!over && ld_folder_terms(&job->folder, &job->terms) != RT_OK) {
 		ld_folder_remove(&job->folder);

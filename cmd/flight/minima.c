@@ -185,12 +185,10 @@ bool ld_minima_fit(const struct ld_minima *minima, const struct ld_plan *plan)
 
 void ld_minima_free(struct ld_minima *minima)
 {
-	for (uint32_t i = 0; minima != NULL && i < minima->count; i++) {
+	for (uint32_t i = 0; i < minima->count; i++) {
 		free(minima->list[i].name);
 	}
-	if (minima != NULL) {
-		free(minima->list);
-	}
+	free(minima->list);
 	free(minima);
 }
 
@@ -237,10 +235,8 @@ static void minima_make_message(
 
 static void forget_fleet(struct lane *lane)
 {
-	if (lane->fleet != NULL) {
-		flight__registration__free_unpacked(lane->fleet, NULL);
-		lane->fleet = NULL;
-	}
+	flight__registration__free_unpacked(lane->fleet, NULL);
+	lane->fleet = NULL;
 }
 
 /* True: there is an airplane to tell. One that was removed, or is not there yet, refuses. */
@@ -254,8 +250,7 @@ static bool tell_next(
 			setting->minima->list[lane->item].name, answer->error);
 	} else if (setting->minima->of == LD_AIRPLANES) {
 		lane->told = 0;
-		lane->fleet = (Flight__Registration *)ld_answer_unpack(
-			answer, &flight__registration__descriptor);
+		lane->fleet = ld_answer_unpack(answer, &flight__registration__descriptor);
 	}
 	if (lane->fleet != NULL && lane->told < lane->fleet->n_airplane_ids) {
 		return true;

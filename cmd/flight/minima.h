@@ -30,6 +30,6 @@ bool ld_minima_fit(const struct ld_minima *minima, const struct ld_plan *plan);
 /* As ld_lanes_run; TROUPE_REFUSED: one was refused, the others are set. */
 int ld_minima_set(const struct ld_minima *minima, struct troupe_client *client,
 	const atomic_bool *stop, char error[LD_TEXT_BYTES]);
-void ld_minima_free(struct ld_minima *minima); /* NULL is a no-op */
+void ld_minima_free(struct ld_minima *minima);
 
 #endif

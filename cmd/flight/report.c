@@ -1,7 +1,5 @@
 #include "cmd/flight/report.h"
 
-#include <string.h>
-
 static void add_what(struct pr_text *out, const struct flight_diagnostic *diagnostic)
 {
 	enum flight_code code = diagnostic->code;

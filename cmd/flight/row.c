@@ -47,7 +47,6 @@ static bool row_read_airport(const char *cell, char out[4])
 bool ld_row_read(const char *const *cells, struct ld_asked *out, struct ld_fault *out_fault)
 {
 	uint32_t number = 0;
-	uint16_t std = 0;
 	*out = (struct ld_asked){.rotation = cells[ROTATION], .airplane = cells[AIRPLANE]};
 	struct flight_dated_leg *leg = &out->leg;
 	size_t label = strlen(cells[ROTATION]);
@@ -62,10 +61,9 @@ bool ld_row_read(const char *const *cells, struct ld_asked *out, struct ld_fault
 		[DEPARTURE] = row_read_airport(cells[DEPARTURE], leg->departure_airport),
 		[DAY] = ld_cell_day(cells[DAY], &leg->day),
 		[ARRIVAL] = row_read_airport(cells[ARRIVAL], leg->arrival_airport),
-		[STD] = ld_cell_time(cells[STD], &std),
+		[STD] = ld_cell_time(cells[STD], &leg->std),
 	};
 	leg->number = (uint16_t)number;
-	leg->std = std;
 	for (uint32_t i = 0; i < COLUMNS; i++) {
 		if (!good[i]) {
 			ld_fault_set(out_fault, ld_row_columns[i], expected[i], cells[i]);
