@@ -406,7 +406,7 @@ static bool account_evolve(void *state, const struct troupe_event *event)
 	}
 }
 
-/* For whoever follows transfers only. */
+/* For feeds, views and processes that follow transfers only. */
 static void account_tags(const struct troupe_event *event, struct troupe_out *out)
 {
 	if (event->index >= TRANSFER_DEBITED) {

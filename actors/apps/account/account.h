@@ -7,7 +7,7 @@
  *         funds replies the balance. A transfer has its effect once for each of its steps, even if
  *         a step comes again after the window of command ids: see docs/processes.md.
  * Memory: the state keeps counts and the newest ACCOUNT_LEDGER_KEPT ledger entries of 16 bytes; all
- *         older ones are in the entity's event stream. Who paid in lately: payers.h.
+ *         older ones are in the entity's event stream. Accounts that paid in: payers.h.
  */
 #ifndef ACTORS_APPS_ACCOUNT_ACCOUNT_H
 #define ACTORS_APPS_ACCOUNT_ACCOUNT_H

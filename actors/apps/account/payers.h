@@ -3,7 +3,7 @@
  *
  * Transfers of one account arrive in their order, so any other one up to there is a repeat.
  *
- * Limits: of the last ACCOUNT_PAYERS_KEPT accounts; who paid longest ago is forgotten.
+ * Limits: of the last ACCOUNT_PAYERS_KEPT accounts; the one that paid longest ago is forgotten.
  */
 #ifndef ACTORS_APPS_ACCOUNT_PAYERS_H
 #define ACTORS_APPS_ACCOUNT_PAYERS_H
@@ -16,7 +16,7 @@ struct account_payer {
 };
 
 struct account_payers {
-	struct account_payer *list; /* who paid last is the last one */
+	struct account_payer *list; /* in the order of their newest transfers */
 	uint16_t count, cap;
 };
 

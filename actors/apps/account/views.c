@@ -14,86 +14,52 @@ struct change {
 	const char *transfer; /* NULL: it belongs to none */
 };
 
-static struct change read_deposit(const ProtobufCMessage *message)
-{
-	const Account__MoneyDeposited *event = (const void *)message;
-	return (struct change){.kind = "deposit",
-		.delta = event->amount,
-		.balance = event->balance,
-		.ref = event->ref};
-}
-
-static struct change read_check(const ProtobufCMessage *message)
-{
-	const Account__CheckWritten *event = (const void *)message;
-	return (struct change){.kind = "check",
-		.delta = -event->amount,
-		.balance = event->balance,
-		.number = event->number};
-}
-
-static struct change read_atm(const ProtobufCMessage *message)
-{
-	const Account__AtmWithdrawn *event = (const void *)message;
-	return (struct change){.kind = "atm", .delta = -event->amount, .balance = event->balance};
-}
-
-static struct change read_debit(const ProtobufCMessage *message)
-{
-	const Account__TransferDebited *event = (const void *)message;
-	return (struct change){.kind = "transfer-out",
-		.delta = -event->amount,
-		.balance = event->balance,
-		.flying = event->amount,
-		.transfer = event->transfer_id};
-}
-
-static struct change read_credit(const ProtobufCMessage *message)
-{
-	const Account__TransferCredited *event = (const void *)message;
-	return (struct change){.kind = "transfer-in",
-		.delta = event->amount,
-		.balance = event->balance,
-		.flying = -event->amount,
-		.transfer = event->transfer_id};
-}
-
-static struct change read_revert(const ProtobufCMessage *message)
-{
-	const Account__TransferReverted *event = (const void *)message;
-	return (struct change){.kind = "transfer-reverted",
-		.delta = event->amount,
-		.balance = event->balance,
-		.flying = -event->amount,
-		.transfer = event->transfer_id};
-}
-
-static struct change read_opening(const ProtobufCMessage *message)
-{
-	(void)message;
-	return (struct change){.kind = "opened", .opens = true};
-}
-
 /* False: not an event of this register. */
 static bool read_change(const ProtobufCMessage *message, struct change *out)
 {
-	static const struct {
-		const ProtobufCMessageDescriptor *event;
-		struct change (*read)(const ProtobufCMessage *message);
-	} readers[] = {{&account__account_opened__descriptor, read_opening},
-		{&account__money_deposited__descriptor, read_deposit},
-		{&account__check_written__descriptor, read_check},
-		{&account__atm_withdrawn__descriptor, read_atm},
-		{&account__transfer_debited__descriptor, read_debit},
-		{&account__transfer_credited__descriptor, read_credit},
-		{&account__transfer_reverted__descriptor, read_revert}};
-	for (size_t i = 0; i < sizeof(readers) / sizeof(readers[0]); i++) {
-		if (message->descriptor == readers[i].event) {
-			*out = readers[i].read(message);
-			return true;
-		}
+	if (message->descriptor == &account__account_opened__descriptor) {
+		*out = (struct change){.kind = "opened", .opens = true};
+	} else if (message->descriptor == &account__money_deposited__descriptor) {
+		const Account__MoneyDeposited *event = (const void *)message;
+		*out = (struct change){.kind = "deposit",
+			.delta = event->amount,
+			.balance = event->balance,
+			.ref = event->ref};
+	} else if (message->descriptor == &account__check_written__descriptor) {
+		const Account__CheckWritten *event = (const void *)message;
+		*out = (struct change){.kind = "check",
+			.delta = -event->amount,
+			.balance = event->balance,
+			.number = event->number};
+	} else if (message->descriptor == &account__atm_withdrawn__descriptor) {
+		const Account__AtmWithdrawn *event = (const void *)message;
+		*out = (struct change){
+			.kind = "atm", .delta = -event->amount, .balance = event->balance};
+	} else if (message->descriptor == &account__transfer_debited__descriptor) {
+		const Account__TransferDebited *event = (const void *)message;
+		*out = (struct change){.kind = "transfer-out",
+			.delta = -event->amount,
+			.balance = event->balance,
+			.flying = event->amount,
+			.transfer = event->transfer_id};
+	} else if (message->descriptor == &account__transfer_credited__descriptor) {
+		const Account__TransferCredited *event = (const void *)message;
+		*out = (struct change){.kind = "transfer-in",
+			.delta = event->amount,
+			.balance = event->balance,
+			.flying = -event->amount,
+			.transfer = event->transfer_id};
+	} else if (message->descriptor == &account__transfer_reverted__descriptor) {
+		const Account__TransferReverted *event = (const void *)message;
+		*out = (struct change){.kind = "transfer-reverted",
+			.delta = event->amount,
+			.balance = event->balance,
+			.flying = -event->amount,
+			.transfer = event->transfer_id};
+	} else {
+		return false;
 	}
-	return false;
+	return true;
 }
 
 static const char *const types[] = {"account", NULL};

@@ -29,11 +29,9 @@ static const struct troupe_table tables[] = {[EVENTS] = {"events", events_column
 #define ROW                                                                                  \
 	"SELECT e.type, e.id, e.seq, e.event, e.version, e.time_ms, e.shard, e.pos, e.idx, " \
 	"e.tags, e.command_id, e.payload, e.raw "
-#define BEFORE(table, a, b, c, d)                                                                \
-	"(" table ".time_ms, " table ".shard, " table ".pos, " table ".idx) < (" a ", " b ", " c \
-	", " d ") "
-#define NEWEST(table)                                                                       \
-	"ORDER BY " table ".time_ms DESC, " table ".shard DESC, " table ".pos DESC, " table \
+#define NEWEST(table)                                                                            \
+	"(" table ".time_ms, " table ".shard, " table ".pos, " table ".idx) < ($1, $2, $3, $4) " \
+	"ORDER BY " table ".time_ms DESC, " table ".shard DESC, " table ".pos DESC, " table      \
 	".idx DESC LIMIT $5"
 #define PAGE                                                                              \
 	{"before_ms", TROUPE_INTEGER, LAST}, {"before_shard", TROUPE_INTEGER, "0"},       \
@@ -58,26 +56,18 @@ static const struct troupe_view_query queries[] = {
 		ROW "FROM events e WHERE e.type = $1 AND e.id = $2 AND e.seq > $3 "
 		    "ORDER BY e.seq LIMIT $4",
 		entity_parameters},
-	{"newest", ROW "FROM events e WHERE " BEFORE("e", "$1", "$2", "$3", "$4") NEWEST("e"),
-		newest_parameters},
-	{"type",
-		ROW "FROM events e WHERE e.type = $6 AND " BEFORE("e", "$1", "$2", "$3", "$4")
-			NEWEST("e"),
-		type_parameters},
-	{"event",
-		ROW "FROM events e WHERE e.event = $6 AND " BEFORE("e", "$1", "$2", "$3", "$4")
-			NEWEST("e"),
-		event_parameters},
+	{"newest", ROW "FROM events e WHERE " NEWEST("e"), newest_parameters},
+	{"type", ROW "FROM events e WHERE e.type = $6 AND " NEWEST("e"), type_parameters},
+	{"event", ROW "FROM events e WHERE e.event = $6 AND " NEWEST("e"), event_parameters},
 	{"tag",
 		ROW "FROM tagged t JOIN events e ON e.shard = t.shard AND e.pos = t.pos AND "
-		    "e.idx = t.idx WHERE t.tag = $6 AND " BEFORE("t", "$1", "$2", "$3", "$4")
-			    NEWEST("t"),
+		    "e.idx = t.idx WHERE t.tag = $6 AND " NEWEST("t"),
 		tag_parameters},
 	/* By whatever is given. */
 	{"search",
 		ROW "FROM events e WHERE ($6 = '' OR e.type = $6) AND ($7 = '' OR e.id = $7) "
 		    "AND ($8 = '' OR e.event = $8) AND e.time_ms >= $9 AND e.time_ms <= $10 "
-		    "AND " BEFORE("e", "$1", "$2", "$3", "$4") NEWEST("e"),
+		    "AND " NEWEST("e"),
 		search_parameters},
 	{0}};
 

@@ -109,7 +109,7 @@ static void show_command(const struct troupe_http_request *request, struct troup
 
 /* ---- values --------------------------------------------------------------------------------- */
 
-/* Asks the value itself: who saw that a command is accepted sees what it did. */
+/* Asks the value itself: a client that saw its command accepted sees what it did. */
 static void show_value(const struct troupe_http_request *request, struct troupe_http *http)
 {
 	char value_id[UUID_SIZE];

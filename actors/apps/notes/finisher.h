@@ -1,7 +1,7 @@
 /*
  * finisher.h - brings every change of a note to its end that a crash left in the middle.
  *
- * Whoever changes a note takes the steps reserve, write, release itself, to be able to answer at
+ * A route that changes a note takes the steps reserve, write, release itself, to answer at
  * once. This takes them too, for each event of a subject or a note: what was done already is
  * refused or changes nothing.
  */

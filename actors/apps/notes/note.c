@@ -104,7 +104,7 @@ static bool decide_write(
 	}
 	if (exists && strcmp(note->held.token, draft->token) == 0 &&
 		strcmp(note->held.subject, draft->subject) == 0) {
-		/* Two who finish the same change: this one comes second. */
+		/* The route and the finisher both write a draft: this is the second. */
 		reply_freed(out, as_message(&note->freed, &freed));
 		return true;
 	}

@@ -4,7 +4,7 @@
 
 #include <troupe/aggregate.h>
 
-/* Why a command is refused; what is wrong with a subject or body is said by subject.h. */
+/* Why a command is refused; what is wrong with a subject or body is said by text.h. */
 #define NOTES_TAKEN   "subject taken"
 #define NOTES_MISSING "no such note"
 

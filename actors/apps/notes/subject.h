@@ -1,8 +1,8 @@
 /*
- * subject.h - who has a subject: what keeps subjects apart when notes are an entity each.
+ * subject.h - which note has a subject: what keeps subjects apart when notes are an entity each.
  *
  * A subject is reserved before a note gets it and released after no note has it any more. The event
- * of a reservation holds the whole note, so that whoever reads it can finish what was begun
+ * of a reservation holds the whole note, so that the process manager can finish what was begun
  * (finisher.h). An entity is all subjects of one hash; they are compared as text.
  */
 #ifndef ACTORS_APPS_NOTES_SUBJECT_H
