@@ -1,18 +1,27 @@
 #include "actors/apps/flight/answer_page.h"
 
 #include <string.h>
-#include <troupe/aggregate.h>
 
 void flight_add(struct troupe_text *out, const char *text)
 {
 	troupe_text_add(out, text, strlen(text));
 }
 
-/* "name": "value", with what stands before it. */
 void flight_add_field(struct troupe_text *out, const char *name, const char *value)
 {
 	flight_add(out, name);
-	troupe_text_string(out, value);
+	if (value == NULL) {
+		flight_add(out, "null");
+	} else {
+		troupe_text_string(out, value);
+	}
+}
+
+void flight_answer_end(struct troupe_text *out)
+{
+	flight_add(out, ",\"position\":");
+	troupe_text_position(out);
+	flight_add(out, "}");
 }
 
 enum troupe_model_answer flight_answer_wrong(struct troupe_text *out, const char *what)
@@ -47,17 +56,10 @@ bool flight_page_full(const struct flight_page *page)
 	return page->shown == page->limit;
 }
 
-/* What ends every page; cursor NULL: there is no more. */
 void flight_page_end(struct flight_page *page, const char *cursor)
 {
-	if (cursor == NULL) {
-		flight_add(page->out, "],\"next\":null,\"position\":");
-	} else {
-		flight_add_field(page->out, "],\"next\":", cursor);
-		flight_add(page->out, ",\"position\":");
-	}
-	troupe_text_position(page->out);
-	flight_add(page->out, "}");
+	flight_add_field(page->out, "],\"next\":", cursor);
+	flight_answer_end(page->out);
 }
 
 void flight_page_count(struct troupe_text *out, const char *list, uint64_t count)

@@ -11,8 +11,10 @@
 #define FLIGHT_PAGE_MAX 10000
 
 void flight_add(struct troupe_text *out, const char *text);
-/* "name": "value", with what stands before it. */
+/* "name": "value", with what stands before it; value NULL: null. */
 void flight_add_field(struct troupe_text *out, const char *name, const char *value);
+/* The model's position, and the brace that closes the answer. */
+void flight_answer_end(struct troupe_text *out);
 
 /* The question is wrong, or asks about something that is not there: in these words. */
 enum troupe_model_answer flight_answer_wrong(struct troupe_text *out, const char *what);

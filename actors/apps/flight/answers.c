@@ -1,7 +1,6 @@
 #include "actors/apps/flight/answers.h"
 
 #include <string.h>
-#include <troupe/aggregate.h>
 
 #include "actors/apps/flight/answer_page.h"
 #include "actors/apps/flight/schedule.h"
@@ -33,8 +32,7 @@ static void add_violations(const struct flight_schedule *schedule, const struct 
 	flight_add(out, ",\"violations\":[");
 	for (size_t i = 0; i < sizeof(found) / sizeof(found[0]); i++) {
 		if (found[i]) {
-			flight_add(out, before);
-			troupe_text_string(out, names[i]);
+			flight_add_field(out, before, names[i]);
 			before = ",";
 		}
 	}
@@ -54,12 +52,8 @@ static void answers_add_leg(const struct flight_schedule *schedule, const struct
 	flight_add_field(out, "{\"legId\":", texts.id);
 	flight_add_field(out, ",\"designator\":", designator);
 	flight_add_field(out, ",\"carrier\":", texts.carrier);
-	troupe_text_printf(out, ",\"flightNumber\":%u,\"suffix\":", leg->number);
-	if (leg->suffix == '\0') {
-		flight_add(out, "null");
-	} else {
-		troupe_text_string(out, texts.suffix);
-	}
+	troupe_text_printf(out, ",\"flightNumber\":%u", leg->number);
+	flight_add_field(out, ",\"suffix\":", leg->suffix == '\0' ? NULL : texts.suffix);
 	flight_add_field(out, ",\"departureAirport\":", texts.from);
 	flight_add_field(out, ",\"arrivalAirport\":", texts.to);
 	flight_add_field(out, ",\"dayOfOrigin\":", day);
@@ -74,13 +68,6 @@ static void add_airplane(struct troupe_text *out, const struct flight_airplane *
 	flight_add_field(out, "{\"airplaneId\":", airplane->id);
 	flight_add_field(out, ",\"registration\":", airplane->registration);
 	troupe_text_printf(out, ",\"minimalGroundMinutes\":%u", airplane->minutes);
-}
-
-static void end_with_position(struct troupe_text *out)
-{
-	flight_add(out, ",\"position\":");
-	troupe_text_position(out);
-	flight_add(out, "}");
 }
 
 static void answers_add_details(const struct flight_schedule *schedule,
@@ -110,7 +97,7 @@ static enum troupe_model_answer answers_show_rotation(
 	flight_add_field(out, "{\"rotationId\":", rotation->id);
 	flight_add_field(out, ",\"label\":", rotation->label);
 	answers_add_details(schedule, rotation, out);
-	end_with_position(out);
+	flight_answer_end(out);
 	return TROUPE_MODEL_OK;
 }
 
@@ -122,19 +109,14 @@ static enum troupe_model_answer answers_show_airplane(
 		return flight_answer_missing(out, "there is no such airplane");
 	}
 	add_airplane(out, airplane);
-	flight_add(out, ",\"rotationId\":"); /* the last one that it was given */
-	if (airplane->last == NULL) {
-		flight_add(out, "null");
-	} else {
-		troupe_text_string(out, airplane->last->rotation->id);
-	}
+	const struct flight_duty *newest = airplane->last;
+	flight_add_field(out, ",\"rotationId\":", newest == NULL ? NULL : newest->rotation->id);
 	flight_add(out, ",\"rotationIds\":[");
 	for (const struct flight_duty *at = airplane->duties; at != NULL; at = at->next_rotation) {
-		flight_add(out, at != airplane->duties ? "," : "");
-		troupe_text_string(out, at->rotation->id);
+		flight_add_field(out, at != airplane->duties ? "," : "", at->rotation->id);
 	}
 	flight_add(out, "]");
-	end_with_position(out);
+	flight_answer_end(out);
 	return TROUPE_MODEL_OK;
 }
 
@@ -198,7 +180,7 @@ static enum troupe_model_answer answers_show_stats(
 		schedule->rotation_count, schedule->leg_count, schedule->airplane_count);
 	troupe_text_printf(out, ",\"eventsApplied\":%llu,\"lagMs\":%llu",
 		(unsigned long long)schedule->applied, (unsigned long long)troupe_text_lag_ms(out));
-	end_with_position(out);
+	flight_answer_end(out);
 	return TROUPE_MODEL_OK;
 }
 
@@ -244,25 +226,10 @@ static enum troupe_model_answer answers_give(const void *state, uint32_t query,
 					    (enum flight_violations)query, parameters, &page);
 }
 
-static void *open_schedule(void)
-{
-	return flight_schedule_new();
-}
-
-static void close_schedule(void *state)
-{
-	flight_schedule_free(state);
-}
-
-static bool answers_apply(void *state, const struct troupe_view_event *event)
-{
-	return flight_schedule_apply(state, event);
-}
-
 const struct troupe_model flight_schedule_model = {.name = "schedule",
 	.types = types,
 	.queries = queries,
-	.open = open_schedule,
-	.close = close_schedule,
-	.apply = answers_apply,
+	.open = flight_schedule_new,
+	.close = flight_schedule_free,
+	.apply = flight_schedule_apply,
 	.answer = answers_give};

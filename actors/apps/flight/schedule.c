@@ -96,13 +96,6 @@ static void look_at_pair(
 		last ? 0 : schedule_judge(schedule, before, rotation->legs[index + 1]));
 }
 
-static void look_at_rotation(struct flight_schedule *schedule, struct flight_rotation *rotation)
-{
-	for (uint32_t i = 0; i < rotation->count; i++) {
-		look_at_pair(schedule, rotation, i);
-	}
-}
-
 uint32_t flight_rotation_find(const struct flight_rotation *rotation, int32_t departure)
 {
 	uint32_t low = 0;
@@ -293,8 +286,7 @@ static struct flight_airplane *need_airplane(struct flight_schedule *schedule, c
 	struct flight_airplane *airplane = flight_schedule_airplane(schedule, id);
 	if (airplane == NULL) {
 		airplane = troupe_alloc(sizeof(*airplane));
-		*airplane = (struct flight_airplane){
-			.id = troupe_strdup(id), .registration = troupe_strdup("")};
+		*airplane = (struct flight_airplane){.id = troupe_strdup(id)};
 		flight_table_add(&schedule->airplanes, &airplane->link, schedule_hash_of(id));
 	}
 	return airplane;
@@ -309,7 +301,9 @@ static void schedule_require(struct flight_schedule *schedule, struct flight_rot
 	}
 	if (most != rotation->required) {
 		rotation->required = most;
-		look_at_rotation(schedule, rotation);
+		for (uint32_t i = 0; i < rotation->count; i++) {
+			look_at_pair(schedule, rotation, i);
+		}
 	}
 }
 
@@ -377,25 +371,6 @@ static bool schedule_create_airplane(struct flight_schedule *schedule,
 	return true;
 }
 
-static bool set_minutes(
-	struct flight_schedule *schedule, struct flight_airplane *airplane, uint32_t minutes)
-{
-	airplane->minutes = minutes;
-	for (struct flight_duty *at = airplane->duties; at != NULL; at = at->next_rotation) {
-		schedule_require(schedule, at->rotation);
-	}
-	return true;
-}
-
-static bool schedule_remove_airplane(
-	struct flight_schedule *schedule, struct flight_airplane *airplane)
-{
-	end_duties(schedule, airplane);
-	airplane->exists = false;
-	schedule->airplane_count--;
-	return true;
-}
-
 static bool apply_to_airplane(struct flight_schedule *schedule, struct flight_airplane *airplane,
 	const ProtobufCMessage *message)
 {
@@ -426,9 +401,17 @@ static bool apply_to_airplane(struct flight_schedule *schedule, struct flight_ai
 	}
 	if (is == &flight__airplane_minimal_ground_time_set__descriptor) {
 		const Flight__AirplaneMinimalGroundTimeSet *set = event;
-		return set_minutes(schedule, airplane, set->minutes);
+		airplane->minutes = set->minutes;
+		for (struct flight_duty *at = airplane->duties; at != NULL;
+			at = at->next_rotation) {
+			schedule_require(schedule, at->rotation);
+		}
+		return true;
 	}
-	return schedule_remove_airplane(schedule, airplane);
+	end_duties(schedule, airplane); /* AirplaneRemoved */
+	airplane->exists = false;
+	schedule->airplane_count--;
+	return true;
 }
 
 static bool apply_to_airport(struct flight_schedule *schedule, struct flight_airport *airport,
@@ -445,8 +428,9 @@ static bool apply_to_airport(struct flight_schedule *schedule, struct flight_air
 
 /* ---- events -------------------------------------------------------------------------------- */
 
-bool flight_schedule_apply(struct flight_schedule *schedule, const struct troupe_view_event *event)
+bool flight_schedule_apply(void *state, const struct troupe_view_event *event)
 {
+	struct flight_schedule *schedule = state;
 	struct flight_rotation *rotation = NULL;
 	struct flight_airplane *airplane = NULL;
 	struct flight_airport *airport = NULL;
@@ -478,7 +462,7 @@ bool flight_schedule_apply(struct flight_schedule *schedule, const struct troupe
 
 /* ---- life ---------------------------------------------------------------------------------- */
 
-struct flight_schedule *flight_schedule_new(void)
+void *flight_schedule_new(void)
 {
 	struct flight_schedule *schedule = troupe_alloc(sizeof(*schedule));
 	*schedule = (struct flight_schedule){.all.compare = compare_all,
@@ -508,8 +492,9 @@ static void free_rotations(struct flight_schedule *schedule)
 	flight_table_done(&schedule->rotations);
 }
 
-void flight_schedule_free(struct flight_schedule *schedule)
+void flight_schedule_free(void *state)
 {
+	struct flight_schedule *schedule = state;
 	free_rotations(schedule);
 	for (uint32_t i = 0; i < schedule->airplanes.size; i++) {
 		struct flight_link *link = schedule->airplanes.heads[i];

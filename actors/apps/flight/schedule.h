@@ -57,7 +57,7 @@ struct flight_rotation {
 
 struct flight_airplane {
 	struct flight_link link;
-	char *id, *registration;
+	char *id, *registration; /* registration: NULL until it is created */
 	uint64_t seq;
 	bool exists;
 	uint32_t minutes;
@@ -95,10 +95,11 @@ struct flight_schedule {
 	uint64_t applied; /* events */
 };
 
-struct flight_schedule *flight_schedule_new(void);
-void flight_schedule_free(struct flight_schedule *schedule);
+/* As struct troupe_model calls them; the state is a struct flight_schedule. */
+void *flight_schedule_new(void);
+void flight_schedule_free(void *state);
 /* False: it contradicts what is there. */
-bool flight_schedule_apply(struct flight_schedule *schedule, const struct troupe_view_event *event);
+bool flight_schedule_apply(void *state, const struct troupe_view_event *event);
 
 /* NULL: nothing was ever heard of it. */
 struct flight_rotation *flight_schedule_rotation(

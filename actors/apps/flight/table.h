@@ -1,5 +1,5 @@
 /*
- * table.h - a hash table whose links lie in the things themselves. Who looks something up walks
+ * table.h - a hash table whose links lie in the things themselves. For a look-up the caller walks
  * those of one hash and compares keys; things of the same key may stand in it together.
  *
  * Threads: one writes, or many read.

@@ -97,8 +97,14 @@ static bool has_twin(const struct flight_schedule *schedule, const struct flight
 	return false;
 }
 
-static void add_twin(struct flight_schedule *schedule, const struct flight_leg *leg)
+void flight_twins_enter(struct flight_schedule *schedule, struct flight_flown *flown)
 {
+	const struct flight_leg *leg = &flown->leg;
+	bool alone = !has_twin(schedule, leg);
+	flight_table_add(&schedule->legs, &flown->link, hash_designator(leg));
+	if (alone) {
+		return;
+	}
 	char designator[FLIGHT_DESIGNATOR];
 	flight_designator(leg, designator);
 	struct flight_twins *twins = flight_schedule_twins(schedule, designator);
@@ -112,30 +118,18 @@ static void add_twin(struct flight_schedule *schedule, const struct flight_leg *
 	twins->count++;
 }
 
-static void remove_twin(struct flight_schedule *schedule, const struct flight_leg *leg)
+void flight_twins_leave(struct flight_schedule *schedule, struct flight_flown *flown)
 {
+	flight_table_remove(&schedule->legs, &flown->link);
+	if (!has_twin(schedule, &flown->leg)) {
+		return;
+	}
 	char designator[FLIGHT_DESIGNATOR];
-	flight_designator(leg, designator);
+	flight_designator(&flown->leg, designator);
 	struct flight_twins *twins = flight_schedule_twins(schedule, designator);
 	if (--twins->count == 1) {
 		flight_order_remove(&schedule->twins, &twins->node);
 		schedule->twins_count--;
 		troupe_free(twins);
-	}
-}
-
-void flight_twins_enter(struct flight_schedule *schedule, struct flight_flown *flown)
-{
-	if (has_twin(schedule, &flown->leg)) {
-		add_twin(schedule, &flown->leg);
-	}
-	flight_table_add(&schedule->legs, &flown->link, hash_designator(&flown->leg));
-}
-
-void flight_twins_leave(struct flight_schedule *schedule, struct flight_flown *flown)
-{
-	flight_table_remove(&schedule->legs, &flown->link);
-	if (has_twin(schedule, &flown->leg)) {
-		remove_twin(schedule, &flown->leg);
 	}
 }

@@ -13,17 +13,11 @@ struct pair {
 	uint32_t index;
 };
 
-static const struct flight_node *violations_node_of(
-	const struct flight_rotation *rotation, enum flight_check check)
-{
-	return &rotation->wrong[check];
-}
-
 static const struct flight_rotation *next_rotation(const struct flight_schedule *schedule,
 	enum flight_check check, const struct flight_rotation *after)
 {
-	const struct flight_node *node = flight_order_next(&schedule->wrong[check],
-		after == NULL ? NULL : violations_node_of(after, check), false);
+	const struct flight_node *node = flight_order_next(
+		&schedule->wrong[check], after == NULL ? NULL : &after->wrong[check], false);
 	if (node == NULL) {
 		return NULL;
 	}
@@ -78,10 +72,12 @@ static bool read_cursor(
 		return false;
 	}
 	pair->rotation = flight_schedule_rotation(schedule, cursor + 1);
-	pair->index = pair->rotation == NULL ? 0
-					     : flight_rotation_find(pair->rotation,
-						       (int32_t)(before ? -minute : minute) + 1);
-	return pair->rotation != NULL;
+	if (pair->rotation == NULL) {
+		return false;
+	}
+	pair->index =
+		flight_rotation_find(pair->rotation, (int32_t)(before ? -minute : minute) + 1);
+	return true;
 }
 
 struct shown {
@@ -295,10 +291,8 @@ static enum troupe_model_answer list_twins_of(
 			add_twins(schedule, twins, page);
 		}
 	}
-	troupe_text_printf(
-		page->out, "],\"count\":%lld,\"next\":null,\"position\":", (long long)page->shown);
-	troupe_text_position(page->out);
-	flight_add(page->out, "}");
+	troupe_text_printf(page->out, "],\"count\":%lld,\"next\":null", (long long)page->shown);
+	flight_answer_end(page->out);
 	return TROUPE_MODEL_OK;
 }
 
