@@ -284,14 +284,7 @@ static bool airplane_evolve(void *state, const struct troupe_event *event)
 
 /* ---- queries and snapshots ----------------------------------------------------------------- */
 
-/* Leaves the empty text of a new message where there is none. */
-static void write_text(char **field, char *text)
-{
-	if (text != NULL) {
-		*field = text;
-	}
-}
-
+/* NULL: none, which protobuf-c packs as it does an empty text. */
 static char *last_of(const struct airplane *airplane)
 {
 	return airplane->count > 0 ? airplane->rotations[airplane->count - 1] : NULL;
@@ -307,9 +300,9 @@ static bool airplane_answer(
 		return troupe_refuse(out, FLIGHT_NO_AIRPLANE);
 	}
 	Flight__Airplane reply = FLIGHT__AIRPLANE__INIT;
-	write_text(&reply.registration, airplane->registration);
+	reply.registration = airplane->registration;
 	reply.minimal_ground_minutes = airplane->minutes;
-	write_text(&reply.rotation_id, last_of(airplane));
+	reply.rotation_id = last_of(airplane);
 	reply.rotation_ids = airplane->rotations;
 	reply.n_rotation_ids = airplane->count;
 	troupe_reply(out, &reply.base);
@@ -322,9 +315,9 @@ static void airplane_save(const void *state, struct troupe_out *out)
 	Flight__AirplaneState saved = FLIGHT__AIRPLANE_STATE__INIT;
 	saved.created = airplane->created;
 	saved.removed = airplane->removed;
-	write_text(&saved.registration, airplane->registration);
+	saved.registration = airplane->registration;
 	saved.minimal_ground_minutes = airplane->minutes;
-	write_text(&saved.rotation_id, last_of(airplane));
+	saved.rotation_id = last_of(airplane);
 	saved.rotation_ids = airplane->rotations;
 	saved.n_rotation_ids = airplane->count;
 	troupe_reply(out, &saved.base);

@@ -31,11 +31,11 @@ extern const struct troupe_aggregate flight_rotation_aggregate; /* "rotation", i
 extern const struct troupe_aggregate flight_airplane_aggregate; /* "airplane", id: any */
 extern const struct troupe_aggregate flight_airport_aggregate;  /* "airport", id: its code */
 /* "registration", id: as painted on the airplane. Minutes that are set there are for airplanes to
- * come; who sets them tells those that are there (their ids are in the reply). */
+ * come; the client tells those that are there (their ids are in the reply). */
 extern const struct troupe_aggregate flight_registration_aggregate;
 /* Can it be one? Ids have no blanks, control characters and vertical bars. */
 bool flight_registration_valid(const char *text);
-/* It has no letter case, but is kept as it was written: who looks for its minutes looks here too.
+/* It has no letter case, but is kept as it was written: its minutes may be under these capitals.
  * False: it is in capitals already. */
 bool flight_registration_capitals(const char *text, char out[FLIGHT_LABEL_MAX + 1]);
 

@@ -24,18 +24,14 @@ struct rotation {
 	struct flight_leg *legs;
 };
 
-static void rotation_forget(struct rotation *rotation)
+static void rotation_done(void *state)
 {
+	struct rotation *rotation = state;
 	troupe_free(rotation->label);
 	troupe_free(rotation->legs);
 	rotation->label = NULL;
 	rotation->legs = NULL;
 	rotation->count = rotation->cap = 0;
-}
-
-static void rotation_done(void *state)
-{
-	rotation_forget(state);
 }
 
 static bool rotation_exists(const struct rotation *rotation)
@@ -256,7 +252,7 @@ static bool rotation_evolve(void *state, const struct troupe_event *event)
 	if (event->index == LEG_REMOVED) {
 		return apply_leg_removed(rotation, message);
 	}
-	rotation_forget(rotation);
+	rotation_done(rotation);
 	rotation->removed = true;
 	return true;
 }
@@ -291,14 +287,6 @@ static void free_legs(struct legs *legs)
 	troupe_free(legs->list);
 }
 
-/* Leaves the empty text of a new message where there is none. */
-static void write_label(char **field, char *label)
-{
-	if (label != NULL) {
-		*field = label;
-	}
-}
-
 static bool rotation_answer(
 	const void *state, uint32_t query, const ProtobufCMessage *message, struct troupe_out *out)
 {
@@ -310,7 +298,7 @@ static bool rotation_answer(
 	}
 	struct legs legs = write_legs(rotation);
 	Flight__Rotation reply = FLIGHT__ROTATION__INIT;
-	write_label(&reply.label, rotation->label);
+	reply.label = rotation->label;
 	reply.legs = legs.list;
 	reply.n_legs = rotation->count;
 	troupe_reply(out, &reply.base);
@@ -325,7 +313,7 @@ static void rotation_save(const void *state, struct troupe_out *out)
 	Flight__RotationState saved = FLIGHT__ROTATION_STATE__INIT;
 	saved.created = rotation->created;
 	saved.removed = rotation->removed;
-	write_label(&saved.label, rotation->label);
+	saved.label = rotation->label;
 	saved.legs = legs.list;
 	saved.n_legs = rotation->count;
 	troupe_reply(out, &saved.base);

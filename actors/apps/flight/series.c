@@ -19,7 +19,7 @@ static const char *series_at(const struct reader *reader, uint32_t column)
 	return reader->record + column - 1;
 }
 
-/* Always false, so that whoever found it can return it. */
+/* Always false, so that the caller can return it. */
 static bool series_is_wrong(
 	const struct reader *reader, enum flight_code code, uint32_t column, size_t size)
 {
@@ -162,8 +162,7 @@ static bool read_period(
 		    "a first day: the carrier's record leaves it open too", &series->from) ||
 		!read_date(reader, 22, block->to,
 			"a last day: the carrier's record leaves it open too, and it can be given "
-			"by "
-			"--horizon 2026-10-24, over HTTP by ?horizon=2026-10-24",
+			"by --horizon 2026-10-24, over HTTP by ?horizon=2026-10-24",
 			&series->to)) {
 		return false;
 	}

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "actors/apps/flight/leg.h"
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
 
@@ -35,14 +36,7 @@ static void ssim_say(struct flight_ssim *ssim, enum flight_code code, uint32_t c
 static void say_length(struct flight_ssim *ssim)
 {
 	struct flight_diagnostic diagnostic = {.code = FLIGHT_E_LENGTH};
-	uint32_t rest = ssim->length;
-	size_t digits = 1;
-	for (uint32_t more = rest / 10; more > 0; more /= 10) {
-		digits++;
-	}
-	for (; digits > 0; rest /= 10) {
-		diagnostic.found[--digits] = (char)('0' + rest % 10);
-	}
+	(void)flight_digits(diagnostic.found, ssim->length);
 	ssim_report(ssim, diagnostic);
 }
 
