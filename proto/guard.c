@@ -110,10 +110,7 @@ static rt_err check_message(
 			return guard_refuse(scan, RT_E_TOOLARGE, at, "nested too deeply");
 		}
 		scan->path[scan->depth++] = known;
-		rt_err err = check_field(scan, known, &field);
-		if (err != RT_OK) {
-			return err;
-		}
+		RT_TRY(check_field(scan, known, &field));
 		scan->depth--;
 	}
 	return got == 0 ? RT_OK

@@ -385,10 +385,7 @@ rt_err pr_json_parse(const ProtobufCMessageDescriptor *descriptor, struct rt_byt
 	struct rt_bytes *out, struct rt_errinfo *info)
 {
 	json_t *root = NULL;
-	rt_err err = pr_json_load(json, &root, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(pr_json_load(json, &root, info));
 	struct parse parse = {.info = info, .packed = {.limit = PR_JSON_MAX}};
 	if (!json_is_object(root)) {
 		fail_type(&parse, "an object", root);

@@ -70,10 +70,11 @@ static rt_err write_whole(const struct ld_folder *folder, const char *name, cons
 	bool written = write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
 	rt_err err = written ? RT_OK : folder_failed("write", draft, info);
 	close(fd);
-	if (err == RT_OK && rename(draft, path) != 0) {
-		err = folder_failed("write", path, info);
+	RT_TRY(err);
+	if (rename(draft, path) != 0) {
+		return folder_failed("write", path, info);
 	}
-	return err == RT_OK ? sync_directory(folder->path, info) : err;
+	return sync_directory(folder->path, info);
 }
 
 static rt_err read_whole(const struct ld_folder *folder, const char *name, struct pr_text *out)
@@ -198,11 +199,9 @@ static void folder_remove_files(const struct ld_folder *folder)
 rt_err ld_folder_finish(
 	const struct ld_folder *folder, const struct pr_text *report, struct rt_errinfo *info)
 {
-	rt_err err = write_whole(folder, "report", report->data, report->size, info);
-	if (err == RT_OK) {
-		folder_remove_files(folder);
-	}
-	return err;
+	RT_TRY(write_whole(folder, "report", report->data, report->size, info));
+	folder_remove_files(folder);
+	return RT_OK;
 }
 
 void ld_folder_remove(const struct ld_folder *folder)

@@ -80,11 +80,9 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 		return RT_OK;
 	}
 	uint32_t before = minima->count;
-	rt_err err = minima_put(minima, names, name, minutes);
+	RT_TRY(minima_put(minima, names, name, minutes));
 	minima->names += minima->count - before;
-	return err == RT_OK && other && name != capitals
-		       ? minima_put(minima, names, capitals, minutes)
-		       : err;
+	return other && name != capitals ? minima_put(minima, names, capitals, minutes) : RT_OK;
 }
 
 /* All that is wrong, each kind once. */
@@ -139,13 +137,11 @@ rt_err ld_minima_read(
 	struct ld_table *table = NULL;
 	struct ld_fault fault;
 	uint32_t line = 0;
+	RT_TRY(ld_table_open(path, columns, &table, &line, &fault, info));
 	struct ld_minima *minima = RT_MUST(calloc(1, sizeof(*minima)));
 	minima->of = of;
-	rt_err err = ld_table_open(path, columns, &table, &line, &fault, info);
-	if (err == RT_OK) {
-		err = minima_read_rows(minima, table, info);
-		ld_table_close(table);
-	}
+	rt_err err = minima_read_rows(minima, table, info);
+	ld_table_close(table);
 	if (err != RT_OK) {
 		ld_minima_free(minima);
 		return err;

@@ -77,13 +77,10 @@ static rt_err read_schedule(
 {
 	const struct flight_sink sink = {.arg = making, .leg = on_leg, .diagnostic = on_diagnostic};
 	struct ld_source *source = NULL;
-	rt_err err = ld_source_open(files->schedule, true, &source, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(ld_source_open(files->schedule, true, &source, info));
 	struct flight_ssim *ssim = RT_MUST(calloc(1, sizeof(*ssim)));
 	flight_ssim_init(ssim, &sink, files->horizon);
-	err = read_pieces(source, ssim, info);
+	rt_err err = read_pieces(source, ssim, info);
 	making->plan->leg_records = ssim->leg_records;
 	free(ssim);
 	ld_source_close(source);
@@ -211,9 +208,7 @@ static rt_err read_assignment(
 		note_fault(plan, FLIGHT_E_ASSIGNMENT_HEADER, line, &fault);
 		return RT_OK;
 	}
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(err);
 	for (enum ld_got got;
 		(got = ld_table_next(table, cells, &fault)) != LD_END && !making->no_memory;) {
 		plan->asked++;

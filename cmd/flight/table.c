@@ -358,10 +358,9 @@ static rt_err find_header(struct ld_table *table, uint32_t *out_line, struct ld_
 			}
 		}
 	}
-	rt_err err = ld_source_check(table->source, info);
-	return err != RT_OK ? err
-			    : rt_errinfo_set(info, RT_E_INVAL, "line %u, column %s: expected %s",
-				      *out_line, out_fault->column, out_fault->expected);
+	RT_TRY(ld_source_check(table->source, info));
+	return rt_errinfo_set(info, RT_E_INVAL, "line %u, column %s: expected %s", *out_line,
+		out_fault->column, out_fault->expected);
 }
 
 rt_err ld_table_open(const char *path, const char *const *names, struct ld_table **out,

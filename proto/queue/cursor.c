@@ -22,10 +22,7 @@ static uint64_t *cursor_make_goal(const char *newest)
 rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from, uint64_t window_ms,
 	uint64_t wall_ms, struct rt_errinfo *info)
 {
-	rt_err err = pr_bookmark_open(&c->bookmark, state, window_ms, wall_ms, info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(pr_bookmark_open(&c->bookmark, state, window_ms, wall_ms, info));
 	const char *before = pr_bookmark_before(&c->bookmark);
 	c->replays = before != NULL;
 	c->goal = cursor_make_goal(pr_bookmark_newest(&c->bookmark));

@@ -378,11 +378,8 @@ static rt_err sender_start(
 {
 	char error[256] = "";
 	uint32_t heads_ms = o->heads_ms == 0 ? 200 : o->heads_ms;
-	rt_err err = pr_cursor_open(&s->cursor, o->state, o->from,
-		(uint64_t)heads_ms * PR_HEADS_INTERVALS, rt_clock_wall_ms(), info);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(pr_cursor_open(&s->cursor, o->state, o->from,
+		(uint64_t)heads_ms * PR_HEADS_INTERVALS, rt_clock_wall_ms(), info));
 	pr_heads_init(&s->heads, ENTITIES, heads_ms);
 	if (strlen(s->cursor.position) > PR_CURSOR_POSITION_MAX ||
 		strlen(s->push.name) > PR_DELIVERY_SENDER_MAX) {
@@ -393,13 +390,9 @@ static rt_err sender_start(
 	if (s->client == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s", error);
 	}
-	err = pr_push_open(&s->push, o, send_done, pipe_event, s, info);
-	if (err == RT_OK) {
-		s->thread_started = pthread_create(&s->thread, NULL, sender_run, s) == 0;
-	}
-	return err != RT_OK || s->thread_started
-		       ? err
-		       : rt_errinfo_set(info, RT_E_NOMEM, "open: no thread");
+	RT_TRY(pr_push_open(&s->push, o, send_done, pipe_event, s, info));
+	s->thread_started = pthread_create(&s->thread, NULL, sender_run, s) == 0;
+	return s->thread_started ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "open: no thread");
 }
 
 rt_err pr_sender_open(
