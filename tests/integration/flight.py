@@ -265,6 +265,9 @@ class Flight(unittest.TestCase):
             self.assertEqual(fields(dict(LEG, departure="2026-06-01T08:25:00")), {"departure"})
             self.assertEqual(fields(dict(LEG, departure="2026-06-01T08:25:00+25:00")), {"departure"})
             self.assertEqual(fields(dict(LEG, departure="2026-06-01T08:25:30Z")), {"departure"})
+            # Cut to 32 bits of minutes, these times would be on 1799-12-31.
+            self.assertEqual(fields(dict(LEG, dayOfOrigin="1800-01-01", departure="9966-02-15T04:16:00Z",
+                                         arrival="9966-02-15T05:16:00Z")), {"departure", "arrival"})
             self.assertEqual(fields(dict(LEG, dayOfOrigin="2026-02-30", carrier="lh")), {"dayOfOrigin", "carrier"})
             self.assertEqual(fields(dict(LEG, dayOfOrigin="2026-06-04")), {"dayOfOrigin"})
             self.assertEqual(fields(dict(LEG, flightNumber="12345", suffix="ab")), {"flightNumber", "suffix"})

@@ -150,8 +150,9 @@ static bool flight_http_read_time(const char *time, int32_t *out_minutes)
 	int hour = rt_date_digits(time + 11, 2);
 	int minute = rt_date_digits(time + 14, 2);
 	bool good = flight_http_read_offset(skip_seconds(time + 16), &offset);
-	*out_minutes = day * DAY + hour * 60 + minute - offset;
-	return good && hour >= 0 && hour < 24 && minute >= 0 && minute < 60;
+	int64_t minutes = (int64_t)day * DAY + hour * 60 + minute - offset;
+	*out_minutes = (int32_t)minutes;
+	return good && minutes <= INT32_MAX && hour >= 0 && hour < 24 && minute >= 0 && minute < 60;
 }
 
 static bool read_day(const char *day, int32_t *out_days)
