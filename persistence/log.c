@@ -340,10 +340,9 @@ static rt_err write_wiping(struct ps_store *store, struct rt_errinfo *info)
 	log_count_wipes(store);
 	for (uint32_t i = 0; i < store->writing.run_count; i++) {
 		const struct ps_run *run = &store->writing.runs[i];
-		if (!run->erase) {
-			continue;
+		if (run->erase) {
+			RT_TRY(erase_rows(store, store->writing.batch, run, info));
 		}
-		RT_TRY(erase_rows(store, store->writing.batch, run, info));
 	}
 	log_publish(store);
 	return RT_OK;

@@ -73,8 +73,9 @@ static rt_err moment_find(struct search *search, uint64_t low, uint64_t high, ui
 		bool ends = offset == 0 || offset > high;
 		bool late = !ends && time_ms >= search->time_ms;
 		bool suspect = ends || late || time_ms + STEP_MS < before_ms;
-		bool look = suspect && at - 1 > before;
-		RT_TRY(look ? moment_find(search, before, at - 1, out_found, info) : RT_OK);
+		if (suspect && at - 1 > before) {
+			RT_TRY(moment_find(search, before, at - 1, out_found, info));
+		}
 		if (*out_found == 0 && late) {
 			*out_found = offset;
 		}

@@ -471,11 +471,11 @@ rt_err tr_options_read(
 		if (!only_words && strcmp(argv[at], "--") == 0) {
 			only_words = true;
 			at = take_rest(argc, argv, at + 1, out) ? argc : at + 1;
-			continue;
+		} else if (!only_words && strncmp(argv[at], "--", 2) == 0) {
+			RT_TRY(take_flag(argc, argv, &at, out, info));
+		} else {
+			RT_TRY(take_word(out, argv[at++], info));
 		}
-		bool flag = !only_words && strncmp(argv[at], "--", 2) == 0;
-		RT_TRY(flag ? take_flag(argc, argv, &at, out, info)
-			    : take_word(out, argv[at++], info));
 	}
 	return options_check(out, info);
 }

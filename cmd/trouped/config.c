@@ -399,10 +399,9 @@ static rt_err find_file(
 	for (int at = 1; at < argc;) {
 		struct flag flag;
 		RT_TRY(next_flag(argc, argv, &at, &flag, info));
-		if (strcmp(flag.setting->name, "config") != 0) {
-			continue;
+		if (strcmp(flag.setting->name, "config") == 0) {
+			RT_TRY(apply_flag(config, &flag, info));
 		}
-		RT_TRY(apply_flag(config, &flag, info));
 	}
 	return RT_OK;
 }

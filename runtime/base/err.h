@@ -44,14 +44,16 @@ typedef enum rt_err {
 } rt_err;
 
 /* Returns the error of `call` from the function that it stands in. Only where that function holds
- * nothing that it has to release. */
+ * nothing that it has to release. It has one block, like the `if` that it replaces: clang-tidy
+ * counts blocks of a macro as nesting of the function. */
+/* NOLINTBEGIN(readability-braces-around-statements) */
 #define RT_TRY(call)                            \
 	do {                                    \
 		const rt_err rt_tried = (call); \
-		if (rt_tried != RT_OK) {        \
+		if (rt_tried != RT_OK)          \
 			return rt_tried;        \
-		}                               \
 	} while (0)
+/* NOLINTEND(readability-braces-around-statements) */
 
 #define RT_ERRINFO_TEXT 512
 

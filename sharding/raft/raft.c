@@ -127,10 +127,7 @@ rt_err sh_raft_start(struct sh_raft *raft, uint64_t now)
 	if (raft->commit > raft->last) {
 		return RT_E_CORRUPT;
 	}
-	rt_err err = sh_core_begin(raft, now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, now, 1));
 	raft->stored = raft->last;
 	raft->verified = raft->commit;
 	raft->contact = raft->now;
@@ -164,10 +161,7 @@ rt_err sh_raft_tick(struct sh_raft *raft, uint64_t now)
 		raft->now = now > raft->now ? now : raft->now;
 		return RT_OK;
 	}
-	rt_err err = sh_core_begin(raft, now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, now, 1));
 	if (raft->role == SH_LEADER) {
 		sh_core_lead_tick(raft);
 	} else {
@@ -305,10 +299,7 @@ rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now, const struct sh_raft_mes
 	if (undoes_committed(raft, message, entries)) {
 		return RT_E_PROTO;
 	}
-	rt_err err = sh_core_begin(raft, now, raft_changes(message, entries));
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, now, raft_changes(message, entries)));
 	if (brings_term(raft, message)) {
 		sh_core_follow(raft, message->term, 0, 0);
 	}
@@ -352,10 +343,7 @@ rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation)
 	if (index > raft->last) {
 		return RT_E_INVAL;
 	}
-	rt_err err = sh_core_begin(raft, raft->now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, raft->now, 1));
 	raft->stored = index;
 	if (raft->role == SH_LEADER) {
 		sh_core_advance(raft);

@@ -194,10 +194,7 @@ rt_err sh_raft_installed(
 	if (!raft->install.running || index == 0 || term == 0 || set->index > index) {
 		return RT_E_INVAL;
 	}
-	rt_err err = sh_core_begin(raft, raft->now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, raft->now, 1));
 	raft->install.running = false;
 	raft->install.source = 0;
 	sh_core_log_reset(raft, index, term, set);

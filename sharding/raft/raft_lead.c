@@ -241,10 +241,7 @@ rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node)
 	if (node == raft->settings.node || !sh_core_votes(raft, node)) {
 		return RT_E_INVAL;
 	}
-	rt_err err = sh_core_begin(raft, now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, now, 1));
 	raft->lead.lease_ended = true;
 	raft->lead.transferee = node;
 	raft->lead.transfer_until = raft->now + raft->settings.election_ms;
@@ -261,10 +258,7 @@ rt_err sh_raft_read_begin(struct sh_raft *raft, uint64_t now, struct sh_raft_rea
 	if (raft->commit < raft->lead.noop) {
 		return RT_E_AGAIN;
 	}
-	rt_err err = sh_core_begin(raft, now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, now, 1));
 	sh_core_start_round(raft);
 	*out = (struct sh_raft_read){raft->term, raft->round, raft->commit};
 	return RT_OK;

@@ -38,10 +38,7 @@ rt_err sh_core_log_init(struct sh_raft *raft, const struct sh_raft_restore *rest
 		(restore->floor > 0) != (restore->floor_term > 0)) {
 		return RT_E_CORRUPT;
 	}
-	rt_err err = sh_core_log_reserve(raft, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_log_reserve(raft, 1));
 	struct sh_raft_set set = {restore->set_index, restore->members};
 	sh_core_log_reset(raft, restore->floor, restore->floor_term, &set);
 	return RT_OK;

@@ -173,10 +173,7 @@ rt_err sh_raft_sent(struct sh_raft *raft, uint64_t node, uint32_t count)
 	if (count > raft->last + 1 - peer->next) {
 		return RT_E_INVAL;
 	}
-	rt_err err = sh_core_begin(raft, raft->now, 1);
-	if (err != RT_OK) {
-		return err;
-	}
+	RT_TRY(sh_core_begin(raft, raft->now, 1));
 	peer->offered = false;
 	if (count == 0) {
 		peer->held = true;

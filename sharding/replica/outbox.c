@@ -300,11 +300,8 @@ rt_err sh_outbox_resume(struct sh_replica *replica)
 		const struct sh_raft_peer *peer = &raft->lead.peers[i];
 		const struct sh_lag *lag = peer->held ? find_lag(replica, peer->node) : NULL;
 		if (peer->held && (lag == NULL || lag->ticket == NULL)) {
-			rt_err err = sh_replica_pump(
-				replica, sh_raft_resume(&replica->raft, peer->node));
-			if (err != RT_OK) {
-				return err;
-			}
+			RT_TRY(sh_replica_pump(
+				replica, sh_raft_resume(&replica->raft, peer->node)));
 		}
 	}
 	return RT_OK;

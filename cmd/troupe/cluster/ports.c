@@ -118,10 +118,9 @@ rt_err tr_ports_settle(const char *file, size_t count, uint64_t base, struct tr_
 		RT_TRY(take_from(base, count, all, info));
 	}
 	for (size_t i = 0; base == 0 && i < count; i++) {
-		if (all[i].rpc != 0 && ports_is_free(all[i].rpc) && ports_is_free(all[i].peer)) {
-			continue;
+		if (all[i].rpc == 0 || !ports_is_free(all[i].rpc) || !ports_is_free(all[i].peer)) {
+			RT_TRY(ports_find_pair(all, i, info));
 		}
-		RT_TRY(ports_find_pair(all, i, info));
 	}
 	memcpy(out, all, count * sizeof(*out));
 	return ports_save(file, TR_NODES_MAX, all, info);

@@ -375,30 +375,24 @@ static bool always_there(const char *path)
 	return strncmp(path, "/health/", 8) == 0 || strcmp(path, "/openapi.json") == 0;
 }
 
-static rt_err gateway_add_application(struct td_gateway *gateway,
-	const struct troupe_application *application, struct rt_errinfo *info)
-{
-	const struct troupe_route *route = application->routes;
-	for (; route != NULL && route->method != NULL; route++) {
-		const struct td_route given = {.application = application->name, .route = route};
-		RT_TRY(td_router_add(gateway->router, &given, info));
-	}
-	return RT_OK;
-}
-
 static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 {
 	const struct ac_registry *registry = gateway->options.registry;
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
-		RT_TRY(gateway_add_application(
-			gateway, ac_registry_application_at(registry, i), info));
+		const struct troupe_application *application =
+			ac_registry_application_at(registry, i);
+		const struct troupe_route *route = application->routes;
+		for (; route != NULL && route->method != NULL; route++) {
+			const struct td_route given = {
+				.application = application->name, .route = route};
+			RT_TRY(td_router_add(gateway->router, &given, info));
+		}
 	}
 	for (const struct td_native *native = td_natives; native->route.method != NULL; native++) {
 		const struct td_route given = {.route = &native->route, .native = native};
-		if (gateway->options.applications_only && !always_there(native->route.path)) {
-			continue;
+		if (!gateway->options.applications_only || always_there(native->route.path)) {
+			RT_TRY(td_router_add(gateway->router, &given, info));
 		}
-		RT_TRY(td_router_add(gateway->router, &given, info));
 	}
 	const struct td_upload_route *const *upload = gateway->options.uploads;
 	for (; upload != NULL && *upload != NULL; upload++) {

@@ -1,8 +1,13 @@
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "runtime/base/arena.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/hist.h"
@@ -165,6 +170,41 @@ static void clocks_go_forward(void **state)
 	assert_true(rt_clock_wall_ms() > UINT64_C(1700000000000));
 }
 
+static rt_err two_steps(const rt_err *results, int *taken)
+{
+	RT_TRY(results[(*taken)++]);
+	RT_TRY(results[(*taken)++]);
+	return RT_E_AGAIN;
+}
+
+static void try_returns_the_first_error_and_runs_each_step_once(void **state)
+{
+	(void)state;
+	static const rt_err results[] = {RT_OK, RT_OK, RT_E_IO, RT_E_FULL};
+	int taken = 0;
+	assert_err(two_steps(results, &taken), RT_E_AGAIN);
+	assert_int_equal(taken, 2);
+	assert_err(two_steps(results, &taken), RT_E_IO);
+	assert_int_equal(taken, 3);
+}
+
+static void must_gives_the_pointer_or_stops_the_process(void **state)
+{
+	(void)state;
+	int status = 0;
+	assert_ptr_equal(RT_MUST(&status), &status);
+	pid_t child = fork();
+	assert_true(child >= 0);
+	if (child == 0) {
+		(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+		(void)RT_MUST(NULL);
+		_exit(0);
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_true(WIFSIGNALED(status));
+	assert_int_equal(WTERMSIG(status), SIGABRT);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -177,6 +217,8 @@ int main(void)
 		cmocka_unit_test(percentiles_are_within_a_bucket),
 		cmocka_unit_test(log_lines_cannot_be_forged),
 		cmocka_unit_test(clocks_go_forward),
+		cmocka_unit_test(try_returns_the_first_error_and_runs_each_step_once),
+		cmocka_unit_test(must_gives_the_pointer_or_stops_the_process),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
