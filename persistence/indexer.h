@@ -27,7 +27,7 @@ struct ps_stage; /* one per worker */
 
 RT_NODISCARD rt_err ps_indexer_start(
 	struct ps_store *store, uint32_t workers, struct ps_indexer **out, struct rt_errinfo *info);
-/* Writes everything staged, moves the watermark, stops. */
+/* Writes everything staged, moves the watermark, stops. NULL is a no-op. */
 void ps_indexer_stop(struct ps_indexer *indexer);
 struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t worker);
 uint64_t ps_indexer_backlog(const struct ps_indexer *indexer);

@@ -33,7 +33,7 @@ struct ps_job {
 
 RT_NODISCARD rt_err ps_reader_start(
 	struct ps_store *store, uint32_t threads, struct ps_reader **out, struct rt_errinfo *info);
-void ps_reader_stop(struct ps_reader *reader); /* finishes queued jobs */
+void ps_reader_stop(struct ps_reader *reader); /* finishes queued jobs; NULL is a no-op */
 uint32_t ps_reader_threads(const struct ps_reader *reader);
 RT_NODISCARD rt_err ps_reader_submit(
 	struct ps_reader *reader, struct rt_worker *worker, struct ps_job *job);

@@ -255,7 +255,6 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		.syncs = store_load(&store->counts.syncs),
 		.appended_records = store_load(&store->counts.appended_records),
 		.appended_bytes = store_load(&store->counts.appended_bytes),
-		.index_backlog = ps_store_backlog(store),
 		.space_low = ps_store_space_low(store),
 		.failed = atomic_load_explicit(&store->failed, memory_order_acquire),
 	};

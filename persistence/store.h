@@ -190,7 +190,7 @@ RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg,
 /* Numbers for status pages. Any thread. */
 struct ps_store_stats {
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes;
-	uint64_t syncs, appended_records, appended_bytes, index_backlog;
+	uint64_t syncs, appended_records, appended_bytes;
 	bool failed; /* a write or sync failed; text says which */
 	bool space_low;
 	char failure[256];

@@ -34,7 +34,6 @@ struct ac_call {
 	uint64_t deadline_ms; /* on the clock of rt_worker_now_ms; 0: none */
 	void (*done)(struct ac_call *call);
 	void *owner;
-	uint32_t slot; /* the listener's */
 
 	/* Set by the runtime before done; out.call_id is copied from in.call_id. */
 	struct pr_answer out;

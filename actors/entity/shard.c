@@ -207,9 +207,6 @@ uint64_t ac_shard_append(
 	struct ac_host *host = shard->host;
 	if (host->round == NULL) {
 		host->round = ps_round_acquire(host->writer, host->worker);
-		if (host->round == NULL) {
-			return 0;
-		}
 	}
 	struct ps_round *round = host->round;
 	for (uint32_t i = 0; i < head->event_count; i++) {

@@ -437,7 +437,7 @@ void sh_feed_frame(struct sh_feed *feed, uint64_t from, struct rt_bytes frame)
 
 /* ---- life ---- */
 
-rt_err sh_feed_open(const struct sh_feed_options *options, struct sh_feed **out)
+struct sh_feed *sh_feed_open(const struct sh_feed_options *options)
 {
 	RT_ASSERT(options->shard_count <= SH_SHARDS_MAX);
 	struct sh_feed *feed = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*feed)));
@@ -450,8 +450,7 @@ rt_err sh_feed_open(const struct sh_feed_options *options, struct sh_feed **out)
 		.committed = options->committed,
 		.since = options->since};
 	feed->history = sh_history_new(&past);
-	*out = feed;
-	return RT_OK;
+	return feed;
 }
 
 void sh_feed_stop(struct sh_feed *feed)

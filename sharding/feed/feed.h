@@ -47,7 +47,7 @@ struct sh_feed_options {
 	_Atomic uint64_t *calls; /* under way on the node: reads for other nodes count too */
 };
 
-RT_NODISCARD rt_err sh_feed_open(const struct sh_feed_options *options, struct sh_feed **out);
+struct sh_feed *sh_feed_open(const struct sh_feed_options *options);
 void sh_feed_free(struct sh_feed *feed);
 /* On worker 0. Always answered. */
 void sh_feed_call(struct sh_feed *feed, struct ac_call *call);

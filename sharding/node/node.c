@@ -186,7 +186,7 @@ static void drain_peers(void *arg, struct rt_worker *worker)
 
 /* ---- open and close ---- */
 
-static rt_err open_feed(struct sh_node *node)
+static void open_feed(struct sh_node *node)
 {
 	const struct sh_feed_options options = {.host = sh_region_host(node->regions[0]),
 		.shard_count = node->shard_count,
@@ -197,7 +197,7 @@ static rt_err open_feed(struct sh_node *node)
 		.wire = sh_peers_wire(node->place.peers),
 		.place = node_place,
 		.calls = &node->calls};
-	return sh_feed_open(&options, &node->feed);
+	node->feed = sh_feed_open(&options);
 }
 
 uint64_t sh_node_random(void)
@@ -213,7 +213,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	node->regions = RT_MUST(calloc(node->worker_count, sizeof(struct sh_region *)));
 	node->committed = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->committed)));
 	node->since = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->since)));
-	RT_TRY(sh_tails_new(node->shard_count, &node->tails));
+	node->tails = sh_tails_new(node->shard_count);
 	bool coordinates = ac_registry_find(node->registry, rt_bytes_str("cluster")) != NULL;
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		struct sh_region_options region = {
@@ -255,7 +255,8 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.arg = node};
 		RT_TRY(sh_region_open(&region, &node->regions[i], info));
 	}
-	return open_feed(node);
+	open_feed(node);
+	return RT_OK;
 }
 
 static void open_processes(struct sh_node *node)

@@ -115,7 +115,7 @@ struct sh_rounds {
 	uint32_t records; /* proposed in this turn */
 	size_t bytes;
 };
-/* The group has a write in the round of this turn. NULL: no memory. */
+/* The group has a write in the round of this turn. */
 struct ps_round *sh_rounds_join(struct sh_group *group);
 /* Proposes what entities wrote in this turn, and gives the round to the writer. */
 void sh_rounds_submit(struct sh_region *region);

@@ -40,9 +40,6 @@ static rt_err port_write(void *arg, const struct sh_write *write)
 	struct sh_group *group = arg;
 	uint32_t shard = group->shard.index;
 	struct ps_round *round = sh_rounds_join(group);
-	if (round == NULL) {
-		return RT_E_NOMEM;
-	}
 	switch (write->kind) {
 	case SH_WRITE_RECORD:
 		return port_write_record(group, round, write);

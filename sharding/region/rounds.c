@@ -54,9 +54,7 @@ struct ps_round *sh_rounds_join(struct sh_group *group)
 	if (host->round == NULL) {
 		host->round = ps_round_acquire(host->writer, host->worker);
 	}
-	if (host->round != NULL) {
-		rounds_note(group);
-	}
+	rounds_note(group);
 	return host->round;
 }
 

@@ -187,7 +187,7 @@ bool sh_tails_wanted(const struct sh_tails *tails)
 	return atomic_load_explicit(&tails->wanted, memory_order_relaxed);
 }
 
-rt_err sh_tails_new(uint32_t shard_count, struct sh_tails **out)
+struct sh_tails *sh_tails_new(uint32_t shard_count)
 {
 	struct sh_tails *tails = RT_MUST(calloc(1, sizeof(*tails)));
 	struct tail *list = RT_MUST(aligned_alloc(RT_CACHELINE, shard_count * sizeof(*list)));
@@ -199,8 +199,7 @@ rt_err sh_tails_new(uint32_t shard_count, struct sh_tails **out)
 		int code = uv_mutex_init(&list[i].lock);
 		RT_ASSERT(code == 0);
 	}
-	*out = tails;
-	return RT_OK;
+	return tails;
 }
 
 void sh_tails_free(struct sh_tails *tails)

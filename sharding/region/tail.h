@@ -20,7 +20,7 @@
 
 struct sh_tails;
 
-RT_NODISCARD rt_err sh_tails_new(uint32_t shard_count, struct sh_tails **out);
+struct sh_tails *sh_tails_new(uint32_t shard_count);
 void sh_tails_free(struct sh_tails *tails); /* nothing is taken; NULL is a no-op */
 
 /* Whether records are kept. Any thread. */

@@ -59,7 +59,6 @@ uint64_t ps_store_backlog(const struct ps_store *store)
 void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 {
 	*out = (struct ps_store_stats){.syncs = store->counts.syncs,
-		.index_backlog = ps_store_backlog(store),
 		.failed = store->failed,
 		.space_low = ps_store_space_low(store)};
 	memcpy(out->failure, store->failure, sizeof(out->failure));

@@ -309,8 +309,7 @@ static void open_feed(struct cs_node *node)
 		.wire = &node->wire,
 		.place = place,
 		.calls = &node->calls};
-	rt_err err = sh_feed_open(&options, &node->feed);
-	RT_ASSERT(err == RT_OK);
+	node->feed = sh_feed_open(&options);
 }
 
 static void open_parts(struct cs_node *node)
@@ -324,8 +323,7 @@ static void open_parts(struct cs_node *node)
 	atomic_store(&node->pace.paid_ns, 0);
 	atomic_store(&node->pace.busy_ns, 0);
 	RT_ASSERT(node->worker_count <= CS_WORKERS);
-	rt_err err = sh_tails_new(cs->shape.shards, &node->tails);
-	RT_ASSERT(err == RT_OK);
+	node->tails = sh_tails_new(cs->shape.shards);
 	struct rt_system_options system = {
 		.workers = node->worker_count, .mailbox_cap = cs->shape.mailbox};
 	struct ps_store_options store = {.dir = node->name,
@@ -334,7 +332,7 @@ static void open_parts(struct cs_node *node)
 		.leave_tail = true};
 	node->world = (struct rt_sim_world){now_ns, node, &cs->random};
 	node->sim = rt_sim_join(&system, &node->world);
-	err = ps_store_open(&store, &node->store, &info);
+	rt_err err = ps_store_open(&store, &node->store, &info);
 	CS_CHECK(cs, err == RT_OK, "n%u cannot open its store: %s", node->id, info.text);
 	err = ps_indexer_start(node->store, node->worker_count, &node->indexer, &info);
 	RT_ASSERT(err == RT_OK);

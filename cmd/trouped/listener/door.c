@@ -239,7 +239,7 @@ static rt_err door_add_call(struct td_door *door, const struct pr_call *in, uint
 	call->deadline_ms = now_ms + (wait_ms < DEADLINE_MAX_MS ? wait_ms : DEADLINE_MAX_MS);
 	call->done = door_call_done;
 	call->owner = door;
-	call->slot = door->count++;
+	door->count++;
 	call->out = (struct pr_answer){.call_id = in->call_id};
 	return RT_OK;
 }

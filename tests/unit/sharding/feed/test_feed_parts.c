@@ -165,8 +165,7 @@ static void open_desks(void *arg)
 			.wire = &desk->wire,
 			.place = place,
 			.calls = &node->calls};
-		rt_err err = sh_feed_open(&options, &desk->feed);
-		RT_ASSERT(err == RT_OK);
+		desk->feed = sh_feed_open(&options);
 	}
 }
 

@@ -9,7 +9,7 @@ static struct sh_tails *tails;
 static void begin(void)
 {
 	cache = (struct sh_cache){0};
-	assert_err(sh_tails_new(4, &tails), RT_OK);
+	tails = sh_tails_new(4);
 }
 
 static void end(void)

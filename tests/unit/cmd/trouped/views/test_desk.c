@@ -32,7 +32,7 @@ static enum td_served serve(void *arg, struct ac_call *call, bool late)
 		return TD_SERVED;
 	}
 	atomic_fetch_add(&bed->looks, 1);
-	if (atomic_load(&bed->position) < call->slot && !late) {
+	if (atomic_load(&bed->position) < call->in.after && !late) {
 		return TD_LATER;
 	}
 	if (late) {
@@ -65,10 +65,10 @@ static void open_bed(struct bed *bed, uint32_t threads, uint32_t calls_max)
 	assert_err(td_desk_open(&options, &bed->desk, NULL), RT_OK);
 }
 
-/* `slot`: the position it waits for. */
-static void take(struct bed *bed, uint32_t i, uint32_t slot, uint32_t within_ms)
+/* `after`: the position it waits for. */
+static void take(struct bed *bed, uint32_t i, uint32_t after, uint32_t within_ms)
 {
-	bed->calls[i].slot = slot;
+	bed->calls[i].in.after = after;
 	bed->calls[i].deadline_ms = within_ms == 0 ? 0 : rt_clock_now_ns() / 1000000 + within_ms;
 	td_desk_take(bed->desk, &bed->calls[i]);
 }
