@@ -212,7 +212,7 @@ static void step_cuts(struct ps_store *store)
 	}
 }
 
-/* Stores with release: whoever sees a position can read the records up to it. */
+/* Stores with release: a thread that sees a position can read the records up to it. */
 static void log_publish(struct ps_store *store)
 {
 	for (uint32_t i = 0; i < store->writing.run_count; i++) {

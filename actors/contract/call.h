@@ -88,7 +88,7 @@ void ac_call_clear(struct ac_call *call);
  * that the node made for it stays. */
 void ac_call_rewind(struct ac_call *call);
 
-/* For whoever answers: sets code and error text (formatted, kept by the call). */
+/* Sets the answer's code and error text (formatted, kept by the call). */
 void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...) RT_PRINTF(3, 4);
 /* A refusal with its reason and, perhaps, a reply payload; both copied. */
 void ac_call_refuse(

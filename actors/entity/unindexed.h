@@ -2,7 +2,7 @@
  * unindexed.h - the committed records of a shard that the index on disk may not have yet.
  *
  * Each is an offset and the hash of the persistence id, oldest first.
- * The indexer lags on purpose. Whoever reads an entity takes its rows from the index and what is
+ * The indexer lags on purpose. A read of an entity takes its rows from the index and what is
  * newer from here, on a leader and on a follower alike, so that leadership can move at any time.
  *
  * Threads: the worker that owns the shard.

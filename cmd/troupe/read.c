@@ -27,7 +27,7 @@ struct reading {
 	bool gone; /* the position is of another past of the store */
 };
 
-/* The position stands on a page's last event: whoever goes on from the newest position it has seen
+/* The position stands on a page's last event: a reader that goes on from its newest position
  * misses nothing. False: the page is malformed. */
 static bool print_page(struct reading *reading, struct rt_bytes body, const struct pr_page *page)
 {

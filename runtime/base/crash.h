@@ -1,7 +1,7 @@
 /*
  * crash.h - the last line of a process that dies by a fault: in whose code, and for what.
  *
- * Code of applications runs inside the node, so a bad pointer there ends it. Whoever calls such
+ * Code of applications runs inside the node, so a bad pointer there ends it. The caller of such
  * code says so before and after; the line then names what to look at.
  *
  * Threads: what is being done is a thread's own. rt_crash_report once, before there are others.

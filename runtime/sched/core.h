@@ -181,7 +181,7 @@ struct rt_worker {
 	struct rt_timers timers;
 	struct rt_asks asks;
 	struct rt_worker_stats stats; /* the counts, not the `now` part */
-	struct rt_random *chaos;      /* simulated: who decides; else NULL */
+	struct rt_random *chaos;      /* simulated: draws the limits of a slice; else NULL */
 	uint64_t trace;
 	struct rt_lanes lanes;
 	struct rt_loop loop;

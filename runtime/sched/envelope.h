@@ -40,7 +40,7 @@ static inline uint32_t rt_ref_worker(struct rt_ref ref)
 	return (uint32_t)(ref.bits >> 24) & 0xff;
 }
 
-/* Requests can be refused; answers never are, because whoever can get one has made room for it. */
+/* Requests can be refused; answers never are, because the sender has made room for one. */
 enum rt_class {
 	RT_REQUEST,
 	RT_ANSWER

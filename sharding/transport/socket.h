@@ -38,7 +38,7 @@ RT_NODISCARD rt_err sh_socket_listen(
 	const char *url, char *bound, size_t room, int *out, struct rt_errinfo *info);
 /* After the listening socket is closed: its place in the file system, if it had one. */
 void sh_socket_forget(const char *url);
-/* Who is at the other end, without the port, which differs each time. */
+/* The address of the other end, without the port, which differs each time. */
 void sh_socket_peer(int fd, char *out, size_t room);
 /* Of errno, in words that stay valid. */
 const char *sh_socket_error(int code);

@@ -29,7 +29,7 @@ bool td_message_is_json(const char *type);
 /* upload.c: the body as files, and the route that takes them. */
 /* A new file in a folder; -1 and errno. flags: O_TMPFILE, for one without a name. Some file systems
  * do not have those (overlayfs, NFS; 0 does as if this was one): then *out_path is its name, to be
- * removed at the end. Whoever keeps the file has given it another name by then. */
+ * removed at the end. A route that keeps the file has given it another name by then. */
 int td_files_open(const char *dir, int flags, char **out_path);
 /* Removes those that a crash has left. */
 void td_files_sweep(const char *dir);

@@ -59,8 +59,8 @@ struct troupe_http;
 /* A parameter behind the ?, decoded; NULL: it was not given. Only those that the route declares. */
 const char *troupe_http_parameter(struct troupe_http *http, const char *name);
 
-/* A header of the request, in any letter case; NULL: there is none. Who asks stands there when a
- * proxy in front has found that out. */
+/* A header of the request, in any letter case; NULL: there is none. A proxy in front may put the
+ * name of the user there. */
 const char *troupe_http_request_header(struct troupe_http *http, const char *name);
 
 /* The parameter as a number from least to most. Not given: *number stays as it is. False: it is no
@@ -94,7 +94,7 @@ void troupe_http_respond(struct troupe_http *http, int status, const ProtobufCMe
 void troupe_http_respond_text(
 	struct troupe_http *http, int status, const char *type, const char *text, size_t size);
 /* The answer of a view, with 200: its only row without nulls, or 404 with `missing`. Before it says
- * so the view is asked once more, when it has all that is committed by now: who was told of
+ * so the view is asked once more, when it has all that is committed by now: a client that was told of
  * something finds it. */
 void troupe_http_respond_row(
 	struct troupe_http *http, const struct troupe_http_answer *answer, const char *missing);

@@ -84,7 +84,7 @@ async function showAccount() {
 		el("td", {class: "number quiet"}, time(entry.timeMs)))).reverse());
 }
 
-// Who is at the other end of a transfer never changes.
+// The account at the other end of a transfer never changes.
 const ends = new Map();
 async function otherOf({transferId, kind}) {
 	if (transferId && !ends.has(transferId)) {

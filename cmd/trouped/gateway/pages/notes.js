@@ -1,4 +1,4 @@
-// Notes: each subject once. Who comes second is told so, and what was typed stays.
+// Notes: each subject once. A second note with it is refused, and what was typed stays.
 import {ask, at, attempt, el, follow, showList, soon} from "/common.js";
 
 const PAGE = 200;

@@ -61,7 +61,7 @@ async function readLegs(first) {
 	first.fresh = true; // or gone: the list will say so
 }
 
-// One block at a time: who scrolls past many rows waits for none of them.
+// One block at a time: a user who scrolls past many rows waits for none of them.
 let reading = false;
 async function look(visible) {
 	const missing = visible.find((row) => !row.fresh);
