@@ -96,11 +96,16 @@ static void print_stats(struct pr_sender *sender)
 	fflush(stdout);
 }
 
-static void wait_for_end(const struct senders *senders, const sigset_t *signals)
+/* False: a sender cannot go on, and has said why. */
+static bool wait_for_end(const struct senders *senders, const sigset_t *signals)
 {
 	const struct timespec turn = {.tv_nsec = 200000000};
-	while (sigtimedwait(signals, NULL, &turn) < 0 && !cli_queue_failed(senders)) {
+	while (sigtimedwait(signals, NULL, &turn) < 0) {
+		if (cli_queue_failed(senders)) {
+			return false;
+		}
 	}
+	return !cli_queue_failed(senders);
 }
 
 enum tr_exit tr_queue(const struct tr_options *options)
@@ -117,10 +122,7 @@ enum tr_exit tr_queue(const struct tr_options *options)
 	pthread_sigmask(SIG_BLOCK, &signals, NULL); /* of all threads that are made from here on */
 	bool good = cli_queue_open_all(options, &senders, options->queue.push, false) &&
 		    cli_queue_open_all(options, &senders, options->queue.listen, true);
-	if (good) {
-		wait_for_end(&senders, &signals);
-		good = !cli_queue_failed(&senders);
-	}
+	good = good && wait_for_end(&senders, &signals);
 	for (uint32_t i = 0; i < senders.count; i++) {
 		if (good) {
 			print_stats(senders.list[i]);

@@ -97,6 +97,7 @@ class Commandline(unittest.TestCase):
             done = self.queue("--url", node.url, "--push", "tcp://127.0.0.1:1", "--from", "x9.nonsense")
         self.assertEqual(done.returncode, 2)
         self.assertIn("position", done.stderr)
+        self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
 
     def test_ends_on_a_signal_with_its_figures(self):
         with run.nodes.Node() as node:
