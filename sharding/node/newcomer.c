@@ -66,9 +66,10 @@ void sh_newcomer_explain(
 
 rt_err sh_newcomer_strand(struct sh_node *node, const char *why)
 {
-	char reason[WHY_MAX] = "";
-	if (why == NULL &&
-		sh_self_read_file(node->options.dir, SH_STRANDED, reason, sizeof(reason))) {
+	char reason[WHY_MAX] =
+		"nothing is served, and the file " SH_STRANDED ", which says why, cannot be read";
+	if (why == NULL) {
+		(void)sh_self_read_file(node->options.dir, SH_STRANDED, reason, sizeof(reason));
 		why = reason;
 	}
 	newcomer_wait(node, why, true);

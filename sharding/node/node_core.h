@@ -14,6 +14,7 @@
 
 #include "actors/process/processes.h"
 #include "persistence/indexer.h"
+#include "sharding/cluster/cluster.h"
 #include "sharding/feed/feed.h"
 #include "sharding/node/node.h"
 #include "sharding/node/peers.h"
@@ -43,7 +44,7 @@ struct sh_node_place {
 	struct sh_peers *peers; /* NULL: a node alone */
 	int socket;             /* where the others reach it; below 0: none, or the transport's */
 	char listens[256];      /* URL of it */
-	char name[40];
+	char name[SH_CLUSTER_NAME_MAX + 1];
 	char founder[SH_ID_CHARS + 1]; /* without data: key of the node that is to found the
 					* cluster; under the node's mutex */
 	struct sh_coordinator_options coordinator;

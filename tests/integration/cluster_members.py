@@ -7,6 +7,7 @@ belong.
 import os
 import shutil
 import signal
+import stat
 import sys
 import unittest
 
@@ -192,6 +193,23 @@ class Strangers(ClusterTest):
             self.assertEqual(result.code, USAGE, result.err)
             self.assertIn("join", result.err)
         self.assertFalse(os.path.exists(os.path.join(self.directory, "wrong")))
+
+
+class Founders(ClusterTest):
+    def test_the_longest_name_is_kept_whole(self) -> None:
+        names = ["x" * 63 + end for end in "12"]
+        for name in names:
+            self.add(name)
+        self.wait_even(2)
+        self.assertEqual([node["name"] for node in self.status()["nodes"]], names)
+
+    def test_a_reason_to_wait_that_cannot_be_read_is_named(self) -> None:
+        node = self.add("n1")
+        node.terminate()
+        os.mknod(os.path.join(node.data, "stranded"), stat.S_IFSOCK)  # not even root can open it
+        node.start(wait=False)
+        wait_until(lambda: "to have a cluster beside it" in node.log() or not node.running(), PATIENCE)
+        self.assertIn("the file stranded, which says why, cannot be read", node.log())
 
 
 if __name__ == "__main__":
