@@ -101,6 +101,16 @@ rt_err ac_projection_page_read(struct ac_projection_page *page, uint8_t *bytes, 
 	return err;
 }
 
+bool ac_projection_page_fits(const struct ac_projection_page *page, uint32_t shard_count)
+{
+	for (size_t i = 0; i < page->count; i++) {
+		if (page->events[i].shard >= shard_count) {
+			return false;
+		}
+	}
+	return true;
+}
+
 void ac_projection_page_done(struct ac_projection_page *page)
 {
 	free(page->events);

@@ -44,6 +44,8 @@ struct ac_projection_page {
  * RT_E_PROTO (it is empty then), RT_E_NOMEM. A zeroed struct is an empty page. */
 RT_NODISCARD rt_err ac_projection_page_read(
 	struct ac_projection_page *page, uint8_t *bytes, size_t size);
+/* False: an event is of a shard that a cluster of so many does not have. */
+bool ac_projection_page_fits(const struct ac_projection_page *page, uint32_t shard_count);
 void ac_projection_page_done(struct ac_projection_page *page);
 
 #endif

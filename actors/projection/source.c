@@ -256,6 +256,7 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 		return code;
 	}
 	if (ac_projection_page_read(page, taken.bytes, taken.size) != RT_OK ||
+		!ac_projection_page_fits(page, shard_count) ||
 		!pr_position_parse_marked(page->position, page->upto, page->marks, shard_count)) {
 		snprintf(error, 320, "a page of the feed cannot be read, or is of another cluster");
 		return TROUPE_E_PROTOCOL;

@@ -115,10 +115,23 @@ static void refuses_what_is_cut_off(void **state)
 	ac_projection_page_done(&page);
 }
 
+static void knows_an_event_beyond_the_last_shard(void **state)
+{
+	(void)state;
+	struct ac_projection_page page = {0};
+	size_t size;
+	uint8_t *bytes = packed(5, &size);
+	assert_err(ac_projection_page_read(&page, bytes, size), RT_OK);
+	assert_true(ac_projection_page_fits(&page, 5));
+	assert_false(ac_projection_page_fits(&page, 4));
+	ac_projection_page_done(&page);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(takes_apart_what_protobuf_packs),
+		cmocka_unit_test(knows_an_event_beyond_the_last_shard),
 		cmocka_unit_test(refuses_what_is_cut_off),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
