@@ -31,4 +31,4 @@ proto_SRCS := \
 	proto/queue/sequence.c \
 	proto/utf8.c \
 	proto/wire.c
-proto_PROTOS := proto/queue/queue.proto proto/troupe.proto
+proto_PROTOS := proto/queue/queue.proto proto/troupe.proto proto/work.proto
