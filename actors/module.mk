@@ -51,6 +51,9 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/codec.c \
 	actors/contract/content.c \
 	actors/entity/decide.c \
+	actors/contract/declared.c \
+	actors/contract/declared_check.c \
+	actors/contract/declared_protobuf.c \
 	actors/entity/dedupe.c \
 	actors/contract/describe.c \
 	actors/entity/entity.c \

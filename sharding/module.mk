@@ -33,6 +33,7 @@ sharding_SRCS := \
 	sharding/node/newcomer.c \
 	sharding/node/node.c \
 	sharding/node/node_calls.c \
+	sharding/node/node_catalog.c \
 	sharding/node/node_door.c \
 	sharding/node/node_place.c \
 	sharding/replica/outbox.c \

@@ -16,6 +16,9 @@
 #include "actors/contract/registry.h"
 #include "proto/work.pb-c.h"
 
+#define AC_DECLARED_MAX    1024u          /* names that are published */
+#define AC_DECLARATION_MAX (128u * 1024u) /* one Type, packed */
+
 /* The type as one program knows it; the same declaration gives the same type. RT_E_INVAL says what
  * is wrong with it; RT_E_EXISTS: an aggregate in the node has that name. */
 RT_NODISCARD rt_err ac_registry_declare(const struct ac_registry *registry,
@@ -25,7 +28,13 @@ void ac_registry_publish(const struct ac_registry *registry, const struct ac_typ
 /* An aggregate in the node, or a published one; NULL: neither. Takes no lock. */
 const struct ac_type *ac_registry_known(const struct ac_registry *registry, struct rt_bytes name);
 
-/* NULL: the aggregate runs in the node. */
+/* NULL: the aggregate runs in the node. Commands, queries and events stand as in the tables, and
+ * no `version` or `oldest` is 0. */
 const Troupe__Work__Type *ac_type_declaration(const struct ac_type *type);
+/* Index among the messages, or the enums, of such a declaration; -1: it has none of that name. */
+int ac_declared_shape(const Troupe__Work__Type *type, const char *name);
+int ac_declared_enum(const Troupe__Work__Type *type, const char *name);
+/* The ProtobufCType of "int64" and its kin, or -1. */
+int ac_declared_scalar(const char *name);
 
 #endif

@@ -5,17 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/declared_core.h"
 #include "actors/contract/progress.h"
 #include "persistence/view/view.h"
 #include "runtime/base/assert.h"
 
 #define NAME_MAX_BYTES 64u
-
-struct ac_type {
-	const struct troupe_aggregate *aggregate;
-	const char *from; /* who brought it, for people */
-	size_t name_size;
-};
 
 /* Types without an aggregate, one behind the other, a zero byte behind each. */
 struct stored {
@@ -25,6 +20,7 @@ struct stored {
 
 struct ac_registry {
 	struct stored *stored; /* its content changes before workers start */
+	struct ac_declared *declared;
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;
 	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
@@ -40,7 +36,13 @@ struct ac_registry *ac_registry_new(void)
 {
 	struct ac_registry *registry = RT_MUST(calloc(1, sizeof(*registry)));
 	registry->stored = RT_MUST(calloc(1, sizeof(struct stored)));
+	registry->declared = ac_declared_new();
 	return registry;
+}
+
+struct ac_declared *ac_registry_declared(const struct ac_registry *registry)
+{
+	return registry->declared;
 }
 
 void ac_registry_free(struct ac_registry *registry)
@@ -51,12 +53,13 @@ void ac_registry_free(struct ac_registry *registry)
 	for (uint32_t i = 0; i < registry->module_count; i++) {
 		dlclose(registry->modules[i]);
 	}
+	ac_declared_free(registry->declared);
 	free(registry->stored->names);
 	free(registry->stored);
 	free(registry);
 }
 
-static bool type_name_is_good(const char *name)
+bool ac_type_name_is_good(const char *name)
 {
 	if (name == NULL || name[0] < 'a' || name[0] > 'z' || strlen(name) > 32) {
 		return false;
@@ -64,7 +67,7 @@ static bool type_name_is_good(const char *name)
 	return name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_")] == '\0';
 }
 
-static bool message_name_is_good(const char *name)
+bool ac_message_name_is_good(const char *name)
 {
 	size_t size = strlen(name);
 	if (size == 0 || size > NAME_MAX_BYTES) {
@@ -82,7 +85,7 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 {
 	for (uint32_t i = 0; a->events[i].name != NULL; i++) {
 		const struct troupe_event_type *event = &a->events[i];
-		if (!message_name_is_good(event->name) || event->message == NULL ||
+		if (!ac_message_name_is_good(event->name) || event->message == NULL ||
 			event->version == 0) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"aggregate %s: event %u: needs a name, a version from 1 and a "
@@ -121,7 +124,7 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 
 static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo *info)
 {
-	if (!type_name_is_good(a->name)) {
+	if (!ac_type_name_is_good(a->name)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"aggregate name \"%s\": needs [a-z][a-z0-9_-]{0,31}",
 			a->name ? a->name : "");
@@ -148,13 +151,14 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 			"aggregate %s: snapshot, save and restore come together", a->name);
 	}
 	for (uint32_t i = 0; a->commands[i].name != NULL; i++) {
-		if (!message_name_is_good(a->commands[i].name) || a->commands[i].message == NULL) {
+		if (!ac_message_name_is_good(a->commands[i].name) ||
+			a->commands[i].message == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"aggregate %s: command %u: needs a name and a message", a->name, i);
 		}
 	}
 	for (uint32_t i = 0; a->queries[i].name != NULL; i++) {
-		if (!message_name_is_good(a->queries[i].name) || a->queries[i].message == NULL ||
+		if (!ac_message_name_is_good(a->queries[i].name) || a->queries[i].message == NULL ||
 			a->queries[i].reply == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"aggregate %s: query %u: needs a name, a message and a reply",
@@ -219,7 +223,7 @@ static bool process_name_is_taken(const struct ac_registry *registry, const char
 static rt_err check_process(const struct ac_registry *registry,
 	const struct troupe_process *process, struct rt_errinfo *info)
 {
-	if (!type_name_is_good(process->name) || strchr(process->name, '-') != NULL) {
+	if (!ac_type_name_is_good(process->name) || strchr(process->name, '-') != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"process manager \"%s\": its name needs [a-z][a-z0-9_]{0,31}",
 			process->name != NULL ? process->name : "");
@@ -331,7 +335,7 @@ void ac_registry_note_stored(const struct ac_registry *registry, struct rt_bytes
 
 bool ac_registry_has_events(const struct ac_registry *registry, struct rt_bytes type)
 {
-	return ac_registry_find(registry, type) != NULL || is_stored(registry->stored, type);
+	return ac_registry_known(registry, type) != NULL || is_stored(registry->stored, type);
 }
 
 uint32_t ac_registry_count(const struct ac_registry *registry)
@@ -448,10 +452,11 @@ rt_err ac_type_reads(const struct ac_type *type, struct rt_bytes manifest, uint3
 	const struct troupe_event_type *event = &type->aggregate->events[index];
 	if (version > event->version) {
 		return rt_errinfo_set(info, RT_E_VERSION,
-			"event %.*s has version %u, this node knows up to %u", shown, name, version,
-			event->version);
+			"event %.*s has version %u, %s knows up to %u", shown, name, version,
+			type->declaration != NULL ? "the worker" : "this node", event->version);
 	}
-	if (version < event->version && !has_upcaster(event, version)) {
+	if (type->declaration != NULL ? version < type->declaration->events[index]->oldest
+				      : version < event->version && !has_upcaster(event, version)) {
 		return rt_errinfo_set(info, RT_E_VERSION,
 			"event %.*s has version %u and no upcaster leads to %u", shown, name,
 			version, event->version);

@@ -10,6 +10,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "actors/contract/progress.h"
 #include "cmd/applications.h"
 #include "cmd/flight/loads.h"
 #include "cmd/nearest.h"
@@ -163,6 +164,10 @@ static rt_err fill_registry(struct house *house, struct rt_errinfo *info)
 	for (size_t i = 0; i < house->config.modules.count; i++) {
 		RT_TRY(cmd_applications_load(
 			house->registry, house->config.modules.items[i], examples, info));
+	}
+	/* For the process managers of workers; last, since a module may use the name. */
+	if (ac_registry_find(house->registry, rt_bytes_str(AC_PROGRESS_TYPE)) == NULL) {
+		RT_TRY(ac_registry_add(house->registry, &ac_progress_aggregate, info));
 	}
 	return RT_OK;
 }

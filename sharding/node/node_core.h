@@ -3,6 +3,7 @@
  *
  *   node.c         open and close, steps on every worker, what regions report
  *   node_calls.c   calls of listeners: checked, admitted, on their way to a worker
+ *   node_catalog.c what workers say of their types, kept in the cluster
  *   node_door.c    calls that come while the node does not serve; who it is; whether it is ready
  *   node_place.c   its place among other nodes: how it gets there, and where the others are
  *   newcomer.c     without data: how it comes into a cluster (newcomer.h)
@@ -99,6 +100,13 @@ uint64_t sh_node_random(void);
 /* ---- node_calls.c ---- */
 /* The call has its answer: its listener gets it back. */
 void sh_node_return(struct ac_call *call);
+
+/* ---- node_catalog.c ---- */
+/* Makes the types of a worker (ac_registry_declare) known in the cluster. Any thread. The array is
+ * borrowed until `done`, which runs once, on any thread, maybe from inside, also when the node
+ * closes. code: a troupe.Code; why: borrowed for the call. */
+void sh_catalog_declare(struct sh_node *node, const struct ac_type *const *types, size_t count,
+	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
 
 /* ---- node_door.c ---- */
 /* Calls that waited are submitted if the door opens, and told why if it shuts. */

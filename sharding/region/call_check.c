@@ -1,4 +1,5 @@
 /* Which shard a call is for, and whether its names and sizes are allowed. */
+#include "actors/contract/declared.h"
 #include "actors/contract/progress.h"
 #include "proto/places.h"
 #include "proto/troupe.pb-c.h"
@@ -53,7 +54,7 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
-	if (ac_registry_find(registry, call->in.type) == NULL) {
+	if (ac_registry_known(registry, call->in.type) == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "no aggregate type \"%.*s\" here",
 			(int)call->in.type.size, (const char *)call->in.type.data);
 	} else if (!check_id(call->in.id)) {

@@ -1,0 +1,41 @@
+/*
+ * declared_core.h - what the registry and the sources of declared.h share. Nobody else includes it.
+ *
+ *   declared.c           each declaration once, and which of them are published
+ *   declared_check.c     what a declaration may say
+ *   declared_protobuf.c  descriptors for protobuf-c
+ */
+#ifndef ACTORS_CONTRACT_DECLARED_CORE_H
+#define ACTORS_CONTRACT_DECLARED_CORE_H
+
+#include "actors/contract/declared.h"
+#include "runtime/base/arena.h"
+
+struct ac_type {
+	const struct troupe_aggregate *aggregate;
+	const char *from; /* who brought it, for people */
+	size_t name_size;
+	const Troupe__Work__Type *declaration; /* NULL: it runs in the node */
+};
+
+/* ---- registry.c ---- */
+struct ac_declared *ac_registry_declared(const struct ac_registry *registry);
+bool ac_type_name_is_good(const char *name);
+bool ac_message_name_is_good(const char *name);
+
+/* ---- declared.c ---- */
+struct ac_declared *ac_declared_new(void);
+void ac_declared_free(struct ac_declared *declared);
+/* Zeroed, and one more than asked for: the end of a table. */
+void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);
+
+/* ---- declared_check.c ---- */
+/* Sorts messages and enums by name, and writes out the versions that were left at 0. */
+RT_NODISCARD rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info);
+
+/* ---- declared_protobuf.c ---- */
+/* One for each of type->messages; they borrow its names. */
+const ProtobufCMessageDescriptor *ac_declared_descriptors(
+	struct rt_arena *arena, const Troupe__Work__Type *type);
+
+#endif
