@@ -58,7 +58,9 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/describe.c \
 	actors/entity/entity.c \
 	actors/contract/exchange.c \
+	actors/contract/heap.c \
 	actors/contract/out.c \
+	actors/contract/rules.c \
 	actors/entity/page.c \
 	actors/process/agenda.c \
 	actors/process/committed.c \

@@ -42,4 +42,7 @@ RT_NODISCARD rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor,
 /* The same from an unpacked message. */
 void pr_json_print_message(const ProtobufCMessage *message, struct pr_text *out);
 
+/* Bytes of one value of this type in a struct of protobuf-c. */
+size_t pr_value_size(ProtobufCType type);
+
 #endif

@@ -129,7 +129,7 @@ static void print_json_value(
 	}
 }
 
-static size_t value_size(ProtobufCType type)
+size_t pr_value_size(ProtobufCType type)
 {
 	switch (type) {
 	case PROTOBUF_C_TYPE_INT64:
@@ -161,7 +161,7 @@ static void print_array(
 		if (i > 0) {
 			pr_text_add(out, ",", 1);
 		}
-		print_json_value(out, field, items + i * value_size(field->type));
+		print_json_value(out, field, items + i * pr_value_size(field->type));
 	}
 	pr_text_add(out, "]", 1);
 }

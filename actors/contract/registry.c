@@ -7,6 +7,7 @@
 
 #include "actors/contract/declared_core.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/rules.h"
 #include "persistence/view/view.h"
 #include "runtime/base/assert.h"
 
@@ -29,6 +30,8 @@ struct ac_registry {
 	uint32_t application_count;
 	void *modules[AC_TYPES_MAX];
 	uint32_t module_count;
+	struct troupe_aggregate *adapted[AC_TYPES_MAX]; /* made of troupe_rules; owned */
+	uint32_t adapted_count;
 	const char *adding; /* the application or module whose types are added; NULL: none */
 };
 
@@ -49,6 +52,9 @@ void ac_registry_free(struct ac_registry *registry)
 {
 	if (registry == NULL) {
 		return;
+	}
+	for (uint32_t i = 0; i < registry->adapted_count; i++) {
+		free(registry->adapted[i]);
 	}
 	for (uint32_t i = 0; i < registry->module_count; i++) {
 		dlclose(registry->modules[i]);
@@ -168,8 +174,8 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 	return check_events(a, info);
 }
 
-rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggregate *aggregate,
-	struct rt_errinfo *info)
+static rt_err registry_add_ordinary(struct ac_registry *registry,
+	const struct troupe_aggregate *aggregate, struct rt_errinfo *info)
 {
 	RT_TRY(registry_check(aggregate, info));
 	const struct ac_type *same = ac_registry_find(registry, rt_bytes_str(aggregate->name));
@@ -187,6 +193,20 @@ rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggrega
 	type->from = registry->adding;
 	type->name_size = strlen(aggregate->name);
 	return RT_OK;
+}
+
+rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggregate *aggregate,
+	struct rt_errinfo *info)
+{
+	struct troupe_aggregate *adapted;
+	RT_TRY(ac_rules_adapt(aggregate, &adapted, info));
+	rt_err err = registry_add_ordinary(registry, adapted != NULL ? adapted : aggregate, info);
+	if (err == RT_OK && adapted != NULL) {
+		registry->adapted[registry->adapted_count++] = adapted;
+	} else {
+		free(adapted);
+	}
+	return err;
 }
 
 rt_err ac_registry_add_projection(struct ac_registry *registry,

@@ -6,6 +6,8 @@
  * is new and when it is read again years later; `answer` answers a query from the state. All are
  * pure: no clock, no random source, no I/O, no threads; what they need comes in with the command.
  *
+ * Where the state can be a protobuf message, rules.h takes less code: no tables, no memory to manage.
+ *
  * Threads: one entity is touched by one thread at a time; functions share no state between
  *          entities.
  * Memory:  the state struct is zeroed before init. What it points to comes from troupe_alloc and

@@ -15,6 +15,7 @@
 #include "process.h"
 #include "projection.h"
 #include "route.h"
+#include "rules.h"
 
 #ifdef __cplusplus
 extern "C" {
