@@ -91,6 +91,11 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/projection/source.c \
 	actors/projection/status.c \
 	actors/projection/track.c \
+	actors/entity/proxy.c \
+	actors/entity/proxy_result.c \
+	actors/entity/proxy_turn.c \
+	actors/work/batches.c \
+	actors/work/sessions.c \
 	actors/entity/read.c \
 	actors/entity/recover.c \
 	actors/contract/registry.c \

@@ -18,6 +18,7 @@ enum pr_by {
 	PR_BY_FEED,    /* Any node, from the events of all shards. */
 	PR_BY_NODE,    /* The node that was asked, about itself. */
 	PR_BY_CLUSTER, /* The leader of the meta group. */
+	PR_BY_SESSION, /* The node that was asked, for a worker. */
 	PR_BY_VIEWS    /* A node that keeps views. */
 };
 
@@ -33,12 +34,12 @@ struct pr_kind {
 	enum pr_waits waits;
 };
 
-extern const struct pr_kind pr_kinds[TROUPE__KIND__KIND_VIEW + 2];
+extern const struct pr_kind pr_kinds[TROUPE__KIND__KIND_WORK + 2];
 
 /* Any number; never NULL. */
 static inline const struct pr_kind *pr_kind_of(uint32_t kind)
 {
-	return &pr_kinds[kind <= TROUPE__KIND__KIND_VIEW ? kind : TROUPE__KIND__KIND_VIEW + 1];
+	return &pr_kinds[kind <= TROUPE__KIND__KIND_WORK ? kind : TROUPE__KIND__KIND_WORK + 1];
 }
 
 #endif

@@ -9,7 +9,7 @@
 #define PATH_BYTES 192u
 
 /* jansson allows 2,048 levels of recursion, and a worker's stack is no place for that. */
-static bool is_shallow_json(struct rt_bytes json)
+bool pr_json_is_shallow(struct rt_bytes json)
 {
 	uint32_t depth = 0;
 	bool quoted = false;
@@ -105,7 +105,7 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 {
 	json_error_t why;
 	text = rt_text_body(text);
-	if (!is_shallow_json(text)) {
+	if (!pr_json_is_shallow(text)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "nested deeper than %u", PR_DEPTH_MAX);
 	}
 	bool empty = text.size == 0;
@@ -120,6 +120,16 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 	return rt_errinfo_set(info, RT_E_INVAL, "not JSON: %s at byte %d", why.text, why.position);
 }
 
+struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *room)
+{
+	enum rt_text_order order = rt_text_order(text);
+	size_t size = 0;
+	for (size_t more; (more = rt_text_take(&text, order, room + size)) > 0;) {
+		size += more;
+	}
+	return rt_bytes_of(room, size);
+}
+
 rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 {
 	enum rt_text_order order = rt_text_order(text);
@@ -130,15 +140,11 @@ rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 	if (order == RT_TEXT_BYTES) {
 		return load_json(text, out, info);
 	}
-	char *copy = malloc(text.size * 2 + 4); /* two bytes become three at most */
-	size_t size = 0;
+	char *copy = malloc(PR_JSON_ROOM(text));
 	if (copy == NULL) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
-	for (size_t more; (more = rt_text_take(&text, order, copy + size)) > 0;) {
-		size += more;
-	}
-	rt_err err = load_json(rt_bytes_of(copy, size), out, info);
+	rt_err err = load_json(pr_json_from_utf16(text, copy), out, info);
 	free(copy);
 	return err;
 }

@@ -16,6 +16,7 @@ proto_SRCS := \
 	proto/json_parse.c \
 	proto/json_print.c \
 	proto/json_text.c \
+	proto/json_value.c \
 	proto/places.c \
 	proto/position.c \
 	proto/queue/bookmark.c \

@@ -76,6 +76,7 @@ sharding_SRCS := \
 	sharding/transport/socket.c \
 	sharding/region/space.c \
 	sharding/node/node_status.c \
+	sharding/node/node_work.c \
 	sharding/region/tail.c \
 	sharding/transport/transport.c \
 	sharding/transport/transport_gate.c \

@@ -42,19 +42,24 @@ static bool is_flat(const ProtobufCMessageDescriptor *type)
 uint32_t ac_content_of(
 	struct rt_arena *arena, const struct pr_call *call, const ProtobufCMessage *message)
 {
-	if (call->content != 0) {
-		return call->content | AC_CONTENT_GIVEN;
-	}
 	bool plain = !call->json && is_flat(message->descriptor);
 	uint64_t sum = plain ? sum_of(call->payload, &plain) : 0;
-	if (!plain) {
+	if (!plain && call->content == 0) {
 		size_t size = protobuf_c_message_get_packed_size(message);
 		/* It is no larger than the unpacked message. */
 		uint8_t *packed = RT_MUST(rt_arena_alloc(arena, size));
 		size = protobuf_c_message_pack(message, packed);
 		sum = sum_of(rt_bytes_of(packed, size), &plain);
 	}
-	sum += rt_hash(call->name.data, call->name.size);
+	return ac_content_of_hash(call, sum);
+}
+
+uint32_t ac_content_of_hash(const struct pr_call *call, uint64_t payload)
+{
+	if (call->content != 0) {
+		return call->content | AC_CONTENT_GIVEN;
+	}
+	uint64_t sum = payload + rt_hash(call->name.data, call->name.size);
 	uint32_t folded = (uint32_t)(sum ^ sum >> 32) & ~AC_CONTENT_GIVEN;
 	return folded == 0 ? 2 : folded;
 }

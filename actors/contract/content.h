@@ -26,5 +26,7 @@ static inline bool ac_content_may_be(uint32_t one, uint32_t other)
 /* message: what the call's payload was unpacked to. What it takes from the arena stays there. */
 uint32_t ac_content_of(
 	struct rt_arena *arena, const struct pr_call *call, const ProtobufCMessage *message);
+/* The same from a hash of the payload. */
+uint32_t ac_content_of_hash(const struct pr_call *call, uint64_t payload);
 
 #endif

@@ -1,7 +1,7 @@
 #include <inttypes.h>
 
 #include "actors/contract/content.h"
-#include "actors/entity/entity.h"
+#include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/places.h"
 #include "proto/troupe.pb-c.h"
@@ -12,8 +12,7 @@
 _Static_assert(PS_DEPENDS_MAX >= PR_PLACES_BYTES, "a record holds what a call may name");
 _Static_assert(PS_EVENTS_MAX >= AC_EMIT_MAX, "a record holds what a decide may emit");
 
-/* Sends an answer that rests on the state: at once, or when the entity's records are committed. */
-static void decision_answer(struct ac_entity *entity, struct ac_call *call)
+void ac_decision_answer(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_shard *shard = entity->shard;
 	if (entity->last_offset <= shard->committed) {
@@ -79,77 +78,128 @@ static const char *evolve_all(
 
 /* What the command depends on, in the one spelling that is stored. The node has checked the
  * text. */
-static struct rt_bytes depends_on(struct ac_host *host, const struct ac_call *call)
+static struct rt_bytes depends_on(const struct ac_call *call, char text[PR_PLACES_BYTES])
 {
 	struct pr_places places;
-	char text[PR_PLACES_BYTES];
 	if (call->in.depends_on.size == 0) {
 		return (struct rt_bytes){0};
 	}
 	const char *wrong = pr_places_parse(call->in.depends_on, UINT32_MAX, &places);
 	RT_ASSERT(wrong == NULL);
-	size_t size = pr_places_print(&places, text);
-	/* The arena holds only the command so far. */
-	return rt_bytes_of(RT_MUST(rt_arena_copy(&host->codec.arena, text, size)), size);
+	return rt_bytes_of(text, pr_places_print(&places, text));
 }
 
-/* Applies the events to the state and appends the record to the shard's log; the answer waits for
- * the commit. refusal: why the aggregate refused, or NULL. */
-static void write_decision(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key,
-	const struct troupe_command *command, const char *refusal)
+const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
+	const struct ac_key *key, const struct ac_decision *decision)
 {
 	struct ac_shard *shard = entity->shard;
 	struct ac_host *host = shard->host;
-	struct troupe_out *out = &host->out;
-	uint64_t time_ms = command->time_ms;
-	if (refusal != NULL) {
-		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
-	}
-	struct rt_bytes rests_on = depends_on(host, call);
-	struct ps_event_out *events =
-		rt_arena_alloc(&host->codec.arena, out->event_count * sizeof(*events) + 1);
-	size_t *last = ac_memory_account(&entity->memory);
-	const char *wrong =
-		events == NULL ? "too many events" : evolve_all(entity, time_ms, events);
-	ac_memory_account(last);
-	uint64_t offset = 0;
+	char places[PR_PLACES_BYTES];
 	struct ps_record head = {.term = shard->term,
 		.kind = PS_KIND_COMMAND,
-		.time_ms = time_ms,
+		.time_ms = decision->time_ms,
 		.pid = ac_entity_pid(entity),
 		.first_seq = entity->seq + 1,
 		.command_id = call->in.command_id,
-		.event_count = out->event_count,
-		.answer = out->has_reply ? ac_out_piece(out, &out->reply) : (struct rt_bytes){0},
-		.refusal = rt_bytes_str(refusal != NULL ? refusal : ""),
-		.content = ac_content_of(&host->codec.arena, &call->in, command->message),
-		.depends_on = rests_on};
-	if (wrong == NULL && ps_record_size(&head, events) > PS_RECORD_MAX) {
-		wrong = "the record of one command is over 1 MiB";
+		.event_count = decision->event_count,
+		.answer = decision->reply,
+		.refusal = rt_bytes_str(decision->refusal != NULL ? decision->refusal : ""),
+		.content = decision->content,
+		.depends_on = depends_on(call, places)};
+	if (ps_record_size(&head, decision->events) > PS_RECORD_MAX) {
+		return "the record of one command is over 1 MiB";
 	}
-	if (wrong == NULL) {
-		offset = ac_shard_append(shard, &head, events);
-		wrong = offset == 0 ? "no memory for the record" : NULL;
-	}
-	if (wrong != NULL) {
-		entity->reload = true; /* The state may be ahead of the log. */
-		decision_defect(entity, call, wrong);
-		ac_entity_settle(entity);
-		return;
+	uint64_t offset = ac_shard_append(shard, &head, decision->events);
+	if (offset == 0) {
+		return "no memory for the record";
 	}
 	ac_dedupe_add(&shard->dedupe, key, offset);
 	entity->last_offset = offset;
-	entity->seq += out->event_count;
-	entity->snapshots.events += out->event_count;
-	entity->snapshots.bytes += out->size;
-	ac_count(&host->count.events, out->event_count);
+	entity->seq += decision->event_count;
+	entity->snapshots.events += decision->event_count;
+	entity->snapshots.bytes += decision->size;
+	ac_count(&host->count.events, decision->event_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
 	call->out.offset = offset;
 	call->out.seq = entity->seq;
-	call->out.events = out->event_count;
-	ac_reply_take(host, call, entity->aggregate->commands[command->index].reply, refusal);
+	call->out.events = decision->event_count;
+	ac_reply_put(call, decision->reply_type, decision->reply, decision->refusal);
 	ac_shard_hold(shard, AC_PENDING_RECORD, offset, entity, call);
-	ac_snapshot_if_due(entity);
+	return NULL;
+}
+
+/* What changed nothing is kept too: decided anew, a late repeat could have an effect. An id that
+ * was made for the call has no late repeat, and then such a command is four times as fast. */
+bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision)
+{
+	return call->in.settled ||
+	       (decision->refusal == NULL && (decision->event_count > 0 || !call->in.made));
+}
+
+bool ac_decision_is_expected(struct ac_call *call, uint64_t seq)
+{
+	if (call->in.expected != 0 && call->in.expected - 1 != seq) {
+		ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT,
+			"expected sequence number %" PRIu64 ", it is %" PRIu64,
+			call->in.expected - 1, seq);
+		return false;
+	}
+	return true;
+}
+
+uint64_t ac_decision_random(const struct ac_call *call)
+{
+	return rt_hash_mix(
+		call->hash ^ rt_hash(call->in.command_id.data, call->in.command_id.size));
+}
+
+/* Applies the events to the state, and writes them. */
+static void decision_apply(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key,
+	struct ac_decision *decision)
+{
+	struct ps_event_out *events = rt_arena_alloc(
+		&entity->shard->host->codec.arena, decision->event_count * sizeof(*events) + 1);
+	size_t *last = ac_memory_account(&entity->memory);
+	const char *wrong =
+		events == NULL ? "too many events" : evolve_all(entity, decision->time_ms, events);
+	ac_memory_account(last);
+	decision->events = events;
+	wrong = wrong != NULL ? wrong : ac_decision_write(entity, call, key, decision);
+	if (wrong == NULL) {
+		ac_snapshot_if_due(entity);
+		return;
+	}
+	entity->reload = true; /* The state may be ahead of the log. */
+	decision_defect(entity, call, wrong);
+	ac_entity_settle(entity);
+}
+
+/* Does what the aggregate has said in the host's `out`. */
+static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
+	const struct ac_key *key, const struct troupe_command *command, bool accepted)
+{
+	struct ac_host *host = entity->shard->host;
+	struct troupe_out *out = &host->out;
+	struct ac_decision decision = {.size = out->size, .time_ms = command->time_ms};
+	if (!accepted || out->refused) {
+		decision.refusal = out->refusal[0] != '\0' ? out->refusal : "refused";
+		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
+		ac_count(&host->count.refused, 1);
+	}
+	decision.event_count = out->event_count;
+	if (out->has_reply) {
+		decision.reply = ac_out_piece(out, &out->reply);
+		decision.reply_type = entity->aggregate->commands[command->index].reply;
+	}
+	if (out->defect[0] != '\0') {
+		decision_defect(entity, call, out->defect);
+	} else if (ac_decision_is_kept(call, &decision)) {
+		decision.content = ac_content_of(&host->codec.arena, &call->in, command->message);
+		decision_apply(entity, call, key, &decision);
+	} else {
+		ac_reply_put(call, decision.reply_type, decision.reply, decision.refusal);
+		ac_decision_answer(entity, call);
+	}
 }
 
 static void decision_make(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
@@ -164,11 +214,8 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		return;
 	}
 	call->out.seq = entity->seq;
-	if (call->in.expected != 0 && call->in.expected - 1 != entity->seq) {
-		ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT,
-			"expected sequence number %" PRIu64 ", it is %" PRIu64,
-			call->in.expected - 1, entity->seq);
-		decision_answer(entity, call);
+	if (!ac_decision_is_expected(call, entity->seq)) {
+		ac_decision_answer(entity, call);
 		return;
 	}
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];
@@ -183,29 +230,12 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		.command_id = call->in.command_id.data,
 		.command_id_size = call->in.command_id.size,
 		.time_ms = ac_host_wall_ms(host),
-		.random = rt_hash_mix(entity->hash ^
-				      rt_hash(call->in.command_id.data, call->in.command_id.size))};
+		.random = ac_decision_random(call)};
 	ac_out_begin(&host->out, entity->aggregate);
 	rt_crash_doing("decide", ac_entity_pid(entity), call->in.name);
 	bool accepted = entity->aggregate->decide(entity->state, &command, &host->out);
 	rt_crash_done();
-	const char *refusal = NULL;
-	if (!accepted || host->out.refused) {
-		refusal = host->out.refusal[0] != '\0' ? host->out.refusal : "refused";
-		ac_count(&host->count.refused, 1);
-	}
-	if (host->out.defect[0] != '\0') {
-		decision_defect(entity, call, host->out.defect);
-	} else if (call->in.settled ||
-		   (refusal == NULL && (host->out.event_count > 0 || !call->in.made))) {
-		/* What changed nothing is kept too: decided anew, a late repeat could have an
-		 * effect. An id that was made for the call has no late repeat, and then such a
-		 * command is four times as fast. */
-		write_decision(entity, call, key, &command, refusal);
-	} else {
-		ac_reply_take(host, call, type->reply, refusal);
-		decision_answer(entity, call);
-	}
+	decision_carry_out(entity, call, key, &command, accepted);
 }
 
 /* True: the command id was seen before, or may have been, and the call was taken: it gets the first
@@ -240,8 +270,10 @@ static bool decision_take_repeat(
 static void decision_query(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
-	if (ac_query(host, entity->type, entity->state, entity->seq, call)) {
-		decision_answer(entity, call);
+	if (entity->proxy != NULL) {
+		ac_proxy_add(entity->proxy, call);
+	} else if (ac_query(host, entity->type, entity->state, entity->seq, call)) {
+		ac_decision_answer(entity, call);
 	} else {
 		ac_answer(host, call);
 	}
@@ -257,7 +289,9 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		return;
 	}
 	call->out.code = TROUPE__CODE__CODE_OK;
-	if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
+	if (entity->proxy != NULL && !ac_proxy_has_room(entity->proxy, call)) {
+		ac_calls_add_first(&entity->waiting, call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
 		decision_query(entity, call);
 	} else {
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
@@ -270,6 +304,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 				"disk space is low%s: the node only reads; nothing was written",
 				host->space);
 			ac_answer(host, call);
+		} else if (entity->proxy != NULL) {
+			ac_proxy_add(entity->proxy, call);
 		} else {
 			decision_make(entity, call, &key);
 		}

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
@@ -32,7 +33,7 @@ static rt_err entity_started(struct rt_actor *self, void *arg)
 
 static void wait_for_state(struct ac_entity *entity, struct ac_call *call)
 {
-	if (entity->waiting.count == AC_WAITING_MAX) {
+	if (entity->waiting.count >= AC_WAITING_MAX) {
 		call->out.retry_after_ms = 20;
 		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%u calls wait for this entity already",
 			AC_WAITING_MAX);
@@ -40,6 +41,12 @@ static void wait_for_state(struct ac_entity *entity, struct ac_call *call)
 		return;
 	}
 	ac_calls_add(&entity->waiting, call);
+}
+
+static bool entity_is_open(const struct ac_entity *entity)
+{
+	return entity->status == AC_READY && !entity->reload &&
+	       (entity->proxy == NULL || ac_proxy_is_open(entity->proxy));
 }
 
 static void entity_take(struct ac_entity *entity, struct ac_call *call)
@@ -50,7 +57,7 @@ static void entity_take(struct ac_entity *entity, struct ac_call *call)
 	} else if (entity->status == AC_QUARANTINED) {
 		ac_call_fail(call, TROUPE__CODE__CODE_QUARANTINED, "%s", entity->reason);
 		ac_answer(entity->shard->host, call);
-	} else if (entity->status == AC_READY && !entity->reload) {
+	} else if (entity_is_open(entity)) {
 		ac_entity_handle(entity, call);
 	} else {
 		wait_for_state(entity, call);
@@ -159,8 +166,9 @@ struct ac_entity *ac_entity_get(
 	}
 	size_t pid_size = call->in.type.size + 1 + call->in.id.size;
 	struct ac_entity *entity = calloc(1, sizeof(*entity) + pid_size + 1);
-	void *state = calloc(1, ac_type_aggregate(type)->state_size);
-	if (entity == NULL || state == NULL ||
+	bool here = ac_type_declaration(type) == NULL;
+	void *state = here ? calloc(1, ac_type_aggregate(type)->state_size) : NULL;
+	if (entity == NULL || (here && state == NULL) ||
 		rt_spawn(host->worker, &behaviour, entity, &entity->actor) != RT_OK) {
 		free(entity);
 		free(state);
@@ -171,9 +179,15 @@ struct ac_entity *ac_entity_get(
 	LIST_INSERT_HEAD(&shard->table[(entity->hash >> 8) & shard->table_mask], entity, place);
 	shard->entity_count++;
 	TAILQ_INSERT_HEAD(&host->uses, entity, use);
-	count_memory(entity);
 	ac_count(&host->count.entities, 1);
-	ac_entity_load(entity);
+	if (here) {
+		ac_entity_load(entity);
+	} else {
+		entity->proxy = ac_proxy_new(shard, entity);
+		entity->memory += sizeof(*entity->proxy);
+		entity->status = AC_READY;
+	}
+	count_memory(entity);
 	return entity;
 }
 
@@ -201,6 +215,7 @@ void ac_entity_free(struct ac_entity *entity)
 	host->memory -= entity->counted;
 	ac_uncount(&host->count.entities);
 	rt_bytes_free(entity->snapshots.taken.state);
+	ac_proxy_free(entity->proxy);
 	free(entity->state);
 	free(entity->reason);
 	free(entity);
@@ -209,7 +224,8 @@ void ac_entity_free(struct ac_entity *entity)
 bool ac_entity_passivate(struct ac_entity *entity)
 {
 	bool held = entity->status != AC_READY || entity->pending > 0 || entity->queued > 0 ||
-		    entity->waiting.count > 0 || entity->leaving;
+		    entity->waiting.count > 0 || entity->leaving ||
+		    (entity->proxy != NULL && entity->proxy->phase != AC_PROXY_IDLE);
 	if (held) {
 		return false;
 	}
@@ -255,6 +271,9 @@ void ac_entity_settle(struct ac_entity *entity)
 	}
 	ac_snapshot_store(entity);
 	count_memory(entity);
+	if (entity->proxy != NULL) {
+		ac_proxy_committed(entity->proxy);
+	}
 	if (entity->reload && entity->pending == 0 && entity->status == AC_READY) {
 		load_again(entity);
 	}
@@ -266,8 +285,7 @@ void ac_entity_resume(struct ac_entity *entity)
 	entity->pending++; /* Keeps the entity if a call drops the shard. */
 	/* If the state is to be read again, the other calls wait for that. */
 	struct ac_call *call;
-	while (entity->status == AC_READY && !entity->reload &&
-		(call = ac_calls_take(&entity->waiting)) != NULL) {
+	while (entity_is_open(entity) && (call = ac_calls_take(&entity->waiting)) != NULL) {
 		entity_take(entity, call);
 	}
 	entity->pending--;

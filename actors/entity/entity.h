@@ -34,7 +34,8 @@ struct ac_entity {
 	struct ac_shard *shard;
 	const struct ac_type *type;
 	const struct troupe_aggregate *aggregate;
-	void *state;                 /* state_size bytes of the aggregate */
+	void *state;            /* state_size bytes of the aggregate, */
+	struct ac_proxy *proxy; /* or the state is in a worker; such an entity is never loading */
 	LIST_ENTRY(ac_entity) place; /* in the shard's table, or among those that leave */
 	TAILQ_ENTRY(ac_entity) use;
 	LIST_ENTRY(ac_entity) quarantine;
@@ -86,14 +87,44 @@ RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct troupe_aggrega
 
 /* snapshot.c: takes one of a state that changed enough. */
 void ac_snapshot_if_due(struct ac_entity *entity);
+/* The sequence number from which on one is due; 0: none is for now. */
+uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
+/* Copies one of the state as it is now. */
+void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
 /* Stores the one that was taken, if its events are committed. */
 void ac_snapshot_store(struct ac_entity *entity);
 
 /* decide.c: handles one call on a ready entity. */
 void ac_entity_handle(struct ac_entity *entity, struct ac_call *call);
+/* What an aggregate has decided about a command, in the node or in a worker. */
+struct ac_decision {
+	const struct ps_event_out *events;
+	uint32_t event_count;
+	const char *refusal; /* NULL: accepted */
+	struct rt_bytes reply;
+	const ProtobufCMessageDescriptor *reply_type; /* NULL: no reply, or it goes as it is */
+	size_t size;                                  /* of events and reply */
+	uint64_t time_ms;
+	uint32_t content;
+};
+/* False: the call has failed with CONFLICT. */
+bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
+uint64_t ac_decision_random(const struct ac_call *call);
+/* Does it get a record? */
+bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision);
+/* Appends the record to the shard's log; the answer waits for the commit. NULL, or why nothing was
+ * done. */
+const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
+	const struct ac_key *key, const struct ac_decision *decision);
+/* Sends an answer that rests on the state: at once, or when the entity's records are committed. */
+void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
+
 /* stream.c: reads of an entity's stream that go to the store; on a shard that does not lead, of its
  * state too. */
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);
+/* Of a call for the state after upto_seq. False: it has failed with NOT_FOUND. */
+bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq);
+void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json);
 void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity);
 /* Takes the calls that wait for an event; those being read follow when that ends. */
 void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "actors/contract/content.h"
+#include "actors/contract/declared.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
@@ -17,25 +18,23 @@ struct repeat {
 };
 
 /* Is the call the command of the record? False: its id is used twice, and the call has failed. */
-static bool says_the_same(
-	struct ac_entity *entity, struct ac_call *call, const struct ps_record *record)
+static bool says_the_same(struct ac_entity *entity, struct ac_call *call,
+	const struct troupe_command_type *command, const struct ps_record *record)
 {
 	struct ac_host *host = entity->shard->host;
-	uint32_t content = 0;
-	int index = ac_type_command(entity->type, call->in.name);
-	if (record->content != 0 && index >= 0) {
-		const ProtobufCMessage *message = ac_payload_read(
-			&host->codec, call, entity->aggregate->commands[index].message);
-		if (message == NULL) {
+	struct rt_bytes payload;
+	call->content = 0;
+	if (record->content != 0 && command != NULL) {
+		bool good = ac_payload_check(&host->codec, call, command->message, &payload);
+		rt_arena_reset(&host->codec.arena);
+		if (!good) {
 			return false;
 		}
-		content = ac_content_of(&host->codec.arena, &call->in, message);
-		rt_arena_reset(&host->codec.arena);
 	}
 	/* Since an upgrade there may be no command of this name, and its content cannot be worked
 	 * out: then the call passes for a repeat only if it names its content itself. */
-	bool known = index >= 0 || record->content == 0 || call->in.content != 0;
-	if (known && ac_content_may_be(record->content, content) &&
+	bool known = command != NULL || record->content == 0 || call->in.content != 0;
+	if (known && ac_content_may_be(record->content, call->content) &&
 		rt_bytes_equal(record->pid, ac_entity_pid(entity)) &&
 		rt_bytes_equal(record->command_id, call->in.command_id)) {
 		return true;
@@ -49,13 +48,26 @@ static bool says_the_same(
 	return false;
 }
 
+/* NULL: there is none of that name. The worker that has the entity may be older than the one that
+ * decided. */
+static const struct troupe_command_type *repeat_command_of(
+	const struct ac_entity *entity, const struct ac_call *call)
+{
+	const struct ac_type *type =
+		ac_registry_known(entity->shard->host->codec.registry, call->in.type);
+	type = ac_type_command(type, call->in.name) < 0 ? entity->type : type;
+	int index = ac_type_command(type, call->in.name);
+	return index < 0 ? NULL : &ac_type_aggregate(type)->commands[index];
+}
+
 /* The record's answer, as the first caller got it. */
 static void answer_from(struct repeat *repeat, const struct ps_record *record)
 {
 	struct ac_entity *entity = repeat->entity;
 	struct ac_call *call = repeat->call;
 	struct ac_host *host = entity->shard->host;
-	if (!says_the_same(entity, call, record)) {
+	const struct troupe_command_type *command = repeat_command_of(entity, call);
+	if (!says_the_same(entity, call, command, record)) {
 		return;
 	}
 	call->out.code = TROUPE__CODE__CODE_OK;
@@ -63,23 +75,14 @@ static void answer_from(struct repeat *repeat, const struct ps_record *record)
 	call->out.offset = repeat->lookup.offset;
 	call->out.events = record->event_count;
 	call->out.seq = record->first_seq + record->event_count - 1;
-	struct rt_bytes payload = record->answer;
-	struct pr_text text = {0};
-	int index = ac_type_command(entity->type, call->in.name);
-	const ProtobufCMessageDescriptor *reply =
-		index < 0 ? NULL : entity->aggregate->commands[index].reply;
-	if (call->in.json && reply != NULL && pr_json_print(reply, payload, &text, NULL) == RT_OK) {
-		payload = rt_bytes_of(text.data, text.size);
-	}
-	if (record->refusal.size > 0) {
-		char why[PS_REFUSAL_MAX + 1];
+	char why[PS_REFUSAL_MAX + 1];
+	bool refused = record->refusal.size > 0;
+	if (refused) {
 		snprintf(why, sizeof(why), "%.*s", (int)record->refusal.size,
 			(const char *)record->refusal.data);
-		ac_call_refuse(call, TROUPE__CODE__CODE_REFUSED, why, payload);
-	} else {
-		ac_call_payload(call, payload);
 	}
-	pr_text_clear(&text);
+	ac_reply_put(call, command == NULL ? NULL : command->reply, record->answer,
+		refused ? why : NULL);
 	ac_count(&host->count.repeated, 1);
 }
 

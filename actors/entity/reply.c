@@ -1,6 +1,8 @@
 #include "actors/entity/reply.h"
 
+#include "actors/contract/content.h"
 #include "proto/guard.h"
+#include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/crash.h"
 #include "runtime/base/log.h"
@@ -33,23 +35,51 @@ ProtobufCMessage *ac_payload_read(
 	return message;
 }
 
-void ac_reply_take(struct ac_host *host, struct ac_call *call,
-	const ProtobufCMessageDescriptor *descriptor, const char *refusal)
+bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
+	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes *out)
 {
-	const struct troupe_out *out = &host->out;
-	struct rt_bytes packed = {0};
-	struct pr_text text = {0};
-	if (out->has_reply) {
-		packed = ac_out_piece(out, &out->reply);
-		if (call->in.json && descriptor != NULL &&
-			pr_json_print(descriptor, packed, &text, NULL) == RT_OK) {
-			packed = rt_bytes_of(text.data, text.size);
+	*out = call->in.payload;
+	if (descriptor == NULL) {
+		struct rt_errinfo info;
+		uint64_t hash = 0;
+		if (pr_json_take_object(&codec->arena, out, &hash, &info) != RT_OK) {
+			ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s%s",
+				call->in.json ? "" : "payloads of this type are JSON: ", info.text);
+			return false;
 		}
+		call->content = ac_content_of_hash(&call->in, hash);
+		return true;
+	}
+	const ProtobufCMessage *message = ac_payload_read(codec, call, descriptor);
+	if (message == NULL) {
+		return false;
+	}
+	call->content = ac_content_of(&codec->arena, &call->in, message);
+	if (call->in.json) {
+		size_t size = protobuf_c_message_get_packed_size(message);
+		uint8_t *packed = rt_arena_alloc(&codec->arena, size);
+		if (packed == NULL) {
+			ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+				"the payload has too many parts");
+			return false;
+		}
+		*out = rt_bytes_of(packed, protobuf_c_message_pack(message, packed));
+	}
+	return true;
+}
+
+void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor,
+	struct rt_bytes reply, const char *refusal)
+{
+	struct pr_text text = {0};
+	if (call->in.json && descriptor != NULL &&
+		pr_json_print(descriptor, reply, &text, NULL) == RT_OK) {
+		reply = rt_bytes_of(text.data, text.size);
 	}
 	if (refusal != NULL) {
-		ac_call_refuse(call, TROUPE__CODE__CODE_REFUSED, refusal, packed);
+		ac_call_refuse(call, TROUPE__CODE__CODE_REFUSED, refusal, reply);
 	} else {
-		ac_call_payload(call, packed);
+		ac_call_payload(call, reply);
 	}
 	pr_text_clear(&text);
 }
@@ -65,6 +95,17 @@ void ac_reply_defect(
 		aggregate->name, what);
 }
 
+bool ac_query_has_events(struct ac_call *call, uint64_t seq)
+{
+	const struct pr_call *in = &call->in;
+	if (seq == 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%.*s/%.*s has no events",
+			(int)in->type.size, (const char *)in->type.data, (int)in->id.size,
+			(const char *)in->id.data);
+	}
+	return seq > 0;
+}
+
 bool ac_query(struct ac_host *host, const struct ac_type *type, const void *state, uint64_t seq,
 	struct ac_call *call)
 {
@@ -78,9 +119,7 @@ bool ac_query(struct ac_host *host, const struct ac_type *type, const void *stat
 			aggregate->name, (int)in->name.size, (const char *)in->name.data);
 		return false;
 	}
-	if (seq == 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s/%.*s has no events",
-			aggregate->name, (int)in->id.size, (const char *)in->id.data);
+	if (!ac_query_has_events(call, seq)) {
 		return true;
 	}
 	const struct troupe_query_type *query = &aggregate->queries[index];
@@ -99,6 +138,8 @@ bool ac_query(struct ac_host *host, const struct ac_type *type, const void *stat
 	}
 	const char *refusal = out->refusal[0] != '\0' ? out->refusal : "refused";
 	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_reply_take(host, call, query->reply, good && !out->refused ? NULL : refusal);
+	ac_reply_put(call, out->has_reply ? query->reply : NULL,
+		out->has_reply ? ac_out_piece(out, &out->reply) : (struct rt_bytes){0},
+		good && !out->refused ? NULL : refusal);
 	return true;
 }

@@ -14,13 +14,19 @@
  * is to be answered. */
 ProtobufCMessage *ac_payload_read(
 	struct ac_codec *codec, struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
-/* What `out` replied, as JSON when the call wants that; refusal: why, or NULL. */
-void ac_reply_take(struct ac_host *host, struct ac_call *call,
-	const ProtobufCMessageDescriptor *descriptor, const char *refusal);
+/* The same check, without a message; descriptor NULL: of a type that takes JSON. Sets
+ * call->content; *out is the payload as the type takes it. */
+bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
+	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes *out);
+/* The reply, as JSON when the call wants that and there is a descriptor; refusal: why, or NULL. */
+void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor,
+	struct rt_bytes reply, const char *refusal);
 /* The aggregate did what it must not: logged, and the call fails with INTERNAL. */
 void ac_reply_defect(
 	struct ac_call *call, const struct troupe_aggregate *aggregate, const char *what);
 
+/* False: the call has failed with NOT_FOUND. */
+bool ac_query_has_events(struct ac_call *call, uint64_t seq);
 /* Answers a query from a state at seq. True: the answer rests on the state; false: it does not
  * (unknown query, bad payload, a defect) and may leave at once. Counts the query. */
 bool ac_query(struct ac_host *host, const struct ac_type *type, const void *state, uint64_t seq,

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "actors/entity/entity.h"
+#include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -14,6 +14,7 @@ void ac_host_init(struct ac_host *host)
 {
 	ac_codec_init(&host->codec, host->codec.registry);
 	TAILQ_INIT(&host->uses);
+	ac_proxies_init(&host->proxies);
 }
 
 rt_err ac_host_read(struct ac_host *host, struct ps_job *job)
@@ -39,6 +40,7 @@ void ac_host_done(struct ac_host *host)
 {
 	ac_codec_done(&host->codec);
 	ac_out_done(&host->out);
+	pr_text_clear(&host->proxies.turn);
 	ac_versions_done(&host->versions);
 }
 
@@ -160,7 +162,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	if (call->in.after > shard->committed && ac_after_wait(shard, call, false)) {
 		return;
 	}
-	const struct ac_type *type = ac_registry_find(host->codec.registry, call->in.type);
+	const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
 	RT_ASSERT(type != NULL); /* sh_calls_check */
 	if (is_stream_call(call)) {
 		ac_stream_call(shard, type, call);
@@ -195,7 +197,7 @@ void ac_shard_read(struct ac_shard *shard, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field stale: reads only");
 		ac_answer(host, call);
 	} else if (!ac_after_wait(shard, call, true)) {
-		const struct ac_type *type = ac_registry_find(host->codec.registry, call->in.type);
+		const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
 		RT_ASSERT(type != NULL); /* sh_calls_check */
 		ac_stream_call(shard, type, call);
 	}
@@ -344,6 +346,9 @@ static void drop_entities(struct ac_shard *shard, struct ac_calls *dropped)
 		struct ac_entity *entity;
 		while ((entity = LIST_FIRST(&shard->table[i])) != NULL) {
 			struct ac_call *call;
+			if (entity->proxy != NULL) {
+				ac_proxy_drop(entity->proxy, dropped);
+			}
 			while ((call = ac_calls_take(&entity->waiting)) != NULL) {
 				ac_calls_drop(dropped, call, TROUPE__CODE__CODE_UNAVAILABLE);
 			}

@@ -41,6 +41,19 @@ struct ac_counters {
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };
 
+/* proxy.h: states that are in workers, the programs. */
+struct ac_proxies {
+	struct ac_sessions *sessions; /* the node's; a template names only these */
+	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
+	struct rt_timer sweep; /* while some are parked */
+	struct pr_text turn;   /* where one is put together */
+	bool given;            /* turns wait for ac_sessions_flush */
+	bool closing;          /* no call waits for a worker any more */
+};
+void ac_proxies_init(struct ac_proxies *proxies);
+/* When the thread has nothing else to do: the calls that have gathered leave as turns. */
+void ac_proxies_run(struct ac_proxies *proxies);
+
 /* One per worker: what its shards share. */
 struct ac_host {
 	struct rt_worker *worker;
@@ -85,6 +98,7 @@ struct ac_host {
 	char space[64];                  /* then: what is free and what commands need */
 	bool failed;                     /* a write failed: nothing is served any more */
 
+	struct ac_proxies proxies;
 	struct ac_counters count;
 };
 

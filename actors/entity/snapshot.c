@@ -26,37 +26,59 @@ static bool snapshot_encode(struct ac_entity *entity)
 	return true;
 }
 
-static void snapshot_take(struct ac_entity *entity)
+/* size: of the state. The next one is due when its events are as large. */
+static void snapshot_count_anew(struct ac_entity *entity, size_t size)
 {
-	if (!snapshot_encode(entity)) {
-		/* Not tried again at every command: saving a large state takes time. */
-		entity->snapshots.size = AC_STATE_BYTES;
-		entity->snapshots.events = 0;
-		entity->snapshots.bytes = 0;
-		return;
-	}
-	const struct troupe_out *out = &entity->shard->host->codec.scratch;
-	struct rt_bytes state = ac_out_piece(out, &out->reply);
-	uint8_t *copy = malloc(state.size + 1);
-	if (copy == NULL) {
-		return;
-	}
-	memcpy(copy, state.data, state.size);
-	entity->snapshots.taken = (struct ps_snapshot){.seq = entity->seq,
-		.offset = entity->last_offset,
-		.version = entity->aggregate->snapshot_version,
-		.state = rt_bytes_of(copy, state.size)};
-	entity->snapshots.size = (uint32_t)state.size;
+	entity->snapshots.size = (uint32_t)size;
 	entity->snapshots.events = 0;
 	entity->snapshots.bytes = 0;
 }
 
+void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version)
+{
+	snapshot_count_anew(entity, state.size);
+	if (state.size > AC_STATE_BYTES) {
+		rt_log(RT_LOG_ERROR, "entity", "%s: snapshot: %zu bytes, at most %u", entity->pid,
+			state.size, AC_STATE_BYTES);
+		return;
+	}
+	uint8_t *copy = entity->seq == 0 ? NULL : malloc(state.size + 1);
+	if (copy == NULL) {
+		return;
+	}
+	memcpy(copy, state.data, state.size);
+	rt_bytes_free(entity->snapshots.taken.state);
+	entity->snapshots.taken = (struct ps_snapshot){.seq = entity->seq,
+		.offset = entity->last_offset,
+		.version = version,
+		.state = rt_bytes_of(copy, state.size)};
+}
+
+static void snapshot_take(struct ac_entity *entity)
+{
+	const struct troupe_out *out = &entity->shard->host->codec.scratch;
+	if (snapshot_encode(entity)) {
+		ac_snapshot_keep(entity, ac_out_piece(out, &out->reply),
+			entity->aggregate->snapshot_version);
+	} else {
+		/* Not tried again at every command: saving a large state takes time. */
+		snapshot_count_anew(entity, AC_STATE_BYTES);
+	}
+}
+
+uint64_t ac_snapshot_due_at(const struct ac_entity *entity)
+{
+	const struct ac_snapshots *snapshots = &entity->snapshots;
+	if (snapshots->bytes < snapshots->size || snapshots->taken.state.data != NULL) {
+		return 0;
+	}
+	return entity->seq - snapshots->events + entity->shard->host->snapshot_every;
+}
+
 void ac_snapshot_if_due(struct ac_entity *entity)
 {
-	if (entity->aggregate->save != NULL &&
-		entity->snapshots.events >= entity->shard->host->snapshot_every &&
-		entity->snapshots.bytes >= entity->snapshots.size &&
-		entity->snapshots.taken.state.data == NULL) {
+	uint64_t due_at = ac_snapshot_due_at(entity);
+	if (entity->aggregate->save != NULL && due_at != 0 && due_at <= entity->seq) {
 		snapshot_take(entity);
 	}
 }

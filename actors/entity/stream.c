@@ -6,7 +6,7 @@
 
 #include "actors/entity/entity.h"
 #include "actors/entity/page.h"
-#include "actors/entity/read.h"
+#include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
@@ -36,6 +36,7 @@ struct ac_waiter {
 	LIST_ENTRY(ac_waiter) place;
 	/* KIND_STATE, KIND_QUERY */
 	void *state;
+	struct ac_proxy *proxy; /* instead, of a type that workers run */
 	uint64_t seq;
 	uint64_t at_time_ms; /* KIND_STATE as of a time: looks for upto_seq first; 0: it is known */
 	uint64_t first_ms;   /* time of the first event that was looked at */
@@ -57,6 +58,9 @@ static void clear_state(struct ac_waiter *waiter)
 static void make_state(struct ac_waiter *waiter)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
+	if (ac_type_declaration(waiter->type) != NULL) {
+		return;
+	}
 	clear_state(waiter);
 	waiter->seq = 0;
 	waiter->state = RT_MUST(calloc(1, aggregate->state_size));
@@ -76,6 +80,7 @@ static struct ac_call *stream_end(struct ac_waiter *waiter)
 	ac_read_done(&waiter->read);
 	ac_page_done(&waiter->page);
 	clear_state(waiter);
+	ac_proxy_free(waiter->proxy);
 	free(waiter);
 	return call;
 }
@@ -180,7 +185,7 @@ void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped)
 	for (struct ac_waiter *waiter = LIST_FIRST(&shard->waiters), *next; waiter != NULL;
 		waiter = next) {
 		next = LIST_NEXT(waiter, place);
-		if (waiter->waiting) {
+		if (waiter->waiting || waiter->proxy != NULL) {
 			ac_calls_drop(dropped, stream_end(waiter), TROUPE__CODE__CODE_UNAVAILABLE);
 		}
 	}
@@ -198,6 +203,24 @@ void ac_stream_cut(struct ac_shard *shard, const char *why)
 	}
 }
 
+void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json)
+{
+	struct pr_text text = {.limit = SIZE_MAX};
+	pr_text_str(&text, "{\"type\":");
+	pr_text_json_string(&text, call->in.type);
+	pr_text_str(&text, ",\"id\":");
+	pr_text_json_string(&text, call->in.id);
+	pr_text_printf(&text, ",\"seq\":%" PRIu64 ",\"state\":", seq);
+	pr_text_add(&text, (const char *)json.data, json.size);
+	pr_text_str(&text, "}");
+	call->out.code = TROUPE__CODE__CODE_OK;
+	call->out.seq = seq;
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+	if (text.failed) {
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "the state cannot be shown");
+	}
+}
+
 /* The state as JSON, from the snapshot message of the aggregate. */
 static void answer_state(struct ac_waiter *waiter)
 {
@@ -212,23 +235,15 @@ static void answer_state(struct ac_waiter *waiter)
 		return;
 	}
 	struct pr_text text = {0};
-	pr_text_str(&text, "{\"type\":");
-	pr_text_json_string(&text, call->in.type);
-	pr_text_str(&text, ",\"id\":");
-	pr_text_json_string(&text, call->in.id);
-	pr_text_printf(&text, ",\"seq\":%" PRIu64 ",\"state\":", waiter->seq);
 	rt_err err = pr_json_print(
 		aggregate->snapshot, ac_out_piece(&host->out, &host->out.reply), &text, NULL);
-	pr_text_str(&text, "}");
 	if (err != RT_OK || text.failed) {
-		pr_text_clear(&text);
 		stream_fail(waiter, TROUPE__CODE__CODE_INTERNAL, "the state cannot be shown");
-		return;
+	} else {
+		ac_stream_show_state(call, waiter->seq, rt_bytes_of(text.data, text.size));
+		stream_finish(waiter);
 	}
-	call->out.code = TROUPE__CODE__CODE_OK;
-	call->out.seq = waiter->seq;
-	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	stream_finish(waiter);
+	pr_text_clear(&text);
 }
 
 static void answer_query(struct ac_waiter *waiter)
@@ -239,18 +254,19 @@ static void answer_query(struct ac_waiter *waiter)
 	stream_finish(waiter);
 }
 
-static void not_found(struct ac_waiter *waiter)
+bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq)
 {
-	struct ac_call *call = waiter->call;
-	call->out.seq = waiter->seq;
-	if (waiter->seq == 0) {
+	call->out.seq = seq;
+	if (seq == 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "the entity has no events");
-	} else {
+	} else if (upto_seq != UINT64_MAX && seq < upto_seq) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no event %" PRIu64 ": the entity is at sequence number %" PRIu64,
-			waiter->upto_seq, waiter->seq);
+			upto_seq, seq);
+	} else {
+		return true;
 	}
-	stream_finish(waiter);
+	return false;
 }
 
 static void not_yet(struct ac_waiter *waiter)
@@ -305,9 +321,8 @@ static void state_read(struct ac_waiter *waiter)
 		ac_read_from(read, waiter->shard->host, read->load.next_seq);
 	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_QUERY) {
 		answer_query(waiter);
-	} else if (waiter->seq == 0 ||
-		   (waiter->upto_seq != UINT64_MAX && waiter->seq < waiter->upto_seq)) {
-		not_found(waiter);
+	} else if (!ac_stream_has_state(waiter->call, waiter->seq, waiter->upto_seq)) {
+		stream_finish(waiter);
 	} else {
 		answer_state(waiter);
 	}
@@ -350,7 +365,8 @@ static void time_read(struct ac_waiter *waiter)
 	} else if (waiter->looking) {
 		not_yet(waiter);
 	} else {
-		not_found(waiter);
+		(void)ac_stream_has_state(waiter->call, 0, 0);
+		stream_finish(waiter);
 	}
 }
 
@@ -372,6 +388,22 @@ static void stream_page_read(struct ac_read *read)
 	}
 }
 
+static void stream_worker_answered(void *waiter)
+{
+	if (!is_overtaken(waiter)) {
+		stream_finish(waiter);
+	}
+}
+
+static void stream_ask_worker(struct ac_waiter *waiter)
+{
+	waiter->proxy = ac_proxy_new(waiter->shard, NULL);
+	waiter->proxy->done = stream_worker_answered;
+	waiter->proxy->arg = waiter;
+	waiter->proxy->upto_seq = waiter->upto_seq;
+	ac_proxy_add(waiter->proxy, waiter->call);
+}
+
 /* Reads from from_seq on, with the newest records as the shard knows them now. */
 static void stream_start(struct ac_waiter *waiter)
 {
@@ -384,8 +416,12 @@ static void stream_start(struct ac_waiter *waiter)
 	waiter->term = shard->term;
 	waiter->resets = shard->resets;
 	ac_read_done(&waiter->read);
-	ac_read_init(&waiter->read, shard, ac_call_pid(call, at), call->hash);
 	bool events = call->in.kind == TROUPE__KIND__KIND_EVENTS;
+	if (!events && waiter->state == NULL && waiter->at_time_ms == 0) {
+		stream_ask_worker(waiter);
+		return;
+	}
+	ac_read_init(&waiter->read, shard, ac_call_pid(call, at), call->hash);
 	waiter->read.done = stream_page_read;
 	waiter->read.load.from_seq = events ? waiter->from_seq : 1;
 	waiter->read.load.upto_seq = waiter->upto_seq;
@@ -418,7 +454,7 @@ static const char *read_events_request(struct ac_waiter *waiter)
 static const char *read_state_request(struct ac_waiter *waiter)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
-	if (aggregate->save == NULL) {
+	if (aggregate->save == NULL && ac_type_declaration(waiter->type) == NULL) {
 		return "this aggregate has no snapshot message, so its state cannot be shown";
 	}
 	struct rt_bytes payload = waiter->call->in.payload;

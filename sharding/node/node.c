@@ -219,6 +219,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 		struct sh_region_options region = {
 			.host = {.worker = rt_system_worker(node->system, i),
 				.codec = {.registry = node->registry},
+				.proxies = {.sessions = node->sessions},
 				.store = node->store,
 				.writer = node->writer,
 				.reader = node->reader,
@@ -345,6 +346,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
+	node->sessions = ac_sessions_new(rt_system_worker(node->system, 0));
 	open_processes(node);
 	RT_TRY(open_regions(node, info));
 	RT_TRY(rt_system_start(node->system, info));
@@ -387,6 +389,7 @@ static void cut_waits(struct sh_node *node, struct sh_region *region)
 {
 	if (region == node->regions[0]) {
 		sh_feed_stop(node->feed);
+		ac_sessions_stop(node->sessions);
 	}
 	ac_processes_stop(node->processes[rt_worker_index(sh_region_host(region)->worker)]);
 	sh_region_cut_waits(region);
@@ -445,6 +448,7 @@ void sh_node_close(struct sh_node *node)
 		ac_processes_free(node->processes[i]);
 	}
 	free(node->processes);
+	ac_sessions_free(node->sessions);
 	sh_peers_free(node->place.peers);
 	sh_tails_free(node->tails);
 	ps_store_close(node->store);

@@ -7,6 +7,7 @@
  *   node_door.c    calls that come while the node does not serve; who it is; whether it is ready
  *   node_place.c   its place among other nodes: how it gets there, and where the others are
  *   newcomer.c     without data: how it comes into a cluster (newcomer.h)
+ *   node_work.c    calls of workers, the programs that run aggregates
  *   node_status.c  what it says of itself
  *   node_hash.c    the content of its replicas as numbers
  */
@@ -14,6 +15,7 @@
 #define SHARDING_NODE_NODE_CORE_H
 
 #include "actors/process/processes.h"
+#include "actors/work/sessions.h"
 #include "persistence/indexer.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/feed/feed.h"
@@ -75,6 +77,7 @@ struct sh_node {
 	struct sh_feed *feed;
 	_Atomic uint64_t *committed, *since; /* of each group: region.h */
 	struct sh_tails *tails;
+	struct ac_sessions *sessions;
 
 	uv_mutex_t mutex;
 	uv_cond_t changed;           /* regions started, calls drained, steps of close */
@@ -129,6 +132,10 @@ RT_NODISCARD rt_err sh_node_open_peers(
 /* A newer table of the cluster has come: region.h. */
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
 void sh_node_leave_place(struct sh_node *node); /* closes what the peers do not own */
+
+/* ---- node_work.c ---- */
+/* Workers learn which nodes there are. */
+void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_status.c ---- */
 /* Answers the call with what sh_node_status says. */

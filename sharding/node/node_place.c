@@ -233,6 +233,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	if (node->place.peers != NULL) {
 		sh_peers_nodes(node->place.peers, state->members, state->n_members);
 	}
+	sh_node_tell_workers(node, state);
 	atomic_store_explicit(&node->place.heard, true, memory_order_relaxed);
 	if (self != NULL && self->state == SH_NODE_LEFT) {
 		peers_left(node);

@@ -150,6 +150,8 @@ static void status_begin(struct status_walk *walk)
 	add_store(text, node);
 	add_shards(text, node);
 	add_feeds(text, node->feed);
+	pr_text_str(text, ",\"sessions\":");
+	ac_sessions_status(node->sessions, text);
 	pr_text_str(text, ",\"workers\":[");
 	rt_worker_post_always(rt_system_worker(node->system, 0), &walk->post);
 }

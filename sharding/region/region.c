@@ -52,6 +52,7 @@ static void region_end_turn(struct rt_worker *worker, void *arg)
 		region_serve(region);
 	}
 	sh_calls_turn(region);
+	ac_proxies_run(&host->proxies);
 	if (host->round != NULL && sh_region_is_dropped(region)) {
 		sh_rounds_discard(region);
 	}
@@ -204,6 +205,7 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
 void sh_region_cut_waits(struct sh_region *region)
 {
 	region_goes_on(region, SH_CLOSING);
+	region->host.proxies.closing = true;
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_stream_cut(&region->groups[i].shard, "the node is shutting down");
 	}

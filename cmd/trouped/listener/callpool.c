@@ -8,7 +8,7 @@
 struct td_callpool {
 	pthread_mutex_t lock;
 	struct td_block *idle;
-	uint32_t made, max, out;
+	uint32_t max, out;
 };
 
 struct td_callpool *td_callpool_new(uint32_t calls)
@@ -31,27 +31,18 @@ void td_callpool_free(struct td_callpool *pool)
 	free(pool);
 }
 
-struct td_block *td_callpool_take(struct td_callpool *pool)
+struct td_block *td_callpool_take(struct td_callpool *pool, bool anyway)
 {
-	bool make = false;
 	pthread_mutex_lock(&pool->lock);
-	struct td_block *block = pool->idle;
+	bool room = anyway || pool->out < pool->max;
+	struct td_block *block = room ? pool->idle : NULL;
+	pool->out += room;
 	if (block != NULL) {
 		pool->idle = block->next;
-		pool->out++;
-	} else if (pool->made < pool->max) {
-		pool->made++;
-		pool->out++;
-		make = true;
-	}
-	pthread_mutex_unlock(&pool->lock);
-	if (make) {
-		block = RT_MUST(calloc(1, sizeof(*block)));
-	}
-	if (block != NULL) {
 		block->next = NULL;
 	}
-	return block;
+	pthread_mutex_unlock(&pool->lock);
+	return room && block == NULL ? RT_MUST(calloc(1, sizeof(*block))) : block;
 }
 
 void td_callpool_give(struct td_callpool *pool, struct td_block *chain)

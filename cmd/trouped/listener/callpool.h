@@ -23,8 +23,8 @@ struct td_callpool;
 struct td_callpool *td_callpool_new(uint32_t calls);
 void td_callpool_free(struct td_callpool *pool); /* every block is back */
 
-/* NULL: over the limit. */
-struct td_block *td_callpool_take(struct td_callpool *pool);
+/* NULL: over the limit, and not wanted anyway. */
+struct td_block *td_callpool_take(struct td_callpool *pool, bool anyway);
 /* A chain of blocks; NULL is fine. */
 void td_callpool_give(struct td_callpool *pool, struct td_block *chain);
 

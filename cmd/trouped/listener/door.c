@@ -225,7 +225,8 @@ static rt_err door_add_call(struct td_door *door, const struct pr_call *in, uint
 	struct td_listener *listener = door->listener;
 	uint32_t place = door->count % TD_BLOCK_CALLS;
 	if (place == 0) {
-		struct td_block *block = td_callpool_take(listener->pool);
+		struct td_block *block = td_callpool_take(
+			listener->pool, door->count == 0 && in->kind == TROUPE__KIND__KIND_WORK);
 		if (block == NULL) {
 			return RT_E_FULL;
 		}
@@ -385,6 +386,9 @@ static void door_submit(struct td_door *door)
 		} else if (door_is_of_views(door, call)) {
 			const struct td_listener_views *views = &door->listener->options.views;
 			views->take(views->arg, call);
+		} else if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+			sh_node_work(door->listener->options.node, call,
+				(uint32_t)nng_pipe_id(door->pipe));
 		} else {
 			*tail = call;
 			tail = &call->next;
@@ -396,6 +400,21 @@ static void door_submit(struct td_door *door)
 	door_drop(door, here);
 }
 
+/* Calls that fill the node may all wait for what a worker brings, so its messages always get in. */
+static bool door_is_of_worker(const struct td_door *door)
+{
+	return door->count == 1 && door->blocks->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
+}
+
+static bool door_is_kept_for_workers(const struct td_door *door)
+{
+	struct td_listener *listener = door->listener;
+	uint32_t active = atomic_load_explicit(&listener->active, memory_order_relaxed);
+	return active > listener->door_count - listener->door_count / 16 &&
+	       !door_is_of_worker(door) && listener->options.node != NULL &&
+	       sh_node_has_workers(listener->options.node);
+}
+
 static bool door_over_limits(struct td_door *door, struct td_peer *peer, size_t size)
 {
 	struct td_listener *listener = door->listener;
@@ -405,7 +424,8 @@ static bool door_over_limits(struct td_door *door, struct td_peer *peer, size_t 
 		}
 		door->peer = peer;
 	}
-	return atomic_load_explicit(&listener->bytes, memory_order_relaxed) > BYTES_MAX;
+	return atomic_load_explicit(&listener->bytes, memory_order_relaxed) > BYTES_MAX &&
+	       !door_is_of_worker(door);
 }
 
 /* Takes part in the handshake of td_listener_stop: both sides write, then read, in one order. */
@@ -414,11 +434,14 @@ static void door_submit_unless_stopping(struct td_door *door)
 	struct td_listener *listener = door->listener;
 	atomic_fetch_add(&listener->submitting, 1);
 	bool stopping = atomic_load(&listener->stopping);
-	if (!stopping) {
+	bool kept = !stopping && door_is_kept_for_workers(door);
+	if (!stopping && !kept) {
 		door_submit(door);
 	}
 	atomic_fetch_sub(&listener->submitting, 1);
-	if (stopping) {
+	if (kept) {
+		door_refuse_busy(door, "too many messages are under way on this node");
+	} else if (stopping) {
 		const struct pr_answer unavailable = {.code = TROUPE__CODE__CODE_UNAVAILABLE,
 			.error = rt_bytes_str("the node is shutting down"),
 			.retry_after_ms = 10 * BUSY_RETRY_MS};

@@ -20,6 +20,11 @@ static void listener_on_pipe(nng_pipe pipe, nng_pipe_ev event, void *arg)
 	uint32_t id = (uint32_t)nng_pipe_id(pipe);
 	if (event == NNG_PIPE_EV_REM_POST) {
 		td_peers_remove(listener->peers, id);
+		atomic_fetch_add(&listener->submitting, 1); /* The node stays meanwhile. */
+		if (!atomic_load(&listener->stopping) && listener->options.node != NULL) {
+			sh_node_hung_up(listener->options.node, id);
+		}
+		atomic_fetch_sub(&listener->submitting, 1);
 	} else if (atomic_load(&listener->stopping) ||
 		   !td_peers_admit(listener->peers, id, td_connection_key(pipe))) {
 		atomic_fetch_add_explicit(&listener->refused, 1, memory_order_relaxed);

@@ -1,0 +1,388 @@
+#include "actors/entity/proxy.h"
+
+#include <stdio.h>
+
+#include "actors/entity/reply.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+#include "runtime/base/hash.h"
+
+#define CALLS_MAX   128u /* of one turn */
+#define SWEEP_MS    50u
+#define ORPHANED_MS 5000u /* that calls wait for a worker */
+
+/* ---- phases ---- */
+static void proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
+{
+	struct ac_host *host = proxy->shard->host;
+	struct ac_proxies *all = &host->proxies;
+	if (proxy->phase == AC_PROXY_DUE) {
+		TAILQ_REMOVE(&all->due, proxy, place);
+	} else if (proxy->phase == AC_PROXY_PARKED) {
+		TAILQ_REMOVE(&all->parked, proxy, place);
+		if (TAILQ_EMPTY(&all->parked)) {
+			rt_timer_stop(host->worker, &all->sweep);
+		}
+	}
+	proxy->phase = phase;
+	if (phase == AC_PROXY_DUE) {
+		TAILQ_INSERT_TAIL(&all->due, proxy, place);
+	} else if (phase == AC_PROXY_PARKED) {
+		if (TAILQ_EMPTY(&all->parked)) {
+			rt_timer_start(host->worker, &all->sweep, SWEEP_MS);
+		}
+		TAILQ_INSERT_TAIL(&all->parked, proxy, place);
+	}
+}
+
+void ac_proxy_enter(struct ac_proxy *proxy)
+{
+	proxy_set_phase(proxy, AC_PROXY_IDLE);
+	if (proxy->entity != NULL) {
+		proxy->entity->pending++;
+	}
+}
+
+void ac_proxy_leave(struct ac_proxy *proxy)
+{
+	struct ac_entity *entity = proxy->entity;
+	bool ended = proxy->phase == AC_PROXY_IDLE && proxy->calls.count == 0;
+	rt_arena_reset(&proxy->shard->host->codec.arena);
+	if (proxy->phase == AC_PROXY_IDLE && !ended) {
+		proxy_set_phase(proxy, AC_PROXY_DUE);
+	}
+	if (entity == NULL) {
+		if (ended) {
+			proxy->done(proxy->arg);
+		}
+		return;
+	}
+	if (ended && entity->waiting.count == 0) {
+		proxy->orphaned_ms = 0;
+	}
+	entity->pending--;
+	if (entity->status == AC_READY) {
+		ac_entity_resume(entity);
+	}
+}
+
+static bool proxy_is_committed(const struct ac_proxy *proxy)
+{
+	return proxy->entity == NULL || proxy->entity->last_offset <= proxy->shard->committed;
+}
+
+void ac_proxy_committed(struct ac_proxy *proxy)
+{
+	if (proxy->phase == AC_PROXY_PARKED && proxy->seat.session != NULL &&
+		proxy_is_committed(proxy)) {
+		proxy_set_phase(proxy, AC_PROXY_DUE);
+	}
+}
+
+/* ---- life ---- */
+struct ac_proxy *ac_proxy_new(struct ac_shard *shard, struct ac_entity *entity)
+{
+	struct ac_proxy *proxy = RT_MUST(malloc(sizeof(*proxy)));
+	*proxy = (struct ac_proxy){.shard = shard, .entity = entity, .upto_seq = UINT64_MAX};
+	return proxy;
+}
+
+void ac_proxy_unask(struct ac_proxy *proxy)
+{
+	struct ac_call *call;
+	if (proxy->asked.count > 0) {
+		while ((call = ac_calls_take(&proxy->calls)) != NULL) {
+			ac_calls_add(&proxy->asked, call);
+		}
+		proxy->calls = proxy->asked;
+		proxy->asked = (struct ac_calls){0};
+	}
+}
+
+void ac_proxy_unseat(struct ac_proxy *proxy)
+{
+	if (proxy->turn != NULL) {
+		proxy->turn->owner = NULL;
+		proxy->turn = NULL;
+	}
+	ac_proxy_end_read(proxy);
+	ac_proxy_unask(proxy);
+	ac_seat_release(&proxy->seat);
+	proxy->begun = proxy->whole = false;
+	proxy_set_phase(proxy, AC_PROXY_IDLE);
+}
+
+void ac_proxy_reseat(struct ac_proxy *proxy)
+{
+	struct ac_seat seat = ac_seat_beside(&proxy->seat);
+	ac_proxy_unseat(proxy);
+	proxy->seat = seat;
+}
+
+void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped)
+{
+	struct ac_call *call;
+	ac_proxy_unseat(proxy);
+	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
+		ac_calls_drop(dropped, call, TROUPE__CODE__CODE_UNAVAILABLE);
+	}
+}
+
+void ac_proxy_free(struct ac_proxy *proxy)
+{
+	if (proxy == NULL) {
+		return;
+	}
+	ac_proxy_unseat(proxy);
+	for (struct ac_need *need = proxy->needs, *next; need != NULL; need = next) {
+		next = need->next;
+		free(need);
+	}
+	free(proxy);
+}
+
+/* ---- calls ---- */
+/* The shard knows a command id only once it is decided, so its repeat has to wait for that. */
+bool ac_proxy_has_room(struct ac_proxy *proxy, const struct ac_call *call)
+{
+	struct rt_bytes id = call->in.command_id;
+	proxy->full = proxy->calls.count == CALLS_MAX;
+	for (const struct ac_call *other = proxy->calls.first;
+		other != NULL && id.size > 0 && !proxy->full; other = other->next) {
+		proxy->full = rt_bytes_equal(other->in.command_id, id);
+	}
+	return !proxy->full;
+}
+
+void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call)
+{
+	ac_calls_add(&proxy->calls, call);
+	if (proxy->phase == AC_PROXY_IDLE) {
+		proxy_set_phase(proxy, AC_PROXY_DUE);
+	}
+}
+
+void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool rests)
+{
+	proxy->full = false;
+	if (proxy->entity != NULL && rests) {
+		ac_decision_answer(proxy->entity, call);
+	} else if (proxy->entity != NULL) {
+		ac_answer(proxy->shard->host, call);
+	}
+}
+
+void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why)
+{
+	struct ac_call *call;
+	ac_proxy_unseat(proxy);
+	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
+		ac_call_fail(call, code, "%s", why);
+		ac_proxy_answer(proxy, call, false);
+	}
+}
+
+/* Fails the calls whose deadline is before that time. */
+static void proxy_expire(struct ac_proxy *proxy, uint64_t time_ms, const char *why)
+{
+	for (uint32_t left = proxy->calls.count; left > 0; left--) {
+		struct ac_call *call = ac_calls_take(&proxy->calls);
+		if (call->deadline_ms == 0 || call->deadline_ms >= time_ms) {
+			ac_calls_add(&proxy->calls, call);
+		} else {
+			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
+			ac_proxy_answer(proxy, call, false);
+		}
+	}
+}
+
+bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call)
+{
+	call->out.seq = proxy->seq;
+	switch (call->in.kind) {
+	case TROUPE__KIND__KIND_COMMAND:
+		return ac_decision_is_expected(call, proxy->seq);
+	case TROUPE__KIND__KIND_QUERY:
+		return ac_query_has_events(call, proxy->seq);
+	default:
+		return ac_stream_has_state(call, proxy->seq, proxy->upto_seq);
+	}
+}
+
+bool ac_proxy_signature(
+	const struct ac_type *type, const struct ac_call *call, struct troupe_command_type *out)
+{
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	int index = 0;
+	*out = (struct troupe_command_type){0};
+	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
+		index = ac_type_command(type, call->in.name);
+		*out = index < 0 ? *out : aggregate->commands[index];
+	} else if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
+		index = ac_type_query(type, call->in.name);
+		out->message = index < 0 ? NULL : aggregate->queries[index].message;
+		out->reply = index < 0 ? NULL : aggregate->queries[index].reply;
+	}
+	return index >= 0;
+}
+
+/* The events count too: a snapshot must not hide one from a program that does not know it. */
+uint32_t ac_proxy_snapshot_version(const struct ac_type *type)
+{
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	uint64_t sum = rt_hash_mix(aggregate->snapshot_version);
+	for (const struct troupe_event_type *event = aggregate->events; event->name != NULL;
+		event++) {
+		sum += rt_hash_mix(rt_hash(event->name, strlen(event->name)) + event->version);
+	}
+	return (uint32_t)(sum >> 32) | 1u << 31;
+}
+
+/* ---- which worker ---- */
+struct search {
+	const struct ac_proxy *proxy;
+	const struct ac_need *unread; /* by one of the workers */
+	bool readers;                 /* some read the whole history */
+};
+
+static bool proxy_fits(void *arg, const struct ac_type *type)
+{
+	struct search *search = arg;
+	struct troupe_command_type signature;
+	int index;
+	for (const struct ac_need *need = search->proxy->needs; need != NULL; need = need->next) {
+		if (ac_type_reads(type, rt_bytes_str(need->name), need->version, &index, NULL) !=
+			RT_OK) {
+			search->unread = need;
+			return false;
+		}
+	}
+	search->readers = true;
+	return ac_proxy_signature(type, search->proxy->calls.first, &signature);
+}
+
+static void proxy_wait_for_worker(
+	struct ac_proxy *proxy, const char *type, const struct ac_need *need)
+{
+	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
+	char why[400];
+	int size = snprintf(why, sizeof(why), "no worker serves %s", type);
+	if (need != NULL) {
+		snprintf(why + size, sizeof(why) - (size_t)size,
+			" that reads event %s of version %u, which this entity has", need->name,
+			need->version);
+	}
+	proxy->orphaned_ms = proxy->orphaned_ms == 0 ? now_ms : proxy->orphaned_ms;
+	if (proxy->shard->host->proxies.closing) {
+		ac_proxy_fail_all(
+			proxy, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+	} else if (now_ms >= proxy->orphaned_ms + ORPHANED_MS) {
+		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, why);
+	} else {
+		/* Early, so that the reason reaches a caller who gives up at the deadline. */
+		ac_proxy_unseat(proxy);
+		proxy_expire(proxy, now_ms + 2 * SWEEP_MS, why);
+		proxy_set_phase(proxy, proxy->calls.count > 0 ? AC_PROXY_PARKED : AC_PROXY_IDLE);
+	}
+}
+
+/* No worker fits the first call. */
+static void proxy_without_worker(struct ac_proxy *proxy, const struct search *search)
+{
+	struct ac_call *call = proxy->calls.first;
+	struct troupe_command_type signature;
+	const struct ac_type *type =
+		ac_registry_known(proxy->shard->host->codec.registry, call->in.type);
+	const char *name = ac_type_aggregate(type)->name;
+	bool declared = ac_proxy_signature(type, call, &signature);
+	if (declared && !search->readers) {
+		proxy_wait_for_worker(proxy, name, search->unread);
+		return;
+	}
+	/* It does not wait, since the calls behind it can be served. */
+	ac_call_fail(call, declared ? TROUPE__CODE__CODE_UNAVAILABLE : TROUPE__CODE__CODE_NOT_FOUND,
+		"%s%s has %s %s \"%.*s\"", declared ? "no worker of " : "", name,
+		declared ? "the" : "no",
+		call->in.kind == TROUPE__KIND__KIND_COMMAND ? "command" : "query",
+		(int)call->in.name.size, (const char *)call->in.name.data);
+	ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
+}
+
+/* True: it has a seat with a worker that can take the first call. */
+static bool proxy_take_seat(struct ac_proxy *proxy)
+{
+	struct search search = {.proxy = proxy};
+	if (proxy->seat.session != NULL && !ac_session_has_ended(proxy->seat.session) &&
+		proxy_fits(&search, proxy->seat.type)) {
+		return true;
+	}
+	struct ac_seat seat = ac_sessions_choose(proxy->shard->host->proxies.sessions,
+		proxy->calls.first->in.type, proxy_fits, &search);
+	if (seat.session == NULL) {
+		proxy_without_worker(proxy, &search);
+		return false;
+	}
+	ac_proxy_unseat(proxy);
+	proxy->seat = seat;
+	proxy->orphaned_ms = 0;
+	if (proxy->entity != NULL) {
+		proxy->entity->type = seat.type;
+		proxy->entity->aggregate = ac_type_aggregate(seat.type);
+	}
+	return true;
+}
+
+/* ---- what comes next ---- */
+static void proxy_step(struct ac_proxy *proxy)
+{
+	if (!proxy_take_seat(proxy)) {
+		return;
+	}
+	uint32_t count = proxy->calls.count;
+	proxy_expire(proxy, rt_worker_now_ms(proxy->shard->host->worker),
+		"the deadline passed before a worker came to it; nothing was written");
+	if (proxy->calls.count < count) {
+		return; /* Another call may be the first. */
+	}
+	if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {
+		ac_proxy_ask(proxy);
+	} else if (proxy->whole) {
+		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);
+	} else if (proxy_is_committed(proxy)) {
+		ac_proxy_read(proxy);
+	} else {
+		proxy_set_phase(proxy, AC_PROXY_PARKED); /* A read shows only what is committed. */
+	}
+}
+
+void ac_proxies_run(struct ac_proxies *proxies)
+{
+	struct ac_proxy *proxy;
+	while ((proxy = TAILQ_FIRST(&proxies->due)) != NULL) {
+		ac_proxy_enter(proxy);
+		proxy_step(proxy);
+		ac_proxy_leave(proxy);
+	}
+	if (proxies->given) {
+		proxies->given = false;
+		ac_sessions_flush(proxies->sessions);
+	}
+}
+
+static void proxies_sweep(struct rt_worker *thread, struct rt_timer *timer)
+{
+	struct ac_proxies *proxies = RT_CONTAINER(timer, struct ac_proxies, sweep);
+	(void)thread;
+	while (!TAILQ_EMPTY(&proxies->parked)) {
+		proxy_set_phase(TAILQ_FIRST(&proxies->parked), AC_PROXY_DUE);
+	}
+}
+
+void ac_proxies_init(struct ac_proxies *proxies)
+{
+	TAILQ_INIT(&proxies->due);
+	TAILQ_INIT(&proxies->parked);
+	rt_timer_init(&proxies->sweep, proxies_sweep);
+	proxies->turn.limit = SIZE_MAX;
+}

@@ -1,0 +1,320 @@
+/* A Result of work.proto becomes records and answers. Nothing in it is trusted. */
+#include <stdio.h>
+
+#include "actors/entity/proxy.h"
+#include "actors/entity/reply.h"
+#include "proto/field.h"
+#include "proto/guard.h"
+#include "proto/json_value.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+
+#define LOSSES_MAX 3u
+#define TEXT_BYTES 400u /* of what a worker says for people */
+
+enum {
+	RESULT_OUTCOME = 1,
+	RESULT_SNAPSHOT,
+	RESULT_MISSING,
+	RESULT_BROKEN
+};
+enum {
+	OUTCOME_CODE = 1,
+	OUTCOME_EVENT,
+	OUTCOME_REPLY,
+	OUTCOME_ERROR
+};
+
+/* The fields 1 to 4 of a message: the last of each, and how many there are. */
+struct fields {
+	struct pr_field at[5];
+	uint32_t count[5];
+};
+
+/* number: the field that is one; the others are bytes. */
+static bool result_read_fields(struct rt_bytes packed, uint32_t number, struct fields *out)
+{
+	struct pr_field field;
+	int got;
+	*out = (struct fields){0};
+	while ((got = pr_field_next(&packed, &field)) == 1) {
+		if (field.number > 4) {
+			continue;
+		}
+		if (field.wire != (field.number == number ? PR_WIRE_VARINT : PR_WIRE_BYTES)) {
+			return false;
+		}
+		out->at[field.number] = field;
+		out->count[field.number]++;
+	}
+	return got == 0;
+}
+
+/* As much as fits, in whole characters; '?' for a byte that is none. */
+static const char *result_text(struct rt_bytes said, char *out, size_t room)
+{
+	size_t size = 0;
+	while (size < said.size && size + 4 < room) {
+		size_t length = pr_utf8_length(rt_bytes_of(said.data + size, said.size - size));
+		memcpy(out + size, length == 0 ? (const uint8_t *)"?" : said.data + size,
+			length + !length);
+		size += length + !length;
+	}
+	out[size] = '\0';
+	return out;
+}
+
+/* ---- what is checked ---- */
+/* descriptor NULL: JSON. The bytes are the turn's own, and are tidied in place. */
+static rt_err result_check_payload(const ProtobufCMessageDescriptor *descriptor,
+	struct rt_bytes *payload, size_t most, struct rt_errinfo *info)
+{
+	if (payload->size > most) {
+		return rt_errinfo_set(
+			info, RT_E_TOOLARGE, "%zu bytes, at most %zu", payload->size, most);
+	}
+	return descriptor != NULL ? pr_guard_check(descriptor, *payload, info)
+				  : pr_json_make_line(payload, info);
+}
+
+static rt_err result_read_tags(struct rt_arena *arena, struct rt_bytes packed,
+	struct ps_event_out *event, struct rt_errinfo *info)
+{
+	if (event->tag_count > AC_TAGS_MAX) {
+		return rt_errinfo_set(
+			info, RT_E_TOOLARGE, "%u tags, at most %u", event->tag_count, AC_TAGS_MAX);
+	}
+	struct rt_bytes *tag = RT_MUST(rt_arena_alloc(arena, event->tag_count * sizeof(*tag)));
+	event->tags = tag;
+	for (; pr_item_next(&packed, AC_EVENT_TAG, tag) == 1; tag++) {
+		if (tag->size == 0 || tag->size > AC_TAG_MAX || !pr_utf8_valid(*tag)) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"a tag is text of 1 to %u bytes, found %zu", AC_TAG_MAX, tag->size);
+		}
+	}
+	return RT_OK;
+}
+
+static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed,
+	struct ps_event_out *out, struct rt_errinfo *info)
+{
+	struct fields fields;
+	if (!result_read_fields(packed, AC_EVENT_VERSION, &fields)) {
+		return rt_errinfo_set(info, RT_E_PROTO, "an event is malformed");
+	}
+	struct rt_bytes name = fields.at[AC_EVENT_NAME].bytes;
+	uint64_t version = fields.at[AC_EVENT_VERSION].value;
+	int index =
+		name.size > 0 && pr_utf8_valid(name) ? ac_type_event(proxy->seat.type, name) : -1;
+	const struct troupe_event_type *types = ac_type_aggregate(proxy->seat.type)->events;
+	if (index < 0 || (version != 0 && version != types[index].version)) {
+		char shown[PR_NAME_MAX + 4];
+		return rt_errinfo_set(info, RT_E_INVAL, "event \"%s\" was not declared%s",
+			result_text(name, shown, sizeof(shown)),
+			index < 0 ? "" : " with that version");
+	}
+	*out = (struct ps_event_out){.manifest = name,
+		.version = types[index].version,
+		.payload = fields.at[AC_EVENT_PAYLOAD].bytes,
+		.tag_count = fields.count[AC_EVENT_TAG]};
+	rt_err err = result_check_payload(types[index].message, &out->payload, AC_EMIT_BYTES, info);
+	if (err == RT_OK && types[index].message == NULL && out->payload.data[0] != '{') {
+		err = rt_errinfo_set(info, RT_E_INVAL, "not a JSON object");
+	}
+	if (err == RT_OK && out->tag_count > 0) {
+		err = result_read_tags(&proxy->shard->host->codec.arena, packed, out, info);
+	}
+	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "event %s", types[index].name);
+}
+
+static rt_err result_read_events(struct ac_proxy *proxy, struct rt_bytes outcome,
+	struct ac_decision *decision, struct rt_errinfo *info)
+{
+	struct rt_bytes packed;
+	if (decision->event_count > AC_EMIT_MAX) {
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "%u events of one command, at most %u",
+			decision->event_count, AC_EMIT_MAX);
+	}
+	struct ps_event_out *event = RT_MUST(rt_arena_alloc(
+		&proxy->shard->host->codec.arena, decision->event_count * sizeof(*event) + 1));
+	decision->events = event;
+	for (; pr_item_next(&outcome, OUTCOME_EVENT, &packed) == 1; event++) {
+		RT_TRY(result_read_event(proxy, packed, event, info));
+		decision->size += event->payload.size;
+	}
+	if (decision->size > AC_OUT_BYTES) {
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "%zu bytes of one command, at most %u",
+			decision->size, AC_OUT_BYTES);
+	}
+	return RT_OK;
+}
+
+static rt_err result_read_reply(const struct ac_proxy *proxy, const struct ac_call *call,
+	struct ac_decision *decision, struct rt_errinfo *info)
+{
+	struct troupe_command_type signature;
+	bool state = call->in.kind == TROUPE__KIND__KIND_STATE;
+	(void)ac_proxy_signature(proxy->seat.type, call, &signature);
+	decision->size = decision->reply.size;
+	decision->reply_type = decision->reply.data != NULL ? signature.reply : NULL;
+	bool opaque = ac_type_declaration(proxy->seat.type)->protobuf && signature.reply == NULL;
+	if (state ? decision->refusal != NULL : decision->reply.size == 0 || opaque) {
+		return RT_OK;
+	}
+	rt_err err = result_check_payload(
+		signature.reply, &decision->reply, state ? AC_STATE_BYTES : AC_EMIT_BYTES, info);
+	return err == RT_OK ? err : rt_errinfo_wrap(info, err, state ? "the state" : "the reply");
+}
+
+/* ---- outcomes ---- */
+/* Writes or answers, as decide.c does for an aggregate in the node. */
+static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
+	const struct ac_decision *decision, struct rt_errinfo *info)
+{
+	struct ac_counters *count = &proxy->shard->host->count;
+	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
+	ac_count(&count->refused, command && decision->refusal != NULL);
+	ac_count(&count->queries, call->in.kind == TROUPE__KIND__KIND_QUERY);
+	if (command && ac_decision_is_kept(call, decision)) {
+		struct ac_key key = ac_key_of(call->hash, call->in.command_id);
+		const char *wrong = ac_decision_write(proxy->entity, call, &key, decision);
+		proxy->seq = proxy->entity->seq;
+		return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);
+	}
+	if (call->in.kind == TROUPE__KIND__KIND_STATE && decision->refusal == NULL) {
+		ac_stream_show_state(call, proxy->seq, decision->reply);
+	} else {
+		ac_reply_put(call, decision->reply_type, decision->reply, decision->refusal);
+	}
+	ac_proxy_answer(proxy, call, true);
+	return RT_OK;
+}
+
+/* An error: the worker did what it must not, and the call is still the caller's. */
+static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
+	struct rt_bytes packed, struct rt_errinfo *info)
+{
+	struct fields fields;
+	char why[TEXT_BYTES];
+	if (!result_read_fields(packed, OUTCOME_CODE, &fields)) {
+		return rt_errinfo_set(info, RT_E_PROTO, "the outcome is malformed");
+	}
+	uint64_t code = fields.at[OUTCOME_CODE].value;
+	struct ac_decision decision = {.event_count = fields.count[OUTCOME_EVENT],
+		.reply = fields.at[OUTCOME_REPLY].bytes,
+		.time_ms = proxy->time_ms,
+		.content = call->content};
+	result_text(fields.at[OUTCOME_ERROR].bytes, why, sizeof(why));
+	call->out.seq = proxy->seq;
+	if (decision.event_count > 0 &&
+		(code != TROUPE__CODE__CODE_OK || call->in.kind != TROUPE__KIND__KIND_COMMAND)) {
+		return rt_errinfo_set(info, RT_E_PROTO, "only an accepted command has events");
+	}
+	if (code == TROUPE__CODE__CODE_BAD_REQUEST || code == TROUPE__CODE__CODE_INTERNAL) {
+		ac_call_fail(call, (uint32_t)code, "%s", why);
+		ac_proxy_answer(proxy, call, false);
+		return RT_OK;
+	}
+	if (code == TROUPE__CODE__CODE_REFUSED) {
+		decision.refusal = why[0] != '\0' ? why : "refused";
+	} else if (code != TROUPE__CODE__CODE_OK) {
+		return rt_errinfo_set(info, RT_E_PROTO, "the code of an outcome is 0, 1, 3 or 11");
+	}
+	RT_TRY(result_read_reply(proxy, call, &decision, info));
+	RT_TRY(result_read_events(proxy, packed, &decision, info));
+	return result_carry_out(proxy, call, &decision, info);
+}
+
+/* The first call fails; the others are asked again, of a state that is made anew. */
+static void result_defect(struct ac_proxy *proxy, const char *what)
+{
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(proxy->seat.type);
+	ac_proxy_unseat(proxy);
+	struct ac_call *call = ac_calls_take(&proxy->calls);
+	if (call != NULL) {
+		ac_reply_defect(call, aggregate, what);
+		ac_proxy_answer(proxy, call, false);
+	}
+}
+
+static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
+{
+	struct rt_bytes packed;
+	struct rt_errinfo info;
+	/* A defect, and an answer that drops the shard, leave nothing asked. */
+	while (proxy->asked.count > 0 && pr_item_next(&result, RESULT_OUTCOME, &packed) == 1) {
+		struct ac_call *call = ac_calls_take(&proxy->asked);
+		proxy->losses = 0;
+		proxy->full = false;
+		if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {
+			ac_calls_add_first(&proxy->asked, call);
+			result_defect(proxy, info.text);
+		}
+		rt_arena_reset(&proxy->shard->host->codec.arena);
+	}
+	ac_proxy_unask(proxy);
+}
+
+/* ---- results ---- */
+static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
+{
+	char why[TEXT_BYTES];
+	uint8_t pid[PS_PID_MAX];
+	result_text(said, why, sizeof(why));
+	ac_proxy_unask(proxy);
+	if (proxy->calls.count > 0) {
+		ac_session_unfit(proxy->seat.session, ac_call_pid(proxy->calls.first, pid), why);
+	}
+	/* The entity is not kept in quarantine: the next program may do better. */
+	ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
+}
+
+static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
+{
+	struct fields fields;
+	if (!result_read_fields(result, RESULT_MISSING, &fields)) {
+		result_defect(proxy, "the result is malformed");
+	} else if (fields.count[RESULT_BROKEN] > 0) {
+		result_broken(proxy, fields.at[RESULT_BROKEN].bytes);
+	} else if (fields.at[RESULT_MISSING].value != 0 && !proxy->begun && !proxy->restoring) {
+		result_defect(proxy, "a new state cannot be missing");
+	} else if (fields.at[RESULT_MISSING].value != 0) {
+		proxy->replays = proxy->replays || !proxy->begun;
+		ac_proxy_reseat(proxy);
+	} else if (fields.count[RESULT_OUTCOME] > proxy->asked.count ||
+		   (fields.count[RESULT_OUTCOME] == 0 && proxy->asked.count > 0)) {
+		result_defect(
+			proxy, "a result has at least one outcome, and at most one for each ask");
+	} else {
+		proxy->begun = true;
+		result_take_outcomes(proxy, result);
+		if (fields.count[RESULT_SNAPSHOT] > 0 && proxy->whole && proxy->entity != NULL) {
+			proxy->replays = false;
+			ac_snapshot_keep(proxy->entity, fields.at[RESULT_SNAPSHOT].bytes,
+				ac_proxy_snapshot_version(proxy->seat.type));
+		}
+	}
+}
+
+void ac_proxy_turn_is_back(struct rt_worker *thread, struct rt_post *post)
+{
+	struct ac_turn *turn = (struct ac_turn *)post;
+	struct ac_proxy *proxy = turn->owner;
+	(void)thread;
+	if (proxy != NULL) {
+		proxy->turn = NULL;
+		ac_proxy_enter(proxy);
+		if (turn->fate == AC_TURN_DONE) {
+			result_take(proxy, rt_bytes_of(turn->result, turn->result_size));
+		} else if (turn->fate == AC_TURN_LOST && ++proxy->losses == LOSSES_MAX) {
+			proxy->losses = 0;
+			result_defect(proxy,
+				"three workers ended or hung over this call; nothing was written");
+		} else {
+			ac_proxy_unseat(proxy);
+		}
+		ac_proxy_leave(proxy);
+	}
+	free(turn->result);
+	free(turn);
+}

@@ -1,0 +1,313 @@
+/* History and calls become a Turn of work.proto. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/entity/proxy.h"
+#include "actors/entity/reply.h"
+#include "proto/packed.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+
+#define PAGE_BYTES    (256u * 1024u)  /* of history in one turn */
+#define TURN_BYTES    (1024u * 1024u) /* the call that reaches it is the last */
+#define EVENTS_A_CALL 8u              /* so many of the history weigh as much as a call */
+
+enum {
+	TURN_KEY = 1,
+	TURN_TYPE,
+	TURN_ID,
+	TURN_SEQ,
+	TURN_SNAPSHOT,
+	TURN_EVENT,
+	TURN_ASK,
+	TURN_TIME,
+	TURN_SAVE_AT
+};
+enum {
+	ASK_KIND = 1,
+	ASK_NAME,
+	ASK_PAYLOAD,
+	ASK_COMMAND_ID,
+	ASK_RANDOM
+};
+
+struct ac_history {
+	struct ac_read read;    /* first */
+	struct ac_proxy *proxy; /* NULL: disowned while a reader has it */
+};
+
+static struct pr_text *turn_begin(struct ac_proxy *proxy)
+{
+	struct pr_text *text = &proxy->shard->host->proxies.turn;
+	text->size = 0;
+	pr_text_varint(text, TURN_KEY, proxy->seat.key);
+	if (!proxy->begun) {
+		pr_text_bytes(text, TURN_TYPE, proxy->calls.first->in.type);
+		pr_text_bytes(text, TURN_ID, proxy->calls.first->in.id);
+	}
+	pr_text_varint(text, TURN_SEQ, proxy->seq);
+	return text;
+}
+
+static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t events)
+{
+	struct ac_host *host = proxy->shard->host;
+	if (proxy->asked.count > 0) {
+		proxy->time_ms = ac_host_wall_ms(host);
+		pr_text_varint(text, TURN_TIME, proxy->time_ms);
+	}
+	if (proxy->whole && proxy->entity != NULL &&
+		proxy->entity->aggregate->snapshot_version != 0) {
+		pr_text_varint(text, TURN_SAVE_AT, ac_snapshot_due_at(proxy->entity));
+	}
+	RT_ASSERT(!text->failed);
+	struct ac_turn *turn = RT_MUST(malloc(sizeof(*turn) + text->size));
+	*turn = (struct ac_turn){.post.run = ac_proxy_turn_is_back,
+		.home = host->worker,
+		.owner = proxy,
+		.weight = proxy->asked.count + (uint32_t)(events / EVENTS_A_CALL) +
+			  !proxy->asked.count,
+		.alone = proxy->losses > 0,
+		.size = text->size};
+	memcpy(turn->bytes, text->data, text->size);
+	if (text->size > TURN_BYTES) {
+		pr_text_clear(text);
+	}
+	proxy->turn = turn;
+	proxy->phase = AC_PROXY_AWAY;
+	host->proxies.given = true;
+	ac_session_give(proxy->seat.session, turn);
+}
+
+/* ---- calls ---- */
+static void turn_put_ask(struct pr_text *text, const struct ac_call *call, struct rt_bytes payload)
+{
+	const struct pr_call *in = &call->in;
+	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
+	pr_text_item(text, TURN_ASK,
+		pr_number_size(in->kind) + pr_bytes_size(in->name) + pr_bytes_size(payload) +
+			(command ? pr_bytes_size(in->command_id) + PR_FIXED64_SIZE : 0));
+	pr_text_varint(text, ASK_KIND, in->kind);
+	pr_text_bytes(text, ASK_NAME, in->name);
+	pr_text_bytes(text, ASK_PAYLOAD, payload);
+	if (command) {
+		pr_text_bytes(text, ASK_COMMAND_ID, in->command_id);
+		pr_text_fixed64(text, ASK_RANDOM, ac_decision_random(call));
+	}
+}
+
+/* Will ac_proxy_passes hold when the worker comes to the call? moving: commands go before it, so
+ * the sequence number may be higher by then. */
+static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
+{
+	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
+		return call->in.expected == 0 || (!moving && call->in.expected - 1 == proxy->seq);
+	}
+	return proxy->seq > 0 && (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);
+}
+
+/* The first calls, up to one that the node has to look at when the others are decided. */
+static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
+{
+	struct ac_codec *codec = &proxy->shard->host->codec;
+	uint32_t most = proxy->losses > 0 ? 1 : ac_session_appetite(proxy->seat.session);
+	size_t end = text->size + TURN_BYTES;
+	struct troupe_command_type signature;
+	bool moving = false;
+	while (proxy->calls.count > 0 && proxy->asked.count < most && text->size < end &&
+		turn_may_have(proxy, proxy->calls.first, moving) &&
+		ac_proxy_signature(proxy->seat.type, proxy->calls.first, &signature)) {
+		struct ac_call *call = ac_calls_take(&proxy->calls);
+		struct rt_bytes payload = {0};
+		if (call->in.kind == TROUPE__KIND__KIND_STATE ||
+			ac_payload_check(codec, call, signature.message, &payload)) {
+			turn_put_ask(text, call, payload);
+			ac_calls_add(&proxy->asked, call);
+			moving = moving || call->in.kind == TROUPE__KIND__KIND_COMMAND;
+		} else {
+			ac_proxy_answer(proxy, call, false);
+		}
+		rt_arena_reset(&codec->arena);
+	}
+}
+
+void ac_proxy_ask(struct ac_proxy *proxy)
+{
+	struct pr_text *text = turn_begin(proxy);
+	turn_put_asks(proxy, text);
+	if (proxy->asked.count > 0) {
+		turn_give(proxy, text, 0);
+	}
+}
+
+/* ---- history ---- */
+/* False: this worker does not know the event, and the entity looks for one that does. */
+static bool turn_put_event(struct ac_proxy *proxy, struct pr_text *text,
+	const struct ps_record *record, const struct ps_event *event)
+{
+	int index;
+	if (ac_type_reads(proxy->seat.type, event->manifest, event->version, &index, NULL) !=
+		RT_OK) {
+		char why[PS_MANIFEST_MAX + 64];
+		struct ac_need *need = RT_MUST(calloc(1, sizeof(*need) + event->manifest.size + 1));
+		need->next = proxy->needs;
+		need->version = event->version;
+		memcpy(need->name, event->manifest.data, event->manifest.size);
+		proxy->needs = need;
+		snprintf(why, sizeof(why), "it does not read event %s of version %u", need->name,
+			need->version);
+		ac_session_unfit(proxy->seat.session, record->pid, why);
+		proxy->replays = false; /* The snapshot may be one of the next worker's. */
+		ac_proxy_unseat(proxy);
+		return false;
+	}
+	pr_text_item(text, TURN_EVENT,
+		pr_bytes_size(event->manifest) + pr_number_size(event->version) +
+			pr_bytes_size(event->payload) + pr_number_size(record->time_ms));
+	pr_text_bytes(text, AC_EVENT_NAME, event->manifest);
+	pr_text_varint(text, AC_EVENT_VERSION, event->version);
+	pr_text_bytes(text, AC_EVENT_PAYLOAD, event->payload);
+	pr_text_varint(text, AC_EVENT_TIME, record->time_ms);
+	return true;
+}
+
+static void history_has_gap(struct ac_proxy *proxy)
+{
+	char why[80];
+	snprintf(
+		why, sizeof(why), "event %" PRIu64 " is missing or cannot be read", proxy->seq + 1);
+	ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
+}
+
+/* False: the seat was given up. */
+static bool turn_put_record(struct ac_proxy *proxy, struct pr_text *text, struct rt_bytes bytes)
+{
+	struct ps_record record;
+	struct ps_event event;
+	if (ps_record_decode(bytes, &record) != RT_OK || record.first_seq > proxy->seq + 1) {
+		history_has_gap(proxy);
+		return false;
+	}
+	for (uint64_t at = record.first_seq;
+		at <= proxy->upto_seq && ps_record_next_event(&record.events, &event); at++) {
+		if (at > proxy->seq && !turn_put_event(proxy, text, &record, &event)) {
+			return false;
+		}
+		proxy->seq = at > proxy->seq ? at : proxy->seq;
+	}
+	return true;
+}
+
+/* The entity learns from its history where it is, and when a snapshot is due. */
+static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, uint64_t offset)
+{
+	struct ac_entity *entity = proxy->entity;
+	if (!proxy->begun) {
+		entity->snapshots.size = (uint32_t)proxy->history->read.load.snapshot.state.size;
+		entity->snapshots.events = 0;
+		entity->snapshots.bytes = 0;
+	}
+	entity->snapshots.events += (uint32_t)events;
+	entity->snapshots.bytes += bytes;
+	entity->last_offset = offset > entity->last_offset ? offset : entity->last_offset;
+	if (proxy->whole) {
+		entity->seq = proxy->seq;
+		ac_count(&proxy->shard->host->count.recoveries, 1);
+	}
+}
+
+static void history_send(struct ac_proxy *proxy, struct ac_read *read)
+{
+	struct ps_snapshot *snapshot = &read->load.snapshot;
+	if (!read->load.has_snapshot) {
+		*snapshot = (struct ps_snapshot){0};
+	}
+	proxy->seq = proxy->begun ? proxy->seq : snapshot->seq;
+	struct pr_text *text = turn_begin(proxy);
+	pr_text_bytes(text, TURN_SNAPSHOT, snapshot->state);
+	uint64_t before = proxy->seq, offset = snapshot->offset;
+	size_t cursor = 0, bytes = 0;
+	struct rt_bytes record;
+	while (proxy->seq < proxy->upto_seq && ac_read_next(read, &cursor, &offset, &record)) {
+		if (!turn_put_record(proxy, text, record)) {
+			return;
+		}
+		bytes += record.size;
+	}
+	proxy->restoring = read->load.has_snapshot;
+	proxy->whole = !read->load.more || proxy->seq == proxy->upto_seq;
+	if (proxy->whole && proxy->entity != NULL && proxy->seq < proxy->entity->seq) {
+		history_has_gap(proxy);
+		return;
+	}
+	if (proxy->entity != NULL) {
+		history_tell(proxy, proxy->seq - before, bytes, offset);
+	}
+	if (proxy->whole) {
+		ac_proxy_end_read(proxy);
+		turn_put_asks(proxy, text);
+	}
+	if (proxy->seq > 0 || proxy->asked.count > 0) {
+		turn_give(proxy, text, proxy->seq - before);
+	}
+}
+
+static void history_free(struct ac_history *history)
+{
+	ac_read_done(&history->read);
+	free(history);
+}
+
+static void history_page_read(struct ac_read *read)
+{
+	struct ac_history *history = (struct ac_history *)read;
+	struct ac_proxy *proxy = history->proxy;
+	if (proxy == NULL) {
+		history_free(history);
+		return;
+	}
+	ac_proxy_enter(proxy);
+	if (read->load.err != RT_OK) {
+		struct rt_errinfo info = read->load.info;
+		(void)rt_errinfo_wrap(&info, read->load.err, "entity cannot be read");
+		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, info.text);
+	} else if (read->load.has_snapshot &&
+		   read->load.snapshot.version != ac_proxy_snapshot_version(proxy->seat.type)) {
+		proxy->phase = AC_PROXY_READING;
+		ac_read_from(read, proxy->shard->host, 1);
+	} else {
+		history_send(proxy, read);
+	}
+	ac_proxy_leave(proxy);
+}
+
+void ac_proxy_read(struct ac_proxy *proxy)
+{
+	struct ac_history *history = proxy->history;
+	const struct ac_call *call = proxy->calls.first;
+	uint8_t pid[PS_PID_MAX];
+	proxy->phase = AC_PROXY_READING;
+	if (history != NULL) {
+		ac_read_from(&history->read, proxy->shard->host, history->read.load.next_seq);
+		return;
+	}
+	history = proxy->history = RT_MUST(malloc(sizeof(*history)));
+	history->proxy = proxy;
+	ac_read_init(&history->read, proxy->shard, ac_call_pid(call, pid), call->hash);
+	history->read.done = history_page_read;
+	history->read.load.max_bytes = PAGE_BYTES;
+	history->read.load.upto_seq = proxy->upto_seq;
+	history->read.load.want_snapshot =
+		!proxy->replays && ac_type_aggregate(proxy->seat.type)->snapshot_version != 0;
+	ac_read_start(&history->read, proxy->shard->host);
+}
+
+void ac_proxy_end_read(struct ac_proxy *proxy)
+{
+	if (proxy->phase == AC_PROXY_READING) {
+		proxy->history->proxy = NULL;
+	} else if (proxy->history != NULL) {
+		history_free(proxy->history);
+	}
+	proxy->history = NULL;
+}

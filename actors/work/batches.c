@@ -1,0 +1,279 @@
+#include "actors/work/sessions_core.h"
+#include "proto/packed.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+
+#define POLL_MS      1000u
+#define POLLS_MAX    2u
+#define APPETITE_MAX 256u
+#define BATCH_BYTES  (2u * 1024u * 1024u) /* the turn that reaches it is the last */
+#define RESULTS_MAX  (256u * 1024u * 1024u)
+
+/* Fields of work.proto. */
+enum {
+	WORK_SESSION = 1,
+	WORK_BATCH = 2,
+	WORK_RESULTS = 3,
+	WORK_MORE = 4,
+	TURNS_BATCH = 1,
+	TURNS_TURN = 2,
+	RESULTS_RESULT = 1
+};
+
+struct work {
+	uint64_t session, batch;
+	struct rt_bytes results;
+	bool more;
+};
+
+/* ---- turns go home ---- */
+/* Neighbours of one thread go as one chain, so that it is woken once. */
+static void batches_post(struct ac_turns *turns, enum ac_turn_fate fate)
+{
+	struct ac_turn *first = STAILQ_FIRST(turns);
+	for (struct ac_turn *turn = first, *next; turn != NULL; turn = next) {
+		next = STAILQ_NEXT(turn, place);
+		turn->fate = fate;
+		turn->post.next = next != NULL && next->home == turn->home ? &next->post : NULL;
+		if (turn->post.next == NULL) {
+			rt_worker_post_always(first->home, &first->post);
+			first = next;
+		}
+	}
+	STAILQ_INIT(turns);
+}
+
+static void batch_end(struct ac_batch *batch, enum ac_turn_fate fate)
+{
+	batches_post(&batch->turns, fate);
+	pr_text_clear(&batch->pieces);
+	free(batch);
+}
+
+void ac_batches_return(struct ac_session *session, bool failed)
+{
+	struct ac_batch *batch;
+	while ((batch = STAILQ_FIRST(&session->batches)) != NULL) {
+		STAILQ_REMOVE_HEAD(&session->batches, place);
+		batch_end(batch, failed ? AC_TURN_LOST : AC_TURN_RETURNED);
+		failed = false;
+	}
+	batches_post(&session->queue, AC_TURN_RETURNED);
+}
+
+/* ---- turns go out ---- */
+void ac_session_give(struct ac_session *session, struct ac_turn *turn)
+{
+	uv_mutex_lock(&session->sessions->mutex);
+	STAILQ_INSERT_TAIL(&session->queue, turn, place);
+	if (session->ended) {
+		batches_post(&session->queue, AC_TURN_RETURNED);
+	}
+	ac_sessions_unlock(session->sessions);
+}
+
+uint32_t ac_session_appetite(const struct ac_session *session)
+{
+	return atomic_load_explicit(&session->appetite, memory_order_relaxed);
+}
+
+static void batch_begin(struct ac_session *session, struct pr_text *message, uint64_t now_ms)
+{
+	struct ac_batch *batch = RT_MUST(malloc(sizeof(*batch)));
+	*batch = (struct ac_batch){
+		.number = ++session->last_batch, .sent_ms = now_ms, .pieces.limit = RESULTS_MAX};
+	STAILQ_INIT(&batch->turns);
+	STAILQ_INSERT_TAIL(&session->batches, batch, place);
+	pr_text_varint(message, TURNS_BATCH, batch->number);
+	struct ac_turn *turn, *next = STAILQ_FIRST(&session->queue);
+	do {
+		turn = next;
+		STAILQ_REMOVE_HEAD(&session->queue, place);
+		STAILQ_INSERT_TAIL(&batch->turns, turn, place);
+		batch->count++;
+		batch->weight += turn->weight;
+		pr_text_bytes(message, TURNS_TURN, rt_bytes_of(turn->bytes, turn->size));
+		next = STAILQ_FIRST(&session->queue);
+	} while (next != NULL && !turn->alone && !next->alone && message->size < BATCH_BYTES &&
+		 batch->weight + next->weight <= ac_session_appetite(session));
+}
+
+void ac_batches_send(struct ac_session *session, uint64_t now_ms)
+{
+	struct ac_sessions *sessions = session->sessions;
+	while (session->polls.count > 0 &&
+		(!STAILQ_EMPTY(&session->queue) || !session->knows_nodes ||
+			session->polls.first->held_until_ms <= now_ms)) {
+		struct pr_text message = {.limit = SIZE_MAX};
+		if (STAILQ_EMPTY(&session->batches)) {
+			session->owes_since_ms = now_ms;
+		}
+		if (!STAILQ_EMPTY(&session->queue)) {
+			batch_begin(session, &message, now_ms);
+		}
+		pr_text_add(&message, session->forget.data, session->forget.size);
+		pr_text_clear(&session->forget);
+		if (!session->knows_nodes) {
+			session->knows_nodes = true;
+			pr_text_add(&message, sessions->nodes.data, sessions->nodes.size);
+		}
+		RT_ASSERT(!message.failed);
+		struct ac_call *poll = ac_calls_take(&session->polls);
+		ac_call_payload_take(poll, (uint8_t *)message.data, message.size);
+		ac_calls_add(&sessions->answered, poll);
+	}
+}
+
+void ac_sessions_flush(struct ac_sessions *sessions)
+{
+	struct ac_session *session;
+	uv_mutex_lock(&sessions->mutex);
+	uint64_t now_ms = rt_clock_now_ms();
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		ac_batches_send(session, now_ms);
+	}
+	ac_sessions_unlock(sessions);
+}
+
+/* ---- results come in ---- */
+/* A slow `decide` must not look like a worker that hangs: batches stay small enough to take a
+ * fraction of the patience. */
+static void batch_adapt(struct ac_session *session, const struct ac_batch *batch, uint64_t now_ms)
+{
+	uint32_t appetite = ac_session_appetite(session);
+	uint64_t took_ms = now_ms - batch->sent_ms;
+	if (took_ms > session->patience_ms / 8) {
+		appetite = ((batch->weight < appetite ? batch->weight : appetite) + 1) / 2;
+	} else if (took_ms < session->patience_ms / 32 && batch->weight * 2 > appetite) {
+		appetite = appetite * 2 < APPETITE_MAX ? appetite * 2 : APPETITE_MAX;
+	}
+	atomic_store_explicit(&session->appetite, appetite, memory_order_relaxed);
+}
+
+/* False: they are not one for each turn. */
+static bool batch_share_out(struct ac_batch *batch, struct rt_bytes results)
+{
+	struct ac_turn *turn;
+	struct rt_bytes one;
+	STAILQ_FOREACH (turn, &batch->turns, place) {
+		if (pr_item_next(&results, RESULTS_RESULT, &one) != 1) {
+			return false;
+		}
+		turn->result = memcpy(RT_MUST(malloc(one.size + 1)), one.data, one.size);
+		turn->result_size = one.size;
+	}
+	return pr_item_next(&results, RESULTS_RESULT, &one) == 0;
+}
+
+/* NULL, or what is wrong. */
+static const char *batch_take(struct ac_session *session, const struct work *work, uint64_t now_ms)
+{
+	struct ac_batch *batch = STAILQ_FIRST(&session->batches);
+	while (batch != NULL && batch->number != work->batch) {
+		batch = STAILQ_NEXT(batch, place);
+	}
+	if (batch == NULL) {
+		return "field batch: no such batch is under way";
+	}
+	if (batch == STAILQ_FIRST(&session->batches)) {
+		session->owes_since_ms = now_ms;
+	}
+	struct rt_bytes results = work->results;
+	if (work->more || batch->pieces.size > 0) {
+		pr_text_add(&batch->pieces, (const char *)results.data, results.size);
+		results = rt_bytes_of(batch->pieces.data, batch->pieces.size);
+	}
+	if (batch->pieces.failed) {
+		return "field results: over 256 MiB for one batch";
+	}
+	if (work->more) {
+		return NULL;
+	}
+	if (!batch_share_out(batch, results)) {
+		return "field results: needs one Result for each turn";
+	}
+	session->turns += batch->count;
+	batch_adapt(session, batch, now_ms);
+	STAILQ_REMOVE(&session->batches, batch, ac_batch, place);
+	batch_end(batch, AC_TURN_DONE);
+	return NULL;
+}
+
+static bool batches_read_work(struct rt_bytes packed, struct work *out)
+{
+	struct pr_field field;
+	int got = 0;
+	bool good = true;
+	*out = (struct work){0};
+	while (good && (got = pr_field_next(&packed, &field)) == 1) {
+		good = field.number == WORK_SESSION   ? pr_field_u64(&field, &out->session)
+		       : field.number == WORK_BATCH   ? pr_field_u64(&field, &out->batch)
+		       : field.number == WORK_RESULTS ? pr_field_bytes(&field, &out->results)
+		       : field.number == WORK_MORE    ? pr_field_bool(&field, &out->more)
+						      : true;
+	}
+	return good && got == 0;
+}
+
+/* Under the lock. NULL: the call has failed. */
+static struct ac_session *batches_session_of(
+	struct ac_sessions *sessions, struct ac_call *call, struct work *work)
+{
+	struct ac_session *session;
+	if (!batches_read_work(call->in.payload, work)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "payload is not a Work");
+		return NULL;
+	}
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		if (session->id == work->session) {
+			return session;
+		}
+	}
+	ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "the session has ended");
+	return NULL;
+}
+
+/* True: the call is kept as a poll. */
+static bool batches_poll(struct ac_session *session, const struct work *work, struct ac_call *call)
+{
+	uint64_t now_ms = rt_clock_now_ms();
+	const char *wrong = work->batch == 0 ? NULL : batch_take(session, work, now_ms);
+	if (wrong == NULL && session->polls.count == POLLS_MAX) {
+		wrong = "more than two calls are in flight";
+	}
+	if (wrong != NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", wrong);
+		ac_session_end(session, true, wrong);
+		return false;
+	}
+	if (!work->more) {
+		call->held_until_ms = now_ms + POLL_MS;
+		ac_calls_add(&session->polls, call);
+		ac_batches_send(session, now_ms);
+	}
+	return !work->more;
+}
+
+void ac_sessions_work(struct ac_sessions *sessions, struct ac_call *call)
+{
+	struct work work;
+	uv_mutex_lock(&sessions->mutex);
+	struct ac_session *session = batches_session_of(sessions, call, &work);
+	if (session == NULL || !batches_poll(session, &work, call)) {
+		ac_calls_add(&sessions->answered, call);
+	}
+	ac_sessions_unlock(sessions);
+}
+
+void ac_sessions_bye(struct ac_sessions *sessions, struct ac_call *call)
+{
+	struct work work;
+	uv_mutex_lock(&sessions->mutex);
+	struct ac_session *session = batches_session_of(sessions, call, &work);
+	ac_calls_add(&sessions->answered, call);
+	if (session != NULL) {
+		ac_session_end(session, false, "it has left");
+	}
+	ac_sessions_unlock(sessions);
+}

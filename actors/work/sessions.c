@@ -1,0 +1,308 @@
+#include <inttypes.h>
+
+#include "actors/work/sessions_core.h"
+#include "proto/packed.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+#include "runtime/base/log.h"
+
+#define TICK_MS      50u
+#define TURNS_FORGET 3u
+
+void ac_sessions_unlock(struct ac_sessions *sessions)
+{
+	struct ac_calls answered = sessions->answered;
+	struct ac_call *call;
+	sessions->answered = (struct ac_calls){0};
+	uv_mutex_unlock(&sessions->mutex);
+	while ((call = ac_calls_take(&answered)) != NULL) {
+		call->done(call);
+	}
+}
+
+/* ---- the end of a session ---- */
+static void session_free_if_unused(struct ac_session *session)
+{
+	if (session->ended && session->seats == 0) {
+		pr_text_clear(&session->forget);
+		free(session->unfit_why);
+		free(session->name);
+		free(session);
+	}
+}
+
+void ac_session_end(struct ac_session *session, bool failed, const char *why)
+{
+	struct ac_sessions *sessions = session->sessions;
+	struct ac_call *poll;
+	rt_log(failed ? RT_LOG_WARN : RT_LOG_INFO, "work", "worker %s is gone: %s", session->name,
+		why);
+	session->ended = true;
+	TAILQ_REMOVE(&sessions->all, session, place);
+	sessions->count--;
+	ac_batches_return(session, failed);
+	while ((poll = ac_calls_take(&session->polls)) != NULL) {
+		ac_call_fail(poll, TROUPE__CODE__CODE_NOT_FOUND, "the session has ended: %s", why);
+		ac_calls_add(&sessions->answered, poll);
+	}
+	session_free_if_unused(session);
+}
+
+bool ac_session_has_ended(const struct ac_session *session)
+{
+	return atomic_load_explicit(&session->ended, memory_order_relaxed);
+}
+
+void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection)
+{
+	uv_mutex_lock(&sessions->mutex);
+	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
+		session = next) {
+		next = TAILQ_NEXT(session, place);
+		if (session->connection == connection) {
+			ac_session_end(session, true, "its connection was closed");
+		}
+	}
+	ac_sessions_unlock(sessions);
+}
+
+/* ---- time ---- */
+static void sessions_tick(struct rt_worker *thread, struct rt_timer *timer)
+{
+	struct ac_sessions *sessions = RT_CONTAINER(timer, struct ac_sessions, timer);
+	uv_mutex_lock(&sessions->mutex);
+	uint64_t now_ms = rt_clock_now_ms();
+	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
+		session = next) {
+		next = TAILQ_NEXT(session, place);
+		bool owes = !STAILQ_EMPTY(&session->batches) || session->polls.count == 0;
+		if (owes && now_ms > session->owes_since_ms + session->patience_ms) {
+			char why[64];
+			snprintf(why, sizeof(why), "no answer for %u ms", session->patience_ms);
+			ac_session_end(session, true, why);
+		} else {
+			ac_batches_send(session, now_ms);
+		}
+	}
+	sessions->ticking = sessions->count > 0;
+	if (sessions->ticking) {
+		rt_timer_start(thread, timer, TICK_MS);
+	}
+	ac_sessions_unlock(sessions);
+}
+
+static void sessions_start_ticking(struct rt_worker *thread, struct rt_post *post)
+{
+	sessions_tick(thread, &RT_CONTAINER(post, struct ac_sessions, start)->timer);
+}
+
+/* ---- all of them ---- */
+struct ac_sessions *ac_sessions_new(struct rt_worker *timer)
+{
+	struct ac_sessions *sessions = RT_MUST(calloc(1, sizeof(*sessions)));
+	uv_mutex_init(&sessions->mutex);
+	TAILQ_INIT(&sessions->all);
+	sessions->thread = timer;
+	rt_timer_init(&sessions->timer, sessions_tick);
+	return sessions;
+}
+
+void ac_sessions_stop(struct ac_sessions *sessions)
+{
+	uv_mutex_lock(&sessions->mutex);
+	sessions->stopped = true;
+	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
+		session = next) {
+		next = TAILQ_NEXT(session, place);
+		ac_session_end(session, false, "the node is shutting down");
+	}
+	rt_timer_stop(sessions->thread, &sessions->timer);
+	ac_sessions_unlock(sessions);
+}
+
+void ac_sessions_free(struct ac_sessions *sessions)
+{
+	if (sessions != NULL) {
+		RT_ASSERT(sessions->count == 0);
+		pr_text_clear(&sessions->nodes);
+		uv_mutex_destroy(&sessions->mutex);
+		free(sessions);
+	}
+}
+
+static void session_begin(struct ac_sessions *sessions, const struct ac_session_options *options)
+{
+	struct ac_session *session = RT_MUST(
+		calloc(1, sizeof(*session) + options->type_count * sizeof(session->types[0])));
+	session->sessions = sessions;
+	session->id = options->id;
+	session->connection = options->connection;
+	session->name = RT_MUST(strdup(options->name));
+	session->patience_ms = options->patience_ms;
+	session->appetite = AC_APPETITE_FIRST;
+	session->begun_ms = session->owes_since_ms = rt_clock_now_ms();
+	STAILQ_INIT(&session->queue);
+	STAILQ_INIT(&session->batches);
+	session->type_count = options->type_count;
+	for (size_t i = 0; i < options->type_count; i++) {
+		session->types[i].type = options->types[i];
+	}
+	TAILQ_INSERT_TAIL(&sessions->all, session, place);
+	sessions->count++;
+	if (!sessions->ticking) {
+		sessions->ticking = true;
+		sessions->start = (struct rt_post){.run = sessions_start_ticking};
+		rt_worker_post_always(sessions->thread, &sessions->start);
+	}
+	rt_log(RT_LOG_INFO, "work", "worker %s has come", session->name);
+}
+
+rt_err ac_sessions_add(struct ac_sessions *sessions, const struct ac_session_options *options)
+{
+	uv_mutex_lock(&sessions->mutex);
+	rt_err err = sessions->count == AC_SESSIONS_MAX ? RT_E_FULL : RT_OK;
+	err = sessions->stopped ? RT_E_CLOSED : err;
+	if (err == RT_OK) {
+		session_begin(sessions, options);
+	}
+	ac_sessions_unlock(sessions);
+	return err;
+}
+
+uint32_t ac_sessions_count(struct ac_sessions *sessions)
+{
+	uv_mutex_lock(&sessions->mutex);
+	uint32_t count = sessions->count;
+	ac_sessions_unlock(sessions);
+	return count;
+}
+
+void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed)
+{
+	struct ac_session *session;
+	uv_mutex_lock(&sessions->mutex);
+	if (!rt_bytes_equal(packed, rt_bytes_of(sessions->nodes.data, sessions->nodes.size))) {
+		pr_text_clear(&sessions->nodes);
+		pr_text_add(&sessions->nodes, (const char *)packed.data, packed.size);
+		TAILQ_FOREACH (session, &sessions->all, place) {
+			session->knows_nodes = false;
+		}
+	}
+	ac_sessions_unlock(sessions);
+}
+
+/* ---- seats ---- */
+static struct ac_served *session_served(struct ac_session *session, struct rt_bytes type)
+{
+	for (size_t i = 0; i < session->type_count; i++) {
+		const char *name = ac_type_aggregate(session->types[i].type)->name;
+		if (rt_bytes_equal(rt_bytes_str(name), type)) {
+			return &session->types[i];
+		}
+	}
+	return NULL;
+}
+
+struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
+	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
+{
+	struct ac_seat seat = {0};
+	struct ac_served *best = NULL;
+	struct ac_session *session;
+	uv_mutex_lock(&sessions->mutex);
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		struct ac_served *served = session_served(session, type);
+		if (served != NULL && (best == NULL || served->chosen < best->chosen) &&
+			fits(arg, served->type)) {
+			best = served;
+			seat.session = session;
+		}
+	}
+	if (best != NULL) {
+		best->chosen = ++sessions->choices;
+		seat.type = best->type;
+		seat.key = ++seat.session->last_key;
+		seat.session->seats++;
+	}
+	ac_sessions_unlock(sessions);
+	return seat;
+}
+
+struct ac_seat ac_seat_beside(const struct ac_seat *seat)
+{
+	struct ac_seat other = *seat;
+	uv_mutex_lock(&seat->session->sessions->mutex);
+	other.key = ++seat->session->last_key;
+	seat->session->seats++;
+	ac_sessions_unlock(seat->session->sessions);
+	return other;
+}
+
+void ac_seat_release(struct ac_seat *seat)
+{
+	struct ac_session *session = seat->session;
+	if (session == NULL) {
+		return;
+	}
+	struct ac_sessions *sessions = session->sessions;
+	uv_mutex_lock(&sessions->mutex);
+	if (!session->ended) {
+		/* What the text has no room for, the worker drops by its own budget. */
+		pr_text_varint(&session->forget, TURNS_FORGET, seat->key);
+	}
+	session->seats--;
+	session_free_if_unused(session);
+	ac_sessions_unlock(sessions);
+	*seat = (struct ac_seat){0};
+}
+
+/* ---- for people ---- */
+void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why)
+{
+	struct rt_bytes type, id;
+	char text[768];
+	ac_pid_split(pid, &type, &id);
+	snprintf(text, sizeof(text), "%.*s/%.*s: %s", (int)type.size, (const char *)type.data,
+		(int)id.size, (const char *)id.data, why);
+	uv_mutex_lock(&session->sessions->mutex);
+	bool first = session->unfit++ == 0;
+	free(session->unfit_why);
+	session->unfit_why = RT_MUST(strdup(text));
+	ac_sessions_unlock(session->sessions);
+	if (first) {
+		rt_log(RT_LOG_WARN, "work", "worker %s cannot serve %s", session->name, text);
+	}
+}
+
+static void session_status(const struct ac_session *session, struct pr_text *out)
+{
+	pr_text_str(out, "{\"name\":");
+	pr_text_json_string(out, rt_bytes_str(session->name));
+	pr_text_str(out, ",\"types\":[");
+	for (size_t i = 0; i < session->type_count; i++) {
+		pr_text_printf(out, "%s\"%s\"", i == 0 ? "" : ",",
+			ac_type_aggregate(session->types[i].type)->name);
+	}
+	pr_text_printf(out,
+		"],\"connectedMs\":%" PRIu64 ",\"entities\":%" PRIu64 ",\"turns\":%" PRIu64
+		",\"unfit\":%" PRIu64 ",\"lastUnfit\":",
+		rt_clock_now_ms() - session->begun_ms, session->seats, session->turns,
+		session->unfit);
+	pr_text_json_string(out, rt_bytes_str(session->unfit > 0 ? session->unfit_why : ""));
+	pr_text_str(out, "}");
+}
+
+void ac_sessions_status(struct ac_sessions *sessions, struct pr_text *out)
+{
+	const struct ac_session *session;
+	pr_text_str(out, "[");
+	uv_mutex_lock(&sessions->mutex);
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		pr_text_str(out, session == TAILQ_FIRST(&sessions->all) ? "" : ",");
+		session_status(session, out);
+	}
+	ac_sessions_unlock(sessions);
+	pr_text_str(out, "]");
+}

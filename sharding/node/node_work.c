@@ -1,0 +1,192 @@
+/* Calls of workers (docs/workers.md): a hello becomes a session, the others go to theirs. */
+#include "proto/guard.h"
+#include "proto/packed.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "sharding/node/node_core.h"
+
+#define NAME_BYTES      128u
+#define PATIENCE_MS     3000u
+#define PATIENCE_MIN_MS 100u
+#define PATIENCE_MAX_MS 3600000u
+
+/* A hello, while the cluster takes note of its types. */
+struct greeting {
+	struct sh_node *node;
+	struct ac_call *call;
+	uint64_t connection;
+	Troupe__Work__Hello *hello;
+	const struct ac_type *types[AC_TYPES_MAX];
+};
+
+static void greeting_welcome(const struct greeting *greeting)
+{
+	const Troupe__Work__Hello *hello = greeting->hello;
+	struct ac_call *call = greeting->call;
+	/* Random, so that the node does not take a session of its last run for one of this. */
+	const struct ac_session_options options = {.id = sh_node_random() >> 12 | 1,
+		.connection = greeting->connection,
+		.name = hello->name[0] != '\0' ? hello->name : "without a name",
+		.patience_ms = hello->patience_ms != 0 ? hello->patience_ms : PATIENCE_MS,
+		.types = greeting->types,
+		.type_count = hello->n_types};
+	Troupe__Work__Welcome welcome = TROUPE__WORK__WELCOME__INIT;
+	welcome.session = options.id;
+	welcome.node = greeting->node->self.node;
+	rt_err err = ac_sessions_add(greeting->node->sessions, &options);
+	if (err == RT_E_FULL) {
+		call->out.retry_after_ms = 1000;
+		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%u workers are connected already",
+			AC_SESSIONS_MAX);
+	} else if (err != RT_OK) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+	} else if (call->in.json) {
+		struct pr_text text = {0};
+		pr_json_print_message(&welcome.base, &text);
+		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+	} else {
+		uint8_t packed[32];
+		ac_call_payload(
+			call, rt_bytes_of(packed, troupe__work__welcome__pack(&welcome, packed)));
+	}
+}
+
+static void greeting_end(void *arg, uint32_t code, const char *why)
+{
+	struct greeting *greeting = arg;
+	if (code == TROUPE__CODE__CODE_OK) {
+		greeting_welcome(greeting);
+	} else {
+		ac_call_fail(greeting->call, code, "%s", why);
+	}
+	troupe__work__hello__free_unpacked(greeting->hello, NULL);
+	sh_node_answered(greeting->node, greeting->call);
+	free(greeting);
+}
+
+static rt_err greeting_unpack(struct greeting *greeting, struct rt_errinfo *info)
+{
+	const ProtobufCMessageDescriptor *descriptor = &troupe__work__hello__descriptor;
+	struct rt_bytes payload = greeting->call->in.payload, packed = {0};
+	if (greeting->call->in.json) {
+		RT_TRY(pr_json_parse(descriptor, payload, &packed, info));
+		payload = packed;
+	}
+	rt_err err = pr_guard_check(descriptor, payload, info);
+	if (err == RT_OK) {
+		greeting->hello = troupe__work__hello__unpack(NULL, payload.size, payload.data);
+	}
+	rt_bytes_free(packed);
+	return err == RT_OK && greeting->hello == NULL
+		       ? rt_errinfo_set(info, RT_E_PROTO, "payload is not a Hello")
+		       : err;
+}
+
+static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
+{
+	const Troupe__Work__Hello *hello = greeting->hello;
+	if (strlen(hello->name) > NAME_BYTES) {
+		return rt_errinfo_set(info, RT_E_INVAL, "field name: %u bytes at most, found %zu",
+			NAME_BYTES, strlen(hello->name));
+	}
+	if (hello->patience_ms != 0 &&
+		(hello->patience_ms < PATIENCE_MIN_MS || hello->patience_ms > PATIENCE_MAX_MS)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"field patience_ms: needs %u to %u, found %u", PATIENCE_MIN_MS,
+			PATIENCE_MAX_MS, hello->patience_ms);
+	}
+	if (hello->n_types == 0 || hello->n_types > AC_TYPES_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "field types: needs 1 to %u, found %zu",
+			AC_TYPES_MAX, hello->n_types);
+	}
+	for (size_t i = 0; i < hello->n_types; i++) {
+		RT_TRY(ac_registry_declare(
+			greeting->node->registry, hello->types[i], &greeting->types[i], info));
+		for (size_t k = 0; k < i; k++) {
+			if (strcmp(hello->types[k]->name, hello->types[i]->name) == 0) {
+				return rt_errinfo_set(info, RT_E_INVAL,
+					"field types: %s stands twice", hello->types[i]->name);
+			}
+		}
+	}
+	return RT_OK;
+}
+
+static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t connection)
+{
+	struct greeting *greeting = RT_MUST(malloc(sizeof(*greeting)));
+	struct rt_errinfo info = {0};
+	*greeting = (struct greeting){.node = node, .call = call, .connection = connection};
+	atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed);
+	if (greeting_unpack(greeting, &info) == RT_OK && greeting->hello != NULL &&
+		greeting_check(greeting, &info) == RT_OK) {
+		sh_catalog_declare(
+			node, greeting->types, greeting->hello->n_types, greeting_end, greeting);
+	} else {
+		greeting_end(greeting, TROUPE__CODE__CODE_BAD_REQUEST, info.text);
+	}
+}
+
+/* Acquire: a thread that finds the door open sees the whole node. */
+static bool node_takes_workers(const struct sh_node *node)
+{
+	return atomic_load_explicit(&node->door.state, memory_order_acquire) == SH_DOOR_OPEN &&
+	       !atomic_load(&node->closing);
+}
+
+void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection)
+{
+	struct rt_bytes name = call->in.name;
+	call->heap = NULL;
+	call->out = (struct pr_answer){.call_id = call->in.call_id};
+	if (!node_takes_workers(node)) {
+		call->out.retry_after_ms = 100;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node does not serve now");
+		sh_node_return(call);
+	} else if (rt_bytes_equal(name, rt_bytes_str("work"))) {
+		ac_sessions_work(node->sessions, call);
+	} else if (rt_bytes_equal(name, rt_bytes_str("hello"))) {
+		greeting_begin(node, call, connection);
+	} else if (rt_bytes_equal(name, rt_bytes_str("bye"))) {
+		ac_sessions_bye(node->sessions, call);
+	} else {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field name: expected hello, work or bye");
+		sh_node_return(call);
+	}
+}
+
+void sh_node_hung_up(struct sh_node *node, uint64_t connection)
+{
+	if (node_takes_workers(node)) {
+		ac_sessions_hung_up(node->sessions, connection);
+	}
+}
+
+bool sh_node_has_workers(struct sh_node *node)
+{
+	return node_takes_workers(node) && ac_sessions_count(node->sessions) > 0;
+}
+
+void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state)
+{
+	enum {
+		TURNS_NODES = 4,
+		NODE_NUMBER = 1,
+		NODE_URL = 2
+	};
+	struct pr_text packed = {0};
+	for (size_t i = 0; i < state->n_members; i++) {
+		const Troupe__Cluster__Member *member = state->members[i];
+		struct rt_bytes url = rt_bytes_str(member->rpc);
+		if (member->state != SH_NODE_LEFT && url.size > 0) {
+			pr_text_item(&packed, TURNS_NODES,
+				pr_number_size(member->node) + pr_bytes_size(url));
+			pr_text_varint(&packed, NODE_NUMBER, member->node);
+			pr_text_bytes(&packed, NODE_URL, url);
+		}
+	}
+	RT_ASSERT(!packed.failed);
+	ac_sessions_set_nodes(node->sessions, rt_bytes_of(packed.data, packed.size));
+	pr_text_clear(&packed);
+}
