@@ -67,6 +67,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/process/deed.c \
 	actors/process/processes.c \
 	actors/contract/progress.c \
+	actors/process/remote.c \
 	actors/process/runner.c \
 	actors/process/runner_halt.c \
 	actors/process/runner_orders.c \

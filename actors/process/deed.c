@@ -178,9 +178,13 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 
 /* ---- the author's functions ---- */
 static rt_err view_of(struct ac_deeds *deeds, const struct ac_projection_event *event,
-	struct troupe_view_event *out, struct rt_errinfo *info)
+	uint32_t outcome, struct troupe_view_event *out, struct rt_errinfo *info)
 {
-	rt_err err = ac_projection_event_read(&deeds->codec, event, out, info);
+	const struct ac_process_step step = {
+		event->offset, event->shard, event->index, deeds->key, outcome};
+	const char *why = deeds->forbid != NULL ? deeds->forbid(&step) : NULL;
+	rt_err err = why != NULL ? rt_errinfo_set(info, RT_E_INVAL, "%s", why)
+				 : ac_projection_event_read(&deeds->codec, event, out, info);
 	if (err == RT_OK) {
 		return RT_OK;
 	}
@@ -219,7 +223,7 @@ rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *e
 {
 	struct troupe_view_event view;
 	struct troupe_orders orders = {.deeds = deeds, .event = event, .deed = *deed};
-	RT_TRY(view_of(deeds, event, &view, info));
+	RT_TRY(view_of(deeds, event, 0, &view, info));
 	rt_crash_doing("react", rt_bytes_str(deeds->process->name), rt_bytes_str(view.id));
 	deeds->process->react(&view, &orders);
 	rt_crash_done();
@@ -260,7 +264,7 @@ static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struc
 	if (deeds->process->outcome == NULL) {
 		return RT_OK;
 	}
-	RT_TRY(view_of(deeds, &deed->event, &view, info));
+	RT_TRY(view_of(deeds, &deed->event, deed->told + 1, &view, info));
 	snprintf(why, sizeof(why), "%.*s", (int)call->out.error.size,
 		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
 	const struct troupe_outcome outcome = {.tag = order->tag,
@@ -279,6 +283,7 @@ rt_err ac_deed_tell(struct ac_deeds *deeds, struct ac_deed *deed, struct rt_erri
 	while (deed->orders != NULL && deed->orders->over) {
 		struct ac_order *order = deed->orders;
 		RT_TRY(tell_one(deeds, deed, order, info));
+		deed->told++;
 		deed->orders = order->next;
 		if (deed->orders == NULL) {
 			deed->orders_end = &deed->orders;

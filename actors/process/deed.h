@@ -17,6 +17,7 @@
 #include <troupe/process.h>
 
 #include "actors/contract/call.h"
+#include "actors/process/processes.h"
 #include "actors/projection/event.h"
 
 #define AC_ORDERS_MAX  1000u /* as many as a command may have events */
@@ -44,6 +45,7 @@ struct ac_deed {
 	struct ac_projection_event event;
 	struct ac_order *orders, **orders_end; /* whose outcome was not told yet */
 	uint32_t count;                        /* of all so far */
+	uint32_t told;                         /* outcomes */
 
 	/* The owner's. */
 	void *owner;
@@ -64,6 +66,7 @@ struct ac_deeds {
 	void (*answered)(struct ac_call *call); /* done of every order */
 	struct ac_calls fresh;                  /* orders to be sent */
 	uint32_t open;                          /* orders that are not freed yet */
+	const char *(*forbid)(const struct ac_process_step *step); /* processes.h */
 	/* Of each time that logs went on otherwise (progress.proto): behind which offset of each
 	 * shard. */
 	uint64_t *partings;

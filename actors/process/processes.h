@@ -13,6 +13,14 @@
 
 struct ac_processes;
 
+/* One run of react or outcome. */
+struct ac_process_step {
+	uint64_t offset;
+	uint32_t shard, index; /* of the event */
+	uint32_t key;          /* of the process manager */
+	uint32_t outcome;      /* which of the event's, from 1; 0: react */
+};
+
 struct ac_processes_options {
 	const struct ac_registry *registry;
 	struct rt_worker *worker;
@@ -20,6 +28,8 @@ struct ac_processes_options {
 	/* A chain of calls; done of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
 	void *arg;
+	/* Before each step: why it must not run, which halts its shard, or NULL. May be NULL. */
+	const char *(*forbid)(const struct ac_process_step *step);
 };
 
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options);

@@ -192,8 +192,8 @@ static bool begins_record(const struct ac_projection_page *page, size_t index)
 }
 
 /* False: the page cannot be read. */
-static bool process_take_page(
-	struct ac_process_runner *runner, struct ac_projection_page *page, struct ac_poll *poll)
+static bool process_take_page(struct ac_process_runner *runner, struct ac_projection_page *page,
+	struct ac_poll *poll, bool *out_moved)
 {
 	uint32_t shards = runner->options.shard_count;
 	struct rt_bytes payload = poll->errand.call.out.payload;
@@ -228,11 +228,7 @@ static bool process_take_page(
 			place->read = upto[i];
 		}
 	}
-	if (moved) {
-		ac_process_moved(runner);
-	} else {
-		runner->poll_ms = ac_process_now_ms(runner) + AGAIN_MS;
-	}
+	*out_moved = moved;
 	return true;
 }
 
@@ -240,6 +236,7 @@ static void process_polled(struct ac_process_runner *runner, struct ac_errand *e
 {
 	struct ac_poll *poll = (struct ac_poll *)errand;
 	struct ac_projection_page page = {0};
+	bool moved = false;
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
 		struct ac_place *place = &runner->places[i];
 		bool asked = place->poll == poll;
@@ -250,10 +247,14 @@ static void process_polled(struct ac_process_runner *runner, struct ac_errand *e
 	}
 	if (errand->call.out.code != TROUPE__CODE__CODE_OK) {
 		runner->poll_ms = ac_process_now_ms(runner) + ASK_AGAIN_MS;
-	} else if (!process_take_page(runner, &page, poll)) {
+	} else if (!process_take_page(runner, &page, poll, &moved)) {
 		rt_log(RT_LOG_ERROR, "process", "%s: a page of the feed cannot be read",
 			runner->deeds.process->name);
 		runner->poll_ms = ac_process_now_ms(runner) + AGAIN_MAX_MS;
+	} else if (moved) {
+		ac_process_moved(runner);
+	} else {
+		runner->poll_ms = ac_process_now_ms(runner) + AGAIN_MS;
 	}
 	ac_projection_page_done(&page);
 	ac_process_soon(runner);
@@ -320,6 +321,26 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 	if (place->standing == AC_PLACE_HERE) {
 		place->read = offset;
 	}
+}
+
+void ac_process_runner_page(
+	struct ac_process_runner *runner, const uint64_t *from, struct rt_bytes page)
+{
+	uint32_t shards = runner->options.shard_count;
+	struct ac_poll *poll = RT_MUST(calloc(1, sizeof(*poll) + shards * sizeof(uint64_t)));
+	struct ac_projection_page events = {0};
+	bool moved; /* is no reason to keep the place: that would move the feed again, for ever */
+	for (uint32_t i = 0; i < shards; i++) {
+		const struct ac_place *place = &runner->places[i];
+		bool next = place->read == from[i] && process_is_free(runner, place);
+		poll->from[i] =
+			next ? from[i] : UINT64_MAX; /* Others are read from the feed later. */
+	}
+	poll->errand.call.out.payload = page;
+	(void)process_take_page(runner, &events, poll, &moved);
+	ac_projection_page_done(&events);
+	free(poll);
+	ac_process_soon(runner);
 }
 
 void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shard, uint64_t upto)
@@ -454,6 +475,7 @@ struct ac_process_runner *ac_process_runner_new(
 	rt_timer_init(&runner->beat, process_beat);
 	ac_committed_init(&runner->committed, process);
 	ac_deeds_init(&runner->deeds, process, options->registry, ac_process_order_answered);
+	runner->deeds.forbid = options->forbid;
 	ac_agenda_init(&runner->agenda, options->shard_count);
 	runner->places = RT_MUST(calloc(options->shard_count, sizeof(*runner->places)));
 	for (uint32_t i = 0; i < options->shard_count; i++) {

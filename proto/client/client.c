@@ -6,6 +6,9 @@
 
 #include "proto/client/flights.h"
 #include "proto/client/now.h"
+#include "proto/client/relay.h"
+#include "proto/places.h"
+#include "proto/utf8.h"
 #include "runtime/base/random.h"
 
 #define DRAIN_MS 250u
@@ -256,29 +259,28 @@ void troupe_client_close(struct troupe_client *client)
 	}
 }
 
-int troupe_client_submit(struct troupe_client *client, const struct troupe_call *call,
-	troupe_answer_fn *done, void *arg)
+static void client_make_id(struct troupe_client *client, uint64_t id[2])
 {
-	int code = pr_pending_check(call);
-	if (code != TROUPE_OK) {
-		return code;
-	}
 	uint64_t count = atomic_fetch_add_explicit(&client->ids, 1, memory_order_relaxed);
 	uint64_t seed = client->id_salt[1] + count;
-	uint64_t id[2] = {client->id_salt[0], rt_random_splitmix(&seed)}; /* a bijection of count */
-	struct pr_pending *pending = pr_pending_new(call, id);
+	id[0] = client->id_salt[0];
+	id[1] = rt_random_splitmix(&seed); /* a bijection of count */
+}
+
+static int client_accept(struct troupe_client *client, struct pr_pending *pending,
+	uint32_t timeout_ms, troupe_answer_fn *done, void *arg)
+{
 	if (pending == NULL) {
 		return TROUPE_BUSY;
 	}
 	pending->done = done;
 	pending->arg = arg;
-	pending->deadline_ms =
-		pr_now_ms() + (call->timeout_ms != 0 ? call->timeout_ms : client->timeout_ms);
+	pending->deadline_ms = pr_now_ms() + (timeout_ms != 0 ? timeout_ms : client->timeout_ms);
 
 	struct pr_chores chores = {0};
 	pthread_mutex_lock(&client->lock);
 	if (client->closing || client->wheel.count - client->in_flight >= client->queue_max) {
-		code = client->closing ? TROUPE_E_CLOSED : TROUPE_BUSY;
+		int code = client->closing ? TROUPE_E_CLOSED : TROUPE_BUSY;
 		pthread_mutex_unlock(&client->lock);
 		free(pending);
 		return code;
@@ -289,4 +291,37 @@ int troupe_client_submit(struct troupe_client *client, const struct troupe_call 
 	}
 	pr_client_leave(client, &chores);
 	return TROUPE_OK;
+}
+
+int troupe_client_submit(struct troupe_client *client, const struct troupe_call *call,
+	troupe_answer_fn *done, void *arg)
+{
+	uint64_t id[2];
+	int code = pr_pending_check(call);
+	if (code != TROUPE_OK) {
+		return code;
+	}
+	client_make_id(client, id);
+	return client_accept(client, pr_pending_new(call, id), call->timeout_ms, done, arg);
+}
+
+void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,
+	troupe_answer_fn *done, void *arg)
+{
+	uint64_t id[2];
+	struct troupe_answer own = {.error = "the client is full or closed"};
+	/* For these a node would refuse the whole message, with the calls of others in it. */
+	if (!pr_utf8_valid(call->type) || !pr_utf8_valid(call->id) || !pr_utf8_valid(call->name)) {
+		own.code = TROUPE_BAD_REQUEST;
+		own.error = "type, id and name must be UTF-8";
+	} else if (pr_call_size(call) > PR_PAYLOAD_MAX + PR_PLACES_BYTES) {
+		own.code = TROUPE_TOO_LARGE;
+		own.error = "the call is over 256 KiB";
+	} else {
+		client_make_id(client, id);
+		own.code = client_accept(client, pr_pending_of(*call, id), timeout_ms, done, arg);
+	}
+	if (own.code != TROUPE_OK) {
+		done(arg, &own);
+	}
 }

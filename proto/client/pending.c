@@ -33,11 +33,11 @@ int pr_pending_check(const struct troupe_call *call)
 	return call->payload_size > PR_PAYLOAD_MAX ? TROUPE_TOO_LARGE : TROUPE_OK;
 }
 
-static bool is_slow(const struct troupe_call *call)
+static bool is_slow(const struct pr_call *call)
 {
 	return call->kind == TROUPE_EVENTS || call->kind == TROUPE_FEED ||
 	       call->kind == TROUPE_PROJECTION ||
-	       (call->kind == TROUPE_VIEW && call->position != NULL && call->position[0] != '\0');
+	       (call->kind == TROUPE_VIEW && call->position.size > 0);
 }
 
 struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t id_number[2])
@@ -54,9 +54,14 @@ struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t
 		.after = call->after,
 		.depends_on = text_or_empty(call->depends_on),
 		.position = text_or_empty(call->position)};
-	if (call->kind != TROUPE_COMMAND) {
+	return pr_pending_of(body, id_number);
+}
+
+struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2])
+{
+	if (body.kind != TROUPE_COMMAND) {
 		body.command_id.size = 0;
-	} else if (call->command_id == NULL || call->command_id_size == 0) {
+	} else if (body.command_id.data == NULL || body.command_id.size == 0) {
 		body.command_id = rt_bytes_of(id_number, 16);
 		body.made = true;
 	}
@@ -66,8 +71,8 @@ struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t
 		return NULL;
 	}
 	*pending = (struct pr_pending){.outcome_known = true,
-		.slow = is_slow(call),
-		.views = call->kind == TROUPE_VIEW,
+		.slow = is_slow(&body),
+		.views = body.kind == TROUPE_VIEW,
 		.command_id_size = (uint16_t)body.command_id.size,
 		.body_size = (uint32_t)size};
 	pr_call_body_put(pending->body, &body);

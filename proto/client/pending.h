@@ -11,7 +11,7 @@
 
 #include <troupe/client.h>
 
-#include "runtime/base/bytes.h"
+#include "proto/wire.h"
 
 #define PR_WHEEL_SLOTS   512u
 /* How late a deadline or the end of a back-off may be noticed. */
@@ -19,7 +19,6 @@
 
 #define PR_PENDING_OVERHEAD 26u /* tag, length, call id, time limit and "settled" */
 
-struct pr_answer;
 struct pr_flight;
 
 struct pr_pending {
@@ -58,6 +57,7 @@ struct pr_wheel {
 /* The encoded copy of a call. id_number makes command ids: two random words and a count. NULL: out
  * of memory. The sizes were checked. */
 struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t id_number[2]);
+struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2]);
 
 /* TROUPE_OK, TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE. */
 int pr_pending_check(const struct troupe_call *call);

@@ -1,0 +1,18 @@
+/*
+ * relay.h - sends a call with all fields of the wire, of which <troupe/client.h> offers some.
+ *
+ * Threads and memory: as troupe_client_submit.
+ */
+#ifndef PROTO_CLIENT_RELAY_H
+#define PROTO_CLIENT_RELAY_H
+
+#include <troupe/client.h>
+
+#include "proto/wire.h"
+
+/* call: without call_id and timeout_ms. done runs exactly once; for a call that cannot be sent, from
+ * inside. Other limits than those of a whole message are the node's to check. */
+void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,
+	troupe_answer_fn *done, void *arg);
+
+#endif
