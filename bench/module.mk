@@ -28,6 +28,16 @@ bench/touch_SRCS := bench/touch.c
 BENCHES += bench/feed
 bench/feed_SRCS := bench/feed.c
 
+# The account as a module: `troupe work --module build/release/bench/account.so`.
+account_module := $(addprefix $(B)/lib/,bench/account_module.o \
+	$(addprefix actors/apps/account/,account.o account.pb-c.o payers.o))
+$(B)/bench/account.so: $(account_module)
+	$(call say,LD)
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(filter-out -pie,$(ALL_LDFLAGS)) -shared -o $@ $^
+-include $(account_module:.o=.d)
+tools: $(B)/bench/account.so
+
 # ---- peers ----
 PEERS := $(if $(wildcard /usr/include/caf/all.hpp),build/bench/caf) \
          $(if $(shell command -v erlc),build/bench/actors.beam)
@@ -44,5 +54,6 @@ build/bench/actors.beam: bench/peers/actors.erl
 # BENCH_ROUNDS=3  BENCH_ONLY=row[,row]: rows whose name contains one of the words
 # BENCH_DIR=/var/tmp: where the stores are put; it must be on the disk that is meant
 bench:
-	$(Q)$(MAKE) --no-print-directory --silent V=release all $(BENCHES:%=build/release/%) $(PEERS)
+	$(Q)$(MAKE) --no-print-directory --silent V=release all $(BENCHES:%=build/release/%) $(PEERS) \
+	  build/release/bench/account.so
 	$(Q)python3 bench/run.py

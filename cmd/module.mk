@@ -47,6 +47,15 @@ cmd_SRCS := \
 	cmd/troupe/verify.c \
 	cmd/troupe/view.c \
 	cmd/troupe/watch.c \
+	cmd/troupe/work/addresses.c \
+	cmd/troupe/work/command.c \
+	cmd/troupe/work/fault.c \
+	cmd/troupe/work/hello.c \
+	cmd/troupe/work/link.c \
+	cmd/troupe/work/reactions.c \
+	cmd/troupe/work/sessions.c \
+	cmd/troupe/work/states.c \
+	cmd/troupe/work/turns.c \
 	cmd/trouped/address.c \
 	cmd/trouped/assertion.c \
 	cmd/trouped/config.c \
@@ -98,6 +107,8 @@ cmd/trouped/trouped_LDFLAGS := -Wl,--export-dynamic-symbol='troupe_*'
 PROGRAMS += cmd/troupe/troupe
 cmd/troupe/troupe_SRCS := cmd/troupe/main.c
 cmd/troupe/troupe_LIBS := -lunistring
+# `troupe work` loads the same modules. It links the built-in applications, and so all that modules call.
+cmd/troupe/troupe_LDFLAGS := $(cmd/trouped/trouped_LDFLAGS)
 
 # Files served as they are, compiled in: pages.c.
 cmd_PAGES := $(sort $(wildcard cmd/trouped/gateway/pages/*.*))

@@ -52,6 +52,12 @@ const struct tr_command tr_commands[] = {
 		"it.\n"
 		"  troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
+	{"work", "", "run modules in a process of their own",
+		"Serves their aggregates and process managers for all nodes, until interrupted.\n"
+		"The nodes run without these modules. A fault in one fails that command only.\n"
+		"Their projections, read models and routes are for trouped --roles view.\n"
+		"  troupe work --module ./shop.so\n",
+		0, 0, TR_FLAG_WORK, tr_work},
 	{"types", "", "list the aggregate types", "One line per type.\n", 0, 0, TR_FLAG_CLIENT,
 		tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",

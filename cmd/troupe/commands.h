@@ -17,6 +17,7 @@ enum tr_exit tr_types(const struct tr_options *options);
 enum tr_exit tr_describe(const struct tr_options *options);
 enum tr_exit tr_status(const struct tr_options *options);
 enum tr_exit tr_verify(const struct tr_options *options);
+enum tr_exit tr_work(const struct tr_options *options);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
 enum tr_exit tr_process_skip(const struct tr_options *options);

@@ -18,6 +18,7 @@
 
 enum kind {
 	TEXT,
+	TEXTS,
 	NUMBER,
 	SECONDS, /* with fractions, kept in milliseconds */
 	EXPECT,
@@ -39,7 +40,7 @@ struct flag {
 
 #define AT(field) offsetof(struct tr_options, field)
 static const struct flag flags[] = {
-	{"url", TEXT, AT(url), TR_FLAG_CLIENT, "URL,...",
+	{"url", TEXT, AT(url), TR_FLAG_CLIENT | TR_FLAG_WORK, "URL,...",
 		"the node, or some of a cluster ($TROUPE_URL, or tcp://127.0.0.1" DEFAULT_PORT ")"},
 	{"timeout", SECONDS, AT(timeout_ms), TR_FLAG_CLIENT, "SECONDS", "give up after (10)"},
 	{"command-id", TEXT, AT(command_id), TR_FLAG_SEND, "ID",
@@ -121,6 +122,13 @@ static const struct flag flags[] = {
 	{"base-port", PORT, AT(up.base_port), TR_FLAG_UP, "PORT",
 		"the first of two ports for each node (free ones from 7470)"},
 	{"trouped", TEXT, AT(up.trouped), TR_FLAG_UP, "PATH", "the daemon (the one beside troupe)"},
+	{"module", TEXTS, AT(work.modules), TR_FLAG_WORK, "FILE.so",
+		"a module to run; repeat for more"},
+	{"memory", TEXT, AT(work.memory), TR_FLAG_WORK, "BYTES",
+		"budget of all states in memory, with K, M or G (256M)"},
+	{"patience", SECONDS, AT(work.patience_ms), TR_FLAG_WORK, "SECONDS",
+		"a node gives turns to another worker after (3)"},
+	{"name", TEXT, AT(work.name), TR_FLAG_WORK, "NAME", "of this worker (MODULE@HOST:PID)"},
 	{"help", SWITCH, AT(help), 0, NULL, "print this, and end"},
 };
 #undef AT
@@ -323,6 +331,15 @@ static rt_err set_port(uint64_t *field, const char *value, struct rt_errinfo *in
 	return good ? RT_OK : not_a("a port", value, info);
 }
 
+static rt_err options_add_text(struct tr_texts *field, const char *value, struct rt_errinfo *info)
+{
+	if (field->count == TR_TEXTS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", TR_TEXTS_MAX);
+	}
+	field->at[field->count++] = value;
+	return RT_OK;
+}
+
 static rt_err set_flag(struct tr_options *options, const struct flag *flag, const char *value,
 	struct rt_errinfo *info)
 {
@@ -332,6 +349,8 @@ static rt_err set_flag(struct tr_options *options, const struct flag *flag, cons
 	case TEXT:
 		*(const char **)field = value;
 		break;
+	case TEXTS:
+		return options_add_text(field, value, info);
 	case NUMBER:
 		return set_number(field, value, info);
 	case SECONDS:

@@ -46,6 +46,13 @@ struct tr_shards {
 	uint32_t at[TR_SHARDS_MAX], count; /* count 0: not given */
 };
 
+/* The values of a flag that may be repeated. */
+#define TR_TEXTS_MAX 64u
+struct tr_texts {
+	const char *at[TR_TEXTS_MAX];
+	uint32_t count;
+};
+
 struct tr_options {
 	const struct tr_command *command; /* NULL: none was given */
 	const char *group;                /* its first word when it has two, else NULL */
@@ -94,6 +101,11 @@ struct tr_options {
 		const char *assign, *airports, *airplanes, *horizon, *resume;
 		bool lenient, dry_run;
 	} load;
+	struct {
+		struct tr_texts modules;
+		const char *memory, *name;
+		uint64_t patience_ms;
+	} work;
 };
 
 struct tr_command {
@@ -128,6 +140,7 @@ struct tr_command {
 #define TR_FLAG_NARROW    0x100000u /* --id --shard --part */
 #define TR_FLAG_LOAD      0x200000u /* files, --lenient --horizon --resume --dry-run */
 #define TR_FLAG_RECOVER   0x400000u /* --accept-loss */
+#define TR_FLAG_WORK      0x800000u /* --url --module --memory --patience --name */
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];

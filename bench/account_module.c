@@ -1,0 +1,7 @@
+/* The built-in account alone as a module: for `troupe work`, or `trouped --examples no`. */
+#include "actors/apps/account/account.h"
+
+static const struct troupe_aggregate *const aggregates[] = {&account_aggregate, NULL};
+
+const struct troupe_module troupe_module = {
+	.abi = TROUPE_ABI, .name = "account", .version = "1", .aggregates = aggregates};

@@ -1,0 +1,58 @@
+/*
+ * buffer.h - bytes that grow at their end, and protobuf fields written onto it.
+ *
+ * Memory: all zero is empty; free(data) releases it. Without memory the process stops.
+ */
+#ifndef CMD_TROUPE_WORK_BUFFER_H
+#define CMD_TROUPE_WORK_BUFFER_H
+
+#include "proto/field.h"
+#include "runtime/base/array.h"
+
+#define TR_FIELD_HEAD 11u /* a tag and a varint */
+
+struct tr_buffer {
+	uint8_t *data;
+	size_t size, cap;
+};
+
+/* The end, with room for so many bytes behind it. */
+static inline uint8_t *tr_buffer_room(struct tr_buffer *buffer, size_t more)
+{
+	RT_ARRAY_GROW(buffer->data, buffer->cap, buffer->size + more);
+	return buffer->data + buffer->size;
+}
+
+static inline void tr_buffer_number(struct tr_buffer *buffer, unsigned number, uint64_t value)
+{
+	uint8_t *at = tr_buffer_room(buffer, TR_FIELD_HEAD);
+	buffer->size += (size_t)(pr_number_put(at, number, value) - at);
+}
+
+/* The field is written even if it is empty. */
+static inline void tr_buffer_item(struct tr_buffer *buffer, unsigned number, struct rt_bytes body)
+{
+	uint8_t *at = tr_buffer_room(buffer, TR_FIELD_HEAD + body.size);
+	buffer->size += (size_t)(pr_item_put(at, number, body) - at);
+}
+
+/* Begins a message whose size is not known yet. The result is for tr_buffer_end. */
+static inline size_t tr_buffer_begin(struct tr_buffer *buffer, unsigned number)
+{
+	tr_buffer_item(buffer, number, (struct rt_bytes){0});
+	return buffer->size;
+}
+
+static inline void tr_buffer_end(struct tr_buffer *buffer, size_t begun)
+{
+	size_t size = buffer->size - begun;
+	size_t more = pr_varint_size(size) - 1; /* One byte was left for the length. */
+	if (more > 0) {
+		(void)tr_buffer_room(buffer, more);
+		memmove(buffer->data + begun + more, buffer->data + begun, size);
+		buffer->size += more;
+	}
+	pr_varint_put(buffer->data + begun - 1, size);
+}
+
+#endif

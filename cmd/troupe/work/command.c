@@ -1,0 +1,260 @@
+/* troupe work: loads modules, and keeps children running that serve them (work.h). */
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "actors/contract/progress.h"
+#include "cmd/applications.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/work/hello.h"
+#include "cmd/troupe/work/work.h"
+#include "cmd/trouped/value.h"
+#include "runtime/base/log.h"
+#include "runtime/base/memory.h"
+
+#define MEMORY_BYTES    (UINT64_C(256) << 20)
+#define PATIENCE_MS     3000u
+#define PATIENCE_MIN_MS 100u
+#define NAME_BYTES      128u
+#define PAUSE_MS        100u /* after an end that a child did not explain */
+
+struct work_child {
+	const char *runs;
+	int (*run)(const struct tr_work *work); /* NULL: there is nothing for it */
+	pid_t pid;                              /* 0: none */
+};
+
+/* ---- what is served ---- */
+static rt_err work_read_options(
+	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
+{
+	const struct td_range bytes = {.bytes = true, .min = 1, .max = UINT64_MAX};
+	const char *name = options->work.name;
+	if (options->work.modules.count == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL, "work needs --module FILE.so");
+	}
+	work->memory_bytes = rt_memory_share(MEMORY_BYTES);
+	if (options->work.memory != NULL &&
+		td_value_number(&bytes, &work->memory_bytes, options->work.memory, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "--memory");
+	}
+	work->patience_ms =
+		options->work.patience_ms != 0 ? (uint32_t)options->work.patience_ms : PATIENCE_MS;
+	if (work->patience_ms < PATIENCE_MIN_MS) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--patience: at least 0.1 seconds, found %g", work->patience_ms / 1000.0);
+	}
+	if (name != NULL && (name[0] == '\0' || strlen(name) > NAME_BYTES ||
+				    !pr_utf8_valid(rt_bytes_str(name)))) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--name: expected 1 to %u bytes of UTF-8, found %zu: \"%.60s\"", NAME_BYTES,
+			strlen(name), name);
+	}
+	if (tr_addresses_init(&work->notes->addresses, options->url, info) != RT_OK) {
+		const char *set =
+			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): no threads */
+		return rt_errinfo_wrap(
+			info, RT_E_INVAL, options->url == set ? "TROUPE_URL" : "--url");
+	}
+	return RT_OK;
+}
+
+static void work_declare(
+	struct tr_work *work, const struct tr_options *options, struct pr_text *said)
+{
+	char name[NAME_BYTES + 1], host[HOST_NAME_MAX + 1] = "";
+	const char *file = basename(options->work.modules.at[0]);
+	(void)gethostname(host, sizeof(host) - 1);
+	snprintf(name, sizeof(name), "%.*s@%.48s:%d", (int)strcspn(file, "."), file, host,
+		work->parent);
+	tr_hello_begin(&work->hello, options->work.name != NULL ? options->work.name : name,
+		work->patience_ms);
+	for (uint32_t i = 0; i < ac_registry_count(work->registry); i++) {
+		const struct troupe_aggregate *aggregate =
+			ac_type_aggregate(ac_registry_at(work->registry, i));
+		if (aggregate != &ac_progress_aggregate) {
+			tr_hello_add(&work->hello, aggregate);
+			pr_text_printf(said, ", aggregate %s", aggregate->name);
+			work->type_count++;
+		}
+	}
+}
+
+/* Process managers may read events and replies of the built-in aggregates, as in a node. */
+static rt_err work_know_built_in(struct tr_work *work, struct rt_errinfo *info)
+{
+	struct ac_registry *built_in = ac_registry_new();
+	rt_err err = cmd_applications_add(built_in, true, info);
+	for (uint32_t i = 0; err == RT_OK && i < ac_registry_count(built_in); i++) {
+		const struct troupe_aggregate *aggregate =
+			ac_type_aggregate(ac_registry_at(built_in, i));
+		if (ac_registry_find(work->registry, rt_bytes_str(aggregate->name)) == NULL) {
+			err = ac_registry_add(work->registry, aggregate, info);
+		}
+	}
+	ac_registry_free(built_in);
+	return err;
+}
+
+static rt_err work_add_process(
+	struct tr_work *work, const struct troupe_process *process, struct rt_errinfo *info)
+{
+	if (work->process_count == 0) {
+		RT_TRY(work_know_built_in(work, info));
+	}
+	for (const char *const *type = process->types; *type != NULL; type++) {
+		if (ac_registry_find(work->registry, rt_bytes_str(*type)) == NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"process manager %s reads events of %s: give the --module that has "
+				"it too",
+				process->name, *type);
+		}
+	}
+	RT_ARRAY_GROW(work->processes, work->process_cap, work->process_count + 1);
+	work->processes[work->process_count++] = process;
+	return RT_OK;
+}
+
+static rt_err work_load(struct tr_work *work, const struct tr_options *options,
+	struct pr_text *said, struct rt_errinfo *info)
+{
+	for (uint32_t i = 0; i < options->work.modules.count; i++) {
+		char path[PATH_MAX];
+		RT_TRY(td_value_path(options->work.modules.at[i], path, sizeof(path), info));
+		RT_TRY(ac_registry_load(work->registry, path, info));
+	}
+	work_declare(work, options, said);
+	bool shows = ac_registry_projection_count(work->registry) > 0;
+	for (uint32_t i = 0; i < ac_registry_application_count(work->registry); i++) {
+		const struct troupe_application *application =
+			ac_registry_application_at(work->registry, i);
+		const struct troupe_process *const *process = application->processes;
+		for (; process != NULL && *process != NULL; process++) {
+			RT_TRY(work_add_process(work, *process, info));
+			pr_text_printf(said, ", process manager %s", (*process)->name);
+		}
+		shows = shows || application->models != NULL || application->routes != NULL;
+	}
+	if (shows) {
+		rt_log(RT_LOG_INFO, "work",
+			"projections, read models and routes do not run here: trouped --roles view "
+			"--feed %s --module %s serves them",
+			work->notes->addresses.at[0].url, options->work.modules.at[0]);
+	}
+	if (said->size == 0) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "no module has an aggregate or a process manager");
+	}
+	rt_log(RT_LOG_INFO, "work", "runs %.*s", (int)said->size - 2, said->data + 2);
+	return RT_OK;
+}
+
+/* ---- children ---- */
+static bool work_start_child(const struct tr_work *work, struct work_child *child)
+{
+	pid_t pid = fork();
+	if (pid == 0) {
+		(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+		/* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread calls it */
+		exit(getppid() == work->parent ? child->run(work) : TR_DONE);
+	}
+	if (pid < 0) {
+		rt_log(RT_LOG_ERROR, "work", "no process for the %s: %m", child->runs);
+		return false;
+	}
+	child->pid = pid;
+	return true;
+}
+
+static void work_stop_child(struct work_child *child)
+{
+	if (child->pid != 0) {
+		(void)kill(child->pid, SIGTERM);
+		(void)kill(child->pid, SIGCONT);
+		(void)waitpid(child->pid, NULL, 0);
+		child->pid = 0;
+	}
+}
+
+/* TR_DONE: the child runs, again perhaps, or is not needed. */
+static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *child)
+{
+	int status = 0;
+	if (child->pid != 0 && waitpid(child->pid, &status, WNOHANG) == child->pid) {
+		int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+		child->pid = 0;
+		work->restarted = true;
+		if (code == TR_USAGE) {
+			return TR_USAGE;
+		}
+		if (code != TR_EXIT_AGAIN) {
+			rt_log(RT_LOG_ERROR, "work",
+				"the process of the %s ended %s %d; it starts again", child->runs,
+				code < 0 ? "by signal" : "with code",
+				code < 0 ? WTERMSIG(status) : code);
+			uv_sleep(PAUSE_MS);
+		}
+	}
+	return child->run == NULL || child->pid != 0 || work_start_child(work, child)
+		       ? TR_DONE
+		       : TR_UNAVAILABLE;
+}
+
+static enum tr_exit work_supervise(struct tr_work *work)
+{
+	struct work_child sessions = {
+		"aggregates", work->type_count > 0 ? tr_sessions_run : NULL, 0};
+	struct work_child reactions = {
+		"process managers", work->process_count > 0 ? tr_reactions_run : NULL, 0};
+	enum tr_exit code = TR_DONE;
+	sigemptyset(&work->stops);
+	sigaddset(&work->stops, SIGTERM);
+	sigaddset(&work->stops, SIGINT);
+	sigset_t awaited = work->stops;
+	sigaddset(&awaited, SIGCHLD);
+	sigaddset(&awaited, SIGUSR1);
+	(void)pthread_sigmask(SIG_BLOCK, &awaited, NULL);
+	/* Whoever started this process may have ignored these. */
+	(void)signal(SIGCHLD, SIG_DFL);
+	(void)signal(SIGTERM, SIG_DFL);
+	for (int number = 0; number != SIGTERM && number != SIGINT;
+		number = sigwaitinfo(&awaited, NULL)) {
+		if (number == SIGUSR1) {
+			work_stop_child(
+				&reactions); /* A client keeps the nodes that it began with. */
+		}
+		code = work_keep_child(work, &sessions);
+		code = code == TR_DONE ? work_keep_child(work, &reactions) : code;
+		if (code != TR_DONE) {
+			break;
+		}
+	}
+	work_stop_child(&reactions);
+	work_stop_child(&sessions);
+	return code;
+}
+
+enum tr_exit tr_work(const struct tr_options *options)
+{
+	struct tr_work work = {.registry = ac_registry_new(), .parent = getpid()};
+	struct rt_errinfo info = {0};
+	struct pr_text said = {0};
+	enum tr_exit code = TR_USAGE;
+	work.notes = mmap(NULL, sizeof(*work.notes), PROT_READ | PROT_WRITE,
+		MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	RT_ASSERT(work.notes != MAP_FAILED);
+	rt_log_set_level(RT_LOG_INFO);
+	if (work_read_options(&work, options, &info) == RT_OK &&
+		work_load(&work, options, &said, &info) == RT_OK) {
+		code = work_supervise(&work);
+	} else {
+		fprintf(stderr, "troupe: %s\n", info.text);
+	}
+	pr_text_clear(&said);
+	free(work.hello.data);
+	free(work.processes);
+	munmap(work.notes, sizeof(*work.notes));
+	ac_registry_free(work.registry);
+	return code;
+}

@@ -1,0 +1,121 @@
+#include "cmd/troupe/work/fault.h"
+
+#include <execinfo.h>
+#include <signal.h>
+#include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "runtime/base/assert.h"
+#include "runtime/base/crash.h"
+#include "runtime/base/log.h"
+
+/* Ticks are counted, not time: a process that was stopped for long gets one tick for all of it. */
+#define TICKS        8 /* in one patience; the last is left for the answer */
+#define FRAMES       12
+#define LAST_SECONDS 3 /* for what the process does after a fault */
+
+static struct {
+	void (*failed)(void);
+	volatile sig_atomic_t ticks, tracing;
+	char text[TR_FAULT_TEXT];
+	void *frames[FRAMES];
+	int frame_count;
+} fault;
+
+void tr_fault_rewind(void)
+{
+	fault.ticks = 0;
+}
+
+const char *tr_fault_text(void)
+{
+	return fault.text[0] != '\0' ? fault.text : NULL;
+}
+
+void tr_fault_end(void)
+{
+	int count = fault.frame_count;
+	fault.frame_count = 0; /* A fault in here leads here again. */
+	backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
+	rt_log(RT_LOG_ERROR, "crash", "%s", fault.text);
+	_exit(TR_EXIT_AGAIN);
+}
+
+static void fault_report(const char *how)
+{
+	const struct rt_doing doing = rt_doing;
+	rt_crash_done();
+	(void)alarm(LAST_SECONDS);
+	snprintf(fault.text, sizeof(fault.text), "%s in %s of %.*s%s%.*s", how, doing.what,
+		(int)doing.whose.size, (const char *)doing.whose.data,
+		doing.with.size > 0 ? ", " : "", (int)doing.with.size,
+		doing.with.size > 0 ? (const char *)doing.with.data : "");
+	fault.tracing = true;
+	fault.frame_count = backtrace(fault.frames, FRAMES);
+	fault.tracing = false;
+	fault.failed();
+}
+
+static void fault_signalled(int number)
+{
+	char how[32];
+	if (fault.tracing) { /* The stack is too broken to be walked. */
+		fault.tracing = false;
+		fault.failed();
+	}
+	if (tr_fault_text() != NULL) {
+		tr_fault_end();
+	}
+	if (rt_doing.what != NULL) {
+		snprintf(how, sizeof(how), "ended by signal %d", number);
+		fault_report(how);
+	}
+	(void)signal(number, SIG_DFL);
+	(void)raise(number);
+}
+
+static void fault_ticked(int number)
+{
+	(void)number;
+	if (rt_doing.what != NULL && ++fault.ticks == TICKS - 1) {
+		fault_report("ran out of --patience");
+	}
+}
+
+static void fault_exited(void)
+{
+	if (rt_doing.what != NULL) {
+		fault_report("ended by exit");
+	}
+}
+
+static void fault_start_ticks(uint32_t patience_ms)
+{
+	const uint32_t ms = patience_ms / TICKS;
+	const struct timespec every = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L};
+	struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM};
+	timer_t timer;
+	event._sigev_un._tid = gettid(); /* sigev_notify_thread_id, which glibc 2.36 lacks */
+	RT_ASSERT(timer_create(CLOCK_MONOTONIC, &event, &timer) == 0);
+	RT_ASSERT(timer_settime(timer, 0, &(struct itimerspec){every, every}, NULL) == 0);
+}
+
+void tr_fault_watch(uint32_t patience_ms, void (*failed)(void))
+{
+	static const int ends[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT, SIGALRM};
+	/* No signal is blocked in a handler, so a jump out of it need not restore the mask. */
+	struct sigaction action = {
+		.sa_handler = fault_signalled, .sa_flags = SA_ONSTACK | SA_NODEFER | SA_RESTART};
+	sigemptyset(&action.sa_mask);
+	fault.failed = failed;
+	rt_crash_thread();
+	(void)backtrace(fault.frames, 1); /* Its first call loads a library. */
+	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+		(void)sigaction(ends[i], &action, NULL);
+	}
+	action.sa_handler = fault_ticked;
+	(void)sigaction(SIGVTALRM, &action, NULL);
+	(void)atexit(fault_exited);
+	fault_start_ticks(patience_ms);
+}

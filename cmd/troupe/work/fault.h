@@ -1,0 +1,28 @@
+/*
+ * fault.h - notices that a module's code has failed: by a signal, by exit, or by not returning.
+ *
+ * The memory of the process cannot be trusted afterwards. It may tell others what happened; then it
+ * has to end with tr_fault_end, and no code of a module runs in between.
+ *
+ * Threads: one of a process runs modules, and only that one calls these.
+ */
+#ifndef CMD_TROUPE_WORK_FAULT_H
+#define CMD_TROUPE_WORK_FAULT_H
+
+#include "runtime/base/annot.h"
+#include "runtime/base/bytes.h"
+
+#define TR_FAULT_TEXT 400u
+#define TR_EXIT_AGAIN 75 /* of a child that has said why it ends: it is started again at once */
+
+/* From now on `failed` is called, from a signal handler, when code between rt_crash_doing and
+ * rt_crash_done fails or uses up most of the patience. It must not return. */
+void tr_fault_watch(uint32_t patience_ms, void (*failed)(void));
+/* The time for a function begins anew. */
+void tr_fault_rewind(void);
+/* "ended by signal 11 in decide of order|7, Place"; NULL: nothing has failed. */
+const char *tr_fault_text(void);
+/* Logs the stack and, last, that text. */
+RT_NORETURN void tr_fault_end(void);
+
+#endif

@@ -1,0 +1,231 @@
+#include "cmd/troupe/work/hello.h"
+
+#include "proto/work.pb-c.h"
+#include "runtime/base/arena.h"
+
+/* Descriptors, each once. */
+struct named {
+	const void **at;
+	size_t count, cap;
+};
+
+struct declaring {
+	struct rt_arena arena;
+	struct named messages, enums;
+};
+
+static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
+	[PROTOBUF_C_TYPE_SINT32] = "sint32",
+	[PROTOBUF_C_TYPE_SFIXED32] = "sfixed32",
+	[PROTOBUF_C_TYPE_INT64] = "int64",
+	[PROTOBUF_C_TYPE_SINT64] = "sint64",
+	[PROTOBUF_C_TYPE_SFIXED64] = "sfixed64",
+	[PROTOBUF_C_TYPE_UINT32] = "uint32",
+	[PROTOBUF_C_TYPE_FIXED32] = "fixed32",
+	[PROTOBUF_C_TYPE_UINT64] = "uint64",
+	[PROTOBUF_C_TYPE_FIXED64] = "fixed64",
+	[PROTOBUF_C_TYPE_FLOAT] = "float",
+	[PROTOBUF_C_TYPE_DOUBLE] = "double",
+	[PROTOBUF_C_TYPE_BOOL] = "bool",
+	[PROTOBUF_C_TYPE_STRING] = "string",
+	[PROTOBUF_C_TYPE_BYTES] = "bytes"};
+
+static char *hello_text(const char *text)
+{
+	return (char *)(uintptr_t)text; /* Packing only reads it. */
+}
+
+static void *hello_list(struct declaring *all, size_t count)
+{
+	return RT_MUST(rt_arena_alloc(&all->arena, count * sizeof(void *)));
+}
+
+static void *hello_new(struct declaring *all, const ProtobufCMessageDescriptor *descriptor)
+{
+	void *message = RT_MUST(rt_arena_alloc(&all->arena, descriptor->sizeof_message));
+	protobuf_c_message_init(descriptor, message);
+	return message;
+}
+
+static void hello_note(struct named *named, const void *descriptor)
+{
+	for (size_t i = 0; i < named->count; i++) {
+		if (named->at[i] == descriptor) {
+			return;
+		}
+	}
+	RT_ARRAY_GROW(named->at, named->cap, named->count + 1);
+	named->at[named->count++] = descriptor;
+}
+
+/* The name of a message, whose shape is declared later. */
+static char *hello_mention(struct declaring *all, const ProtobufCMessageDescriptor *message)
+{
+	if (message == NULL) {
+		return hello_text("");
+	}
+	hello_note(&all->messages, message);
+	return hello_text(message->name);
+}
+
+/* The members of a oneof share the place of its case; it has the number of the first one. */
+static uint32_t hello_oneof(
+	const ProtobufCMessageDescriptor *message, const ProtobufCFieldDescriptor *field)
+{
+	uint32_t first = 0;
+	if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
+		return 0;
+	}
+	while (message->fields[first].quantifier_offset != field->quantifier_offset) {
+		first++;
+	}
+	return first + 1;
+}
+
+static Troupe__Work__Shape *hello_shape(
+	struct declaring *all, const ProtobufCMessageDescriptor *message)
+{
+	Troupe__Work__Shape *shape = hello_new(all, &troupe__work__shape__descriptor);
+	shape->name = hello_text(message->name);
+	shape->fields = hello_list(all, message->n_fields);
+	for (unsigned i = 0; i < message->n_fields; i++) {
+		const ProtobufCFieldDescriptor *from = &message->fields[i];
+		Troupe__Work__Field *field = hello_new(all, &troupe__work__field__descriptor);
+		field->name = hello_text(from->name);
+		field->number = from->id;
+		field->repeated = from->label == PROTOBUF_C_LABEL_REPEATED;
+		/* A required field is written even if it is zero, like an optional one. */
+		field->optional = !field->repeated && from->label != PROTOBUF_C_LABEL_NONE;
+		field->oneof = hello_oneof(message, from);
+		if (from->type == PROTOBUF_C_TYPE_MESSAGE) {
+			field->type = hello_mention(all, from->descriptor);
+		} else if (from->type == PROTOBUF_C_TYPE_ENUM) {
+			const ProtobufCEnumDescriptor *values = from->descriptor;
+			hello_note(&all->enums, values);
+			field->type = hello_text(values->name);
+		} else {
+			field->type = hello_text(scalars[from->type]);
+		}
+		shape->fields[shape->n_fields++] = field;
+	}
+	return shape;
+}
+
+static Troupe__Work__Enum *hello_enum(struct declaring *all, const ProtobufCEnumDescriptor *from)
+{
+	Troupe__Work__Enum *values = hello_new(all, &troupe__work__enum__descriptor);
+	values->name = hello_text(from->name);
+	values->values = hello_list(all, from->n_value_names);
+	values->numbers = hello_list(all, from->n_value_names);
+	for (unsigned i = 0; i < from->n_values; i++) {
+		values->values[values->n_values++] = hello_text(from->values[i].name);
+		values->numbers[values->n_numbers++] = from->values[i].value;
+	}
+	for (unsigned i = 0; i < from->n_value_names; i++) {
+		const ProtobufCEnumValueIndex *alias = &from->values_by_name[i];
+		if (strcmp(alias->name, from->values[alias->index].name) != 0) {
+			values->values[values->n_values++] = hello_text(alias->name);
+			values->numbers[values->n_numbers++] = from->values[alias->index].value;
+		}
+	}
+	return values;
+}
+
+static Troupe__Work__Signature *hello_signature(struct declaring *all, const char *name,
+	const ProtobufCMessageDescriptor *message, const ProtobufCMessageDescriptor *reply)
+{
+	Troupe__Work__Signature *signature = hello_new(all, &troupe__work__signature__descriptor);
+	signature->name = hello_text(name);
+	signature->message = hello_mention(all, message);
+	signature->reply = hello_mention(all, reply);
+	return signature;
+}
+
+static Troupe__Work__EventType *hello_event(
+	struct declaring *all, const struct troupe_event_type *from)
+{
+	Troupe__Work__EventType *event = hello_new(all, &troupe__work__event_type__descriptor);
+	const struct troupe_upcast *step = from->upcasts;
+	event->name = hello_text(from->name);
+	event->version = from->version;
+	event->message = hello_mention(all, from->message);
+	if (step != NULL && step->from != NULL) {
+		event->oldest = step->from_version;
+		event->older = hello_list(all, from->version - step->from_version);
+		for (; step->from != NULL; step++) {
+			event->older[event->n_older++] = hello_mention(all, step->from);
+		}
+	}
+	return event;
+}
+
+/* The lists of the type are malloc'd. */
+static void hello_fill(
+	struct declaring *all, const struct troupe_aggregate *from, Troupe__Work__Type *type)
+{
+	size_t commands = 0, queries = 0, events = 0, messages = 0, enums = 0;
+	for (const struct troupe_command_type *at = from->commands; at->name != NULL; at++) {
+		RT_ARRAY_GROW(type->commands, commands, type->n_commands + 1);
+		type->commands[type->n_commands++] =
+			hello_signature(all, at->name, at->message, at->reply);
+	}
+	for (const struct troupe_query_type *at = from->queries; at->name != NULL; at++) {
+		RT_ARRAY_GROW(type->queries, queries, type->n_queries + 1);
+		type->queries[type->n_queries++] =
+			hello_signature(all, at->name, at->message, at->reply);
+	}
+	for (const struct troupe_event_type *at = from->events; at->name != NULL; at++) {
+		RT_ARRAY_GROW(type->events, events, type->n_events + 1);
+		type->events[type->n_events++] = hello_event(all, at);
+	}
+	for (size_t i = 0; i < all->messages.count; i++) { /* Their fields mention more. */
+		RT_ARRAY_GROW(type->messages, messages, i + 1);
+		type->messages[type->n_messages++] = hello_shape(all, all->messages.at[i]);
+	}
+	for (size_t i = 0; i < all->enums.count; i++) {
+		RT_ARRAY_GROW(type->enums, enums, i + 1);
+		type->enums[type->n_enums++] = hello_enum(all, all->enums.at[i]);
+	}
+}
+
+/* Two packed messages, one behind the other, are one with the fields of both. */
+static void hello_append(struct tr_buffer *hello, const Troupe__Work__Hello *part)
+{
+	uint8_t *at = tr_buffer_room(hello, troupe__work__hello__get_packed_size(part));
+	hello->size += troupe__work__hello__pack(part, at);
+}
+
+void tr_hello_begin(struct tr_buffer *hello, const char *name, uint32_t patience_ms)
+{
+	Troupe__Work__Hello part = TROUPE__WORK__HELLO__INIT;
+	part.name = hello_text(name);
+	part.patience_ms = patience_ms;
+	hello_append(hello, &part);
+}
+
+void tr_hello_add(struct tr_buffer *hello, const struct troupe_aggregate *aggregate)
+{
+	struct declaring all = {0};
+	Troupe__Work__Hello part = TROUPE__WORK__HELLO__INIT;
+	rt_arena_init(&all.arena, 0, 0);
+	Troupe__Work__Type *type = hello_new(&all, &troupe__work__type__descriptor);
+	type->name = hello_text(aggregate->name);
+	type->protobuf = true;
+	if (aggregate->save != NULL) {
+		/* In C 0 is a version like others; to the node it means "no snapshots". */
+		type->snapshot_version =
+			aggregate->snapshot_version != 0 ? aggregate->snapshot_version : UINT32_MAX;
+	}
+	hello_fill(&all, aggregate, type);
+	part.types = &type;
+	part.n_types = 1;
+	hello_append(hello, &part);
+	free(type->commands);
+	free(type->queries);
+	free(type->events);
+	free(type->messages);
+	free(type->enums);
+	free(all.messages.at);
+	free(all.enums.at);
+	rt_arena_done(&all.arena);
+}

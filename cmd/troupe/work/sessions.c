@@ -1,0 +1,372 @@
+/* A session with each node, on one thread: docs/workers.md, "The protocol". */
+#include <inttypes.h>
+#include <signal.h>
+#include <sys/signalfd.h>
+#include <troupe/client.h>
+#include <unistd.h>
+
+#include "cmd/troupe/options.h"
+#include "cmd/troupe/work/link.h"
+#include "cmd/troupe/work/turns.h"
+#include "cmd/troupe/work/work.h"
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "proto/work.pb-c.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+#define POLLS        2u
+#define PIECE_BYTES  (512u * 1024u)
+#define SILENCE_MS   5000u
+#define PAUSE_MS     10u /* doubles */
+#define PAUSE_MAX_MS 500u
+#define LEAVE_MS     1000u
+#define REQUEST_MAX  0x7fffffffu
+
+/*   CLOSED --> HELLO --> WORKING --> BYE; from each back to CLOSED */
+enum session_stage {
+	CLOSED,
+	HELLO,
+	WORKING,
+	BYE
+};
+
+/* A call of `work`, with the results that it brings. */
+struct session_poll {
+	uint32_t request; /* 0: it is to be sent */
+	uint64_t due_ms;  /* not before */
+	uint64_t batch;
+	struct tr_buffer results;
+	size_t taken; /* of them by the node, in pieces */
+};
+
+struct session {
+	struct sessions *all;
+	uint32_t index;       /* of its address */
+	char url[PR_URL_MAX]; /* as that was when it was called */
+	enum session_stage stage;
+	struct tr_link link;
+	uint64_t number;
+	uint32_t request; /* the last one */
+	uint64_t due_ms;  /* CLOSED: of the next try; else of an answer */
+	uint32_t pause_ms;
+	struct session_poll polls[POLLS];
+	struct session_poll *sending; /* has the link until its last piece is sent */
+};
+
+struct sessions {
+	const struct tr_work *work;
+	struct tr_addresses *addresses;
+	struct tr_turns turns;
+	struct tr_buffer payload;
+	uint64_t now_ms; /* when poll returned: what had come by then is read before it is missed */
+	uint64_t leave_ms; /* by then the process ends; 0: it stays */
+	int exit_code;
+	struct session at[TR_ADDRESSES_MAX];
+};
+
+static void sessions_leave(struct sessions *all)
+{
+	if (all->leave_ms == 0) {
+		all->leave_ms = rt_clock_now_ms() + LEAVE_MS;
+	}
+}
+
+/* why NULL: as it was meant to. Of tries that fail in a row the first is logged. */
+static void session_close(struct session *session, const char *why)
+{
+	struct sessions *all = session->all;
+	bool had_states = session->stage >= WORKING;
+	session->stage = CLOSED;
+	if (tr_fault_text() != NULL) {
+		return; /* The heap is left alone. */
+	}
+	if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
+		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again", session->url, why);
+	}
+	tr_link_close(&session->link);
+	for (uint32_t i = 0; i < POLLS; i++) {
+		free(session->polls[i].results.data);
+		session->polls[i] = (struct session_poll){0};
+	}
+	session->sending = NULL;
+	session->pause_ms = session->pause_ms == 0 ? PAUSE_MS : 2 * session->pause_ms;
+	session->pause_ms = session->pause_ms < PAUSE_MAX_MS ? session->pause_ms : PAUSE_MAX_MS;
+	session->due_ms = all->now_ms + session->pause_ms;
+	if (had_states) {
+		tr_states_drop_session(&all->turns.states, session->index);
+	}
+}
+
+/* Two addresses may lead to one node. */
+static bool session_has_twin(const struct session *session)
+{
+	const struct tr_addresses *addresses = session->all->addresses;
+	uint64_t node = addresses->at[session->index].node;
+	for (uint32_t i = 0; node != 0 && i < addresses->count; i++) {
+		if (session->all->at[i].stage == WORKING && addresses->at[i].node == node) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* ---- calls ---- */
+static void session_call(struct session *session, const char *name, const struct tr_buffer *payload)
+{
+	const struct pr_call call = {.call_id = 1,
+		.kind = TROUPE__KIND__KIND_WORK,
+		.name = rt_bytes_str(name),
+		.payload = rt_bytes_of(payload->data, payload->size)};
+	session->request = session->request % REQUEST_MAX + 1;
+	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
+	tr_link_send(&session->link, session->request, &call);
+}
+
+static bool session_has_more(const struct session_poll *poll)
+{
+	return poll->results.size - poll->taken > PIECE_BYTES;
+}
+
+static void session_send_work(
+	struct session *session, const char *name, const struct session_poll *poll)
+{
+	struct tr_buffer *payload = &session->all->payload;
+	Troupe__Work__Work work = TROUPE__WORK__WORK__INIT;
+	work.session = session->number;
+	if (poll != NULL && poll->batch != 0) {
+		work.batch = poll->batch;
+		work.more = session_has_more(poll);
+		work.results.data = poll->results.data + poll->taken;
+		work.results.len = work.more ? PIECE_BYTES : poll->results.size - poll->taken;
+	}
+	payload->size = troupe__work__work__pack(&work, payload->data);
+	session_call(session, name, payload);
+}
+
+static void session_say_bye(struct session *session)
+{
+	session->stage = BYE;
+	session_send_work(session, "bye", NULL);
+}
+
+/* Sends the polls that are due. True: some results are not sent yet. */
+static bool session_send_polls(struct session *session)
+{
+	bool owes = false;
+	for (uint32_t i = 0, first = session->sending == &session->polls[1]; i < POLLS; i++) {
+		struct session_poll *poll = &session->polls[(first + i) % POLLS];
+		if (poll->request == 0 && poll->due_ms <= session->all->now_ms &&
+			(session->sending == NULL || session->sending == poll) &&
+			(session->all->leave_ms == 0 || poll->batch != 0)) {
+			session_send_work(session, "work", poll);
+			poll->request = session->request;
+			session->sending = session_has_more(poll) ? poll : NULL;
+		}
+		owes = owes || (poll->request == 0 && poll->batch != 0);
+	}
+	return owes || session->sending != NULL;
+}
+
+/* ---- answers ---- */
+static void session_refused(struct session *session, const struct pr_answer *answer)
+{
+	char why[RT_ERRINFO_TEXT];
+	snprintf(why, sizeof(why), "%s: %.*s", troupe_code_name((int)answer->code),
+		(int)answer->error.size,
+		answer->error.size > 0 ? (const char *)answer->error.data : "");
+	/* While a module moves out of the nodes, some of them still have it, or are too old for
+	 * workers. So the types are wrong only if no node has ever taken them. */
+	bool hopeless = session->stage == HELLO &&
+			(answer->code == TROUPE_BAD_REQUEST || answer->code == TROUPE_TOO_LARGE);
+	for (uint32_t i = 0; i < session->all->addresses->given; i++) {
+		hopeless = hopeless && session->all->addresses->at[i].node == 0;
+	}
+	if (hopeless) {
+		rt_log(RT_LOG_ERROR, "work", "%s does not take this worker: %s", session->url, why);
+		session->all->exit_code = TR_USAGE;
+		sessions_leave(session->all);
+	}
+	session_close(session, why);
+}
+
+static void session_welcomed(struct session *session, struct rt_bytes payload)
+{
+	Troupe__Work__Welcome *welcome =
+		pr_guard_unpack(&troupe__work__welcome__descriptor, NULL, payload);
+	if (welcome == NULL) {
+		session_close(session, "its welcome cannot be read");
+		return;
+	}
+	session->number = welcome->session;
+	session->all->addresses->at[session->index].node = welcome->node;
+	if (session_has_twin(session)) {
+		session_say_bye(session);
+	} else {
+		/* After a fault the line that names it stays the last one. */
+		bool news = !session->all->work->restarted || session->pause_ms != 0;
+		rt_log(news ? RT_LOG_INFO : RT_LOG_DEBUG, "work",
+			"works for node %" PRIu64 " at %s", welcome->node, session->url);
+		session->stage = WORKING;
+		session->pause_ms = 0;
+	}
+	troupe__work__welcome__free_unpacked(welcome, NULL);
+}
+
+static void session_take_turns(
+	struct session *session, struct session_poll *poll, struct rt_bytes turns)
+{
+	struct sessions *all = session->all;
+	struct tr_batch batch;
+	poll->batch = poll->taken = poll->results.size = 0;
+	if (all->leave_ms != 0) {
+		return; /* After the bye the node gives them to another worker. */
+	}
+	(void)tr_buffer_room(&poll->results, PIECE_BYTES); /* After a fault malloc may fail too. */
+	bool good = tr_turns_take(&all->turns, session->index, turns, &poll->results, &batch);
+	poll->batch = batch.number;
+	if (tr_fault_text() != NULL) {
+		sessions_leave(all);
+	} else if (good && batch.names_nodes && tr_addresses_learn(all->addresses, turns)) {
+		(void)kill(all->work->parent, SIGUSR1);
+	}
+	if (!good) {
+		session_close(session, "its turns cannot be read");
+	}
+}
+
+static void session_polled(
+	struct session *session, uint32_t request, const struct pr_answer *answer)
+{
+	struct session_poll *poll = &session->polls[session->polls[1].request == request];
+	if (poll->request != request) {
+		return;
+	}
+	poll->request = 0;
+	if (answer->code == TROUPE_BUSY) {
+		poll->due_ms = session->all->now_ms +
+			       (answer->retry_after_ms > 0 ? answer->retry_after_ms : PAUSE_MS);
+	} else if (answer->code != TROUPE_OK) {
+		session_refused(session, answer);
+	} else if (session_has_more(poll)) {
+		poll->taken += PIECE_BYTES;
+	} else {
+		session_take_turns(session, poll, answer->payload);
+	}
+}
+
+static void session_listen(struct session *session, short allowed)
+{
+	struct pr_answer answer;
+	uint32_t request;
+	tr_link_move(&session->link, allowed);
+	while (session->stage != CLOSED && tr_link_next(&session->link, &request, &answer)) {
+		if (session->stage == WORKING) {
+			session_polled(session, request, &answer);
+		} else if (request != session->request) {
+			continue; /* A poll from before the bye. */
+		} else if (session->stage == BYE) {
+			session_close(session, NULL);
+		} else if (answer.code == TROUPE_OK) {
+			session_welcomed(session, answer.payload);
+		} else {
+			session_refused(session, &answer);
+		}
+		if (session->stage == WORKING) {
+			(void)session_send_polls(session);
+		}
+	}
+}
+
+/* ---- time ---- */
+
+/* Does what is due, and returns when something is next. */
+static uint64_t session_tend(struct session *session)
+{
+	struct sessions *all = session->all;
+	const char *url = all->addresses->at[session->index].url;
+	bool unwanted = all->leave_ms != 0 || url[0] == '\0';
+	if (session->stage == CLOSED) {
+		if (session->due_ms > all->now_ms) {
+			return session->due_ms;
+		}
+		if (unwanted || session_has_twin(session)) {
+			return UINT64_MAX;
+		}
+		memcpy(session->url, url, sizeof(session->url));
+		session->stage = HELLO;
+		tr_link_open(&session->link, url);
+		session_call(session, "hello", &all->work->hello);
+	}
+	unwanted = unwanted || strcmp(url, session->url) != 0;
+	if (session->stage == WORKING && !session_send_polls(session) && unwanted) {
+		session_say_bye(session);
+	}
+	if (session->link.broken != NULL || (session->stage == HELLO && unwanted)) {
+		session_close(session, session->link.broken);
+	} else if (session->due_ms <= all->now_ms) {
+		session_close(session, "no answer for 5 s");
+	}
+	uint64_t next_ms = session->link.lookup != NULL ? all->now_ms + PAUSE_MS : session->due_ms;
+	for (uint32_t i = 0; i < POLLS; i++) {
+		uint64_t due_ms = session->polls[i].due_ms;
+		next_ms = due_ms > all->now_ms && due_ms < next_ms ? due_ms : next_ms;
+	}
+	return next_ms;
+}
+
+/* Waits once, and sees to what has come. False: the process is to end. */
+static bool sessions_step(struct sessions *all, int signals)
+{
+	struct pollfd wishes[TR_ADDRESSES_MAX + 1];
+	const uint32_t count = all->addresses->count;
+	uint64_t next_ms = all->leave_ms != 0 ? all->leave_ms : all->now_ms + SILENCE_MS;
+	bool open = false;
+	for (uint32_t i = 0; i < count; i++) {
+		struct session *session = &all->at[i];
+		uint64_t due_ms = session_tend(session);
+		next_ms = due_ms < next_ms ? due_ms : next_ms;
+		open = open || session->stage != CLOSED;
+		wishes[i] = session->stage != CLOSED ? tr_link_wish(&session->link)
+						     : (struct pollfd){.fd = -1};
+	}
+	if (all->leave_ms != 0 && (!open || all->leave_ms <= all->now_ms)) {
+		return false;
+	}
+	wishes[count] = (struct pollfd){.fd = all->leave_ms == 0 ? signals : -1, .events = POLLIN};
+	(void)poll(wishes, count + 1, next_ms > all->now_ms ? (int)(next_ms - all->now_ms) : 0);
+	all->now_ms = rt_clock_now_ms();
+	if (wishes[count].revents != 0) {
+		sessions_leave(all);
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		if (all->at[i].stage != CLOSED) {
+			session_listen(&all->at[i], wishes[i].revents);
+		}
+	}
+	return true;
+}
+
+int tr_sessions_run(const struct tr_work *work)
+{
+	static struct sessions all; /* A look-up of a name may outlast this function. */
+	int signals = signalfd(-1, &work->stops, SFD_CLOEXEC);
+	RT_ASSERT(signals >= 0);
+	all.work = work;
+	all.addresses = &work->notes->addresses;
+	all.now_ms = rt_clock_now_ms();
+	for (uint32_t i = 0; i < TR_ADDRESSES_MAX; i++) {
+		all.at[i] = (struct session){.all = &all, .index = i};
+	}
+	(void)tr_buffer_room(&all.payload, PIECE_BYTES + 4 * TR_FIELD_HEAD);
+	tr_turns_init(&all.turns, work->registry, work->memory_bytes);
+	tr_fault_watch(work->patience_ms, tr_turns_failed);
+	while (sessions_step(&all, signals)) {
+	}
+	if (tr_fault_text() != NULL) {
+		tr_fault_end();
+	}
+	tr_turns_done(&all.turns);
+	close(signals);
+	return all.exit_code;
+}

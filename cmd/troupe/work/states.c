@@ -1,0 +1,138 @@
+#include "cmd/troupe/work/states.h"
+
+#include "actors/contract/out.h"
+#include "cmd/troupe/work/fault.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/crash.h"
+#include "runtime/base/hash.h"
+
+#define BUCKETS_MIN    1024u
+#define OVERHEAD_BYTES 32u /* of a state: malloc's, and its share of the buckets */
+
+static struct tr_state **states_slot(const struct tr_states *states, struct tr_key key)
+{
+	uint64_t hash = rt_hash_mix(key.number ^ (uint64_t)key.session << 53);
+	struct tr_state **slot = &states->buckets[hash & states->mask];
+	while (*slot != NULL &&
+		((*slot)->key.number != key.number || (*slot)->key.session != key.session)) {
+		slot = &(*slot)->next;
+	}
+	return slot;
+}
+
+static void states_grow(struct tr_states *states)
+{
+	struct tr_state **old = states->buckets;
+	size_t count = states->mask + 1;
+	states->buckets = RT_MUST(calloc(2 * count, sizeof(*old)));
+	states->mask = 2 * count - 1;
+	for (size_t i = 0; i < count; i++) {
+		for (struct tr_state *state = old[i], *next; state != NULL; state = next) {
+			next = state->next;
+			state->next = NULL;
+			*states_slot(states, state->key) = state;
+		}
+	}
+	free(old);
+}
+
+void tr_states_init(struct tr_states *states, size_t budget_bytes)
+{
+	*states = (struct tr_states){.mask = BUCKETS_MIN - 1, .budget_bytes = budget_bytes};
+	states->buckets = RT_MUST(calloc(BUCKETS_MIN, sizeof(*states->buckets)));
+	TAILQ_INIT(&states->uses);
+}
+
+void tr_states_done(struct tr_states *states)
+{
+	for (size_t i = 0; i <= states->mask; i++) {
+		for (struct tr_state *state = states->buckets[i], *next; state != NULL;
+			state = next) {
+			next = state->next;
+			tr_states_drop(states, state);
+		}
+	}
+	free(states->buckets);
+}
+
+struct tr_state *tr_states_find(const struct tr_states *states, struct tr_key key)
+{
+	return *states_slot(states, key);
+}
+
+struct tr_state *tr_states_add(
+	struct tr_states *states, struct tr_key key, const struct ac_type *type, struct rt_bytes id)
+{
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	size_t name_size = strlen(aggregate->name);
+	size_t size = sizeof(struct tr_state) + aggregate->state_size + name_size + id.size + 2;
+	tr_states_drop(states, tr_states_find(states, key));
+	if (++states->count > states->mask) {
+		states_grow(states);
+	}
+	struct tr_state *state = RT_MUST(calloc(1, size));
+	char *pid = (char *)state->data + aggregate->state_size;
+	memcpy(pid, aggregate->name, name_size);
+	pid[name_size] = '|';
+	state->id = memcpy(pid + name_size + 1, id.data, id.size);
+	state->pid = rt_bytes_of(pid, name_size + 1 + id.size);
+	state->key = key;
+	state->type = type;
+	state->bytes = size + OVERHEAD_BYTES;
+	*states_slot(states, key) = state;
+	return state;
+}
+
+void tr_states_used(struct tr_states *states, struct tr_state *state, bool loading)
+{
+	if (state->droppable) {
+		TAILQ_REMOVE(&states->uses, state, use);
+	}
+	states->bytes += state->bytes - state->counted;
+	state->counted = state->bytes;
+	for (struct tr_state *old = TAILQ_FIRST(&states->uses), *next;
+		old != NULL && states->bytes > states->budget_bytes; old = next) {
+		next = TAILQ_NEXT(old, use);
+		tr_states_drop(states, old);
+	}
+	state->droppable = !loading;
+	if (state->droppable) {
+		TAILQ_INSERT_TAIL(&states->uses, state, use);
+	}
+}
+
+void tr_states_drop(struct tr_states *states, struct tr_state *state)
+{
+	if (state == NULL) {
+		return;
+	}
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(state->type);
+	if (aggregate->done != NULL) {
+		size_t *last = ac_memory_account(NULL);
+		tr_fault_rewind();
+		rt_crash_doing("done", state->pid, (struct rt_bytes){0});
+		aggregate->done(state->data);
+		rt_crash_done();
+		ac_memory_account(last);
+	}
+	if (state->droppable) {
+		TAILQ_REMOVE(&states->uses, state, use);
+	}
+	*states_slot(states, state->key) = state->next;
+	states->count--;
+	states->bytes -= state->counted;
+	free(state);
+}
+
+void tr_states_drop_session(struct tr_states *states, uint32_t session)
+{
+	for (size_t i = 0; i <= states->mask; i++) {
+		for (struct tr_state *state = states->buckets[i], *next; state != NULL;
+			state = next) {
+			next = state->next;
+			if (state->key.session == session) {
+				tr_states_drop(states, state);
+			}
+		}
+	}
+}
