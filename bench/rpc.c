@@ -214,6 +214,17 @@ static void fill_payload(struct rpc_caller *caller)
 	}
 }
 
+/* The same deposit, with a reference as long. */
+static void fill_json(struct rpc_caller *caller)
+{
+	char *text = (char *)caller->payload;
+	int size = sprintf(text, "{\"amount\":1,\"ref\":\"");
+	for (uint32_t i = 4; i < options.payload; i++) {
+		text[size++] = (char)('a' + rt_random_below(&caller->random, 26));
+	}
+	payload_size = (size_t)(size + sprintf(text + size, "\"}"));
+}
+
 static void set_up(void)
 {
 	accounts = calloc(options.entities, sizeof(*accounts));
@@ -230,7 +241,7 @@ static void set_up(void)
 		struct rpc_caller *caller = &callers[i];
 		caller->index = i;
 		rt_random_seed(&caller->random, run + i);
-		fill_payload(caller);
+		(options.json ? fill_json : fill_payload)(caller);
 	}
 }
 
@@ -342,7 +353,7 @@ static _Noreturn void usage(int status)
 	fprintf(status == 0 ? stdout : stderr,
 		"usage: rpc --url URL[,URL] [--callers N] [--entities N] [--payload BYTES]\n"
 		"           [--seconds S] [--warm S] [--every S] [--rate N] [--in-flight N]\n"
-		"           [--batch N] [--foreign] [--server PID]\n");
+		"           [--batch N] [--foreign] [--json] [--server PID]\n");
 	exit(status);
 }
 
@@ -360,6 +371,7 @@ static void read_options(int argc, char **argv)
 		{"in-flight", required_argument, NULL, 'k'},
 		{"batch", required_argument, NULL, 'b'},
 		{"foreign", no_argument, NULL, 'f'},
+		{"json", no_argument, NULL, 'j'},
 		{"server", required_argument, NULL, 'p'},
 		{"help", no_argument, NULL, 'h'},
 		{0},
@@ -385,6 +397,8 @@ static void read_options(int argc, char **argv)
 		} else if (name == 'f') {
 			options.foreign = true;
 			transport = &rpc_foreign;
+		} else if (name == 'j') {
+			options.json = true;
 		} else if (name == 'p') {
 			options.server = atoi(optarg);
 		} else if (name < 128 && numbers[name] != NULL) {

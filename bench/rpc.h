@@ -26,6 +26,7 @@ struct rpc_options {
 	uint32_t rate;    /* commands a second; 0: each caller goes on when it is answered */
 	uint32_t in_flight, batch; /* of the client library; 0: its defaults */
 	bool foreign;              /* one call per message, straight on libnng */
+	bool json;                 /* payloads are JSON text */
 	double warm_seconds, seconds;
 	double every_seconds; /* a line about each such stretch; 0: none */
 	int server;           /* process id, 0: not known */
@@ -35,7 +36,7 @@ struct rpc_caller {
 	struct rpc_caller *next; /* of those that wait for their turn at --rate */
 	uint32_t index, entity;
 	const char *id, *command;
-	uint8_t payload[RPC_PAYLOAD_MAX];
+	uint8_t payload[RPC_PAYLOAD_MAX + 32]; /* with the names, in JSON */
 	size_t payload_size;
 	uint64_t sent_ns;
 	struct rt_random random;

@@ -39,6 +39,7 @@ static void library_send(struct rpc_caller *caller)
 		.name = caller->command,
 		.payload = caller->payload,
 		.payload_size = caller->payload_size,
+		.json = caller->payload[0] == '{',
 		.expected = -1,
 	};
 	int code = troupe_client_submit(client, &call, library_done, caller);
@@ -131,6 +132,7 @@ static void foreign_send(struct rpc_caller *caller)
 		.id = {(const uint8_t *)caller->id, strlen(caller->id)},
 		.name = {(const uint8_t *)caller->command, strlen(caller->command)},
 		.payload = {caller->payload, caller->payload_size},
+		.json = caller->payload[0] == '{',
 		.command_id = {(const uint8_t *)command_id, sizeof(command_id)},
 	};
 	nng_msg *msg;

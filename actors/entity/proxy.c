@@ -336,11 +336,16 @@ static bool proxy_take_seat(struct ac_proxy *proxy)
 /* ---- what comes next ---- */
 static void proxy_step(struct ac_proxy *proxy)
 {
+	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
+	if (now_ms < proxy->rests_until_ms) {
+		proxy_set_phase(proxy, AC_PROXY_PARKED);
+		return;
+	}
 	if (!proxy_take_seat(proxy)) {
 		return;
 	}
 	uint32_t count = proxy->calls.count;
-	proxy_expire(proxy, rt_worker_now_ms(proxy->shard->host->worker),
+	proxy_expire(proxy, now_ms,
 		"the deadline passed before a worker came to it; nothing was written");
 	if (proxy->calls.count < count) {
 		return; /* Another call may be the first. */

@@ -63,6 +63,7 @@ struct ac_proxy {
 	bool full;                   /* takes no call until one is answered */
 	uint64_t orphaned_ms;        /* since when there is no worker; 0: there is one */
 	uint8_t losses;              /* workers that ended over the first call */
+	uint64_t rests_until_ms;     /* before its last try */
 
 	struct ac_seat seat;
 	uint64_t seq;               /* of the worker's state, with the history that is away */

@@ -296,20 +296,33 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 	}
 }
 
+static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
+{
+	if (++proxy->losses == LOSSES_MAX) {
+		proxy->losses = 0;
+		result_defect(
+			proxy, "three workers ended or hung over this call; nothing was written");
+		return;
+	}
+	/* Many workers may be killed at once, through no fault of a call. The last try waits until
+	 * the polls that they left are gone. */
+	if (proxy->losses == LOSSES_MAX - 1) {
+		proxy->rests_until_ms = now_ms + AC_POLL_MS + AC_POLL_MS / 5;
+	}
+	ac_proxy_unseat(proxy);
+}
+
 void ac_proxy_turn_is_back(struct rt_worker *thread, struct rt_post *post)
 {
 	struct ac_turn *turn = (struct ac_turn *)post;
 	struct ac_proxy *proxy = turn->owner;
-	(void)thread;
 	if (proxy != NULL) {
 		proxy->turn = NULL;
 		ac_proxy_enter(proxy);
 		if (turn->fate == AC_TURN_DONE) {
 			result_take(proxy, rt_bytes_of(turn->result, turn->result_size));
-		} else if (turn->fate == AC_TURN_LOST && ++proxy->losses == LOSSES_MAX) {
-			proxy->losses = 0;
-			result_defect(proxy,
-				"three workers ended or hung over this call; nothing was written");
+		} else if (turn->fate == AC_TURN_LOST) {
+			result_lost(proxy, rt_worker_now_ms(thread));
 		} else {
 			ac_proxy_unseat(proxy);
 		}

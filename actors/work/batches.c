@@ -4,7 +4,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define POLL_MS      1000u
 #define POLLS_MAX    2u
 #define APPETITE_MAX 256u
 #define BATCH_BYTES  (2u * 1024u * 1024u) /* the turn that reaches it is the last */
@@ -248,7 +247,7 @@ static bool batches_poll(struct ac_session *session, const struct work *work, st
 		return false;
 	}
 	if (!work->more) {
-		call->held_until_ms = now_ms + POLL_MS;
+		call->held_until_ms = now_ms + AC_POLL_MS;
 		ac_calls_add(&session->polls, call);
 		ac_batches_send(session, now_ms);
 	}

@@ -19,6 +19,7 @@
 #include "actors/contract/declared.h"
 
 #define AC_SESSIONS_MAX 128u
+#define AC_POLL_MS      1000u /* then a poll is answered without turns */
 
 struct ac_sessions;
 struct ac_session;

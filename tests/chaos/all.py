@@ -38,6 +38,7 @@ FULL = (
 	("growing and shrinking", ["grow.py"], 900),
 	("fail-over", ["failover.py"], 1800),
 	("cluster under faults", ["cluster.py"], CLUSTER_SECONDS + 900),
+	("nodes and workers under faults, 100 rounds", ["workers.py"], 3600),
 )
 # The tests of these runs themselves stand beside the other scripts there (tests/run.py).
 SHORT = (
@@ -59,6 +60,7 @@ SHORT = (
 	 600),
 	("cluster under faults", ["cluster.py", "--short", "--seconds", "15", "--epoch", "10",
 	                          "--rate", "1500"], 600),
+	("nodes and workers under faults", ["workers.py", "--rounds", "1", "--faults", "kill,move"], 600),
 )
 
 

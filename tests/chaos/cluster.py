@@ -101,10 +101,12 @@ class Epoch:
 		if errors:
 			raise errors[0]
 
-	def run(self, seconds):
+	def run(self, seconds, least=0):
+		"""least: commands that are answered before the load ends, so that faults can be planted."""
 		begin = time.monotonic()
 		self.begin()
 		self.storm.blow(seconds)
+		rig.wait_for_material(self.runs[0], self.any_node(), least)
 		healed = time.monotonic()
 		self.finish_load()
 		answered = time.monotonic()

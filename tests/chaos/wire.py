@@ -16,6 +16,7 @@ CODE_NAMES = ("OK REFUSED CONFLICT BAD_REQUEST NOT_FOUND BUSY UNAVAILABLE UNKNOW
               "TOO_LARGE TIMEOUT INTERNAL").split()
 REQ, REP = 0x30, 0x31
 MESSAGE_MAX = 64 << 20
+JSON = False  # True: the accounts are those of workers, whose payloads are JSON
 
 
 # ---- protobuf ---------------------------------------------------------------------------------
@@ -128,12 +129,17 @@ MANIFESTS = {"AccountOpened": ("open", 0, 0), "MoneyDeposited": ("deposit", 1, 2
 def command_payload(kind, amount, ref=""):
 	if kind == "open":
 		return b""
+	if JSON:
+		more = {"check": {"number": 7}, "deposit": {"ref": ref}}.get(kind, {})
+		return json.dumps({"amount": amount, **more}).encode()
 	if kind == "check":
 		return number(1, 7) + number(2, amount)
 	return number(1, amount) + (chunk(2, ref) if kind == "deposit" else b"")
 
 
 def balance_of(payload, field=1):
+	if JSON and payload:
+		return json.loads(payload)["balance"]
 	for n, value in fields(payload):
 		if n == field:
 			return signed(value)
@@ -161,7 +167,10 @@ def event_page(data):
 def stored_event(data):
 	got = dict(fields(data))
 	kind, amount_field, balance_field = MANIFESTS[got[6].decode()]
-	body = dict(fields(got.get(8, b"")))
+	if JSON:
+		body, amount_field, balance_field = json.loads(got[8]), "amount", "balance"
+	else:
+		body = dict(fields(got.get(8, b"")))
 	return Stored(got[2].decode(), got.get(3, 0), got.get(4, 0), got.get(5, 0),
 	              got.get(10, b"").decode(), kind, signed(body.get(amount_field, 0)),
 	              signed(body.get(balance_field, 0)))

@@ -298,6 +298,16 @@ class Turns(OneNode):
         self.assertEqual([a.code for a in answers.result()], [wire.INTERNAL, wire.OK, wire.OK])
         self.assertIn("three workers ended", answers.result()[0].error)
 
+    def test_workers_that_fall_silent_together_blame_nobody(self) -> None:
+        for _ in range(3):
+            hand = self.hand(patience_ms=400)
+            hand.turns = hand.work()
+            hand.give()  # a poll, whose answer nobody reads
+        answer = self.later(self.add())
+        until(self, lambda: not self.sessions())
+        self.worker()
+        self.assertEqual(answer.result()[0].code, wire.OK)
+
     def test_workers_that_say_bye_blame_nobody(self) -> None:
         hand = self.hand()
         answer = self.later(self.add())

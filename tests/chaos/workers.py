@@ -1,0 +1,188 @@
+#!/usr/bin/env python3
+"""The history check with the aggregate in Python and TypeScript workers, while nodes and workers fail.
+
+    workers.py [--rounds 100] [--seed N] [--seconds 3]
+
+Three nodes, and two workers of each package that share the accounts. In every round the storm of faults.py
+hits the nodes, and beside it one worker is killed, one paused and one cut off; the judgement is that of
+cluster.py. In one more round a worker takes part that forgets events: the check must fail then.
+"""
+import argparse
+import os
+import random
+import sys
+import time
+from collections.abc import Iterator
+from typing import Any
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import cluster  # noqa: E402
+import faults  # noqa: E402
+import net  # noqa: E402
+import nodes  # noqa: E402
+import rig  # noqa: E402
+import wire  # noqa: E402
+
+PYTHON = [sys.executable, os.path.join(rig.ROOT, "sdk/python/examples/account.py")]
+TYPESCRIPT = ["node", os.path.join(rig.ROOT, "build/typescript/examples/account.js")]
+SLOTS = 4  # three nodes, and one that may join
+ROUNDS_A_CLUSTER = 10
+
+
+class Worker(nodes.Node):
+    """A process in a namespace of its own, as a node is."""
+
+    def __init__(self, daemons: nodes.Cluster, k: int, program: list[str], rnd: random.Random) -> None:
+        super().__init__(daemons, k)
+        self.program, self.rnd = program, rnd
+
+    def command(self, more: Any = ()) -> list[str]:
+        """At times with so little memory that it keeps hardly a state."""
+        return [*self.cluster.network.inside(self.k), *self.program, "--patience-ms", "1000",
+                "--node", ",".join(n.url for n in self.cluster.members()),
+                "--memory-mb", self.rnd.choice(("64", "64", "0.002"))]
+
+
+class Storm(faults.Storm):
+    workers: list[Worker] = []
+
+    def blow(self, seconds: float, pause: float = .6) -> None:
+        killed, paused, cut = self.rnd.sample(self.workers, 3)
+        self.add("kill of a worker", self.kill_worker(killed, seconds))
+        self.add("pause of a worker", self.pause_worker(paused, seconds))
+        if self.cluster.network.can_cut:
+            self.add("cut of a worker", self.cut_worker(cut, seconds))
+        while not self.rnd.choice((self.try_kill_leader, self.try_pause, self.try_isolate))():
+            pass
+        super().blow(seconds, pause)
+        for worker in self.workers:
+            if not worker.running():
+                raise cluster.Found(f"a worker ended by itself:\n{worker.tail()}")
+
+    def kill_worker(self, worker: Worker, within: float) -> Iterator[float]:
+        yield self.rnd.random() * within
+        if not worker.kill9():
+            raise cluster.Found(f"a worker ended by itself:\n{worker.tail()}")
+        self.count("worker killed")
+        yield self.rnd.random() ** 2
+        worker.start()
+
+    def pause_worker(self, worker: Worker, within: float) -> Iterator[float]:
+        yield self.rnd.random() * within / 2
+        worker.pause()
+        yield self.rnd.uniform(.2, 2.5)
+        self.count("worker paused", worker.state() == "T")
+        worker.resume()
+
+    def cut_worker(self, worker: Worker, within: float) -> Iterator[float]:
+        """From all nodes or from two, one way or both."""
+        network = self.cluster.network
+        pairs = net.both([worker.k], [n.k for n in self.cluster.members()][:self.rnd.choice((2, SLOTS))])
+        pairs = self.rnd.choice((pairs, pairs[::2], pairs[1::2]))
+        yield self.rnd.random() * within / 2
+        network.cut(pairs)
+        yield self.rnd.uniform(.5, 2.5)
+        self.count("worker cut off", any(network.dropped(pairs).values()))
+        network.heal(pairs)
+
+
+class Stage:
+    """A cluster and its workers, for some rounds."""
+
+    def __init__(self, folder: str, rnd: random.Random, got: argparse.Namespace) -> None:
+        self.rnd, self.got, self.scratch = rnd, got, rig.Part(folder)
+        self.network = net.make(SLOTS + 4, rnd)
+        self.cluster = nodes.Cluster(folder, self.network, SLOTS, [*cluster.TIMING, "--examples", "no"],
+                                     ["--shards", "8"])
+        self.workers = [Worker(self.cluster, SLOTS + i, program, rnd)
+                        for i, program in enumerate((PYTHON, TYPESCRIPT) * 2, 1)]
+        self.epochs: list[cluster.Epoch] = []
+
+    def begin(self) -> None:
+        self.cluster.begin(3, more=lambda _: rig.settings(self.rnd))
+        for worker in self.workers:
+            worker.start()
+        self.cluster.wait_settled()
+
+    def await_workers(self) -> None:
+        """Each has found its way (back) to each node."""
+        def connected(_: nodes.Status) -> bool:
+            return all(len(self.cluster.ask("", node=n, kind=wire.STATUS)["sessions"]) >= len(self.workers)
+                       for n in self.cluster.members())
+
+        self.cluster.wait("all workers connected", connected, 60)
+
+    def new_epoch(self) -> cluster.Epoch:
+        self.await_workers()
+        return cluster.Epoch(self.scratch, self.cluster, self.rnd.randrange(1, 1_000_000), self.rnd, 1, self.got, None)
+
+    def play(self) -> None:
+        epoch = self.new_epoch()
+        epoch.storm = Storm(self.cluster, self.rnd, 1, epoch.runs, only=self.got.faults and self.got.faults.split(","))
+        epoch.storm.workers = self.workers
+        self.epochs.append(epoch)
+        try:
+            epoch.run(self.got.seconds, least=1500)
+        except BaseException:
+            epoch.abandon()
+            raise
+        if not epoch.good():
+            raise cluster.Found(epoch.explain())
+
+    def play_with_a_fault(self) -> set[str]:
+        """The kinds of violation that are found when a worker's state misses some deposits."""
+        right, path = "self.balance += event.amount", os.path.join(self.scratch.path, "forgetful.py")
+        with open(PYTHON[1]) as source, open(path, "w") as faulty:
+            faulty.write(source.read().replace(right, right + " * (event.amount % 7 != 0)"))
+        for worker in self.workers:
+            worker.kill9()
+        self.workers = [Worker(self.cluster, SLOTS + 1, [sys.executable, path], self.rnd)]
+        self.workers[0].start({"PYTHONPATH": os.path.join(rig.ROOT, "sdk/python")})
+        run, = self.new_epoch().runs
+        run.start()
+        rig.wait_for_answers(run, self.workers[0], 500)
+        run.finish()
+        return {kind for kind, *_ in rig.Verdict(run, self.cluster.members()[0].rpc, 1, False, None).errors}
+
+    def close(self) -> None:
+        for worker in self.workers:
+            if worker.running():
+                worker.kill9()
+        self.cluster.kill()
+        self.network.close()
+
+
+def main() -> int:
+    args = argparse.ArgumentParser(description=__doc__.split("\n")[0])
+    args.add_argument("--rounds", type=int, default=100)
+    args.add_argument("--seconds", type=float, default=3, help="of a round, in which faults begin")
+    args.add_argument("--rate", type=int, default=3000, help="operations per second")
+    args.add_argument("--faults", metavar="KIND,KIND", help="only these of the nodes, as in cluster.py")
+    args.add_argument("--seed", type=int)
+    got = args.parse_args(namespace=argparse.Namespace(no_library=True, short=True, patience=20))
+    seed = rig.seed_of(got.seed)
+    rnd, total, begin = random.Random(seed), cluster.Total(), time.monotonic()
+    print(f"workers: seed {seed}", flush=True)
+    wire.JSON = True
+    for first in range(0, got.rounds, ROUNDS_A_CLUSTER):
+        last = min(first + ROUNDS_A_CLUSTER, got.rounds)
+        with rig.Scratch("workers") as scratch:
+            stage = Stage(scratch.path, rnd, got)
+            try:
+                stage.begin()
+                for _ in range(first, last):
+                    stage.play()
+                found = stage.play_with_a_fault() if last == got.rounds else set()
+                if bad := stage.cluster.stop():
+                    raise cluster.Found(f"ended with {bad} after SIGTERM")
+            finally:
+                stage.close()
+        total.add(stage)
+        print(f"  {last} rounds", flush=True)
+    total.show(time.monotonic() - begin, stage.network)
+    print("  a worker that forgets deposits:", ", ".join(sorted(found)) or "NOT FOUND")
+    return 0 if found else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
