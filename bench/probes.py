@@ -11,6 +11,7 @@ import sys
 import tempfile
 import time
 
+import workers
 from cluster import QUICK, Cluster, call, split
 from machine import Quota, Watch, thread_seconds
 from node import BUILD, Absent, Node, json_lines
@@ -106,6 +107,15 @@ class Probes:
                    "--entities", "1" if rest.startswith("hot") else "10000",
                    "--seconds", str(SECONDS), "--server", str(node.process.pid)]
         return json_lines(command + (["--foreign"] if rest.startswith("foreign") else []))[-1]
+
+    def _workers(self, rest: str) -> dict[str, float]:
+        """python.256: who serves the accounts, and so many callers."""
+        kind, _, callers = rest.partition(".")
+        data = os.path.join(self.folder, "workers-" + kind)
+        if not callers:
+            return {"memory": workers.memory, "wake": workers.wake}[kind](data)
+        served = self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
+        return served.run(int(callers), SECONDS)
 
     def _node(self, rest):
         assert rest == "idle"

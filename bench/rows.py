@@ -174,7 +174,31 @@ def _schedules():
             Row("load.rate", "the same, 71,439 commands", (probe, "value"), unit="cmd/s")]
 
 
-ROWS = _messages() + _memory() + _commands() + _storage() + _replication() + _clusters() + _schedules()
+def _workers() -> list[Row]:
+    """Node, worker and client share the cores."""
+    rows = []
+    kinds = (("c", "the same .so in a worker", 0.5), ("node", "a Node.js worker", 0.25),
+             ("python", "a CPython worker", 0.12))
+    for kind, text, least in kinds:
+        ours = (f"workers.{kind}.256", "value")
+        rows += [Row(f"workers.{kind}", f"256 callers, {text}", ours, (peer, "value"), least=aim, unit="cmd/s",
+                     peer_name=name)
+                 for peer, name, aim in (("workers.module.256", "module in the node", least),
+                                         ("restate.256", "restate", 5))]
+        rows.append(Row(f"workers.{kind}.cpu", "worker CPU per command", (ours[0], "worker_us"), unit="us"))
+    for kind, text, _ in kinds:
+        rows += [Row(f"workers.{kind}.one", "one caller, p50", (f"workers.{kind}.1", "p50_us"), (peer, "p50_us"),
+                     most=aim, unit="us", peer_name=name)
+                 for peer, name, aim in (("workers.module.1", "module in the node", 1.5), ("restate.1", "restate", 0.5))]
+    many = "workers.memory"
+    return rows + [
+        Row(many, "100,000 entities: Python process", (many, "value"), most=64, unit="MiB"),
+        Row(many + ".growth", "fourth pass over the first", (many, "growth"), unit="x"),
+        Row(many + ".node", "the same: entities in the node", (many, "entities_mib"), most=64, unit="MiB"),
+        Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
+
+
+ROWS = _messages() + _memory() + _commands() + _workers() + _storage() + _replication() + _clusters() + _schedules()
 
 
 def chosen(words):

@@ -301,7 +301,7 @@ class Turns(OneNode):
     def test_workers_that_fall_silent_together_blame_nobody(self) -> None:
         for _ in range(3):
             hand = self.hand(patience_ms=400)
-            hand.turns = hand.work()
+            hand.turns = until(self, lambda: (turns := hand.work()).all[4] and turns)  # with the nodes
             hand.give()  # a poll, whose answer nobody reads
         answer = self.later(self.add())
         until(self, lambda: not self.sessions())

@@ -1,0 +1,111 @@
+"""The account of the rows `rpc`, served by a node without examples: as its module, or by one worker."""
+
+import json
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+
+from machine import peak_bytes, resident_bytes, tree_seconds
+from node import BUILD, Node, json_lines
+
+sys.path.append("tests/client")
+import troupe_client as wire  # noqa: E402
+
+MODULE = f"{BUILD}/bench/account.so"
+PROGRAMS = {
+    "c": [f"{BUILD}/cmd/troupe/troupe", "work", "--module", MODULE],
+    "node": ["node", "build/typescript/examples/account.js"],
+    "python": [sys.executable, "sdk/python/examples/account.py"],
+}
+Figures = dict[str, float]
+
+
+class Served:
+    """kind: "module", or one of PROGRAMS."""
+
+    def __init__(self, data: str, kind: str, *options: str) -> None:
+        self.kind, self.worker = kind, None
+        self.node = Node(data, "--examples", "no", *(["--module", MODULE] if kind == "module" else []), *options)
+
+    def start_worker(self, *options: str) -> "Served":
+        if self.kind == "module":
+            return self
+        self.worker = subprocess.Popen([*PROGRAMS[self.kind], *options], stdout=self.node.log, stderr=self.node.log,
+                                       env={**os.environ, "TROUPE_URL": self.node.url})
+        with wire.RetryingClient(self.node.url) as client:
+            while not client.status()["sessions"]:
+                if self.worker.poll() is not None:
+                    self.close()
+                    raise RuntimeError(f"the worker has ended: {self.node.says().splitlines()[-1]}")
+                time.sleep(.02)
+        return self
+
+    def run(self, callers: int, seconds: float) -> Figures:
+        before = tree_seconds(self.worker.pid) if self.worker else 0
+        entities = 10000 if callers > 1 else 1000
+        result = json_lines([f"{BUILD}/bench/rpc", "--url", self.node.url, "--callers", str(callers),
+                             "--entities", str(entities), "--seconds", str(seconds), "--warm", "1",
+                             "--server", str(self.node.process.pid),
+                             *(["--json"] if self.kind in ("node", "python") else [])])[-1]
+        if self.worker:
+            commands = entities + result["value"] * (seconds + 1)
+            result["worker_us"] = (tree_seconds(self.worker.pid) - before) * 1e6 / commands
+        return result
+
+    def close(self) -> None:
+        if self.worker:
+            self.worker.terminate()
+            self.worker.wait()
+        self.node.close()
+
+
+def send_all(client: wire.RetryingClient, ids: list[str], name: str, fields: Figures, balances: list[int]) -> None:
+    """A command to each, whose answer must be that balance."""
+    payload = json.dumps(fields).encode()
+    for at in range(0, len(ids), 500):
+        answers = client.send_batch([wire.command("account", id, name, payload) for id in ids[at:at + 500]])
+        if [answer.payload for answer in answers] != [{"balance": balance} for balance in balances[at:at + 500]]:
+            raise RuntimeError(f"wrong answers to {name} from {ids[at]} on: {answers[0]}")
+
+
+def memory(data: str, count: int = 100_000, passes: int = 4) -> Figures:
+    """Goes through all entities again and again, with 64 MB for states in the node and in the worker."""
+    served = Served(data, "python", "--memory", "64M").start_worker("--memory-mb", "64")
+    ids, sizes, entities = [f"account-{i}" for i in range(count)], [], 0
+    try:
+        with wire.RetryingClient(served.node.url) as client:
+            send_all(client, ids, "Open", {}, [0] * count)
+            for number in range(1, passes + 1):
+                send_all(client, ids, "Deposit", {"amount": 7}, [7 * number] * count)
+                sizes.append(resident_bytes(served.worker.pid))
+                entities = max(entities, sum(thread["entityBytes"] for thread in client.status()["workers"]))
+        return {"value": peak_bytes(served.worker.pid) / 2**20, "growth": sizes[-1] / sizes[0],
+                "entities_mib": entities / 2**20, "node_mib": peak_bytes(served.node.process.pid) / 2**20}
+    finally:
+        served.close()
+        shutil.rmtree(data)
+
+
+def wake(data: str, events: int = 100_000) -> Figures:
+    """The first command to an entity with a long history, after node and worker were started anew."""
+    served, took = Served(data, "python").start_worker(), []
+    try:
+        with wire.RetryingClient(served.node.url) as client:
+            send_all(client, ["old"], "Open", {}, [0])
+            send_all(client, ["old"] * events, "Deposit", {"amount": 1}, list(range(1, events + 1)))
+        for number in range(1, 4):
+            served.close()
+            served.node.start()
+            served.start_worker()
+            with wire.RetryingClient(served.node.url) as client:
+                client.ping()
+                begin = time.perf_counter()
+                send_all(client, ["old"], "Deposit", {"amount": 1}, [events + number])
+                took.append((time.perf_counter() - begin) * 1e3)
+        return {"value": max(took), "median": statistics.median(took)}
+    finally:
+        served.close()
+        shutil.rmtree(data)
