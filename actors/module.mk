@@ -47,6 +47,8 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/after.c \
 	actors/apps/browser/application.c \
 	actors/apps/browser/browser.c \
+	actors/contract/blame.c \
+	actors/contract/crashes.c \
 	actors/contract/call.c \
 	actors/contract/codec.c \
 	actors/contract/content.c \

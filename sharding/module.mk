@@ -27,6 +27,7 @@ sharding_SRCS := \
 	sharding/replica/history.c \
 	sharding/replica/install.c \
 	sharding/node/join.c \
+	sharding/node/last_words.c \
 	sharding/replica/mark.c \
 	sharding/raft/members.c \
 	sharding/replica/message.c \

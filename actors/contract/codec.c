@@ -1,5 +1,6 @@
 #include "actors/contract/codec.h"
 
+#include "actors/contract/blame.h"
 #include "proto/guard.h"
 
 #define ARENA_BLOCK (64u * 1024u)
@@ -61,11 +62,15 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	int index;
 	int shown = (int)stored->manifest.size;
 	const char *name = (const char *)stored->manifest.data;
+	struct rt_bytes id = codec->id;
+	codec->id = (struct rt_bytes){0};
 	RT_TRY(ac_type_reads(type, stored->manifest, stored->version, &index, info));
 	const struct troupe_event_type *event = &ac_type_aggregate(type)->events[index];
 	struct rt_bytes payload = stored->payload;
 	if (stored->version != event->version) {
+		RT_TRY(ac_blame_upcast(ac_type_aggregate(type), id, stored, info));
 		rt_err err = codec_upcast(codec, event, stored, &payload, info);
+		rt_crash_done();
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
 		}

@@ -17,6 +17,7 @@ struct ac_codec {
 	struct rt_arena arena;
 	ProtobufCAllocator allocator; /* on arena */
 	struct troupe_out scratch;    /* what an upcaster emits */
+	struct rt_bytes id; /* whose event is read next, for the line of a crash; borrowed */
 };
 
 void ac_codec_init(struct ac_codec *codec, const struct ac_registry *registry);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/crash.h"
 #include "runtime/base/log.h"
 
 #define TEXT_MAX 512u
@@ -432,7 +433,10 @@ void ac_exchange_step(struct troupe_http *http, const struct troupe_http_request
 {
 	ac_exchange_begin(http);
 	http->path = request->path;
+	rt_crash_doing(
+		"handle", rt_bytes_str(http->route->path), rt_bytes_str(http->route->method));
 	http->route->handle(request, http);
+	rt_crash_done();
 	if (http->want == AC_EXCHANGE_NOTHING) {
 		exchange_set_defect(http, "neither calls nor responds");
 	} else if (http->text.failed) {

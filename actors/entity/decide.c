@@ -1,12 +1,12 @@
 #include <inttypes.h>
 
+#include "actors/contract/blame.h"
 #include "actors/contract/content.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/places.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/crash.h"
 #include "runtime/base/hash.h"
 
 _Static_assert(PS_DEPENDS_MAX >= PR_PLACES_BYTES, "a record holds what a call may name");
@@ -29,8 +29,8 @@ static void decision_defect(struct ac_entity *entity, struct ac_call *call, cons
 }
 
 /* Applies the emitted events to the state and fills `events` for the record, tags included. */
-static const char *evolve_all(
-	struct ac_entity *entity, uint64_t time_ms, struct ps_event_out *events)
+static const char *evolve_all(struct ac_entity *entity, const struct ac_call *call,
+	uint64_t time_ms, struct ps_event_out *events)
 {
 	struct ac_host *host = entity->shard->host;
 	const struct troupe_aggregate *aggregate = entity->aggregate;
@@ -49,7 +49,7 @@ static const char *evolve_all(
 		if (event.message == NULL) {
 			return "an emitted event cannot be read back";
 		}
-		rt_crash_doing("evolve", ac_entity_pid(entity), events[i].manifest);
+		ac_blame_call("evolve", aggregate, &call->in, entity->seq);
 		bool good = aggregate->evolve(entity->state, &event);
 		rt_crash_done();
 		if (!good) {
@@ -59,7 +59,9 @@ static const char *evolve_all(
 			continue;
 		}
 		ac_out_begin(tags, aggregate);
+		ac_blame_call("tags", aggregate, &call->in, entity->seq);
 		aggregate->tags(&event, tags);
+		rt_crash_done();
 		if (tags->defect[0] != '\0') {
 			return "tags";
 		}
@@ -160,8 +162,8 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 	struct ps_event_out *events = rt_arena_alloc(
 		&entity->shard->host->codec.arena, decision->event_count * sizeof(*events) + 1);
 	size_t *last = ac_memory_account(&entity->memory);
-	const char *wrong =
-		events == NULL ? "too many events" : evolve_all(entity, decision->time_ms, events);
+	const char *wrong = events == NULL ? "too many events"
+					   : evolve_all(entity, call, decision->time_ms, events);
 	ac_memory_account(last);
 	decision->events = events;
 	wrong = wrong != NULL ? wrong : ac_decision_write(entity, call, key, decision);
@@ -220,7 +222,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	}
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];
 	ProtobufCMessage *message = ac_payload_read(&host->codec, call, type->message);
-	if (message == NULL) {
+	if (message == NULL || ac_blame_refuses_decision(call, entity->seq)) {
 		ac_answer(host, call);
 		return;
 	}
@@ -232,7 +234,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		.time_ms = ac_host_wall_ms(host),
 		.random = ac_decision_random(call)};
 	ac_out_begin(&host->out, entity->aggregate);
-	rt_crash_doing("decide", ac_entity_pid(entity), call->in.name);
+	ac_blame_call("decide", entity->aggregate, &call->in, entity->seq);
 	bool accepted = entity->aggregate->decide(entity->state, &command, &host->out);
 	rt_crash_done();
 	decision_carry_out(entity, call, key, &command, accepted);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -195,7 +196,9 @@ static void entity_drop_state(struct ac_entity *entity)
 {
 	if (entity->aggregate->done != NULL) {
 		size_t *last = ac_memory_account(&entity->memory);
+		ac_blame_entity("done", entity->aggregate, ac_entity_pid(entity));
 		entity->aggregate->done(entity->state);
+		rt_crash_done();
 		ac_memory_account(last);
 	}
 }

@@ -69,6 +69,7 @@ static void put_json(struct ac_page *page, struct ac_codec *codec, struct pr_eve
 	const struct ps_event *stored)
 {
 	struct pr_text text = {0};
+	codec->id = event->id;
 	ac_page_event_json(codec, event->type, stored, &text);
 	event->payload = rt_bytes_of(text.data, text.size);
 	page_put(page, event);

@@ -1,12 +1,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/read.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/crash.h"
 #include "runtime/base/log.h"
 
 struct recovery {
@@ -22,7 +22,8 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 	if (ps_record_decode(record, &head) != RT_OK) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "record cannot be read");
 	}
-	struct rt_bytes cursor = head.events;
+	struct rt_bytes cursor = head.events, type_name, id;
+	ac_pid_split(head.pid, &type_name, &id);
 	struct ps_event stored;
 	for (uint64_t at = head.first_seq; ps_record_next_event(&cursor, &stored); at++) {
 		if (at <= *seq) {
@@ -36,8 +37,9 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 				(unsigned long long)at, (unsigned long long)*seq);
 		}
 		struct troupe_event event = {.seq = at, .time_ms = head.time_ms};
+		codec->id = id;
 		RT_TRY(ac_codec_read(codec, type, &stored, &event, info));
-		rt_crash_doing("evolve", head.pid, stored.manifest);
+		ac_blame_replay(ac_type_aggregate(type), &head, &stored, at);
 		bool good = ac_type_aggregate(type)->evolve(state, &event);
 		rt_crash_done();
 		rt_arena_reset(&codec->arena);
@@ -51,22 +53,25 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 	return RT_OK;
 }
 
-bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate, void *state,
-	const struct ps_snapshot *snapshot)
+bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate,
+	struct rt_bytes pid, void *state, const struct ps_snapshot *snapshot)
 {
 	if (aggregate->restore == NULL || snapshot->version != aggregate->snapshot_version) {
 		return false;
 	}
 	ProtobufCMessage *message =
 		pr_guard_unpack(aggregate->snapshot, &codec->allocator, snapshot->state);
+	ac_blame_entity("restore", aggregate, pid);
 	bool good = message != NULL && aggregate->restore(state, message);
+	rt_crash_done();
 	rt_arena_reset(&codec->arena);
 	return good;
 }
 
 static bool recovery_restore(struct ac_entity *entity, const struct ps_snapshot *snapshot)
 {
-	if (!ac_restore(&entity->shard->host->codec, entity->aggregate, entity->state, snapshot)) {
+	if (!ac_restore(&entity->shard->host->codec, entity->aggregate, ac_entity_pid(entity),
+		    entity->state, snapshot)) {
 		return false;
 	}
 	entity->seq = snapshot->seq;
@@ -78,7 +83,9 @@ static bool recovery_restore(struct ac_entity *entity, const struct ps_snapshot 
 static void init_state(struct ac_entity *entity)
 {
 	if (entity->aggregate->init != NULL) {
+		ac_blame_entity("init", entity->aggregate, ac_entity_pid(entity));
 		entity->aggregate->init(entity->state, ac_entity_id(entity));
+		rt_crash_done();
 	}
 }
 
@@ -86,7 +93,9 @@ static void init_state(struct ac_entity *entity)
 static void renew_state(struct ac_entity *entity)
 {
 	if (entity->aggregate->done != NULL) {
+		ac_blame_entity("done", entity->aggregate, ac_entity_pid(entity));
 		entity->aggregate->done(entity->state);
+		rt_crash_done();
 	}
 	memset(entity->state, 0, entity->aggregate->state_size);
 	init_state(entity);

@@ -1,10 +1,10 @@
 #include "actors/entity/reply.h"
 
+#include "actors/contract/blame.h"
 #include "actors/contract/content.h"
 #include "proto/guard.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/crash.h"
 #include "runtime/base/log.h"
 
 ProtobufCMessage *ac_payload_read(
@@ -129,7 +129,7 @@ bool ac_query(struct ac_host *host, const struct ac_type *type, const void *stat
 	}
 	struct troupe_out *out = &host->out;
 	ac_out_begin(out, aggregate);
-	rt_crash_doing("answer", in->id, in->name);
+	ac_blame_call("answer", aggregate, in, seq);
 	bool good = aggregate->answer(state, (uint32_t)index, message, out);
 	rt_crash_done();
 	if (out->defect[0] != '\0') {

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "actors/contract/blame.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -157,6 +158,10 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	call->out.shard = shard->index;
 	if (host->failed || !shard->leading) {
 		not_served(shard, call);
+		return;
+	}
+	if (ac_blame_refuses(call)) {
+		ac_answer(host, call);
 		return;
 	}
 	if (call->in.after > shard->committed && ac_after_wait(shard, call, false)) {

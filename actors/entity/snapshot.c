@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/entity/entity.h"
 #include "runtime/base/log.h"
 
@@ -17,7 +18,9 @@ static bool snapshot_encode(struct ac_entity *entity)
 	const struct troupe_aggregate *aggregate = entity->aggregate;
 	struct troupe_out *out = &entity->shard->host->codec.scratch;
 	ac_out_begin_state(out, aggregate);
+	ac_blame_entity("save", entity->aggregate, ac_entity_pid(entity));
 	aggregate->save(entity->state, out);
+	rt_crash_done();
 	if (!out->has_reply || out->defect[0] != '\0') {
 		rt_log(RT_LOG_ERROR, "entity", "%s: snapshot: %s", entity->pid,
 			out->defect[0] != '\0' ? out->defect : "save replied nothing");

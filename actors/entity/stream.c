@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/page.h"
 #include "actors/entity/proxy.h"
@@ -49,7 +50,10 @@ static void clear_state(struct ac_waiter *waiter)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
 	if (waiter->state != NULL && aggregate->done != NULL) {
+		uint8_t pid[PS_PID_MAX];
+		ac_blame_entity("done", aggregate, ac_call_pid(waiter->call, pid));
 		aggregate->done(waiter->state);
+		rt_crash_done();
 	}
 	free(waiter->state);
 	waiter->state = NULL;
@@ -67,7 +71,10 @@ static void make_state(struct ac_waiter *waiter)
 	if (aggregate->init != NULL) {
 		char id[PR_ID_MAX + 1] = {0};
 		memcpy(id, waiter->call->in.id.data, waiter->call->in.id.size);
+		uint8_t pid[PS_PID_MAX];
+		ac_blame_entity("init", aggregate, ac_call_pid(waiter->call, pid));
 		aggregate->init(waiter->state, id);
+		rt_crash_done();
 	}
 }
 
@@ -228,7 +235,10 @@ static void answer_state(struct ac_waiter *waiter)
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
 	struct ac_call *call = waiter->call;
 	ac_out_begin_state(&host->out, aggregate);
+	uint8_t pid[PS_PID_MAX];
+	ac_blame_entity("save", aggregate, ac_call_pid(waiter->call, pid));
 	aggregate->save(waiter->state, &host->out);
+	rt_crash_done();
 	if (!host->out.has_reply) {
 		stream_fail(
 			waiter, TROUPE__CODE__CODE_TOO_LARGE, "the state is too large to be shown");
@@ -288,8 +298,8 @@ static bool use_snapshot(struct ac_waiter *waiter)
 	if (!read->load.has_snapshot) {
 		return true;
 	}
-	if (ac_restore(
-		    &waiter->shard->host->codec, aggregate, waiter->state, &read->load.snapshot)) {
+	if (ac_restore(&waiter->shard->host->codec, aggregate, read->load.pid, waiter->state,
+		    &read->load.snapshot)) {
 		waiter->seq = read->load.snapshot.seq;
 		return true;
 	}

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/contract/content.h"
 #include "actors/contract/progress.h"
 #include "persistence/key.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/crash.h"
 
 /* Collects the orders of one run of react or outcome. */
 struct troupe_orders {
@@ -193,6 +193,16 @@ static rt_err view_of(struct ac_deeds *deeds, const struct ac_projection_event *
 		info, err, "%s/%s event %" PRIu64, event->type, event->id, event->seq);
 }
 
+static rt_err deed_blame(struct ac_deeds *deeds, const char *what,
+	const struct troupe_view_event *event, struct rt_errinfo *info)
+{
+	rt_err err = ac_blame_event(what, deeds->process->name, event, info);
+	if (err != RT_OK) {
+		rt_arena_reset(&deeds->codec.arena);
+	}
+	return err;
+}
+
 /* The orders of this run are to be sent, or are taken back after a defect. */
 static rt_err end_run(
 	struct troupe_orders *orders, struct ac_order **first, struct rt_errinfo *info)
@@ -224,7 +234,7 @@ rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *e
 	struct troupe_view_event view;
 	struct troupe_orders orders = {.deeds = deeds, .event = event, .deed = *deed};
 	RT_TRY(view_of(deeds, event, 0, &view, info));
-	rt_crash_doing("react", rt_bytes_str(deeds->process->name), rt_bytes_str(view.id));
+	RT_TRY(deed_blame(deeds, "react", &view, info));
 	deeds->process->react(&view, &orders);
 	rt_crash_done();
 	if (orders.deed == NULL && orders.defect != NULL) {
@@ -272,7 +282,7 @@ static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struc
 		.error = why,
 		.reply = deed_reply_of(deeds, call),
 		.seq = call->out.seq};
-	rt_crash_doing("outcome", rt_bytes_str(deeds->process->name), rt_bytes_str(view.id));
+	RT_TRY(deed_blame(deeds, "outcome", &view, info));
 	deeds->process->outcome(&view, &outcome, &orders);
 	rt_crash_done();
 	return end_run(&orders, first, info);

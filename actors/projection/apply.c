@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/projection/event.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
@@ -76,7 +77,13 @@ static rt_err apply_project(
 		rt_arena_reset(&apply->codec.arena);
 		return err == RT_E_VERSION ? err : RT_E_INVAL;
 	}
+	if (ac_blame_event("project", apply->projection->name, &view, &info) != RT_OK) {
+		snprintf(apply->error, sizeof(apply->error), "%.500s", info.text);
+		rt_arena_reset(&apply->codec.arena);
+		return RT_E_INVAL;
+	}
 	bool good = apply->projection->project(&view, ps_view_tx(apply->view));
+	rt_crash_done();
 	const char *failure = ps_view_failure(apply->view);
 	rt_arena_reset(&apply->codec.arena);
 	if (good && failure == NULL) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "actors/projection/event.h"
 #include "actors/projection/model_core.h"
 #include "runtime/base/assert.h"
@@ -17,6 +18,21 @@
 #define BACKOFF_MS     20u
 #define BACKOFF_MAX_MS 1000u
 
+static void *model_open_state(const struct ac_model *model)
+{
+	rt_crash_doing("open", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
+	void *state = model->options.model->open();
+	rt_crash_done();
+	return state;
+}
+
+static void model_close_state(struct ac_model *model)
+{
+	rt_crash_doing("close", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
+	model->options.model->close(model->state);
+	rt_crash_done();
+}
+
 /* ---- applying ---- */
 
 /* False: the model stops at this event. */
@@ -25,7 +41,11 @@ static bool apply_one(struct ac_model *model, const struct ac_projection_event *
 	struct rt_errinfo info = {0};
 	struct troupe_view_event view;
 	rt_err err = ac_projection_event_read(&model->codec, event, &view, &info);
+	if (err == RT_OK) {
+		err = ac_blame_event("apply", model->options.model->name, &view, &info);
+	}
 	bool good = err == RT_OK && model->options.model->apply(model->state, &view);
+	rt_crash_done();
 	rt_arena_reset(&model->codec.arena);
 	if (!good) {
 		uv_mutex_lock(&model->lock);
@@ -153,7 +173,7 @@ static void model_forget_all(struct ac_model *model, void *state)
 {
 	struct ac_model_standing *standing = &model->standing;
 	uint32_t count = standing->shard_count;
-	model->options.model->close(model->state);
+	model_close_state(model);
 	model->state = state;
 	memset(model->at, 0, count * sizeof(*model->at));
 	memset(model->next, 0, count * sizeof(*model->next));
@@ -171,7 +191,7 @@ static void model_forget_all(struct ac_model *model, void *state)
 static void model_begin_anew(struct ac_model *model)
 {
 	struct rt_errinfo info = {0};
-	void *state = model->options.model->open();
+	void *state = model_open_state(model);
 	rt_log(RT_LOG_WARN, "model",
 		"%s: the store was put back from a copy, recovered or made anew: it begins anew",
 		model->options.model->name);
@@ -354,7 +374,7 @@ static void free_model(struct ac_model *model)
 {
 	ac_projection_source_close(model->source);
 	if (model->state != NULL) {
-		model->options.model->close(model->state);
+		model_close_state(model);
 	}
 	ac_projection_page_done(&model->page);
 	ac_codec_done(&model->codec);
@@ -377,7 +397,7 @@ rt_err ac_model_open(
 	RT_TRY(model_check(options, info));
 	struct ac_model *model = RT_MUST(calloc(1, sizeof(*model)));
 	model_init(model, options);
-	model->state = options->model->open();
+	model->state = model_open_state(model);
 	rt_err err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "no memory") : RT_OK;
 	if (err == RT_OK) {
 		err = ac_projection_source_open(

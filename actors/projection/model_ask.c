@@ -11,6 +11,7 @@
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/crash.h"
 
 struct troupe_text {
 	struct pr_text *text;
@@ -246,7 +247,10 @@ static rt_err model_ask_run(struct ac_model *model, uint32_t query, const json_t
 	uv_mutex_lock(&model->gate);
 	uv_rwlock_rdlock(&model->state_lock);
 	uv_mutex_unlock(&model->gate);
+	rt_crash_doing("answer", rt_bytes_str(model->options.model->name),
+		rt_bytes_str(model->options.model->queries[query]));
 	rt_err err = errors[model->options.model->answer(model->state, query, &parameters, &text)];
+	rt_crash_done();
 	uv_rwlock_rdunlock(&model->state_lock);
 	if (wrong[0] != '\0') {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s", wrong);

@@ -191,6 +191,7 @@ static void add_payload(struct shown *shown, const struct ps_view_parked *parked
 		.version = parked->version,
 		.payload = rt_bytes_of(parked->payload, parked->payload_size)};
 	pr_text_str(shown->out, ",\"payload\":");
+	codec->id = rt_bytes_str(parked->id);
 	ac_page_event_json(codec, rt_bytes_str(parked->type), &stored, shown->out);
 	rt_arena_reset(&codec->arena);
 }

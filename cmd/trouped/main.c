@@ -218,6 +218,7 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 			.stopped = is_stopped,
 			.left = on_left,
 			.refused = daemon_on_refused},
+		.last_words = true,
 		.failed = on_storage_failed,
 	};
 	return sh_node_new(&options, house->registry, &house->node, info);

@@ -1,32 +1,108 @@
 #include "runtime/base/crash.h"
 
 #include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "runtime/base/log.h"
 
 #define STACK_BYTES  65536
-#define LINE_SECONDS 2
+#define LINE_SECONDS 3
+
+/* How glibc runs destructors of thread_local objects; no header declares it. */
+/* NOLINTNEXTLINE(bugprone-reserved-identifier) */
+int __cxa_thread_atexit_impl(void (*run)(void *), void *arg, void *in_object);
 
 _Thread_local struct rt_doing rt_doing;
+_Thread_local bool rt_crash_prepared;
 static _Thread_local char own_stack[STACK_BYTES];
+static bool reporting;
+
+void rt_crash_add(struct rt_crash_text *text, const char *before, struct rt_bytes bytes)
+{
+	while (*before != '\0' && text->size < RT_CRASH_TEXT - 1) {
+		text->data[text->size++] = *before++;
+	}
+	for (size_t i = 0; i < bytes.size && text->size < RT_CRASH_TEXT - 1; i++) {
+		text->data[text->size++] = (char)bytes.data[i];
+	}
+	text->data[text->size] = '\0';
+}
+
+void rt_crash_add_number(struct rt_crash_text *text, const char *before, uint64_t number)
+{
+	char digits[20];
+	size_t at = sizeof(digits);
+	do {
+		digits[--at] = (char)('0' + number % 10);
+		number /= 10;
+	} while (number > 0);
+	rt_crash_add(text, before, rt_bytes_of(digits + at, sizeof(digits) - at));
+}
+
+void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_bytes id)
+{
+	static const char hex[] = "0123456789abcdef";
+	bool printable = true;
+	for (size_t i = 0; i < id.size; i++) {
+		printable = printable && id.data[i] >= ' ' && id.data[i] < 0x7f;
+	}
+	rt_crash_add(text, before, printable ? id : (struct rt_bytes){0});
+	for (size_t i = 0; !printable && i < id.size; i++) {
+		const char digits[] = {hex[id.data[i] >> 4], hex[id.data[i] & 15]};
+		rt_crash_add(text, "", rt_bytes_of(digits, sizeof(digits)));
+	}
+}
 
 /* The log formats and writes here, which a handler may do only because nothing comes after it. If
  * it hangs, for a lock that the dying thread holds, the alarm ends the process. */
-static void on_fault(int number)
+static void crash_end(struct rt_crash_text *text, struct rt_doing doing, int number)
 {
-	struct rt_doing doing = rt_doing;
+	static atomic_flag ending = ATOMIC_FLAG_INIT;
+	while (atomic_flag_test_and_set(&ending)) {
+		(void)pause(); /* The thread that failed first ends the process. */
+	}
 	(void)signal(SIGALRM, SIG_DFL);
 	(void)alarm(LINE_SECONDS);
-	if (doing.what == NULL) {
-		rt_log(RT_LOG_ERROR, "crash", "ended by signal %d", number);
-	} else {
-		rt_log(RT_LOG_ERROR, "crash", "ended by signal %d in %s of %.*s%s%.*s", number,
-			doing.what, (int)doing.whose.size, (const char *)doing.whose.data,
-			doing.with.size > 0 ? ", " : "", (int)doing.with.size,
-			doing.with.size > 0 ? (const char *)doing.with.data : "");
+	if (doing.what != NULL) {
+		rt_crash_add(text, " in ", rt_bytes_str(doing.what));
+		if (doing.witness != NULL) {
+			doing.witness(text);
+		} else {
+			rt_crash_add(text, " of ", doing.whose);
+			rt_crash_add(text, doing.with.size > 0 ? ", " : "", doing.with);
+		}
 	}
-	(void)raise(number); /* its own way again, when this returns */
+	/* Never unlocked, so that no other thread writes after this one. */
+	flockfile(stderr);
+	rt_log(RT_LOG_ERROR, "crash", "ended by %s", text->data);
+	(void)signal(number, SIG_DFL);
+	(void)raise(number); /* in a handler: when that returns */
+}
+
+static void on_fault(int number, siginfo_t *info, void *context)
+{
+	struct rt_crash_text text = {0};
+	bool sent = info->si_code <= 0 && info->si_pid != getpid();
+	(void)context;
+	rt_crash_add_number(&text, "signal ", (uint64_t)number);
+	if (sent) {
+		rt_crash_add_number(&text, " from process ", (uint64_t)info->si_pid);
+	}
+	crash_end(&text, sent ? (struct rt_doing){0} : rt_doing, number);
+}
+
+/* Not with the status that was asked for: a supervisor would take 0 for a good end. */
+static void crash_on_exit(void *arg)
+{
+	(void)arg;
+	if (rt_doing.what != NULL) {
+		struct rt_crash_text text = {0};
+		rt_crash_add(&text, "exit()", (struct rt_bytes){0});
+		crash_end(&text, rt_doing, SIGABRT);
+	}
 }
 
 void rt_crash_thread(void)
@@ -37,13 +113,18 @@ void rt_crash_thread(void)
 	if (sigaltstack(NULL, &old) == 0 && (old.ss_flags & SS_DISABLE) != 0) {
 		(void)sigaltstack(&stack, NULL);
 	}
+	/* exit runs this first. With atexit it would come after destructors of libraries that other
+	 * threads still use. */
+	if (reporting && !rt_crash_prepared) {
+		(void)__cxa_thread_atexit_impl(crash_on_exit, NULL, &reporting);
+	}
+	rt_crash_prepared = true;
 }
 
 void rt_crash_report(void)
 {
-	static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
-	struct sigaction action = {
-		.sa_handler = on_fault, .sa_flags = (int)SA_RESETHAND | SA_ONSTACK};
+	static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP};
+	struct sigaction action = {.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO | SA_ONSTACK};
 	sigemptyset(&action.sa_mask);
 	for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {
 		struct sigaction old;
@@ -51,4 +132,5 @@ void rt_crash_report(void)
 			(void)sigaction(faults[i], &action, NULL);
 		}
 	}
+	reporting = true;
 }

@@ -1,37 +1,58 @@
 /*
  * crash.h - the last line of a process that dies by a fault: in whose code, and for what.
  *
- * Code of applications runs inside the node, so a bad pointer there ends it. The caller of such
- * code says so before and after; the line then names what to look at.
+ * Code of applications runs inside the node, so a bad pointer, an abort or an exit there ends it.
+ * The caller of such code says so before and after; the line then names what to look at.
  *
  * Threads: what is being done is a thread's own. rt_crash_report once, before there are others.
  */
 #ifndef RUNTIME_BASE_CRASH_H
 #define RUNTIME_BASE_CRASH_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "runtime/base/bytes.h"
 
+#define RT_CRASH_TEXT 456u
+
+/* "signal 11 in decide of order/17, Place". Ends with NUL; what does not fit is left out. */
+struct rt_crash_text {
+	size_t size;
+	char data[RT_CRASH_TEXT];
+};
+/* These three are async-signal-safe. */
+void rt_crash_add(struct rt_crash_text *text, const char *before, struct rt_bytes bytes);
+void rt_crash_add_number(struct rt_crash_text *text, const char *before, uint64_t number);
+/* As it is if it is printable, else in hexadecimal. */
+void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_bytes id);
+
 struct rt_doing {
 	const char *what;            /* "decide"; NULL: nothing of an application's */
 	struct rt_bytes whose, with; /* of an entity, a command; borrowed until rt_crash_done */
+	/* Completes the text in place of these two, in the signal handler. May be NULL. */
+	void (*witness)(struct rt_crash_text *text);
 };
 extern _Thread_local struct rt_doing rt_doing;
+extern _Thread_local bool rt_crash_prepared;
+
+/* From now on a fault writes its line to the log before it ends the process as it always did, and no
+ * line follows. An exit() of an application is a fault, and ends the process with SIGABRT. A signal
+ * that another process sent is nobody's fault. */
+void rt_crash_report(void);
+/* A stack that has no end is a fault too: its line needs room of its own in each thread. */
+void rt_crash_thread(void);
 
 static inline void rt_crash_doing(const char *what, struct rt_bytes whose, struct rt_bytes with)
 {
-	rt_doing = (struct rt_doing){what, whose, with};
+	if (!rt_crash_prepared) {
+		rt_crash_thread();
+	}
+	rt_doing = (struct rt_doing){what, whose, with, NULL};
 }
 static inline void rt_crash_done(void)
 {
 	rt_doing.what = NULL;
 }
-
-/* From now on a fault writes its line to the log before it ends the process as it always did. */
-void rt_crash_report(void);
-/* A stack that has no end is a fault too: its line needs room of its own, in each thread that calls
- * code of applications. */
-void rt_crash_thread(void);
 
 #endif

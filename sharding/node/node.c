@@ -4,6 +4,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
+#include "sharding/node/last_words.h"
 #include "sharding/node/node_core.h"
 #include "sharding/shard.h"
 
@@ -302,6 +303,9 @@ static rt_err open_parts(struct sh_node *node, struct rt_errinfo *info)
 		node->shard_count = ps_store_shard_count(node->store);
 		err = open_threads(node, info);
 	}
+	if (err == RT_OK && node->options.last_words) {
+		sh_last_words_open(node->options.dir, sh_node_random());
+	}
 	if (err == RT_OK) {
 		err = sh_node_open_peers(node, joined, info);
 	}
@@ -347,6 +351,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
 	node->sessions = ac_sessions_new(rt_system_worker(node->system, 0));
+	RT_TRY(sh_last_words_start(node->place.peers, info));
 	open_processes(node);
 	RT_TRY(open_regions(node, info));
 	RT_TRY(rt_system_start(node->system, info));
@@ -438,6 +443,7 @@ void sh_node_close(struct sh_node *node)
 	if (node->running) {
 		rt_system_stop(node->system);
 	}
+	sh_last_words_stop();
 	sh_peers_close(node->place.peers);
 	for (uint32_t i = 0; node->regions != NULL && i < node->worker_count; i++) {
 		sh_region_free(node->regions[i]);

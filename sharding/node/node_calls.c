@@ -2,6 +2,7 @@
  * their shard, in one chain for each worker. */
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
@@ -50,7 +51,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 		call->in.type = call->in.id = rt_bytes_str("cluster");
 	}
 	sh_region_address(call, node->shard_count);
-	return true;
+	/* Here too, since a shard that has lost two leaders may find no third. */
+	return !ac_blame_refuses(call);
 }
 
 /* False: the call has to go to a worker. */

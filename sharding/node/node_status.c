@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "actors/contract/crashes.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -141,6 +142,7 @@ static void status_begin(struct status_walk *walk)
 	struct sh_node *node = walk->node;
 	struct pr_text *text = &walk->text;
 	walk->post.run = status_visit;
+	ac_crashes_complain(&walk->attention);
 	pr_text_printf(text, "{\"version\":\"%s\",\"cluster\":\"%s\",", TROUPE_VERSION,
 		node->self.cluster);
 	NUMBER(text, "node", node->self.node);

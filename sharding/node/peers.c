@@ -8,8 +8,10 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
+#include "sharding/node/last_words.h"
 #include "sharding/region/region.h"
 #include "sharding/transport/handshake.h"
+#include "sharding/transport/outgoing.h"
 #include "sharding/transport/transport.h"
 
 #define REFUSED_FOR_MS 10000u /* all nodes refuse this one for so long: it is said */
@@ -120,6 +122,11 @@ static void on_receive(void *arg, struct sh_frame *frame)
 	struct sh_peers *peers = arg;
 	struct rt_system *system = peers->options.system;
 	uint32_t count = peers->worker_count;
+	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
+		sh_last_words_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
+		sh_frame_release(frame);
+		return;
+	}
 	uint64_t workers = sh_region_frame_workers(
 		frame->lane, frame->bytes, peers->options.shard_count, count);
 	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(workers));
@@ -181,6 +188,9 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	peers->up_count -= up || peers->up_count == 0 ? 0u : 1u;
 	peers->refused_since_ms = up ? 0 : peers->refused_since_ms;
 	uv_mutex_unlock(&peers->lock);
+	if (up) {
+		sh_last_words_connected();
+	}
 	for (uint32_t i = 0; i < peers->worker_count; i++) {
 		struct news *news = RT_MUST(malloc(sizeof(*news)));
 		*news = (struct news){
@@ -369,6 +379,20 @@ static rt_err wire_send(void *arg, uint64_t node, enum sh_lane lane, struct rt_b
 static bool wire_up(void *arg, uint64_t node)
 {
 	return sh_transport_up(((struct sh_peers *)arg)->transport, node);
+}
+
+uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
+{
+	uint32_t count = 0;
+	if (peers != NULL) {
+		uv_mutex_lock(&peers->lock);
+		for (uint32_t i = 0; i < peers->known_count; i++) {
+			count += wire_send(peers, peers->known[i].node, SH_LANE_CALL, frame) ==
+				 RT_OK;
+		}
+		uv_mutex_unlock(&peers->lock);
+	}
+	return count;
 }
 
 const struct sh_wire *sh_peers_wire(const struct sh_peers *peers)

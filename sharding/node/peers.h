@@ -49,6 +49,8 @@ void sh_peers_nodes(struct sh_peers *peers, Troupe__Cluster__Member *const *memb
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);
 /* On a worker: frames of consensus that still wait go to its region now. */
 void sh_peers_drain(struct sh_peers *peers, struct rt_worker *worker);
+/* On the CALL lane, to every node that is connected; returns to how many. NULL peers: 0. */
+uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
 /* NULL peers: NULL, and 0. */
 const struct sh_wire *sh_peers_wire(const struct sh_peers *peers);
 uint64_t sh_peers_instance(const struct sh_peers *peers);

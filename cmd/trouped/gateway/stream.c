@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/blame.h"
 #include "cmd/event.h"
 #include "cmd/text.h"
 #include "cmd/trouped/gateway/server.h"
@@ -132,6 +133,7 @@ static void sse_show(struct td_request *request, const struct pr_event *event)
 	const struct ps_event stored = {
 		.manifest = event->manifest, .version = event->version, .payload = event->payload};
 	struct troupe_event read = {0};
+	codec->id = event->id;
 	if (type == NULL || ac_codec_read(codec, type, &stored, &read, NULL) != RT_OK) {
 		read.message = NULL; /* of a type or version that is not known here */
 	}
@@ -151,7 +153,10 @@ static void sse_show(struct td_request *request, const struct pr_event *event)
 		.command_id_size = event->command_id.size,
 		.tags = tags,
 		.tag_count = tag_count};
-	request->http.feed.show(&request->http, &view);
+	if (ac_blame_event("show", request->http.route->path, &view, NULL) == RT_OK) {
+		request->http.feed.show(&request->http, &view);
+		rt_crash_done();
+	}
 	rt_arena_reset(&codec->arena);
 }
 

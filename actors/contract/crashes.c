@@ -1,0 +1,162 @@
+#include "actors/contract/crashes.h"
+
+#include <pthread.h>
+#include <string.h>
+
+#include "runtime/base/builds.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/log.h"
+
+#define WORD     8u
+#define TEXT_AT  (7u * WORD)
+#define SUSPECTS 4096u
+
+_Static_assert(TEXT_AT + RT_CRASH_TEXT == AC_CRASH_BYTES, "the size of a note is stored and sent");
+
+_Atomic bool ac_crashes_barring;
+static _Atomic bool suspects[SUSPECTS]; /* by key; spares nearly all other keys the lock */
+static pthread_mutex_t crashes_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct ac_crash crashes[AC_CRASHES_MAX]; /* the newest first */
+static uint32_t crash_count;
+
+void ac_crash_encode(const struct ac_crash *crash, uint8_t out[AC_CRASH_BYTES])
+{
+	const uint64_t words[] = {crash->time_ms, crash->instance, crash->build, crash->keys[0],
+		crash->keys[1], crash->command};
+	uint8_t *at = out + WORD;
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+		at = rt_put_le(at, words[i], WORD);
+	}
+	memcpy(at, crash->text, RT_CRASH_TEXT);
+	rt_put_le(out, rt_hash(out + WORD, AC_CRASH_BYTES - WORD), WORD);
+}
+
+static bool crash_decode(const uint8_t *note, struct ac_crash *out)
+{
+	uint64_t *const words[] = {&out->time_ms, &out->instance, &out->build, &out->keys[0],
+		&out->keys[1], &out->command};
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+		*words[i] = rt_get_le(note + (i + 1) * WORD, WORD);
+	}
+	memcpy(out->text, note + TEXT_AT, RT_CRASH_TEXT);
+	return out->text[RT_CRASH_TEXT - 1] == '\0' &&
+	       rt_get_le(note, WORD) == rt_hash(note + WORD, AC_CRASH_BYTES - WORD);
+}
+
+/* The newest of the notes that bar the key, or NULL. */
+static const struct ac_crash *crashes_find(uint64_t key, uint64_t command)
+{
+	const struct ac_crash *newest = NULL;
+	uint32_t count = 0;
+	bool named = command == 0;
+	for (const struct ac_crash *at = crashes; key != 0 && at < crashes + crash_count; at++) {
+		bool wide =
+			at->keys[1] == key && (newest == NULL || newest->keys[0] != at->keys[0]);
+		if ((at->keys[0] == key || wide) && rt_build_name(at->build) != NULL) {
+			newest = count++ == 0 ? at : newest;
+			named = named || at->command == command;
+		}
+	}
+	return count >= 2 && named ? newest : NULL;
+}
+
+static void crash_explain(const struct ac_crash *crash, struct rt_errinfo *why)
+{
+	(void)rt_errinfo_set(why, RT_E_INVAL,
+		"a defect has ended a node twice: %.320s. That is not tried again until the nodes "
+		"are started with a mended build of %s",
+		crash->text, rt_build_name(crash->build));
+}
+
+static bool crash_is_newer(const struct ac_crash *one, const struct ac_crash *other)
+{
+	return one->time_ms != other->time_ms ? one->time_ms > other->time_ms
+					      : one->instance > other->instance;
+}
+
+/* False: it is known, or older than all of a full list. */
+static bool crashes_insert(const struct ac_crash *crash)
+{
+	uint32_t at = 0;
+	while (at < crash_count && crash_is_newer(&crashes[at], crash)) {
+		at++;
+	}
+	if (at == AC_CRASHES_MAX || (at < crash_count && !crash_is_newer(crash, &crashes[at]))) {
+		return false;
+	}
+	crash_count += crash_count < AC_CRASHES_MAX;
+	memmove(crashes + at + 1, crashes + at, (crash_count - 1 - at) * sizeof(*crash));
+	crashes[at] = *crash;
+	return true;
+}
+
+static bool crashes_take(const struct ac_crash *crash)
+{
+	struct rt_errinfo why = {0};
+	pthread_mutex_lock(&crashes_lock);
+	bool news = crashes_insert(crash);
+	for (size_t i = 0; news && i < 2; i++) {
+		const struct ac_crash *barring = crashes_find(crash->keys[i], 0);
+		if (barring != NULL) {
+			suspects[crash->keys[i] % SUSPECTS] = true;
+			ac_crashes_barring = true;
+			crash_explain(barring, &why);
+		}
+	}
+	pthread_mutex_unlock(&crashes_lock);
+	if (why.text[0] != '\0') {
+		rt_log(RT_LOG_ERROR, "crash", "%s", why.text);
+	}
+	return news;
+}
+
+bool ac_crashes_learn(struct rt_bytes notes)
+{
+	bool news = false;
+	for (size_t at = 0; at + AC_CRASH_BYTES <= notes.size; at += AC_CRASH_BYTES) {
+		struct ac_crash crash;
+		if (crash_decode(notes.data + at, &crash) && crashes_take(&crash)) {
+			news = true;
+		}
+	}
+	return news;
+}
+
+size_t ac_crashes_encode(uint8_t out[AC_CRASHES_MAX * AC_CRASH_BYTES])
+{
+	size_t size = 0;
+	pthread_mutex_lock(&crashes_lock);
+	for (uint32_t i = 0; i < crash_count; i++, size += AC_CRASH_BYTES) {
+		ac_crash_encode(&crashes[i], out + size);
+	}
+	pthread_mutex_unlock(&crashes_lock);
+	return size;
+}
+
+bool ac_crashes_bar(uint64_t key, uint64_t command, struct rt_errinfo *why)
+{
+	if (key == 0 || !suspects[key % SUSPECTS]) {
+		return false;
+	}
+	pthread_mutex_lock(&crashes_lock);
+	const struct ac_crash *barring = crashes_find(key, command);
+	if (barring != NULL) {
+		crash_explain(barring, why);
+	}
+	pthread_mutex_unlock(&crashes_lock);
+	return barring != NULL;
+}
+
+void ac_crashes_complain(struct pr_text *list)
+{
+	pthread_mutex_lock(&crashes_lock);
+	for (const struct ac_crash *at = crashes; at < crashes + crash_count; at++) {
+		if (crashes_find(at->keys[0], 0) == at || crashes_find(at->keys[1], 0) == at) {
+			struct rt_errinfo why = {0};
+			crash_explain(at, &why);
+			pr_text_str(list, list->size == 0 ? "" : ",");
+			pr_text_json_string(list, rt_bytes_str(why.text));
+		}
+	}
+	pthread_mutex_unlock(&crashes_lock);
+}
