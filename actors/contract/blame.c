@@ -166,7 +166,8 @@ rt_err ac_blame_event(const char *what, const char *reader, const struct troupe_
 		return RT_E_INVAL;
 	}
 	scene.event = event;
-	blame_begin(what, reader, (struct rt_bytes){0}, witness_event);
+	blame_begin(what, reader, rt_bytes_str(reader), witness_event);
+	rt_doing.with = rt_bytes_str(event->id);
 	return RT_OK;
 }
 

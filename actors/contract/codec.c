@@ -68,9 +68,12 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	const struct troupe_event_type *event = &ac_type_aggregate(type)->events[index];
 	struct rt_bytes payload = stored->payload;
 	if (stored->version != event->version) {
-		RT_TRY(ac_blame_upcast(ac_type_aggregate(type), id, stored, info));
+		const char *outer = rt_doing.what; /* The caller may have said what it does. */
+		if (outer == NULL) {
+			RT_TRY(ac_blame_upcast(ac_type_aggregate(type), id, stored, info));
+		}
 		rt_err err = codec_upcast(codec, event, stored, &payload, info);
-		rt_crash_done();
+		rt_doing.what = outer;
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
 		}

@@ -30,7 +30,7 @@ void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_b
 struct rt_doing {
 	const char *what;            /* "decide"; NULL: nothing of an application's */
 	struct rt_bytes whose, with; /* of an entity, a command; borrowed until rt_crash_done */
-	/* Completes the text in place of these two, in the signal handler. May be NULL. */
+	/* Says more than these two, in the handler of rt_crash_report. May be NULL. */
 	void (*witness)(struct rt_crash_text *text);
 };
 extern _Thread_local struct rt_doing rt_doing;
