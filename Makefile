@@ -4,6 +4,7 @@
 #   make demo       three nodes, a flight schedule in them, and one of them killed
 #   make test       install what is missing, build everything, run every test that CI runs
 #   make            trouped and troupe, release build     make install  PREFIX=/usr/local, DESTDIR=
+#   make sdk        the packages for Python and TypeScript, into build/sdk
 #
 # After a change:
 #   make t T=node   build and run test_node.c of tests/unit/; C=word: its cases with that in their names
@@ -243,7 +244,7 @@ cppcheck: | $(PB_HEADERS)
 	$(Q)cppcheck -j2 --std=c11 --enable=warning,portability,performance --inline-suppr --quiet \
 	  --error-exitcode=1 -I. -Iproto/include \
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h)) $(filter-out tests/% bench/%,$(ALL_SRCS))
-lint: fmt-check layers names headers prefixes purity tidy cppcheck
+lint: fmt-check layers names headers prefixes purity tidy cppcheck lint-python
 
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk bench/module.mk | $(PB_HEADERS)
 	$(file >$@,[)

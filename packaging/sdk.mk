@@ -1,0 +1,22 @@
+# The packages for Python and TypeScript. pip fetches setuptools for the build, so `make test` does not make them.
+SDK := build/sdk
+
+.PHONY: sdk sdk-python sdk-typescript lint-python
+sdk: sdk-python sdk-typescript
+
+# From a copy: setuptools writes beside the source, and would pack what an earlier build left there.
+sdk-python:
+	$(Q)rm -rf $(SDK)/python $(SDK)/*.whl && mkdir -p $(SDK)/python
+	$(Q)cp -r $(addprefix sdk/python/,troupe pyproject.toml README.md LICENSE) $(SDK)/python
+	$(Q)python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir $(SDK) ./$(SDK)/python
+	$(Q)rm -rf $(SDK)/python && ls $(SDK)/*.whl
+
+sdk-typescript:
+	$(Q)rm -f $(SDK)/*.tgz && mkdir -p $(SDK)
+	$(Q)cd sdk/typescript && npm pack --loglevel=error --pack-destination "$(CURDIR)/$(SDK)"
+
+# sdk/python/tests/mistakes.py makes mypy fail if it overlooks a mistake in a user's code.
+lint-python:
+	$(Q)flake8
+	$(Q)mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary \
+	  sdk/python/troupe sdk/python/examples sdk/python/tests/mistakes.py docs/shop/python

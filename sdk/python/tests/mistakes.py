@@ -1,0 +1,36 @@
+"""Mistakes in a user's code. `make lint-python` fails unless mypy finds each, since --strict reports an unused ignore.
+
+It is never run.
+"""
+from account import Account
+from order import Line, Order, Placed
+from troupe import Aggregate, AsyncClient, Client, Send, Stored, command, process
+from troupe.testing import given
+
+
+class Cart(Aggregate):
+    total: int = 0
+
+    @command
+    def place(self, line: Line) -> Placed:
+        print(self.totl)  # type: ignore[attr-defined]
+        print(line.quantty)  # type: ignore[attr-defined]
+        print(self.context.tme)  # type: ignore[attr-defined]
+        return Placed(custmer="ann", lines=[], total=0)  # type: ignore[call-arg]
+
+
+@process(Order)
+async def manager(event: Stored[Placed], send: Send) -> None:
+    print(event.data.custmer)  # type: ignore[attr-defined]
+    print((await send("a", Account.deposit(1))).reply.balanse)  # type: ignore[attr-defined]
+
+
+async def calls(client: Client, other: AsyncClient) -> None:
+    client.send("o", Order.pay(amont=5))  # type: ignore[call-arg]
+    client.send("o", Order.pay("5"))  # type: ignore[arg-type]
+    client.send("o", Order.pai(5))  # type: ignore[attr-defined]
+    client.send("a", Account.balance_())  # type: ignore[arg-type]
+    print(client.send("a", Account.deposit(1)).reply.balanse)  # type: ignore[attr-defined]
+    print((await other.query("a", Account.balance_())).balanse)  # type: ignore[attr-defined]
+    print(client.state(Order, "o").statos)  # type: ignore[attr-defined]
+    print(given(Order).when(Order.confirm()).state.statos)  # type: ignore[attr-defined]

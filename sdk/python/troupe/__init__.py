@@ -1,0 +1,21 @@
+"""Event-sourced aggregates that run beside a Troupe node, and its client.
+
+Write an `Aggregate`, serve it with `run`, call it through a `Client` or an `AsyncClient`, and test it with
+`troupe.testing.given`. `process` and `projection` follow its events.
+"""
+from ._aggregate import Aggregate, Command, Context, Query, Reply, command, event, query, require
+from ._blocking import Client
+from ._client import AsyncClient
+from ._errors import (BadRequest, Busy, Conflict, Error, Gone, Internal, Invalid, NotFound, Quarantined, Refused,
+                      Timeout, TooLarge, Unavailable, Unknown, Unreadable)
+from ._process import Process, Send, process
+from ._projection import Projection, projection
+from ._results import Page, Position, Rows, Sent, Stored
+from ._worker import Worker, run
+
+__all__ = [
+    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Error", "Gone",
+    "Internal", "Invalid", "NotFound", "Page", "Position", "Process", "Projection", "Quarantined", "Query", "Refused",
+    "Reply", "Rows", "Send", "Sent", "Stored", "Timeout", "TooLarge", "Unavailable", "Unknown", "Unreadable", "Worker",
+    "command", "event", "process", "projection", "query", "require", "run",
+]

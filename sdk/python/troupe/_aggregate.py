@@ -1,0 +1,224 @@
+"""What the author of an aggregate writes with."""
+from __future__ import annotations
+
+import copy
+import dataclasses
+import functools
+import re
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime, timedelta, timezone
+from random import Random
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, overload
+from uuid import UUID
+
+from . import _wire as wire
+from ._errors import Refused
+from ._model import EventOptions, Handler, model_of
+from ._scalars import dumps
+
+T = TypeVar("T")
+A = TypeVar("A", bound="Aggregate")
+R = TypeVar("R", covariant=True)
+E = TypeVar("E", covariant=True)
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+
+class Context:
+    """What an aggregate may know besides its state. Use it in place of the clock and of `random`."""
+
+    __slots__ = ("id", "seq", "time_ms", "_ask", "_random", "_size", "_grown")
+
+    def __init__(self, id: str, seq: int = 0) -> None:
+        self.id = id
+        """The entity's id."""
+        self.seq = seq
+        """The sequence number of the newest event; in `evolve`, of the one that is applied."""
+        self.time_ms = 0
+        """`time` in Unix milliseconds."""
+        self._ask: list[Any] | None = None
+        self._random: Random | None = None
+        self._size = self._grown = 0
+
+    @property
+    def time(self) -> datetime:
+        """When the node took the command, in UTC; in `evolve`, the time of the event."""
+        return EPOCH + timedelta(milliseconds=self.time_ms)
+
+    @property
+    def command_id(self) -> bytes:
+        """The id of the command that is decided."""
+        return self._of_command(3)
+
+    @property
+    def random(self) -> Random:
+        """Gives the same numbers on every run of this command. Not for secrets."""
+        if self._random is None:
+            self._random = Random(self._of_command(4))
+        return self._random
+
+    def uuid(self) -> UUID:
+        """A new id drawn from `random`."""
+        return UUID(int=self.random.getrandbits(128), version=4)
+
+    def _of_command(self, index: int) -> bytes:
+        if self._ask is None:
+            raise RuntimeError("only commands have an id and random numbers: put what evolve needs into the event")
+        return bytes(self._ask[index])
+
+
+class Aggregate:
+    """The rules of one type of entity. Its annotated fields, each with a default, are the state.
+
+    Methods marked `@command` decide and return events, `evolve` applies them, and `@query` methods read.
+    In `class Cart(Aggregate, name="cart", snapshot_version=2)` the name is that of the type (default: the class's,
+    in snake case). Raise `snapshot_version` when `evolve` changes its meaning; 0 takes no snapshots.
+    """
+
+    __slots__ = ("context",)
+    context: Context
+    """The entity's id and sequence number, the time, and random numbers."""
+    _troupe_name: ClassVar[str]
+    _troupe_snapshots: ClassVar[int] = 1
+
+    def __init_subclass__(cls, name: str = "", snapshot_version: int | None = None) -> None:
+        super().__init_subclass__()
+        if "_troupe_name" in vars(cls):
+            raise TypeError(f"{cls.__name__}: an aggregate cannot have slots")
+        cls._troupe_name = name or re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", cls.__name__).lower()
+        if snapshot_version is not None:
+            cls._troupe_snapshots = snapshot_version
+        for key, hint in getattr(cls, "__annotations__", {}).items():
+            default = vars(cls).get(key)
+            if type(default).__hash__ is None and "ClassVar" not in str(hint):
+                setattr(cls, key, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
+        fields = {key: value for key, value in vars(cls).items() if isinstance(value, dataclasses.Field)}
+        dataclasses.dataclass(cls)
+        for key, field in fields.items():  # A @dataclass of the author's own has to find them again.
+            setattr(cls, key, field)
+
+    def evolve(self, event: Any) -> None:
+        """Changes the state by one event, new or stored. Nothing else may change it.
+
+        Events that no command returns any longer are declared by the type hint of `event`.
+        """
+
+
+class Reply(Generic[R, E]):
+    """What a command returns to give its caller a value: `Reply(value, *events)`, hinted `Reply[Value, Event]`."""
+
+    __slots__ = ("value", "events")
+
+    def __init__(self, value: R, *events: E) -> None:
+        self.value = value
+        self.events = events
+
+
+@dataclasses.dataclass(repr=False)
+class _Message:
+    type: str
+    name: str
+    payload: bytes
+    _handler: Handler | None = dataclasses.field(default=None, compare=False)
+
+    def __repr__(self) -> str:
+        return f"{self.type}.{self.name}{self.payload.decode()}"
+
+
+class Command(_Message, Generic[R]):
+    """A command that is ready to be sent. Call a `@command` method on its class to get one: `Order.pay(500)`."""
+
+    @staticmethod
+    def json(type: str, name: str, fields: Mapping[str, Any] | None = None) -> Command[Any]:
+        """A command of an aggregate that is written in another language."""
+        return Command(type, name, dumps(dict(fields or {})).encode())
+
+
+class Query(_Message, Generic[R]):
+    """A query that is ready to be asked. Call a `@query` method on its class to get one: `Account.balance()`."""
+
+    @staticmethod
+    def json(type: str, name: str, fields: Mapping[str, Any] | None = None) -> Query[Any]:
+        """A query of an aggregate that is written in another language."""
+        return Query(type, name, dumps(dict(fields or {})).encode())
+
+
+class _Marked:
+    """On an instance it is the method; on the class it makes the message."""
+
+    def __init__(self, kind: int, function: Any) -> None:
+        self.troupe_kind = kind
+        self.function = function
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is not None:
+            return self.function.__get__(instance, owner)
+
+        @functools.wraps(self.function)
+        def message(*args: Any, **kwargs: Any) -> _Message:
+            model = model_of(owner)
+            handler = model.by_function[self.function]
+            payload = handler.arguments.write(handler.signature.bind(*args, **kwargs).arguments).encode()
+            return (Query if self.troupe_kind else Command)(model.name, handler.name, payload, handler)
+        return message
+
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec  # Type checkers bring this module with them.
+
+    P = ParamSpec("P")
+
+    class Method(Protocol[P, R, E]):
+        @overload
+        def __get__(self, instance: None, owner: Any) -> Callable[P, R]:
+            ...
+
+        @overload
+        def __get__(self, instance: Aggregate, owner: Any) -> Callable[P, E]:
+            ...
+
+
+@overload
+def command(method: Callable[Concatenate[A, P], Reply[T, E]]) -> Method[P, Command[T], Reply[T, E]]:
+    ...
+
+
+@overload
+def command(method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object], T]:
+    ...
+
+
+def command(method: Any) -> Any:
+    """Marks a method as a command: `add_line` is `AddLine` on the wire, and its parameters are the fields.
+
+    It changes nothing. It returns an event, several (in a list, or by `yield`), None or a `Reply`, or raises
+    `Refused`. Events are data classes, declared by the return hint.
+    """
+    return _Marked(wire.COMMAND, method)
+
+
+def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
+    """Marks a method as a query. It changes nothing, and returns the reply or raises `Refused`."""
+    return _Marked(wire.QUERY, method)
+
+
+def event(*, name: str = "", version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
+          upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None) -> Callable[[T], T]:
+    """Options for the data class of an event.
+
+    `name` is what it is stored under (default: the class's). `upcast[n]` turns the JSON of version n into that of
+    n + 1. `tags`, or a function from the event to them, are for feeds to filter by.
+    """
+    steps = dict(upcast or {})
+    if version <= len(steps) or sorted(steps) != list(range(version - len(steps), version)):
+        raise ValueError(f"versions count from 1, and upcast must lead to {version} without a gap: found {list(steps)}")
+
+    def mark(cls: T) -> T:
+        setattr(cls, "_troupe_event", EventOptions(name, version, tags, steps))
+        return cls
+    return mark
+
+
+def require(condition: object, reason: str) -> None:
+    """Refuses the command or query for that reason unless the condition holds."""
+    if not condition:
+        raise Refused(reason)

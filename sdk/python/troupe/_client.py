@@ -1,0 +1,246 @@
+"""The client for asyncio."""
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import math
+import os
+from collections.abc import AsyncIterator, Iterable, Mapping
+from datetime import datetime, timedelta
+from typing import Any, TypeVar, overload
+
+from . import _wire as wire
+from ._aggregate import EPOCH, Aggregate, Command, Context, Query
+from ._calls import Calls
+from ._errors import BY_CODE, Busy, Error, Refused, Unavailable, Unknown
+from ._feed import Interest, Source, name_of, only_shards, read_page
+from ._link import Nodes, addresses
+from ._model import model_of
+from ._results import Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
+from ._scalars import dumps
+
+T = TypeVar("T")
+A = TypeVar("A", bound=Aggregate)
+log = logging.getLogger("troupe")
+_POLL = 20
+
+
+def reply_to(message: Command[Any] | Query[Any] | None, payload: bytes) -> Any:
+    if not payload:
+        return None
+    codec = message._handler.reply if message and message._handler else None
+    return codec.decode(payload) if codec else json.loads(payload)
+
+
+def _checked(answer: wire.Answer, message: Command[Any] | Query[Any] | None = None, id: bytes = b"") -> wire.Answer:
+    if not answer.code:
+        return answer
+    error = BY_CODE.get(answer.code, Error)(answer.why or f"code {answer.code} at sequence number {answer.seq}")
+    error.seq, error.command_id = answer.seq, id
+    if isinstance(error, Refused):
+        error.reply = reply_to(message, answer.payload)
+    raise error
+
+
+def _call(type: str, id: str = "", name: str = "", payload: bytes = b"") -> bytes:
+    if not isinstance(id, str):
+        raise TypeError(f"expected the entity's id as text, found {id!r:.80}")
+    return wire.text(2, type) + wire.text(3, id) + wire.text(4, name) + wire.blob(5, payload)
+
+
+def _reading(stale: bool, after: Position | str) -> bytes:
+    offsets = offsets_of(after)
+    if len(offsets) > 1:
+        raise ValueError(f"after: expected the position of one command, found {after!r:.80}")
+    return wire.number(11, stale) + wire.number(12, sum(offsets.values()))
+
+
+def _narrowed(id: str, part: int, parts: int, shards: Iterable[int]) -> bytes:
+    return wire.text(7, id) + wire.number(8, part) + wire.number(9, parts) + only_shards(shards)
+
+
+def _seconds(timeout: float) -> float:
+    if not 0 < timeout < math.inf:
+        raise ValueError(f"timeout: expected seconds above 0, found {timeout}")
+    return timeout
+
+
+class AsyncClient:
+    """Calls a cluster from one event loop. Calls that are made at the same time share messages.
+
+    `nodes` is one URL or several; default TROUPE_URL, else tcp://127.0.0.1:7470. It connects when needed, and
+    repeats a call on the next node, with the same command id, for `timeout` seconds. Failures are `Error`s.
+    """
+
+    def __init__(self, nodes: Nodes = None, *, timeout: float = 30) -> None:
+        self._calls = Calls(addresses(nodes))
+        self._timeout = _seconds(timeout)
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Closes the connections. Calls that are under way fail."""
+        await self._calls.close()
+
+    async def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
+                   expected: int | None = None, depends_on: Positions = "", settled: bool = False,
+                   timeout: float | None = None) -> Sent[T]:
+        """Sends a command to the entity `id`, and returns when its events are durable. Raises `Refused`.
+
+        A `command_id` takes effect once, however often it is sent; with `settled` a refusal is final for it too.
+        `expected` is the sequence number that the entity must be at (0: new), else `Conflict`. Projections apply
+        what `depends_on` names before this command's events.
+        """
+        if command_id is not None and not command_id:
+            raise ValueError("command_id: expected 1 to 64 bytes, found none")
+        if expected is not None and expected < 0:
+            raise ValueError(f"expected: a sequence number is 0 or more, found {expected}")
+        options = (wire.number(7, 0 if expected is None else expected + 1) + wire.text(13, text_of(depends_on))
+                   + wire.number(15, settled) + wire.number(17, command_id is None))
+        chosen = command_id.encode() if isinstance(command_id, str) else command_id or os.urandom(16)
+        return await self._send(id, command, chosen, options, timeout)
+
+    async def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
+                    timeout: float | None = None) -> T:
+        """Asks the entity `id`. The reply includes every command that was answered before.
+
+        With `stale` a node may answer from its own copy, once that has the entity's command at `after`.
+        """
+        reply: T = reply_to(query, (await self._query(id, query, stale, after, timeout)).payload)
+        return reply
+
+    @overload
+    async def state(self, type: type[A], id: str, *, at: int | datetime | None = None, stale: bool = False,
+                    after: Position | str = "", timeout: float | None = None) -> A:
+        ...
+
+    @overload
+    async def state(self, type: str, id: str, *, at: int | datetime | None = None, stale: bool = False,
+                    after: Position | str = "", timeout: float | None = None) -> dict[str, Any]:
+        ...
+
+    async def state(self, type: Source, id: str, *, at: int | datetime | None = None, stale: bool = False,
+                    after: Position | str = "", timeout: float | None = None) -> Any:
+        """An entity's state, now or `at` a sequence number or time. Its `context.seq` is the sequence number."""
+        if isinstance(at, datetime) and at.utcoffset() is not None:
+            moment = wire.number(2, max(1, (at - EPOCH) // timedelta(milliseconds=1)))
+        elif at is None or isinstance(at, int) and at > 0:
+            moment = wire.number(1, at or 0)
+        else:
+            raise ValueError(f"at: expected a sequence number from 1, or a time with its zone; found {at}")
+        body = _call(name_of(type), id, "", moment) + _reading(stale, after)
+        answer = _checked(await self._ask(wire.STATE, body, timeout, bool(after)))
+        if isinstance(type, str):
+            return json.loads(answer.payload)
+        state = model_of(type).shown_state.decode(answer.payload)
+        state.context = Context(id, answer.seq)
+        return state
+
+    def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
+               after: Position | str = "") -> AsyncIterator[Stored[Any]]:
+        """An entity's events in order. With `follow` it waits for new ones, and goes on after any break."""
+        return _flat(Interest([type]), self._event_pages(type, id, from_seq, follow, stale, after))
+
+    def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: str = "",
+             part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> AsyncIterator[Stored[Any]]:
+        """Events of those types (none: of all) after `position`: "", "end", or the `resume` of an event.
+
+        Order holds within an entity. With `follow` it waits for new ones, and goes on after any break.
+        Readers that share the work take one `part` of `parts` each.
+        """
+        interest = Interest(types, tag)
+        return _flat(interest, self._feed_pages(interest, position, follow, id, part, parts, shards))
+
+    async def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
+                   id: str = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
+        """One page of `feed`, of about `limit` events. Without any it waits up to `wait` seconds (60 at most)."""
+        if not 0 <= wait <= 60:
+            raise ValueError(f"wait: expected 0 to 60 seconds, found {wait}")
+        interest = Interest(types, tag)
+        filter = interest.filter + wire.number(4, limit) + _narrowed(id, part, parts, shards)
+        page = await self._page(filter, position, wait, insist=False)
+        return Page(list(map(interest.decode, page.events)), page.position, page.more)
+
+    async def view(self, name: str, query: str, parameters: Mapping[str, Any] | None = None, *,
+                   position: Positions = "", timeout: float | None = None) -> Rows:
+        """Asks a view that a node keeps, once it has reached `position`."""
+        body = _call(name, "", query, dumps(dict(parameters or {})).encode()) + wire.text(14, text_of(position))
+        found = json.loads(_checked(await self._ask(wire.VIEW, body, timeout, True)).payload)
+        return Rows(found["rows"], found.get("position", ""))
+
+    async def types(self, type: Source = "") -> list[dict[str, Any]]:
+        """The types that the cluster knows, or one of them with the fields of its messages."""
+        return list(json.loads(_checked(await self._ask(wire.TYPES, _call(name_of(type)))).payload)["types"])
+
+    async def status(self) -> dict[str, Any]:
+        """The numbers of the node that answers, as `troupe status` shows them."""
+        return dict(json.loads(_checked(await self._ask(wire.STATUS, b"")).payload))
+
+    async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False) -> wire.Answer:
+        return await self._calls.call(kind, body, self._timeout if timeout is None else _seconds(timeout), apart=apart)
+
+    async def _send(self, id: str, command: Command[T], command_id: bytes, options: bytes,
+                    timeout: float | None = None) -> Sent[T]:
+        if not isinstance(command, Command):
+            raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
+        body = _call(command.type, id, command.name, command.payload) + wire.blob(6, command_id) + options
+        answer = _checked(await self._ask(wire.COMMAND, body, timeout), command, command_id)
+        return Sent(reply_to(command, answer.payload), answer.seq, answer.events,
+                    Position(answer.shard, answer.offset), command_id, bool(answer.repeated))
+
+    async def _query(self, id: str, query: Query[Any], stale: bool = False, after: Position | str = "",
+                     timeout: float | None = None) -> wire.Answer:
+        if not isinstance(query, Query):
+            raise TypeError(f"expected a query such as Account.balance(), found {query!r:.80}")
+        body = _call(query.type, id, query.name, query.payload) + _reading(stale, after)
+        return _checked(await self._ask(wire.QUERY, body, timeout, bool(after)), query)
+
+    async def _read(self, kind: int, body: bytes, wait: float, insist: bool) -> Page:
+        while True:
+            answer = await self._calls.call(kind, body, self._timeout, apart=True, wait=wait)
+            try:
+                return read_page(_checked(answer).payload)
+            except (Busy, Unavailable, Unknown) as error:
+                if not insist or answer.lasting or self._calls.closed:
+                    raise
+                log.warning("no events can be read: %s; trying again", error)
+                await asyncio.sleep(.1)
+
+    async def _page(self, filter: bytes, position: str, wait: float, insist: bool = True) -> Page:
+        position = position.strip()
+        if position == "end" and wait:  # A repeat of a long poll from "end" would miss what came in between.
+            position = (await self._page(filter, position, 0, insist)).position
+        request = wire.text(1, position) + filter + wire.number(5, int(wait * 1000)) + wire.number(12, 1)
+        page = await self._read(wire.FEED, wire.blob(5, request), wait, insist)
+        for event in page.events:
+            event.resume = page.position if event is page.events[-1] else position
+        return page
+
+    async def _feed_pages(self, interest: Interest, position: str, follow: bool, id: str, part: int, parts: int,
+                          shards: Iterable[int]) -> AsyncIterator[Page]:
+        filter, page = interest.filter + _narrowed(id, part, parts, shards), Page([], position, True)
+        while page.more or follow:
+            page = await self._page(filter, page.position, _POLL if follow else 0, follow)
+            yield page
+
+    async def _event_pages(self, type: Source, id: str, seq: int, follow: bool, stale: bool,
+                           after: Position | str) -> AsyncIterator[Page]:
+        if follow and stale:
+            raise ValueError("a stale read does not wait for events, so it cannot follow")
+        wait, more = _POLL if follow else 0, True
+        while more or follow:
+            body = _call(name_of(type), id, "", wire.number(1, seq) + wire.number(3, wait * 1000))
+            page = await self._read(wire.EVENTS, body + _reading(stale, after), wait, follow)
+            seq, more = page.events[-1].seq + 1 if page.events else seq, page.more
+            yield page
+
+
+async def _flat(interest: Interest, pages: AsyncIterator[Page]) -> AsyncIterator[Stored[Any]]:
+    async for page in pages:
+        for event in page.events:
+            yield interest.decode(event)

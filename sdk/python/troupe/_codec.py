@@ -1,0 +1,236 @@
+"""From type hints to functions that read and write JSON, and to the shapes that nodes are told. Made once."""
+from __future__ import annotations
+
+import dataclasses
+import enum
+import re
+from collections import abc
+from itertools import repeat
+from typing import Any, Literal, NamedTuple, get_args, get_origin
+
+from . import _hints as hints
+from ._errors import Invalid
+from ._scalars import SCALARS, Read, Write, dumps, expected, loads, quote
+
+_LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
+
+
+class Codec(NamedTuple):
+    read: Read
+    write: Write
+    field: dict[str, Any]  # a Field of work.proto, without its name
+    layout: str  # differs where the meaning of the JSON does
+
+    def decode(self, payload: bytes) -> Any:
+        try:
+            return self.read(loads(payload))
+        except RecursionError:
+            raise Invalid("nested too deeply") from None
+
+
+class Member(NamedTuple):
+    name: str
+    hint: Any
+    optional: bool
+
+
+def _each(functions: abc.Iterable[Read], items: abc.Iterable[tuple[Any, Any]]) -> list[Any]:
+    done = []
+    try:
+        for function, (place, item) in zip(functions, items):
+            done.append(function(item))
+    except Invalid as error:
+        error.path = f"[{place!r:.64}]{error.path}"
+        raise
+    return done
+
+
+def _holding(item: Codec, how: str) -> dict[str, Any]:
+    """A Field cannot say "list of lists", or that items may be null."""
+    return {"type": item.field["type"] if len(item.field) == 1 else "any", how: True}
+
+
+def _nullable(inner: Codec) -> Codec:
+    read, write = inner.read, inner.write
+    return Codec(lambda value: None if value is None else read(value),
+                 lambda value: "null" if value is None else write(value),
+                 {**inner.field, "nullable": True}, inner.layout + "?")
+
+
+def _list(cls: Any, items: list[Codec], fixed: bool) -> Codec:
+    reads = [item.read for item in items] if fixed else repeat(items[0].read)
+    writes = [item.write for item in items] if fixed else repeat(items[0].write)
+    unordered = cls in (set, frozenset)
+    accepted: Any = (set, frozenset) if unordered else (list, tuple)
+
+    def read(value: Any) -> Any:
+        if type(value) is not list or fixed and len(value) != len(items):
+            raise expected(f"a list of {len(items)}" if fixed else "a list", value)
+        return cls(_each(reads, enumerate(value)))
+
+    def write(value: Any) -> str:
+        if not isinstance(value, accepted) or fixed and len(value) != len(items):
+            raise expected(f"a tuple of {len(items)}" if fixed else f"a {cls.__name__}", value)
+        texts = _each(writes, enumerate(value))
+        return f"[{','.join(sorted(texts) if unordered else texts)}]"
+
+    return Codec(read, write, {"type": "any", "repeated": True} if fixed else _holding(items[0], "repeated"),
+                 f"{cls.__name__}[{','.join(item.layout for item in items)}]")
+
+
+def _dict(key: Codec, item: Codec) -> Codec:
+    def read(value: Any) -> Any:
+        if type(value) is not dict:
+            raise expected("an object", value)
+        found = dict(zip(map(key.read, value), _each(repeat(item.read), value.items())))
+        if len(found) < len(value):
+            raise expected("keys that differ", list(value))
+        return found
+
+    def write(value: Any) -> str:
+        if type(value) is not dict:  # A defaultdict, say, would come back as something that behaves differently.
+            raise expected("a plain dict", value)
+        pairs = zip(map(key.write, value), _each(repeat(item.write), value.items()))
+        return "{%s}" % ",".join([f"{name}:{text}" if name[0] == '"' else f'"{name}":{text}' for name, text in pairs])
+
+    return Codec(read, write, _holding(item, "map"), f"dict[{key.layout},{item.layout}]")
+
+
+def _spelling(value: Any) -> Any:
+    if isinstance(value, enum.Enum):
+        return value.value if type(value.value) is str else value.name
+    return value
+
+
+class Schema:
+    """The codecs of one aggregate. Unless `strict`, they pass over fields that they do not know."""
+
+    def __init__(self, strict: bool) -> None:
+        self.strict = strict
+        self.shapes: dict[str, list[dict[str, Any]]] = {}
+        self.enums: dict[str, list[str]] = {}
+        self.layouts: list[str] = []
+        self._made: dict[Any, Codec] = {}
+
+    def codec(self, hint: Any, where: str) -> Codec:
+        choices = hints.choices(hint)
+        some = [one for one in choices if one is not hints.NONE]
+        if all(get_origin(one) is Literal for one in some):
+            return self._choice([value for one in choices for value in get_args(one) or [None]], where)
+        if len(some) > 1:
+            raise TypeError(f"{where}: {hint} cannot be told apart in JSON; use an optional field for each")
+        codec = self._single(some[0], where)
+        return _nullable(codec) if len(choices) > 1 else codec
+
+    def _single(self, hint: Any, where: str) -> Codec:
+        origin, args = get_origin(hint) or hint, get_args(hint)
+        if hint in SCALARS:
+            name, read, write = SCALARS[hint]
+            return Codec(read, write, {"type": name}, name if name == "any" else hint.__name__)
+        if origin in _LISTS:
+            items = [self.codec(arg, where) for arg in args or [Any] if arg is not ...]
+            return _list(_LISTS[origin], items, origin is tuple and len(items) == len(args))
+        if origin in (dict, abc.Mapping):
+            key, item = (self.codec(arg, where) for arg in args or (str, Any))
+            if len(key.field) > 1 or key.layout != "int" and key.field["type"] not in ("string", "bytes", *self.enums):
+                raise TypeError(f"{where}: {args[0]} cannot be a key in JSON")
+            return _dict(key, item)
+        if hint in self._made:
+            return self._made[hint]
+        if isinstance(hint, enum.EnumMeta) and not issubclass(hint, enum.Flag):
+            return self._made.setdefault(hint, self._choice(list(origin), origin.__name__))
+        if args or not dataclasses.is_dataclass(hint):
+            raise TypeError(f"{where}: {hint} cannot be written as JSON; a class of your own needs @dataclass")
+        members = []
+        for field in dataclasses.fields(origin):
+            if not field.init:
+                raise TypeError(f"{origin.__name__}.{field.name}: a field with init=False cannot be read back")
+            optional = any(one is not dataclasses.MISSING for one in (field.default, field.default_factory))
+            members.append(Member(field.name, hints.of_field(origin, field.name), optional))
+        return self.record(origin.__name__, members, origin)
+
+    def _name(self, wish: str) -> str:
+        name = wish = "".join(part[:1].upper() + part[1:] for part in re.split("[^A-Za-z0-9]", wish))[:60] or "Shape"
+        count = 1
+        while name in self.shapes or name in self.enums:
+            count += 1
+            name = f"{wish}{count}"
+        return name
+
+    def _choice(self, values: list[Any], name: str) -> Codec:
+        spelt = [_spelling(value) for value in values]
+        what = "one of " + ", ".join(map(dumps, spelt))
+
+        def by(keys: list[Any], results: list[Any]) -> Read:
+            table = {(type(key), key): result for key, result in zip(keys, results)}
+
+            def look_up(value: Any) -> Any:
+                try:
+                    return table[type(value), value]
+                except (KeyError, TypeError):
+                    raise expected(what, value) from None
+            return look_up
+
+        kinds = {type(one) for one in spelt if one is not None}
+        field: dict[str, Any] = {"type": SCALARS[next(iter(kinds))][0] if len(kinds) == 1 else "any"}
+        if kinds == {str}:
+            field["type"] = self._name(name)
+            self.enums[field["type"]] = [one for one in spelt if one is not None]
+        if None in spelt:
+            field["nullable"] = True
+        return Codec(by(spelt, values), by(values, list(map(dumps, spelt))), field, what)
+
+    def record(self, title: str, members: list[Member], cls: Any = None) -> Codec:
+        """Of a data class or, without one, of the arguments of a call, which are a dict."""
+        reads: dict[str, Read] = {}
+        writes: list[tuple[str, str, Write]] = []
+        needed = [member.name for member in members if not member.optional]
+        strict = self.strict
+
+        def read(value: Any) -> Any:
+            if type(value) is not dict:
+                raise expected("an object", value)
+            found = {}
+            try:
+                for name in value:
+                    if name in reads:
+                        found[name] = reads[name](value[name])
+                    elif strict:
+                        raise Invalid(f"unknown; {title} has {', '.join(reads) or 'no fields'}")
+                for name in needed:
+                    if name not in found:
+                        raise Invalid("missing")
+            except Invalid as error:
+                error.path = f".{name:.64}{error.path}"
+                raise
+            try:
+                return cls(**found) if cls else found
+            except ValueError as error:  # of __post_init__
+                raise Invalid(str(error)) from error
+
+        def write(value: Any) -> str:
+            if cls and type(value) is not cls:
+                raise expected(title, value)
+            text = ""
+            try:
+                for name, label, function in writes:
+                    if cls:
+                        text += label + function(getattr(value, name))
+                    elif name in value:
+                        text += label + function(value[name])
+            except Invalid as error:
+                error.path = f".{name}{error.path}"
+                raise
+            return f"{{{text[1:]}}}"
+
+        shape = self._name(title)
+        self.shapes[shape] = []
+        # It is known before its members are, which may refer to it.
+        codec = self._made[cls] = Codec(read, write, {"type": shape}, f"#{len(self.shapes)}")
+        for member in members:
+            inner = self.codec(member.hint, f"{title}.{member.name}")
+            reads[member.name] = inner.read
+            writes.append((member.name, f",{quote(member.name)}:", inner.write))
+            self.shapes[shape].append({"name": member.name, "optional": member.optional, **inner.field})
+            self.layouts.append(f"{codec.layout}.{member.name}:{inner.layout}")
+        return codec

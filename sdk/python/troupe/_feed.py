@@ -1,0 +1,100 @@
+"""Which events somebody wants, and how they become objects."""
+from __future__ import annotations
+
+import functools
+import inspect
+import json
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any, Union, get_args, get_origin
+
+from . import _hints as hints
+from . import _wire as wire
+from ._aggregate import Aggregate
+from ._errors import Unreadable
+from ._model import Model, model_of
+from ._results import Page, Position, Stored
+
+Source = Union[type[Aggregate], str]
+_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0]
+
+
+def name_of(source: Source) -> str:
+    return source if isinstance(source, str) else model_of(source).name
+
+
+def read_page(payload: bytes) -> Page:
+    """The data of its events are still bytes."""
+    packed, position, _, more = wire.parse(payload, [wire.MANY, b"", 0, 0])
+    events = []
+    for one in packed:
+        type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index = wire.parse(one, _STORED)
+        events.append(Stored(data, type.decode(), id.decode(), seq, name.decode(), version, time,
+                             Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode()))
+    return Page(events, position.decode(), bool(more))
+
+
+def only_shards(shards: Iterable[int]) -> bytes:
+    """That field of ReadFeed."""
+    return b"".join(wire.number(6, shard) or b"\x30\0" for shard in shards)
+
+
+def label(event: Stored[Any]) -> str:
+    return f"{event.type}/{event.id} event {event.seq} ({event.name})"
+
+
+class Interest:
+    """Events of some types, narrowed by a tag and by the hint of a function's first parameter."""
+
+    def __init__(self, sources: Iterable[Source], tag: str = "", function: Any = None) -> None:
+        self._sources, self.tag, self._function = list(sources), tag, function
+
+    @functools.cached_property
+    def models(self) -> dict[str, Model | None]:
+        return {name_of(one): None if isinstance(one, str) else model_of(one) for one in self._sources}
+
+    @functools.cached_property
+    def filter(self) -> bytes:
+        """Fields of ReadFeed."""
+        field = 2 if len(self.models) == 1 else 11
+        return b"".join(wire.text(field, name) for name in self.models) + wire.text(3, self.tag)
+
+    @functools.cached_property
+    def _wanted(self) -> set[tuple[str, str]] | None:
+        first = next(iter(inspect.signature(self._function).parameters))
+        if first not in self._function.__annotations__:
+            return None
+        wanted, where = set(), self._function.__name__
+        for hint in hints.choices(hints.of_function(self._function, first)):
+            if (get_origin(hint) or hint) not in (Stored, Any):
+                raise TypeError(f"{where}: expected Stored[...] as the hint of {first}, found {hint}")
+            for cls in hints.choices((get_args(hint) or [Any])[0]):
+                if cls in (Any, object):
+                    return None
+                found = {(name, kind.name) for name, model in self.models.items() if model
+                         for kind in model.events.values() if cls in kind.cls.__mro__}
+                if not found and not ((get_origin(cls) or cls) is dict and None in self.models.values()):
+                    raise TypeError(f"{where}: {cls} is no event of {', '.join(self.models)}")
+                wanted |= found
+        return wanted
+
+    def check(self) -> None:
+        """Raises now what would keep a process manager or projection from running."""
+        if not 1 <= len(self.models) <= 16:
+            raise TypeError(f"{self._function.__name__}: expected 1 to 16 types to follow, found {len(self.models)}")
+        self._wanted
+
+    def wants(self, event: Stored[Any]) -> bool:
+        return self._wanted is None or (event.type, event.name) in self._wanted or not self.models[event.type]
+
+    def decode(self, event: Stored[bytes]) -> Stored[Any]:
+        model = self.models.get(event.type)
+        try:
+            if model:
+                return replace(event, data=model.read_event(event.name.encode(), event.version, event.data))
+            data = json.loads(event.data or b"{}")
+            if self._function and list(data) == ["unreadable"]:
+                raise Unreadable(data["unreadable"])
+            return replace(event, data=data)
+        except ValueError as error:
+            raise Unreadable(f"{label(event)}: {error}") from error.__cause__

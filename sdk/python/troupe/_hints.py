@@ -1,0 +1,64 @@
+"""Type hints as objects, also where they are written as text. `X | Y` is understood on Python 3.9 too."""
+from __future__ import annotations
+
+import ast
+import inspect
+import sys
+import types
+import typing
+from typing import Any, Union, get_args, get_origin
+
+NONE = type(None)
+
+
+class _Unions(ast.NodeTransformer):
+    def visit_BinOp(self, node: ast.BinOp) -> ast.AST:
+        if not isinstance(node.op, ast.BitOr):
+            return node
+        both = ast.Tuple([self.visit(node.left), self.visit(node.right)], ast.Load())
+        return ast.Subscript(ast.Name("_troupe_union", ast.Load()), both, ast.Load())
+
+
+def resolve(hint: Any, names: dict[str, Any], where: str) -> Any:
+    """`names` are those that the hint may use."""
+    try:
+        while isinstance(hint, str):
+            tree = ast.fix_missing_locations(_Unions().visit(ast.parse(hint, mode="eval")))
+            hint = eval(compile(tree, where, "eval"), {"_troupe_union": Union}, names)
+        holder = type("Holder", (), {"__annotations__": {"hint": hint}})
+        return typing.get_type_hints(holder, {}, names)["hint"]
+    except NameError as error:
+        raise TypeError(f"{where}: {error}; types in hints must be there at run time, at the top of the module "
+                        "or in the class") from None
+
+
+def _inner(cls: type) -> dict[str, Any]:
+    return {name: value for base in reversed(cls.__mro__)
+            for name, value in [(base.__name__, base), *vars(base).items()] if isinstance(value, type)}
+
+
+def of_field(cls: Any, name: str) -> Any:
+    """Of a data class, as the module which declares the field means it."""
+    field = cls.__dataclass_fields__[name]
+    home = next(base for base in reversed(cls.__mro__) if vars(base).get("__dataclass_fields__", {}).get(name) is field)
+    names = {**getattr(sys.modules.get(home.__module__), "__dict__", {}), **_inner(home)}
+    return resolve(field.type, names, f"{cls.__name__}.{name}")
+
+
+def of_function(function: Any, name: str, owner: type = object) -> Any:
+    """Of a parameter, or of "return"."""
+    function = inspect.unwrap(function)
+    if name not in function.__annotations__:
+        raise TypeError(f"{function.__qualname__}: {name} needs a type hint")
+    return resolve(function.__annotations__[name], {**function.__globals__, **_inner(owner)}, function.__qualname__)
+
+
+def choices(hint: Any) -> list[Any]:
+    """The members of a union, or the hint alone; without aliases and NewType."""
+    if type(hint).__name__ == "TypeAliasType":
+        return choices(hint.__value__)
+    if hasattr(hint, "__supertype__"):
+        return choices(hint.__supertype__)
+    if get_origin(hint) in (Union, getattr(types, "UnionType", Union)):
+        return [one for member in get_args(hint) for one in choices(member)]
+    return [NONE if hint is None else hint]

@@ -1,0 +1,151 @@
+"""Addresses of nodes, and one connection to a node: SP REQ over tcp or ipc."""
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import re
+import struct
+from collections.abc import Sequence
+from typing import Any, NamedTuple, Union, cast
+
+from . import _wire as wire
+
+Nodes = Union[str, Sequence[str], None]
+_AROUND = " \t\r\n\ufeff\u00a0\u200b\"'"
+_MESSAGE_MAX = 64 << 20
+_TICK = .25
+_PING = wire.batch([wire.number(8, wire.PING)])
+
+
+class Address(NamedTuple):
+    url: str
+    place: str  # a host, or the path of a socket
+    port: int  # 0: ipc
+
+
+def address(url: str) -> Address:
+    scheme, _, rest = (url if "://" in url else "tcp://" + url).partition("://")
+    if scheme.lower() == "ipc" and rest:
+        return Address("ipc://" + rest, rest, 0)
+    found = re.fullmatch(r"(\[[\w:.%]+\]|(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?):([0-9]{1,5})/*", rest)
+    if scheme.lower() in ("tcp", "tcp4", "tcp6") and found and 0 < int(found[2]) < 65536:
+        return Address("tcp://" + rest.rstrip("/"), found[1].strip("[]"), int(found[2]))
+    raise ValueError('expected an address as trouped prints it after "ready" (tcp://HOST:PORT, tcp://[IPV6]:PORT or '
+                     f"ipc://PATH; several with commas), found {url!r}")
+
+
+def addresses(nodes: Nodes) -> list[Address]:
+    source = "nodes"
+    if nodes is None:
+        source, nodes = "TROUPE_URL", os.environ.get("TROUPE_URL", "").strip(_AROUND) or "tcp://127.0.0.1:7470"
+    urls = [url.strip(_AROUND) for url in (nodes if isinstance(nodes, str) else ",".join(nodes)).split(",")]
+    try:
+        return list(dict.fromkeys(address(url) for url in list(filter(None, urls)) or [""]))
+    except ValueError as error:
+        raise ValueError(f"{source}: {error}") from None
+
+
+def pause(tries: int, most: float = .5) -> float:
+    """Seconds before the next try: 10 ms, doubling, and a random half of it so that clients spread."""
+    return min(.01 * (1 << min(tries, 16)), most) * random.uniform(.5, 1)
+
+
+async def cancel(*tasks: asyncio.Future[Any]) -> None:
+    """Ends the tasks and waits for that."""
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+class Link(asyncio.Protocol):
+    """Time is counted in ticks of the loop, so that a loop which was held up does not blame the node."""
+
+    def __init__(self, ipc: bool, silence: float) -> None:
+        self.broken = ""
+        self._loop = asyncio.get_running_loop()
+        self._prefix = b"\x01" if ipc else b""
+        self._silence = silence / _TICK
+        self._buffer = bytearray()
+        self._greeted = False
+        self._waiting: dict[int, tuple[asyncio.Future[bytes], float]] = {}
+        self._id = self._ticks = self._quiet = 0
+
+    @staticmethod
+    async def open(to: Address, silence: float) -> Link:
+        """The link breaks when the node owes an answer and says nothing for `silence` seconds, even to a ping."""
+        link, loop = Link(not to.port, silence), asyncio.get_running_loop()
+        opening = loop.create_task(loop.create_connection(lambda: link, to.place, to.port) if to.port
+                                   else loop.create_unix_connection(lambda: link, to.place))
+        try:
+            await asyncio.wait([opening], timeout=max(silence, 2))
+            if not opening.done():
+                raise ConnectionError("the connection is not accepted")
+            opening.result()
+        except BaseException:
+            if not opening.cancel() and not opening.cancelled() and not opening.exception():
+                link.close()
+            raise
+        return link
+
+    def request(self, body: bytes, seconds: float) -> asyncio.Future[bytes]:
+        """Sends at once. The future fails with ConnectionError; an answer that is overdue breaks the link."""
+        future: asyncio.Future[bytes] = self._loop.create_future()
+        if self.broken:
+            future.set_exception(ConnectionError(self.broken))
+        else:
+            self._waiting[self._send(body)] = future, self._ticks + seconds / _TICK
+        return future
+
+    def close(self, why: str = "the connection was closed") -> None:
+        if not self.broken:
+            self.broken = why
+            self._timer.cancel()
+            self._transport.abort()
+            for future, _ in self._waiting.values():
+                if not future.done():
+                    future.set_exception(ConnectionError(why))
+            self._waiting.clear()
+
+    def _send(self, body: bytes) -> int:
+        self._id = (self._id + 1) & 0x7fffffff | 0x80000000
+        self._transport.write(self._prefix + struct.pack(">QI", len(body) + 4, self._id) + body)
+        return self._id
+
+    def _tick(self) -> None:
+        self._timer: asyncio.TimerHandle = self._loop.call_later(_TICK, self._tick)
+        self._ticks += 1
+        self._quiet = self._quiet + 1 if self._waiting else 0
+        if self._quiet > self._silence or any(due < self._ticks for _, due in self._waiting.values()):
+            self.close("the node does not answer")
+        elif self._quiet == self._silence // 2:
+            self._send(_PING)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        self._transport.write(b"\0SP\0\0\x30\0\0")
+        self._tick()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.close(str(exc or "") or "the node closed the connection")
+
+    def data_received(self, data: bytes) -> None:
+        self._quiet = 0
+        buffer, skip = self._buffer, len(self._prefix)
+        buffer += data
+        if not self._greeted and len(buffer) >= 8:
+            if buffer[:8] != b"\0SP\0\0\x31\0\0":
+                return self.close(f"this is no port for clients of Troupe: it says {bytes(buffer[:8])!r}")
+            self._greeted = True
+            del buffer[:8]
+        while len(buffer) >= skip + 12:
+            size, request = struct.unpack_from(">QI", buffer, skip)
+            if not 4 <= size <= _MESSAGE_MAX:
+                return self.close(f"a message of {size} bytes; the limit is {_MESSAGE_MAX}")
+            end = skip + 8 + size
+            if len(buffer) < end:
+                break
+            waiting = self._waiting.pop(request, None)
+            if waiting and not waiting[0].done():
+                waiting[0].set_result(bytes(buffer[skip + 12:end]))
+            del buffer[:end]

@@ -1,0 +1,196 @@
+"""An aggregate class, read once: its commands, queries, events and state with their codecs."""
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import re
+import zlib
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple, get_args, get_origin
+
+from . import _hints as hints
+from . import _wire as wire
+from ._codec import Codec, Member, Schema
+from ._errors import Invalid, Unreadable
+from ._scalars import Read, loads, plain
+
+
+class EventOptions(NamedTuple):
+    name: str = ""
+    version: int = 1
+    tags: Any = ()
+    upcast: dict[int, Read] = {}
+
+
+class Handler(NamedTuple):
+    name: str
+    function: Any
+    signature: inspect.Signature
+    arguments: Codec
+    reply: Codec | None
+
+
+def checked_name(name: str, pattern: str, what: str) -> str:
+    if not re.fullmatch(pattern, name):
+        raise TypeError(f"the name of {what} must fit {pattern}, found {name!r}")
+    return name
+
+
+def packed_tags(tags: Iterable[str]) -> bytes:
+    encoded = [tag.encode() for tag in ([tags] if isinstance(tags, str) else tags)]
+    if len(encoded) > 16 or not all(0 < len(tag) <= 64 for tag in encoded):
+        raise ValueError(f"an event has at most 16 tags of 1 to 64 bytes, found sizes {list(map(len, encoded))}")
+    return b"".join([wire.blob(4, tag) for tag in encoded])
+
+
+class EventType:
+    def __init__(self, cls: Any, codec: Codec) -> None:
+        options: EventOptions = vars(cls).get("_troupe_event", EventOptions())
+        self.cls = cls
+        self.codec = codec
+        self.name = checked_name(options.name or cls.__name__, r"[A-Za-z0-9_.]{1,64}", "an event")
+        self.version = options.version
+        self.oldest = options.version - len(options.upcast)
+        self.upcast = options.upcast
+        self.tags_of = options.tags if callable(options.tags) else None
+        # An Event of work.proto, up to the length of its payload.
+        self.head = (wire.text(1, self.name) + wire.number(2, self.version)
+                     + (b"" if self.tags_of else packed_tags(options.tags)) + b"\x1a")
+        # Such fields are read back exactly as they were written, so a copy saves parsing the payload.
+        self.flat = not any(hasattr(cls, name) for name in ("__slots__", "__post_init__")) and all(
+            hints.of_field(cls, field.name) in (int, str, bool) for field in dataclasses.fields(cls))
+        self.field_count = len(dataclasses.fields(cls))
+
+    def decode(self, version: int, payload: bytes) -> Any:
+        if not self.oldest <= version <= self.version:
+            raise Unreadable(f"{self.name} is stored in version {version}, and this program reads versions "
+                             f"{self.oldest} to {self.version}")
+        try:
+            fields = loads(payload)
+            for step in range(version, self.version):
+                fields = self.upcast[step](plain(fields))
+            return self.codec.read(fields)
+        except Exception as error:
+            raise Unreadable(f"{self.name} version {version}: {type(error).__name__}: {error}") from error
+
+
+def _event_classes(hint: Any, where: str) -> Iterator[Any]:
+    for one in hints.choices(hint):
+        if get_origin(one):
+            for inner in get_args(one):
+                yield from _event_classes(inner, where)
+        elif dataclasses.is_dataclass(one):
+            yield one
+        elif one not in (type(None), ..., Any, object):
+            raise TypeError(f"{where}: {one} is no event: events need @dataclass, and a value for the caller "
+                            "is returned as Reply[Value, Event]")
+
+
+class Model:
+    def __init__(self, cls: Any) -> None:
+        self.cls = cls
+        self.name = checked_name(cls._troupe_name, r"[a-z][a-z0-9_-]{0,31}", "an aggregate")
+        self.handlers: tuple[dict[bytes, Handler], ...] = ({}, {})  # by kind
+        self.by_function: dict[Any, Handler] = {}
+        self.events: dict[bytes, EventType] = {}
+        self.by_class: dict[type, EventType] = {}
+        self._declared = Schema(strict=True)
+        self._tolerant = Schema(strict=False)  # for what a program with more fields may have written
+        self._add_state()
+        for name, member in {k: v for base in reversed(cls.__mro__) for k, v in vars(base).items()}.items():
+            if hasattr(member, "troupe_kind"):
+                self._add_handler(name, member.troupe_kind, member.function)
+        if inspect.iscoroutinefunction(cls.evolve):
+            raise TypeError(f"{cls.__name__}.evolve cannot be async")
+        for name in list(inspect.signature(cls.evolve).parameters)[1:]:
+            if name in cls.evolve.__annotations__:
+                self._add_events(hints.of_function(cls.evolve, name, cls), f"{cls.__name__}.evolve")
+
+    def _add_state(self) -> None:
+        cls, schema = self.cls, Schema(strict=True)
+        self._fields = {field.name for field in dataclasses.fields(cls)}
+        if "context" in self._fields:
+            raise TypeError(f"{cls.__name__}.context: that name is taken by Aggregate")
+        for field in dataclasses.fields(cls):
+            if hasattr(field.default, "__wrapped__") or field.default is field.default_factory:
+                raise TypeError(f"{cls.__name__}.{field.name} needs a default, and a name that no method has")
+        self.state = schema.codec(cls, cls.__name__)
+        self.shown_state = self._tolerant.codec(cls, cls.__name__)
+        meaning = f"python {cls._troupe_snapshots} {schema.layouts} {self.state.write(cls())}"
+        self.snapshot_version = (zlib.crc32(meaning.encode()) or 1) if cls._troupe_snapshots else 0
+
+    def _add_handler(self, attribute: str, kind: int, function: Any) -> None:
+        from ._aggregate import Reply
+        where = function.__qualname__
+        name = "".join(part[:1].upper() + part[1:] for part in attribute.split("_"))
+        if checked_name(name, r"[A-Za-z0-9]{1,64}", where).encode() in self.handlers[kind]:
+            raise TypeError(f"{where}: another method is called {name} too")
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{where} cannot be async: it decides from the state and its arguments alone")
+        parameters = list(inspect.signature(function).parameters.values())[1:]
+        if any(one.kind not in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in parameters):
+            raise TypeError(f"{where}: every parameter must be one that can be passed by name")
+        arguments = self._declared.record(name, [
+            Member(one.name, hints.of_function(function, one.name, self.cls), one.default is not one.empty)
+            for one in parameters])
+        returned = hints.of_function(function, "return", self.cls)
+        reply = self._output(returned, where) if kind == wire.QUERY else None
+        for one in hints.choices(returned) if kind == wire.COMMAND else []:
+            if get_origin(one) is Reply:
+                reply, one = self._output(get_args(one)[0], where), get_args(one)[1]
+            self._add_events(one, where)
+        handler = Handler(name, function, inspect.Signature(parameters), arguments, reply)
+        self.handlers[kind][name.encode()] = self.by_function[function] = handler
+
+    def _output(self, hint: Any, where: str) -> Codec:
+        return self._declared.codec(hint, where)._replace(read=self._tolerant.codec(hint, where).read)
+
+    def _add_events(self, hint: Any, where: str) -> None:
+        for cls in _event_classes(hint, where):
+            if cls not in self.by_class:
+                kind = self.by_class[cls] = EventType(cls, self._output(cls, where))
+                if self.events.setdefault(kind.name.encode(), kind) is not kind:
+                    raise TypeError(f"{where}: two events are called {kind.name}")
+
+    def event_type(self, event: object) -> EventType:
+        if type(event) not in self.by_class:
+            raise TypeError(f"{type(event).__name__} is no event of {self.cls.__name__}: "
+                            "name it in the return hint of a command, or in the hint of evolve")
+        return self.by_class[type(event)]
+
+    def read_event(self, name: bytes, version: int, payload: bytes) -> Any:
+        if name not in self.events:
+            raise Unreadable(f"this program does not know the event {name.decode()} of {self.name}")
+        return self.events[name].decode(version or 1, payload)
+
+    def save(self, state: object) -> bytes:
+        for name in vars(state).keys() - self._fields:
+            raise Invalid(f"not declared with a type hint in {self.cls.__name__}, so a snapshot would lose it", name)
+        return self.state.write(state).encode()
+
+    def describe(self) -> dict[str, Any]:
+        """A Type of work.proto."""
+        def shape(codec: Codec | None) -> Any:
+            return codec.field["type"] if codec and len(codec.field) == 1 and codec.layout[0] == "#" else ""
+
+        commands, queries = ([{"name": one.name, "message": shape(one.arguments), "reply": shape(one.reply)}
+                              for one in handlers.values()] for handlers in self.handlers)
+        return {
+            "name": self.name, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
+            "events": [{"name": one.name, "version": one.version, "oldest": one.oldest, "message": shape(one.codec)}
+                       for one in self.events.values()],
+            "messages": [{"name": name, "fields": fields} for name, fields in self._declared.shapes.items()],
+            "enums": [{"name": name, "values": values} for name, values in self._declared.enums.items()],
+        }
+
+
+MODELS: dict[type, Model] = {}
+
+
+def model_of(cls: type) -> Model:
+    """Made at the first use, when the names in hints are defined."""
+    if cls not in MODELS:
+        if not isinstance(cls, type) or not hasattr(cls, "_troupe_name"):
+            raise TypeError(f"expected a subclass of Aggregate, found {cls!r}")
+        MODELS.setdefault(cls, Model(cls))
+    return MODELS[cls]

@@ -1,0 +1,184 @@
+"""JSON text, and the values in it that have no parts. Nothing is rounded, guessed or turned into null."""
+from __future__ import annotations
+
+import base64
+import json
+import math
+import re
+import reprlib
+from collections.abc import Callable
+from datetime import date, datetime
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+from ._errors import Invalid
+
+Read = Callable[[Any], Any]  # parsed JSON to a value
+Write = Callable[[Any], str]  # a value to JSON text
+quote: Write = getattr(json.encoder, "encode_basestring")
+_SAFE = 1 << 53
+_TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:\.(\d{1,6})0*)?)?(Z|[+-]\d\d:[0-5]\d(?::\d\d)?)")
+
+
+class _Written(float):
+    """A number with a point or an exponent. It keeps its digits until the type of its field is known."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        for name, _ in pairs:
+            if name not in found:
+                raise Invalid("given twice", name[:64])
+            del found[name]
+    return found
+
+
+_decode = json.JSONDecoder(parse_float=_Written, object_pairs_hook=_object).raw_decode
+
+
+def loads(payload: bytes) -> Any:
+    try:
+        text = payload.decode().strip("\ufeff \t\r\n\x1a") or "{}"
+        value, end = _decode(text)
+    except Invalid:
+        raise
+    except (ValueError, RecursionError) as error:
+        raise Invalid(f"malformed JSON: {error}") from None
+    if end < len(text):
+        raise Invalid(f"malformed JSON: more follows at character {end}")
+    return value
+
+
+def expected(what: str, found: object) -> Invalid:
+    shown = json.dumps(found) if found is None or isinstance(found, bool) else reprlib.repr(found)
+    return Invalid(f"expected {what}, found {shown}")
+
+
+def _exact(value: object) -> Decimal:
+    try:
+        return Decimal(repr(value))
+    except ArithmeticError:
+        raise expected("a number in range", value) from None
+
+
+def read_str(value: Any) -> str:
+    if type(value) is not str:
+        raise expected("text", value)
+    if not value.isascii() and re.search("[\ud800-\udfff]", value):
+        raise expected("text without lone surrogates", value)
+    return value
+
+
+def _write_str(value: Any) -> str:
+    return quote(value if type(value) is str and value.isascii() else read_str(value))
+
+
+def _read_bool(value: Any) -> bool:
+    if type(value) is not bool:
+        raise expected("true or false", value)
+    return value
+
+
+def _read_int(value: Any) -> int:
+    if type(value) is int and -1 << 63 <= value < 1 << 63:
+        return value
+    if (type(value) is str and re.fullmatch(r"-?[0-9]{1,19}", value)
+            or isinstance(value, float) and abs(value) < _SAFE and _exact(value) == int(value)):
+        return _read_int(int(value))
+    raise expected("an integer of 64 bits", value)
+
+
+def _write_int(value: Any) -> str:
+    if type(value) is not int:
+        raise expected("an int", value)
+    return f"{value}" if -_SAFE <= value <= _SAFE else f'"{_read_int(value)}"'
+
+
+def _read_float(value: Any) -> float:
+    if isinstance(value, float) and math.isfinite(value):
+        if value or type(value) is not _Written or not _exact(value):
+            return float(value)
+    elif type(value) is int and abs(value) < 1e308 and value in (float(value), _exact(float(value))):
+        return float(value)
+    raise expected("a finite number that a float can hold", value)
+
+
+def plain(value: Any) -> Any:
+    """A copy of any JSON value, made of Python's own types."""
+    if value is None or type(value) in (bool, int):
+        return value
+    if isinstance(value, str):
+        return read_str(value)
+    if isinstance(value, float):
+        if type(value) is _Written and any(_exact(value).as_tuple().digits[17:]):
+            raise expected("a number of 17 digits at most", value)
+        return _read_float(value)
+    if isinstance(value, (list, tuple)):
+        return [plain(item) for item in value]
+    if isinstance(value, dict):
+        return {read_str(name): plain(item) for name, item in value.items()}
+    raise expected("a JSON value", value)
+
+
+def dumps(value: Any) -> str:
+    return json.dumps(plain(value), ensure_ascii=False, separators=(",", ":"))
+
+
+def _datetime(text: str) -> datetime:
+    found = _TIME.fullmatch(text.upper())
+    if not found:
+        raise ValueError
+    day, minute, second, fraction, zone = found.groups("")
+    return datetime.fromisoformat(f"{day}T{minute}{second or ':00'}.{fraction:0<6}{zone.replace('Z', '+00:00')}")
+
+
+def _bytes(text: str) -> bytes:
+    return base64.b64decode(text + "=" * (-len(text) % 4), b"-_", validate=True)
+
+
+def _as_text(cls: type, what: str, pattern: str, parse: Read, show: Write) -> tuple[str, Read, Write]:
+    fits = re.compile(pattern, re.ASCII | re.IGNORECASE).fullmatch
+
+    def read(value: Any) -> Any:
+        text = repr(value) if cls is Decimal and isinstance(value, (int, float)) else value
+        try:
+            if type(text) is str and fits(text.strip()):
+                return parse(text.strip())
+        except (ValueError, ArithmeticError):
+            pass
+        raise expected(what, value)
+
+    def write(value: Any) -> str:
+        if not isinstance(value, cls):
+            raise expected(cls.__name__, value)
+        text = show(value)
+        if not fits(text):
+            raise expected(what, text)
+        return f'"{text}"'
+
+    return "bytes" if cls is bytes else "string", read, write
+
+
+# The name by which nodes know a type, and how it is read and written.
+SCALARS: dict[Any, tuple[str, Read, Write]] = {
+    str: ("string", read_str, _write_str),
+    int: ("int64", _read_int, _write_int),
+    bool: ("bool", _read_bool, lambda value: "true" if _read_bool(value) else "false"),
+    float: ("double", _read_float, lambda value: repr(_read_float(value))),
+    Any: ("any", plain, dumps),
+    object: ("any", plain, dumps),
+    bytes: _as_text(bytes, "base64", r"[\w+/-]*={0,2}", _bytes, lambda value: base64.b64encode(value).decode()),
+    Decimal: _as_text(Decimal, 'a decimal such as "12.50"', r"[+-]?(\d+(\.\d*)?|\.\d+)(E[+-]?\d{1,4})?", Decimal, str),
+    UUID: _as_text(UUID, "a UUID", r"[\dA-F]{8}(-?[\dA-F]{4}){3}-?[\dA-F]{12}", UUID, str),
+    date: _as_text(date, 'a date such as "2030-01-31"', r"\d{4}-\d\d-\d\d", date.fromisoformat, str),
+    datetime: _as_text(datetime, 'a time with its zone, to microseconds at most, such as "2030-01-31T12:00:00Z"',
+                       _TIME.pattern, _datetime, datetime.isoformat),
+}

@@ -1,0 +1,144 @@
+"""A worker's sessions, one with each node of the cluster (docs/workers.md)."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+import logging
+from collections.abc import Callable
+from typing import Any
+
+from . import _wire as wire
+from ._errors import BadRequest, Busy, TooLarge
+from ._link import Address, Link, address, cancel, pause
+from ._turns import States
+
+log = logging.getLogger("troupe")
+_PIECE = 512 << 10
+_HELLO_MAX = 1000 << 10
+_SECONDS = 5
+_TURNS = [0, wire.MANY, wire.MANY, wire.MANY]
+_HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
+
+
+def _message(head: bytes, payload: bytes) -> bytes:
+    return wire.batch([head + wire.blob(5, payload)])
+
+
+async def _answer(link: Link, message: bytes, sent: asyncio.Future[bytes] | None = None) -> wire.Answer:
+    while True:
+        answer = wire.answers(await (sent or link.request(message, _SECONDS)), 1)[0]
+        if answer.code != Busy.code:
+            return answer
+        sent = None
+        await asyncio.sleep(max(answer.retry_after_ms, 10) / 1000)
+
+
+def _payload(answer: wire.Answer) -> bytes:
+    if answer.code:
+        raise ConnectionError(answer.why)
+    return answer.payload
+
+
+class Sessions:
+    def __init__(self, seeds: list[Address], hello: dict[str, Any], states: States, ready: Callable[[], None]) -> None:
+        self._seeds = seeds
+        self._hello = _message(_HELLO + wire.number(9, 1), json.dumps(hello, separators=(",", ":")).encode())
+        if len(self._hello) > _HELLO_MAX:
+            raise TooLarge(f"the types are described in {len(self._hello)} bytes, and the limit is {_HELLO_MAX}")
+        self._types = ", ".join(one["name"] for one in hello["types"])
+        self._states = states
+        self._ready = ready
+        self._count = itertools.count()
+        self._tasks: dict[Address, asyncio.Task[None]] = {}
+        self._named: dict[Address, int] = {}  # the cluster, as a node last told it
+        self._open: set[int] = set()  # numbers of nodes
+        self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    async def run(self) -> None:
+        """Until it is cancelled, or a node rejects the types."""
+        try:
+            self._spread()
+            await self._failure
+        finally:
+            await cancel(*self._tasks.values())
+
+    def _spread(self) -> None:
+        for to in [*self._seeds, *self._named]:
+            if to not in self._tasks and not self._failure.done():
+                self._tasks[to] = asyncio.create_task(self._attend(to))
+
+    def _learn(self, nodes: list[bytes]) -> None:
+        self._named = {}
+        for node, url in (wire.parse(one, [0, b""]) for one in nodes):
+            try:
+                self._named[address(url.decode())] = node
+            except ValueError as error:
+                if node not in self._open:
+                    log.warning("node %d cannot be reached: %s", node, error)
+        self._spread()
+
+    async def _attend(self, to: Address) -> None:
+        node, tries, said = -1, 0, ""
+        while to in self._seeds or to in self._named:
+            try:
+                if self._named.get(to, node) not in self._open:  # Else the node is served under another address.
+                    with contextlib.closing(await Link.open(to, _SECONDS)) as link:
+                        node, session = await self._greet(link)
+                        tries, said = 0, ""
+                        await self._serve(link, to, node, session)
+            except OSError as error:
+                if said != str(error):
+                    said = str(error)
+                    log.warning("%s: %s; trying again", to.url, said)
+            except Exception as error:
+                if not self._failure.done():
+                    self._failure.set_exception(error)
+                return
+            await asyncio.sleep(pause(tries))
+            tries += 1
+        del self._tasks[to]
+
+    async def _greet(self, link: Link) -> tuple[int, bytes]:
+        answer = await _answer(link, self._hello)
+        # A node of a release without workers rejects the kind of call; it may be about to be upgraded.
+        if answer.code in (BadRequest.code, TooLarge.code) and not answer.why.startswith("field kind"):
+            raise BadRequest(answer.why)
+        welcome = json.loads(_payload(answer))
+        return int(welcome.get("node", 0)), wire.number(1, int(welcome["session"]))
+
+    async def _serve(self, link: Link, to: Address, node: int, session: bytes) -> None:
+        if node in self._open:
+            await link.request(_message(_BYE, session), 1)
+            return
+        self._open.add(node)
+        log.info("serving %s at %s", self._types, to.url)
+        self._ready()
+        number, turn = next(self._count), asyncio.Lock()
+        polls = [asyncio.create_task(self._poll(link, session, number, turn)) for _ in range(2)]
+        try:
+            await asyncio.gather(*polls)
+        except asyncio.CancelledError:
+            with contextlib.suppress(OSError):
+                await link.request(_message(_BYE, session), 1)
+            raise
+        finally:
+            await cancel(*polls)
+            self._open.remove(node)
+            self._states.end(number)
+
+    async def _poll(self, link: Link, session: bytes, number: int, turn: asyncio.Lock) -> None:
+        message, sent = _message(_WORK, session), None
+        while True:
+            batch, turns, forget, nodes = wire.parse(_payload(await _answer(link, message, sent)), _TURNS)
+            if nodes:
+                self._learn(nodes)
+            async with turn:
+                results = self._states.take(number, turns, forget)
+                head, at = session + wire.number(2, batch), 0
+                while len(results) - at > _PIECE:
+                    piece = wire.blob(3, results[at:(at := at + _PIECE)])
+                    _payload(await _answer(link, _message(_WORK, head + piece + wire.number(4, 1))))
+                message = _message(_WORK, head + wire.blob(3, results[at:]))
+                sent = link.request(message, _SECONDS)

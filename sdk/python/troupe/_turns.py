@@ -1,0 +1,205 @@
+"""Takes turns (docs/workers.md) and keeps states within a budget. No I/O; this is the worker's hot path."""
+from __future__ import annotations
+
+import logging
+from collections import OrderedDict
+from collections.abc import Iterable, Sequence
+from sys import getsizeof
+from typing import Any
+
+from ._aggregate import Aggregate, Context, Reply
+from ._errors import BadRequest, Internal, Invalid, Refused
+from ._model import MODELS, Handler, Model, packed_tags
+from ._scalars import dumps
+from ._wire import MANY, STATE, blob, number, parse, varint
+
+log = logging.getLogger("troupe")
+EVENT = [b"", 1, b"", MANY, 0]
+_TURN = [0, b"", b"", 0, b"", MANY, MANY, 0, 0]
+_ASK = [0, b"", b"", b"", b""]
+_MISSING = number(3, 1)
+_SNAPSHOT_MAX = 12 << 20
+_ENTRY_BYTES = 500  # of a kept state besides its fields: context, id, key and its place in the table
+_KEY_BITS = 53
+
+
+def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
+           arguments: dict[str, Any]) -> tuple[Sequence[object], bytes]:
+    """Runs a command or query: its events, and its reply as JSON."""
+    context = state.context
+    context._ask = ask
+    try:
+        result = handler.function(state, **arguments)
+        if ask[0]:
+            return (), reply_of(handler, result)
+        if type(result) is Reply:
+            return result.events, reply_of(handler, result.value)
+        if result is None:
+            return (), b""
+        return (result,) if type(result) in model.by_class or not isinstance(result, Iterable) else list(result), b""
+    finally:
+        context._ask = context._random = None
+
+
+def reply_of(handler: Handler, value: object) -> bytes:
+    return (handler.reply.write(value) if handler.reply else dumps(value)).encode()
+
+
+def record(model: Model, event: object) -> tuple[bytes, object]:
+    """An Event of work.proto, and the event as it will be read back from that."""
+    kind = model.by_class.get(type(event)) or model.event_type(event)
+    payload = kind.codec.write(event).encode()
+    packed = kind.head + varint(len(payload)) + payload
+    if kind.tags_of:
+        packed += packed_tags(kind.tags_of(event))
+    if kind.flat and len(event.__dict__) == kind.field_count:
+        return packed, kind.cls(**event.__dict__)
+    return packed, kind.codec.decode(payload)
+
+
+def _text(field: int, text: str) -> bytes:
+    return blob(field, text[:2000].encode(errors="backslashreplace"))
+
+
+def _outcome(model: Model, state: Aggregate, ask: list[Any]) -> bytes:
+    if ask[0] == STATE:
+        return blob(3, model.state.write(state).encode())
+    handler = model.handlers[ask[0]][ask[1]]
+    try:
+        try:
+            arguments = handler.arguments.decode(ask[2])
+        except Invalid as error:
+            return number(1, BadRequest.code) + _text(4, str(error))
+        events, reply = decide(model, state, handler, ask, arguments)
+    except Refused as refusal:
+        reply = b"" if refusal.reply is None else reply_of(handler, refusal.reply)
+        return number(1, Refused.code) + blob(3, reply) + _text(4, str(refusal) or "refused")
+    out = [b"\x1a", varint(len(reply)), reply] if reply else []
+    context, copies = state.context, []
+    for event in events:  # All are written before the first is applied, since they may share parts with the state.
+        packed, copy = record(model, event)
+        copies.append(copy)
+        out += b"\x12", varint(len(packed)), packed
+        context._grown += len(packed)
+    for copy in copies:
+        context.seq += 1
+        state.evolve(copy)
+    return b"".join(out)
+
+
+def _weigh(state: Aggregate) -> int:
+    size, seen = _ENTRY_BYTES + getsizeof(state.__dict__), set()
+    parts = list(state.__dict__.values())
+    for part in parts:
+        size += getsizeof(part)
+        if type(part) not in (int, str, bool) and id(part) not in seen:
+            seen.add(id(part))
+            if isinstance(part, dict):
+                parts += part
+                parts += part.values()
+            elif isinstance(part, (list, tuple, set, frozenset)):
+                parts += part
+            elif hasattr(part, "__dataclass_fields__"):
+                size += 100
+                parts += [getattr(part, name, None) for name in part.__dataclass_fields__]
+    return size
+
+
+class States:
+    """Of all sessions, least recently used first."""
+
+    def __init__(self, models: Iterable[Model], budget: int) -> None:
+        self._models = {model.name.encode(): model for model in models}
+        self._kept: OrderedDict[int, Aggregate] = OrderedDict()
+        self._room = budget
+        self._unsaved: set[Model] = set()
+
+    def take(self, session: int, turns: Iterable[bytes], forget: Iterable[int] = ()) -> bytes:
+        """The packed Results. `session` is a number that no other session of this worker has had."""
+        base = session << _KEY_BITS
+        for key in forget:
+            self._drop(base | key)
+        out: list[bytes] = []
+        for turn in turns:
+            result = self._turn(base, turn)
+            out += b"\x0a", varint(len(result)), result
+        return b"".join(out)
+
+    def end(self, session: int) -> None:
+        for key in [key for key in self._kept if key >> _KEY_BITS == session]:
+            self._drop(key)
+
+    def _drop(self, key: int) -> None:
+        if key in self._kept:
+            self._room += self._kept.pop(key).context._size
+
+    def _turn(self, base: int, turn: bytes) -> bytes:
+        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at = parse(turn, _TURN)
+        key |= base
+        if type_name:
+            self._begin(key, self._models[type_name], Context(id.decode(), seq), snapshot)
+        state = self._kept.get(key)
+        if state is None or state.context.seq != seq:
+            self._drop(key)
+            return _MISSING
+        self._kept.move_to_end(key)
+        model, context = MODELS[type(state)], state.context
+        try:
+            for event in events:
+                name, version, payload, _, context.time_ms = parse(event, EVENT)
+                context.seq += 1
+                context._grown += len(event)
+                state.evolve(model.read_event(name, version, payload))
+        except Exception as error:
+            log.exception("%s/%s: event %d cannot be applied", model.name, context.id, context.seq)
+            self._drop(key)
+            return _text(4, f"event {context.seq}: {type(error).__name__}: {error}")
+        context.time_ms = time_ms
+        out: list[bytes] = []
+        for packed in asks:
+            ask = parse(packed, _ASK)
+            try:
+                outcome = _outcome(model, state, ask)
+            except Exception as error:
+                log.exception("%s/%s: %s failed", model.name, context.id, ask[1].decode() or "showing the state")
+                self._drop(key)
+                return b"".join(out) + blob(1, number(1, Internal.code) + _text(4, f"{type(error).__name__}: {error}"))
+            out += b"\x0a", varint(len(outcome)), outcome
+        if save_at and save_at <= context.seq:
+            out.append(self._snapshot(model, state))
+        if asks and context._grown * 4 >= context._size:
+            self._account(state)
+        return b"".join(out)
+
+    def _begin(self, key: int, model: Model, context: Context, snapshot: bytes) -> None:
+        self._drop(key)
+        try:
+            state = model.state.decode(snapshot) if context.seq else model.cls()
+        except Exception as error:
+            log.warning("%s/%s: the snapshot cannot be read: %s", model.name, context.id, error)
+        else:
+            state.context = context
+            self._kept[key] = state
+
+    def _snapshot(self, model: Model, state: Aggregate) -> bytes:
+        try:
+            saved = model.save(state)
+            if len(saved) > _SNAPSHOT_MAX:
+                raise Invalid(f"it has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
+            return blob(2, saved)
+        except Exception as error:
+            if model not in self._unsaved:
+                self._unsaved.add(model)
+                log.error("%s/%s: no snapshot is taken: %s", model.name, state.context.id, error)
+            return b""
+
+    def _account(self, state: Aggregate) -> None:
+        """A state is weighed again after events of a quarter of its size, so that weighing costs a constant a byte.
+
+        One whose history is still coming evicts nobody: two large ones would keep each other from ever waking.
+        """
+        context, size = state.context, _weigh(state)
+        self._room -= size - context._size
+        context._size, context._grown = size, 0
+        while self._room < 0 and len(self._kept) > 1:
+            self._room += self._kept.popitem(last=False)[1].context._size

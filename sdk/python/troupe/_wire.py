@@ -1,0 +1,123 @@
+"""As much of protobuf as proto/troupe.proto and proto/work.proto need."""
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+COMMAND, QUERY, EVENTS, STATE, FEED, TYPES, STATUS, PING, CLUSTER, PROJECTION, VIEW, WORK = range(12)
+MANY: tuple[Any, ...] = ()
+_SMALL = [bytes([n]) for n in range(128)]
+
+
+class Malformed(ConnectionError):
+    """The other side does not speak the protocol."""
+
+
+def varint(n: int) -> bytes:
+    if n < 128:
+        return _SMALL[n]
+    out = bytearray()
+    while n > 127:
+        out.append(n & 127 | 128)
+        n >>= 7
+    out.append(n)
+    return bytes(out)
+
+
+def number(field: int, value: int) -> bytes:
+    if not 0 <= value < 1 << 64:
+        raise ValueError(f"expected a number from 0 to 2^64 - 1, found {value}")
+    return varint(field << 3) + varint(value) if value else b""
+
+
+def blob(field: int, value: bytes) -> bytes:
+    """The field, also when it is empty."""
+    return varint(field << 3 | 2) + varint(len(value)) + value
+
+
+def text(field: int, value: str) -> bytes:
+    return blob(field, value.encode()) if value else b""
+
+
+def _long_varint(data: bytes, at: int, first: int) -> tuple[int, int]:
+    value = first & 127
+    for shift in (7, 14, 21, 28, 35, 42, 49, 56, 63):
+        byte = data[at]
+        at += 1
+        value |= (byte & 127) << shift
+        if byte < 128:
+            return value, at
+    raise Malformed("a number has more than 10 bytes")
+
+
+def parse(data: bytes, defaults: list[Any]) -> list[Any]:
+    """Fields 1, 2... of a message. The default MANY collects a repeated one; fixed-size numbers stay bytes."""
+    row = defaults[:]
+    at, end, known = 0, len(data), len(row)
+    value: Any
+    try:
+        while at < end:
+            tag = data[at]
+            at += 1
+            if tag > 127:
+                tag, at = _long_varint(data, at, tag)
+            if not tag & 5:
+                value = data[at]
+                at += 1
+                if value > 127:
+                    value, at = _long_varint(data, at, value)
+                if tag & 2:
+                    value = data[at:(at := at + value)]
+            elif tag & 3 == 1:
+                value = data[at:(at := at + (4 if tag & 4 else 8))]
+            else:
+                raise Malformed(f"byte {at}: unknown wire type")
+            index = (tag >> 3) - 1
+            if 0 <= index < known:
+                if defaults[index] is not MANY:
+                    row[index] = value
+                elif row[index]:
+                    row[index].append(value)
+                else:
+                    row[index] = [value]
+    except IndexError:
+        at = -1
+    if at != end:
+        raise Malformed("a message is cut off")
+    return row
+
+
+class Answer(NamedTuple):
+    call_id: int = 0
+    code: int = 0
+    shard: int = 0
+    offset: int = 0
+    seq: int = 0
+    payload: bytes = b""
+    error: bytes = b""
+    retry_after_ms: int = 0
+    events: int = 0
+    command_id: bytes = b""
+    repeated: int = 0
+    node: int = 0
+    lasting: int = 0
+
+    @property
+    def why(self) -> str:
+        return self.error.decode(errors="replace")
+
+
+_ANSWER = list(Answer())
+
+
+def batch(calls: list[bytes]) -> bytes:
+    return b"".join([blob(1, b"\x08" + varint(n) + call) for n, call in enumerate(calls, 1)])
+
+
+def answers(body: bytes, count: int) -> list[Answer]:
+    """One for each call; what the node says of the whole message holds for each."""
+    found = [Answer._make(parse(one, _ANSWER)) for one in parse(body, [MANY])[0]]
+    if len(found) == 1 and found[0].code and not found[0].call_id:
+        return found * count
+    if len(found) != count:
+        raise Malformed(f"{len(found)} answers to {count} calls")
+    return found

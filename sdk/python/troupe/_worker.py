@@ -1,0 +1,119 @@
+"""The program that serves aggregates, process managers and projections."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import math
+import os
+import signal
+import socket
+import sys
+import threading
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+
+from ._aggregate import Aggregate
+from ._client import AsyncClient
+from ._errors import Error
+from ._link import Nodes, addresses, cancel
+from ._model import model_of
+from ._process import Process
+from ._process_runner import run_process
+from ._projection import Projection, run_projection
+from ._sessions import Sessions
+from ._turns import States
+
+
+class Worker:
+    """A worker within an asyncio program of your own; `run` has the meaning of the arguments."""
+
+    def __init__(self, *parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
+                 patience: float = 3, memory_mb: float = 256) -> None:
+        if not .1 <= patience <= 3600:
+            raise ValueError(f"patience: expected 0.1 to 3600 seconds, found {patience}")
+        if not 0 < memory_mb < math.inf:
+            raise ValueError(f"memory_mb: expected a number above 0, found {memory_mb}")
+        self._nodes = addresses(nodes)
+        self._budget = int(memory_mb * (1 << 20))
+        self._followers = [part for part in parts if isinstance(part, (Process, Projection))]
+        self._models = [model_of(part) for part in parts if not isinstance(part, (Process, Projection))]
+        names = [one.name for one in self._models] + [f"{type(one).__name__} {one.name}" for one in self._followers]
+        if not names or len(set(names)) < len(names):
+            raise ValueError(f"expected aggregates, process managers or projections, each once; found {names}")
+        for follower in self._followers:
+            follower._interest.check()
+        self._hello = {"name": name or f"{Path(sys.argv[0]).stem:.16}@{socket.gethostname():.48}:{os.getpid()}",
+                       "patience_ms": round(patience * 1000), "types": [model.describe() for model in self._models]}
+
+    async def serve(self, ready: Callable[[], None] = lambda: None) -> None:
+        """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not."""
+        tasks = []
+        if self._models:
+            sessions = Sessions(self._nodes, self._hello, States(self._models, self._budget), ready)
+            tasks.append(asyncio.create_task(sessions.run()))
+        else:
+            ready()
+        tasks += [asyncio.create_task(self._follow(one)) for one in self._followers]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            done.pop().result()
+        finally:
+            await cancel(*tasks)
+
+    @contextlib.asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Works during an `async with` block, which begins when a node has accepted the types."""
+        ready = asyncio.Event()
+        task = asyncio.create_task(self.serve(ready.set))
+        task.add_done_callback(lambda _: ready.set())
+        try:
+            await ready.wait()
+            if not task.done():
+                yield
+        finally:
+            await cancel(task)
+        if not task.cancelled():
+            task.result()
+
+    async def _follow(self, part: Process | Projection) -> None:
+        async with AsyncClient([node.url for node in self._nodes], timeout=10) as client:
+            finding = asyncio.create_task(client._calls.discover())
+            try:
+                await (run_process(part, client) if isinstance(part, Process) else run_projection(part, client))
+            finally:
+                await cancel(finding)
+
+
+async def _until_signal(worker: Worker) -> None:
+    task = asyncio.create_task(worker.serve())
+    numbers = (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ()
+
+    def stop(*_: object) -> None:
+        for number in numbers:  # A second signal ends a worker whose command hangs.
+            signal.signal(number, signal.SIG_DFL)
+        task.get_loop().call_soon_threadsafe(task.cancel)
+
+    before = {number: signal.signal(number, stop) for number in numbers}
+    try:
+        with contextlib.suppress(asyncio.CancelledError):
+            await task
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+def run(*parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
+        patience: float = 3, memory_mb: float = 256) -> None:
+    """Serves aggregates, process managers and projections until SIGINT or SIGTERM.
+
+    `nodes`: any of the cluster; default TROUPE_URL, else tcp://127.0.0.1:7470. `name` is shown by `troupe workers`.
+    After `patience` seconds without a result a node turns to another worker. Beyond `memory_mb` of states the least
+    recently used are dropped.
+    """
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+    worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb)
+    try:
+        asyncio.run(_until_signal(worker))
+    except Error as error:
+        raise SystemExit(f"troupe: the node does not accept this worker: {error}") from None

@@ -1,0 +1,239 @@
+"""Tests without a node, for any test runner. Failures are AssertionErrors.
+
+    given(Order, Placed("ann", lines, 500)).when(Order.confirm()).then(Confirmed())
+
+Every step also checks that a command or query changes nothing and decides the same twice, that events survive
+their encoding, and that the state from a snapshot is the state from the events.
+"""
+from __future__ import annotations
+
+import asyncio
+import copy
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from . import _wire as wire
+from ._aggregate import EPOCH, Aggregate, Command, Context, Query
+from ._client import reply_to
+from ._errors import Invalid, Refused
+from ._feed import Interest
+from ._model import Model, model_of
+from ._process import Process
+from ._projection import Projection, Tables
+from ._results import Position, Sent, Stored
+from ._scalars import dumps
+from ._turns import EVENT, decide, record, reply_of
+
+__all__ = ["Raw", "Scenario", "given", "project", "react"]
+__unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
+A = TypeVar("A", bound=Aggregate)
+C = TypeVar("C")
+_TIME = datetime(2030, 1, 1, tzinfo=timezone.utc)
+
+
+class Raw(NamedTuple):
+    """An event as it is stored: of an older version, to test upcasters, or of a type in another language."""
+
+    name: str
+    fields: Mapping[str, Any]
+    version: int = 1
+    type: str = ""
+    """Needed where a process manager or projection follows several types."""
+
+
+class _Outcome(NamedTuple):
+    events: list[object]
+    reply: Any
+    refusal: str | None
+
+
+def _same(found: object, expected: object, what: str) -> None:
+    if found != expected:
+        raise AssertionError(f"{what}\n  expected: {expected!r}\n     found: {found!r}")
+
+
+def _ms(time: datetime) -> int:
+    return (time - EPOCH) // timedelta(milliseconds=1)
+
+
+def _encoded(model: Model | None, event: object) -> list[Any]:
+    """Name, version, payload and tags."""
+    if isinstance(event, Raw):
+        return [event.name.encode(), event.version, dumps(dict(event.fields)).encode(), ()]
+    assert model
+    try:
+        name, version, payload, tags, _ = wire.parse(record(model, event)[0], EVENT)
+    except Invalid as error:
+        raise AssertionError(f"{event!r} does not survive its encoding: {error}") from None
+    _same(model.read_event(name, version, payload), event, "an event does not survive its encoding")
+    return [name, version, payload, tags]
+
+
+class Scenario(Generic[A]):
+    """One entity in a test; see `given`. Steps can be chained, and each `when` goes on from the one before."""
+
+    def __init__(self, aggregate: type[A], events: Iterable[object], id: str, time: datetime) -> None:
+        self._model = model_of(aggregate)
+        self._outcome: _Outcome | None = None
+        self._unseen = False
+        self._steps = 0
+        self.state: A = aggregate()
+        """The state after all events so far."""
+        self.state.context = Context(id)
+        self.state.context.time_ms = _ms(time)
+        self._apply(events)
+
+    def when(self, message: Command[Any] | Query[Any], *, time: datetime | None = None) -> Scenario[A]:
+        """Runs a command or query and applies its events. `time` sets the clock first."""
+        if self._unseen:
+            self._accepted()
+        _same(message.type, self._model.name, "the message is for another aggregate")
+        if isinstance(message, Query) and not self.state.context.seq:
+            raise AssertionError("a node answers NotFound to a query of an entity without events")
+        if time:
+            self.state.context.time_ms = _ms(time)
+        self._steps += 1
+        self._outcome, self._unseen = self._decide(self.state, message), True
+        _same(self._decide(self.state, message), self._outcome,
+              f"{message.name} decides differently the second time; take time and random numbers from self.context")
+        _same(self._decide(self._restored(), message), self._outcome,
+              f"{message.name} decides differently after a snapshot")
+        self._apply(self._outcome.events)
+        return self
+
+    def then(self, *events: object) -> Scenario[A]:
+        """The command was accepted with exactly these events."""
+        _same(self._accepted().events, list(events), "other events")
+        return self
+
+    def then_refused(self, reason: str = "") -> Scenario[A]:
+        """It was refused, for a reason that contains this text."""
+        outcome, self._unseen = self._last(), False
+        if outcome.refusal is None or reason not in outcome.refusal:
+            raise AssertionError(f"expected the refusal {reason!r}, found {outcome.refusal or outcome.events!r}")
+        return self
+
+    def then_reply(self, reply: object) -> Scenario[A]:
+        """The caller gets this reply. For that of a refusal, call `then_refused` first."""
+        _same((self._accepted() if self._unseen else self._last()).reply, reply, "another reply")
+        return self
+
+    def then_state(self, **fields: object) -> Scenario[A]:
+        """These fields of the state have these values. `state` gives the same to a type checker."""
+        if self._unseen:
+            self._accepted()
+        _same({name: getattr(self.state, name) for name in fields}, fields, "another state")
+        return self
+
+    @property
+    def events(self) -> list[object]:
+        """Those of the last command, which must have been accepted."""
+        return self._accepted().events
+
+    def _last(self) -> _Outcome:
+        if self._outcome is None:
+            raise AssertionError("`when` has to come first")
+        return self._outcome
+
+    def _accepted(self) -> _Outcome:
+        if self._last().refusal is not None:
+            raise AssertionError(f"it was refused: {self._last().refusal}")
+        return self._last()
+
+    def _decide(self, state: A, message: Command[Any] | Query[Any]) -> _Outcome:
+        kind, id = wire.QUERY if isinstance(message, Query) else wire.COMMAND, b"command-%d" % self._steps
+        handler, before = self._model.handlers[kind][message.name.encode()], copy.deepcopy(vars(state))
+        try:
+            arguments = handler.arguments.decode(message.payload)
+            events, reply = decide(self._model, state, handler, [kind, b"", b"", id, id], arguments)
+            outcome = _Outcome(copy.deepcopy(list(events)), reply_to(message, reply), None)
+        except Refused as refusal:
+            reply = b"" if refusal.reply is None else reply_of(handler, refusal.reply)
+            outcome = _Outcome([], reply_to(message, reply), str(refusal))
+        _same(vars(state), before, f"{message.name} changes the state, which only evolve may do")
+        return outcome
+
+    def _restored(self) -> A:
+        if not self._model.snapshot_version:
+            return copy.deepcopy(self.state)
+        try:
+            twin: A = self._model.state.decode(self._model.save(self.state))
+        except Invalid as error:
+            raise AssertionError(f"the state does not survive a snapshot: {error}") from None
+        twin.context = copy.copy(self.state.context)
+        _same(vars(twin), vars(self.state), "the state from a snapshot is not the state from the events")
+        return twin
+
+    def _apply(self, events: Iterable[object]) -> None:
+        twin = self._restored()
+        for event in events:
+            name, version, payload, _ = _encoded(self._model, event)
+            for state in (self.state, twin):
+                state.context.seq += 1
+                state.evolve(self._model.read_event(name, version, payload))
+            _same(vars(twin), vars(self.state), f"evolve makes another state of a snapshot and {event!r}")
+            twin = self._restored()
+
+
+def given(aggregate: type[A], *events: object, id: str = "test", time: datetime = _TIME) -> Scenario[A]:
+    """Begins the test of an entity that has these events."""
+    return Scenario(aggregate, events, id, time)
+
+
+def _stored(interest: Interest, events: Iterable[tuple[str, object]]) -> list[Stored[bytes]]:
+    """Those that the feed would bring."""
+    interest.check()
+    found = []
+    seqs: Counter[tuple[str, str]] = Counter()
+    for offset, (id, event) in enumerate(events, 1):
+        sources = [name for name, model in interest.models.items()
+                   if (event.type in ("", name) if isinstance(event, Raw) else model and type(event) in model.by_class)]
+        if not sources:
+            raise AssertionError(f"{event!r} is no event of {', '.join(interest.models)}")
+        name, version, payload, tags = _encoded(interest.models[sources[0]], event)
+        seqs[sources[0], id] += 1
+        stored = Stored(payload, sources[0], id, seqs[sources[0], id], name.decode(), version, _ms(_TIME),
+                        Position(0, offset), tags=tuple(map(bytes.decode, tags)))
+        if interest.wants(stored) and (isinstance(event, Raw) or interest.tag in ("", *stored.tags)):
+            found.append(stored)
+    return found
+
+
+def react(process: Process, id: str, event: object, *outcomes: object) -> list[tuple[str, Command[Any]]]:
+    """The (id, command) pairs that a process manager sends for an event of the entity `id`.
+
+    `outcomes` are those of its first commands, each a reply, None or a `Refused`; later ones are accepted.
+    It runs twice, and must send the same.
+    """
+    async def run() -> list[tuple[str, Command[Any]]]:
+        sent = []
+
+        async def deliver(number: int, to: str, command: Command[Any]) -> Sent[Any]:
+            sent.append((to, command))
+            outcome = outcomes[number] if number < len(outcomes) else None
+            if isinstance(outcome, Refused):
+                raise outcome
+            return Sent(outcome, 1, 1, Position(1, number + 1), b"command-%d" % number, False)
+
+        for stored in _stored(process._interest, [(id, event)]):
+            await process._react(stored, deliver)
+        return sent
+
+    with ThreadPoolExecutor(1) as thread:  # The test may have a loop running.
+        first, second = (thread.submit(lambda: asyncio.run(run())).result() for _ in range(2))
+    _same(second, first, f"{process.name} sends other commands the second time")
+    if len(outcomes) > len(first):
+        raise AssertionError(f"{len(outcomes)} outcomes were given, but {process.name} sends only {first}")
+    return first
+
+
+def project(projection: Projection, connection: C, events: Mapping[str, Sequence[object]]) -> C:
+    """Sets the projection up in that database, applies the events of each entity id, and returns the connection."""
+    tables = Tables(projection, connection)
+    tables.prepare()
+    position = tables.position()
+    tables.apply(_stored(projection._interest, [(id, one) for id in events for one in events[id]]), position, position)
+    return connection
