@@ -102,6 +102,10 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 			pr_text_printf(out, "  tries again and again: %s\n", row->again);
 		}
 	}
+	if (json_array_size(json_object_get(rows.status, "sessions")) > 0) {
+		pr_text_str(out, "Those in workers are not listed: see their logs, and troupe "
+				 "state process/NAME.\n");
+	}
 	json_array_foreach(json_object_get(rows.status, "attention"), i, sentence)
 	{
 		pr_text_printf(out, "%s\n", json_string_value(sentence));
@@ -120,6 +124,33 @@ enum tr_exit tr_process_list(const struct tr_options *options)
 
 /* ---- skip ---- */
 
+/* A node does not know which process managers workers have, only the progress that they saved. */
+static bool cli_process_may_be_in_worker(
+	const struct tr_options *options, const char *name, const json_t *status)
+{
+	const struct troupe_call call = {.kind = TROUPE_QUERY,
+		.type = "process",
+		.id = name,
+		.name = "Offsets",
+		.expected = -1};
+	struct troupe_answer answer = {0};
+	struct troupe_client *client = tr_client_open(options);
+	if (client == NULL) {
+		return false;
+	}
+	bool saved = troupe_client_call(client, &call, &answer) == TROUPE_OK;
+	bool workers = json_array_size(json_object_get(status, "sessions")) > 0;
+	troupe_answer_free(&answer);
+	troupe_client_close(client);
+	if (!saved && workers) {
+		fprintf(stderr,
+			"troupe: no process manager \"%s\" has saved progress yet; check the name "
+			"in the worker's log\n",
+			name);
+	}
+	return saved || workers;
+}
+
 /* A Skip for a process manager that does not exist would have no effect. */
 static enum tr_exit cli_process_check_name(const struct tr_options *options, const char *name)
 {
@@ -133,7 +164,7 @@ static enum tr_exit cli_process_check_name(const struct tr_options *options, con
 		for (size_t i = 0; i < rows.count; i++) {
 			known = known || strcmp(rows.at[i].name, name) == 0;
 		}
-		if (!known) {
+		if (!known && !cli_process_may_be_in_worker(options, name, rows.status)) {
 			code = TR_USAGE;
 			fprintf(stderr, "troupe: no process manager \"%s\" runs there", name);
 			for (size_t i = 0; i < rows.count; i++) {
