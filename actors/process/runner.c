@@ -329,7 +329,7 @@ void ac_process_runner_page(
 	uint32_t shards = runner->options.shard_count;
 	struct ac_poll *poll = RT_MUST(calloc(1, sizeof(*poll) + shards * sizeof(uint64_t)));
 	struct ac_projection_page events = {0};
-	bool moved; /* is no reason to keep the place: that would move the feed again, for ever */
+	bool moved; /* No reason to keep the place: events of others move it too. */
 	for (uint32_t i = 0; i < shards; i++) {
 		const struct ac_place *place = &runner->places[i];
 		bool next = place->read == from[i] && process_is_free(runner, place);

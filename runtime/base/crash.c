@@ -56,6 +56,17 @@ void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_b
 	}
 }
 
+void rt_crash_add_doing(struct rt_crash_text *text, struct rt_doing doing)
+{
+	rt_crash_add(text, " in ", rt_bytes_str(doing.what));
+	if (doing.witness != NULL) {
+		doing.witness(text);
+	} else {
+		rt_crash_add(text, " of ", doing.whose);
+		rt_crash_add(text, doing.with.size > 0 ? ", " : "", doing.with);
+	}
+}
+
 /* The log formats and writes here, which a handler may do only because nothing comes after it. If
  * it hangs, for a lock that the dying thread holds, the alarm ends the process. */
 static void crash_end(struct rt_crash_text *text, struct rt_doing doing, int number)
@@ -67,13 +78,7 @@ static void crash_end(struct rt_crash_text *text, struct rt_doing doing, int num
 	(void)signal(SIGALRM, SIG_DFL);
 	(void)alarm(LINE_SECONDS);
 	if (doing.what != NULL) {
-		rt_crash_add(text, " in ", rt_bytes_str(doing.what));
-		if (doing.witness != NULL) {
-			doing.witness(text);
-		} else {
-			rt_crash_add(text, " of ", doing.whose);
-			rt_crash_add(text, doing.with.size > 0 ? ", " : "", doing.with);
-		}
+		rt_crash_add_doing(text, doing);
 	}
 	/* Never unlocked, so that no other thread writes after this one. */
 	flockfile(stderr);

@@ -33,6 +33,8 @@ struct rt_doing {
 	/* Says more than these two, in the handler of rt_crash_report. May be NULL. */
 	void (*witness)(struct rt_crash_text *text);
 };
+/* " in decide of order/17, Place"; doing.what is not NULL. */
+void rt_crash_add_doing(struct rt_crash_text *text, struct rt_doing doing);
 extern _Thread_local struct rt_doing rt_doing;
 extern _Thread_local bool rt_crash_prepared;
 

@@ -2,12 +2,10 @@
 
 #include <execinfo.h>
 #include <signal.h>
-#include <stdio.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "runtime/base/assert.h"
-#include "runtime/base/crash.h"
 #include "runtime/base/log.h"
 
 /* Ticks are counted, not time: a process that was stopped for long gets one tick for all of it. */
@@ -18,7 +16,7 @@
 static struct {
 	void (*failed)(void);
 	volatile sig_atomic_t ticks, tracing;
-	char text[TR_FAULT_TEXT];
+	struct rt_crash_text text;
 	void *frames[FRAMES];
 	int frame_count;
 } fault;
@@ -30,7 +28,7 @@ void tr_fault_rewind(void)
 
 const char *tr_fault_text(void)
 {
-	return fault.text[0] != '\0' ? fault.text : NULL;
+	return fault.text.size > 0 ? fault.text.data : NULL;
 }
 
 void tr_fault_end(void)
@@ -38,19 +36,16 @@ void tr_fault_end(void)
 	int count = fault.frame_count;
 	fault.frame_count = 0; /* A fault in here leads here again. */
 	backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
-	rt_log(RT_LOG_ERROR, "crash", "%s", fault.text);
+	rt_log(RT_LOG_ERROR, "crash", "%s", fault.text.data);
 	_exit(TR_EXIT_AGAIN);
 }
 
-static void fault_report(const char *how)
+/* The text says how it has failed, so far. */
+static void fault_report(void)
 {
-	const struct rt_doing doing = rt_doing;
-	rt_crash_done();
 	(void)alarm(LAST_SECONDS);
-	snprintf(fault.text, sizeof(fault.text), "%s in %s of %.*s%s%.*s", how, doing.what,
-		(int)doing.whose.size, (const char *)doing.whose.data,
-		doing.with.size > 0 ? ", " : "", (int)doing.with.size,
-		doing.with.size > 0 ? (const char *)doing.with.data : "");
+	rt_crash_add_doing(&fault.text, rt_doing);
+	rt_crash_done();
 	fault.tracing = true;
 	fault.frame_count = backtrace(fault.frames, FRAMES);
 	fault.tracing = false;
@@ -59,7 +54,6 @@ static void fault_report(const char *how)
 
 static void fault_signalled(int number)
 {
-	char how[32];
 	if (fault.tracing) { /* The stack is too broken to be walked. */
 		fault.tracing = false;
 		fault.failed();
@@ -68,8 +62,8 @@ static void fault_signalled(int number)
 		tr_fault_end();
 	}
 	if (rt_doing.what != NULL) {
-		snprintf(how, sizeof(how), "ended by signal %d", number);
-		fault_report(how);
+		rt_crash_add_number(&fault.text, "ended by signal ", (uint64_t)number);
+		fault_report();
 	}
 	(void)signal(number, SIG_DFL);
 	(void)raise(number);
@@ -78,15 +72,17 @@ static void fault_signalled(int number)
 static void fault_ticked(int number)
 {
 	(void)number;
-	if (rt_doing.what != NULL && ++fault.ticks == TICKS - 1) {
-		fault_report("ran out of --patience");
+	if (rt_doing.what != NULL && fault.text.size == 0 && ++fault.ticks == TICKS - 1) {
+		rt_crash_add(&fault.text, "ran out of --patience", (struct rt_bytes){0});
+		fault_report();
 	}
 }
 
 static void fault_exited(void)
 {
 	if (rt_doing.what != NULL) {
-		fault_report("ended by exit");
+		rt_crash_add(&fault.text, "ended by exit()", (struct rt_bytes){0});
+		fault_report();
 	}
 }
 

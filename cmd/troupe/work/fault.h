@@ -10,9 +10,8 @@
 #define CMD_TROUPE_WORK_FAULT_H
 
 #include "runtime/base/annot.h"
-#include "runtime/base/bytes.h"
+#include "runtime/base/crash.h"
 
-#define TR_FAULT_TEXT 400u
 #define TR_EXIT_AGAIN 75 /* of a child that has said why it ends: it is started again at once */
 
 /* From now on `failed` is called, from a signal handler, when code between rt_crash_doing and
@@ -20,7 +19,7 @@
 void tr_fault_watch(uint32_t patience_ms, void (*failed)(void));
 /* The time for a function begins anew. */
 void tr_fault_rewind(void);
-/* "ended by signal 11 in decide of order|7, Place"; NULL: nothing has failed. */
+/* "ended by signal 11 in decide of order/7, Place"; NULL: nothing has failed. */
 const char *tr_fault_text(void);
 /* Logs the stack and, last, that text. */
 RT_NORETURN void tr_fault_end(void);

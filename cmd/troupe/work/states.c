@@ -71,11 +71,11 @@ struct tr_state *tr_states_add(
 		states_grow(states);
 	}
 	struct tr_state *state = RT_MUST(calloc(1, size));
-	char *pid = (char *)state->data + aggregate->state_size;
-	memcpy(pid, aggregate->name, name_size);
-	pid[name_size] = '|';
-	state->id = memcpy(pid + name_size + 1, id.data, id.size);
-	state->pid = rt_bytes_of(pid, name_size + 1 + id.size);
+	char *entity = (char *)state->data + aggregate->state_size;
+	memcpy(entity, aggregate->name, name_size);
+	entity[name_size] = '/';
+	state->id = memcpy(entity + name_size + 1, id.data, id.size);
+	state->entity = rt_bytes_of(entity, name_size + 1 + id.size);
 	state->key = key;
 	state->type = type;
 	state->bytes = size + OVERHEAD_BYTES;
@@ -110,7 +110,7 @@ void tr_states_drop(struct tr_states *states, struct tr_state *state)
 	if (aggregate->done != NULL) {
 		size_t *last = ac_memory_account(NULL);
 		tr_fault_rewind();
-		rt_crash_doing("done", state->pid, (struct rt_bytes){0});
+		rt_crash_doing("done", state->entity, (struct rt_bytes){0});
 		aggregate->done(state->data);
 		rt_crash_done();
 		ac_memory_account(last);

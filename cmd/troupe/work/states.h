@@ -23,7 +23,7 @@ struct tr_state {
 	struct tr_key key;
 	TAILQ_ENTRY(tr_state) use;
 	const struct ac_type *type;
-	struct rt_bytes pid; /* "type|id" */
+	struct rt_bytes entity; /* "type/id", with a zero byte behind it */
 	const char *id;
 	uint64_t seq;
 	size_t bytes;   /* with what troupe_alloc gave it */

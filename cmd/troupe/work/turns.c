@@ -47,11 +47,13 @@ struct turn {
 	struct tr_state *state;
 	const struct troupe_aggregate *aggregate;
 	enum turn_stage stage;
-	size_t outcome; /* where the one at hand begins in the results */
+	size_t outcome;             /* where the one at hand begins in the results */
+	struct rt_bytes command_id; /* of the ask at hand */
 	bool malformed;
+	sigjmp_buf *way_out;
 };
 
-static sigjmp_buf *way_out; /* of the turn at hand */
+static const struct turn *at_hand; /* for signal handlers */
 
 static bool turn_split(struct rt_bytes message, struct pr_field *fields, uint32_t count)
 {
@@ -68,11 +70,21 @@ static bool turn_split(struct rt_bytes message, struct pr_field *fields, uint32_
 	return got == 0;
 }
 
+static void turn_witness(struct rt_crash_text *text)
+{
+	rt_crash_add(text, " of ", rt_doing.whose);
+	rt_crash_add(text, rt_doing.with.size > 0 ? ", " : "", rt_doing.with);
+	if (at_hand->stage == STAGE_ASK && at_hand->command_id.size > 0) {
+		rt_crash_add_id(text, ", command id ", at_hand->command_id);
+	}
+}
+
 /* A function of the module is called next; rt_crash_done says that it has returned. */
 static void turn_enter(const struct turn *turn, const char *function, struct rt_bytes with)
 {
 	tr_fault_rewind();
-	rt_crash_doing(function, turn->state->pid, with);
+	rt_crash_doing(function, turn->state->entity, with);
+	rt_doing.witness = turn_witness;
 }
 
 /* Texts of a module may be cut within a character, or be no UTF-8 at all. */
@@ -147,7 +159,8 @@ static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct 
 		.version = (uint32_t)at[EVENT_VERSION].value,
 		.payload = at[EVENT_PAYLOAD].bytes};
 	struct troupe_event event = {.seq = ++turn->state->seq, .time_ms = at[EVENT_TIME].value};
-	turn_enter(turn, "upcast", stored.manifest);
+	tr_fault_rewind();
+	turn->turns->codec.id = rt_bytes_str(turn->state->id);
 	rt_err err = ac_codec_read(&turn->turns->codec, turn->state->type, &stored, &event, info);
 	turn_enter(turn, "evolve", stored.manifest);
 	if (err == RT_OK && !turn->aggregate->evolve(turn->state->data, &event)) {
@@ -167,8 +180,8 @@ static bool turn_replay(struct turn *turn)
 	struct rt_errinfo info;
 	while (turn->at[TURN_EVENT].number != 0 && pr_item_next(&cursor, TURN_EVENT, &body) > 0) {
 		if (turn_replay_event(turn, body, &info) != RT_OK) {
-			rt_log(RT_LOG_ERROR, "work", "%s: %s", (const char *)turn->state->pid.data,
-				info.text);
+			rt_log(RT_LOG_ERROR, "work", "%s: %s",
+				(const char *)turn->state->entity.data, info.text);
 			turn_put_text(turn, RESULT_BROKEN, info.text);
 			return false;
 		}
@@ -354,6 +367,7 @@ static bool turn_answer(struct turn *turn, struct rt_bytes body)
 	uint64_t kind = ask.at[ASK_KIND].value;
 	turn->outcome = tr_buffer_begin(turn->results, RESULT_OUTCOME);
 	turn->stage = STAGE_ASK;
+	turn->command_id = ask.at[ASK_COMMAND_ID].bytes;
 	const char *defect = kind == TROUPE_COMMAND ? turn_decide(turn, &ask)
 			     : kind == TROUPE_QUERY ? turn_query(turn, &ask)
 			     : kind == TROUPE_STATE ? turn_show(turn)
@@ -361,7 +375,7 @@ static bool turn_answer(struct turn *turn, struct rt_bytes body)
 	if (defect != NULL) {
 		struct rt_bytes name = ask.at[ASK_NAME].bytes;
 		rt_log(RT_LOG_ERROR, "work", "%s: call %.*s: defect in the aggregate: %s",
-			(const char *)turn->state->pid.data, (int)name.size,
+			(const char *)turn->state->entity.data, (int)name.size,
 			(const char *)name.data, defect);
 		turn_put_defect(turn, defect);
 	}
@@ -383,7 +397,7 @@ static void turn_snapshot(struct turn *turn)
 		tr_buffer_item(turn->results, RESULT_SNAPSHOT, state);
 	} else {
 		rt_log(RT_LOG_ERROR, "work", "%s: snapshot: %s",
-			(const char *)turn->state->pid.data, defect);
+			(const char *)turn->state->entity.data, defect);
 	}
 }
 
@@ -400,7 +414,8 @@ static void turn_run(struct turn *turn)
 	turn->stage = STAGE_ANSWERED;
 	if (good) {
 		turn_snapshot(turn);
-		tr_states_used(&turn->turns->states, turn->state, turn->at[TURN_ASK].number == 0);
+		tr_states_used(&turn->turns->states, turn->state,
+			turn->at[TURN_ASK].number == 0 && turn->at[TURN_SAVE_AT].value == 0);
 	} else {
 		tr_states_drop(&turn->turns->states, turn->state);
 	}
@@ -408,16 +423,17 @@ static void turn_run(struct turn *turn)
 
 void tr_turns_failed(void)
 {
-	if (way_out == NULL) {
+	if (at_hand == NULL) {
 		tr_fault_end();
 	}
-	siglongjmp(*way_out, 1);
+	siglongjmp(*at_hand->way_out, 1);
 }
 
 static void turn_try(struct turn *turn)
 {
 	sigjmp_buf here;
-	way_out = &here;
+	turn->way_out = &here;
+	at_hand = turn;
 	if (sigsetjmp(here, 0) == 0) {
 		turn_run(turn);
 	} else if (turn->stage == STAGE_HISTORY) {
@@ -426,7 +442,8 @@ static void turn_try(struct turn *turn)
 		turn_put_defect(turn, tr_fault_text());
 		tr_buffer_end(turn->results, turn->outcome);
 	}
-	way_out = NULL;
+	turn->way_out = NULL;
+	at_hand = NULL;
 	ac_memory_account(NULL);
 }
 
@@ -441,8 +458,10 @@ static bool turn_add_result(
 	size_t begun = tr_buffer_begin(results, RESULTS_RESULT);
 	if (tr_fault_text() == NULL) {
 		turn_try(&turn);
-	} else {
+	} else if (turn.at[TURN_TYPE].bytes.size == 0) {
 		tr_buffer_number(results, RESULT_MISSING, true);
+	} else {
+		return false;
 	}
 	tr_buffer_end(results, begun);
 	return !turn.malformed;

@@ -25,7 +25,7 @@ struct tr_notes {
 	uint64_t blame_count;          /* The newest TR_BLAMES_MAX are kept. */
 	struct tr_blame {
 		struct ac_process_step step; /* that ended a child, and is not run again */
-		char text[TR_FAULT_TEXT];
+		char text[RT_CRASH_TEXT];
 	} blames[TR_BLAMES_MAX];
 };
 
