@@ -18,7 +18,7 @@ from ._feed import Interest, Source, name_of, only_shards, read_page
 from ._link import Nodes, addresses
 from ._model import model_of
 from ._results import Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
-from ._scalars import dumps
+from ._scalars import dumps, loads
 
 T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
@@ -136,8 +136,8 @@ class AsyncClient:
         body = _call(name_of(type), id, "", moment) + _reading(stale, after)
         answer = _checked(await self._ask(wire.STATE, body, timeout, bool(after)))
         if isinstance(type, str):
-            return json.loads(answer.payload)
-        state = model_of(type).shown_state.decode(answer.payload)
+            return json.loads(answer.payload)["state"]
+        state = model_of(type).shown_state.read(loads(answer.payload)["state"])
         state.context = Context(id, answer.seq)
         return state
 

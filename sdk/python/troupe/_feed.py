@@ -90,11 +90,11 @@ class Interest:
     def decode(self, event: Stored[bytes]) -> Stored[Any]:
         model = self.models.get(event.type)
         try:
+            if event.data.startswith(b'{"unreadable":"') and (model or self._function):
+                if len(said := json.loads(event.data)) == 1:
+                    raise Unreadable(f"the node cannot read it: {said['unreadable']}")
             if model:
                 return replace(event, data=model.read_event(event.name.encode(), event.version, event.data))
-            data = json.loads(event.data or b"{}")
-            if self._function and list(data) == ["unreadable"]:
-                raise Unreadable(data["unreadable"])
-            return replace(event, data=data)
+            return replace(event, data=json.loads(event.data or b"{}"))
         except ValueError as error:
             raise Unreadable(f"{label(event)}: {error}") from error.__cause__

@@ -72,8 +72,8 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any]) -> bytes:
             return number(1, BadRequest.code) + _text(4, str(error))
         events, reply = decide(model, state, handler, ask, arguments)
     except Refused as refusal:
-        reply = b"" if refusal.reply is None else reply_of(handler, refusal.reply)
-        return number(1, Refused.code) + blob(3, reply) + _text(4, str(refusal) or "refused")
+        reply = b"" if refusal.reply is None else blob(3, reply_of(handler, refusal.reply))
+        return number(1, Refused.code) + reply + _text(4, str(refusal) or "refused")
     out = [b"\x1a", varint(len(reply)), reply] if reply else []
     context, copies = state.context, []
     for event in events:  # All are written before the first is applied, since they may share parts with the state.

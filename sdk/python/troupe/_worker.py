@@ -107,7 +107,7 @@ def run(*parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, nam
         patience: float = 3, memory_mb: float = 256) -> None:
     """Serves aggregates, process managers and projections until SIGINT or SIGTERM.
 
-    `nodes`: any of the cluster; default TROUPE_URL, else tcp://127.0.0.1:7470. `name` is shown by `troupe workers`.
+    `nodes`: any of the cluster; default TROUPE_URL, else tcp://127.0.0.1:7470. `name` is shown by `troupe status`.
     After `patience` seconds without a result a node turns to another worker. Beyond `memory_mb` of states the least
     recently used are dropped.
     """
