@@ -50,6 +50,8 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/blame.c \
 	actors/contract/crashes.c \
 	actors/contract/call.c \
+	actors/contract/catalog.c \
+	actors/contract/catalog_fetch.c \
 	actors/contract/codec.c \
 	actors/contract/content.c \
 	actors/entity/decide.c \

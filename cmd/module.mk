@@ -80,6 +80,7 @@ cmd_SRCS := \
 	cmd/trouped/gateway/schemas.c \
 	cmd/trouped/gateway/stream.c \
 	cmd/trouped/gateway/terms.c \
+	cmd/trouped/gateway/typed.c \
 	cmd/trouped/gateway/upload.c \
 	cmd/trouped/gateway/v1.c \
 	cmd/trouped/lines.c \

@@ -13,6 +13,7 @@ sharding_SRCS := \
 	sharding/cluster/coordinator_decide.c \
 	sharding/cluster/coordinator_push.c \
 	sharding/cluster/coordinator_status.c \
+	sharding/node/catalog_rows.c \
 	sharding/node/doorbell.c \
 	sharding/feed/feed.c \
 	sharding/feed/feed_away.c \
@@ -76,6 +77,7 @@ sharding_SRCS := \
 	sharding/region/snapshots.c \
 	sharding/transport/socket.c \
 	sharding/region/space.c \
+	sharding/region/strangers.c \
 	sharding/node/node_status.c \
 	sharding/node/node_work.c \
 	sharding/region/tail.c \

@@ -1,6 +1,7 @@
 #include "actors/contract/codec.h"
 
 #include "actors/contract/blame.h"
+#include "actors/contract/catalog.h"
 #include "proto/guard.h"
 
 #define ARENA_BLOCK (64u * 1024u)
@@ -67,6 +68,11 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	RT_TRY(ac_type_reads(type, stored->manifest, stored->version, &index, info));
 	const struct troupe_event_type *event = &ac_type_aggregate(type)->events[index];
 	struct rt_bytes payload = stored->payload;
+	if (ac_codec_is_json(payload)) {
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"event %.*s is JSON, as workers write it: an aggregate in C reads protobuf",
+			shown, name);
+	}
 	if (stored->version != event->version) {
 		const char *outer = rt_doing.what; /* The caller may have said what it does. */
 		if (outer == NULL) {
@@ -88,4 +94,34 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	}
 	out->index = (uint32_t)index;
 	return RT_OK;
+}
+
+rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
+	const struct ps_event *stored, struct pr_text *out, struct rt_errinfo *info)
+{
+	const struct rt_bytes id = codec->id;
+	codec->id = (struct rt_bytes){0};
+	if (ac_codec_is_json(stored->payload)) {
+		pr_text_add(out, (const char *)stored->payload.data, stored->payload.size);
+		return RT_OK;
+	}
+	const struct ac_type *type = ac_registry_known(codec->registry, type_name);
+	if (type == NULL) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND, "aggregate type is not loaded here");
+	}
+	if (ac_type_declaration(type) == NULL) {
+		struct troupe_event event = {0};
+		codec->id = id;
+		RT_TRY(ac_codec_read(codec, type, stored, &event, info));
+		pr_json_print_message(event.message, out);
+		return RT_OK;
+	}
+	const ProtobufCMessageDescriptor *message =
+		ac_catalog_message(codec->registry, type_name, stored->manifest, stored->version);
+	if (message == NULL) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"no worker has declared version %u of event %.*s", stored->version,
+			(int)stored->manifest.size, (const char *)stored->manifest.data);
+	}
+	return pr_json_print(message, stored->payload, out, info);
 }

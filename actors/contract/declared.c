@@ -2,6 +2,7 @@
 #include <stdatomic.h>
 
 #include "actors/contract/declared_core.h"
+#include "proto/guard.h"
 #include "runtime/base/assert.h"
 
 /* Other threads may hold a type at any time, so none is freed. */
@@ -10,7 +11,7 @@
 struct declared_type {
 	struct ac_type type;
 	struct troupe_aggregate aggregate;
-	struct rt_bytes packed; /* as it was given */
+	struct rt_bytes packed; /* after the check, so that the order of messages does not count */
 	struct rt_arena arena;
 	struct declared_type *next;
 };
@@ -104,50 +105,59 @@ static struct troupe_aggregate declared_aggregate(
 		.snapshot_version = said->snapshot_version};
 }
 
-static rt_err declared_add(struct ac_declared *declared, struct rt_bytes packed,
-	const struct ac_type **out, struct rt_errinfo *info)
+static rt_err declared_pack(
+	struct declared_type *one, const Troupe__Work__Type *said, struct rt_errinfo *info)
 {
-	for (const struct declared_type *one = declared->all; one != NULL; one = one->next) {
-		if (rt_bytes_equal(one->packed, packed)) {
-			*out = &one->type;
-			return RT_OK;
-		}
+	size_t size = troupe__work__type__get_packed_size(said);
+	if (size > AC_DECLARATION_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "its declaration has %zu bytes, %u at most",
+			size, AC_DECLARATION_MAX);
 	}
-	if (declared->memory_bytes > MEMORY_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"the different declarations since this node started take %zu bytes, %u "
-			"at most; start it again",
-			declared->memory_bytes, MEMORY_MAX);
-	}
-	struct declared_type *one = RT_MUST(calloc(1, sizeof(*one)));
-	rt_arena_init(&one->arena, 2048, 0);
+	uint8_t *packed = RT_MUST(rt_arena_alloc(&one->arena, size));
+	one->packed = rt_bytes_of(packed, troupe__work__type__pack(said, packed));
+	return pr_guard_check(said->base.descriptor, one->packed, info) == RT_OK ? RT_OK
+										 : RT_E_INVAL;
+}
+
+static rt_err declared_build(
+	struct declared_type *one, const Troupe__Work__Type *given, struct rt_errinfo *info)
+{
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &one->arena};
+	RT_TRY(declared_pack(one, given, info));
 	Troupe__Work__Type *said =
-		RT_MUST(troupe__work__type__unpack(&allocator, packed.size, packed.data));
-	rt_err err = ac_declared_check(said, info);
-	if (err != RT_OK) {
-		declared_type_free(one);
-		return err;
-	}
-	one->packed = rt_bytes_of(
-		RT_MUST(rt_arena_copy(&one->arena, packed.data, packed.size)), packed.size);
+		RT_MUST(troupe__work__type__unpack(&allocator, one->packed.size, one->packed.data));
+	RT_TRY(ac_declared_check(said, info));
 	one->aggregate = declared_aggregate(&one->arena, said);
 	one->type = (struct ac_type){.aggregate = &one->aggregate,
 		.from = "workers",
 		.name_size = strlen(said->name),
 		.declaration = said};
-	one->next = declared->all;
-	declared->all = one;
-	declared->memory_bytes += one->arena.used_bytes + one->arena.block_bytes;
-	*out = &one->type;
-	return RT_OK;
+	return declared_pack(one, said, info);
+}
+
+/* The same declaration if it is there, else `one`, which is kept then. NULL: no room. */
+static const struct declared_type *declared_intern(
+	struct ac_declared *declared, struct declared_type *one)
+{
+	pthread_mutex_lock(&declared->mutex);
+	const struct declared_type *same = declared->all;
+	while (same != NULL && !rt_bytes_equal(same->packed, one->packed)) {
+		same = same->next;
+	}
+	if (same == NULL && declared->memory_bytes < MEMORY_MAX) {
+		declared->memory_bytes += one->arena.used_bytes + one->arena.block_bytes;
+		one->next = declared->all;
+		same = declared->all = one;
+	}
+	pthread_mutex_unlock(&declared->mutex);
+	return same;
 }
 
 rt_err ac_registry_declare(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info)
 {
 	const char *name = declaration->name;
-	if (!ac_type_name_is_good(name)) {
+	if (!ac_type_name_is_good(rt_bytes_str(name))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"type \"%s\": its name needs [a-z][a-z0-9_-]{0,31}", name);
 	}
@@ -160,41 +170,56 @@ rt_err ac_registry_declare(const struct ac_registry *registry,
 				? " in the node (trouped --examples no leaves out the examples)"
 				: "");
 	}
-	size_t size = troupe__work__type__get_packed_size(declaration);
-	if (size > AC_DECLARATION_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"type %s: its declaration has %zu bytes, %u at most", name, size,
-			AC_DECLARATION_MAX);
+	struct declared_type *one = RT_MUST(calloc(1, sizeof(*one)));
+	rt_arena_init(&one->arena, 2048, 0);
+	rt_err err = declared_build(one, declaration, info);
+	const struct declared_type *kept =
+		err == RT_OK ? declared_intern(ac_registry_declared(registry), one) : NULL;
+	if (kept != one) {
+		declared_type_free(one);
 	}
-	struct ac_declared *declared = ac_registry_declared(registry);
-	uint8_t *packed = RT_MUST(malloc(size));
-	troupe__work__type__pack(declaration, packed);
-	pthread_mutex_lock(&declared->mutex);
-	rt_err err = declared_add(declared, rt_bytes_of(packed, size), out, info);
-	pthread_mutex_unlock(&declared->mutex);
-	free(packed);
-	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "type %s", name);
+	if (err != RT_OK) {
+		return rt_errinfo_wrap(info, err, "type %s", name);
+	}
+	if (kept == NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"type %s: all declarations together have reached their limit of %u bytes",
+			name, MEMORY_MAX);
+	}
+	*out = &kept->type;
+	return RT_OK;
 }
 
-/* Among the published ones; -1: not there. */
-static int declared_index(struct ac_declared *declared, struct rt_bytes name)
+uint32_t ac_registry_published_count(const struct ac_registry *registry)
 {
+	return ac_registry_declared(registry)->count;
+}
+
+const struct ac_type *ac_registry_published_at(const struct ac_registry *registry, uint32_t index)
+{
+	struct ac_declared *declared = ac_registry_declared(registry);
+	return index < declared->count ? declared->published[index] : NULL;
+}
+
+uint32_t ac_registry_published_index(const struct ac_registry *registry, struct rt_bytes name)
+{
+	struct ac_declared *declared = ac_registry_declared(registry);
 	uint32_t count = declared->count;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct ac_type *type = declared->published[i];
 		if (rt_bytes_equal(rt_bytes_of(type->aggregate->name, type->name_size), name)) {
-			return (int)i;
+			return i;
 		}
 	}
-	return -1;
+	return UINT32_MAX;
 }
 
 void ac_registry_publish(const struct ac_registry *registry, const struct ac_type *type)
 {
 	struct ac_declared *declared = ac_registry_declared(registry);
 	pthread_mutex_lock(&declared->mutex);
-	int index = declared_index(declared, rt_bytes_str(type->aggregate->name));
-	if (index >= 0) {
+	uint32_t index = ac_registry_published_index(registry, rt_bytes_str(type->aggregate->name));
+	if (index != UINT32_MAX) {
 		declared->published[index] = type;
 	} else if (declared->count < AC_DECLARED_MAX) {
 		declared->published[declared->count] = type;
@@ -206,12 +231,16 @@ void ac_registry_publish(const struct ac_registry *registry, const struct ac_typ
 const struct ac_type *ac_registry_known(const struct ac_registry *registry, struct rt_bytes name)
 {
 	const struct ac_type *own = ac_registry_find(registry, name);
-	if (own != NULL) {
-		return own;
-	}
-	struct ac_declared *declared = ac_registry_declared(registry);
-	int index = declared_index(declared, name);
-	return index < 0 ? NULL : declared->published[index];
+	return own != NULL ? own
+			   : ac_registry_published_at(
+				     registry, ac_registry_published_index(registry, name));
+}
+
+const struct ac_type *ac_registry_known_at(const struct ac_registry *registry, uint32_t index)
+{
+	uint32_t own = ac_registry_count(registry);
+	return index < own ? ac_registry_at(registry, index)
+			   : ac_registry_published_at(registry, index - own);
 }
 
 const Troupe__Work__Type *ac_type_declaration(const struct ac_type *type)

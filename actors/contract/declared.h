@@ -27,6 +27,12 @@ RT_NODISCARD rt_err ac_registry_declare(const struct ac_registry *registry,
 void ac_registry_publish(const struct ac_registry *registry, const struct ac_type *type);
 /* An aggregate in the node, or a published one; NULL: neither. Takes no lock. */
 const struct ac_type *ac_registry_known(const struct ac_registry *registry, struct rt_bytes name);
+/* Published names keep their index. That of one which is not published is UINT32_MAX. */
+uint32_t ac_registry_published_count(const struct ac_registry *registry);
+const struct ac_type *ac_registry_published_at(const struct ac_registry *registry, uint32_t index);
+uint32_t ac_registry_published_index(const struct ac_registry *registry, struct rt_bytes name);
+/* The aggregates in the node, then the published ones; NULL: the end. */
+const struct ac_type *ac_registry_known_at(const struct ac_registry *registry, uint32_t index);
 
 /* NULL: the aggregate runs in the node. Commands, queries and events stand as in the tables, and
  * no `version` or `oldest` is 0. */

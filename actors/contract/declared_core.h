@@ -1,5 +1,5 @@
 /*
- * declared_core.h - what the registry and the sources of declared.h share. Nobody else includes it.
+ * declared_core.h - what the registry shares with the sources of declared.h and catalog.h.
  *
  *   declared.c           each declaration once, and which of them are published
  *   declared_check.c     what a declaration may say
@@ -20,8 +20,13 @@ struct ac_type {
 
 /* ---- registry.c ---- */
 struct ac_declared *ac_registry_declared(const struct ac_registry *registry);
-bool ac_type_name_is_good(const char *name);
+struct ac_catalog *ac_registry_catalog(const struct ac_registry *registry);
 bool ac_message_name_is_good(const char *name);
+
+/* ---- catalog.c ---- */
+extern const struct ac_type ac_catalog_type;
+struct ac_catalog *ac_catalog_new(void);
+void ac_catalog_free(struct ac_catalog *catalog);
 
 /* ---- declared.c ---- */
 struct ac_declared *ac_declared_new(void);

@@ -1,5 +1,5 @@
 #include "actors/contract/call.h"
-#include "actors/contract/registry.h"
+#include "actors/contract/catalog.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -72,18 +72,69 @@ static Troupe__MessageType *describe_message(struct rt_arena *arena, const char 
 	return out;
 }
 
+/* ---- what workers say in JSON ---- */
+static size_t describe_shape(struct rt_arena *arena, const Troupe__Work__Type *said,
+	const char *name, Troupe__FieldType ***out)
+{
+	int index = ac_declared_shape(said, name);
+	size_t count = index < 0 ? 0 : said->messages[index]->n_fields;
+	Troupe__FieldType **fields = rt_arena_alloc(arena, (count + 1) * sizeof(*fields));
+	for (size_t i = 0; i < count; i++) {
+		const Troupe__Work__Field *field = said->messages[index]->fields[i];
+		fields[i] = rt_arena_alloc(arena, sizeof(**fields));
+		troupe__field_type__init(fields[i]);
+		fields[i]->name = field->name;
+		fields[i]->type = field->type;
+		fields[i]->repeated = field->repeated;
+		fields[i]->optional = field->optional;
+		fields[i]->map = field->map;
+		fields[i]->nullable = field->nullable;
+	}
+	*out = fields;
+	return count;
+}
+
+static void describe_signatures(struct rt_arena *arena, const Troupe__Work__Type *said,
+	Troupe__Work__Signature *const *table, size_t count, Troupe__MessageType **out)
+{
+	for (size_t i = 0; i < count; i++) {
+		out[i]->n_fields = describe_shape(arena, said, table[i]->message, &out[i]->fields);
+		out[i]->n_reply_fields =
+			describe_shape(arena, said, table[i]->reply, &out[i]->reply_fields);
+		out[i]->reply = table[i]->reply;
+	}
+}
+
+/* ---- types ---- */
+static Troupe__MessageType *describe_event(struct rt_arena *arena, struct ac_catalog_event of)
+{
+	const struct troupe_event_type *event = &ac_type_aggregate(of.type)->events[of.index];
+	const Troupe__Work__Type *said = ac_type_declaration(of.type);
+	Troupe__MessageType *out = describe_message(arena, event->name, event->message, NULL);
+	out->version = event->version;
+	if (event->message == NULL) {
+		out->n_fields =
+			describe_shape(arena, said, said->events[of.index]->message, &out->fields);
+	}
+	return out;
+}
+
 static Troupe__AggregateType *describe_type(
-	struct rt_arena *arena, const struct troupe_aggregate *aggregate)
+	struct rt_arena *arena, const struct ac_registry *registry, const struct ac_type *type)
 {
 	enum {
 		TABLE_MAX = 256
 	};
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	const Troupe__Work__Type *said = ac_type_declaration(type);
+	struct ac_catalog_event events[AC_CATALOG_EVENTS];
 	Troupe__AggregateType *out = rt_arena_alloc(arena, sizeof(*out));
 	troupe__aggregate_type__init(out);
 	out->name = (char *)(uintptr_t)aggregate->name;
+	out->workers = said != NULL;
+	out->json = said != NULL && !said->protobuf;
 	out->commands = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->commands));
 	out->queries = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->queries));
-	out->events = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->events));
 	for (const struct troupe_command_type *c = aggregate->commands;
 		c->name != NULL && out->n_commands < TABLE_MAX; c++) {
 		out->commands[out->n_commands++] =
@@ -94,10 +145,14 @@ static Troupe__AggregateType *describe_type(
 		out->queries[out->n_queries++] =
 			describe_message(arena, q->name, q->message, q->reply);
 	}
-	for (const struct troupe_event_type *e = aggregate->events;
-		e->name != NULL && out->n_events < TABLE_MAX; e++) {
-		out->events[out->n_events] = describe_message(arena, e->name, e->message, NULL);
-		out->events[out->n_events++]->version = e->version;
+	if (said != NULL && !said->protobuf) {
+		describe_signatures(arena, said, said->commands, out->n_commands, out->commands);
+		describe_signatures(arena, said, said->queries, out->n_queries, out->queries);
+	}
+	out->n_events = ac_catalog_events(registry, type, events);
+	out->events = rt_arena_alloc(arena, (out->n_events + 1) * sizeof(*out->events));
+	for (size_t i = 0; i < out->n_events; i++) {
+		out->events[i] = describe_event(arena, events[i]);
 	}
 	return out;
 }
@@ -109,13 +164,13 @@ static void describe_types(const struct ac_registry *registry, const struct ac_t
 	struct rt_arena arena;
 	rt_arena_init(&arena, 16u * 1024u, 0);
 	Troupe__TypeList list = TROUPE__TYPE_LIST__INIT;
-	uint32_t count = ac_registry_count(registry);
+	uint32_t count =
+		type != NULL ? 1
+			     : ac_registry_count(registry) + ac_registry_published_count(registry);
 	list.types = rt_arena_alloc(&arena, (count + 1) * sizeof(*list.types));
 	for (uint32_t i = 0; i < count; i++) {
-		const struct ac_type *each = ac_registry_at(registry, i);
-		if (type == NULL || type == each) {
-			list.types[list.n_types++] = describe_type(&arena, ac_type_aggregate(each));
-		}
+		list.types[list.n_types++] = describe_type(
+			&arena, registry, type != NULL ? type : ac_registry_known_at(registry, i));
 	}
 	if (json) {
 		pr_json_print_message(&list.base, out);
@@ -128,19 +183,32 @@ static void describe_types(const struct ac_registry *registry, const struct ac_t
 	rt_arena_done(&arena);
 }
 
+void ac_call_no_type(struct ac_call *call, bool sure)
+{
+	call->out.retry_after_ms = sure ? 0 : 100;
+	ac_call_fail(call, sure ? TROUPE__CODE__CODE_NOT_FOUND : TROUPE__CODE__CODE_UNAVAILABLE,
+		AC_NO_TYPE " \"%.*s\" here%s", (int)call->in.type.size,
+		call->in.type.size > 0 ? (const char *)call->in.type.data : "",
+		sure ? "" : ", and the coordinator cannot be asked whether workers have it");
+}
+
 void ac_registry_describe(const struct ac_registry *registry, struct ac_call *call)
 {
 	struct pr_text text = {0};
 	const struct ac_type *type = NULL;
 	if (call->in.type.size > 0) {
-		type = ac_registry_find(registry, call->in.type);
+		type = ac_registry_known(registry, call->in.type);
 		if (type == NULL) {
-			ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
-				"no aggregate type \"%.*s\" here", (int)call->in.type.size,
-				(const char *)call->in.type.data);
+			ac_call_no_type(call, true);
 			return;
 		}
 	}
 	describe_types(registry, type, call->in.json, &text);
+	if (text.failed) {
+		pr_text_clear(&text);
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"the description of the types is over 16 MiB: ask for one of them");
+		return;
+	}
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }

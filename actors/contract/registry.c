@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/catalog.h"
 #include "actors/contract/declared_core.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/rules.h"
@@ -22,6 +23,7 @@ struct stored {
 struct ac_registry {
 	struct stored *stored; /* its content changes before workers start */
 	struct ac_declared *declared;
+	struct ac_catalog *catalog;
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;
 	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
@@ -40,12 +42,18 @@ struct ac_registry *ac_registry_new(void)
 	struct ac_registry *registry = RT_MUST(calloc(1, sizeof(*registry)));
 	registry->stored = RT_MUST(calloc(1, sizeof(struct stored)));
 	registry->declared = ac_declared_new();
+	registry->catalog = ac_catalog_new();
 	return registry;
 }
 
 struct ac_declared *ac_registry_declared(const struct ac_registry *registry)
 {
 	return registry->declared;
+}
+
+struct ac_catalog *ac_registry_catalog(const struct ac_registry *registry)
+{
+	return registry->catalog;
 }
 
 void ac_registry_free(struct ac_registry *registry)
@@ -59,18 +67,27 @@ void ac_registry_free(struct ac_registry *registry)
 	for (uint32_t i = 0; i < registry->module_count; i++) {
 		dlclose(registry->modules[i]);
 	}
+	ac_catalog_free(registry->catalog);
 	ac_declared_free(registry->declared);
 	free(registry->stored->names);
 	free(registry->stored);
 	free(registry);
 }
 
-bool ac_type_name_is_good(const char *name)
+bool ac_type_name_is_good(struct rt_bytes name)
 {
-	if (name == NULL || name[0] < 'a' || name[0] > 'z' || strlen(name) > 32) {
-		return false;
+	bool good = name.size >= 1 && name.size <= 32;
+	for (size_t i = 0; good && i < name.size; i++) {
+		uint8_t sign = name.data[i];
+		good = (sign >= 'a' && sign <= 'z') ||
+		       (i > 0 && ((sign >= '0' && sign <= '9') || sign == '-' || sign == '_'));
 	}
-	return name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_")] == '\0';
+	return good;
+}
+
+static bool type_name_is_good(const char *name)
+{
+	return name != NULL && ac_type_name_is_good(rt_bytes_str(name));
 }
 
 bool ac_message_name_is_good(const char *name)
@@ -130,7 +147,7 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 
 static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo *info)
 {
-	if (!ac_type_name_is_good(a->name)) {
+	if (!type_name_is_good(a->name)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"aggregate name \"%s\": needs [a-z][a-z0-9_-]{0,31}",
 			a->name ? a->name : "");
@@ -243,7 +260,7 @@ static bool process_name_is_taken(const struct ac_registry *registry, const char
 static rt_err check_process(const struct ac_registry *registry,
 	const struct troupe_process *process, struct rt_errinfo *info)
 {
-	if (!ac_type_name_is_good(process->name) || strchr(process->name, '-') != NULL) {
+	if (!type_name_is_good(process->name) || strchr(process->name, '-') != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"process manager \"%s\": its name needs [a-z][a-z0-9_]{0,31}",
 			process->name != NULL ? process->name : "");
@@ -329,7 +346,7 @@ const struct ac_type *ac_registry_find(const struct ac_registry *registry, struc
 			return type;
 		}
 	}
-	return NULL;
+	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE)) ? &ac_catalog_type : NULL;
 }
 
 static bool is_stored(const struct stored *stored, struct rt_bytes type)

@@ -47,6 +47,9 @@ RT_NODISCARD rt_err ac_registry_load(
 /* What dlopen gave, until the registry is freed. False: there are too many. */
 RT_NODISCARD bool ac_registry_keep(struct ac_registry *registry, void *module);
 
+/* [a-z][a-z0-9_-]{0,31} */
+bool ac_type_name_is_good(struct rt_bytes name);
+
 struct ac_type; /* an aggregate with its lookup tables */
 const struct ac_type *ac_registry_find(const struct ac_registry *registry, struct rt_bytes name);
 /* Before workers start: the store may hold events of a type that has no aggregate here. */
@@ -80,6 +83,10 @@ const struct troupe_application *ac_registry_application_at(
 RT_NODISCARD rt_err ac_type_reads(const struct ac_type *type, struct rt_bytes manifest,
 	uint32_t version, int *out_index, struct rt_errinfo *info);
 
+/* Fails a call whose type is not known here. sure: nor is it to the cluster; else that could not be
+ * asked. Every release begins its NOT_FOUND with AC_NO_TYPE. */
+#define AC_NO_TYPE "no aggregate type"
+void ac_call_no_type(struct ac_call *call, bool sure);
 /* Answers a call of the kind TYPES; the caller says that it is done. */
 void ac_registry_describe(const struct ac_registry *registry, struct ac_call *call);
 

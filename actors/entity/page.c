@@ -31,15 +31,8 @@ static uint8_t *page_reserve(struct ac_page *page, size_t size)
 void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,
 	const struct ps_event *stored, struct pr_text *text)
 {
-	const struct ac_type *type = ac_registry_find(codec->registry, type_name);
 	struct rt_errinfo info = {0};
-	struct troupe_event event = {0};
-	rt_err err = type == NULL ? rt_errinfo_set(&info, RT_E_NOTFOUND,
-					    "aggregate type is not loaded here")
-				  : ac_codec_read(codec, type, stored, &event, &info);
-	if (err == RT_OK) {
-		pr_json_print_message(event.message, text);
-	} else {
+	if (ac_codec_print(codec, type_name, stored, text, &info) != RT_OK) {
 		pr_text_str(text, "{\"unreadable\":");
 		pr_text_json_string(text, rt_bytes_str(info.text));
 		pr_text_str(text, "}");

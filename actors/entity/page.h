@@ -2,7 +2,7 @@
  * page.h - builds an EventPage from stored records, for streams and feeds.
  *
  * The page is protobuf. Each event's payload is as it was stored or, when the caller wants JSON,
- * JSON text of its newest version.
+ * JSON text (ac_codec_print).
  *
  * Threads: one at a time; any, with a codec of its own for JSON.
  * Limits:  a page ends at `limit` events or about max_bytes. A stream takes a record in part, by
@@ -47,7 +47,7 @@ static inline bool ac_page_full(const struct ac_page *page)
  * not take (all of) it. RT_E_CORRUPT: nothing was added. */
 RT_NODISCARD rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec,
 	const struct ac_page_row *row, uint64_t *from_seq);
-/* An event as JSON of its newest version, or {"unreadable": why}. Uses the codec's arena. */
+/* An event as JSON, or {"unreadable": why}. Uses the codec's arena. */
 void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,
 	const struct ps_event *stored, struct pr_text *text);
 /* The events of another page behind those of this one. */

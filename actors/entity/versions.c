@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/contract/call.h"
+#include "actors/contract/declared.h"
 #include "persistence/key.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -205,8 +206,8 @@ static void tell_stranger(struct check *check, struct rt_bytes type)
 	snprintf(check->stranger, sizeof(check->stranger), "%.*s", (int)type.size,
 		(const char *)type.data);
 	rt_log(RT_LOG_WARN, "node",
-		"events of aggregate %s may be stored here, and no module that is loaded has it: "
-		"they are kept and copied, and cannot be read",
+		"events of aggregate %s may be stored here, and no module that is loaded has it, "
+		"nor has a worker declared it: they are kept and copied, and cannot be read",
 		check->stranger);
 }
 
@@ -223,7 +224,7 @@ static bool versions_look(void *arg, struct rt_bytes key, struct rt_bytes value)
 		return false;
 	}
 	name.version = ps_get_u32(key.data);
-	if (ac_registry_find(check->registry, name.type) == NULL) {
+	if (ac_registry_known(check->registry, name.type) == NULL) {
 		ac_registry_note_stored(check->registry, name.type);
 		tell_stranger(check, name.type);
 	} else {

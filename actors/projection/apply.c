@@ -33,6 +33,7 @@ void ac_projection_apply_done(struct ac_projection_apply *apply)
 	ac_projection_track_done(&apply->track);
 	free(apply->cause);
 	ac_projection_apply_forgive(apply);
+	pr_text_clear(&apply->json);
 	*apply = (struct ac_projection_apply){0};
 }
 
@@ -61,6 +62,31 @@ static bool wants_any(const struct ac_projection_apply *apply, const struct reco
 
 /* ---- one event ---- */
 
+/* An event may be here before its declaration is. False: the cluster cannot be asked for that. */
+static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view_event *view)
+{
+	const struct ps_event stored = {.manifest = rt_bytes_str(view->manifest),
+		.version = view->version,
+		.payload = rt_bytes_of(view->payload, view->payload_size)};
+	const struct rt_bytes type = rt_bytes_str(view->type);
+	if (!ac_codec_is_json(stored.payload) &&
+		ac_registry_find(apply->codec.registry, type) != NULL) {
+		return true; /* Its aggregate has failed at it already. */
+	}
+	pr_text_clear(&apply->json);
+	rt_err err = ac_codec_print(&apply->codec, type, &stored, &apply->json, NULL);
+	if (err == RT_E_NOTFOUND && !apply->fetched && apply->cluster != NULL) {
+		if (!ac_catalog_fetch(apply->codec.registry, apply->cluster)) {
+			return false;
+		}
+		apply->fetched = true;
+		err = ac_codec_print(&apply->codec, type, &stored, &apply->json, NULL);
+	}
+	view->json = apply->json.data;
+	view->json_size = err == RT_OK ? apply->json.size : 0;
+	return true;
+}
+
 /* RT_OK; RT_E_INVAL: the event failed; RT_E_VERSION: it is newer than this program; else the
  * database failed. error says how. */
 static rt_err apply_project(
@@ -76,6 +102,11 @@ static rt_err apply_project(
 			event->type, event->id, (unsigned long long)event->seq, info.text);
 		rt_arena_reset(&apply->codec.arena);
 		return err == RT_E_VERSION ? err : RT_E_INVAL;
+	}
+	if (err != RT_OK && !apply_add_json(apply, &view)) {
+		snprintf(apply->error, sizeof(apply->error),
+			"the coordinator cannot be asked what workers declared of %s", event->type);
+		return RT_E_IO;
 	}
 	if (ac_blame_event("project", apply->projection->name, &view, &info) != RT_OK) {
 		snprintf(apply->error, sizeof(apply->error), "%.500s", info.text);
@@ -485,6 +516,7 @@ static bool apply_is_due(struct ac_projection_apply *apply, const struct ac_proj
 enum ac_projection_end ac_projection_apply_page(
 	struct ac_projection_apply *apply, struct ac_projection_page *page, uint64_t now_ns)
 {
+	apply->fetched = false;
 	struct ac_projection_track *track = &apply->track;
 	do {
 		while (page->at < page->count) {

@@ -9,6 +9,7 @@
  * A commit that fails because of what is in it is tried again record by record.
  *
  * Threads: the runner's.
+ * Blocking: on the database, and on the catalog for an event that is not known here.
  * Memory:  borrows view and page.
  * Failure: after DATABASE, FENCED and AGAIN nothing of the transaction is kept and the page is of
  *          no use: ask anew from the track (after DATABASE and FENCED: restart it first).
@@ -16,6 +17,7 @@
 #ifndef ACTORS_PROJECTION_APPLY_H
 #define ACTORS_PROJECTION_APPLY_H
 
+#include "actors/contract/catalog.h"
 #include "actors/contract/codec.h"
 #include "actors/projection/page.h"
 #include "actors/projection/poison.h"
@@ -39,8 +41,11 @@ struct ac_projection_apply {
 	struct ps_view *view; /* NULL while there is none */
 	struct ac_projection_track track;
 	struct ac_codec codec;
-	uint64_t *cause; /* scratch: one position */
-	bool open;       /* a transaction is */
+	struct pr_text json;           /* scratch: an event of workers */
+	struct troupe_client *cluster; /* has the catalog; NULL: it is not asked */
+	bool fetched;                  /* the catalog, since the events at hand were read */
+	uint64_t *cause;               /* scratch: one position */
+	bool open;                     /* a transaction is */
 	uint64_t opened_ns;
 	uint32_t events, records; /* in the transaction */
 	size_t bytes;             /* of their payloads */

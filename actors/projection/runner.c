@@ -440,7 +440,8 @@ static rt_err check_types(const struct ac_projection_options *options, struct rt
 		if (!projection->raw &&
 			ac_registry_find(options->registry, rt_bytes_str(type)) == NULL) {
 			return rt_errinfo_set(info, RT_E_NOTFOUND,
-				"projection %s: the aggregate type %s is not loaded here",
+				"projection %s: the aggregate type %s is not loaded here; for the "
+				"events of workers set `raw`",
 				projection->name, type);
 		}
 	}

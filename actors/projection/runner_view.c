@@ -29,6 +29,7 @@ static void runner_view_allocate(struct ac_projection_runner *runner)
 		return;
 	}
 	ac_projection_apply_init(&runner->apply, options->projection, options->registry, count);
+	runner->apply.cluster = ac_projection_source_client(runner->feed.source);
 	runner->feed.page.from = RT_MUST(calloc(count, sizeof(uint64_t)));
 	runner->feed.page.upto = RT_MUST(calloc(count, sizeof(uint64_t)));
 	runner->feed.page.marks = RT_MUST(calloc(count, sizeof(uint32_t)));

@@ -54,6 +54,11 @@ rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *b
 	return RT_OK;
 }
 
+struct troupe_client *ac_projection_source_client(const struct ac_projection_source *source)
+{
+	return source->client;
+}
+
 void ac_projection_source_close(struct ac_projection_source *source)
 {
 	if (source != NULL) {

@@ -35,6 +35,7 @@ enum ac_projection_lane {
 RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *bell,
 	struct ac_projection_source **out, struct rt_errinfo *info);
 void ac_projection_source_close(struct ac_projection_source *source); /* without the lock */
+struct troupe_client *ac_projection_source_client(const struct ac_projection_source *source);
 
 struct ac_projection_ask {
 	const uint64_t *position; /* NULL: the end */

@@ -23,10 +23,12 @@ static void add_fields(
 	for (size_t i = 0; i < count; i++) {
 		pr_text_str(line, i > 0 ? "," : "");
 		pr_text_json_string(line, rt_bytes_str(fields[i]->name));
-		pr_text_str(line, ":\"");
-		pr_text_str(line, fields[i]->repeated ? "repeated " : "");
-		pr_text_str(line, fields[i]->type);
-		pr_text_str(line, "\"");
+		char type[512];
+		snprintf(type, sizeof(type), "%s%s%s%s%s", fields[i]->optional ? "optional " : "",
+			fields[i]->repeated ? "repeated " : "", fields[i]->map ? "map of " : "",
+			fields[i]->type, fields[i]->nullable ? " or null" : "");
+		pr_text_str(line, ":");
+		pr_text_json_string(line, rt_bytes_str(type));
 	}
 	pr_text_str(line, "}");
 }
@@ -58,6 +60,9 @@ static void print_type(const Troupe__AggregateType *type, bool all)
 		all ? add_messages : add_names;
 	pr_text_str(&line, "{\"type\":");
 	pr_text_json_string(&line, rt_bytes_str(type->name));
+	if (type->workers) {
+		pr_text_printf(&line, ",\"workers\":\"%s\"", type->json ? "json" : "protobuf");
+	}
 	add(&line, "commands", type->commands, type->n_commands);
 	add(&line, "queries", type->queries, type->n_queries);
 	add(&line, "events", type->events, type->n_events);

@@ -254,6 +254,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.feed = i == 0 ? feed_frame : NULL,
 			.drain = node->place.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
+			.catalog = sh_catalog_refresh,
 			.arg = node};
 		RT_TRY(sh_region_open(&region, &node->regions[i], info));
 	}
@@ -276,6 +277,7 @@ static void open_processes(struct sh_node *node)
 
 static void start_region(struct sh_node *node, struct sh_region *region)
 {
+	sh_catalog_start(node, region);
 	sh_region_start(region, sh_node_step_done, node);
 }
 

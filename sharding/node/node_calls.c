@@ -44,6 +44,11 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 		!sh_calls_check(node->registry, node->shard_count, call)) {
 		return false;
 	}
+	if (call->in.kind != TROUPE__KIND__KIND_EVENTS && call->owner != &node->catalog &&
+		rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE))) {
+		ac_call_no_type(call, true);
+		return false;
+	}
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND && call->in.command_id.size == 0) {
 		make_command_id(call);
 	}
@@ -58,7 +63,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 /* False: the call has to go to a worker. */
 static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 {
-	if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
+	if (call->in.kind == TROUPE__KIND__KIND_TYPES &&
+		ac_registry_find(node->registry, call->in.type) != NULL) {
 		ac_registry_describe(node->registry, call);
 		return true;
 	}
@@ -147,6 +153,10 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		}
 		if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 			sh_node_answer_status(node, call);
+			continue;
+		}
+		if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
+			sh_catalog_answer_types(node, call);
 			continue;
 		}
 		if (is_hash(call)) {

@@ -14,6 +14,7 @@
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
 
+#include "actors/contract/catalog.h"
 #include "actors/process/processes.h"
 #include "actors/work/sessions.h"
 #include "persistence/indexer.h"
@@ -57,6 +58,17 @@ struct sh_node_place {
 	bool foreign_said;            /* a URL of `join` belongs to another cluster: logged once */
 };
 
+/* On the worker of the meta group. Its address is the `owner` of calls that may write the catalog. */
+struct sh_catalog {
+	struct rt_timer timer;
+	uint64_t committed; /* of the meta group, at the last read */
+	uint32_t ticks;
+	uint8_t gone_ticks[AC_DECLARED_MAX]; /* of each published type: only other programs run */
+	/* Any thread: the last one whose events are of the other encoding. The search may take longer
+	 * than a worker waits, which is then told at its next hello. */
+	_Atomic(const struct ac_type *) refused;
+};
+
 struct sh_node {
 	struct sh_node_options options;
 	const struct ac_registry *registry;
@@ -65,6 +77,7 @@ struct sh_node {
 	_Atomic(char *) rpc; /* URL for clients; never freed before the end */
 	struct sh_door door;
 	struct sh_node_place place;
+	struct sh_catalog catalog;
 
 	struct ps_store *store;
 	struct ps_writer *writer;
@@ -110,6 +123,11 @@ void sh_node_return(struct ac_call *call);
  * closes. code: a troupe.Code; why: borrowed for the call. */
 void sh_catalog_declare(struct sh_node *node, const struct ac_type *const *types, size_t count,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
+/* Reads what the cluster has by now; `done` likewise. sure false: it could not be asked. */
+void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
+/* Answers an admitted call of the kind TYPES after such a read. */
+void sh_catalog_answer_types(struct sh_node *node, struct ac_call *call);
+void sh_catalog_start(struct sh_node *node, struct sh_region *region); /* on each worker */
 
 /* ---- node_door.c ---- */
 /* Calls that waited are submitted if the door opens, and told why if it shuts. */

@@ -9,6 +9,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/node/catalog_rows.h"
 #include "sharding/node/newcomer.h"
 #include "sharding/node/node_core.h"
 #include "sharding/shard.h"
@@ -84,6 +85,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 		RT_TRY(ps_file_remove(o->dir, SH_STRANDED, info));
 	}
 	RT_TRY(sh_self_open(node->store, &node->self, info));
+	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
 	RT_TRY(ac_versions_check(node->store, node->registry, info));
 	if (ps_store_shard_count(node->store) > SH_SHARDS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%u shards: a node serves at most %u",

@@ -5,6 +5,7 @@
 
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "sharding/node/catalog_rows.h"
 #include "sharding/node/recover_places.h"
 #include "sharding/replica/mark.h"
 #include "sharding/replica/own.h"
@@ -107,7 +108,7 @@ static void recover_put_row(struct recovery *recovery, const struct ps_log_row *
 	recovery->rows[recovery->row_count++] = *row;
 }
 
-/* Empties the log. That of the meta group keeps how far process managers are; its nodes and
+/* Empties the log. That of the meta group keeps the catalog and how far process managers are; its nodes and
  * placements are no longer true. */
 static void recover_begin_anew(struct recovery *recovery, struct group *group)
 {
@@ -155,11 +156,14 @@ static rt_err keep_places(struct recovery *recovery, struct rt_errinfo *info)
 	struct sh_places *places = &recovery->places;
 	places->shard_count = shards;
 	RT_TRY(sh_places_read(recovery->store, shards, places, info));
+	struct sh_catalog_records catalog = {.term = recovery->groups[shards].term};
+	RT_TRY(sh_catalog_rows_records(recovery->store, &catalog, info));
+	size_t kept = (size_t)catalog.count + places->count + 1;
 	uint64_t *last = RT_MUST(calloc(shards, sizeof(*last)));
-	recovery->kept = RT_MUST(calloc(places->count + 1, sizeof(*recovery->kept)));
+	recovery->kept = RT_MUST(realloc(catalog.at, kept * sizeof(*recovery->kept)));
+	recovery->kept_count = catalog.count;
 	/* One for each log, and those that are kept of the meta group's. */
-	recovery->rows =
-		RT_MUST(calloc(recovery->group_count + places->count + 1, sizeof(*recovery->rows)));
+	recovery->rows = RT_MUST(calloc(recovery->group_count + kept, sizeof(*recovery->rows)));
 	for (uint32_t i = 0; i < shards; i++) {
 		last[i] = recovery->groups[i].last;
 	}

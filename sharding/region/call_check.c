@@ -1,5 +1,5 @@
 /* Which shard a call is for, and whether its names and sizes are allowed. */
-#include "actors/contract/declared.h"
+#include "actors/contract/catalog.h"
 #include "actors/contract/progress.h"
 #include "proto/places.h"
 #include "proto/troupe.pb-c.h"
@@ -13,7 +13,8 @@ static bool check_is_cluster(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_PROGRESS_TYPE));
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_PROGRESS_TYPE)) ||
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE));
 }
 
 void sh_region_address(struct ac_call *call, uint32_t shard_count)
@@ -54,9 +55,9 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
-	if (ac_registry_known(registry, call->in.type) == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "no aggregate type \"%.*s\" here",
-			(int)call->in.type.size, (const char *)call->in.type.data);
+	if (!ac_type_name_is_good(call->in.type) &&
+		ac_registry_find(registry, call->in.type) == NULL) {
+		ac_call_no_type(call, true);
 	} else if (!check_id(call->in.id)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field id: needs 1 to %u bytes without blanks, control characters or '|'",

@@ -178,7 +178,7 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 {
 	call->forwarded = false;
 	call->held_until_ms = 0;
-	sh_calls_route(region, call);
+	sh_strangers_admit(region, call);
 }
 
 void sh_calls_again(struct sh_region *region, struct ac_call *call)

@@ -199,6 +199,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
 			forwards_moved(region, call, from, &got);
 		} else {
 			forwards_copy_answer(call, &got);
+			sh_strangers_answered(region, call, from);
 			sh_calls_answer(region, call);
 		}
 	}

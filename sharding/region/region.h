@@ -69,6 +69,8 @@ struct sh_region_options {
 	/* A newer table has come: packed and unpacked, borrowed. Only the region of worker 0 says
 	 * so. */
 	void (*table)(void *arg, const void *table, struct rt_bytes packed);
+	/* Reads the catalog; done runs once, on any thread. NULL: workers declare no types. */
+	void (*catalog)(void *arg, void (*done)(void *arg, bool sure), void *done_arg);
 	void *arg;
 };
 
@@ -81,7 +83,7 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
 /* A call of this node's own clients, its hash and shard filled in (sh_region_address). Always
  * answered through host.answered, later or from inside. */
 void sh_region_call(struct sh_region *region, struct ac_call *call);
-/* False: the call was answered: names, sizes. */
+/* False: the call was answered: names, sizes. Whether its type exists the region finds out. */
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call);
 /* Fills hash and shard from type and id: what the cluster keeps for itself is in the meta group. */
 void sh_region_address(struct ac_call *call, uint32_t shard_count);
@@ -107,6 +109,8 @@ void sh_region_link(struct sh_region *region, uint64_t node, bool up);
  * timeout_ms. */
 void sh_region_hand_over(
 	struct sh_region *region, uint32_t timeout_ms, void (*done)(void *arg), void *arg);
+/* A row of the store's `meta` (copied) goes with the next round. Nobody is told when. */
+void sh_region_keep(struct sh_region *region, struct rt_bytes key, struct rt_bytes value);
 /* Stops serving: what waits is answered, nothing is read or written any more. */
 void sh_region_drop(struct sh_region *region, const char *why);
 /* Ends long polls and background reads; everything else goes on. */

@@ -29,6 +29,19 @@ struct sh_group;
 struct sh_region;
 struct sh_forward;
 
+/* ---- strangers.c: calls for a type that is not known here yet ---- */
+struct sh_strangers {
+	struct ac_calls asked, next; /* came before the read that is under way, and since */
+	uint32_t published;          /* types, when the calls were last looked at */
+	bool asking;
+	bool sure; /* the read's answer; comes with the post */
+	struct rt_post post;
+};
+/* A call that comes into the region: routed, at once if its type is known. */
+void sh_strangers_admit(struct sh_region *region, struct ac_call *call);
+/* Another node answered a call: its NOT_FOUND for a type of workers becomes UNAVAILABLE. */
+void sh_strangers_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
+
 /* ---- calls.c: the way of a call ---- */
 struct sh_call_list {
 	struct ac_call *first, **end;
@@ -383,6 +396,7 @@ struct sh_region {
 	struct sh_timeouts timeouts;
 	struct sh_rounds rounds;
 	struct sh_frames frames;
+	struct sh_strangers strangers;
 	struct sh_calls calls;
 	struct sh_forwards forwards;
 	uint32_t remote_count; /* remote.c: calls under way */

@@ -97,7 +97,7 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 		call->hash = probe.hash;
 		call->shard = probe.shard;
 		if (remote_check(region, call)) {
-			sh_calls_route(region, call);
+			sh_strangers_admit(region, call);
 		} else {
 			sh_calls_answer(region, call);
 		}

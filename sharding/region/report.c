@@ -58,12 +58,15 @@ static void report_look_at_nodes(struct sh_region *region)
 	region->report.several = living > 1;
 }
 
-/* The newest table is kept, so that a node which starts knows whom to look for. */
-static void report_keep(struct sh_region *region, struct rt_bytes packed)
+void sh_region_keep(struct sh_region *region, struct rt_bytes key, struct rt_bytes value)
 {
+	if (sh_region_is_dropped(region)) {
+		return;
+	}
 	struct ps_round *round = region->count == 0 ? NULL : sh_rounds_join(&region->groups[0]);
-	if (round == NULL || ps_round_add_meta(round, rt_bytes_str("table"), packed) != RT_OK) {
-		rt_log(RT_LOG_WARN, "region", "no memory to keep the cluster's table");
+	if (round == NULL || ps_round_add_meta(round, key, value) != RT_OK) {
+		rt_log(RT_LOG_WARN, "region", "no memory to keep the cluster's %.*s", (int)key.size,
+			(const char *)key.data);
 	}
 }
 
@@ -87,7 +90,8 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		sh_report_soon(region);
 	}
 	if (changed && rt_worker_index(region->host.worker) == 0) {
-		report_keep(region, packed);
+		/* So that a node which starts knows whom to look for. */
+		sh_region_keep(region, rt_bytes_str("table"), packed);
 		region->options.table(region->options.arg, table, packed);
 	}
 }

@@ -17,8 +17,13 @@ TYPES = {"string": {None, "byte", "binary"}, "integer": {"int32", "int64"}, "num
 
 class OpenApi(unittest.TestCase):
     @classmethod
+    def prepare(cls, node: Node) -> None:
+        """Before the document is read."""
+
+    @classmethod
     def setUpClass(cls):
         with Node() as node, Web(node) as web:
+            cls.prepare(node)
             cls.document = web.get("/openapi.json").body
         cls.operations = {(method, path): operation for path, methods in cls.document["paths"].items()
                           for method, operation in methods.items()}

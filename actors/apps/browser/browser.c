@@ -98,9 +98,8 @@ static bool browser_put_event(const struct troupe_view_event *event, const struc
 		browser_text_of(tags),
 		troupe_bytes(TROUPE_BLOB, event->command_id, event->command_id_size),
 		browser_text_of(payload),
-		event->message != NULL
-			? none
-			: troupe_bytes(TROUPE_BLOB, event->payload, event->payload_size)};
+		payload->size > 0 ? none
+				  : troupe_bytes(TROUPE_BLOB, event->payload, event->payload_size)};
 	return troupe_tx_put(tx, EVENTS, row);
 }
 
@@ -123,6 +122,8 @@ static bool browser_project(const struct troupe_view_event *event, struct troupe
 	browser_add_tags(event, &tags);
 	if (event->message != NULL) {
 		pr_json_print_message(event->message, &payload);
+	} else {
+		pr_text_add(&payload, event->json, event->json_size);
 	}
 	bool good = tags.failed || payload.failed
 			    ? troupe_tx_fail(tx, "the payload is too large as JSON")

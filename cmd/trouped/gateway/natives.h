@@ -9,6 +9,9 @@
 
 #include "cmd/trouped/gateway/request.h"
 
+/* First in a handle that needs what workers have declared of a type, maybe at another node ("": of
+ * all; NULL: enough is known). True: the cluster is asked, and the handle runs again from step 0. */
+bool td_v1_learns(struct td_request *request, const char *type);
 void td_v1_command(struct td_request *request);
 void td_v1_query(struct td_request *request);
 void td_v1_events(struct td_request *request);

@@ -7,6 +7,7 @@
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/schemas.h"
 #include "cmd/trouped/gateway/server.h"
+#include "cmd/trouped/gateway/typed.h"
 #include "cmd/trouped/gateway/upload.h"
 #include "runtime/base/crash.h"
 
@@ -284,6 +285,11 @@ void td_openapi_show(struct td_request *request)
 	struct document document = {.arena = &request->arena};
 	struct pr_text *text = &document.text;
 	const char *path = "";
+	struct pr_text typed = {0};
+	bool general = !request->gateway->options.applications_only;
+	if (td_v1_learns(request, general ? "" : NULL)) {
+		return;
+	}
 	pr_text_printf(text,
 		"{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"Troupe\",\"version\":\"%s\"},"
 		"\"servers\":[{\"url\":\"/\"}],\"security\":[],\"paths\":{",
@@ -301,9 +307,20 @@ void td_openapi_show(struct td_request *request)
 		}
 		add_route(&document, route, path);
 	}
-	pr_text_printf(text, "}},\n\"components\":{%s%s\"schemas\":{\n", parameters, responses);
+	pr_text_str(text, "}");
+	if (general) {
+		td_typed_print(request->gateway->options.registry, router, text, &typed);
+	}
+	pr_text_printf(text, "},\n\"components\":{%s%s\"schemas\":{\n", parameters, responses);
 	td_schemas_print(&document.schemas, text);
-	pr_text_printf(text, "%s}}}\n", schemas_of_all);
-	troupe_http_respond_text(&request->http, 200, NULL, text->data, text->size);
+	pr_text_str(text, schemas_of_all);
+	pr_text_add(text, typed.data, typed.size);
+	pr_text_str(text, "}}}\n");
+	if (text->failed || typed.failed) {
+		troupe_http_fail(&request->http, 500, "the document would be over 16 MiB");
+	} else {
+		troupe_http_respond_text(&request->http, 200, NULL, text->data, text->size);
+	}
+	pr_text_clear(&typed);
 	pr_text_clear(text);
 }

@@ -72,9 +72,9 @@ static void add_enum(struct pr_text *out, const ProtobufCEnumDescriptor *type, b
 	pr_text_str(out, nullable ? ",null],\"nullable\":true}" : "]}");
 }
 
-static const char *plain_type(const ProtobufCFieldDescriptor *field, enum td_schema_use use)
+const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use)
 {
-	switch (field->type) {
+	switch (type) {
 	case PROTOBUF_C_TYPE_STRING:
 		return "{\"type\":\"string\"}";
 	case PROTOBUF_C_TYPE_BYTES:
@@ -111,7 +111,7 @@ static void add_type(struct td_schemas *schemas, const ProtobufCFieldDescriptor 
 		td_schemas_refer(schemas, field->descriptor, use, out);
 		return;
 	}
-	const char *type = plain_type(field, use);
+	const char *type = td_schemas_scalar(field->type, use);
 	if (!nullable) {
 		pr_text_str(out, type);
 	} else if (strcmp(type, ANSWERED_INTEGER) == 0) {

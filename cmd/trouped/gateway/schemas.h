@@ -33,6 +33,8 @@ struct td_schemas {
 	uint32_t count;
 };
 
+/* Of any type but messages and enums, as JSON text. */
+const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use);
 /* {"$ref":...}; what it refers to is in the components from now on. */
 void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescriptor *message,
 	enum td_schema_use use, struct pr_text *out);

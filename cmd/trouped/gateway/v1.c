@@ -1,8 +1,10 @@
 /* Routes for whatever is loaded: commands, queries, events and views by their names. Payloads stay
  * JSON all the way to the entity. */
 #include <inttypes.h>
+#include <jansson.h>
 #include <string.h>
 
+#include "actors/contract/catalog.h"
 #include "cmd/event.h"
 #include "cmd/text.h"
 #include "cmd/trouped/gateway/natives.h"
@@ -39,6 +41,22 @@ static void v1_respond_refused(struct td_request *request)
 	v1_respond(request, 422, &text);
 }
 
+bool td_v1_learns(struct td_request *request, const char *type)
+{
+	struct sh_node *node = request->gateway->options.node;
+	char why[1];
+	if (request->in.step > 0) {
+		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
+		return false;
+	}
+	if (type == NULL || (node != NULL && sh_node_shut(node, why, sizeof(why)))) {
+		return false;
+	}
+	troupe_http_query(&request->http, type, "", "", NULL);
+	request->kind = TROUPE__KIND__KIND_TYPES;
+	return true;
+}
+
 /* ---- entities ---- */
 void td_v1_command(struct td_request *request)
 {
@@ -65,25 +83,54 @@ void td_v1_command(struct td_request *request)
 /* Parameters become fields: text in quotes, where the field is text. */
 struct fields {
 	struct td_request *request;
-	const ProtobufCMessageDescriptor *message; /* NULL: all are text */
+	const struct ac_type *type; /* that has the query; NULL: all are text */
+	int query;
 	struct pr_text *text;
 };
 
-static bool v1_is_text(const struct fields *fields, const char *name)
+static bool v1_is_declared_text(const Troupe__Work__Type *said, int query, const char *name)
 {
-	const ProtobufCFieldDescriptor *field =
-		fields->message == NULL
-			? NULL
-			: protobuf_c_message_descriptor_get_field_by_name(fields->message, name);
-	return field == NULL || field->type == PROTOBUF_C_TYPE_STRING ||
-	       field->type == PROTOBUF_C_TYPE_BYTES || field->type == PROTOBUF_C_TYPE_ENUM;
+	int shape = ac_declared_shape(said, said->queries[query]->message);
+	for (size_t i = 0; shape >= 0 && i < said->messages[shape]->n_fields; i++) {
+		const Troupe__Work__Field *field = said->messages[shape]->fields[i];
+		if (strcmp(field->name, name) == 0) {
+			int scalar = ac_declared_scalar(field->type);
+			return !field->repeated && !field->map &&
+			       (scalar == PROTOBUF_C_TYPE_STRING ||
+				       scalar == PROTOBUF_C_TYPE_BYTES ||
+				       ac_declared_enum(said, field->type) >= 0);
+		}
+	}
+	return true;
 }
 
-/* A number, true or false; anything else goes as text, which the parser refuses. */
-static bool v1_is_plain(const char *value)
+static bool v1_is_text(const struct fields *fields, const char *name)
 {
-	bool number = value[0] != '\0' && strspn(value, "0123456789+-.eE") == strlen(value);
-	return number || strcmp(value, "true") == 0 || strcmp(value, "false") == 0;
+	if (fields->type == NULL) {
+		return true;
+	}
+	const ProtobufCMessageDescriptor *message =
+		ac_type_aggregate(fields->type)->queries[fields->query].message;
+	if (message == NULL) {
+		return v1_is_declared_text(ac_type_declaration(fields->type), fields->query, name);
+	}
+	const ProtobufCFieldDescriptor *field =
+		protobuf_c_message_descriptor_get_field_by_name(message, name);
+	return field == NULL || (field->label != PROTOBUF_C_LABEL_REPEATED &&
+					(field->type == PROTOBUF_C_TYPE_STRING ||
+						field->type == PROTOBUF_C_TYPE_BYTES ||
+						field->type == PROTOBUF_C_TYPE_ENUM));
+}
+
+/* What is no JSON value goes as text, and is refused with the name of its field. So does null with
+ * protobuf, where it would pass for the default. */
+static bool v1_is_json(const struct fields *fields, const char *value)
+{
+	json_t *json = json_loads(value, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL, NULL);
+	bool protobuf = ac_type_aggregate(fields->type)->queries[fields->query].message != NULL;
+	bool good = json != NULL && !(protobuf && json_is_null(json));
+	json_decref(json);
+	return good;
 }
 
 static enum MHD_Result v1_add_field(
@@ -101,7 +148,7 @@ static enum MHD_Result v1_add_field(
 	pr_text_str(fields->text, fields->text->size > 1 ? "," : "");
 	pr_text_json_string(fields->text, rt_bytes_str(name));
 	pr_text_str(fields->text, ":");
-	if (v1_is_text(fields, name) || !v1_is_plain(value)) {
+	if (v1_is_text(fields, name) || !v1_is_json(fields, value)) {
 		pr_text_json_string(fields->text, rt_bytes_str(value));
 	} else {
 		pr_text_str(fields->text, value);
@@ -111,10 +158,10 @@ static enum MHD_Result v1_add_field(
 
 /* NULL: malformed, and said so. In the arena. */
 static const char *parameters_as_json(
-	struct td_request *request, const ProtobufCMessageDescriptor *message)
+	struct td_request *request, const struct ac_type *type, int query)
 {
 	struct pr_text text = {0};
-	struct fields fields = {.request = request, .message = message, .text = &text};
+	struct fields fields = {.request = request, .type = type, .query = query, .text = &text};
 	pr_text_str(&text, "{");
 	MHD_get_connection_values(
 		request->connection, MHD_GET_ARGUMENT_KIND, v1_add_field, &fields);
@@ -124,12 +171,21 @@ static const char *parameters_as_json(
 	return request->http.want == AC_EXCHANGE_NOTHING ? json : NULL;
 }
 
-static const ProtobufCMessageDescriptor *v1_message_of(struct td_request *request)
+/* During a deploy the query may be one that only another program than the shown one has. */
+static const struct ac_type *v1_type_of_query(struct td_request *request, int *out_query)
 {
-	const struct ac_type *type = ac_registry_find(
-		request->gateway->options.registry, rt_bytes_str(request->in.path[0]));
-	int index = type == NULL ? -1 : ac_type_query(type, rt_bytes_str(request->in.path[2]));
-	return index < 0 ? NULL : ac_type_aggregate(type)->queries[index].message;
+	const struct ac_registry *registry = request->gateway->options.registry;
+	const struct ac_type *shown =
+				     ac_registry_known(registry, rt_bytes_str(request->in.path[0])),
+			     *each;
+	size_t cursor = 0;
+	while ((each = ac_catalog_next(registry, shown, &cursor)) != NULL) {
+		*out_query = ac_type_query(each, rt_bytes_str(request->in.path[2]));
+		if (*out_query >= 0) {
+			break;
+		}
+	}
+	return each;
 }
 
 void td_v1_query(struct td_request *request)
@@ -137,8 +193,13 @@ void td_v1_query(struct td_request *request)
 	struct troupe_http *http = &request->http;
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *const *path = request->in.path;
+	int query = -1;
+	const struct ac_type *type = v1_type_of_query(request, &query);
+	if (td_v1_learns(request, type == NULL ? path[0] : NULL)) {
+		return;
+	}
 	if (request->in.step == 0) {
-		const char *fields = parameters_as_json(request, v1_message_of(request));
+		const char *fields = parameters_as_json(request, type, query);
 		if (fields != NULL) {
 			troupe_http_query(http, path[0], path[1], path[2], NULL);
 			http->payload = rt_bytes_str(fields);
@@ -147,6 +208,8 @@ void td_v1_query(struct td_request *request)
 		troupe_http_fail(http, 404, "%s", answer->error);
 	} else if (answer->refused) {
 		v1_respond_refused(request);
+	} else if (answer->json_size == 0) {
+		troupe_http_respond_text(http, 200, NULL, "{}", 2);
 	} else {
 		troupe_http_respond_text(http, 200, NULL, answer->json, answer->json_size);
 	}
@@ -243,12 +306,8 @@ static void v1_follow(struct td_request *request)
 /* A misspelt type would be a feed that stays silent. Other nodes may know more types. */
 static bool is_type(struct td_request *request, const char *type)
 {
-	if (type == NULL || type[0] == '\0' || request->gateway->elsewhere != NULL ||
-		ac_registry_has_events(request->gateway->options.registry, rt_bytes_str(type))) {
-		return true;
-	}
-	troupe_http_invalid(&request->http, "type", "there is no aggregate \"%s\" here", type);
-	return false;
+	return type == NULL || type[0] == '\0' || request->gateway->elsewhere != NULL ||
+	       ac_registry_has_events(request->gateway->options.registry, rt_bytes_str(type));
 }
 
 static bool read_announce(struct td_request *request)
@@ -266,12 +325,20 @@ void td_v1_feed(struct td_request *request)
 {
 	uint64_t limit = 0, wait_ms = 0;
 	const char *accept = td_request_header(request, "Accept");
+	const char *type = troupe_http_parameter(&request->http, "type");
+	if (td_v1_learns(request, is_type(request, type) ? NULL : type)) {
+		return;
+	}
 	if (request->in.step > 0) {
 		td_v1_page(request);
 		return;
 	}
-	if (!is_type(request, troupe_http_parameter(&request->http, "type")) ||
-		!read_announce(request)) {
+	if (!is_type(request, type)) {
+		troupe_http_invalid(
+			&request->http, "type", "there is no aggregate \"%s\" here", type);
+		return;
+	}
+	if (!read_announce(request)) {
 		return;
 	}
 	if (accept != NULL && strstr(accept, "text/event-stream") != NULL) {
@@ -283,7 +350,7 @@ void td_v1_feed(struct td_request *request)
 		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 		read.marked = true;
 		read.position = cmd_text_field(troupe_http_parameter(&request->http, "position"));
-		read.type = cmd_text_field(troupe_http_parameter(&request->http, "type"));
+		read.type = cmd_text_field(type);
 		read.id = cmd_text_field(troupe_http_parameter(&request->http, "id"));
 		read.tag = cmd_text_field(troupe_http_parameter(&request->http, "tag"));
 		read.limit = (uint32_t)limit;
@@ -299,7 +366,7 @@ void td_v1_view(struct td_request *request)
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *const *path = request->in.path;
 	if (request->in.step == 0) {
-		const char *parameters = parameters_as_json(request, NULL);
+		const char *parameters = parameters_as_json(request, NULL, -1);
 		if (parameters != NULL) {
 			troupe_http_view(http, path[0], path[1], parameters);
 		}

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "actors/contract/catalog.h"
 #include "actors/projection/projections.h"
 #include "cmd/trouped/views/desk.h"
 #include "proto/client/now.h"
@@ -23,6 +24,7 @@
 struct td_views {
 	struct td_views_options options;
 	struct td_desk *questions, *orders;
+	struct troupe_client *cluster; /* for the catalog; NULL: this process has a node */
 	/* Set by start, before the desks are told of it; the desks' threads only. */
 	_Atomic(struct ac_projections *) serving;
 
@@ -102,10 +104,23 @@ static struct word views_word_of(struct rt_bytes bytes)
 }
 
 /* ---- the desk of orders ---- */
+static void views_describe(struct td_views *views, struct ac_call *call, bool late)
+{
+	bool sure = !late && ac_catalog_fetch(views->options.registry, views->cluster);
+	ac_registry_describe(views->options.registry, call);
+	if (call->out.code == TROUPE__CODE__CODE_NOT_FOUND) {
+		ac_call_no_type(call, sure);
+	}
+}
+
 static enum td_served serve_order(void *arg, struct ac_call *call, bool late)
 {
 	struct td_views *views = arg;
 	struct ac_projections *projections = atomic_load(&views->serving);
+	if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
+		views_describe(views, call, late);
+		return TD_SERVED;
+	}
 	if (projections == NULL && !late) {
 		return TD_LATER;
 	}
@@ -200,9 +215,7 @@ static void answer_alone(struct td_views *views, struct ac_call *call)
 {
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
-		ac_registry_describe(views->options.registry, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
+	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		add_own_status(views, call);
 	} else {
 		call->out.retry_after_ms = RETRY_MS;
@@ -219,7 +232,8 @@ void td_views_take(struct td_views *views, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_VIEW) {
 		td_desk_take(views->questions, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION) {
+	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION ||
+		   call->in.kind == TROUPE__KIND__KIND_TYPES) {
 		td_desk_take(views->orders, call);
 	} else {
 		RT_ASSERT(views->options.elsewhere != NULL);
@@ -242,6 +256,10 @@ static void *views_learn(void *arg)
 		struct ac_projections *projections = views->projections;
 		pthread_mutex_unlock(&views->lock);
 		ac_projections_learn(projections); /* stop joins us before it closes them */
+		if (views->cluster != NULL &&
+			ac_registry_published_count(views->options.registry) > 0) {
+			(void)ac_catalog_fetch(views->options.registry, views->cluster);
+		}
 		bool settled = ac_projections_settled(projections);
 		pthread_mutex_lock(&views->lock);
 		if (!views->ending) {
@@ -292,6 +310,13 @@ rt_err td_views_new(
 	rt_err err = td_desk_open(&questions, &views->questions, info);
 	if (err == RT_OK) {
 		err = td_desk_open(&orders, &views->orders, info);
+	}
+	if (err == RT_OK && options->elsewhere != NULL) {
+		const struct troupe_client_options client = {.url = options->elsewhere};
+		char why[200] = "";
+		views->cluster = troupe_client_open(&client, why, sizeof(why));
+		err = views->cluster != NULL ? RT_OK
+					     : rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
 	}
 	if (err != RT_OK) {
 		td_views_free(views);
@@ -349,6 +374,9 @@ void td_views_free(struct td_views *views)
 	td_views_stop(views);
 	td_desk_close(views->questions);
 	td_desk_close(views->orders);
+	if (views->cluster != NULL) {
+		troupe_client_close(views->cluster);
+	}
 	pthread_cond_destroy(&views->ends);
 	pthread_mutex_destroy(&views->lock);
 	free(views);

@@ -115,13 +115,17 @@ struct troupe_view_event {
 	uint32_t version;
 	const void *payload; /* as stored */
 	size_t payload_size;
-	/* Of the newest version; NULL when the node has no aggregate of that type (a module that is
+	/* Of the newest version; NULL when the node has no aggregate of that type (workers run it, or its module is
 	 * not loaded): then only a projection with `raw` set is given the event. */
 	const ProtobufCMessage *message;
 	const uint8_t *command_id;
 	size_t command_id_size;
 	const char *const *tags;
 	size_t tag_count;
+	/* For a projection with `raw`, where message is NULL: an event of workers as JSON text of its
+	 * stored version, not ended by a NUL. Size 0: no worker declared it. */
+	const char *json;
+	size_t json_size;
 };
 
 /* A question to the view. The SQL runs on a snapshot, alone; $1, $2... are its parameters, taken

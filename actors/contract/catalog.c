@@ -1,0 +1,290 @@
+#include "actors/contract/catalog.h"
+
+#include <pthread.h>
+
+#include "actors/contract/declared_core.h"
+#include "proto/event_page.h"
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/array.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/log.h"
+
+/* ---- the entity: it has no state, since writers say which sequence number they expect ---- */
+static bool catalog_decide(
+	const void *state, const struct troupe_command *command, struct troupe_out *out)
+{
+	(void)state;
+	troupe_emit(out, command->message);
+	return true;
+}
+
+static bool catalog_evolve(void *state, const struct troupe_event *event)
+{
+	(void)state;
+	(void)event;
+	return true;
+}
+
+static const struct troupe_command_type commands[] = {
+	{AC_CATALOG_COMMAND, &troupe__work__type__descriptor, NULL}, {0}};
+static const struct troupe_query_type queries[] = {{0}};
+static const struct troupe_event_type events[] = {
+	{AC_CATALOG_EVENT, 1, &troupe__work__type__descriptor, NULL}, {0}};
+static const struct troupe_aggregate catalog_aggregate = {.name = AC_CATALOG_TYPE,
+	.state_size = 1,
+	.commands = commands,
+	.queries = queries,
+	.events = events,
+	.decide = catalog_decide,
+	.evolve = catalog_evolve};
+const struct ac_type ac_catalog_type = {
+	.aggregate = &catalog_aggregate, .name_size = sizeof(AC_CATALOG_TYPE) - 1};
+
+/* ---- the copy ---- */
+struct catalog_entry {
+	struct rt_bytes packed;     /* malloc'd */
+	const struct ac_type *type; /* NULL: an aggregate here has its name, or it cannot be read */
+	bool shown;                 /* from here to the next such entry of its name */
+};
+
+struct ac_catalog {
+	pthread_mutex_t mutex;
+	struct catalog_entry *entries;
+	size_t count, cap;
+	size_t saved; /* entries, with the empty one behind them */
+};
+
+struct ac_catalog *ac_catalog_new(void)
+{
+	struct ac_catalog *catalog = RT_MUST(calloc(1, sizeof(*catalog)));
+	pthread_mutex_init(&catalog->mutex, NULL);
+	return catalog;
+}
+
+static void catalog_forget(struct ac_catalog *catalog)
+{
+	while (catalog->count > 0) {
+		rt_bytes_free(catalog->entries[--catalog->count].packed);
+	}
+	catalog->saved = 0;
+}
+
+void ac_catalog_free(struct ac_catalog *catalog)
+{
+	catalog_forget(catalog);
+	pthread_mutex_destroy(&catalog->mutex);
+	free(catalog->entries);
+	free(catalog);
+}
+
+static struct ac_catalog *catalog_lock(const struct ac_registry *registry)
+{
+	struct ac_catalog *catalog = ac_registry_catalog(registry);
+	pthread_mutex_lock(&catalog->mutex);
+	return catalog;
+}
+
+static bool catalog_is_namesake(const struct catalog_entry *entry, const struct ac_type *type)
+{
+	return entry->type != NULL &&
+	       strcmp(entry->type->aggregate->name, type->aggregate->name) == 0;
+}
+
+static enum ac_catalog_standing catalog_standing(const struct ac_catalog *catalog,
+	const struct ac_type *type, const struct ac_type **out_shown)
+{
+	const struct ac_type *shown = NULL;
+	bool entered = false;
+	for (size_t i = 0; i < catalog->count; i++) {
+		const struct catalog_entry *entry = &catalog->entries[i];
+		entered = entered || entry->type == type;
+		shown = entry->shown && catalog_is_namesake(entry, type) ? entry->type : shown;
+	}
+	*out_shown = shown;
+	if (shown == NULL) {
+		return AC_CATALOG_FIRST;
+	}
+	if (shown->declaration->protobuf != type->declaration->protobuf) {
+		return AC_CATALOG_RECODED;
+	}
+	return shown == type ? AC_CATALOG_SHOWN : entered ? AC_CATALOG_ENTERED : AC_CATALOG_CHANGED;
+}
+
+enum ac_catalog_standing ac_catalog_standing_of(
+	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count)
+{
+	struct ac_catalog *catalog = catalog_lock(registry);
+	const struct ac_type *shown;
+	enum ac_catalog_standing standing = catalog_standing(catalog, type, &shown);
+	*out_count = catalog->count;
+	pthread_mutex_unlock(&catalog->mutex);
+	return standing;
+}
+
+static bool catalog_is_to_show(const struct ac_catalog *catalog, const struct ac_type *type)
+{
+	const struct ac_type *shown;
+	if (catalog_standing(catalog, type, &shown) != AC_CATALOG_CHANGED) {
+		return true;
+	}
+	for (const struct troupe_event_type *event = type->aggregate->events; event->name != NULL;
+		event++) {
+		int index = ac_type_event(shown, rt_bytes_str(event->name));
+		if (index >= 0 && shown->aggregate->events[index].version > event->version) {
+			return false;
+		}
+	}
+	return true;
+}
+
+static void catalog_append(
+	const struct ac_registry *registry, struct ac_catalog *catalog, struct rt_bytes packed)
+{
+	void *copy = memcpy(RT_MUST(malloc(packed.size)), packed.data, packed.size);
+	struct catalog_entry entry = {.packed = rt_bytes_of(copy, packed.size)};
+	struct rt_errinfo info = {.text = "it is malformed"};
+	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+	rt_err err = said == NULL ? RT_E_CORRUPT
+				  : ac_registry_declare(registry, said, &entry.type, &info);
+	troupe__work__type__free_unpacked(said, NULL);
+	if (err == RT_OK && catalog_is_to_show(catalog, entry.type)) {
+		entry.shown = true;
+		ac_registry_publish(registry, entry.type);
+	} else if (err != RT_OK && err != RT_E_EXISTS) {
+		rt_log(RT_LOG_WARN, "catalog", "declaration %zu is left out: %s",
+			catalog->count + 1, info.text);
+	}
+	RT_ARRAY_GROW(catalog->entries, catalog->cap, catalog->count + 1);
+	catalog->entries[catalog->count++] = entry;
+}
+
+bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt_bytes entry)
+{
+	struct ac_catalog *catalog = catalog_lock(registry);
+	if (seq == catalog->count + 1 && entry.size > 0) {
+		catalog_append(registry, catalog, entry);
+	}
+	bool same = seq == 0 || seq > catalog->count ||
+		    rt_bytes_equal(catalog->entries[seq - 1].packed, entry);
+	pthread_mutex_unlock(&catalog->mutex);
+	return same;
+}
+
+struct ac_catalog_read ac_catalog_read_begin(const struct ac_registry *registry)
+{
+	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog_read read = {.had = catalog->count};
+	pthread_mutex_unlock(&catalog->mutex);
+	Troupe__ReadEvents request = TROUPE__READ_EVENTS__INIT;
+	request.from_seq = read.had;
+	read.size = troupe__read_events__pack(&request, read.payload);
+	return read;
+}
+
+bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_catalog_read *read,
+	struct rt_bytes page, bool stale)
+{
+	struct pr_page head;
+	struct pr_event event;
+	if (!pr_page_read(page, &head)) {
+		return false;
+	}
+	bool same = head.events > 0 || read->had == 0 || stale;
+	while (same && pr_page_next(&page, &event) == 1) {
+		same = ac_catalog_take(registry, event.seq, event.payload);
+	}
+	struct ac_catalog *catalog = catalog_lock(registry);
+	if (!same) {
+		catalog_forget(catalog);
+	}
+	bool again = !same || (head.more && catalog->count != read->had);
+	pthread_mutex_unlock(&catalog->mutex);
+	return again;
+}
+
+void ac_catalog_save(const struct ac_registry *registry,
+	void (*keep)(void *arg, uint64_t seq, struct rt_bytes entry), void *arg)
+{
+	struct ac_catalog *catalog = catalog_lock(registry);
+	if (keep != NULL && catalog->saved <= catalog->count) {
+		for (size_t seq = catalog->saved == 0 ? 1 : catalog->saved; seq <= catalog->count;
+			seq++) {
+			keep(arg, seq, catalog->entries[seq - 1].packed);
+		}
+		keep(arg, catalog->count + 1, rt_bytes_str(""));
+	}
+	catalog->saved = catalog->count + 1;
+	pthread_mutex_unlock(&catalog->mutex);
+}
+
+/* ---- the past of a type ---- */
+const struct ac_type *ac_catalog_next(
+	const struct ac_registry *registry, const struct ac_type *type, size_t *cursor)
+{
+	if (*cursor == 0) {
+		*cursor = 1;
+		return type;
+	}
+	const struct ac_type *found = NULL;
+	struct ac_catalog *catalog = catalog_lock(registry);
+	while (found == NULL && type->declaration != NULL && *cursor <= catalog->count) {
+		const struct catalog_entry *entry = &catalog->entries[catalog->count - (*cursor)++];
+		if (entry->type != type && catalog_is_namesake(entry, type) &&
+			entry->type->declaration->protobuf == type->declaration->protobuf) {
+			found = entry->type;
+		}
+	}
+	pthread_mutex_unlock(&catalog->mutex);
+	return found;
+}
+
+static const struct troupe_event_type *catalog_event_of(struct ac_catalog_event event)
+{
+	return &event.type->aggregate->events[event.index];
+}
+
+size_t ac_catalog_events(const struct ac_registry *registry, const struct ac_type *type,
+	struct ac_catalog_event out[AC_CATALOG_EVENTS])
+{
+	size_t count = 0, cursor = 0;
+	struct ac_catalog_event each;
+	while ((each.type = ac_catalog_next(registry, type, &cursor)) != NULL) {
+		for (each.index = 0; catalog_event_of(each)->name != NULL; each.index++) {
+			const struct troupe_event_type *event = catalog_event_of(each);
+			size_t at = 0;
+			while (at < count &&
+				strcmp(catalog_event_of(out[at])->name, event->name) != 0) {
+				at++;
+			}
+			if (at == count && count < AC_CATALOG_EVENTS) {
+				out[count++] = each;
+			} else if (at < count &&
+				   event->version > catalog_event_of(out[at])->version) {
+				out[at] = each;
+			}
+		}
+	}
+	return count;
+}
+
+const ProtobufCMessageDescriptor *ac_catalog_message(const struct ac_registry *registry,
+	struct rt_bytes type, struct rt_bytes manifest, uint32_t version)
+{
+	const struct ac_type *shown = ac_registry_known(registry, type), *each;
+	size_t cursor = 0;
+	if (shown == NULL || shown->declaration == NULL || !shown->declaration->protobuf) {
+		return NULL;
+	}
+	while ((each = ac_catalog_next(registry, shown, &cursor)) != NULL) {
+		int index;
+		if (ac_type_reads(each, manifest, version, &index, NULL) == RT_OK) {
+			const struct troupe_event_type *event = &each->aggregate->events[index];
+			return version == event->version
+				       ? event->message
+				       : event->upcasts[version - event->upcasts[0].from_version]
+						 .from;
+		}
+	}
+	return NULL;
+}

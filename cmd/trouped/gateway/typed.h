@@ -1,0 +1,20 @@
+/*
+ * typed.h - the part of the OpenAPI document that follows from the aggregates, those in the node
+ * and those of workers alike: a path under /v1 for each command and query, and schemas.
+ *
+ * Schemas are named v1.TYPE.MESSAGE and v1.TYPE.event.EVENT. They are not those of schemas.h: /v1
+ * answers no null, and what workers declare must not move the names of applications' routes.
+ *
+ * Threads: any.
+ */
+#ifndef CMD_TROUPED_GATEWAY_TYPED_H
+#define CMD_TROUPED_GATEWAY_TYPED_H
+
+#include "actors/contract/registry.h"
+#include "cmd/trouped/gateway/router.h"
+
+/* Appends members of "paths" and of "schemas", with a comma before each. */
+void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
+	struct pr_text *paths, struct pr_text *schemas);
+
+#endif
