@@ -13,7 +13,7 @@
 #include "runtime/base/log.h"
 
 #define CALL_MS      10000u
-#define WAIT_MS      5000u /* of a long poll */
+#define WAIT_MS      2000u /* of a long poll */
 #define AGAIN_MS     100u
 #define TAKE_OVER_MS 3000u
 #define PAGE_BYTES   (64u * 1024u)
@@ -42,7 +42,7 @@ struct remote_trip {
 	struct rt_post post; /* first */
 	struct remote *remote;
 	struct ac_call *call;
-	struct ac_call check; /* of the progress, after a page of the feed */
+	struct ac_call check; /* of the progress, after a page of the feed or a conflict */
 };
 
 static void remote_wait(struct remote *remote);
@@ -96,6 +96,23 @@ static bool remote_check_past(struct remote *remote, const struct ac_call *query
 	return true;
 }
 
+/* After a conflict. A Skip causes one too, but moves no offset. */
+static bool remote_is_overtaken(struct remote *remote, const struct ac_call *query)
+{
+	if (!remote_check_past(remote, query)) {
+		return false; /* The next try has the same conflict. */
+	}
+	Troupe__Process__Progress *progress = RT_MUST(remote_progress_of(query));
+	bool overtaken = false;
+	for (size_t i = 0; i < progress->n_offsets && i < remote->runner->options.shard_count;
+		i++) {
+		overtaken = overtaken || progress->offsets[i] > remote->runner->places[i].kept;
+	}
+	troupe__process__progress__free_unpacked(progress, NULL);
+	remote->seq = query->out.seq;
+	return overtaken;
+}
+
 static void remote_step_back(struct remote *remote)
 {
 	rt_log(RT_LOG_INFO, "process", "%s is active elsewhere, and waits here",
@@ -126,8 +143,9 @@ static void remote_back(struct rt_worker *worker, struct rt_post *post)
 						 : code == TROUPE_OK) {
 		remote->seq = call->out.seq > remote->seq ? call->out.seq : remote->seq;
 	} else if (code == TROUPE_CONFLICT && call->out.seq + 1 < call->in.expected) {
-		remote->lost("the store was put back from a copy");
-	} else if (code == TROUPE_CONFLICT && remote->active) {
+		remote->lost("the store was recovered, or put back from a copy");
+	} else if (code == TROUPE_CONFLICT && remote->active &&
+		   remote_is_overtaken(remote, &trip->check)) {
 		remote_step_back(remote);
 	}
 	ac_call_clear(&trip->check);
@@ -146,7 +164,7 @@ static void remote_answered(void *arg, const struct troupe_answer *answer)
 {
 	struct remote_trip *trip = arg;
 	remote_keep_answer(trip->call, answer);
-	if (trip->call->in.kind == TROUPE_FEED && answer->code == TROUPE_OK) {
+	if (answer->code == (trip->call->in.kind == TROUPE_FEED ? TROUPE_OK : TROUPE_CONFLICT)) {
 		const struct pr_call query = remote_progress_query(trip->remote);
 		pr_client_relay(trip->remote->client, &query, CALL_MS, remote_checked, trip);
 	} else {
