@@ -7,12 +7,27 @@
 #include "runtime/base/hash.h"
 
 #define BUCKETS_MIN    1024u
+#define LINE_BYTES     64u
+#define FETCHED_BYTES  256u
 #define OVERHEAD_BYTES 32u /* of a state: malloc's, and its share of the buckets */
+
+/* A node counts its keys up, so those of one session rarely share a bucket. */
+static struct tr_state **states_bucket(const struct tr_states *states, struct tr_key key)
+{
+	return &states->buckets[(key.number + rt_hash_mix(key.session)) & states->mask];
+}
+
+void tr_states_expect(const struct tr_states *states, struct tr_key key)
+{
+	const char *state = (const char *)*states_bucket(states, key);
+	for (size_t at = 0; state != NULL && at < FETCHED_BYTES; at += LINE_BYTES) {
+		__builtin_prefetch(state + at, 1);
+	}
+}
 
 static struct tr_state **states_slot(const struct tr_states *states, struct tr_key key)
 {
-	uint64_t hash = rt_hash_mix(key.number ^ (uint64_t)key.session << 53);
-	struct tr_state **slot = &states->buckets[hash & states->mask];
+	struct tr_state **slot = states_bucket(states, key);
 	while (*slot != NULL &&
 		((*slot)->key.number != key.number || (*slot)->key.session != key.session)) {
 		slot = &(*slot)->next;

@@ -41,6 +41,8 @@ struct tr_states {
 void tr_states_init(struct tr_states *states, size_t budget_bytes);
 void tr_states_done(struct tr_states *states);
 struct tr_state *tr_states_find(const struct tr_states *states, struct tr_key key); /* or NULL */
+/* It is needed soon: the processor begins to fetch it. */
+void tr_states_expect(const struct tr_states *states, struct tr_key key);
 /* A state of zeroes, in the place of one with that key. */
 struct tr_state *tr_states_add(struct tr_states *states, struct tr_key key,
 	const struct ac_type *type, struct rt_bytes id);

@@ -359,7 +359,7 @@ static const char *turn_show(struct turn *turn)
 /* Adds the outcome. False: the state is of no use any more. */
 static bool turn_answer(struct turn *turn, struct rt_bytes body)
 {
-	struct turn_ask ask;
+	struct turn_ask ask = {0};
 	if (!turn_split(body, ask.at, ASK_FIELDS) || !pr_utf8_valid(ask.at[ASK_NAME].bytes)) {
 		turn->malformed = true;
 		return false;
@@ -471,12 +471,14 @@ bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes mes
 	struct tr_buffer *results, struct tr_batch *out)
 {
 	struct rt_bytes cursor = message, body;
-	struct pr_field field;
+	struct pr_field field, first;
 	int got;
 	*out = (struct tr_batch){0};
 	while (pr_field_next(&cursor, &field) > 0) {
 		if (field.number == TURNS_BATCH) {
 			out->number = field.value;
+		} else if (field.number == TURNS_TURN && pr_field_next(&field.bytes, &first) > 0) {
+			tr_states_expect(&turns->states, (struct tr_key){first.value, session});
 		} else if (field.number == TURNS_NODE) {
 			out->names_nodes = true;
 		} else if (field.number == TURNS_FORGET) {
