@@ -13,6 +13,11 @@ from ._errors import Invalid
 from ._scalars import SCALARS, Read, Write, dumps, expected, loads, quote
 
 _LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
+_INLINE = {
+    int: ("type($) is int and -2**53 <= $ <= 2**53", "{$}"),
+    str: ("type($) is str and $.isascii()", "{quote($)}"),
+    bool: ("type($) is bool", '{"true" if $ else "false"}'),
+}
 
 
 class Codec(NamedTuple):
@@ -94,6 +99,18 @@ def _dict(key: Codec, item: Codec) -> Codec:
         return "{%s}" % ",".join([f"{name}:{text}" if name[0] == '"' else f'"{name}":{text}' for name, text in pairs])
 
     return Codec(read, write, _holding(item, "map"), f"dict[{key.layout},{item.layout}]")
+
+
+def _inlined(cls: type, members: list[Member], write: Write) -> Write:
+    """`write` as one expression, for ordinary values in a class of scalars. Most events and replies are that."""
+    tests, texts = ["type(v) is cls"], []
+    for name, hint, _ in members:
+        test, text = (code.replace("$", "v." + name) for code in _INLINE[hint])
+        tests.append(test)
+        texts.append(f'"{name}":{text}')
+    source = "lambda v: f'{{%s}}' if %s else write(v)" % (",".join(texts), " and ".join(tests))
+    inlined: Write = eval(source, {"cls": cls, "quote": quote, "write": write})
+    return inlined
 
 
 def _spelling(value: Any) -> Any:
@@ -233,4 +250,6 @@ class Schema:
             writes.append((member.name, f",{quote(member.name)}:", inner.write))
             self.shapes[shape].append({"name": member.name, "optional": member.optional, **inner.field})
             self.layouts.append(f"{codec.layout}.{member.name}:{inner.layout}")
+        if cls and members and all(member.hint in _INLINE for member in members):
+            codec = self._made[cls] = codec._replace(write=_inlined(cls, members, write))
         return codec

@@ -43,6 +43,10 @@ def packed_tags(tags: Iterable[str]) -> bytes:
     return b"".join([wire.blob(4, tag) for tag in encoded])
 
 
+def _has_only(cls: Any, *types: type) -> bool:
+    return all(hints.of_field(cls, field.name) in types for field in dataclasses.fields(cls))
+
+
 class EventType:
     def __init__(self, cls: Any, codec: Codec) -> None:
         options: EventOptions = vars(cls).get("_troupe_event", EventOptions())
@@ -57,9 +61,10 @@ class EventType:
         self.head = (wire.text(1, self.name) + wire.number(2, self.version)
                      + (b"" if self.tags_of else packed_tags(options.tags)) + b"\x1a")
         # Such fields are read back exactly as they were written, so a copy saves parsing the payload.
-        self.flat = not any(hasattr(cls, name) for name in ("__slots__", "__post_init__")) and all(
-            hints.of_field(cls, field.name) in (int, str, bool) for field in dataclasses.fields(cls))
-        self.field_count = len(dataclasses.fields(cls))
+        self.copy: Read | None = None
+        if _has_only(cls, int, str, bool):
+            fields = ", ".join(f"{field.name}=event.{field.name}" for field in dataclasses.fields(cls))
+            self.copy = eval(f"lambda event: cls({fields})", {"cls": cls})
 
     def decode(self, version: int, payload: bytes) -> Any:
         if not self.oldest <= version <= self.version:
@@ -115,6 +120,7 @@ class Model:
             if hasattr(field.default, "__wrapped__") or field.default is field.default_factory:
                 raise TypeError(f"{cls.__name__}.{field.name} needs a default, and a name that no method has")
         self.state = schema.codec(cls, cls.__name__)
+        self.grows = not _has_only(cls, int, float, bool)
         self.shown_state = self._tolerant.codec(cls, cls.__name__)
         meaning = f"python {cls._troupe_snapshots} {schema.layouts} {self.state.write(cls())}"
         self.snapshot_version = (zlib.crc32(meaning.encode()) or 1) if cls._troupe_snapshots else 0

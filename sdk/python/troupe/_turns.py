@@ -11,15 +11,15 @@ from ._aggregate import Aggregate, Context, Reply
 from ._errors import BadRequest, Internal, Invalid, Refused
 from ._model import MODELS, Handler, Model, packed_tags
 from ._scalars import dumps
-from ._wire import MANY, STATE, blob, number, parse, varint
+from ._wire import FIXED64, MANY, STATE, blob, number, parser, varint
 
 log = logging.getLogger("troupe")
-EVENT = [b"", 1, b"", MANY, 0]
-_TURN = [0, b"", b"", 0, b"", MANY, MANY, 0, 0]
-_ASK = [0, b"", b"", b"", b""]
+parse_event = parser([b"", 1, b"", MANY, 0])
+_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0])
+_parse_ask = parser([0, b"", b"", b"", FIXED64])
 _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
-_ENTRY_BYTES = 500  # of a kept state besides its fields: context, id, key and its place in the table
+_ENTRY_BYTES = 550  # of a kept state besides its fields: context, id, key and its place in the table
 _KEY_BITS = 53
 
 
@@ -52,9 +52,7 @@ def record(model: Model, event: object) -> tuple[bytes, object]:
     packed = kind.head + varint(len(payload)) + payload
     if kind.tags_of:
         packed += packed_tags(kind.tags_of(event))
-    if kind.flat and len(event.__dict__) == kind.field_count:
-        return packed, kind.cls(**event.__dict__)
-    return packed, kind.codec.decode(payload)
+    return packed, kind.copy(event) if kind.copy else kind.codec.decode(payload)
 
 
 def _text(field: int, text: str) -> bytes:
@@ -134,7 +132,7 @@ class States:
             self._room += self._kept.pop(key).context._size
 
     def _turn(self, base: int, turn: bytes) -> bytes:
-        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at = parse(turn, _TURN)
+        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at = _parse_turn(turn)
         key |= base
         if type_name:
             self._begin(key, self._models[type_name], Context(id.decode(), seq), snapshot)
@@ -146,7 +144,7 @@ class States:
         model, context = MODELS[type(state)], state.context
         try:
             for event in events:
-                name, version, payload, _, context.time_ms = parse(event, EVENT)
+                name, version, payload, _, context.time_ms = parse_event(event)
                 context.seq += 1
                 context._grown += len(event)
                 state.evolve(model.read_event(name, version, payload))
@@ -157,7 +155,7 @@ class States:
         context.time_ms = time_ms
         out: list[bytes] = []
         for packed in asks:
-            ask = parse(packed, _ASK)
+            ask = _parse_ask(packed)
             try:
                 outcome = _outcome(model, state, ask)
             except Exception as error:
@@ -167,7 +165,7 @@ class States:
             out += b"\x0a", varint(len(outcome)), outcome
         if save_at and save_at <= context.seq:
             out.append(self._snapshot(model, state))
-        if asks and context._grown * 4 >= context._size:
+        if asks and (not context._size or model.grows and context._grown * 4 >= context._size):
             self._account(state)
         return b"".join(out)
 

@@ -1,11 +1,13 @@
 """As much of protobuf as proto/troupe.proto and proto/work.proto need."""
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 COMMAND, QUERY, EVENTS, STATE, FEED, TYPES, STATUS, PING, CLUSTER, PROJECTION, VIEW, WORK = range(12)
 MANY: tuple[Any, ...] = ()
-_SMALL = [bytes([n]) for n in range(128)]
+FIXED64 = bytes(8)
+_SMALL = [bytes([n]) for n in range(128)] + [bytes([n & 127 | 128, n >> 7]) for n in range(128, 2048)]
 
 
 class Malformed(ConnectionError):
@@ -13,7 +15,7 @@ class Malformed(ConnectionError):
 
 
 def varint(n: int) -> bytes:
-    if n < 128:
+    if n < 2048:
         return _SMALL[n]
     out = bytearray()
     while n > 127:
@@ -86,6 +88,42 @@ def parse(data: bytes, defaults: list[Any]) -> list[Any]:
     return row
 
 
+_STEP = """
+        {test} data[at] == {tag}:
+            n = data[at + 1]
+            at += 2
+            if n > 127:
+                if data[at] < 128:
+                    n += data[at] * 128 - 128
+                    at += 1
+                else:
+                    n, at = _long_varint(data, at, n)
+            {keep}"""
+
+
+def parser(defaults: list[Any]) -> Callable[[bytes], list[Any]]:
+    """`parse` for up to 15 fields, unrolled for the order in which nodes write them. Any other goes to `parse`."""
+    source = "def unrolled(message):\n    data, at = message + b'\\0', 0\n    try:"
+    for field, default in enumerate(defaults, 1):
+        name, tag = f"f{field}", field << 3
+        source += f"\n        {name} = {[] if default is MANY else default!r}"
+        if default is FIXED64:
+            source += f"\n        if data[at] == {tag | 1}: {name} = data[at + 1:(at := at + 9)]"
+        elif default is MANY:
+            source += _STEP.format(test="while", tag=tag | 2, keep=f"{name}.append(data[at:(at := at + n)])")
+        elif default == b"":
+            source += _STEP.format(test="if", tag=tag | 2, keep=f"{name} = data[at:(at := at + n)]")
+        else:
+            source += _STEP.format(test="if", tag=tag, keep=f"{name} = n")
+    row = ", ".join(f"f{index + 1}" for index in range(len(defaults)))
+    source += f"\n        if at == len(message): return [{row}]"
+    source += "\n    except IndexError: pass\n    return parse(message, defaults)"
+    names: dict[str, Any] = {"parse": parse, "_long_varint": _long_varint, "defaults": defaults}
+    exec(source, names)
+    unrolled: Callable[[bytes], list[Any]] = names["unrolled"]
+    return unrolled
+
+
 class Answer(NamedTuple):
     call_id: int = 0
     code: int = 0
@@ -106,7 +144,7 @@ class Answer(NamedTuple):
         return self.error.decode(errors="replace")
 
 
-_ANSWER = list(Answer())
+_parse_answer = parser(list(Answer()))
 
 
 def batch(calls: list[bytes]) -> bytes:
@@ -115,7 +153,7 @@ def batch(calls: list[bytes]) -> bytes:
 
 def answers(body: bytes, count: int) -> list[Answer]:
     """One for each call; what the node says of the whole message holds for each."""
-    found = [Answer._make(parse(one, _ANSWER)) for one in parse(body, [MANY])[0]]
+    found = [Answer._make(_parse_answer(one)) for one in parse(body, [MANY])[0]]
     if len(found) == 1 and found[0].code and not found[0].call_id:
         return found * count
     if len(found) != count:

@@ -25,7 +25,7 @@ from ._process import Process
 from ._projection import Projection, Tables
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
-from ._turns import EVENT, decide, record, reply_of
+from ._turns import decide, parse_event, record, reply_of
 
 __all__ = ["Raw", "Scenario", "given", "project", "react"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
@@ -65,7 +65,7 @@ def _encoded(model: Model | None, event: object) -> list[Any]:
         return [event.name.encode(), event.version, dumps(dict(event.fields)).encode(), ()]
     assert model
     try:
-        name, version, payload, tags, _ = wire.parse(record(model, event)[0], EVENT)
+        name, version, payload, tags, _ = parse_event(record(model, event)[0])
     except Invalid as error:
         raise AssertionError(f"{event!r} does not survive its encoding: {error}") from None
     _same(model.read_event(name, version, payload), event, "an event does not survive its encoding")
