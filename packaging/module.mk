@@ -20,4 +20,4 @@ demo: deps-build
 test: deps
 	$(Q)python3 tests/run.py $(TEST_ARGS)
 
--include packaging/install.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk
+-include packaging/install.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk

@@ -1,0 +1,105 @@
+// What the package, its tests and the shop use of Node.js. Debian has @types/node only inside its own
+// nodejs package, which cannot stand beside a newer one. `make interop` checks against the real ones.
+
+interface Buffer extends Uint8Array {
+  equals(other: Uint8Array): boolean;
+  readBigUInt64LE(at: number): bigint;
+  readUInt32BE(at: number): number;
+  subarray(start?: number, end?: number): Buffer;
+  toString(encoding?: "hex" | "base64url", start?: number, end?: number): string;
+  write(text: string, at: number): number;
+  writeUInt32BE(value: number, at: number): number;
+  writeUIntBE(value: number, at: number, size: number): number;
+}
+declare const Buffer: {
+  alloc(size: number): Buffer;
+  allocUnsafe(size: number): Buffer;
+  byteLength(text: string): number;
+  concat(parts: Uint8Array[]): Buffer;
+  from(data: string | number[], encoding?: "hex"): Buffer;
+};
+
+interface AbortSignal {
+  readonly aborted: boolean;
+  readonly reason: unknown;
+  addEventListener(event: "abort", listener: () => void): void;
+  throwIfAborted(): void;
+}
+declare class AbortController {
+  readonly signal: AbortSignal;
+  abort(reason?: unknown): void;
+}
+
+interface Timer {
+  unref(): this;
+}
+declare function setTimeout(run: () => void, ms: number): Timer;
+declare function setInterval(run: () => void, ms: number): Timer;
+declare function setImmediate(run: () => void): Timer;
+declare function clearTimeout(timer: Timer): void;
+declare function clearInterval(timer: Timer): void;
+
+interface ErrorConstructor {
+  stackTraceLimit: number;
+}
+declare const performance: { now(): number };
+declare const process: {
+  env: Record<string, string | undefined>;
+  pid: number;
+  stderr: { write(text: string): boolean };
+  kill(pid: number, signal: string): true;
+  off(signal: string, listener: () => void): typeof process;
+  once(signal: string, listener: () => void): typeof process;
+};
+
+declare module "node:assert/strict" {
+  const assert: {
+    deepEqual(found: unknown, expected: unknown, message?: string): void;
+    equal(found: unknown, expected: unknown, message?: string): void;
+    fail(message: string): never;
+    match(found: string, expected: RegExp): void;
+    ok(value: unknown, message?: string): asserts value;
+    rejects(promise: Promise<unknown>, expected: object): Promise<void>;
+    throws(run: () => unknown, expected: object): void;
+  };
+  export default assert;
+}
+declare module "node:child_process" {
+  export function execFileSync(program: string, words: string[]): Buffer;
+}
+declare module "node:crypto" {
+  export function randomBytes(size: number): Buffer;
+}
+declare module "node:net" {
+  export interface Socket {
+    destroy(): this;
+    on(event: "data", listener: (chunk: Buffer) => void): this;
+    on(event: "error", listener: (error: Error) => void): this;
+    on(event: "close", listener: () => void): this;
+    unref(): this;
+    write(data: Uint8Array): boolean;
+  }
+  interface Server {
+    listen(path: string): this;
+    unref(): this;
+  }
+  type Place = { host: string; port: number } | { path: string };
+  export function connect(options: Place & { noDelay?: boolean; autoSelectFamily?: boolean }): Socket;
+  export function createServer(accept: (socket: Socket) => void): Server;
+}
+declare module "node:os" {
+  export function hostname(): string;
+}
+declare module "node:test" {
+  export function test(name: string, run: () => unknown): Promise<void>;
+}
+declare module "node:timers/promises" {
+  export function setImmediate(): Promise<void>;
+}
+declare module "node:util" {
+  export function inspect(value: unknown, options?: { depth: number }): string;
+  export function isDeepStrictEqual(one: unknown, other: unknown): boolean;
+  export function parseArgs<K extends string>(config: {
+    options: Record<K, { type: "string" }>;
+  }): { values: Partial<Record<K, string>> };
+}

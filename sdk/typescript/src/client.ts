@@ -1,0 +1,350 @@
+import { randomBytes } from "node:crypto";
+import { type Aggregate, type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { BadRequest, Refused, TooLarge, TroupeError } from "./errors.js";
+import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
+import { type Json, parseJson } from "./json.js";
+import { Lane } from "./lane.js";
+import { textOf } from "./log.js";
+import { INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
+import { type Position, printPosition } from "./position.js";
+import { Writer } from "./protobuf.js";
+import { type Schema, t } from "./schema.js";
+import { type Answer, type Call, Code, Kind } from "./wire.js";
+
+export interface ClientOptions {
+  /** URLs of nodes, as a list or with commas. Default: `TROUPE_URL`, or else tcp://127.0.0.1:7470. */
+  nodes?: string | readonly string[] | undefined;
+  /** How long a call is tried unless it says otherwise. Default: 30,000. */
+  timeoutMs?: number | undefined;
+}
+
+export interface CallOptions {
+  /** How long the call is tried, on all nodes together. */
+  timeoutMs?: number | undefined;
+  /** Rejects the call with the signal's reason. A command may take effect all the same. */
+  signal?: AbortSignal | undefined;
+}
+
+export interface SendOptions extends CallOptions {
+  /** An id takes effect once on its entity, and a repeat gets the first answer. Default: a new one. */
+  commandId?: string | undefined;
+  /** The sequence number that the entity must be at, 0 if it must be new; else `Conflict`. */
+  expected?: number | undefined;
+  /** What the command rests on: projections apply that before its events. */
+  dependsOn?: Position | undefined;
+  /** Keep a refusal too, so that a repeat of this `commandId` is refused again. */
+  settled?: boolean | undefined;
+}
+
+export interface ReadOptions extends CallOptions {
+  /** The node that is asked may answer from its own copy, which may be behind. */
+  stale?: boolean | undefined;
+  /** With `stale`: the result of a command to this entity that the answer must include. */
+  after?: { readonly offset: number } | undefined;
+}
+
+export interface StateOptions extends ReadOptions {
+  /** The state after this event. */
+  atSeq?: number | undefined;
+  /** The state at this time; a number is Unix milliseconds. */
+  atTime?: Date | number | undefined;
+}
+
+export interface EventsOptions extends ReadOptions {
+  /** The first sequence number. Default: 1. */
+  from?: number | undefined;
+  /** Wait for new events, however long no node is reached, instead of ending with the newest. */
+  follow?: boolean | undefined;
+}
+
+/** Filters narrow each other. */
+export interface FeedOptions extends CallOptions {
+  /** The `position` of an event of an earlier feed, or "end" for new events only. Default: the beginning. */
+  from?: string | undefined;
+  /** Wait for new events, however long no node is reached, instead of ending with the newest. */
+  follow?: boolean | undefined;
+  /** Only this entity; needs exactly one aggregate. */
+  id?: string | undefined;
+  /** Only events with this tag. */
+  tag?: string | undefined;
+  /** Only these shards. */
+  shards?: readonly number[] | undefined;
+  /** Readers that share a feed take one `part`, from 0, of `parts` each. */
+  part?: number | undefined;
+  parts?: number | undefined;
+}
+
+export interface ViewOptions extends CallOptions {
+  /** Wait until the view has this. */
+  position?: Position | undefined;
+}
+
+/** A command that is done and durable. It serves as a `Position`. */
+export interface Sent<Reply = unknown> {
+  reply: Reply;
+  /** The entity's sequence number afterwards. */
+  seq: number;
+  /** How many events it made. */
+  events: number;
+  shard: number;
+  offset: number;
+  commandId: string;
+  /** Its id was known, and this is the first answer again. */
+  repeated: boolean;
+}
+
+/** An event of a feed of these aggregates. */
+export type FeedEvent<A extends Target = string> = StoredEvent<A extends Aggregate<infer T> ? T : Types> & {
+  /** Store it when the event is seen to. A feed from there skips nothing, and may repeat part of a page. */
+  position: string;
+};
+
+type JsonObject = Record<string, Json>;
+
+const POLL_MS = 10_000;
+const LIMITS = [
+  ["type", 32],
+  ["id", 128],
+  ["name", 64],
+  ["commandId", 64],
+  ["dependsOn", 32 << 10],
+  ["position", 100_000],
+  ["payload", 256 << 10],
+] as const;
+
+/** Before it joins a batch, where it would harm the others. */
+function checkCall(call: Call): void {
+  for (const [field, limit] of LIMITS) {
+    const value: unknown = call[field];
+    if (value === undefined) continue;
+    if (typeof value !== "string" && !ArrayBuffer.isView(value))
+      throw new BadRequest(`${field}: expected text, found ${textOf(value)}`);
+    // UTF-8 has one replacement for all of these, which would make two ids the same.
+    if (typeof value === "string" && /\p{Cs}/u.test(value))
+      throw new BadRequest(`${field}: half a character in ${JSON.stringify(value)}`);
+    const size = typeof value === "string" ? Buffer.byteLength(value) : value.byteLength;
+    if (size > limit)
+      throw new (field === "payload" ? TooLarge : BadRequest)(`${field}: ${size} bytes; the limit is ${limit}`);
+  }
+}
+
+/** @internal */
+export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
+  try {
+    return schema.stringify(data);
+  } catch (error) {
+    throw new BadRequest(textOf(error));
+  }
+}
+
+/** A newer worker may reply with fields that this program does not know. */
+function replyOf({ payload }: Answer, schema: Schema = t.json): unknown {
+  return payload.length > 0 ? schema.read(parseJson(payload.toString()), true) : undefined;
+}
+
+/** @internal */
+export const rulesOf = (target: Target) => (typeof target === "string" ? undefined : target.rules);
+
+function readOf(kind: number, target: Target, id: string, { stale, after }: ReadOptions): Call {
+  return { kind, type: nameOf(target), id, stale, after: whole("after.offset", after && (after.offset ?? NaN)) };
+}
+
+/**
+ * Calls a cluster; one serves a whole program. It connects when needed, batches calls, and repeats
+ * them, on other nodes too, with the same command id. While idle it does not keep the process alive.
+ */
+export class Client {
+  readonly #batched: Lane;
+  /** For calls that may take long: an answer message waits for all its calls. */
+  readonly #apart: Lane;
+  readonly #timeoutMs: number;
+  readonly #idPrefix = randomBytes(12).toString("base64url");
+  #idCount = 0;
+
+  constructor(options: ClientOptions | string = {}) {
+    const { nodes, timeoutMs = 30_000 }: ClientOptions = typeof options === "string" ? { nodes: options } : options;
+    const addresses = addressesOf(nodes);
+    const first = Math.floor(Math.random() * addresses.length);
+    this.#batched = new Lane(addresses, first, { flights: 2, calls: 128 });
+    this.#apart = new Lane(addresses, first, { flights: 250, calls: 1 });
+    this.#timeoutMs = timeoutOf(timeoutMs);
+  }
+
+  /**
+   * Sends a command, and resolves when it is durable. Rejects with `Refused` if the aggregate says no.
+   *
+   * @example await client.send(order, "o1", "Pay", { amount: 500 })
+   */
+  send<T extends Types, K extends Name<T["commands"]>>(
+    aggregate: Target<T>,
+    id: string,
+    command: K,
+    ...args: Args<T["commands"][K], SendOptions>
+  ): Promise<Sent<T["replies"][K]>>;
+  async send(target: Target, id: string, name: string, data?: unknown, options: SendOptions = {}): Promise<Sent> {
+    const { commandId = this.#idPrefix + (this.#idCount++).toString(36), expected } = options;
+    if (!commandId) throw new BadRequest("commandId: it is empty");
+    const signature = rulesOf(target)?.commands.find(name);
+    const call = {
+      kind: Kind.command,
+      type: nameOf(target),
+      id,
+      name,
+      payload: payloadOf(signature?.schema, data),
+      commandId,
+      made: options.commandId === undefined,
+      expected: expected === undefined ? 0 : whole("expected", expected) + 1,
+      dependsOn: printPosition(options.dependsOn),
+      settled: options.settled,
+    };
+    return this.command(call, commandId, options, signature?.reply);
+  }
+
+  /** Asks an entity, and resolves with its reply. It includes every command that was answered before. */
+  query<T extends Types, K extends Name<T["queries"]>>(
+    aggregate: Target<T>,
+    id: string,
+    query: K,
+    ...args: Args<T["queries"][K], ReadOptions>
+  ): Promise<T["replies"][K]>;
+  async query(target: Target, id: string, name: string, data?: unknown, options: ReadOptions = {}): Promise<unknown> {
+    const signature = rulesOf(target)?.queries.find(name);
+    const call = { ...readOf(Kind.query, target, id, options), name, payload: payloadOf(signature?.schema, data) };
+    return replyOf(await this.call(call, options, 0, signature?.reply), signature?.reply);
+  }
+
+  /** The state of an entity, now or in the past, and its sequence number. `NotFound` before the first event. */
+  async state<T extends Types>(
+    aggregate: Target<T>,
+    id: string,
+    options: StateOptions = {},
+  ): Promise<{ state: T["state"]; seq: number }> {
+    const read = new Writer();
+    if (options.atSeq !== undefined) read.number(1, whole("atSeq", options.atSeq, 1));
+    if (options.atTime !== undefined) read.number(2, whole("atTime", options.atTime.valueOf(), 1));
+    const answer = await this.call({ ...readOf(Kind.state, aggregate, id, options), payload: read.done() }, options);
+    return { state: replyOf(answer, rulesOf(aggregate)?.state), seq: answer.seq };
+  }
+
+  /** The events of one entity, in order: `for await (const event of client.events(order, "o1"))`. */
+  async *events<T extends Types>(
+    aggregate: Target<T>,
+    id: string,
+    options: EventsOptions = {},
+  ): AsyncGenerator<StoredEvent<T>, void> {
+    if (options.follow && options.stale)
+      throw new BadRequest("a stale read does not wait for events: it cannot follow");
+    const waitMs = options.follow ? POLL_MS : 0;
+    for (let from = whole("from", options.from); ;) {
+      const payload = new Writer().number(1, from).number(3, waitMs).done();
+      const page = await this.#page({ ...readOf(Kind.events, aggregate, id, options), payload }, options, waitMs);
+      for (const event of page.events) {
+        options.signal?.throwIfAborted();
+        yield { ...event.envelope, data: dataOf(aggregate, event) } as StoredEvent<T>;
+      }
+      if (!page.more && !options.follow) return;
+      from = Math.max(from, page.nextSeq);
+    }
+  }
+
+  /**
+   * The events of all entities of these aggregates, or of all. Order holds within an entity. After a
+   * break it goes on where it was. `Gone`: the store no longer has the past that `from` belongs to.
+   */
+  feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<FeedEvent, void>;
+  feed<A extends Target>(aggregates: readonly A[], options?: FeedOptions): AsyncGenerator<FeedEvent<A>, void>;
+  async *feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<FeedEvent, void> {
+    const targets = new Map(aggregates.map((target) => [nameOf(target), target]));
+    // The first read does not wait: "end" becomes a position before a break could move it.
+    for (let from = options.from?.trim() ?? "", waitMs = 0; ; waitMs = options.follow ? POLL_MS : 0) {
+      const page = await this.page([...targets.keys()], { ...options, from }, waitMs);
+      for (const event of page.events) {
+        options.signal?.throwIfAborted();
+        const position = event === page.events.at(-1) ? page.position : from;
+        yield { ...event.envelope, data: dataOf(targets.get(event.envelope.type) ?? "", event), position };
+      }
+      if (!page.more && !options.follow) return;
+      from = page.position;
+    }
+  }
+
+  /** Asks a view that the nodes keep. `Row` is taken on trust. */
+  async view<Row = JsonObject>(
+    projection: string,
+    query: string,
+    parameters: object = {},
+    options: ViewOptions = {},
+  ): Promise<{ rows: Row[]; position: string }> {
+    const position = printPosition(options.position);
+    const call = { kind: Kind.view, type: projection, name: query, payload: payloadOf(t.json, parameters), position };
+    return replyOf(await this.call(call, options, position ? Infinity : 0)) as { rows: Row[]; position: string };
+  }
+
+  /** The aggregates that the cluster knows, or one of them with the fields of its messages. */
+  async types(aggregate: Target = "", options: CallOptions = {}): Promise<JsonObject[]> {
+    return (replyOf(await this.call({ kind: Kind.types, type: nameOf(aggregate) }, options)) as { types: JsonObject[] })
+      .types;
+  }
+
+  /** The numbers of one node, as `troupe status` prints them. */
+  async status(options: CallOptions = {}): Promise<JsonObject> {
+    return replyOf(await this.call({ kind: Kind.status }, options)) as JsonObject;
+  }
+
+  /** The nodes and shards of the cluster, as `troupe cluster status --json` prints them. */
+  async cluster(options: CallOptions = {}): Promise<JsonObject> {
+    return replyOf(await this.call({ kind: Kind.cluster, name: "status" }, options)) as JsonObject;
+  }
+
+  /** Closes the connections. Calls under way reject with `Unknown`, others with `Unavailable`. */
+  close(): void {
+    this.#batched.close();
+    this.#apart.close();
+  }
+
+  /** @internal The answer, if it is OK. */
+  async call(
+    call: Call,
+    { timeoutMs = this.#timeoutMs, signal }: CallOptions,
+    waitMs = 0,
+    reply?: Schema,
+  ): Promise<Answer> {
+    checkCall(call);
+    const isSlow = waitMs > 0 || call.after || call.kind === Kind.events || call.kind === Kind.feed;
+    const answer = await (isSlow ? this.#apart : this.#batched).call(call, timeoutOf(timeoutMs), waitMs, signal);
+    if (answer.code === Code.ok) return answer;
+    const error = answer.toError();
+    if (error instanceof Refused) error.reply = replyOf(answer, reply);
+    throw error;
+  }
+
+  /** @internal */
+  async command(call: Call, commandId: string, options: CallOptions, reply?: Schema): Promise<Sent> {
+    try {
+      const answer = await this.call(call, options, 0, reply);
+      const { seq, events, shard, offset, repeated } = answer;
+      return { reply: replyOf(answer, reply), seq, events, shard, offset, commandId, repeated };
+    } catch (error) {
+      if (error instanceof TroupeError) error.commandId = commandId;
+      throw error;
+    }
+  }
+
+  /** @internal One page of a feed, with a marked position. */
+  page(types: readonly string[], options: FeedOptions, waitMs: number): Promise<Page> {
+    const { from, tag, shards = [], id, part, parts } = options;
+    const read = new Writer().bytes(1, from).bytes(3, tag).number(5, waitMs).bytes(7, id).number(12, true);
+    read.packed(
+      6,
+      shards.map((shard) => whole("shards", shard, 0, INT32_MAX)),
+    );
+    read.number(8, whole("part", part, 0, INT32_MAX)).number(9, whole("parts", parts, 0, INT32_MAX));
+    for (const type of types) read.bytes(types.length === 1 ? 2 : 11, type);
+    return this.#page({ kind: Kind.feed, payload: read.done() }, options, waitMs);
+  }
+
+  async #page(call: Call, { follow, timeoutMs, signal }: FeedOptions | EventsOptions, waitMs: number): Promise<Page> {
+    timeoutMs ??= follow ? Infinity : this.#timeoutMs;
+    return readPage((await this.call(call, { timeoutMs: timeoutMs + waitMs, signal }, waitMs)).payload);
+  }
+}

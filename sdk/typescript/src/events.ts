@@ -1,0 +1,106 @@
+// Stored events, as pages bring them and as users get them.
+import type { Context, Name, Target, Types } from "./aggregate.js";
+import { Reader } from "./protobuf.js";
+import { t } from "./schema.js";
+import { showCommandId } from "./wire.js";
+
+/** What is stored with every event. */
+export interface Envelope extends Context {
+  /** The name of the aggregate. */
+  readonly type: string;
+  /** The name of the event. */
+  readonly name: string;
+  /** As it is stored; its data is brought to the newest. */
+  readonly version: number;
+  readonly shard: number;
+  readonly offset: number;
+  /** Among the events of its command, from 0. */
+  readonly index: number;
+  readonly commandId: string;
+  readonly tags: readonly string[];
+  /** What its command rested on, as SHARD:OFFSET,... */
+  readonly dependsOn: string;
+}
+
+/** Any event of an aggregate. A test of `name` tells the compiler what `data` is. */
+export type StoredEvent<T extends Types = Types> = T extends Types
+  ? { [K in Name<T["events"]>]: Envelope & { type: T["name"]; name: K; data: T["events"][K] } }[Name<T["events"]>]
+  : never;
+
+/** @internal */
+export interface RawEvent {
+  envelope: Envelope;
+  payload: string;
+}
+
+/** @internal */
+export interface Page {
+  events: RawEvent[];
+  position: string;
+  nextSeq: number;
+  more: boolean;
+}
+
+/** @internal */
+export function blankEnvelope() {
+  const tags: string[] = [];
+  return {
+    type: "",
+    id: "",
+    seq: 0,
+    name: "",
+    version: 1,
+    timeMs: 0,
+    shard: 0,
+    offset: 0,
+    index: 0,
+    commandId: "",
+    tags,
+    dependsOn: "",
+  };
+}
+
+function readEvent(from: Reader): RawEvent {
+  const envelope = blankEnvelope();
+  let payload = "{}";
+  while (from.next()) {
+    if (from.field === 1) envelope.type = from.text();
+    else if (from.field === 2) envelope.id = from.text();
+    else if (from.field === 3) envelope.seq = from.number;
+    else if (from.field === 4) envelope.shard = from.number;
+    else if (from.field === 5) envelope.offset = from.number;
+    else if (from.field === 6) envelope.name = from.text();
+    else if (from.field === 7) envelope.version = from.number;
+    else if (from.field === 8) payload = from.text();
+    else if (from.field === 9) envelope.timeMs = from.number;
+    else if (from.field === 10) envelope.commandId = showCommandId(from.bytes());
+    else if (from.field === 11) envelope.tags.push(from.text());
+    else if (from.field === 12) envelope.dependsOn = from.text();
+    else if (from.field === 13) envelope.index = from.number;
+  }
+  return { envelope, payload };
+}
+
+/** @internal */
+export function readPage(bytes: Buffer): Page {
+  const page: Page = { events: [], position: "", nextSeq: 0, more: false };
+  for (const from = new Reader(bytes); from.next();) {
+    if (from.field === 1) page.events.push(readEvent(from.message()));
+    else if (from.field === 2) page.position = from.text();
+    else if (from.field === 3) page.nextSeq = from.number;
+    else if (from.field === 4) page.more = from.number !== 0;
+  }
+  return page;
+}
+
+/** @internal Throws if the aggregate does not know the event, or its version. */
+export function dataOf(target: Target, { envelope, payload }: RawEvent): unknown {
+  return typeof target === "string"
+    ? t.json.parse(payload)
+    : target.rules.upcast(envelope.name, envelope.version, payload);
+}
+
+/** @internal */
+export function showEvent({ shard, offset, type, id, seq }: Envelope): string {
+  return `${shard}:${offset} (${type}/${id} event ${seq})`;
+}

@@ -1,0 +1,34 @@
+export { aggregate, refuse } from "./aggregate.js";
+export type { Aggregate, CommandContext, Context, Definition, Frozen, Target, Types } from "./aggregate.js";
+export { Client } from "./client.js";
+export type {
+  CallOptions,
+  ClientOptions,
+  EventsOptions,
+  FeedEvent,
+  FeedOptions,
+  ReadOptions,
+  SendOptions,
+  Sent,
+  StateOptions,
+  ViewOptions,
+} from "./client.js";
+export { postgres, sqlite } from "./database.js";
+export type { Database, Row, Sql, Transaction } from "./database.js";
+export * from "./errors.js";
+export type { Envelope, StoredEvent } from "./events.js";
+export type { Json } from "./json.js";
+export type { Logger } from "./log.js";
+export type { Position } from "./position.js";
+export { processManager } from "./process.js";
+export type { ProcessManager, ProcessTools } from "./process.js";
+export { projection } from "./projection.js";
+export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
+export { Mismatch, t } from "./schema.js";
+export type { Fields, Infer, Input, Schema } from "./schema.js";
+export type { Handlers } from "./subscriber.js";
+export { versions } from "./versions.js";
+export type { Versions } from "./versions.js";
+export type { View } from "./view.js";
+export { work } from "./worker.js";
+export type { Part, WorkOptions } from "./worker.js";

@@ -1,0 +1,48 @@
+// Places in the logs of shards: a feed's token (proto/position.h), or SHARD:OFFSET,...
+import { BadRequest } from "./errors.js";
+
+/** A place in the history: the result of a command, an event, the `position` of a feed or view, or several. */
+export type Position = string | { readonly shard: number; readonly offset: number } | readonly Position[];
+
+/** The highest offset that is named for each shard, if it is above 0. */
+export function offsetsOf(position: Position, offsets = new Map<number, number>()): Map<number, number> {
+  const wrong = (): never => {
+    throw new BadRequest(`expected a feed's position or SHARD:OFFSET, found ${JSON.stringify(position).slice(0, 80)}`);
+  };
+  const add = (shard: number, offset: number): void => {
+    if (![shard, offset].every((n) => Number.isSafeInteger(n) && n >= 0)) wrong();
+    if (offset > (offsets.get(shard) ?? 0)) offsets.set(shard, offset);
+  };
+  if (typeof position !== "string") {
+    if ("shard" in position) add(position.shard, position.offset);
+    else for (const one of position) offsetsOf(one, offsets);
+  } else if (/^\s*f[12]\./.test(position)) {
+    partsOf(position.trim()).forEach((part, shard) => {
+      if (part) add(shard, /^[\da-f]+(-[\da-f]{6})?$/.test(part) ? parseInt(part, 16) : NaN);
+    });
+  } else if (position.trim()) {
+    for (const part of position.split(",")) {
+      const [, shard, offset] = /^(\d+):(\d+)$/.exec(part.trim()) ?? wrong();
+      add(Number(shard), Number(offset));
+    }
+  }
+  return offsets;
+}
+
+const partsOf = (token: string): string[] => token.slice(3).split(".");
+
+/** As a call names it. A feed's token stays one, and keeps its marks. */
+export function printPosition(position: Position = ""): string {
+  if (typeof position === "string") return position.trim();
+  return [...offsetsOf(position)]
+    .sort(([a], [b]) => a - b)
+    .map((place) => place.join(":"))
+    .join();
+}
+
+/** A feed's token with other offsets for some shards. */
+export function withOffsets(token: string, offsets: Iterable<[number, number]>): string {
+  const parts = partsOf(token);
+  for (const [shard, offset] of offsets) parts[shard] = offset > 0 ? offset.toString(16) : "";
+  return `f2.${parts.join(".")}`;
+}

@@ -1,0 +1,152 @@
+// As much of protobuf as the protocol needs. Numbers are below 2^53.
+
+export const EMPTY = Buffer.alloc(0);
+
+function malformed(at: number): never {
+  throw new RangeError(`byte ${at} of a message from the node: malformed or cut off`);
+}
+
+/** Goes through the fields of one message. */
+export class Reader {
+  field = 0;
+  /** The value of a varint. */
+  number = 0;
+  /** Where the bytes of any other field begin. */
+  start = 0;
+
+  constructor(
+    readonly buffer: Buffer,
+    public at = 0,
+    private readonly end = buffer.length,
+  ) {}
+
+  /** False at the end. */
+  next(): boolean {
+    if (this.at >= this.end) return false;
+    const tag = this.varint();
+    const wire = tag & 7;
+    let size = 0;
+    this.field = tag >>> 3;
+    if (wire === 0) this.number = this.varint();
+    else if (wire === 2) size = this.varint();
+    else size = wire === 1 ? 8 : wire === 5 ? 4 : malformed(this.at);
+    this.start = this.at;
+    this.at += size;
+    return this.at <= this.end || malformed(this.start);
+  }
+
+  private varint(): number {
+    let value = 0;
+    for (let scale = 1, left = 10; left > 0 && this.at < this.end; scale *= 128, left--) {
+      const byte = this.buffer[this.at++];
+      value += (byte & 127) * scale;
+      if (byte < 128) return value;
+    }
+    return malformed(this.at);
+  }
+
+  text(): string {
+    return this.buffer.toString(undefined, this.start, this.at);
+  }
+
+  bytes(): Buffer {
+    return this.buffer.subarray(this.start, this.at);
+  }
+
+  message(): Reader {
+    return new Reader(this.buffer, this.start, this.at);
+  }
+}
+
+/** Writes a message. Fields that are 0 or empty are left out. */
+export class Writer {
+  size = 0;
+  private buffer: Buffer;
+
+  constructor(capacity = 256) {
+    this.buffer = Buffer.allocUnsafe(capacity);
+  }
+
+  /** For so many bytes, with a tag and a length. */
+  private room(bytes: number): void {
+    const needed = this.size + bytes + 16;
+    if (needed <= this.buffer.length) return;
+    const larger = Buffer.allocUnsafe(Math.max(needed, 2 * this.buffer.length));
+    larger.set(this.done());
+    this.buffer = larger;
+  }
+
+  private varint(value: number): void {
+    for (; value > 127; value = Math.floor(value / 128)) this.buffer[this.size++] = (value & 127) | 128;
+    this.buffer[this.size++] = value;
+  }
+
+  number(field: number, value: number | boolean | undefined): this {
+    if (!value) return this;
+    this.room(0);
+    this.varint(field << 3);
+    this.varint(Number(value));
+    return this;
+  }
+
+  packed(field: number, values: readonly number[]): this {
+    if (values.length === 0) return this;
+    const start = this.begin(field, 8 * values.length);
+    for (const value of values) this.varint(value);
+    return this.end(start);
+  }
+
+  bytes(field: number, value: string | Uint8Array | undefined): this {
+    if (!value?.length) return this;
+    if (typeof value !== "string") {
+      this.room(0);
+      this.varint((field << 3) | 2);
+      this.varint(value.length);
+      return this.raw(value);
+    }
+    const start = this.begin(field, 3 * value.length);
+    this.size += this.ascii(value) || this.buffer.write(value, start);
+    return this.end(start);
+  }
+
+  /** A loop is faster than the native call for short text. 0: it is long, or not ASCII. */
+  private ascii(text: string): number {
+    if (text.length > 32) return 0;
+    for (let i = 0; i < text.length; i++) {
+      const code = text.charCodeAt(i);
+      if (code > 127) return 0;
+      this.buffer[this.size + i] = code;
+    }
+    return text.length;
+  }
+
+  raw(bytes: Uint8Array): this {
+    this.room(bytes.length);
+    this.buffer.set(bytes, this.size);
+    this.size += bytes.length;
+    return this;
+  }
+
+  /** Opens a nested message, with one byte for its length; `end` takes the result. */
+  begin(field: number, room = 0): number {
+    this.room(room);
+    this.varint((field << 3) | 2);
+    return ++this.size;
+  }
+
+  end(start: number): this {
+    const length = this.size - start;
+    if (length > 127) {
+      this.room(0);
+      this.buffer.copyWithin(start + Math.floor((31 - Math.clz32(length)) / 7), start, this.size);
+    }
+    this.size = start - 1;
+    this.varint(length);
+    this.size += length;
+    return this;
+  }
+
+  done(): Buffer {
+    return this.buffer.subarray(0, this.size);
+  }
+}

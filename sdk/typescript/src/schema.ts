@@ -1,0 +1,310 @@
+// One description of a message gives its static type, its validation and its declaration.
+import { type Json, Numeral, parseJson, printJson } from "./json.js";
+
+/** A value does not fit its schema. */
+export class Mismatch extends TypeError {
+  override readonly name = "Mismatch";
+  #path = "";
+  readonly #problem = this.message;
+
+  /** @internal Puts a step before the path, while the error travels outwards. */
+  static at(step: string, error: unknown): unknown {
+    if (error instanceof Mismatch) {
+      error.#path = step + error.#path;
+      error.message = `field ${error.#path.replace(/^\./, "")}: ${error.#problem}`;
+    }
+    return error;
+  }
+}
+
+/** @internal */
+export type Layout =
+  | { kind: "string" | "int64" | "double" | "bool" | "any"; detail?: unknown }
+  | { kind: "enum"; values: readonly string[] }
+  | { kind: "array" | "record"; item: Form }
+  | { kind: "object"; fields: Record<string, Form> };
+/** @internal What a schema says, as data. */
+export type Form = Layout & { optional?: boolean; nullable?: boolean; initial?: string };
+
+type Read<T> = (value: unknown, lenient?: boolean) => T;
+type Write = (value: unknown) => string;
+const plainly: Write = JSON.stringify;
+
+/** Describes values of type `T`. `In` is what may be given for one: defaults may be left out. */
+export class Schema<T = unknown, In = T> {
+  /** For the compiler only. */
+  declare readonly types: { value: T; input: In };
+  /** @internal */
+  readonly form: Form;
+  /** @internal Checks a value or its JSON form and returns a copy. `lenient` drops unknown fields. */
+  readonly read: Read<T>;
+  /** @internal The JSON text of what `read` returned. */
+  readonly write: Write;
+
+  /** @internal */
+  constructor(form: Form, read: Read<T>, write = plainly) {
+    this.form = form;
+    this.read = read;
+    this.write = write;
+  }
+
+  /** The value of a JSON text. Throws a `Mismatch` with the path of the field that does not fit. */
+  parse(text: string): T {
+    return this.read(parseJson(text));
+  }
+
+  /** The JSON text of a value, which is checked first. */
+  stringify(value: In): string {
+    return this.write(this.read(value));
+  }
+
+  /** The field may be left out, and is undefined then. */
+  optional(): Schema<T | undefined, In | undefined> {
+    const read: Read<T | undefined> = (value, lenient) => (value === undefined ? value : this.read(value, lenient));
+    return new Schema({ ...this.form, optional: true }, read, this.write);
+  }
+
+  /** The value may be null. */
+  nullable(): Schema<T | null, In | null> {
+    const read: Read<T | null> = (value, lenient) => (value === null ? value : this.read(value, lenient));
+    const write = writer([this], (value) => (value === null ? "null" : this.write(value)));
+    return new Schema({ ...this.form, nullable: true }, read, write);
+  }
+
+  /** The field may be left out, and is a copy of `initial` then. */
+  default(initial: In): Schema<T, In | undefined> {
+    const read: Read<T> = (value, lenient) => this.read(value === undefined ? initial : value, lenient);
+    return new Schema({ ...this.form, optional: true, initial: this.stringify(initial) }, read, this.write);
+  }
+}
+
+/** The fields of a message or a state, by name. */
+export type Fields = Record<string, Schema>;
+
+/** Not `Infer` itself: the compiler would unfold that without end for a type parameter. */
+type Side<S, K extends string> = S extends { types: Record<K, infer T> } ? T : never;
+type Flat<T> = { [K in keyof T]: T[K] } & unknown;
+type Omissible<T> = { [K in keyof T]: undefined extends T[K] ? K : never }[keyof T];
+type Struct<T> = Flat<Omit<T, Omissible<T>> & Partial<Pick<T, Omissible<T>>>>;
+
+/** The type of the values of a schema, or of fields: `type Line = Infer<typeof line>`. */
+export type Infer<S> = S extends { types: { value: infer T } }
+  ? T
+  : Struct<{ -readonly [K in keyof S]: Side<S[K], "value"> }>;
+
+/** Like `Infer`, for values that you give: fields with defaults may be left out. */
+export type Input<S> = S extends { types: { input: infer T } }
+  ? T
+  : keyof S extends never
+    ? Record<string, never>
+    : Struct<{ [K in keyof S]: Side<S[K], "input"> }>;
+
+const cut = (text: string): string => (text.length > 60 ? `${text.slice(0, 60)}...` : text);
+const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
+
+function show(value: unknown): string {
+  if (value === undefined) return "nothing";
+  if (value instanceof Numeral) return cut(value.text);
+  if (typeof value === "string") return JSON.stringify(cut(value));
+  if (value === null || typeof value === "number" || typeof value === "boolean" || typeof value === "bigint")
+    return String(value);
+  return Array.isArray(value) ? "a list" : isObject(value) ? "an object" : `a ${tagOf(value)}`;
+}
+
+function expected(what: string, value: unknown): never {
+  throw new Mismatch(`expected ${what}, found ${show(value)}`);
+}
+
+/** Not a Map, Date or Promise, whose content JSON would lose. */
+function isObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  return value.constructor === Object || (tagOf(value) === "Object" && !(value instanceof Numeral));
+}
+
+/** `JSON.stringify` is fastest, where it is right for all parts. */
+function writer(parts: Schema[], write: Write): Write {
+  return parts.every((part) => part.write === plainly) ? plainly : write;
+}
+
+function writeEntries(value: unknown, schemaOf: (key: string) => Schema): string {
+  const entries = Object.entries(value as Record<string, unknown>);
+  return `{${entries.map(([key, item]) => `${plainly(key)}:${schemaOf(key).write(item)}`).join()}}`;
+}
+
+// Adding 0 turns -0, which JSON text does not keep, into 0.
+function readInt(value: unknown): number {
+  const number = typeof value === "string" && /^-?\d+$/.test(value) ? Number(value) : value;
+  if (typeof number === "number" && Number.isSafeInteger(number)) return number + 0;
+  const large = Number.isInteger(number) || value instanceof Numeral;
+  return expected(large ? "a whole number below 2^53" : "a whole number", value);
+}
+
+function readNumber(value: unknown): number {
+  if (typeof value === "number" && Number.isFinite(value)) return value + 0;
+  if (!(value instanceof Numeral)) return expected("a number", value);
+  const number = Number(value.text);
+  const { integer } = value;
+  const held = integer === undefined ? number !== 0 : integer === BigInt(number) || value.text === String(number);
+  return held ? number : expected("a number that a double holds", value);
+}
+
+function readBigint(value: unknown): bigint {
+  const numeral = typeof value === "string" || Number.isSafeInteger(value) ? new Numeral(String(value)) : value;
+  const integer = numeral instanceof Numeral ? numeral.integer : numeral;
+  if (typeof integer === "bigint" && BigInt.asIntN(64, integer) === integer) return integer;
+  return expected("a whole number of 64 bits", value);
+}
+
+const INSTANT = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[-+]\d\d:\d\d)$/i;
+
+function readDate(value: unknown): Date {
+  const text = tagOf(value) === "Date" ? (value as Date).toJSON() : value;
+  const match = typeof text === "string" ? INSTANT.exec(text) : null;
+  const date = new Date(match ? match[0].toUpperCase().replace(" ", "T") : NaN);
+  // Date takes 30 February for a day in March.
+  if (match && !Number.isNaN(date.getTime()) && new Date(match[1]).toJSON().startsWith(match[1])) return date;
+  return expected('a time such as "2030-01-31T12:00:00.000Z"', value);
+}
+
+function readJson(value: unknown): Json {
+  if (value === null || typeof value === "string" || typeof value === "boolean") return value;
+  if (typeof value === "number") return readNumber(value);
+  if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
+  if (value instanceof Numeral) return value.integer ?? readNumber(value);
+  if (Array.isArray(value)) return readList(value, readJson);
+  return isObject(value) ? { ...readRecord(value, readJson) } : expected("a JSON value", value);
+}
+
+function readList<T>(value: unknown, read: Read<T>, lenient?: boolean): T[] {
+  if (!Array.isArray(value)) return expected("a list", value);
+  const list: T[] = [];
+  try {
+    for (const item of value) list.push(item === undefined ? expected("a value", item) : read(item, lenient));
+  } catch (error) {
+    throw Mismatch.at(`[${list.length}]`, error);
+  }
+  return list;
+}
+
+function readRecord<T>(value: unknown, read: Read<T>, lenient?: boolean): Record<string, T> {
+  if (!isObject(value)) return expected("an object", value);
+  const record = Object.create(null) as Record<string, T>;
+  for (const key of Object.keys(value)) {
+    try {
+      if (value[key] !== undefined) record[key] = read(value[key], lenient);
+    } catch (error) {
+      throw Mismatch.at(`[${show(key)}]`, error);
+    }
+  }
+  return record;
+}
+
+/** @internal */
+export function objectOf(fields: Fields): Schema {
+  if (fields instanceof Schema) throw new TypeError("expected fields such as { total: t.int }, found a schema");
+  const names = Object.keys(fields);
+  const schemas = Object.values(fields);
+  const known = new Set(names);
+  for (const name of names) {
+    if (name in Object.prototype) throw new TypeError(`field ${name}: every object has that name already`);
+    if (!(fields[name] instanceof Schema))
+      throw new TypeError(`field ${name}: expected a schema such as t.string, found ${show(fields[name])}`);
+  }
+  const read: Read<unknown> = (value, lenient) => {
+    if (!isObject(value)) return expected("an object", value);
+    const copy: Record<string, unknown> = {};
+    let name = "";
+    try {
+      for (name in value) {
+        if (!known.has(name) && !lenient) throw new Mismatch(`no such field; there are ${names.join(", ") || "none"}`);
+      }
+      for (let i = 0; i < names.length; i++) {
+        name = names[i];
+        const item = schemas[i].read(value[name], lenient);
+        if (item !== undefined) copy[name] = item;
+      }
+    } catch (error) {
+      throw Mismatch.at(`.${cut(name)}`, error);
+    }
+    return copy;
+  };
+  const forms = Object.fromEntries(names.map((name) => [name, fields[name].form]));
+  const write = writer(schemas, (value) => writeEntries(value, (name) => fields[name]));
+  return new Schema({ kind: "object", fields: forms }, read, write);
+}
+
+/** The types that fields can have. */
+export const t = {
+  /** Text. */
+  string: new Schema<string>({ kind: "string" }, (value) =>
+    typeof value === "string" ? value : expected("text", value),
+  ),
+  /** True or false. */
+  boolean: new Schema<boolean>({ kind: "bool" }, (value) =>
+    typeof value === "boolean" ? value : expected("true or false", value),
+  ),
+  /** A whole number below 2^53, of either sign. */
+  int: new Schema<number>({ kind: "int64" }, readInt),
+  /** A double; neither NaN nor infinite. */
+  number: new Schema<number>({ kind: "double" }, readNumber),
+  /** A signed whole number of 64 bits; in JSON it is text from 2^53 on. */
+  bigint: new Schema<bigint>({ kind: "int64", detail: "bigint" }, readBigint, (value) =>
+    plainly(Number.isSafeInteger(Number(value)) ? Number(value) : String(value)),
+  ),
+  /** A Date; in JSON it is ISO 8601 text with a time zone. */
+  date: new Schema<Date>({ kind: "string", detail: "date" }, readDate),
+  /** Any JSON value. */
+  json: new Schema<Json, unknown>({ kind: "any", nullable: true }, readJson, (value) => printJson(value as Json)),
+
+  /** One of these texts. */
+  enum<V extends string>(...values: V[]): Schema<V> {
+    const what = `one of ${values.map(show).join(", ")}`;
+    return new Schema({ kind: "enum", values }, (value) =>
+      values.includes(value as V) ? (value as V) : expected(what, value),
+    );
+  },
+
+  /** An object with these fields and no others. */
+  object<F extends Fields>(fields: F): Schema<Infer<F>, Input<F>> {
+    return objectOf(fields) as never;
+  },
+
+  /** A list. */
+  array<T, In>(item: Schema<T, In>): Schema<T[], readonly In[]> {
+    const write = writer([item], (list) => `[${(list as T[]).map((value) => item.write(value)).join()}]`);
+    return new Schema(
+      { kind: "array", item: item.form },
+      (value, lenient) => readList(value, item.read, lenient),
+      write,
+    );
+  },
+
+  /** An object with any keys. It has no prototype, so "constructor" is a key like any other. */
+  record<T, In>(item: Schema<T, In>): Schema<Record<string, T>, Readonly<Record<string, In>>> {
+    const write = writer([item], (value) => writeEntries(value, () => item));
+    return new Schema(
+      { kind: "record", item: item.form },
+      (value, lenient) => readRecord(value, item.read, lenient),
+      write,
+    );
+  },
+
+  /** One of several objects, which the field `tag` tells apart: `t.union("by", { card: { number: t.string }, cash: {} })`. */
+  union<Tag extends string, V extends Record<string, Fields>>(
+    tag: Tag,
+    variants: V,
+  ): Schema<
+    { [K in keyof V]: Infer<V[K] & Record<Tag, Schema<K>>> }[keyof V],
+    { [K in keyof V]: Input<V[K] & Record<Tag, Schema<K>>> }[keyof V]
+  > {
+    const head: Fields = { [tag]: t.enum(...Object.keys(variants)) };
+    const tagged = objectOf(head);
+    const options = Object.fromEntries(
+      Object.entries(variants).map(([name, fields]) => [name, objectOf({ ...head, ...fields })]),
+    );
+    const choose = (value: unknown): Schema => options[(tagged.read(value, true) as Record<Tag, string>)[tag]];
+    const form: Form = { kind: "any", detail: Object.values(options).map((option) => option.form) };
+    const write = writer(Object.values(options), (value) => choose(value).write(value));
+    return new Schema<never>(form, (value, lenient) => choose(value).read(value, lenient) as never, write);
+  },
+};

@@ -1,0 +1,99 @@
+// A worker's session with one node: hello, work, bye.
+import { Connection } from "./connection.js";
+import type { Address } from "./options.js";
+import { EMPTY, Writer } from "./protobuf.js";
+import type { Member, Taker } from "./turns.js";
+import { pause } from "./wait.js";
+import { Code, Kind } from "./wire.js";
+
+const SILENCE_MS = 5000;
+const BYE_MS = 1000;
+const PIECE_BYTES = 512 << 10;
+
+export class Session {
+  readonly #connection: Connection;
+  #number = 0;
+  #ending: Promise<void> | undefined;
+  /** Set while results go out in pieces; no other turns are begun meanwhile. */
+  #sending: Promise<Buffer> | undefined;
+
+  constructor(
+    address: Address,
+    private readonly taker: Taker,
+  ) {
+    this.#connection = new Connection(address, SILENCE_MS, false);
+  }
+
+  /** Returns the number of the node. */
+  async hello(declaration: string): Promise<number> {
+    const welcome = JSON.parse((await this.#call("hello", declaration)).toString()) as {
+      session: number;
+      node?: number;
+    };
+    this.#number = welcome.session;
+    return welcome.node ?? 0;
+  }
+
+  /** Takes turns until the session fails or is ended. */
+  async work(meet: (members: Member[]) => void): Promise<void> {
+    await Promise.all([this.#poll(meet), this.#poll(meet)]);
+  }
+
+  end(): Promise<void> {
+    return (this.#ending ??= this.#bye());
+  }
+
+  async #bye(): Promise<void> {
+    const timer = setTimeout(() => this.#connection.close(), BYE_MS);
+    if (this.#number) await this.#call("bye", this.#work(0, EMPTY)).catch(() => undefined);
+    clearTimeout(timer);
+    this.#connection.close();
+    this.taker.dropAll();
+  }
+
+  async #poll(meet: (members: Member[]) => void): Promise<void> {
+    for (let work = this.#work(0, EMPTY); ;) {
+      const turns = await this.#call("work", work);
+      if (this.#sending) await this.#sending;
+      if (this.#ending) return;
+      const { batch, results, members } = this.taker.take(turns);
+      if (members.length > 0) meet(members);
+      work = this.#work(
+        batch,
+        results.length > PIECE_BYTES ? await (this.#sending = this.#sendPieces(batch, results)) : results,
+      );
+      this.#sending = undefined;
+    }
+  }
+
+  /** All but the last, which is returned. */
+  async #sendPieces(batch: number, results: Buffer): Promise<Buffer> {
+    for (; results.length > PIECE_BYTES; results = results.subarray(PIECE_BYTES)) {
+      await this.#call("work", this.#work(batch, results.subarray(0, PIECE_BYTES), true));
+    }
+    return results;
+  }
+
+  #work(batch: number, results: Buffer, more = false): Buffer {
+    return new Writer(results.length + 64)
+      .number(1, this.#number)
+      .number(2, batch)
+      .bytes(3, results)
+      .number(4, more)
+      .done();
+  }
+
+  async #call(name: string, payload: string | Buffer): Promise<Buffer> {
+    for (;;) {
+      const answer = await this.#connection.call({
+        kind: Kind.work,
+        name,
+        payload,
+        binary: typeof payload !== "string",
+      });
+      if (answer.code === Code.ok) return answer.payload;
+      if (answer.code !== Code.busy) throw answer.toError();
+      await pause(answer.retryAfterMs || 10);
+    }
+  }
+}

@@ -1,0 +1,111 @@
+// Keeps one session with every node of the cluster.
+import { BadRequest, TooLarge, TroupeError } from "./errors.js";
+import { type Logger, textOf } from "./log.js";
+import { type Address, addressOf } from "./options.js";
+import { Session } from "./session.js";
+import type { Member, Taker } from "./turns.js";
+import { backoffMs, onAbort, pause } from "./wait.js";
+
+interface Setup {
+  /** The addresses that the user gave. */
+  seeds: Address[];
+  hello: string;
+  /** The types, for the log. */
+  served: string;
+  newTaker: () => Taker;
+  log: Logger;
+  signal: AbortSignal;
+  /** Ends the worker. */
+  fail: (error: unknown) => void;
+}
+
+interface Link {
+  readonly address: Address;
+  /** Who is there, as far as we know. */
+  node: number | undefined;
+  failures: number;
+  /** What the log said last. */
+  trouble: string;
+}
+
+/** A node of a release without workers refuses the kind of call; it may be upgraded any moment. */
+function isHopeless(error: unknown): boolean {
+  return error instanceof TooLarge || (error instanceof BadRequest && !error.message.startsWith("field kind:"));
+}
+
+export class Sessions {
+  /** By URL. */
+  readonly #links = new Map<string, Promise<void>>();
+  /** Nodes that have a session. */
+  readonly #live = new Set<number>();
+  #members: Member[] = [];
+
+  constructor(private readonly setup: Setup) {}
+
+  async run(): Promise<void> {
+    for (const address of this.setup.seeds) this.#link(address, undefined, () => true);
+    while (this.#links.size > 0) await Promise.all(this.#links.values());
+  }
+
+  #meet(members: Member[]): void {
+    this.#members = members;
+    for (const { node, url } of members) {
+      try {
+        this.#link(addressOf(url, `node ${node}`), node, () => this.#members.some((member) => member.url === url));
+      } catch (error) {
+        if (!this.#live.has(node)) this.setup.log.warn(textOf(error));
+      }
+    }
+  }
+
+  #link(address: Address, node: number | undefined, isWanted: () => boolean): void {
+    if (this.#links.has(address.url)) return;
+    const keeping = this.#keep({ address, node, failures: 0, trouble: "" }, isWanted);
+    this.#links.set(
+      address.url,
+      keeping.finally(() => this.#links.delete(address.url)),
+    );
+  }
+
+  async #keep(link: Link, isWanted: () => boolean): Promise<void> {
+    const { signal } = this.setup;
+    while (!signal.aborted && isWanted()) {
+      if (this.#isNeeded(link)) await this.#serve(link);
+      await pause(backoffMs(link.failures++), signal);
+    }
+  }
+
+  /** Not if its node is reached at another address, or has left. Another node may have taken the address. */
+  #isNeeded({ node, address }: Link): boolean {
+    if (node === undefined || this.#live.size === 0) return true;
+    return this.#members.some(
+      (member) => !this.#live.has(member.node) && (member.node === node || member.url === address.url),
+    );
+  }
+
+  async #serve(link: Link): Promise<void> {
+    const { hello, served, newTaker, log, signal, fail } = this.setup;
+    const session = new Session(link.address, newTaker());
+    const unlisten = onAbort(signal, () => void session.end());
+    try {
+      const node = await session.hello(hello).catch((error: unknown) => {
+        if (isHopeless(error)) fail(error);
+        throw error;
+      });
+      link.node = node;
+      if (this.#live.has(node)) return;
+      this.#live.add(node);
+      link.failures = 0;
+      link.trouble = "";
+      log.info(`serving ${served} at ${link.address.url}`);
+      await session.work((members) => this.#meet(members)).finally(() => this.#live.delete(node));
+    } catch (error) {
+      const trouble = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
+      if (!signal.aborted && trouble !== link.trouble) log.warn(`${trouble}; trying again`);
+      link.trouble = trouble;
+    } finally {
+      unlisten();
+      await session.end();
+    }
+  }
+}

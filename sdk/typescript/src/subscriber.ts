@@ -1,0 +1,47 @@
+// What process managers and projections share: functions for the events of some aggregates.
+import { type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { type Envelope, type RawEvent, dataOf } from "./events.js";
+
+/** Functions for some events of an aggregate. They may be async. */
+export type Handlers<T extends Types, Tools> = {
+  [K in Name<T["events"]>]?: (event: T["events"][K], context: Envelope & Tools) => unknown;
+};
+
+/** As many as a feed filters by. */
+const TYPES_MAX = 16;
+
+export abstract class Subscriber<Tools> {
+  readonly #sources = new Map<string, { target: Target; handlers: Handlers<Types, Tools> }>();
+
+  /** Says what to do for events of an aggregate; call it once for each. Its other events are passed over. */
+  on<T extends Types>(aggregate: Target<T>, handlers: Handlers<T, Tools>): this {
+    const type = nameOf(aggregate);
+    if (this.#sources.has(type)) throw new TypeError(`on: there are functions for ${type} already`);
+    if (typeof aggregate !== "string") for (const name of Object.keys(handlers)) aggregate.rules.events.find(name);
+    this.#sources.set(type, { target: aggregate, handlers: handlers as Handlers<Types, Tools> });
+    return this;
+  }
+
+  /** @internal The types to ask the feed for; none: all. */
+  get filter(): string[] {
+    if (this.#sources.size === 0) throw new TypeError("a process manager or projection needs .on(aggregate, { ... })");
+    return this.#sources.size > TYPES_MAX ? [] : [...this.#sources.keys()];
+  }
+
+  /** @internal */
+  follows(event: RawEvent): boolean {
+    return this.#sources.has(event.envelope.type);
+  }
+
+  /** @internal An event that this program does not know throws: a newer one may have a function for it. */
+  handle(event: RawEvent, tools: Tools): unknown {
+    const { envelope, payload } = event;
+    const source = this.#sources.get(envelope.type);
+    if (!source) return undefined;
+    const data = dataOf(source.target, event);
+    if (!Object.hasOwn(source.handlers, envelope.name)) return undefined;
+    if (typeof source.target === "string" && payload.startsWith('{"unreadable":"'))
+      throw new Error(`the node says ${payload}`);
+    return source.handlers[envelope.name]?.(data, { ...envelope, ...tools });
+  }
+}

@@ -1,0 +1,223 @@
+// Turns in, Results out (work.proto): the hot path of a worker.
+import { BadRequest } from "./errors.js";
+import { type Logger, textOf, traceOf } from "./log.js";
+import { Reader, Writer } from "./protobuf.js";
+import type { Ask, Rules } from "./rules.js";
+import { type Budget, Kept } from "./states.js";
+import { Code, Kind, showCommandId } from "./wire.js";
+
+const SNAPSHOT_MAX = 12 << 20;
+const ERROR_MAX = 2000;
+/** What even an empty event may add to a state. */
+const EVENT_BYTES = 32;
+
+class WireAsk implements Ask {
+  kind = Kind.command;
+  name = "";
+  payload = "";
+  private readonly buffer: Buffer;
+  private idStart = 0;
+  private idEnd = 0;
+  private randomAt = 0;
+
+  constructor(from: Reader) {
+    this.buffer = from.buffer;
+    while (from.next()) {
+      if (from.field === 1) this.kind = from.number;
+      else if (from.field === 2) this.name = from.text();
+      else if (from.field === 3) this.payload = from.text();
+      else if (from.field === 5) this.randomAt = from.start;
+      else if (from.field === 4) {
+        this.idStart = from.start;
+        this.idEnd = from.at;
+      }
+    }
+  }
+
+  get isQuery(): boolean {
+    return this.kind === Kind.query;
+  }
+
+  get commandId(): string {
+    return showCommandId(this.buffer.subarray(this.idStart, this.idEnd));
+  }
+
+  get random(): number {
+    return this.randomAt && Number(BigInt.asUintN(53, this.buffer.readBigUInt64LE(this.randomAt))) / 2 ** 53;
+  }
+}
+
+class Turn {
+  key = 0;
+  type = "";
+  id = "";
+  seq = 0;
+  snapshot = "";
+  readonly events: Reader[] = [];
+  readonly asks: WireAsk[] = [];
+  timeMs = 0;
+  saveAt = 0;
+
+  constructor(from: Reader) {
+    while (from.next()) {
+      if (from.field === 1) this.key = from.number;
+      else if (from.field === 2) this.type = from.text();
+      else if (from.field === 3) this.id = from.text();
+      else if (from.field === 4) this.seq = from.number;
+      else if (from.field === 5) this.snapshot = from.text();
+      else if (from.field === 6) this.events.push(from.message());
+      else if (from.field === 7) this.asks.push(new WireAsk(from.message()));
+      else if (from.field === 8) this.timeMs = from.number;
+      else if (from.field === 9) this.saveAt = from.number;
+    }
+  }
+}
+
+export interface Member {
+  node: number;
+  url: string;
+}
+
+function readMember(from: Reader): Member {
+  const member = { node: 0, url: "" };
+  while (from.next()) {
+    if (from.field === 1) member.node = from.number;
+    else if (from.field === 2) member.url = from.text();
+  }
+  return member;
+}
+
+function replay(kept: Kept, from: Reader): void {
+  let name = "";
+  let version = 1;
+  let payload = "{}";
+  let timeMs = 0;
+  while (from.next()) {
+    if (from.field === 1) name = from.text();
+    else if (from.field === 2) version = from.number;
+    else if (from.field === 3) payload = from.text();
+    else if (from.field === 5) timeMs = from.number;
+  }
+  const { rules } = kept;
+  rules.evolve(kept, rules.events.find(name), rules.upcast(name, version, payload), timeMs);
+  kept.grown += EVENT_BYTES + payload.length;
+}
+
+/** Writes the fields of an Outcome. */
+function answer(kept: Kept, ask: WireAsk, timeMs: number, out: Writer): Writer {
+  const { rules } = kept;
+  if (ask.kind === Kind.state) return out.bytes(3, rules.state.stringify(kept.state));
+  const decision = rules.decide(kept, ask, timeMs);
+  if (decision instanceof BadRequest) return out.number(1, Code.badRequest).bytes(4, decision.message);
+  if (decision.refusal !== undefined) out.number(1, Code.refused).bytes(4, decision.refusal.slice(0, ERROR_MAX));
+  for (const { type, data, text, tags } of decision.events) {
+    rules.evolve(kept, type, data, timeMs);
+    kept.grown += EVENT_BYTES + text.length;
+    const event = out.begin(2);
+    out.bytes(1, type.name).number(2, type.versions.newest).bytes(3, text);
+    for (const tag of tags) out.bytes(4, tag);
+    out.end(event);
+  }
+  return out.bytes(3, decision.reply);
+}
+
+/** Takes the turns of one session, and has its states. */
+export class Taker {
+  readonly #states = new Map<number, Kept>();
+
+  constructor(
+    private readonly types: ReadonlyMap<string, Rules>,
+    private readonly budget: Budget,
+    private readonly log: Logger,
+  ) {}
+
+  take(message: Buffer): { batch: number; results: Buffer; members: Member[] } {
+    const turns: Reader[] = [];
+    const members: Member[] = [];
+    let batch = 0;
+    for (const from = new Reader(message); from.next();) {
+      if (from.field === 1) batch = from.number;
+      else if (from.field === 2) turns.push(from.message());
+      else if (from.field === 3) this.budget.drop(this.#states.get(from.number));
+      else if (from.field === 4) members.push(readMember(from.message()));
+    }
+    const out = new Writer(512 + 256 * turns.length);
+    for (const turn of turns) {
+      const result = out.begin(1);
+      this.#turn(new Turn(turn), out);
+      out.end(result);
+    }
+    return { batch, results: out.done(), members };
+  }
+
+  dropAll(): void {
+    for (const kept of this.#states.values()) this.budget.drop(kept);
+  }
+
+  /** Writes the fields of a Result. */
+  #turn(turn: Turn, out: Writer): Writer {
+    const kept = turn.type ? this.#wake(turn) : this.#states.get(turn.key);
+    if (kept?.seq !== turn.seq) {
+      this.budget.drop(kept);
+      return out.number(3, true);
+    }
+    try {
+      for (const event of turn.events) replay(kept, event);
+    } catch (error) {
+      return out.bytes(4, this.#fail(kept, `event ${kept.seq + 1}`, error));
+    }
+    for (const ask of turn.asks) {
+      const outcome = out.begin(1);
+      try {
+        answer(kept, ask, turn.timeMs, out).end(outcome);
+      } catch (error) {
+        out.size = outcome;
+        return out
+          .number(1, Code.internal)
+          .bytes(4, this.#fail(kept, ask.name || "state", error))
+          .end(outcome);
+      }
+    }
+    if (turn.saveAt > 0 && kept.seq >= turn.saveAt) out.bytes(2, this.#snapshot(kept));
+    try {
+      if (turn.asks.length > 0) this.budget.use(kept);
+      else this.budget.spare(kept);
+    } catch (error) {
+      this.#fail(kept, "a state that contains itself", error);
+    }
+    return out;
+  }
+
+  #wake({ key, type, id, seq, snapshot }: Turn): Kept | undefined {
+    const rules = this.types.get(type);
+    if (!rules) throw new Error(`the node gave a turn of ${type}, which is not served here`);
+    this.budget.drop(this.#states.get(key));
+    try {
+      const state = seq > 0 ? rules.state.parse(snapshot) : rules.state.read({});
+      this.#states.set(key, new Kept(this.#states, key, rules, id, seq, state));
+    } catch (error) {
+      this.log.warn(`${type}/${id}: its snapshot cannot be read: ${textOf(error)}`);
+    }
+    return this.#states.get(key);
+  }
+
+  #snapshot({ rules, id, state }: Kept): string | undefined {
+    try {
+      const text = rules.state.stringify(state);
+      const size = Buffer.byteLength(text);
+      if (size > SNAPSHOT_MAX) throw new RangeError(`${size} bytes; the limit is ${SNAPSHOT_MAX}`);
+      return text;
+    } catch (error) {
+      this.log.warn(`${rules.name}/${id}: no snapshot: ${textOf(error)}`);
+      return undefined;
+    }
+  }
+
+  /** The state may be half changed. Returns the words for the caller. */
+  #fail(kept: Kept, doing: string, error: unknown): string {
+    const text = `${doing}: ${textOf(error).slice(0, ERROR_MAX)}`;
+    this.budget.drop(kept);
+    this.log.error(`${kept.rules.name}/${kept.id}: ${text}${traceOf(error)}`);
+    return text;
+  }
+}

@@ -1,0 +1,50 @@
+import { type Fields, type Infer, type Input, type Schema, objectOf } from "./schema.js";
+
+interface Step {
+  schema: Schema;
+  upcast: (older: never) => unknown;
+}
+
+/** The versions of an event. The newest is written; all are read. */
+export class Versions<T = unknown, In = unknown> {
+  /** For the compiler only. */
+  declare readonly types: { value: T; input: In };
+  readonly oldest: number;
+  readonly newest: number;
+  /** @internal Of the newest. */
+  readonly schema: Schema;
+  readonly #steps: Step[];
+
+  /** @internal */
+  constructor(oldest: number, steps: Step[]) {
+    this.oldest = oldest;
+    this.newest = oldest + steps.length - 1;
+    this.schema = steps[steps.length - 1].schema;
+    this.#steps = steps;
+  }
+
+  /** Adds a version: its fields, and how to make it from the one before. */
+  next<F extends Fields>(fields: F, upcast: (older: T) => Input<F>): Versions<Infer<F>, Input<F>> {
+    return new Versions(this.oldest, [...this.#steps, { schema: objectOf(fields), upcast }]);
+  }
+
+  /** @internal A stored payload as the newest version. */
+  parse(version: number, text: string): unknown {
+    let at = version - this.oldest;
+    let data = this.#steps[at].schema.parse(text);
+    while (++at < this.#steps.length) data = this.#steps[at].schema.read(this.#steps[at].upcast(data as never));
+    return data;
+  }
+}
+
+/**
+ * An event whose fields have changed, beginning with those of the `oldest` version that is stored.
+ *
+ * @example
+ * versions({ euros: t.int }).next({ cents: t.int }, (old) => ({ cents: old.euros * 100 }))
+ */
+export function versions<F extends Fields>(fields: F, { oldest = 1 } = {}): Versions<Infer<F>, Input<F>> {
+  if (!Number.isInteger(oldest) || oldest < 1)
+    throw new RangeError(`oldest: expected a version from 1, found ${oldest}`);
+  return new Versions(oldest, [{ schema: objectOf(fields), upcast: (data) => data }]);
+}

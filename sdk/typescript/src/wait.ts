@@ -1,0 +1,54 @@
+// Pauses, and the signals that cut them short.
+import { type Logger, textOf, traceOf } from "./log.js";
+
+const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Returns how to stop listening. Thousands of calls may share a signal, which is slow with as many listeners. */
+export function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  const all = listeners.get(signal) ?? new Set();
+  if (!listeners.has(signal)) {
+    listeners.set(signal, all);
+    signal.addEventListener("abort", () => all.forEach((one) => one()));
+  }
+  all.add(listener);
+  if (signal.aborted) void Promise.resolve().then(listener);
+  return () => all.delete(listener);
+}
+
+/** Ends early, and without an error, at the signal. */
+export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(end, ms);
+    const unlisten = signal && onAbort(signal, end);
+    function end(): void {
+      clearTimeout(timer);
+      unlisten?.();
+      resolve();
+    }
+  });
+}
+
+/** 10 ms, doubling, with some randomness. */
+export function backoffMs(failures: number, mostMs = 500): number {
+  return Math.ceil(Math.min(10 * 2 ** failures, mostMs) * (0.5 + Math.random() / 2));
+}
+
+const CALM_MS = 60_000;
+
+/** Runs a task again and again until the signal. After a failure it pauses; the same one is logged once a minute. */
+export async function persist(who: string, log: Logger, signal: AbortSignal, task: () => Promise<void>): Promise<void> {
+  let said = { text: "", at: 0 };
+  for (let failures = 0; !signal.aborted;) {
+    const begun = performance.now();
+    await task().catch(async (error: unknown) => {
+      if (signal.aborted) return;
+      const [text, at] = [textOf(error), performance.now()];
+      if (text !== said.text || at - said.at > CALM_MS) {
+        log.error(`${who}: ${text}; trying again${traceOf(error instanceof Error && error.cause)}`);
+        said = { text, at };
+      }
+      failures = at - begun > CALM_MS ? 0 : failures + 1;
+      await pause(backoffMs(failures, 2000), signal);
+    });
+  }
+}

@@ -1,0 +1,127 @@
+// Calls and answers of troupe.proto.
+import * as errors from "./errors.js";
+import { EMPTY, Reader, Writer } from "./protobuf.js";
+
+export const Kind = {
+  command: 0,
+  query: 1,
+  events: 2,
+  state: 3,
+  feed: 4,
+  types: 5,
+  status: 6,
+  ping: 7,
+  cluster: 8,
+  projection: 9,
+  view: 10,
+  work: 11,
+};
+export const Code = {
+  ok: 0,
+  refused: 1,
+  badRequest: 3,
+  busy: 5,
+  unavailable: 6,
+  unknown: 7,
+  timeout: 10,
+  internal: 11,
+};
+
+/** By code, from 1. */
+const ERRORS = [
+  errors.Refused,
+  errors.Conflict,
+  errors.BadRequest,
+  errors.NotFound,
+  errors.Busy,
+  errors.Unavailable,
+  errors.Unknown,
+  errors.Quarantined,
+  errors.TooLarge,
+  errors.Timeout,
+  errors.Internal,
+  errors.Gone,
+];
+
+export interface Call {
+  kind: number;
+  type?: string;
+  id?: string;
+  name?: string;
+  payload?: string | Uint8Array;
+  /** Payloads are not JSON. */
+  binary?: boolean;
+  commandId?: string | Uint8Array;
+  /** Plus 1, as on the wire. */
+  expected?: number;
+  stale?: boolean;
+  after?: number;
+  dependsOn?: string;
+  position?: string;
+  settled?: boolean;
+  content?: number;
+  made?: boolean;
+}
+
+export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs = 0): Writer {
+  const start = batch.begin(1);
+  batch.number(1, callId).bytes(2, call.type).bytes(3, call.id).bytes(4, call.name);
+  batch.bytes(5, call.payload).bytes(6, call.commandId).number(7, call.expected);
+  batch.number(8, call.kind).number(9, !call.binary).number(10, timeoutMs);
+  batch.number(11, call.stale).number(12, call.after).bytes(13, call.dependsOn).bytes(14, call.position);
+  batch.number(15, call.settled).number(16, call.content).number(17, call.made);
+  return batch.end(start);
+}
+
+export class Answer {
+  callId = 0;
+  code = 0;
+  shard = 0;
+  offset = 0;
+  seq = 0;
+  payload: Buffer = EMPTY;
+  error = "";
+  retryAfterMs = 0;
+  events = 0;
+  repeated = false;
+  lasting = false;
+
+  constructor(from: Reader) {
+    while (from.next()) {
+      if (from.field === 1) this.callId = from.number;
+      else if (from.field === 2) this.code = from.number;
+      else if (from.field === 3) this.shard = from.number;
+      else if (from.field === 4) this.offset = from.number;
+      else if (from.field === 5) this.seq = from.number;
+      else if (from.field === 6) this.payload = from.bytes();
+      else if (from.field === 7) this.error = from.text();
+      else if (from.field === 8) this.retryAfterMs = from.number;
+      else if (from.field === 9) this.events = from.number;
+      else if (from.field === 11) this.repeated = from.number !== 0;
+      else if (from.field === 13) this.lasting = from.number !== 0;
+    }
+  }
+
+  /** Of an answer that is not OK. */
+  toError(): errors.TroupeError {
+    const error = new (ERRORS.at(this.code - 1) ?? errors.Unknown)(this.error);
+    error.seq = this.seq;
+    return error;
+  }
+}
+
+/** One answer for each of `count` calls. What is said of a whole message is said of each. */
+export function readAnswers(from: Reader, count: number): Answer[] {
+  const answers: Answer[] = [];
+  while (from.next()) if (from.field === 1) answers.push(new Answer(from.message()));
+  if (answers.length === 1 && answers[0].callId === 0 && answers[0].code !== Code.ok)
+    return Array<Answer>(count).fill(answers[0]);
+  if (answers.length === count && answers.every(({ callId }, i) => callId === i + 1)) return answers;
+  throw new RangeError(`the node's ${answers.length} answers do not match the ${count} calls`);
+}
+
+/** Text as it is, other bytes in hexadecimal. */
+export function showCommandId(id: Buffer): string {
+  const text = id.toString();
+  return /[\p{Cc}\ufffd]/u.test(text) ? id.toString("hex") : text;
+}
