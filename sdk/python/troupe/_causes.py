@@ -88,12 +88,15 @@ class Causes:
                 for shard in self._lacking(records[0]) if shard not in self.held]
 
     def _break_circle(self) -> None:
-        """Held shards wait for each other, so a command has named its own future: the oldest in the circle."""
+        """Held shards wait for each other, so a command has named its own future.
+
+        That is the oldest in the circle; within one millisecond, the one whose cause is furthest ahead.
+        """
         path = [next(iter(self.held))]
         while (shard := self._lacking(self.held[path[-1]][0])[0]) not in path:
             path.append(shard)
-        oldest = min((self.held[one][0] for one in path[path.index(shard):]), key=lambda record: record.due)
-        self._give_up(oldest, self._lacking(oldest)[0])
+        waits = [(self.held[one][0], self._lacking(self.held[one][0])[0]) for one in path[path.index(shard):]]
+        self._give_up(*min(waits, key=lambda wait: (wait[0].due, self._cursor[wait[1]] - wait[0].causes[wait[1]])))
 
     def _give_up(self, record: _Record, shard: int) -> None:
         offset = record.causes.pop(shard)

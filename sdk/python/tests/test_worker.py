@@ -1,0 +1,102 @@
+"""Workers with real nodes."""
+import asyncio
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+import troupe
+from bed import Bed
+from cluster import Member
+from tally import Added, Tally
+from test_codec import FULL
+from troupe import Aggregate, AsyncClient, Command, Query, command, event
+
+
+@event(name="Added")
+@dataclass
+class OldAdded:
+    amount: int
+
+
+class OldTally(Aggregate, name="tally"):
+    @command
+    def add(self, n: int) -> OldAdded:
+        return OldAdded(n)
+
+
+class Workers(Bed):
+    async def test_typed_calls(self) -> None:
+        await self.work(Tally)
+        client = self.client
+        self.assertEqual((await client.send("a", Tally.add(100))).reply, 100)
+        with self.assertRaisesRegex(troupe.Refused, "too little") as caught:
+            await client.send("a", Tally.add(-101))
+        self.assertEqual(caught.exception.reply, 100)
+        await client.send("a", Tally.take_notes("é"))
+        self.assertEqual(await client.query("a", Tally.echo(FULL)), FULL)
+        now, then = await client.state(Tally, "a"), await client.state(Tally, "a", at=1)
+        self.assertEqual((now, now.context.seq, then), (Tally(100, ["é"]), 2, Tally(100)))
+        added, noted = [one async for one in client.events(Tally, "a")]
+        self.assertEqual((added.data, added.tags, noted.data.time), (Added(100), ("big",), noted.time))
+
+    async def test_a_bad_command_harms_no_other(self) -> None:
+        await self.work(Tally)
+        commands = [Tally.add(), Tally.fail(), Command.json("tally", "Add", {"m": 1}), Tally.add()]
+        _, failed, bad, last = await asyncio.gather(*(self.client.send("b", one) for one in commands),
+                                                    return_exceptions=True)
+        self.assertRegex(repr(failed), "Internal.*KeyError: 'oops'")
+        self.assertRegex(repr(bad), "BadRequest.*field m: unknown; Add has n")
+        self.assertEqual(last.reply, 2)
+        self.assertIn("Traceback", await self.logged("tally/b: Fail failed"))
+
+    async def test_large_results_and_dropped_states(self) -> None:
+        await self.work(Tally, memory_mb=.001)
+        for notes in (Tally.take_notes("x" * 200000, 3), Tally.take_notes("y", 300), Tally.take_notes("z")):
+            await asyncio.gather(*(self.client.send(id, notes) for id in "cde"))
+        self.assertEqual(list(map(len, (await self.client.state(Tally, "c")).notes)), [200000] * 3 + [1] * 301)
+
+    async def test_a_new_program_upcasts_and_outlives_the_node(self) -> None:
+        async with await self.work(OldTally):
+            await self.client.send("v", OldTally.add(5))
+        await self.work(Tally)
+        self.assertEqual((await self.client.send("v", Tally.add())).reply, 6)
+        self.node.kill9()
+        self.node.start()
+        self.assertEqual(await self.client.query("v", Tally.total()), 6)
+        self.assertEqual([one.data async for one in self.client.events(Tally, "v")], [Added(5), Added(1)])
+
+    async def test_a_hello_that_is_rejected_ends_the_worker(self) -> None:
+        with self.assertRaisesRegex(troupe.BadRequest, "name"):
+            await self.work(Tally, name="x" * 200)
+
+    async def test_a_node_that_joins_is_found(self) -> None:
+        folder = self.stack.enter_context(tempfile.TemporaryDirectory())
+        first = Member(folder, "n1", args=["--shards", "2"])
+        self.stack.callback(first.kill9)
+        await self.work(Tally, nodes=first.url)
+        second = await asyncio.to_thread(Member, folder, "n2", first.url)
+        self.stack.callback(second.kill9)
+        await self.logged("serving tally at " + second.url)
+        async with AsyncClient(second.url) as client:
+            self.assertEqual([(await client.send(id, Tally.add())).reply for id in "abcd"], [1] * 4)
+
+    async def test_the_example_answers_as_the_account_in_c_and_ends_at_sigterm(self) -> None:
+        async def story(type: str) -> list[object]:
+            commands = [("Deposit", {"amount": 1}), ("Open", {}), ("Open", {}), ("Deposit", {})]
+            commands += [("Deposit", {"amount": 2**62, "ref": "r"})] * 2
+            answers = await asyncio.gather(*(self.client.send("x", Command.json(type, *one)) for one in commands),
+                                           return_exceptions=True)
+            return [[(getattr(one, "reason", ""), one.reply) for one in answers],
+                    [(one.name, one.data) async for one in self.client.events(type, "x")],
+                    await self.client.query("x", Query.json(type, "Balance"))]
+
+        with subprocess.Popen([sys.executable, Path(__file__).parents[1] / "examples/account.py", "--type", "twin",
+                               "--node", self.node.url], stderr=subprocess.PIPE, text=True) as worker:
+            try:
+                self.assertIn("serving twin", worker.stderr.readline())
+                self.assertEqual(await story("twin"), await story("account"))
+            finally:
+                worker.terminate()
+            self.assertEqual((worker.wait(30), worker.stderr.read()), (0, ""))
