@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A worker for load and fault tests: Open, Deposit and Balance by the rules of actors/apps/account."""
+"""A worker for load and fault tests: actors/apps/account without transfers."""
 import argparse
 import sys
 from dataclasses import dataclass
@@ -34,6 +34,19 @@ class MoneyDeposited:
     ref: str
 
 
+@dataclass
+class AtmWithdrawn:
+    amount: int
+    balance: int
+
+
+@dataclass
+class CheckWritten:
+    number: int
+    amount: int
+    balance: int
+
+
 @event(name="MoneyDeposited", version=2, upcast={1: lambda old: {**old, "currency": "EUR"}})
 @dataclass
 class MoneyDeposited2(MoneyDeposited):
@@ -64,6 +77,23 @@ class Account(Aggregate, name=options.type):
             raise Refused("balance would be too large", Standing(self.balance))
         return Reply(Standing(balance), MoneyDeposited(amount, balance, ref))
 
+    @command
+    def write_check(self, number: int, amount: int) -> Reply[Standing, CheckWritten]:
+        balance = self.without(amount)
+        return Reply(Standing(balance), CheckWritten(number, amount, balance))
+
+    @command
+    def withdraw_atm(self, amount: int) -> Reply[Standing, AtmWithdrawn]:
+        balance = self.without(amount)
+        return Reply(Standing(balance), AtmWithdrawn(amount, balance))
+
+    def without(self, amount: int) -> int:
+        require(self.opened, "account is not open")
+        require(amount > 0, "amount must be above 0")
+        if amount > self.balance:
+            raise Refused("insufficient funds", Standing(self.balance))
+        return self.balance - amount
+
     @query
     def balance_(self) -> Standing:
         return Standing(self.balance)
@@ -71,6 +101,8 @@ class Account(Aggregate, name=options.type):
     def evolve(self, event: object) -> None:
         if isinstance(event, MoneyDeposited):
             self.balance += event.amount
+        elif isinstance(event, (CheckWritten, AtmWithdrawn)):
+            self.balance -= event.amount
         else:
             self.opened = True
 
