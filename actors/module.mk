@@ -81,6 +81,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/projection/event.c \
 	actors/projection/model.c \
 	actors/projection/model_ask.c \
+	actors/projection/model_status.c \
 	actors/projection/moment.c \
 	actors/projection/page.c \
 	actors/projection/parameters.c \
@@ -89,6 +90,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/projection/query.c \
 	actors/projection/rebuild.c \
 	actors/projection/redrive.c \
+	actors/projection/rows.c \
 	actors/projection/runner.c \
 	actors/projection/runner_feed.c \
 	actors/projection/runner_history.c \

@@ -47,6 +47,10 @@ RT_NODISCARD rt_err ac_model_reached(
 RT_NODISCARD rt_err ac_model_ask(struct ac_model *model,
 	const struct ac_projection_question *question, struct pr_text *out,
 	struct rt_errinfo *info);
+/* The same of a state that the caller has built, without a position. */
+RT_NODISCARD rt_err ac_model_ask_state(const struct troupe_model *of, void *state,
+	const struct ac_projection_question *question, struct pr_text *out,
+	struct rt_errinfo *info);
 
 /* In the words of a projection's status, as far as it has them. source: for blocking reads. */
 void ac_model_status(

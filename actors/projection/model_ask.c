@@ -1,4 +1,4 @@
-/* Questions to a model, and how it stands. */
+/* Questions to a model. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdarg.h>
@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/projection/control.h"
 #include "actors/projection/model_core.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
@@ -54,7 +53,7 @@ void troupe_text_string(struct troupe_text *out, const char *string)
 	pr_text_json_string(out->text, rt_bytes_str(string));
 }
 
-static void model_ask_add_position(struct ac_model *model, struct pr_text *out)
+void ac_model_add_position(struct ac_model *model, struct pr_text *out)
 {
 	uv_mutex_lock(&model->lock);
 	uint32_t count = model->standing.reached == NULL ? 0 : model->standing.shard_count;
@@ -70,11 +69,11 @@ static void model_ask_add_position(struct ac_model *model, struct pr_text *out)
 
 void troupe_text_position(struct troupe_text *out)
 {
-	model_ask_add_position(out->model, out->text);
+	ac_model_add_position(out->model, out->text);
 }
 
 /* With the lock. */
-static uint64_t lag_ms(const struct ac_model_standing *standing)
+uint64_t ac_model_lag_ms(const struct ac_model_standing *standing)
 {
 	uint64_t now = rt_clock_wall_ms();
 	bool behind = standing->more || !standing->caught_up;
@@ -87,7 +86,7 @@ static uint64_t lag_ms(const struct ac_model_standing *standing)
 uint64_t troupe_text_lag_ms(const struct troupe_text *out)
 {
 	uv_mutex_lock(&out->model->lock);
-	uint64_t ms = lag_ms(&out->model->standing);
+	uint64_t ms = ac_model_lag_ms(&out->model->standing);
 	uv_mutex_unlock(&out->model->lock);
 	return ms;
 }
@@ -158,7 +157,7 @@ static rt_err model_ask_look(struct ac_model *model, const uint64_t *wants, stru
 }
 
 /* With the lock: waits until the position is reached or the time is up. */
-static rt_err look_until(
+rt_err ac_model_look_until(
 	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info)
 {
 	for (;;) {
@@ -201,7 +200,7 @@ static rt_err model_ask_reach(
 		}
 	}
 	if (err == RT_OK) {
-		err = look_until(model, wants, until_ns, info);
+		err = ac_model_look_until(model, wants, until_ns, info);
 	}
 	uv_mutex_unlock(&model->lock);
 	free(wants);
@@ -289,97 +288,20 @@ rt_err ac_model_ask(struct ac_model *model, const struct ac_projection_question 
 	return err;
 }
 
-/* ---- how it stands ---- */
-const char *ac_model_name(const struct ac_model *model)
+rt_err ac_model_ask_state(const struct troupe_model *of, void *state,
+	const struct ac_projection_question *question, struct pr_text *out, struct rt_errinfo *info)
 {
-	return model->options.model->name;
-}
-
-uint32_t ac_model_shard_count(struct ac_model *model)
-{
-	uv_mutex_lock(&model->lock);
-	uint32_t count = model->standing.shard_count;
-	uv_mutex_unlock(&model->lock);
-	return count;
-}
-
-bool ac_model_settled(struct ac_model *model)
-{
-	uv_mutex_lock(&model->lock);
-	bool settled = model->standing.caught_up || model->standing.stopped;
-	uv_mutex_unlock(&model->lock);
-	return settled;
-}
-
-/* With the lock. */
-static uint64_t model_ask_behind(
-	const struct ac_model_standing *standing, const uint64_t *head, uint32_t shard_count)
-{
-	uint64_t sum = 0;
-	for (uint32_t i = 0; i < shard_count; i++) {
-		sum += head[i] > standing->reached[i] ? head[i] - standing->reached[i] : 0;
-	}
-	return sum;
-}
-
-static const char *model_ask_state_of(const struct ac_model_standing *standing)
-{
-	return standing->stopped           ? "stopped"
-	       : standing->feed_waits      ? "waiting for the feed"
-	       : standing->reached == NULL ? "starting"
-					   : "running";
-}
-
-/* With the lock; the part that both statuses have. Returns the events it is behind by. */
-static uint64_t add_standing(
-	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
-{
-	const struct ac_model_standing *standing = &model->standing;
-	bool known =
-		head != NULL && standing->reached != NULL && shard_count == standing->shard_count;
-	uint64_t events = known ? model_ask_behind(standing, head, shard_count) : 0;
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_str(model->options.model->name));
-	pr_text_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_ask_state_of(standing));
-	ac_projection_put_lag(out, known, events, events > 0 ? lag_ms(standing) : 0);
-	pr_text_printf(out, ",\"caughtUp\":%s", standing->caught_up ? "true" : "false");
-	return events;
-}
-
-uint64_t ac_model_brief(
-	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
-{
-	uv_mutex_lock(&model->lock);
-	uint64_t events = add_standing(model, head, shard_count, out);
-	uv_mutex_unlock(&model->lock);
-	pr_text_str(out, "}");
-	return events;
-}
-
-void ac_model_status(
-	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out)
-{
-	const struct ac_model_standing *standing = &model->standing;
-	uint32_t count = ac_model_shard_count(model);
-	uint64_t *head = ac_projection_source_head(source, count, NULL);
-	uv_mutex_lock(&model->lock);
-	if (head != NULL && model_ask_behind(standing, head, count) > 0) {
-		/* The events may all be of other types: then a look at the feed is enough. */
-		(void)look_until(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
-	}
-	(void)add_standing(model, head, count, out);
-	double seconds = (double)(rt_clock_now_ns() - standing->started_ns) / 1e9;
-	pr_text_printf(out,
-		",\"applied\":%" PRIu64
-		",\"eventsPerSecond\":%.1f,\"shards\":%u,\"shardCount\":%u,\"instances\":1",
-		standing->applied, (double)standing->applied / seconds, count, count);
-	pr_text_str(out, ",\"instance\":");
-	pr_text_json_string(out, rt_bytes_str(model->options.instance));
-	pr_text_str(out, ",\"error\":");
-	pr_text_json_string(out, rt_bytes_str(standing->error));
-	uv_mutex_unlock(&model->lock);
-	pr_text_str(out, ",\"position\":");
-	model_ask_add_position(model, out);
-	pr_text_str(out, "}");
-	free(head);
+	uint64_t reached = 0;
+	struct ac_model model = {.options.model = of,
+		.state = state,
+		.standing = {.caught_up = true, .shard_count = 1, .reached = &reached}};
+	RT_ASSERT(question->position[0] == '\0');
+	uv_mutex_init(&model.lock);
+	uv_mutex_init(&model.gate);
+	uv_rwlock_init(&model.state_lock);
+	rt_err err = ac_model_ask(&model, question, out, info);
+	uv_rwlock_destroy(&model.state_lock);
+	uv_mutex_destroy(&model.gate);
+	uv_mutex_destroy(&model.lock);
+	return err;
 }

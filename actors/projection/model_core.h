@@ -44,4 +44,10 @@ struct ac_model {
 	uint64_t retry_ns;
 };
 
+/* model_ask.c, for model_status.c. The first takes the lock, the others need it. */
+void ac_model_add_position(struct ac_model *model, struct pr_text *out);
+uint64_t ac_model_lag_ms(const struct ac_model_standing *standing);
+rt_err ac_model_look_until(
+	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info);
+
 #endif

@@ -2,21 +2,20 @@
 
 #include <inttypes.h>
 #include <jansson.h>
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/projection/parameters.h"
+#include "actors/projection/rows.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define LOOK_MS       2u
-#define LOOK_MAX_MS   50u
-#define SHOWN         8u   /* shards that are behind */
-#define GLANCE_MS     500u /* for a look into the database by a caller that must not wait */
-#define EXACT_INTEGER (INT64_C(1) << 53) /* JSON numbers are doubles for many */
+#define LOOK_MS     2u
+#define LOOK_MAX_MS 50u
+#define SHOWN       8u   /* shards that are behind */
+#define GLANCE_MS   500u /* for a look into the database by a caller that must not wait */
 
 struct ac_projection_queries {
 	struct ac_projection_runner *runner;
@@ -306,80 +305,6 @@ rt_err ac_projection_queries_reached(
 }
 
 /* ---- rows ---- */
-static void add_value(struct pr_text *out, const struct troupe_value *value)
-{
-	int64_t integer = value->integer;
-	switch (value->type) {
-	case TROUPE_NULL:
-		pr_text_str(out, "null");
-		break;
-	case TROUPE_INTEGER:
-		pr_text_printf(out,
-			integer > EXACT_INTEGER || integer < -EXACT_INTEGER ? "\"%" PRId64 "\""
-									    : "%" PRId64,
-			integer);
-		break;
-	case TROUPE_REAL:
-		if (isfinite(value->real)) {
-			pr_text_printf(out, "%.17g", value->real);
-		} else {
-			pr_text_str(out, "null");
-		}
-		break;
-	case TROUPE_TEXT:
-		pr_text_json_string(out, rt_bytes_of(value->bytes.data, value->bytes.size));
-		break;
-	case TROUPE_BLOB:
-		pr_text_json_base64(out, rt_bytes_of(value->bytes.data, value->bytes.size));
-		break;
-	}
-}
-
-struct rows {
-	struct pr_text *out;
-	bool first;
-};
-
-static bool query_add_row(void *arg, const struct ps_view_row *row)
-{
-	struct rows *rows = arg;
-	struct pr_text *out = rows->out;
-	pr_text_str(out, rows->first ? "{" : ",{");
-	rows->first = false;
-	for (size_t i = 0; i < row->count; i++) {
-		pr_text_str(out, i == 0 ? "" : ",");
-		pr_text_json_string(out, rt_bytes_str(row->names[i]));
-		pr_text_str(out, ":");
-		add_value(out, &row->values[i]);
-	}
-	pr_text_str(out, "}");
-	return !out->failed;
-}
-
-static const struct troupe_view_query *query_find(
-	const struct troupe_projection *projection, const char *name)
-{
-	const struct troupe_view_query *query = projection->queries;
-	while (query != NULL && query->name != NULL && strcmp(query->name, name) != 0) {
-		query++;
-	}
-	return query != NULL && query->name != NULL ? query : NULL;
-}
-
-static rt_err no_query(
-	const struct troupe_projection *projection, const char *name, struct rt_errinfo *info)
-{
-	char names[256] = "";
-	size_t size = 0;
-	for (const struct troupe_view_query *at = projection->queries;
-		at != NULL && at->name != NULL && size < sizeof(names); at++) {
-		size += (size_t)snprintf(names + size, sizeof(names) - size, "%s%s",
-			size > 0 ? ", " : "; it has ", at->name);
-	}
-	return rt_errinfo_set(info, RT_E_NOTFOUND, "projection %s has no query \"%.60s\"%s",
-		projection->name, name, names);
-}
-
 struct asked {
 	struct ac_projection_queries *queries;
 	const struct troupe_view_query *query;
@@ -428,14 +353,14 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 {
 	struct ac_projection_queries *queries = asked->queries;
 	struct ps_view_reader *reader = NULL;
-	struct rows rows = {.out = out, .first = true};
+	struct ac_rows rows = {.out = out, .first = true};
 	RT_TRY(take_reader(queries, asked->until_ns, &reader, info));
 	struct seen seen = {.offsets = RT_MUST(calloc(2 * (size_t)shard_count, sizeof(uint64_t)))};
 	query_see(queries->runner, &seen, shard_count);
 	out->size = 0;
 	pr_text_str(out, "{\"rows\":[");
 	rt_err err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
-		left_ms(asked->until_ns), query_add_row, &rows, seen.offsets + shard_count, info);
+		left_ms(asked->until_ns), ac_rows_add, &rows, seen.offsets + shard_count, info);
 	give_reader(queries, reader);
 	if (err == RT_OK) {
 		query_add_position(&seen, shard_count, out);
@@ -473,10 +398,10 @@ rt_err ac_projection_queries_ask(struct ac_projection_queries *queries,
 {
 	const struct troupe_projection *projection = queries->runner->options.projection;
 	struct asked asked = {.queries = queries,
-		.query = query_find(projection, question->query),
+		.query = ac_rows_query(projection, question->query, info),
 		.until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS};
 	if (asked.query == NULL) {
-		return no_query(projection, question->query, info);
+		return RT_E_NOTFOUND;
 	}
 	struct rt_bytes text = question->parameters;
 	json_t *fallbacks = json_array();

@@ -1,0 +1,101 @@
+/* How a model stands. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "actors/projection/control.h"
+#include "actors/projection/model_core.h"
+#include "runtime/base/clock.h"
+
+const char *ac_model_name(const struct ac_model *model)
+{
+	return model->options.model->name;
+}
+
+uint32_t ac_model_shard_count(struct ac_model *model)
+{
+	uv_mutex_lock(&model->lock);
+	uint32_t count = model->standing.shard_count;
+	uv_mutex_unlock(&model->lock);
+	return count;
+}
+
+bool ac_model_settled(struct ac_model *model)
+{
+	uv_mutex_lock(&model->lock);
+	bool settled = model->standing.caught_up || model->standing.stopped;
+	uv_mutex_unlock(&model->lock);
+	return settled;
+}
+
+/* With the lock. */
+static uint64_t model_status_behind(
+	const struct ac_model_standing *standing, const uint64_t *head, uint32_t shard_count)
+{
+	uint64_t sum = 0;
+	for (uint32_t i = 0; i < shard_count; i++) {
+		sum += head[i] > standing->reached[i] ? head[i] - standing->reached[i] : 0;
+	}
+	return sum;
+}
+
+static const char *model_status_state_of(const struct ac_model_standing *standing)
+{
+	return standing->stopped           ? "stopped"
+	       : standing->feed_waits      ? "waiting for the feed"
+	       : standing->reached == NULL ? "starting"
+					   : "running";
+}
+
+/* With the lock; the part that both statuses have. Returns the events it is behind by. */
+static uint64_t add_standing(
+	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
+{
+	const struct ac_model_standing *standing = &model->standing;
+	bool known =
+		head != NULL && standing->reached != NULL && shard_count == standing->shard_count;
+	uint64_t events = known ? model_status_behind(standing, head, shard_count) : 0;
+	pr_text_str(out, "{\"name\":");
+	pr_text_json_string(out, rt_bytes_str(model->options.model->name));
+	pr_text_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_status_state_of(standing));
+	ac_projection_put_lag(out, known, events, events > 0 ? ac_model_lag_ms(standing) : 0);
+	pr_text_printf(out, ",\"caughtUp\":%s", standing->caught_up ? "true" : "false");
+	return events;
+}
+
+uint64_t ac_model_brief(
+	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
+{
+	uv_mutex_lock(&model->lock);
+	uint64_t events = add_standing(model, head, shard_count, out);
+	uv_mutex_unlock(&model->lock);
+	pr_text_str(out, "}");
+	return events;
+}
+
+void ac_model_status(
+	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out)
+{
+	const struct ac_model_standing *standing = &model->standing;
+	uint32_t count = ac_model_shard_count(model);
+	uint64_t *head = ac_projection_source_head(source, count, NULL);
+	uv_mutex_lock(&model->lock);
+	if (head != NULL && model_status_behind(standing, head, count) > 0) {
+		/* The events may all be of other types: then a look at the feed is enough. */
+		(void)ac_model_look_until(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
+	}
+	(void)add_standing(model, head, count, out);
+	double seconds = (double)(rt_clock_now_ns() - standing->started_ns) / 1e9;
+	pr_text_printf(out,
+		",\"applied\":%" PRIu64
+		",\"eventsPerSecond\":%.1f,\"shards\":%u,\"shardCount\":%u,\"instances\":1",
+		standing->applied, (double)standing->applied / seconds, count, count);
+	pr_text_str(out, ",\"instance\":");
+	pr_text_json_string(out, rt_bytes_str(model->options.instance));
+	pr_text_str(out, ",\"error\":");
+	pr_text_json_string(out, rt_bytes_str(standing->error));
+	uv_mutex_unlock(&model->lock);
+	pr_text_str(out, ",\"position\":");
+	ac_model_add_position(model, out);
+	pr_text_str(out, "}");
+	free(head);
+}

@@ -1,0 +1,73 @@
+#include "actors/projection/rows.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+
+#define EXACT_INTEGER (INT64_C(1) << 53) /* JSON numbers are doubles for many */
+
+static void add_value(struct pr_text *out, const struct troupe_value *value)
+{
+	int64_t integer = value->integer;
+	switch (value->type) {
+	case TROUPE_NULL:
+		pr_text_str(out, "null");
+		break;
+	case TROUPE_INTEGER:
+		pr_text_printf(out,
+			integer > EXACT_INTEGER || integer < -EXACT_INTEGER ? "\"%" PRId64 "\""
+									    : "%" PRId64,
+			integer);
+		break;
+	case TROUPE_REAL:
+		if (isfinite(value->real)) {
+			pr_text_printf(out, "%.17g", value->real);
+		} else {
+			pr_text_str(out, "null");
+		}
+		break;
+	case TROUPE_TEXT:
+		pr_text_json_string(out, rt_bytes_of(value->bytes.data, value->bytes.size));
+		break;
+	case TROUPE_BLOB:
+		pr_text_json_base64(out, rt_bytes_of(value->bytes.data, value->bytes.size));
+		break;
+	}
+}
+
+bool ac_rows_add(void *arg, const struct ps_view_row *row)
+{
+	struct ac_rows *rows = arg;
+	struct pr_text *out = rows->out;
+	pr_text_str(out, rows->first ? "{" : ",{");
+	rows->first = false;
+	for (size_t i = 0; i < row->count; i++) {
+		pr_text_str(out, i == 0 ? "" : ",");
+		pr_text_json_string(out, rt_bytes_str(row->names[i]));
+		pr_text_str(out, ":");
+		add_value(out, &row->values[i]);
+	}
+	pr_text_str(out, "}");
+	return !out->failed;
+}
+
+const struct troupe_view_query *ac_rows_query(
+	const struct troupe_projection *projection, const char *name, struct rt_errinfo *info)
+{
+	const struct troupe_view_query *at;
+	for (at = projection->queries; at != NULL && at->name != NULL; at++) {
+		if (strcmp(at->name, name) == 0) {
+			return at;
+		}
+	}
+	char names[256] = "";
+	size_t size = 0;
+	for (at = projection->queries; at != NULL && at->name != NULL && size < sizeof(names);
+		at++) {
+		size += (size_t)snprintf(names + size, sizeof(names) - size, "%s%s",
+			size > 0 ? ", " : "; it has ", at->name);
+	}
+	rt_errinfo_set(info, RT_E_NOTFOUND, "projection %s has no query \"%.60s\"%s",
+		projection->name, name, names);
+	return NULL;
+}
