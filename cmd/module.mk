@@ -18,6 +18,13 @@ cmd_SRCS := \
 	cmd/flight/search.c \
 	cmd/flight/source.c \
 	cmd/flight/table.c \
+	cmd/given/entity.c \
+	cmd/given/processes.c \
+	cmd/given/routes.c \
+	cmd/given/state.c \
+	cmd/given/test.c \
+	cmd/given/then.c \
+	cmd/given/views.c \
 	cmd/nearest.c \
 	cmd/troupe/bench.c \
 	cmd/troupe/client.c \

@@ -1,4 +1,4 @@
-# make install, make uninstall: programs, the client library for C, headers for aggregates, pages.
+# make install, make uninstall: programs, the client library and the test kit for C, headers, pages.
 #
 # The library holds the client and the receiver of queues, without the runtime, and shows troupe_*
 # only.
@@ -12,7 +12,7 @@ LIB_PROTOS  := proto/troupe.proto
 LIB_OBJS    := $(LIB_SRCS:%.c=$(B)/lib/%.o) $(LIB_PROTOS:%.proto=$(B)/lib/%.pb-c.o)
 LIB_LIBS    := -lnng -lprotobuf-c -lpthread
 LIB_SO      := libtroupe.so.$(LIB_VERSION)
-LIBRARIES   := $(B)/lib/libtroupe.a $(B)/lib/$(LIB_SO)
+LIBRARIES   := $(B)/lib/libtroupe.a $(B)/lib/$(LIB_SO) $(B)/lib/libtroupe-given.a
 
 # Their own objects: shared code cannot be position-independent for executables only.
 LIB_CFLAGS = $(filter-out -fPIE,$(ALL_CFLAGS)) -fPIC
@@ -36,6 +36,15 @@ $(B)/lib/$(LIB_SO): $(LIB_OBJS) packaging/libtroupe.map
 	$(Q)$(CC) $(filter-out -pie,$(ALL_LDFLAGS)) -shared -Wl,-soname,$(LIB_SO) \
 	  -Wl,--version-script=packaging/libtroupe.map -Wl,-z,defs -o $@ $(LIB_OBJS) $(LIB_LIBS)
 
+# The test kit, with those objects of the node that it needs; tx.o is called by projections alone.
+# Static only: it is for test programs.
+$(B)/lib/libtroupe-given.a: $(filter $(B)/cmd/given/%,$(call objects,cmd)) $(B)/persistence/view/tx.o $(ARCHIVES)
+	$(call say,AR)
+	@mkdir -p $(@D)
+	$(Q)ld -r -S -o $(@:.a=.o) $^
+	$(Q)objcopy --wildcard --keep-global-symbol='troupe_[a-z]*' $(@:.a=.o)
+	$(Q)rm -f $@ && ar rcs $@ $(@:.a=.o)
+
 .PHONY: libraries install uninstall
 libraries: $(LIBRARIES)
 
@@ -49,9 +58,12 @@ UNIT_DIR    := $(PREFIX)/lib/systemd/system
 MAN_PAGES   := $(wildcard docs/man/*.1)
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
 DOC_PAGES   := README.md ARCHITECTURE.md $(wildcard docs/*.md)
-DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g'
+DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
+	-e 's,](\.\./\(README\|ARCHITECTURE\),](\1,g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png)
-DOC_TREES   := actors/apps/account/account.c $(patsubst docs/%,%,$(wildcard docs/tutorial/* docs/examples/*/*))
+SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
+	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))
+DOC_TREES   := actors/apps/account/account.c $(patsubst docs/%,%,$(wildcard docs/tutorial/* docs/examples/*/*) $(SHOP_FILES))
 INSTALL     := install
 FILLED      := sed -e 's|@PREFIX@|$(PREFIX)|g' -e 's|@VERSION@|$(VERSION)|g'
 
@@ -64,7 +76,7 @@ install: deps-build
 	$(Q)$(INSTALL) -m 644 $(LIBRARIES) "$(DESTDIR)$(LIB_DIR)"
 	$(Q)ln -sf $(LIB_SO) "$(DESTDIR)$(LIB_DIR)/libtroupe.so"
 	$(Q)$(INSTALL) -m 644 proto/include/troupe/*.h $(GEN)/proto/troupe.pb-c.h "$(DESTDIR)$(INCLUDE_DIR)"
-	$(Q)$(INSTALL) -m 644 proto/troupe.proto "$(DESTDIR)$(DATA_DIR)"
+	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto "$(DESTDIR)$(DATA_DIR)"
 	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' proto/queue/queue.proto > \
 	  "$(DESTDIR)$(DATA_DIR)/queue.proto"
 	$(Q)$(if $(MAN_PAGES),$(INSTALL) -m 644 $(MAN_PAGES) "$(DESTDIR)$(MAN_DIR)")
@@ -73,6 +85,7 @@ install: deps-build
 	$(Q)$(foreach file,$(DOC_TREES),$(INSTALL) -D -m 644 $(firstword $(wildcard $(file) docs/$(file))) \
 	  "$(DESTDIR)$(DOC_DIR)/$(file)" &&) true
 	$(Q)$(FILLED) packaging/troupe.pc.in > "$(DESTDIR)$(LIB_DIR)/pkgconfig/troupe.pc"
+	$(Q)$(FILLED) packaging/troupe-given.pc.in > "$(DESTDIR)$(LIB_DIR)/pkgconfig/troupe-given.pc"
 	$(Q)$(FILLED) packaging/trouped.service.in > "$(DESTDIR)$(UNIT_DIR)/trouped.service"
 	$(Q)[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig || true
 	@echo "installed to $(DESTDIR)$(PREFIX)"
@@ -81,6 +94,7 @@ install: deps-build
 uninstall:
 	$(Q)rm -f $(addprefix "$(DESTDIR)",$(BIN_DIR)/trouped $(BIN_DIR)/troupe \
 	  $(LIB_DIR)/libtroupe.a $(LIB_DIR)/libtroupe.so $(LIB_DIR)/$(LIB_SO) \
+	  $(LIB_DIR)/libtroupe-given.a $(LIB_DIR)/pkgconfig/troupe-given.pc \
 	  $(LIB_DIR)/pkgconfig/troupe.pc $(UNIT_DIR)/trouped.service \
 	  $(addprefix $(MAN_DIR)/,$(notdir $(MAN_PAGES))))
 	$(Q)rm -rf $(addprefix "$(DESTDIR)",$(INCLUDE_DIR) $(DOC_DIR) $(DATA_DIR))

@@ -17,6 +17,19 @@ struct rt_bytes ac_call_pid(const struct ac_call *call, void *at)
 	return rt_bytes_of(pid, type + 1 + id);
 }
 
+bool ac_id_is_good(struct rt_bytes id)
+{
+	if (id.size == 0 || id.size > PR_ID_MAX) {
+		return false;
+	}
+	for (size_t i = 0; i < id.size; i++) {
+		if (id.data[i] <= ' ' || id.data[i] == '|' || id.data[i] == 0x7f) {
+			return false;
+		}
+	}
+	return true;
+}
+
 void ac_pid_split(struct rt_bytes pid, struct rt_bytes *type, struct rt_bytes *id)
 {
 	const uint8_t *bar = memchr(pid.data, '|', pid.size);

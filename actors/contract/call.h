@@ -81,6 +81,9 @@ static inline struct ac_call *ac_calls_take(struct ac_calls *calls)
 
 /* The persistence id "type|id" of whom the call is for, in `at`: PS_PID_MAX bytes. */
 struct rt_bytes ac_call_pid(const struct ac_call *call, void *at);
+/* Can an entity have this id? The text takes PR_ID_MAX. */
+bool ac_id_is_good(struct rt_bytes id);
+#define AC_ID_NEEDS "field id: needs 1 to %u bytes without blanks, control characters or '|'"
 /* Takes a persistence id apart. Without a '|', which nobody writes, all of it is the type. */
 void ac_pid_split(struct rt_bytes pid, struct rt_bytes *type, struct rt_bytes *id);
 /* Frees what the answer needed; the call may be used again afterwards. */

@@ -171,10 +171,11 @@ static void heap_adopt_values(
 /* Points the message's fields to copies. */
 static void heap_adopt(struct ac_heap *heap, ProtobufCMessage *message)
 {
+	const ProtobufCMessageDescriptor *descriptor = message->descriptor;
 	message->n_unknown_fields = 0;
 	message->unknown_fields = NULL;
-	for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
-		const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+	for (unsigned i = 0; i < descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *field = &descriptor->fields[i];
 		size_t count = heap_value_count(message, field);
 		char *values = (char *)message + field->offset;
 		if (field->label == PROTOBUF_C_LABEL_REPEATED) {

@@ -122,6 +122,7 @@ void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 void troupe_reply(struct troupe_out *out, const ProtobufCMessage *reply)
 {
 	out->has_reply = out_pack(out, reply, &out->reply);
+	out->reply_type = reply->descriptor;
 }
 
 bool troupe_refuse(struct troupe_out *out, const char *format, ...)
@@ -151,6 +152,7 @@ void troupe_tag(struct troupe_out *out, const char *tag)
 
 /* ---- memory of states ---- */
 static _Thread_local size_t *account;
+static _Thread_local const struct ac_memory_watcher *watching;
 
 size_t *ac_memory_account(size_t *bytes)
 {
@@ -159,14 +161,33 @@ size_t *ac_memory_account(size_t *bytes)
 	return last;
 }
 
+void ac_memory_watch(const struct ac_memory_watcher *watcher)
+{
+	watching = watcher;
+}
+
+static size_t memory_uncount(void *block)
+{
+	if (account == NULL || block == NULL) {
+		return 0;
+	}
+	if (watching != NULL) {
+		watching->gives(account, block);
+	}
+	size_t size = malloc_usable_size(block);
+	*account -= size;
+	return size;
+}
+
 void *troupe_realloc(void *block, size_t size)
 {
-	if (account != NULL && block != NULL) {
-		*account -= malloc_usable_size(block);
-	}
+	size_t kept = memory_uncount(block);
 	void *moved = RT_MUST(realloc(block, size == 0 ? 1 : size));
 	if (account != NULL) {
 		*account += malloc_usable_size(moved);
+	}
+	if (watching != NULL) {
+		watching->took(account, moved, kept);
 	}
 	return moved;
 }
@@ -180,9 +201,7 @@ void *troupe_alloc(size_t size)
 
 void troupe_free(void *block)
 {
-	if (account != NULL && block != NULL) {
-		*account -= malloc_usable_size(block);
-	}
+	memory_uncount(block);
 	free(block);
 }
 

@@ -38,6 +38,7 @@ struct troupe_out {
 	struct ac_piece *events;
 	uint32_t event_count, event_cap;
 	struct ac_piece reply;
+	const ProtobufCMessageDescriptor *reply_type;
 	bool has_reply, refused;
 	struct ac_piece tags[AC_TAGS_MAX];
 	uint32_t tag_count;
@@ -54,5 +55,13 @@ struct rt_bytes ac_out_piece(const struct troupe_out *out, const struct ac_piece
 /* troupe_alloc and troupe_free on this thread count in *bytes from here on; NULL: nowhere. Returns
  * where they counted until now. */
 size_t *ac_memory_account(size_t *bytes);
+
+/* For tests: told of each block that is counted on this thread, until NULL takes its place. */
+struct ac_memory_watcher {
+	void (*took)(
+		size_t *account, void *block, size_t kept); /* bytes that realloc carried over */
+	void (*gives)(size_t *account, void *block);
+};
+void ac_memory_watch(const struct ac_memory_watcher *watcher);
 
 #endif

@@ -26,19 +26,6 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 		check_is_cluster(call) ? shard_count : sh_shard_of_hash(call->hash, shard_count);
 }
 
-static bool check_id(struct rt_bytes id)
-{
-	if (id.size == 0 || id.size > PR_ID_MAX) {
-		return false;
-	}
-	for (size_t i = 0; i < id.size; i++) {
-		if (id.data[i] <= ' ' || id.data[i] == '|' || id.data[i] == 0x7f) {
-			return false;
-		}
-	}
-	return true;
-}
-
 /* What is wrong with the position that a command depends on, or NULL. */
 static const char *check_depends(const struct ac_call *call, uint32_t shard_count)
 {
@@ -58,10 +45,8 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 	if (!ac_type_name_is_good(call->in.type) &&
 		ac_registry_find(registry, call->in.type) == NULL) {
 		ac_call_no_type(call, true);
-	} else if (!check_id(call->in.id)) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field id: needs 1 to %u bytes without blanks, control characters or '|'",
-			PR_ID_MAX);
+	} else if (!ac_id_is_good(call->in.id)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_ID_NEEDS, PR_ID_MAX);
 	} else if (call->in.payload.size > PR_PAYLOAD_MAX) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"the payload has %zu bytes, a call takes %u at most", call->in.payload.size,

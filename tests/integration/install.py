@@ -201,8 +201,24 @@ class Install(unittest.TestCase):
             with urllib.request.urlopen("http://%s:%d/greet/ann" % node.http) as answer:
                 self.assertEqual(answer.read(), b"ann")
 
+    def test_the_shop_is_tested_with_the_kit_and_without_a_node(self) -> None:
+        shop = shutil.copytree(os.path.join(ROOT, "docs/shop/c"), os.path.join(self.dest, "shop"))
+        scratch = tempfile.mkdtemp(dir=self.dest)
+        run("make", "-C", shop, "test", env={**self.pkg, "TMPDIR": scratch, "MAKEFLAGS": ""})
+        self.assertEqual(os.listdir(scratch), [])
+        self.assertNotRegex(run("ldd", shop + "/test_shop"), "rocksdb|nng|cmocka")
+
+    def test_the_kit_and_the_node_have_every_function_of_the_contracts(self) -> None:
+        wanted: set[str] = set()
+        for header in ("aggregate", "rules", "process", "projection", "model", "route"):
+            with open(self.path("include/troupe/%s.h" % header)) as file:
+                wanted.update(re.findall(r"^(?!static)\w.*?\b(troupe_\w+)\(", file.read(), re.M))
+        self.assertIn("troupe_tx_put", wanted)
+        for shown, name in (("-g", "lib/libtroupe-given.a"), ("-D", "bin/trouped")):
+            self.assertEqual(wanted - set(run("nm", shown, "--defined-only", self.path(name)).split()), set())
+
     def test_the_headers_stand_alone(self):
-        for header in ("client.h", "aggregate.h", "projection.h", "queue.h", "application.h"):
+        for header in ("client.h", "aggregate.h", "projection.h", "queue.h", "application.h", "rules.h", "given.h"):
             source = os.path.join(self.dest, "one.c")
             with open(source, "w") as out:
                 out.write("#include <troupe/%s>\n" % header)

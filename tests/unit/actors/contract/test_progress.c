@@ -2,7 +2,7 @@
 #include "actors/contract/progress.pb-c.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static void reach(uint32_t *shards, size_t shard_count, uint64_t *offsets, size_t offset_count)
 {
@@ -11,50 +11,50 @@ static void reach(uint32_t *shards, size_t shard_count, uint64_t *offsets, size_
 	command.n_shards = shard_count;
 	command.offsets = offsets;
 	command.n_offsets = offset_count;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void then_offsets(uint64_t *offsets, size_t count)
 {
 	Troupe__Process__Offsets query = TROUPE__PROCESS__OFFSETS__INIT;
 	Troupe__Process__Progress progress = TROUPE__PROCESS__PROGRESS__INIT;
-	when_query(&g, &query.base);
+	troupe_when(t, &query.base);
 	progress.offsets = offsets;
 	progress.n_offsets = count;
-	then_reply(&g, &progress.base);
+	troupe_then_reply(t, &progress.base);
 }
 
 static void only_goes_forward(void **unused)
 {
 	(void)unused;
 	uint32_t shards[] = {1, 3};
-	given_new(&g, &ac_progress_aggregate, "transfers");
+	t = troupe_test_aggregate(&ac_progress_aggregate, "transfers");
 	reach(shards, 2, (uint64_t[]){10, 30}, 2);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_offsets((uint64_t[]){0, 10, 0, 30}, 4);
 	/* Of a node that led shard 3 before, and does not know it yet. */
 	reach(shards, 2, (uint64_t[]){11, 20}, 2);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_offsets((uint64_t[]){0, 11, 0, 30}, 4);
 	reach(shards, 2, (uint64_t[]){11, 30}, 2);
-	then_events(&g, 0);
-	when_replayed(&g);
-	when_restored(&g);
-	given_free(&g);
+	troupe_then_accepted(t, 0);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_test_free(t);
 }
 
 static void refuses_what_is_no_place(void **unused)
 {
 	(void)unused;
 	const char *why = "needs an offset for each shard, shards ascending";
-	given_new(&g, &ac_progress_aggregate, "transfers");
+	t = troupe_test_aggregate(&ac_progress_aggregate, "transfers");
 	reach((uint32_t[]){1, 2}, 2, (uint64_t[]){10}, 1);
-	then_refused(&g, why);
+	troupe_then_refused(t, why);
 	reach((uint32_t[]){2, 1}, 2, (uint64_t[]){10, 10}, 2);
-	then_refused(&g, why);
+	troupe_then_refused(t, why);
 	reach((uint32_t[]){AC_PROGRESS_SHARDS}, 1, (uint64_t[]){10}, 1);
-	then_refused(&g, why);
-	given_free(&g);
+	troupe_then_refused(t, why);
+	troupe_test_free(t);
 }
 
 static void leave_out(uint32_t shard, uint64_t offset)
@@ -62,7 +62,7 @@ static void leave_out(uint32_t shard, uint64_t offset)
 	Troupe__Process__Skip command = TROUPE__PROCESS__SKIP__INIT;
 	command.shard = shard;
 	command.offset = offset;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void then_skips(uint64_t *offsets, size_t count, uint32_t shard, uint64_t offset)
@@ -70,37 +70,37 @@ static void then_skips(uint64_t *offsets, size_t count, uint32_t shard, uint64_t
 	Troupe__Process__Offsets query = TROUPE__PROCESS__OFFSETS__INIT;
 	Troupe__Process__Progress progress = TROUPE__PROCESS__PROGRESS__INIT;
 	Troupe__Process__Skipped skipped = TROUPE__PROCESS__SKIPPED__INIT;
-	when_query(&g, &query.base);
+	troupe_when(t, &query.base);
 	progress.offsets = offsets;
 	progress.n_offsets = count;
 	skipped.shard = shard;
 	skipped.offset = offset;
 	progress.skipped = (Troupe__Process__Skipped *[]){&skipped};
 	progress.n_skipped = 1;
-	then_reply(&g, &progress.base);
+	troupe_then_reply(t, &progress.base);
 }
 
 static void knows_what_to_skip_until_it_is_beyond(void **unused)
 {
 	(void)unused;
-	given_new(&g, &ac_progress_aggregate, "transfers");
+	t = troupe_test_aggregate(&ac_progress_aggregate, "transfers");
 	reach((uint32_t[]){1}, 1, (uint64_t[]){10}, 1);
 	leave_out(1, 12);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	leave_out(1, 12);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	leave_out(1, 10);
-	then_refused(&g, "it is beyond that event already");
+	troupe_then_refused(t, "it is beyond that event already");
 	leave_out(1, 0);
-	then_refused(&g, "needs the shard and the offset of an event");
+	troupe_then_refused(t, "needs the shard and the offset of an event");
 	reach((uint32_t[]){1}, 1, (uint64_t[]){11}, 1);
 	then_skips((uint64_t[]){0, 11}, 2, 1, 12);
-	when_replayed(&g);
-	when_restored(&g);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
 	then_skips((uint64_t[]){0, 11}, 2, 1, 12);
 	reach((uint32_t[]){1}, 1, (uint64_t[]){12}, 1);
 	then_offsets((uint64_t[]){0, 12}, 2);
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 int main(void)

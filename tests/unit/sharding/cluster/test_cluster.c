@@ -9,7 +9,7 @@
 #define CLUSTER "0123456789abcdef0123456789ABCDEF"
 #define TEXT(x) ((char *)(uintptr_t)(x))
 
-static struct given g;
+static struct troupe_test *t;
 
 static void found_with(const char *id, uint32_t shards, uint32_t replication)
 {
@@ -22,7 +22,7 @@ static void found_with(const char *id, uint32_t shards, uint32_t replication)
 	command.shard_count = shards;
 	command.replication = replication;
 	command.founder = &founder;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void join(const char *key, const char *rpc, const char *peer)
@@ -31,7 +31,7 @@ static void join(const char *key, const char *rpc, const char *peer)
 	command.key = TEXT(key);
 	command.rpc = TEXT(rpc);
 	command.peer = TEXT(peer);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void join_nth(uint32_t n)
@@ -44,12 +44,12 @@ static void join_nth(uint32_t n)
 /* A cluster of 4 shards and the meta group. */
 static void given_nodes(uint32_t count)
 {
-	given_new(&g, &sh_cluster_aggregate, "cluster");
+	t = troupe_test_aggregate(&sh_cluster_aggregate, "cluster");
 	found_with(CLUSTER, 4, 0);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	for (uint32_t i = 2; i <= count; i++) {
 		join_nth(i);
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 	}
 }
 
@@ -58,21 +58,21 @@ static void drain(uint64_t node, bool cancel)
 	Troupe__Cluster__Drain command = TROUPE__CLUSTER__DRAIN__INIT;
 	command.node = node;
 	command.cancel = cancel;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void leave(uint64_t node)
 {
 	Troupe__Cluster__Leave command = TROUPE__CLUSTER__LEAVE__INIT;
 	command.node = node;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void remove_node(uint64_t node)
 {
 	Troupe__Cluster__Remove command = TROUPE__CLUSTER__REMOVE__INIT;
 	command.node = node;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void set_alive(uint64_t node, bool alive)
@@ -80,7 +80,7 @@ static void set_alive(uint64_t node, bool alive)
 	Troupe__Cluster__SetAlive command = TROUPE__CLUSTER__SET_ALIVE__INIT;
 	command.node = node;
 	command.alive = alive;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void move(uint32_t shard, uint64_t node)
@@ -88,7 +88,7 @@ static void move(uint32_t shard, uint64_t node)
 	Troupe__Cluster__Move command = TROUPE__CLUSTER__MOVE__INIT;
 	command.shard = shard;
 	command.node = node;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void announce(uint64_t node, const char *rpc, const char *peer)
@@ -97,7 +97,7 @@ static void announce(uint64_t node, const char *rpc, const char *peer)
 	command.node = node;
 	command.rpc = TEXT(rpc);
 	command.peer = TEXT(peer);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void configure(uint32_t replication, uint32_t moves_max, uint32_t dead_after_ms)
@@ -106,7 +106,7 @@ static void configure(uint32_t replication, uint32_t moves_max, uint32_t dead_af
 	command.replication = replication;
 	command.moves_max = moves_max;
 	command.dead_after_ms = dead_after_ms;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 /* nodes ends with 0. */
@@ -123,47 +123,40 @@ static void place(uint32_t shard, uint64_t preferred, const uint64_t *nodes)
 	}
 	command.placements = &list;
 	command.n_placements = 1;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 #define NODES(...) ((const uint64_t[]){__VA_ARGS__, 0})
 
-static Troupe__Cluster__ClusterState *state(void)
+static const Troupe__Cluster__ClusterState *state(void)
 {
 	Troupe__Cluster__Nothing query = TROUPE__CLUSTER__NOTHING__INIT;
-	when_query(&g, &query.base);
-	assert_true(g.accepted);
-	return (void *)then_replied(&g, &troupe__cluster__cluster_state__descriptor);
-}
-
-static void free_state(Troupe__Cluster__ClusterState *at)
-{
-	troupe__cluster__cluster_state__free_unpacked(at, NULL);
+	troupe_when(t, &query.base);
+	assert_null(troupe_test_refusal(t));
+	return TROUPE_AS(troupe__cluster__cluster_state, troupe_test_reply(t));
 }
 
 static void then_state(uint64_t node, Troupe__Cluster__NodeState wanted)
 {
-	Troupe__Cluster__ClusterState *at = state();
+	const Troupe__Cluster__ClusterState *at = state();
 	assert_int_equal(sh_cluster_node(at, node)->state, wanted);
-	free_state(at);
 }
 
 static void then_placed(uint32_t shard, uint64_t preferred, const uint64_t *nodes)
 {
-	Troupe__Cluster__ClusterState *at = state();
+	const Troupe__Cluster__ClusterState *at = state();
 	const Troupe__Cluster__Placement *placement = at->placements[shard];
 	assert_int_equal(placement->preferred, preferred);
 	for (size_t i = 0; i < placement->n_replicas; i++) {
 		assert_int_equal(placement->replicas[i], nodes[i]);
 	}
 	assert_int_equal(nodes[placement->n_replicas], 0);
-	free_state(at);
 }
 
 static void done(void)
 {
-	when_replayed(&g);
-	when_restored(&g);
-	given_free(&g);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_test_free(t);
 }
 
 /* ---- founding ---- */
@@ -172,7 +165,7 @@ static void founds_a_cluster_of_one_that_holds_everything(void **unused)
 {
 	(void)unused;
 	given_nodes(1);
-	Troupe__Cluster__ClusterState *at = state();
+	const Troupe__Cluster__ClusterState *at = state();
 	assert_string_equal(at->cluster, CLUSTER);
 	assert_int_equal(at->replication, 3);
 	assert_int_equal(at->moves_max, SH_CLUSTER_MOVES);
@@ -181,7 +174,6 @@ static void founds_a_cluster_of_one_that_holds_everything(void **unused)
 	assert_string_equal(at->members[0]->name, "n1");
 	assert_int_equal(at->n_placements, 5);
 	assert_true(sh_cluster_valid(at));
-	free_state(at);
 	for (uint32_t i = 0; i <= 4; i++) {
 		then_placed(i, 1, NODES(1));
 	}
@@ -192,15 +184,15 @@ static void refuses_everything_before_it_is_founded(void **unused)
 {
 	(void)unused;
 	Troupe__Cluster__Nothing query = TROUPE__CLUSTER__NOTHING__INIT;
-	given_new(&g, &sh_cluster_aggregate, "cluster");
+	t = troupe_test_aggregate(&sh_cluster_aggregate, "cluster");
 	join_nth(2);
-	then_refused(&g, "the cluster is not founded");
+	troupe_then_refused(t, "the cluster is not founded");
 	drain(1, false);
-	then_refused(&g, "the cluster is not founded");
-	when_query(&g, &query.base);
-	then_refused(&g, "the cluster is not founded");
+	troupe_then_refused(t, "the cluster is not founded");
+	troupe_when(t, &query.base);
+	troupe_then_refused(t, "cluster/cluster has no events");
 	Troupe__Cluster__NodeStateChanged event = TROUPE__CLUSTER__NODE_STATE_CHANGED__INIT;
-	then_contradicts(&g, &event.base);
+	troupe_then_contradicts(t, &event.base);
 	done();
 }
 
@@ -208,25 +200,25 @@ static void refuses_to_be_founded_twice_or_with_nonsense(void **unused)
 {
 	(void)unused;
 	Troupe__Cluster__Found empty = TROUPE__CLUSTER__FOUND__INIT;
-	given_new(&g, &sh_cluster_aggregate, "cluster");
+	t = troupe_test_aggregate(&sh_cluster_aggregate, "cluster");
 	found_with("short", 4, 0);
-	then_refused(&g, "cluster must be 32 hexadecimal digits");
+	troupe_then_refused(t, "cluster must be 32 hexadecimal digits");
 	found_with("0123456789abcdef0123456789abcdeg", 4, 0);
-	then_refused(&g, "cluster must be 32 hexadecimal digits");
+	troupe_then_refused(t, "cluster must be 32 hexadecimal digits");
 	found_with(CLUSTER, 0, 0);
-	then_refused(&g, "shard_count must be 1 to 1024");
+	troupe_then_refused(t, "shard_count must be 1 to 1024");
 	found_with(CLUSTER, 1025, 0);
-	then_refused(&g, "shard_count must be 1 to 1024");
+	troupe_then_refused(t, "shard_count must be 1 to 1024");
 	found_with(CLUSTER, 4, 6);
-	then_refused(&g, "replication must be 1 to 5");
+	troupe_then_refused(t, "replication must be 1 to 5");
 	empty.cluster = TEXT(CLUSTER);
 	empty.shard_count = 4;
-	when_command(&g, &empty.base);
-	then_refused(&g, "founder is missing");
+	troupe_when(t, &empty.base);
+	troupe_then_refused(t, "founder is missing");
 	found_with(CLUSTER, 1024, 5);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	found_with(CLUSTER, 4, 0);
-	then_refused(&g, "cluster " CLUSTER " is founded already");
+	troupe_then_refused(t, "cluster " CLUSTER " is founded already");
 	done();
 }
 
@@ -237,9 +229,9 @@ static void numbers_nodes_as_they_join_and_tells_them_the_others(void **unused)
 	(void)unused;
 	given_nodes(2);
 	join_nth(3);
-	then_events(&g, 1);
-	Troupe__Cluster__Joined *reply =
-		(void *)then_replied(&g, &troupe__cluster__joined__descriptor);
+	troupe_then_accepted(t, 1);
+	const Troupe__Cluster__Joined *reply =
+		TROUPE_AS(troupe__cluster__joined, troupe_test_reply(t));
 	assert_int_equal(reply->node, 3);
 	assert_int_equal(reply->shard_count, 4);
 	assert_string_equal(reply->cluster, CLUSTER);
@@ -247,7 +239,6 @@ static void numbers_nodes_as_they_join_and_tells_them_the_others(void **unused)
 	assert_string_equal(reply->members[0]->peer, "tcp://h1:2");
 	assert_int_equal(reply->members[2]->node, 3);
 	assert_string_equal(reply->members[2]->name, "n3");
-	troupe__cluster__joined__free_unpacked(reply, NULL);
 	done();
 }
 
@@ -256,12 +247,11 @@ static void gives_the_same_key_the_same_node_again(void **unused)
 	(void)unused;
 	given_nodes(3);
 	join_nth(2);
-	then_events(&g, 0);
-	Troupe__Cluster__Joined *reply =
-		(void *)then_replied(&g, &troupe__cluster__joined__descriptor);
+	troupe_then_accepted(t, 0);
+	const Troupe__Cluster__Joined *reply =
+		TROUPE_AS(troupe__cluster__joined, troupe_test_reply(t));
 	assert_int_equal(reply->node, 2);
 	assert_int_equal(reply->n_members, 3);
-	troupe__cluster__joined__free_unpacked(reply, NULL);
 	done();
 }
 
@@ -276,13 +266,12 @@ static void joining_again_elsewhere_announces_and_changes_nothing_else(void **un
 	event.node = 2;
 	event.rpc = TEXT("tcp://new:1");
 	event.peer = TEXT("tcp://new:2");
-	then_event(&g, &event.base);
-	Troupe__Cluster__Joined *reply =
-		(void *)then_replied(&g, &troupe__cluster__joined__descriptor);
+	troupe_then(t, &event.base);
+	const Troupe__Cluster__Joined *reply =
+		TROUPE_AS(troupe__cluster__joined, troupe_test_reply(t));
 	assert_int_equal(reply->node, 2);
 	assert_int_equal(reply->members[1]->node, 2);
 	assert_string_equal(reply->members[1]->rpc, "tcp://new:1");
-	troupe__cluster__joined__free_unpacked(reply, NULL);
 	then_state(2, SH_NODE_DEAD);
 	done();
 }
@@ -293,13 +282,13 @@ static void refuses_a_key_that_left_and_another_cluster(void **unused)
 	given_nodes(2);
 	drain(2, false);
 	leave(2);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	join_nth(2);
-	then_refused(&g, "node 2 has left the cluster; join with an empty data folder");
+	troupe_then_refused(t, "node 2 has left the cluster; join with an empty data folder");
 	Troupe__Cluster__Join command = TROUPE__CLUSTER__JOIN__INIT;
 	command.cluster = TEXT("ffffffffffffffffffffffffffffffff");
-	when_command(&g, &command.base);
-	then_refused(&g, "this is cluster " CLUSTER);
+	troupe_when(t, &command.base);
+	troupe_then_refused(t, "this is cluster " CLUSTER);
 	done();
 }
 
@@ -312,20 +301,20 @@ static void refuses_joins_that_make_no_sense(void **unused)
 	long_url[SH_CLUSTER_URL_MAX + 1] = '\0';
 	given_nodes(1);
 	join("", "tcp://h:1", "tcp://h:2");
-	then_refused(&g, "key must be 1 to 32 letters and digits");
+	troupe_then_refused(t, "key must be 1 to 32 letters and digits");
 	join("a b", "tcp://h:1", "tcp://h:2");
-	then_refused(&g, "key must be 1 to 32 letters and digits");
+	troupe_then_refused(t, "key must be 1 to 32 letters and digits");
 	join("012345678901234567890123456789012", "tcp://h:1", "tcp://h:2");
-	then_refused(&g, "key must be 1 to 32 letters and digits");
+	troupe_then_refused(t, "key must be 1 to 32 letters and digits");
 	join("k", "h:1", "tcp://h:2");
-	then_refused(&g, "rpc must be a URL of at most 255 bytes");
+	troupe_then_refused(t, "rpc must be a URL of at most 255 bytes");
 	join("k", "tcp://h:1", long_url);
-	then_refused(&g, "peer must be a URL of at most 255 bytes");
+	troupe_then_refused(t, "peer must be a URL of at most 255 bytes");
 	join("k", "tcp://h:1\n", "tcp://h:2");
-	then_refused(&g, "rpc must be a URL of at most 255 bytes");
+	troupe_then_refused(t, "rpc must be a URL of at most 255 bytes");
 	long_url[SH_CLUSTER_URL_MAX] = '\0';
 	join("k", "tcp://h:1", long_url);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	done();
 }
 
@@ -334,11 +323,11 @@ static void refuses_the_node_after_the_last(void **unused)
 	(void)unused;
 	given_nodes(SH_CLUSTER_NODES_MAX);
 	join_nth(SH_CLUSTER_NODES_MAX + 1);
-	then_refused(&g, "the cluster has 64 nodes, which is the limit");
+	troupe_then_refused(t, "the cluster has 64 nodes, which is the limit");
 	drain(7, false);
 	leave(7);
 	join_nth(SH_CLUSTER_NODES_MAX + 1);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	done();
 }
 
@@ -348,19 +337,18 @@ static void forgets_who_left_first_when_too_many_have(void **unused)
 	given_nodes(1);
 	for (uint32_t i = 2; i <= SH_CLUSTER_KNOWN_MAX + 2; i++) {
 		join_nth(i);
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 		drain(i, false);
 		leave(i);
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 	}
-	Troupe__Cluster__ClusterState *at = state();
+	const Troupe__Cluster__ClusterState *at = state();
 	assert_int_equal(at->n_members, SH_CLUSTER_KNOWN_MAX);
 	assert_non_null(sh_cluster_node(at, 1));
 	assert_null(sh_cluster_node(at, 2));
 	assert_null(sh_cluster_node(at, 3));
 	assert_non_null(sh_cluster_node(at, 4));
 	assert_int_equal(at->next_node, SH_CLUSTER_KNOWN_MAX + 3);
-	free_state(at);
 	done();
 }
 
@@ -371,13 +359,13 @@ static void announces_only_what_is_new(void **unused)
 	(void)unused;
 	given_nodes(2);
 	announce(2, "tcp://h:1", "tcp://h:2");
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	announce(2, "tcp://h:1", "tcp://h:3");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	announce(9, "tcp://h:1", "tcp://h:3");
-	then_refused(&g, "node 9 is not a member");
+	troupe_then_refused(t, "node 9 is not a member");
 	announce(2, "h", "tcp://h:3");
-	then_refused(&g, "rpc must be a URL of at most 255 bytes");
+	troupe_then_refused(t, "rpc must be a URL of at most 255 bytes");
 	done();
 }
 
@@ -386,14 +374,14 @@ static void drains_and_takes_it_back(void **unused)
 	(void)unused;
 	given_nodes(2);
 	drain(2, false);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	drain(2, false);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	then_state(2, SH_NODE_DRAINING);
 	drain(2, true);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	drain(2, true);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	then_state(2, SH_NODE_UP);
 	done();
 }
@@ -404,15 +392,15 @@ static void refuses_to_drain_the_last_node_that_is_up(void **unused)
 	given_nodes(3);
 	drain(2, false);
 	set_alive(3, false);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	drain(1, false);
-	then_refused(&g, "node 1 is the last one that is up");
+	troupe_then_refused(t, "node 1 is the last one that is up");
 	set_alive(1, false);
-	then_refused(&g, "node 1 is the last one that is up");
+	troupe_then_refused(t, "node 1 is the last one that is up");
 	drain(3, false);
-	then_refused(&g, "node 3 is dead: remove it");
+	troupe_then_refused(t, "node 3 is dead: remove it");
 	drain(4, false);
-	then_refused(&g, "node 4 is not a member");
+	troupe_then_refused(t, "node 4 is not a member");
 	done();
 }
 
@@ -422,16 +410,16 @@ static void goes_on_draining_what_died_meanwhile(void **unused)
 	given_nodes(3);
 	drain(2, false);
 	set_alive(2, false);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_state(2, SH_NODE_DEAD);
 	set_alive(2, true);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_state(2, SH_NODE_DRAINING);
 	set_alive(2, true);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	set_alive(2, false);
 	leave(2);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_state(2, SH_NODE_LEFT);
 	done();
 }
@@ -441,11 +429,11 @@ static void comes_back_as_it_was(void **unused)
 	(void)unused;
 	given_nodes(2);
 	set_alive(2, false);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	set_alive(2, false);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	set_alive(2, true);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_state(2, SH_NODE_UP);
 	done();
 }
@@ -455,21 +443,21 @@ static void leaves_only_when_it_is_to_hold_nothing(void **unused)
 	(void)unused;
 	given_nodes(2);
 	leave(2);
-	then_refused(&g, "node 2 is not draining");
+	troupe_then_refused(t, "node 2 is not draining");
 	place(3, 2, NODES(1, 2));
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	drain(2, false);
 	leave(2);
-	then_refused(&g, "node 2 is still to hold 1 shards");
+	troupe_then_refused(t, "node 2 is still to hold 1 shards");
 	place(3, 1, NODES(1));
 	leave(2);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	leave(2);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	drain(2, false);
-	then_refused(&g, "node 2 has left the cluster");
+	troupe_then_refused(t, "node 2 has left the cluster");
 	set_alive(2, true);
-	then_refused(&g, "node 2 has left the cluster");
+	troupe_then_refused(t, "node 2 has left the cluster");
 	done();
 }
 
@@ -478,21 +466,21 @@ static void removes_the_dead_and_the_drained_only(void **unused)
 	(void)unused;
 	given_nodes(4);
 	remove_node(2);
-	then_refused(&g, "node 2 is up: drain it");
+	troupe_then_refused(t, "node 2 is up: drain it");
 	place(0, 1, NODES(1, 2, 3));
 	set_alive(2, false);
 	remove_node(2);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	remove_node(2);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	drain(3, false);
 	remove_node(3);
-	then_refused(&g, "node 3 is still to hold 1 shards");
+	troupe_then_refused(t, "node 3 is still to hold 1 shards");
 	drain(4, false);
 	remove_node(4);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	remove_node(5);
-	then_refused(&g, "node 5 is not a member");
+	troupe_then_refused(t, "node 5 is not a member");
 	done();
 }
 
@@ -503,20 +491,20 @@ static void calls_impossible_changes_of_state_contradictions(void **unused)
 	Troupe__Cluster__NodeStateChanged event = TROUPE__CLUSTER__NODE_STATE_CHANGED__INIT;
 	event.node = 2;
 	event.state = SH_NODE_UP;
-	then_contradicts(&g, &event.base);
+	troupe_then_contradicts(t, &event.base);
 	event.state = SH_NODE_LEFT;
-	then_contradicts(&g, &event.base);
+	troupe_then_contradicts(t, &event.base);
 	event.state = (Troupe__Cluster__NodeState)7;
-	then_contradicts(&g, &event.base);
+	troupe_then_contradicts(t, &event.base);
 	event.node = 3;
 	event.state = SH_NODE_DEAD;
-	then_contradicts(&g, &event.base);
+	troupe_then_contradicts(t, &event.base);
 	Troupe__Cluster__NodeJoined joined = TROUPE__CLUSTER__NODE_JOINED__INIT;
-	then_contradicts(&g, &joined.base);
+	troupe_then_contradicts(t, &joined.base);
 	Troupe__Cluster__Member member = TROUPE__CLUSTER__MEMBER__INIT;
 	member.node = 2;
 	joined.member = &member;
-	then_contradicts(&g, &joined.base);
+	troupe_then_contradicts(t, &joined.base);
 	done();
 }
 
@@ -527,10 +515,10 @@ static void places_what_is_valid_and_writes_only_changes(void **unused)
 	(void)unused;
 	given_nodes(5);
 	place(4, 5, NODES(1, 2, 3, 4, 5));
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_placed(4, 5, NODES(1, 2, 3, 4, 5));
 	place(4, 5, NODES(1, 2, 3, 4, 5));
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	done();
 }
 
@@ -543,10 +531,10 @@ static void a_node_that_has_left_may_keep_its_place(void **unused)
 	set_alive(3, false);
 	remove_node(3);
 	place(1, 2, NODES(1, 2, 3));
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_placed(1, 2, NODES(1, 2, 3));
 	place(2, 1, NODES(1, 3));
-	then_refused(&g, "node 3 has left the cluster");
+	troupe_then_refused(t, "node 3 has left the cluster");
 	done();
 }
 
@@ -557,28 +545,28 @@ static void refuses_placements_that_cannot_be(void **unused)
 		"shard 1 needs 1 to 5 replicas, ascending, and one of them preferred";
 	given_nodes(6);
 	place(5, 1, NODES(1));
-	then_refused(&g, "there is no shard 5");
+	troupe_then_refused(t, "there is no shard 5");
 	place(1, 1, NODES(2, 1));
-	then_refused(&g, needs);
+	troupe_then_refused(t, needs);
 	place(1, 1, NODES(1, 1));
-	then_refused(&g, needs);
+	troupe_then_refused(t, needs);
 	place(1, 3, NODES(1, 2));
-	then_refused(&g, needs);
+	troupe_then_refused(t, needs);
 	place(1, 0, NODES(1, 2));
-	then_refused(&g, needs);
+	troupe_then_refused(t, needs);
 	place(1, 1, NODES(1, 2, 3, 4, 5, 6));
-	then_refused(&g, needs);
+	troupe_then_refused(t, needs);
 	place(1, 0, (const uint64_t[]){0});
-	then_refused(&g, needs);
+	troupe_then_refused(t, needs);
 	place(1, 1, NODES(1, 9));
-	then_refused(&g, "node 9 is not a member");
+	troupe_then_refused(t, "node 9 is not a member");
 	drain(2, false);
 	place(1, 1, NODES(1, 2));
-	then_refused(&g, "shard 1: node 2 is not up");
+	troupe_then_refused(t, "shard 1: node 2 is not up");
 	set_alive(3, false);
 	remove_node(3);
 	place(1, 1, NODES(1, 3));
-	then_refused(&g, "node 3 has left the cluster");
+	troupe_then_refused(t, "node 3 has left the cluster");
 	Troupe__Cluster__Place twice = TROUPE__CLUSTER__PLACE__INIT;
 	Troupe__Cluster__Placement one = TROUPE__CLUSTER__PLACEMENT__INIT;
 	Troupe__Cluster__Placement *list[] = {&one, &one};
@@ -588,8 +576,8 @@ static void refuses_placements_that_cannot_be(void **unused)
 	one.preferred = 1;
 	twice.placements = list;
 	twice.n_placements = 2;
-	when_command(&g, &twice.base);
-	then_refused(&g, "placements are not in the order of shards");
+	troupe_when(t, &twice.base);
+	troupe_then_refused(t, "placements are not in the order of shards");
 	done();
 }
 
@@ -600,7 +588,7 @@ static void keeps_a_replica_on_a_node_that_died(void **unused)
 	place(1, 1, NODES(1, 2, 3));
 	set_alive(3, false);
 	place(1, 2, NODES(1, 2, 3));
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	done();
 }
 
@@ -612,17 +600,16 @@ static void moves_leadership_to_a_replica_and_pins_it(void **unused)
 	given_nodes(3);
 	place(1, 1, NODES(1, 2, 3));
 	move(1, 3);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_placed(1, 3, NODES(1, 2, 3));
-	Troupe__Cluster__ClusterState *at = state();
+	const Troupe__Cluster__ClusterState *at = state();
 	assert_true(at->placements[1]->pinned);
-	free_state(at);
 	move(1, 3);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	move(1, 0);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	move(1, 0);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	then_placed(1, 3, NODES(1, 2, 3));
 	done();
 }
@@ -635,7 +622,7 @@ static void moves_a_shard_in_the_place_of_the_fullest_node(void **unused)
 		place(i, 1, i == 0 ? NODES(1, 2, 4) : NODES(1, 2, 3));
 	}
 	move(1, 4);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_placed(1, 4, NODES(1, 3, 4));
 	set_alive(1, false);
 	move(2, 4);
@@ -661,13 +648,13 @@ static void moves_nothing_to_who_cannot_take_it(void **unused)
 	drain(2, false);
 	set_alive(3, false);
 	move(1, 2);
-	then_refused(&g, "node 2 is draining");
+	troupe_then_refused(t, "node 2 is draining");
 	move(1, 3);
-	then_refused(&g, "node 3 is dead");
+	troupe_then_refused(t, "node 3 is dead");
 	move(1, 4);
-	then_refused(&g, "node 4 is not a member");
+	troupe_then_refused(t, "node 4 is not a member");
 	move(5, 1);
-	then_refused(&g, "there is no shard 5");
+	troupe_then_refused(t, "there is no shard 5");
 	done();
 }
 
@@ -678,21 +665,21 @@ static void configures_within_limits(void **unused)
 	(void)unused;
 	given_nodes(1);
 	configure(0, 0, 0);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	configure(5, 0, 0);
 	Troupe__Cluster__ClusterConfigured event = TROUPE__CLUSTER__CLUSTER_CONFIGURED__INIT;
 	event.replication = 5;
 	event.moves_max = SH_CLUSTER_MOVES;
 	event.dead_after_ms = 60000;
-	then_event(&g, &event.base);
+	troupe_then(t, &event.base);
 	configure(6, 0, 0);
-	then_refused(&g, "replication must be 1 to 5");
+	troupe_then_refused(t, "replication must be 1 to 5");
 	configure(0, 257, 0);
-	then_refused(&g, "moves_max must be 1 to 256");
+	troupe_then_refused(t, "moves_max must be 1 to 256");
 	configure(0, 0, 99);
-	then_refused(&g, "dead_after_ms must be 100 to 86400000");
+	troupe_then_refused(t, "dead_after_ms must be 100 to 86400000");
 	configure(1, 256, 86400000);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	done();
 }
 
@@ -700,7 +687,7 @@ static void ignores_a_snapshot_that_contradicts_itself(void **unused)
 {
 	(void)unused;
 	given_nodes(2);
-	Troupe__Cluster__ClusterState *at = state();
+	Troupe__Cluster__ClusterState copy = *state(), *at = &copy;
 	void *fresh = calloc(1, sh_cluster_aggregate.state_size);
 	assert_non_null(fresh);
 	at->next_node = 2;
@@ -715,7 +702,6 @@ static void ignores_a_snapshot_that_contradicts_itself(void **unused)
 	assert_true(sh_cluster_aggregate.restore(fresh, &at->base));
 	sh_cluster_aggregate.done(fresh);
 	free(fresh);
-	free_state(at);
 	done();
 }
 

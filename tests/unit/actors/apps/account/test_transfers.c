@@ -7,16 +7,16 @@
 #include "actors/apps/account/account.pb-c.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static void given_account(int64_t balance)
 {
 	Account__AccountOpened opened = ACCOUNT__ACCOUNT_OPENED__INIT;
 	Account__MoneyDeposited deposited = ACCOUNT__MONEY_DEPOSITED__INIT;
-	given_new(&g, &account_aggregate, "alice");
-	given_event(&g, &opened.base);
+	t = troupe_test_aggregate(&account_aggregate, "alice");
+	troupe_given(t, &opened.base);
 	deposited.amount = deposited.balance = balance;
-	given_event(&g, &deposited.base);
+	troupe_given(t, &deposited.base);
 }
 
 static void transfer(const char *to, int64_t amount, const char *id)
@@ -25,7 +25,7 @@ static void transfer(const char *to, int64_t amount, const char *id)
 	command.to = (char *)(uintptr_t)to;
 	command.amount = amount;
 	command.transfer_id = (char *)(uintptr_t)id;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void credit(const char *from, uint64_t debit_seq, int64_t amount)
@@ -35,7 +35,7 @@ static void credit(const char *from, uint64_t debit_seq, int64_t amount)
 	command.from = (char *)(uintptr_t)from;
 	command.debit_seq = debit_seq;
 	command.amount = amount;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void revert(uint64_t debit_seq, int64_t amount)
@@ -45,14 +45,14 @@ static void revert(uint64_t debit_seq, int64_t amount)
 	command.to = (char *)(uintptr_t) "bob";
 	command.debit_seq = debit_seq;
 	command.amount = amount;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void then_balance(int64_t balance)
 {
 	Account__Standing reply = ACCOUNT__STANDING__INIT;
 	reply.balance = balance;
-	then_reply(&g, &reply.base);
+	troupe_then_reply(t, &reply.base);
 }
 
 static void takes_the_money_at_once(void **unused)
@@ -65,15 +65,15 @@ static void takes_the_money_at_once(void **unused)
 	debited.to = (char *)(uintptr_t) "bob";
 	debited.amount = 30;
 	debited.balance = 70;
-	then_event(&g, &debited.base);
+	troupe_then(t, &debited.base);
 	transfer("bob", 70, "mine");
 	debited.transfer_id = (char *)(uintptr_t) "mine";
 	debited.amount = 70;
 	debited.balance = 0;
-	then_event(&g, &debited.base);
-	when_replayed(&g);
-	when_restored(&g);
-	given_free(&g);
+	troupe_then(t, &debited.base);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_test_free(t);
 }
 
 static void refuses_what_cannot_be_sent(void **unused)
@@ -84,18 +84,18 @@ static void refuses_what_cannot_be_sent(void **unused)
 	longer[sizeof(longer) - 1] = '\0';
 	given_account(100);
 	transfer("alice", 30, "");
-	then_refused(&g, "same account");
-	then_balance(100);
+	troupe_then_refused(t, "same account");
+	troupe_then_reply(t, TROUPE_MESSAGE(account__sent, .balance = 100));
 	transfer("bob", 101, "");
-	then_refused(&g, "insufficient funds");
-	then_balance(100);
+	troupe_then_refused(t, "insufficient funds");
+	troupe_then_reply(t, TROUPE_MESSAGE(account__sent, .balance = 100));
 	transfer("bob", 0, "");
-	then_refused(&g, "amount must be above 0");
+	troupe_then_refused(t, "amount must be above 0");
 	transfer("", 1, "");
-	then_refused(&g, "to must be an account");
+	troupe_then_refused(t, "to must be an account");
 	transfer("bob", 1, longer);
-	then_refused(&g, "transfer_id is longer than 200 bytes");
-	given_free(&g);
+	troupe_then_refused(t, "transfer_id is longer than 200 bytes");
+	troupe_test_free(t);
 }
 
 /* A step may come again when its command id is long forgotten. */
@@ -104,28 +104,28 @@ static void takes_a_transfer_once_for_ever(void **unused)
 	(void)unused;
 	given_account(100);
 	credit("bob", 7, 5);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	credit("carol", 3, 5);
-	then_events(&g, 1);
-	when_replayed(&g);
-	when_restored(&g);
+	troupe_then_accepted(t, 1);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
 	credit("bob", 7, 5);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	then_balance(110);
 	credit("bob", 6, 5);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	credit("bob", 8, 5);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_balance(115);
 	revert(9, 20);
-	then_events(&g, 1);
-	when_restored(&g);
+	troupe_then_accepted(t, 1);
+	troupe_when_restored(t);
 	revert(9, 20);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	then_balance(135);
 	revert(12, 1);
-	then_events(&g, 1);
-	given_free(&g);
+	troupe_then_accepted(t, 1);
+	troupe_test_free(t);
 }
 
 static void remembers_who_paid_last(void **unused)
@@ -137,18 +137,18 @@ static void remembers_who_paid_last(void **unused)
 		name[2] = (char)('0' + i / 10);
 		name[3] = (char)('0' + i % 10);
 		credit(name, 5, 1);
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 		credit("p000", 5 + i + 1, 1); /* stays, as it pays again and again */
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 	}
-	when_restored(&g);
+	troupe_when_restored(t);
 	credit("p000", 5, 1);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	credit(name, 5, 1);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	credit("p001", 5, 1);
-	then_events(&g, 1);
-	given_free(&g);
+	troupe_then_accepted(t, 1);
+	troupe_test_free(t);
 }
 
 static void calls_impossible_transfers_contradictions(void **unused)
@@ -158,8 +158,8 @@ static void calls_impossible_transfers_contradictions(void **unused)
 	given_account(100);
 	debited.amount = 130;
 	debited.balance = -30;
-	then_contradicts(&g, &debited.base);
-	given_free(&g);
+	troupe_then_contradicts(t, &debited.base);
+	troupe_test_free(t);
 }
 
 int main(void)

@@ -5,13 +5,13 @@
 #include "actors/apps/calculator/calculator.pb-c.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static void create(double number)
 {
 	Calculator__Create command = CALCULATOR__CREATE__INIT;
 	command.value = number;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void update(Calculator__Operation operation, double operand)
@@ -19,21 +19,21 @@ static void update(Calculator__Operation operation, double operand)
 	Calculator__Update command = CALCULATOR__UPDATE__INIT;
 	command.operation = operation;
 	command.value = operand;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void given_value(double number)
 {
-	given_new(&g, &calculator_aggregate, "v1");
+	t = troupe_test_aggregate(&calculator_aggregate, "v1");
 	create(number);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 }
 
 static void then_value(double number)
 {
 	Calculator__Result reply = CALCULATOR__RESULT__INIT;
 	reply.value = number;
-	then_reply(&g, &reply.base);
+	troupe_then_reply(t, &reply.base);
 }
 
 static void multiplies_3_by_3(void **unused)
@@ -45,20 +45,20 @@ static void multiplies_3_by_3(void **unused)
 	given_value(3);
 	created.parent_id = (char *)(uintptr_t) "c-1";
 	created.value = 3;
-	then_event(&g, &created.base);
-	given_command_id(&g, "c-2", 3);
+	troupe_then(t, &created.base);
+	troupe_given_command_id(t, "c-2", 3);
 	update(CALCULATOR__OPERATION__MULTIPLY, 3);
 	updated.parent_id = (char *)(uintptr_t) "c-2";
 	updated.operation = CALCULATOR__OPERATION__MULTIPLY;
 	updated.operand = 3;
 	updated.value = 9;
-	then_event(&g, &updated.base);
+	troupe_then(t, &updated.base);
 	then_value(9);
-	when_replayed(&g);
-	when_restored(&g);
-	when_query(&g, &query.base);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_when(t, &query.base);
 	then_value(9);
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void adds_and_multiplies_in_order(void **unused)
@@ -72,8 +72,8 @@ static void adds_and_multiplies_in_order(void **unused)
 	then_value(29.5);
 	update(CALCULATOR__OPERATION__MULTIPLY, 0);
 	then_value(0);
-	when_replayed(&g);
-	given_free(&g);
+	troupe_when_replayed(t);
+	troupe_test_free(t);
 }
 
 static void refuses_to_create_twice(void **unused)
@@ -81,20 +81,20 @@ static void refuses_to_create_twice(void **unused)
 	(void)unused;
 	given_value(1);
 	create(1);
-	then_refused(&g, "value with id v1 exists already");
-	given_free(&g);
+	troupe_then_refused(t, "value with id v1 exists already");
+	troupe_test_free(t);
 }
 
 static void refuses_to_update_what_does_not_exist(void **unused)
 {
 	(void)unused;
 	Calculator__Value query = CALCULATOR__VALUE__INIT;
-	given_new(&g, &calculator_aggregate, "v1");
+	t = troupe_test_aggregate(&calculator_aggregate, "v1");
 	update(CALCULATOR__OPERATION__ADD, 1);
-	then_refused(&g, "value with id v1 does not exist");
-	when_query(&g, &query.base);
-	then_refused(&g, "value does not exist");
-	given_free(&g);
+	troupe_then_refused(t, "value with id v1 does not exist");
+	troupe_when(t, &query.base);
+	troupe_then_refused(t, "calculator/v1 has no events");
+	troupe_test_free(t);
 }
 
 static void refuses_results_that_are_not_finite(void **unused)
@@ -102,12 +102,12 @@ static void refuses_results_that_are_not_finite(void **unused)
 	(void)unused;
 	given_value(1e308);
 	update(CALCULATOR__OPERATION__MULTIPLY, 10);
-	then_refused(&g, "the result is too large");
+	troupe_then_refused(t, "the result is too large");
 	update(CALCULATOR__OPERATION__ADD, 1e308);
-	then_refused(&g, "the result is too large");
+	troupe_then_refused(t, "the result is too large");
 	update(CALCULATOR__OPERATION__MULTIPLY, -10);
-	then_refused(&g, "the result is too large");
-	given_free(&g);
+	troupe_then_refused(t, "the result is too large");
+	troupe_test_free(t);
 }
 
 static void refuses_operands_that_are_not_finite(void **unused)
@@ -117,13 +117,13 @@ static void refuses_operands_that_are_not_finite(void **unused)
 	given_value(1);
 	for (int i = 0; i < 3; i++) {
 		create(bad[i]);
-		then_refused(&g, "value must be a finite number");
+		troupe_then_refused(t, "value must be a finite number");
 		update(CALCULATOR__OPERATION__ADD, bad[i]);
-		then_refused(&g, "value must be a finite number");
+		troupe_then_refused(t, "value must be a finite number");
 		update(CALCULATOR__OPERATION__MULTIPLY, bad[i]);
-		then_refused(&g, "value must be a finite number");
+		troupe_then_refused(t, "value must be a finite number");
 	}
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void refuses_operations_it_does_not_know(void **unused)
@@ -131,21 +131,21 @@ static void refuses_operations_it_does_not_know(void **unused)
 	(void)unused;
 	given_value(1);
 	update((Calculator__Operation)4, 2);
-	then_refused(&g, "operation must be ADD or MULTIPLY");
-	given_free(&g);
+	troupe_then_refused(t, "operation must be ADD or MULTIPLY");
+	troupe_test_free(t);
 }
 
 static void names_binary_command_ids_in_hex(void **unused)
 {
 	(void)unused;
 	Calculator__ValueCreated created = CALCULATOR__VALUE_CREATED__INIT;
-	given_new(&g, &calculator_aggregate, "v1");
-	given_command_id(&g, "\x00\xff\x7f", 3);
+	t = troupe_test_aggregate(&calculator_aggregate, "v1");
+	troupe_given_command_id(t, "\x00\xff\x7f", 3);
 	create(1);
 	created.parent_id = (char *)(uintptr_t) "00ff7f";
 	created.value = 1;
-	then_event(&g, &created.base);
-	given_free(&g);
+	troupe_then(t, &created.base);
+	troupe_test_free(t);
 }
 
 static void calls_impossible_events_contradictions(void **unused)
@@ -153,18 +153,18 @@ static void calls_impossible_events_contradictions(void **unused)
 	(void)unused;
 	Calculator__ValueCreated created = CALCULATOR__VALUE_CREATED__INIT;
 	Calculator__ValueUpdated updated = CALCULATOR__VALUE_UPDATED__INIT;
-	given_new(&g, &calculator_aggregate, "v1");
+	t = troupe_test_aggregate(&calculator_aggregate, "v1");
 	created.parent_id = updated.parent_id = (char *)(uintptr_t) "c";
 	updated.operation = CALCULATOR__OPERATION__ADD;
-	then_contradicts(&g, &updated.base);
+	troupe_then_contradicts(t, &updated.base);
 	created.value = INFINITY;
-	then_contradicts(&g, &created.base);
+	troupe_then_contradicts(t, &created.base);
 	created.value = 1;
-	given_event(&g, &created.base);
-	then_contradicts(&g, &created.base);
+	troupe_given(t, &created.base);
+	troupe_then_contradicts(t, &created.base);
 	updated.value = NAN;
-	then_contradicts(&g, &updated.base);
-	given_free(&g);
+	troupe_then_contradicts(t, &updated.base);
+	troupe_test_free(t);
 }
 
 int main(void)

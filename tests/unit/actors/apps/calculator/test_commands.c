@@ -3,11 +3,12 @@
 #include <stdio.h>
 #include <troupe/projection.h>
 
+#include "actors/apps/calculator/application.h"
 #include "actors/apps/calculator/calculator.pb-c.h"
 #include "actors/apps/calculator/commands.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static char *text(const char *constant)
 {
@@ -21,7 +22,7 @@ static void submit(const char *id)
 	create.value = 3;
 	command.command_id = text(id);
 	command.create = &create;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void settle(const char *id, const char *event_id, const char *reason)
@@ -30,7 +31,7 @@ static void settle(const char *id, const char *event_id, const char *reason)
 	command.command_id = text(id);
 	command.event_id = text(event_id);
 	command.reason = text(reason);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void tells_what_became_of_each(void **unused)
@@ -38,124 +39,89 @@ static void tells_what_became_of_each(void **unused)
 	(void)unused;
 	Calculator__CommandAccepted accepted = CALCULATOR__COMMAND_ACCEPTED__INIT;
 	Calculator__CommandRejected rejected = CALCULATOR__COMMAND_REJECTED__INIT;
-	given_new(&g, &calculator_commands_aggregate, "v1");
+	t = troupe_test_aggregate(&calculator_commands_aggregate, "v1");
 	submit("c1");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	submit("c2");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	settle("c1", "v1:1", NULL);
 	accepted.command_id = text("c1");
 	accepted.event_id = text("v1:1");
-	then_event(&g, &accepted.base);
-	when_replayed(&g);
-	when_restored(&g);
+	troupe_then(t, &accepted.base);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
 	settle("c2", NULL, "too large");
 	rejected.command_id = text("c2");
 	rejected.reason = text("too large");
-	then_event(&g, &rejected.base);
+	troupe_then(t, &rejected.base);
 	settle("c2", NULL, "too large");
-	then_refused(&g, "no command waits");
-	given_free(&g);
+	troupe_then_refused(t, "no command waits");
+	troupe_test_free(t);
 }
 
 static void needs_one_thing_to_do(void **unused)
 {
 	(void)unused;
 	Calculator__Submit command = CALCULATOR__SUBMIT__INIT;
-	given_new(&g, &calculator_commands_aggregate, "v1");
+	t = troupe_test_aggregate(&calculator_commands_aggregate, "v1");
 	command.command_id = text("c1");
-	when_command(&g, &command.base);
-	then_refused(&g, "needs either create or update");
-	given_free(&g);
+	troupe_when(t, &command.base);
+	troupe_then_refused(t, "needs either create or update");
+	troupe_test_free(t);
 }
 
 static void has_room_for_so_many(void **unused)
 {
 	(void)unused;
 	Calculator__WaitingReply full = CALCULATOR__WAITING_REPLY__INIT;
-	given_new(&g, &calculator_commands_aggregate, "v1");
+	t = troupe_test_aggregate(&calculator_commands_aggregate, "v1");
 	full.commands = CALCULATOR_WAITING_MAX;
-	assert_true(calculator_commands_aggregate.restore(g.state, &full.base));
+	troupe_given_state(t, 1, &full.base);
 	submit("c1");
-	then_refused(&g, "too many commands wait for this value");
-	given_free(&g);
+	troupe_then_refused(t, "too many commands wait for this value");
+	troupe_test_free(t);
 }
 
-/* The runtime's, replaced. */
-struct troupe_orders {
-	uint32_t count, tag;
-	char type[32], command[16];
-	uint8_t packed[256];
-	size_t size;
-};
-
-void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
-	const char *command, const ProtobufCMessage *message)
+static void when_submitted(void)
 {
-	assert_string_equal(id, "v1");
-	orders->count++;
-	orders->tag = tag;
-	snprintf(orders->type, sizeof(orders->type), "%s", type);
-	snprintf(orders->command, sizeof(orders->command), "%s", command);
-	orders->size = protobuf_c_message_pack(message, orders->packed);
+	t = troupe_test_application(&calculator_application);
+	troupe_test_entity(t, "calculator_commands", "v1");
+	Calculator__Update update = CALCULATOR__UPDATE__INIT;
+	update.operation = CALCULATOR__OPERATION__MULTIPLY;
+	update.value = 3;
+	troupe_when_event(t, TROUPE_MESSAGE(calculator__command_submitted, .command_id = text("c1"),
+				     .update = &update));
+	update.parent_id = text("c1");
+	troupe_then_ordered(t, "calculator", "v1", "Update", &update.base);
 }
 
-static void then_settled(const struct troupe_view_event *event,
-	const struct troupe_outcome *outcome, const char *event_id, const char *reason)
+/* Neither what becomes of that nor its event needs anything more. */
+static void then_settled(const ProtobufCMessage *settle)
 {
-	struct troupe_orders orders = {0};
-	calculator_process.outcome(event, outcome, &orders);
-	assert_int_equal(orders.count, 1);
-	assert_string_equal(orders.type, "calculator_commands");
-	assert_string_equal(orders.command, "Settle");
-	Calculator__Settle *settle = calculator__settle__unpack(NULL, orders.size, orders.packed);
-	assert_non_null(settle);
-	assert_string_equal(settle->command_id, "c1");
-	assert_string_equal(settle->event_id == NULL ? "" : settle->event_id, event_id);
-	assert_string_equal(settle->reason == NULL ? "" : settle->reason, reason);
-	calculator__settle__free_unpacked(settle, NULL);
-	/* What became of that needs nothing more. */
-	struct troupe_outcome done = {.tag = orders.tag, .error = ""};
-	struct troupe_orders more = {0};
-	calculator_process.outcome(event, &done, &more);
-	assert_int_equal(more.count, 0);
+	troupe_then_ordered(t, "calculator_commands", "v1", "Settle", settle);
+	troupe_when_outcome(t, NULL);
+	troupe_when(t, settle);
+	troupe_then_accepted(t, 1);
+	troupe_then_no_orders(t);
+	troupe_test_free(t);
 }
 
 static void carries_out_and_settles(void **unused)
 {
 	(void)unused;
-	Calculator__CommandSubmitted submitted = CALCULATOR__COMMAND_SUBMITTED__INIT;
-	Calculator__Update update = CALCULATOR__UPDATE__INIT;
-	const struct troupe_view_event event = {.id = "v1", .message = &submitted.base};
-	struct troupe_orders orders = {0};
-	update.operation = CALCULATOR__OPERATION__MULTIPLY;
-	update.value = 3;
-	submitted.command_id = text("c1");
-	submitted.update = &update;
-	calculator_process.react(&event, &orders);
-	assert_string_equal(orders.type, "calculator");
-	assert_string_equal(orders.command, "Update");
-	Calculator__Update *sent = calculator__update__unpack(NULL, orders.size, orders.packed);
-	assert_non_null(sent);
-	assert_string_equal(sent->parent_id, "c1");
-	assert_true(sent->operation == update.operation && sent->value == 3);
-	calculator__update__free_unpacked(sent, NULL);
-
-	struct troupe_outcome outcome = {.tag = orders.tag, .error = "", .seq = 1204};
-	then_settled(&event, &outcome, "v1:1204", "");
-	outcome.refused = true;
-	outcome.error = "the result is too large";
-	then_settled(&event, &outcome, "", "the result is too large");
+	when_submitted();
+	troupe_when_outcome(t, &(struct troupe_outcome){.seq = 1204});
+	then_settled(TROUPE_MESSAGE(
+		calculator__settle, .command_id = text("c1"), .event_id = text("v1:1204")));
 }
 
-static void leaves_settled_ones_alone(void **unused)
+static void settles_a_refusal_with_its_reason(void **unused)
 {
 	(void)unused;
-	Calculator__CommandAccepted accepted = CALCULATOR__COMMAND_ACCEPTED__INIT;
-	const struct troupe_view_event event = {.id = "v1", .message = &accepted.base};
-	struct troupe_orders orders = {0};
-	calculator_process.react(&event, &orders);
-	assert_int_equal(orders.count, 0);
+	when_submitted();
+	troupe_when_outcome(t, &(struct troupe_outcome){.refused = true, .error = "too large"});
+	then_settled(TROUPE_MESSAGE(
+		calculator__settle, .command_id = text("c1"), .reason = text("too large")));
 }
 
 int main(void)
@@ -165,7 +131,7 @@ int main(void)
 		cmocka_unit_test(needs_one_thing_to_do),
 		cmocka_unit_test(has_room_for_so_many),
 		cmocka_unit_test(carries_out_and_settles),
-		cmocka_unit_test(leaves_settled_ones_alone),
+		cmocka_unit_test(settles_a_refusal_with_its_reason),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

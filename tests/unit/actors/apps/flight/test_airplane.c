@@ -5,7 +5,7 @@
 #include "actors/apps/flight/flight.pb-c.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static char *text(const char *constant)
 {
@@ -17,20 +17,20 @@ static void create(const char *registration, uint32_t minutes)
 	Flight__CreateAirplane command = FLIGHT__CREATE_AIRPLANE__INIT;
 	command.registration = text(registration);
 	command.minimal_ground_minutes = minutes;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void assign(const char *rotation)
 {
 	Flight__AssignRotationToAirplane command = FLIGHT__ASSIGN_ROTATION_TO_AIRPLANE__INIT;
 	command.rotation_id = text(rotation);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void unassign(void)
 {
 	Flight__UnassignRotation command = FLIGHT__UNASSIGN_ROTATION__INIT;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void set_minutes(uint32_t minutes)
@@ -38,21 +38,21 @@ static void set_minutes(uint32_t minutes)
 	Flight__SetAirplaneMinimalGroundTime command =
 		FLIGHT__SET_AIRPLANE_MINIMAL_GROUND_TIME__INIT;
 	command.minutes = minutes;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void add(const char *rotation)
 {
 	Flight__AddRotationToAirplane command = FLIGHT__ADD_ROTATION_TO_AIRPLANE__INIT;
 	command.rotation_id = text(rotation);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void take(const char *rotation)
 {
 	Flight__RemoveRotationFromAirplane command = FLIGHT__REMOVE_ROTATION_FROM_AIRPLANE__INIT;
 	command.rotation_id = text(rotation);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 /* rotations: with blanks between them. */
@@ -69,66 +69,66 @@ static void then_shown(const char *registration, uint32_t minutes, const char *r
 	}
 	expected.registration = text(registration);
 	expected.minimal_ground_minutes = minutes;
-	when_query(&g, &query.base);
-	then_reply(&g, &expected.base);
+	troupe_when(t, &query.base);
+	troupe_then_reply(t, &expected.base);
 }
 
 static void a_rotation_is_assigned_instead_of_others(void **unused)
 {
 	(void)unused;
-	given_new(&g, &flight_airplane_aggregate, "a1");
+	t = troupe_test_aggregate(&flight_airplane_aggregate, "a1");
 	create("N476HA", 30);
 	unassign();
-	then_refused(&g, "no rotation is assigned");
+	troupe_then_refused(t, "no rotation is assigned");
 	assign("r1");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	assign("r1");
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	assign("r2");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_shown("N476HA", 30, "r2");
-	when_restored(&g);
+	troupe_when_restored(t);
 	unassign();
 	Flight__RotationUnassignedFromAirplane event =
 		FLIGHT__ROTATION_UNASSIGNED_FROM_AIRPLANE__INIT;
 	event.rotation_id = text("r2");
-	then_event(&g, &event.base);
+	troupe_then(t, &event.base);
 	then_shown("N476HA", 30, "");
 	assign("");
-	then_refused(&g, "rotationId must have 1 to 128 bytes");
-	when_replayed(&g);
-	given_free(&g);
+	troupe_then_refused(t, "rotationId must have 1 to 128 bytes");
+	troupe_when_replayed(t);
+	troupe_test_free(t);
 }
 
 static void flies_several_rotations(void **unused)
 {
 	(void)unused;
-	given_new(&g, &flight_airplane_aggregate, "a1");
+	t = troupe_test_aggregate(&flight_airplane_aggregate, "a1");
 	create("N476HA", 30);
 	add("monday");
 	add("tuesday");
 	add("tuesday");
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	add("wednesday");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_shown("N476HA", 30, "monday tuesday wednesday");
 	take("sunday");
-	then_refused(&g, "the airplane does not fly this rotation");
+	troupe_then_refused(t, "the airplane does not fly this rotation");
 	take("tuesday");
-	when_restored(&g);
+	troupe_when_restored(t);
 	then_shown("N476HA", 30, "monday wednesday");
 	assign("friday");
 	then_shown("N476HA", 30, "friday");
 	add("monday");
 	add("");
-	then_refused(&g, "rotationId must have 1 to 128 bytes");
+	troupe_then_refused(t, "rotationId must have 1 to 128 bytes");
 	unassign();
 	Flight__RotationUnassignedFromAirplane event =
 		FLIGHT__ROTATION_UNASSIGNED_FROM_AIRPLANE__INIT;
-	then_event(&g, &event.base);
+	troupe_then(t, &event.base);
 	then_shown("N476HA", 30, "");
-	when_replayed(&g);
-	given_free(&g);
+	troupe_when_replayed(t);
+	troupe_test_free(t);
 }
 
 /* Snapshots of before, when an airplane flew one rotation at most, have no list of them. */
@@ -139,27 +139,27 @@ static void opens_a_snapshot_with_one_rotation(void **unused)
 	saved.created = true;
 	saved.registration = text("N476HA");
 	saved.rotation_id = text("r1");
-	given_new(&g, &flight_airplane_aggregate, "a1");
-	assert_true(flight_airplane_aggregate.restore(g.state, &saved.base));
+	t = troupe_test_aggregate(&flight_airplane_aggregate, "a1");
+	troupe_given_state(t, 1, &saved.base);
 	then_shown("N476HA", 0, "r1");
 	add("r2");
 	then_shown("N476HA", 0, "r1 r2");
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void changes_its_ground_time(void **unused)
 {
 	(void)unused;
-	given_new(&g, &flight_airplane_aggregate, "a1");
+	t = troupe_test_aggregate(&flight_airplane_aggregate, "a1");
 	create("", FLIGHT_MINUTES_MAX + 1);
-	then_refused(&g, "minutes must be at most 525600");
+	troupe_then_refused(t, "minutes must be at most 525600");
 	create("", 0);
 	set_minutes(45);
 	then_shown("", 45, "");
 	set_minutes(UINT32_MAX);
-	then_refused(&g, "minutes must be at most 525600");
-	when_replayed(&g);
-	given_free(&g);
+	troupe_then_refused(t, "minutes must be at most 525600");
+	troupe_when_replayed(t);
+	troupe_test_free(t);
 }
 
 static void stays_removed(void **unused)
@@ -167,24 +167,24 @@ static void stays_removed(void **unused)
 	(void)unused;
 	Flight__RemoveAirplane command = FLIGHT__REMOVE_AIRPLANE__INIT;
 	Flight__Show query = FLIGHT__SHOW__INIT;
-	given_new(&g, &flight_airplane_aggregate, "a1");
+	t = troupe_test_aggregate(&flight_airplane_aggregate, "a1");
 	assign("r1");
-	then_refused(&g, "no such airplane");
+	troupe_then_refused(t, "no such airplane");
 	create("N1", 0);
 	create("N1", 0);
-	then_refused(&g, "airplane exists already");
+	troupe_then_refused(t, "airplane exists already");
 	assign("r1");
-	when_command(&g, &command.base);
-	then_events(&g, 1);
-	when_restored(&g);
+	troupe_when(t, &command.base);
+	troupe_then_accepted(t, 1);
+	troupe_when_restored(t);
 	create("N1", 0);
-	then_refused(&g, "no such airplane");
+	troupe_then_refused(t, "no such airplane");
 	set_minutes(1);
-	then_refused(&g, "no such airplane");
-	when_query(&g, &query.base);
-	then_refused(&g, "no such airplane");
-	when_replayed(&g);
-	given_free(&g);
+	troupe_then_refused(t, "no such airplane");
+	troupe_when(t, &query.base);
+	troupe_then_refused(t, "no such airplane");
+	troupe_when_replayed(t);
+	troupe_test_free(t);
 }
 
 static void an_airport_has_a_code_and_a_ground_time(void **unused)
@@ -193,21 +193,21 @@ static void an_airport_has_a_code_and_a_ground_time(void **unused)
 	Flight__SetAirportMinimalGroundTime command = FLIGHT__SET_AIRPORT_MINIMAL_GROUND_TIME__INIT;
 	Flight__Show query = FLIGHT__SHOW__INIT;
 	Flight__Airport expected = FLIGHT__AIRPORT__INIT;
-	given_new(&g, &flight_airport_aggregate, "HNL");
-	when_query(&g, &query.base);
-	then_reply(&g, &expected.base);
+	t = troupe_test_aggregate(&flight_airport_aggregate, "HNL");
+	troupe_when(t, &query.base);
+	troupe_then_refused(t, "airport/HNL has no events");
 	command.minutes = expected.minimal_ground_minutes = 28;
-	when_command(&g, &command.base);
-	then_events(&g, 1);
-	when_restored(&g);
-	when_replayed(&g);
-	when_query(&g, &query.base);
-	then_reply(&g, &expected.base);
-	given_free(&g);
-	given_new(&g, &flight_airport_aggregate, "hnl");
-	when_command(&g, &command.base);
-	then_refused(&g, "an airport's code must be 3 capital letters");
-	given_free(&g);
+	troupe_when(t, &command.base);
+	troupe_then_accepted(t, 1);
+	troupe_when_restored(t);
+	troupe_when_replayed(t);
+	troupe_when(t, &query.base);
+	troupe_then_reply(t, &expected.base);
+	troupe_test_free(t);
+	t = troupe_test_aggregate(&flight_airport_aggregate, "hnl");
+	troupe_when(t, &command.base);
+	troupe_then_refused(t, "an airport's code must be 3 capital letters");
+	troupe_test_free(t);
 }
 
 int main(void)

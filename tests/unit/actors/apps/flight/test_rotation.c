@@ -10,7 +10,7 @@
 #define DAY   1440
 #define DAY_1 (20000 * DAY)
 
-static struct given g;
+static struct troupe_test *t;
 
 static char *text(const char *constant)
 {
@@ -43,14 +43,14 @@ static void create(const char *label)
 {
 	Flight__CreateRotation command = FLIGHT__CREATE_ROTATION__INIT;
 	command.label = text(label);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void add_leg(Flight__Leg *leg)
 {
 	Flight__AddLegToRotation command = FLIGHT__ADD_LEG_TO_ROTATION__INIT;
 	command.leg = leg;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void add(uint32_t number, int32_t departure, int32_t arrival)
@@ -63,39 +63,38 @@ static void remove_leg(const char *id)
 {
 	Flight__RemoveLegFromRotation command = FLIGHT__REMOVE_LEG_FROM_ROTATION__INIT;
 	command.leg_id = text(id);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void remove_rotation(void)
 {
 	Flight__RemoveRotation command = FLIGHT__REMOVE_ROTATION__INIT;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
-static Flight__Rotation *show(void)
+static const Flight__Rotation *show(void)
 {
 	Flight__Show query = FLIGHT__SHOW__INIT;
-	when_query(&g, &query.base);
-	return (void *)then_replied(&g, &flight__rotation__descriptor);
+	troupe_when(t, &query.base);
+	return TROUPE_AS(flight__rotation, troupe_test_reply(t));
 }
 
 static void given_rotation(void)
 {
-	given_new(&g, &flight_rotation_aggregate, "r1");
+	t = troupe_test_aggregate(&flight_rotation_aggregate, "r1");
 	create("HA-N476HA");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 }
 
 /* The legs in the way, as numbers. */
 static void then_overlaps(const uint32_t *numbers, size_t count)
 {
-	then_refused(&g, "overlap");
-	Flight__Overlap *overlap = (void *)then_replied(&g, &flight__overlap__descriptor);
+	troupe_then_refused(t, "overlap");
+	const Flight__Overlap *overlap = TROUPE_AS(flight__overlap, troupe_test_reply(t));
 	assert_int_equal(overlap->n_leg_ids, count);
 	for (size_t i = 0; i < count; i++) {
 		assert_string_equal(overlap->leg_ids[i], leg_id(numbers[i]));
 	}
-	protobuf_c_message_free_unpacked(&overlap->base, NULL);
 }
 
 static void keeps_legs_by_departure(void **unused)
@@ -106,9 +105,9 @@ static void keeps_legs_by_departure(void **unused)
 	add(1, 100, 200);
 	add(2, 200, 300);
 	add(4, 400, 500);
-	when_replayed(&g);
-	when_restored(&g);
-	Flight__Rotation *shown = show();
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	const Flight__Rotation *shown = show();
 	assert_string_equal(shown->label, "HA-N476HA");
 	assert_int_equal(shown->n_legs, 4);
 	for (uint32_t i = 0; i < 4; i++) {
@@ -116,8 +115,7 @@ static void keeps_legs_by_departure(void **unused)
 		assert_int_equal(shown->legs[i]->arrival, DAY_1 + 200 + 100 * (int32_t)i);
 		assert_int_equal(shown->legs[i]->day_of_origin, 20000);
 	}
-	protobuf_c_message_free_unpacked(&shown->base, NULL);
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void stores_the_leg_as_it_was_sent(void **unused)
@@ -131,15 +129,14 @@ static void stores_the_leg_as_it_was_sent(void **unused)
 	add_leg(&added);
 	Flight__LegAddedToRotation event = FLIGHT__LEG_ADDED_TO_ROTATION__INIT;
 	event.leg = &added;
-	then_event(&g, &event.base);
-	when_restored(&g);
-	Flight__Rotation *shown = show();
+	troupe_then(t, &event.base);
+	troupe_when_restored(t);
+	const Flight__Rotation *shown = show();
 	assert_string_equal(shown->legs[0]->carrier, "ABC");
 	assert_string_equal(shown->legs[0]->suffix, "Z");
 	assert_int_equal(shown->legs[0]->day_of_origin, 19993);
 	assert_int_equal(shown->legs[0]->arrival, added.arrival);
-	protobuf_c_message_free_unpacked(&shown->base, NULL);
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void names_all_legs_in_the_way(void **unused)
@@ -158,8 +155,8 @@ static void names_all_legs_in_the_way(void **unused)
 	add(9, 0, 1000); /* around */
 	then_overlaps((const uint32_t[]){1, 2, 3}, 3);
 	add(9, 300, 400); /* touches on both sides */
-	then_events(&g, 1);
-	given_free(&g);
+	troupe_then_accepted(t, 1);
+	troupe_test_free(t);
 }
 
 /* Against the definition: A and B overlap when each begins before the other ends. */
@@ -183,16 +180,16 @@ static void agrees_with_the_definition_of_overlap(void **unused)
 		Flight__Leg added = leg(i, from, to);
 		added.day_of_origin += from / DAY;
 		add_leg(&added);
-		assert_int_equal(g.accepted, !overlaps);
+		assert_int_equal(troupe_test_refusal(t) != NULL, overlaps);
 		if (!overlaps) {
 			kept[count].from = from;
 			kept[count++].to = to;
 		}
 	}
 	assert_true(count > 100);
-	when_replayed(&g);
-	when_restored(&g);
-	given_free(&g);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_test_free(t);
 }
 
 static void removes_a_leg_and_takes_its_time_again(void **unused)
@@ -202,52 +199,52 @@ static void removes_a_leg_and_takes_its_time_again(void **unused)
 	add(1, 100, 200);
 	add(2, 200, 300);
 	remove_leg(leg_id(3));
-	then_refused(&g, "no such leg");
+	troupe_then_refused(t, "no such leg");
 	remove_leg("1");
-	then_refused(&g, "no such leg");
+	troupe_then_refused(t, "no such leg");
 	remove_leg(leg_id(1));
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	remove_leg(leg_id(1));
-	then_refused(&g, "no such leg");
+	troupe_then_refused(t, "no such leg");
 	add(2, 100, 150);
-	then_refused(&g, "leg exists already");
+	troupe_then_refused(t, "leg exists already");
 	add(3, 150, 200);
-	then_events(&g, 1);
-	when_replayed(&g);
-	given_free(&g);
+	troupe_then_accepted(t, 1);
+	troupe_when_replayed(t);
+	troupe_test_free(t);
 }
 
 static void stays_removed(void **unused)
 {
 	(void)unused;
 	Flight__Show query = FLIGHT__SHOW__INIT;
-	given_new(&g, &flight_rotation_aggregate, "r1");
+	t = troupe_test_aggregate(&flight_rotation_aggregate, "r1");
 	add(1, 100, 200);
-	then_refused(&g, "no such rotation");
+	troupe_then_refused(t, "no such rotation");
 	remove_rotation();
-	then_refused(&g, "no such rotation");
+	troupe_then_refused(t, "no such rotation");
 	create("");
 	create("");
-	then_refused(&g, "rotation exists already");
+	troupe_then_refused(t, "rotation exists already");
 	add(1, 100, 200);
 	remove_rotation();
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	for (int i = 0; i < 2; i++) {
 		add(1, 100, 200);
-		then_refused(&g, "no such rotation");
+		troupe_then_refused(t, "no such rotation");
 		create("again");
-		then_refused(&g, "no such rotation");
-		when_query(&g, &query.base);
-		then_refused(&g, "no such rotation");
-		when_restored(&g);
+		troupe_then_refused(t, "no such rotation");
+		troupe_when(t, &query.base);
+		troupe_then_refused(t, "no such rotation");
+		troupe_when_restored(t);
 	}
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void refuses_a_field(Flight__Leg wrong, const char *refusal)
 {
 	add_leg(&wrong);
-	then_refused(&g, refusal);
+	troupe_then_refused(t, refusal);
 }
 
 static void refuses_malformed_legs(void **unused)
@@ -289,9 +286,9 @@ static void refuses_malformed_legs(void **unused)
 	refuses_a_field(wrong,
 		"dayOfOrigin must be from 7 days before the UTC day of departure to a day after");
 	Flight__AddLegToRotation none = FLIGHT__ADD_LEG_TO_ROTATION__INIT;
-	when_command(&g, &none.base);
-	then_refused(&g, "leg is missing");
-	given_free(&g);
+	troupe_when(t, &none.base);
+	troupe_then_refused(t, "leg is missing");
+	troupe_test_free(t);
 }
 
 static void stops_at_events_that_contradict(void **unused)
@@ -299,18 +296,18 @@ static void stops_at_events_that_contradict(void **unused)
 	(void)unused;
 	given_rotation();
 	Flight__RotationCreated created = FLIGHT__ROTATION_CREATED__INIT;
-	then_contradicts(&g, &created.base);
+	troupe_then_contradicts(t, &created.base);
 	Flight__Leg first = leg(1, 100, 200);
 	add_leg(&first);
 	Flight__LegAddedToRotation added = FLIGHT__LEG_ADDED_TO_ROTATION__INIT;
 	added.leg = &first;
-	then_contradicts(&g, &added.base);
+	troupe_then_contradicts(t, &added.base);
 	Flight__LegRemovedFromRotation removed = FLIGHT__LEG_REMOVED_FROM_ROTATION__INIT;
 	removed.leg_id = text("unknown");
-	then_contradicts(&g, &removed.base);
+	troupe_then_contradicts(t, &removed.base);
 	remove_rotation();
-	then_contradicts(&g, &added.base);
-	given_free(&g);
+	troupe_then_contradicts(t, &added.base);
+	troupe_test_free(t);
 }
 
 /* Eight legs a day for a year fit, with their snapshot, into 36 bytes a leg and a half. */
@@ -324,13 +321,13 @@ static void holds_a_year(void **unused)
 		added.suffix = text("A");
 		added.day_of_origin += (int32_t)i * 180 / DAY;
 		add_leg(&added);
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 	}
 	add(FLIGHT_LEGS_MAX, -100, 0);
-	then_refused(&g, "rotation has 3000 legs");
-	assert_in_range(g.state_bytes, FLIGHT_LEGS_MAX * 36, FLIGHT_LEGS_MAX * 54 + 100);
-	when_restored(&g);
-	given_free(&g);
+	troupe_then_refused(t, "rotation has 3000 legs");
+	assert_in_range(troupe_test_memory(t), FLIGHT_LEGS_MAX * 36, FLIGHT_LEGS_MAX * 54 + 100);
+	troupe_when_restored(t);
+	troupe_test_free(t);
 }
 
 int main(void)

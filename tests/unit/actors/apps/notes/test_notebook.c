@@ -4,7 +4,7 @@
 #include "actors/apps/notes/notes.pb-c.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static char *text(const char *constant)
 {
@@ -17,7 +17,7 @@ static void create(const char *id, const char *subject)
 	command.note_id = text(id);
 	command.subject = text(subject);
 	command.body = text("2 l");
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void update(const char *id, const char *subject)
@@ -25,24 +25,24 @@ static void update(const char *id, const char *subject)
 	Notes__UpdateNote command = NOTES__UPDATE_NOTE__INIT;
 	command.note_id = text(id);
 	command.subject = text(subject);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void remove_note(const char *id)
 {
 	Notes__DeleteNote command = NOTES__DELETE_NOTE__INIT;
 	command.note_id = text(id);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void given_notes(const char *first, const char *second)
 {
-	given_new(&g, &notes_notebook_aggregate, "notes");
+	t = troupe_test_aggregate(&notes_notebook_aggregate, "notes");
 	create("n1", first);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	if (second != NULL) {
 		create("n2", second);
-		then_events(&g, 1);
+		troupe_then_accepted(t, 1);
 	}
 }
 
@@ -50,12 +50,12 @@ static void then_holds(uint64_t notes)
 {
 	Notes__Size query = NOTES__SIZE__INIT;
 	Notes__SizeReply reply = NOTES__SIZE_REPLY__INIT;
-	when_replayed(&g);
-	when_restored(&g);
-	when_query(&g, &query.base);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_when(t, &query.base);
 	reply.notes = notes;
-	then_reply(&g, &reply.base);
-	given_free(&g);
+	troupe_then_reply(t, &reply.base);
+	troupe_test_free(t);
 }
 
 static void keeps_the_trimmed_subject(void **unused)
@@ -67,7 +67,7 @@ static void keeps_the_trimmed_subject(void **unused)
 	created.subject = text("milk");
 	created.body = text("2 l");
 	created.colour = text("white");
-	then_event(&g, &created.base);
+	troupe_then(t, &created.base);
 	then_holds(1);
 }
 
@@ -76,11 +76,11 @@ static void refuses_a_subject_that_a_live_note_has(void **unused)
 	(void)unused;
 	given_notes("milk", "eggs");
 	create("n3", " milk ");
-	then_refused(&g, "subject taken");
+	troupe_then_refused(t, "subject taken");
 	update("n2", "milk");
-	then_refused(&g, "subject taken");
+	troupe_then_refused(t, "subject taken");
 	create("n3", "Milk");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_holds(3);
 }
 
@@ -89,9 +89,9 @@ static void accepts_subjects_whose_hashes_are_equal_elsewhere(void **unused)
 	(void)unused;
 	given_notes("Aa", "BB");
 	create("n3", "AaBB");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	create("n4", "BBAa");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_holds(4);
 }
 
@@ -104,7 +104,7 @@ static void updates_a_note_under_its_own_subject(void **unused)
 	updated.note_id = text("n1");
 	updated.subject = text("milk");
 	updated.colour = text("white");
-	then_event(&g, &updated.base);
+	troupe_then(t, &updated.base);
 	then_holds(1);
 }
 
@@ -117,33 +117,28 @@ static void changes_the_colour_when_told_to(void **unused)
 	command.note_id = updated.note_id = text("n1");
 	command.subject = updated.subject = text("milk");
 	command.colour = updated.colour = text("red");
-	when_command(&g, &command.base);
-	then_event(&g, &updated.base);
-	when_restored(&g);
+	troupe_when(t, &command.base);
+	troupe_then(t, &updated.base);
+	troupe_when_restored(t);
 	command.colour = text("");
-	when_command(&g, &command.base);
-	then_event(&g, &updated.base);
+	troupe_when(t, &command.base);
+	troupe_then(t, &updated.base);
 	then_holds(1);
 }
 
 static void reads_notes_of_version_1_as_white(void **unused)
 {
 	(void)unused;
-	const struct troupe_event_type *types = notes_notebook_aggregate.events;
 	Notes__NoteCreated1 old = NOTES__NOTE_CREATED1__INIT;
 	Notes__NoteCreated created = NOTES__NOTE_CREATED__INIT;
 	old.note_id = created.note_id = text("n1");
 	old.subject = created.subject = text("milk");
 	old.body = created.body = text("2 l");
 	created.colour = text("white");
-	given_new(&g, &notes_notebook_aggregate, "notes");
-	ac_out_begin(&g.out, g.aggregate);
-	types[0].upcasts[0].step(&old.base, &g.out);
-	struct rt_bytes new = ac_out_piece(&g.out, &g.out.events[0]);
-	uint8_t expected[64];
-	assert_int_equal(new.size, notes__note_created__pack(&created, expected));
-	assert_memory_equal(new.data, expected, new.size);
-	given_free(&g);
+	t = troupe_test_aggregate(&notes_notebook_aggregate, "notes");
+	troupe_when_version(t, "NoteCreated", 1, &old.base);
+	troupe_then(t, &created.base);
+	troupe_test_free(t);
 }
 
 static void frees_the_subject_of_a_changed_or_deleted_note(void **unused)
@@ -151,15 +146,15 @@ static void frees_the_subject_of_a_changed_or_deleted_note(void **unused)
 	(void)unused;
 	given_notes("milk", "eggs");
 	update("n1", "butter");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	update("n2", "milk");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	create("n3", "eggs");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	remove_note("n2");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	create("n4", "milk");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_holds(3);
 }
 
@@ -168,11 +163,11 @@ static void knows_no_deleted_note(void **unused)
 	(void)unused;
 	given_notes("milk", NULL);
 	remove_note("n1");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	remove_note("n1");
-	then_refused(&g, "no such note");
+	troupe_then_refused(t, "no such note");
 	update("n1", "milk");
-	then_refused(&g, "no such note");
+	troupe_then_refused(t, "no such note");
 	then_holds(0);
 }
 
@@ -181,11 +176,11 @@ static void refuses_what_is_no_note(void **unused)
 	(void)unused;
 	given_notes("milk", NULL);
 	create("n2", " ");
-	then_refused(&g, "a subject is needed");
+	troupe_then_refused(t, "a subject is needed");
 	create("n1", "eggs");
-	then_refused(&g, "a new note needs an id of its own");
+	troupe_then_refused(t, "a new note needs an id of its own");
 	create("", "eggs");
-	then_refused(&g, "a new note needs an id of its own");
+	troupe_then_refused(t, "a new note needs an id of its own");
 	then_holds(1);
 }
 
@@ -198,16 +193,16 @@ static void calls_impossible_events_contradictions(void **unused)
 	given_notes("milk", "eggs");
 	created.note_id = text("n3");
 	created.subject = text("milk");
-	then_contradicts(&g, &created.base);
+	troupe_then_contradicts(t, &created.base);
 	created.note_id = text("n1");
 	created.subject = text("butter");
-	then_contradicts(&g, &created.base);
+	troupe_then_contradicts(t, &created.base);
 	updated.note_id = text("n1");
 	updated.subject = text("eggs");
-	then_contradicts(&g, &updated.base);
+	troupe_then_contradicts(t, &updated.base);
 	updated.note_id = deleted.note_id = text("n3");
-	then_contradicts(&g, &updated.base);
-	then_contradicts(&g, &deleted.base);
+	troupe_then_contradicts(t, &updated.base);
+	troupe_then_contradicts(t, &deleted.base);
 	then_holds(2);
 }
 
@@ -220,28 +215,27 @@ static void holds_a_hundred_thousand(void **unused)
 	};
 	char id[40], subject[40];
 	Notes__NoteCreated created = NOTES__NOTE_CREATED__INIT;
-	const struct troupe_event event = {.message = &created.base, .index = 0};
-	given_new(&g, &notes_notebook_aggregate, "notes");
+	t = troupe_test_aggregate(&notes_notebook_aggregate, "notes");
 	created.note_id = id;
 	created.subject = subject;
 	for (int i = 0; i < MANY; i++) {
 		snprintf(id, sizeof(id), "6b1f0e2c-7a4d-4c58-9e1b-%012d", i);
 		snprintf(subject, sizeof(subject), "subject number %06d", i);
-		assert_true(notes_notebook_aggregate.evolve(g.state, &event));
+		troupe_given(t, &created.base);
 	}
-	assert_true(g.state_bytes < 32u * 1024u * 1024u);
+	assert_true(troupe_test_memory(t) < 32u * 1024u * 1024u);
 	create("new", "subject number 099999");
-	then_refused(&g, "subject taken");
+	troupe_then_refused(t, "subject taken");
 	create("new", "subject number 100000");
-	then_events(&g, 1);
-	when_restored(&g);
+	troupe_then_accepted(t, 1);
+	troupe_when_restored(t);
 	update("6b1f0e2c-7a4d-4c58-9e1b-000000050000", "subject number 000000");
-	then_refused(&g, "subject taken");
+	troupe_then_refused(t, "subject taken");
 	remove_note("6b1f0e2c-7a4d-4c58-9e1b-000000000000");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	update("6b1f0e2c-7a4d-4c58-9e1b-000000050000", "subject number 000000");
-	then_events(&g, 1);
-	given_free(&g);
+	troupe_then_accepted(t, 1);
+	troupe_test_free(t);
 }
 
 int main(void)

@@ -3,13 +3,13 @@
 #include <stdio.h>
 #include <troupe/projection.h>
 
-#include "actors/apps/notes/finisher.h"
+#include "actors/apps/notes/application.h"
 #include "actors/apps/notes/note.h"
 #include "actors/apps/notes/sharded.pb-c.h"
 #include "actors/apps/notes/subject.h"
 #include "tests/support/given.h"
 
-static struct given g;
+static struct troupe_test *t;
 
 static char *text(const char *constant)
 {
@@ -32,7 +32,7 @@ static void reserve(const char *subject, const char *token)
 	Notes__Sharded__Draft draft = draft_of(subject, token, 0);
 	Notes__Sharded__Reserve command = NOTES__SHARDED__RESERVE__INIT;
 	command.draft = &draft;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void release(const char *subject, const char *token)
@@ -40,46 +40,46 @@ static void release(const char *subject, const char *token)
 	Notes__Sharded__Release command = NOTES__SHARDED__RELEASE__INIT;
 	command.subject = text(subject);
 	command.token = text(token);
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void reserves_a_subject_once(void **unused)
 {
 	(void)unused;
-	given_new(&g, &notes_subject_aggregate, "0");
+	t = troupe_test_aggregate(&notes_subject_aggregate, "0");
 	reserve("milk", "t1");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	reserve("milk", "t2");
-	then_refused(&g, "subject taken");
+	troupe_then_refused(t, "subject taken");
 	reserve("milk", "t1");
-	then_refused(&g, "subject taken");
+	troupe_then_refused(t, "subject taken");
 	/* Of the same hash, let us say. */
 	reserve("eggs", "t3");
-	then_events(&g, 1);
-	when_replayed(&g);
-	when_restored(&g);
+	troupe_then_accepted(t, 1);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
 	reserve("eggs", "t4");
-	then_refused(&g, "subject taken");
-	given_free(&g);
+	troupe_then_refused(t, "subject taken");
+	troupe_test_free(t);
 }
 
 static void releases_only_what_the_token_reserved(void **unused)
 {
 	(void)unused;
-	given_new(&g, &notes_subject_aggregate, "0");
+	t = troupe_test_aggregate(&notes_subject_aggregate, "0");
 	reserve("milk", "t1");
 	release("milk", "t1");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	reserve("milk", "t2");
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	/* Late, and once more. */
 	release("milk", "t1");
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	reserve("milk", "t3");
-	then_refused(&g, "subject taken");
-	when_replayed(&g);
-	when_restored(&g);
-	given_free(&g);
+	troupe_then_refused(t, "subject taken");
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_test_free(t);
 }
 
 /* ---- notes ---- */
@@ -88,7 +88,7 @@ static void write(const char *subject, const char *token, uint64_t based_on)
 	Notes__Sharded__Draft draft = draft_of(subject, token, based_on);
 	Notes__Sharded__Write command = NOTES__SHARDED__WRITE__INIT;
 	command.draft = &draft;
-	when_command(&g, &command.base);
+	troupe_when(t, &command.base);
 }
 
 static void then_freed(const char *subject, const char *token)
@@ -98,14 +98,14 @@ static void then_freed(const char *subject, const char *token)
 	freed.subject = text(subject);
 	freed.token = text(token);
 	reply.freed = subject == NULL ? NULL : &freed;
-	then_reply(&g, &reply.base);
+	troupe_then_reply(t, &reply.base);
 }
 
 static void given_note(void)
 {
-	given_new(&g, &notes_note_aggregate, "n1");
+	t = troupe_test_aggregate(&notes_note_aggregate, "n1");
 	write("milk", "t1", 0);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_freed(NULL, NULL);
 }
 
@@ -114,16 +114,16 @@ static void takes_a_change_once_whoever_brings_it(void **unused)
 	(void)unused;
 	given_note();
 	write("milk", "t1", 0);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	write("eggs", "t2", 1);
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_freed("milk", "t1");
-	when_replayed(&g);
-	when_restored(&g);
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
 	write("eggs", "t2", 1);
-	then_events(&g, 0);
+	troupe_then_accepted(t, 0);
 	then_freed("milk", "t1");
-	given_free(&g);
+	troupe_test_free(t);
 }
 
 static void refuses_a_change_of_what_has_changed(void **unused)
@@ -131,13 +131,13 @@ static void refuses_a_change_of_what_has_changed(void **unused)
 	(void)unused;
 	given_note();
 	write("", "", 1); /* the body only */
-	then_events(&g, 1);
+	troupe_then_accepted(t, 1);
 	then_freed(NULL, NULL);
 	write("eggs", "t2", 1);
-	then_refused(&g, "the note has changed meanwhile");
+	troupe_then_refused(t, "the note has changed meanwhile");
 	write("", "", 1);
-	then_refused(&g, "the note has changed meanwhile");
-	given_free(&g);
+	troupe_then_refused(t, "the note has changed meanwhile");
+	troupe_test_free(t);
 }
 
 static void stays_deleted(void **unused)
@@ -145,97 +145,65 @@ static void stays_deleted(void **unused)
 	(void)unused;
 	Notes__Sharded__Delete delete = NOTES__SHARDED__DELETE__INIT;
 	given_note();
-	when_command(&g, &delete.base);
-	then_events(&g, 1);
+	troupe_when(t, &delete.base);
+	troupe_then_accepted(t, 1);
 	then_freed("milk", "t1");
-	when_replayed(&g);
-	when_restored(&g);
-	when_command(&g, &delete.base);
-	then_refused(&g, "no such note");
+	troupe_when_replayed(t);
+	troupe_when_restored(t);
+	troupe_when(t, &delete.base);
+	troupe_then_refused(t, "no such note");
 	write("milk", "t1", 0);
-	then_refused(&g, "no such note");
-	given_free(&g);
+	troupe_then_refused(t, "no such note");
+	troupe_test_free(t);
 }
 
 /* ---- the finisher ---- */
-struct troupe_orders {
-	uint32_t count, tag;
-	char type[16], id[32], command[16];
-	uint8_t packed[256];
-	size_t size;
-};
-
-/* The runtime's, replaced. */
-void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
-	const char *command, const ProtobufCMessage *message)
-{
-	orders->count++;
-	orders->tag = tag;
-	snprintf(orders->type, sizeof(orders->type), "%s", type);
-	snprintf(orders->id, sizeof(orders->id), "%s", id);
-	snprintf(orders->command, sizeof(orders->command), "%s", command);
-	orders->size = protobuf_c_message_pack(message, orders->packed);
-}
-
-static void then_released(
-	const struct troupe_orders *orders, const char *subject, const char *token)
+static void then_released(const char *subject, const char *token)
 {
 	char id[NOTES_SUBJECT_ID_SIZE];
 	notes_subject_id(subject, id);
-	assert_int_equal(orders->count, 1);
-	assert_string_equal(orders->type, "subject");
-	assert_string_equal(orders->id, id);
-	assert_string_equal(orders->command, "Release");
-	Notes__Sharded__Release *release =
-		notes__sharded__release__unpack(NULL, orders->size, orders->packed);
-	assert_non_null(release);
-	assert_string_equal(release->subject, subject);
-	assert_string_equal(release->token, token);
-	notes__sharded__release__free_unpacked(release, NULL);
+	troupe_then_ordered(t, "subject", id, "Release",
+		TROUPE_MESSAGE(
+			notes__sharded__release, .subject = text(subject), .token = text(token)));
+	troupe_when_outcome(t, NULL);
+	troupe_then_no_orders(t);
 }
 
 static void writes_what_was_reserved_or_releases_it(void **unused)
 {
 	(void)unused;
 	Notes__Sharded__Draft draft = draft_of("milk", "t1", 0);
-	Notes__Sharded__SubjectReserved reserved = NOTES__SHARDED__SUBJECT_RESERVED__INIT;
-	const struct troupe_view_event event = {.type = "subject", .message = &reserved.base};
-	struct troupe_orders orders = {0};
-	reserved.draft = &draft;
-	notes_finisher.react(&event, &orders);
-	assert_int_equal(orders.count, 1);
-	assert_string_equal(orders.type, "note");
-	assert_string_equal(orders.id, "n1");
-	assert_string_equal(orders.command, "Write");
-
-	struct troupe_outcome outcome = {.tag = orders.tag, .error = ""};
-	struct troupe_orders after = {0};
-	notes_finisher.outcome(&event, &outcome, &after);
-	assert_int_equal(after.count, 0);
-	outcome.refused = true;
-	notes_finisher.outcome(&event, &outcome, &after);
-	then_released(&after, "milk", "t1");
+	for (int refused = 0; refused < 2; refused++) {
+		t = troupe_test_application(&notes_application);
+		troupe_test_entity(t, "subject", "0");
+		troupe_when_event(
+			t, TROUPE_MESSAGE(notes__sharded__subject_reserved, .draft = &draft));
+		troupe_then_ordered(t, "note", "n1", "Write",
+			TROUPE_MESSAGE(notes__sharded__write, .draft = &draft));
+		troupe_when_outcome(t, &(struct troupe_outcome){.refused = refused});
+		if (refused) {
+			then_released("milk", "t1");
+		}
+		troupe_then_no_orders(t);
+		troupe_test_free(t);
+	}
 }
 
 static void releases_what_a_note_freed(void **unused)
 {
 	(void)unused;
 	Notes__Sharded__Release freed = NOTES__SHARDED__RELEASE__INIT;
-	Notes__Sharded__NoteWritten written = NOTES__SHARDED__NOTE_WRITTEN__INIT;
-	Notes__Sharded__NoteDeleted deleted = NOTES__SHARDED__NOTE_DELETED__INIT;
-	struct troupe_view_event event = {.type = "note", .message = &written.base};
-	struct troupe_orders orders = {0};
-	notes_finisher.react(&event, &orders);
-	assert_int_equal(orders.count, 0);
 	freed.subject = text("milk");
 	freed.token = text("t1");
-	written.freed = deleted.freed = &freed;
-	notes_finisher.react(&event, &orders);
-	then_released(&orders, "milk", "t1");
-	orders = (struct troupe_orders){0};
-	event.message = &deleted.base;
-	notes_finisher.react(&event, &orders);
-	then_released(&orders, "milk", "t1");
+	t = troupe_test_application(&notes_application);
+	troupe_test_entity(t, "note", "n1");
+	troupe_when_event(t, TROUPE_MESSAGE(notes__sharded__note_written));
+	troupe_then_no_orders(t);
+	troupe_when_event(t, TROUPE_MESSAGE(notes__sharded__note_written, .freed = &freed));
+	then_released("milk", "t1");
+	troupe_when_event(t, TROUPE_MESSAGE(notes__sharded__note_deleted, .freed = &freed));
+	then_released("milk", "t1");
+	troupe_test_free(t);
 }
 
 int main(void)
