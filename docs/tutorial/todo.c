@@ -1,55 +1,38 @@
-#include <string.h>
-#include <troupe/aggregate.h>
+#include <troupe/rules.h>
 
 #include "todo.pb-c.h"
 
-struct list {
-	size_t count;
-	Todo__Item **items; /* item number n is items[n - 1] */
-};
-
 static bool decide(const void *state, const struct troupe_command *command, struct troupe_out *out)
 {
-	const struct list *list = state;
-	if (command->index == 0) {
-		const Todo__Add *add = (const void *)command->message;
-		Todo__ItemAdded added = TODO__ITEM_ADDED__INIT;
+	const Todo__List *list = state; /* item number n is items[n - 1] */
+	const Todo__Add *add = TROUPE_AS(todo__add, command->message);
+	if (add != NULL) {
 		if (add->text[0] == '\0') {
 			return troupe_refuse(out, "an item needs a text");
 		}
-		added.number = (uint32_t)list->count + 1;
-		added.text = add->text;
-		troupe_emit(out, &added.base);
-		return true;
+		return TROUPE_EMIT(out, todo__item_added, .number = list->n_items + 1, .text = add->text);
 	}
-	const Todo__Finish *finish = (const void *)command->message;
-	Todo__ItemFinished finished = TODO__ITEM_FINISHED__INIT;
-	if (finish->number == 0 || finish->number > list->count) {
+	const Todo__Finish *finish = TROUPE_AS(todo__finish, command->message);
+	if (finish->number == 0 || finish->number > list->n_items) {
 		return troupe_refuse(out, "there is no item %u", finish->number);
 	}
 	if (list->items[finish->number - 1]->finished) {
 		return troupe_refuse(out, "item %u is finished already", finish->number);
 	}
-	finished.number = finish->number;
-	troupe_emit(out, &finished.base);
-	return true;
+	return TROUPE_EMIT(out, todo__item_finished, .number = finish->number);
 }
 
 static bool evolve(void *state, const struct troupe_event *event)
 {
-	struct list *list = state;
-	if (event->index == 0) {
-		const Todo__ItemAdded *added = (const void *)event->message;
-		Todo__Item *item = troupe_alloc(sizeof *item);
-		todo__item__init(item);
-		item->number = added->number;
-		item->text = troupe_strdup(added->text);
-		list->items = troupe_realloc(list->items, (list->count + 1) * sizeof *list->items);
-		list->items[list->count++] = item;
-		return added->number == list->count;
+	Todo__List *list = state;
+	const Todo__ItemAdded *added = TROUPE_AS(todo__item_added, event->message);
+	if (added != NULL) {
+		Todo__Item *item = TROUPE_NEW(todo__item, .number = added->number, .text = added->text);
+		TROUPE_APPEND(list, items, item);
+		return added->number == list->n_items;
 	}
-	const Todo__ItemFinished *finished = (const void *)event->message;
-	if (finished->number == 0 || finished->number > list->count) {
+	const Todo__ItemFinished *finished = TROUPE_AS(todo__item_finished, event->message);
+	if (finished->number == 0 || finished->number > list->n_items) {
 		return false; /* not a history of ours: this list stops, the node goes on */
 	}
 	list->items[finished->number - 1]->finished = true;
@@ -59,41 +42,14 @@ static bool evolve(void *state, const struct troupe_event *event)
 static bool answer(
 	const void *state, uint32_t query, const ProtobufCMessage *message, struct troupe_out *out)
 {
-	const struct list *list = state;
-	Todo__Items page = TODO__ITEMS__INIT;
-	page.n_items = list->count;
-	page.items = list->items;
-	troupe_reply(out, &page.base);
 	(void)query, (void)message; /* there is one, and it asks for everything */
+	troupe_reply(out, state);
 	return true;
 }
 
-static void done(void *state)
-{
-	struct list *list = state;
-	for (size_t i = 0; i < list->count; i++) {
-		troupe_free(list->items[i]->text);
-		troupe_free(list->items[i]);
-	}
-	troupe_free(list->items);
-}
+TROUPE_RULES(todo, .name = "todo", .state = &todo__list__descriptor,
+	.commands = &todo__commands__descriptor, .queries = &todo__queries__descriptor,
+	.events = &todo__event__descriptor, .decide = decide, .evolve = evolve, .answer = answer);
 
-static const struct troupe_command_type commands[] = {
-	{"Add", &todo__add__descriptor, NULL}, {"Finish", &todo__finish__descriptor, NULL}, {0}};
-static const struct troupe_event_type events[] = {
-	{"ItemAdded", 1, &todo__item_added__descriptor, NULL},
-	{"ItemFinished", 1, &todo__item_finished__descriptor, NULL}, {0}};
-static const struct troupe_query_type queries[] = {
-	{"Show", &todo__show__descriptor, &todo__items__descriptor}, {0}};
-
-static const struct troupe_aggregate todo = {.name = "todo",
-	.state_size = sizeof(struct list),
-	.commands = commands,
-	.queries = queries,
-	.events = events,
-	.done = done,
-	.decide = decide,
-	.evolve = evolve,
-	.answer = answer};
-static const struct troupe_aggregate *const aggregates[] = {&todo, NULL};
+static const struct troupe_aggregate *const aggregates[] = {&todo.aggregate, NULL};
 const struct troupe_module troupe_module = {TROUPE_ABI, "todo", "1.0", aggregates};

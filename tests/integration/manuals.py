@@ -111,9 +111,9 @@ class Manuals(unittest.TestCase):
             with open(os.path.join(ROOT, "docs", "tutorial", name)) as file:
                 self.assertEqual(file.read(), content, name)
 
-    def test_the_aggregate_has_under_100_lines(self):
+    def test_the_aggregate_has_under_60_lines(self):
         with open(os.path.join(ROOT, "docs", "tutorial", "todo.c")) as file:
-            self.assertLess(len(file.readlines()), 100)
+            self.assertLess(len(file.readlines()), 60)
 
 
 for page in PAGES:
