@@ -174,6 +174,7 @@ static void heap_adopt(struct ac_heap *heap, ProtobufCMessage *message)
 	const ProtobufCMessageDescriptor *descriptor = message->descriptor;
 	message->n_unknown_fields = 0;
 	message->unknown_fields = NULL;
+	/* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): it misses what memcpy wrote */
 	for (unsigned i = 0; i < descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *field = &descriptor->fields[i];
 		size_t count = heap_value_count(message, field);
