@@ -223,7 +223,8 @@ export class Client {
     if (options.atSeq !== undefined) read.number(1, whole("atSeq", options.atSeq, 1));
     if (options.atTime !== undefined) read.number(2, whole("atTime", options.atTime.valueOf(), 1));
     const answer = await this.call({ ...readOf(Kind.state, aggregate, id, options), payload: read.done() }, options);
-    return { state: replyOf(answer, rulesOf(aggregate)?.state), seq: answer.seq };
+    const { state } = parseJson(answer.payload.toString()) as { state: unknown };
+    return { state: (rulesOf(aggregate)?.state ?? t.json).read(state, true), seq: answer.seq };
   }
 
   /** The events of one entity, in order: `for await (const event of client.events(order, "o1"))`. */

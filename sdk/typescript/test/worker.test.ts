@@ -1,0 +1,114 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Client, Quarantined, aggregate, t, work } from "troupe";
+import { all, counter, evolved, range, working } from "./bed.js";
+
+const client = new Client();
+
+test("commands are accepted, refused, malformed or fail, each by itself", async () => {
+  const type = counter("mixed");
+  await working([type], async (logged) => {
+    const [, , , , last] = await Promise.all([
+      client.send(type, "a", "Add", { n: 100 }),
+      assert.rejects(client.send(type, "a", "Add", { n: -101 }), { message: "only 100 left", reply: { total: 100 } }),
+      assert.rejects(client.send("mixed", "a", "Add", { n: true }), {
+        code: "BAD_REQUEST",
+        message: /field n: .* found true/,
+      }),
+      assert.rejects(client.send(type, "a", "Crash"), { code: "INTERNAL", message: /found NaN/ }),
+      client.send(type, "a", "Add", { n: 1 }),
+    ]);
+    assert.deepEqual([last.seq, last.reply], [2, { total: 101 }]);
+    await logged(/mixed\/a: Crash: [^]*bed\.js/);
+    assert.deepEqual(await client.state(type, "a", { atSeq: 1 }), { seq: 1, state: { total: 100, notes: [] } });
+    assert.deepEqual(
+      (await all(client.feed([type], { tag: "large" }))).map(({ data }) => data),
+      [{ n: 100 }],
+    );
+    const { random, ...context } = (await client.send(type, "ü", "Note", { size: 1 }, { commandId: "c1" })).reply;
+    const [{ timeMs }] = await all(client.events(type, "ü"));
+    assert.deepEqual(context, { id: "ü", commandId: "c1", timeMs });
+    assert.ok(random > 0 && random < 1);
+  });
+});
+
+test("results of megabytes arrive, and states beyond the budget are made again", async () => {
+  const type = counter("large");
+  const body = async () => {
+    await client.send(type, "old", "Add", { n: 7 });
+    const before = evolved.count;
+    await client.query(type, "old", "Total");
+    assert.equal(evolved.count, before);
+    await Promise.all(range(30).map((i) => client.send(type, `e${i % 15}`, "Note", { size: 100_000 })));
+    assert.equal(await client.query(type, "old", "Total"), 7);
+    assert.equal(evolved.count, before + 1);
+    assert.ok((await client.state(type, "e0")).state.notes.join("") === "é".repeat(200_000));
+  };
+  await working([type], body, { memoryMb: 1 });
+});
+
+test("a snapshot serves the next worker, unless its version was raised", async () => {
+  await working([counter("long")], async () => {
+    for (const n of [1, 1, 1]) await client.send("long", "a", "Add", { n, times: 1000 });
+  });
+  for (const snapshotVersion of [1, 2]) {
+    evolved.count = 0;
+    await working([counter("long", 1, snapshotVersion)], async () =>
+      assert.equal(await client.query("long", "a", "Total"), 3000),
+    );
+    assert.equal(evolved.count === 3000, snapshotVersion === 2);
+  }
+});
+
+test("old events are upcast; those that a program cannot read are never guessed at", async () => {
+  const [older, newer] = [counter("aging"), counter("aging", 2)];
+  await working([older], () => Promise.all(["a", "b"].map((id) => client.send(older, id, "Add", { n: 1 }))));
+  await working([newer], async () => assert.equal((await client.send(newer, "a", "Add", { n: 2 })).reply.total, 3));
+  assert.deepEqual(
+    (await all(client.events(newer, "a"))).map(({ data }) => data),
+    [
+      { n: 1, unit: "old" },
+      { n: 2, unit: "new" },
+    ],
+  );
+  await assert.rejects(all(client.events(older, "a")), /Added is of version 2/);
+  const changed = aggregate("aging", {
+    state: {},
+    commands: {},
+    events: { Added: { m: t.int } },
+    decide: {},
+    evolve: { Added: () => 0 },
+  });
+  await working([changed], () => assert.rejects(client.state(changed, "b"), Quarantined));
+});
+
+test("the node takes the declaration of every type of field, and its refusal ends the worker", async () => {
+  const fields = {
+    kind: t.enum("a b", "é"),
+    grid: t.array(t.array(t.int)),
+    by: t.record(t.object({ at: t.date })),
+    any: t.json,
+    "big-one": t.bigint.nullable(),
+  };
+  const echo = (name: string) =>
+    aggregate("echo", {
+      state: {},
+      commands: { [name]: fields },
+      replies: { [name]: fields },
+      events: {},
+      decide: { [name]: (_, command) => command },
+      evolve: {},
+    });
+  const data = {
+    kind: "é",
+    grid: [[1]],
+    by: { x: { at: "2030-01-01T00:00:00.000Z" } },
+    any: [2n ** 60n],
+    "big-one": null,
+  };
+  await working([echo("Echo")], async () => {
+    assert.deepEqual((await client.send("echo", "a", "Echo", data)).reply, data);
+    assert.match(JSON.stringify(await client.types("echo")), /big-one/);
+  });
+  await assert.rejects(work([echo("no name")]), { code: "BAD_REQUEST" });
+});

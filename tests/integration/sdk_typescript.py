@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""The tests of sdk/typescript/test and of its shop, each file against nodes of its own.
+
+Compiling them is a test too: test/mistakes.ts has the misspellings that tsc must find.
+"""
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+from concurrent.futures import Future, ThreadPoolExecutor
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import cluster  # noqa: E402
+from node import ROOT, Node, troupe  # noqa: E402
+
+BUILT = os.path.join(ROOT, "build", "typescript")
+
+
+def setUpModule() -> None:
+    subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
+
+
+def run_file(path: str, program: str = "node", **settings: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
+        done = subprocess.run([program, "--test-reporter=tap", path], cwd=folder, text=True, capture_output=True,
+                              env={**os.environ, "TROUPE": os.path.abspath(troupe()), **settings}, timeout=300)
+    if done.returncode != 0 or "\nok 1 " not in done.stdout:
+        raise AssertionError(done.stdout + done.stderr)
+
+
+def run_with_node(path: str, program: str = "node", **settings: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
+        with Node(args=["--shards", "4", "--roles", "write,view", "--rpc", f"ipc://{folder}/node"]) as node:
+            run_file(path, program, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node", **settings)
+
+
+class TypeScript(cluster.ClusterTest):
+    runs: dict[str, Future[None]]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        """These mostly wait, so they do it side by side."""
+        pool = cls.enterClassContext(ThreadPoolExecutor())
+        cls.runs = {name: pool.submit(run_with_node, f"{BUILT}/test/{name}.test.js")
+                    for name in ("client", "worker", "process", "projection")}
+
+    def test_codecs(self) -> None:
+        run_file(f"{BUILT}/test/codecs.test.js")
+
+    def test_kit(self) -> None:
+        run_file(f"{BUILT}/test/kit.test.js")
+
+    def test_own_tests_of_the_shop(self) -> None:
+        run_file(f"{BUILT}/shop/shop.test.js")
+
+    def test_client(self) -> None:
+        self.runs["client"].result()
+
+    def test_worker(self) -> None:
+        self.runs["worker"].result()
+
+    def test_process_managers(self) -> None:
+        self.runs["process"].result()
+
+    def test_projections(self) -> None:
+        self.runs["projection"].result()
+
+    def test_a_node_of_three_dies(self) -> None:
+        first = self.start(3)[0]
+        run_file(f"{BUILT}/test/cluster.test.js", TROUPE_URL=self.url, FIRST_PID=str(first.pid))
+
+    def test_a_worker_outlasts_its_node_and_ends_at_sigterm(self) -> None:
+        node = self.enterContext(Node(args=["--examples", "no"]))
+        worker = self.enterContext(subprocess.Popen(["node", f"{BUILT}/examples/account.js", "--node", node.url],
+                                                    stderr=subprocess.PIPE, text=True))
+        self.addCleanup(worker.kill)
+        assert worker.stderr
+        self.assertIn("serving account", worker.stderr.readline())
+        self.send("account/a", "Open", url=node.url)
+        node.restart()
+        self.assertEqual(self.send("account/a", "Deposit", {"amount": 5}, url=node.url)["reply"], {"balance": 5})
+        worker.send_signal(signal.SIGTERM)
+        self.assertEqual(worker.wait(60), 0)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
