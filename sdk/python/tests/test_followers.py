@@ -77,8 +77,12 @@ class Processes(Bed):
         await self.client.send("a", self.source.add(20))
         await self.added("copy", 21)
         await workers[ran[-1]].aclose()
-        await self.client.send("a", self.source.add(21))
+        shard, offset = (await self.client.send("a", self.source.add(21))).position
         self.assertEqual(await self.added("copy", 22), list(range(22)))
+        progress, saved = self.client.events("process", "copy", follow=True), {}
+        while saved.get(shard, 0) < offset:
+            reached, = await take(progress, 1)
+            saved.update(zip(reached.data["shards"], reached.data["offsets"]))
 
     async def test_it_stops_until_the_event_is_skipped(self) -> None:
         @process(self.source)

@@ -141,7 +141,7 @@ def _datetime(text: str) -> datetime:
 
 
 def _bytes(text: str) -> bytes:
-    return base64.b64decode(text + "=" * (-len(text) % 4), b"-_", validate=True)
+    return base64.b64decode(text.replace("-", "+").replace("_", "/") + "=" * (-len(text) % 4), validate=True)
 
 
 def _as_text(cls: type, what: str, pattern: str, parse: Read, show: Write) -> tuple[str, Read, Write]:
