@@ -1,0 +1,55 @@
+#!/usr/bin/env python3
+"""The Python package as users get it, in empty environments outside of the checkout. Needs PyPI.
+
+The tutorial of docs/python.md is typed as printed, against a node on free ports.
+"""
+import contextlib
+import os
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from shlex import quote
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
+from manual import Command, Page, Reader, Staying, commands  # noqa: E402
+from node import ROOT, Node  # noqa: E402
+
+
+class Installed(unittest.TestCase):
+    def setUp(self) -> None:
+        home = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
+        self.reader = self.enterContext(contextlib.closing(Reader(self, home, ROOT, [os.path.dirname(sys.executable)])))
+        # The home is empty, but pip reaches its index as it does for the user.
+        kept = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
+        kept["XDG_CONFIG_HOME"] = os.environ.get("XDG_CONFIG_HOME", os.path.expanduser("~/.config"))
+        self.reader.type("unset PYTHONPATH; export " + " ".join(quote(f"{name}={kept[name]}") for name in kept))
+
+    def test_the_tutorial_with_the_wheel(self) -> None:
+        reader, node = self.reader, self.enterContext(Node())
+        reader.type("export TROUPE_URL=" + node.url)
+        for language, content, name in Page("docs/python.md").blocks:
+            if name:
+                Path(reader.type("pwd")[1][0], name).write_text(content)
+                continue
+            self.assertIn(language, ("sh", "console"))
+            for command in commands(content.replace("127.0.0.1:7480", "%s:%d" % node.http)):
+                if command.text.endswith(" &"):
+                    command.text = command.text[:-2]
+                    reader.begin(command)
+                    reader.wait(Staying.has_shown)
+                else:
+                    reader.do(command)
+        reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
+                                "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
+        reader.finish()
+
+    def test_the_shop_with_the_package_from_git(self) -> None:
+        for text in ("cp -r docs/shop/python ~/shop && cd ~/shop && python3 -m venv ~/venv && . ~/venv/bin/activate",
+                     f'pip install "git+{Path(ROOT).as_uri()}#subdirectory=sdk/python"',
+                     'test "$(pip freeze | wc -l)" = 1', "python -m unittest"):
+            self.reader.do(Command(None, text))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
