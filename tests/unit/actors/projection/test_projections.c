@@ -158,8 +158,8 @@ static void refuses_a_type_that_is_not_loaded(void **state)
 		.feed_url = bed.feed_url,
 		.instance = "one"};
 	assert_err(ac_projections_open(&options, &bed.projections, &bed.info), RT_E_NOTFOUND);
-	assert_string_equal(
-		bed.info.text, "projection orders: the aggregate type order is not loaded here");
+	assert_string_equal(bed.info.text, "projection orders: the aggregate type order is not "
+					   "loaded here; for the events of workers set `raw`");
 	readbed_done(&bed);
 }
 
