@@ -17,6 +17,7 @@
 #define PATIENCE_MS     3000u
 #define PATIENCE_MIN_MS 100u
 #define NAME_BYTES      128u
+#define STOP_MS         5000u
 #define PAUSE_MS        100u /* after an end that a child did not explain */
 
 struct work_child {
@@ -171,8 +172,15 @@ static void work_stop_child(struct work_child *child)
 {
 	if (child->pid != 0) {
 		(void)kill(child->pid, SIGTERM);
-		(void)kill(child->pid, SIGCONT);
-		(void)waitpid(child->pid, NULL, 0);
+		for (uint32_t ms = 0; waitpid(child->pid, NULL, WNOHANG) == 0; ms++) {
+			if (ms == STOP_MS) {
+				rt_log(RT_LOG_WARN, "work",
+					"the process of the %s does not end, and is killed",
+					child->runs);
+				(void)kill(child->pid, SIGKILL);
+			}
+			uv_sleep(1);
+		}
 		child->pid = 0;
 	}
 }

@@ -50,6 +50,7 @@ struct session {
 	uint32_t request; /* the last one */
 	uint64_t due_ms;  /* CLOSED: of the next try; else of an answer */
 	uint32_t pause_ms;
+	bool rejected; /* for its types, since the last welcome */
 	struct session_poll polls[POLLS];
 	struct session_poll *sending; /* has the link until its last piece is sent */
 };
@@ -175,19 +176,26 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	snprintf(why, sizeof(why), "%s: %.*s", troupe_code_name((int)answer->code),
 		(int)answer->error.size,
 		answer->error.size > 0 ? (const char *)answer->error.data : "");
+	if (session->stage != HELLO ||
+		(answer->code != TROUPE_BAD_REQUEST && answer->code != TROUPE_TOO_LARGE)) {
+		session_close(session, why);
+		return;
+	}
+	if (!session->rejected) {
+		rt_log(RT_LOG_ERROR, "work", "%s does not take this worker: %s", session->url, why);
+	}
 	/* While a module moves out of the nodes, some of them still have it, or are too old for
-	 * workers. So the types are wrong only if no node has ever taken them. */
-	bool hopeless = session->stage == HELLO &&
-			(answer->code == TROUPE_BAD_REQUEST || answer->code == TROUPE_TOO_LARGE);
-	for (uint32_t i = 0; i < session->all->addresses->given; i++) {
-		hopeless = hopeless && session->all->addresses->at[i].node == 0;
+	 * workers. So the worker gives up only if all that it was given reject it from the start. */
+	struct sessions *all = session->all;
+	bool hopeless = session->rejected = true;
+	for (uint32_t i = 0; i < all->addresses->given; i++) {
+		hopeless = hopeless && all->at[i].rejected && all->addresses->at[i].node == 0;
 	}
 	if (hopeless) {
-		rt_log(RT_LOG_ERROR, "work", "%s does not take this worker: %s", session->url, why);
-		session->all->exit_code = TR_USAGE;
-		sessions_leave(session->all);
+		all->exit_code = TR_USAGE;
+		sessions_leave(all);
 	}
-	session_close(session, why);
+	session_close(session, NULL);
 }
 
 static void session_welcomed(struct session *session, struct rt_bytes payload)
@@ -198,6 +206,7 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 		session_close(session, "its welcome cannot be read");
 		return;
 	}
+	session->rejected = false;
 	session->number = welcome->session;
 	session->all->addresses->at[session->index].node = welcome->node;
 	if (session_has_twin(session)) {
