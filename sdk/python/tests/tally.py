@@ -49,6 +49,10 @@ class Tally(Aggregate):
         return self.sum
 
     @query
+    def sizes(self) -> list[int]:
+        return list(map(len, self.notes))
+
+    @query
     def echo(self, value: Everything) -> Everything:
         return value
 

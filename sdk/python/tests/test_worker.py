@@ -53,9 +53,9 @@ class Workers(Bed):
 
     async def test_large_results_and_dropped_states(self) -> None:
         await self.work(Tally, memory_mb=.001)
-        for notes in [Tally.take_notes("x" * 200000, 3)] * 2 + [Tally.take_notes("y", 300), Tally.take_notes("z")]:
+        for notes in [Tally.take_notes("x" * 200000, 3)] * 2 + [Tally.take_notes("y", 1000), Tally.take_notes("z")]:
             await asyncio.gather(*(self.client.send(id, notes) for id in "cd"))
-        self.assertEqual(list(map(len, (await self.client.state(Tally, "c")).notes)), [200000] * 6 + [1] * 301)
+        self.assertEqual(await self.client.query("c", Tally.sizes()), [200000] * 6 + [1] * 1001)
 
     async def test_a_new_program_upcasts_and_outlives_the_node(self) -> None:
         async with await self.work(OldTally):
