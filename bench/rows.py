@@ -189,10 +189,11 @@ def _workers() -> list[Row]:
     for kind, text, _ in kinds:
         rows += [Row(f"workers.{kind}.one", "one caller, p50", (f"workers.{kind}.1", "p50_us"), (peer, "p50_us"),
                      most=aim, unit="us", peer_name=name)
-                 for peer, name, aim in (("workers.module.1", "module in the node", 1.5), ("restate.1", "restate", 0.5))]
+                 for peer, name, aim in (("workers.module.1", "module in the node", 1.5),
+                                         ("restate.1", "restate", 0.5))]
     many = "workers.memory"
     return rows + [
-        Row(many, "100,000 entities: Python process", (many, "value"), most=64, unit="MiB"),
+        Row(many, "100,000 entities: Python grows by", (many, "value"), most=64, unit="MiB"),
         Row(many + ".growth", "fourth pass over the first", (many, "growth"), unit="x"),
         Row(many + ".node", "the same: entities in the node", (many, "entities_mib"), most=64, unit="MiB"),
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]

@@ -75,6 +75,7 @@ def memory(data: str, count: int = 100_000, passes: int = 4) -> Figures:
     """Goes through all entities again and again, with 64 MB for states in the node and in the worker."""
     served = Served(data, "python", "--memory", "64M").start_worker("--memory-mb", "64")
     ids, sizes, entities = [f"account-{i}" for i in range(count)], [], 0
+    idle = resident_bytes(served.worker.pid)
     try:
         with wire.RetryingClient(served.node.url) as client:
             send_all(client, ids, "Open", {}, [0] * count)
@@ -82,7 +83,7 @@ def memory(data: str, count: int = 100_000, passes: int = 4) -> Figures:
                 send_all(client, ids, "Deposit", {"amount": 7}, [7 * number] * count)
                 sizes.append(resident_bytes(served.worker.pid))
                 entities = max(entities, sum(thread["entityBytes"] for thread in client.status()["workers"]))
-        return {"value": peak_bytes(served.worker.pid) / 2**20, "growth": sizes[-1] / sizes[0],
+        return {"value": (peak_bytes(served.worker.pid) - idle) / 2**20, "growth": sizes[-1] / sizes[0],
                 "entities_mib": entities / 2**20, "node_mib": peak_bytes(served.node.process.pid) / 2**20}
     finally:
         served.close()

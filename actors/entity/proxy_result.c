@@ -155,7 +155,7 @@ static rt_err result_read_reply(const struct ac_proxy *proxy, const struct ac_ca
 	struct troupe_command_type signature;
 	bool state = call->in.kind == TROUPE__KIND__KIND_STATE;
 	(void)ac_proxy_signature(proxy->seat.type, call, &signature);
-	decision->size = decision->reply.size;
+	decision->size = state ? 0 : decision->reply.size;
 	decision->reply_type = decision->reply.data != NULL ? signature.reply : NULL;
 	bool opaque = ac_type_declaration(proxy->seat.type)->protobuf && signature.reply == NULL;
 	if (state ? decision->refusal != NULL : decision->reply.size == 0 || opaque) {

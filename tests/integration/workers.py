@@ -214,6 +214,13 @@ class Calls(OneNode):
         self.assertEqual(self.later(self.add()).result()[0].payload, {"total": 25})
         self.assertEqual(second.aggregate.replayed, 24)
 
+    def test_a_state_may_be_larger_than_a_record(self) -> None:
+        self.worker().aggregate.new = lambda: {"total": 0, "pad": pad}
+        pad = ""
+        self.do(self.add())
+        pad = "x" * 2_000_000
+        self.assertEqual(len(self.client.state(self.type, "a").payload["state"]["pad"]), 2_000_000)
+
     def test_an_exception_fails_one_command(self) -> None:
         self.worker()
         answers = self.client.send_batch([self.add(1), self.add({"m": 1}), self.add(2), self.add(4, "b")])

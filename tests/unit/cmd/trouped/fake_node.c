@@ -93,6 +93,24 @@ void fake_node_wait_seen(struct sh_node *node, uint32_t calls)
 	pthread_mutex_unlock(&node->lock);
 }
 
+/* Workers are tested with a real node: tests/integration/workers.py. */
+void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection)
+{
+	(void)connection;
+	sh_node_submit(node, call);
+}
+
+void sh_node_hung_up(struct sh_node *node, uint64_t connection)
+{
+	(void)node, (void)connection;
+}
+
+bool sh_node_has_workers(struct sh_node *node)
+{
+	(void)node;
+	return false;
+}
+
 void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 {
 	pthread_mutex_lock(&node->lock);
