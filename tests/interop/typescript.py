@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""The TypeScript package as users get it, in empty folders outside of the checkout. Needs the npm registry.
+
+The tutorial of docs/typescript.md is typed as printed, against a node on free ports. better-sqlite3 is compiled
+once, into build/interop. node:sqlite needs Node.js 22.13: NEWER_NODE names one if `node` is older.
+"""
+import contextlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from shlex import quote
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
+from manual import Page, Reader, Staying, commands  # noqa: E402
+from node import ROOT, Node  # noqa: E402
+from postgres import Postgres  # noqa: E402
+from sdk_typescript import run_file, run_with_node  # noqa: E402
+
+INSTALL = ("npm", "install", "--no-audit", "--no-fund")
+
+
+def do(folder: Path, *words: str, **settings: str) -> str:
+    done = subprocess.run(words, cwd=folder, env={**os.environ, **settings}, text=True, capture_output=True)
+    if done.returncode != 0:
+        raise AssertionError(f"{' '.join(words)}\n{done.stdout}{done.stderr}")
+    return done.stdout.strip()
+
+
+def compile_driver(project: Path) -> None:
+    """From its source and the headers beside `node`: its install script would download from elsewhere."""
+    version = do(project, "node", "-p", "require('better-sqlite3/package.json').version + '-' + process.version")
+    kept = Path(ROOT, f"build/interop/better-sqlite3-{version}.node")
+    built = project / "node_modules/better-sqlite3/build/Release/better_sqlite3.node"
+    if not kept.exists():
+        prefix = Path(do(project, "node", "-p", "process.execPath")).parents[1]
+        do(built.parents[2], "npm", "run", "build-release", "--", f"--nodedir={prefix}", CFLAGS="-O0", CXXFLAGS="-O0")
+        kept.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(built, kept)
+    built.parent.mkdir(parents=True, exist_ok=True)
+    shutil.copy(kept, built)
+
+
+class Installed(unittest.TestCase):
+    def setUp(self) -> None:
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
+
+    def test_the_tutorial_with_the_tarball(self) -> None:
+        reader = self.enterContext(contextlib.closing(Reader(self, str(self.home), ROOT, [])))
+        node = self.enterContext(Node())
+        # The home is empty, but npm reaches its registry as it does for the user.
+        kept = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
+        kept |= {f"npm_config_{name}": do(self.home, "npm", "config", "get", name) for name in ("userconfig", "cache")}
+        kept |= {"npm_config_update_notifier": "false", "TROUPE_URL": node.url}
+        reader.type("export " + " ".join(quote(f"{name}={value}") for name, value in kept.items()))
+        for language, content, name in Page("docs/typescript.md").blocks:
+            if name:
+                Path(reader.type("pwd")[1][0], name).write_text(content)
+                continue
+            self.assertIn(language, ("sh", "console"))
+            for command in commands(content.replace("127.0.0.1:7480", "%s:%d" % node.http)):
+                if command.text.endswith(" &"):
+                    command.text = command.text[:-2]
+                    reader.begin(command)
+                    reader.wait(Staying.has_shown)
+                else:
+                    reader.do(command)
+        reader.finish()
+
+    def test_the_package_from_git(self) -> None:
+        (self.home / "package.json").write_text('{"type": "module"}')
+        do(self.home, *INSTALL, f"git+{Path(ROOT).as_uri()}")
+        self.assertEqual([path.name for path in self.home.glob("node_modules/[!.]*")], ["troupe"])
+        do(self.home, *INSTALL, "typescript", "@types/node@20")
+        for _, content, name in Page("docs/typescript.md").blocks:
+            if name:
+                (self.home / name).write_text(content)
+        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "show.test.ts")
+        run_file(f"{self.home}/show.test.js")
+
+    def test_the_shop_in_a_clean_clone(self) -> None:
+        do(self.home, "git", "clone", ROOT, ".")
+        do(self.home, "make", "sdk-typescript")
+        shop = self.home / "docs/shop/typescript"
+        do(shop, *INSTALL, "--ignore-scripts")
+        compile_driver(shop)
+        self.assertIn("pass 3", do(shop, "npm", "test"))
+        self.assertEqual(do(self.home, "git", "status", "--short"), "")
+
+
+class WithRealTools(unittest.TestCase):
+    """The newest tsc compiles all, with the real declarations of Node.js, the drivers and Restate."""
+    project: Path
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        project = cls.project = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
+        for source, name in (*((f"sdk/typescript/{name}", name) for name in ("src", "examples", "test")),
+                             ("docs/shop/typescript", "shop"), ("docs/shop/restate", "restate")):
+            (project / name).mkdir()
+            for path in Path(ROOT, source).glob("*.ts"):
+                shutil.copy(path, project / name)
+        shutil.copytree(f"{ROOT}/tests/interop/typescript", project, dirs_exist_ok=True)
+        do(Path(ROOT, "sdk/typescript"), "npm", "pack", "--pack-destination", str(project))
+        do(project, *INSTALL, "--ignore-scripts", *map(str, project.glob("*.tgz")))
+        do(project, "node_modules/typescript-newest/bin/tsc")
+
+    def test_lint(self) -> None:
+        do(self.project, "npx", "eslint", "src/*.ts", "examples/*.ts", "shop/{order,shop,main}.ts")
+
+    def test_format(self) -> None:
+        do(self.project, "npx", "prettier", "--print-width", "120", "--check", "*/*.ts")
+
+    def test_better_sqlite3(self) -> None:
+        compile_driver(self.project)
+        run_with_node(f"{self.project}/test/projection.test.js")
+
+    def test_node_sqlite(self) -> None:
+        program = os.environ.get("NEWER_NODE", "node")
+        if subprocess.run([program, "-e", "require('node:sqlite')"], capture_output=True).returncode != 0:
+            self.skipTest("this Node.js has no node:sqlite; set NEWER_NODE")
+        run_with_node(f"{self.project}/test/projection.test.js", program, DRIVER="node:sqlite")
+
+    def test_pg(self) -> None:
+        with Postgres(durable=False) as server:
+            for name in ("projection", "lost"):
+                run_with_node(f"{self.project}/test/{name}.test.js", DRIVER="pg", PGHOST=server.folder,
+                              PGUSER="postgres", PGDATABASE="postgres", PGPORT="5432")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
