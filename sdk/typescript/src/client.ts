@@ -156,17 +156,19 @@ function readOf(kind: number, target: Target, id: string, { stale, after }: Read
 export class Client {
   readonly #batched: Lane;
   /** For calls that may take long: an answer message waits for all its calls. */
-  readonly #apart: Lane;
+  readonly #apart: Lane[];
   readonly #timeoutMs: number;
   readonly #idPrefix = randomBytes(12).toString("base64url");
   #idCount = 0;
 
-  constructor(options: ClientOptions | string = {}) {
-    const { nodes, timeoutMs = 30_000 }: ClientOptions = typeof options === "string" ? { nodes: options } : options;
+  constructor(options: ClientOptions | string | string[] = {}) {
+    const { nodes, timeoutMs = 30_000 }: ClientOptions =
+      typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
     const addresses = addressesOf(nodes);
     const first = Math.floor(Math.random() * addresses.length);
     this.#batched = new Lane(addresses, first, { flights: 2, calls: 128 });
-    this.#apart = new Lane(addresses, first, { flights: 250, calls: 1 });
+    // A node takes 256 messages of a connection, and 1,536 that wait.
+    this.#apart = Array.from({ length: 6 }, () => new Lane(addresses, first, { flights: 250, calls: 1 }));
     this.#timeoutMs = timeoutOf(timeoutMs);
   }
 
@@ -299,8 +301,7 @@ export class Client {
 
   /** Closes the connections. Calls under way reject with `Unknown`, others with `Unavailable`. */
   close(): void {
-    this.#batched.close();
-    this.#apart.close();
+    for (const lane of [this.#batched, ...this.#apart]) lane.close();
   }
 
   /** @internal The answer, if it is OK. */
@@ -312,7 +313,8 @@ export class Client {
   ): Promise<Answer> {
     checkCall(call);
     const isSlow = waitMs > 0 || call.after || call.kind === Kind.events || call.kind === Kind.feed;
-    const answer = await (isSlow ? this.#apart : this.#batched).call(call, timeoutOf(timeoutMs), waitMs, signal);
+    const lane = isSlow ? (this.#apart.find(({ isFull }) => !isFull) ?? this.#apart[0]) : this.#batched;
+    const answer = await lane.call(call, timeoutOf(timeoutMs), waitMs, signal);
     if (answer.code === Code.ok) return answer;
     const error = answer.toError();
     if (error instanceof Refused) error.reply = replyOf(answer, reply);

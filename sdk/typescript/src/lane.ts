@@ -48,6 +48,11 @@ export class Lane {
     private readonly most: { flights: number; calls: number },
   ) {}
 
+  /** The next call would wait for others to end. */
+  get isFull(): boolean {
+    return Math.max(this.#open.size / this.most.calls, this.#flights) >= this.most.flights;
+  }
+
   /** The answer that is final, whatever its code. `waitMs` is how long the node may rightly hold the call. */
   call(call: Call, timeoutMs: number, waitMs: number, signal?: AbortSignal): Promise<Answer> {
     return new Promise((resolve, reject: (reason: unknown) => void) => {

@@ -111,7 +111,7 @@ export class Writer {
 
   /** A loop is faster than the native call for short text. 0: it is long, or not ASCII. */
   private ascii(text: string): number {
-    if (text.length > 32) return 0;
+    if (text.length > 16) return 0;
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
       if (code > 127) return 0;

@@ -67,7 +67,7 @@ export class Schema<T = unknown, In = T> {
   /** The value may be null. */
   nullable(): Schema<T | null, In | null> {
     const read: Read<T | null> = (value, lenient) => (value === null ? value : this.read(value, lenient));
-    const write = writer([this], (value) => (value === null ? "null" : this.write(value)));
+    const write: Write = (value) => (value === null ? "null" : this.write(value));
     return new Schema({ ...this.form, nullable: true }, read, write);
   }
 
@@ -121,14 +121,10 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return value.constructor === Object || (tagOf(value) === "Object" && !(value instanceof Numeral));
 }
 
-/** `JSON.stringify` is fastest, where it is right for all parts. */
-function writer(parts: Schema[], write: Write): Write {
-  return parts.every((part) => part.write === plainly) ? plainly : write;
-}
+const ESCAPED = /[^ !#-[\]-\ud7ff]/;
 
-function writeEntries(value: unknown, schemaOf: (key: string) => Schema): string {
-  const entries = Object.entries(value as Record<string, unknown>);
-  return `{${entries.map(([key, item]) => `${plainly(key)}:${schemaOf(key).write(item)}`).join()}}`;
+function writeText(value: unknown): string {
+  return ESCAPED.test(value as string) ? plainly(value) : `"${value as string}"`;
 }
 
 // Adding 0 turns -0, which JSON text does not keep, into 0.
@@ -229,24 +225,35 @@ export function objectOf(fields: Fields): Schema {
     return copy;
   };
   const forms = Object.fromEntries(names.map((name) => [name, fields[name].form]));
-  const write = writer(schemas, (value) => writeEntries(value, (name) => fields[name]));
+  const labels = names.map((name) => `${plainly(name)}:`);
+  // For a small message this is twice as fast as JSON.stringify.
+  const write: Write = (value) => {
+    let text = "";
+    for (let i = 0; i < names.length; i++) {
+      const item = (value as Record<string, unknown>)[names[i]];
+      if (item !== undefined) text += (text ? "," : "") + labels[i] + schemas[i].write(item);
+    }
+    return "{" + text + "}";
+  };
   return new Schema({ kind: "object", fields: forms }, read, write);
 }
 
 /** The types that fields can have. */
 export const t = {
   /** Text. */
-  string: new Schema<string>({ kind: "string" }, (value) =>
-    typeof value === "string" ? value : expected("text", value),
+  string: new Schema<string>(
+    { kind: "string" },
+    (value) => (typeof value === "string" ? value : expected("text", value)),
+    writeText,
   ),
   /** True or false. */
   boolean: new Schema<boolean>({ kind: "bool" }, (value) =>
     typeof value === "boolean" ? value : expected("true or false", value),
   ),
   /** A whole number below 2^53, of either sign. */
-  int: new Schema<number>({ kind: "int64" }, readInt),
+  int: new Schema<number>({ kind: "int64" }, readInt, String),
   /** A double; neither NaN nor infinite. */
-  number: new Schema<number>({ kind: "double" }, readNumber),
+  number: new Schema<number>({ kind: "double" }, readNumber, String),
   /** A signed whole number of 64 bits; in JSON it is text from 2^53 on. */
   bigint: new Schema<bigint>({ kind: "int64", detail: "bigint" }, readBigint, (value) =>
     plainly(Number.isSafeInteger(Number(value)) ? Number(value) : String(value)),
@@ -271,7 +278,7 @@ export const t = {
 
   /** A list. */
   array<T, In>(item: Schema<T, In>): Schema<T[], readonly In[]> {
-    const write = writer([item], (list) => `[${(list as T[]).map((value) => item.write(value)).join()}]`);
+    const write: Write = (list) => `[${(list as T[]).map((value) => item.write(value)).join()}]`;
     return new Schema(
       { kind: "array", item: item.form },
       (value, lenient) => readList(value, item.read, lenient),
@@ -281,7 +288,10 @@ export const t = {
 
   /** An object with any keys. It has no prototype, so "constructor" is a key like any other. */
   record<T, In>(item: Schema<T, In>): Schema<Record<string, T>, Readonly<Record<string, In>>> {
-    const write = writer([item], (value) => writeEntries(value, () => item));
+    const write: Write = (value) => {
+      const entries = Object.entries(value as Record<string, T>);
+      return `{${entries.map(([key, one]) => `${writeText(key)}:${item.write(one)}`).join()}}`;
+    };
     return new Schema(
       { kind: "record", item: item.form },
       (value, lenient) => readRecord(value, item.read, lenient),
@@ -304,7 +314,7 @@ export const t = {
     );
     const choose = (value: unknown): Schema => options[(tagged.read(value, true) as Record<Tag, string>)[tag]];
     const form: Form = { kind: "any", detail: Object.values(options).map((option) => option.form) };
-    const write = writer(Object.values(options), (value) => choose(value).write(value));
+    const write: Write = (value) => choose(value).write(value);
     return new Schema<never>(form, (value, lenient) => choose(value).read(value, lenient) as never, write);
   },
 };

@@ -1,4 +1,4 @@
-// The states that a worker keeps, within its budget: those that were not used longest go first.
+// The states that a worker keeps, within its budget: those not used lately go first.
 import type { Entity, Rules } from "./rules.js";
 
 /** A Kept, its id and its entry in a Map. */
@@ -10,7 +10,7 @@ function bytesOf(value: unknown): number {
   if (typeof value !== "object" || value === null) return 16;
   let bytes = 64;
   if (Array.isArray(value)) for (const item of value) bytes += bytesOf(item);
-  else for (const [key, item] of Object.entries(value)) bytes += 24 + key.length + bytesOf(item);
+  else for (const key in value) bytes += 24 + key.length + bytesOf((value as Record<string, unknown>)[key]);
   return bytes;
 }
 
@@ -18,6 +18,19 @@ function bytesOf(value: unknown): number {
 class Link {
   older: Link = this;
   newer: Link = this;
+
+  leave(): void {
+    this.older.newer = this.newer;
+    this.newer.older = this.older;
+    this.older = this.newer = this;
+  }
+
+  moveBefore(other: Link): void {
+    this.leave();
+    this.older = other.older;
+    this.newer = other;
+    this.older.newer = other.older = this;
+  }
 }
 
 export class Kept extends Link implements Entity {
@@ -27,6 +40,8 @@ export class Kept extends Link implements Entity {
   measured = 0;
   /** Bytes of events since. */
   grown = 0;
+  /** It has had a turn since it joined the ring. */
+  used = false;
 
   constructor(
     readonly home: Map<number, Kept>,
@@ -49,34 +64,33 @@ export class Budget {
 
   /** After a turn. A state is measured anew when it may have doubled, which keeps the cost per event constant. */
   use(kept: Kept): void {
-    this.#unlink(kept);
     if (kept.grown >= kept.measured) {
       kept.measured = ENTRY_BYTES + bytesOf(kept.state);
       kept.grown = 0;
     }
-    this.#bytes += kept.bytes = kept.measured + kept.grown;
-    kept.older = this.#ring.older;
-    kept.newer = this.#ring;
-    kept.older.newer = this.#ring.older = kept;
-    while (this.#bytes > this.mostBytes && this.#ring.newer !== kept) this.drop(this.#ring.newer as Kept);
+    this.#bytes += kept.measured + kept.grown - kept.bytes;
+    kept.bytes = kept.measured + kept.grown;
+    if (kept.newer === kept) kept.moveBefore(this.#ring);
+    else kept.used = true;
+    // Moving a state at every turn would touch its neighbours' memory: it moves when it is about to go.
+    while (this.#bytes > Math.max(this.mostBytes, kept.bytes)) {
+      const oldest = this.#ring.newer as Kept;
+      if (oldest.used || oldest === kept) oldest.moveBefore(this.#ring);
+      else this.drop(oldest);
+      oldest.used = false;
+    }
   }
 
-  /** Keeps a state out of reach until its next use: one whose history is half read would never wake if it were dropped. */
+  /** Takes a state out of the budget until its next use. Dropped in the middle of its history, it might never wake. */
   spare(kept: Kept): void {
-    this.#unlink(kept);
+    kept.leave();
+    this.#bytes -= kept.bytes;
+    kept.bytes = 0;
   }
 
   drop(kept: Kept | undefined): void {
     if (!kept) return;
-    this.#unlink(kept);
+    this.spare(kept);
     kept.home.delete(kept.key);
-  }
-
-  #unlink(kept: Kept): void {
-    kept.older.newer = kept.newer;
-    kept.newer.older = kept.older;
-    kept.older = kept.newer = kept;
-    this.#bytes -= kept.bytes;
-    kept.bytes = 0;
   }
 }

@@ -7,6 +7,7 @@ import { type Budget, Kept } from "./states.js";
 import { Code, Kind, showCommandId } from "./wire.js";
 
 const SNAPSHOT_MAX = 12 << 20;
+const REUSED_MAX = 1 << 20;
 const ERROR_MAX = 2000;
 /** What even an empty event may add to a state. */
 const EVENT_BYTES = 32;
@@ -124,6 +125,7 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, out: Writer): Writer {
 /** Takes the turns of one session, and has its states. */
 export class Taker {
   readonly #states = new Map<number, Kept>();
+  #out = new Writer();
 
   constructor(
     private readonly types: ReadonlyMap<string, Rules>,
@@ -131,6 +133,7 @@ export class Taker {
     private readonly log: Logger,
   ) {}
 
+  /** The next call overwrites `results`. */
   take(message: Buffer): { batch: number; results: Buffer; members: Member[] } {
     const turns: Reader[] = [];
     const members: Member[] = [];
@@ -141,7 +144,9 @@ export class Taker {
       else if (from.field === 3) this.budget.drop(this.#states.get(from.number));
       else if (from.field === 4) members.push(readMember(from.message()));
     }
-    const out = new Writer(512 + 256 * turns.length);
+    if (this.#out.size > REUSED_MAX) this.#out = new Writer();
+    const out = this.#out;
+    out.size = 0;
     for (const turn of turns) {
       const result = out.begin(1);
       this.#turn(new Turn(turn), out);

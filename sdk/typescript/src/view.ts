@@ -30,7 +30,7 @@ export class View {
     this.#version = projection.options.version ?? 1;
   }
 
-  /** Reads the database: await view.sql`SELECT * FROM orders WHERE id = ${id}`. */
+  /** Reads the database: await view.sql`SELECT * FROM orders`. Not for the projection's own functions. */
   sql<R = Row>(text: TemplateStringsArray, ...values: unknown[]): Promise<R[]> {
     return this.#database.transaction("read", (transaction) => withSql(transaction, (sql) => sql<R>(text, ...values)));
   }

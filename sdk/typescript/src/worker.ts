@@ -18,7 +18,7 @@ export interface WorkOptions extends Pick<ClientOptions, "nodes"> {
   name?: string | undefined;
   /** How long a node waits for results before it gives the turns to another worker. Default: 3,000. */
   patienceMs?: number | undefined;
-  /** For states, in MiB by estimate; beyond it those not used longest are dropped. Default: 256. */
+  /** For states, in MiB by estimate; beyond it those not used lately are dropped. Default: 256. */
   memoryMb?: number | undefined;
   /** Ends the worker. Without one, SIGINT and SIGTERM do. */
   signal?: AbortSignal | undefined;

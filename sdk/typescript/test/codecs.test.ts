@@ -64,6 +64,8 @@ test("every type survives its encoding", () => {
     large: 2 ** 60,
   };
   assert.deepEqual(schema.parse(schema.stringify(value)), value);
+  for (const text of ["\ud800", ...range(200).map(someText)])
+    assert.equal(t.string.stringify(text), JSON.stringify(text));
   const record = t.record(t.int).parse('{"__proto__":1}');
   assert.deepEqual([Object.keys(record), "constructor" in record], [["__proto__"], false]);
   for (const value of range(1000).map(() => someJson(3)))
