@@ -1,0 +1,22 @@
+-- For wrk with one thread: deposits of one cent. Arguments: accounts, and a prefix for idempotency keys or none.
+local body = '{"amount":1,"ref":"' .. string.rep("r", 124) .. '"}'
+local headers = {["Content-Type"] = "application/json"}
+local accounts, prefix
+local count = 0
+
+function init(args)
+  accounts, prefix = tonumber(args[1]), args[2]
+end
+
+function request()
+  count = count + 1
+  headers["Idempotency-Key"] = prefix and prefix .. "-" .. count
+  return wrk.format("POST", "/account/a" .. math.random(0, accounts - 1) .. "/Deposit", headers, body)
+end
+
+function done(summary, latency)
+  local e = summary.errors
+  print(string.format('{"value":%f,"count":%d,"errors":%d,"p50_us":%d,"p99_us":%d}',
+    summary.requests / summary.duration * 1e6, summary.requests, e.connect + e.read + e.write + e.status + e.timeout,
+    latency:percentile(50), latency:percentile(99)))
+end

@@ -1,0 +1,170 @@
+"""The account of the rows `rpc` in Restate: its server and one Node.js service (peers/restate), under load from wrk.
+
+    python3 bench/restate.py     256 callers and one, with idempotency keys and without
+
+They run in a network of their own with nothing but loopback: even with telemetry off the server asks
+GitHub for its newest release. Variables such as RESTATE_DEFAULT_NUM_PARTITIONS override restate.toml.
+"""
+
+import contextlib
+import filecmp
+import glob
+import http.client
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from machine import tree_seconds
+from node import Absent
+
+SOURCE = "bench/peers/restate"
+INSTALLED = "build/bench/restate"
+ENTITIES = 10000
+INGRESS, ADMIN = 8080, 9070
+Figures = dict[str, float]
+
+
+def install() -> str:
+    """The path of the server. Install scripts stay off: the only one reports the installation."""
+    for tool in ("npm", "wrk"):
+        if not shutil.which(tool):
+            raise Absent(f"Restate: needs {tool}, apt-get install {tool}")
+    shutil.copytree(SOURCE, INSTALLED, dirs_exist_ok=True)
+    wanted, had = f"{INSTALLED}/package.json", f"{INSTALLED}/installed.json"
+    if not (os.path.exists(had) and filecmp.cmp(wanted, had)):
+        subprocess.run(["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=INSTALLED, check=True,
+                       capture_output=True, text=True, timeout=600)
+        shutil.copy(wanted, had)
+    for server in glob.glob(f"{INSTALLED}/node_modules/@restatedev/restate-server-*/bin/restate-server"):
+        return server
+    raise Absent("Restate: npm has no server for this machine")
+
+
+def post(port: int, path: str, body: object) -> Any:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+        connection.request("POST", path, json.dumps(body),
+                           {"Content-Type": "application/json", "Accept": "application/json"})
+        answer = connection.getresponse()
+        if answer.status >= 300:
+            raise RuntimeError(f"restate: {path}: {answer.status} {answer.read().decode()}")
+        return json.load(answer)
+
+
+class Inside:
+    """Server, service and load, within their network. Started with all accounts open."""
+
+    def __init__(self, server: str, folder: str) -> None:
+        self.processes: list[subprocess.Popen[bytes]] = []
+        self.log = os.path.join(folder, "restate.log")
+        self.answered = self.cut_off = 0
+        try:
+            self._register(self._start(server, os.path.join(folder, "restate")))
+            with ThreadPoolExecutor(64) as pool:
+                list(pool.map(lambda i: post(INGRESS, f"/account/a{i}/Open", {}), range(ENTITIES)))
+        except BaseException:
+            self.close()
+            raise
+
+    def _start(self, server: str, data: str) -> int:
+        """The port of the service."""
+        environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
+        environment.update(DO_NOT_TRACK="1", NODE_ENV="production", RESTATE_LOGGING="ERROR")
+        with open(self.log, "w") as log:
+            self.processes.append(subprocess.Popen([server, "-c", f"{SOURCE}/restate.toml", "--base-dir", data],
+                                                   env=environment, stdout=log, stderr=log))
+            service = subprocess.Popen(["node", "--max-semi-space-size=64", f"{INSTALLED}/account.js"],
+                                       env=environment, stdout=subprocess.PIPE, stderr=log)
+            self.processes.append(service)
+        return int(service.stdout and service.stdout.readline() or 0)
+
+    def _register(self, port: int) -> None:
+        deadline = time.monotonic() + 60
+        while True:
+            try:
+                post(ADMIN, "/deployments", {"uri": f"http://127.0.0.1:{port}"})
+                self._total()
+                return
+            except (OSError, RuntimeError, http.client.HTTPException) as error:
+                if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
+                    with open(self.log) as log:
+                        raise RuntimeError(f"restate does not start: {error}\n{log.read()[-1000:]}") from error
+                time.sleep(0.1)
+
+    def _total(self) -> int:
+        query = "SELECT COALESCE(SUM(CAST(value_utf8 AS BIGINT)), 0) AS total FROM state"
+        return int(post(ADMIN, "/query", {"query": query})["rows"][0]["total"])
+
+    def _load(self, callers: int, seconds: float, keys: bool) -> Figures:
+        entities = ENTITIES if callers > 1 else ENTITIES // 10
+        words = ["wrk", "-t1", f"-c{callers}", f"-d{max(1, round(seconds))}s", "--timeout", "30s",
+                 "-s", f"{SOURCE}/deposit.lua", f"http://127.0.0.1:{INGRESS}", "--", str(entities)]
+        out = subprocess.check_output(words + ([os.urandom(4).hex()] if keys else []), text=True)
+        result: Figures = json.loads(out.splitlines()[-1])
+        if result["errors"]:
+            raise RuntimeError(f"restate: calls failed: {out}")
+        # wrk ends with a call under way for each caller, which may or may not take effect.
+        self.answered += int(result["count"])
+        self.cut_off += callers
+        return result
+
+    def run(self, callers: int, seconds: float, keys: bool) -> Figures:
+        """At least 5 s, so that the calls which wrk cuts off at the end do not count against it."""
+        self._load(callers, 2, keys)
+        before = [tree_seconds(process.pid) for process in self.processes]
+        result = self._load(callers, max(seconds, 5), keys)
+        for name, process, spent in zip(("server_us", "worker_us"), self.processes, before):
+            result[name] = (tree_seconds(process.pid) - spent) * 1e6 / max(1, result["count"])
+        total = self._total()
+        if not 0 < self.answered <= total <= self.answered + self.cut_off:
+            raise RuntimeError(f"restate: {self.answered} deposits were answered, and the balances add up to {total}")
+        return result
+
+    def close(self) -> None:
+        for process in self.processes:
+            process.kill()
+            process.communicate()
+
+
+class Restate:
+    """Has an Inside in a child process, which answers each line of arguments with a line of figures."""
+
+    def __init__(self, folder: str) -> None:
+        apart = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+        tried = subprocess.run([*apart, "true"], capture_output=True, text=True)
+        if tried.returncode != 0:
+            raise Absent(f"Restate: no network of its own: {tried.stderr.strip()}")
+        self.child = subprocess.Popen([*apart, sys.executable, __file__, "--inside", install(), folder],
+                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def run(self, callers: int, seconds: float, keys: bool = True) -> Figures:
+        """{"value": commands/s, "p50_us", ...}. Idempotency keys do the work of our command ids."""
+        print(json.dumps([callers, seconds, keys]), file=self.child.stdin, flush=True)
+        line = self.child.stdout and self.child.stdout.readline()
+        if not line:
+            raise RuntimeError(f"restate: ended with {self.child.wait()}")
+        return dict(json.loads(line))
+
+    def close(self) -> None:
+        self.child.communicate()
+
+
+def main(words: list[str]) -> None:
+    if words[:1] == ["--inside"]:
+        with contextlib.closing(Inside(*words[1:])) as inside:
+            for line in sys.stdin:
+                print(json.dumps(inside.run(*json.loads(line))), flush=True)
+        return
+    with tempfile.TemporaryDirectory(prefix="troupe-bench.", dir=os.environ.get("BENCH_DIR", "/var/tmp")) as folder:
+        with contextlib.closing(Restate(folder)) as restate:
+            for callers, keys in ((256, True), (256, False), (1, True), (1, False)):
+                print(json.dumps({"callers": callers, "keys": keys, **restate.run(callers, 5, keys)}), flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
