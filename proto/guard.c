@@ -7,7 +7,7 @@
 
 struct scan {
 	const uint8_t *start;
-	uint32_t fields;
+	size_t fields_left;
 	uint32_t depth;
 	const ProtobufCFieldDescriptor *path[PR_DEPTH_MAX];
 	struct rt_errinfo *info;
@@ -98,7 +98,7 @@ static rt_err check_message(
 	int got;
 	while ((got = pr_field_next(&bytes, &field)) > 0) {
 		const uint8_t *at = field.bytes.data;
-		if (++scan->fields > PR_FIELDS_MAX) {
+		if (scan->fields_left-- == 0) {
 			return guard_refuse(scan, RT_E_TOOLARGE, at, "too many fields");
 		}
 		const ProtobufCFieldDescriptor *known =
@@ -120,7 +120,7 @@ static rt_err check_message(
 rt_err pr_guard_check(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
 	struct rt_errinfo *info)
 {
-	struct scan scan = {.start = bytes.data, .info = info};
+	struct scan scan = {.start = bytes.data, .fields_left = PR_FIELDS_MAX, .info = info};
 	return check_message(&scan, descriptor, bytes);
 }
 
@@ -128,6 +128,22 @@ void *pr_guard_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAll
 	struct rt_bytes bytes)
 {
 	if (pr_guard_check(descriptor, bytes, NULL) != RT_OK) {
+		return NULL;
+	}
+	return protobuf_c_message_unpack(descriptor, allocator, bytes.size, bytes.data);
+}
+
+rt_err pr_guard_check_own(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
+	struct rt_errinfo *info)
+{
+	struct scan scan = {.start = bytes.data, .fields_left = SIZE_MAX, .info = info};
+	return check_message(&scan, descriptor, bytes);
+}
+
+void *pr_guard_unpack_own(const ProtobufCMessageDescriptor *descriptor,
+	ProtobufCAllocator *allocator, struct rt_bytes bytes)
+{
+	if (pr_guard_check_own(descriptor, bytes, NULL) != RT_OK) {
 		return NULL;
 	}
 	return protobuf_c_message_unpack(descriptor, allocator, bytes.size, bytes.data);

@@ -30,6 +30,13 @@ RT_NODISCARD rt_err pr_guard_check(const ProtobufCMessageDescriptor *descriptor,
 void *pr_guard_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
 	struct rt_bytes bytes);
 
+/* The same without the limit on fields, for what an aggregate has packed: events, replies and
+ * snapshots were messages in memory once, and what was accepted has to be readable. */
+RT_NODISCARD rt_err pr_guard_check_own(const ProtobufCMessageDescriptor *descriptor,
+	struct rt_bytes bytes, struct rt_errinfo *info);
+void *pr_guard_unpack_own(const ProtobufCMessageDescriptor *descriptor,
+	ProtobufCAllocator *allocator, struct rt_bytes bytes);
+
 /* How a field of that type is sent: enum pr_wire of field.h. */
 uint32_t pr_guard_wire(ProtobufCType type);
 

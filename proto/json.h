@@ -36,7 +36,7 @@ void pr_text_json_base64(struct pr_text *text, struct rt_bytes bytes); /* quoted
  * "field amount: expected an integer, found \"x\"" and alike. Empty text is "{}". */
 RT_NODISCARD rt_err pr_json_parse(const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes json, struct rt_bytes *out, struct rt_errinfo *info);
-/* Appends {"field":...}. The packed bytes are guarded first. RT_E_PROTO. */
+/* Appends {"field":...}. The packed bytes pass pr_guard_check_own first. RT_E_PROTO. */
 RT_NODISCARD rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes packed, struct pr_text *out, struct rt_errinfo *info);
 /* The same from an unpacked message. */

@@ -215,7 +215,7 @@ void pr_json_print_message(const ProtobufCMessage *message, struct pr_text *out)
 rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes packed,
 	struct pr_text *out, struct rt_errinfo *info)
 {
-	RT_TRY(pr_guard_check(descriptor, packed, info));
+	RT_TRY(pr_guard_check_own(descriptor, packed, info));
 	ProtobufCMessage *message =
 		protobuf_c_message_unpack(descriptor, NULL, packed.size, packed.data);
 	if (message == NULL) {

@@ -31,7 +31,7 @@ static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_typ
 		step++;
 	}
 	for (; step != NULL && step->from != NULL; step++) {
-		RT_TRY(pr_guard_check(step->from, *payload, info));
+		RT_TRY(pr_guard_check_own(step->from, *payload, info));
 		ProtobufCMessage *old = protobuf_c_message_unpack(
 			step->from, &codec->allocator, payload->size, payload->data);
 		if (old == NULL) {
@@ -84,7 +84,7 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
 		}
 	}
-	if (pr_guard_check(event->message, payload, info) != RT_OK) {
+	if (pr_guard_check_own(event->message, payload, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_CORRUPT, "event %.*s", shown, name);
 	}
 	out->message = protobuf_c_message_unpack(

@@ -60,7 +60,7 @@ bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate
 		return false;
 	}
 	ProtobufCMessage *message =
-		pr_guard_unpack(aggregate->snapshot, &codec->allocator, snapshot->state);
+		pr_guard_unpack_own(aggregate->snapshot, &codec->allocator, snapshot->state);
 	ac_blame_entity("restore", aggregate, pid);
 	bool good = message != NULL && aggregate->restore(state, message);
 	rt_crash_done();

@@ -260,7 +260,7 @@ static const ProtobufCMessage *deed_reply_of(struct ac_deeds *deeds, const struc
 	if (reply == NULL || (payload.size == 0 && call->out.code != TROUPE__CODE__CODE_OK)) {
 		return NULL;
 	}
-	return pr_guard_unpack(reply, &deeds->codec.allocator, payload);
+	return pr_guard_unpack_own(reply, &deeds->codec.allocator, payload);
 }
 
 static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struct ac_order *order,

@@ -107,7 +107,7 @@ static bool turn_restore(struct turn *turn)
 	if (aggregate->restore == NULL) {
 		return false;
 	}
-	ProtobufCMessage *message = pr_guard_unpack(
+	ProtobufCMessage *message = pr_guard_unpack_own(
 		aggregate->snapshot, &turn->turns->codec.allocator, turn->at[TURN_SNAPSHOT].bytes);
 	turn_enter(turn, "restore", (struct rt_bytes){0});
 	bool good = message != NULL && aggregate->restore(turn->state->data, message);

@@ -4,6 +4,8 @@
 
 #include "actors/contract/out.h"
 #include "actors/contract/rules.h"
+#include "actors/entity/entity.h"
+#include "proto/guard.h"
 #include "runtime/base/hash.h"
 #include "tests/support/given.h"
 #include "tests/unit/actors/contract/basket.pb-c.h"
@@ -269,6 +271,45 @@ static void an_event_costs_the_same_in_a_large_state(void **unused)
 	}
 }
 
+/* The limit on fields is for what clients send. */
+static void what_was_stored_is_read_however_many_fields_it_has(void **unused)
+{
+	(void)unused;
+	enum {
+		WORDS = PR_FIELDS_MAX + 1
+	};
+	static uint8_t packed[2 * WORDS];
+	for (size_t i = 0; i < WORDS; i++) {
+		packed[2 * i] = 5 << 3 | 2; /* an empty word of a State; an event passes it over */
+	}
+	struct ac_registry *registry = ac_registry_new();
+	assert_err(ac_registry_add(registry, &basket.aggregate, NULL), RT_OK);
+	const struct ac_type *type = ac_registry_find(registry, rt_bytes_str("basket"));
+	const struct troupe_aggregate *made = ac_type_aggregate(type);
+	const struct ps_snapshot snapshot = {
+		.version = made->snapshot_version, .state = rt_bytes_of(packed, sizeof(packed))};
+	struct ac_codec codec;
+	ac_codec_init(&codec, registry);
+	void *state = calloc(1, made->state_size);
+	made->init(state, "b");
+	assert_true(ac_restore(&codec, made, rt_bytes_str("basket|b"), state, &snapshot));
+	struct pr_text text = {0};
+	assert_err(pr_json_print(made->snapshot, snapshot.state, &text, NULL), RT_OK);
+	assert_in_range(text.size, 3 * WORDS, 3 * WORDS + 200);
+	for (uint32_t version = 1; version <= 2; version++) {
+		const struct ps_event stored = {.manifest = rt_bytes_str("Pushed"),
+			.version = version,
+			.payload = snapshot.state};
+		assert_err(ac_codec_read(&codec, type, &stored, &(struct troupe_event){0}, NULL),
+			RT_OK);
+	}
+	pr_text_clear(&text);
+	made->done(state);
+	free(state);
+	ac_codec_done(&codec);
+	ac_registry_free(registry);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -277,6 +318,7 @@ int main(void)
 		cmocka_unit_test(snapshots_have_the_version_of_the_shape),
 		cmocka_unit_test(keeps_all_through_any_changes),
 		cmocka_unit_test(an_event_costs_the_same_in_a_large_state),
+		cmocka_unit_test(what_was_stored_is_read_however_many_fields_it_has),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
