@@ -130,6 +130,17 @@ class Turns(unittest.TestCase):
             self.assertEqual(turn(states, 3, self.NEW + self.AT_1 + wire.blob(5, b"{")), self.MISSING)
             self.assertIn(b"event Gone", turn(states, 4, self.NEW + wire.blob(6, wire.text(1, "Gone")))[3])
 
+    def test_a_command_that_assigns_to_a_field_fails_and_its_state_is_dropped(self) -> None:
+        class Eager(Tally, name="tally"):
+            @command
+            def take_notes(self, text: str, times: int = 1) -> None:
+                self.sum += 1
+
+        states = States([model_of(Eager)], 1 << 20)
+        with self.assertLogs("troupe"):
+            self.assertIn(b"field sum was assigned to", turn(states, 1, self.NEW)[0][0])
+        self.assertEqual(turn(states, 1), self.MISSING)
+
     def test_memory_stays_within_the_budget_and_the_busy_entity_stays(self) -> None:
         states = States([model_of(Tally)], 1 << 20)
         turn(states, 1, self.NEW)

@@ -59,17 +59,27 @@ def _text(field: int, text: str) -> bytes:
     return blob(field, text[:2000].encode(errors="backslashreplace"))
 
 
+def _check_unchanged(before: dict[str, Any], state: Aggregate) -> None:
+    """An assignment in a command would last until the next restart, or get into a snapshot. A cache may appear."""
+    for name, value in before.items():
+        if state.__dict__.get(name) != value:
+            raise RuntimeError(f"field {name} was assigned to; only evolve may change the state")
+
+
 def _outcome(model: Model, state: Aggregate, ask: list[Any]) -> bytes:
     if ask[0] == STATE:
         return blob(3, model.state.write(state).encode())
-    handler = model.handlers[ask[0]][ask[1]]
+    handler, before = model.handlers[ask[0]][ask[1]], state.__dict__.copy()
     try:
         try:
             arguments = handler.arguments.decode(ask[2])
         except Invalid as error:
             return number(1, BadRequest.code) + _text(4, str(error))
         events, reply = decide(model, state, handler, ask, arguments)
+        if before != state.__dict__:
+            _check_unchanged(before, state)
     except Refused as refusal:
+        _check_unchanged(before, state)
         reply = b"" if refusal.reply is None else blob(3, reply_of(handler, refusal.reply))
         return number(1, Refused.code) + reply + _text(4, str(refusal) or "refused")
     out = [b"\x1a", varint(len(reply)), reply] if reply else []
