@@ -17,6 +17,7 @@ from machine import Quota, Watch, thread_seconds
 from node import BUILD, Absent, Node, json_lines
 from peers.postgres import Postgres, missing as postgres_missing
 from peers.redis import Redis, missing as redis_missing
+from restate import Restate
 
 PEERS = "build/bench"
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
@@ -116,6 +117,9 @@ class Probes:
             return {"memory": workers.memory, "wake": workers.wake}[kind](data)
         served = self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
         return served.run(int(callers), SECONDS)
+
+    def _restate(self, rest: str) -> dict[str, float]:
+        return self._server("restate", lambda: Restate(self.folder)).run(int(rest), SECONDS)
 
     def _node(self, rest):
         assert rest == "idle"
