@@ -6,11 +6,15 @@
 A stage builds what it needs, runs its programs and reports test cases by name. A case counts once,
 however many builds (debug, release, asan, tsan) run it, and passes when it passes in all of them. A
 program that is missing, crashes, hangs or does not build is a failed case of its own. Logs are in
-build/test-logs/; the tail of a failed one is printed. Standard library only.
+build/test-logs/; the tail of a failed one is printed, and `seconds` there says how long each program
+took. Standard library only.
+
+Stages that only compute run behind the others, in the time that those spend waiting for servers and disks.
 """
 
 import argparse
 import concurrent.futures
+import contextlib
 import glob
 import os
 import re
@@ -18,6 +22,7 @@ import resource
 import signal
 import subprocess
 import sys
+import threading
 import time
 import traceback
 
@@ -28,6 +33,9 @@ REPORT_LINES = 30  # holds both stacks of a race
 REPORT = re.compile(r"(WARNING|ERROR): \w+Sanitizer|: runtime error: ")
 SANITIZERS = {"TSAN_OPTIONS": "suppressions=tests/tsan.supp", "ASAN_OPTIONS": "detect_leaks=1",
               "LSAN_OPTIONS": "suppressions=tests/lsan.supp:print_suppressions=0"}
+# The kernel shares time out between sessions first.
+GIVE_WAY = '(echo 19 > /proc/self/autogroup) 2>/dev/null; exec "$@"'
+CHILDREN: set[int] = set()
 
 
 class Result:
@@ -71,15 +79,18 @@ class Run:
 def execute(command, log, seconds, env=None):
     """Runs in a process group of its own, so that a time-out takes its children along."""
     path = os.path.join(LOGS, re.sub(r"[^A-Za-z0-9._-]+", "-", log) + ".log")
+    began = time.monotonic()
     with open(path, "wb") as out:
         child = subprocess.Popen(command, cwd=ROOT, stdout=out, stderr=subprocess.STDOUT,
                                  stdin=subprocess.DEVNULL, start_new_session=True,
                                  env={**os.environ, **(env or {})})
+        CHILDREN.add(child.pid)
         try:
             code = child.wait(seconds)
         except subprocess.TimeoutExpired:
             code = None
         finally:
+            CHILDREN.discard(child.pid)
             try:
                 os.killpg(child.pid, signal.SIGKILL)
             except ProcessLookupError:
@@ -87,6 +98,8 @@ def execute(command, log, seconds, env=None):
             child.wait()
         if code is None:
             out.write(b"\ntimed out after %d s\n" % seconds)
+    with open(os.path.join(LOGS, "seconds"), "a") as times:
+        times.write("%6.1f %s\n" % (time.monotonic() - began, log))
     return Run(code, path)
 
 
@@ -125,34 +138,17 @@ def binaries(variant, programs):
     return ["build/%s/%s" % (variant, p) for p in programs]
 
 
-class Ahead:
-    """Builds what stages need that come later, while those that wait for their servers half of the time
-    leave the processors to it; it gives way to everything else."""
-
-    def __init__(self, wanted):
-        programs = {"asan": units("asan") + fuzzers(), "tsan": units("tsan") + stresses()}
-        makes = ["make -k V=%s %s" % (v, " ".join(binaries(v, p))) for v, p in programs.items() if v in wanted]
-        self.command = "(echo 19 > /proc/self/autogroup) 2>/dev/null; " + "; ".join(makes)
-        self.child = None
-
-    def start(self):
-        if self.child is None:
-            self.child = subprocess.Popen(["nice", "-n", "19", "sh", "-c", self.command], cwd=ROOT,
-                                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                                          start_new_session=True)
-
-    def stop(self):
-        """make takes away what is half written."""
-        if self.child is not None and self.child.poll() is None:
-            os.killpg(self.child.pid, signal.SIGTERM)
-            self.child.wait()
-
-
 class Driver:
-    def __init__(self, args):
-        self.args = args
-        self.result = Result()
-        self.stage = ""
+    """Of one stage. behind: its programs give way to all others, so they may take much longer."""
+
+    def __init__(self, args: argparse.Namespace, result: Result, stage: str, behind: bool = False) -> None:
+        self.args, self.result, self.stage, self.behind = args, result, stage, behind
+
+    def execute(self, command: list[str], log: str, seconds: int, env: dict[str, str] | None = None) -> Run:
+        if self.behind:
+            command = ["nice", "-n", "19", "sh", "-c", GIVE_WAY, "sh", *command]
+            seconds += 1500
+        return execute(command, log, seconds, env)
 
     # ---- reporting
 
@@ -167,14 +163,14 @@ class Driver:
 
     def make(self, *words, log, seconds=900):
         """True when it built. A failed build is one failed case."""
-        run = execute(["make", "--no-print-directory", "-k", "-j%d" % self.args.jobs, *words], log, seconds)
+        run = self.execute(["make", "--no-print-directory", "-k", "-j%d" % self.args.jobs, *words], log, seconds)
         if run.code != 0:
             self.fail("build " + " ".join(words), run)
         return run.code == 0
 
     def build(self, variant):
         """The programs, those that tests in other languages use, and the libraries that several of these install."""
-        return self.make("V=" + variant, "tools", "libraries", log="build-" + variant)
+        return self.make("V=" + variant, "tools", "libraries", "typescript", log="build-" + self.stage)
 
     # ---- cmocka
 
@@ -206,7 +202,7 @@ class Driver:
             binary = os.path.join("build", variant, program)
             if not os.path.exists(os.path.join(ROOT, binary)):
                 return program, None
-            return program, execute([binary], "%s-%s" % (variant, program), seconds, SANITIZERS)
+            return program, self.execute([binary], "%s-%s" % (variant, program), seconds, SANITIZERS)
 
         count = 0
         with concurrent.futures.ThreadPoolExecutor(self.args.jobs + 1) as pool:
@@ -227,13 +223,13 @@ class Driver:
     # ---- scripts that print unittest's summary or "N passed, N failed"
 
     def script(self, path, seconds, *words):
-        run = execute([sys.executable, path, *words], path, seconds, self.binaries())
+        run = self.execute([sys.executable, path, *words], path, seconds, self.binaries())
         return self.script_cases(path, run)
 
     def scripts(self, paths, seconds, *words):
         """One more at a time than there are jobs: they wait for their servers half of the time."""
         def one(path):
-            return execute([sys.executable, path, *words], path, seconds, self.binaries())
+            return self.execute([sys.executable, path, *words], path, seconds, self.binaries())
 
         with concurrent.futures.ThreadPoolExecutor(self.args.jobs + 1) as pool:
             return sum(self.script_cases(path, run) for path, run in zip(paths, pool.map(one, paths)))
@@ -285,26 +281,36 @@ def stage_lint(driver):
     count = 0
     for check in ("fmt-check", "layers", "names", "headers", "prefixes", "purity", "tidy", "cppcheck", "lint-python",
                   "lint-typescript"):
-        run = execute(["make", "--no-print-directory", "-j%d" % driver.args.jobs, check],
-                      "lint-" + check, 1800)
+        run = driver.execute(["make", "--no-print-directory", "-j%d" % driver.args.jobs, check],
+                             "lint-" + check, 1800)
         if run.code == 0:
             driver.result.add("lint: " + check, True)
             count += 1
         else:
             driver.fail("lint: " + check, run)
-    run = execute(["sh", "tests/lint/selftest.sh"], "lint-selftest", 120)
+    run = driver.execute(["sh", "tests/lint/selftest.sh"], "lint-selftest", 120)
     return count + driver.script_cases("tests/lint/selftest.sh", run)
 
 
+def sanitized(driver: Driver, variant: str) -> int:
+    """Unit tests and, beside them, turns of workers, which only a whole daemon takes."""
+    driver.make("V=" + variant, "trouped", log="build-daemon-" + variant)
+    path = "tests/integration/workers.py"
+    env = {**driver.binaries(), **SANITIZERS, "TROUPED": "build/%s/cmd/trouped/trouped" % variant}
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        run = pool.submit(driver.execute, [sys.executable, path, "Calls", "Turns"], variant + "-workers", 600, env)
+        return driver.unit_stage(variant) + driver.script_cases(path, run.result())
+
+
 def stage_asan(driver):
-    return driver.unit_stage("asan")
+    return sanitized(driver, "asan")
 
 
 def stage_tsan(driver):
-    count = driver.unit_stage("tsan")
+    count = sanitized(driver, "tsan")
     driver.make("V=tsan", *binaries("tsan", stresses()), log="build-stress")
     for program in stresses():
-        run = execute(["build/tsan/" + program], "tsan-" + program, 300, SANITIZERS)
+        run = driver.execute(["build/tsan/" + program], "tsan-" + program, 300, SANITIZERS)
         if run.code == 0:
             driver.result.add(program, True)
             count += 1
@@ -353,10 +359,11 @@ def simulate(driver, what, program, seeds, seconds):
     jobs = "-j%d" % driver.args.jobs
     log = "sim-%s-" % what
     kept = os.path.join(os.path.dirname(program), "seeds.txt")
-    twice = [execute([binary, "-s", "1", "-n", "20", "-d"], log + "digest-%d" % i, 120) for i in (1, 2)]
+    twice = [driver.execute([binary, "-s", "1", "-n", "20", "-d"], log + "digest-%d" % i, 120) for i in (1, 2)]
     same = twice[0].code == 0 and len(twice[0].text()) > 0 and twice[0].text() == twice[1].text()
-    runs = {"sim of %s: seeds that failed once" % what: execute([binary, jobs, "-f", kept], log + "kept", 120),
-            "sim of %s: %d seeds" % (what, seeds): execute([binary, jobs, "-n", str(seeds)], log + "new", seconds)}
+    runs = {"sim of %s: seeds that failed once" % what: driver.execute([binary, jobs, "-f", kept], log + "kept", 120),
+            "sim of %s: %d seeds" % (what, seeds): driver.execute([binary, jobs, "-n", str(seeds)], log + "new",
+                                                                  seconds)}
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
     if not same:
         driver.say("  FAILED sim of %s: two runs of 20 seeds differ: %sdigest-1.log, -2.log" % (what, log))
@@ -385,9 +392,9 @@ def stage_fuzz(driver):
         binary = "build/asan/" + program
         if not os.path.exists(os.path.join(ROOT, binary)):
             return None
-        return execute([binary, "-max_total_time=%d" % seconds, "-rss_limit_mb=2048",
-                        "-artifact_prefix=" + os.path.join("build", "test-logs", ""), corpus],
-                       program, seconds + 60)
+        return driver.execute([binary, "-max_total_time=%d" % seconds, "-rss_limit_mb=2048",
+                               "-artifact_prefix=" + os.path.join("build", "test-logs", ""), corpus],
+                              program, seconds + 60)
 
     count = 0
     with concurrent.futures.ThreadPoolExecutor(driver.args.jobs) as pool:
@@ -425,8 +432,8 @@ def stage_explore(driver):
     jobs = min(driver.args.jobs, 4)
 
     def one(part):
-        return execute(["build/release/tests/explore/explore", "--quick", "--part", "%d/%d" % (part, jobs)],
-                       "explore-%d" % part, 600)
+        return driver.execute(["build/release/tests/explore/explore", "--quick", "--part", "%d/%d" % (part, jobs)],
+                              "explore-%d" % part, 600)
 
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         runs = enumerate(pool.map(one, range(jobs)))
@@ -435,7 +442,7 @@ def stage_explore(driver):
 
 def stage_mutants(driver):
     """Rules of consensus broken one at a time; the tests have to notice each."""
-    run = execute([sys.executable, "tests/mutants/mutants.py", "--few"], "mutants", 300)
+    run = driver.execute([sys.executable, "tests/mutants/mutants.py", "--few"], "mutants", 300)
     total = re.findall(r"^(\d+) mutants, (\d+) killed$", run.text(), re.M)
     killed = int(total[-1][1]) if total else 0
     for i in range(killed):
@@ -462,8 +469,8 @@ STAGES = {
 }
 # The same tests as those of asan: only when named.
 EXTRA = {"debug", "release"}
-# They wait for servers half of the time.
-WAITING = {"integration", "compat", "chaos"}
+# They only compute, and nothing in them goes by the clock on the wall.
+BEHIND = {"lint", "sim", "explore"}
 
 
 def arguments():
@@ -481,6 +488,47 @@ def cpu_seconds():
     return used.ru_utime + used.ru_stime
 
 
+def run_stage(driver: Driver) -> None:
+    function, text = STAGES[driver.stage]
+    driver.say("%s: %s" % (driver.stage, text))
+    began = time.monotonic()
+    try:
+        count = function(driver)
+    except Exception:  # a defect of this file must not look like a shorter test
+        count = 0
+        driver.result.add("stage " + driver.stage, False, driver.stage)
+        driver.say(traceback.format_exc())
+    bad = sum(where == driver.stage for _, where in driver.result.failures)
+    driver.say("  %s: %d ok, %d failed, %.0f s" % (driver.stage, count, bad, time.monotonic() - began))
+
+
+def run_stages(args: argparse.Namespace, result: Result, wanted: list[str]) -> None:
+    """No two makes build in one folder at a time: the release comes first, and a stage waits for its own."""
+    ahead = {"asan": units("asan") + fuzzers(), "tsan": units("tsan") + stresses()}
+    built = {name: threading.Event() for name in ahead if name in wanted}
+    behind = [name for name in wanted if name in BEHIND]
+
+    def work_behind() -> None:
+        for name, event in built.items():
+            Driver(args, result, name, True).execute(
+                ["make", "-k", "-j%d" % args.jobs, "V=" + name, "trouped", *binaries(name, ahead[name])],
+                "ahead-" + name, 900)
+            event.set()
+        for name in behind:
+            run_stage(Driver(args, result, name, True))
+
+    if behind and behind != wanted:
+        Driver(args, result, "first").build("release")
+    thread = threading.Thread(target=work_behind, daemon=True)
+    thread.start()
+    for name in wanted:
+        if event := built.get("asan" if name == "fuzz" else name):
+            event.wait()
+        if name not in BEHIND:
+            run_stage(Driver(args, result, name))
+    thread.join()
+
+
 def main():
     args = arguments()
     if args.list:
@@ -494,33 +542,20 @@ def main():
             return 2
     os.chdir(ROOT)
     os.makedirs(LOGS, exist_ok=True)
-    driver = Driver(args)
-    ahead = Ahead(wanted)
+    driver = Driver(args, Result(), "")
     start = time.monotonic()
-    for number, name in enumerate(wanted, 1):
-        function, text = STAGES[name]
-        driver.stage = name
-        driver.say("[%d/%d] %s: %s" % (number, len(wanted), name, text))
-        if name in WAITING:
-            ahead.start()
-        else:
-            ahead.stop()
-        began, used, failures = time.monotonic(), cpu_seconds(), len(driver.result.failures)
-        try:
-            count = function(driver)
-        except Exception:  # a defect of this file must not look like a shorter test
-            count = 0
-            driver.result.add("stage " + name, False, name)
-            driver.say(traceback.format_exc())
-        bad = len(driver.result.failures) - failures
-        driver.say("  %d ok, %d failed, %.0f s, %.0f of CPU" %
-                   (count, bad, time.monotonic() - began, cpu_seconds() - used))
-    ahead.stop()
+    try:
+        run_stages(args, driver.result, wanted)
+    except KeyboardInterrupt:
+        for pid in list(CHILDREN):
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(pid, signal.SIGTERM)
+        os._exit(130)  # before a thread starts the next program
     if driver.result.failures:
         driver.say("\nfailed:")
         for name, where in driver.result.failures:
             driver.say("  %s [%s]" % (name, where))
-    driver.say("%.0f s" % (time.monotonic() - start))
+    driver.say("%.0f s, %.0f of CPU" % (time.monotonic() - start, cpu_seconds()))
     passed, failed = driver.result.count()
     driver.say("%d passed, %d failed" % (passed, failed))
     return 1 if failed else 0

@@ -97,6 +97,11 @@ class OneNode(unittest.TestCase):
         self.type = "counter%d" % OneNode.count
         self.client = self.enterContext(wire.TroupeClient(self.node.host, self.node.port))
 
+    def restart(self) -> None:
+        self.assertEqual(self.node.terminate(), 0, self.node.log())
+        self.node.start()
+        self.client = self.enterContext(wire.TroupeClient(self.node.host, self.node.port))
+
     def worker(self, **changes: Any) -> Worker:
         worker = Worker(self.node.url, Flexible(self.type, **changes), name=self.type, patience_ms=60000)
         self.addCleanup(worker.close)
@@ -209,7 +214,7 @@ class Calls(OneNode):
         self.assertEqual([a.seq for a in answers], [4, 8, 12, 16, 20, 24])
         self.assertIn("at most 921600", self.do(self.add({"n": 1, "pad": 200_000, "times": 5})).error)
         first.close()
-        self.node.restart()  # now the index has them, and they come page by page
+        self.restart()  # now the index has them, and they come page by page
         second = self.worker(snapshot_version=0)
         self.assertEqual(self.later(self.add()).result()[0].payload, {"total": 25})
         self.assertEqual(second.aggregate.replayed, 24)
@@ -258,7 +263,7 @@ class Turns(OneNode):
                          (first.number(KEY), b"", 12, []))
         last = self.client.events(self.type, "a").events[-1]
         self.assertEqual((second.number(TIME), second.messages(ASKS)[0].data(4)), (last.time_ms, b"x"))
-        self.node.restart()
+        self.restart()
         hand = self.hand()
         answer = self.later(self.add())
         turn = hand.take()
@@ -382,8 +387,7 @@ class Turns(OneNode):
     def test_an_old_program_gets_no_entity_with_newer_events_not_even_by_a_snapshot(self) -> None:
         newer = {"events": [{"name": "Added", "version": 2, "oldest": 1}]}
         self.by_hand(self.hand(**newer), self.add({"n": 1, "times": 10}))
-        self.node.restart()
-        self.client = self.enterContext(wire.TroupeClient(self.node.host, self.node.port))
+        self.restart()
         old = self.worker()
         answer = self.do(self.add(timeout_ms=500))
         self.assertEqual(answer.code, wire.UNAVAILABLE)
@@ -406,8 +410,7 @@ class Turns(OneNode):
         hand = self.hand()
         answer = self.later(self.add())
         hand.take()
-        self.assertEqual(self.node.terminate(), 0)
-        self.node.start()
+        self.restart()
         self.assertEqual(answer.result()[0].error, "the node is shutting down")
 
 
@@ -438,8 +441,7 @@ class Crowds(OneNode):
             until(self, lambda: self.do(wire.query("account", "x", "Balance")).code == wire.BUSY)
             hand.give()
             self.assertEqual(first.result(10)[0].code, wire.OK)
-            self.node.restart()
-            self.client = self.enterContext(wire.TroupeClient(self.node.host, self.node.port))
+            self.restart()
 
 
 class Cluster(cluster.ClusterTest):
