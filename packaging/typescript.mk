@@ -37,4 +37,5 @@ lint: lint-typescript
 lint-typescript: typescript
 	$(Q)rm -rf $(TS_OUT)/lint
 	$(Q)$(TSC) -p $(TS_SDK)/debian --target es2019 --declaration false --outDir $(TS_OUT)/lint
-	$(Q)NODE_PATH=/usr/share/nodejs eslint --no-eslintrc -c $(TS_SDK)/debian/eslint.json -f unix $(TS_OUT)/lint
+	$(Q)NODE_PATH=/usr/share/nodejs eslint --no-eslintrc --no-inline-config \
+	  -c $(TS_SDK)/debian/eslint.json -f unix $(TS_OUT)/lint

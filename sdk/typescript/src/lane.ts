@@ -55,7 +55,7 @@ export class Lane {
 
   /** The answer that is final, whatever its code. `waitMs` is how long the node may rightly hold the call. */
   call(call: Call, timeoutMs: number, waitMs: number, signal?: AbortSignal): Promise<Answer> {
-    return new Promise((resolve, reject: (reason: unknown) => void) => {
+    return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       if (this.#closed) throw new Unavailable("the client is closed");
       const end: Pending["end"] = (answer, error) => {
@@ -63,6 +63,7 @@ export class Lane {
         clearTimeout(timer);
         unlisten?.();
         if (answer) resolve(answer);
+        // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- a signal may have any reason
         else reject(error);
       };
       const deadline = performance.now() + timeoutMs;

@@ -83,7 +83,7 @@ export type Fields = Record<string, Schema>;
 
 /** Not `Infer` itself: the compiler would unfold that without end for a type parameter. */
 type Side<S, K extends string> = S extends { types: Record<K, infer T> } ? T : never;
-type Flat<T> = { [K in keyof T]: T[K] } & unknown;
+type Flat<T> = { [K in keyof T]: T[K] } & {};
 type Omissible<T> = { [K in keyof T]: undefined extends T[K] ? K : never }[keyof T];
 type Struct<T> = Flat<Omit<T, Omissible<T>> & Partial<Pick<T, Omissible<T>>>>;
 
