@@ -31,5 +31,6 @@ const account = object({
   },
 });
 
-const server = createServer(createEndpointHandler({ services: [account] }));
+// One request and one response a call cost a little less than a stream, and these handlers never wait.
+const server = createServer(createEndpointHandler({ services: [account], bidirectional: false }));
 server.listen(0, "127.0.0.1", () => console.log(server.address().port));
