@@ -5,10 +5,11 @@ import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
 import { Lane } from "./lane.js";
 import { textOf } from "./log.js";
-import { INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
+import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
 import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
 import { type Schema, t } from "./schema.js";
+import { pause } from "./wait.js";
 import { type Answer, type Call, Code, Kind } from "./wire.js";
 
 export interface ClientOptions {
@@ -154,6 +155,8 @@ function readOf(kind: number, target: Target, id: string, { stale, after }: Read
  * them, on other nodes too, with the same command id. While idle it does not keep the process alive.
  */
 export class Client {
+  /** The lanes share it. */
+  readonly #addresses: Address[];
   readonly #batched: Lane;
   /** For calls that may take long: an answer message waits for all its calls. */
   readonly #apart: Lane[];
@@ -164,7 +167,7 @@ export class Client {
   constructor(options: ClientOptions | string | string[] = {}) {
     const { nodes, timeoutMs = 30_000 }: ClientOptions =
       typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
-    const addresses = addressesOf(nodes);
+    const addresses = (this.#addresses = addressesOf(nodes));
     const first = Math.floor(Math.random() * addresses.length);
     this.#batched = new Lane(addresses, first, { flights: 2, calls: 128 });
     // A node takes 256 messages of a connection, and 1,536 that wait.
@@ -302,6 +305,20 @@ export class Client {
   /** Closes the connections. Calls under way reject with `Unknown`, others with `Unavailable`. */
   close(): void {
     for (const lane of [this.#batched, ...this.#apart]) lane.close();
+  }
+
+  /** @internal Keeps the nodes of the cluster beside those that were given, until the signal. */
+  async discover(signal: AbortSignal): Promise<void> {
+    const seeds = this.#addresses.map(({ url }) => url);
+    for (; !signal.aborted; await pause(5000, signal)) {
+      try {
+        const nodes = (await this.cluster({ signal })).nodes as { state: string; rpc: string }[];
+        const urls = nodes.filter(({ state }) => state !== "left" && nodes.length > 1).map(({ rpc }) => rpc);
+        this.#addresses.splice(0, Infinity, ...addressesOf([...new Set([...seeds, ...urls])]));
+      } catch {
+        continue; // The nodes that are known stay, and the calls of the owner say what is wrong.
+      }
+    }
   }
 
   /** @internal The answer, if it is OK. */

@@ -125,7 +125,7 @@ export class Lane {
     }
     while (this.#first < this.#queue.length && this.#flights < this.most.flights) {
       if (!this.#connection) {
-        this.#connection = new Connection(this.nodes[this.node], SILENCE_MS, true);
+        this.#connection = new Connection(this.nodes[this.node % this.nodes.length], SILENCE_MS, true);
         void this.#connection.opened.then(() => this.#schedule());
       }
       if (!this.#connection.isOpen) return;

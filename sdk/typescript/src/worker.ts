@@ -14,7 +14,7 @@ import { View } from "./view.js";
 import { onAbort } from "./wait.js";
 
 export interface WorkOptions extends Pick<ClientOptions, "nodes"> {
-  /** What `troupe workers` calls it. Default: AGGREGATE@HOST:PID. */
+  /** What `troupe status` calls it. Default: AGGREGATE@HOST:PID. */
   name?: string | undefined;
   /** How long a node waits for results before it gives the turns to another worker. Default: 3,000. */
   patienceMs?: number | undefined;
@@ -54,7 +54,9 @@ async function serve(
   if (aggregates.length === 0) return;
   const { name = `${aggregates[0].name}@${hostname()}:${process.pid}`, patienceMs = 3000, memoryMb = 256 } = options;
   const types = new Map(aggregates.map(({ name, rules }) => [name, rules]));
-  const budget = new Budget(whole("memoryMb", memoryMb, 1, INT32_MAX) * 2 ** 20);
+  if (!Number.isFinite(memoryMb) || memoryMb <= 0)
+    throw new RangeError(`memoryMb: expected a number above 0, found ${typeof memoryMb} ${memoryMb}`);
+  const budget = new Budget(memoryMb * 2 ** 20);
   const hello = JSON.stringify({
     name,
     patience_ms: whole("patienceMs", patienceMs, 100, 3_600_000),
@@ -89,7 +91,7 @@ export async function work(parts: readonly Part[], options: WorkOptions = {}): P
     const client = new Client({ nodes, timeoutMs: 10_000 });
     const running =
       part instanceof View ? part.run(client, log, ending.signal) : runProcess(part, client, log, ending.signal);
-    await running.finally(() => client.close());
+    await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
   };
   const unlisten = options.signal && onAbort(options.signal, end);
   if (!options.signal) process.once("SIGINT", end).once("SIGTERM", end);
