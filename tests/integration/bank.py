@@ -169,16 +169,13 @@ class Ledger:
         self.test, self.node = test, node
         self.requests = workload("ledger")
         self.ids, self.accepted, self.refused = {}, 0, 0
-        self.turn = threading.Condition()
-        self.next, self.served, tickets = 0, {}, {}
+        self.turn = threading.Lock()
+        self.next, latest = 0, {}
         for request in self.requests:
-            request["turns"] = {}
-            for account in {request["h"], request.get("to", request["h"])}:
-                request["turns"][account] = tickets.get(account, 0)
-                tickets[account] = tickets.get(account, 0) + 1
-
-    def is_due(self, request):
-        return all(self.served.get(a, 0) == turn for a, turn in request["turns"].items())
+            accounts = {request["h"], request.get("to", request["h"])}
+            request["after"] = [latest[account] for account in accounts if account in latest]
+            request["done"] = threading.Event()
+            latest.update(dict.fromkeys(accounts, request["done"]))
 
     def play(self, browser, _=0):
         while True:
@@ -187,13 +184,10 @@ class Ledger:
                     return
                 request = self.requests[self.next]
                 self.next += 1
-                if not self.turn.wait_for(lambda: self.is_due(request), 120):
-                    raise TimeoutError("a request before %s was not answered" % request)
+            if not all(before.wait(120) for before in request["after"]):
+                raise TimeoutError("a request before %s was not answered" % request)
             self.one(browser, request)
-            with self.turn:
-                for account in request["turns"]:
-                    self.served[account] = self.served.get(account, 0) + 1
-                self.turn.notify_all()
+            request["done"].set()
 
     def one(self, browser, request):
         op, h, amount = request["op"], request["h"], request.get("amount")

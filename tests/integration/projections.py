@@ -85,6 +85,7 @@ class Views(WithProjections):
 
     def test_a_position_that_is_not_reached_is_a_timeout(self):
         sent = self.open_account("future")
+        self.client.view_page("account_list", "accounts", {}, place(sent), 30000)  # It has started.
         for timeout_ms in (100, 700):
             began = time.monotonic()
             with self.assertRaises(t.CallFailed) as caught:
