@@ -93,6 +93,9 @@ endif
 WERROR ?= -Werror
 ALL_CFLAGS  = $(STD) $(WARN) $(WERROR) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
+# Under a sanitizer a unit test takes longer to optimize than to run, and no fuzzer needs guidance there.
+CHEAPER = $(and $(filter asan tsan,$(V)),$(filter tests/unit/%,$*),-O0) \
+          $(and $(filter asan,$(V)),$(filter tests/unit/% tests/clustersim/% runtime/sched/%,$*),-fno-sanitize=fuzzer-no-link)
 # Generated code is not ours to warn about.
 GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 
@@ -122,7 +125,7 @@ $(GEN)/%.pb-c.o: $(GEN)/%.pb-c.c $(B)/.flags
 $(B)/%.o: %.c $(B)/.flags | $(PB_HEADERS)
 	$(call say,CC)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) $($*_CFLAGS) -MMD -MP -c $< -o $@
+	$(Q)$(CC) $(ALL_CFLAGS) $(CHEAPER) $($*_CFLAGS) -MMD -MP -c $< -o $@
 
 # A module or a program is $(name)_SRCS and its own messages, $(name)_PROTOS; $(name)_LIBS adds to LIBS,
 # $(name)_LDFLAGS to the linker's flags.

@@ -31,7 +31,7 @@ LOGS = os.path.join(ROOT, "build", "test-logs")
 TAIL_LINES = 40
 REPORT_LINES = 30  # holds both stacks of a race
 REPORT = re.compile(r"(WARNING|ERROR): \w+Sanitizer|: runtime error: ")
-SANITIZERS = {"TSAN_OPTIONS": "suppressions=tests/tsan.supp", "ASAN_OPTIONS": "detect_leaks=1",
+SANITIZERS = {"TSAN_OPTIONS": "suppressions=tests/tsan.supp", "ASAN_OPTIONS": "detect_leaks=1:quarantine_size_mb=32",
               "LSAN_OPTIONS": "suppressions=tests/lsan.supp:print_suppressions=0"}
 # The kernel shares time out between sessions first.
 GIVE_WAY = '(echo 19 > /proc/self/autogroup) 2>/dev/null; exec "$@"'

@@ -65,7 +65,7 @@ struct troupe_test {
 };
 
 /* test.c */
-_Noreturn void tk_fail(const char *format, ...) RT_PRINTF(1, 2);
+__attribute__((noreturn)) void tk_fail(const char *format, ...) RT_PRINTF(1, 2);
 void tk_must(rt_err err, const struct rt_errinfo *info);
 void tk_expect(const char *what, const char *expected, const char *found);
 /* By value where both are JSON. */

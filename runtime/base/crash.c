@@ -96,7 +96,8 @@ static void on_fault(int number, siginfo_t *info, void *context)
 	if (sent) {
 		rt_crash_add_number(&text, " from process ", (uint64_t)info->si_pid);
 	}
-	crash_end(&text, sent ? (struct rt_doing){0} : rt_doing, number);
+	static const struct rt_doing nothing;
+	crash_end(&text, sent ? nothing : rt_doing, number);
 }
 
 /* Not with the status that was asked for: a supervisor would take 0 for a good end. */

@@ -4,6 +4,7 @@ cluster_members.py is about who is a member.
 
     python3 tests/integration/cluster.py        TROUPED and TROUPE name the programs, else build/release
 """
+import contextlib
 import json
 import os
 import re
@@ -14,9 +15,11 @@ import time
 import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+sys.path.insert(1, os.path.join(sys.path[0], "..", "client"))
 from cli import DONE, UNAVAILABLE, USAGE, Follower, run_troupe  # noqa: E402
 from cluster_commands import Running, is_gone  # noqa: E402
 from node import Node, troupe, well_known_ports  # noqa: E402
+from troupe_client import CallFailed, RetryingClient  # noqa: E402
 
 SHARDS = 16
 PATIENCE = 60  # seconds for what takes a few
@@ -106,8 +109,9 @@ class ClusterTest(unittest.TestCase):
 
     def status(self):
         """None while nobody coordinates."""
-        result = run_troupe("cluster", "status", "--json", "--timeout", "5", url=self.url)
-        return result.answer if result.code == DONE else None
+        with contextlib.suppress(OSError, CallFailed), RetryingClient(self.url, deadline_s=5) as client:
+            return client.cluster()
+        return None
 
     def wait_for(self, condition, look):
         """Looks until the condition holds of what is seen, or for too long; what was seen last."""

@@ -30,8 +30,7 @@ class DriverTest(unittest.TestCase):
         self.saved = run.ROOT, run.LOGS
         self.addCleanup(lambda: setattr(run, "ROOT", self.saved[0]) or setattr(run, "LOGS", self.saved[1]))
         run.ROOT = run.LOGS = self.directory.name
-        self.driver = run.Driver(types.SimpleNamespace(jobs=2, seconds_per_fuzzer=1))
-        self.driver.stage = "test"
+        self.driver = run.Driver(types.SimpleNamespace(jobs=2, seconds_per_fuzzer=1), run.Result(), "test")
         self.said = io.StringIO()
         redirect = contextlib.redirect_stdout(self.said)
         redirect.__enter__()
@@ -51,6 +50,11 @@ class DriverTest(unittest.TestCase):
 
     def test_counts_what_passes(self):
         self.assertEqual(self.counts(self.program("x", PASSES)), (2, 0))
+
+    def test_a_stage_that_runs_behind_is_waited_for_and_counted(self) -> None:
+        run.run_stages(self.driver.args, self.driver.result, ["lint"])  # This folder has no Makefile.
+        self.assertEqual(self.driver.result.failures[-1], ("tests/lint/selftest.sh", "lint"))
+        self.assertEqual(self.driver.result.count()[0], 0)
 
     def test_cases_that_run_twice_have_to_run_twice(self):
         self.assertEqual(self.counts(self.program("x", PASSES + PASSES)), (2, 0))

@@ -41,7 +41,7 @@ class Program:
         self.name = name or source[:-2]
         self.binary = os.path.join(BUILT, self.name)
         with open(source) as f:
-            text = f.read()
+            self.text = text = f.read()
         self.tests = re.findall(r"cmocka_unit_test\w*\(\s*(\w+)", text) if "set_test_filter" in text else []
         self.link = None
 
@@ -113,12 +113,15 @@ class Lane:
         return {"directed": core, "replica": not cluster, "sim": not cluster, "explore": not cluster,
                 "actors": any(path.startswith("actors/") for path in objects), "clusters": cluster or all(re.match(BETWEEN, path) for path in objects)}[self.name]
 
-    def kill(self, objects, directory, jobs, leaning=None):
+    def kill(self, objects, directory, jobs, leaning=None, only=None):
+        """only: the name of the one test to run, with those that cannot be run apart from it."""
         words = self.words + (["-l", str(leaning)] if leaning and self.name == "clusters" else [])
         work = []
         for program in self.programs:
+            if only and only not in program.text:
+                continue
             binary = program.link_with(dict(objects), directory)
-            work += [(test, [binary, test]) for test in program.tests] or \
+            work += [(test, [binary, test]) for test in program.tests if only in (None, test)] or \
                     [(os.path.basename(program.name), [binary, *words])]
         with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
             ends = list(pool.map(lambda item: run(item[1], self.seconds), work))
@@ -220,8 +223,8 @@ def try_mutant(mutant, all_lanes, args):
     objects = break_sources(mutant, directory)
     killers, first = [], []
     for lane in all_lanes:
-        leaning = mutant.get("leaning")
-        failures = lane.kill(objects, directory, 1, leaning) if lane.sees(objects) else []
+        leaning, only = mutant.get("leaning"), mutant["by"] if args.few else None
+        failures = lane.kill(objects, directory, 1, leaning, only) if lane.sees(objects) else []
         if failures:
             killers.append(lane.name)
             first = first or failures
@@ -274,7 +277,7 @@ def report(mutant, killers, failures, seconds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
-    parser.add_argument("--few", action="store_true", help="some per rule and the cheap lanes, for every merge")
+    parser.add_argument("--few", action="store_true", help="some per rule, each against its own test, for every merge")
     parser.add_argument("--only", default="", metavar="NAME,NAME")
     parser.add_argument("--all", action="store_true", help="all lanes, not only up to the first that kills")
     parser.add_argument("--without", default="", metavar="LANE,LANE")
@@ -289,6 +292,8 @@ def main():
     rotten = [text for text in map(rot, mutants) if text]
     mutants = [m for m in mutants if (not only or m["name"] in only) and (not args.few or m.get("few"))]
     all_lanes = lanes(args)
+    for lane in all_lanes if args.few else ():
+        lane.programs = [p for p in lane.programs if any(m["by"] in p.text for m in mutants)]
     programs = [p for lane in all_lanes for p in lane.programs]
     build(programs)
     link_lines(programs)
