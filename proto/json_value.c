@@ -1,11 +1,14 @@
 #include "proto/json_value.h"
 
 #include "proto/json_load.h"
+#include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
-#define WHOLE_MAX 9007199254740992.0 /* 2^53 */
+#define WHOLE_MAX    9007199254740992.0 /* 2^53 */
+#define PLAIN_KEYS   32u
+#define PLAIN_DIGITS 18 /* of a number, with sign and point */
 
 static uint64_t json_value_hash_real(double real)
 {
@@ -14,7 +17,6 @@ static uint64_t json_value_hash_real(double real)
 }
 
 /* Hashes are stored with commands: what this gives for a value must never change. */
-/* NOLINTNEXTLINE(misc-no-recursion): PR_DEPTH_MAX deep */
 static uint64_t json_value_hash(json_t *value)
 {
 	uint64_t hash = json_is_object(value) ? '{' : '[';
@@ -45,10 +47,142 @@ static uint64_t json_value_hash(json_t *value)
 	}
 }
 
+/* ---- plain JSON ----
+ * A tree of jansson's for command, event and reply would cost more than all else that a command
+ * does. Most text has no escape, exponent or wide object, and is checked and hashed where it lies.
+ * False means only "not plain": jansson is the judge then, and says what is wrong. */
+struct plain {
+	const uint8_t *at, *end;
+};
+
+static bool plain_take(struct plain *scan, const char *word)
+{
+	while (scan->at < scan->end && *scan->at == ' ') {
+		scan->at++;
+	}
+	const uint8_t *at = scan->at;
+	for (; *word != '\0'; word++, at++) {
+		if (at == scan->end || *at != (uint8_t)*word) {
+			return false;
+		}
+	}
+	scan->at = at;
+	return true;
+}
+
+/* Behind its first quote. */
+static bool plain_text(struct plain *scan, uint64_t *hash)
+{
+	const uint8_t *begin = scan->at, *at = begin;
+	unsigned bits = 0;
+	while (at < scan->end && *at != '"' && *at != '\\' && *at >= ' ') {
+		bits |= *at++;
+	}
+	struct rt_bytes text = rt_bytes_of(begin, (size_t)(at - begin));
+	*hash = rt_hash(text.data, text.size);
+	scan->at = at;
+	return plain_take(scan, "\"") && (bits < 0x80 || pr_utf8_valid(text));
+}
+
+static size_t plain_digits(struct plain *scan, uint64_t *value)
+{
+	const uint8_t *begin = scan->at;
+	for (; scan->at < scan->end && *scan->at >= '0' && *scan->at <= '9'; scan->at++) {
+		*value = *value * 10 + (uint64_t)(*scan->at - '0');
+	}
+	return (size_t)(scan->at - begin);
+}
+
+static bool plain_number(struct plain *scan, uint64_t *hash)
+{
+	const uint8_t *begin = scan->at;
+	bool negative = plain_take(scan, "-");
+	uint64_t value = 0;
+	size_t digits = plain_digits(scan, &value);
+	bool real = scan->at < scan->end && *scan->at == '.';
+	scan->at += real;
+	if (digits == 0 || (digits > 1 && begin[negative] == '0') ||
+		(real && plain_digits(scan, &value) == 0) || scan->at - begin > PLAIN_DIGITS) {
+		return false;
+	}
+	char text[PLAIN_DIGITS + 1] = "";
+	memcpy(text, begin, (size_t)(scan->at - begin));
+	*hash = real ? json_value_hash_real(strtod(text, NULL))
+		     : rt_hash_mix(negative ? -value : value);
+	return true;
+}
+
+static bool plain_value(struct plain *scan, uint32_t depth, uint64_t *hash);
+
+static bool plain_object(struct plain *scan, uint32_t depth, uint64_t *hash)
+{
+	uint64_t keys[PLAIN_KEYS], value;
+	*hash = '{';
+	for (uint32_t count = 0; !plain_take(scan, "}"); count++) {
+		if (count == PLAIN_KEYS || (count > 0 && !plain_take(scan, ",")) ||
+			!plain_take(scan, "\"") || !plain_text(scan, &keys[count]) ||
+			!plain_take(scan, ":") || !plain_value(scan, depth, &value)) {
+			return false;
+		}
+		for (uint32_t i = 0; i < count; i++) {
+			if (keys[i] == keys[count]) {
+				return false;
+			}
+		}
+		*hash += rt_hash_mix(keys[count] * 31 + value);
+	}
+	return true;
+}
+
+static bool plain_list(struct plain *scan, uint32_t depth, uint64_t *hash)
+{
+	uint64_t value;
+	*hash = '[';
+	for (bool first = true; !plain_take(scan, "]"); first = false) {
+		if ((!first && !plain_take(scan, ",")) || !plain_value(scan, depth, &value)) {
+			return false;
+		}
+		*hash = rt_hash_mix(*hash * 31 + value);
+	}
+	return true;
+}
+
+static bool plain_value(struct plain *scan, uint32_t depth, uint64_t *hash)
+{
+	if (plain_take(scan, "\"")) {
+		bool good = plain_text(scan, hash);
+		*hash += '"';
+		return good;
+	}
+	if (depth < PR_DEPTH_MAX && plain_take(scan, "{")) {
+		return plain_object(scan, depth + 1, hash);
+	}
+	if (depth < PR_DEPTH_MAX && plain_take(scan, "[")) {
+		return plain_list(scan, depth + 1, hash);
+	}
+	*hash = scan->at < scan->end ? *scan->at : 0;
+	return plain_take(scan, "true") || plain_take(scan, "false") || plain_take(scan, "null") ||
+	       plain_number(scan, hash);
+}
+
+/* Without blanks around it. */
+static bool json_value_is_plain(struct rt_bytes text, uint64_t *hash)
+{
+	if (text.size == 0 || text.data[0] == ' ') {
+		return false;
+	}
+	struct plain scan = {text.data, text.data + text.size};
+	return plain_value(&scan, 0, hash) && scan.at == scan.end;
+}
+
+/* ---- any JSON ---- */
 rt_err pr_json_take_object(
 	struct rt_arena *arena, struct rt_bytes *text, uint64_t *out_hash, struct rt_errinfo *info)
 {
 	json_t *value = NULL;
+	if (json_value_is_plain(*text, out_hash) && text->data[0] == '{') {
+		return RT_OK;
+	}
 	RT_TRY(pr_json_load(*text, &value, info));
 	bool object = json_is_object(value);
 	*out_hash = json_value_hash(value);
@@ -68,6 +202,10 @@ rt_err pr_json_take_object(
 rt_err pr_json_make_line(struct rt_bytes *text, struct rt_errinfo *info)
 {
 	json_error_t why;
+	uint64_t hash;
+	if (json_value_is_plain(*text, &hash)) {
+		return RT_OK;
+	}
 	if (!pr_json_is_shallow(*text)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "nested deeper than %u", PR_DEPTH_MAX);
 	}
