@@ -1,7 +1,8 @@
-"""The table of docs/benchmarks.md: one line a row, between two marks that nobody else writes in."""
+"""The tables of docs/benchmarks.md: one line a row, between marks that nobody else writes in."""
 
 PAGE = "docs/benchmarks.md"
 BEGIN, END = "<!-- make bench writes from here -->\n", "<!-- to here -->\n"
+WORKERS = "<!-- make bench writes the workers from here -->\n"
 
 
 def number(value):
@@ -34,13 +35,13 @@ def table(lines):
     return "".join("| " + " | ".join(row) + " |\n" for row in cells)
 
 
-def write(lines, texts):
+def write(lines, texts, begin=BEGIN):
     """texts: what the figures are of, a line each."""
     with open(PAGE, encoding="utf-8") as file:
-        before, _, rest = file.read().partition(BEGIN)
+        before, _, rest = file.read().partition(begin)
     _, mark, after = rest.partition(END)
     if not mark:
         raise ValueError(f"{PAGE} has lost the marks of its table")
     notes = "".join(f"* {text}\n" for text in texts)
     with open(PAGE, "w", encoding="utf-8") as file:
-        file.write(before + BEGIN + table(lines) + "\n" + notes + END + after)
+        file.write(before + begin + table(lines) + "\n" + notes + END + after)

@@ -3,7 +3,7 @@
 
 A round measures all of ours and all of the peers' once, next to each other; a row shows the median of
 the rounds, its ratio is the median of the rounds' own ratios. BENCH_ROUNDS=3 BENCH_ONLY=row,row
-BENCH_SECONDS=2 (of each run) BENCH_LIMIT=840 (of everything, seconds) BENCH_DIR=/var/tmp
+BENCH_SECONDS=2 (of each run) BENCH_LIMIT=1200 (of everything, seconds) BENCH_DIR=/var/tmp
 BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth of the machine).
 A run that measured all rows, or any with BENCH_PAGE=yes, also writes the table of docs/benchmarks.md.
 """
@@ -23,7 +23,7 @@ from probes import Probes
 from rows import chosen
 
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
-LIMIT = float(os.environ.get("BENCH_LIMIT", "840"))
+LIMIT = float(os.environ.get("BENCH_LIMIT", "1200"))
 WAIT = float(os.environ.get("BENCH_WAIT", "0"))
 NOISY = 0.15  # of the cores used by others: nothing can be concluded from such a run
 OUT = "build/bench.json"
@@ -164,7 +164,7 @@ def plan(rows):
     """Probes in the order of the rows, each once; the disk's own speed before the commands."""
     order = []
     for row in rows:
-        floor = ["floor.sync"] if row.name.startswith(("rpc.", "cluster.")) else []
+        floor = ["floor.sync"] if row.name.startswith(("rpc.", "cluster.", "workers.")) else []
         for probe in floor + row.probes():
             if probe not in order:
                 order.append(probe)
@@ -208,7 +208,9 @@ def main():
                    "seconds": time.monotonic() - start, "rows": lines, "runs": runs.results,
                    "problems": runs.problems}, file, indent=1)
     if os.environ.get("BENCH_PAGE") == "yes" or not (words or runs.skipped or runs.problems):
-        page.write(lines, texts)
+        for begin in (page.BEGIN, page.WORKERS):
+            if part := [line for line in lines if line["row"].startswith("workers.") == (begin == page.WORKERS)]:
+                page.write(part, machine_text(part, runs), begin)
         print(f"{page.PAGE} has these figures now")
 
 
