@@ -58,7 +58,7 @@ async def cancel(*tasks: asyncio.Future[Any]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-class Link(asyncio.Protocol):
+class Link(asyncio.BufferedProtocol):
     """Time is counted in ticks of the loop, so that a loop which was held up does not blame the node."""
 
     def __init__(self, ipc: bool, silence: float) -> None:
@@ -67,6 +67,7 @@ class Link(asyncio.Protocol):
         self._prefix = b"\x01" if ipc else b""
         self._silence = silence / _TICK
         self._buffer = bytearray()
+        self._room = memoryview(bytearray(128 << 10))  # A plain Protocol allocates 256 KiB for every read.
         self._greeted = False
         self._waiting: dict[int, tuple[asyncio.Future[bytes], float]] = {}
         self._id = self._ticks = self._quiet = 0
@@ -129,10 +130,13 @@ class Link(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self.close(str(exc or "") or "the node closed the connection")
 
-    def data_received(self, data: bytes) -> None:
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._room
+
+    def buffer_updated(self, nbytes: int) -> None:
         self._quiet = 0
         buffer, skip = self._buffer, len(self._prefix)
-        buffer += data
+        buffer += self._room[:nbytes]
         if not self._greeted and len(buffer) >= 8:
             if buffer[:8] != b"\0SP\0\0\x31\0\0":
                 return self.close(f"this is no port for clients of Troupe: it says {bytes(buffer[:8])!r}")

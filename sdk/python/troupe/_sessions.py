@@ -18,12 +18,13 @@ log = logging.getLogger("troupe")
 _PIECE = 512 << 10
 _HELLO_MAX = 1000 << 10
 _SECONDS = 5
-_TURNS = [0, wire.MANY, wire.MANY, wire.MANY]
+_parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY])
+_CALL_ID = wire.number(1, 1)
 _HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
 
 
 def _message(head: bytes, payload: bytes) -> bytes:
-    return wire.batch([head + wire.blob(5, payload)])
+    return wire.blob(1, _CALL_ID + head + wire.blob(5, payload))
 
 
 async def _answer(link: Link, message: bytes, sent: asyncio.Future[bytes] | None = None) -> wire.Answer:
@@ -131,7 +132,7 @@ class Sessions:
     async def _poll(self, link: Link, session: bytes, number: int, turn: asyncio.Lock) -> None:
         message, sent = _message(_WORK, session), None
         while True:
-            batch, turns, forget, nodes = wire.parse(_payload(await _answer(link, message, sent)), _TURNS)
+            batch, turns, forget, nodes = _parse_turns(_payload(await _answer(link, message, sent)))
             if nodes:
                 self._learn(nodes)
             async with turn:

@@ -19,7 +19,7 @@ _parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0])
 _parse_ask = parser([0, b"", b"", b"", FIXED64])
 _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
-_ENTRY_BYTES = 550  # of a kept state besides its fields: context, id, key and its place in the table
+_ENTRY_BYTES = 700  # of a kept state besides its fields: context, id, key, and a table that is rebuilt now and then
 _KEY_BITS = 53
 
 
