@@ -112,11 +112,15 @@ class Probes:
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""
         kind, _, callers = rest.partition(".")
-        data = os.path.join(self.folder, "workers-" + kind)
         if not callers:
-            return {"memory": workers.memory, "wake": workers.wake}[kind](data)
-        served = self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
-        return served.run(int(callers), SECONDS)
+            return {"memory": workers.memory, "wake": workers.wake}[kind](os.path.join(self.folder, kind))
+        if callers == "1":
+            return workers.latency(self._served(kind), self._served("module"), SECONDS)
+        return self._served(kind).run(int(callers), SECONDS)
+
+    def _served(self, kind: str) -> workers.Served:
+        data = os.path.join(self.folder, "workers-" + kind)
+        return self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
 
     def _restate(self, rest: str) -> dict[str, float]:
         return self._server("restate", lambda: Restate(self.folder)).run(int(rest), SECONDS)

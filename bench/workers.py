@@ -45,13 +45,13 @@ class Served:
 
     def run(self, callers: int, seconds: float) -> Figures:
         before = tree_seconds(self.worker.pid) if self.worker else 0
-        entities = 10000 if callers > 1 else 1000
+        entities, warm = (10000, 1) if callers > 1 else (100, .1)
         result = json_lines([f"{BUILD}/bench/rpc", "--url", self.node.url, "--callers", str(callers),
-                             "--entities", str(entities), "--seconds", str(seconds), "--warm", "1",
+                             "--entities", str(entities), "--seconds", str(seconds), "--warm", str(warm),
                              "--server", str(self.node.process.pid),
                              *(["--json"] if self.kind in ("node", "python") else [])])[-1]
         if self.worker:
-            commands = entities + result["value"] * (seconds + 1)
+            commands = entities + result["value"] * (seconds + warm)
             result["worker_us"] = (tree_seconds(self.worker.pid) - before) * 1e6 / commands
         return result
 
@@ -60,6 +60,13 @@ class Served:
             self.worker.terminate()
             self.worker.wait()
         self.node.close()
+
+
+def latency(served: Served, module: Served, seconds: float) -> Figures:
+    """One caller, by turns with the module in the node: the disk changes its speed from second to second."""
+    pairs = [[side.run(1, seconds / 8)["p50_us"] for side in (served, module)] for _ in range(8)]
+    ours, inside = map(statistics.median, zip(*pairs))
+    return {"value": ours, "module_us": inside}
 
 
 def send_all(client: wire.RetryingClient, ids: list[str], name: str, fields: Figures, balances: list[int]) -> None:
