@@ -6,11 +6,12 @@ import os
 import random
 import re
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Generator, Sequence
 from typing import Any, NamedTuple, Union, cast
 
 from . import _wire as wire
 
+Talk = Generator[Union[bytes, float], bytes, bytes]
 Nodes = Union[str, Sequence[str], None]
 _AROUND = " \t\r\n\ufeff\u00a0\u200b\"'"
 _MESSAGE_MAX = 64 << 20
@@ -69,7 +70,7 @@ class Link(asyncio.BufferedProtocol):
         self._buffer = bytearray()
         self._room = memoryview(bytearray(128 << 10))  # A plain Protocol allocates 256 KiB for every read.
         self._greeted = False
-        self._waiting: dict[int, tuple[asyncio.Future[bytes], float]] = {}
+        self._waiting: dict[int, tuple[asyncio.Future[bytes], float, Callable[[bytes], object]]] = {}
         self._id = self._ticks = self._quiet = 0
 
     @staticmethod
@@ -92,18 +93,42 @@ class Link(asyncio.BufferedProtocol):
     def request(self, body: bytes, seconds: float) -> asyncio.Future[bytes]:
         """Sends at once. The future fails with ConnectionError; an answer that is overdue breaks the link."""
         future: asyncio.Future[bytes] = self._loop.create_future()
+        self._ask(body, seconds, future, future.set_result)
+        return future
+
+    def converse(self, talk: Talk, seconds: float) -> asyncio.Future[bytes]:
+        """Sends what `talk` yields and gives it the answer, without a turn of the loop between; a number is a pause."""
+        future: asyncio.Future[bytes] = self._loop.create_future()
+
+        def step(answer: Any) -> None:
+            if future.done():
+                return
+            try:
+                said = talk.send(answer)
+            except StopIteration as end:
+                return future.set_result(end.value)
+            except Exception as error:
+                return future.set_exception(error)
+            if isinstance(said, bytes):
+                self._ask(said, seconds, future, step)
+            else:
+                self._loop.call_later(said, step, b"")
+
+        step(None)
+        return future
+
+    def _ask(self, body: bytes, seconds: float, future: asyncio.Future[bytes], take: Callable[[bytes], object]) -> None:
         if self.broken:
             future.set_exception(ConnectionError(self.broken))
         else:
-            self._waiting[self._send(body)] = future, self._ticks + seconds / _TICK
-        return future
+            self._waiting[self._send(body)] = future, self._ticks + seconds / _TICK, take
 
     def close(self, why: str = "the connection was closed") -> None:
         if not self.broken:
             self.broken = why
             self._timer.cancel()
             self._transport.abort()
-            for future, _ in self._waiting.values():
+            for future, _, _ in self._waiting.values():
                 if not future.done():
                     future.set_exception(ConnectionError(why))
             self._waiting.clear()
@@ -117,7 +142,7 @@ class Link(asyncio.BufferedProtocol):
         self._timer: asyncio.TimerHandle = self._loop.call_later(_TICK, self._tick)
         self._ticks += 1
         self._quiet = self._quiet + 1 if self._waiting else 0
-        if self._quiet > self._silence or any(due < self._ticks for _, due in self._waiting.values()):
+        if self._quiet > self._silence or any(due < self._ticks for _, due, _ in self._waiting.values()):
             self.close("the node does not answer")
         elif self._quiet == self._silence // 2:
             self._send(_PING)
@@ -151,5 +176,5 @@ class Link(asyncio.BufferedProtocol):
                 break
             waiting = self._waiting.pop(request, None)
             if waiting and not waiting[0].done():
-                waiting[0].set_result(bytes(buffer[skip + 12:end]))
+                waiting[2](bytes(buffer[skip + 12:end]))
             del buffer[:end]

@@ -11,7 +11,7 @@ from typing import Any
 
 from . import _wire as wire
 from ._errors import BadRequest, Busy, TooLarge
-from ._link import Address, Link, address, cancel, pause
+from ._link import Address, Link, Talk, address, cancel, pause
 from ._turns import States
 
 log = logging.getLogger("troupe")
@@ -27,18 +27,14 @@ def _message(head: bytes, payload: bytes) -> bytes:
     return wire.blob(1, _CALL_ID + head + wire.blob(5, payload))
 
 
-async def _answer(link: Link, message: bytes, sent: asyncio.Future[bytes] | None = None) -> wire.Answer:
-    while True:
-        answer = wire.answers(await (sent or link.request(message, _SECONDS)), 1)[0]
-        if answer.code != Busy.code:
-            return answer
-        sent = None
-        await asyncio.sleep(max(answer.retry_after_ms, 10) / 1000)
-
-
-def _payload(answer: wire.Answer) -> bytes:
+def _call(message: bytes, hopeless: tuple[int, ...] = ()) -> Talk:
+    """The payload of the answer."""
+    while (answer := wire.answers((yield message), 1)[0]).code == Busy.code:
+        yield max(answer.retry_after_ms, 10) / 1000
     if answer.code:
-        raise ConnectionError(answer.why)
+        # A node of a release without workers rejects the kind of call; it may be about to be upgraded.
+        final = answer.code in hopeless and not answer.why.startswith("field kind")
+        raise BadRequest(answer.why) if final else ConnectionError(answer.why)
     return answer.payload
 
 
@@ -102,11 +98,7 @@ class Sessions:
         del self._tasks[to]
 
     async def _greet(self, link: Link) -> tuple[int, bytes]:
-        answer = await _answer(link, self._hello)
-        # A node of a release without workers rejects the kind of call; it may be about to be upgraded.
-        if answer.code in (BadRequest.code, TooLarge.code) and not answer.why.startswith("field kind"):
-            raise BadRequest(answer.why)
-        welcome = json.loads(_payload(answer))
+        welcome = json.loads(await link.converse(_call(self._hello, (BadRequest.code, TooLarge.code)), _SECONDS))
         return int(welcome.get("node", 0)), wire.number(1, int(welcome["session"]))
 
     async def _serve(self, link: Link, to: Address, node: int, session: bytes) -> None:
@@ -116,8 +108,8 @@ class Sessions:
         self._open.add(node)
         log.info("serving %s at %s", self._types, to.url)
         self._ready()
-        number, turn = next(self._count), asyncio.Lock()
-        polls = [asyncio.create_task(self._poll(link, session, number, turn)) for _ in range(2)]
+        number = next(self._count)
+        polls = [link.converse(self._poll(session, number), _SECONDS) for _ in range(2)]
         try:
             await asyncio.gather(*polls)
         except asyncio.CancelledError:
@@ -129,17 +121,15 @@ class Sessions:
             self._open.remove(node)
             self._states.end(number)
 
-    async def _poll(self, link: Link, session: bytes, number: int, turn: asyncio.Lock) -> None:
-        message, sent = _message(_WORK, session), None
+    def _poll(self, session: bytes, number: int) -> Talk:
+        work = session
         while True:
-            batch, turns, forget, nodes = _parse_turns(_payload(await _answer(link, message, sent)))
+            batch, turns, forget, nodes = _parse_turns((yield from _call(_message(_WORK, work))))
             if nodes:
                 self._learn(nodes)
-            async with turn:
-                results = self._states.take(number, turns, forget)
-                head, at = session + wire.number(2, batch), 0
-                while len(results) - at > _PIECE:
-                    piece = wire.blob(3, results[at:(at := at + _PIECE)])
-                    _payload(await _answer(link, _message(_WORK, head + piece + wire.number(4, 1))))
-                message = _message(_WORK, head + wire.blob(3, results[at:]))
-                sent = link.request(message, _SECONDS)
+            results = self._states.take(number, turns, forget)
+            head, at = session + wire.number(2, batch), 0
+            while len(results) - at > _PIECE:
+                piece = wire.blob(3, results[at:(at := at + _PIECE)])
+                yield from _call(_message(_WORK, head + piece + wire.number(4, 1)))
+            work = head + wire.blob(3, results[at:])

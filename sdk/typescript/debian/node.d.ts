@@ -16,7 +16,7 @@ declare const Buffer: {
   allocUnsafe(size: number): Buffer;
   byteLength(text: string): number;
   concat(parts: Uint8Array[]): Buffer;
-  from(data: string | number[], encoding?: "hex"): Buffer;
+  from(data: string | number[] | Uint8Array, encoding?: "hex"): Buffer;
 };
 
 interface AbortSignal {
@@ -84,7 +84,8 @@ declare module "node:net" {
     unref(): this;
   }
   type Place = { host: string; port: number } | { path: string };
-  export function connect(options: Place & { noDelay?: boolean; autoSelectFamily?: boolean }): Socket;
+  type OnRead = { buffer: Uint8Array; callback: (size: number) => boolean };
+  export function connect(options: Place & { noDelay?: boolean; autoSelectFamily?: boolean; onread?: OnRead }): Socket;
   export function createServer(accept: (socket: Socket) => void): Server;
 }
 declare module "node:os" {

@@ -9,6 +9,8 @@ const REQ = Buffer.from("0053500000300000", "hex");
 const REP = Buffer.from("0053500000310000", "hex");
 const MESSAGE_MAX = 64 << 20;
 const TICK_MS = 500;
+/** All sockets read into it, which spares each message an allocation of that size and the way through a stream. */
+const ROOM = Buffer.allocUnsafe(64 << 10);
 
 interface Request {
   count: number;
@@ -43,16 +45,18 @@ export class Connection {
   ) {
     this.#head = "path" in address.socket ? 9 : 8;
     this.opened = new Promise((resolve) => (this.#greeted = resolve));
-    this.#socket = connect({ ...address.socket, noDelay: true, autoSelectFamily: true }).unref();
-    this.#socket.on("error", (error) => this.close(textOf(error)));
-    this.#socket.on("close", () => this.close("the node closed the connection"));
-    this.#socket.on("data", (chunk: Buffer) => {
+    const callback = (size: number): boolean => {
       try {
-        this.#receive(chunk);
+        this.#receive(Buffer.from(ROOM.subarray(0, size)));
       } catch (error) {
         this.close(textOf(error));
       }
-    });
+      return true;
+    };
+    const onread = { buffer: ROOM, callback };
+    this.#socket = connect({ ...address.socket, noDelay: true, autoSelectFamily: true, onread }).unref();
+    this.#socket.on("error", (error) => this.close(textOf(error)));
+    this.#socket.on("close", () => this.close("the node closed the connection"));
     this.#socket.write(REQ);
     // Ticks are counted, not the time: a process that was busy itself must not blame the node.
     this.#watch = setInterval(() => {
