@@ -37,6 +37,8 @@ comma := ,
 VERSION := 0.1.0
 PREFIX ?= /usr/local
 DESTDIR ?=
+# For tests and benchmarks the system's goes before a version manager's, which is seldom built as fast.
+PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 
 # Bottom to top. A module may include headers of the modules to its left, never to its right.
 MODULES := runtime proto persistence actors sharding

@@ -56,4 +56,4 @@ build/bench/actors.beam: bench/peers/actors.erl
 bench:
 	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) $(PEERS) \
 	  build/release/bench/account.so
-	$(Q)python3 bench/run.py
+	$(Q)$(PYTHON) bench/run.py

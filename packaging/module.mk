@@ -16,9 +16,8 @@ demo: deps-build
 	@python3 packaging/demo.py "$(SCHEDULE)"
 
 # Everything that CI runs; ends with one line "N passed, N failed". TEST_ARGS="--only debug,lint"
-# runs some stages, "--list" names them. The system's Python goes before one of a version manager: it has
-# the packages of deps.txt, and is built with a profile.
+# runs some stages, "--list" names them.
 test: deps
-	$(Q)$(firstword $(wildcard /usr/bin/python3) python3) tests/run.py $(TEST_ARGS)
+	$(Q)$(PYTHON) tests/run.py $(TEST_ARGS)
 
 -include packaging/install.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk
