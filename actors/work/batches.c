@@ -33,7 +33,7 @@ static void batches_post(struct ac_turns *turns, enum ac_turn_fate fate)
 	struct ac_turn *first = STAILQ_FIRST(turns);
 	for (struct ac_turn *turn = first, *next; turn != NULL; turn = next) {
 		next = STAILQ_NEXT(turn, place);
-		turn->fate = fate;
+		turn->fate = fate == AC_TURN_DONE && turn->result == NULL ? AC_TURN_RETURNED : fate;
 		turn->post.next = next != NULL && next->home == turn->home ? &next->post : NULL;
 		if (turn->post.next == NULL) {
 			rt_worker_post_always(first->home, &first->post);
@@ -150,14 +150,15 @@ static void batch_adapt(struct ac_session *session, const struct ac_batch *batch
 	atomic_store_explicit(&session->appetite, appetite, memory_order_relaxed);
 }
 
-/* False: they are not one for each turn. */
+/* False: they are malformed, none, or more than the turns. */
 static bool batch_share_out(struct ac_batch *batch, struct rt_bytes results)
 {
 	struct ac_turn *turn;
 	struct rt_bytes one;
 	STAILQ_FOREACH (turn, &batch->turns, place) {
-		if (pr_item_next(&results, RESULTS_RESULT, &one) != 1) {
-			return false;
+		int got = pr_item_next(&results, RESULTS_RESULT, &one);
+		if (got != 1) {
+			return got == 0 && turn != STAILQ_FIRST(&batch->turns);
 		}
 		turn->result = memcpy(RT_MUST(malloc(one.size + 1)), one.data, one.size);
 		turn->result_size = one.size;
@@ -190,7 +191,7 @@ static const char *batch_take(struct ac_session *session, const struct work *wor
 		return NULL;
 	}
 	if (!batch_share_out(batch, results)) {
-		return "field results: needs one Result for each turn";
+		return "field results: needs at least one, and at most one Result for each turn";
 	}
 	session->turns += batch->count;
 	batch_adapt(session, batch, now_ms);
@@ -272,7 +273,12 @@ void ac_sessions_bye(struct ac_sessions *sessions, struct ac_call *call)
 	struct ac_session *session = batches_session_of(sessions, call, &work);
 	ac_calls_add(&sessions->answered, call);
 	if (session != NULL) {
-		ac_session_end(session, false, "it has left");
+		const char *wrong =
+			work.batch == 0 ? NULL : batch_take(session, &work, rt_clock_now_ms());
+		if (wrong != NULL) {
+			ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", wrong);
+		}
+		ac_session_end(session, wrong != NULL, wrong != NULL ? wrong : "it has left");
 	}
 	ac_sessions_unlock(sessions);
 }

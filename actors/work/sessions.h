@@ -26,7 +26,7 @@ struct ac_session;
 
 enum ac_turn_fate {
 	AC_TURN_DONE,
-	AC_TURN_RETURNED, /* The session ended before the worker came to it. */
+	AC_TURN_RETURNED, /* The worker did not come to it. */
 	AC_TURN_LOST      /* The worker ended or fell silent over the batch that it was in. */
 };
 

@@ -198,7 +198,7 @@ class Faults(Case):
             self.assertEqual((bad.code, bad.error), (INTERNAL, "defect in aggregate rough: " + text))
             self.assertEqual([(a.error, a.seq) for a in answers], [("", 2 * round + 1 + i // 20) for i in range(40)])
             until(self, lambda: worker.log().endswith(text + '"\n'))
-            self.assertLessEqual(worker.log().count(text), 2)
+            self.assertEqual(worker.log().count(text), 1)
         self.assertIn("in answer of rough/7, Count", self.client.query("rough", "7", "Count", {"how": "answer"}).error)
 
     def test_a_function_that_does_not_return_is_ended(self) -> None:

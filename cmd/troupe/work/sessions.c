@@ -145,13 +145,13 @@ static void session_send_work(
 	session_call(session, name, payload);
 }
 
-static void session_say_bye(struct session *session)
+static void session_say_bye(struct session *session, const struct session_poll *last)
 {
 	session->stage = BYE;
-	session_send_work(session, "bye", NULL);
+	session_send_work(session, "bye", last);
 }
 
-/* Sends the polls that are due. True: some results are not sent yet. */
+/* Sends the polls that are due. True: some results are not sent yet, or left with the bye. */
 static bool session_send_polls(struct session *session)
 {
 	bool owes = false;
@@ -160,6 +160,11 @@ static bool session_send_polls(struct session *session)
 		if (poll->request == 0 && poll->due_ms <= session->all->now_ms &&
 			(session->sending == NULL || session->sending == poll) &&
 			(session->all->leave_ms == 0 || poll->batch != 0)) {
+			if (session->all->leave_ms != 0 && !session_has_more(poll)) {
+				/* In one message: a bye of its own might overtake the results. */
+				session_say_bye(session, poll);
+				return true;
+			}
 			session_send_work(session, "work", poll);
 			poll->request = session->request;
 			session->sending = session_has_more(poll) ? poll : NULL;
@@ -210,7 +215,7 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	session->number = welcome->session;
 	session->all->addresses->at[session->index].node = welcome->node;
 	if (session_has_twin(session)) {
-		session_say_bye(session);
+		session_say_bye(session, NULL);
 	} else {
 		/* After a fault the line that names it stays the last one. */
 		bool news = !session->all->work->restarted || session->pause_ms != 0;
@@ -309,7 +314,7 @@ static uint64_t session_tend(struct session *session)
 	}
 	unwanted = unwanted || strcmp(url, session->url) != 0;
 	if (session->stage == WORKING && !session_send_polls(session) && unwanted) {
-		session_say_bye(session);
+		session_say_bye(session, NULL);
 	}
 	if (session->link.broken != NULL || (session->stage == HELLO && unwanted)) {
 		session_close(session, session->link.broken);

@@ -456,13 +456,7 @@ static bool turn_add_result(
 	}
 	turn.key = (struct tr_key){turn.at[TURN_KEY].value, session};
 	size_t begun = tr_buffer_begin(results, RESULTS_RESULT);
-	if (tr_fault_text() == NULL) {
-		turn_try(&turn);
-	} else if (turn.at[TURN_TYPE].bytes.size == 0) {
-		tr_buffer_number(results, RESULT_MISSING, true);
-	} else {
-		return false;
-	}
+	turn_try(&turn);
 	tr_buffer_end(results, begun);
 	return !turn.malformed;
 }
@@ -489,6 +483,9 @@ bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes mes
 	while ((got = pr_item_next(&message, TURNS_TURN, &body)) > 0) {
 		if (!turn_add_result(turns, session, body, results)) {
 			return false;
+		}
+		if (tr_fault_text() != NULL) {
+			return true;
 		}
 	}
 	return got == 0;

@@ -3,8 +3,7 @@
  *
  * Threads: one.
  * Failure: when a module's code fails (fault.h), that ask is INTERNAL, or that history `broken`, and
- *          later turns are `missing`. A first turn cannot be: the message then has no results, and
- *          the node gives each of its turns again in a message of its own.
+ *          later turns get no result.
  */
 #ifndef CMD_TROUPE_WORK_TURNS_H
 #define CMD_TROUPE_WORK_TURNS_H
@@ -27,7 +26,7 @@ struct tr_batch {
 
 void tr_turns_init(struct tr_turns *turns, const struct ac_registry *registry, size_t budget_bytes);
 void tr_turns_done(struct tr_turns *turns);
-/* Takes a packed Turns and adds the packed Results. False: it is malformed or has no results, and the
+/* Takes a packed Turns and adds the packed Results. False: it is malformed, and the
  * session is to end without a bye. */
 RT_NODISCARD bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes message,
 	struct tr_buffer *results, struct tr_batch *out);
