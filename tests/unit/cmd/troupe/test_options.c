@@ -9,11 +9,12 @@ static struct rt_errinfo info;
 
 static rt_err read_args(const char *const *words)
 {
-	const char *argv[16] = {"troupe"};
+	static const char *argv[16] = {"troupe"}; /* The options point into it. */
 	int argc = 1;
 	for (; words[argc - 1] != NULL; argc++) {
 		argv[argc] = words[argc - 1];
 	}
+	argv[argc] = NULL;
 	memset(&info, 0, sizeof(info));
 	return tr_options_read(argc, argv, &options, &info);
 }
