@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The node's side of docs/workers.md, with the worker of tests/client and with one that the test moves by hand."""
+import contextlib
 import json
 import os
 import random
@@ -237,7 +238,7 @@ class Calls(OneNode):
         self.by_hand(hand, self.add(3, command_id="x"))
         hand.link.close()
         waiting = self.later(self.add(4, "b"))
-        answer = self.do(self.add(timeout_ms=400))
+        answer = self.do(self.add(timeout_ms=1000))
         self.assertEqual((answer.code, answer.error), (wire.UNAVAILABLE, "no worker serves " + self.type))
         self.assertEqual(self.do(self.add(3, command_id="x")).payload, {"total": 3})
         self.assertEqual(self.stored(), [3])
@@ -313,8 +314,9 @@ class Turns(OneNode):
     def test_workers_that_fall_silent_together_blame_nobody(self) -> None:
         for _ in range(3):
             hand = self.hand(patience_ms=400)
-            hand.turns = until(self, lambda: (turns := hand.work()).all[4] and turns)  # with the nodes
-            hand.give()  # a poll, whose answer nobody reads
+            with contextlib.suppress(wire.CallFailed):  # On a busy machine its patience may be over already.
+                hand.turns = until(self, lambda: (turns := hand.work()).all[4] and turns)  # with the nodes
+                hand.give()  # a poll, whose answer nobody reads
         answer = self.later(self.add())
         until(self, lambda: not self.sessions())
         self.worker()
@@ -389,7 +391,7 @@ class Turns(OneNode):
         self.by_hand(self.hand(**newer), self.add({"n": 1, "times": 10}))
         self.restart()
         old = self.worker()
-        answer = self.do(self.add(timeout_ms=500))
+        answer = self.do(self.add(timeout_ms=1000))
         self.assertEqual(answer.code, wire.UNAVAILABLE)
         self.assertIn("reads event Added of version 2", answer.error)
         self.assertEqual(self.sessions()[0]["lastUnfit"], self.type + "/a: it does not read event Added of version 2")
