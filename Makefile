@@ -251,7 +251,7 @@ cppcheck: | $(PB_HEADERS)
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h)) $(filter-out tests/% bench/%,$(ALL_SRCS))
 lint: fmt-check layers names headers prefixes purity tidy cppcheck lint-python
 
-compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk bench/module.mk | $(PB_HEADERS)
+compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk $(cmd_LISTS) bench/module.mk | $(PB_HEADERS)
 	$(file >$@,[)
 	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql -DTROUPE_VERSION=0 -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
 	$(file >>$@,])

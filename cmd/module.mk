@@ -26,84 +26,18 @@ cmd_SRCS := \
 	cmd/given/then.c \
 	cmd/given/views.c \
 	cmd/nearest.c \
-	cmd/troupe/bench.c \
-	cmd/troupe/client.c \
-	cmd/troupe/cluster/admin.c \
-	cmd/troupe/cluster/ask.c \
-	cmd/troupe/cluster/check.c \
-	cmd/troupe/cluster/child.c \
-	cmd/troupe/cluster/hashes.c \
-	cmd/troupe/cluster/ports.c \
-	cmd/troupe/cluster/recover.c \
-	cmd/troupe/cluster/table.c \
-	cmd/troupe/cluster/up.c \
-	cmd/troupe/cluster/view.c \
-	cmd/troupe/commands.c \
-	cmd/troupe/frame.c \
-	cmd/troupe/node.c \
-	cmd/troupe/options.c \
-	cmd/troupe/process.c \
-	cmd/troupe/projection/ask.c \
-	cmd/troupe/projection/orders.c \
-	cmd/troupe/projection/rebuild.c \
-	cmd/troupe/projection/standing.c \
-	cmd/troupe/projection/table.c \
-	cmd/troupe/queue.c \
-	cmd/troupe/read.c \
-	cmd/troupe/send.c \
-	cmd/troupe/verify.c \
-	cmd/troupe/view.c \
-	cmd/troupe/watch.c \
-	cmd/troupe/work/addresses.c \
-	cmd/troupe/work/command.c \
-	cmd/troupe/work/fault.c \
-	cmd/troupe/work/hello.c \
-	cmd/troupe/work/link.c \
-	cmd/troupe/work/reactions.c \
-	cmd/troupe/work/sessions.c \
-	cmd/troupe/work/states.c \
-	cmd/troupe/work/turns.c \
 	cmd/trouped/address.c \
 	cmd/trouped/assertion.c \
 	cmd/trouped/config.c \
-	cmd/trouped/gateway/answer.c \
-	cmd/trouped/gateway/body.c \
-	cmd/trouped/gateway/clients.c \
-	cmd/trouped/gateway/elsewhere.c \
-	cmd/trouped/gateway/front.c \
-	cmd/trouped/gateway/gateway.c \
-	cmd/trouped/gateway/health.c \
-	cmd/trouped/gateway/keys.c \
-	cmd/trouped/gateway/lookup.c \
-	cmd/trouped/gateway/message.c \
-	cmd/trouped/gateway/models.c \
-	cmd/trouped/gateway/natives.c \
-	cmd/trouped/gateway/openapi.c \
-	cmd/trouped/gateway/pages.c \
-	cmd/trouped/gateway/position.c \
-	cmd/trouped/gateway/received.c \
-	cmd/trouped/gateway/request.c \
-	cmd/trouped/gateway/router.c \
-	cmd/trouped/gateway/schemas.c \
-	cmd/trouped/gateway/stream.c \
-	cmd/trouped/gateway/terms.c \
-	cmd/trouped/gateway/typed.c \
-	cmd/trouped/gateway/upload.c \
-	cmd/trouped/gateway/v1.c \
 	cmd/trouped/lines.c \
-	cmd/trouped/listener/callpool.c \
-	cmd/trouped/listener/connection.c \
-	cmd/trouped/listener/door.c \
-	cmd/trouped/listener/listener.c \
-	cmd/trouped/listener/peers.c \
-	cmd/trouped/listener/socket.c \
-	cmd/trouped/listener/url.c \
 	cmd/trouped/role.c \
 	cmd/trouped/screen.c \
 	cmd/trouped/value.c \
 	cmd/trouped/views/desk.c \
 	cmd/trouped/views/views.c
-cmd_LIBS := -lmicrohttpd -lz -lunistring
+cmd_LIBS := -lunistring
+cmd_LISTS := $(addprefix cmd/,troupe/module.mk trouped/gateway/module.mk trouped/listener/module.mk)
+include $(cmd_LISTS)
 
 PROGRAMS += cmd/trouped/trouped
 cmd/trouped/trouped_SRCS := cmd/trouped/main.c

@@ -1,0 +1,27 @@
+# cmd/trouped/gateway: HTTP.
+cmd_SRCS += \
+	cmd/trouped/gateway/answer.c \
+	cmd/trouped/gateway/body.c \
+	cmd/trouped/gateway/clients.c \
+	cmd/trouped/gateway/elsewhere.c \
+	cmd/trouped/gateway/front.c \
+	cmd/trouped/gateway/gateway.c \
+	cmd/trouped/gateway/health.c \
+	cmd/trouped/gateway/keys.c \
+	cmd/trouped/gateway/lookup.c \
+	cmd/trouped/gateway/message.c \
+	cmd/trouped/gateway/models.c \
+	cmd/trouped/gateway/natives.c \
+	cmd/trouped/gateway/openapi.c \
+	cmd/trouped/gateway/pages.c \
+	cmd/trouped/gateway/position.c \
+	cmd/trouped/gateway/received.c \
+	cmd/trouped/gateway/request.c \
+	cmd/trouped/gateway/router.c \
+	cmd/trouped/gateway/schemas.c \
+	cmd/trouped/gateway/stream.c \
+	cmd/trouped/gateway/terms.c \
+	cmd/trouped/gateway/typed.c \
+	cmd/trouped/gateway/upload.c \
+	cmd/trouped/gateway/v1.c
+cmd_LIBS += -lmicrohttpd -lz
