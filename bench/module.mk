@@ -38,6 +38,9 @@ $(B)/bench/account.so: $(account_module)
 -include $(account_module:.o=.d)
 tools: $(B)/bench/account.so
 
+-include bench/thesis/module.mk
+-include bench/crowd.mk
+
 # ---- peers ----
 PEERS := $(if $(wildcard /usr/include/caf/all.hpp),build/bench/caf) \
          $(if $(shell command -v erlc),build/bench/actors.beam)
