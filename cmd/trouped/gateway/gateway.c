@@ -320,11 +320,11 @@ static rt_err start_daemon(struct td_gateway *gateway, int fd, struct rt_errinfo
 	gateway->daemon = MHD_start_daemon(
 		MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG, 0, NULL, NULL,
 		td_request_on, gateway, MHD_OPTION_EXTERNAL_LOGGER, log_library, NULL,
-		MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT, TD_CONNECTIONS_MAX,
-		MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-		(size_t)CONNECTION_BYTES, MHD_OPTION_NOTIFY_COMPLETED, on_completed, gateway,
-		MHD_OPTION_NOTIFY_CONNECTION, td_server_on_connection, gateway,
-		MHD_OPTION_UNESCAPE_CALLBACK, leave_escaped, NULL,
+		MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+		gateway->options.connections_max, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S,
+		MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES,
+		MHD_OPTION_NOTIFY_COMPLETED, on_completed, gateway, MHD_OPTION_NOTIFY_CONNECTION,
+		td_server_on_connection, gateway, MHD_OPTION_UNESCAPE_CALLBACK, leave_escaped, NULL,
 		MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
 	if (gateway->daemon == NULL) {
 		close(fd);
@@ -425,6 +425,9 @@ rt_err td_gateway_open(
 	gateway->chain_end = &gateway->chain;
 	if (options->requests_max == 0) {
 		gateway->options.requests_max = 4096;
+	}
+	if (options->connections_max == 0) {
+		gateway->options.connections_max = TD_CONNECTIONS_MAX;
 	}
 	uint64_t seed = rt_clock_now_ns();
 	(void)uv_random(NULL, NULL, &seed, sizeof(seed), 0, NULL);

@@ -29,9 +29,10 @@ struct td_gateway_options {
 	bool (*settled)(void *arg); /* have the views caught up? arg: of views; NULL: no views */
 	const char *elsewhere;      /* URLs of nodes that have the events, without a node here */
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
-	bool applications_only; /* no other routes but /health and /openapi.json, and no pages */
-	const char *spool_dir;  /* for files that are sent; NULL: /tmp */
-	uint32_t requests_max;  /* under way; 0: 4,096 */
+	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
+	const char *spool_dir;    /* for files that are sent; NULL: /tmp */
+	uint32_t requests_max;    /* under way; 0: 4,096 */
+	uint32_t connections_max; /* 0: TD_CONNECTIONS_MAX */
 };
 
 /* RT_E_INVAL: not an address, or two routes that are the same. RT_E_IO: cannot listen there. */

@@ -85,7 +85,7 @@ void td_stream_start(struct td_request *request, const char *position)
 	if (last != NULL && last[0] != '\0') {
 		position = last;
 	}
-	if (gateway->streams >= TD_CONNECTIONS_MAX / 4 * 3) {
+	if (gateway->streams >= gateway->options.connections_max / 4 * 3) {
 		stream_put_off(request, "too many clients follow events");
 		return;
 	}
