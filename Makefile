@@ -19,6 +19,7 @@
 #   make mutants    rules of consensus broken one by one, and the tests that notice
 #   make fuzz       libFuzzer, FUZZ_SECONDS=n             make stress   threads against each other
 #   make bench      the tables of bench/                  make coverage lines that unit tests reach
+#   make profile    a flame graph of one of their rows: BENCH=rpc.many
 #   make deps       install the Debian packages           make clean    remove build/
 #
 # V = debug release asan tsan ubsan cov. Each keeps its own build/$(V); t, check and stress are debug

@@ -15,15 +15,16 @@ QUICK = ("--election-ms", "300")
 class Cluster:
     """Founded by its first node; the others join when they are added."""
 
-    def __init__(self, folder, *options, founding=("--shards", "64")):
+    def __init__(self, folder, *options, founding=("--shards", "64"), build=BUILD):
         self.folder, self.options, self.founding, self.nodes = folder, options, founding, []
+        self.build = build
         os.makedirs(folder, exist_ok=True)
 
     def add(self, data=None):
         number = len(self.nodes) + 1
         more = ["--join", self.urls()] if self.nodes else self.founding
         data = data or os.path.join(self.folder, f"node{number}")
-        node = Node(data, "--name", f"n{number}", *self.options, *more)
+        node = Node(data, "--name", f"n{number}", *self.options, *more, build=self.build)
         self.nodes.append(node)
         return node
 
@@ -37,7 +38,7 @@ class Cluster:
         return ",".join(node.url for node in self.nodes)
 
     def status(self):
-        done = subprocess.run([f"{BUILD}/cmd/troupe/troupe", "cluster", "status", "--json", "--url",
+        done = subprocess.run([f"{self.build}/cmd/troupe/troupe", "cluster", "status", "--json", "--url",
                                self.urls()], check=False, capture_output=True, text=True, timeout=30)
         return json.loads(done.stdout) if done.returncode == 0 else None
 
@@ -92,14 +93,15 @@ class Spent:
                  for name, used in thread_split(pid).items()} for pid in self.pids]
 
 
-def call(urls, pids, *options, timeout=120, watch=None):
+def call(urls, pids, *options, timeout=120, watch=None, build=BUILD):
     """bench/rpc against these nodes; its last line, with "threads": [{thread name: us a command}] of
-    the nodes and then of the client. watch(line) sees each line before the last one as it comes, and
-    says True when it has seen enough: then there is no result."""
-    command = [f"{BUILD}/bench/rpc", "--url", urls, *map(str, options)]
+    the nodes and then of the client, and when the measured time "begins" and "ends" by the monotonic
+    clock. watch(line) sees each line before the last one as it comes, and says True when it has seen
+    enough: then there is no result."""
+    command = [f"{build}/bench/rpc", "--url", urls, *map(str, options)]
     if not os.path.exists(command[0]):
         raise Absent(f"{command[0]}: not built")
-    lines, spent, used = [], None, None
+    lines, spent, used, span = [], None, None, {}
     deadline = time.monotonic() + timeout
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         for text in process.stdout:
@@ -107,7 +109,9 @@ def call(urls, pids, *options, timeout=120, watch=None):
             lines.append(line)
             if line["bench"] == "rpc.begins":
                 spent = Spent([*pids, process.pid])
+                span["begins"] = time.monotonic()
             elif line["bench"] == "rpc.ends":
+                span["ends"] = time.monotonic()
                 used = spent.end()
             if watch and watch(line):
                 process.kill()
@@ -117,7 +121,7 @@ def call(urls, pids, *options, timeout=120, watch=None):
         error = process.stderr.read()
     if process.returncode != 0 or used is None:
         raise RuntimeError((error.strip().splitlines() or [f"bench/rpc: {process.returncode}"])[-1])
-    result = lines[-1]
+    result = {**lines[-1], **span}
     result["threads"] = [{name: seconds * 1e6 / result["count"] for name, seconds in process.items()}
                          for process in used]
     result["nodes_us"] = sum(sum(node.values()) for node in result["threads"][:-1])

@@ -60,3 +60,12 @@ bench:
 	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) $(PEERS) \
 	  build/release/bench/account.so
 	$(Q)$(PYTHON) bench/run.py
+
+# BENCH=rpc.many: a row or probe of the tables, as a flame graph in build/profile. Rows of nodes need few programs.
+profiled = $(if $(filter rpc.% cluster.%,$(BENCH)),build/release/bench/rpc,\
+	typescript $(BENCHES:%=build/release/%) $(PEERS) build/release/bench/account.so)
+.PHONY: profile
+profile:
+	$(Q)$(PYTHON) bench/flame.py --check
+	$(Q)$(MAKE) --no-print-directory --silent V=release all $(profiled)
+	$(Q)$(PYTHON) bench/flame.py

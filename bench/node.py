@@ -39,12 +39,13 @@ class Node:
     """A trouped of ours on free ports, serving when the constructor returns. start: again, with the
     same data, addresses and options."""
 
-    def __init__(self, data, *extra):
-        if not os.path.exists(DAEMON):
-            raise Absent(f"{DAEMON}: not built")
+    def __init__(self, data, *extra, build=BUILD):
+        daemon = f"{build}/cmd/trouped/trouped"
+        if not os.path.exists(daemon):
+            raise Absent(f"{daemon}: not built")
         self.data, self.port = data, free_port()
         self.url = f"tcp://127.0.0.1:{self.port}"
-        self.command = [DAEMON, "--data", data, "--rpc", self.url, "--cluster",
+        self.command = [daemon, "--data", data, "--rpc", self.url, "--cluster",
                         f"tcp://127.0.0.1:{free_port()}", "--http", "none", *extra]
         self.start()
 

@@ -25,7 +25,8 @@ QUOTA = 0.4  # of a core: three nodes and a client fit on two
 
 
 class Probes:
-    def __init__(self):
+    def __init__(self, seconds=SECONDS, build=BUILD):
+        self.seconds, self.build = seconds, build
         self.folder = tempfile.mkdtemp(prefix="troupe-bench.", dir=os.environ.get("BENCH_DIR", "/var/tmp"))
         os.chmod(self.folder, 0o755)  # PostgreSQL runs as somebody else when we are root.
         self._servers = {}
@@ -61,7 +62,7 @@ class Probes:
 
     # ---- local messages ----
     def _actors(self, rest):
-        return json_lines([f"{BUILD}/bench/actors", *rest.split(".")])[-1]
+        return json_lines([f"{self.build}/bench/actors", *rest.split(".")])[-1]
 
     def _caf(self, rest):
         if not os.path.exists(f"{PEERS}/caf"):
@@ -83,10 +84,10 @@ class Probes:
 
         server = self._server("redis", make)
         hot, connections = rest.startswith("hot"), int(rest.lstrip("manyhot"))
-        # As many commands as take SECONDS, going by the run before; the first one is a short try.
+        # As many commands as take the time, going by the run before; the first one is a short try.
         if rest not in self._rates:
             self._rates[rest] = server.run(connections, hot, 20000)["value"]
-        result = server.run(connections, hot, int(self._rates[rest] * SECONDS))
+        result = server.run(connections, hot, int(self._rates[rest] * self.seconds))
         self._rates[rest] = result["value"]
         return result
 
@@ -96,18 +97,25 @@ class Probes:
                 raise Absent(f"PostgreSQL: not installed, apt-get install {postgres_missing()}")
             return Postgres(self.folder)
 
-        return self._server("postgres", make).run(int(rest.lstrip("many")), max(2, round(SECONDS)))
+        return self._server("postgres", make).run(int(rest.lstrip("many")), max(2, round(self.seconds)))
 
     def _node_of(self, name, *extra):
-        return self._server(name, lambda: Node(os.path.join(self.folder, name), *extra))
+        return self._server(name, lambda: Node(os.path.join(self.folder, name), *extra, build=self.build))
 
     def _rpc(self, rest):
         node = self._node_of("node")
         callers = {"one": 1}.get(rest) or int(rest.lstrip("manyhotforeign"))
-        command = [f"{BUILD}/bench/rpc", "--url", node.url, "--callers", str(callers),
-                   "--entities", "1" if rest.startswith("hot") else "10000",
-                   "--seconds", str(SECONDS), "--server", str(node.process.pid)]
-        return json_lines(command + (["--foreign"] if rest.startswith("foreign") else []))[-1]
+        return self._call(node.url, [node.process.pid], "--callers", callers, "--server", node.process.pid,
+                          "--entities", 1 if rest.startswith("hot") else 10000,
+                          *(["--foreign"] if rest.startswith("foreign") else []))
+
+    def _call(self, urls, pids, *options):
+        result = call(urls, pids, *options, "--seconds", self.seconds, timeout=120 + self.seconds, build=self.build)
+        if os.environ.get("BENCH_THREADS"):
+            for i, threads in enumerate(result["threads"]):
+                who = f"node {i + 1}" if i < len(pids) else "client"
+                print(f"    {who}: {split(threads)}", file=sys.stderr)
+        return result
 
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""
@@ -115,28 +123,28 @@ class Probes:
         if not callers:
             return {"memory": workers.memory, "wake": workers.wake}[kind](os.path.join(self.folder, kind))
         if callers == "1":
-            return workers.latency(self._served(kind), self._served("module"), SECONDS)
-        return self._served(kind).run(int(callers), SECONDS)
+            return workers.latency(self._served(kind), self._served("module"), self.seconds)
+        return self._served(kind).run(int(callers), self.seconds)
 
     def _served(self, kind: str) -> workers.Served:
         data = os.path.join(self.folder, "workers-" + kind)
         return self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
 
     def _restate(self, rest: str) -> dict[str, float]:
-        return self._server("restate", lambda: Restate(self.folder)).run(int(rest), SECONDS)
+        return self._server("restate", lambda: Restate(self.folder)).run(int(rest), self.seconds)
 
     def _node(self, rest):
         assert rest == "idle"
         node = self._node_of("idle")
         time.sleep(1)  # Start-up work is not idleness.
         before, start = thread_seconds(node.process.pid), time.monotonic()
-        time.sleep(max(3.0, SECONDS))
+        time.sleep(max(3.0, self.seconds))
         used = thread_seconds(node.process.pid) - before
         return {"value": 100 * used / (time.monotonic() - start)}
 
     def _floor(self, rest):
         where = [self.folder] if rest == "sync" else []
-        return json_lines([f"{BUILD}/bench/floor", rest, *where, str(min(SECONDS, 1.0))])[-1]
+        return json_lines([f"{self.build}/bench/floor", rest, *where, str(min(self.seconds, 1.0))])[-1]
 
     # ---- three nodes, and one that is like each of them ----
     def _cluster(self, rest):
@@ -144,23 +152,16 @@ class Probes:
         what, _, callers = rest.partition(".")
         quota, nodes = what.startswith("quota"), int(what.lstrip("quota"))
         name = f"nodes{nodes}"
-        cluster = self._server(name, lambda: Cluster(os.path.join(self.folder, name), *QUICK))
+        cluster = self._server(name, lambda: Cluster(os.path.join(self.folder, name), *QUICK, build=self.build))
         cluster.of(nodes)
         # One caller would open that many for half a minute.
-        options = ["--callers", callers, "--entities", 10000 if int(callers) > 64 else 500,
-                   "--seconds", SECONDS]
+        options = ["--callers", callers, "--entities", 10000 if int(callers) > 64 else 500]
         if not quota:
-            result = call(cluster.urls(), cluster.pids(), *options)
-        else:
-            if Quota.missing():
-                raise Absent(f"shares of a core: {Quota.missing()}")
-            with Quota(cluster.pids(), QUOTA):
-                result = call(cluster.urls(), cluster.pids(), *options)
-        if os.environ.get("BENCH_THREADS"):
-            for i, threads in enumerate(result["threads"]):
-                who = f"node {i + 1}" if i < nodes else "client"
-                print(f"    {who}: {split(threads)}", file=sys.stderr)
-        return result
+            return self._call(cluster.urls(), cluster.pids(), *options)
+        if Quota.missing():
+            raise Absent(f"shares of a core: {Quota.missing()}")
+        with Quota(cluster.pids(), QUOTA):
+            return self._call(cluster.urls(), cluster.pids(), *options)
 
     # ---- an airline's schedule, into an empty node ----
     def _load(self, rest):
@@ -171,7 +172,7 @@ class Probes:
         folder = os.path.join(self.folder, "load")
         node = Node(folder)
         try:
-            done = json_lines([f"{BUILD}/cmd/troupe/troupe", "load", "ssim", "--url", node.url, "--json",
+            done = json_lines([f"{self.build}/cmd/troupe/troupe", "load", "ssim", "--url", node.url, "--json",
                                schedule, "--assign", rows])[-1]
         finally:
             node.close()
@@ -196,19 +197,19 @@ class Probes:
         os.makedirs(folder)
         try:
             with Watch() as watch:
-                lines = json_lines([f"{BUILD}/bench/store", "--dir", folder], timeout=180)
+                lines = json_lines([f"{self.build}/bench/store", "--dir", folder], timeout=180)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
         return {line["bench"]: dict(line, others=watch.others, load=watch.load) for line in lines}
 
     # ---- replication ----
     def _raft(self, rest):
-        command = [f"{BUILD}/bench/raft"]
+        command = [f"{self.build}/bench/raft"]
         if not rest.startswith("one"):
             return json_lines([*command, rest])[-1]
         folder = os.path.join(self.folder, rest)
         os.makedirs(folder)
         try:
-            return json_lines([*command, "one", folder, rest.lstrip("one"), str(SECONDS)])[-1]
+            return json_lines([*command, "one", folder, rest.lstrip("one"), str(self.seconds)])[-1]
         finally:
             shutil.rmtree(folder, ignore_errors=True)
