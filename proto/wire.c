@@ -98,6 +98,15 @@ int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out)
 	return got == 0 ? 1 : -1;
 }
 
+bool pr_batch_count(struct rt_bytes batch, uint32_t *out)
+{
+	struct rt_bytes body;
+	int got;
+	for (*out = 0; (got = pr_item_next(&batch, ITEM, &body)) > 0; ++*out) {
+	}
+	return got == 0;
+}
+
 int pr_answers_next(struct rt_bytes *cursor, struct pr_answer *out)
 {
 	struct rt_bytes body;

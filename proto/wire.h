@@ -49,6 +49,8 @@ struct pr_answer {
  * nanoseconds and no memory here). The sizes above are the caller's to check, per call, so that one
  * call over a limit gets an answer and the others are served. */
 int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out);
+/* How many calls it has, without looking into them. False: malformed. */
+bool pr_batch_count(struct rt_bytes batch, uint32_t *out);
 
 size_t pr_answer_size(const struct pr_answer *answer); /* inside Answers, with tag and length */
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer);

@@ -45,6 +45,11 @@ static const struct setting settings[] = {
 		"where clients call: tcp, ws or ipc URL (tcp://127.0.0.1:7470); repeat for more"},
 	{"http", TEXT, false, AT(http), 0, 0, "HOST:PORT",
 		"where HTTP is served, or none (rpc's host, its port + 10)"},
+	{"connections", NUMBER, false, AT(connections), 0, 10000000, "N",
+		"clients of rpc at a time; one more is answered BUSY (0: what memory and "
+		"ulimit -n allow)"},
+	{"http-connections", NUMBER, false, AT(http_connections), 0, 10000000, "N",
+		"clients of HTTP at a time; one more is answered 503 (0: 10000)"},
 	{"module", LIST, false, AT(modules), 0, 0, "FILE",
 		"shared object with aggregates and projections, loaded at start; repeat for more"},
 	{"examples", YES_NO, false, AT(examples), 0, 0, "yes|no",

@@ -36,6 +36,7 @@ struct td_config {
 	char *data;
 	struct td_list rpc, modules;
 	struct td_config_node node;
+	uint64_t connections, http_connections; /* at most; 0: the door's own */
 	bool create;
 	bool examples;       /* the applications that are built in run */
 	bool general_routes; /* over HTTP: of every aggregate and view, for operators, pages */

@@ -35,6 +35,7 @@
 #define URLS_MAX         2048u
 #define STOP_WITHIN_USEC 4700000 /* of the 5 s that a stop may take */
 #define STOP_WITHIN_S    4u      /* the same while it starts */
+#define HTTP_CONNECTIONS 10000u
 #define SEEK_MS          1000u
 #define MAPPED_BYTES     (1 << 20) /* of a block of a memtable */
 #define KEPT_BYTES       (8 << 20) /* free at the end of each of the allocator's heaps */
@@ -250,6 +251,15 @@ static bool have_views_settled(void *arg)
 	return td_views_settled(((struct house *)arg)->views, &behind);
 }
 
+static uint32_t descriptors_of_http(const struct td_config *config)
+{
+	if (strcmp(config->http, "none") == 0) {
+		return 0;
+	}
+	return config->http_connections != 0 ? (uint32_t)config->http_connections
+					     : HTTP_CONNECTIONS;
+}
+
 static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_listener_options options = {
@@ -259,6 +269,8 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 		.views = {.take = house->views != NULL ? take_for_views : NULL,
 			.status = views_status,
 			.arg = house},
+		.connections_max = (uint32_t)house->config.connections,
+		.descriptors_wanted = descriptors_of_http(&house->config),
 	};
 	return td_listener_open(&options, &house->listener, info);
 }
@@ -287,6 +299,7 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.elsewhere = house->node == NULL ? house->feed : NULL,
 		.uploads = house->loads != NULL ? td_loads_routes(house->loads) : NULL,
 		.applications_only = !house->config.general_routes,
+		.connections_max = (uint32_t)house->config.http_connections,
 	};
 	return td_gateway_open(&options, &house->gateway, info);
 }
@@ -382,6 +395,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 		sh_node_advertise(
 			house->node, given != NULL ? given : td_listener_url(house->listener, 0));
 		RT_TRY(sh_node_start(house->node, info));
+		td_listener_use(house->listener, sh_node_workers(house->node));
 	}
 	return config->views ? start_views(house, info) : RT_OK;
 }

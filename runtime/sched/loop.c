@@ -12,10 +12,21 @@ static void loop_relax(void)
 #endif
 }
 
+static void loop_unpark(struct rt_worker *worker);
+
 void rt_loop_wake(void *arg, struct rt_worker *worker)
 {
 	(void)arg;
-	rt_wake_send(&worker->loop.wake);
+	if (worker == rt_worker_current) {
+		loop_unpark(worker); /* the callback of a descriptor: its thread is awake */
+	} else {
+		rt_wake_send(&worker->loop.wake);
+	}
+}
+
+uv_loop_t *rt_worker_loop(struct rt_worker *worker)
+{
+	return &worker->loop.uv;
 }
 
 static void on_wakeup(uv_timer_t *handle);

@@ -48,6 +48,9 @@ struct rt_system *rt_worker_system(struct rt_worker *worker);
 uint32_t rt_worker_index(const struct rt_worker *worker);
 uint64_t rt_worker_now_ms(struct rt_worker *worker);   /* monotonic, cached per slice */
 uint64_t rt_worker_clock_ms(struct rt_worker *worker); /* the same clock, read now */
+/* For descriptors that are served on its thread; also before it starts. Their callbacks may post and
+ * start timers. */
+uv_loop_t *rt_worker_loop(struct rt_worker *worker);
 /* The worker running on this thread, or NULL. */
 struct rt_worker *rt_worker_self(void);
 /* One pointer for the layer above (the shard region). */

@@ -53,6 +53,8 @@ struct sh_node_options {
 RT_NODISCARD rt_err sh_node_new(const struct sh_node_options *options,
 	const struct ac_registry *registry, struct sh_node **out, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info);
+/* Its worker threads, from start to close. */
+struct rt_system *sh_node_workers(const struct sh_node *node);
 /* The node serves, or waits for other nodes. False: it opens its store, or an operator has to
  * decide something. Any thread. */
 bool sh_node_started(const struct sh_node *node);

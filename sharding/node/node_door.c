@@ -89,6 +89,12 @@ void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char
 	}
 }
 
+struct rt_system *sh_node_workers(const struct sh_node *node)
+{
+	RT_ASSERT(node->running);
+	return node->system;
+}
+
 bool sh_node_started(const struct sh_node *node)
 {
 	return atomic_load(&node->door.state) != SH_DOOR_OPENING &&

@@ -18,6 +18,7 @@ static void listen_for_calls(struct readbed *bed)
 	const struct td_listener_options options = {
 		.urls = urls, .url_count = 1, .node = bed->node.node};
 	assert_err(td_listener_open(&options, &bed->listener, &bed->info), RT_OK);
+	td_listener_use(bed->listener, sh_node_workers(bed->node.node));
 }
 
 static void stop_listening(struct readbed *bed)

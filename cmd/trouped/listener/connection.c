@@ -1,149 +1,560 @@
-#include "cmd/trouped/listener/connection.h"
-
-#include <dirent.h>
-#include <linux/filter.h>
-#include <netinet/in.h>
+/* A connection over tcp or ipc, on the loop of its hall. All that has come is read at once, and all
+ * answers of a turn are written at once. An idle one has no buffer. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
-#include "runtime/base/hash.h"
+#include "cmd/trouped/listener/listener_core.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 
-#define DISCARD_BYTES ((size_t)1 << 30)
+#define OUTPUT_FIRST_BYTES 1000u
+#define OUTPUT_EAGER_BYTES ((size_t)256 << 10) /* are written without waiting for more answers */
+#define OUTPUT_DEAF_BYTES  ((size_t)1 << 20)   /* unsent: no more is read until the client reads */
+#define PROGRESS_BYTES     ((size_t)16 << 10)  /* less, in or out, is as good as nothing */
 
-/* An address without padding, in network order, as nng and the kernel both keep it. */
-struct place {
-	uint8_t bytes[18];
+/*   SERVED --leave--> MOVING --arrive--> SERVED
+ *      +-----close--> CLOSING --libuv has let go--> CLOSED --its last message is done--> freed */
+enum connection_state {
+	CONNECTION_MOVING, /* also when it is new */
+	CONNECTION_SERVED,
+	CONNECTION_CLOSING,
+	CONNECTION_CLOSED
 };
 
-static uint64_t connection_key_of(const struct place *local, const struct place *remote)
+struct td_connection {
+	struct td_peer peer;
+	enum connection_state state;
+	int fd;
+	uv_poll_t poll;
+	int events; /* that it waits for */
+	struct rt_post arrival;
+	struct td_frames frames;
+
+	uint8_t *output;
+	size_t output_sent, output_size, output_cap;
+	bool blocked; /* the kernel did not take all of it */
+
+	/* In the lists of its hall, and in that of the entrance. */
+	TAILQ_ENTRY(td_connection) in_all, in_answered, in_stalled, in_guests;
+	bool answered, stalled;
+	uint64_t came_ms, stalled_ms;
+	size_t progress_bytes; /* since stalled_ms */
+	size_t held_bytes;
+};
+
+/* ---- the stream ---- */
+
+/* Every byte of a client passes these two and nothing else knows of the socket's content, so this
+ * is the place for encryption. Both: 0 is "not now", below 0 the end. */
+static ssize_t connection_read(const struct td_connection *connection, uint8_t *into, size_t room)
 {
-	uint8_t both[2 * sizeof(struct place)];
-	memcpy(both, local, sizeof(*local));
-	memcpy(both + sizeof(*local), remote, sizeof(*remote));
-	return rt_hash(both, sizeof(both)) | 1;
+	ssize_t size = recv(connection->fd, into, room, 0);
+	return size > 0 ? size : size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
 }
 
-static bool place_of_nng(const nng_sockaddr *from, struct place *out)
+static ssize_t connection_write(const struct td_connection *connection, struct rt_bytes bytes)
 {
-	memset(out, 0, sizeof(*out));
-	if (from->s_family == NNG_AF_INET) {
-		memcpy(out->bytes, &from->s_in.sa_port, 2);
-		memcpy(out->bytes + 2, &from->s_in.sa_addr, 4);
+	ssize_t size = send(connection->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
+	return size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : size;
+}
+
+/* ---- output ---- */
+
+static struct td_hall *connection_hall(const struct td_connection *connection)
+{
+	return atomic_load_explicit(&connection->peer.hall, memory_order_relaxed);
+}
+
+static size_t connection_unsent(const struct td_connection *connection)
+{
+	return connection->output_size - connection->output_sent;
+}
+
+static void connection_drop_output(struct td_connection *connection)
+{
+	free(connection->output);
+	connection->output = NULL;
+	connection->output_sent = connection->output_size = connection->output_cap = 0;
+}
+
+/* NULL: no memory. */
+static uint8_t *connection_append(struct td_connection *connection, size_t size)
+{
+	size_t unsent = connection_unsent(connection);
+	if (size > connection->output_cap - connection->output_size) {
+		size_t cap = 2 * unsent + size + OUTPUT_FIRST_BYTES;
+		uint8_t *larger = malloc(cap);
+		if (larger == NULL) {
+			return NULL;
+		}
+		if (unsent > 0) {
+			memcpy(larger, connection->output + connection->output_sent, unsent);
+		}
+		connection_drop_output(connection);
+		connection->output = larger;
+		connection->output_size = unsent;
+		connection->output_cap = cap;
+	}
+	connection->output_size += size;
+	return connection->output + connection->output_size - size;
+}
+
+static uint8_t *connection_append_answer(
+	struct td_connection *connection, const struct td_route *route, size_t size)
+{
+	uint8_t *at = connection_append(
+		connection, td_frames_head_size(&connection->frames, route) + size);
+	return at == NULL ? NULL : td_frames_head_put(&connection->frames, at, route, size);
+}
+
+/* False: the connection has ended. */
+static bool connection_flush(struct td_connection *connection)
+{
+	size_t unsent = connection_unsent(connection);
+	if (unsent == 0) {
 		return true;
 	}
-	if (from->s_family == NNG_AF_INET6) {
-		memcpy(out->bytes, &from->s_in6.sa_port, 2);
-		memcpy(out->bytes + 2, from->s_in6.sa_addr, 16);
-		return true;
-	}
-	return false;
-}
-
-static bool place_of_kernel(const struct sockaddr_storage *from, struct place *out)
-{
-	memset(out, 0, sizeof(*out));
-	if (from->ss_family == AF_INET) {
-		const struct sockaddr_in *in = (const struct sockaddr_in *)from;
-		memcpy(out->bytes, &in->sin_port, 2);
-		memcpy(out->bytes + 2, &in->sin_addr, 4);
-		return true;
-	}
-	if (from->ss_family == AF_INET6) {
-		const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)from;
-		memcpy(out->bytes, &in6->sin6_port, 2);
-		memcpy(out->bytes + 2, &in6->sin6_addr, 16);
-		return true;
-	}
-	return false;
-}
-
-uint64_t td_connection_key(nng_pipe pipe)
-{
-	nng_sockaddr here, there;
-	struct place local, remote;
-	if (nng_pipe_get_addr(pipe, NNG_OPT_LOCADDR, &here) != 0 ||
-		nng_pipe_get_addr(pipe, NNG_OPT_REMADDR, &there) != 0 ||
-		!place_of_nng(&here, &local) || !place_of_nng(&there, &remote)) {
-		return 0;
-	}
-	return connection_key_of(&local, &remote);
-}
-
-/* 0: the descriptor is not a connected TCP socket. */
-static uint64_t key_of_descriptor(int fd)
-{
-	struct sockaddr_storage here = {0}, there = {0};
-	struct place local, remote;
-	socklen_t here_size = sizeof(here), there_size = sizeof(there);
-	if (getpeername(fd, (struct sockaddr *)&there, &there_size) != 0 ||
-		getsockname(fd, (struct sockaddr *)&here, &here_size) != 0 ||
-		!place_of_kernel(&here, &local) || !place_of_kernel(&there, &remote)) {
-		return 0;
-	}
-	return connection_key_of(&local, &remote);
-}
-
-/* Calls take for the key of every connection until it says true; that is returned. */
-static bool each_connection(bool (*take)(void *arg, int fd, uint64_t key), void *arg)
-{
-	bool taken = false;
-	DIR *all = opendir("/proc/self/fd");
-	if (all == NULL) {
+	ssize_t size = connection_write(
+		connection, rt_bytes_of(connection->output + connection->output_sent, unsent));
+	if (size < 0) {
 		return false;
 	}
-	/* Each caller reads a directory stream of its own. */
-	for (struct dirent *entry; !taken && (entry = readdir(all)) != NULL;) {
-		int fd = (int)strtol(entry->d_name, NULL, 10);
-		uint64_t key = key_of_descriptor(fd);
-		taken = key != 0 && take(arg, fd, key);
+	connection->progress_bytes += (size_t)size;
+	connection->output_sent += (size_t)size;
+	connection->blocked = (size_t)size < unsent;
+	if (!connection->blocked) {
+		connection_drop_output(connection);
 	}
-	closedir(all);
-	return taken;
+	return true;
 }
 
-static bool connection_sever(int fd)
+/* ---- leaving a hall, for good or for another ---- */
+
+static void connection_unstall(struct td_connection *connection)
 {
-	struct linger at_once = {.l_onoff = 1, .l_linger = 0};
-	struct sock_filter nothing = {.code = BPF_RET | BPF_K, .k = 0};
-	struct sock_fprog drop = {.len = 1, .filter = &nothing};
-	(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
-	/* A client that goes on sending would delay the end of file, and megabytes may wait in
-	 * front of it. TCP discards them with MSG_TRUNC, under the socket's lock: nng sees all of a
-	 * read or its end. */
-	(void)setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &drop, sizeof(drop));
-	while (recv(fd, NULL, DISCARD_BYTES, MSG_TRUNC | MSG_DONTWAIT) > 0) {
+	if (connection->stalled) {
+		connection->stalled = false;
+		TAILQ_REMOVE(&connection_hall(connection)->stalled, connection, in_stalled);
 	}
-	return shutdown(fd, SHUT_RD) == 0;
 }
 
-static bool sever_if(void *arg, int fd, uint64_t key)
+static void connection_unanswer(struct td_connection *connection)
 {
-	return key == *(const uint64_t *)arg && connection_sever(fd);
+	if (connection->answered) {
+		connection->answered = false;
+		TAILQ_REMOVE(&connection_hall(connection)->answered, connection, in_answered);
+	}
 }
 
-bool td_connection_sever(uint64_t key)
+static void connection_unguest(struct td_connection *connection)
 {
-	return key != 0 && each_connection(sever_if, &key);
+	struct td_entrance *entrance = &connection->peer.listener->entrance;
+	TAILQ_REMOVE(&entrance->guests, connection, in_guests);
+	entrance->guest_count--;
 }
 
-struct keys {
-	uint64_t *list;
-	size_t count, max;
-};
-
-static bool connection_collect(void *arg, int fd, uint64_t key)
+static void connection_leave(
+	struct td_connection *connection, enum connection_state state, uv_close_cb then)
 {
-	struct keys *keys = arg;
-	(void)fd;
-	keys->list[keys->count++] = key;
-	return keys->count == keys->max;
+	struct td_hall *hall = connection_hall(connection);
+	RT_ASSERT(connection->state == CONNECTION_SERVED);
+	connection->state = state;
+	connection_unstall(connection);
+	connection_unanswer(connection);
+	TAILQ_REMOVE(&hall->all, connection, in_all);
+	hall->held_bytes -= connection->held_bytes;
+	connection->held_bytes = 0;
+	uv_close((uv_handle_t *)&connection->poll, then);
 }
 
-/* NOLINTNEXTLINE(readability-non-const-parameter): written through keys */
-size_t td_connection_alive(uint64_t *list, size_t max)
+static void connection_free_if_unused(struct td_connection *connection)
 {
-	struct keys keys = {.list = list, .max = max};
-	(void)each_connection(connection_collect, &keys);
-	return keys.count;
+	if (connection->state == CONNECTION_CLOSED && connection->peer.messages == 0) {
+		free(connection);
+	}
+}
+
+/* From the loop, so that nobody who closes a connection loses it under his hands. */
+static void connection_on_closed(uv_handle_t *handle)
+{
+	struct td_connection *connection = RT_CONTAINER(handle, struct td_connection, poll);
+	struct td_hall *hall = connection_hall(connection);
+	td_frames_done(&connection->frames);
+	td_door_hung_up(&connection->peer);
+	connection->state = CONNECTION_CLOSED;
+	connection_free_if_unused(connection);
+	atomic_fetch_sub(&hall->count, 1);
+}
+
+static void connection_close_socket(struct td_connection *connection)
+{
+	struct td_listener *listener = connection->peer.listener;
+	if (connection->blocked) {
+		/* Else the kernel goes on offering what it has. */
+		const struct linger at_once = {.l_onoff = 1, .l_linger = 0};
+		(void)setsockopt(connection->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+		atomic_fetch_add_explicit(&listener->send_failures, 1, memory_order_relaxed);
+	}
+	if (connection->peer.admitted) {
+		atomic_fetch_sub(&listener->connections, 1);
+	} else {
+		connection_unguest(connection);
+	}
+	close(connection->fd);
+	connection_drop_output(connection);
+}
+
+static void connection_close(struct td_connection *connection)
+{
+	connection_leave(connection, CONNECTION_CLOSING, connection_on_closed);
+	connection_close_socket(connection);
+}
+
+/* ---- clients that stall ---- */
+
+/* Closes; a client that is in the middle of a message, and would read, is told why. */
+static void connection_cut_off(struct td_connection *connection, const char *why)
+{
+	const struct pr_answer busy = {.code = TROUPE__CODE__CODE_BUSY,
+		.error = rt_bytes_str(why),
+		.retry_after_ms = TD_BUSY_RETRY_MS};
+	struct td_route route;
+	if (!connection->blocked && td_frames_route(&connection->frames, &route)) {
+		uint8_t *at = connection_append_answer(connection, &route, pr_answer_size(&busy));
+		if (at != NULL) {
+			pr_answer_put(at, &busy);
+			(void)connection_flush(connection);
+		}
+	}
+	connection_close(connection);
+}
+
+/* Those that have stalled longest make room, so that they cannot keep the others out. */
+static void hall_make_room(struct td_hall *hall)
+{
+	for (struct td_connection *connection = TAILQ_FIRST(&hall->stalled), *next;
+		connection != NULL && hall->held_bytes > hall->held_max; connection = next) {
+		next = TAILQ_NEXT(connection, in_stalled);
+		if (connection->held_bytes > 0) {
+			connection_cut_off(connection,
+				"the memory for unfinished messages is used up, and this one is "
+				"the slowest");
+		}
+	}
+}
+
+static void connection_stall(struct td_connection *connection)
+{
+	struct td_hall *hall = connection_hall(connection);
+	connection->stalled = true;
+	connection->stalled_ms = rt_worker_now_ms(hall->worker);
+	connection->progress_bytes = 0;
+	TAILQ_INSERT_TAIL(&hall->stalled, connection, in_stalled);
+	if (!hall->patience_runs) {
+		hall->patience_runs = true;
+		rt_timer_start(hall->worker, &hall->patience, hall->listener->options.patience_ms);
+	}
+}
+
+static void connection_on_poll(uv_poll_t *poll, int status, int events);
+
+/* After anything has happened to it: what it waits for, since when, and with how much memory. */
+static void connection_settle(struct td_connection *connection)
+{
+	struct td_hall *hall = connection_hall(connection);
+	bool blocked = connection->blocked;
+	int events =
+		(blocked ? UV_WRITABLE : 0) |
+		(blocked && connection_unsent(connection) > OUTPUT_DEAF_BYTES ? 0 : UV_READABLE);
+	if (events != connection->events) {
+		connection->events = events;
+		(void)uv_poll_start(&connection->poll, events, connection_on_poll);
+	}
+	bool stalls = blocked || td_frames_waits(&connection->frames);
+	if (!stalls || connection->progress_bytes >= PROGRESS_BYTES) {
+		connection_unstall(connection);
+	}
+	if (stalls && !connection->stalled) {
+		connection_stall(connection);
+	}
+	hall->held_bytes -= connection->held_bytes;
+	connection->held_bytes =
+		connection->frames.kept_cap + (blocked ? connection->output_cap : 0);
+	hall->held_bytes += connection->held_bytes;
+	hall_make_room(hall);
+}
+
+static void connection_send_now(struct td_connection *connection)
+{
+	connection_unanswer(connection);
+	if (connection_flush(connection)) {
+		connection_settle(connection);
+	} else {
+		connection_close(connection);
+	}
+}
+
+static bool connection_is_overdue(const struct td_connection *connection, uint64_t now_ms)
+{
+	return connection->stalled &&
+	       connection->stalled_ms + connection->peer.listener->options.patience_ms <= now_ms;
+}
+
+static void hall_on_patience(struct rt_worker *worker, struct rt_timer *timer)
+{
+	struct td_hall *hall = RT_CONTAINER(timer, struct td_hall, patience);
+	uint64_t now_ms = rt_worker_now_ms(worker);
+	struct td_connection *first;
+	while ((first = TAILQ_FIRST(&hall->stalled)) != NULL &&
+		connection_is_overdue(first, now_ms)) {
+		/* It may be this thread that stood still. */
+		connection_on_poll(&first->poll, 0, first->events);
+		if (connection_is_overdue(first, now_ms)) {
+			connection_cut_off(first, "the rest of the message did not come in time");
+		}
+	}
+	hall->patience_runs = first != NULL;
+	if (first != NULL) {
+		rt_timer_start(worker, timer,
+			first->stalled_ms + hall->listener->options.patience_ms - now_ms);
+	}
+}
+
+/* ---- answers ---- */
+
+static void hall_on_flush(struct rt_worker *worker, struct rt_post *post)
+{
+	struct td_hall *hall = RT_CONTAINER(post, struct td_hall, flush);
+	(void)worker;
+	hall->flush_posted = false;
+	while (!TAILQ_EMPTY(&hall->answered)) {
+		connection_send_now(TAILQ_FIRST(&hall->answered));
+	}
+}
+
+static uint8_t *connection_room(struct td_peer *peer, const struct td_route *route, size_t size)
+{
+	struct td_connection *connection = RT_CONTAINER(peer, struct td_connection, peer);
+	if (connection->state >= CONNECTION_CLOSING) {
+		return NULL;
+	}
+	uint8_t *at = connection_append_answer(connection, route, size);
+	if (at == NULL) { /* So that the client asks again. */
+		(void)shutdown(connection->fd, SHUT_RDWR);
+	}
+	return at;
+}
+
+static void connection_send(struct td_peer *peer, const struct td_route *route)
+{
+	struct td_connection *connection = RT_CONTAINER(peer, struct td_connection, peer);
+	struct td_hall *hall = connection_hall(connection);
+	(void)route;
+	if (connection->state != CONNECTION_SERVED) {
+		connection_free_if_unused(
+			connection); /* One that moves is written to on arrival. */
+	} else if (connection->blocked) {
+		connection_settle(connection);
+	} else if (connection_unsent(connection) >= OUTPUT_EAGER_BYTES) {
+		connection_send_now(connection);
+	} else if (!connection->answered) {
+		connection->answered = true;
+		TAILQ_INSERT_TAIL(&hall->answered, connection, in_answered);
+		if (!hall->flush_posted) {
+			hall->flush_posted = true;
+			rt_worker_post_always(hall->worker, &hall->flush);
+		}
+	}
+}
+
+/* ---- moving ---- */
+
+static void connection_arrive(struct rt_worker *worker, struct rt_post *post)
+{
+	struct td_connection *connection = RT_CONTAINER(post, struct td_connection, arrival);
+	if (uv_poll_init(rt_worker_loop(worker), &connection->poll, connection->fd) != 0) {
+		connection_close_socket(connection);
+		connection_on_closed((uv_handle_t *)&connection->poll);
+		return;
+	}
+	connection->state = CONNECTION_SERVED;
+	connection->events = 0;
+	TAILQ_INSERT_TAIL(&connection_hall(connection)->all, connection, in_all);
+	connection_send_now(connection);
+}
+
+static struct td_hall *connection_next_hall(const struct td_listener *listener)
+{
+	if (atomic_load(&listener->stopping)) {
+		return listener->lobby;
+	}
+	struct td_hall *best = &listener->halls[0];
+	for (uint32_t i = 1; i < listener->hall_count; i++) {
+		if (atomic_load(&listener->halls[i].count) < atomic_load(&best->count)) {
+			best = &listener->halls[i];
+		}
+	}
+	return best;
+}
+
+static void connection_on_left(uv_handle_t *handle)
+{
+	struct td_connection *connection = RT_CONTAINER(handle, struct td_connection, poll);
+	struct td_hall *from = connection_hall(connection);
+	struct td_hall *to = connection_next_hall(from->listener);
+	atomic_fetch_add(&to->count, 1);
+	connection->arrival = (struct rt_post){.run = connection_arrive};
+	atomic_store(&connection->peer.hall, to); /* From here on it is the other thread's. */
+	rt_worker_post_always(to->worker, &connection->arrival);
+	atomic_fetch_sub(&from->count, 1);
+}
+
+static bool connection_may_move(const struct td_connection *connection)
+{
+	const struct td_listener *listener = connection->peer.listener;
+	return connection_hall(connection) == listener->lobby && listener->hall_count > 0 &&
+	       connection->peer.admitted && !atomic_load(&listener->stopping);
+}
+
+/* ---- input ---- */
+
+/* The number of requests; below 0: the connection has to end. */
+static int connection_take(struct td_connection *connection, struct rt_bytes input)
+{
+	struct td_route route;
+	struct rt_bytes body;
+	int count = 0;
+	while (connection->state == CONNECTION_SERVED) {
+		enum td_framed found = td_frames_next(&connection->frames, &input, &route, &body);
+		if (found != TD_FRAMED_REQUEST) {
+			return found == TD_FRAMED_BROKEN ? -1 : count;
+		}
+		if (!connection->peer.admitted && td_entrance_admit(&connection->peer, -1)) {
+			connection_unguest(connection);
+		}
+		td_door_take(&connection->peer, &route, body);
+		count++;
+	}
+	return count;
+}
+
+static void connection_receive(struct td_connection *connection)
+{
+	struct td_hall *hall = connection_hall(connection);
+	ssize_t size = connection_read(connection, hall->input, sizeof(hall->input));
+	int requests =
+		size < 0 ? -1 : connection_take(connection, rt_bytes_of(hall->input, (size_t)size));
+	if (connection->state != CONNECTION_SERVED) {
+		return;
+	}
+	if (requests < 0) {
+		(void)connection_flush(connection);
+		connection_close(connection);
+	} else if (requests > 0 && connection_may_move(connection)) {
+		/* What the lobby has answered does not wait for a worker. */
+		(void)connection_flush(connection);
+		connection_leave(connection, CONNECTION_MOVING, connection_on_left);
+	} else {
+		/* Asking more does not excuse a client that takes no answers. */
+		if (!connection->blocked) {
+			connection->progress_bytes += requests > 0 ? PROGRESS_BYTES : (size_t)size;
+		}
+		connection_settle(connection);
+	}
+}
+
+static void connection_on_poll(uv_poll_t *poll, int status, int events)
+{
+	struct td_connection *connection = RT_CONTAINER(poll, struct td_connection, poll);
+	if (status != 0) {
+		connection_close(connection);
+		return;
+	}
+	if ((events & UV_WRITABLE) != 0) {
+		connection_send_now(connection);
+	}
+	if ((events & UV_READABLE) != 0 && connection->state == CONNECTION_SERVED) {
+		connection_receive(connection);
+	}
+}
+
+void td_connection_open(struct td_listener *listener, int fd, bool ipc)
+{
+	static const struct td_carrier carrier = {.room = connection_room, .send = connection_send};
+	struct td_hall *lobby = listener->lobby;
+	struct td_connection *connection = calloc(1, sizeof(*connection));
+	uint8_t *greeting =
+		connection == NULL ? NULL : connection_append(connection, TD_GREETING_BYTES);
+	if (greeting == NULL) {
+		free(connection);
+		close(fd);
+		return;
+	}
+	memcpy(greeting, TD_GREETING, TD_GREETING_BYTES);
+	connection->fd = fd;
+	connection->frames.ipc = ipc;
+	connection->came_ms = rt_worker_now_ms(lobby->worker);
+	connection->peer.carrier = &carrier;
+	td_entrance_greet(listener, &connection->peer, fd);
+	if (!connection->peer.admitted) {
+		TAILQ_INSERT_TAIL(&listener->entrance.guests, connection, in_guests);
+		listener->entrance.guest_count++;
+	}
+	atomic_fetch_add(&lobby->count, 1);
+	connection_arrive(lobby->worker, &connection->arrival);
+}
+
+/* ---- all of a hall ---- */
+
+void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker)
+{
+	hall->listener = listener;
+	hall->worker = worker;
+	hall->flush.run = hall_on_flush;
+	TAILQ_INIT(&hall->all);
+	TAILQ_INIT(&hall->answered);
+	TAILQ_INIT(&hall->stalled);
+	rt_timer_init(&hall->patience, hall_on_patience);
+}
+
+bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
+{
+	struct td_connection *oldest = TAILQ_FIRST(&lobby->listener->entrance.guests);
+	if (oldest == NULL || oldest->came_ms + age_ms > rt_worker_now_ms(lobby->worker)) {
+		return false;
+	}
+	(void)connection_flush(oldest);
+	connection_close(oldest);
+	return true;
+}
+
+void td_hall_vacate(struct td_hall *hall)
+{
+	while (!TAILQ_EMPTY(&hall->all)) {
+		connection_leave(TAILQ_FIRST(&hall->all), CONNECTION_MOVING, connection_on_left);
+	}
+	rt_timer_stop(hall->worker, &hall->patience);
+}
+
+bool td_hall_has_unsent(const struct td_hall *hall)
+{
+	const struct td_connection *connection;
+	TAILQ_FOREACH (connection, &hall->all, in_all) {
+		if (connection_unsent(connection) > 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void td_hall_close_all(struct td_hall *hall)
+{
+	while (!TAILQ_EMPTY(&hall->all)) {
+		connection_close(TAILQ_FIRST(&hall->all));
+	}
+	rt_timer_stop(hall->worker, &hall->patience);
 }

@@ -1,87 +1,108 @@
 #include "cmd/trouped/listener/listener.h"
 
-#include <nng/nng.h>
-#include <nng/supplemental/util/platform.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/listener/connection.h"
 #include "cmd/trouped/listener/listener_core.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+#include "runtime/base/memory.h"
 
-#define CLIENT_MESSAGES_MAX 256u
-#define CLIENT_BYTES_MAX    (32u * 1024u * 1024u)
-#define LINGER_MS           20
+#define HELD_BYTES      ((size_t)512 << 20)
+#define HALL_HELD_BYTES ((size_t)64 << 20) /* at least: the largest answers must fit */
+#define SEND_WITHIN_MS  250u               /* the last answers, at close */
+#define LINGER_MS       20u
 
-/* An nng thread: must not block. */
-static void listener_on_pipe(nng_pipe pipe, nng_pipe_ev event, void *arg)
+/* ---- steps in a hall ---- */
+
+struct hall_step {
+	struct rt_post post;
+	struct td_hall *hall;
+	void (*run)(struct td_hall *hall, void *arg);
+	void *arg;
+	uv_sem_t done;
+};
+
+static void listener_run_step(struct rt_worker *worker, struct rt_post *post)
 {
-	struct td_listener *listener = arg;
-	uint32_t id = (uint32_t)nng_pipe_id(pipe);
-	if (event == NNG_PIPE_EV_REM_POST) {
-		td_peers_remove(listener->peers, id);
-		atomic_fetch_add(&listener->submitting, 1); /* The node stays meanwhile. */
-		if (!atomic_load(&listener->stopping) && listener->options.node != NULL) {
-			sh_node_hung_up(listener->options.node, id);
-		}
-		atomic_fetch_sub(&listener->submitting, 1);
-	} else if (atomic_load(&listener->stopping) ||
-		   !td_peers_admit(listener->peers, id, td_connection_key(pipe))) {
-		atomic_fetch_add_explicit(&listener->refused, 1, memory_order_relaxed);
-		nng_pipe_close(pipe);
+	struct hall_step *step = RT_CONTAINER(post, struct hall_step, post);
+	(void)worker;
+	if (step->run != NULL) {
+		step->run(step->hall, step->arg);
+	}
+	uv_sem_post(&step->done);
+}
+
+/* Runs a function on the hall's thread, after all that was posted there, and waits for it. */
+static void listener_step(struct td_hall *hall, void (*run)(struct td_hall *, void *), void *arg)
+{
+	struct hall_step step = {
+		.post.run = listener_run_step, .hall = hall, .run = run, .arg = arg};
+	RT_ASSERT(uv_sem_init(&step.done, 0) == 0);
+	rt_worker_post_always(hall->worker, &step.post);
+	uv_sem_wait(&step.done);
+	uv_sem_destroy(&step.done);
+}
+
+static void listener_wait_for_none(const _Atomic uint32_t *count)
+{
+	while (atomic_load(count) > 0) {
+		uv_sleep(1);
 	}
 }
+
+/* ---- open ---- */
 
 static void listener_defaults(struct td_listener_options *options)
 {
 #define OR(field, value) (options->field != 0 ? options->field : (value))
-	options->contexts = OR(contexts, 2048);
-	options->connections_max = OR(connections_max, 1024);
 	options->calls_max = OR(calls_max, 65536);
 	options->client_calls_max = OR(client_calls_max, 16384);
-	options->send_timeout_ms = OR(send_timeout_ms, 250);
+	options->polls_max = OR(polls_max, 1536);
+	options->patience_ms = OR(patience_ms, 10000);
 #undef OR
 }
 
-static rt_err listener_open_doors(struct td_listener *listener, struct rt_errinfo *info)
+/* What each of so many halls may hold for clients that stall. */
+static size_t listener_held_max(const struct td_listener *listener, uint32_t halls)
 {
-	uint32_t count = listener->options.contexts;
-	listener->doors = RT_MUST(aligned_alloc(RT_CACHELINE, count * sizeof(*listener->doors)));
-	memset(listener->doors, 0, count * sizeof(*listener->doors));
-	for (; listener->door_count < count; listener->door_count++) {
-		struct td_door *door = &listener->doors[listener->door_count];
-		door->listener = listener;
-		door->state = TD_DOOR_SHUT;
-		int failed = nng_aio_alloc(&door->aio, td_door_moved, door);
-		if (failed == 0) {
-			failed = nng_ctx_open(&door->ctx, listener->socket.at);
-		}
-		if (failed != 0) {
-			nng_aio_free(door->aio);
-			return rt_errinfo_set(info, RT_E_NOMEM, "context %u: %s",
-				listener->door_count, nng_strerror(failed));
-		}
+	size_t share = rt_memory_share(HELD_BYTES) / halls;
+	return listener->options.held_bytes_max != 0 ? listener->options.held_bytes_max
+	       : share > HALL_HELD_BYTES             ? share
+						     : HALL_HELD_BYTES;
+}
+
+/* What clients dial: the port that the system chose in place of 0. */
+static char *listener_dialable(const char *url, int port)
+{
+	char *text = NULL;
+	size_t length = strlen(url);
+	if (port == 0 || length <= 2 || strcmp(url + length - 2, ":0") != 0) {
+		return RT_MUST(strdup(url));
 	}
-	return RT_OK;
+	RT_ASSERT(asprintf(&text, "%.*s:%d", (int)(length - 2), url, port) > 0);
+	return text;
 }
 
 static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *info)
 {
-	const struct td_listener_options *options = &listener->options;
-	const struct td_peer_limits limits = {.connections = options->connections_max,
-		.messages = CLIENT_MESSAGES_MAX,
-		.calls = options->client_calls_max,
-		.bytes = CLIENT_BYTES_MAX};
-	listener->peers = td_peers_new(&limits);
-	listener->pool = td_callpool_new(options->calls_max);
-	RT_TRY(td_socket_open(&listener->socket, listener_on_pipe, listener, info));
-	RT_TRY(listener_open_doors(listener, info));
-	for (uint32_t i = 0; i < listener->door_count; i++) {
-		td_door_receive(&listener->doors[i]);
+	const struct rt_system_options one = {.workers = 1, .spin_us = RT_SPIN_NONE};
+	RT_TRY(rt_system_new(&one, &listener->own, info));
+	listener->lobby = RT_MUST(calloc(1, sizeof(*listener->lobby)));
+	td_hall_init(listener->lobby, listener, rt_system_worker(listener->own, 0));
+	listener->lobby->held_max = listener_held_max(listener, 1);
+	for (size_t i = 0; i < listener->options.url_count; i++) {
+		const char *url = listener->options.urls[i];
+		int port = 0;
+		RT_TRY(td_url_is_nngs(url) ? td_ws_listen(listener, url, &port, info)
+					   : td_ports_open(&listener->entrance, url, &port, info));
+		listener->urls[i] = listener_dialable(url, port);
 	}
-	for (size_t i = 0; i < options->url_count; i++) {
-		RT_TRY(td_socket_listen(&listener->socket, options->urls[i], info));
-	}
+	RT_TRY(td_entrance_start(listener, info));
+	RT_TRY(rt_system_start(listener->own, info));
+	listener->running = true;
 	return RT_OK;
 }
 
@@ -95,6 +116,7 @@ rt_err td_listener_open(const struct td_listener_options *options, struct td_lis
 	memset(listener, 0, sizeof(*listener));
 	listener->options = *options;
 	listener_defaults(&listener->options);
+	td_entrance_init(listener);
 	rt_err err = listener_set_up(listener, info);
 	if (err != RT_OK) {
 		td_listener_close(listener);
@@ -106,16 +128,91 @@ rt_err td_listener_open(const struct td_listener_options *options, struct td_lis
 
 const char *td_listener_url(const struct td_listener *listener, size_t index)
 {
-	return index < listener->socket.url_count ? listener->socket.urls[index] : NULL;
+	return index < listener->options.url_count ? listener->urls[index] : NULL;
 }
 
+static void listener_add_halls(struct td_hall *lobby, void *workers)
+{
+	struct td_listener *listener = lobby->listener;
+	uint32_t count = rt_system_worker_count(workers);
+	RT_ASSERT(listener->halls == NULL && !atomic_load(&listener->stopping));
+	listener->halls = RT_MUST(calloc(count, sizeof(*listener->halls)));
+	listener->hall_count = count;
+	lobby->held_max = listener_held_max(listener, count + 1);
+	for (uint32_t i = 0; i < count; i++) {
+		td_hall_init(&listener->halls[i], listener, rt_system_worker(workers, i));
+		listener->halls[i].held_max = lobby->held_max;
+	}
+}
+
+void td_listener_use(struct td_listener *listener, struct rt_system *workers)
+{
+	listener_step(listener->lobby, listener_add_halls, workers);
+}
+
+/* ---- close ---- */
+
+static void listener_stop_accepting(struct td_hall *lobby, void *arg)
+{
+	(void)arg;
+	td_entrance_stop(lobby->listener);
+}
+
+static void listener_vacate(struct td_hall *hall, void *arg)
+{
+	(void)arg;
+	td_hall_vacate(hall);
+}
+
+/* After its step a hall has seen `stopping`. So nothing moves out of the lobby after the first one,
+ * and what has moved arrives before the step of its hall. */
 void td_listener_stop(struct td_listener *listener)
 {
-	/* The nng listeners stay: closing one closes its connections and loses answers. */
-	atomic_store(&listener->stopping, true);
-	while (atomic_load(&listener->submitting) > 0) {
-		nng_msleep(1);
+	if (atomic_exchange(&listener->stopping, true)) {
+		return;
 	}
+	if (!listener->running) {
+		td_entrance_stop(listener);
+		return;
+	}
+	listener_step(listener->lobby, listener_stop_accepting, NULL);
+	for (uint32_t i = 0; i < listener->hall_count; i++) {
+		listener_step(&listener->halls[i], listener_vacate, NULL);
+	}
+	for (uint32_t i = 0; i < listener->hall_count; i++) {
+		listener_wait_for_none(&listener->halls[i].count);
+	}
+	listener_wait_for_none(&listener->posting);
+	for (uint32_t i = 0; i < listener->hall_count; i++) {
+		listener_step(&listener->halls[i], NULL, NULL);
+	}
+}
+
+static void listener_look_for_unsent(struct td_hall *lobby, void *found)
+{
+	*(bool *)found = td_hall_has_unsent(lobby) || td_ws_has_unsent(lobby->listener->ws);
+}
+
+static void listener_hang_up(struct td_hall *lobby, void *arg)
+{
+	(void)arg;
+	td_hall_close_all(lobby);
+}
+
+static void listener_send_the_rest(struct td_listener *listener)
+{
+	listener_wait_for_none(&listener->active);
+	listener_wait_for_none(&listener->posting);
+	uint64_t end_ms = rt_clock_now_ms() + SEND_WITHIN_MS;
+	for (bool unsent = true; unsent && rt_clock_now_ms() < end_ms; uv_sleep(unsent ? 1 : 0)) {
+		listener_step(listener->lobby, listener_look_for_unsent, &unsent);
+	}
+	if (atomic_load(&listener->connections) > 0) {
+		/* nng's REQ forgets an answer if the connection ends before it is asked for. */
+		uv_sleep(LINGER_MS);
+	}
+	listener_step(listener->lobby, listener_hang_up, NULL);
+	listener_wait_for_none(&listener->lobby->count);
 }
 
 void td_listener_close(struct td_listener *listener)
@@ -124,34 +221,35 @@ void td_listener_close(struct td_listener *listener)
 		return;
 	}
 	td_listener_stop(listener);
-	while (atomic_load(&listener->active) > 0) {
-		nng_msleep(1);
+	if (listener->running) {
+		listener_send_the_rest(listener);
 	}
-	if (listener->socket.open) {
-		if (td_peers_count(listener->peers) > 0) {
-			/* nng does not linger: a context is done when its answer is with the
-			 * connection, and closing throws away what the kernel has not taken. */
-			nng_msleep(LINGER_MS);
-		}
-		if (!td_socket_close(&listener->socket)) {
-			return;
-		}
+	if (listener->ws != NULL && !td_ws_close(listener->ws)) {
+		return;
 	}
-	for (uint32_t i = 0; i < listener->door_count; i++) {
-		nng_aio_stop(listener->doors[i].aio); /* waits for its callback */
-		nng_aio_free(listener->doors[i].aio);
+	if (listener->own != NULL) {
+		rt_system_stop(listener->own);
 	}
-	free(listener->doors);
-	td_callpool_free(listener->pool);
-	td_peers_free(listener->peers);
-	td_socket_done(&listener->socket);
+	if (listener->ws != NULL) {
+		td_ws_quiet(listener->ws);
+	}
+	rt_system_free(listener->own);
+	if (listener->ws != NULL) {
+		td_ws_free(listener->ws);
+	}
+	for (size_t i = 0; i < TD_URLS_MAX; i++) {
+		free(listener->urls[i]);
+	}
+	free(listener->halls);
+	free(listener->lobby);
 	free(listener);
 }
 
 void td_listener_stats(const struct td_listener *listener, struct td_listener_stats *out)
 {
 	*out = (struct td_listener_stats){
-		.connections = td_peers_count(listener->peers),
+		.connections = atomic_load(&listener->connections),
+		.connections_max = listener->options.connections_max,
 		.messages_under_way = atomic_load(&listener->active),
 		.messages = atomic_load(&listener->messages),
 		.calls = atomic_load(&listener->calls),

@@ -1,13 +1,13 @@
 /*
- * listener.h - the door for clients: nng REP sockets that take batches of calls apart, hand them to
- * the node, and send one message of answers back for each.
+ * listener.h - the door for clients: takes their messages, which are batches of calls, apart, hands
+ * the calls to the node, and sends one message of answers back for each.
  *
- * Threads:  open, stop and close from one thread. Messages are taken apart on nng's threads and
- *           answered on the thread that finishes their last call.
+ * Threads:  open, use, stop and close from one thread that is no worker. Connections begin on a
+ *           thread of the listener's own, and go on on the workers that it was told to use.
  * Memory:   a message is kept until its last call is done, because the calls are views of it.
  * Limits:   all below, and 256 MiB of messages, 32 MiB and 256 messages of one connection. What is
- *           over one is answered BUSY (calls), refused (connections) or cut off (a message over
- *           PR_FRAME_MAX, an answer that the client does not take in time).
+ *           over one is answered BUSY, also on a connection too many. Cut off is a client that
+ *           sends over PR_FRAME_MAX, or stalls inside a message or with its answers.
  * Blocking: close waits for the calls under way; the node must still answer them or have done so.
  */
 #ifndef CMD_TROUPED_LISTENER_LISTENER_H
@@ -36,28 +36,36 @@ struct td_listener_options {
 	size_t url_count;
 	struct sh_node *node; /* NULL: all calls go to views */
 	struct td_listener_views views;
+	/* 0: as many as memory and descriptors allow. An eighth of the descriptors always stays for
+	 * the store and the cluster, and without a number here also those of `descriptors_wanted`,
+	 * up to a quarter. */
+	uint32_t connections_max;
+	uint32_t descriptors_wanted; /* by others that take connections */
 	/* Tests set smaller limits; 0: the one that is named. */
-	uint32_t contexts;         /* messages under way in all; 2,048 */
-	uint32_t connections_max;  /* 1,024 */
 	uint32_t calls_max;        /* under way in all; 65,536 */
 	uint32_t client_calls_max; /* under way of one connection; 16,384 */
-	uint32_t send_timeout_ms;  /* then the connection is closed; 250 */
+	uint32_t polls_max;        /* messages that may wait long for events; 1,536 */
+	uint32_t patience_ms;      /* with a client that stalls; 10,000 */
+	size_t held_bytes_max;     /* for such clients, on one thread; 512 MiB on all together */
 };
 
-/* RT_E_INVAL: a URL that nng does not read. RT_E_IO: address in use, not permitted. RT_E_NOMEM. */
+/* RT_E_INVAL: not a URL. RT_E_IO: address in use, not permitted. RT_E_NOMEM. */
 RT_NODISCARD rt_err td_listener_open(const struct td_listener_options *options,
 	struct td_listener **out, struct rt_errinfo *info);
 /* What a client dials: as given, with the port filled in where it was 0. Valid until close. */
 const char *td_listener_url(const struct td_listener *listener, size_t index);
 
+/* From now on connections are shared out among these workers, which run until stop. Once. */
+void td_listener_use(struct td_listener *listener, struct rt_system *workers);
+
 /* No call reaches the node once this has returned: new ones are answered UNAVAILABLE, new
- * connections refused. Calls under way go on. Idempotent. */
+ * connections refused. Calls under way go on; the workers are not used any more. Idempotent. */
 void td_listener_stop(struct td_listener *listener);
 /* Stops, waits until everything under way is answered and sent, closes and frees; NULL: nothing. */
 void td_listener_close(struct td_listener *listener);
 
 struct td_listener_stats {
-	uint32_t connections;
+	uint32_t connections, connections_max;
 	uint32_t messages_under_way;
 	uint64_t messages, calls; /* since open */
 	uint64_t malformed, busy, refused_connections, send_failures;

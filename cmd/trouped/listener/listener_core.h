@@ -1,71 +1,168 @@
 /*
- * listener_core.h - what the sources of the listener (listener.h) share: the listener takes
- * connections, and each of its doors (door.c) one message at a time.
+ * listener_core.h - what the sources of the listener (listener.h) share.
+ *
+ *   listener.c    its life and its limits
+ *   ports.c       the sockets that it listens on
+ *   entrance.c    accepts, and says who is one too many
+ *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire
+ *   ws.c          the same by nng, for ws
+ *   door.c        a message becomes calls, and their answers a message
+ *
+ * A hall is the listener's part of one thread. The lobby is the hall of its own thread, which is
+ * there before the node's workers and after them, and on a node that has none. A connection is in
+ * one hall at a time, and only that thread touches it:
+ *
+ *   accepted --> lobby --its first message--> the emptiest hall of a worker --stop--> lobby
+ *
+ * So clients that come, go or stall without saying anything cost the workers nothing.
  */
 #ifndef CMD_TROUPED_LISTENER_LISTENER_CORE_H
 #define CMD_TROUPED_LISTENER_LISTENER_CORE_H
 
-#include <nng/nng.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
-#include "cmd/trouped/listener/callpool.h"
+#include "cmd/trouped/listener/frames.h"
 #include "cmd/trouped/listener/listener.h"
-#include "cmd/trouped/listener/peers.h"
-#include "cmd/trouped/listener/socket.h"
+#include "proto/client/url.h"
 #include "runtime/base/annot.h"
 
-/* What a door does. Each edge is taken by exactly one thread:
- *
- *   RECEIVING --message--> WORKING --last call done--> SENDING --sent or failed--> RECEIVING
- *       |                                                 |
- *       +------------------ socket closed ----------------+--> SHUT
- */
-enum td_door_state {
-	TD_DOOR_RECEIVING,
-	TD_DOOR_WORKING,
-	TD_DOOR_SENDING,
-	TD_DOOR_SHUT
+#define TD_PORTS_MAX     (TD_URLS_MAX * PR_ADDRESSES_MAX)
+#define TD_SPARES        8u
+#define TD_READ_BYTES    (64u * 1024u) /* of one connection, before the others have their turn */
+#define TD_BUSY_RETRY_MS 20u
+
+struct td_peer;
+struct td_connection;
+TAILQ_HEAD(td_connections, td_connection);
+
+/* How answers get to a peer. Every message that was taken ends with one `send`, after which the
+ * peer may be gone. */
+struct td_carrier {
+	/* Where to write a body of this size. NULL: nowhere, the peer is gone or cut off. */
+	uint8_t *(*room)(struct td_peer *peer, const struct td_route *route, size_t size);
+	void (*send)(struct td_peer *peer, const struct td_route *route);
 };
 
-/* One nng context, which has one message at a time. */
-struct td_door {
+/* A client, and how much of the node it uses right now. */
+struct td_peer {
 	struct td_listener *listener;
-	nng_ctx ctx;
-	nng_aio *aio;
-	enum td_door_state state;
-
-	/* While WORKING. */
-	nng_msg *request;
-	nng_pipe pipe;
-	struct td_peer *peer; /* NULL: connection gone */
-	struct td_block *blocks, *last;
-	uint32_t count; /* calls */
-	bool polls;     /* counted in listener.polls */
-
-	_Alignas(RT_CACHELINE) _Atomic uint32_t remaining;
+	const struct td_carrier *carrier;
+	_Atomic(struct td_hall *) hall; /* any thread reads it; all else is that hall's */
+	uint64_t id;
+	uint32_t messages, calls; /* under way, */
+	size_t bytes;             /* likewise */
+	bool admitted;            /* false: one too many, and told so */
+	bool works;               /* it may have sessions, which end with it */
 };
 
-/* Blocks by writer: set at creation, then written by all threads. */
+struct td_hall {
+	struct td_listener *listener;
+	struct rt_worker *worker;
+	_Atomic uint32_t count; /* connections that are here, or on their way here or away */
+
+	struct td_connections all;
+	struct td_connections answered; /* in this turn; `flush` writes to them */
+	struct td_connections stalled;  /* owe bytes or do not take theirs; longest first */
+	size_t held_bytes, held_max;    /* for the stalled */
+	struct rt_post flush;
+	bool flush_posted;
+	struct rt_timer patience;
+	bool patience_runs;
+	uint8_t input[TD_READ_BYTES];
+};
+
+/* A socket that listens. */
+struct td_port {
+	uv_poll_t poll;
+	int fd;
+	bool ipc;
+	char *path; /* its file; NULL: none */
+};
+
+/* The lobby's. */
+struct td_entrance {
+	struct td_port ports[TD_PORTS_MAX];
+	uint32_t port_count;
+	int spares[TD_SPARES]; /* descriptors with which to say that there are none */
+	uint32_t spare_count;
+	struct td_connections guests; /* not admitted; oldest first */
+	uint32_t guest_count, guests_max;
+	int descriptor_max; /* those above are left to the store and the cluster */
+	struct rt_timer pause;
+	uint64_t last_id;
+	uint64_t warned_ms;
+};
+
+/* Blocks by writer: set at creation, the lobby's, written by all threads. */
 struct td_listener {
 	struct td_listener_options options;
-	struct td_socket socket;
-	struct td_callpool *pool;
-	struct td_peers *peers;
-	struct td_door *doors;
-	uint32_t door_count;
+	char *urls[TD_URLS_MAX]; /* what clients dial */
+	struct rt_system *own;   /* the lobby's thread */
+	bool running;
+	struct td_hall *lobby;
+	struct td_ws *ws; /* NULL: no such URL */
+
+	struct td_entrance entrance;
+	struct td_hall *halls; /* of workers */
+	uint32_t hall_count;
 
 	_Alignas(RT_CACHELINE) _Atomic bool stopping;
-	_Atomic uint32_t submitting; /* threads between looking at stopping and leaving the node */
-	_Atomic uint32_t active;     /* doors that are not RECEIVING */
-	_Atomic uint32_t polls;      /* doors that may wait long for events */
-	_Atomic uint64_t bytes;      /* of messages under way */
+	_Atomic uint32_t connections; /* admitted */
+	_Atomic uint32_t posting;     /* threads that hand a message to a hall right now */
+	_Atomic uint32_t active;      /* messages under way, */
+	_Atomic uint32_t polls;       /* those of them that may wait long for events, */
+	_Atomic uint32_t open_calls;  /* their calls */
+	_Atomic uint64_t bytes;       /* and their bytes */
 	_Atomic uint64_t messages, calls, malformed, busy, refused, send_failures;
 };
 
-/* ---- door.c ---- */
-/* Waits for the next message. */
-void td_door_receive(struct td_door *door);
-/* For nng: the receive or send of this door is over. */
-void td_door_moved(void *door);
+/* ---- door.c; in the peer's hall ---- */
+/* One message; route and body are copied. */
+void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_bytes body);
+/* Its connection has ended. */
+void td_door_hung_up(struct td_peer *peer);
+
+/* ---- url.c ---- */
+/* Its transport is left to nng. */
+bool td_url_is_nngs(const char *url);
+
+/* ---- ports.c; before the lobby runs ---- */
+/* Listens at all addresses of a tcp, ipc or abstract URL. port: the one that was taken. */
+RT_NODISCARD rt_err td_ports_open(
+	struct td_entrance *entrance, const char *url, int *port, struct rt_errinfo *info);
+void td_port_close(struct td_port *port); /* any thread */
+
+/* ---- entrance.c; in the lobby, or while that does not run ---- */
+/* Also settles options.connections_max. */
+void td_entrance_init(struct td_listener *listener);
+RT_NODISCARD rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info);
+void td_entrance_stop(struct td_listener *listener);
+/* Admits a peer if there is a place. fd: its descriptor if that is new, else -1. */
+bool td_entrance_admit(struct td_peer *peer, int fd);
+/* A new peer, in the lobby; admitted if there is a place. */
+void td_entrance_greet(struct td_listener *listener, struct td_peer *peer, int fd);
+
+/* ---- connection.c; in the hall ---- */
+void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker);
+/* Takes the descriptor. */
+void td_connection_open(struct td_listener *listener, int fd, bool ipc);
+/* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
+bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms);
+void td_hall_vacate(struct td_hall *hall); /* all go to the lobby */
+bool td_hall_has_unsent(const struct td_hall *hall);
+void td_hall_close_all(struct td_hall *hall);
+
+/* ---- ws.c; not in the lobby ---- */
+/* Listens by nng. port: the one that was taken, if it has one. */
+RT_NODISCARD rt_err td_ws_listen(
+	struct td_listener *listener, const char *url, int *port, struct rt_errinfo *info);
+bool td_ws_has_unsent(const struct td_ws *ws);
+/* False: nng does not come to an end. Its threads may still come back then, and all that they know
+ * must stay. */
+bool td_ws_close(struct td_ws *ws);
+/* After close, and after the lobby has stopped: nng posts nothing more. */
+void td_ws_quiet(struct td_ws *ws);
+void td_ws_free(struct td_ws *ws); /* after the last post has run */
 
 #endif

@@ -1,7 +1,8 @@
 #include <nng/nng.h>
 #include <string.h>
+#include <strings.h>
 
-#include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/listener/listener_core.h"
 
 static bool scheme_is(const char *scheme, const char *const *list)
 {
@@ -59,4 +60,16 @@ rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info
 	}
 	nng_url_free(parsed);
 	return err;
+}
+
+bool td_url_is_nngs(const char *url)
+{
+	static const char *const ours[] = {
+		"tcp://", "tcp4://", "tcp6://", "ipc://", "unix://", "abstract://"};
+	for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++) {
+		if (strncasecmp(url, ours[i], strlen(ours[i])) == 0) {
+			return false;
+		}
+	}
+	return true;
 }

@@ -21,6 +21,7 @@ static const char *const any_port[] = {"tcp://127.0.0.1:0"};
 
 struct house {
 	struct sh_node *node;
+	struct rt_system *workers;
 	struct td_listener *listener;
 };
 
@@ -32,12 +33,18 @@ static struct house house_open(struct td_listener_options options)
 	options.node = house.node;
 	struct rt_errinfo info = {0};
 	assert_err(td_listener_open(&options, &house.listener, &info), RT_OK);
+	const struct rt_system_options two = {.workers = 2, .spin_us = RT_SPIN_NONE};
+	assert_err(rt_system_new(&two, &house.workers, &info), RT_OK);
+	assert_err(rt_system_start(house.workers, &info), RT_OK);
+	td_listener_use(house.listener, house.workers);
 	return house;
 }
 
 static void house_close(struct house *house)
 {
 	td_listener_stop(house->listener);
+	rt_system_stop(house->workers);
+	rt_system_free(house->workers);
 	fake_node_free(house->node);
 	td_listener_close(house->listener);
 }
@@ -173,7 +180,7 @@ static void adds_its_numbers_to_the_status_and_refuses_unknown_kinds(void **stat
 static void answers_a_malformed_message_once_and_goes_on(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.contexts = 2});
+	struct house house = house_open((struct td_listener_options){0});
 	nng_socket socket = dial(&house);
 	for (int i = 0; i < 10; i++) {
 		send_bytes(socket, "\x0a\x7f\x01", 3);
@@ -232,10 +239,10 @@ static void says_busy_over_the_limits_and_takes_all_of_it_back(void **state)
 	house_close(&house);
 }
 
-static void keeps_contexts_free_of_long_polls(void **state)
+static void says_busy_to_one_long_poll_too_many(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.contexts = 4});
+	struct house house = house_open((struct td_listener_options){.polls_max = 3});
 	fake_node_hold(house.node, true);
 	nng_socket pollers[4];
 	for (int i = 0; i < 3; i++) {
@@ -339,7 +346,7 @@ static void without_a_node_all_but_a_ping_goes_to_views(void **state)
 static void survives_clients_that_leave_before_the_answer(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.contexts = 4});
+	struct house house = house_open((struct td_listener_options){0});
 	for (uint32_t round = 1; round <= 12; round++) {
 		fake_node_hold(house.node, true);
 		nng_socket socket = dial(&house);
@@ -355,7 +362,7 @@ static void survives_clients_that_leave_before_the_answer(void **state)
 	house_close(&house);
 }
 
-static void refuses_connections_over_the_limit(void **state)
+static void tells_a_connection_too_many_the_limit(void **state)
 {
 	(void)state;
 	struct house house = house_open((struct td_listener_options){.connections_max = 2});
@@ -364,13 +371,12 @@ static void refuses_connections_over_the_limit(void **state)
 	nng_msg_free(expect_answers(first, 1, TROUPE__CODE__CODE_OK));
 	send_calls(second, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(second, 1, TROUPE__CODE__CODE_OK));
-	nng_socket third;
-	assert_int_equal(nng_req0_open(&third), 0);
-	nng_socket_set_ms(third, NNG_OPT_RECVTIMEO, 200);
-	nng_dial(third, td_listener_url(house.listener, 0), NULL, NNG_FLAG_NONBLOCK);
-	send_calls(third, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
-	nng_msg *message = NULL;
-	assert_int_not_equal(nng_recvmsg(third, &message, 0), 0);
+	nng_socket third = dial(&house);
+	send_calls(third, 3, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
+	nng_msg *message = expect_answers(third, 3, TROUPE__CODE__CODE_BUSY);
+	assert_true(rt_bytes_equal(first_of(message).error,
+		rt_bytes_str("this node takes at most 2 connections (--connections)")));
+	nng_msg_free(message);
 	nng_close(third);
 	nng_close(second);
 	nng_close(first);
@@ -392,6 +398,8 @@ static void answers_what_is_under_way_and_nothing_new_after_stop(void **state)
 	assert_int_equal(nng_aio_alloc(&waiter, NULL, NULL), 0);
 	nng_recv_aio(waiting, waiter);
 	td_listener_stop(house.listener);
+	rt_system_stop(house.workers);
+	rt_system_free(house.workers);
 	send_calls(late, 2, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(late, 2, TROUPE__CODE__CODE_UNAVAILABLE));
 	fake_node_free(house.node);
@@ -457,7 +465,7 @@ static void closes_under_load(void **state)
 		ROUNDS = 5
 	};
 	for (uint32_t round = 0; round < ROUNDS; round++) {
-		struct house house = house_open((struct td_listener_options){.contexts = 8});
+		struct house house = house_open((struct td_listener_options){0});
 		struct hammer hammers[HAMMERS] = {0};
 		for (int i = 0; i < HAMMERS; i++) {
 			strcpy(hammers[i].url, td_listener_url(house.listener, 0));
@@ -510,7 +518,7 @@ static void cuts_off_a_client_that_never_reads(void **state)
 {
 	(void)state;
 	struct house house =
-		house_open((struct td_listener_options){.contexts = 4, .send_timeout_ms = 50});
+		house_open((struct td_listener_options){.patience_ms = 50});
 	nng_socket socket = dial(&house);
 	int fd = sp_connect(&house);
 	enum {
@@ -600,12 +608,12 @@ int main(void)
 		cmocka_unit_test(answers_a_malformed_message_once_and_goes_on),
 		cmocka_unit_test(refuses_a_message_of_too_many_calls),
 		cmocka_unit_test(says_busy_over_the_limits_and_takes_all_of_it_back),
-		cmocka_unit_test(keeps_contexts_free_of_long_polls),
+		cmocka_unit_test(says_busy_to_one_long_poll_too_many),
 		cmocka_unit_test(calls_about_views_go_to_who_has_them),
 		cmocka_unit_test(without_views_they_are_to_go_elsewhere),
 		cmocka_unit_test(without_a_node_all_but_a_ping_goes_to_views),
 		cmocka_unit_test(survives_clients_that_leave_before_the_answer),
-		cmocka_unit_test(refuses_connections_over_the_limit),
+		cmocka_unit_test(tells_a_connection_too_many_the_limit),
 		cmocka_unit_test(answers_what_is_under_way_and_nothing_new_after_stop),
 		cmocka_unit_test(closes_under_load),
 		cmocka_unit_test(cuts_off_a_client_that_never_reads),

@@ -1,0 +1,377 @@
+/* Clients of ws, whose handshake and frames are nng's business. Its threads only post what happens
+ * to the lobby, where these clients stay. */
+#include <errno.h>
+#include <nng/nng.h>
+#include <nng/protocol/reqrep0/rep.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdlib.h>
+
+#include "cmd/trouped/listener/listener_core.h"
+#include "proto/client/now.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+#include "runtime/base/log.h"
+
+#define CLIENTS_MAX     1024u /* nng keeps up to a message for each, for as long as it likes */
+#define BUCKETS         256u
+#define RECEIVERS       4u
+#define SEND_WITHIN_MS  250
+#define CLOSE_WITHIN_MS 1000u
+
+struct ws_client {
+	struct td_peer peer;
+	LIST_ENTRY(ws_client) in_bucket;
+	nng_pipe pipe;
+	bool gone;
+};
+
+/* A connection has come or gone. */
+struct ws_event {
+	struct rt_post post;
+	struct td_ws *ws;
+	nng_pipe pipe;
+};
+
+/* One context of nng: receives a message, sends its answer, and is idle until it is needed again. */
+struct ws_exchange {
+	struct td_ws *ws;
+	struct ws_exchange *next, *next_idle;
+	struct rt_post post;
+	nng_ctx ctx;
+	nng_aio *aio;
+	nng_pipe pipe;
+	nng_msg *answer;
+	bool sending;
+};
+
+struct td_ws {
+	struct td_listener *listener;
+	nng_socket socket;
+	sem_t closed;
+	_Atomic uint32_t count;  /* of clients */
+	_Atomic uint32_t unsent; /* answers */
+
+	/* The lobby's. */
+	LIST_HEAD(, ws_client) clients[BUCKETS];
+	struct ws_exchange *all, *idle;
+	uint32_t receiving;
+};
+
+static void ws_post(struct td_ws *ws, struct rt_post *post)
+{
+	rt_worker_post_always(ws->listener->lobby->worker, post);
+}
+
+/* ---- clients ---- */
+
+/* NULL: it is gone. */
+static struct ws_client *ws_find(struct td_ws *ws, nng_pipe pipe)
+{
+	struct ws_client *client;
+	LIST_FOREACH (client, &ws->clients[pipe.id % BUCKETS], in_bucket) {
+		if (client->pipe.id == pipe.id) {
+			break;
+		}
+	}
+	return client;
+}
+
+static void ws_free_if_unused(struct ws_client *client)
+{
+	if (client->gone && client->peer.messages == 0) {
+		free(client);
+	}
+}
+
+static void ws_forget(struct td_ws *ws, struct ws_client *client)
+{
+	LIST_REMOVE(client, in_bucket);
+	client->gone = true;
+	atomic_fetch_sub(&ws->count, 1);
+	atomic_fetch_sub(&ws->listener->connections, client->peer.admitted);
+	td_door_hung_up(&client->peer);
+	ws_free_if_unused(client);
+}
+
+static void ws_cut_off(struct td_ws *ws, nng_pipe pipe)
+{
+	struct ws_client *client = ws_find(ws, pipe);
+	if (client != NULL) {
+		ws_forget(ws, client);
+		nng_pipe_close(pipe);
+	}
+}
+
+/* ---- messages ---- */
+
+static void ws_moved(struct rt_worker *worker, struct rt_post *post);
+
+/* A thread of nng. */
+static void ws_on_aio(void *arg)
+{
+	struct ws_exchange *exchange = arg;
+	exchange->post = (struct rt_post){.run = ws_moved};
+	ws_post(exchange->ws, &exchange->post);
+}
+
+/* NULL: no memory, or the socket is closed. */
+static struct ws_exchange *ws_exchange_take(struct td_ws *ws)
+{
+	struct ws_exchange *exchange = ws->idle;
+	if (exchange != NULL) {
+		ws->idle = exchange->next_idle;
+		return exchange;
+	}
+	exchange = RT_MUST(calloc(1, sizeof(*exchange)));
+	if (nng_aio_alloc(&exchange->aio, ws_on_aio, exchange) != 0 ||
+		nng_ctx_open(&exchange->ctx, ws->socket) != 0) {
+		nng_aio_free(exchange->aio);
+		free(exchange);
+		return NULL;
+	}
+	exchange->ws = ws;
+	exchange->next = ws->all;
+	ws->all = exchange;
+	return exchange;
+}
+
+static void ws_receive(struct td_ws *ws)
+{
+	struct ws_exchange *exchange;
+	while (ws->receiving < RECEIVERS && (exchange = ws_exchange_take(ws)) != NULL) {
+		ws->receiving++;
+		exchange->sending = false;
+		nng_aio_set_timeout(exchange->aio, NNG_DURATION_INFINITE);
+		nng_ctx_recv(exchange->ctx, exchange->aio);
+	}
+}
+
+static void ws_rest(struct ws_exchange *exchange)
+{
+	exchange->next_idle = exchange->ws->idle;
+	exchange->ws->idle = exchange;
+	ws_receive(exchange->ws);
+}
+
+static uint8_t *ws_room(struct td_peer *peer, const struct td_route *route, size_t size)
+{
+	struct ws_exchange *exchange = route->exchange;
+	bool gone = RT_CONTAINER(peer, struct ws_client, peer)->gone;
+	if (gone || nng_msg_alloc(&exchange->answer, size) != 0) {
+		exchange->answer = NULL;
+		return NULL;
+	}
+	return nng_msg_body(exchange->answer);
+}
+
+static void ws_send(struct td_peer *peer, const struct td_route *route)
+{
+	struct ws_exchange *exchange = route->exchange;
+	if (exchange->answer == NULL) {
+		nng_pipe_close(exchange->pipe); /* So that a client that is there asks again. */
+		ws_rest(exchange);
+	} else {
+		atomic_fetch_add(&exchange->ws->unsent, 1);
+		exchange->sending = true;
+		nng_aio_set_timeout(exchange->aio, SEND_WITHIN_MS);
+		nng_aio_set_msg(exchange->aio, exchange->answer);
+		nng_ctx_send(exchange->ctx, exchange->aio);
+	}
+	ws_free_if_unused(RT_CONTAINER(peer, struct ws_client, peer));
+}
+
+static void ws_sent(struct ws_exchange *exchange, int result)
+{
+	struct td_ws *ws = exchange->ws;
+	if (result != 0) {
+		nng_msg_free(exchange->answer);
+		atomic_fetch_add_explicit(&ws->listener->send_failures, 1, memory_order_relaxed);
+		ws_cut_off(ws, exchange->pipe);
+	}
+	atomic_fetch_sub(&ws->unsent, 1);
+	if (result != NNG_ECLOSED) {
+		ws_rest(exchange);
+	}
+}
+
+static void ws_received(struct ws_exchange *exchange, nng_msg *message)
+{
+	exchange->pipe = nng_msg_get_pipe(message);
+	struct ws_client *client = ws_find(exchange->ws, exchange->pipe);
+	if (client == NULL) {
+		ws_rest(exchange);
+	} else {
+		ws_receive(exchange->ws);
+		if (!client->peer.admitted) {
+			(void)td_entrance_admit(&client->peer, -1);
+		}
+		td_door_take(&client->peer, &(struct td_route){.exchange = exchange},
+			rt_bytes_of(nng_msg_body(message), nng_msg_len(message)));
+	}
+	nng_msg_free(message);
+}
+
+static void ws_moved(struct rt_worker *worker, struct rt_post *post)
+{
+	struct ws_exchange *exchange = RT_CONTAINER(post, struct ws_exchange, post);
+	int result = nng_aio_result(exchange->aio);
+	(void)worker;
+	if (exchange->sending) {
+		ws_sent(exchange, result);
+	} else if (result == 0) {
+		exchange->ws->receiving--;
+		ws_received(exchange, nng_aio_get_msg(exchange->aio));
+	} else if (result != NNG_ECLOSED && result != NNG_ECANCELED) {
+		exchange->ws->receiving--;
+		ws_rest(exchange);
+	}
+}
+
+/* ---- connections ---- */
+
+static void ws_came(struct rt_worker *worker, struct rt_post *post)
+{
+	static const struct td_carrier carrier = {.room = ws_room, .send = ws_send};
+	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
+	struct td_ws *ws = event->ws;
+	struct ws_client *client = RT_MUST(calloc(1, sizeof(*client)));
+	(void)worker;
+	client->pipe = event->pipe;
+	client->peer.carrier = &carrier;
+	td_entrance_greet(ws->listener, &client->peer, -1);
+	LIST_INSERT_HEAD(&ws->clients[event->pipe.id % BUCKETS], client, in_bucket);
+	ws_receive(ws);
+	free(event);
+}
+
+static void ws_went(struct rt_worker *worker, struct rt_post *post)
+{
+	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
+	struct ws_client *client = ws_find(event->ws, event->pipe);
+	(void)worker;
+	if (client != NULL) {
+		ws_forget(event->ws, client);
+	}
+	free(event);
+}
+
+/* A thread of nng. No message of a connection is received before it was announced here. */
+static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
+{
+	struct td_ws *ws = arg;
+	bool comes = what == NNG_PIPE_EV_ADD_PRE;
+	if (comes && (atomic_fetch_add(&ws->count, 1) >= CLIENTS_MAX ||
+			     atomic_load(&ws->listener->stopping))) {
+		atomic_fetch_sub(&ws->count, 1);
+		atomic_fetch_add_explicit(&ws->listener->refused, 1, memory_order_relaxed);
+		nng_pipe_close(pipe);
+		return;
+	}
+	struct ws_event *event = RT_MUST(malloc(sizeof(*event)));
+	*event = (struct ws_event){.post.run = comes ? ws_came : ws_went, .ws = ws, .pipe = pipe};
+	ws_post(ws, &event->post);
+}
+
+/* ---- life ---- */
+
+/* 0, or an error of nng. */
+static int ws_open(struct td_listener *listener)
+{
+	nng_socket socket;
+	int failed = nng_rep0_open(&socket);
+	if (failed != 0) {
+		return failed;
+	}
+	struct td_ws *ws = listener->ws = RT_MUST(calloc(1, sizeof(*ws)));
+	ws->listener = listener;
+	ws->socket = socket;
+	sem_init(&ws->closed, 0, 0);
+	/* Before listening: nng's default is no limit at all. */
+	failed = nng_socket_set_size(socket, NNG_OPT_RECVMAXSZ, TD_FRAME_BYTES_MAX);
+	if (failed == 0) {
+		failed = nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, ws_on_pipe, ws);
+	}
+	return failed != 0 ? failed : nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, ws_on_pipe, ws);
+}
+
+rt_err td_ws_listen(
+	struct td_listener *listener, const char *url, int *port, struct rt_errinfo *info)
+{
+	nng_listener at;
+	int failed = listener->ws == NULL ? ws_open(listener) : 0;
+	if (failed == 0) {
+		failed = nng_listener_create(&at, listener->ws->socket, url);
+	}
+	if (failed == 0) {
+		(void)nng_listener_set_bool(at, NNG_OPT_TCP_KEEPALIVE, true);
+		failed = nng_listener_start(at, 0);
+	}
+	if (failed != 0) {
+		return rt_errinfo_set(info, failed == NNG_EINVAL ? RT_E_INVAL : RT_E_IO,
+			"listen on %s: %s", url, nng_strerror(failed));
+	}
+	(void)nng_listener_get_int(at, NNG_OPT_TCP_BOUND_PORT, port);
+	return RT_OK;
+}
+
+bool td_ws_has_unsent(const struct td_ws *ws)
+{
+	return ws != NULL && atomic_load(&ws->unsent) > 0;
+}
+
+static void *ws_close_socket(void *arg)
+{
+	struct td_ws *ws = arg;
+	nng_close(ws->socket);
+	sem_post(&ws->closed);
+	return NULL;
+}
+
+/* nng 1.5.2 can lose track of a connection that is closed in the middle of a message, and then
+ * waits for it for ever. */
+bool td_ws_close(struct td_ws *ws)
+{
+	pthread_t thread;
+	const struct timespec until = pr_wait_until(CLOSE_WITHIN_MS);
+	if (pthread_create(&thread, NULL, ws_close_socket, ws) != 0) {
+		return false;
+	}
+	int result;
+	while ((result = sem_clockwait(&ws->closed, CLOCK_MONOTONIC, &until)) != 0 &&
+		errno == EINTR) {
+	}
+	if (result != 0) {
+		pthread_detach(thread);
+		rt_log(RT_LOG_WARN, "listener",
+			"nng does not close its connections; left as they are");
+		return false;
+	}
+	pthread_join(thread, NULL);
+	return true;
+}
+
+void td_ws_quiet(struct td_ws *ws)
+{
+	for (const struct ws_exchange *at = ws->all; at != NULL; at = at->next) {
+		nng_aio_stop(at->aio); /* waits for its callback */
+	}
+}
+
+void td_ws_free(struct td_ws *ws)
+{
+	for (struct ws_exchange *at = ws->all, *next; at != NULL; at = next) {
+		next = at->next;
+		nng_aio_free(at->aio);
+		free(at);
+	}
+	for (uint32_t i = 0; i < BUCKETS; i++) {
+		for (struct ws_client *at = LIST_FIRST(&ws->clients[i]), *next; at != NULL;
+			at = next) {
+			next = LIST_NEXT(at, in_bucket);
+			free(at);
+		}
+	}
+	sem_destroy(&ws->closed);
+	free(ws);
+}
