@@ -140,9 +140,8 @@ uint8_t *sh_message_encode(uint8_t *at, const struct sh_message *message)
 
 static bool message_take_record(const struct pr_field *field, struct parts *parts)
 {
-	struct ps_record record;
-	if (parts->count == SH_MESSAGE_RECORDS || field->bytes.size > PS_RECORD_MAX ||
-		ps_record_peek(field->bytes, &record) != RT_OK) {
+	if (parts->count == SH_MESSAGE_RECORDS || field->bytes.size == 0 ||
+		field->bytes.size > PS_RECORD_MAX) {
 		return false;
 	}
 	parts->records[parts->count++] = field->bytes;

@@ -355,9 +355,8 @@ static void assert_in_bounds(const struct sh_message *message, struct rt_bytes w
 	assert_true(head->from != 0 && head->to != 0 && head->from != head->to);
 	assert_true(head->count <= SH_MESSAGE_RECORDS && message->shard <= UINT16_MAX);
 	for (uint32_t i = 0; i < head->count; i++) {
-		struct ps_record record;
 		assert_true(inside(message->records[i], whole));
-		assert_err(ps_record_peek(message->records[i], &record), RT_OK);
+		assert_in_range(message->records[i].size, 1, PS_RECORD_MAX);
 	}
 	if ((head->flags & SH_FLAG_LAST) != 0) {
 		assert_true(message->set.members.voters != 0);
@@ -480,8 +479,6 @@ static void refuses_records_that_are_none_or_out_of_place(void **state)
 	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_VOTE, FROM_TO, 0x7a, 2, 0x10, 2);
 	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_FETCH, FROM_TO, 0x7a, 2, 0x10, 2);
 	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_APPEND, FROM_TO, 0x7a, 0);
-	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_APPEND, FROM_TO, 0x7a, 2, 0x10, 0);
-	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_APPEND, FROM_TO, 0x7a, 2, 0x10, 1); /* no pid */
 	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_APPEND, FROM_TO, 0x7a, 3, 0x10, 2);
 	ASSERT_FIELDS(RT_E_PROTO, 0x08, SH_MSG_APPEND, FROM_TO, 0x7a, 0xff, 0xff, 0xff, 0xff, 0x0f);
 }

@@ -455,6 +455,30 @@ static void an_idle_group_takes_two_kilobytes(void **state)
 	sh_out_queue_done(&queue);
 }
 
+/* Whoever lacks more is sent it from the log. */
+static void the_cache_keeps_a_piece_unless_the_owner_is_behind(void **state)
+{
+	struct replicabed *bed = replicabed_new(1, "1 2s 3s");
+	struct rt_bytes record;
+	uint64_t last = 0;
+	(void)state;
+	replicabed_open(bed);
+	replicabed_start(bed);
+	replicabed_sync(bed);
+	sh_replica_behind(bed->replica, true);
+	for (uint32_t i = 0; i < SH_PIECE_RECORDS + 20; i++) {
+		(void)replicabed_propose(bed, 10);
+	}
+	replicabed_sync(bed);
+	assert_true(sh_replica_record(bed->replica, 2, &record));
+	sh_replica_behind(bed->replica, false);
+	last = replicabed_propose(bed, 10);
+	replicabed_sync(bed);
+	assert_false(sh_replica_record(bed->replica, last - SH_PIECE_RECORDS, &record));
+	assert_true(sh_replica_record(bed->replica, last - SH_PIECE_RECORDS + 1, &record));
+	replicabed_free(bed);
+}
+
 static void the_cache_is_bounded_but_for_what_is_not_durable(void **state)
 {
 	struct replicabed *bed = replicabed_new(1, "1 2s 3s");
@@ -491,6 +515,10 @@ static void messages_that_make_no_sense_are_refused_and_counted(void **state)
 	struct sh_message message = {.head = head, .shard = REPLICABED_SHARD, .records = &record};
 	(void)state;
 	assert_err(replicabed_give(bed, 1, head, &record), RT_E_PROTO);
+	record = rt_bytes_str("\x08\x02"); /* no kind */
+	assert_err(replicabed_give(bed, 1, head, &record), RT_E_PROTO);
+	record = rt_bytes_str("\x08\x02\x10\x01"); /* a command of no entity */
+	assert_err(replicabed_give(bed, 1, head, &record), RT_E_PROTO);
 	record = rt_bytes_of(record.data, 0);
 	assert_err(replicabed_give(bed, 1, head, &record), RT_E_PROTO);
 	head.count = SH_MESSAGE_RECORDS + 1;
@@ -520,7 +548,7 @@ static void messages_that_make_no_sense_are_refused_and_counted(void **state)
 	assert_err(replicabed_give(bed, 1, head, &record), RT_E_PROTO);
 	free((void *)(uintptr_t)record.data);
 	sh_replica_stats(bed->replica, &stats);
-	assert_int_equal(stats.refused, 10);
+	assert_int_equal(stats.refused, 12);
 	assert_int_equal(raft_of(bed)->last, 0);
 	replicabed_free(bed);
 }
@@ -562,6 +590,7 @@ int main(void)
 		cmocka_unit_test(each_message_waits_for_its_own_hard_state),
 		cmocka_unit_test(three_replicas_agree),
 		cmocka_unit_test(an_idle_group_takes_two_kilobytes),
+		cmocka_unit_test(the_cache_keeps_a_piece_unless_the_owner_is_behind),
 		cmocka_unit_test(the_cache_is_bounded_but_for_what_is_not_durable),
 		cmocka_unit_test(messages_that_make_no_sense_are_refused_and_counted),
 		cmocka_unit_test(who_would_undo_what_is_committed_is_refused),
