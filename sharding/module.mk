@@ -62,6 +62,7 @@ sharding_SRCS := \
 	sharding/region/forwards.c \
 	sharding/region/hand_over.c \
 	sharding/region/leader.c \
+	sharding/region/notices.c \
 	sharding/region/remote.c \
 	sharding/region/renew.c \
 	sharding/region/rounds.c \
@@ -84,5 +85,6 @@ sharding_SRCS := \
 	sharding/transport/transport.c \
 	sharding/transport/transport_gate.c \
 	sharding/transport/transport_in.c \
+	sharding/transport/transport_intake.c \
 	sharding/transport/transport_out.c
 sharding_PROTOS := sharding/cluster/cluster.proto

@@ -18,9 +18,9 @@ struct sh_forward {
 	struct ac_call *call; /* NULL: free */
 	uint64_t node;
 	uint64_t expires_ms;
+	uint64_t flushes; /* before it was sent; as many as now: its frame has not left yet */
 	uint32_t generation;
 	uint32_t next_free;
-	bool fresh; /* its frame has not left yet */
 };
 
 /* ---- the table ---- */
@@ -48,7 +48,6 @@ static struct ac_call *forwards_take(struct sh_forwards *forwards, uint32_t plac
 {
 	struct sh_forward *slot = &forwards->slots[place];
 	struct ac_call *call = slot->call;
-	forwards->fresh -= slot->fresh;
 	*slot = (struct sh_forward){
 		.next_free = forwards->free, .generation = slot->generation + 1};
 	forwards->free = place;
@@ -91,18 +90,9 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	slot->call = call;
 	slot->node = node;
 	slot->expires_ms = deadline + GRACE_MS;
-	slot->fresh = true;
+	slot->flushes = forwards->flushes;
 	forwards->count++;
-	forwards->fresh++;
 	sh_calls_sweep_soon(region);
-}
-
-void sh_forwards_flushed(struct sh_forwards *forwards)
-{
-	for (uint32_t i = 0; forwards->fresh > 0 && i < forwards->cap; i++) {
-		forwards->fresh -= forwards->slots[i].fresh;
-		forwards->slots[i].fresh = false;
-	}
 }
 
 /* The frame with these calls did not leave: no node ran them. */
@@ -110,7 +100,8 @@ void sh_forwards_lost(struct sh_region *region, uint64_t node)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
 		struct sh_forward *slot = &region->forwards.slots[i];
-		if (slot->call != NULL && slot->fresh && slot->node == node) {
+		if (slot->call != NULL && slot->flushes == region->forwards.flushes &&
+			slot->node == node) {
 			struct ac_call *call = forwards_take(&region->forwards, i);
 			sh_calls_hold(sh_region_group(region, call->shard), call);
 		}

@@ -57,6 +57,7 @@ static void region_end_turn(struct rt_worker *worker, void *arg)
 		sh_rounds_discard(region);
 	}
 	sh_outgoing_flush(&region->outgoing);
+	sh_notices_turn(region);
 	sh_serve_turn(region);
 	sh_forwards_flushed(&region->forwards);
 	ps_stage_flush(host->stage);
@@ -121,6 +122,7 @@ rt_err sh_region_open(
 	region->outgoing =
 		(struct sh_outgoing){.wire = options->wire, .lost = sh_region_lost, .arg = region};
 	sh_upkeep_open(&region->upkeep);
+	sh_notices_open(&region->notices);
 	sh_timeouts_open(&region->timeouts);
 	sh_fetches_open(&region->fetches);
 	sh_calls_open(&region->calls);
@@ -231,6 +233,7 @@ void sh_region_stop(struct sh_region *region)
 {
 	region_goes_on(region, SH_STOPPED);
 	sh_upkeep_stop(region);
+	rt_timer_stop(region->host.worker, &region->notices.timer);
 	rt_timer_stop(region->host.worker, &region->timeouts.timer);
 	rt_timer_stop(region->host.worker, &region->calls.sweep);
 	rt_timer_stop(region->host.worker, &region->ask.timer);

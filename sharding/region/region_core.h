@@ -75,11 +75,14 @@ void sh_calls_end(struct sh_region *region, const char *why);
 struct sh_forwards {
 	struct sh_forward *slots;
 	uint32_t cap, count, free;
-	uint32_t fresh; /* whose frame has not left yet */
+	uint64_t flushes; /* of frames, so far */
 };
 void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t node);
 /* The frames of this turn left. */
-void sh_forwards_flushed(struct sh_forwards *forwards);
+static inline void sh_forwards_flushed(struct sh_forwards *forwards)
+{
+	forwards->flushes++;
+}
 /* The frame with the newest calls did not leave. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node);
 void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_bytes answers);
@@ -138,6 +141,18 @@ void sh_rounds_done(struct sh_rounds *rounds);
 
 /* ---- region_port.c: what a replica asks of its region; arg is the group ---- */
 extern const struct sh_replica_port sh_region_port;
+
+/* ---- notices.c: commits, for peers that listen ---- */
+struct sh_notices {
+	struct rt_timer timer;
+	uint64_t busy_until_ms; /* one that comes before waits for a frame */
+	bool lone;              /* those of this turn do not */
+};
+void sh_notices_open(struct sh_notices *notices);
+/* Like sh_outgoing_room. */
+uint8_t *sh_notices_room(struct sh_region *region, uint64_t node, size_t size);
+/* After the frames of a turn left. */
+void sh_notices_turn(struct sh_region *region);
 
 /* ---- serve.c: from committed records to a group that serves ---- */
 enum sh_serving {
@@ -393,6 +408,7 @@ struct sh_region {
 	/* ---- of every turn ---- */
 	struct sh_out_queue outs; /* of all replicas */
 	struct sh_outgoing outgoing;
+	struct sh_notices notices;
 	struct sh_timeouts timeouts;
 	struct sh_rounds rounds;
 	struct sh_frames frames;

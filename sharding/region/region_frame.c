@@ -171,7 +171,7 @@ void sh_region_link(struct sh_region *region, uint64_t node, bool up)
 			region->options.feed(region->options.arg, node, (struct rt_bytes){0});
 		}
 		if (up) {
-			sh_outgoing_up(&region->outgoing);
+			sh_outgoing_hurry(&region->outgoing);
 		}
 	}
 }

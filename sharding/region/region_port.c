@@ -80,10 +80,13 @@ static void port_send(void *arg, const struct sh_message *message)
 {
 	struct sh_group *group = arg;
 	struct sh_region *region = group->region;
+	const struct sh_raft_message *head = &message->head;
 	enum sh_outgoing_kind kind =
-		message->head.type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
-	uint8_t *at = sh_outgoing_room(
-		&region->outgoing, message->head.to, kind, sh_message_size(message));
+		head->type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
+	size_t size = sh_message_size(message);
+	uint8_t *at = (head->flags & SH_FLAG_TELL) != 0
+			      ? sh_notices_room(region, head->to, size)
+			      : sh_outgoing_room(&region->outgoing, head->to, kind, size);
 	if (at != NULL) { /* Else it is lost on the way. */
 		sh_message_encode(at, message);
 	}

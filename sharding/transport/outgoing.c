@@ -13,6 +13,8 @@ struct sh_outgoing_peer {
 	struct gathered {
 		uint8_t *bytes;
 		size_t size, cap;
+		bool due;          /* leaves with the next flush */
+		uint64_t since_ms; /* of its first message, while it is not due */
 	} frame[SH_OUTGOING_KINDS];
 };
 
@@ -64,13 +66,15 @@ static void outgoing_send(
 		out->lost(out->arg, node, kind);
 	}
 	frame->size = 0;
+	frame->due = false;
 	if (frame->cap > ROOM_KEPT) { /* After a burst it need not stay large. */
 		free(frame->bytes);
 		*frame = (struct gathered){0};
 	}
 }
 
-uint8_t *sh_outgoing_room(
+/* The frame with room for size bytes more. NULL: no memory, or too large for one. */
+static struct gathered *outgoing_reserve(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size)
 {
 	struct sh_outgoing_peer *peer = out->wire == NULL ? NULL : outgoing_find(out, node);
@@ -82,20 +86,62 @@ uint8_t *sh_outgoing_room(
 		outgoing_send(out, node, kind, frame);
 	}
 	size_t need = frame->size + size + 1;
-	if (!RT_ARRAY_RESERVE(frame->bytes, frame->cap, need < ROOM_MIN ? ROOM_MIN : need)) {
+	return RT_ARRAY_RESERVE(frame->bytes, frame->cap, need < ROOM_MIN ? ROOM_MIN : need) ? frame
+											     : NULL;
+}
+
+static uint8_t *outgoing_extend(struct gathered *frame, size_t size)
+{
+	frame->size += size;
+	return frame->bytes + frame->size - size;
+}
+
+uint8_t *sh_outgoing_room(
+	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size)
+{
+	struct gathered *frame = outgoing_reserve(out, node, kind, size);
+	if (frame == NULL) {
 		return NULL;
 	}
 	if (frame->size == 0 && first_byte[kind] != 0) {
 		frame->bytes[frame->size++] = first_byte[kind];
 	}
-	uint8_t *at = frame->bytes + frame->size;
-	frame->size += size;
+	frame->due = true;
 	out->dirty = true;
-	return at;
+	return outgoing_extend(frame, size);
 }
 
-void sh_outgoing_up(struct sh_outgoing *out)
+uint8_t *sh_outgoing_room_aboard(
+	struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms)
 {
+	struct gathered *frame = outgoing_reserve(out, node, SH_OUTGOING_RAFT, size);
+	if (frame == NULL) {
+		return NULL;
+	}
+	if (frame->size == 0) {
+		frame->since_ms = now_ms;
+	}
+	return outgoing_extend(frame, size);
+}
+
+uint64_t sh_outgoing_waits_since(const struct sh_outgoing *out)
+{
+	uint64_t since_ms = UINT64_MAX;
+	for (uint32_t i = 0; i < out->count; i++) {
+		const struct gathered *frame = &out->peers[i].frame[SH_OUTGOING_RAFT];
+		if (frame->size > 0 && !frame->due && frame->since_ms < since_ms) {
+			since_ms = frame->since_ms;
+		}
+	}
+	return since_ms;
+}
+
+void sh_outgoing_hurry(struct sh_outgoing *out)
+{
+	for (uint32_t i = 0; i < out->count; i++) {
+		struct gathered *frame = &out->peers[i].frame[SH_OUTGOING_RAFT];
+		frame->due = frame->size > 0;
+	}
 	out->dirty = true;
 }
 
@@ -107,8 +153,11 @@ void sh_outgoing_flush(struct sh_outgoing *out)
 	out->dirty = false;
 	for (uint32_t i = 0; i < out->count; i++) {
 		for (uint32_t kind = 0; kind < SH_OUTGOING_KINDS; kind++) {
-			outgoing_send(out, out->peers[i].node, (enum sh_outgoing_kind)kind,
-				&out->peers[i].frame[kind]);
+			struct gathered *frame = &out->peers[i].frame[kind];
+			if (frame->due) {
+				outgoing_send(out, out->peers[i].node, (enum sh_outgoing_kind)kind,
+					frame);
+			}
 		}
 	}
 }

@@ -50,8 +50,14 @@ struct sh_outgoing {
 /* Room for size bytes behind what is there already. NULL: no memory, or too large for a frame. */
 uint8_t *sh_outgoing_room(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
-/* A connection stands: what was kept goes with the next flush. */
-void sh_outgoing_up(struct sh_outgoing *out);
+/* The same in a frame of consensus, for a message that is no reason to send one: it leaves with the
+ * next that is, or after sh_outgoing_hurry. */
+uint8_t *sh_outgoing_room_aboard(
+	struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms);
+/* The time of the oldest that waits so; UINT64_MAX: none does. */
+uint64_t sh_outgoing_waits_since(const struct sh_outgoing *out);
+/* What waits, and answers that were kept, go with the next flush. */
+void sh_outgoing_hurry(struct sh_outgoing *out);
 /* Sends what was gathered. */
 void sh_outgoing_flush(struct sh_outgoing *out);
 void sh_outgoing_done(struct sh_outgoing *out);

@@ -49,7 +49,8 @@ bool sh_watch_want(struct sh_transport *transport, struct sh_watch *watch, uint3
 	if (events == 0 && !watch->on) {
 		return true;
 	}
-	bool done = epoll_ctl(transport->epoll, how, watch->fd, &event) == 0;
+	int epoll = watch->in_intake ? transport->intake.watch.fd : transport->epoll;
+	bool done = epoll_ctl(epoll, how, watch->fd, &event) == 0;
 	RT_ASSERT(done || how == EPOLL_CTL_ADD);
 	if (how != EPOLL_CTL_MOD) { /* Senders change what is watched, and only that. */
 		watch->on = done && events != 0;
@@ -277,6 +278,7 @@ static void transport_step(struct sh_transport *transport, uint64_t now)
 {
 	transport->due = NEVER;
 	accept_again(transport, now);
+	sh_intake_step(transport, now);
 	for (struct sh_inlet *at = transport->inlets; at != NULL; at = at->next) {
 		sh_inlet_step(at, now);
 	}
@@ -321,17 +323,21 @@ static void transport_keep(void *arg)
 	struct sh_transport *transport = arg;
 	struct epoll_event events[EVENTS];
 	uint64_t now = rt_clock_now_ms();
-	transport->changed = true;
 	(void)prctl(PR_SET_NAME, "sh-transport");
+	uv_mutex_lock(&transport->keeping);
+	transport->changed = true;
 	while (!atomic_load(&transport->stopping)) {
 		/* After frames alone there is nothing else to look at. */
 		if (transport->changed || now >= transport->due) {
 			transport->changed = false;
 			transport_step(transport, now);
 		}
-		int count = epoll_wait(
-			transport->epoll, events, EVENTS, transport_patience(transport, now));
+		int patience = transport_patience(transport, now);
+		uv_mutex_unlock(&transport->keeping);
+		int count = epoll_wait(transport->epoll, events, EVENTS, patience);
+		uv_mutex_lock(&transport->keeping);
 		now = rt_clock_now_ms();
+		sh_intake_help(transport, now);
 		for (int i = 0; i < count; i++) {
 			struct sh_watch *watch = events[i].data.ptr;
 			if (watch->fd >= 0) {
@@ -340,6 +346,7 @@ static void transport_keep(void *arg)
 		}
 	}
 	hang_up_all(transport);
+	uv_mutex_unlock(&transport->keeping);
 }
 
 /* ---- open and close ---- */
@@ -358,7 +365,8 @@ static rt_err listen_on(
 	int waker = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	transport->epoll = epoll_create1(EPOLL_CLOEXEC);
 	if (!sh_watch_open(transport, &transport->listener, fd, EPOLLIN) || waker < 0 ||
-		!sh_watch_open(transport, &transport->waker, waker, EPOLLIN)) {
+		!sh_watch_open(transport, &transport->waker, waker, EPOLLIN) ||
+		!sh_intake_open(transport)) {
 		return rt_errinfo_set(info, RT_E_IO, "open transport: %s", sh_socket_error(errno));
 	}
 	return RT_OK;
@@ -404,11 +412,13 @@ static void transport_dismantle(struct sh_transport *transport)
 		sh_socket_forget(transport->url);
 	}
 	sh_watch_close(&transport->waker);
+	sh_watch_close(&transport->intake.watch);
 	if (transport->epoll >= 0) {
 		(void)close(transport->epoll);
 	}
 	free((void *)(uintptr_t)transport->options.self.rpc);
 	free((void *)(uintptr_t)transport->options.self.peer);
+	uv_mutex_destroy(&transport->keeping);
 	uv_mutex_destroy(&transport->lock);
 	free(transport);
 }
@@ -433,7 +443,9 @@ rt_err sh_transport_open(const struct sh_transport_options *options, struct sh_t
 	}
 	transport->inlets_tail = &transport->inlets;
 	uv_mutex_init(&transport->lock);
+	uv_mutex_init(&transport->keeping);
 	transport->epoll = -1;
+	transport->intake.watch.fd = -1;
 	transport->listener = (struct sh_watch){.ready = on_accept, .fd = -1};
 	transport->waker = (struct sh_watch){.ready = on_woken, .fd = -1};
 	rt_err err = transport_build(transport, options, info);

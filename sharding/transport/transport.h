@@ -6,8 +6,9 @@
  * (handshake.h). A node that does not belong here is refused with a text that both sides log. The
  * RAFT lane is dialled first and watched: a peer that says nothing for silence_ms loses all lanes.
  *
- * Threads:  everything from any thread. The port is called on one thread of the transport's own;
- *           none of it may block or close the transport.
+ * Threads:  everything from any thread. The port is called on a thread of the transport's own,
+ *           `receive` also inside sh_transport_take, never two at once; none of it may block, take
+ *           or close the transport.
  * Order:    FIFO per peer and lane, over one connection. A broken one loses what it held.
  * Memory:   send copies. A received frame is counted (sh_frame_release) and may outlive the
  *           transport.
@@ -100,5 +101,15 @@ RT_NODISCARD rt_err sh_transport_peer(
 RT_NODISCARD rt_err sh_transport_send(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
+
+/* The caller waits for frames of the RAFT and CALL lanes in place of the transport's thread, and so
+ * saves each a change of thread: it takes them when the descriptor is readable, which is the
+ * transport's and good until close. If it is busy, the transport's thread takes them all the same,
+ * eight times in silence_ms, and before it says that a node cannot be reached. */
+int sh_transport_lend(struct sh_transport *transport);
+/* The transport's thread waits for them again. */
+void sh_transport_recall(struct sh_transport *transport);
+/* Gives the port the frames that have come on these lanes. */
+void sh_transport_take(struct sh_transport *transport);
 
 #endif

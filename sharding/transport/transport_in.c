@@ -186,35 +186,39 @@ static bool pause_full(struct sh_inlet *inlet)
 	return paused;
 }
 
-static ssize_t read_some(struct sh_inlet *inlet)
+/* *more: it filled all its room. */
+static ssize_t read_some(struct sh_inlet *inlet, bool *more)
 {
 	struct iovec iov[2];
-	int count = 0;
-	if (inlet->big != NULL) {
-		size_t left = inlet->big->frame.bytes.size - inlet->big_have;
-		iov[count++] = (struct iovec){inlet->big->data + inlet->big_have, left};
+	struct msghdr message = {.msg_iov = iov};
+	size_t left = inlet->big == NULL ? 0 : inlet->big->frame.bytes.size - inlet->big_have;
+	size_t room = READ_BYTES - inlet->have;
+	if (left > 0) {
+		iov[message.msg_iovlen++] =
+			(struct iovec){inlet->big->data + inlet->big_have, left};
 	}
-	iov[count++] = (struct iovec){inlet->buffer + inlet->have, READ_BYTES - inlet->have};
-	return readv(inlet->watch.fd, iov, count);
+	iov[message.msg_iovlen++] = (struct iovec){inlet->buffer + inlet->have, room};
+	ssize_t got = recvmsg(inlet->watch.fd, &message, 0);
+	*more = got == (ssize_t)(left + room);
+	return got;
 }
 
-static void inlet_receive(struct sh_inlet *inlet, uint64_t now)
+/* NULL: all is well; else why the connection is over. */
+static const char *inlet_read(struct sh_inlet *inlet, uint64_t now, bool *more)
 {
 	bool pinged = false;
-	ssize_t got = read_some(inlet);
+	ssize_t got = read_some(inlet, more);
 	if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
-		return;
+		return NULL;
 	}
 	if (got <= 0) {
-		inlet_broken(inlet, got == 0 ? "it hung up" : sh_socket_error(errno));
-		return;
+		return got == 0 ? "it hung up" : sh_socket_error(errno);
 	}
 	inlet->heard = now;
 	inlet->have += big_fill(inlet, (size_t)got);
 	const char *why = take_all(inlet, &pinged);
 	if (why != NULL) {
-		inlet_broken(inlet, why);
-		return;
+		return why;
 	}
 	/* A ping may be stuck behind a large frame on a slow line, so any bytes count as a sign of
 	 * life. */
@@ -225,6 +229,24 @@ static void inlet_receive(struct sh_inlet *inlet, uint64_t now)
 		(void)sh_watch_want(inlet->transport, &inlet->watch, 0);
 		inlet->transport->changed = true;
 	}
+	return NULL;
+}
+
+static void inlet_receive(struct sh_inlet *inlet, uint64_t now)
+{
+	bool more;
+	const char *why = inlet_read(inlet, now, &more);
+	if (why == NULL) {
+		inlet->transport->intake.more |= more;
+		return;
+	}
+	/* The CALL lane closes with the RAFT lane: what the node answered before is read first. */
+	struct sh_inlet *calls = inlet->remote->inlet[SH_LANE_CALL];
+	more = inlet->hello->lane == SH_LANE_RAFT && calls != NULL;
+	while (more && calls->watch.on) {
+		more = inlet_read(calls, now, &more) == NULL && more;
+	}
+	inlet_broken(inlet, why);
 }
 
 /* ---- life ---- */
@@ -366,6 +388,8 @@ static void inlet_refuse(struct sh_inlet *inlet, const char *why)
 static void inlet_stand(struct sh_inlet *inlet, uint64_t now)
 {
 	uint8_t *buffer = malloc(READ_BYTES);
+	(void)sh_watch_want(inlet->transport, &inlet->watch, 0);
+	inlet->watch.in_intake = inlet->hello->lane != SH_LANE_BULK;
 	if (buffer == NULL || !sh_watch_want(inlet->transport, &inlet->watch, EPOLLIN)) {
 		free(buffer);
 		sh_inlet_close(inlet);

@@ -6,15 +6,17 @@
  *   gate      which nodes may connect, and the words of a refusal            transport_gate.c
  *   remote    a node: three outlets, at most three inlets                    transport.c
  *   watch     a socket that the keeper waits for                             transport.c
+ *   intake    the inlets of consensus and calls: others may wait for them    transport_intake.c
  *
  * Threads: one thread per transport, the keeper, waits for all sockets. It dials, greets, judges,
  *          pings, closes, reads, and calls everything of the port. Senders write to the socket
  *          themselves; only what it does not take at once is left to the keeper. Fields belong to
- *          the keeper unless they say otherwise.
- * Order:   only the keeper closes a socket, after it waited for senders that write to it
- *          (`launching`). Nothing is dialled or freed while it goes through events that epoll gave
- *          it. So an event of a socket that was closed meanwhile still finds its watch, and sees
- *          there that it is closed.
+ *          the thread that holds `keeping` unless they say otherwise: the keeper whenever it does
+ *          not wait, or one that takes frames.
+ * Order:   only the keeper closes an outlet, after it waited for senders that write to it
+ *          (`launching`). Only it dials and frees, and not while anybody goes through events that
+ *          epoll gave. So an event of a socket that was closed meanwhile still finds its watch, and
+ *          sees there that it is closed.
  */
 #ifndef SHARDING_TRANSPORT_TRANSPORT_PARTS_H
 #define SHARDING_TRANSPORT_TRANSPORT_PARTS_H
@@ -39,6 +41,7 @@ struct sh_watch {
 	void (*ready)(struct sh_watch *watch, uint32_t events, uint64_t now);
 	int fd; /* below 0: none */
 	bool on;
+	bool in_intake; /* not in the keeper's own epoll */
 };
 
 /* Frames, each with its length, whole ones only. */
@@ -133,12 +136,19 @@ struct sh_note {
 	uint64_t hash, at;
 };
 
+struct sh_intake {
+	struct sh_watch watch; /* an epoll of its own; the keeper waits for it unless it is lent */
+	bool more;             /* a read filled all its room */
+	_Atomic bool lent;
+};
+
 struct sh_transport {
 	struct sh_transport_options options; /* its strings are owned */
 	char url[SH_URL_MAX + 1];
 	uint64_t silence;
 	int epoll;
 	struct sh_watch listener, waker;
+	struct sh_intake intake;
 	uint64_t accept_at; /* after a failure; 0: accepts */
 	struct sh_inlet *inlets, **inlets_tail;
 	uint32_t unfinished;
@@ -147,6 +157,7 @@ struct sh_transport {
 	struct sh_note notes[SH_NOTES];
 
 	uv_thread_t keeper;
+	uv_mutex_t keeping;
 	_Atomic bool stopping;
 	uv_mutex_t lock; /* of the URLs of remotes, and of making one */
 
@@ -171,6 +182,13 @@ void sh_remote_update(struct sh_remote *remote, const char *why);
 /* Logs, unless the same was said about the same node in the last period_ms. */
 void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t period_ms,
 	const char *fmt, ...) RT_PRINTF(4, 5);
+
+/* ---- transport_intake.c ---- */
+/* False: see errno. */
+bool sh_intake_open(struct sh_transport *transport);
+/* The keeper woke up: takes what the borrower has left. */
+void sh_intake_help(struct sh_transport *transport, uint64_t now);
+void sh_intake_step(struct sh_transport *transport, uint64_t now);
 
 /* ---- transport_gate.c ---- */
 /* Reads on in a handshake, into a buffer of SH_HANDSHAKE_MAX bytes. RT_E_AGAIN: not all of it came

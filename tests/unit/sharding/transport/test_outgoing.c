@@ -81,7 +81,7 @@ static void calls_that_are_not_taken_are_lost_at_once(void **state)
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.lost, 1);
 	the.takes = RT_OK;
-	sh_outgoing_up(&the.out);
+	sh_outgoing_hurry(&the.out);
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.sent, 0);
 }
@@ -96,14 +96,14 @@ static void answers_wait_for_a_connection(void **state)
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.lost, 0);
 	the.takes = RT_OK;
-	sh_outgoing_up(&the.out);
+	sh_outgoing_hurry(&the.out);
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.sent, 1);
 	assert_memory_equal(the.bytes,
 		"\x02"
 		"ab",
 		3);
-	sh_outgoing_up(&the.out);
+	sh_outgoing_hurry(&the.out);
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.sent, 1);
 }

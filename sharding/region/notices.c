@@ -1,0 +1,46 @@
+/* Notices of commits for peers that listen (sh_raft_listens). A frame of their own would wake every
+ * follower twice for each batch of commands, so while commits follow each other closely they go with
+ * the next append or acknowledgement for that node. */
+#include "runtime/base/container.h"
+#include "sharding/region/region_core.h"
+
+#define WAIT_MS  2u  /* for such a frame, at most */
+#define QUIET_MS 10u /* without commits: none is to be expected */
+
+static void notices_due(struct rt_worker *worker, struct rt_timer *timer)
+{
+	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, notices.timer);
+	(void)worker;
+	sh_outgoing_hurry(&region->outgoing);
+}
+
+void sh_notices_open(struct sh_notices *notices)
+{
+	rt_timer_init(&notices->timer, notices_due);
+}
+
+uint8_t *sh_notices_room(struct sh_region *region, uint64_t node, size_t size)
+{
+	struct sh_notices *notices = &region->notices;
+	uint64_t now_ms = sh_region_now_ms(region);
+	if (now_ms >= notices->busy_until_ms) {
+		notices->lone = true;
+	}
+	notices->busy_until_ms = now_ms + QUIET_MS;
+	return notices->lone ? sh_outgoing_room(&region->outgoing, node, SH_OUTGOING_RAFT, size)
+			     : sh_outgoing_room_aboard(&region->outgoing, node, size, now_ms);
+}
+
+void sh_notices_turn(struct sh_region *region)
+{
+	struct sh_notices *notices = &region->notices;
+	uint64_t since_ms = sh_outgoing_waits_since(&region->outgoing);
+	notices->lone = false;
+	if (since_ms == UINT64_MAX) {
+		rt_timer_stop(region->host.worker, &notices->timer);
+		return;
+	}
+	uint64_t now_ms = sh_region_now_ms(region);
+	uint64_t due_ms = since_ms + WAIT_MS;
+	rt_timer_start(region->host.worker, &notices->timer, due_ms > now_ms ? due_ms - now_ms : 0);
+}

@@ -1,0 +1,87 @@
+/* The inlets of the RAFT and CALL lanes stand in an epoll of their own, so that the thread which
+ * their frames are for can wait for them and read them. Streamed shards stay with the keeper: nobody
+ * waits for a single piece. */
+#include <sys/epoll.h>
+
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+#include "sharding/transport/transport_parts.h"
+
+#define EVENTS 128 /* two lanes of 64 nodes */
+#define PASSES 64u /* 8 MiB of each inlet: more than a socket holds */
+#define HELPS  8u  /* in a silence: a ping is answered long before its sender gives up */
+
+/* All that has come, so that a heartbeat behind many records is seen too. */
+static void intake_read(struct sh_transport *transport, uint64_t now)
+{
+	struct sh_intake *intake = &transport->intake;
+	struct epoll_event events[EVENTS];
+	uint32_t passes = 0;
+	do {
+		int count = epoll_wait(intake->watch.fd, events, EVENTS, 0);
+		intake->more = count == EVENTS;
+		for (int i = 0; i < count; i++) {
+			struct sh_watch *watch = events[i].data.ptr;
+			if (watch->fd >= 0) {
+				watch->ready(watch, events[i].events, now);
+			}
+		}
+	} while (intake->more && ++passes < PASSES);
+}
+
+static void intake_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now)
+{
+	(void)events;
+	intake_read(RT_CONTAINER(watch, struct sh_transport, intake.watch), now);
+}
+
+bool sh_intake_open(struct sh_transport *transport)
+{
+	int fd = epoll_create1(EPOLL_CLOEXEC);
+	transport->intake.watch.ready = intake_on_ready;
+	return fd >= 0 && sh_watch_open(transport, &transport->intake.watch, fd, EPOLLIN);
+}
+
+void sh_intake_help(struct sh_transport *transport, uint64_t now)
+{
+	if (!transport->intake.watch.on) {
+		intake_read(transport, now);
+	}
+}
+
+void sh_intake_step(struct sh_transport *transport, uint64_t now)
+{
+	struct sh_intake *intake = &transport->intake;
+	bool lent = atomic_load(&intake->lent);
+	if (lent == intake->watch.on) {
+		/* Short of memory it stays as if it was lent, and is tried again. */
+		(void)sh_watch_want(transport, &intake->watch, lent ? 0 : EPOLLIN);
+	}
+	if (!intake->watch.on && transport->inlets != NULL) {
+		sh_transport_note_due(transport, now + transport->silence / HELPS + 1);
+	}
+}
+
+int sh_transport_lend(struct sh_transport *transport)
+{
+	atomic_store(&transport->intake.lent, true);
+	sh_transport_wake(transport);
+	return transport->intake.watch.fd;
+}
+
+void sh_transport_recall(struct sh_transport *transport)
+{
+	atomic_store(&transport->intake.lent, false);
+	sh_transport_wake(transport);
+}
+
+void sh_transport_take(struct sh_transport *transport)
+{
+	uv_mutex_lock(&transport->keeping);
+	intake_read(transport, rt_clock_now_ms());
+	bool changed = transport->changed;
+	uv_mutex_unlock(&transport->keeping);
+	if (changed) {
+		sh_transport_wake(transport);
+	}
+}
