@@ -5,8 +5,8 @@
 
 list.toml says what to break: a text that must occur exactly once in its file (else the list has
 rotted, which is an error) and what to put there. Each mutant is compiled into the programs of the
-lanes, which run in the order of their cost until one kills it: a failed or aborted test, a violation,
-a hang. First the unbroken code must pass all lanes. Exit code 1: a mutant survives, or the directed
+lanes. The test that the list names runs first, then the lanes in the order of their cost, until one
+program kills it: a failed or aborted test, a violation, a hang. First the unbroken code must pass all lanes. Exit code 1: a mutant survives, or the directed
 test that the list names for it does not see it. Run by `make mutants`; builds what it needs, for
 debugging.
 Standard library only.
@@ -113,23 +113,28 @@ class Lane:
         return {"directed": core, "replica": not cluster, "sim": not cluster, "explore": not cluster,
                 "actors": any(path.startswith("actors/") for path in objects), "clusters": cluster or all(re.match(BETWEEN, path) for path in objects)}[self.name]
 
-    def kill(self, objects, directory, jobs, leaning=None, only=None):
-        """only: the name of the one test to run, with those that cannot be run apart from it."""
+    def kill(self, objects, directory, jobs, leaning=None, only=None, one=False):
+        """only: the name of the one test to run. one: the first program that fails is enough; those named
+        after a broken file go first."""
         words = self.words + (["-l", str(leaning)] if leaning and self.name == "clusters" else [])
-        work = []
-        for program in self.programs:
-            if only and only not in program.text:
-                continue
-            binary = program.link_with(dict(objects), directory)
-            work += [(test, [binary, test]) for test in program.tests if only in (None, test)] or \
-                    [(os.path.basename(program.name), [binary, *words])]
+        stems = [os.path.basename(path)[:-2] for path in objects]
+        rooms = [os.path.dirname(path) for path in objects]
+        programs = sorted((p for p in self.programs if not only or only in p.text), key=lambda p: (
+            not any(stem in os.path.basename(p.name) for stem in stems), not any(room in p.name for room in rooms)))
+        failures, cases = [], {"CASES": only} if only else None
         with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
-            ends = list(pool.map(lambda item: run(item[1], self.seconds), work))
-        failures = []
-        for (test, _), end in zip(work, ends):
-            if end is not None:
-                named = re.findall(r"^\[  FAILED  \] (\w+)$", end, re.M)
-                failures += [(name, end) for name in dict.fromkeys(named)] or [(test, end)]
+            for some in [[p] for p in programs] if one else [programs]:
+                work = []
+                for program in some:
+                    binary = program.link_with(dict(objects), directory)
+                    work += [(test, [binary, test]) for test in program.tests if only in (None, test)] or \
+                            [(os.path.basename(program.name), [binary, *words])]
+                for (test, _), end in zip(work, pool.map(lambda item: run(item[1], self.seconds, cases), work)):
+                    if end is not None:
+                        named = re.findall(r"^\[  FAILED  \] (\w+)$", end, re.M)
+                        failures += [(name, end) for name in dict.fromkeys(named)] or [(test, end)]
+                if failures:
+                    break
         return failures
 
 
@@ -137,7 +142,7 @@ class Lane:
 CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
-NOT_REPLICA = "test_(raft_|node|message|members|transport|handshake|cluster|coordinator|allocate|reports)"
+NOT_REPLICA = "test_(raft_|node|message|members|transport(?!_intake)|handshake|cluster|coordinator|allocate|reports)"
 
 
 def lanes(args):
@@ -222,9 +227,11 @@ def try_mutant(mutant, all_lanes, args):
     began = time.monotonic()
     objects = break_sources(mutant, directory)
     killers, first = [], []
-    for lane in all_lanes:
-        leaning, only = mutant.get("leaning"), mutant["by"] if args.few else None
-        failures = lane.kill(objects, directory, 1, leaning, only) if lane.sees(objects) else []
+    named = mutant.get("by") if args.few or not args.all else None
+    tries = [(lane, named) for lane in all_lanes if named] + [(lane, None) for lane in all_lanes if not args.few]
+    for lane, only in tries:
+        seen = lane.sees(objects) or any(only and only in p.text for p in lane.programs)
+        failures = lane.kill(objects, directory, 1, mutant.get("leaning"), only, not args.all) if seen else []
         if failures:
             killers.append(lane.name)
             first = first or failures
