@@ -72,7 +72,13 @@ static void body_keep(struct td_request *request, const char *data, size_t size)
 {
 	if (request->body.text.size + size > TD_BODY_MAX) {
 		td_body_too_large(request, 0, TD_BODY_MAX);
+	} else if (request->gateway->body_bytes + size > TD_HELD_MAX) {
+		troupe_http_header(&request->http, "Retry-After", "1");
+		td_request_fail(
+			request, 503, "too many bodies are under way: this node holds 512 MiB");
 	} else {
+		request->gateway->body_bytes += size;
+		request->body.held += size;
 		pr_text_add(&request->body.text, data, size);
 	}
 }
@@ -141,5 +147,7 @@ void td_body_free(struct td_request *request)
 		request->body.gzip = NULL;
 	}
 	request->body.unpacked = false;
+	request->gateway->body_bytes -= request->body.held;
+	request->body.held = 0;
 	td_files_free(request);
 }

@@ -3,113 +3,299 @@
 #include <string.h>
 #include <strings.h>
 
-static void front_wrong(struct td_front *front, const char *what)
+#include "runtime/base/assert.h"
+
+#define LINE_END "a line of the header does not end with CR LF, or is continued"
+
+/* What is known while the header is read. */
+struct reading {
+	struct td_front *front;
+	struct rt_arena *arena;
+	struct td_field *last; /* header */
+	uint32_t lengths, codings, hosts;
+	size_t path_size;
+	bool ended;
+};
+
+static void front_refuse(struct td_front *front, int status, const char *what)
 {
 	if (front->wrong == NULL) {
 		front->wrong = what;
+		front->status = status;
 	}
 }
 
-void td_front_begin(struct td_front *front, const char *version)
+static void front_wrong(struct td_front *front, const char *what)
 {
-	*front = (struct td_front){
-		.end = version + strlen(version), .closes = strcmp(version, "HTTP/1.1") != 0};
+	front_refuse(front, 400, what);
 }
 
-static bool front_is(const char *name, size_t size, const char *known)
+static bool front_is_token(char c)
 {
-	return size == strlen(known) && strncasecmp(name, known, size) == 0;
+	char small = (char)(c | 0x20);
+	return (small >= 'a' && small <= 'z') || (c >= '0' && c <= '9') || c == '-' ||
+	       (c != '\0' && strchr("!#$%&'*+.^_`|~", c) != NULL);
 }
 
-/* Digits only, and few enough of them for 64 bits. */
-static bool read_length(const char *value, size_t size, uint64_t *out)
+static size_t front_token(const char *text, size_t size)
 {
-	*out = 0;
+	size_t length = 0;
+	while (length < size && front_is_token(text[length])) {
+		length++;
+	}
+	return length;
+}
+
+size_t td_front_size(const char *bytes, size_t size, size_t looked)
+{
+	const char *end = bytes + (size < TD_FRONT_MAX ? size : TD_FRONT_MAX);
+	const char *at = bytes + (looked > 0 ? looked : 1);
+	if (size > 0 && !front_is_token(bytes[0])) {
+		return 1;
+	}
+	for (; at < end && (at = memchr(at, '\n', (size_t)(end - at))) != NULL; at++) {
+		if (at[-1] == '\n' || (at[-1] == '\r' && at[-2] == '\n')) {
+			return (size_t)(at + 1 - bytes);
+		}
+	}
+	return size > TD_FRONT_MAX ? TD_FRONT_MAX + 1 : 0;
+}
+
+/* A zero follows the text. */
+static void front_check_lines(struct td_front *front, const char *text, size_t size)
+{
 	for (size_t i = 0; i < size; i++) {
-		if (value[i] < '0' || value[i] > '9') {
-			return false;
+		unsigned char c = (unsigned char)text[i];
+		if ((c >= ' ' && c != 0x7f) || c == '\t') {
+			continue;
 		}
-		*out = *out * 10 + (uint64_t)(value[i] - '0');
-	}
-	return size > 0 && size < 19;
-}
-
-static bool is_token(const char *name, size_t size)
-{
-	for (size_t i = 0; i < size; i++) {
-		unsigned char c = (unsigned char)name[i];
-		if (c <= ' ' || c >= 0x7f || strchr("\"(),/:;<=>?@[\\]{}", c) != NULL) {
-			return false;
+		if (c != '\r' && c != '\n') {
+			front_wrong(front, "a header holds a control character");
+		} else if (c == '\n' || text[++i] != '\n' || text[i + 1] == ' ' ||
+			   text[i + 1] == '\t') {
+			front_wrong(front, LINE_END);
 		}
-	}
-	return size > 0;
-}
-
-static bool has_control(const char *value, size_t size)
-{
-	for (size_t i = 0; i < size; i++) {
-		unsigned char c = (unsigned char)value[i];
-		if ((c < ' ' && c != '\t') || c == 0x7f) {
-			return true;
-		}
-	}
-	return false;
-}
-
-/* One CR LF, which the library has made two zeros of. */
-static void check_line_end(struct td_front *front, const char *next)
-{
-	if (next != front->end + 2 || front->end[0] != '\0' || front->end[1] != '\0') {
-		front_wrong(front, "a line of the header does not end with CR LF, or is continued");
 	}
 }
 
-void td_front_header(
-	struct td_front *front, const char *name, size_t name_size, const char *value, size_t size)
+/* ---- what the library finds; it is given all at once, so each comes in one piece ---- */
+static int front_on_path(http_parser *parser, const char *at, size_t size)
 {
-	check_line_end(front, name);
-	front->end = value + size;
-	if (!is_token(name, name_size)) {
-		front_wrong(front, "the name of a header is malformed");
-	} else if (has_control(value, size)) {
-		front_wrong(front, "a header holds a control character");
-	}
-	if (front_is(name, name_size, "content-length")) {
-		front->lengths++;
-		if (!read_length(value, size, &front->content_length)) {
-			front_wrong(front, "Content-Length is no number");
-		}
-	} else if (front_is(name, name_size, "transfer-encoding")) {
-		front->codings++;
-		front->chunked = true;
-		if (!front_is(value, size, "chunked")) {
-			front_wrong(front, "Transfer-Encoding is not \"chunked\"");
-		}
-	} else if (front_is(name, name_size, "host")) {
-		front->hosts++;
-	} else if (front_is(name, name_size, "x-position") ||
-		   front_is(name, name_size, "x-depends-on") ||
-		   front_is(name, name_size, "last-event-id")) {
-		front->positions += size;
-	}
+	struct reading *reading = parser->data;
+	reading->front->path = (char *)(uintptr_t)at;
+	reading->path_size = size;
+	return 0;
 }
 
-const char *td_front_end(struct td_front *front)
+static int front_on_name(http_parser *parser, const char *at, size_t size)
 {
-	/* The empty line behind the last header is a header that the library does not tell. */
-	check_line_end(front, front->end + 2);
-	front->end += 2;
-	check_line_end(front, front->end + 2);
-	if (front->lengths > 1) {
+	struct reading *reading = parser->data;
+	struct td_field *header = RT_MUST(rt_arena_alloc(reading->arena, sizeof(*header)));
+	char *name = (char *)(uintptr_t)at;
+	if (front_token(name, size) != size) {
+		front_wrong(reading->front, "the name of a header is malformed");
+	}
+	name[size] = '\0'; /* the colon, which the library is done with */
+	*header = (struct td_field){.name = name, .value = name + size};
+	*(reading->last == NULL ? &reading->front->headers : &reading->last->next) = header;
+	reading->last = header;
+	reading->lengths += size == 14 && strcasecmp(name, "content-length") == 0;
+	reading->codings += size == 17 && strcasecmp(name, "transfer-encoding") == 0;
+	reading->hosts += size == 4 && strcasecmp(name, "host") == 0;
+	return 0;
+}
+
+static int front_on_value(http_parser *parser, const char *at, size_t size)
+{
+	struct reading *reading = parser->data;
+	while (size > 0 && (at[size - 1] == ' ' || at[size - 1] == '\t')) {
+		size--;
+	}
+	if (size > 0) {
+		reading->last->value = (char *)(uintptr_t)at;
+		reading->last->value[size] = '\0';
+	}
+	return 0;
+}
+
+static int front_on_headers(http_parser *parser)
+{
+	((struct reading *)parser->data)->ended = true;
+	parser->upgrade = 0; /* a wish that may be passed over */
+	return 0;
+}
+
+static int front_on_chunk(http_parser *parser)
+{
+	((struct reading *)parser->data)->front->left = parser->content_length;
+	return 0;
+}
+
+static int front_on_end(http_parser *parser)
+{
+	((struct reading *)parser->data)->front->whole = true;
+	return 0;
+}
+
+/* ---- line and headers ---- */
+static void front_judge(struct reading *reading)
+{
+	struct td_front *front = reading->front;
+	const http_parser *parser = &front->parser;
+	const char *coding =
+		reading->codings > 0 ? td_front_value(front->headers, "transfer-encoding") : NULL;
+	front->old = parser->http_minor == 0;
+	if (reading->lengths > 1) {
 		front_wrong(front, "more than one Content-Length");
-	} else if (front->codings > 1) {
+	} else if (reading->codings > 1) {
 		front_wrong(front, "more than one Transfer-Encoding");
-	} else if (front->lengths > 0 && front->codings > 0) {
+	} else if (reading->lengths > 0 && coding != NULL) {
 		front_wrong(front, "Content-Length and Transfer-Encoding");
-	} else if (front->codings > 0 && front->closes) {
+	} else if (coding != NULL && strcasecmp(coding, "chunked") != 0) {
+		front_wrong(front, "Transfer-Encoding is not \"chunked\"");
+	} else if (coding != NULL && front->old) {
 		front_wrong(front, "Transfer-Encoding needs HTTP/1.1");
-	} else if (front->hosts > 1 || (front->hosts == 0 && !front->closes)) {
+	} else if (parser->http_errno == HPE_INVALID_CONTENT_LENGTH) {
+		front_wrong(front, "Content-Length is no number");
+	} else if (parser->http_errno == HPE_INVALID_HEADER_TOKEN) {
+		front_wrong(front, "the name of a header is malformed");
+	} else if (parser->http_errno == HPE_INVALID_CONSTANT && front->path != NULL) {
+		front_wrong(front, "there is a blank in the path");
+	} else if (parser->http_errno != HPE_OK || !reading->ended || parser->http_major == 0) {
+		front_wrong(front, "the request is malformed");
+	} else if (parser->http_major != 1) {
+		front_refuse(front, 505, "this server speaks HTTP/1.1");
+	} else if (reading->hosts > 1 || (reading->hosts == 0 && !front->old)) {
 		front_wrong(front, "exactly one Host is needed");
 	}
-	return front->wrong;
+}
+
+/* How the body comes, of headers that were found good. */
+static void front_frame(struct reading *reading, size_t size)
+{
+	struct td_front *front = reading->front;
+	front->chunked = reading->codings > 0;
+	front->closes = !http_should_keep_alive(&front->parser);
+	if (reading->lengths > 0) {
+		const char *length = td_front_value(front->headers, "content-length");
+		size_t digits = strspn(length, "0123456789");
+		if (digits == 0 || digits > 18 || length[digits] != '\0') {
+			front_wrong(front, "Content-Length is no number");
+		}
+		front->left = front->content_length = front->parser.content_length;
+	}
+	if (front->chunked != ((front->parser.flags & F_CHUNKED) != 0)) {
+		front_wrong(front, "Transfer-Encoding is not \"chunked\"");
+	}
+	const char *expect = front->whole ? NULL : td_front_value(front->headers, "expect");
+	front->expects = expect != NULL && !front->old && strcasecmp(expect, "100-continue") == 0;
+	for (struct td_field *header = front->headers; size > TD_HEADER_MAX && header != NULL;
+		header = header->next) {
+		if (strcasecmp(header->name, "x-position") == 0 ||
+			strcasecmp(header->name, "x-depends-on") == 0 ||
+			strcasecmp(header->name, "last-event-id") == 0) {
+			size -= strlen(header->value);
+		}
+	}
+	if (size > TD_HEADER_MAX) {
+		front_refuse(front, 431, "the header is larger than 8 KiB");
+	}
+}
+
+static void front_split_url(struct reading *reading)
+{
+	struct td_front *front = reading->front;
+	struct td_field **end = &front->parameters;
+	char *rest = front->path, *name;
+	rest[reading->path_size] = '\0';
+	if (strchr(rest, '\t') != NULL) {
+		front_wrong(front, "there is a blank in the path");
+	}
+	(void)strsep(&rest, "?");
+	while ((name = strsep(&rest, "&")) != NULL) {
+		if (name[0] != '\0') {
+			*end = RT_MUST(rt_arena_alloc(reading->arena, sizeof(**end)));
+			**end = (struct td_field){.value = name};
+			(*end)->name = strsep(&(*end)->value, "=");
+			end = &(*end)->next;
+		}
+	}
+}
+
+void td_front_read(struct td_front *front, struct rt_arena *arena, const char *bytes, size_t size)
+{
+	static const http_parser_settings settings = {.on_url = front_on_path,
+		.on_header_field = front_on_name,
+		.on_header_value = front_on_value,
+		.on_headers_complete = front_on_headers,
+		.on_message_complete = front_on_end};
+	struct reading reading = {.front = front, .arena = arena};
+	const char *line_end = memchr(bytes, '\n', size);
+	*front = (struct td_front){.method = ""};
+	if (size > TD_FRONT_MAX) {
+		front_refuse(front, line_end == NULL ? 414 : 431,
+			line_end == NULL ? "the URL is longer than 32 KiB"
+					 : "the header is larger than 32 KiB");
+		return;
+	}
+	char *text = RT_MUST(rt_arena_copy(arena, bytes, size));
+	size_t method = front_token(text, size);
+	if (method == 0 || text[method] != ' ' || line_end == NULL) {
+		front_wrong(front, "the request does not begin with a method; this is plain HTTP");
+		return;
+	}
+	front_check_lines(front, text, size);
+	if (front->wrong != NULL) {
+		return;
+	}
+	text[method] = '\0';
+	front->method = text;
+	/* Which methods there are is for the routes to say; a request is read alike with each. */
+	http_parser_init(&front->parser, HTTP_REQUEST);
+	front->parser.data = &reading;
+	(void)http_parser_execute(&front->parser, &settings, "POST ", 5);
+	(void)http_parser_execute(&front->parser, &settings, text + method + 1, size - method - 1);
+	front_judge(&reading);
+	if (front->wrong == NULL) {
+		front_frame(&reading, size - (size_t)(line_end - bytes));
+		front_split_url(&reading);
+	}
+}
+
+/* ---- the body ---- */
+size_t td_front_body(
+	struct td_front *front, const char *bytes, size_t size, struct rt_bytes *out_piece)
+{
+	static const http_parser_settings settings = {
+		.on_chunk_header = front_on_chunk, .on_message_complete = front_on_end};
+	struct reading reading = {.front = front};
+	size_t content = front->left < size ? (size_t)front->left : size;
+	bool good = true;
+	*out_piece = rt_bytes_of(bytes, content);
+	if (content > 0) {
+		front->left -= content;
+		front->wanted = '\r';
+	} else {
+		good = front->wanted != 0 ? bytes[0] == front->wanted : bytes[0] != '\n';
+		front->wanted = bytes[0] == '\r' ? '\n' : 0;
+	}
+	size = content > 0 ? content : 1;
+	front->parser.data = &reading;
+	if (!good || http_parser_execute(&front->parser, &settings, bytes, size) != size ||
+		front->parser.http_errno != HPE_OK) {
+		front_wrong(front, "a chunk of the body is malformed");
+	}
+	front->parser.data = NULL;
+	return size;
+}
+
+const char *td_front_value(const struct td_field *fields, const char *name)
+{
+	for (; fields != NULL; fields = fields->next) {
+		if ((fields->name[0] | 0x20) == (name[0] | 0x20) &&
+			strcasecmp(fields->name, name) == 0) {
+			return fields->value;
+		}
+	}
+	return NULL;
 }

@@ -1,38 +1,61 @@
 /*
- * front.h - the strict look at a request's headers that libmicrohttpd does not take.
+ * front.h - reads one request: its line and headers, and where its body ends.
  *
- * Two programs that read one request differently (a proxy and this server, say) can be made to take
- * part of it for another one. So a request is refused when its length is said twice or in two ways,
- * when it names no host or several, and when between two of its headers stands anything but one
- * end of a line: a bare LF, a continued line, a zero byte. The last are seen from where the headers
- * lie: the library cuts the bytes of the request up where they stand and writes zeros over what it
- * has cut at, so a header begins exactly two zeros behind the one before.
+ * http-parser does the reading; this adds the strict look that it does not take. Two programs that
+ * read one request differently (a proxy and this server, say) can be made to take part of it for
+ * another one. So a request is refused when its length is said twice or in two ways, when it names
+ * no host or several, and when a line of its header or around a chunk is continued, or ends with
+ * anything but CR LF.
  *
  * Threads: any.
- * Memory:  the headers' bytes are borrowed until the end of the check.
+ * Memory:  all texts are copies in the arena.
  */
 #ifndef CMD_TROUPED_GATEWAY_FRONT_H
 #define CMD_TROUPED_GATEWAY_FRONT_H
 
+#include <http_parser.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
-struct td_front {
-	const char *end; /* of what was looked at last */
-	const char *wrong;
-	uint32_t lengths, codings, hosts;
-	uint64_t content_length;
-	size_t positions; /* bytes of headers that grow with the number of shards */
-	bool chunked;
-	bool closes; /* the version is not HTTP/1.1 */
+#include "runtime/base/arena.h"
+#include "runtime/base/bytes.h"
+
+#define TD_HEADER_MAX 8192u  /* bytes, besides positions */
+#define TD_FRONT_MAX  32768u /* with those of 1,024 shards */
+
+struct td_field {
+	char *name, *value; /* value NULL: a parameter without = */
+	struct td_field *next;
 };
 
-/* version: where it stands in the request's bytes. */
-void td_front_begin(struct td_front *front, const char *version);
-void td_front_header(
-	struct td_front *front, const char *name, size_t name_size, const char *value, size_t size);
-/* NULL, or what is wrong. */
-const char *td_front_end(struct td_front *front);
+struct td_front {
+	const char *wrong; /* NULL: nothing. Else what follows cannot be read */
+	int status;        /* to say so with */
+
+	const char *method;
+	char *path;                            /* escaped, as it came */
+	struct td_field *headers, *parameters; /* in their order; parameters are escaped too */
+	uint64_t content_length;
+	bool chunked;
+	bool old;     /* HTTP/1.0 */
+	bool closes;  /* the client has no request behind this one */
+	bool expects; /* 100 Continue, before it sends the body */
+	bool whole;   /* the body has ended */
+
+	http_parser parser;
+	uint64_t left; /* of the body, or of the chunk */
+	char wanted;   /* the next byte around a chunk; 0: any but LF */
+};
+
+/* How many of these bytes are line and headers; 0: more have to come. `looked` of them were given
+ * before. What is too long, or begins like no request, ends where it is. */
+size_t td_front_size(const char *bytes, size_t size, size_t looked);
+/* Of what td_front_size has found. */
+void td_front_read(struct td_front *front, struct rt_arena *arena, const char *bytes, size_t size);
+/* While it is neither whole nor wrong: takes some of the bytes and says how many. *out_piece: those
+ * of them that are content. */
+size_t td_front_body(
+	struct td_front *front, const char *bytes, size_t size, struct rt_bytes *out_piece);
+/* Of the first of that name, in any letter case; NULL: there is none. */
+const char *td_front_value(const struct td_field *fields, const char *name);
 
 #endif

@@ -1,14 +1,11 @@
 #include "cmd/trouped/gateway/gateway.h"
 
-#include <errno.h>
-#include <netdb.h>
-#include <netinet/in.h>
 #include <pthread.h>
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <troupe/client.h>
 #include <unistd.h>
 
@@ -19,12 +16,10 @@
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/log.h"
 
-#define CONNECTION_BYTES 32768u /* of the library: a header, with positions of 1,024 shards */
-#define IDLE_S           60u    /* nothing at all is heard or said */
-#define BACKLOG          1024
-#define IDLE_REQUESTS    1024u
+#define EVENTS        256 /* of a turn */
+#define IDLE_REQUESTS 2048u
+#define ARENA_BYTES   2048u
 
 enum order {
 	SERVE,
@@ -43,37 +38,6 @@ static void gateway_submit(struct td_gateway *gateway)
 	if (chain != NULL) {
 		sh_node_submit(gateway->options.node, chain);
 	}
-}
-
-static void gateway_on_timer(uv_timer_t *timer);
-
-/* Runs the daemon and finds out when it wants to run next, whatever its descriptors say: it reads
- * them edge by edge. */
-static void run_daemon(struct td_gateway *gateway)
-{
-	MHD_UNSIGNED_LONG_LONG wait_ms = 0;
-	(void)MHD_run(gateway->daemon);
-	gateway_submit(gateway);
-	if (MHD_get_timeout(gateway->daemon, &wait_ms) == MHD_YES) {
-		uv_timer_start(&gateway->timer, gateway_on_timer, wait_ms, 0);
-	} else {
-		uv_timer_stop(&gateway->timer);
-	}
-	if (gateway->ending && gateway->requests.under_way == 0) {
-		uv_stop(&gateway->loop);
-	}
-}
-
-static void gateway_on_poll(uv_poll_t *poll, int status, int events)
-{
-	(void)status;
-	(void)events;
-	run_daemon(poll->data);
-}
-
-static void gateway_on_timer(uv_timer_t *timer)
-{
-	run_daemon(timer->data);
 }
 
 /* Oldest first. */
@@ -100,16 +64,12 @@ static void gateway_obey(struct td_gateway *gateway)
 	}
 	if (order == CLOSE && !gateway->ending) {
 		gateway->ending = true;
-		int fd = MHD_quiesce_daemon(gateway->daemon);
-		if (fd >= 0) {
-			close(fd);
-		}
+		td_seats_close(gateway);
 	}
 }
 
-static void gateway_on_wake(void *arg)
+static void gateway_answer(struct td_gateway *gateway)
 {
-	struct td_gateway *gateway = arg;
 	struct ac_call *call = take_finished(gateway);
 	while (call != NULL) {
 		struct ac_call *next = call->next;
@@ -117,14 +77,58 @@ static void gateway_on_wake(void *arg)
 		td_request_answered(call->owner);
 		call = next;
 	}
-	gateway_obey(gateway);
-	run_daemon(gateway);
+}
+
+/* Whoever hands a call back after the look at `finished` sees `sleeps`, and wakes us. */
+static void gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
+{
+	struct epoll_event events[EVENTS];
+	int wait_ms = until_ms == UINT64_MAX ? -1 : (int)(until_ms - gateway->now_ms);
+	atomic_store(&gateway->sleeps, true);
+	int count = epoll_wait(gateway->epoll, events, EVENTS,
+		atomic_load(&gateway->finished) != NULL ? 0 : wait_ms);
+	atomic_store(&gateway->sleeps, false);
+	gateway->now_ms = rt_clock_now_ms();
+	bool comes = false;
+	for (int i = 0; i < count; i++) {
+		if (events[i].data.ptr == &gateway->seats) {
+			comes = true;
+		} else if (events[i].data.ptr != NULL) {
+			td_client_ready(events[i].data.ptr, events[i].events);
+		}
+	}
+	if (comes) { /* last: those who have left make room */
+		td_seats_accept(gateway);
+	}
+}
+
+static void gateway_run(void *arg)
+{
+	struct td_gateway *gateway = arg;
+	uint64_t until_ms = UINT64_MAX;
+	pthread_setname_np(pthread_self(), "http");
+	while (!gateway->ending || gateway->requests.under_way > 0 ||
+		!TAILQ_EMPTY(&gateway->clients[TD_CLIENT_READING])) {
+		gateway_poll(gateway, until_ms);
+		gateway_submit(gateway);
+		gateway_answer(gateway);
+		uint64_t seats_ms = td_seats_sweep(gateway);
+		gateway_submit(gateway);
+		gateway_obey(gateway);
+		until_ms = td_client_sweep(gateway);
+		until_ms = seats_ms < until_ms ? seats_ms : until_ms;
+	}
+}
+
+/* Each write is an edge, so nobody has to read. */
+static void gateway_wake(struct td_gateway *gateway)
+{
+	(void)eventfd_write(gateway->wake, 1);
 }
 
 /* ---- calls ---- */
 
-/* Any thread. Release: the answer is written before the gateway sees the call. The thread that
- * finds the list empty wakes the gateway. */
+/* Any thread. The one that finds the list empty wakes the gateway, if that sleeps. */
 static void gateway_finished(struct ac_call *call)
 {
 	struct td_gateway *gateway = ((struct td_request *)call->owner)->gateway;
@@ -132,10 +136,9 @@ static void gateway_finished(struct ac_call *call)
 	struct ac_call *newest = atomic_load_explicit(&gateway->finished, memory_order_relaxed);
 	do {
 		call->next = newest;
-	} while (!atomic_compare_exchange_weak_explicit(
-		&gateway->finished, &newest, call, memory_order_release, memory_order_relaxed));
-	if (newest == NULL) {
-		rt_wake_send(&gateway->wake);
+	} while (!atomic_compare_exchange_weak(&gateway->finished, &newest, call));
+	if (newest == NULL && atomic_load(&gateway->sleeps)) {
+		gateway_wake(gateway);
 	}
 	atomic_fetch_sub(&gateway->answering, 1);
 }
@@ -177,33 +180,22 @@ void td_server_call(struct td_gateway *gateway, struct ac_call *call)
 struct td_request *td_server_request(struct td_gateway *gateway)
 {
 	struct td_request *request = gateway->requests.idle;
-	if (gateway->requests.under_way == gateway->options.requests_max) {
-		return NULL;
-	}
 	if (request != NULL) {
 		gateway->requests.idle = request->next;
 		gateway->requests.idle_count--;
 	} else {
 		request = RT_MUST(aligned_alloc(_Alignof(struct td_request), sizeof(*request)));
 		memset(request, 0, sizeof(*request));
-		rt_arena_init(&request->arena, 0, 0);
+		rt_arena_init(&request->arena, ARENA_BYTES, 0);
 		request->gateway = gateway;
 	}
 	gateway->requests.under_way++;
 	return request;
 }
 
-enum MHD_Result td_server_refuse(struct td_gateway *gateway, struct MHD_Connection *connection)
+void td_server_give_back(struct td_request *request)
 {
-	const char *accept =
-		MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ACCEPT);
-	bool follows = accept != NULL && strstr(accept, "text/event-stream") != NULL;
-	return follows ? MHD_queue_response(connection, 200, gateway->later)
-		       : MHD_queue_response(connection, 503, gateway->busy);
-}
-
-static void gateway_give_back(struct td_gateway *gateway, struct td_request *request)
-{
+	struct td_gateway *gateway = request->gateway;
 	gateway->requests.under_way--;
 	if (gateway->requests.idle_count == IDLE_REQUESTS) {
 		td_request_free(request);
@@ -215,161 +207,7 @@ static void gateway_give_back(struct td_gateway *gateway, struct td_request *req
 	gateway->requests.idle_count++;
 }
 
-static void on_completed(void *arg, struct MHD_Connection *connection, void **context,
-	enum MHD_RequestTerminationCode why)
-{
-	struct td_request *request = *context;
-	(void)connection;
-	(void)why;
-	if (request != NULL) {
-		*context = NULL;
-		td_server_client(request->client, TD_CLIENT_IDLE);
-		gateway_give_back(arg, request);
-	}
-}
-
 /* ---- life ---- */
-static rt_err gateway_listen_at(
-	const char *host, const char *port, bool *out_in_use, int *out_fd, struct rt_errinfo *info)
-{
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
-	struct addrinfo *found = NULL;
-	int failed = getaddrinfo(host[0] == '\0' ? NULL : host, port, &hints, &found);
-	if (failed != 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "http: %s: %s", host, gai_strerror(failed));
-	}
-	int yes = 1;
-	int fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	bool good = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes)) == 0 &&
-		    bind(fd, found->ai_addr, found->ai_addrlen) == 0 && listen(fd, BACKLOG) == 0;
-	int why = errno;
-	freeaddrinfo(found);
-	*out_in_use = why == EADDRINUSE;
-	if (!good) {
-		if (fd >= 0) {
-			close(fd);
-		}
-		errno = why;
-		return rt_errinfo_set(info, RT_E_IO, "http: listen at %s:%s: %m", host, port);
-	}
-	*out_fd = fd;
-	return RT_OK;
-}
-
-/* The port stands at the same place in addresses of both kinds. */
-static uint16_t gateway_port_of(int fd)
-{
-	union {
-		struct sockaddr any;
-		struct sockaddr_in four;
-		struct sockaddr_in6 six;
-	} bound;
-	socklen_t size = sizeof(bound);
-	memset(&bound, 0, sizeof(bound));
-	return getsockname(fd, &bound.any, &size) == 0 ? ntohs(bound.four.sin_port) : 0;
-}
-
-static rt_err gateway_open_socket(struct td_gateway *gateway, int *out_fd, struct rt_errinfo *info)
-{
-	const char *address = gateway->options.address;
-	const char *colon = strrchr(address, ':');
-	char host[256];
-	bool in_use = false;
-	if (colon == NULL || (size_t)(colon - address) >= sizeof(host)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "http: \"%s\" is not HOST:PORT", address);
-	}
-	bool six = address[0] == '[' && colon > address && colon[-1] == ']';
-	snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - (six ? 2 : 0),
-		address + (six ? 1 : 0));
-	if (strcmp(host, "*") == 0) {
-		host[0] = '\0';
-	}
-	rt_err err = gateway_listen_at(host, colon + 1, &in_use, out_fd, info);
-	if (err == RT_E_IO && in_use && gateway->options.any_port) {
-		rt_log(RT_LOG_WARN, "http", "%s is in use; taking a free port (see --http)",
-			address);
-		err = gateway_listen_at(host, "0", &in_use, out_fd, info);
-	}
-	if (err == RT_OK) {
-		snprintf(gateway->url, sizeof(gateway->url), "http://%.*s:%u",
-			(int)(colon - address), address, gateway_port_of(*out_fd));
-	}
-	return err;
-}
-
-/* Paths and parameters are decoded by us, piece by piece: a slash in an id is no border. */
-static size_t leave_escaped(void *arg, struct MHD_Connection *connection, char *text)
-{
-	(void)arg;
-	(void)connection;
-	return strlen(text);
-}
-
-static RT_PRINTF(2, 0) void log_library(void *arg, const char *format, va_list args)
-{
-	char text[256];
-	(void)arg;
-	vsnprintf(text, sizeof(text), format, args);
-	text[strcspn(text, "\r\n")] = '\0';
-	rt_log(RT_LOG_DEBUG, "http", "%s", text);
-}
-
-static rt_err start_daemon(struct td_gateway *gateway, int fd, struct rt_errinfo *info)
-{
-	/* Without a polling thread of its own: that stalls with 128 connections ready at once. */
-	gateway->daemon = MHD_start_daemon(
-		MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG, 0, NULL, NULL,
-		td_request_on, gateway, MHD_OPTION_EXTERNAL_LOGGER, log_library, NULL,
-		MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
-		gateway->options.connections_max, MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S,
-		MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES,
-		MHD_OPTION_NOTIFY_COMPLETED, on_completed, gateway, MHD_OPTION_NOTIFY_CONNECTION,
-		td_server_on_connection, gateway, MHD_OPTION_UNESCAPE_CALLBACK, leave_escaped, NULL,
-		MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
-	if (gateway->daemon == NULL) {
-		close(fd);
-		return rt_errinfo_set(info, RT_E_IO, "http: the server does not start");
-	}
-	return RT_OK;
-}
-
-static void open_loop(struct td_gateway *gateway)
-{
-	const union MHD_DaemonInfo *epoll =
-		MHD_get_daemon_info(gateway->daemon, MHD_DAEMON_INFO_EPOLL_FD);
-	int failed = uv_loop_init(&gateway->loop);
-	failed |= uv_poll_init(&gateway->loop, &gateway->poll, epoll->epoll_fd);
-	failed |= uv_timer_init(&gateway->loop, &gateway->timer);
-	failed |= uv_timer_init(&gateway->loop, &gateway->sweep);
-	failed |= rt_wake_open(&gateway->wake, &gateway->loop, gateway_on_wake, gateway);
-	failed |= uv_sem_init(&gateway->stopped, 0);
-	gateway->poll.data = gateway->timer.data = gateway->sweep.data = gateway;
-	failed |= uv_poll_start(&gateway->poll, UV_READABLE, gateway_on_poll);
-	RT_ASSERT(failed == 0);
-}
-
-static void gateway_run(void *arg)
-{
-	struct td_gateway *gateway = arg;
-	pthread_setname_np(pthread_self(), "http");
-	run_daemon(gateway);
-	uv_run(&gateway->loop, UV_RUN_DEFAULT);
-}
-
-static void make_busy(struct td_gateway *gateway)
-{
-	static char text[] = "{\"error\":\"too many requests are under way\"}";
-	gateway->busy = RT_MUST(
-		MHD_create_response_from_buffer(sizeof(text) - 1, text, MHD_RESPMEM_PERSISTENT));
-	static char later[] = "retry: 5000\n: too many requests are under way\n\n";
-	gateway->later = RT_MUST(
-		MHD_create_response_from_buffer(sizeof(later) - 1, later, MHD_RESPMEM_PERSISTENT));
-	MHD_add_response_header(gateway->busy, "Content-Type", "application/json");
-	MHD_add_response_header(gateway->busy, "Retry-After", "1");
-	MHD_add_response_header(gateway->later, "Content-Type", "text/event-stream");
-	MHD_add_response_header(gateway->later, "Cache-Control", "no-store");
-}
-
 static bool always_there(const char *path)
 {
 	return strncmp(path, "/health/", 8) == 0 || strcmp(path, "/openapi.json") == 0;
@@ -404,14 +242,20 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 
 static rt_err gateway_start(struct td_gateway *gateway, struct rt_errinfo *info)
 {
-	int fd = -1;
+	struct epoll_event woken = {.events = EPOLLIN | EPOLLET};
 	RT_TRY(add_routes(gateway, info));
 	if (gateway->options.elsewhere != NULL) {
 		RT_TRY(td_elsewhere_open(gateway->options.elsewhere, &gateway->elsewhere, info));
 	}
-	RT_TRY(gateway_open_socket(gateway, &fd, info));
-	RT_TRY(start_daemon(gateway, fd, info));
-	open_loop(gateway);
+	gateway->epoll = epoll_create1(EPOLL_CLOEXEC);
+	gateway->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (epoll_ctl(gateway->epoll, EPOLL_CTL_ADD, gateway->wake, &woken) != 0) {
+		return rt_errinfo_set(info, RT_E_IO, "http: no descriptors for its loop");
+	}
+	RT_TRY(td_seats_open(gateway, info));
+	if (gateway->options.requests_max == 0) {
+		gateway->options.requests_max = gateway->seats.most[TD_SEAT_REQUESTS];
+	}
 	gateway->runs = uv_thread_create(&gateway->thread, gateway_run, gateway) == 0;
 	return gateway->runs ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "http: no thread");
 }
@@ -423,12 +267,13 @@ rt_err td_gateway_open(
 	memset(gateway, 0, sizeof(*gateway));
 	gateway->options = *options;
 	gateway->chain_end = &gateway->chain;
-	if (options->requests_max == 0) {
-		gateway->options.requests_max = 4096;
+	gateway->epoll = gateway->wake = gateway->seats.fd = gateway->seats.spare = -1;
+	TAILQ_INIT(&gateway->seats.standing);
+	for (enum td_client_state state = 0; state < TD_CLIENT_STATES; state++) {
+		TAILQ_INIT(&gateway->clients[state]);
 	}
-	if (options->connections_max == 0) {
-		gateway->options.connections_max = TD_CONNECTIONS_MAX;
-	}
+	int failed = uv_sem_init(&gateway->stopped, 0);
+	RT_ASSERT(failed == 0);
 	uint64_t seed = rt_clock_now_ns();
 	(void)uv_random(NULL, NULL, &seed, sizeof(seed), 0, NULL);
 	rt_random_seed(&gateway->random, seed);
@@ -436,7 +281,6 @@ rt_err td_gateway_open(
 		td_files_sweep(options->spool_dir);
 	}
 	ac_codec_init(&gateway->codec, options->registry);
-	make_busy(gateway);
 	gateway->router = td_router_new();
 	rt_err err = gateway_start(gateway, info);
 	if (err != RT_OK) {
@@ -456,20 +300,26 @@ void td_gateway_stop(struct td_gateway *gateway)
 {
 	if (gateway->runs && atomic_load(&gateway->order) == SERVE) {
 		atomic_store(&gateway->order, STOP);
-		rt_wake_send(&gateway->wake);
+		gateway_wake(gateway);
 		uv_sem_wait(&gateway->stopped);
 	}
 }
 
-static void close_loop(struct td_gateway *gateway)
+static void gateway_close_loop(struct td_gateway *gateway)
 {
-	uv_close((uv_handle_t *)&gateway->poll, NULL);
-	uv_close((uv_handle_t *)&gateway->timer, NULL);
-	uv_close((uv_handle_t *)&gateway->sweep, NULL);
-	rt_wake_close(&gateway->wake);
-	uv_run(&gateway->loop, UV_RUN_DEFAULT);
-	int open = uv_loop_close(&gateway->loop);
-	RT_ASSERT(open == 0);
+	for (enum td_client_state state = 0; state < TD_CLIENT_CLOSED; state++) {
+		while (!TAILQ_EMPTY(&gateway->clients[state])) {
+			td_client_close(TAILQ_FIRST(&gateway->clients[state]));
+		}
+	}
+	(void)td_client_sweep(gateway);
+	td_seats_close(gateway);
+	if (gateway->wake >= 0) {
+		close(gateway->wake);
+	}
+	if (gateway->epoll >= 0) {
+		close(gateway->epoll);
+	}
 	uv_sem_destroy(&gateway->stopped);
 }
 
@@ -484,18 +334,13 @@ void td_gateway_close(struct td_gateway *gateway)
 		troupe_client_close(gateway->elsewhere);
 		gateway->elsewhere = NULL;
 		atomic_store(&gateway->order, CLOSE);
-		rt_wake_send(&gateway->wake);
+		gateway_wake(gateway);
 		uv_thread_join(&gateway->thread);
 		while (atomic_load(&gateway->answering) > 0) {
 			sched_yield(); /* the call was taken before its sender had woken us */
 		}
 	}
-	if (gateway->daemon != NULL) {
-		close_loop(gateway);
-		MHD_stop_daemon(gateway->daemon);
-	}
-	MHD_destroy_response(gateway->busy);
-	MHD_destroy_response(gateway->later);
+	gateway_close_loop(gateway);
 	while (gateway->requests.idle != NULL) {
 		struct td_request *request = gateway->requests.idle;
 		gateway->requests.idle = request->next;
@@ -503,6 +348,8 @@ void td_gateway_close(struct td_gateway *gateway)
 	}
 	troupe_client_close(gateway->elsewhere);
 	free(gateway->keys);
+	free(gateway->paging);
+	pr_text_clear(&gateway->said);
 	td_router_free(gateway->router);
 	ac_codec_done(&gateway->codec);
 	free(gateway);

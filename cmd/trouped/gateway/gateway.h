@@ -15,7 +15,7 @@
 #include "runtime/base/err.h"
 #include "sharding/node/node.h"
 
-#define TD_CONNECTIONS_MAX 1024u
+#define TD_CONNECTIONS_MAX 10240u /* and half as many streams besides */
 
 struct td_gateway;
 struct td_upload_route; /* upload.h */
@@ -31,8 +31,8 @@ struct td_gateway_options {
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
 	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
 	const char *spool_dir;    /* for files that are sent; NULL: /tmp */
-	uint32_t requests_max;    /* under way; 0: 4,096 */
-	uint32_t connections_max; /* 0: TD_CONNECTIONS_MAX */
+	uint32_t requests_max;    /* under way, besides streams; 0: as many as connections */
+	uint32_t connections_max; /* 0: TD_CONNECTIONS_MAX. Fewer where descriptors are few */
 };
 
 /* RT_E_INVAL: not an address, or two routes that are the same. RT_E_IO: cannot listen there. */

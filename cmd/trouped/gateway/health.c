@@ -163,8 +163,7 @@ static void health_look(struct td_request *request, bool writes, bool views)
 void td_health_ready(struct td_request *request)
 {
 	struct td_gateway *gateway = request->gateway;
-	const char *role =
-		MHD_lookup_connection_value(request->connection, MHD_GET_ARGUMENT_KIND, "role");
+	const char *role = td_front_value(request->front.parameters, "role");
 	bool writes = role == NULL || strcmp(role, "write") == 0;
 	bool views = role == NULL || strcmp(role, "view") == 0;
 	if (!writes && !views) {

@@ -2,8 +2,9 @@
 cmd_SRCS += \
 	cmd/trouped/gateway/answer.c \
 	cmd/trouped/gateway/body.c \
-	cmd/trouped/gateway/clients.c \
+	cmd/trouped/gateway/client.c \
 	cmd/trouped/gateway/elsewhere.c \
+	cmd/trouped/gateway/form.c \
 	cmd/trouped/gateway/front.c \
 	cmd/trouped/gateway/gateway.c \
 	cmd/trouped/gateway/health.c \
@@ -15,13 +16,14 @@ cmd_SRCS += \
 	cmd/trouped/gateway/openapi.c \
 	cmd/trouped/gateway/pages.c \
 	cmd/trouped/gateway/position.c \
-	cmd/trouped/gateway/received.c \
 	cmd/trouped/gateway/request.c \
+	cmd/trouped/gateway/response.c \
 	cmd/trouped/gateway/router.c \
 	cmd/trouped/gateway/schemas.c \
+	cmd/trouped/gateway/seats.c \
 	cmd/trouped/gateway/stream.c \
 	cmd/trouped/gateway/terms.c \
 	cmd/trouped/gateway/typed.c \
 	cmd/trouped/gateway/upload.c \
 	cmd/trouped/gateway/v1.c
-cmd_LIBS += -lmicrohttpd -lz
+cmd_LIBS += -lhttp_parser -lz

@@ -1,6 +1,5 @@
 #include "cmd/trouped/gateway/request.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,16 +17,13 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-#define HEADER_MAX 8192u
-#define TEXT_KEPT  4096u /* a buffer up to there stays with the request */
-
 /* ---- life ---- */
 void td_request_reset(struct td_request *request)
 {
 	struct pr_text *const texts[] = {
 		&request->body.text, &request->http.text, &request->written};
 	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-		if (texts[i]->cap > TEXT_KEPT) {
+		if (texts[i]->cap > TD_TEXT_KEPT) {
 			pr_text_clear(texts[i]);
 		}
 		texts[i]->size = 0;
@@ -51,15 +47,25 @@ void td_request_free(struct td_request *request)
 
 const char *td_request_header(const struct td_request *request, const char *name)
 {
-	return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
+	return td_front_value(request->front.headers, name);
 }
 
 static const char *request_parameter(void *arg, const char *name)
 {
 	struct td_request *request = arg;
-	const char *value =
-		MHD_lookup_connection_value(request->connection, MHD_GET_ARGUMENT_KIND, name);
-	return value == NULL ? NULL : td_decode(&request->arena, value, strlen(value), true);
+	for (const struct td_field *each = request->front.parameters; each != NULL;
+		each = each->next) {
+		const char *read =
+			strpbrk(each->name, "%+") == NULL
+				? each->name
+				: td_decode(&request->arena, each->name, strlen(each->name), true);
+		if (read != NULL && strcasecmp(read, name) == 0) {
+			return each->value == NULL ? NULL
+						   : td_decode(&request->arena, each->value,
+							     strlen(each->value), true);
+		}
+	}
+	return NULL;
 }
 
 static const char *request_header(void *arg, const char *name)
@@ -68,97 +74,100 @@ static const char *request_header(void *arg, const char *name)
 }
 
 /* What cannot be read is not taken for what was not given. */
-static enum MHD_Result check_parameter(
-	void *arg, enum MHD_ValueKind kind, const char *name, const char *value)
+static bool check_parameter(struct td_request *request, const char *name, const char *value)
 {
-	struct td_request *request = arg;
-	(void)kind;
 	const char *read = td_decode(&request->arena, name, strlen(name), true);
 	if (read == NULL ||
 		(value != NULL && td_decode(&request->arena, value, strlen(value), true) == NULL)) {
 		ac_exchange_invalid(&request->http, read == NULL ? "" : read,
 			"expected UTF-8, with %XX for what has a meaning in URLs");
-		return MHD_NO;
+		return false;
 	}
 	/* Another value is another request. */
 	request->content = rt_hash_mix(request->content ^ rt_hash(read, strlen(read)) ^
 				       (value == NULL ? 0 : rt_hash(value, strlen(value)) << 1));
-	return read[0] == '\0' || ac_exchange_declares(&request->http, read) ? MHD_YES : MHD_NO;
+	return read[0] == '\0' || ac_exchange_declares(&request->http, read);
 }
 
-/* ---- the response ---- */
-static struct MHD_Response *make_response(struct td_request *request)
+void td_request_end(struct td_request *request)
 {
-	struct pr_text *text = &request->http.text;
-	if (request->stream != NULL) {
-		return td_stream_response(request);
+	struct td_client *client = request->client;
+	request->gateway->streams -= request->waits ? 1 : 0;
+	if (client != NULL) {
+		client->request = NULL;
+		if (request->waits) {
+			td_seats_move(client, TD_SEAT_REQUESTS);
+		}
 	}
-	if (text->cap <= TEXT_KEPT) {
-		return MHD_create_response_from_buffer(
-			text->size, text->data, MHD_RESPMEM_MUST_COPY);
-	}
-	struct MHD_Response *response =
-		MHD_create_response_from_buffer(text->size, text->data, MHD_RESPMEM_MUST_FREE);
-	if (response != NULL) {
-		*text = (struct pr_text){0};
-	}
-	return response;
+	td_server_give_back(request);
 }
 
-/* What a client can build on: that this happened before, and at which sequence number an entity was
- * seen, which If-Match takes. */
-static void add_terms(struct td_request *request, struct MHD_Response *response)
+void td_request_left(struct td_request *request)
 {
-	const struct td_terms *terms = &request->terms;
-	const struct troupe_http_answer *answer = &request->in.answer;
-	bool good = request->http.status < 300;
-	if (terms->keyed && (terms->done > 0 || (good && request->routed.route->upload != NULL))) {
-		td_keys_note(&request->gateway->keys, request->command_id, request->content);
-	}
-	if (terms->repeated > 0) {
-		MHD_add_response_header(response, "Idempotent-Replayed", "true");
-	}
-	if (!terms->writes && good && answer->found && request->in.step == 1 &&
-		request->call.in.kind == TROUPE__KIND__KIND_QUERY) {
-		char tag[24];
-		snprintf(tag, sizeof(tag), "\"%" PRIu64 "\"", answer->seq);
-		MHD_add_response_header(response, "ETag", tag);
+	request->client = NULL;
+	if (request->state != TD_CALLING) {
+		td_request_end(request);
 	}
 }
 
-static enum MHD_Result request_respond(struct td_request *request)
+/* ---- room ---- */
+static bool request_follows(const struct td_request *request)
 {
-	struct troupe_http *http = &request->http;
-	struct MHD_Response *response = make_response(request);
-	if (response == NULL) {
-		return MHD_NO;
+	const char *accept = td_request_header(request, "Accept");
+	return accept != NULL && strstr(accept, "text/event-stream") != NULL;
+}
+
+static void request_put_off(struct td_request *request, bool follows, const char *why)
+{
+	if (follows) {
+		td_stream_put_off(request, why);
+	} else {
+		ac_exchange_begin(&request->http);
+		troupe_http_header(&request->http, "Retry-After", "1");
+		troupe_http_fail(&request->http, 503, "%s", why);
 	}
-	if (http->content_type != NULL) {
-		MHD_add_response_header(response, "Content-Type", http->content_type);
+}
+
+bool td_request_wait(struct td_request *request, bool follows)
+{
+	struct td_gateway *gateway = request->gateway;
+	uint32_t most = gateway->seats.most[TD_SEAT_STREAM];
+	if (!request->waits && gateway->streams >= most) {
+		char why[80];
+		snprintf(why, sizeof(why), "too many clients follow events: this node takes %u",
+			most);
+		request_put_off(request, follows, why);
+		return false;
 	}
-	const struct ac_exchange_header *header = http->headers;
-	for (; header != NULL; header = header->next) {
-		MHD_add_response_header(response, header->name, header->value);
+	gateway->streams += request->waits ? 0 : 1;
+	request->waits = true;
+	if (request->client != NULL) {
+		td_seats_move(request->client, TD_SEAT_STREAM);
 	}
-	if (request->written.size > 0) {
-		pr_text_add(&request->written, "", 1);
-		MHD_add_response_header(response, "X-Position", request->written.data);
+	return true;
+}
+
+/* False: the response says that there is none. Who comes for events needs none among requests. */
+static bool request_find_room(struct td_request *request)
+{
+	struct td_gateway *gateway = request->gateway;
+	uint32_t most = gateway->options.requests_max;
+	char why[128];
+	if (td_seats_claim(request->client, why, sizeof(why)) == NULL) {
+		if (gateway->requests.under_way - gateway->streams <= most) {
+			return true;
+		}
+		snprintf(why, sizeof(why), "too many requests are under way: this node takes %u",
+			most);
 	}
-	if (request->parked > 0) {
-		char number[24];
-		snprintf(number, sizeof(number), "%" PRIu64, request->parked);
-		MHD_add_response_header(response, "X-Parked", number);
+	bool follows = request_follows(request);
+	request->client->ends = true;
+	if (td_seats_can_stay(request->client) && strcmp(request->front.method, "GET") == 0 &&
+		(follows || request_parameter(request, "wait") != NULL)) {
+		return td_request_wait(request, follows);
 	}
-	add_terms(request, response);
-	if (request->close || request->gateway->refusing) {
-		MHD_add_response_header(response, "Connection", "close");
-	}
-	td_server_client(
-		request->client, request->stream != NULL ? TD_CLIENT_STREAM : TD_CLIENT_READING);
-	enum MHD_Result queued = MHD_queue_response(request->connection,
-		request->stream != NULL ? 200 : (unsigned)http->status, response);
-	MHD_destroy_response(response);
-	return queued;
+	request_put_off(request, follows, why);
+	return false;
 }
 
 /* ---- steps ---- */
@@ -309,9 +318,12 @@ void td_request_answered(struct td_request *request)
 		request->in.step++;
 		request_step(request);
 	}
-	if (request->state == TD_ANSWERED && request->suspended) {
-		request->suspended = false;
-		MHD_resume_connection(request->connection);
+	struct td_client *client = request->client;
+	if (request->state == TD_ANSWERED) {
+		td_response_send(request);
+	}
+	if (client != NULL) {
+		td_client_go_on(client);
 	}
 }
 
@@ -321,14 +333,6 @@ void td_request_fail(struct td_request *request, int status, const char *text)
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
 		troupe_http_fail(&request->http, status, "%s", text);
 	}
-}
-
-static enum MHD_Result look_at_header(void *arg, enum MHD_ValueKind kind, const char *name,
-	size_t name_size, const char *value, size_t size)
-{
-	(void)kind;
-	td_front_header(arg, name, name_size, value == NULL ? name + name_size : value, size);
-	return MHD_YES;
 }
 
 /* Proxies may send the whole URL where others send the path. */
@@ -386,44 +390,31 @@ static void find_route(struct td_request *request, const char *method, const cha
 
 /* True: the response goes out at once and the connection ends, because where the next request
  * begins is not certain, or too far away. */
-static bool refuse_at_once(
-	struct td_request *request, const char *method, const char *url, const char *version)
+static bool refuse_at_once(struct td_request *request, const char *path)
 {
-	struct td_front front;
-	td_front_begin(&front, version);
-	MHD_get_connection_values_n(request->connection, MHD_HEADER_KIND, look_at_header, &front);
-	const char *wrong = td_front_end(&front);
-	if (wrong != NULL) {
-		td_request_fail(request, 400, wrong);
-	} else if (strpbrk(url, " \t") != NULL) {
-		td_request_fail(request, 400, "there is a blank in the path");
-	} else if ((size_t)(front.end - version) - front.positions > HEADER_MAX) {
-		td_request_fail(request, 431, "the header is larger than 8 KiB");
-	} else {
-		find_route(request, method, url);
-		if (front.content_length <= td_body_limit(request) + TD_DRAIN_MAX) {
+	const struct td_front *front = &request->front;
+	if (front->wrong != NULL) {
+		td_request_fail(request, front->status, front->wrong);
+	} else if (request_find_room(request)) {
+		find_route(request, front->method, path);
+		if (front->content_length <= td_body_limit(request) + TD_DRAIN_MAX) {
 			return false;
 		}
 		ac_exchange_begin(&request->http);
-		td_body_too_large(request, front.content_length, td_body_limit(request));
+		td_body_too_large(request, front->content_length, td_body_limit(request));
 	}
-	request->close = true;
+	request->client->ends = true;
 	return true;
 }
 
-static struct td_request *request_begin(
-	struct td_gateway *gateway, struct MHD_Connection *connection)
+static struct td_request *request_new(struct td_client *client)
 {
-	const union MHD_ConnectionInfo *info =
-		MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
-	struct td_request *request = td_server_request(gateway);
-	if (request == NULL) {
-		return NULL;
-	}
-	request->connection = connection;
-	request->client = info->socket_context;
+	struct td_request *request = td_server_request(client->gateway);
+	client->request = request;
+	request->client = client;
 	request->state = TD_READING;
-	request->suspended = request->close = false;
+	request->waits = request->headed = false;
+	request->routed.route = NULL;
 	request->body.size = 0;
 	request->body.too_large = false;
 	request->kind = 0;
@@ -464,20 +455,19 @@ static bool is_another(struct td_request *request)
 }
 
 /* All of it is there. */
-static enum MHD_Result request_serve(struct td_request *request)
+static void request_serve(struct td_request *request)
 {
 	request->state = TD_WORKING;
-	td_server_client(request->client, TD_CLIENT_WAITING);
+	td_client_enter(request->client, TD_CLIENT_WAITING);
 	td_body_end(request);
 	const struct td_route *route = request->routed.route;
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
 		request->http.route = route->route;
-		if (td_terms_useless(request)) {
-			return request_respond(request);
-		}
-		if (route->native == NULL || !route->native->any_parameters) {
-			MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND,
-				check_parameter, request);
+		bool checks = !td_terms_useless(request) &&
+			      (route->native == NULL || !route->native->any_parameters);
+		const struct td_field *each = checks ? request->front.parameters : NULL;
+		while (each != NULL && check_parameter(request, each->name, each->value)) {
+			each = each->next;
 		}
 	}
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
@@ -486,42 +476,53 @@ static enum MHD_Result request_serve(struct td_request *request)
 			begin_steps(request);
 		}
 	}
-	if (request->state == TD_CALLING) {
-		request->suspended = true;
-		MHD_suspend_connection(request->connection);
-		return MHD_YES;
+	if (request->state != TD_CALLING) {
+		td_response_send(request);
 	}
-	request->state = TD_ANSWERED;
-	return request_respond(request);
 }
 
-/* NOLINTNEXTLINE(readability-function-size): the library's signature */
-enum MHD_Result td_request_on(void *arg, struct MHD_Connection *connection, const char *url,
-	const char *method, const char *version, const char *data, size_t *size, void **context)
+void td_request_begin(struct td_client *client, const char *data, size_t size)
 {
-	struct td_request *request = *context;
-	if (request == NULL) {
-		request = request_begin(arg, connection);
-		if (request == NULL) {
-			return td_server_refuse(arg, connection);
-		}
-		*context = request;
-		td_server_client(request->client, TD_CLIENT_BODY);
-		url = path_of(url);
-		if (refuse_at_once(request, method, url, version)) {
-			return request_respond(request);
-		}
-		request->heads = strcmp(method, "HEAD") == 0;
-		if (request->http.want == AC_EXCHANGE_NOTHING) {
-			td_terms_read(request, method, url);
-		}
-		td_body_begin(request);
-		return MHD_YES;
+	static char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
+	struct td_request *request = request_new(client);
+	struct td_front *front = &request->front;
+	td_front_read(front, &request->arena, data, size);
+	const char *path = front->wrong == NULL ? path_of(front->path) : "";
+	request->heads = strcmp(front->method, "HEAD") == 0;
+	if (refuse_at_once(request, path)) {
+		td_response_send(request);
+		return;
 	}
-	if (*size > 0) {
-		size_t taken = *size;
-		*size = 0;
-		return td_body_take(request, data, taken) ? MHD_YES : MHD_NO;
+	if (request->http.want == AC_EXCHANGE_NOTHING) {
+		td_terms_read(request, front->method, path);
 	}
-	return request->state == TD_ANSWERED ? request_respond(request) : request_serve(request);
+	td_body_begin(request);
+	if (front->whole) {
+		request_serve(request);
+		return;
+	}
+	client->came_ms = client->heard_ms = client->gateway->now_ms;
+	client->body_bytes = 0;
+	td_client_enter(client, TD_CLIENT_BODY);
+	if (front->expects) {
+		td_client_send(client, &(struct iovec){go_on, sizeof(go_on) - 1}, 1);
+	}
+}
+
+size_t td_request_take(struct td_request *request, const char *data, size_t size)
+{
+	struct td_front *front = &request->front;
+	struct rt_bytes piece;
+	size_t taken = td_front_body(front, data, size, &piece);
+	if (front->wrong != NULL) {
+		ac_exchange_begin(&request->http);
+		td_request_fail(request, front->status, front->wrong);
+		request->client->ends = true;
+		td_response_send(request);
+	} else if (piece.size > 0 && !td_body_take(request, (const char *)piece.data, piece.size)) {
+		td_client_close(request->client);
+	} else if (front->whole) {
+		request_serve(request);
+	}
+	return taken;
 }

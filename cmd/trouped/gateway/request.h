@@ -3,15 +3,13 @@
  *
  *   READING --body is whole--> WORKING --call--> CALLING --answer--> WORKING ... --> ANSWERED
  *
- * While CALLING its connection is suspended: the library neither reads nor times it.
+ * While CALLING its connection is neither read nor timed, and the request outlives it.
  *
  * Threads: the gateway's; `call` is the node's while CALLING.
  * Memory:  all that lives as long as the request lies in its arena. Requests are used again.
  */
 #ifndef CMD_TROUPED_GATEWAY_REQUEST_H
 #define CMD_TROUPED_GATEWAY_REQUEST_H
-
-#include <microhttpd.h>
 
 #include "actors/contract/call.h"
 #include "actors/contract/exchange.h"
@@ -24,6 +22,7 @@
 #define TD_DRAIN_MAX   (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */
 #define TD_DEADLINE_MS 30000u               /* of one call */
 #define TD_PATIENCE_MS 2000u                /* for what X-Position names */
+#define TD_TEXT_KEPT   4096u                /* a buffer up to there stays with the request */
 #define TD_UUID_CHARS  37u
 
 struct td_client;
@@ -42,6 +41,7 @@ enum td_request_state {
 /* body.c */
 struct td_body {
 	struct pr_text text;
+	size_t held;             /* of gateway->body_bytes */
 	uint64_t size;           /* that came, kept or not */
 	struct z_stream_s *gzip; /* unpacks it; NULL: nothing to unpack */
 	bool unpacked;           /* to the end of a member */
@@ -59,12 +59,11 @@ struct td_places {
 struct td_request {
 	struct td_request *next; /* idle ones */
 	struct td_gateway *gateway;
-	struct td_client *client;
-	struct MHD_Connection *connection;
+	struct td_client *client; /* NULL: it has left */
 	enum td_request_state state;
-	bool suspended;
-	bool close; /* the connection ends with the response */
+	bool waits; /* for events: it is counted as a stream */
 
+	struct td_front front;
 	struct td_routed routed;
 	struct rt_arena arena;
 	struct td_body body;
@@ -84,6 +83,7 @@ struct td_request {
 	struct pr_text written; /* positions of its commands, for X-Position */
 	uint64_t parked;        /* events that the view lacks which answered it */
 
+	bool headed;              /* the header of the response is sent */
 	bool heads;               /* HEAD: no content */
 	bool announces;           /* an event says when the stream has caught up */
 	const char *from;         /* where a stream begins; NULL: now */
@@ -92,9 +92,16 @@ struct td_request {
 	struct td_places places;
 };
 
-/* The library's callback for each part of a request; arg: the gateway, *context: the request. */
-enum MHD_Result td_request_on(void *arg, struct MHD_Connection *connection, const char *url,
-	const char *method, const char *version, const char *data, size_t *size, void **context);
+/* A header has come, as td_front_size found it. */
+void td_request_begin(struct td_client *client, const char *data, size_t size);
+/* Some of what follows it; says how much. */
+size_t td_request_take(struct td_request *request, const char *data, size_t size);
+/* Its client is freed. */
+void td_request_left(struct td_request *request);
+/* Nothing more is to be said. */
+void td_request_end(struct td_request *request);
+/* From here on it is counted as a stream. False: there are too many, and the response says so. */
+RT_NODISCARD bool td_request_wait(struct td_request *request, bool follows);
 /* The call is back: the next step. */
 void td_request_answered(struct td_request *request);
 /* Forgets everything but memory that can be used again; free gives that back too. */
@@ -107,6 +114,12 @@ void td_request_call(struct td_request *request, uint32_t within_ms);
 void td_request_fail(struct td_request *request, int status, const char *text);
 /* A header of the request; NULL: there is none. */
 const char *td_request_header(const struct td_request *request, const char *name);
+
+/* ---- response.c ---- */
+/* Sends what was responded, or the stream's page. The request may have ended afterwards. */
+void td_response_send(struct td_request *request);
+/* The client has taken a page of its stream. */
+void td_response_go_on(struct td_request *request);
 
 /* ---- lookup.c ---- */
 /* Before the first step: finds out where the events stand that the headers name. True: a call is

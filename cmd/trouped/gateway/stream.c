@@ -16,19 +16,20 @@
 
 #define STREAM_WAIT_MS 15000u
 #define PAGE_BYTES     65536u
-#define BLOCK_BYTES    4096u
 #define TAGS_MAX       16u
 
 struct td_stream {
 	char *position; /* where the next page begins */
 	uint8_t *payload;
 	size_t payload_cap;
-	size_t sent; /* of http.text */
 	bool begun, ended;
 	bool caught_up; /* and said so */
 	bool owes_id;   /* events were shown since the last id */
 	uint64_t id_ms; /* when the last one was said */
-	/* Where it stands, and where the page ends. */
+};
+
+/* Where the stream stands whose page is being shown, and where that ends; one for all of them. */
+struct td_paging {
 	uint64_t offsets[SH_SHARDS_MAX], end_offsets[SH_SHARDS_MAX];
 	uint32_t marks[SH_SHARDS_MAX], end_marks[SH_SHARDS_MAX];
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
@@ -41,7 +42,7 @@ static void move_to(struct td_stream *stream, struct rt_bytes position)
 }
 
 /* ---- asking ---- */
-static void sse_fetch(struct td_request *request)
+void td_stream_fetch(struct td_request *request)
 {
 	struct td_stream *stream = request->stream;
 	const struct troupe_http_feed *feed = &request->http.feed;
@@ -67,8 +68,7 @@ static void sse_fetch(struct td_request *request)
 	td_request_call(request, STREAM_WAIT_MS + TD_DEADLINE_MS);
 }
 
-/* A stream that says when to come again, and ends. */
-static void stream_put_off(struct td_request *request, const char *why)
+void td_stream_put_off(struct td_request *request, const char *why)
 {
 	char text[300];
 	int size = snprintf(text, sizeof(text), "retry: 5000\n: %.200s\n\n", why);
@@ -85,25 +85,25 @@ void td_stream_start(struct td_request *request, const char *position)
 	if (last != NULL && last[0] != '\0') {
 		position = last;
 	}
-	if (gateway->streams >= gateway->options.connections_max / 4 * 3) {
-		stream_put_off(request, "too many clients follow events");
+	if (request->heads) {
+		td_stream_put_off(request, "");
 		return;
 	}
-	if (request->heads) { /* the library ends a stream without content as if it had some */
-		stream_put_off(request, "");
+	if (!td_request_wait(request, true)) {
 		return;
+	}
+	if (gateway->paging == NULL) {
+		gateway->paging = RT_MUST(calloc(1, sizeof(*gateway->paging)));
 	}
 	request->stream = RT_MUST(calloc(1, sizeof(*request->stream)));
-	gateway->streams++;
 	position = position == NULL ? "end" : position[0] == '\0' ? "f1." : position;
 	move_to(request->stream, rt_bytes_str(position));
-	sse_fetch(request);
+	td_stream_fetch(request);
 }
 
 void td_stream_free(struct td_request *request)
 {
 	if (request->stream != NULL) {
-		request->gateway->streams--;
 		free(request->stream->position);
 		free(request->stream->payload);
 		free(request->stream);
@@ -180,13 +180,13 @@ static void put_id(struct td_request *request, const char *position)
 
 /* A mark holds from one place to the next with the same; what lies between two different ones has
  * either, or another. */
-static void move_shard(struct td_stream *stream, uint32_t shard, uint64_t offset)
+static void move_shard(struct td_paging *paging, uint32_t shard, uint64_t offset)
 {
-	stream->offsets[shard] = offset;
-	if (offset == stream->end_offsets[shard]) {
-		stream->marks[shard] = stream->end_marks[shard];
-	} else if (stream->marks[shard] != stream->end_marks[shard]) {
-		stream->marks[shard] = 0;
+	paging->offsets[shard] = offset;
+	if (offset == paging->end_offsets[shard]) {
+		paging->marks[shard] = paging->end_marks[shard];
+	} else if (paging->marks[shard] != paging->end_marks[shard]) {
+		paging->marks[shard] = 0;
 	}
 }
 
@@ -194,13 +194,14 @@ static void move_shard(struct td_stream *stream, uint32_t shard, uint64_t offset
 static void end_record(struct td_request *request, const struct pr_event *event)
 {
 	struct td_stream *stream = request->stream;
+	struct td_paging *paging = request->gateway->paging;
 	if (event->shard < SH_SHARDS_MAX) {
-		move_shard(stream, event->shard, event->offset);
+		move_shard(paging, event->shard, event->offset);
 	}
 	if (stream->owes_id) {
 		pr_position_print_marked(
-			stream->offsets, stream->marks, SH_SHARDS_MAX, stream->token);
-		put_id(request, stream->token);
+			paging->offsets, paging->marks, SH_SHARDS_MAX, paging->token);
+		put_id(request, paging->token);
 	}
 }
 
@@ -223,14 +224,15 @@ static bool sse_same_record(const struct pr_event *a, const struct pr_event *b)
 	return a->shard == b->shard && a->offset == b->offset;
 }
 
-static bool sse_begin_page(struct td_stream *stream, struct rt_bytes end)
+static bool sse_begin_page(
+	const struct td_stream *stream, struct td_paging *paging, struct rt_bytes end)
 {
-	snprintf(stream->token, sizeof(stream->token), "%.*s", (int)end.size,
+	snprintf(paging->token, sizeof(paging->token), "%.*s", (int)end.size,
 		end.size > 0 ? (const char *)end.data : "");
 	return pr_position_parse_marked(
-		       stream->token, stream->end_offsets, stream->end_marks, SH_SHARDS_MAX) &&
+		       paging->token, paging->end_offsets, paging->end_marks, SH_SHARDS_MAX) &&
 	       pr_position_parse_marked(
-		       stream->position, stream->offsets, stream->marks, SH_SHARDS_MAX);
+		       stream->position, paging->offsets, paging->marks, SH_SHARDS_MAX);
 }
 
 static bool show_page(struct td_request *request, struct rt_bytes body)
@@ -238,7 +240,8 @@ static bool show_page(struct td_request *request, struct rt_bytes body)
 	struct td_stream *stream = request->stream;
 	struct pr_page page;
 	struct pr_event event, next;
-	if (!pr_page_read(body, &page) || !sse_begin_page(stream, page.position)) {
+	if (!pr_page_read(body, &page) ||
+		!sse_begin_page(stream, request->gateway->paging, page.position)) {
 		return false;
 	}
 	int more = pr_page_next(&body, &event);
@@ -277,7 +280,7 @@ static void sse_refuse(struct td_request *request)
 		char why[200];
 		snprintf(why, sizeof(why), "%.*s", (int)request->call.out.error.size,
 			(const char *)request->call.out.error.data);
-		stream_put_off(request, why);
+		td_stream_put_off(request, why);
 		ac_call_clear(&request->call);
 	} else if (!td_answer_failed(request)) {
 		troupe_http_fail(&request->http, 404, "there is no such feed");
@@ -322,7 +325,6 @@ void td_stream_answered(struct td_request *request)
 	struct td_stream *stream = request->stream;
 	struct troupe_http *http = &request->http;
 	http->text.size = 0;
-	stream->sent = 0;
 	if (!stream->begun && request->call.out.code != TROUPE__CODE__CODE_OK) {
 		sse_refuse(request);
 		return;
@@ -340,36 +342,7 @@ void td_stream_answered(struct td_request *request)
 	ac_call_clear(&request->call);
 }
 
-static ssize_t sse_read_on(void *arg, uint64_t at, char *out, size_t room)
+bool td_stream_ends(const struct td_request *request)
 {
-	struct td_request *request = arg;
-	struct td_stream *stream = request->stream;
-	const struct pr_text *text = &request->http.text;
-	(void)at;
-	size_t left = text->size - stream->sent;
-	if (left > 0) {
-		left = left < room ? left : room;
-		memcpy(out, text->data + stream->sent, left);
-		stream->sent += left;
-		return (ssize_t)left;
-	}
-	if (stream->ended || request->gateway->refusing) {
-		return MHD_CONTENT_READER_END_OF_STREAM;
-	}
-	sse_fetch(request);
-	request->suspended = true;
-	MHD_suspend_connection(request->connection);
-	return 0;
-}
-
-struct MHD_Response *td_stream_response(struct td_request *request)
-{
-	struct MHD_Response *response = MHD_create_response_from_callback(
-		MHD_SIZE_UNKNOWN, BLOCK_BYTES, sse_read_on, request, NULL);
-	if (response != NULL) {
-		MHD_add_response_header(response, "Content-Type", "text/event-stream");
-		MHD_add_response_header(response, "Cache-Control", "no-store");
-		MHD_add_response_header(response, "X-Accel-Buffering", "no"); /* for nginx */
-	}
-	return response;
+	return request->stream->ended || request->gateway->refusing;
 }

@@ -23,8 +23,11 @@
 void td_stream_start(struct td_request *request, const char *position);
 /* A page has come, or the first one. */
 void td_stream_answered(struct td_request *request);
-/* The response whose content follows. NULL: no memory. */
-struct MHD_Response *td_stream_response(struct td_request *request);
+/* Asks for the next page, unless it ends. */
+void td_stream_fetch(struct td_request *request);
+bool td_stream_ends(const struct td_request *request);
+/* Responds with a stream that says when to come again, and ends. */
+void td_stream_put_off(struct td_request *request, const char *why);
 void td_stream_free(struct td_request *request); /* if there is one */
 
 #endif

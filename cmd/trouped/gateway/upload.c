@@ -12,15 +12,15 @@
 #include <zlib.h>
 
 #include "cmd/trouped/gateway/body.h"
+#include "cmd/trouped/gateway/form.h"
 #include "cmd/trouped/gateway/server.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
-#define FORM_BUFFER 16384u
-#define UPLOAD      "upload-"
+#define UPLOAD "upload-"
 
 struct td_files {
-	struct MHD_PostProcessor *form; /* NULL: the body is one file */
+	struct td_form *form; /* NULL: the body is one file */
 	struct td_upload_part parts[TD_UPLOAD_PARTS];
 	char *paths[TD_UPLOAD_PARTS]; /* of files that have to have a name until the end */
 	uint32_t count;
@@ -102,23 +102,15 @@ static bool write_part(
 	return true;
 }
 
-/* at 0: a part begins, though one may be told of it twice when nothing has come of it yet. */
-/* NOLINTNEXTLINE(readability-function-size): the library's signature */
-static enum MHD_Result on_part(void *arg, enum MHD_ValueKind kind, const char *name,
-	const char *filename, const char *type, const char *coding, const char *data, uint64_t at,
-	size_t size)
+static bool upload_on_part(void *arg, const char *name, const char *filename)
+{
+	return begin_part(arg, name, filename) != NULL;
+}
+
+static bool upload_on_content(void *arg, const char *data, size_t size)
 {
 	struct td_files *files = arg;
-	struct td_upload_part *part = files->count > 0 ? &files->parts[files->count - 1] : NULL;
-	(void)kind;
-	(void)type;
-	(void)coding;
-	bool goes_on = part != NULL && strcmp(part->name, name != NULL ? name : "") == 0 &&
-		       part->size == at;
-	if (!goes_on) {
-		part = begin_part(files, name, filename);
-	}
-	return part != NULL && write_part(files->request, part, data, size) ? MHD_YES : MHD_NO;
+	return write_part(files->request, &files->parts[files->count - 1], data, size);
 }
 
 void td_files_begin(struct td_request *request)
@@ -135,9 +127,9 @@ void td_files_begin(struct td_request *request)
 	gateway->uploads++;
 	files->request = request;
 	if (type != NULL && strncasecmp(type, "multipart/", 10) == 0) {
-		files->form =
-			MHD_create_post_processor(request->connection, FORM_BUFFER, on_part, files);
-		if (files->form == NULL) {
+		const struct td_form_taker taker = {upload_on_part, upload_on_content, files};
+		files->form = RT_MUST(malloc(sizeof(*files->form)));
+		if (!td_form_init(files->form, type, &taker)) {
 			td_request_fail(
 				request, 415, "expected multipart/form-data with a boundary");
 		}
@@ -151,7 +143,7 @@ void td_files_take(struct td_request *request, const char *data, size_t size)
 	struct td_files *files = request->body.files;
 	if (files->form == NULL) {
 		(void)write_part(request, &files->parts[0], data, size);
-	} else if (MHD_post_process(files->form, data, size) != MHD_YES) {
+	} else if (!td_form_take(files->form, data, size)) {
 		td_request_fail(request, 400, "the form is malformed");
 	}
 }
@@ -159,12 +151,8 @@ void td_files_take(struct td_request *request, const char *data, size_t size)
 void td_files_end(struct td_request *request)
 {
 	struct td_files *files = request->body.files;
-	if (files->form != NULL) {
-		enum MHD_Result whole = MHD_destroy_post_processor(files->form);
-		files->form = NULL;
-		if (whole != MHD_YES) {
-			td_request_fail(request, 400, "the form is cut off");
-		}
+	if (files->form != NULL && !td_form_whole(files->form)) {
+		td_request_fail(request, 400, "the form is cut off");
 	}
 	for (uint32_t i = 0; i < files->count; i++) {
 		(void)lseek(files->parts[i].fd, 0, SEEK_SET);
@@ -177,9 +165,7 @@ void td_files_free(struct td_request *request)
 	if (files == NULL) {
 		return;
 	}
-	if (files->form != NULL) {
-		(void)MHD_destroy_post_processor(files->form);
-	}
+	free(files->form);
 	for (uint32_t i = 0; i < files->count; i++) {
 		if (files->parts[i].fd >= 0) {
 			close(files->parts[i].fd);

@@ -133,17 +133,14 @@ static bool v1_is_json(const struct fields *fields, const char *value)
 	return good;
 }
 
-static enum MHD_Result v1_add_field(
-	void *arg, enum MHD_ValueKind kind, const char *name, const char *value)
+static bool v1_add_field(struct fields *fields, const char *name, const char *value)
 {
-	struct fields *fields = arg;
 	struct rt_arena *arena = &fields->request->arena;
-	(void)kind;
 	name = td_decode(arena, name, strlen(name), true);
 	value = value == NULL ? "" : td_decode(arena, value, strlen(value), true);
 	if (name == NULL || value == NULL) {
 		ac_exchange_invalid(&fields->request->http, "", "the parameters are malformed");
-		return MHD_NO;
+		return false;
 	}
 	pr_text_str(fields->text, fields->text->size > 1 ? "," : "");
 	pr_text_json_string(fields->text, rt_bytes_str(name));
@@ -153,7 +150,7 @@ static enum MHD_Result v1_add_field(
 	} else {
 		pr_text_str(fields->text, value);
 	}
-	return MHD_YES;
+	return true;
 }
 
 /* NULL: malformed, and said so. In the arena. */
@@ -163,8 +160,10 @@ static const char *parameters_as_json(
 	struct pr_text text = {0};
 	struct fields fields = {.request = request, .type = type, .query = query, .text = &text};
 	pr_text_str(&text, "{");
-	MHD_get_connection_values(
-		request->connection, MHD_GET_ARGUMENT_KIND, v1_add_field, &fields);
+	const struct td_field *each = request->front.parameters;
+	while (each != NULL && v1_add_field(&fields, each->name, each->value)) {
+		each = each->next;
+	}
 	pr_text_str(&text, "}");
 	const char *json = rt_arena_copy(&request->arena, text.data, text.size);
 	pr_text_clear(&text);
@@ -284,7 +283,8 @@ void td_v1_events(struct td_request *request)
 	}
 	if (v1_number_of(request, "from", UINT64_MAX / 2, &from) &&
 		v1_number_of(request, "limit", UINT32_MAX, &limit) &&
-		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms)) {
+		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms) &&
+		(wait_ms == 0 || td_request_wait(request, false))) {
 		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 		read.from_seq = from;
 		read.limit = (uint32_t)limit;
@@ -346,7 +346,8 @@ void td_v1_feed(struct td_request *request)
 		return;
 	}
 	if (v1_number_of(request, "limit", UINT32_MAX, &limit) &&
-		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms)) {
+		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms) &&
+		(wait_ms == 0 || td_request_wait(request, false))) {
 		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 		read.marked = true;
 		read.position = cmd_text_field(troupe_http_parameter(&request->http, "position"));

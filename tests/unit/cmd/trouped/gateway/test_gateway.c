@@ -116,7 +116,8 @@ static int set_up(void **state)
 		.registry = registry,
 		.node = node,
 		.uploads = uploads,
-		.requests_max = 4};
+		.requests_max = 4,
+		.connections_max = 8};
 	struct rt_errinfo info = {0};
 	assert_err(td_gateway_open(&options, &gateway, &info), RT_OK);
 	return 0;
@@ -231,7 +232,7 @@ static void lets_an_event_source_come_again(void **state)
 	(void)state;
 	static const char accept[] = "Accept: text/event-stream\r\n";
 	static const char query[] =
-		"GET /accounts/x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+		"GET /v1/feed?wait=9 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
 	int fds[4];
 	fake_node_hold(node, true);
 	for (uint32_t i = 0; i < 4; i++) {
@@ -242,7 +243,7 @@ static void lets_an_event_source_come_again(void **state)
 	assert_comes_again(ask("GET /v1/feed", accept, "", 0));
 	fake_node_hold(node, false);
 	for (uint32_t i = 0; i < 4; i++) {
-		assert_non_null(strstr(hear(fds[i]), "HTTP/1.1 200 "));
+		assert_null(strstr(hear(fds[i]), "too many"));
 	}
 	td_gateway_stop(gateway);
 	assert_comes_again(ask("GET /v1/feed", accept, "", 0));

@@ -1,0 +1,292 @@
+#include "cmd/trouped/gateway/client.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "cmd/trouped/gateway/server.h"
+#include "runtime/base/assert.h"
+
+#define SILENT_MS 60000u
+#define BODY_MS   10000u /* and more for what has come, */
+#define BODY_RATE 16u    /* a millisecond for so many bytes of it */
+#define ENDING_MS 1000u  /* of each step, once the gateway closes */
+
+/* The same for all of a state, so its list is in the order in which their time is up. */
+static const uint32_t limits_ms[TD_CLIENT_STATES] = {
+	[TD_CLIENT_IDLE] = SILENT_MS,
+	[TD_CLIENT_HEADER] = 5000, /* from its first byte to its last */
+	[TD_CLIENT_BODY] = 1000,   /* until it is looked at again */
+	[TD_CLIENT_READING] = 60000,
+	[TD_CLIENT_LINGERING] = 2000,
+};
+
+void td_client_enter(struct td_client *client, enum td_client_state state)
+{
+	struct td_gateway *gateway = client->gateway;
+	if (client->state != TD_CLIENT_CLOSED) {
+		TAILQ_REMOVE(&gateway->clients[client->state], client, link);
+		TAILQ_INSERT_TAIL(&gateway->clients[state], client, link);
+		client->state = state;
+		client->since_ms = gateway->now_ms;
+	}
+}
+
+bool td_client_open(struct td_gateway *gateway, int fd, struct td_client **out)
+{
+	struct td_client *client = RT_MUST(malloc(sizeof(*client)));
+	struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
+	if (epoll_ctl(gateway->epoll, EPOLL_CTL_ADD, fd, &event) != 0) {
+		free(client);
+		return false;
+	}
+	*client = (struct td_client){.gateway = gateway,
+		.fd = fd,
+		.events = EPOLLIN,
+		.since_ms = gateway->now_ms,
+		.came_ms = gateway->now_ms,
+		.out.limit = SIZE_MAX / 2};
+	TAILQ_INSERT_TAIL(&gateway->clients[TD_CLIENT_IDLE], client, link);
+	*out = client;
+	return true;
+}
+
+static void client_forget_out(struct td_client *client)
+{
+	client->gateway->unsent_bytes -= client->out.size;
+	pr_text_clear(&client->out);
+	client->sent = 0;
+}
+
+void td_client_close(struct td_client *client)
+{
+	if (client->state != TD_CLIENT_CLOSED) {
+		/* A child that is being started has the socket too, and would keep it in epoll. */
+		(void)epoll_ctl(client->gateway->epoll, EPOLL_CTL_DEL, client->fd, NULL);
+		close(client->fd);
+		client_forget_out(client);
+		td_seats_leave(client);
+		td_client_enter(client, TD_CLIENT_CLOSED);
+	}
+}
+
+static bool client_listens(const struct td_client *client)
+{
+	return client->state <= TD_CLIENT_BODY || client->state == TD_CLIENT_LINGERING;
+}
+
+/* It stays asked for input while it waits, until some comes: mostly none does. */
+static void client_watch(struct td_client *client, bool input)
+{
+	uint32_t events = (input ? EPOLLIN : 0) | (client->out.size > 0 ? EPOLLOUT : 0);
+	struct epoll_event event = {.events = events, .data.ptr = client};
+	if (events != client->events && client->state != TD_CLIENT_CLOSED) {
+		client->events = events;
+		if (epoll_ctl(client->gateway->epoll, EPOLL_CTL_MOD, client->fd, &event) != 0) {
+			td_client_close(client);
+		}
+	}
+}
+
+/* ---- out ---- */
+void td_client_send(struct td_client *client, struct iovec *parts, size_t count)
+{
+	struct td_gateway *gateway = client->gateway;
+	const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
+	if (client->state == TD_CLIENT_CLOSED) {
+		return;
+	}
+	ssize_t sent = client->out.size > 0 ? 0 : sendmsg(client->fd, &message, MSG_NOSIGNAL);
+	bool failed = sent < 0 && errno != EAGAIN && errno != EINTR;
+	size_t skip = sent < 0 ? 0 : (size_t)sent, before = client->out.size;
+	for (size_t i = 0; i < count && !failed; i++) {
+		size_t gone = skip < parts[i].iov_len ? skip : parts[i].iov_len;
+		skip -= gone;
+		if (gone < parts[i].iov_len) {
+			pr_text_add(&client->out, (const char *)parts[i].iov_base + gone,
+				parts[i].iov_len - gone);
+		}
+	}
+	gateway->unsent_bytes += client->out.size - before;
+	if (failed || client->out.failed) {
+		td_client_close(client);
+	}
+	while (gateway->unsent_bytes > TD_HELD_MAX &&
+		!TAILQ_EMPTY(&gateway->clients[TD_CLIENT_READING])) {
+		td_client_close(TAILQ_FIRST(&gateway->clients[TD_CLIENT_READING]));
+	}
+}
+
+void td_client_sent(struct td_client *client)
+{
+	if (client->state == TD_CLIENT_CLOSED) {
+		return;
+	}
+	if (client->out.size > 0) {
+		td_client_enter(client, TD_CLIENT_READING);
+	} else if (client->request != NULL) {
+		td_client_enter(client, TD_CLIENT_WAITING);
+		td_response_go_on(client->request);
+	} else if (!client->ends) {
+		td_client_enter(client, TD_CLIENT_IDLE);
+	} else if (client->lingers && shutdown(client->fd, SHUT_WR) == 0) {
+		td_client_enter(client, TD_CLIENT_LINGERING);
+	} else {
+		td_client_close(client);
+	}
+}
+
+static void client_write(struct td_client *client)
+{
+	ssize_t sent = send(client->fd, client->out.data + client->sent,
+		client->out.size - client->sent, MSG_NOSIGNAL);
+	if (sent < 0 && errno != EAGAIN && errno != EINTR) {
+		td_client_close(client);
+		return;
+	}
+	client->sent += sent < 0 ? 0 : (size_t)sent;
+	bool all = client->sent == client->out.size;
+	if (all) {
+		client_forget_out(client);
+	}
+	/* A stream's time begins anew with all that it takes. */
+	if (client->state == TD_CLIENT_READING && (all || (sent > 0 && client->request != NULL))) {
+		td_client_sent(client);
+	}
+}
+
+/* ---- in ---- */
+
+/* 0: more has to come. */
+static size_t client_take_header(struct td_client *client, const char *data, size_t size)
+{
+	if (data[0] == '\r' || data[0] == '\n') {
+		return 1; /* behind a body, of some clients */
+	}
+	size_t taken = td_front_size(data, size, client->looked);
+	client->looked = taken == 0 ? size : 0;
+	if (taken > 0) {
+		td_request_begin(client, data, taken);
+	} else if (client->state == TD_CLIENT_IDLE) {
+		td_client_enter(client, TD_CLIENT_HEADER);
+	}
+	return taken;
+}
+
+static size_t client_take(struct td_client *client, const char *data, size_t size)
+{
+	size_t at = 0, taken = 1;
+	while (at < size && taken > 0 && client->state <= TD_CLIENT_BODY) {
+		taken = client->state == TD_CLIENT_BODY
+				? td_request_take(client->request, data + at, size - at)
+				: client_take_header(client, data + at, size - at);
+		at += taken;
+	}
+	return at;
+}
+
+void td_client_go_on(struct td_client *client)
+{
+	struct pr_text *in = &client->in;
+	if (in->size > 0) {
+		client->taken +=
+			client_take(client, in->data + client->taken, in->size - client->taken);
+	}
+	if (in->size > 0 && (client->taken == in->size || client->state == TD_CLIENT_LINGERING)) {
+		pr_text_clear(in);
+		client->taken = 0;
+	}
+	client_watch(client, client_listens(client) || (client->events & EPOLLIN) != 0);
+}
+
+static void client_read(struct td_client *client)
+{
+	struct pr_text *in = &client->in;
+	char *data = client->gateway->heard;
+	ssize_t got = recv(client->fd, data, sizeof(client->gateway->heard), 0);
+	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) {
+		td_client_close(client);
+	}
+	if (got <= 0 || client->state == TD_CLIENT_LINGERING) {
+		return;
+	}
+	client->heard_ms = client->gateway->now_ms;
+	size_t taken = in->size > 0 ? 0 : client_take(client, data, (size_t)got);
+	if (client->taken > 0) {
+		in->size -= client->taken;
+		memmove(in->data, in->data + client->taken, in->size);
+		client->taken = 0;
+	}
+	pr_text_add(in, data + taken, (size_t)got - taken);
+	if (in->failed) {
+		td_client_close(client);
+	}
+}
+
+void td_client_ready(struct td_client *client, uint32_t events)
+{
+	if (client->state == TD_CLIENT_CLOSED) {
+		return;
+	}
+	if (client_listens(client) && (events & ~(uint32_t)EPOLLOUT) != 0) {
+		client_read(client);
+	} else if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
+		td_client_close(client);
+	} else if ((events & EPOLLIN) != 0) {
+		client_watch(client, false);
+	}
+	if ((events & EPOLLOUT) != 0 && client->out.size > 0) {
+		client_write(client);
+	}
+	td_client_go_on(client);
+}
+
+/* ---- time ---- */
+static bool client_may_go_on(const struct td_client *client)
+{
+	uint64_t now = client->gateway->now_ms;
+	return client->state == TD_CLIENT_BODY && !client->gateway->ending &&
+	       now - client->came_ms <= BODY_MS + client->body_bytes / BODY_RATE &&
+	       now - client->heard_ms <= SILENT_MS;
+}
+
+static uint64_t client_sweep_state(struct td_gateway *gateway, enum td_client_state state)
+{
+	uint64_t limit = gateway->ending ? ENDING_MS : limits_ms[state];
+	struct td_client *client;
+	while ((client = TAILQ_FIRST(&gateway->clients[state])) != NULL) {
+		if (client->since_ms + limit > gateway->now_ms) {
+			return client->since_ms + limit;
+		}
+		if (client_may_go_on(client)) {
+			td_client_enter(client, state);
+		} else {
+			td_client_close(client);
+		}
+	}
+	return UINT64_MAX;
+}
+
+uint64_t td_client_sweep(struct td_gateway *gateway)
+{
+	uint64_t next = UINT64_MAX;
+	for (enum td_client_state state = 0; state < TD_CLIENT_STATES; state++) {
+		uint64_t due = limits_ms[state] == 0 ? next : client_sweep_state(gateway, state);
+		next = due < next ? due : next;
+	}
+	struct td_client *client = TAILQ_FIRST(&gateway->clients[TD_CLIENT_CLOSED]);
+	TAILQ_INIT(&gateway->clients[TD_CLIENT_CLOSED]);
+	while (client != NULL) {
+		struct td_client *after = TAILQ_NEXT(client, link);
+		if (client->request != NULL) {
+			td_request_left(client->request);
+		}
+		pr_text_clear(&client->in);
+		free(client);
+		client = after;
+	}
+	return next;
+}
