@@ -171,9 +171,18 @@ const struct tr_command tr_commands[] = {
 		"Exit code 1: something is wrong; standard error says what.\n"
 		"  troupe verify ./troupe-data\n",
 		1, 1, 0, tr_verify},
-	{"bench", "", "measure durable commands per second",
-		"Opens accounts named bench-N on the node, then deposits to random ones.\n", 0, 0,
-		TR_FLAG_CLIENT | TR_FLAG_BENCH, tr_bench},
+	{"bench", "[compare A B]", "put a load on a node and measure it, or compare two results",
+		"Without --command or --query it opens accounts named bench-N, then deposits to "
+		"them.\n"
+		"In JSON stand {{id}}, {{key}}, {{other}}, {{n}}, {{uuid}}, {{1..100}}, {{text "
+		"20}}, {{a|b}}.\n"
+		"At a --rate latency counts from when a call was due. More: docs/load.md.\n"
+		"  troupe bench --rate 5000 --seconds 1m --keys zipf >> before.json\n"
+		"  troupe bench --setup Open --command '9 Deposit {\"amount\": {{1..100}}}' "
+		"--query Balance\n"
+		"  troupe bench --stages 10s:20k/s,30s:20k/s --table\n"
+		"  troupe bench compare before.json after.json\n",
+		0, 3, TR_FLAG_CLIENT | TR_FLAG_BENCH | TR_FLAG_JSON, tr_bench},
 	{"version", "", "print the version", "", 0, 0, 0, NULL},
 	{"help", "[COMMAND]", "explain a command", "", 0, 2, 0, NULL},
 	{NULL, NULL, NULL, NULL, 0, 0, 0, NULL},

@@ -1,6 +1,15 @@
 # cmd/troupe: the command line.
 cmd_SRCS += \
-	cmd/troupe/bench.c \
+	cmd/troupe/bench/amount.c \
+	cmd/troupe/bench/command.c \
+	cmd/troupe/bench/compare.c \
+	cmd/troupe/bench/keys.c \
+	cmd/troupe/bench/mix.c \
+	cmd/troupe/bench/plan.c \
+	cmd/troupe/bench/result.c \
+	cmd/troupe/bench/run.c \
+	cmd/troupe/bench/stages.c \
+	cmd/troupe/bench/template.c \
 	cmd/troupe/client.c \
 	cmd/troupe/cluster/admin.c \
 	cmd/troupe/cluster/ask.c \

@@ -27,6 +27,7 @@ enum kind {
 	PART,     /* K/N */
 	SHARDS,   /* numbers with commas */
 	PORT,
+	SETTING, /* for the command to read */
 	SWITCH
 };
 
@@ -75,12 +76,43 @@ static const struct flag flags[] = {
 	{"shard", SHARDS, AT(only), TR_FLAG_NARROW, "N,...", "only these shards"},
 	{"part", PART, AT(part), TR_FLAG_NARROW, "K/N",
 		"only part K, from 0, of all entities divided into N"},
-	{"callers", NUMBER, AT(bench.callers), TR_FLAG_BENCH, "N",
-		"calls under way at a time (256)"},
-	{"entities", NUMBER, AT(bench.entities), TR_FLAG_BENCH, "N", "accounts (10000)"},
-	{"seconds", NUMBER, AT(bench.seconds), TR_FLAG_BENCH, "S", "how long (5)"},
-	{"payload", NUMBER, AT(bench.payload), TR_FLAG_BENCH, "BYTES",
-		"of a command, 8 to 1000 (128)"},
+	{"callers", SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",
+		"calls under way at a time; with a rate, at most (256)"},
+	{"entities", SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",
+		"how many are called (10000)"},
+	{"seconds", SETTING, AT(bench.settings), TR_FLAG_BENCH, "TIME",
+		"how long: 30, 500ms, 1m30s (5)"},
+	{"payload", SETTING, AT(bench.settings), TR_FLAG_BENCH, "BYTES",
+		"of a built-in deposit, 8 to 1000 (128)"},
+	{"rate", SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",
+		"calls a second, however they are answered: the open model"},
+	{"arrivals", SETTING, AT(bench.settings), TR_FLAG_BENCH, "KIND",
+		"at a rate: constant or poisson (constant)"},
+	{"stages", SETTING, AT(bench.settings), TR_FLAG_BENCH, "TIME:N,...",
+		"ramps to so many callers, or to N/s; 0s:N jumps"},
+	{"warm-up", SETTING, AT(bench.settings), TR_FLAG_BENCH, "TIME",
+		"load before, which does not count (0)"},
+	{"type", SETTING, AT(bench.settings), TR_FLAG_BENCH, "T", "of the entities (account)"},
+	{"prefix", SETTING, AT(bench.settings), TR_FLAG_BENCH, "TEXT",
+		"of their ids, before the number (bench-)"},
+	{"setup", SETTING, AT(bench.settings), TR_FLAG_BENCH, "CALL",
+		"NAME [JSON] to each entity first; repeat for more"},
+	{"command", SETTING, AT(bench.settings), TR_FLAG_BENCH, "CALL",
+		"[WEIGHT] [TYPE/]NAME [JSON]; repeat for a mix"},
+	{"query", SETTING, AT(bench.settings), TR_FLAG_BENCH, "CALL", "likewise"},
+	{"keys", SETTING, AT(bench.settings), TR_FLAG_BENCH, "KIND",
+		"uniform, sequential, zipf[:0.99] or hot[:10%:90%] (uniform)"},
+	{"seed", SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",
+		"the same seed gives the same calls (any)"},
+	{"connections", SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",
+		"clients that share the calls (1)"},
+	{"keep-going", SETTING, AT(bench.settings), TR_FLAG_BENCH, NULL,
+		"count failures instead of stopping at the first"},
+	{"progress", SETTING, AT(bench.settings), TR_FLAG_BENCH, "TIME",
+		"a line on standard error so often"},
+	{"plan", SETTING, AT(bench.settings), TR_FLAG_BENCH, "FILE",
+		"these options as lines of name = value"},
+	{"table", SWITCH, AT(bench.table), TR_FLAG_BENCH, NULL, "a table instead of JSON"},
 	{"watch", SWITCH, AT(watch), TR_FLAG_WATCH, NULL, "again every second until interrupted"},
 	{"shards", SWITCH, AT(cluster.shards), TR_FLAG_STATUS, NULL,
 		"a line for each shard as well"},
@@ -340,6 +372,17 @@ static rt_err options_add_text(struct tr_texts *field, const char *value, struct
 	return RT_OK;
 }
 
+static rt_err options_add_setting(
+	struct tr_settings *field, const char *name, const char *value, struct rt_errinfo *info)
+{
+	if (field->count == TR_SETTINGS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "at most %u options", TR_SETTINGS_MAX);
+	}
+	field->at[field->count].name = name;
+	field->at[field->count++].value = value;
+	return RT_OK;
+}
+
 static rt_err set_flag(struct tr_options *options, const struct flag *flag, const char *value,
 	struct rt_errinfo *info)
 {
@@ -372,6 +415,8 @@ static rt_err set_flag(struct tr_options *options, const struct flag *flag, cons
 		return set_shards(field, value, info);
 	case PORT:
 		return set_port(field, value, info);
+	case SETTING:
+		return options_add_setting(field, flag->name, value, info);
 	case SWITCH:
 		*(bool *)field = true;
 		break;
@@ -389,13 +434,13 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 	if (flag == NULL) {
 		return unknown_flag(word, size, options->command, info);
 	}
-	const char *value = NULL;
+	const char *value = "yes"; /* of a flag that takes none */
 	if (word[2 + size] == '=') {
 		value = word + 2 + size + 1;
-		if (flag->kind == SWITCH) {
+		if (flag->value == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL, "--%s takes no value", flag->name);
 		}
-	} else if (flag->kind != SWITCH) {
+	} else if (flag->value != NULL) {
 		if (*at == argc) {
 			return rt_errinfo_set(info, RT_E_INVAL, "--%s: a value is missing (%s)",
 				flag->name, flag->value);
@@ -483,8 +528,7 @@ rt_err tr_options_read(
 	*out = (struct tr_options){.url = default_url(),
 		.timeout_ms = DEFAULT_TIMEOUT_MS,
 		.expect = -1,
-		.after = {.shard = -1},
-		.bench = {.callers = 256, .entities = 10000, .seconds = 5, .payload = 128}};
+		.after = {.shard = -1}};
 	bool only_words = false;
 	for (int at = 1; at < argc;) {
 		if (!only_words && strcmp(argv[at], "--") == 0) {

@@ -53,6 +53,15 @@ struct tr_texts {
 	uint32_t count;
 };
 
+/* Flags in their order, of a command that reads their values itself. A switch is "yes". */
+#define TR_SETTINGS_MAX 160u
+struct tr_settings {
+	struct {
+		const char *name, *value;
+	} at[TR_SETTINGS_MAX];
+	uint32_t count;
+};
+
 struct tr_options {
 	const struct tr_command *command; /* NULL: none was given */
 	const char *group;                /* its first word when it has two, else NULL */
@@ -77,7 +86,8 @@ struct tr_options {
 
 	/* Of some commands alone. What was not given is NULL or 0. */
 	struct {
-		uint64_t callers, entities, seconds, payload;
+		struct tr_settings settings;
+		bool table;
 	} bench;
 	struct {
 		const char *push, *listen, *name, *state;

@@ -1,0 +1,152 @@
+#include "cmd/troupe/bench/amount.h"
+
+#include <ctype.h>
+#include <strings.h>
+
+#include "runtime/base/text.h"
+
+#define DIGITS_MAX 18u
+#define FOUND_MAX  60u
+
+rt_err tr_amount_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info)
+{
+	size_t size = text.size < FOUND_MAX ? text.size : FOUND_MAX;
+	while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80) {
+		size--;
+	}
+	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.*s\"", what, (int)size,
+		(const char *)text.data);
+}
+
+rt_err tr_amount_end(struct rt_bytes text, struct rt_errinfo *info)
+{
+	return text.size == 0 ? RT_OK : tr_amount_expected("nothing more", text, info);
+}
+
+struct rt_bytes tr_amount_behind(struct rt_bytes text, size_t size)
+{
+	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
+}
+
+static int amount_at(struct rt_bytes text, size_t at)
+{
+	return at < text.size ? text.data[at] : 0;
+}
+
+bool tr_amount_skip(struct rt_bytes *text, const char *word)
+{
+	size_t size = strlen(word);
+	if (size > text->size || strncasecmp((const char *)text->data, word, size) != 0 ||
+		(isalpha((uint8_t)word[size - 1]) && isalpha(amount_at(*text, size)))) {
+		return false;
+	}
+	*text = tr_amount_behind(*text, size);
+	return true;
+}
+
+static size_t amount_digits(struct rt_bytes text, size_t from)
+{
+	size_t at = from;
+	while (isdigit(amount_at(text, at))) {
+		at++;
+	}
+	return at - from;
+}
+
+/* Three digits behind a comma are thousands, unless they begin the next of a list: "1,100ms:5". */
+static bool amount_has_group(struct rt_bytes text, size_t at)
+{
+	int mark = amount_at(text, at), next = amount_at(text, at + 4);
+	return mark != 0 && strchr("_,'", mark) != NULL && amount_digits(text, at + 1) == 3 &&
+	       (mark != ',' || (next != ':' && !isalpha(next)));
+}
+
+/* Digits, with groups or not, and with a fraction or not. How many bytes; 0: there is none. */
+static size_t amount_decimal(struct rt_bytes text, bool groups, double *out)
+{
+	size_t at = amount_digits(text, 0);
+	groups = groups && at > 0 && at <= 3 && text.data[0] != '0';
+	while (groups && amount_has_group(text, at)) {
+		at += 4;
+	}
+	size_t decimals = amount_at(text, at) == '.' ? amount_digits(text, at + 1) : 0;
+	at += decimals > 0 ? decimals + 1 : 0;
+	double number = 0, scale = 1;
+	for (size_t i = 0; i < at; i++) {
+		number = isdigit(text.data[i]) ? number * 10 + (text.data[i] - '0') : number;
+		scale *= i < decimals ? 10 : 1;
+	}
+	*out = number / scale;
+	return at <= DIGITS_MAX ? at : 0;
+}
+
+rt_err tr_amount_number(struct rt_bytes *text, double *out, struct rt_errinfo *info)
+{
+	const struct rt_bytes all = *text;
+	size_t size = amount_decimal(all, true, out), whole = amount_digits(all, 0);
+	if (size == 0) {
+		return tr_amount_expected("a number", all, info);
+	}
+	int power = 0;
+	*text = tr_amount_behind(all, size);
+	if (tolower(amount_at(all, size)) == 'e' && amount_digits(all, size + 1) == 1) {
+		power = all.data[size + 1] - '0';
+		*text = tr_amount_behind(all, size + 2);
+	} else if (tr_amount_skip(text, "k")) {
+		power = 3;
+	} else if (amount_at(*text, 0) == 'M' && tr_amount_skip(text, "M")) {
+		power = 6;
+	} else if (whole > 0 && whole <= 3 && size == whole + 4 && all.data[whole] == '.' &&
+		   all.data[0] != '0') {
+		return tr_amount_expected(
+			"thousands without a point, or other than three decimals", all, info);
+	}
+	for (; power > 0; power--) {
+		*out *= 10;
+	}
+	return RT_OK;
+}
+
+/* Nanoseconds of the unit that stands first; 0: none does. */
+static uint64_t amount_unit(struct rt_bytes *text)
+{
+	static const struct {
+		uint64_t ms;
+		const char *names[6];
+	} units[] = {
+		{1, {"ms", "msec"}},
+		{1000, {"s", "sec", "secs", "second", "seconds"}},
+		{60000, {"m", "min", "mins", "minute", "minutes"}},
+		{3600000, {"h", "hour", "hours"}},
+	};
+	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+		for (const char *const *name = units[i].names; *name != NULL; name++) {
+			if (tr_amount_skip(text, *name)) {
+				return units[i].ms * (TR_NS_PER_S / 1000);
+			}
+		}
+	}
+	return 0;
+}
+
+rt_err tr_amount_duration(struct rt_bytes *text, uint64_t *out_ns, struct rt_errinfo *info)
+{
+	const struct rt_bytes all = *text;
+	double sum = 0, number = 0;
+	uint64_t larger = UINT64_MAX;
+	do {
+		size_t size = amount_decimal(*text, false, &number);
+		*text = tr_amount_behind(*text, size);
+		uint64_t unit = amount_unit(text);
+		if (size == 0 || unit >= larger || (unit == 0 && larger != UINT64_MAX)) {
+			return tr_amount_expected("a time such as 30, 500ms or 1m30s", all, info);
+		}
+		sum += number * (double)(unit > 0 ? unit : TR_NS_PER_S);
+		larger = unit;
+	} while (isdigit(amount_at(*text, 0)));
+	if (sum > (double)TR_DURATION_MAX_NS) {
+		return tr_amount_expected("at most 24 hours", all, info);
+	}
+	*out_ns = (uint64_t)(sum + 0.5);
+	return RT_OK;
+}

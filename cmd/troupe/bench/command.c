@@ -1,0 +1,126 @@
+/* troupe bench: a load through the client library and how it was answered, or two such results. */
+#include <inttypes.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "cmd/troupe/bench/compare.h"
+#include "cmd/troupe/bench/run.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+
+static enum tr_exit bench_refuse(const char *why)
+{
+	fprintf(stderr, "troupe: %s\n", why);
+	return TR_USAGE;
+}
+
+static void bench_print_comparison(const struct tr_options *options, json_t *comparison)
+{
+	struct pr_text text = {0};
+	if (options->json) {
+		json_dumpf(comparison, stdout, JSON_COMPACT | JSON_REAL_PRECISION(9));
+		pr_text_str(&text, "\n");
+	} else {
+		tr_compare_table(comparison, &text);
+	}
+	tr_print_text(&text);
+	pr_text_clear(&text);
+	json_decref(comparison);
+}
+
+static enum tr_exit bench_compare(const struct tr_options *options)
+{
+	struct rt_errinfo info = {0};
+	if (strcmp(options->words[0], "compare") != 0) {
+		rt_errinfo_set(&info, RT_E_INVAL,
+			"bench: unexpected word \"%.60s\"; it takes --plan FILE, or compare A B",
+			options->words[0]);
+		return bench_refuse(info.text);
+	}
+	if (options->word_count != 3 || options->bench.settings.count > 0) {
+		return bench_refuse("bench compare takes two files of results, and no load");
+	}
+	json_t *a = NULL, *b = NULL;
+	bool read = tr_compare_read(options->words[1], &a, &info) == RT_OK &&
+		    tr_compare_read(options->words[2], &b, &info) == RT_OK;
+	if (read) {
+		bench_print_comparison(options, tr_compare(a, b));
+	}
+	json_decref(a);
+	json_decref(b);
+	return read ? TR_DONE : bench_refuse(info.text);
+}
+
+/* What would make a reader of the figures believe too much. */
+static void bench_warn(const struct tr_options *options, const struct tr_result *result)
+{
+	const struct tr_tally *all = &result->all;
+	if (all->dropped > 0) {
+		fprintf(stderr,
+			"troupe: %" PRIu64 " calls were dropped, over %g s behind the schedule; "
+			"the latencies lack them\n",
+			all->dropped, (double)options->timeout_ms / 1000);
+	}
+	if (all->codes[TROUPE_OK] == 0 && all->codes[TROUPE_REFUSED] > 0) {
+		struct pr_text why = {0};
+		tr_figure_plain(all->refusal, &why);
+		fprintf(stderr, "troupe: no call was done (%.*s); is a --setup missing?\n",
+			(int)why.size, why.size > 0 ? why.data : "");
+		pr_text_clear(&why);
+	}
+}
+
+/* Whoever sits at a terminal sees the table, wherever the JSON goes. */
+static void bench_print(const struct tr_options *options, const struct tr_plan *plan,
+	const struct tr_result *result)
+{
+	struct pr_text table = {0}, json = {0};
+	tr_result_table(plan, result, &table);
+	if (options->bench.table) {
+		tr_print_text(&table);
+	} else {
+		tr_result_json(plan, result, &json);
+		tr_print_line(&json);
+		if (!options->json && isatty(STDERR_FILENO) == 1) {
+			fprintf(stderr, "\n%.*s", (int)table.size, table.data);
+		}
+	}
+	pr_text_clear(&table);
+	pr_text_clear(&json);
+	bench_warn(options, result);
+}
+
+enum tr_exit tr_bench(const struct tr_options *options)
+{
+	if (options->json && options->bench.table) {
+		return bench_refuse("--json or --table, not both");
+	}
+	if (options->type != NULL) {
+		return bench_refuse("--type belongs behind the word bench");
+	}
+	if (options->word_count > 0) {
+		return bench_compare(options);
+	}
+	struct rt_errinfo info = {0};
+	struct tr_plan *plan = NULL;
+	uint64_t state = rt_clock_now_ns();
+	if (tr_plan_new(&options->bench.settings, rt_random_splitmix(&state) >> 32, &plan, &info) !=
+		RT_OK) {
+		return bench_refuse(info.text);
+	}
+	struct tr_result *result = RT_MUST(calloc(1, sizeof(*result)));
+	enum tr_exit code = tr_run(options, plan, result);
+	if (result->elapsed_ns > 0) {
+		bench_print(options, plan, result);
+	}
+	code = code == TR_DONE && result->all.dropped > 0 ? TR_UNAVAILABLE : code;
+	bool interrupted = result->interrupted;
+	free(result);
+	tr_plan_free(plan);
+	if (interrupted) {
+		raise(SIGINT); /* A loop of the shell around us ends too. */
+	}
+	return code;
+}

@@ -1,0 +1,117 @@
+#include "cmd/troupe/bench/keys.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#include "cmd/troupe/bench/amount.h"
+
+static rt_err keys_read_share(struct rt_bytes *text, double *out, struct rt_errinfo *info)
+{
+	const struct rt_bytes all = *text;
+	double percent = 0;
+	if (tr_amount_number(text, &percent, NULL) != RT_OK || !tr_amount_skip(text, "%") ||
+		percent <= 0 || percent > 100) {
+		return tr_amount_expected("a share above 0% and up to 100%", all, info);
+	}
+	*out = percent / 100;
+	return RT_OK;
+}
+
+static rt_err keys_read_more(struct rt_bytes *text, struct tr_keys *out, struct rt_errinfo *info)
+{
+	const struct rt_bytes all = *text;
+	if (out->kind == TR_KEYS_ZIPF) {
+		RT_TRY(tr_amount_number(text, &out->exponent, info));
+		return out->exponent > 0 && out->exponent <= 10
+			       ? RT_OK
+			       : tr_amount_expected("an exponent above 0 and up to 10", all, info);
+	}
+	RT_TRY(keys_read_share(text, &out->hot_entities, info));
+	if (!tr_amount_skip(text, ":")) {
+		return tr_amount_expected("shares of entities and of calls: 10%:90%", all, info);
+	}
+	return keys_read_share(text, &out->hot_calls, info);
+}
+
+rt_err tr_keys_read(struct rt_bytes text, struct tr_keys *out, struct rt_errinfo *info)
+{
+	*out = (struct tr_keys){.exponent = 0.99, .hot_entities = 0.1, .hot_calls = 0.9};
+	if (tr_amount_skip(&text, "sequential")) {
+		out->kind = TR_KEYS_SEQUENTIAL;
+	} else if (tr_amount_skip(&text, "zipf") || tr_amount_skip(&text, "zipfian")) {
+		out->kind = TR_KEYS_ZIPF;
+	} else if (tr_amount_skip(&text, "hot") || tr_amount_skip(&text, "hotspot")) {
+		out->kind = TR_KEYS_HOT;
+	} else if (!tr_amount_skip(&text, "uniform")) {
+		return tr_amount_expected(
+			"uniform, sequential, zipf[:EXPONENT] or hot[:10%:90%]", text, info);
+	}
+	if (out->kind >= TR_KEYS_ZIPF && tr_amount_skip(&text, ":")) {
+		RT_TRY(keys_read_more(&text, out, info));
+	}
+	return tr_amount_end(text, info);
+}
+
+void tr_keys_print(const struct tr_keys *keys, char *out, size_t room)
+{
+	if (keys->kind == TR_KEYS_ZIPF) {
+		snprintf(out, room, "zipf:%g", keys->exponent);
+	} else if (keys->kind == TR_KEYS_HOT) {
+		snprintf(out, room, "hot:%g%%:%g%%", keys->hot_entities * 100,
+			keys->hot_calls * 100);
+	} else {
+		snprintf(out, room, "%s", keys->kind == TR_KEYS_UNIFORM ? "uniform" : "sequential");
+	}
+}
+
+/* The area below x^-exponent from 1 to x. */
+static double keys_area(double exponent, double x)
+{
+	return exponent == 1 ? log(x) : expm1((1 - exponent) * log(x)) / (1 - exponent);
+}
+
+static double keys_area_inverse(double exponent, double area)
+{
+	return exp(exponent == 1 ? area : log1p((1 - exponent) * area) / (1 - exponent));
+}
+
+void tr_keys_spread(struct tr_keys *keys, uint32_t count)
+{
+	keys->count = count;
+	keys->hot_count = (uint32_t)fmax(1, round(keys->hot_entities * count));
+	keys->zipf_low = keys_area(keys->exponent, 1.5) - 1;
+	keys->zipf_high = keys_area(keys->exponent, count + 0.5);
+}
+
+/* Rejection-inversion (Hoermann and Derflinger): the curve is convex, so the area from k - 1/2 to
+ * k + 1/2 is at least k^-exponent, and exactly so much of it counts for k. */
+static uint32_t keys_zipf(const struct tr_keys *keys, struct rt_random *random)
+{
+	for (;;) {
+		double area = keys->zipf_low +
+			      tr_keys_chance(random) * (keys->zipf_high - keys->zipf_low);
+		double x = keys_area_inverse(keys->exponent, area);
+		double rank = fmin(fmax(round(x), 1), keys->count);
+		if (x >= rank || area >= keys_area(keys->exponent, rank + 0.5) -
+						 pow(rank, -keys->exponent)) {
+			return (uint32_t)rank - 1;
+		}
+	}
+}
+
+uint32_t tr_keys_draw(const struct tr_keys *keys, uint64_t number, struct rt_random *random)
+{
+	switch (keys->kind) {
+	case TR_KEYS_SEQUENTIAL:
+		return (uint32_t)(number % keys->count);
+	case TR_KEYS_ZIPF:
+		return keys_zipf(keys, random);
+	case TR_KEYS_HOT:
+		if (keys->hot_count == keys->count || tr_keys_chance(random) < keys->hot_calls) {
+			return rt_random_below(random, keys->hot_count);
+		}
+		return keys->hot_count + rt_random_below(random, keys->count - keys->hot_count);
+	default:
+		return rt_random_below(random, keys->count);
+	}
+}

@@ -1,0 +1,415 @@
+#include "cmd/troupe/bench/plan.h"
+
+#include <math.h>
+
+#include "cmd/nearest.h"
+#include "cmd/troupe/bench/amount.h"
+#include "proto/utf8.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/text.h"
+
+#define CALLERS_MAX  65536u
+#define ENTITIES_MAX 10000000u
+#define RATE_MAX     10000000u
+#define SEED_MAX     ((UINT64_C(1) << 53) - 1) /* Every reader of JSON keeps it. */
+#define TIME_MIN_NS  (TR_NS_PER_S / 100)
+
+enum setting {
+	SET_CALLERS,
+	SET_ENTITIES,
+	SET_SECONDS,
+	SET_PAYLOAD,
+	SET_RATE,
+	SET_ARRIVALS,
+	SET_STAGES,
+	SET_WARM_UP,
+	SET_TYPE,
+	SET_PREFIX,
+	SET_SETUP,
+	SET_COMMAND,
+	SET_QUERY,
+	SET_KEYS,
+	SET_SEED,
+	SET_CONNECTIONS,
+	SET_KEEP_GOING,
+	SET_PROGRESS,
+	SET_COUNT
+};
+
+static const char *const names[SET_COUNT + 1] = {"callers", "entities", "seconds", "payload",
+	"rate", "arrivals", "stages", "warm-up", "type", "prefix", "setup", "command", "query",
+	"keys", "seed", "connections", "keep-going", "progress"};
+
+enum source {
+	FROM_NOWHERE,
+	FROM_FILE,
+	FROM_OPTION
+};
+
+/* What is known before all has been read. */
+struct draft {
+	struct tr_plan *plan;
+	enum source source, given[SET_COUNT];
+	uint64_t callers, entities, payload, connections, duration_ns, warm_up_ns;
+	double rate;
+	struct tr_stages stages; /* from is not set yet */
+	bool stages_of_rates;
+};
+
+/* ---- values ---- */
+
+static rt_err plan_whole(
+	struct rt_bytes text, uint64_t least, uint64_t most, uint64_t *out, struct rt_errinfo *info)
+{
+	struct rt_bytes rest = text;
+	double number = 0;
+	RT_TRY(tr_amount_number(&rest, &number, info));
+	if (rest.size > 0 || fabs(number - round(number)) > 1e-6 || number < (double)least ||
+		number > (double)most) {
+		char what[80];
+		snprintf(what, sizeof(what), "a whole number, %.0f to %.0f", (double)least,
+			(double)most);
+		return tr_amount_expected(what, text, info);
+	}
+	*out = (uint64_t)round(number);
+	return RT_OK;
+}
+
+static rt_err plan_time(
+	struct rt_bytes text, bool may_be_none, uint64_t *out_ns, struct rt_errinfo *info)
+{
+	struct rt_bytes rest = text;
+	RT_TRY(tr_amount_duration(&rest, out_ns, info));
+	if (rest.size > 0) {
+		return tr_amount_expected("a time such as 30, 0.5, 500ms or 1m30s", text, info);
+	}
+	return may_be_none || *out_ns >= TIME_MIN_NS
+		       ? RT_OK
+		       : tr_amount_expected("at least 10 ms", text, info);
+}
+
+/* Callers, or calls in a second, minute or hour: then *out_is_rate is set. */
+static rt_err plan_level(
+	struct rt_bytes *text, double *out, bool *out_is_rate, struct rt_errinfo *info)
+{
+	const struct rt_bytes all = *text;
+	RT_TRY(tr_amount_number(text, out, info));
+	if (tr_amount_skip(text, "/")) {
+		*out_is_rate = true;
+		if (tr_amount_skip(text, "m") || tr_amount_skip(text, "min")) {
+			*out /= 60;
+		} else if (tr_amount_skip(text, "h")) {
+			*out /= 3600;
+		} else if (!tr_amount_skip(text, "s") && !tr_amount_skip(text, "sec")) {
+			return tr_amount_expected("a rate in /s, /min or /h", all, info);
+		}
+	}
+	return *out <= RATE_MAX ? RT_OK : tr_amount_expected("at most 10000000/s", all, info);
+}
+
+static rt_err plan_rate(struct draft *draft, struct rt_bytes text, struct rt_errinfo *info)
+{
+	struct rt_bytes rest = text;
+	bool is_rate = false;
+	RT_TRY(plan_level(&rest, &draft->rate, &is_rate, info));
+	return rest.size == 0
+		       ? RT_OK
+		       : tr_amount_expected("a rate such as 2500, 2.5k or 90/min", text, info);
+}
+
+static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_errinfo *info)
+{
+	draft->stages.count = 0;
+	draft->stages_of_rates = false;
+	do {
+		const struct rt_bytes stage = text;
+		uint64_t duration_ns = 0;
+		double level = 0;
+		if (draft->stages.count == TR_STAGES_MAX) {
+			return rt_errinfo_set(
+				info, RT_E_INVAL, "at most %u of them", TR_STAGES_MAX);
+		}
+		RT_TRY(tr_amount_duration(&text, &duration_ns, info));
+		if (!tr_amount_skip(&text, ":")) {
+			return tr_amount_expected("TIME:CALLERS or TIME:RATE/s", stage, info);
+		}
+		RT_TRY(plan_level(&text, &level, &draft->stages_of_rates, info));
+		tr_stages_add(&draft->stages, duration_ns, 0, level);
+	} while ((tr_amount_skip(&text, ",") || tr_amount_skip(&text, ";")) && text.size > 0);
+	return text.size == 0 ? RT_OK : tr_amount_expected("a comma between stages", text, info);
+}
+
+static rt_err plan_either(
+	struct rt_bytes text, const char *no, const char *yes, bool *out, struct rt_errinfo *info)
+{
+	struct rt_bytes rest = text;
+	*out = tr_amount_skip(&rest, yes);
+	if ((*out || tr_amount_skip(&rest, no)) && rest.size == 0) {
+		return RT_OK;
+	}
+	char what[40];
+	snprintf(what, sizeof(what), "%s or %s", no, yes);
+	return tr_amount_expected(what, text, info);
+}
+
+static rt_err plan_text(struct rt_bytes text, char *out, size_t room, struct rt_errinfo *info)
+{
+	if (text.size >= room) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "%zu bytes, at most %zu", text.size, room - 1);
+	}
+	*(char *)mempcpy(out, text.data, text.size) = '\0';
+	return pr_utf8_valid(text) ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "it is not UTF-8");
+}
+
+/* Operations among the options stand for those of the file, not beside them. */
+static rt_err plan_operation(
+	struct draft *draft, enum setting setting, struct rt_bytes text, struct rt_errinfo *info)
+{
+	bool setup = setting == SET_SETUP;
+	struct tr_operations *operations = setup ? &draft->plan->mix.setup : &draft->plan->mix.load;
+	if (draft->given[setup ? SET_SETUP : SET_COMMAND] != draft->source) {
+		tr_operations_done(operations);
+	}
+	draft->given[setup ? SET_SETUP : SET_COMMAND] = draft->source;
+	RT_TRY(tr_operations_add(
+		operations, setting == SET_QUERY ? TROUPE_QUERY : TROUPE_COMMAND, text, info));
+	return !setup || operations->at[operations->count - 1].weight == 1
+		       ? RT_OK
+		       : tr_amount_expected("no weight: it goes to each entity once", text, info);
+}
+
+static rt_err plan_value(
+	struct draft *draft, enum setting setting, struct rt_bytes text, struct rt_errinfo *info)
+{
+	struct tr_plan *plan = draft->plan;
+	switch (setting) {
+	case SET_CALLERS:
+		return plan_whole(text, 1, CALLERS_MAX, &draft->callers, info);
+	case SET_ENTITIES:
+		return plan_whole(text, 1, ENTITIES_MAX, &draft->entities, info);
+	case SET_PAYLOAD:
+		return plan_whole(text, TR_DEPOSIT_MIN, TR_DEPOSIT_MAX, &draft->payload, info);
+	case SET_CONNECTIONS:
+		return plan_whole(text, 1, TR_CONNECTIONS_MAX, &draft->connections, info);
+	case SET_SEED:
+		return plan_whole(text, 0, SEED_MAX, &plan->mix.seed, info);
+	case SET_SECONDS:
+		return plan_time(text, false, &draft->duration_ns, info);
+	case SET_WARM_UP:
+		return plan_time(text, true, &draft->warm_up_ns, info);
+	case SET_PROGRESS:
+		return plan_time(text, false, &plan->progress_ns, info);
+	case SET_RATE:
+		return plan_rate(draft, text, info);
+	case SET_STAGES:
+		return plan_stages(draft, text, info);
+	case SET_ARRIVALS:
+		return plan_either(text, "constant", "poisson", &plan->poisson, info);
+	case SET_KEEP_GOING:
+		return plan_either(text, "no", "yes", &plan->keep_going, info);
+	case SET_TYPE:
+		return plan_text(text, plan->mix.type, sizeof(plan->mix.type), info);
+	case SET_PREFIX:
+		return plan_text(text, plan->mix.prefix, sizeof(plan->mix.prefix), info);
+	case SET_KEYS:
+		return tr_keys_read(text, &plan->mix.keys, info);
+	default:
+		return plan_operation(draft, setting, text, info);
+	}
+}
+
+/* ---- the file and the options ---- */
+
+static bool plan_is_operation(enum setting setting)
+{
+	return setting == SET_SETUP || setting == SET_COMMAND || setting == SET_QUERY;
+}
+
+/* In either letter case, with dashes in front or not, and with _ or a blank for a dash within. */
+static rt_err plan_find(const char *name, enum setting *out, struct rt_errinfo *info)
+{
+	char plain[32];
+	snprintf(plain, sizeof(plain), "%s", name + strspn(name, "-"));
+	for (char *at = strpbrk(plain, "_ "); at != NULL; at = strpbrk(at, "_ ")) {
+		*at = '-';
+	}
+	for (*out = 0; *out < SET_COUNT; (*out)++) {
+		if (strcasecmp(plain, names[*out]) == 0) {
+			return RT_OK;
+		}
+	}
+	const char *near = cmd_nearest(plain, names);
+	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no \"%.40s\"%s%s%s", name,
+		near != NULL ? "; did you mean " : "", near != NULL ? near : "",
+		near != NULL ? "?" : "");
+}
+
+static rt_err plan_set(
+	struct draft *draft, enum setting setting, struct rt_bytes text, struct rt_errinfo *info)
+{
+	rt_err err = plan_value(draft, setting, rt_text_trim(text), info);
+	draft->given[setting] = draft->source;
+	return err == RT_OK ? RT_OK
+			    : rt_errinfo_wrap(info, err, "%s%s",
+				      draft->source == FROM_OPTION ? "--" : "", names[setting]);
+}
+
+/* A # within a string of JSON begins no comment. */
+static struct rt_bytes plan_without_comment(const char *raw)
+{
+	const char *at = raw;
+	for (bool quoted = false; *at != '\0' && (quoted || *at != '#'); at++) {
+		quoted = *at == '"' ? !quoted : quoted;
+		at += *at == '\\' && at[1] != '\0' ? 1 : 0;
+	}
+	return rt_bytes_of(raw, (size_t)(at - raw));
+}
+
+static rt_err plan_read_lines(struct draft *draft, struct td_line *line, struct rt_errinfo *info)
+{
+	for (;;) {
+		enum setting setting = SET_COUNT;
+		RT_TRY(td_lines_next(&draft->plan->file, line, info));
+		if (line->name == NULL) {
+			return RT_OK;
+		}
+		RT_TRY(plan_find(line->name, &setting, info));
+		if (draft->given[setting] != FROM_NOWHERE && !plan_is_operation(setting)) {
+			return rt_errinfo_set(info, RT_E_INVAL, "%s is set twice", names[setting]);
+		}
+		bool bare = plan_is_operation(setting) && strspn(line->raw, "'\"") == 0;
+		RT_TRY(plan_set(draft, setting,
+			bare ? plan_without_comment(line->raw) : rt_bytes_str(line->value), info));
+	}
+}
+
+static rt_err plan_read_file(struct draft *draft, const char *path, struct rt_errinfo *info)
+{
+	struct td_line line = {0};
+	draft->source = FROM_FILE;
+	RT_TRY(td_lines_open(path, &draft->plan->file, info));
+	rt_err err = plan_read_lines(draft, &line, info);
+	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
+}
+
+static rt_err plan_read(
+	struct draft *draft, const struct tr_settings *settings, struct rt_errinfo *info)
+{
+	for (uint32_t i = 0; i < settings->count; i++) {
+		if (strcmp(settings->at[i].name, "plan") != 0) {
+			continue;
+		}
+		if (draft->source == FROM_FILE) {
+			return rt_errinfo_set(info, RT_E_INVAL, "--plan: one file at most");
+		}
+		RT_TRY(plan_read_file(draft, settings->at[i].value, info));
+	}
+	draft->source = FROM_OPTION;
+	for (uint32_t i = 0; i < settings->count; i++) {
+		enum setting setting = SET_COUNT;
+		if (strcmp(settings->at[i].name, "plan") != 0) {
+			RT_TRY(plan_find(settings->at[i].name, &setting, info));
+			RT_TRY(plan_set(draft, setting, rt_bytes_str(settings->at[i].value), info));
+		}
+	}
+	return RT_OK;
+}
+
+/* ---- the whole ---- */
+
+/* Stages begin at --rate or --callers where that is given, else at nothing. */
+static rt_err plan_lay_stages(struct draft *draft, struct rt_errinfo *info)
+{
+	struct tr_plan *plan = draft->plan;
+	bool staged = draft->given[SET_STAGES] > draft->given[SET_SECONDS];
+	if (draft->given[SET_STAGES] != FROM_NOWHERE &&
+		draft->given[SET_STAGES] == draft->given[SET_SECONDS]) {
+		return rt_errinfo_set(info, RT_E_INVAL, "--seconds or --stages, not both");
+	}
+	plan->open = draft->given[SET_RATE] != FROM_NOWHERE || draft->stages_of_rates;
+	double level = plan->open ? draft->rate : (double)draft->callers;
+	if (!staged) {
+		draft->stages.count = 0;
+		tr_stages_add(&draft->stages, draft->duration_ns, 0, level);
+	} else if (!plan->open && draft->given[SET_CALLERS] == FROM_NOWHERE) {
+		level = 0;
+	}
+	double warm = level > 0 ? level : draft->stages.at[0].to, most = warm, area = 0;
+	tr_stages_add(&plan->stages, draft->warm_up_ns, warm, warm);
+	for (uint32_t i = 0; i < draft->stages.count; i++) {
+		const struct tr_stage *stage = &draft->stages.at[i];
+		if (stage->end_ns > stage->begin_ns) {
+			tr_stages_add(
+				&plan->stages, stage->end_ns - stage->begin_ns, level, stage->to);
+			area += level + stage->to;
+		}
+		level = stage->to;
+		most = fmax(most, level);
+	}
+	if (area == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL, "no load: %s",
+			staged ? "no stage has both a time and a level above 0"
+			       : "it takes a --rate above 0");
+	}
+	if (!plan->open && most > CALLERS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--stages: %.0f callers, at most %u; a rate is written %.0f/s", most,
+			CALLERS_MAX, most);
+	}
+	plan->callers = plan->open ? (uint32_t)draft->callers : (uint32_t)ceil(most);
+	return RT_OK;
+}
+
+static rt_err plan_settle(struct draft *draft, struct rt_errinfo *info)
+{
+	struct tr_plan *plan = draft->plan;
+	RT_TRY(plan_lay_stages(draft, info));
+	if (draft->given[SET_ARRIVALS] != FROM_NOWHERE && !plan->open) {
+		return rt_errinfo_set(info, RT_E_INVAL, "--arrivals needs a --rate");
+	}
+	if (plan->mix.load.count > 0 && draft->given[SET_PAYLOAD] != FROM_NOWHERE) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--payload is of the built-in deposits; a command has {{text LENGTH}}");
+	}
+	if (plan->mix.load.count == 0 && strcmp(plan->mix.type, "account") != 0) {
+		return rt_errinfo_set(info, RT_E_INVAL, "--type needs a --command or a --query");
+	}
+	if (plan->mix.load.count == 0) {
+		tr_mix_deposits(&plan->mix, (size_t)draft->payload);
+	}
+	plan->connections = (uint32_t)draft->connections;
+	return tr_mix_settle(&plan->mix, (uint32_t)draft->entities, info);
+}
+
+rt_err tr_plan_new(const struct tr_settings *settings, uint64_t seed, struct tr_plan **out,
+	struct rt_errinfo *info)
+{
+	struct tr_plan *plan = RT_MUST(calloc(1, sizeof(*plan)));
+	struct draft draft = {.plan = plan,
+		.callers = 256,
+		.entities = 10000,
+		.payload = 128,
+		.connections = 1,
+		.duration_ns = 5 * TR_NS_PER_S};
+	snprintf(plan->mix.type, sizeof(plan->mix.type), "account");
+	snprintf(plan->mix.prefix, sizeof(plan->mix.prefix), "bench-");
+	plan->mix.seed = seed;
+	rt_err err = plan_read(&draft, settings, info);
+	err = err == RT_OK ? plan_settle(&draft, info) : err;
+	if (err != RT_OK) {
+		tr_plan_free(plan);
+		return err;
+	}
+	*out = plan;
+	return RT_OK;
+}
+
+void tr_plan_free(struct tr_plan *plan)
+{
+	if (plan != NULL) {
+		tr_mix_done(&plan->mix);
+		td_lines_done(&plan->file);
+		free(plan);
+	}
+}

@@ -1,0 +1,299 @@
+#include "cmd/troupe/bench/result.h"
+
+#include <inttypes.h>
+#include <math.h>
+
+#define LABEL_BYTES (PR_TYPE_MAX + PR_NAME_MAX + 16)
+
+/* ---- counting ---- */
+
+void tr_tally_add(struct tr_tally *tally, const struct troupe_answer *answer, uint64_t latency_ns)
+{
+	int code = answer->code >= 0 && answer->code < TR_CODES ? answer->code : TROUPE_E_PROTOCOL;
+	if (tally->codes[code]++ == 0 && code == TROUPE_REFUSED) {
+		snprintf(tally->refusal, sizeof(tally->refusal), "%s", answer->error);
+	}
+	tally->retried += answer->attempts > 1 ? 1 : 0;
+	rt_hist_add(&tally->latency, latency_ns);
+}
+
+uint64_t tr_tally_failed(const struct tr_tally *tally)
+{
+	return tally->latency.count - tally->codes[TROUPE_OK] - tally->codes[TROUPE_REFUSED];
+}
+
+static double result_us(const struct rt_hist *hist, double percent)
+{
+	return (double)rt_hist_percentile(hist, percent) / 1e3;
+}
+
+static double result_rate(const struct tr_tally *tally, double seconds)
+{
+	return seconds > 0 ? (double)tally->done / seconds : 0;
+}
+
+/* As far as the run came. The last stage lasts until the last answer. */
+static double result_stage_seconds(
+	const struct tr_plan *plan, const struct tr_result *result, uint32_t index)
+{
+	const struct tr_stage *stage = &plan->stages.at[index];
+	double end = (double)(plan->stages.at[0].end_ns + result->elapsed_ns);
+	end = index + 1 < plan->stages.count ? fmin(end, (double)stage->end_ns) : end;
+	return fmax(0, end - (double)stage->begin_ns) / 1e9;
+}
+
+/* The name of an operation; its type in front unless it is the usual one, and a number behind from
+ * the second of that name on. */
+static void result_label(const struct tr_mix *mix, uint32_t index, char out[LABEL_BYTES])
+{
+	const struct tr_operation *operation = &mix->load.at[index];
+	uint32_t nth = 1;
+	for (uint32_t i = 0; i < index; i++) {
+		nth += strcmp(mix->load.at[i].name, operation->name) == 0 &&
+		       strcmp(mix->load.at[i].type, operation->type) == 0;
+	}
+	bool usual = strcmp(operation->type, mix->type) == 0;
+	int size = snprintf(out, LABEL_BYTES, "%s%s%s", usual ? "" : operation->type,
+		usual ? "" : "/", operation->name);
+	if (nth > 1) {
+		snprintf(out + size, LABEL_BYTES - (size_t)size, "#%u", nth);
+	}
+}
+
+/* ---- JSON ---- */
+
+static void result_json_text(const char *name, const char *text, struct pr_text *out)
+{
+	pr_text_printf(out, "\"%s\":", name);
+	pr_text_json_string(out, rt_bytes_str(text));
+	pr_text_str(out, ",");
+}
+
+static void result_json_tally(const struct tr_tally *tally, double seconds, struct pr_text *out)
+{
+	const struct rt_hist *h = &tally->latency;
+	pr_text_printf(out,
+		"\"seconds\":%.3f,\"perSecond\":%.0f,\"p50Us\":%.0f,\"p90Us\":%.0f,\"p99Us\":%.0f,"
+		"\"p999Us\":%.0f,\"maxUs\":%.0f,\"meanUs\":%.0f,",
+		seconds, result_rate(tally, seconds), result_us(h, 50), result_us(h, 90),
+		result_us(h, 99), result_us(h, 99.9), (double)h->max / 1e3,
+		(double)h->sum / 1e3 / fmax(1, (double)h->count));
+	if (tally->codes[TROUPE_REFUSED] > 0) {
+		result_json_text("firstRefusal", tally->refusal, out);
+	}
+	pr_text_printf(out,
+		"\"calls\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64
+		",\"dropped\":%" PRIu64 ",\"retried\":%" PRIu64 ",\"outcomes\":{",
+		h->count, tally->codes[TROUPE_REFUSED], tr_tally_failed(tally), tally->dropped,
+		tally->retried);
+	const char *comma = "";
+	for (int code = 0; code < TR_CODES; code++) {
+		if (tally->codes[code] > 0) {
+			pr_text_printf(out, "%s\"%s\":%" PRIu64, comma, troupe_code_name(code),
+				tally->codes[code]);
+			comma = ",";
+		}
+	}
+	pr_text_str(out, "}");
+}
+
+static void result_json_plan(const struct tr_plan *plan, struct pr_text *out)
+{
+	char keys[64];
+	tr_keys_print(&plan->mix.keys, keys, sizeof(keys));
+	pr_text_printf(out, "\"callers\":%u,\"entities\":%u,", plan->callers, plan->mix.keys.count);
+	if (!plan->mix.load.at[0].json) {
+		pr_text_printf(out, "\"payload\":%zu,", plan->mix.load.at[0].payload.text.size);
+	}
+	result_json_text("model", plan->open ? "open" : "closed", out);
+	if (plan->open) {
+		result_json_text("arrivals", plan->poisson ? "poisson" : "constant", out);
+	}
+	result_json_text("type", plan->mix.type, out);
+	result_json_text("keys", keys, out);
+	pr_text_printf(out, "\"seed\":%" PRIu64 ",\"connections\":%u,\"warmUpSeconds\":%g,",
+		plan->mix.seed, plan->connections, (double)plan->stages.at[0].end_ns / 1e9);
+}
+
+void tr_result_json(const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out)
+{
+	const struct tr_operations *load = &plan->mix.load;
+	double seconds = (double)result->elapsed_ns / 1e9;
+	uint64_t done[2] = {0};
+	for (uint32_t i = 0; i < load->count; i++) {
+		done[load->at[i].kind == TROUPE_QUERY] += result->operations[i].codes[TROUPE_OK];
+	}
+	pr_text_printf(out, "{\"commands\":%" PRIu64 ",\"queries\":%" PRIu64 ",", done[0], done[1]);
+	result_json_tally(&result->all, seconds, out);
+	pr_text_printf(out, ",\"clientCpuUs\":%.2f,%s",
+		result->cpu_us / fmax(1, (double)result->all.latency.count),
+		result->interrupted ? "\"interrupted\":true," : "");
+	if (plan->open) {
+		pr_text_printf(out, "\"serviceP50Us\":%.0f,\"serviceP99Us\":%.0f,",
+			result_us(&result->service, 50), result_us(&result->service, 99));
+	}
+	result_json_plan(plan, out);
+	pr_text_str(out, "\"operations\":[");
+	for (uint32_t i = 0; i < load->count; i++) {
+		char label[LABEL_BYTES];
+		result_label(&plan->mix, i, label);
+		pr_text_str(out, i > 0 ? "},{" : "{");
+		result_json_text("name", label, out);
+		result_json_text(
+			"kind", load->at[i].kind == TROUPE_QUERY ? "query" : "command", out);
+		pr_text_printf(out, "\"weight\":%g,", load->at[i].weight);
+		result_json_tally(&result->operations[i], seconds, out);
+	}
+	pr_text_str(out, "}],\"stages\":[");
+	for (uint32_t i = 1; i < plan->stages.count; i++) {
+		pr_text_printf(out, "%s{\"from\":%.10g,\"to\":%.10g,", i > 1 ? "}," : "",
+			plan->stages.at[i].from, plan->stages.at[i].to);
+		result_json_tally(&result->stages[i], result_stage_seconds(plan, result, i), out);
+	}
+	pr_text_str(out, "}]}");
+}
+
+/* ---- for people ---- */
+
+struct tr_figure tr_figure_count(double count)
+{
+	struct tr_figure figure = {{0}};
+	char digits[20];
+	if (count < 100 && count != floor(count)) {
+		snprintf(figure.text, sizeof(figure.text), "%.3g", count);
+		return figure;
+	}
+	snprintf(digits, sizeof(digits), "%.0f", count);
+	char *at = figure.text;
+	for (size_t i = 0, size = strlen(digits); i < size; i++) {
+		if (i > 0 && (size - i) % 3 == 0) {
+			*at++ = ',';
+		}
+		*at++ = digits[i];
+	}
+	return figure;
+}
+
+struct tr_figure tr_figure_time(double us)
+{
+	struct tr_figure figure;
+	double value = us < 999.5 ? us : us < 999500 ? us / 1e3 : us / 1e6;
+	int decimals = value >= 99.95 || value == floor(us) ? 0 : value >= 9.995 ? 1 : 2;
+	snprintf(figure.text, sizeof(figure.text), "%.*f %s", decimals, value,
+		us < 999.5    ? "us"
+		: us < 999500 ? "ms"
+			      : "s");
+	return figure;
+}
+
+void tr_figure_plain(const char *text, struct pr_text *out)
+{
+	for (const char *at = text; *at != '\0'; at++) {
+		bool c1 = (uint8_t)at[0] == 0xc2 && ((uint8_t)at[1] & 0xe0) == 0x80;
+		pr_text_add(out, c1 || (uint8_t)*at < ' ' || *at == 0x7f ? "?" : at, 1);
+		at += c1 ? 1 : 0;
+	}
+}
+
+static void result_mishap(const char *name, uint64_t count, struct pr_text *out)
+{
+	if (count > 0) {
+		pr_text_printf(out, "  %s %s", name, tr_figure_count((double)count).text);
+	}
+}
+
+void tr_tally_line(const struct tr_tally *tally, double seconds, struct pr_text *out)
+{
+	pr_text_printf(out, "%8s/s", tr_figure_count(round(result_rate(tally, seconds))).text);
+	if (tally->latency.count > 0) {
+		pr_text_printf(out, "  p50 %7s  p99 %7s",
+			tr_figure_time(result_us(&tally->latency, 50)).text,
+			tr_figure_time(result_us(&tally->latency, 99)).text);
+	}
+	result_mishap("refused", tally->codes[TROUPE_REFUSED], out);
+	result_mishap("failed", tr_tally_failed(tally), out);
+	result_mishap("dropped", tally->dropped, out);
+}
+
+static void result_row(const char *label, int width, const struct tr_tally *tally, double seconds,
+	struct pr_text *out)
+{
+	static const double percents[] = {50, 90, 99, 99.9, 100};
+	pr_text_printf(out, "%-*s %10s %9s", width, label,
+		tr_figure_count((double)tally->latency.count).text,
+		tr_figure_count(result_rate(tally, seconds)).text);
+	for (size_t i = 0; i < sizeof(percents) / sizeof(percents[0]); i++) {
+		struct tr_figure time = tr_figure_time(result_us(&tally->latency, percents[i]));
+		pr_text_printf(out, " %8s", tally->latency.count > 0 ? time.text : "-");
+	}
+	for (int code = TROUPE_OK + 1; code < TR_CODES; code++) {
+		result_mishap(troupe_code_name(code), tally->codes[code], out);
+	}
+	result_mishap("dropped", tally->dropped, out);
+	pr_text_str(out, "\n");
+}
+
+static void result_stage_label(const struct tr_plan *plan, uint32_t index, char out[LABEL_BYTES])
+{
+	const struct tr_stage *stage = &plan->stages.at[index];
+	bool ramp = stage->from != stage->to;
+	snprintf(out, LABEL_BYTES, "%s%s%s%s", ramp ? tr_figure_count(stage->from).text : "",
+		ramp ? " to " : "", tr_figure_count(stage->to).text,
+		plan->open ? "/s" : " callers");
+}
+
+static void result_foot(
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out)
+{
+	char keys[64];
+	tr_keys_print(&plan->mix.keys, keys, sizeof(keys));
+	pr_text_printf(out, "\n%s model, %.1f s%s, %s entities (%s), seed %" PRIu64 "\n",
+		plan->open ? "open" : "closed", (double)result->elapsed_ns / 1e9,
+		result->interrupted ? " (interrupted)" : "",
+		tr_figure_count(plan->mix.keys.count).text, keys, plan->mix.seed);
+	if (plan->open) {
+		pr_text_printf(out,
+			"latency counts from when a call was due; from sending: p50 %s, p99 %s\n",
+			tr_figure_time(result_us(&result->service, 50)).text,
+			tr_figure_time(result_us(&result->service, 99)).text);
+	}
+	for (uint32_t i = 0; i < plan->mix.load.count; i++) {
+		if (result->operations[i].codes[TROUPE_REFUSED] > 0) {
+			pr_text_printf(out, "first refusal of %s: ", plan->mix.load.at[i].name);
+			tr_figure_plain(result->operations[i].refusal, out);
+			pr_text_str(out, "\n");
+		}
+	}
+}
+
+void tr_result_table(
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out)
+{
+	char labels[TR_OPERATIONS_MAX + TR_STAGES_MAX][LABEL_BYTES];
+	uint32_t operations = plan->mix.load.count;
+	uint32_t rows = operations + (plan->stages.count > 2 ? plan->stages.count - 1 : 0);
+	double seconds = (double)result->elapsed_ns / 1e9;
+	int width = 3;
+	for (uint32_t i = 0; i < rows; i++) {
+		if (i < operations) {
+			result_label(&plan->mix, i, labels[i]);
+		} else {
+			result_stage_label(plan, i - operations + 1, labels[i]);
+		}
+		width = (int)strlen(labels[i]) > width ? (int)strlen(labels[i]) : width;
+	}
+	pr_text_printf(out, "%-*s %10s %9s %8s %8s %8s %8s %8s\n", width, "", "calls", "done/s",
+		"p50", "p90", "p99", "p99.9", "max");
+	for (uint32_t i = 0; i < operations; i++) {
+		result_row(labels[i], width, &result->operations[i], seconds, out);
+	}
+	if (operations > 1) {
+		result_row("all", width, &result->all, seconds, out);
+	}
+	for (uint32_t i = operations, stage = 1; i < rows; i++, stage++) {
+		pr_text_str(out, stage == 1 ? "\n" : "");
+		result_row(labels[i], width, &result->stages[stage],
+			result_stage_seconds(plan, result, stage), out);
+	}
+	result_foot(plan, result, out);
+}
