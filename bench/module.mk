@@ -56,6 +56,9 @@ build/bench/actors.beam: bench/peers/actors.erl
 
 # BENCH_ROUNDS=3  BENCH_ONLY=row[,row]: rows whose name contains one of the words
 # BENCH_DIR=/var/tmp: where the stores are put; it must be on the disk that is meant
+# BENCH_BEFORE=COMMIT, or a tree that is built: rows of nodes beside that build
+# BENCH_PAGE=yes: the rows that were measured go into docs/benchmarks.md and README.md
+# BENCH_SECONDS=2 of a run  BENCH_WAIT=0  BENCH_LIMIT=2400  BENCH_THREADS=1  PEKKO_WARM=120: see bench/run.py
 bench:
 	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) $(PEERS) \
 	  build/release/bench/account.so

@@ -1,11 +1,28 @@
-"""The tables of docs/benchmarks.md: one line a row, between marks that nobody else writes in."""
+"""The tables of docs/benchmarks.md and of the README, between marks that nobody else writes in.
 
-PAGE = "docs/benchmarks.md"
+A run replaces the rows that it has measured and keeps the others. When a table has rows of several runs, a
+letter behind each row leads to the notes of its run.
+"""
+
+import re
+import string
+import sys
+from typing import Any, Optional
+
+PAGE, README = "docs/benchmarks.md", "README.md"
 BEGIN, END = "<!-- make bench writes from here -->\n", "<!-- to here -->\n"
 WORKERS = "<!-- make bench writes the workers from here -->\n"
+HEAD = ["row", "what", "ours", "beside", "aim"]
+SCORE = re.compile(r"\d+ of \d+ aims reached, \d+ not measured(; )?")
+# The rows of the README, in its words.
+SHORT = {"rpc.many": "256 callers, the C client", "rpc.foreign": "64 callers, plain nng without batches",
+         "http.many": "256 connections, HTTP and JSON", "http.one": "one connection, HTTP and JSON, p50",
+         "cluster.many": "three nodes on the same cores, 256 callers"}
+Line = dict[str, Any]  # as run.judge makes it
+Cells = list[str]
 
 
-def number(value):
+def number(value: Optional[float]) -> str:
     if value is None:
         return ""
     if abs(value) >= 1000:
@@ -13,11 +30,9 @@ def number(value):
     return f"{value:.3g}" if abs(value) < 10 else f"{value:.1f}"
 
 
-def _cells(lines):
+def _cells(lines: list[Line]) -> Cells:
     """One row of the page, of all lines of the table that have its name."""
     first = lines[0]
-    if "ours" not in first:
-        return [f"`{first['row']}`", first["text"], "", "", "not measured"]
     beside = [f"{line['ratio']:.2f} x {line['peer_name']}" for line in lines if "ratio" in line]
     aims = [line["aim"] + ("" if line.get("reached") else ": missed" if "reached" in line else ": not measured")
             + (", noisy" if line.get("noisy") else "") for line in lines if line["aim"] != "-"]
@@ -25,23 +40,98 @@ def _cells(lines):
             "; ".join(beside), "; ".join(aims)]
 
 
-def table(lines):
+def _measured(lines: list[Line]) -> dict[str, list[Line]]:
     """Rows that stand for an aim or beside a peer; the terminal shows all."""
-    rows = {}
+    rows: dict[str, list[Line]] = {}
     for line in lines:
-        if line["aim"] != "-" or line["peer_name"]:
+        if "ours" in line and (line["aim"] != "-" or line["peer_name"]):
             rows.setdefault(line["row"], []).append(line)
-    cells = [["row", "what", "ours", "beside", "aim"], ["---"] * 5, *map(_cells, rows.values())]
-    return "".join("| " + " | ".join(row) + " |\n" for row in cells)
+    return rows
 
 
-def write(lines, texts, begin=BEGIN):
-    """texts: what the figures are of, a line each."""
-    with open(PAGE, encoding="utf-8") as file:
+def _table(head: Cells, rows: list[Cells]) -> str:
+    return "".join("| " + " | ".join(row) + " |\n" for row in [head, ["---"] * len(head), *rows])
+
+
+def _read(text: str) -> tuple[dict[str, tuple[Cells, str]], dict[str, list[str]]]:
+    """{row: (its cells, its run)} and {run: its notes} of what `merged` gave."""
+    rows: dict[str, tuple[Cells, str]] = {}
+    notes: dict[str, list[str]] = {}
+    for line in text.splitlines():
+        if line.startswith("| `"):
+            cells = [cell.strip() for cell in line.split("|")[1:-1]]
+            rows[cells[0].strip("`")] = cells[:len(HEAD)], "".join(cells[len(HEAD):])
+        elif note := re.fullmatch(r"\* (?:Run (\w+): )?(.+)", SCORE.sub("", line)):
+            notes.setdefault(note[1] or "", []).append(note[2])
+    return rows, notes
+
+
+def merged(text: str, lines: list[Line], texts: list[str], order: list[str]) -> str:
+    """The table `text` with what these lines have measured. texts: what their figures are of; order: all rows."""
+    rows, notes = _read(text)
+    rows.update({name: (_cells(parts), "new") for name, parts in _measured(lines).items()})
+    kept = [rows[name] for name in dict.fromkeys(order) if name in rows]
+    notes = {"new": texts, **notes}
+    runs = [run for run in notes if any(run == of for _, of in kept)]
+    aims = [aim for cells, _ in kept for aim in cells[-1].split("; ") if aim]
+    score = f"* {sum(':' not in aim for aim in aims)} of {len(aims)} aims reached," \
+            f" {sum('not measured' in aim for aim in aims)} not measured\n"
+    if len(runs) == 1:
+        return _table(HEAD, [cells for cells, _ in kept]) + "\n" + score + "".join(f"* {n}\n" for n in notes[runs[0]])
+    letters = dict(zip(runs, string.ascii_uppercase + string.ascii_lowercase))
+    return _table([*HEAD, "run"], [[*cells, letters.get(run, "")] for cells, run in kept]) + "\n" + score + \
+        "".join(f"* Run {letters[run]}: {'; '.join(notes[run])}\n" for run in runs)
+
+
+def short(lines: list[Line], method: str) -> str:
+    """The table of the README. Empty: the run has not measured its first row."""
+    rows = _measured(lines)
+    if next(iter(SHORT)) not in rows:
+        return ""
+
+    def cells(name: str) -> Cells:
+        first = rows[name][0]
+        beside = [f"{line['peer_name'].partition(', ')[0].capitalize().replace('sql', 'SQL')}"
+                  f"{''.join(f' ({more})' for more in line['peer_name'].split(', ')[1:])}: {number(line['peer'])}"
+                  for line in rows[name] if "ratio" in line and line["peer_name"] != "before"]
+        noisy = ", on a busy machine" if any(line.get("noisy") for line in rows[name]) else ""
+        return [SHORT[name], f"{number(first['ours'])} {first['unit']}{noisy}", "; ".join(beside)]
+
+    return _table(["durable commands", "Troupe", "beside it"], [cells(name) for name in SHORT if name in rows]) + \
+        f"\n{method}\n"
+
+
+def between(path: str, begin: str) -> tuple[str, str, str]:
+    """The file up to and with the mark, what stands behind it, and the rest from the closing mark on."""
+    with open(path, encoding="utf-8") as file:
         before, _, rest = file.read().partition(begin)
-    _, mark, after = rest.partition(END)
+    inside, mark, after = rest.partition(END)
     if not mark:
-        raise ValueError(f"{PAGE} has lost the marks of its table")
-    notes = "".join(f"* {text}\n" for text in texts)
-    with open(PAGE, "w", encoding="utf-8") as file:
-        file.write(before + begin + table(lines) + "\n" + notes + END + after)
+        raise ValueError(f"{path} has lost the marks of its table: {begin.strip()} and {END.strip()}")
+    return before + begin, inside, END + after
+
+
+def check() -> None:
+    """Ends the program when marks are missing: better before a run than after it."""
+    try:
+        for path, begin in ((PAGE, BEGIN), (PAGE, WORKERS), (README, BEGIN)):
+            between(path, begin)
+    except ValueError as error:
+        sys.exit(str(error))
+
+
+def _replace(path: str, begin: str, text: str) -> None:
+    before, _, after = between(path, begin)
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(before + text + after)
+    print(f"{path} has these figures now")
+
+
+def write(lines: list[Line], texts: list[str], order: list[str], begin: str) -> None:
+    if _measured(lines):
+        _replace(PAGE, begin, merged(between(PAGE, begin)[1], lines, texts, order))
+
+
+def write_short(lines: list[Line], method: str) -> None:
+    if text := short(lines, method):
+        _replace(README, BEGIN, text)

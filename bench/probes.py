@@ -15,6 +15,8 @@ import workers
 from cluster import QUICK, Cluster, call, split
 from machine import Quota, Watch, thread_seconds
 from node import BUILD, Absent, Node, json_lines
+from overhttp import OverHttp
+from peers.pekko import Pekko
 from peers.postgres import Postgres, missing as postgres_missing
 from peers.redis import Redis, missing as redis_missing
 from restate import Restate
@@ -25,8 +27,9 @@ QUOTA = 0.4  # of a core: three nodes and a client fit on two
 
 
 class Probes:
-    def __init__(self, seconds=SECONDS, build=BUILD):
-        self.seconds, self.build = seconds, build
+    def __init__(self, seconds=SECONDS, build=BUILD, before=None):
+        """before: the build that probes such as "before.rpc.many256" measure, with its own client."""
+        self.seconds, self.build, self.before = seconds, build, before
         self.folder = tempfile.mkdtemp(prefix="troupe-bench.", dir=os.environ.get("BENCH_DIR", "/var/tmp"))
         os.chmod(self.folder, 0o755)  # PostgreSQL runs as somebody else when we are root.
         self._servers = {}
@@ -59,6 +62,11 @@ class Probes:
         if isinstance(self._servers[name], Exception):
             raise self._servers[name]
         return self._servers[name]
+
+    def _before(self, rest: str) -> dict[str, float]:
+        if not self.before:
+            raise Absent("no build to compare with: make bench BENCH_BEFORE=COMMIT")
+        return self._server("before", lambda: Probes(self.seconds, self.before)).run(rest)
 
     # ---- local messages ----
     def _actors(self, rest):
@@ -103,7 +111,8 @@ class Probes:
         return self._server(name, lambda: Node(os.path.join(self.folder, name), *extra, build=self.build))
 
     def _rpc(self, rest):
-        node = self._node_of("node")
+        # What is compared with another build has nodes of its own: both have the same history.
+        node = self._node_of("compared" if rest == "many256" else "node")
         callers = {"one": 1}.get(rest) or int(rest.lstrip("manyhotforeign"))
         return self._call(node.url, [node.process.pid], "--callers", callers, "--server", node.process.pid,
                           "--entities", 1 if rest.startswith("hot") else 10000,
@@ -130,6 +139,13 @@ class Probes:
         data = os.path.join(self.folder, "workers-" + kind)
         return self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
 
+    def _http(self, rest: str) -> dict[str, float]:
+        data = os.path.join(self.folder, "http")
+        return self._server("http", lambda: OverHttp(data, self.build)).run(int(rest), self.seconds)
+
+    def _pekko(self, rest: str) -> dict[str, float]:
+        return self._server("pekko", lambda: Pekko(self.folder)).run(int(rest), self.seconds)
+
     def _restate(self, rest: str) -> dict[str, float]:
         return self._server("restate", lambda: Restate(self.folder)).run(int(rest), self.seconds)
 
@@ -151,7 +167,7 @@ class Probes:
         """3.256, 1.16: so many nodes, so many callers. quota3.1024: each node has that share of a core."""
         what, _, callers = rest.partition(".")
         quota, nodes = what.startswith("quota"), int(what.lstrip("quota"))
-        name = f"nodes{nodes}"
+        name = "compared3" if rest == "3.256" else f"nodes{nodes}"
         cluster = self._server(name, lambda: Cluster(os.path.join(self.folder, name), *QUICK, build=self.build))
         cluster.of(nodes)
         # One caller would open that many for half a minute.

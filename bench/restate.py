@@ -18,23 +18,20 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from itertools import repeat
 from typing import Any
 
-from machine import tree_seconds
 from node import Absent
+from peers.wrk import ENTITIES, Deposits, Figures, need
 
 SOURCE = "bench/peers/restate"
 INSTALLED = "build/bench/restate"
-ENTITIES = 10000
 INGRESS, ADMIN = 8080, 9070
-Figures = dict[str, float]
 
 
 def install() -> str:
     """The path of the server. Install scripts stay off: the only one reports the installation."""
-    for tool in ("npm", "wrk"):
-        if not shutil.which(tool):
-            raise Absent(f"Restate: needs {tool}, apt-get install {tool}")
+    need("Restate", npm="npm", wrk="wrk")
     shutil.copytree(SOURCE, INSTALLED, dirs_exist_ok=True)
     wanted, had = f"{INSTALLED}/package.json", f"{INSTALLED}/installed.json"
     if not (os.path.exists(had) and filecmp.cmp(wanted, had)):
@@ -62,11 +59,12 @@ class Inside:
     def __init__(self, server: str, folder: str) -> None:
         self.processes: list[subprocess.Popen[bytes]] = []
         self.log = os.path.join(folder, "restate.log")
-        self.answered = self.cut_off = 0
         try:
             self._register(self._start(server, os.path.join(folder, "restate")))
             with ThreadPoolExecutor(64) as pool:
-                list(pool.map(lambda i: post(INGRESS, f"/account/a{i}/Open", {}), range(ENTITIES)))
+                list(pool.map(post, repeat(INGRESS), (f"/account/a{i}/Open" for i in range(ENTITIES)), repeat({})))
+            self.deposits = Deposits("restate", f"http://127.0.0.1:{INGRESS}/account", self._total,
+                                     server_us=self.processes[0].pid, worker_us=self.processes[1].pid)
         except BaseException:
             self.close()
             raise
@@ -99,31 +97,6 @@ class Inside:
     def _total(self) -> int:
         query = "SELECT COALESCE(SUM(CAST(value_utf8 AS BIGINT)), 0) AS total FROM state"
         return int(post(ADMIN, "/query", {"query": query})["rows"][0]["total"])
-
-    def _load(self, callers: int, seconds: float, keys: bool) -> Figures:
-        entities = ENTITIES if callers > 1 else ENTITIES // 10
-        words = ["wrk", "-t1", f"-c{callers}", f"-d{max(1, round(seconds))}s", "--timeout", "30s",
-                 "-s", f"{SOURCE}/deposit.lua", f"http://127.0.0.1:{INGRESS}", "--", str(entities)]
-        out = subprocess.check_output(words + ([os.urandom(4).hex()] if keys else []), text=True)
-        result: Figures = json.loads(out.splitlines()[-1])
-        if result["errors"]:
-            raise RuntimeError(f"restate: calls failed: {out}")
-        # wrk ends with a call under way for each caller, which may or may not take effect.
-        self.answered += int(result["count"])
-        self.cut_off += callers
-        return result
-
-    def run(self, callers: int, seconds: float, keys: bool) -> Figures:
-        """At least 5 s, so that the calls which wrk cuts off at the end do not count against it."""
-        self._load(callers, 2, keys)
-        before = [tree_seconds(process.pid) for process in self.processes]
-        result = self._load(callers, max(seconds, 5), keys)
-        for name, process, spent in zip(("server_us", "worker_us"), self.processes, before):
-            result[name] = (tree_seconds(process.pid) - spent) * 1e6 / max(1, result["count"])
-        total = self._total()
-        if not 0 < self.answered <= total <= self.answered + self.cut_off:
-            raise RuntimeError(f"restate: {self.answered} deposits were answered, and the balances add up to {total}")
-        return result
 
     def close(self) -> None:
         for process in self.processes:
@@ -158,7 +131,7 @@ def main(words: list[str]) -> None:
     if words[:1] == ["--inside"]:
         with contextlib.closing(Inside(*words[1:])) as inside:
             for line in sys.stdin:
-                print(json.dumps(inside.run(*json.loads(line))), flush=True)
+                print(json.dumps(inside.deposits.run(*json.loads(line))), flush=True)
         return
     with tempfile.TemporaryDirectory(prefix="troupe-bench.", dir=os.environ.get("BENCH_DIR", "/var/tmp")) as folder:
         with contextlib.closing(Restate(folder)) as restate:

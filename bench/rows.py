@@ -2,7 +2,7 @@
 
 A row compares one value of ours with one of a peer, measured in the same round: `ratio` is ours / peer
 and must reach `least` (or stay below `most`). Without a peer the value itself is held against them.
-A figure is (probe, field) of probes.py.
+A figure is (probe, field) of probes.py. Lines of the same name make one row of the page.
 """
 
 
@@ -36,6 +36,11 @@ class Row:
         return figure / self.most
 
 
+def _before(name: str, ours: tuple[str, str], unit: str, **bounds: float) -> Row:
+    """The same figure of another build; only in runs that have one."""
+    return Row(name, "", ours, ("before." + ours[0], ours[1]), unit=unit, peer_name="before", **bounds)
+
+
 def _messages():
     rows = []
     for bench, text, places in (
@@ -66,26 +71,40 @@ def _memory():
 
 def _commands():
     def row(name, text, probe, *peers):
-        return [Row(f"rpc.{name}", text if i == 0 else "", (f"rpc.{probe}", "value"),
+        return [Row(f"rpc.{name}", text, (f"rpc.{probe}", "value"),
                     (peer, "value"), least=least, unit="cmd/s", peer_name=label)
-                for i, (peer, label, least) in enumerate(peers)]
+                for peer, label, least in peers]
 
     many = ("rpc.many256", "many")
     return [
         *row("many", "256 callers, 10,000 entities", "many256",
-             ("redis.many64", "redis, 64 conn.", 4), ("redis.many256", "redis, 256 conn.", 2.5),
-             ("postgres.many64", "postgresql, 64", 8)),
+             ("before.rpc.many256", "before", 1.4),
+             ("redis.many64", "redis, 64 conn.", 5), ("redis.many256", "redis, 256 conn.", 3.5),
+             ("postgres.many64", "postgresql, 64 conn.", 8)),
         *row("hot", "256 callers, one entity", "hot256",
              ("redis.hot64", "redis, 64 conn.", 3.5), ("redis.hot256", "redis, 256 conn.", 2.3)),
         *row("64", "64 callers", "many64", ("redis.many64", "redis, 64 conn.", 2)),
         *row("foreign", "foreign client, 64 contexts", "foreign64",
-             ("redis.many64", "redis, 64 conn.", 0.9)),
+             ("redis.many64", "redis, 64 conn.", 1.4)),
         Row("rpc.cpu.server", "server CPU per command", (many[0], "server_us"), most=8, unit="us"),
+        _before("rpc.cpu.server", (many[0], "server_us"), "us", most=0.7),
         Row("rpc.cpu.client", "client CPU per command", (many[0], "client_us"), most=1, unit="us"),
         Row("rpc.one", "one caller, p50", ("rpc.one", "p50_us"),
-            [("floor.sync", "p50_us"), ("floor.echo", "p50_us")], most=1.6, unit="us",
+            [("floor.sync", "p50_us"), ("floor.echo", "p50_us")], most=1.2, unit="us",
             peer_name="fdatasync + nng"),
     ]
+
+
+def _http() -> list[Row]:
+    """Beside those that are called over HTTP, with the same client and the same requests."""
+    return [Row(f"http.{name}", text, (f"http.{callers}", field), (f"{peer}.{callers}", field), unit=unit,
+                peer_name=peer)
+            for name, text, callers, field, unit in (
+                ("many", "HTTP, 256 connections", 256, "value", "cmd/s"),
+                ("many.p99", "HTTP, 256 connections, p99", 256, "p99_us", "us"),
+                ("cpu", "HTTP, servers' CPU per command", 256, "servers_us", "us"),
+                ("one", "HTTP, one connection, p50", 1, "p50_us", "us"))
+            for peer in ("pekko", "restate")]
 
 
 def _storage():
@@ -93,8 +112,8 @@ def _storage():
         Row("store.durable", "durable and indexed events", ("store.durable", "value"),
             ("store.raw", "value"), least=0.16, unit="/s", peer_name="raw append + sync"),
         Row("store.amplification", "write amplification", ("store.amplification", "value"),
-            most=2, unit="x"),
-        Row("store.disk", "disk / compressed payload", ("store.disk", "value"), most=1.1, unit="x"),
+            most=1.8, unit="x"),
+        Row("store.disk", "disk / compressed payload", ("store.disk", "value"), most=1.15, unit="x"),
         Row("recovery.cold", "recovery of 50 events, cold, p50", ("store.cold", "value"), most=5000,
             unit="us"),
         Row("recovery.warm", "recovery of 50 events, warm, p50", ("store.warm", "value"), most=250,
@@ -147,16 +166,19 @@ def _clusters():
         return [
             Row(name, text, figure, (f"cluster.1.{callers}", "p50_us"), unit="us",
                 peer_name="1 node"),
-            Row(name, "", figure, least, unit="us", peer_name="core+sync+2 trips"),
+            Row(name, "", figure, least, unit="us", peer_name="core+sync+2 trips",
+                most=1.8 if callers == 1 else None),
             Row(name + ".core", "of it the Raft core alone", ("raft.latency", core), unit="us"),
         ]
 
     return [
         Row("cluster.many", "3 nodes, 256 callers", (three, "value"), least=40000, unit="cmd/s"),
+        _before("cluster.many", (three, "value"), "cmd/s", least=1.6),
         against("many", "", "value", "cmd/s"),
         against("many.p50", "3 nodes, 256 callers, p50", "p50_us", "us"),
         against("many.p99", "3 nodes, 256 callers, p99", "p99_us", "us"),
         against("cpu", "CPU of all nodes per command", "nodes_us", "us"),
+        _before("cluster.cpu", (three, "nodes_us"), "us", most=0.65),
         against("cpu.busiest", "CPU of the busiest node", "busiest_us", "us"),
         Row("cluster.cpu.client", "client CPU per command", (three, "client_us"), unit="us"),
         Row("cluster.grow", "3 nodes of 0.4 cores each", ("cluster.quota3.1024", "value"),
@@ -201,9 +223,11 @@ def _workers() -> list[Row]:
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 
-ROWS = _messages() + _memory() + _commands() + _workers() + _storage() + _replication() + _clusters() + _schedules()
+ROWS = _messages() + _memory() + _commands() + _http() + _workers() + _storage() + _replication() + _clusters() + \
+    _schedules()
 
 
-def chosen(words):
-    """Rows whose name contains one of the words; all for no words."""
-    return [row for row in ROWS if not words or any(word in row.name for word in words)]
+def chosen(words, before=False):
+    """Rows whose name contains one of the words; all for no words. before: there is a build to compare with."""
+    return [row for row in ROWS if (not words or any(word in row.name for word in words))
+            and (before or row.peer_name != "before")]

@@ -3,27 +3,31 @@
 
 A round measures all of ours and all of the peers' once, next to each other; a row shows the median of
 the rounds, its ratio is the median of the rounds' own ratios. BENCH_ROUNDS=3 BENCH_ONLY=row,row
-BENCH_SECONDS=2 (of each run) BENCH_LIMIT=1200 (of everything, seconds) BENCH_DIR=/var/tmp
+BENCH_SECONDS=2 (of each run) BENCH_LIMIT=2400 (of everything, seconds) BENCH_DIR=/var/tmp
 BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth of the machine).
-A run that measured all rows, or any with BENCH_PAGE=yes, also writes the table of docs/benchmarks.md.
+BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=120 (seconds of warming up, at most).
+BENCH_BEFORE=a commit or a built tree: rows of nodes are measured on that build too, right after ours.
+A run that measured all rows, or any with BENCH_PAGE=yes, puts its rows into docs/benchmarks.md and the README.
 """
 
 import json
 import os
 import platform
+import shlex
 import statistics
 import subprocess
 import sys
 import time
 
+import before
 import page
 from machine import CORES, Watch, filesystem, processor
 from node import Absent, end_cleanly
 from probes import Probes
-from rows import chosen
+from rows import ROWS, chosen
 
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
-LIMIT = float(os.environ.get("BENCH_LIMIT", "1200"))
+LIMIT = float(os.environ.get("BENCH_LIMIT", "2400"))
 WAIT = float(os.environ.get("BENCH_WAIT", "0"))
 NOISY = 0.15  # of the cores used by others: nothing can be concluded from such a run
 OUT = "build/bench.json"
@@ -73,6 +77,16 @@ class Runs:
                     for probe in row.probes() if probe in self.results), default=0.0)
 
 
+def await_rest() -> None:
+    """What a server does after its run, such as merging files, must not slow the next one down."""
+    deadline = time.monotonic() + 10
+    while time.monotonic() < deadline:
+        with Watch() as watch:
+            time.sleep(0.25)
+        if watch.ours * CORES < 0.3:
+            return
+
+
 def await_quiet():
     """Until others use less than a tenth of the cores, at most WAIT seconds."""
     deadline = time.monotonic() + WAIT
@@ -111,28 +125,42 @@ def judge(row, runs):
 
 
 def table(lines):
-    head = f"{'row':20} {'what':35} {'ours':>11} {'peer':>11} {'':8} {'of':18} {'ratio':>7}" \
+    head = f"{'row':20} {'what':35} {'ours':>11} {'peer':>11} {'':8} {'of':20} {'ratio':>7}" \
            f" {'(range)':>15}  {'aim':>13} {'others':>6}  verdict"
     print(head)
     print("-" * len(head))
-    before = None
+    last = None
     for line in lines:
-        name = "" if line["row"] == before else line["row"]
-        text = "" if line["row"] == before else line["text"]
-        before = line["row"]
+        name = "" if line["row"] == last else line["row"]
+        text = "" if line["row"] == last else line["text"]
+        last = line["row"]
         ratio = f"{line['ratio']:.2f}x" if "ratio" in line else ""
         span = f"{line['ratio_low']:.2f}-{line['ratio_high']:.2f}" if "ratio" in line else ""
         print(f"{name:20} {text:35} {page.number(line.get('ours')):>11}"
-              f" {page.number(line.get('peer')):>11} {line['unit']:8} {line['peer_name']:18} {ratio:>7}"
+              f" {page.number(line.get('peer')):>11} {line['unit']:8} {line['peer_name']:20} {ratio:>7}"
               f" {span:>15}  {line['aim']:>13} {line['others']:6.0%}  {line['verdict']}")
 
 
-def machine_text(lines, runs):
-    """What the figures are of: sentences for the foot of the table, here and on the page."""
+def score(lines: list[page.Line]) -> str:
     asked = [line for line in lines if "reached" in line]
-    texts = [f"{sum(line['reached'] for line in asked)} of {len(asked)} aims reached,"
-             f" {sum(line['aim'] != '-' and 'reached' not in line for line in lines)} not measured;"
-             f" {CORES} cores ({processor()}), medians of {ROUNDS} rounds, stores on {filesystem(runs.folder)}"]
+    return f"{sum(line['reached'] for line in asked)} of {len(asked)} aims reached," \
+           f" {sum(line['aim'] != '-' and 'reached' not in line for line in lines)} not measured"
+
+
+def method(lines: list[page.Line], runs: Runs, other: before.Before | None) -> str:
+    """The command that does this run again, and the machine."""
+    given = {name: os.environ.get(name) for name in ("BENCH_ONLY", "BENCH_ROUNDS", "BENCH_SECONDS", "PEKKO_WARM")}
+    given["BENCH_BEFORE"] = other.name if other else None
+    command = "make bench" + "".join(f" {name}={shlex.quote(value)}" for name, value in given.items() if value)
+    rounds = max(map(len, runs.results.values()), default=0)
+    return f"`{command}`: {CORES} cores ({processor()}) for servers and clients, of which others used at most" \
+           f" {max(line['others'] for line in lines):.0%}; medians of {rounds} round{'s' * (rounds != 1)}," \
+           f" stores on {filesystem(runs.folder)}"
+
+
+def machine_text(runs):
+    """What the figures are of: sentences for the foot of the table, here and on the page."""
+    texts = []
     for probe, text in (("floor.sync", "fdatasync of a 256-byte append"), ("floor.echo", "nng round trip")):
         series = runs.series((probe, "value"))
         if series:
@@ -164,7 +192,7 @@ def plan(rows):
     """Probes in the order of the rows, each once; the disk's own speed before the commands."""
     order = []
     for row in rows:
-        floor = ["floor.sync"] if row.name.startswith(("rpc.", "cluster.", "workers.")) else []
+        floor = ["floor.sync"] if row.name.startswith(("rpc.", "http.", "cluster.", "workers.")) else []
         for probe in floor + row.probes():
             if probe not in order:
                 order.append(probe)
@@ -173,11 +201,14 @@ def plan(rows):
 
 def main():
     end_cleanly()
-    words = [word for word in os.environ.get("BENCH_ONLY", "").split(",") if word]
-    rows = chosen(words)
-    if not rows:
-        sys.exit(f"no row is called {', '.join(words)}")
-    probes = Probes()
+    words = os.environ.get("BENCH_ONLY", "").replace(",", " ").split()
+    if unknown := [word for word in words if not chosen([word])]:
+        sys.exit(f"no row is called {', '.join(unknown)}")
+    if os.environ.get("BENCH_PAGE") == "yes":
+        page.check()
+    other = before.find(os.environ["BENCH_BEFORE"]) if os.environ.get("BENCH_BEFORE") else None
+    rows = chosen(words, before=other is not None)
+    probes = Probes(before=other and other.build)
     order, runs, start = plan(rows), Runs(probes.folder), time.monotonic()
     try:
         for number_of_round in range(1, ROUNDS + 1):
@@ -190,6 +221,7 @@ def main():
                     if probe not in runs.results:
                         runs.problems.setdefault(probe, "no time left")
                 elif probe not in runs.problems:
+                    await_rest()
                     await_quiet()
                     runs.measure(probes, probe, number_of_round)
     except KeyboardInterrupt:
@@ -199,8 +231,7 @@ def main():
         probes.close()
     lines = [judge(row, runs) for row in rows]
     table(lines)
-    texts = machine_text(lines, runs)
-    print("", *texts, sep="\n")
+    print("", score(lines), method(lines, runs, other), *machine_text(runs), sep="\n")
     warn(lines, runs)
     os.makedirs(os.path.dirname(OUT), exist_ok=True)
     with open(OUT, "w", encoding="utf-8") as file:
@@ -209,9 +240,10 @@ def main():
                    "problems": runs.problems}, file, indent=1)
     if os.environ.get("BENCH_PAGE") == "yes" or not (words or runs.skipped or runs.problems):
         for begin in (page.BEGIN, page.WORKERS):
-            if part := [line for line in lines if line["row"].startswith("workers.") == (begin == page.WORKERS)]:
-                page.write(part, machine_text(part, runs), begin)
-        print(f"{page.PAGE} has these figures now")
+            names = [row.name for row in ROWS if row.name.startswith("workers.") == (begin == page.WORKERS)]
+            if part := [line for line in lines if line["row"] in names]:
+                page.write(part, [method(part, runs, other), *machine_text(runs)], names, begin)
+        page.write_short(lines, method(lines, runs, other) + ".")
 
 
 if __name__ == "__main__":

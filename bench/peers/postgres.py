@@ -78,7 +78,7 @@ class Postgres:
             **dict(quiet, stderr=subprocess.DEVNULL), **self.user)
         try:
             self._await()
-            self._sql(SCHEMA)
+            self.sql(SCHEMA)
             self.script = os.path.join(folder, "cmd.sql")
             with open(self.script, "w", encoding="ascii") as file:
                 file.write(SCRIPT.format(entities=ENTITIES, body="\\x" + "65" * 128))
@@ -97,7 +97,7 @@ class Postgres:
                 raise RuntimeError("postgres does not answer")
             time.sleep(0.1)
 
-    def _sql(self, text):
+    def sql(self, text):
         done = subprocess.run(
             [f"{self.bin}/psql", *self._client(), "-d", "postgres", "-qAtX",
              "-v", "ON_ERROR_STOP=1", "-f", "-"],
@@ -105,13 +105,13 @@ class Postgres:
         return done.stdout.strip()
 
     def run(self, connections, seconds):
-        before = int(self._sql("SELECT count(*) FROM event"))
+        before = int(self.sql("SELECT count(*) FROM event"))
         out = subprocess.run(
             [f"{self.bin}/pgbench", *self._client(), "-n", "-M", "prepared", "-j", "2",
              "-c", str(connections), "-T", str(seconds), "-f", self.script, "postgres"],
             check=True, capture_output=True, text=True, timeout=60 + seconds).stdout
         count = int(re.search(r"actually processed: (\d+)", out).group(1))
-        after = int(self._sql("SELECT count(*) FROM event"))
+        after = int(self.sql("SELECT count(*) FROM event"))
         if after - before != count:
             raise RuntimeError(f"postgres stored {after - before} events of {count} commands")
         return {"value": float(re.search(r"tps = ([\d.]+)", out).group(1)), "unit": "commands/s",

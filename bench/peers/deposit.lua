@@ -1,4 +1,5 @@
--- For wrk with one thread: deposits of one cent. Arguments: accounts, and a prefix for idempotency keys or none.
+-- For wrk with one thread: deposits of one cent to URL/aN/Deposit.
+-- Arguments: accounts, and a prefix for idempotency keys or none.
 local body = '{"amount":1,"ref":"' .. string.rep("r", 124) .. '"}'
 local headers = {["Content-Type"] = "application/json"}
 local accounts, prefix
@@ -11,7 +12,7 @@ end
 function request()
   count = count + 1
   headers["Idempotency-Key"] = prefix and prefix .. "-" .. count
-  return wrk.format("POST", "/account/a" .. math.random(0, accounts - 1) .. "/Deposit", headers, body)
+  return wrk.format("POST", wrk.path .. "/a" .. math.random(0, accounts - 1) .. "/Deposit", headers, body)
 end
 
 function done(summary, latency)

@@ -1,0 +1,41 @@
+"""A node of ours that is called as Pekko and Restate are: deposits over HTTP/JSON, from wrk."""
+
+import re
+import sys
+from typing import Callable
+
+from node import Node
+from peers.wrk import ENTITIES, Deposits, Figures, need
+
+sys.path.append("tests/client")
+import troupe_client as wire  # noqa: E402
+
+
+class OverHttp:
+    """Started with all accounts open."""
+
+    def __init__(self, data: str, build: str) -> None:
+        need("HTTP", wrk="wrk")
+        self.node = Node(data, "--http", "127.0.0.1:0", build=build)
+        try:
+            url = re.findall(r"http://127\.0\.0\.1:\d+", self.node.says())[0]
+            self.deposits = Deposits("http", f"{url}/v1/account", lambda: self._total(wire.query, "Balance"),
+                                     server_us=self.node.process.pid)
+            self._total(wire.command, "Open")
+        except BaseException:
+            self.close()
+            raise
+
+    def _total(self, kind: Callable[[str, str, str], object], name: str) -> int:
+        """Of the balances in what all accounts answer."""
+        calls = [kind("account", f"a{i}", name) for i in range(ENTITIES)]
+        with wire.RetryingClient(self.node.url) as client:
+            return sum(answer.payload["balance"] for at in range(0, ENTITIES, 500)
+                       for answer in client.send_batch(calls[at:at + 500]))
+
+    def run(self, callers: int, seconds: float) -> Figures:
+        """With idempotency keys, which Restate gets too and Pekko does not know."""
+        return self.deposits.run(callers, seconds, keys=True)
+
+    def close(self) -> None:
+        self.node.close()
