@@ -290,7 +290,16 @@ static rt_err plan_read_file(struct draft *draft, const char *path, struct rt_er
 	draft->source = FROM_FILE;
 	RT_TRY(td_lines_open(path, &draft->plan->file, info));
 	rt_err err = plan_read_lines(draft, &line, info);
-	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
+	if (err != RT_OK) {
+		return rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
+	}
+	/* Nobody means the fullest load by a file that was left empty. */
+	for (enum setting setting = 0; setting < SET_COUNT; setting++) {
+		if (draft->given[setting] == FROM_FILE) {
+			return RT_OK;
+		}
+	}
+	return rt_errinfo_set(info, RT_E_INVAL, "%s: it sets nothing", path);
 }
 
 static rt_err plan_read(

@@ -240,6 +240,13 @@ static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct 
 	return RT_OK;
 }
 
+/* Is it a blank that the parser complains of? Nobody would see that in its message. */
+static bool template_names_blank(const char *complaint)
+{
+	const char *quote = strstr(complaint, "near '");
+	return quote != NULL && rt_text_blank(rt_bytes_str(quote + strlen("near '"))) > 1;
+}
+
 /* Fills it as often as it takes for every choice to stand there once. */
 static rt_err template_check(
 	const struct tr_template *template, char *room, struct rt_errinfo *info)
@@ -262,7 +269,10 @@ static rt_err template_check(
 		json_decref(value);
 		if (value == NULL) {
 			char what[sizeof(error.text) + 16];
-			snprintf(what, sizeof(what), "JSON (%s)", error.text);
+			snprintf(what, sizeof(what), "JSON (%s)",
+				template_names_blank(error.text)
+					? "with plain blanks, not no-break ones"
+					: error.text);
 			return tr_amount_expected(
 				what, rt_bytes_of(room, (size_t)(at - room)), info);
 		}

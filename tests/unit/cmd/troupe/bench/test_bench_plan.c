@@ -173,6 +173,8 @@ static void reads_a_file_however_it_was_saved(void **state)
 	assert_string_equal(plan->mix.load.at[0].name, "Other");
 
 	BAD(":2: a plan has no \"rtae\"; did you mean rate?", "--plan", SAVED("\nrtae = 5"));
+	BAD("it sets nothing", "--plan", SAVED("# rate = 5\n"));
+	BAD("not no-break ones", "--plan", SAVED("query = A {\"a\":\xc2\xa0 1}"));
 	BAD(":2: rate is set twice", "--plan", SAVED("rate = 5\nrate = 6"));
 	BAD(":1: keys: expected uniform", "--plan", SAVED("keys ="));
 }
