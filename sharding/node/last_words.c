@@ -73,6 +73,7 @@ static void words_pass_on(void)
 	bool unsaved = atomic_exchange(&words.unsaved, false);
 	size_t size = ac_crashes_encode(frame + 1);
 	if (words.dying) {
+		sh_peers_recall(words.peers); /* for the receipts */
 		memcpy(frame + 1 + size, words.own, AC_CRASH_BYTES);
 		words.told = sh_peers_send_all(
 			words.peers, rt_bytes_of(frame, 1 + size + AC_CRASH_BYTES));

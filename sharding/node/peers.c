@@ -45,6 +45,8 @@ struct sh_peers {
 	struct inbox *inboxes; /* by worker */
 	uint32_t worker_count;
 	struct sh_transport *transport;
+	uv_poll_t intake; /* of the only worker; closed with its loop */
+	bool lent;
 	struct sh_wire wire;
 	uint64_t instance;
 	char url[TEXT_MAX];
@@ -98,8 +100,43 @@ static void empty_by_post(struct rt_worker *worker, struct rt_post *post)
 	peers_empty((struct inbox *)post, worker, true);
 }
 
+static void on_intake(uv_poll_t *poll, int status, int events)
+{
+	const struct sh_peers *peers = poll->data;
+	(void)status;
+	(void)events;
+	sh_transport_take(peers->transport);
+}
+
+/* The only worker reads the sockets itself. Of several none does: most frames would change threads
+ * all the same, and wait whenever that one is busy. */
+static void peers_borrow(struct sh_peers *peers)
+{
+	if (peers->worker_count > 1) {
+		return;
+	}
+	uv_loop_t *loop = rt_worker_loop(rt_system_worker(peers->options.system, 0));
+	peers->intake.data = peers;
+	peers->lent =
+		uv_poll_init(loop, &peers->intake, sh_transport_lend(peers->transport)) == 0 &&
+		uv_poll_start(&peers->intake, UV_READABLE, on_intake) == 0;
+	if (!peers->lent) {
+		sh_transport_recall(peers->transport);
+	}
+}
+
+void sh_peers_recall(struct sh_peers *peers)
+{
+	if (peers != NULL) {
+		sh_transport_recall(peers->transport);
+	}
+}
+
 void sh_peers_drain(struct sh_peers *peers, struct rt_worker *worker)
 {
+	if (peers->lent) {
+		sh_transport_take(peers->transport);
+	}
 	peers_empty(&peers->inboxes[rt_worker_index(worker)], worker, false);
 }
 
@@ -449,6 +486,7 @@ rt_err sh_peers_open(
 	snprintf(peers->url, sizeof(peers->url), "%s",
 		options->advertise != NULL ? options->advertise
 					   : sh_transport_url(peers->transport));
+	peers_borrow(peers);
 	*out = peers;
 	return RT_OK;
 }
@@ -457,6 +495,9 @@ void sh_peers_close(struct sh_peers *peers)
 {
 	if (peers != NULL) {
 		atomic_store_explicit(&peers->closed, true, memory_order_release);
+		if (peers->lent) {
+			(void)uv_poll_stop(&peers->intake);
+		}
 		sh_transport_close(peers->transport);
 		peers->transport = NULL;
 	}

@@ -35,7 +35,7 @@ struct sh_peers_options {
 	void *arg;
 };
 
-/* Listens; frames go to the regions once the workers run. */
+/* Before the workers run. Listens; frames go to the regions once they do. */
 RT_NODISCARD rt_err sh_peers_open(
 	const struct sh_peers_options *options, struct sh_peers **out, struct rt_errinfo *info);
 /* After the workers stopped, before the regions are freed. Nothing reaches the regions any more.
@@ -49,6 +49,8 @@ void sh_peers_nodes(struct sh_peers *peers, Troupe__Cluster__Member *const *memb
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);
 /* On a worker: frames of consensus that still wait go to its region now. */
 void sh_peers_drain(struct sh_peers *peers, struct rt_worker *worker);
+/* A worker may never read again: the transport's thread does from now on. NULL is a no-op. */
+void sh_peers_recall(struct sh_peers *peers);
 /* On the CALL lane, to every node that is connected; returns to how many. NULL peers: 0. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
 /* NULL peers: NULL, and 0. */
