@@ -10,11 +10,12 @@
 #define SHARD_LEAST (16u * 1024u)
 #define SHARD_MOST  (1024u * 1024u)
 
-/* Each record holds its chunk once. */
+/* Records that follow each other in one chunk hold it once together. */
 struct tail {
 	_Alignas(RT_CACHELINE) uv_mutex_t lock;
 	struct sh_shared *slots; /* ring, power of two */
-	uint64_t first;          /* offset of the oldest; meaningless when count is 0 */
+	const struct sh_chunk *newest;
+	uint64_t first; /* offset of the oldest; meaningless when count is 0 */
 	uint64_t bytes;
 	uint32_t mask, head, count;
 };
@@ -40,7 +41,9 @@ static void tail_drop_oldest(struct tail *tail)
 {
 	struct sh_shared *slot = tail_slot_at(tail, 0);
 	tail->bytes -= slot->bytes.size;
-	sh_chunk_drop(slot->chunk);
+	if (tail->count == 1 || tail_slot_at(tail, 1)->chunk != slot->chunk) {
+		sh_chunk_drop(slot->chunk);
+	}
 	tail->head = (tail->head + 1) & tail->mask;
 	tail->first++;
 	tail->count--;
@@ -86,9 +89,17 @@ static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared
 	if (tail->count == 0) {
 		tail->first = offset;
 	}
-	sh_chunk_hold(record->chunk);
+	if (tail->count == 0 || tail->newest != record->chunk) {
+		sh_chunk_hold(record->chunk);
+		tail->newest = record->chunk;
+	}
 	*tail_slot_at(tail, tail->count++) = *record;
 	tail->bytes += record->bytes.size;
+}
+
+static uint64_t tail_memory(const struct tail *tail)
+{
+	return tail->bytes + tail->count * sizeof(*tail->slots);
 }
 
 void sh_tails_push(
@@ -97,7 +108,9 @@ void sh_tails_push(
 	struct tail *tail = tail_of(tails, shard);
 	uv_mutex_lock(&tail->lock);
 	tail_push(tail, offset, record);
-	while (tail->count > 1 && tail->bytes + tail->count * sizeof(*tail->slots) > tails->most) {
+	/* Many go at once: the oldest are in no cache of the CPU, and lie together. */
+	uint32_t most = tails->most - (tail_memory(tail) > tails->most ? tails->most / 32 : 0);
+	while (tail->count > 1 && tail_memory(tail) > most) {
 		tail_drop_oldest(tail);
 	}
 	uv_mutex_unlock(&tail->lock);

@@ -12,7 +12,7 @@
 struct sh_chunk {
 	struct sh_chunk *prev, *next;
 	_Atomic uint32_t holders; /* the cache is one */
-	uint32_t used, cap;
+	uint32_t cap;
 	uint8_t bytes[];
 };
 
@@ -65,8 +65,8 @@ static rt_err add_chunk(struct sh_cache *cache, size_t bytes)
 	chunk->prev = cache->tail;
 	chunk->next = NULL;
 	atomic_init(&chunk->holders, 1);
-	chunk->used = 0;
-	chunk->cap = (uint32_t)cap;
+	chunk->cap = cache->cap = (uint32_t)cap;
+	cache->used = 0;
 	if (cache->tail != NULL) {
 		cache->tail->next = chunk;
 	} else {
@@ -119,7 +119,7 @@ rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, size_t bytes)
 	if (cache->slots == NULL || cache->count + count > cache->mask + 1u) {
 		RT_TRY(grow_slots(cache, cache->count + count));
 	}
-	if (cache->tail == NULL || cache->tail->cap - cache->tail->used < bytes) {
+	if (cache->tail == NULL || cache->cap - cache->used < bytes) {
 		return add_chunk(cache, bytes);
 	}
 	return RT_OK;
@@ -128,15 +128,15 @@ rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, size_t bytes)
 void sh_cache_push(struct sh_cache *cache, uint64_t index, struct rt_bytes record)
 {
 	struct sh_chunk *chunk = cache->tail;
-	RT_ASSERT(chunk != NULL && chunk->cap - chunk->used >= record.size);
+	RT_ASSERT(chunk != NULL && cache->cap - cache->used >= record.size);
 	RT_ASSERT(cache->count == 0 || index == cache->first + cache->count);
 	if (cache->count == 0) {
 		cache->first = index;
 	}
 	*cache_slot_at(cache, cache->count++) =
-		(struct sh_slot){.chunk = chunk, .pos = chunk->used, .size = (uint32_t)record.size};
-	memcpy(chunk->bytes + chunk->used, record.data, record.size);
-	chunk->used += (uint32_t)record.size;
+		(struct sh_slot){.chunk = chunk, .pos = cache->used, .size = (uint32_t)record.size};
+	memcpy(chunk->bytes + cache->used, record.data, record.size);
+	cache->used += (uint32_t)record.size;
 }
 
 bool sh_cache_get(const struct sh_cache *cache, uint64_t index, struct rt_bytes *out)
@@ -175,7 +175,7 @@ void sh_cache_cut(struct sh_cache *cache, uint64_t index)
 		remove_chunk(cache, cache->head);
 	}
 	/* Bytes before this place may be shared still, even if their records were dropped here. */
-	cache->tail->used = cache->tail == slot->chunk ? slot->pos : 0;
+	cache->used = cache->tail == slot->chunk ? slot->pos : 0;
 }
 
 void sh_cache_drop(struct sh_cache *cache)
@@ -195,7 +195,7 @@ void sh_cache_drop(struct sh_cache *cache)
 	/* An empty chunk stays for the next record, but for one that a single large record
 	 * needed. */
 	if (!is_shared(cache->tail)) {
-		cache->tail->used = 0;
+		cache->used = 0;
 	}
 	if (cache->tail->cap > CHUNK_MAX) {
 		remove_chunk(cache, cache->tail);

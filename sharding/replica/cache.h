@@ -26,6 +26,8 @@ struct sh_cache {
 	uint64_t first; /* index of the oldest record; meaningless when count is 0 */
 	uint64_t memory;
 	uint32_t mask, start, count;
+	uint32_t used,
+		cap; /* of the tail, whose own first bytes are seldom in a cache of the CPU */
 };
 
 /* Makes room, so that the next `count` pushes of `bytes` together cannot fail. RT_E_NOMEM: nothing

@@ -110,15 +110,16 @@ static rt_err maybe_lead(struct sh_replica *replica)
 	return sh_replica_mark(replica) == RT_OK ? RT_OK : sh_replica_end(replica);
 }
 
-/* A peer that lacks more than a piece is sent it from the log (outbox.c), so no more is kept, unless
- * the owner itself has not taken it yet. */
+/* A peer that lacks more than a piece is sent it from the log (outbox.c), so no more need be kept,
+ * unless the owner itself has not taken it yet. Many records go at once: they lie together. */
 static void trim_cache(struct sh_replica *replica)
 {
 	struct sh_cache *cache = &replica->cache;
 	bool alone = sh_raft_members(&replica->raft)->members.count < 2;
 	uint64_t most = alone ? 0 : replica->cache_bytes;
-	while (cache->count > 0 && cache->first + SH_PIECE_RECORDS <= replica->told &&
-		!replica->raft.behind) {
+	bool surplus =
+		cache->first + 2 * SH_PIECE_RECORDS <= replica->told && !replica->raft.behind;
+	while (surplus && cache->count > 0 && cache->first + SH_PIECE_RECORDS <= replica->told) {
 		sh_cache_drop(cache);
 	}
 	while (cache->count > 0 && cache->first <= replica->told && cache->memory > most) {

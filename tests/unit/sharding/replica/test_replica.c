@@ -466,7 +466,7 @@ static void the_cache_keeps_a_piece_unless_the_owner_is_behind(void **state)
 	replicabed_start(bed);
 	replicabed_sync(bed);
 	sh_replica_behind(bed->replica, true);
-	for (uint32_t i = 0; i < SH_PIECE_RECORDS + 20; i++) {
+	for (uint32_t i = 0; i < 2 * SH_PIECE_RECORDS; i++) {
 		(void)replicabed_propose(bed, 10);
 	}
 	replicabed_sync(bed);
@@ -474,7 +474,7 @@ static void the_cache_keeps_a_piece_unless_the_owner_is_behind(void **state)
 	sh_replica_behind(bed->replica, false);
 	last = replicabed_propose(bed, 10);
 	replicabed_sync(bed);
-	assert_false(sh_replica_record(bed->replica, last - SH_PIECE_RECORDS, &record));
+	assert_false(sh_replica_record(bed->replica, last - SH_PIECE_RECORDS - 1, &record));
 	assert_true(sh_replica_record(bed->replica, last - SH_PIECE_RECORDS + 1, &record));
 	replicabed_free(bed);
 }
