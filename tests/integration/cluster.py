@@ -37,7 +37,8 @@ class Member(Node):
 
     def command(self):
         joining = ["--join", self.join] if self.join else []
-        return super().command() + ["--cluster", self.peer, "--name", self.name, "--workers", "2",
+        workers = "1" if self.name[-1] in "135" else "2"  # The only one reads the sockets of peers itself.
+        return super().command() + ["--cluster", self.peer, "--name", self.name, "--workers", workers,
                                     "--election-ms", "300"] + joining
 
     def wait_ready(self):
