@@ -2,6 +2,7 @@
 
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/leg.h"
+#include "runtime/base/hash.h"
 
 enum {
 	CREATE,
@@ -20,8 +21,8 @@ enum {
 struct rotation {
 	bool created, removed;
 	uint16_t count, cap;
-	char *label; /* NULL: none */
-	struct flight_leg *legs;
+	char *label;             /* NULL: none */
+	struct flight_leg *legs; /* cap of them, then the filter of their ids */
 };
 
 static void rotation_done(void *state)
@@ -66,10 +67,50 @@ static uint32_t count_overlaps(
 	return end - first;
 }
 
+/* A Bloom filter, a word for two legs: of 100 new legs 99 are known to be new without a look at all
+ * the others. */
+static size_t rotation_filter_words(const struct rotation *rotation)
+{
+	return rotation->cap / 2u + 1u;
+}
+
+static uint32_t *rotation_filter_of(
+	const struct rotation *rotation, const uint8_t id[16], uint32_t *out_bits)
+{
+	uint64_t hash = rt_hash(id, 16);
+	*out_bits = 1u << (hash & 31) | 1u << (hash >> 5 & 31) | 1u << (hash >> 10 & 31) |
+		    1u << (hash >> 15 & 31);
+	return (uint32_t *)(void *)(rotation->legs + rotation->cap) +
+	       ((hash >> 32) * rotation_filter_words(rotation) >> 32);
+}
+
+static void rotation_filter_add(struct rotation *rotation, const uint8_t id[16])
+{
+	uint32_t bits;
+	uint32_t *word = rotation_filter_of(rotation, id, &bits);
+	*word |= bits;
+}
+
+static void rotation_grow(struct rotation *rotation)
+{
+	rotation->cap = (uint16_t)(rotation->cap + rotation->cap / 2u + 4u);
+	size_t filter_bytes = rotation_filter_words(rotation) * sizeof(uint32_t);
+	rotation->legs = troupe_realloc(
+		rotation->legs, rotation->cap * sizeof(*rotation->legs) + filter_bytes);
+	memset(rotation->legs + rotation->cap, 0, filter_bytes);
+	for (uint32_t i = 0; i < rotation->count; i++) {
+		rotation_filter_add(rotation, rotation->legs[i].id);
+	}
+}
+
 /* Index of the leg with this id, or count. */
 static uint32_t rotation_find(const struct rotation *rotation, const uint8_t id[16])
 {
-	uint32_t index = 0;
+	uint32_t index = 0, bits = 0;
+	const uint32_t *word = rotation->count > 0 ? rotation_filter_of(rotation, id, &bits) : NULL;
+	if (word == NULL || (*word & bits) != bits) {
+		return rotation->count;
+	}
 	while (index < rotation->count &&
 		memcmp(rotation->legs[index].id, id, sizeof(rotation->legs[index].id)) != 0) {
 		index++;
@@ -193,10 +234,9 @@ static bool rotation_insert(struct rotation *rotation, const struct flight_leg *
 		return false;
 	}
 	if (rotation->count == rotation->cap) {
-		rotation->cap = (uint16_t)(rotation->cap + rotation->cap / 2u + 4u);
-		rotation->legs =
-			troupe_realloc(rotation->legs, rotation->cap * sizeof(*rotation->legs));
+		rotation_grow(rotation);
 	}
+	rotation_filter_add(rotation, leg->id);
 	memmove(&rotation->legs[at + 1], &rotation->legs[at],
 		(rotation->count - at) * sizeof(*rotation->legs));
 	rotation->legs[at] = *leg;

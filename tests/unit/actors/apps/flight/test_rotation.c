@@ -214,6 +214,21 @@ static void removes_a_leg_and_takes_its_time_again(void **unused)
 	troupe_test_free(t);
 }
 
+static void knows_the_id_of_each_of_many_legs(void **unused)
+{
+	(void)unused;
+	given_rotation();
+	for (int i = 1; i <= 200; i++) {
+		add((uint32_t)i, i * 2, i * 2 + 1);
+		troupe_then_accepted(t, 1);
+	}
+	for (int i = 1; i <= 200; i++) {
+		add((uint32_t)i, 500, 550);
+		troupe_then_refused(t, "leg exists already");
+	}
+	troupe_test_free(t);
+}
+
 static void stays_removed(void **unused)
 {
 	(void)unused;
@@ -333,6 +348,7 @@ static void holds_a_year(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(knows_the_id_of_each_of_many_legs),
 		cmocka_unit_test(keeps_legs_by_departure),
 		cmocka_unit_test(stores_the_leg_as_it_was_sent),
 		cmocka_unit_test(names_all_legs_in_the_way),
