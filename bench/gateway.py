@@ -16,14 +16,14 @@ import subprocess
 import sys
 import tempfile
 
-from machine import CORES, Watch
+from machine import CORES, Watch, thread_split
 from node import Absent, Node
 
 CONNECTIONS = int(os.environ.get("HTTP_CONNECTIONS", "64"))
 SECONDS = int(os.environ.get("HTTP_SECONDS", "3"))
 ROUNDS = int(os.environ.get("HTTP_ROUNDS", "3"))
 ACCOUNTS = 1000
-AIM = 40000
+AIM = 0.5  # of the constant answer
 
 # Made once: formatting a request costs more than the server's share of it. What was answered is told
 # at the end; requests that wrk left under way may have been done too.
@@ -58,15 +58,19 @@ def balances(connection):
     return total
 
 
-def load(url, *options):
-    """{requests, rate, p50, p99} of one run of wrk."""
+def load(node, url, *options):
+    """{requests, rate, p50, p99} of one run of wrk; us of CPU a request, of the gateway and of all the node."""
+    before = thread_split(node.process.pid)
     with Watch() as watch:
         out = subprocess.run(["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{SECONDS}s", "--latency", *options, url],
                              check=True, capture_output=True, text=True).stdout
     if "Non-2xx" in out or "Socket errors" in out:
         raise RuntimeError(out)
     find = lambda pattern: re.search(pattern, out)[1]  # noqa: E731
-    return {"requests": int(find(r"(\d+) requests in")), "rate": float(find(r"Requests/sec: +([\d.]+)")),
+    requests = int(find(r"(\d+) requests in"))
+    used = {name: (now - before.get(name, 0)) * 1e6 / requests for name, now in thread_split(node.process.pid).items()}
+    return {"us": f"{used['http']:.1f} of {sum(used.values()):.1f}", "requests": requests,
+            "rate": float(find(r"Requests/sec: +([\d.]+)")),
             "p50": find(r"50% +(\S+)"), "p99": find(r"99% +(\S+)"), "others": watch.others}
 
 
@@ -76,15 +80,17 @@ def measure(node, script):
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     for i in range(ACCOUNTS):
         ask(connection, "POST", f"/v1/account/a{i}/Open")
-    print(f"{CONNECTIONS} connections, {CORES} cores, wrk included; aim {AIM:,} deposits/s\n"
-          f"{'deposits/s':>12} {'p50':>9} {'p99':>9} {'constant/s':>12} {'ratio':>7} {'others':>7}")
+    print(f"{CONNECTIONS} connections, {CORES} cores, wrk included; aim: a ratio of {AIM}\n"
+          f"{'deposits/s':>12} {'p50':>9} {'p99':>9} {'constant/s':>12} {'ratio':>7} {'others':>7}"
+          f" {'gateway us: deposit':>20} {'constant':>13}")
     answered = 0
     for _ in range(ROUNDS):
-        constant = load(url + "/health/live")
-        durable = load(url, "-s", script)
+        constant = load(node, url + "/health/live")
+        durable = load(node, url, "-s", script)
         answered += durable["requests"]
         print(f"{durable['rate']:12,.0f} {durable['p50']:>9} {durable['p99']:>9} {constant['rate']:12,.0f}"
-              f" {durable['rate'] / constant['rate']:7.2f} {max(durable['others'], constant['others']):7.0%}")
+              f" {durable['rate'] / constant['rate']:7.2f} {max(durable['others'], constant['others']):7.0%}"
+              f" {durable['us']:>20} {constant['us']:>13}")
     total = balances(connection)
     if not answered <= total <= answered + ROUNDS * CONNECTIONS:
         raise RuntimeError(f"{answered} deposits were answered, the accounts hold {total}")

@@ -15,7 +15,7 @@
 #include "runtime/base/err.h"
 #include "sharding/node/node.h"
 
-#define TD_CONNECTIONS_MAX 10240u /* and half as many streams besides */
+#define TD_CONNECTIONS_MAX 10000u /* and half as many streams besides */
 
 struct td_gateway;
 struct td_upload_route; /* upload.h */
