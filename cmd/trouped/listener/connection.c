@@ -433,7 +433,7 @@ static int connection_take(struct td_connection *connection, struct rt_bytes inp
 		if (found != TD_FRAMED_REQUEST) {
 			return found == TD_FRAMED_BROKEN ? -1 : count;
 		}
-		if (!connection->peer.admitted && td_entrance_admit(&connection->peer, -1)) {
+		if (!connection->peer.admitted && td_entrance_admit(&connection->peer)) {
 			connection_unguest(connection);
 		}
 		td_door_take(&connection->peer, &route, body);
@@ -499,7 +499,7 @@ void td_connection_open(struct td_listener *listener, int fd, bool ipc)
 	connection->frames.ipc = ipc;
 	connection->came_ms = rt_worker_now_ms(lobby->worker);
 	connection->peer.carrier = &carrier;
-	td_entrance_greet(listener, &connection->peer, fd);
+	td_entrance_greet(listener, &connection->peer);
 	if (!connection->peer.admitted) {
 		TAILQ_INSERT_TAIL(&listener->entrance.guests, connection, in_guests);
 		listener->entrance.guest_count++;

@@ -57,30 +57,31 @@ static int entrance_new_descriptor(void)
 
 /* The kernel gives out the lowest descriptor that is free, so a new one tells how many the process
  * has, whoever holds them. */
-static bool entrance_has_descriptors(const struct td_entrance *entrance, int fd)
+static bool entrance_has_descriptors(const struct td_entrance *entrance)
 {
-	if (fd < 0 && (fd = entrance_new_descriptor()) >= 0) {
+	int fd = entrance_new_descriptor();
+	if (fd >= 0) {
 		close(fd);
 	}
 	return fd >= 0 && fd < entrance->descriptor_max;
 }
 
-bool td_entrance_admit(struct td_peer *peer, int fd)
+bool td_entrance_admit(struct td_peer *peer)
 {
 	struct td_listener *listener = peer->listener;
 	peer->admitted = atomic_load(&listener->connections) < listener->options.connections_max &&
-			 entrance_has_descriptors(&listener->entrance, fd);
+			 entrance_has_descriptors(&listener->entrance);
 	atomic_fetch_add(&listener->connections, peer->admitted);
 	return peer->admitted;
 }
 
-void td_entrance_greet(struct td_listener *listener, struct td_peer *peer, int fd)
+void td_entrance_greet(struct td_listener *listener, struct td_peer *peer)
 {
 	struct td_entrance *entrance = &listener->entrance;
 	peer->listener = listener;
 	peer->id = ++entrance->last_id;
 	atomic_init(&peer->hall, listener->lobby);
-	if (td_entrance_admit(peer, fd)) {
+	if (td_entrance_admit(peer)) {
 		return;
 	}
 	atomic_fetch_add_explicit(&listener->refused, 1, memory_order_relaxed);

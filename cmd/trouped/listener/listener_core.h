@@ -138,10 +138,10 @@ void td_port_close(struct td_port *port); /* any thread */
 void td_entrance_init(struct td_listener *listener);
 RT_NODISCARD rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info);
 void td_entrance_stop(struct td_listener *listener);
-/* Admits a peer if there is a place. fd: its descriptor if that is new, else -1. */
-bool td_entrance_admit(struct td_peer *peer, int fd);
+/* Admits a peer if there is a place. */
+bool td_entrance_admit(struct td_peer *peer);
 /* A new peer, in the lobby; admitted if there is a place. */
-void td_entrance_greet(struct td_listener *listener, struct td_peer *peer, int fd);
+void td_entrance_greet(struct td_listener *listener, struct td_peer *peer);
 
 /* ---- connection.c; in the hall ---- */
 void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker);

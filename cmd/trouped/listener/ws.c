@@ -204,7 +204,7 @@ static void ws_received(struct ws_exchange *exchange, nng_msg *message)
 	} else {
 		ws_receive(exchange->ws);
 		if (!client->peer.admitted) {
-			(void)td_entrance_admit(&client->peer, -1);
+			(void)td_entrance_admit(&client->peer);
 		}
 		td_door_take(&client->peer, &(struct td_route){.exchange = exchange},
 			rt_bytes_of(nng_msg_body(message), nng_msg_len(message)));
@@ -239,7 +239,7 @@ static void ws_came(struct rt_worker *worker, struct rt_post *post)
 	(void)worker;
 	client->pipe = event->pipe;
 	client->peer.carrier = &carrier;
-	td_entrance_greet(ws->listener, &client->peer, -1);
+	td_entrance_greet(ws->listener, &client->peer);
 	LIST_INSERT_HEAD(&ws->clients[event->pipe.id % BUCKETS], client, in_bucket);
 	ws_receive(ws);
 	free(event);

@@ -1,129 +1,16 @@
-#include <arpa/inet.h>
 #include <nng/nng.h>
 #include <nng/protocol/reqrep0/req.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include "cmd/trouped/listener/listener.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"
-#include "tests/unit/cmd/trouped/fake_node.h"
-
-#define PATIENCE_MS 10000
-
-static const char *const any_port[] = {"tcp://127.0.0.1:0"};
-
-struct house {
-	struct sh_node *node;
-	struct rt_system *workers;
-	struct td_listener *listener;
-};
-
-static struct house house_open(struct td_listener_options options)
-{
-	struct house house = {.node = fake_node_new()};
-	options.urls = any_port;
-	options.url_count = 1;
-	options.node = house.node;
-	struct rt_errinfo info = {0};
-	assert_err(td_listener_open(&options, &house.listener, &info), RT_OK);
-	const struct rt_system_options two = {.workers = 2, .spin_us = RT_SPIN_NONE};
-	assert_err(rt_system_new(&two, &house.workers, &info), RT_OK);
-	assert_err(rt_system_start(house.workers, &info), RT_OK);
-	td_listener_use(house.listener, house.workers);
-	return house;
-}
-
-static void house_close(struct house *house)
-{
-	td_listener_stop(house->listener);
-	rt_system_stop(house->workers);
-	rt_system_free(house->workers);
-	fake_node_free(house->node);
-	td_listener_close(house->listener);
-}
-
-static nng_socket dial(const struct house *house)
-{
-	nng_socket socket;
-	assert_int_equal(nng_req0_open(&socket), 0);
-	nng_socket_set_ms(socket, NNG_OPT_SENDTIMEO, PATIENCE_MS);
-	nng_socket_set_ms(socket, NNG_OPT_RECVTIMEO, PATIENCE_MS);
-	nng_socket_set_ms(socket, NNG_OPT_REQ_RESENDTIME, NNG_DURATION_INFINITE);
-	nng_socket_set_size(socket, NNG_OPT_RECVMAXSZ, 0);
-	assert_int_equal(nng_dial(socket, td_listener_url(house->listener, 0), NULL, 0), 0);
-	return socket;
-}
-
-static void send_bytes(nng_socket socket, const void *data, size_t size)
-{
-	nng_msg *message = NULL;
-	assert_int_equal(nng_msg_alloc(&message, size), 0);
-	if (size > 0) {
-		memcpy(nng_msg_body(message), data, size);
-	}
-	assert_int_equal(nng_sendmsg(socket, message, 0), 0);
-}
-
-/* count calls with ids 100, 101, ... and the given payload. */
-static void send_calls(nng_socket socket, uint32_t count, uint32_t kind, struct rt_bytes payload)
-{
-	size_t size = 0;
-	struct pr_call call = {.type = rt_bytes_str("account"),
-		.id = rt_bytes_str("x"),
-		.name = rt_bytes_str("Deposit"),
-		.kind = kind,
-		.payload = payload};
-	for (uint32_t i = 0; i < count; i++) {
-		call.call_id = 100 + i;
-		size += pr_call_size(&call);
-	}
-	uint8_t *bytes = malloc(size + 1);
-	assert_non_null(bytes);
-	uint8_t *at = bytes;
-	for (uint32_t i = 0; i < count; i++) {
-		call.call_id = 100 + i;
-		at = pr_call_put(at, &call);
-	}
-	assert_true(at == bytes + size);
-	send_bytes(socket, bytes, size);
-	free(bytes);
-}
-
-/* Asserts that there are count answers with ids 100, 101, ... and this code. */
-static void check_answers(nng_msg *message, uint32_t count, uint32_t code)
-{
-	struct rt_bytes cursor = rt_bytes_of(nng_msg_body(message), nng_msg_len(message));
-	struct pr_answer answer;
-	for (uint32_t i = 0; i < count; i++) {
-		assert_int_equal(pr_answers_next(&cursor, &answer), 1);
-		assert_int_equal(answer.call_id, 100 + i);
-		assert_int_equal(answer.code, code);
-	}
-	assert_int_equal(pr_answers_next(&cursor, &answer), 0);
-}
-
-static nng_msg *expect_answers(nng_socket socket, uint32_t count, uint32_t code)
-{
-	nng_msg *message = NULL;
-	assert_int_equal(nng_recvmsg(socket, &message, 0), 0);
-	check_answers(message, count, code);
-	return message;
-}
-
-static struct pr_answer first_of(nng_msg *message)
-{
-	struct rt_bytes cursor = rt_bytes_of(nng_msg_body(message), nng_msg_len(message));
-	struct pr_answer answer;
-	assert_int_equal(pr_answers_next(&cursor, &answer), 1);
-	return answer;
-}
+#include "tests/unit/cmd/trouped/listener/house.h"
 
 static void answers_every_call_of_a_message_in_its_order(void **state)
 {
@@ -192,6 +79,12 @@ static void answers_a_malformed_message_once_and_goes_on(void **state)
 		assert_true(answer.error.size > 0);
 		nng_msg_free(message);
 	}
+	send_bytes(socket, "\x0a\x03\x12\x01\xff", 5);
+	nng_msg *told = NULL;
+	assert_int_equal(nng_recvmsg(socket, &told, 0), 0);
+	assert_true(rt_bytes_equal(first_of(told).error,
+		rt_bytes_str("field calls.type, byte 4: text is not UTF-8 or has a NUL")));
+	nng_msg_free(told);
 	send_bytes(socket, "", 0);
 	nng_msg_free(expect_answers(socket, 0, 0));
 	send_calls(socket, 5, TROUPE__KIND__KIND_QUERY, (struct rt_bytes){0});
@@ -209,6 +102,25 @@ static void refuses_a_message_of_too_many_calls(void **state)
 	for (size_t i = 0; i < sizeof(bytes); i += 2) {
 		bytes[i] = 0x0a; /* an empty call */
 		bytes[i + 1] = 0;
+	}
+	send_bytes(socket, bytes, sizeof(bytes));
+	nng_msg *message = NULL;
+	assert_int_equal(nng_recvmsg(socket, &message, 0), 0);
+	assert_int_equal(first_of(message).code, TROUPE__CODE__CODE_TOO_LARGE);
+	nng_msg_free(message);
+	nng_close(socket);
+	house_close(&house);
+}
+
+static void refuses_a_call_of_too_many_fields(void **state)
+{
+	(void)state;
+	struct house house = house_open((struct td_listener_options){0});
+	nng_socket socket = dial(&house);
+	static uint8_t bytes[4 + 2 * PR_FIELDS_MAX] = {0x0a};
+	for (uint8_t *at = pr_varint_put(bytes + 1, 2 * PR_FIELDS_MAX); at < bytes + sizeof(bytes);
+		at += 2) {
+		*at = 0x08; /* call_id 0 */
 	}
 	send_bytes(socket, bytes, sizeof(bytes));
 	nng_msg *message = NULL;
@@ -326,6 +238,7 @@ static void without_a_node_all_but_a_ping_goes_to_views(void **state)
 	(void)state;
 	uint32_t taken = 0;
 	struct rt_errinfo info = {0};
+	const char *any_port[] = {"tcp://127.0.0.1:0"};
 	const struct td_listener_options options = {.urls = any_port,
 		.url_count = 1,
 		.views = {.take = take_for_views, .status = say_how_views_stand, .arg = &taken}};
@@ -397,9 +310,7 @@ static void answers_what_is_under_way_and_nothing_new_after_stop(void **state)
 	nng_aio *waiter = NULL;
 	assert_int_equal(nng_aio_alloc(&waiter, NULL, NULL), 0);
 	nng_recv_aio(waiting, waiter);
-	td_listener_stop(house.listener);
-	rt_system_stop(house.workers);
-	rt_system_free(house.workers);
+	house_stop(&house);
 	send_calls(late, 2, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(late, 2, TROUPE__CODE__CODE_UNAVAILABLE));
 	fake_node_free(house.node);
@@ -482,85 +393,6 @@ static void closes_under_load(void **state)
 	}
 }
 
-/* ---- a client that never reads, by hand ---- */
-
-static int sp_connect(const struct house *house)
-{
-	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	const char *port = strrchr(td_listener_url(house->listener, 0), ':');
-	to.sin_port = htons((uint16_t)strtol(port + 1, NULL, 10));
-	int fd = socket(AF_INET, SOCK_STREAM, 0);
-	assert_true(fd >= 0);
-	int small = 4096;
-	setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
-	assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof(to)), 0);
-	static const uint8_t hello[8] = {0, 'S', 'P', 0, 0, 0x30, 0, 0};
-	uint8_t theirs[8];
-	assert_int_equal(send(fd, hello, 8, MSG_NOSIGNAL), 8);
-	assert_int_equal(recv(fd, theirs, 8, MSG_WAITALL), 8);
-	return fd;
-}
-
-/* True: the other side has closed. */
-static bool sp_send_until_closed(int fd, const uint8_t *frame, size_t size)
-{
-	struct timeval patience = {.tv_sec = 10};
-	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
-	for (int i = 0; i < 1000; i++) {
-		if (send(fd, frame, size, MSG_NOSIGNAL) < 0) {
-			return true;
-		}
-	}
-	return false;
-}
-
-static void cuts_off_a_client_that_never_reads(void **state)
-{
-	(void)state;
-	struct house house =
-		house_open((struct td_listener_options){.patience_ms = 50});
-	nng_socket socket = dial(&house);
-	int fd = sp_connect(&house);
-	enum {
-		PAYLOAD = 250 * 1024
-	};
-	uint8_t *payload = calloc(1, PAYLOAD), *frame = malloc(PAYLOAD + 200);
-	assert_non_null(payload);
-	assert_non_null(frame);
-	struct pr_call call = {.call_id = 1, .payload = rt_bytes_of(payload, PAYLOAD)};
-	size_t size = pr_call_size(&call) + 4;
-	memset(frame, 0, 8);
-	for (int i = 0; i < 8; i++) {
-		frame[i] = (uint8_t)(size >> (56 - 8 * i));
-	}
-	memcpy(frame + 8, "\x80\0\0\1", 4);
-	pr_call_put(frame + 12, &call);
-	assert_true(sp_send_until_closed(fd, frame, size + 8));
-	send_calls(socket, 3, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
-	nng_msg_free(expect_answers(socket, 3, TROUPE__CODE__CODE_OK));
-	struct td_listener_stats stats;
-	td_listener_stats(house.listener, &stats);
-	assert_true(stats.send_failures >= 1);
-	close(fd);
-	free(payload);
-	free(frame);
-	nng_close(socket);
-	house_close(&house);
-}
-
-static void cuts_off_a_message_over_the_frame_limit(void **state)
-{
-	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	int fd = sp_connect(&house);
-	static const uint8_t huge[8] = {0, 0, 0, 2, 0, 0, 0, 0}; /* 8 GiB */
-	assert_int_equal(send(fd, huge, 8, MSG_NOSIGNAL), 8);
-	uint8_t byte;
-	assert_true(recv(fd, &byte, 1, 0) <= 0);
-	close(fd);
-	house_close(&house);
-}
-
 static void tells_loopback_from_the_rest(void **state)
 {
 	(void)state;
@@ -607,6 +439,7 @@ int main(void)
 		cmocka_unit_test(adds_its_numbers_to_the_status_and_refuses_unknown_kinds),
 		cmocka_unit_test(answers_a_malformed_message_once_and_goes_on),
 		cmocka_unit_test(refuses_a_message_of_too_many_calls),
+		cmocka_unit_test(refuses_a_call_of_too_many_fields),
 		cmocka_unit_test(says_busy_over_the_limits_and_takes_all_of_it_back),
 		cmocka_unit_test(says_busy_to_one_long_poll_too_many),
 		cmocka_unit_test(calls_about_views_go_to_who_has_them),
@@ -616,8 +449,6 @@ int main(void)
 		cmocka_unit_test(tells_a_connection_too_many_the_limit),
 		cmocka_unit_test(answers_what_is_under_way_and_nothing_new_after_stop),
 		cmocka_unit_test(closes_under_load),
-		cmocka_unit_test(cuts_off_a_client_that_never_reads),
-		cmocka_unit_test(cuts_off_a_message_over_the_frame_limit),
 		cmocka_unit_test(tells_loopback_from_the_rest),
 		cmocka_unit_test(says_which_address_is_in_use),
 	};

@@ -1,0 +1,41 @@
+/* house.h - a listener with two workers in front of a node that echoes, and nng as its client. */
+#ifndef TESTS_UNIT_CMD_TROUPED_LISTENER_HOUSE_H
+#define TESTS_UNIT_CMD_TROUPED_LISTENER_HOUSE_H
+
+#include <nng/nng.h>
+
+#include "cmd/trouped/listener/listener.h"
+#include "runtime/base/clock.h"
+#include "tests/unit/cmd/trouped/fake_node.h"
+
+#define PATIENCE_MS 10000
+
+/* For what other threads bring about without a word. */
+#define assert_soon(condition)                                                               \
+	for (uint64_t end_ms = rt_clock_now_ms() + PATIENCE_MS; !(condition); uv_sleep(1)) { \
+		assert_true(rt_clock_now_ms() < end_ms);                                     \
+	}
+
+struct house {
+	struct sh_node *node;
+	struct rt_system *workers;
+	struct td_listener *listener;
+};
+
+/* At the one URL of the options, or else at a free port. */
+struct house house_open(struct td_listener_options options);
+void house_stop(struct house *house); /* the listener, and the workers are gone */
+void house_close(struct house *house);
+struct td_listener_stats house_stats(const struct house *house);
+
+nng_socket dial_url(const char *url);
+nng_socket dial(const struct house *house);
+void send_bytes(nng_socket socket, const void *data, size_t size);
+/* count calls with ids 100, 101, ... and the given payload. */
+void send_calls(nng_socket socket, uint32_t count, uint32_t kind, struct rt_bytes payload);
+/* Asserts that there are count answers with ids 100, 101, ... and this code. */
+void check_answers(nng_msg *message, uint32_t count, uint32_t code);
+nng_msg *expect_answers(nng_socket socket, uint32_t count, uint32_t code);
+struct pr_answer first_of(nng_msg *message);
+
+#endif
