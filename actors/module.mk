@@ -45,6 +45,7 @@ actors_DOMAIN_SRCS := \
 	actors/apps/notes/views.c
 actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/after.c \
+	actors/entity/ahead.c \
 	actors/apps/browser/application.c \
 	actors/apps/browser/browser.c \
 	actors/contract/blame.c \

@@ -10,12 +10,15 @@
 #define BLOCK_WORDS 8u /* one cache line */
 #define BLOCKS      (AC_FILTER_BYTES / 64u)
 #define PROBES      5u
+#define AHEAD       12u /* entries whose slots are fetched while one is pruned */
 
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id)
 {
 	struct ac_key key = {.hash = ps_dedupe_hash(entity, id), .id = id};
 	uint64_t words[2] = {0};
-	if (id.size <= AC_KEY_BYTES) {
+	if (id.size == AC_KEY_BYTES) { /* as most are; copied without a call */
+		memcpy(words, id.data, AC_KEY_BYTES);
+	} else if (id.size < AC_KEY_BYTES) {
 		memcpy(words, id.data, id.size);
 	} else {
 		words[0] = rt_hash(id.data, id.size);
@@ -35,13 +38,24 @@ static uint64_t dedupe_mix(const uint8_t key[AC_KEY_BYTES])
 	return rt_hash_mix(a ^ (b << 32 | b >> 32));
 }
 
+/* Where its first cache line begins. aligned_alloc would need a memset, which takes all pages. */
+static uint64_t *filter_words(const struct ac_filter *filter)
+{
+	return filter->bits + -((uintptr_t)filter->bits / sizeof(uint64_t)) % BLOCK_WORDS;
+}
+
+static uint64_t *filter_block(const struct ac_filter *filter, uint64_t mixed)
+{
+	return filter_words(filter) + (mixed >> 40) % BLOCKS * BLOCK_WORDS;
+}
+
 void ac_filter_add(struct ac_filter *filter, uint64_t hash)
 {
 	if (filter->bits == NULL) {
-		filter->bits = RT_MUST(calloc(1, AC_FILTER_BYTES));
+		filter->bits = RT_MUST(calloc(BLOCKS + 1, BLOCK_WORDS * sizeof(uint64_t)));
 	}
 	uint64_t h = rt_hash_mix(hash);
-	uint64_t *block = filter->bits + (h >> 40) % BLOCKS * BLOCK_WORDS;
+	uint64_t *block = filter_block(filter, h);
 	for (unsigned i = 0; i < PROBES; i++, h >>= 7) {
 		block[(h >> 3) & 7] |= UINT64_C(1) << ((h * 0x9E3779B1u >> 20) & 63);
 	}
@@ -55,7 +69,7 @@ static bool filter_has(const struct ac_filter *filter, uint64_t hash)
 		return false;
 	}
 	uint64_t h = rt_hash_mix(hash);
-	const uint64_t *block = filter->bits + (h >> 40) % BLOCKS * BLOCK_WORDS;
+	const uint64_t *block = filter_block(filter, h);
 	for (unsigned i = 0; i < PROBES; i++, h >>= 7) {
 		if ((block[(h >> 3) & 7] & UINT64_C(1) << ((h * 0x9E3779B1u >> 20) & 63)) == 0) {
 			return false;
@@ -68,7 +82,7 @@ void ac_filter_merge(struct ac_filter *into, struct ac_filter *from)
 {
 	if (from->bits != NULL && into->bits != NULL) {
 		for (size_t i = 0; i < AC_FILTER_BYTES / sizeof(uint64_t); i++) {
-			into->bits[i] |= from->bits[i];
+			filter_words(into)[i] |= filter_words(from)[i];
 		}
 		into->count += from->count;
 		into->plain = into->plain || from->plain;
@@ -104,14 +118,31 @@ static const struct ac_recent *at_slot(const struct ac_dedupe *dedupe, uint32_t 
 	return &dedupe->order[dedupe->slots[slot] - 1];
 }
 
+static uint32_t dedupe_home(const struct ac_dedupe *dedupe, const uint8_t key[AC_KEY_BYTES])
+{
+	return (uint32_t)dedupe_mix(key) & dedupe->slot_mask;
+}
+
 /* The slot that holds key, or the free one where it would go. */
 static uint32_t dedupe_place(const struct ac_dedupe *dedupe, const uint8_t key[AC_KEY_BYTES])
 {
-	uint32_t at = (uint32_t)dedupe_mix(key) & dedupe->slot_mask;
+	uint32_t at = dedupe_home(dedupe, key);
 	while (dedupe->slots[at] != 0 && memcmp(at_slot(dedupe, at)->key, key, AC_KEY_BYTES) != 0) {
 		at = (at + 1) & dedupe->slot_mask;
 	}
 	return at;
+}
+
+void ac_dedupe_expect(const struct ac_dedupe *dedupe, const struct ac_key *key)
+{
+	if (dedupe->slots != NULL) {
+		uint32_t next = (dedupe->order_head + dedupe->order_count) & dedupe->order_mask;
+		__builtin_prefetch(&dedupe->slots[dedupe_home(dedupe, key->bytes)]);
+		__builtin_prefetch(&dedupe->order[next]);
+	}
+	for (size_t i = 0; i < 2 && dedupe->filter[i].bits != NULL; i++) {
+		__builtin_prefetch(filter_block(&dedupe->filter[i], rt_hash_mix(key->hash)));
+	}
 }
 
 static bool has_plain(const struct ac_filter *filter, struct rt_bytes id)
@@ -196,7 +227,7 @@ static void dedupe_erase(struct ac_dedupe *dedupe, uint32_t at)
 	uint32_t hole = at;
 	for (uint32_t i = (at + 1) & dedupe->slot_mask; dedupe->slots[i] != 0;
 		i = (i + 1) & dedupe->slot_mask) {
-		uint32_t home = (uint32_t)dedupe_mix(at_slot(dedupe, i)->key) & dedupe->slot_mask;
+		uint32_t home = dedupe_home(dedupe, at_slot(dedupe, i)->key);
 		if (((i - home) & dedupe->slot_mask) >= ((i - hole) & dedupe->slot_mask)) {
 			dedupe->slots[hole] = dedupe->slots[i];
 			hole = i;
@@ -211,6 +242,11 @@ void ac_dedupe_prune(struct ac_dedupe *dedupe, uint64_t watermark)
 		const struct ac_recent *oldest = &dedupe->order[dedupe->order_head];
 		if (oldest->offset > watermark) {
 			return;
+		}
+		if (dedupe->order_count > AHEAD) {
+			uint32_t later = (dedupe->order_head + AHEAD) & dedupe->order_mask;
+			__builtin_prefetch(
+				&dedupe->slots[dedupe_home(dedupe, dedupe->order[later].key)]);
 		}
 		uint32_t at = dedupe_place(dedupe, oldest->key);
 		if (dedupe->slots[at] == dedupe->order_head + 1) {

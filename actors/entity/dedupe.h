@@ -33,7 +33,7 @@ struct ac_key {
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
 
 struct ac_filter {      /* one generation; zeroes are an empty one */
-	uint64_t *bits; /* AC_FILTER_BYTES, or NULL */
+	uint64_t *bits; /* AC_FILTER_BYTES and a cache line, or NULL */
 	uint64_t count;
 	bool plain; /* some are of ids alone: earlier versions wrote them */
 };
@@ -67,6 +67,8 @@ enum ac_seen {
 
 void ac_dedupe_init(struct ac_dedupe *dedupe, uint64_t window);
 void ac_dedupe_done(struct ac_dedupe *dedupe);
+/* The key is looked for and added soon: has the processor fetch what that touches. */
+void ac_dedupe_expect(const struct ac_dedupe *dedupe, const struct ac_key *key);
 /* *out_offset is set for AC_SEEN_RECENT only. */
 enum ac_seen ac_dedupe_find(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t *out_offset);

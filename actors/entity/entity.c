@@ -116,7 +116,7 @@ struct ac_entity *ac_entity_find(const struct ac_shard *shard, uint64_t hash, st
 	if (shard->table == NULL) {
 		return NULL;
 	}
-	struct ac_entity *entity = LIST_FIRST(&shard->table[(hash >> 8) & shard->table_mask]);
+	struct ac_entity *entity = LIST_FIRST(ac_shard_bucket(shard, hash));
 	while (entity != NULL &&
 		(entity->hash != hash || !rt_bytes_equal(ac_entity_pid(entity), pid))) {
 		entity = LIST_NEXT(entity, place);
@@ -177,7 +177,7 @@ struct ac_entity *ac_entity_get(
 	}
 	entity_fill(entity, shard, type, call);
 	entity->state = state;
-	LIST_INSERT_HEAD(&shard->table[(entity->hash >> 8) & shard->table_mask], entity, place);
+	LIST_INSERT_HEAD(ac_shard_bucket(shard, entity->hash), entity, place);
 	shard->entity_count++;
 	TAILQ_INSERT_HEAD(&host->uses, entity, use);
 	ac_count(&host->count.entities, 1);

@@ -5,6 +5,7 @@
 #include "actors/contract/blame.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
@@ -43,6 +44,7 @@ void ac_host_done(struct ac_host *host)
 	ac_out_done(&host->out);
 	pr_text_clear(&host->proxies.turn);
 	ac_versions_done(&host->versions);
+	free(host->shards);
 }
 
 void ac_host_trim(struct ac_host *host)
@@ -77,6 +79,12 @@ void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index)
 	shard->first_entry = shard->last_entry = UINT32_MAX;
 	TAILQ_INIT(&shard->afters);
 	ac_dedupe_init(&shard->dedupe, PS_DEDUPE_WINDOW);
+	uint32_t had = host->shard_cap;
+	RT_ARRAY_GROW(host->shards, host->shard_cap, (size_t)index + 1);
+	for (uint32_t i = had; i < host->shard_cap; i++) {
+		host->shards[i] = NULL;
+	}
+	host->shards[index] = shard;
 }
 
 void ac_shard_done(struct ac_shard *shard)

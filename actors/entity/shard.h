@@ -85,6 +85,9 @@ struct ac_host {
 	uint64_t (*wall_clock_ms)(void); /* of records; NULL: the system's */
 	void *owner;
 
+	struct ac_shard **shards; /* by index; NULL: another worker's */
+	uint32_t shard_cap;
+
 	struct ps_round *round;      /* open round of this turn, or NULL */
 	struct ac_shard *touched;    /* shards with records in it */
 	struct ac_versions versions; /* of the events in its rounds so far */
@@ -146,6 +149,9 @@ RT_NODISCARD rt_err ac_host_read(struct ac_host *host, struct ps_job *job);
 void ac_host_init(struct ac_host *host);
 void ac_host_done(struct ac_host *host);
 uint64_t ac_host_wall_ms(struct ac_host *host); /* asked of the system once a millisecond */
+/* These calls (ac_call.next), with their hash and shard, come next: has the processor fetch what
+ * they will touch. */
+void ac_host_expect(const struct ac_host *host, const struct ac_call *chain);
 /* Passivates by budget (at the end of a turn) and by idle time (now and then). */
 void ac_host_trim(struct ac_host *host);
 void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms);
@@ -170,6 +176,11 @@ void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
 /* Puts a record into the open round; 0 when memory is short. For entities and for the replica. */
 uint64_t ac_shard_append(
 	struct ac_shard *shard, const struct ps_record *head, const struct ps_event_out *events);
+/* Where an entity is in the table, which must be there. */
+static inline struct ac_entities *ac_shard_bucket(const struct ac_shard *shard, uint64_t hash)
+{
+	return &shard->table[(hash >> 8) & shard->table_mask];
+}
 /* The last offset that left with a round; those above it, up to tail, are in the open one. */
 static inline uint64_t ac_shard_proposed(const struct ac_shard *shard)
 {

@@ -72,5 +72,7 @@ RT_NODISCARD rt_err rt_tell(
 /* The same from code on the worker that is no actor. */
 RT_NODISCARD rt_err rt_worker_tell(
 	struct rt_worker *worker, struct rt_ref to, uint32_t type, const void *bytes, size_t size);
+/* An actor of this worker is told something soon: has the processor fetch its cell. */
+void rt_actor_expect(const struct rt_worker *worker, struct rt_ref ref);
 
 #endif

@@ -345,3 +345,14 @@ void rt_intake(struct rt_worker *worker)
 		drain_all(worker);
 	}
 }
+
+void rt_actor_expect(const struct rt_worker *worker, struct rt_ref ref)
+{
+	uint32_t index = (uint32_t)ref.bits & RT_INDEX_MASK;
+	if (index < worker->cells.made) {
+		const struct rt_actor *actor =
+			&worker->cells.slabs[index / RT_SLAB_CELLS][index % RT_SLAB_CELLS];
+		__builtin_prefetch(actor);
+		__builtin_prefetch(&actor->data);
+	}
+}

@@ -1,0 +1,85 @@
+/* A command touches ten places in memory that nothing has touched for a while, and each leads to the
+ * next. Asked for in steps over many calls at once, they come side by side instead of one after
+ * the other. Nothing here changes anything. */
+#include "actors/entity/entity.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/annot.h"
+
+#define CALLS 32u /* of one step: what was asked for first has come by its end */
+
+struct ahead {
+	const struct ac_entities *bucket;
+	const struct ac_entity *entity;
+	uint64_t hash;
+};
+
+/* False: the call leads to no entity that is here. */
+static bool ahead_of_shard(
+	const struct ac_host *host, const struct ac_call *call, struct ahead *out)
+{
+	const struct ac_shard *shard =
+		call->shard < host->shard_cap ? host->shards[call->shard] : NULL;
+	if (shard == NULL || !shard->leading || shard->table == NULL) {
+		return false;
+	}
+	*out = (struct ahead){.bucket = ac_shard_bucket(shard, call->hash), .hash = call->hash};
+	__builtin_prefetch(out->bucket);
+	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
+		struct ac_key key = ac_key_of(call->hash, call->in.command_id);
+		ac_dedupe_expect(&shard->dedupe, &key);
+	}
+	return true;
+}
+
+static void ahead_of_entity(const struct ac_entity *entity)
+{
+	for (size_t at = 0; entity != NULL && at < sizeof(*entity) + RT_CACHELINE;
+		at += RT_CACHELINE) {
+		__builtin_prefetch((const void *)((uintptr_t)entity + at));
+	}
+}
+
+static void ahead_of_turn(const struct ac_host *host, const struct ac_entity *entity)
+{
+	rt_actor_expect(host->worker, entity->actor);
+	__builtin_prefetch(entity->state);
+	__builtin_prefetch(entity->use.tqe_prev);
+	if (TAILQ_NEXT(entity, use) != NULL) {
+		__builtin_prefetch(&TAILQ_NEXT(entity, use)->use);
+	}
+}
+
+/* Those that are not the first in their bucket are looked at again. */
+static uint32_t ahead_step(const struct ac_host *host, struct ahead *all, uint32_t count)
+{
+	uint32_t left = 0;
+	for (uint32_t i = 0; i < count; i++) {
+		const struct ac_entity *entity = all[i].entity;
+		if (entity != NULL && entity->hash == all[i].hash) {
+			ahead_of_turn(host, entity);
+		} else if (entity != NULL) {
+			all[left] = (struct ahead){
+				.entity = LIST_NEXT(entity, place), .hash = all[i].hash};
+			ahead_of_entity(all[left++].entity);
+		}
+	}
+	return left;
+}
+
+void ac_host_expect(const struct ac_host *host, const struct ac_call *chain)
+{
+	struct ahead all[CALLS];
+	while (chain != NULL) {
+		uint32_t count = 0;
+		for (; chain != NULL && count < CALLS; chain = chain->next) {
+			count += ahead_of_shard(host, chain, &all[count]);
+		}
+		for (uint32_t i = 0; i < count; i++) {
+			all[i].entity = LIST_FIRST(all[i].bucket);
+			ahead_of_entity(all[i].entity);
+		}
+		while (count > 0) {
+			count = ahead_step(host, all, count);
+		}
+	}
+}
