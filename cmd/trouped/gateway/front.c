@@ -187,8 +187,6 @@ static void front_frame(struct reading *reading, size_t size)
 	if (front->chunked != ((front->parser.flags & F_CHUNKED) != 0)) {
 		front_wrong(front, "Transfer-Encoding is not \"chunked\"");
 	}
-	const char *expect = front->whole ? NULL : td_front_value(front->headers, "expect");
-	front->expects = expect != NULL && !front->old && strcasecmp(expect, "100-continue") == 0;
 	for (struct td_field *header = front->headers; size > TD_HEADER_MAX && header != NULL;
 		header = header->next) {
 		if (strcasecmp(header->name, "x-position") == 0 ||
@@ -200,6 +198,8 @@ static void front_frame(struct reading *reading, size_t size)
 	if (size > TD_HEADER_MAX) {
 		front_refuse(front, 431, "the header is larger than 8 KiB");
 	}
+	const char *expect = front->whole ? NULL : td_front_value(front->headers, "expect");
+	front->expects = expect != NULL && !front->old && strcasecmp(expect, "100-continue") == 0;
 }
 
 static void front_split_url(struct reading *reading)
