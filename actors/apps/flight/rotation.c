@@ -45,6 +45,9 @@ static uint32_t first_after(const struct rotation *rotation, int32_t minute)
 {
 	uint32_t low = 0;
 	uint32_t high = rotation->count;
+	if (high > 0 && flight_leg_arrival(&rotation->legs[high - 1]) <= minute) {
+		return high; /* legs mostly come in their order */
+	}
 	while (low < high) {
 		uint32_t middle = (low + high) / 2;
 		if (flight_leg_arrival(&rotation->legs[middle]) > minute) {
