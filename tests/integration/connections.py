@@ -109,6 +109,18 @@ class Limits(Case):
         for sock in streams + polls:
             self.assertIn(b"AccountOpened", hear(sock, b"AccountOpened"))
 
+    @unittest.skipIf(HARD < 2048, "needs 2,048 descriptors")
+    def test_all_bodies_together_have_a_limit(self) -> None:
+        self.start()
+        begun = OPEN[:-2] + b"Content-Length: 524288\r\n\r\n" + b" " * 524287
+        socks = [self.dial(begun) for _ in range(1100)]
+        for _ in range(50):  # Turns of the gateway, in which it reads them.
+            self.served()
+        for sock in socks:
+            sock.sendall(b" ")
+        self.assertIn(b"too many bodies are under way", b"".join(hear(sock, b"}") for sock in socks))
+        self.assertIn(b" 413 ", hear(self.dial(begun + b" "), b"}"))  # It is looked at again.
+
     def test_the_last_descriptors_are_the_stores(self) -> None:
         self.start(428)
         first = self.served()
@@ -149,11 +161,25 @@ class OneConnection(Case):
         count = 12_000_000 // len(document)  # More than the kernel holds.
         sock = self.dial(b"GET /openapi.json HTTP/1.1\r\nHost: a\r\n\r\n" * count + OPEN)
         sock.shutdown(socket.SHUT_WR)
-        self.served()
+        sock.recv(1, socket.MSG_PEEK)
+        self.served()  # So the gateway has turned from the first one.
         with sock.makefile("rb") as file:
             everything = file.read()
         self.assertEqual(everything.count(document), count)
         self.assertIn(b'"sequenceNr":1', everything[-200:])
+
+    def test_a_stream_that_is_read_late_misses_nothing(self) -> None:
+        stream, writer = self.dial(FOLLOW), self.dial(OPEN)
+        hear(writer, b"}}")
+        stream.recv(1, socket.MSG_PEEK)
+        body = b'{"amount":1,"ref":"%s"}' % (b"x" * 1000)
+        deposit = OPEN[:-2].replace(b"Open", b"Deposit") + b"Content-Length: %d\r\n\r\n" % len(body) + body
+        for sock in [self.dial(deposit * 60 + LIVE) for _ in range(100)]:
+            self.assertEqual(hear(sock, b'"live"').count(b"200 OK"), 61)
+        with response(stream) as heard:
+            numbers = (json.loads(line[6:])["seq"] for line in heard if line.startswith(b"data: "))
+            self.assertEqual([next(number for number in numbers if number > 1) for _ in range(6000)],
+                             list(range(2, 6002)))
 
     def test_a_body_is_asked_for(self) -> None:
         sock = self.dial(OPEN[:-2] + b"Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")
