@@ -35,7 +35,6 @@
 #define URLS_MAX         2048u
 #define STOP_WITHIN_USEC 4700000 /* of the 5 s that a stop may take */
 #define STOP_WITHIN_S    4u      /* the same while it starts */
-#define HTTP_CONNECTIONS 10000u
 #define SEEK_MS          1000u
 #define MAPPED_BYTES     (1 << 20) /* of a block of a memtable */
 #define KEPT_BYTES       (8 << 20) /* free at the end of each of the allocator's heaps */
@@ -257,7 +256,7 @@ static uint32_t descriptors_of_http(const struct td_config *config)
 		return 0;
 	}
 	return config->http_connections != 0 ? (uint32_t)config->http_connections
-					     : HTTP_CONNECTIONS;
+					     : TD_CONNECTIONS_MAX;
 }
 
 static rt_err open_listener(struct house *house, struct rt_errinfo *info)

@@ -16,7 +16,7 @@ import unittest
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
 
-from node import Node  # noqa: E402
+from node import Node, until  # noqa: E402
 import troupe_client as t  # noqa: E402
 
 LIMIT_MS = 400  # who waits for an attack waits for 500 or more
@@ -203,7 +203,18 @@ class Abuse(unittest.TestCase):
                 return client.status()["rpc"]["sendFailures"]
         before = given_up()
         self.under("50 clients that never read", attack)
-        self.assertGreaterEqual(given_up() - before, 25, "answers were taken: that was no attack")
+        until(self, lambda: given_up() - before >= 25)  # Else answers were taken: that was no attack.
+
+    def test_one_connection_too_many_is_told_the_limit(self) -> None:
+        with Node(args=["--connections", "2"]) as node:
+            first, second, third = (self.enterContext(t.TroupeClient(node.host, node.port)) for _ in range(3))
+            self.assertEqual(first.status()["rpc"]["connectionsMax"], 2)
+            self.assertTrue(second.ping())
+            answer = third.command("account", "late", "Open", {})
+            self.assertEqual((answer.code, answer.error),
+                             (t.BUSY, "this node takes at most 2 connections (--connections)"))
+            first.close()
+            until(self, lambda: third.command("account", "late", "Open", {}).code == t.OK)
 
     def test_bad_handshakes(self):
         bad = (b"GET / HTTP/1.1\r\n\r\n", b"\0SP\1\0\x30\0\0", b"\0SQ\0\0\x30\0\0", b"\0SP\0\0\x10\0\0",

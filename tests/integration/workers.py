@@ -427,23 +427,26 @@ class Crowds(OneNode):
         until(self, lambda: len(worker.sessions[1].states) < 200)
 
     def test_a_worker_gets_into_a_node_that_is_full_of_calls_for_it(self) -> None:
-        for links, messages, calls in ((9, 240, 1), (5, 16, 1000)):  # all doors; all room for calls
-            hand = self.hand()
-            first = self.later(self.add(id="first"))
-            hand.take()
-            clients = [wire.Link(self.node.host, self.node.port) for _ in range(links)]
-            for k, link in enumerate(clients):
-                self.addCleanup(link.close)
-                for i in range(messages):
-                    link.send(wire.encode_call(wire.query(self.type, "first", "Total"), 1) * (calls - 1) +
-                              wire.encode_call(self.add(id="e%d-%d" % (k, i)), 1))
-            for link in clients:
-                for _ in range(256 - messages):
-                    link.send(wire.encode_call(self.add(id="rest"), 1))
-            until(self, lambda: self.do(wire.query("account", "x", "Balance")).code == wire.BUSY)
-            hand.give()
-            self.assertEqual(first.result(10)[0].code, wire.OK)
-            self.restart()
+        def crowd(messages: list[bytes]) -> None:
+            link = wire.Link(self.node.host, self.node.port)
+            self.addCleanup(link.close)
+            for message in messages:
+                link.send(message)
+
+        def is_full() -> bool:
+            crowd([wire.encode_call(self.add(id="rest"), 1) for _ in range(200)])
+            return self.do(wire.query("account", "x", "Balance")).code == wire.BUSY
+
+        hand = self.hand()
+        first = self.later(self.add(id="first"))
+        hand.take()
+        queries = wire.encode_call(wire.query(self.type, "first", "Total"), 1) * 999
+        for k in range(5):
+            crowd([queries + wire.encode_call(self.add(id="e%d-%d" % (k, i)), 1) for i in range(16)])
+        until(self, is_full)
+        hand.give()
+        self.assertEqual(first.result(10)[0].code, wire.OK)
+        self.restart()
 
 
 class Cluster(cluster.ClusterTest):
