@@ -17,7 +17,6 @@ struct ps_chunk {
 	uint16_t *wipes; /* per shard: of what was added */
 	size_t *start;   /* per shard: counting sort */
 	rocksdb_writebatch_t *batch;
-	uint32_t batch_rows;
 };
 
 static uint64_t chunk_locate(struct rt_bytes pid)
@@ -215,21 +214,11 @@ static int by_hash(const void *left, const void *right)
 	return a->offset < b->offset ? -1 : a->offset > b->offset;
 }
 
-static rt_err flush_batch(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	struct ps_store *store = chunk->store;
-	char *message = NULL;
-	if (chunk->batch_rows > 0) {
-		rocksdb_write(store->rocks.db, store->rocks.no_wal, chunk->batch, &message);
-		rocksdb_writebatch_clear(chunk->batch);
-		chunk->batch_rows = 0;
-	}
-	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "write index");
-}
-
 static rt_err chunk_added(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
-	return ++chunk->batch_rows < PS_ROWS_PER_BATCH ? RT_OK : flush_batch(chunk, info);
+	return rocksdb_writebatch_count(chunk->batch) < (int)PS_ROWS_PER_BATCH
+		       ? RT_OK
+		       : ps_db_write(chunk->store, chunk->batch, info);
 }
 
 static bool same_entity(const struct ps_staged *a, const struct ps_staged *b)
@@ -260,8 +249,8 @@ static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *v
 	return used;
 }
 
-/* A chunk that a crash left half-written may have had its rows begin at other records: they would
- * overlap with the row that these went into. */
+/* Rows that a crash left above the watermark may begin at other records: they would overlap with the
+ * row that these went into. */
 static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
 	struct rt_errinfo *info)
 {
@@ -391,47 +380,26 @@ static rt_err write_tags(struct ps_chunk *chunk, struct rt_errinfo *info)
 	return ps_table_ingest(&table, info);
 }
 
-static void put_mark(struct ps_chunk *chunk, uint32_t shard, bool open, uint64_t offset)
+static void put_mark(
+	struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_bytes key, uint64_t offset)
 {
-	uint8_t key[PS_KEY_MARK + 1];
 	uint8_t value[8];
-	struct rt_bytes mark = ps_key_mark(key, shard, open);
 	ps_put_u64(value, offset);
-	rocksdb_writebatch_put_cf(chunk->batch, chunk->store->rocks.family[PS_INDEX],
-		(const char *)mark.data, mark.size, (const char *)value, sizeof(value));
-	chunk->batch_rows++;
+	ps_batch_put(store, batch, PS_INDEX,
+		&(struct ps_meta_row){key, rt_bytes_of(value, sizeof(value))});
 }
 
 /* How far the chunk goes, before its first row: see drop_stale. */
 static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		uint64_t end = chunk->store->shards[shard].chunk_end;
-		if (chunk->last[shard] > end) {
-			put_mark(chunk, shard, true, chunk->last[shard]);
+		uint8_t key[PS_KEY_MARK + 1];
+		if (chunk->last[shard] > chunk->store->shards[shard].chunk_end) {
+			put_mark(chunk->store, chunk->batch, ps_key_mark(key, shard, true),
+				chunk->last[shard]);
 		}
 	}
-	return flush_batch(chunk, info);
-}
-
-static rt_err write_watermarks(struct ps_chunk *chunk, struct rt_errinfo *info)
-{
-	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		struct ps_shard *at = &chunk->store->shards[shard];
-		if (chunk->last[shard] == 0) {
-			continue;
-		}
-		put_mark(chunk, shard, false, chunk->last[shard]);
-		if (chunk->last[shard] >= at->chunk_end) {
-			uint8_t key[PS_KEY_MARK + 1];
-			struct rt_bytes mark = ps_key_mark(key, shard, true);
-			rocksdb_writebatch_delete_cf(chunk->batch,
-				chunk->store->rocks.family[PS_INDEX], (const char *)mark.data,
-				mark.size);
-			at->chunk_end = 0;
-		}
-	}
-	return flush_batch(chunk, info);
+	return ps_db_write(chunk->store, chunk->batch, info);
 }
 
 static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
@@ -449,7 +417,7 @@ static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 		RT_TRY(write_index(chunk, &chunk->sorted[begin], end - begin, info));
 		begin = end;
 	}
-	return flush_batch(chunk, info);
+	return ps_db_write(chunk->store, chunk->batch, info);
 }
 
 static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)
@@ -458,9 +426,9 @@ static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)
 	forget_wiped(chunk);
 	sort_by_shard(chunk);
 	RT_TRY(chunk_write_rows(chunk, info));
-	RT_TRY(write_watermarks(chunk, info));
 	for (uint32_t shard = 0; shard < store->log_count; shard++) {
 		if (chunk->last[shard] != 0) {
+			store->shards[shard].unsaved = chunk->last[shard];
 			/* Release: pairs with readers that look for the rows below it. */
 			atomic_store_explicit(&store->shards[shard].watermark, chunk->last[shard],
 				memory_order_release);
@@ -479,4 +447,32 @@ rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info)
 		ps_chunk_clear(chunk);
 	}
 	return err;
+}
+
+/* A watermark is in the family of the index rows, so it never reaches the disk before them. */
+static rt_err save_watermarks(struct ps_store *store, struct rt_errinfo *info)
+{
+	RT_TRY(ps_db_flush(store, PS_DEDUPE, info));
+	RT_TRY(ps_db_flush(store, PS_TAGS, info));
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+	for (uint32_t shard = 0; shard < store->log_count; shard++) {
+		uint8_t key[PS_KEY_MARK + 1];
+		struct ps_shard *at = &store->shards[shard];
+		if (at->unsaved != 0) {
+			put_mark(store, batch, ps_key_mark(key, shard, false), at->unsaved);
+			at->unsaved = 0;
+		}
+	}
+	rt_err err = ps_db_write(store, batch, info);
+	rocksdb_writebatch_destroy(batch);
+	return err;
+}
+
+rt_err ps_chunk_save(struct ps_store *store, bool wait, struct rt_errinfo *info)
+{
+	uv_mutex_lock(&store->indexing);
+	rt_err err = save_watermarks(store, info);
+	uv_mutex_unlock(&store->indexing);
+	RT_TRY(err);
+	return wait ? ps_db_flush(store, PS_INDEX, info) : ps_db_flush_soon(store, PS_INDEX, info);
 }

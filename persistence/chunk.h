@@ -2,11 +2,10 @@
  * chunk.h - many committed records sorted into index, dedupe and tag rows at once. Private to this
  * module: the indexer fills chunks from workers, open fills one from the log.
  *
- * Order:   dedupe and tag rows go to table files that are ingested first, then the index rows in
- *          small batches, the watermark in the last one. Index rows and watermark are one family,
- *          so a memtable that reaches the disk with the watermark holds or follows the rows. A row
- *          before them says how far the chunk goes, so that rows of one that a crash cut off are
- *          found again, however the records are cut into chunks then.
+ * Order:   rows are written and the watermarks in memory follow. Those on disk move only when all
+ *          rows below them are there (ps_chunk_save). A row before the index rows says how far they
+ *          go, so that those above the watermark are found again after a crash, however the
+ *          records are cut into chunks then.
  * Memory:  a staged record is a header and its bytes in one piece; a chunk borrows them.
  * Threads: one at a time.
  */
@@ -46,5 +45,8 @@ void ps_chunk_clear(struct ps_chunk *chunk);
  * is left out. A failure fails the store, but for RT_E_NOSPACE with ps_db_writable still RT_OK: the
  * chunk is as it was, to be written later. */
 RT_NODISCARD rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info);
+/* Flushes the rows of all chunks so far, and the watermarks behind them: a crash no longer takes
+ * them back. wait: also for the last flush. */
+RT_NODISCARD rt_err ps_chunk_save(struct ps_store *store, bool wait, struct rt_errinfo *info);
 
 #endif

@@ -1,13 +1,17 @@
 #include "persistence/db.h"
 
 #include <stdio.h>
+#include <sys/resource.h>
 
+#include "persistence/older.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/memory.h"
 
 #define CACHE_BYTES  (64u * 1024u * 1024u)
 #define LOCK_TRIES   60
 #define LOCK_WAIT_MS 50u
+#define FILES_SHARE  8u /* of the descriptors that the process may have, for table files */
+#define FILES_MAX    65536u
 
 static const char *const family_names[PS_FAMILIES] = {
 	"default", "log", "index", "dedupe", "tags", "snapshots", "meta"};
@@ -15,9 +19,8 @@ static const char *const family_names[PS_FAMILIES] = {
 /* What holds for the database and is repeated for each family. The info log only speaks when it is
  * fatal: this library is built with assertions and one of them is a full disk under its log. */
 #define COMMON                                                                         \
-	"wal_recovery_mode=kTolerateCorruptedTailRecords;manual_wal_flush=true;"       \
-	"max_total_wal_size=268435456;bytes_per_sync=1048576;max_background_jobs=2;"   \
-	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;max_open_files=-1;"            \
+	"max_total_wal_size=67108864;bytes_per_sync=1048576;max_background_jobs=2;"    \
+	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
 	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
 	"max_write_buffer_number=4;target_file_size_base=67108864;"                    \
 	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
@@ -31,17 +34,13 @@ static const char *const family_names[PS_FAMILIES] = {
 
 static const char *const family_options[PS_FAMILIES] = {
 	[PS_DEFAULT] = COMMON "write_buffer_size=1048576",
+	/* Files are moved in at the last level and stay there (settle.h). Only what an older format
+	 * left, or an erasure of that, stands above it, and is merged down at once: into files of one
+	 * shard each. Level 1 of ZSTD keeps a twentieth more bytes than the usual 3 and takes less
+	 * CPU. */
 	[PS_LOG] = COMMON BY_SHARD
-	"write_buffer_size=134217728;memtable_insert_with_hint_prefix_extractor=fixed:2;"
-	"level0_file_num_compaction_trigger=8;level0_slowdown_writes_trigger=24;"
-	"level0_stop_writes_trigger=40;optimize_filters_for_hits=true;"
-	/* A flush takes LZ4: ZSTD would cost three times the CPU, which commands then wait for. The
-	 * first merge takes ZSTD, and from there on files move down as they are. A flush has
-	 * records of all shards and so meets all files of the level below: merged seldom, and with
-	 * that level emptied in between, a record is written little more than twice. Level 1 of
-	 * ZSTD keeps a twentieth more bytes than the usual 3 and takes less CPU. LZ4 for all
-	 * merges, smaller syncs and files past the page cache made commands no faster. */
-	"compression_per_level=kLZ4Compression:kZSTD;"
+	"write_buffer_size=1048576;level0_file_num_compaction_trigger=1;"
+	"level0_slowdown_writes_trigger=4096;level0_stop_writes_trigger=8192;compression=kZSTD;"
 	"max_bytes_for_level_base=536870912;max_bytes_for_level_multiplier=1000",
 	/* Many small additions, merged by age: levels would rewrite everything for each few. */
 	[PS_INDEX] =
@@ -151,6 +150,14 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 	return code;
 }
 
+rt_err ps_db_stop(struct ps_store *store, rt_err err, const struct rt_errinfo *info)
+{
+	if (err != RT_OK) {
+		(void)ps_db_fail(store, RT_MUST(strdup(info->text)), NULL, "store");
+	}
+	return err;
+}
+
 rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 {
 	if (!atomic_load_explicit(&store->failed, memory_order_acquire)) {
@@ -160,13 +167,6 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 	rt_errinfo_set(info, RT_E_CLOSED, "the store failed before: %s", store->failure);
 	uv_mutex_unlock(&store->lock);
 	return RT_E_CLOSED;
-}
-
-static void set_filter(rocksdb_block_based_table_options_t *table, bool whole_key)
-{
-	rocksdb_block_based_options_set_filter_policy(
-		table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
-	rocksdb_block_based_options_set_whole_key_filtering(table, whole_key);
 }
 
 static rocksdb_block_based_table_options_t *table_options(
@@ -181,9 +181,9 @@ static rocksdb_block_based_table_options_t *table_options(
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(table, 1);
 	if (family == PS_INDEX || family == PS_SNAPSHOTS || family == PS_DEDUPE) {
-		set_filter(table, false);
-	} else if (family == PS_LOG) {
-		set_filter(table, true); /* not on the last level: there most keys are */
+		rocksdb_block_based_options_set_filter_policy(
+			table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
+		rocksdb_block_based_options_set_whole_key_filtering(table, 0);
 	}
 	return table;
 }
@@ -221,7 +221,7 @@ static rocksdb_options_t *family_option(
 }
 
 /* Flushes and compactions take what commands leave of the CPU: at the same priority they halve the
- * rate of commands for as long as they run. When they fall behind, RocksDB holds up the writer. */
+ * rate of commands for as long as they run. When they fall behind, RocksDB holds up the indexer. */
 static void lower_background_priority(rocksdb_options_t *options)
 {
 	rocksdb_env_t *env = rocksdb_create_default_env();
@@ -231,7 +231,16 @@ static void lower_background_priority(rocksdb_options_t *options)
 	rocksdb_env_destroy(env); /* only the handle: the default environment stays */
 }
 
-static rt_err make_options(struct ps_store *store, bool create, struct rt_errinfo *info)
+/* A large store has more files than the process may have open, and clients need descriptors too. */
+static int files_allowed(void)
+{
+	struct rlimit limit;
+	rlim_t share = getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur / FILES_SHARE : 0;
+	return (int)(share < FILES_MAX ? share : FILES_MAX);
+}
+
+static rt_err make_options(
+	struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
 	for (int i = 0; i < PS_FAMILIES; i++) {
 		store->rocks.options[i] = family_option(store, (enum ps_family)i, info);
@@ -240,6 +249,10 @@ static rt_err make_options(struct ps_store *store, bool create, struct rt_errinf
 		}
 	}
 	lower_background_priority(store->rocks.options[PS_DEFAULT]);
+	rocksdb_options_set_max_open_files(store->rocks.options[PS_DEFAULT], files_allowed());
+	rocksdb_options_set_wal_recovery_mode(store->rocks.options[PS_DEFAULT],
+		ps_older_is(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
+				 : rocksdb_skip_any_corrupted_records_recovery);
 	rocksdb_options_set_create_if_missing(store->rocks.options[PS_DEFAULT], create);
 	rocksdb_options_set_create_missing_column_families(
 		store->rocks.options[PS_DEFAULT], create);
@@ -249,7 +262,7 @@ static rt_err make_options(struct ps_store *store, bool create, struct rt_errinf
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
 	store->rocks.cache = rocksdb_cache_create_lru(rt_memory_share(CACHE_BYTES));
-	RT_TRY(make_options(store, create, info));
+	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();
 	rocksdb_writeoptions_disable_WAL(store->rocks.no_wal, 1);
@@ -310,14 +323,62 @@ void ps_db_close(struct ps_store *store)
 	store->rocks = (struct ps_rocks){0};
 }
 
-rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
+static rt_err db_flush(
+	struct ps_store *store, enum ps_family family, bool wait, struct rt_errinfo *info)
 {
 	rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
-	rocksdb_flushoptions_set_wait(options, 1);
+	rocksdb_flushoptions_set_wait(options, wait);
 	char *message = NULL;
 	rocksdb_flush_cf(store->rocks.db, options, store->rocks.family[family], &message);
 	rocksdb_flushoptions_destroy(options);
 	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "flush");
+}
+
+rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
+{
+	return db_flush(store, family, true, info);
+}
+
+rt_err ps_db_flush_soon(struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
+{
+	return db_flush(store, family, false, info);
+}
+
+void ps_batch_put(struct ps_store *store, rocksdb_writebatch_t *batch, enum ps_family family,
+	const struct ps_meta_row *row)
+{
+	rocksdb_writebatch_put_cf(batch, store->rocks.family[family], (const char *)row->key.data,
+		row->key.size, (const char *)row->value.data, row->value.size);
+}
+
+rt_err ps_db_write(struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_errinfo *info)
+{
+	char *message = NULL;
+	if (rocksdb_writebatch_count(batch) > 0) {
+		rocksdb_write(store->rocks.db, store->rocks.no_wal, batch, &message);
+		rocksdb_writebatch_clear(batch);
+	}
+	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "write rows");
+}
+
+rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
+	uint64_t *out, struct rt_errinfo *info)
+{
+	char *message = NULL;
+	size_t size = 0;
+	char *value = rocksdb_get_cf(store->rocks.db, store->rocks.point,
+		store->rocks.family[family], (const char *)key.data, key.size, &size, &message);
+	if (message != NULL) {
+		return ps_db_error(message, info, "read position");
+	}
+	bool good = value == NULL || size == 8;
+	if (value != NULL && good) {
+		*out = ps_get_u64((const uint8_t *)value);
+	}
+	rocksdb_free(value);
+	return good ? RT_OK
+		    : rt_errinfo_set(
+			      info, RT_E_CORRUPT, "%s: a position row is damaged", store->db_dir);
 }
 
 void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family family,

@@ -1,8 +1,12 @@
 /*
- * db.h - the store's RocksDB handle and what its files share. Private to this module.
+ * db.h - the store's journal and RocksDB handle, and what its files share. Private to this module.
+ *
+ * RocksDB gets nothing that could not be had again from the journal or from the logs, so it is
+ * written without its write-ahead log. Only some snapshots go through that, and may be lost.
  *
  * Threads: fields in three blocks: set at open; owned by the writer thread; atomics that any thread
- *          reads. RocksDB's own calls may be made on any thread.
+ *          reads. RocksDB's own calls may be made on any thread. Locks are taken in this order:
+ *          `indexing`, the journal's, `tails`.
  */
 #ifndef PERSISTENCE_DB_H
 #define PERSISTENCE_DB_H
@@ -11,9 +15,11 @@
 #include <stdatomic.h>
 #include <uv.h>
 
-#include "persistence/highwater.h"
+#include "persistence/journal.h"
 #include "persistence/key.h"
+#include "persistence/meta.h"
 #include "persistence/store.h"
+#include "persistence/tail.h"
 
 enum ps_family {
 	PS_DEFAULT,
@@ -26,33 +32,37 @@ enum ps_family {
 	PS_FAMILIES,
 };
 
-/* One shard's positions. Each is written by one thread: first, last and durable by the writer,
- * watermark by the indexer (and by the writer in a wipe, under `indexing`); all of them by a reader
- * thread while it erases the log, of which the others have nothing then. Readers pair their
- * acquire with the writer's release, so that what a position promises is visible with it. */
+/* One shard's positions. First, last and durable are written with the journal's lock, watermark by
+ * the indexer and in a wipe. Readers pair their acquire with that release, so that what a position
+ * promises is visible with it. */
 struct ps_shard {
 	_Atomic uint64_t first;     /* first offset in the log */
 	_Atomic uint64_t last;      /* last written; may not be durable yet */
 	_Atomic uint64_t durable;   /* last synced */
 	_Atomic uint64_t watermark; /* last indexed */
-	uint64_t chunk_end; /* `indexing`: a chunk reached to here and a crash may have left rows of
-			     * it above the watermark; 0: none */
+	_Atomic uint64_t staged;    /* the shard's worker: last staged; see ps_shard_stage */
+	uint64_t committed;         /* `tails`: as the journal has it */
+	struct ps_tail tail;        /* `tails` */
+	uint64_t chunk_end; /* `indexing`: a crash may have left index rows above the watermark, up
+			     * to here */
+	uint64_t unsaved;   /* `indexing`: a watermark that has no row yet; 0: none */
 	_Atomic uint64_t cuts;  /* odd while rows are being taken from the log */
 	_Atomic uint32_t wipes; /* written; records staged with another number are dropped */
 	uint32_t wipes_done;    /* the shard's worker: completed, numbers what it stages */
-	bool dirty;             /* writer: written since the last sync */
+	bool dirty;             /* the journal's lock: written since the last sync */
 };
 
-/* What one batch does to a shard's log. */
-struct ps_run {
-	uint32_t shard;
-	uint32_t wipes;
-	uint64_t first, last, watermark; /* as they will be */
-	uint64_t low;                    /* how short cuts made it in between */
-	uint64_t had_first, had_last;    /* of rows before a wipe, which have to go */
-	bool cut;
-	bool erase;
-};
+/* One word has the offset and the lower half of `wipes_done`, of which log it is. */
+#define PS_STAGED_BITS 48u
+static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
+{
+	uint64_t word = (uint64_t)shard->wipes_done << PS_STAGED_BITS | offset;
+	/* Relaxed: it says something of a record that was published long before. */
+	atomic_store_explicit(
+		&shard->staged, offset >> PS_STAGED_BITS == 0 ? word : 0, memory_order_relaxed);
+}
+/* With `tails`: up to where the log is durable and known to be committed. */
+uint64_t ps_shard_committed(const struct ps_shard *shard);
 
 /* What RocksDB gave at open. */
 struct ps_rocks {
@@ -65,13 +75,29 @@ struct ps_rocks {
 	rocksdb_readoptions_t *point;
 };
 
-/* The writer thread's. */
+/* What an append does, worked out before: log.c. */
+struct ps_plan {
+	struct ps_change *changes; /* by shard */
+	struct ps_kept *kept;      /* the records that no later row takes away */
+	size_t change_count, change_cap, kept_count, kept_cap;
+};
+
 struct ps_writing {
-	rocksdb_writebatch_t *batch;
-	struct ps_run *runs; /* of the batch, by shard */
-	uint32_t run_count;
+	struct ps_plan plan; /* the writer thread's */
 	uint32_t dirty_count;
-	uint32_t *dirty; /* shards written since the last sync */
+	uint32_t *dirty; /* the journal's lock: shards written since the last sync */
+};
+
+/* How the journal is kept short: settle.h. */
+struct ps_settling {
+	uint64_t most;          /* bytes at a time, if there is room on the disk */
+	_Atomic uint64_t bytes; /* at a time, as there is room */
+	_Atomic uint64_t fresh; /* appended since the last pass that is through began */
+	_Atomic bool waits;     /* for room on the disk: the writer does not wait for it */
+	_Atomic bool asked;     /* there is something to do */
+	uv_cond_t wake;         /* with the store's lock */
+	uint64_t saved;         /* RocksDB has the meta rows and erasures up to this group */
+	bool erased;            /* `indexing`: rows were deleted since then */
 };
 
 /* For status pages. */
@@ -83,21 +109,21 @@ struct ps_counts {
 struct ps_store {
 	/* Set at open. */
 	struct ps_rocks rocks;
-	char *dir;           /* as given */
-	char *db_dir;        /* dir/db */
-	char *tmp_dir;       /* dir/tmp: table files on their way into db */
-	char wal_names[200]; /* of the write-ahead logs found at open, before it replaced them */
+	char *dir;         /* as given */
+	char *db_dir;      /* dir/db */
+	char *tmp_dir;     /* dir/tmp: table files on their way into db */
+	char manifest[64]; /* the name of that found at open, before it was replaced */
 	char id[33];
 	uint32_t shard_count;
 	uint32_t log_count; /* shard_count + 1 */
 	uint64_t free_low;
-	bool older;              /* the format that it was opened with */
-	struct ps_shard *shards; /* log_count */
-	struct ps_highwater *highwater;
-	_Atomic bool loaded; /* shards is complete: RocksDB's threads may look */
+	struct ps_shard *shards;    /* log_count */
+	struct ps_journal *journal; /* NULL: one of an older format is looked at */
+	_Atomic bool loaded;        /* shards is complete: RocksDB's threads may look */
 
 	struct ps_writing writing;
-	uint64_t highwater_syncs; /* indexer: store syncs that it covers */
+	struct ps_settling settling;
+	struct ps_meta meta;
 
 	/* Any thread. */
 	struct ps_counts counts;
@@ -107,23 +133,34 @@ struct ps_store {
 	_Atomic bool index_waits; /* for room on the disk: the writer does not wait for it */
 	_Atomic bool failed;
 	uv_mutex_t lock; /* failure, and with room the waiting writer */
-	uv_cond_t room;  /* the backlog shrank or the store failed */
+	uv_cond_t room;  /* a backlog shrank or the store failed */
 	char failure[256];
-	uv_mutex_t indexing; /* derived rows are being written or wiped */
+	uv_mutex_t indexing; /* rows are being added to RocksDB or erased */
+	uv_mutex_t tails;    /* briefly */
 };
 
 /* Takes RocksDB's message (freed): NOSPACE, CORRUPT or IO with "what: message" as detail. */
 rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what);
 /* The same for a write: the store takes no more of them. */
 rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what);
+/* The same for a failure that info tells of, if err is one. Returns err. */
+rt_err ps_db_stop(struct ps_store *store, rt_err err, const struct rt_errinfo *info);
 /* RT_OK, or RT_E_CLOSED once a write failed. */
 rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info);
 
 /* Opens or creates the database in dir with all families; fills db, family, options, cache. */
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info);
 void ps_db_close(struct ps_store *store);
-/* Flushes one family's memtable and waits. */
+/* Flushes one family's memtable and waits; soon: does not wait. */
 rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_errinfo *info);
+rt_err ps_db_flush_soon(struct ps_store *store, enum ps_family family, struct rt_errinfo *info);
+void ps_batch_put(struct ps_store *store, rocksdb_writebatch_t *batch, enum ps_family family,
+	const struct ps_meta_row *row);
+/* Into the memtables. Empties the batch. */
+rt_err ps_db_write(struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_errinfo *info);
+/* A row that holds a number; *out stays as it is when there is none. */
+rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
+	uint64_t *out, struct rt_errinfo *info);
 
 /* An iterator over keys in [lower, upper) of a family. */
 struct ps_iter {
@@ -153,26 +190,23 @@ struct ps_found {
 rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_found *out,
 	struct rt_errinfo *info);
 
-/* Ends a wipe whose batch is durable: the log keeps first..last only. Done again on open after a
- * crash. Whoever erases the log (struct ps_shard), with an empty batch of its own. */
-rt_err ps_log_finish_wipe(struct ps_store *store, rocksdb_writebatch_t *batch, uint32_t shard,
-	uint64_t first, uint64_t last, struct rt_errinfo *info);
+/* Shows records of a shard by their offsets, which ascend; take may end it with any code.
+ * RT_E_CORRUPT: one is not there. */
+typedef rt_err ps_take_fn(void *arg, uint64_t offset, struct rt_bytes record);
+struct ps_picks {
+	uint32_t shard;
+	const uint64_t *offsets;
+	size_t count;
+};
+rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take_fn *take,
+	void *arg, struct rt_errinfo *info);
+
+/* ps_store_sync for one who has the journal's lock; info is not NULL. */
+rt_err ps_log_sync(struct ps_store *store, struct rt_errinfo *info);
 
 void ps_store_update_space(struct ps_store *store);
 uint64_t ps_store_backlog(const struct ps_store *store);
 
-/* Meta rows of this module: floor is the first offset of a log, wipe is there from the batch with a
- * wipe to its end and holds the last offset that is valid. */
-#define PS_META_STORE      "\0store"
-#define PS_META_SHARD_SIZE 8u
-static inline struct rt_bytes ps_meta_shard(
-	uint8_t out[PS_META_SHARD_SIZE], const char name[6], uint32_t shard)
-{
-	memcpy(out, name, 6);
-	ps_put_u16(out + 6, shard);
-	return rt_bytes_of(out, PS_META_SHARD_SIZE);
-}
-#define PS_META_FLOOR "\0floor"
-#define PS_META_WIPE  "\0wipe "
+#define PS_META_STORE "\0store" /* format, number of shards, id */
 
 #endif

@@ -481,7 +481,8 @@ rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard, struct rt_b
 	if (err == RT_OK) {
 		/* Most are not worth a place in the write-ahead log; without any, a busy entity's
 		 * events would all be read again after a crash. */
-		bool lasts = snapshot->seq / SNAPSHOT_STEP > newest / SNAPSHOT_STEP;
+		bool lasts = snapshot->seq / SNAPSHOT_STEP > newest / SNAPSHOT_STEP &&
+			     !ps_store_space_low(store);
 		rocksdb_write(store->rocks.db, lasts ? store->rocks.wal : store->rocks.no_wal,
 			batch, &message);
 	}

@@ -1,8 +1,10 @@
 #include "persistence/files.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <uv.h>
 
 #include "runtime/base/assert.h"
@@ -185,7 +187,7 @@ rt_err ps_file_remove(const char *dir, const char *name, struct rt_errinfo *info
 	return err;
 }
 
-void ps_wal_names(const char *dir, char *out, size_t size)
+void ps_file_names(const char *dir, const char *part, char *out, size_t size)
 {
 	uv_fs_t list;
 	uv_dirent_t entry;
@@ -193,8 +195,7 @@ void ps_wal_names(const char *dir, char *out, size_t size)
 	out[0] = '\0';
 	if (uv_fs_scandir(NULL, &list, dir, 0, NULL) >= 0) {
 		while (uv_fs_scandir_next(&list, &entry) == 0 && used < size) {
-			size_t length = strlen(entry.name);
-			if (length > 4 && strcmp(entry.name + length - 4, ".log") == 0) {
+			if (strstr(entry.name, part) != NULL) {
 				int n = snprintf(out + used, size - used, "%s%s",
 					used == 0 ? "" : " ", entry.name);
 				used += n > 0 ? (size_t)n : 0;
@@ -205,4 +206,39 @@ void ps_wal_names(const char *dir, char *out, size_t size)
 	if (used == 0) {
 		snprintf(out, size, "none left");
 	}
+}
+
+rt_err ps_file_read_at(
+	int fd, const char *path, uint64_t at, void *to, size_t size, struct rt_errinfo *info)
+{
+	for (size_t done = 0; done < size;) {
+		ssize_t got = pread(fd, (uint8_t *)to + done, size - done, (off_t)(at + done));
+		if (got == 0) {
+			return rt_errinfo_set(info, RT_E_CORRUPT, "%s: ends before byte %llu", path,
+				(unsigned long long)(at + size));
+		}
+		if (got < 0 && errno != EINTR) {
+			return ps_file_failed(info, "read", path, -errno);
+		}
+		done += got > 0 ? (size_t)got : 0;
+	}
+	return RT_OK;
+}
+
+rt_err ps_file_write_at(
+	int fd, const char *path, uint64_t at, struct rt_bytes bytes, struct rt_errinfo *info)
+{
+	for (size_t done = 0; done < bytes.size;) {
+		ssize_t put = pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(at + done));
+		if (put < 0 && errno != EINTR) {
+			return ps_file_failed(info, "write", path, -errno);
+		}
+		done += put > 0 ? (size_t)put : 0;
+	}
+	return RT_OK;
+}
+
+rt_err ps_file_sync(int fd, const char *path, struct rt_errinfo *info)
+{
+	return fdatasync(fd) == 0 ? RT_OK : ps_file_failed(info, "sync", path, -errno);
 }

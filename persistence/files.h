@@ -10,9 +10,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
-
-#define PS_HIGHWATER_NAME "HIGHWATER" /* in the database's directory; RocksDB leaves it alone */
 
 /* "what path: why", from an error of libuv, which is a negative errno. */
 rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *path, int code);
@@ -34,7 +33,15 @@ RT_NODISCARD rt_err ps_file_write(
 	const char *dir, const char *name, const char *text, struct rt_errinfo *info);
 /* Durably too; a missing one is fine. */
 RT_NODISCARD rt_err ps_file_remove(const char *dir, const char *name, struct rt_errinfo *info);
-/* "000012.log 000015.log", cut to size. */
-void ps_wal_names(const char *dir, char *out, size_t size);
+/* The files with that in their names: "000012.log 000015.log", cut to size. */
+void ps_file_names(const char *dir, const char *part, char *out, size_t size);
+
+/* All of the bytes, in an open file. read: RT_E_CORRUPT when it ends before. */
+RT_NODISCARD rt_err ps_file_read_at(
+	int fd, const char *path, uint64_t at, void *to, size_t size, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_file_write_at(
+	int fd, const char *path, uint64_t at, struct rt_bytes bytes, struct rt_errinfo *info);
+/* Its data, and what is needed to find them. */
+RT_NODISCARD rt_err ps_file_sync(int fd, const char *path, struct rt_errinfo *info);
 
 #endif

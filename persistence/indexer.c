@@ -69,6 +69,7 @@ struct ps_indexer {
 	uint64_t since_ms;  /* of the first pending one */
 	uint64_t unsaved;   /* records indexed since the last flush of the family */
 	uint64_t kept_ms;   /* last housekeeping */
+	uint64_t syncs;     /* of the journal, that the file SYNCED has on disk */
 	uint64_t full_ms;   /* when the disk had no room for the chunk; 0: it has */
 	struct ps_barrier *waiting;
 };
@@ -139,6 +140,7 @@ void ps_stage_record(
 	struct ps_staged *staged = (struct ps_staged *)(void *)(block->bytes + block->used);
 	ps_staged_put(staged, shard, offset, record);
 	staged->wipes = (uint16_t)stage->indexer->store->shards[shard].wipes_done;
+	ps_shard_stage(&stage->indexer->store->shards[shard], offset);
 	block->used += size;
 	stage->unflushed++;
 }
@@ -333,29 +335,6 @@ static void write_snapshots(struct ps_indexer *indexer)
 	}
 }
 
-static void start_flush(struct ps_store *store)
-{
-	rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
-	rocksdb_flushoptions_set_wait(options, 0);
-	char *message = NULL;
-	rocksdb_flush_cf(store->rocks.db, options, store->rocks.family[PS_INDEX], &message);
-	rocksdb_flushoptions_destroy(options);
-	if (message != NULL) {
-		(void)ps_db_fail(store, message, NULL, "flush index");
-	}
-}
-
-/* A commit writes and syncs the write-ahead log. What was added since, such as a snapshot, is
- * written here, so that it survives a killed process. */
-static void flush_wal(struct ps_store *store)
-{
-	char *message = NULL;
-	rocksdb_flush_wal(store->rocks.db, 0, &message);
-	if (message != NULL) {
-		(void)ps_db_fail(store, message, NULL, "flush the write-ahead log");
-	}
-}
-
 static void keep_house(struct ps_indexer *indexer)
 {
 	struct ps_store *store = indexer->store;
@@ -366,20 +345,16 @@ static void keep_house(struct ps_indexer *indexer)
 	indexer->kept_ms = now;
 	ps_store_update_space(store);
 	uint64_t syncs = atomic_load_explicit(&store->counts.syncs, memory_order_relaxed);
-	if (ps_db_writable(store, NULL) == RT_OK && !ps_store_space_low(store)) {
-		flush_wal(store);
-	}
-	if (syncs != store->highwater_syncs && ps_db_writable(store, NULL) == RT_OK) {
+	if (syncs != indexer->syncs && ps_db_writable(store, NULL) == RT_OK) {
 		struct rt_errinfo info = {0};
-		store->highwater_syncs = syncs;
-		if (ps_highwater_sync(store->highwater, &info) != RT_OK) {
-			indexer_fail(indexer, info.text);
-		}
+		indexer->syncs = syncs;
+		(void)ps_db_stop(store, ps_synced_sync(&store->journal->synced, &info), &info);
 	}
 	if (indexer->unsaved >= FLUSH_RECORDS && !ps_store_space_low(store) &&
 		ps_db_writable(store, NULL) == RT_OK) {
 		indexer->unsaved = 0;
-		start_flush(store);
+		rt_err err = ps_chunk_save(store, false, NULL);
+		RT_MAYBE(err != RT_OK); /* the store has failed then */
 	}
 }
 

@@ -9,7 +9,6 @@
 #define SCAN_BYTES      (256u * 1024u)
 #define SCAN_LOOKS      262144u /* records that one scan looks at, matching or not */
 #define INDEX_PAGE      1024u
-#define GET_BATCH       64u
 #define RECORD_OVERHEAD 32u /* of the lists, counted against max_bytes */
 
 /* ---- copied records, the result of a read ---- */
@@ -61,57 +60,11 @@ static rt_err not_a_record(const struct batch *batch, uint64_t offset)
 		batch->shard, (unsigned long long)offset);
 }
 
-typedef rt_err take_fn(void *arg, uint64_t offset, struct rt_bytes record);
-
-/* Reads sorted offsets with one call per GET_BATCH; take is given them in order and may end the
- * run with RT_E_FULL. */
-static rt_err get_batch(
-	const struct batch *batch, const uint64_t *offsets, size_t count, take_fn *take, void *arg)
+static rt_err get_all(const struct batch *batch, const uint64_t *offsets, size_t count,
+	ps_take_fn *take, void *arg)
 {
-	uint8_t keys[GET_BATCH][PS_KEY_LOG];
-	const char *list[GET_BATCH] = {NULL};
-	size_t sizes[GET_BATCH] = {0};
-	rocksdb_pinnableslice_t *values[GET_BATCH];
-	char *messages[GET_BATCH];
-	struct ps_store *store = batch->store;
-	RT_ASSERT(count > 0 && count <= GET_BATCH);
-	for (size_t i = 0; i < count; i++) {
-		ps_key_log(keys[i], batch->shard, offsets[i]);
-		list[i] = (const char *)keys[i];
-		sizes[i] = PS_KEY_LOG;
-	}
-	rocksdb_batched_multi_get_cf(store->rocks.db, store->rocks.point,
-		store->rocks.family[PS_LOG], count, list, sizes, values, messages, true);
-	rt_err err = RT_OK;
-	for (size_t i = 0; i < count; i++) {
-		if (messages[i] != NULL) {
-			if (err == RT_OK) {
-				err = ps_db_error(messages[i], batch->info, "read record");
-			} else {
-				rocksdb_free(messages[i]);
-			}
-		} else if (values[i] == NULL) {
-			err = err == RT_OK ? not_a_record(batch, offsets[i]) : err;
-		} else {
-			size_t size;
-			const char *value = rocksdb_pinnableslice_value(values[i], &size);
-			err = err == RT_OK ? take(arg, offsets[i], rt_bytes_of(value, size)) : err;
-		}
-		if (values[i] != NULL) {
-			rocksdb_pinnableslice_destroy(values[i]);
-		}
-	}
-	return err;
-}
-
-static rt_err get_all(
-	const struct batch *batch, const uint64_t *offsets, size_t count, take_fn *take, void *arg)
-{
-	for (size_t at = 0; at < count; at += GET_BATCH) {
-		size_t some = count - at < GET_BATCH ? count - at : GET_BATCH;
-		RT_TRY(get_batch(batch, offsets + at, some, take, arg));
-	}
-	return RT_OK;
+	const struct ps_picks picks = {batch->shard, offsets, count};
+	return ps_log_pick(batch->store, &picks, take, arg, batch->info);
 }
 
 /* ---- an entity ---- */

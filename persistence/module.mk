@@ -1,4 +1,4 @@
-# persistence: the event store. Records, the RocksDB store, group commit, the index, reads.
+# persistence: the event store. Records, the journal, the RocksDB store, group commit, the index, reads.
 persistence_PREFIX := ps|troupe
 persistence_SRCS := \
 	persistence/catchup.c \
@@ -7,15 +7,26 @@ persistence_SRCS := \
 	persistence/derived.c \
 	persistence/files.c \
 	persistence/footer.c \
-	persistence/highwater.c \
+	persistence/group.c \
 	persistence/indexer.c \
+	persistence/journal.c \
+	persistence/journal_open.c \
 	persistence/load.c \
 	persistence/log.c \
+	persistence/log_read.c \
+	persistence/log_rows.c \
+	persistence/meta.c \
+	persistence/older.c \
 	persistence/open.c \
 	persistence/reader.c \
 	persistence/record.c \
+	persistence/replay.c \
 	persistence/scratch.c \
+	persistence/segment.c \
+	persistence/settle.c \
+	persistence/settler.c \
 	persistence/store.c \
+	persistence/synced.c \
 	persistence/table.c \
 	persistence/torn.c \
 	persistence/verify.c \

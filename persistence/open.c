@@ -6,13 +6,17 @@
 #include "persistence/files.h"
 #include "persistence/footer.h"
 #include "persistence/indexer.h"
+#include "persistence/older.h"
+#include "persistence/replay.h"
+#include "persistence/settle.h"
 #include "persistence/torn.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
+#include "runtime/base/memory.h"
 
-/* Format 2: a command id belongs to an entity. An older build would not find the rows of dedupe. */
-#define FORMAT_VERSION  2u
+/* Format 3: the newest records are in a journal, of which an older build knows nothing. */
+#define FORMAT_VERSION  3u
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
 #define FREE_LOW_BYTES  (256u * 1024u * 1024u)
 #define DIR_MAX         400u /* bytes of its path */
@@ -26,28 +30,38 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 {
 	struct ps_store *store = RT_MUST(calloc(1, sizeof(*store)));
 	int failed = uv_mutex_init(&store->lock) | uv_mutex_init(&store->indexing) |
-		     uv_cond_init(&store->room);
+		     uv_mutex_init(&store->tails) | uv_cond_init(&store->room) |
+		     uv_cond_init(&store->settling.wake);
 	RT_ASSERT(failed == 0);
 	store->free_low =
 		options->free_space_low_bytes == 0 ? FREE_LOW_BYTES : options->free_space_low_bytes;
 	store->dir = RT_MUST(strdup(options->dir));
 	store->db_dir = ps_path(options->dir, "db");
 	store->tmp_dir = ps_path(options->dir, "tmp");
-	store->writing.batch = rocksdb_writebatch_create();
+	store->settling.most = options->journal_bytes == 0 ? rt_memory_share(PS_SETTLE_BYTES)
+							   : options->journal_bytes;
+	store->settling.bytes = store->settling.most;
+	ps_meta_init(&store->meta);
 	return store;
 }
 
 static void store_free(struct ps_store *store)
 {
 	ps_db_close(store);
-	ps_highwater_close(store->highwater);
-	rocksdb_writebatch_destroy(store->writing.batch);
+	ps_journal_close(store->journal);
+	ps_meta_done(&store->meta);
+	for (uint32_t i = 0; store->shards != NULL && i < store->log_count; i++) {
+		ps_tail_reset(&store->shards[i].tail, 0);
+	}
+	uv_cond_destroy(&store->settling.wake);
+	uv_mutex_destroy(&store->tails);
 	uv_cond_destroy(&store->room);
 	uv_mutex_destroy(&store->indexing);
 	uv_mutex_destroy(&store->lock);
 	free(store->shards);
 	free(store->writing.dirty);
-	free(store->writing.runs);
+	free(store->writing.plan.changes);
+	free(store->writing.plan.kept);
 	free(store->dir);
 	free(store->db_dir);
 	free(store->tmp_dir);
@@ -61,23 +75,21 @@ static uint32_t shards_wanted(const struct ps_store_options *options)
 	return options->shard_count == 0 ? SHARDS_DEFAULT : options->shard_count;
 }
 
-static rt_err opening_put_row(struct ps_store *store, struct rt_bytes key, struct rt_bytes value,
-	struct rt_errinfo *info, const char *what)
-{
-	char *message = NULL;
-	rocksdb_put_cf(store->rocks.db, store->rocks.wal, store->rocks.family[PS_META],
-		(const char *)key.data, key.size, (const char *)value.data, value.size, &message);
-	return message == NULL ? RT_OK : ps_db_error(message, info, what);
-}
-
+/* Durably, with the other meta rows that were put. */
 static rt_err write_format(struct ps_store *store, uint32_t shards, struct rt_errinfo *info)
 {
 	uint8_t row[STORE_ROW_BYTES];
 	ps_put_u32(row, FORMAT_VERSION);
 	ps_put_u32(row + 4, shards);
 	memcpy(row + 8, store->id, 32);
-	return opening_put_row(store, rt_bytes_of(PS_META_STORE, sizeof(PS_META_STORE) - 1),
-		rt_bytes_of(row, sizeof(row)), info, "write format row");
+	ps_meta_put(
+		store, &(struct ps_meta_row){rt_bytes_of(PS_META_STORE, sizeof(PS_META_STORE) - 1),
+			       rt_bytes_of(row, sizeof(row))});
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+	ps_meta_take_new(store, batch);
+	rt_err err = ps_db_write(store, batch, info);
+	rocksdb_writebatch_destroy(batch);
+	return err == RT_OK ? ps_db_flush(store, PS_META, info) : err;
 }
 
 static rt_err write_identity(
@@ -91,12 +103,10 @@ static rt_err write_identity(
 	for (size_t i = 0; i < sizeof(random); i++) {
 		snprintf(&store->id[2 * i], 3, "%02x", random[i]);
 	}
-	RT_TRY(write_format(store, shards_wanted(options), info));
-	const struct ps_meta_row *first = options->first_row;
-	if (first != NULL) {
-		RT_TRY(opening_put_row(store, first->key, first->value, info, "write first row"));
+	if (options->first_row != NULL) {
+		ps_meta_put(store, options->first_row);
 	}
-	return ps_db_flush(store, PS_META, info);
+	return write_format(store, shards_wanted(options), info);
 }
 
 static rt_err fill_new(struct ps_store *store, const char *dir,
@@ -104,10 +114,7 @@ static rt_err fill_new(struct ps_store *store, const char *dir,
 {
 	RT_TRY(ps_db_open(store, dir, true, info));
 	RT_TRY(write_identity(store, options, info));
-	char *path = ps_path(dir, PS_HIGHWATER_NAME);
-	rt_err err = ps_highwater_create(path, store->id, shards_wanted(options) + 1, info);
-	free(path);
-	return err;
+	return ps_journal_create(&(struct ps_home){dir, store->id}, info);
 }
 
 static rt_err opening_make(struct ps_store *store, const char *fresh,
@@ -137,19 +144,21 @@ static rt_err opening_create(const struct ps_store_options *options, struct rt_e
 
 /* ---- an existing one ---- */
 
-static rt_err read_identity(
-	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
+static rt_err read_identity(struct ps_store *store, const struct ps_store_options *options,
+	bool *older, struct rt_errinfo *info)
 {
 	struct rt_bytes row;
+	RT_TRY(ps_meta_load(store, info));
 	rt_err err = ps_store_meta_get(
 		store, rt_bytes_of(PS_META_STORE, sizeof(PS_META_STORE) - 1), &row, info);
 	if (err == RT_E_NOTFOUND) {
-		return rt_errinfo_set(
-			info, RT_E_CORRUPT, "%s: the format row is missing", store->db_dir);
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s: the format row is missing: %s may have lost its end", store->db_dir,
+			store->manifest);
 	}
 	RT_TRY(err);
 	uint32_t version = row.size >= 4 ? ps_get_u32(row.data) : 0;
-	store->older = version < FORMAT_VERSION;
+	*older = version < FORMAT_VERSION;
 	if (version >= 1 && version <= FORMAT_VERSION && row.size == STORE_ROW_BYTES) {
 		store->shard_count = ps_get_u32(row.data + 4);
 		memcpy(store->id, row.data + 8, 32);
@@ -173,109 +182,6 @@ static rt_err read_identity(
 			store->shard_count, options->shard_count);
 	}
 	return RT_OK;
-}
-
-static rt_err opening_read_number(struct ps_store *store, enum ps_family family,
-	struct rt_bytes key, uint64_t *out, struct rt_errinfo *info)
-{
-	char *message = NULL;
-	size_t size = 0;
-	char *value = rocksdb_get_cf(store->rocks.db, store->rocks.point,
-		store->rocks.family[family], (const char *)key.data, key.size, &size, &message);
-	if (message != NULL) {
-		return ps_db_error(message, info, "read position");
-	}
-	bool good = value == NULL || size == 8;
-	if (value != NULL && good) {
-		*out = ps_get_u64((const uint8_t *)value);
-	}
-	rocksdb_free(value);
-	return good ? RT_OK
-		    : rt_errinfo_set(
-			      info, RT_E_CORRUPT, "%s: a position row is damaged", store->db_dir);
-}
-
-static rt_err read_last(
-	struct ps_store *store, uint32_t shard, uint64_t *out, struct rt_errinfo *info)
-{
-	uint8_t low[PS_KEY_LOG];
-	uint8_t high[PS_KEY_LOG];
-	struct ps_range range = {
-		ps_key_log(low, shard, 0), ps_key_log(high, shard, UINT64_MAX), true, 0};
-	struct ps_iter iter;
-	ps_iter_init(&iter, store, PS_LOG, &range);
-	rocksdb_iter_seek_to_last(iter.it);
-	if (ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_LOG) {
-		*out = ps_get_u64(ps_iter_key(&iter).data + 2);
-	}
-	return ps_iter_done(&iter, info, "find the end of the log");
-}
-
-static rt_err check_end(
-	struct ps_store *store, uint32_t shard, uint64_t last, struct rt_errinfo *info)
-{
-	uint64_t durable = ps_highwater_get(store->highwater, shard);
-	uint64_t watermark = store->shards[shard].watermark;
-	uint64_t expected = durable > watermark ? durable : watermark;
-	if (last >= expected) {
-		return RT_OK;
-	}
-	return rt_errinfo_set(info, RT_E_CORRUPT,
-		"%s: shard %u ends at offset %llu but %llu was durable: the end of the log is "
-		"lost (write-ahead log: %s)",
-		store->db_dir, shard, (unsigned long long)last, (unsigned long long)expected,
-		store->wal_names);
-}
-
-static rt_err load_shard(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
-{
-	uint8_t key[PS_META_SHARD_SIZE];
-	uint8_t mark_key[PS_KEY_MARK + 1];
-	uint64_t first = 1;
-	uint64_t watermark = 0;
-	uint64_t wiped = UINT64_MAX;
-	RT_TRY(opening_read_number(
-		store, PS_META, ps_meta_shard(key, PS_META_FLOOR, shard), &first, info));
-	RT_TRY(opening_read_number(
-		store, PS_META, ps_meta_shard(key, PS_META_WIPE, shard), &wiped, info));
-	if (wiped != UINT64_MAX) {
-		RT_TRY(ps_log_finish_wipe(store, store->writing.batch, shard, first, wiped, info));
-	}
-	RT_TRY(opening_read_number(
-		store, PS_INDEX, ps_key_mark(mark_key, shard, false), &watermark, info));
-	RT_TRY(opening_read_number(store, PS_INDEX, ps_key_mark(mark_key, shard, true),
-		&store->shards[shard].chunk_end, info));
-	uint64_t last = first - 1;
-	RT_TRY(read_last(store, shard, &last, info));
-	struct ps_shard *at = &store->shards[shard];
-	at->first = first;
-	at->watermark = watermark > first - 1 ? watermark : first - 1;
-	at->last = last;
-	at->durable = last; /* recovery put what it found into table files */
-	RT_TRY(check_end(store, shard, last, info));
-	if (last != ps_highwater_get(store->highwater, shard)) {
-		ps_highwater_set(store->highwater, shard, last);
-	}
-	return RT_OK;
-}
-
-static rt_err load_shards(struct ps_store *store, struct rt_errinfo *info)
-{
-	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
-	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
-	store->writing.runs = RT_MUST(calloc(store->log_count, sizeof(*store->writing.runs)));
-	char *path = ps_path(store->db_dir, PS_HIGHWATER_NAME);
-	rt_err err = ps_highwater_open(path, store->id, store->log_count, &store->highwater, info);
-	free(path);
-	if (err != RT_OK) {
-		return err == RT_E_NOTFOUND ? RT_E_CORRUPT : err;
-	}
-	for (uint32_t shard = 0; shard < store->log_count; shard++) {
-		RT_TRY(load_shard(store, shard, info));
-	}
-	/* Release: pairs with the compaction filter of dedupe. */
-	atomic_store_explicit(&store->loaded, true, memory_order_release);
-	return ps_highwater_write(store->highwater, info);
 }
 
 /* ---- rows that a crash took from the index are made again from the log ---- */
@@ -362,7 +268,7 @@ static rt_err opening_reindex(struct ps_store *store, struct rt_errinfo *info)
 	rt_arena_done(&job.staged);
 	ps_chunk_free(job.chunk);
 	if (err == RT_OK && behind >= REINDEX_CHUNK) {
-		err = ps_db_flush(store, PS_INDEX, info); /* not again after the next crash */
+		err = ps_chunk_save(store, true, info); /* not again after the next crash */
 	}
 	return err;
 }
@@ -389,9 +295,9 @@ static bool names_a_file(const char *text)
 	       strstr(text, "CURRENT") != NULL;
 }
 
-static rt_err open_database(struct ps_store *store, struct rt_errinfo *info)
+static rt_err open_database(struct ps_store *store, const char *wal_names, struct rt_errinfo *info)
 {
-	ps_wal_names(store->db_dir, store->wal_names, sizeof(store->wal_names));
+	ps_file_names(store->db_dir, "MANIFEST-", store->manifest, sizeof(store->manifest));
 	rt_err err = ps_db_open(store, store->db_dir, false, info);
 	err = missing_is_corrupt(err, info);
 	bool mended = false;
@@ -407,37 +313,46 @@ static rt_err open_database(struct ps_store *store, struct rt_errinfo *info)
 		ps_footers_blame(store->db_dir, info);
 	}
 	if (err == RT_E_CORRUPT && !names_a_file(info->text)) {
-		return rt_errinfo_wrap(info, err, "write-ahead log %s", store->wal_names);
+		return rt_errinfo_wrap(
+			info, err, "%s, or the write-ahead log %s", store->manifest, wal_names);
 	}
 	return err;
 }
 
-/* Writes the new format number before the first row that an older build would not understand. A
- * caller that only looks at a store that was closed in order writes no such row. */
-static rt_err renew_format(
-	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
+/* The new format number is written when the journal is whole. Until then the store is the old one. */
+static rt_err open_older(struct ps_store *store, const struct ps_store_options *options,
+	const char *wal_names, struct rt_errinfo *info)
 {
-	bool writes = !options->look_only;
-	for (uint32_t i = 0; i < store->log_count; i++) {
-		writes = writes || store->shards[i].watermark < store->shards[i].last;
-	}
-	if (!store->older || !writes) {
+	RT_TRY(ps_older_load(store, wal_names, info));
+	if (options->look_only) {
 		return RT_OK;
 	}
-	RT_TRY(write_format(store, store->shard_count, info));
-	return ps_db_flush(store, PS_META, info);
+	RT_TRY(ps_older_make_journal(store, info));
+	return write_format(store, store->shard_count, info);
 }
 
 static rt_err open_existing(
 	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	RT_TRY(open_database(store, info));
+	char wal_names[200]; /* before the open replaces them */
+	bool older = false;
+	ps_file_names(store->db_dir, ".log", wal_names, sizeof(wal_names));
+	RT_TRY(open_database(store, wal_names, info));
 	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* left by a crash; ours now */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
-	RT_TRY(read_identity(store, options, info));
-	RT_TRY(load_shards(store, info));
-	RT_TRY(renew_format(store, options, info));
-	return options->leave_tail ? RT_OK : opening_reindex(store, info);
+	RT_TRY(read_identity(store, options, &older, info));
+	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
+	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
+	if (older) {
+		RT_TRY(open_older(store, options, wal_names, info));
+	}
+	if (!older || !options->look_only) {
+		RT_TRY(ps_older_forget(store, info));
+		RT_TRY(ps_replay(store, info));
+	}
+	/* Release: pairs with the compaction filter of dedupe. */
+	atomic_store_explicit(&store->loaded, true, memory_order_release);
+	return options->leave_tail || options->look_only ? RT_OK : opening_reindex(store, info);
 }
 
 rt_err ps_store_open(
@@ -473,19 +388,11 @@ void ps_store_close(struct ps_store *store)
 	if (store == NULL) {
 		return;
 	}
-	bool good = !atomic_load_explicit(&store->failed, memory_order_acquire);
-	/* The index last: a manifest that lost its newest edit then only means indexing again. */
-	static const enum ps_family order[] = {PS_LOG, PS_META, PS_SNAPSHOTS, PS_TAGS, PS_INDEX};
-	for (size_t i = 0; good && i < sizeof(order) / sizeof(order[0]); i++) {
-		good = ps_db_flush(store, order[i], NULL) == RT_OK;
-	}
-	if (good) {
-		for (uint32_t i = 0; i < store->log_count; i++) {
-			ps_highwater_set(store->highwater, i, store->shards[i].last);
-		}
-		good = ps_highwater_write(store->highwater, NULL) == RT_OK &&
-		       ps_highwater_sync(store->highwater, NULL) == RT_OK;
-	}
-	(void)good; /* a store that cannot be flushed replays on the next open */
+	bool good = ps_db_writable(store, NULL) == RT_OK && store->journal != NULL &&
+		    ps_settle_save(store, NULL) == RT_OK &&
+		    ps_synced_sync(&store->journal->synced, NULL) == RT_OK &&
+		    ps_db_flush(store, PS_SNAPSHOTS, NULL) == RT_OK &&
+		    ps_chunk_save(store, true, NULL) == RT_OK;
+	RT_MAYBE(good); /* else the next open finds what a crash leaves */
 	store_free(store);
 }

@@ -125,8 +125,7 @@ struct ps_erase {
 	/* results */
 	rt_err err; /* the store takes no more writes then */
 	struct rt_errinfo info;
-	bool had[PS_ERASE_MAX];                           /* there was something to erase */
-	uint64_t first[PS_ERASE_MAX], last[PS_ERASE_MAX]; /* of what was erased */
+	bool had[PS_ERASE_MAX]; /* there was something to erase */
 };
 void ps_erase_run(struct ps_erase *erase, struct ps_store *store); /* the work, callable directly */
 /* On the worker that stages records of these shards, before it stages the next one. */

@@ -1,10 +1,10 @@
 /*
  * scratch.h - a store on a disk that cannot be written to, made readable elsewhere.
  *
- * Opening a store writes: it replays its write-ahead log. So its small files are copied to a folder
+ * Opening a store writes: it mends the end of its journal. So its small files are copied to a folder
  * of the system's temporary one, and its tables, which never change, are linked to.
  *
- * Limits: takes as much room as the write-ahead logs, some hundred megabytes at most.
+ * Limits: takes as much room as the journal, some hundred megabytes.
  */
 #ifndef PERSISTENCE_SCRATCH_H
 #define PERSISTENCE_SCRATCH_H

@@ -1,9 +1,11 @@
 /*
- * store.h - the RocksDB database of one node: families log, index, dedupe, tags, snapshots, meta.
+ * store.h - what one node stores: a journal, and behind it a RocksDB database with the families
+ * log, index, dedupe, tags, snapshots, meta.
  *
- * The log family is the replicated log, the event store and the feed at once: key (shard, offset),
- * value one record (record.h). Rows are readable before they are durable, so whoever reads near the
- * end passes the committed offset it may see as a limit.
+ * A shard's log is the replicated log, the event store and the feed at once: records (record.h) at
+ * offsets. The newest are in the journal, the others in RocksDB (settle.h); a reader sees no
+ * difference. They are readable before they are durable, so whoever reads near the end passes the
+ * committed offset it may see as a limit.
  *
  * Threads:    open and close alone; the write calls on the writer thread only (writer.h); reads,
  *             and ps_erase_run for logs that nobody writes, on any thread that may block
@@ -27,6 +29,9 @@ struct ps_store;
 /* A repeated command is recognized while its record is among the last this many of its shard. */
 #define PS_DEDUPE_WINDOW 1048576u
 
+/* So much moves from the journal into RocksDB at a time, where memory and disk are ample. */
+#define PS_SETTLE_BYTES (UINT64_C(256) << 20)
+
 /* A small row of the meta family, written in the same synced batch as the log (term, vote...). */
 struct ps_meta_row {
 	struct rt_bytes key, value;
@@ -37,7 +42,8 @@ struct ps_store_options {
 	uint32_t shard_count; /* for a new store, 0 is 64; an existing one must agree or 0 */
 	const struct ps_meta_row *first_row; /* a new store is never there without it; NULL: none */
 	uint64_t free_space_low_bytes; /* refuse proposals below this much free disk; 0: 256 MiB */
-	bool look_only;  /* one of an older format stays so, unless there is something to index */
+	uint64_t journal_bytes;        /* how much moves into RocksDB at a time; 0: the usual */
+	bool look_only;  /* nothing is written or indexed: one of an older format stays so */
 	bool leave_tail; /* records above the index watermark may be uncommitted: leave them without
 			  * rows; whoever learns that they are committed runs catchup.h */
 };
@@ -48,7 +54,7 @@ struct ps_store_options {
  * Progress goes to the log. */
 RT_NODISCARD rt_err ps_store_open(
 	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info);
-/* Flushes memtables, so that the next open replays no WAL. NULL is a no-op. */
+/* Flushes memtables, so that the next open has nothing to index. NULL is a no-op. */
 void ps_store_close(struct ps_store *store);
 
 uint32_t ps_store_shard_count(const struct ps_store *store);
@@ -81,13 +87,14 @@ struct ps_log_row {
 	enum ps_row_kind kind;
 	uint64_t offset;
 	struct rt_bytes record;
+	bool committed; /* a record that is known to be, as all before it, though it is not staged */
 };
 /* Writer thread. Rows sorted by shard and, within one, in the order in which they apply: records,
  * cuts and wipes of a shard may alternate, and last and durable are right for the outcome when it
  * returns. All rows and meta rows are there after a crash, or none. Not durable before
- * ps_store_sync, but with a wipe among them all of them are, and a flush of the log's memtable was
- * waited for. RT_E_INVAL: a cut would take what is indexed and thereby committed; nothing was
- * written. A reader that runs meanwhile sees the log of before or of after, never a gap; a load by
+ * ps_store_sync, but with a wipe of records among them all of them are, and it waits for the
+ * indexer. RT_E_INVAL: a cut would take what is staged or otherwise known as committed; nothing was
+ * written. A reader that runs meanwhile sees the log of before or of after, or its start; a load by
  * index rows of a shard that is being wiped may answer RT_E_CORRUPT. */
 RT_NODISCARD rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows,
 	size_t row_count, const struct ps_meta_row *meta, size_t meta_count,

@@ -13,12 +13,11 @@ void ps_table_init(
 /* ---- few rows ---- */
 static void table_write_batch(struct ps_table *table)
 {
-	if (table->message == NULL && table->batch_rows > 0) {
-		rocksdb_write(table->store->rocks.db, table->store->rocks.wal, table->batch,
+	if (table->message == NULL) {
+		rocksdb_write(table->store->rocks.db, table->store->rocks.no_wal, table->batch,
 			&table->message);
 	}
 	rocksdb_writebatch_clear(table->batch);
-	table->batch_rows = 0;
 }
 
 static void batch_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes value)
@@ -28,7 +27,7 @@ static void batch_put(struct ps_table *table, struct rt_bytes key, struct rt_byt
 	}
 	rocksdb_writebatch_put_cf(table->batch, table->store->rocks.family[table->family],
 		(const char *)key.data, key.size, (const char *)value.data, value.size);
-	if (++table->batch_rows == PS_ROWS_PER_BATCH) {
+	if (rocksdb_writebatch_count(table->batch) == PS_ROWS_PER_BATCH) {
 		table_write_batch(table);
 	}
 }
@@ -71,14 +70,6 @@ void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes v
 	}
 }
 
-void ps_table_delete_range(struct ps_table *table, struct rt_bytes low, struct rt_bytes high)
-{
-	if (table_begun(table)) {
-		rocksdb_sstfilewriter_delete_range(table->writer, (const char *)low.data, low.size,
-			(const char *)high.data, high.size, &table->message);
-	}
-}
-
 /* Nothing of it is in the database yet. A disk that is full now may have room later. */
 static rt_err fail_file(struct ps_table *table, struct rt_errinfo *info)
 {
@@ -89,30 +80,40 @@ static rt_err fail_file(struct ps_table *table, struct rt_errinfo *info)
 	return ps_db_fail(table->store, table->message, info, "write table");
 }
 
+rt_err ps_table_finish(struct ps_table *table, struct rt_errinfo *info)
+{
+	RT_ASSERT(table->writer != NULL);
+	if (table->message == NULL) {
+		rocksdb_sstfilewriter_finish(table->writer, &table->message);
+	}
+	rocksdb_sstfilewriter_destroy(table->writer);
+	rocksdb_envoptions_destroy(table->env);
+	return table->message == NULL ? RT_OK : fail_file(table, info);
+}
+
+rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const char *const *paths,
+	size_t count, struct rt_errinfo *info)
+{
+	/* Rows of the range in the memtable would be flushed with all who write held up. */
+	RT_TRY(ps_db_flush(store, family, info));
+	char *message = NULL;
+	rocksdb_ingestexternalfileoptions_t *options = rocksdb_ingestexternalfileoptions_create();
+	rocksdb_ingestexternalfileoptions_set_move_files(options, 1);
+	rocksdb_ingest_external_file_cf(
+		store->rocks.db, store->rocks.family[family], paths, count, options, &message);
+	rocksdb_ingestexternalfileoptions_destroy(options);
+	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "ingest");
+}
+
 rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info)
 {
-	struct ps_store *store = table->store;
 	if (table->few) {
 		return end_batches(table, info);
 	}
 	if (table->writer == NULL) {
 		return RT_OK;
 	}
-	if (table->message == NULL) {
-		rocksdb_sstfilewriter_finish(table->writer, &table->message);
-	}
-	rocksdb_sstfilewriter_destroy(table->writer);
-	rocksdb_envoptions_destroy(table->env);
-	if (table->message != NULL) {
-		return fail_file(table, info);
-	}
-	/* Rows of the range in the memtable would be flushed with all writers held up. */
-	RT_TRY(ps_db_flush(store, table->family, info));
-	rocksdb_ingestexternalfileoptions_t *options = rocksdb_ingestexternalfileoptions_create();
-	rocksdb_ingestexternalfileoptions_set_move_files(options, 1);
-	const char *files[1] = {table->path};
-	rocksdb_ingest_external_file_cf(store->rocks.db, store->rocks.family[table->family], files,
-		1, options, &table->message);
-	rocksdb_ingestexternalfileoptions_destroy(options);
-	return table->message == NULL ? RT_OK : ps_db_fail(store, table->message, info, "ingest");
+	const char *path = table->path;
+	RT_TRY(ps_table_finish(table, info));
+	return ps_tables_move_in(table->store, table->family, &path, 1, info);
 }

@@ -20,8 +20,9 @@ struct verify {
 	struct ps_verify_report report;
 	/* one shard */
 	uint32_t shard;
-	uint64_t trimmed; /* its log does not begin at 1: first sequence numbers are unknown */
-	uint64_t next;    /* offset */
+	uint64_t trimmed;   /* its log does not begin at 1: first sequence numbers are unknown */
+	uint64_t next;      /* offset */
+	uint64_t watermark; /* what lies above may not be committed, and needs no rows */
 	struct known *known;
 	size_t known_count, known_cap;
 	/* rows of the index against the log */
@@ -112,7 +113,7 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	if (record.kind != PS_KIND_COMMAND || record.event_count == 0) {
 		return true;
 	}
-	verify->indexable_records++;
+	verify->indexable_records += offset <= verify->watermark;
 	struct known *known = verify_entity(verify, record.pid);
 	if (known == NULL) {
 		return false;
@@ -132,6 +133,7 @@ static rt_err verify_check_log(struct verify *verify, struct rt_errinfo *info)
 	uint64_t first = ps_store_first_offset(store, verify->shard);
 	verify->trimmed = first > 1;
 	verify->next = first;
+	verify->watermark = ps_store_index_watermark(store, verify->shard);
 	RT_TRY(ps_store_read(store, verify->shard, first, UINT64_MAX, check_record, verify, info));
 	if (verify->next <= ps_store_last_offset(store, verify->shard)) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
@@ -172,7 +174,7 @@ static rt_err check_index_row(
 				verify_problem(
 					verify, offset, "an index row points at something else");
 			}
-			verify->indexed_records += events > 0;
+			verify->indexed_records += events > 0 && offset <= verify->watermark;
 			rt_bytes_free(bytes);
 		}
 		seq += events;

@@ -5,6 +5,7 @@
 
 #include "persistence/db.h"
 #include "persistence/indexer.h"
+#include "persistence/settle.h"
 #include "runtime/base/array.h"
 
 #define ROUNDS_KEPT 64u /* recycled per writer */
@@ -15,6 +16,7 @@ struct ps_writer {
 	struct ps_store *store;
 	uv_thread_t thread;
 	struct rt_system *system;
+	struct ps_settler *settler;
 
 	/* Under lock. */
 	uv_mutex_t lock;
@@ -273,7 +275,8 @@ static size_t sort_rows(struct ps_writer *writer, const struct ps_round *rounds)
 			if (entry->kind != PS_ROW_DROPPED) {
 				writer->rows[start[entry->shard]++] = (struct ps_log_row){
 					entry->shard, entry->kind, entry->offset,
-					rt_bytes_of(round->bytes + entry->pos, entry->size)};
+					rt_bytes_of(round->bytes + entry->pos, entry->size),
+					entry->committed};
 			}
 		}
 	}
@@ -328,15 +331,21 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 	RT_ASSERT(rounds == NULL); /* every round belongs to a worker of this system */
 }
 
-static void wait_for_indexer(struct ps_store *store)
+/* On a full disk either could take for ever; the node refuses commands already. */
+static bool writer_is_ahead(struct ps_store *store)
 {
-	if (ps_store_backlog(store) <= PS_BACKLOG_RECORDS) {
+	return (ps_store_backlog(store) > PS_BACKLOG_RECORDS &&
+		       !atomic_load(&store->index_waits)) ||
+	       ps_settle_is_behind(store);
+}
+
+static void writer_wait_for_room(struct ps_store *store)
+{
+	if (!writer_is_ahead(store)) {
 		return;
 	}
 	uv_mutex_lock(&store->lock);
-	/* On a full disk that could take for ever; the node refuses commands already. */
-	while (ps_store_backlog(store) > PS_BACKLOG_RECORDS && !atomic_load(&store->failed) &&
-		!atomic_load(&store->index_waits)) {
+	while (writer_is_ahead(store) && !atomic_load(&store->failed)) {
 		uv_cond_wait(&store->room, &store->lock);
 	}
 	uv_mutex_unlock(&store->lock);
@@ -346,10 +355,9 @@ static void writer_run(void *arg)
 {
 	struct ps_writer *writer = arg;
 	prctl(PR_SET_NAME, "ps-writer");
-	rocksdb_set_perf_level(rocksdb_disable);
 	struct ps_round *rounds;
 	while ((rounds = writer_take(writer)) != NULL) {
-		wait_for_indexer(writer->store);
+		writer_wait_for_room(writer->store);
 		if (writer->failed == RT_OK) {
 			writer->failed = write_rounds(writer, rounds);
 		}
@@ -369,7 +377,9 @@ rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct 
 	RT_ASSERT(code == 0);
 	code = uv_cond_init(&writer->queued);
 	RT_ASSERT(code == 0);
-	if (uv_thread_create(&writer->thread, writer_run, writer) != 0) {
+	writer->settler = ps_settler_start(store);
+	if (writer->settler == NULL || uv_thread_create(&writer->thread, writer_run, writer) != 0) {
+		ps_settler_stop(writer->settler);
 		writer_free(writer);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the writer thread");
 	}
@@ -387,6 +397,7 @@ void ps_writer_stop(struct ps_writer *writer)
 	uv_mutex_unlock(&writer->lock);
 	uv_cond_signal(&writer->queued);
 	uv_thread_join(&writer->thread);
+	ps_settler_stop(writer->settler);
 	uv_mutex_lock(&writer->lock);
 	writer->stopped = true;
 	bool last = writer->rounds_out == 0;

@@ -14,7 +14,8 @@
  *             until the store is opened again; every later round gets the same code.
  * Memory:     a round belongs to the worker until submit and again from done on; record bytes stay
  *             where they are until release.
- * Limits:     when the index backlog is over its bound the writer waits for the indexer.
+ * Limits:     when the index backlog is over its bound the writer waits for the indexer, and when
+ *             the journal is full for the settler (settle.h), whose thread it starts and stops.
  */
 #ifndef PERSISTENCE_WRITER_H
 #define PERSISTENCE_WRITER_H
@@ -31,6 +32,7 @@ struct ps_entry {
 	uint32_t next;   /* the shard's next entry in this round, by index; UINT32_MAX: none */
 	uint64_t offset; /* set before submit */
 	enum ps_row_kind kind;
+	bool committed; /* as in struct ps_log_row; set before submit */
 };
 
 struct ps_round {
@@ -66,7 +68,7 @@ struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_worker *wo
 uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint32_t *out_entry);
 /* Deletes all records of the shard from offset on; the next record stands at offset or, when the
  * log is shorter, at its end. Only what is not committed: a cut into what is staged fails the
- * store's writer for good (RT_E_INVAL). Costs as much as the records it deletes. RT_E_NOMEM. */
+ * store's writer for good (RT_E_INVAL). RT_E_NOMEM. */
 RT_NODISCARD rt_err ps_round_cut(struct ps_round *round, uint32_t shard, uint64_t offset);
 /* Deletes all records of the shard with their index, ids, tags and snapshots; first_offset is
  * `first` then and the next record stands there. The round may go on with records. What the worker

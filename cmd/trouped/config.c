@@ -12,6 +12,7 @@
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/role.h"
 #include "cmd/trouped/value.h"
+#include "persistence/store.h"
 #include "proto/client/url.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/memory.h"
@@ -66,6 +67,8 @@ static const struct setting settings[] = {
 		"an entity idle that long leaves memory (120)"},
 	{"snapshot-every", NUMBER, false, AT(node.snapshot_every), 1, 1000000, "N",
 		"events of an entity between snapshots (50)"},
+	{"journal", BYTES, false, AT(node.journal_bytes), 64u << 10, UINT64_C(4) << 30, "BYTES",
+		"how much moves from the journal into the store's tables at a time (256M)"},
 	{"create", YES_NO, false, AT(create), 0, 0, "yes|no",
 		"make the store when there is none (yes)"},
 	{"join", COMMAS, false, AT(join), 0, 0, "URL,...",
@@ -419,6 +422,7 @@ rt_err td_config_read(
 	out->node = (struct td_config_node){.memory_bytes = rt_memory_share(256u << 20),
 		.passivate_s = 120,
 		.snapshot_every = 50,
+		.journal_bytes = rt_memory_share(PS_SETTLE_BYTES),
 		.replication = 3,
 		.election_ms = 1000,
 		.dead_after_s = 60};

@@ -207,6 +207,7 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 		.entity_memory_bytes = config->node.memory_bytes,
 		.passivate_after_ms = (uint32_t)(config->node.passivate_s * 1000),
 		.snapshot_every = (uint32_t)config->node.snapshot_every,
+		.journal_bytes = config->node.journal_bytes,
 		.cluster = {.listen = config->cluster,
 			.advertise = config->advertise_cluster,
 			.name = config->name,

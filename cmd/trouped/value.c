@@ -86,7 +86,7 @@ rt_err td_value_number(
 		return rt_errinfo_set(info, RT_E_INVAL, "%s is too large; at most %llu", value,
 			(unsigned long long)range->max);
 	}
-	if (number < range->min) {
+	if (number << shift < range->min) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s is too small; at least %llu", value,
 			(unsigned long long)range->min);
 	}

@@ -41,6 +41,7 @@ struct sh_node_options {
 	uint64_t entity_memory_bytes; /* budget of all entities in memory; 0: 256 MiB */
 	uint32_t passivate_after_ms;  /* idle; 0: 120,000 */
 	uint32_t snapshot_every;      /* events; 0: 50 */
+	uint64_t journal_bytes;       /* that move into RocksDB at a time; 0: the store's own */
 	bool last_words;              /* keeps notes of crashes; the only node of its process */
 	struct sh_node_cluster cluster;
 	void (*failed)(void *arg, const char *why); /* a write or sync failed: any thread, once */

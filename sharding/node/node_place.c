@@ -109,6 +109,7 @@ rt_err sh_node_open_store(
 	struct ps_store_options store = {.dir = o->dir,
 		.shard_count = o->shard_count,
 		.free_space_low_bytes = SH_FREE_SPACE_LOW,
+		.journal_bytes = o->journal_bytes,
 		.leave_tail = true};
 	rt_err err = ps_store_open(&store, &node->store, info);
 	bool absent = err == RT_E_NOTFOUND && o->create;

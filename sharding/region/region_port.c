@@ -32,6 +32,7 @@ static rt_err port_write_record(
 	}
 	memcpy(at, write->bytes.data, write->bytes.size);
 	round->entries[entry].offset = write->index;
+	round->entries[entry].committed = write->committed;
 	return RT_OK;
 }
 

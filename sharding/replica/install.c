@@ -165,7 +165,8 @@ static rt_err write_records(
 	for (uint32_t i = 0; i < message->head.count; i++) {
 		write = (struct sh_write){.kind = SH_WRITE_RECORD,
 			.index = message->head.index + i,
-			.bytes = message->records[i]};
+			.bytes = message->records[i],
+			.committed = true};
 		RT_TRY(sh_replica_write(replica, &write));
 	}
 	return RT_OK;

@@ -35,6 +35,7 @@ struct sh_write {
 	enum sh_write_kind kind;
 	uint64_t index;
 	struct rt_bytes key, bytes; /* borrowed for the call */
+	bool committed;             /* a record of an install: no cut will take it */
 };
 
 struct sh_replica_read { /* Records from..upto, stopping at about max_bytes. */

@@ -3,9 +3,9 @@
 
     damage.py [--part torn,flip,lose,full,sync] [--flips 40] [--torn 0] [--faults 12] [--seed N]
 
-torn  the write-ahead log is cut at every byte of its last record (--torn N: at N places), once with
-      a record whose sync never finished (must open with all that was answered, and the command can
-      be repeated), once with an answered one (must refuse: the end of the log is missing).
+torn  the journal's last group is lost from every byte on (--torn N: at N places), to zeros and to the
+      end of the file; once a group whose sync never finished (must open with all that was answered,
+      and the command can be repeated), once an answered one (must refuse, naming the file).
 flip  one bit of one file is turned, --flips times for every kind of file in the data folder. The
       node serves everything, or refuses to start naming the file, or answers an error naming it.
 lose  one file is gone, cut in half, or has a page of zeros; the same has to hold.
@@ -30,7 +30,7 @@ import powercut
 import rig
 import wire as w
 
-BLOCK = 32768
+SEGMENT_HEAD, GROUP_HEAD = 4096, 40  # persistence/segment.h, group.h
 
 
 # ---- a small store and the truth about it --------------------------------------------------------
@@ -50,10 +50,11 @@ class Found(Exception):
 
 
 def settle(scratch, name, rnd, seed, kill_tail=True):
-	"""Makes a data folder with tables (a clean stop) and a write-ahead log (a kill after more
+	"""Makes a data folder with tables (a clean stop) and more in the journal (a kill after more
 	commands). Returns (folder, truth)."""
 	data = os.path.join(scratch.path, name)
-	daemon = rig.Daemon(data, rig.free_port(rnd), os.path.join(scratch.path, f"{name}.log"))
+	daemon = rig.Daemon(data, rig.free_port(rnd), os.path.join(scratch.path, f"{name}.log"),
+	                    rig.SHORT_JOURNAL + ("--shards", "8"))
 	daemon.start()
 	daemon.wait_ready()
 	run = rig.make_load(rig.Part(os.path.join(scratch.path, f"{name}.load")), daemon.port, seed,
@@ -62,6 +63,7 @@ def settle(scratch, name, rnd, seed, kill_tail=True):
 	rig.wait_for_answers(run, daemon, 1500)
 	if daemon.terminate() != 0:
 		raise RuntimeError(f"no clean stop:\n{daemon.tail()}")
+	daemon.args = []  # nothing is on its way out of the journal when the kill comes
 	daemon.start()
 	daemon.wait_ready()
 	rig.wait_for_answers(run, daemon, 600)
@@ -176,37 +178,33 @@ class Trial:
 
 # ---- torn tail --------------------------------------------------------------------------------
 
-def wal_records(path):
-	"""(start, end) of every logical record of a RocksDB write-ahead log."""
+def groups_of(path):
+	"""(start, end) of every group in a segment of the journal."""
 	with open(path, "rb") as f:
 		data = f.read()
-	records, at, start = [], 0, None
-	while at + 7 <= len(data):
-		left = BLOCK - at % BLOCK
-		if left < 7:
-			at += left
-			continue
-		size, kind = struct.unpack_from("<HB", data, at + 4)
-		if kind == 0 and size == 0:
+	marker, = struct.unpack_from(">I", data, 60)  # the lower half of the salt
+	groups, at = [], SEGMENT_HEAD
+	while at + GROUP_HEAD <= len(data):
+		found, size = struct.unpack_from(">II", data, at)
+		if found != marker | 1:
 			break
-		head = 11 if kind >= 5 else 7
-		kind = kind - 4 if kind >= 5 else kind
-		if at + head + size > len(data):
-			break
-		if kind in (1, 2):
-			start = at
-		at += head + size
-		if kind in (1, 4):
-			records.append((start, at))
-	return records
+		groups.append((at, at + GROUP_HEAD + size))
+		at += (GROUP_HEAD + size + 7) // 8 * 8
+	return groups
 
 
-def newest_wal(folder):
-	"""The log file with data that has the highest number, its path inside folder."""
-	logs = [os.path.relpath(os.path.join(top, f), folder)
-	        for top, _, files in os.walk(folder) for f in files if re.fullmatch(r"\d+\.log", f)]
-	logs = [f for f in logs if wal_records(os.path.join(folder, f))]
-	return max(logs, key=lambda f: int(os.path.basename(f)[:-4]))
+def newest_segment(folder):
+	"""The last one with a group, its path inside folder."""
+	return max(path for path in files_by_kind(folder)["journal"]
+	           if groups_of(os.path.join(folder, path)))
+
+
+def tear(path, at, number):
+	"""As a power cut leaves a file that was there before, and as it leaves one that has grown."""
+	size = os.path.getsize(path)
+	os.truncate(path, at)
+	if number % 4 != 3:
+		os.truncate(path, size)
 
 
 def cuts_of(record, limit, rnd):
@@ -224,7 +222,7 @@ def unfinished(scratch, data, truth, rnd):
 	shutil.copytree(data, folder)
 	daemon = rig.Daemon(folder, rig.free_port(rnd), os.path.join(scratch.path, "unfinished.log"))
 	trigger = os.path.join(scratch.path, "trigger")
-	daemon.start(rig.faulty("sync:kill", MATCH=".log", TRIGGER=trigger))
+	daemon.start(rig.faulty("sync:kill", MATCH=".journal", TRIGGER=trigger))
 	daemon.wait_ready()
 	link = w.connect(daemon.port)
 	entity = truth.entities[0]
@@ -264,11 +262,11 @@ def torn(scratch, got, rnd, seed):
 	data, truth = settle(scratch, "torn", rnd, seed)
 	figures = collections.Counter()
 	folder, entity = unfinished(scratch, data, truth, rnd)
-	wal = newest_wal(folder)
-	record = wal_records(os.path.join(folder, wal))[-1]
-	for at in cuts_of(record, got.torn, rnd):
+	segment = newest_segment(folder)
+	record = groups_of(os.path.join(folder, segment))[-1]
+	for number, at in enumerate(cuts_of(record, got.torn, rnd)):
 		trial = Trial(scratch, folder, rnd)
-		os.truncate(trial.path(wal), at)
+		tear(trial.path(segment), at, number)
 		trial.daemon.start()
 		try:
 			trial.daemon.wait_ready(30)
@@ -276,21 +274,21 @@ def torn(scratch, got, rnd, seed):
 				raise Found("errors after a torn tail that nobody was answered for")
 			repeat_last(trial.daemon.port, entity, truth)
 		except (Found, RuntimeError) as error:
-			raise Found(f"unanswered tail of {wal} cut at {at} in {record}: {error}") from None
+			raise Found(f"unanswered tail of {segment} cut at {at} in {record}: {error}") from None
 		finally:
 			if trial.daemon.running():
 				trial.daemon.kill9()
 		figures["unanswered_tail_cuts"] += 1
-	wal = newest_wal(data)
-	record = wal_records(os.path.join(data, wal))[-1]
-	names = [os.path.basename(wal), *own_files(data)]
-	for at in cuts_of(record, got.torn, rnd):
+	segment = newest_segment(data)
+	record = groups_of(os.path.join(data, segment))[-1]
+	names = [os.path.basename(segment)]
+	for number, at in enumerate(cuts_of(record, got.torn, rnd)):
 		trial = Trial(scratch, data, rnd)
-		os.truncate(trial.path(wal), at)
+		tear(trial.path(segment), at, number)
 		try:
 			how = trial.run(truth, names, 3)
 		except Found as error:
-			raise Found(f"answered tail of {wal} cut at {at} in {record}: {error}") from None
+			raise Found(f"answered tail of {segment} cut at {at} in {record}: {error}") from None
 		figures["answered_tail_cuts"] += 1
 		figures[f"answered_{how}"] += 1
 	return figures
@@ -298,7 +296,8 @@ def torn(scratch, got, rnd, seed):
 
 # ---- one flipped bit ----------------------------------------------------------------------------
 
-KINDS = (("wal", r"\d+\.log"), ("table", r"\d+\.sst"), ("blob", r"\d+\.blob"),
+KINDS = (("journal", r"\d+\.journal"), ("wal", r"\d+\.log"),
+         ("table", r"\d+\.sst"), ("blob", r"\d+\.blob"),
          ("manifest", r"MANIFEST-\d+"), ("current", r"CURRENT"), ("options", r"OPTIONS-\d+"),
          ("identity", r"IDENTITY"), ("info-log", r"LOG(\.old.*)?"), ("lock", r"LOCK"))
 
@@ -320,15 +319,16 @@ def files_by_kind(folder):
 	return kinds
 
 
-def own_files(folder):
-	"""Names of the store's own files, without those of the database."""
-	return [os.path.basename(p) for kind, paths in files_by_kind(folder).items()
-	        if kind.startswith("own:") for p in paths]
+def used(path):
+	"""Bytes of a file, without the zeros that a segment has behind its groups."""
+	if not path.endswith(".journal"):
+		return os.path.getsize(path)
+	return max([SEGMENT_HEAD] + [end for _, end in groups_of(path)])
 
 
 def places(folder, paths, count, rnd):
 	"""`count` (path, bit): first and last bytes of files first, then anywhere, large files more."""
-	sizes = [(p, os.path.getsize(os.path.join(folder, p))) for p in paths]
+	sizes = [(p, used(os.path.join(folder, p))) for p in paths]
 	total = sum(s for _, s in sizes)
 	if total * 8 <= count:
 		return [(p, bit) for p, s in sizes for bit in range(s * 8)]
@@ -373,12 +373,12 @@ def flip(scratch, got, rnd, seed):
 # ---- files lost, cut or with a hole -------------------------------------------------------------
 
 def cut_file(path):
-	os.truncate(path, os.path.getsize(path) // 2)
+	os.truncate(path, used(path) // 2)
 
 
 def hole(path):
 	"""A page of zeros in the middle, or over all of a small file."""
-	size = os.path.getsize(path)
+	size = used(path)
 	at = size // 2 // 4096 * 4096
 	with open(path, "r+b") as f:
 		f.seek(at)
@@ -394,9 +394,7 @@ def lose(scratch, got, rnd, seed):
 			for harm in (os.unlink, cut_file, hole):
 				trial = Trial(scratch, data, rnd)
 				harm(trial.path(path))
-				# What is gone cannot always be named, but the log it belonged to can.
 				names = [os.path.basename(path)]
-				names += ["write-ahead log"] if kind == "wal" else []
 				# RocksDB looks for a table under its old ending as well and names that one.
 				names += [names[0].replace(".sst", ".ldb")] if harm is os.unlink else []
 				try:
@@ -419,7 +417,8 @@ class Sufferer:
 		os.makedirs(self.folder)
 		self.trigger = os.path.join(self.folder, "trigger")
 		self.rnd, self.seed = rnd, seed
-		self.daemon = rig.Daemon(data, rig.free_port(rnd), os.path.join(self.folder, "log"))
+		self.daemon = rig.Daemon(data, rig.free_port(rnd), os.path.join(self.folder, "log"),
+		                         rig.SHORT_JOURNAL)
 		self.daemon.start()
 		self.daemon.wait_ready()
 		self.load = rig.make_load(rig.Part(self.folder), self.daemon.port, seed, rate=rate)
@@ -549,7 +548,7 @@ def sync(scratch, got, rnd, seed):
 		for i in range(got.faults):
 			fault = FAULTS[i % len(FAULTS)]
 			more = {} if fault.startswith(("open", "rename", "alloc")) or i >= len(FAULTS) \
-				else {"MATCH": ".log"}
+				else {"MATCH": ".journal"}
 			if sufferer.daemon.running():
 				sufferer.daemon.kill9()
 			sufferer.daemon.start(rig.faulty(fault, TRIGGER=sufferer.trigger, SEED=seed + i,
@@ -562,7 +561,7 @@ def sync(scratch, got, rnd, seed):
 			print(f"  {fault}: {'stopped itself' if ended else 'runs on'}", flush=True)
 			os.unlink(sufferer.trigger)
 			if not ended and fault.startswith(("sync:EIO", "sync:late")) and more:
-				raise Found(f"{fault}: the node goes on after a failed sync of its log")
+				raise Found(f"{fault}: the node goes on after a failed sync of its journal")
 			sufferer.recovers()
 		return sufferer.verdict()
 	except BaseException:

@@ -165,7 +165,7 @@ class Cutter:
 def honest(got, scratch, disk, rnd, seed):
 	"""The real thing. Returns (figures, verdict)."""
 	daemon = rig.Daemon(os.path.join(disk.path, "data"), rig.free_port(rnd),
-	                    os.path.join(scratch.path, "log"))
+	                    os.path.join(scratch.path, "log"), rig.SHORT_JOURNAL)
 	daemon.start()
 	try:
 		daemon.wait_ready()

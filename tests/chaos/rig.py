@@ -115,15 +115,21 @@ class Daemon:
 			return "".join(f.readlines()[-lines:])
 
 
+# Else no record would ever leave the journal in a run of seconds.
+SHORT_JOURNAL = ("--journal", "256K")
+
+
 def settings(rnd):
 	"""Arguments of one start: mostly as a user has them, else squeezed so that entities sleep and
-	wake all the time, snapshots are many or few, and shards move between workers."""
+	wake all the time, snapshots are many or few, shards move between workers, and records leave the
+	journal every moment."""
 	if rnd.random() < .4:
 		return []
 	return ["--workers", str(rnd.choice((1, 2, 3))),
 	        "--memory", rnd.choice(("64K", "1M", "256M")),
 	        "--passivate", str(rnd.choice((1, 1, 120))),
-	        "--snapshot-every", str(rnd.choice((1, 3, 20, 1000)))]
+	        "--snapshot-every", str(rnd.choice((1, 3, 20, 1000))),
+	        "--journal", rnd.choice(("64K", "256K", "1M"))]
 
 
 class Scratch:

@@ -322,7 +322,6 @@ static struct mem_store *store_new(struct mem_disk *disk)
 	struct mem_store *store = calloc(1, sizeof(*store));
 	RT_ASSERT(store != NULL);
 	store->disk = disk;
-	store->base.rocks.db = (rocksdb_t *)store;
 	store->base.db_dir = disk->name;
 	store->base.dir = disk->name;
 	memcpy(store->base.id, disk->id, sizeof(disk->id));

@@ -326,47 +326,17 @@ rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_b
 	return copied(rt_bytes_of(found->bytes + found->pid_size, found->size), &out->state);
 }
 
-/* ---- the few functions of RocksDB that the real load.c calls ---- */
-rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what)
+/* ---- for the real load.c ---- */
+rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take_fn *take,
+	void *arg, struct rt_errinfo *info)
 {
-	(void)message;
-	return rt_errinfo_set(info, RT_E_IO, "%s", what);
-}
-
-void rocksdb_batched_multi_get_cf(rocksdb_t *db, const rocksdb_readoptions_t *options,
-	rocksdb_column_family_handle_t *family, size_t count, const char *const *keys,
-	const size_t *sizes, rocksdb_pinnableslice_t **values, char **messages, const bool sorted)
-{
-	struct mem_store *store = (struct mem_store *)db;
-	(void)options;
-	(void)family;
-	(void)sorted;
-	for (size_t i = 0; i < count; i++) {
-		const uint8_t *key = (const uint8_t *)keys[i];
-		RT_ASSERT(sizes[i] == PS_KEY_LOG);
-		struct mem_record *record =
-			mem_log_at(&store->logs[ps_get_u16(key)], ps_get_u64(key + 2));
-		if (record != NULL) {
-			record->refs++;
+	for (size_t i = 0; i < picks->count; i++) {
+		const struct mem_record *record =
+			mem_log_at(&mem_store_of(store)->logs[picks->shard], picks->offsets[i]);
+		if (record == NULL) {
+			return rt_errinfo_set(info, RT_E_CORRUPT, "an offset is missing");
 		}
-		values[i] = (rocksdb_pinnableslice_t *)record;
-		messages[i] = NULL;
+		RT_TRY(take(arg, picks->offsets[i], rt_bytes_of(record->bytes, record->size)));
 	}
-}
-
-const char *rocksdb_pinnableslice_value(const rocksdb_pinnableslice_t *value, size_t *size)
-{
-	const struct mem_record *record = (const struct mem_record *)value;
-	*size = record->size;
-	return (const char *)record->bytes;
-}
-
-void rocksdb_pinnableslice_destroy(rocksdb_pinnableslice_t *value)
-{
-	mem_record_drop((struct mem_record *)value);
-}
-
-void rocksdb_free(void *block)
-{
-	free(block);
+	return RT_OK;
 }

@@ -326,6 +326,7 @@ static void crash_in_a_chunk(struct world *world, int writes, uint64_t step)
 	world_open(world);
 	fill_hot(world);
 	assert_err(index_chunk(world, 1, 100), RT_OK);
+	assert_err(ps_chunk_save(world->store, true, NULL), RT_OK);
 	writes_left = writes;
 	rt_err err = index_chunk(world, 101, RECORDS - 50);
 	writes_left = -1;
@@ -343,7 +344,7 @@ static void crash_in_a_chunk(struct world *world, int writes, uint64_t step)
 		watermark = upto;
 		check_hot(world, watermark);
 		if (watermark % 3 == 0) { /* and once more the chunks are other ones */
-			assert_err(ps_db_flush(world->store, PS_INDEX, NULL), RT_OK);
+			assert_err(ps_chunk_save(world->store, true, NULL), RT_OK);
 			world_crash(world);
 			open_with_tail(world);
 			check_hot(world, watermark);
@@ -360,6 +361,31 @@ static void rows_of_a_half_written_chunk_do_no_harm(void **state)
 		world_free(node->world);
 		node->world = world_new();
 	}
+}
+
+/* The memtable of the index is written when it is full, whatever those of the ids have. */
+static void no_watermark_is_on_disk_before_the_ids_below_it(void **state)
+{
+	struct world *world = ((struct node *)*state)->world;
+	uint64_t offset;
+	world_open(world);
+	fill_hot(world);
+	assert_err(index_chunk(world, 1, 100), RT_OK);
+	assert_err(ps_chunk_save(world->store, true, NULL), RT_OK);
+	for (uint64_t from = 101; from < 1000; from += 300) {
+		assert_err(index_chunk(world, from, from + 299), RT_OK);
+	}
+	assert_err(ps_db_flush(world->store, PS_INDEX, NULL), RT_OK);
+	world_crash(world);
+	open_with_tail(world);
+	assert_int_equal(ps_store_index_watermark(world->store, 0), 100);
+	assert_err(world_find_id(world->store, 0, "s0-o99", &offset), RT_OK);
+	for (uint64_t from = 101; from < 1500; from += 170) { /* over the rows of three chunks */
+		assert_err(index_chunk(world, from, from + 169), RT_OK);
+		check_hot(world, from + 169);
+	}
+	assert_err(world_find_id(world->store, 0, "s0-o777", &offset), RT_OK);
+	assert_verified(world);
 }
 
 static int setup(void **state)
@@ -394,6 +420,7 @@ int main(void)
 		TEST(it_waits_while_the_disk_is_full),
 		TEST(it_never_ends_when_the_index_failed),
 		TEST(a_wipe_ends_it),
+		TEST(no_watermark_is_on_disk_before_the_ids_below_it),
 		TEST(rows_of_a_half_written_chunk_do_no_harm),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,6 +78,7 @@ static void make(struct world *world, bool clean)
 	pid_t child = fork();
 	if (child == 0) {
 		struct rt_errinfo info = {0};
+		world->journal_bytes = 512 * 1024;
 		need(world_try_open(world, &info) == RT_OK);
 		for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 			need(world_append(world, shard, RECORDS / 2) == RT_OK);
@@ -86,14 +87,21 @@ static void make(struct world *world, bool clean)
 			need(ps_store_sync(world->store, NULL) == RT_OK);
 		}
 		if (!clean) {
-			char *message = NULL;
 			need(world_append(world, 0, 1) == RT_OK);
-			rocksdb_flush_wal(world->store->rocks.db, 0, &message);
-			need(message == NULL);
 			_exit(0);
 		}
 		ps_store_close(world->store);
 		need(world_try_open(world, &info) == RT_OK); /* indexes */
+		/* The first segment is full, so the journal forgets it. */
+		static uint8_t filling[256 * 1024];
+		struct ps_meta_row rows[] = {{rt_bytes_str("large"), {filling, sizeof(filling)}},
+			{rt_bytes_str("large"), {filling, 1}},
+			{rt_bytes_str("next"), {filling, 4096}}};
+		need(ps_store_append(world->store, NULL, 0, rows, 2, NULL) == RT_OK);
+		need(ps_settle_step(world->store, false, NULL, NULL) == RT_OK);
+		need(ps_store_append(world->store, NULL, 0, rows + 2, 1, NULL) == RT_OK);
+		need(ps_settle_step(world->store, true, NULL, NULL) == RT_OK);
+		need(world->store->journal->segments[0]->number == 2);
 		static uint8_t state[6000];
 		struct ps_snapshot snapshot = {1, 1, 1, {state, sizeof(state)}};
 		need(ps_store_snapshot_put(
@@ -113,7 +121,7 @@ static bool names_file(const char *text)
 		return strstr(text, damaged) != NULL;
 	}
 	static const char *const names[] = {
-		".sst", ".log", ".blob", "MANIFEST", "CURRENT", "HIGHWATER", "OPTIONS"};
+		".sst", ".journal", ".blob", "MANIFEST", "CURRENT", "SYNCED", "OPTIONS"};
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		if (strstr(text, names[i]) != NULL) {
 			return true;
@@ -234,18 +242,18 @@ static long size_of(const char *path)
 	return (long)st.st_size;
 }
 
-/* The write-ahead log that holds the records. */
-static void find_wal(const struct world *world, char path[400])
+/* Without the zeros behind the last group, if it is a segment. */
+static long used_of(const char *path)
 {
-	char other[400];
-	long best = 0;
-	for (int file = 0; find(world, ".log", file, other); file++) {
-		if (size_of(other) > best) {
-			best = size_of(other);
-			memcpy(path, other, 400);
-		}
+	long size = size_of(path);
+	FILE *file = fopen(path, "rbe");
+	assert_non_null(file);
+	long used = 0;
+	for (long at = 0; at < size; at++) {
+		used = fgetc(file) != 0 ? at + 1 : used;
 	}
-	assert_true(best > 0);
+	fclose(file);
+	return strstr(path, ".journal") != NULL ? used : size;
 }
 
 static void flip(const char *path, long at, uint8_t mask)
@@ -262,7 +270,9 @@ static void flip(const char *path, long at, uint8_t mask)
 static void flip_one(struct world *world, const char *path, long at, int bit, int results[RESULTS])
 {
 	flip(path, at, (uint8_t)(1u << bit));
-	damaged = strstr(path, ".sst") != NULL ? strrchr(path, '/') + 1 : NULL;
+	damaged = strstr(path, ".sst") != NULL || strstr(path, ".journal") != NULL
+			  ? strrchr(path, '/') + 1
+			  : NULL;
 	int result = look(world);
 	damaged = NULL;
 	if (result == SHORT || result == UNNAMED || result == OTHER) {
@@ -287,7 +297,7 @@ static void never_silently_short(struct world *world, const char *part, int plac
 	char path[400];
 	int results[RESULTS] = {0};
 	for (int file = 0; find(world, part, file, path); file++) {
-		long size = size_of(path);
+		long size = used_of(path);
 		long step = size * STRIDE / places > 0 ? size * STRIDE / places : 1;
 		for (long at = 0; at < size; at += step) {
 			flip_one(world, path, at, (int)(at % 8), results);
@@ -309,12 +319,14 @@ static void a_tail_torn_at_any_byte_loses_only_what_was_not_synced(void **state)
 	keep(world);
 	assert_int_equal(look(world), ONE_MORE);
 	bring_back(world);
-	find_wal(world, path);
-	long size = size_of(path);
+	assert_true(find(world, ".journal", 0, path));
+	long size = used_of(path);
 	int refused = 0;
 	int whole = 0;
 	for (long cut = 1; cut < 600; cut += STRIDE) {
 		assert_int_equal(truncate(path, size - cut), 0);
+		assert_int_equal(
+			truncate(path, cut % 2 == 0 ? size - cut : 256 * 1024), 0); /* zeros */
 		int result = look(world);
 		/* First the record that was not synced is gone, then ones that were. */
 		whole += result == WHOLE && refused == 0;
@@ -326,20 +338,20 @@ static void a_tail_torn_at_any_byte_loses_only_what_was_not_synced(void **state)
 	assert_true(whole > 100 / STRIDE && refused > 50 / STRIDE);
 }
 
-static void a_flipped_bit_in_the_write_ahead_log_is_seen(void **state)
+static void a_flipped_bit_in_the_journal_is_seen(void **state)
 {
 	struct world *world = *state;
 	make(world, false);
 	keep(world);
-	never_silently_short(world, ".log", 150);
+	never_silently_short(world, ".journal", 150);
 }
 
-static void a_lost_write_ahead_log_is_seen(void **state)
+static void a_lost_journal_is_seen(void **state)
 {
 	struct world *world = *state;
 	make(world, false);
 	char path[400];
-	find_wal(world, path);
+	assert_true(find(world, ".journal", 0, path));
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(look(world), NAMED);
 }
@@ -384,13 +396,31 @@ static void a_flipped_bit_in_the_manifest_is_seen(void **state)
 	never_silently_short(world, "MANIFEST", 150);
 }
 
+/* RocksDB opens what is left as an earlier state, for which the journal no longer has the records. */
+static void a_manifest_that_lost_its_end_is_seen(void **state)
+{
+	struct world *world = *state;
+	char path[400];
+	int results[RESULTS] = {0};
+	make(world, true);
+	keep(world);
+	assert_true(find(world, "MANIFEST", 0, path));
+	for (long size = size_of(path), at = 0; at < size; at += size * STRIDE / 100) {
+		assert_int_equal(truncate(path, at), 0);
+		results[look(world)]++;
+		bring_back(world);
+	}
+	assert_true(results[NAMED] > 0);
+	then_seen(results);
+}
+
 static void a_flipped_bit_in_a_small_file_is_seen(void **state)
 {
 	struct world *world = *state;
 	make(world, true);
 	keep(world);
 	never_silently_short(world, "CURRENT", 16);
-	never_silently_short(world, "HIGHWATER", 60);
+	never_silently_short(world, "SYNCED", 32);
 	never_silently_short(world, "IDENTITY", 4);
 	never_silently_short(world, "OPTIONS", 10);
 }
@@ -400,7 +430,7 @@ static void a_lost_file_is_seen(void **state)
 	struct world *world = *state;
 	make(world, true);
 	keep(world);
-	static const char *const parts[] = {".sst", "MANIFEST", "CURRENT", "HIGHWATER"};
+	static const char *const parts[] = {".sst", "MANIFEST", "CURRENT", "SYNCED"};
 	for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
 		char path[400];
 		for (int file = 0; find(world, parts[i], file, path); file++) {
@@ -420,11 +450,12 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(a_tail_torn_at_any_byte_loses_only_what_was_not_synced),
-		TEST(a_flipped_bit_in_the_write_ahead_log_is_seen),
-		TEST(a_lost_write_ahead_log_is_seen),
+		TEST(a_flipped_bit_in_the_journal_is_seen),
+		TEST(a_lost_journal_is_seen),
 		TEST(a_flipped_bit_in_a_table_file_is_seen),
 		TEST(a_flipped_bit_in_the_footer_of_a_table_file_is_seen),
 		TEST(a_flipped_bit_in_the_manifest_is_seen),
+		TEST(a_manifest_that_lost_its_end_is_seen),
 		TEST(a_flipped_bit_in_a_small_file_is_seen),
 		TEST(a_lost_file_is_seen),
 	};

@@ -168,35 +168,35 @@ static void everything_acknowledged_is_there(struct world *world)
 
 static void a_sync_of_the_log_that_fails(void **state)
 {
-	arm(".log", EIO, true, false);
+	arm(".journal", EIO, true, false);
 	a_commit_fails(*state, RT_E_IO);
 	everything_acknowledged_is_there(*state);
 }
 
 static void a_write_of_the_log_that_fails(void **state)
 {
-	arm(".log", EIO, false, true);
+	arm(".journal", EIO, false, true);
 	a_commit_fails(*state, RT_E_IO);
 	everything_acknowledged_is_there(*state);
 }
 
 static void a_full_disk_under_the_log(void **state)
 {
-	arm(".log", ENOSPC, false, true);
+	arm(".journal", ENOSPC, false, true);
 	a_commit_fails(*state, RT_E_NOSPACE);
 	everything_acknowledged_is_there(*state);
 }
 
 static void a_full_disk_at_the_sync(void **state)
 {
-	arm(".log", ENOSPC, true, false);
+	arm(".journal", ENOSPC, true, false);
 	a_commit_fails(*state, RT_E_NOSPACE);
 	everything_acknowledged_is_there(*state);
 }
 
-static void a_high_water_mark_that_cannot_be_written(void **state)
+static void a_mark_that_cannot_be_written(void **state)
 {
-	arm("HIGHWATER", EIO, false, true);
+	arm("SYNCED", EIO, false, true);
 	a_commit_fails(*state, RT_E_IO);
 	everything_acknowledged_is_there(*state);
 }
@@ -207,13 +207,13 @@ static void the_store_keeps_why_a_mark_was_not_written(void **state)
 	struct world *world = *state;
 	struct ps_store_stats stats;
 	assert_err(world_append(world, 0, 1), RT_OK);
-	arm("HIGHWATER", EIO, false, true);
+	arm("SYNCED", EIO, false, true);
 	assert_err(ps_store_sync(world->store, NULL), RT_E_IO);
 	ps_store_stats(world->store, &stats);
-	assert_non_null(strstr(stats.failure, "HIGHWATER: i/o error"));
+	assert_non_null(strstr(stats.failure, "SYNCED: i/o error"));
 }
 
-/* Memtables cannot be flushed at close: the next open replays the log instead. */
+/* Memtables cannot be flushed at close: the next open has the journal. */
 static void close_under(struct world *world, const char *file, int code)
 {
 	arm(file, code, true, true);
@@ -287,27 +287,44 @@ static void a_chunk_without_room(void **state)
 	assert_err(world_find_id(world->store, 0, "s0-o51", &offset), RT_OK);
 }
 
-static void a_mark_that_cannot_be_lowered_keeps_the_tail(void **state)
+/* ---- out of the journal ---- */
+
+static void settle_under(struct world *world, const char *file, int code, rt_err expected)
 {
-	struct world *world = *state;
-	arm("HIGHWATER", EIO, false, true);
-	assert_err(world_cut(world, 1, 31), RT_E_IO);
+	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
+		world_commit(world, shard, 40);
+	}
+	arm(file, code, true, true);
+	assert_err(ps_settle_step(world->store, true, NULL, NULL), expected);
 	assert_true(atomic_load(&fault_hits) > 0);
 	disarm();
-	ps_store_close(world->store);
-	world_open(world);
-	assert_int_equal(ps_store_last_offset(world->store, 1), 50);
-	/* And one that cannot be synced. */
-	ps_store_close(world->store);
-	world_open(world);
-	struct ps_log_row row = {.shard = 1, .offset = 51, .record = world_record(1, 3, 51, 99, 1)};
-	assert_err(ps_store_append(world->store, &row, 1, NULL, 0, NULL), RT_OK);
-	assert_err(ps_store_sync(world->store, NULL), RT_OK);
-	rt_bytes_free(row.record);
-	arm("HIGHWATER", EIO, true, false);
-	assert_err(world_cut(world, 1, 51), RT_E_IO);
-	assert_true(atomic_load(&fault_hits) > 0);
+	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
+		assert_int_equal(world_readable(world, shard), 50);
+	}
 }
+
+static void a_pass_that_cannot_write_fails_the_store(void **state)
+{
+	static const char *const files[] = {"journal.new", "/tmp/0", "MANIFEST"};
+	for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+		settle_under(*state, files[i], EIO, RT_E_IO);
+		assert_err(world_append(*state, 0, 1), RT_E_CLOSED);
+		everything_acknowledged_is_there(*state);
+		assert_int_equal(teardown(state) + setup(state), 0);
+	}
+}
+
+static void a_pass_without_room_is_tried_again(void **state)
+{
+	struct world *world = *state;
+	settle_under(world, "journal.new", ENOSPC, RT_E_NOSPACE);
+	settle_under(world, "/tmp/0", ENOSPC, RT_E_NOSPACE);
+	world_settle(world);
+	assert_int_equal(world_rows(world, PS_LOG, 2), 40);
+	everything_acknowledged_is_there(world);
+}
+
+/* ---- wipes ---- */
 
 /* Shards 1 and 2 become three other records each, above and among the old ones, and the store fails
  * when the batch is durable and the old records are not gone yet. */
@@ -324,8 +341,7 @@ static void a_wipe_fails(struct world *world)
 			rows[i].record = world_record(shard, 7, offset, i % 4, 1);
 		}
 	}
-	world_little_room(world);
-	arm("/tmp/0", EIO, true, true); /* the table file with the range deletion */
+	arm("MANIFEST", EIO, true, true); /* files cannot be dropped */
 	assert_err(ps_store_append(world->store, rows, 8, NULL, 0, NULL), RT_E_IO);
 	assert_true(atomic_load(&fault_hits) > 0);
 	disarm();
@@ -357,15 +373,9 @@ static void a_wipe_that_is_cut_off_is_ended_by_an_open(void **state)
 	struct world *world = *state;
 	ps_store_close(world->store);
 	world_open(world); /* indexes it all */
-	/* Records in files that are dropped whole, so the batch has to be durable by then. */
-	rocksdb_compact_range_cf(
-		world->store->rocks.db, world->store->rocks.family[PS_LOG], NULL, 0, NULL, 0);
+	world_settle(world);
 	a_wipe_fails(world);
 	world_crash(world);
-	struct rt_errinfo info = {0};
-	arm("/tmp/0", EIO, true, true);
-	assert_err(world_try_open(world, &info), RT_E_IO); /* once more cut off */
-	disarm();
 	for (uint32_t turn = 0; turn < 2; turn++) {
 		world_open(world);
 		shard_was_wiped(world, 1, 61, 3 + turn);
@@ -386,7 +396,6 @@ static void a_wipe_that_is_cut_off_is_ended_by_an_open(void **state)
 static void erase_fails(struct world *world, const char *file)
 {
 	struct ps_erase erase = {.shards = {2, 1}, .count = 2};
-	world_little_room(world);
 	arm(file, EIO, true, true);
 	ps_erase_run(&erase, world->store);
 	assert_err(erase.err, RT_E_IO);
@@ -399,13 +408,10 @@ static void erase_fails(struct world *world, const char *file)
 static void an_erase_that_is_cut_off_is_ended_by_an_open(void **state)
 {
 	struct world *world = *state;
-	struct rt_errinfo info = {0};
 	ps_store_close(world->store);
 	world_open(world); /* indexes it all */
-	erase_fails(world, "/tmp/0");
-	arm("/tmp/0", EIO, true, true);
-	assert_err(world_try_open(world, &info), RT_E_IO); /* once more cut off */
-	disarm();
+	world_settle(world);
+	erase_fails(world, "MANIFEST");
 	for (uint32_t turn = 0; turn < 2; turn++) {
 		world_open(world);
 		for (uint32_t shard = 1; shard <= 2; shard++) {
@@ -427,10 +433,13 @@ static void an_erase_that_is_cut_off_is_ended_by_an_open(void **state)
 	assert_int_equal(report.records, (WORLD_LOGS - 2) * 50 + 2);
 }
 
-static void an_erase_that_cannot_lower_the_mark_takes_nothing(void **state)
+static void an_erase_that_is_not_in_the_journal_takes_nothing(void **state)
 {
 	struct world *world = *state;
-	erase_fails(world, "HIGHWATER");
+	ps_store_close(world->store);
+	world_open(world);
+	world_settle(world);
+	erase_fails(world, ".journal");
 	world_open(world);
 	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 		assert_int_equal(world_readable(world, shard), 50);
@@ -523,17 +532,18 @@ int main(void)
 		TEST(a_write_of_the_log_that_fails),
 		TEST(a_full_disk_under_the_log),
 		TEST(a_full_disk_at_the_sync),
-		TEST(a_high_water_mark_that_cannot_be_written),
+		TEST(a_mark_that_cannot_be_written),
 		TEST(the_store_keeps_why_a_mark_was_not_written),
 		TEST(a_close_that_cannot_write_table_files),
 		TEST(a_close_on_a_full_disk),
 		TEST(a_close_that_cannot_write_the_manifest),
 		TEST(a_chunk_that_cannot_be_written),
 		TEST(a_chunk_without_room),
-		TEST(a_mark_that_cannot_be_lowered_keeps_the_tail),
+		TEST(a_pass_that_cannot_write_fails_the_store),
+		TEST(a_pass_without_room_is_tried_again),
 		TEST(a_wipe_that_is_cut_off_is_ended_by_an_open),
 		TEST(an_erase_that_is_cut_off_is_ended_by_an_open),
-		TEST(an_erase_that_cannot_lower_the_mark_takes_nothing),
+		TEST(an_erase_that_is_not_in_the_journal_takes_nothing),
 		TEST(an_open_that_cannot_write),
 		TEST(low_space_is_told_before_writes_fail),
 		TEST(a_read_that_fails_once_hides_no_events),

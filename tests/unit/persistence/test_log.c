@@ -11,7 +11,7 @@
 struct book {
 	struct world *world;
 	uint32_t term;
-	uint64_t first[WORLD_LOGS], last[WORLD_LOGS];
+	uint64_t first[WORLD_LOGS], last[WORLD_LOGS], committed[WORLD_LOGS];
 	uint32_t terms[WORLD_LOGS][4096]; /* by offset */
 	struct ps_log_row rows[BATCH_MAX];
 	size_t count;
@@ -166,24 +166,6 @@ static void check_crashed(struct book *book)
 	check(book);
 }
 
-static uint64_t rows_of(struct book *book, enum ps_family family, uint32_t shard)
-{
-	uint8_t low[2];
-	uint8_t high[2];
-	uint64_t count = 0;
-	ps_put_u16(low, shard);
-	ps_put_u16(high, shard + 1);
-	struct ps_range range = {rt_bytes_of(low, 2), rt_bytes_of(high, 2), true, 0};
-	struct ps_iter iter;
-	ps_iter_init(&iter, book->world->store, family, &range);
-	rocksdb_iter_seek(iter.it, (const char *)low, 2);
-	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
-		count++;
-	}
-	assert_err(ps_iter_done(&iter, NULL, "count"), RT_OK);
-	return count;
-}
-
 /* ---- cuts ---- */
 
 static void a_tail_is_cut_and_written_again_in_one_batch(void **state)
@@ -223,11 +205,16 @@ static void a_crash_before_the_sync_leaves_the_old_tail(void **state)
 	struct book *before = malloc(sizeof(*before));
 	assert_non_null(before);
 	memcpy(before, book, sizeof(*before));
+	const struct ps_journal *journal = book->world->store->journal;
+	uint64_t begin = journal->at;
 	cut(book, 0, 51);
 	add(book, 0, 20);
 	assert_err(write_book(book), RT_OK);
-	/* The log is written by the sync and not before, so this is what a crash leaves. */
 	world_crash_copy(book->world, copy);
+	char command[300]; /* the cut has reached the disk, and some of the records */
+	snprintf(command, sizeof(command), "truncate -s %llu %s/db/000001.journal",
+		(unsigned long long)(begin + journal->at) / 2, copy);
+	assert_int_equal(system(command), 0);
 	close_book(book);
 	struct ps_store_options options = {.dir = copy};
 	assert_err(ps_store_open(&options, &before->world->store, NULL), RT_OK);
@@ -293,6 +280,7 @@ static void fill(struct book *book, uint32_t from)
 	}
 	commit(book);
 	check_reopened(book);
+	world_settle(book->world);
 	put_snapshot(book, 1, 1);
 	put_snapshot(book, 2, 1);
 }
@@ -307,11 +295,13 @@ static void a_wipe_takes_the_log_and_what_is_derived(void **state)
 	commit(book);
 	check(book);
 	assert_int_equal(ps_store_index_watermark(book->world->store, 1), 0);
-	assert_int_equal(rows_of(book, PS_LOG, 1), 30);
+	assert_int_equal(world_rows(book->world, PS_LOG, 1), 0);
+	assert_int_equal(world_rows(book->world, PS_LOG, 2), 200);
 	for (size_t i = 0; i < 4; i++) {
-		assert_int_equal(rows_of(book, derived[i], 1), 0);
-		assert_true(rows_of(book, derived[i], 0) > 0 || derived[i] == PS_SNAPSHOTS);
-		assert_true(rows_of(book, derived[i], 2) > 0);
+		assert_int_equal(world_rows(book->world, derived[i], 1), 0);
+		assert_true(
+			world_rows(book->world, derived[i], 0) > 0 || derived[i] == PS_SNAPSHOTS);
+		assert_true(world_rows(book->world, derived[i], 2) > 0);
 	}
 	check_crashed(book);
 	check_reopened(book);
@@ -364,17 +354,17 @@ static void erase_beside_the_writer(struct book *book)
 
 static void erase_and_write_again(struct book *book)
 {
-	add(book, 1, 20); /* not indexed, and in the memtable among those of others */
+	add(book, 1, 20); /* not indexed, and in the journal among those of others */
 	add(book, 2, 20);
 	add(book, 3, 20);
 	commit(book);
 	erase_beside_the_writer(book);
 	for (uint32_t shard = 1; shard <= 3; shard += 2) {
 		assert_int_equal(ps_store_index_watermark(book->world->store, shard), 0);
-		assert_int_equal(rows_of(book, PS_LOG, shard), 0);
+		assert_int_equal(world_rows(book->world, PS_LOG, shard), 0);
 		for (size_t i = 0; i < 4; i++) {
-			assert_int_equal(rows_of(book, derived[i], shard), 0);
-			assert_true(rows_of(book, derived[i], 2) > 0);
+			assert_int_equal(world_rows(book->world, derived[i], shard), 0);
+			assert_true(world_rows(book->world, derived[i], 2) > 0);
 		}
 	}
 	check(book);
@@ -394,13 +384,10 @@ static void logs_are_erased_beside_the_writer(void **state)
 	erase_and_write_again(book);
 }
 
-/* Then by file and range, as a log of very many records is. */
 static void logs_are_erased_on_a_disk_with_little_room(void **state)
 {
 	struct book *book = *state;
 	fill(book, 1);
-	rocksdb_compact_range_cf(book->world->store->rocks.db,
-		book->world->store->rocks.family[PS_LOG], NULL, 0, NULL, 0);
 	world_little_room(book->world);
 	erase_and_write_again(book);
 }
@@ -457,25 +444,36 @@ static void a_wipe_in_the_middle_of_a_batch(void **state)
 
 /* ---- rows in files ---- */
 
-static void compact_log(struct book *book)
+/* As older formats have them: with rows of all shards, so that a wipe cannot drop it. */
+static void put_shared_file(struct book *book)
 {
 	struct ps_store *store = book->world->store;
-	assert_err(ps_db_flush(store, PS_LOG, NULL), RT_OK);
-	rocksdb_compact_range_cf(store->rocks.db, store->rocks.family[PS_LOG], NULL, 0, NULL, 0);
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
+		uint8_t key[PS_KEY_LOG];
+		struct ps_meta_row row = {
+			ps_key_log(key, shard, 150), make_record(book, shard, 150)};
+		ps_batch_put(store, batch, PS_LOG, &row);
+		rt_bytes_free(row.value);
+	}
+	assert_err(ps_db_write(store, batch, NULL), RT_OK);
+	rocksdb_writebatch_destroy(batch);
 }
 
-static void what_a_wipe_takes_from_a_file_stays_away(void **state)
+static void what_a_wipe_takes_from_a_shared_file_stays_away(void **state)
 {
 	struct book *book = *state;
-	add(book, 1, 200);
-	commit(book);
-	compact_log(book);
-	world_little_room(book->world);
+	fill(book, 0);
+	put_shared_file(book);
 	wipe(book, 1, 100);
 	add(book, 1, 10);
 	commit(book);
-	check_reopened(book);
-	compact_log(book);
+	check(book);
+	check_crashed(book);
+	put_shared_file(book); /* as if the erasure had got no further than the files */
+	check_crashed(book);
+	world_settle(book->world);
+	assert_int_equal(world_rows(book->world, PS_LOG, 1), 10);
 	check_reopened(book);
 }
 
@@ -490,12 +488,13 @@ static uint32_t draw(uint64_t *seed, uint32_t below)
 static void add_any(struct book *book, uint64_t *seed, uint32_t shard)
 {
 	uint64_t floor = ps_store_index_watermark(book->world->store, shard);
+	floor = floor > book->committed[shard] ? floor : book->committed[shard];
 	for (uint32_t steps = draw(seed, 4); steps > 0; steps--) {
 		uint64_t last = book->last[shard];
 		floor = floor > book->first[shard] - 1 ? floor : book->first[shard] - 1;
 		if (draw(seed, 12) == 0) {
 			wipe(book, shard, 1 + draw(seed, 300));
-			floor = 0;
+			floor = book->committed[shard] = 0;
 		} else if (draw(seed, 4) == 0 && last > floor) {
 			cut(book, shard, floor + 1 + draw(seed, (uint32_t)(last - floor)));
 		} else if (last < 2000) {
@@ -504,31 +503,47 @@ static void add_any(struct book *book, uint64_t *seed, uint32_t shard)
 	}
 }
 
+static void commit_any(struct book *book, uint64_t *seed)
+{
+	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
+		uint64_t upto = book->last[shard] - draw(seed, 30);
+		/* The last one is silent for long. */
+		if (upto <= book->last[shard] && upto > book->committed[shard] &&
+			draw(seed, shard == WORLD_SHARDS ? 20 : 2) == 0) {
+			book->committed[shard] = upto;
+			world_commit(book->world, shard, upto);
+		}
+	}
+}
+
 static void any_order_of_changes_and_restarts(void **state)
 {
 	struct book *book = *state;
+	book->world->journal_bytes = 64 * 1024;
+	check_reopened(book);
 	for (uint64_t number = 1; number <= 6; number++) {
 		uint64_t seed = number;
 		print_message("seed %llu\n", (unsigned long long)number);
 		for (uint32_t turn = 0; turn < 40; turn++) {
-			if (number % 2 == 0) { /* What is wiped goes by file and range. */
-				world_little_room(book->world);
-			}
 			for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 				add_any(book, &seed, shard);
 			}
 			commit(book);
+			commit_any(book, &seed);
 			uint32_t then = draw(&seed, 16);
 			if (then == 0) {
 				check_reopened(book);
-			} else if (then == 1) {
+			} else if (then <= 2) {
 				check_crashed(book);
-			} else if (then == 2) {
-				compact_log(book);
+			} else {
+				assert_err(
+					ps_settle_step(book->world->store, then == 3, NULL, NULL),
+					RT_OK);
 			}
 			check(book);
 		}
 	}
+	assert_true(book->world->store->journal->segments[0]->number > 10);
 }
 
 static int setup(void **state)
@@ -566,7 +581,7 @@ int main(void)
 		TEST(logs_are_erased_on_a_disk_with_little_room),
 		TEST(a_wiped_log_begins_where_it_was_told),
 		TEST(a_wipe_in_the_middle_of_a_batch),
-		TEST(what_a_wipe_takes_from_a_file_stays_away),
+		TEST(what_a_wipe_takes_from_a_shared_file_stays_away),
 		TEST(any_order_of_changes_and_restarts),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

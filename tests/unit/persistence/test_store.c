@@ -1,7 +1,4 @@
 /* Threads: one. */
-#include <dirent.h>
-#include <sys/stat.h>
-
 #include "persistence/db.h"
 #include "persistence/reader.h"
 #include "runtime/base/hash.h"
@@ -40,41 +37,37 @@ static void reads_back_what_was_appended(void **state)
 	assert_err(ps_store_get(world->store, 2, 101, &record, NULL), RT_E_NOTFOUND);
 }
 
-static uint64_t wal_bytes(const struct world *world)
-{
-	char path[600];
-	snprintf(path, sizeof(path), "%s/db", world->dir);
-	DIR *dir = opendir(path);
-	assert_non_null(dir);
-	uint64_t bytes = 0;
-	for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
-		size_t length = strlen(entry->d_name);
-		if (length > 4 && strcmp(entry->d_name + length - 4, ".log") == 0) {
-			struct stat st;
-			snprintf(path, sizeof(path), "%s/db/%s", world->dir, entry->d_name);
-			assert_int_equal(stat(path, &st), 0);
-			bytes += (uint64_t)st.st_size;
-		}
-	}
-	closedir(dir);
-	return bytes;
-}
-
-static void a_clean_close_leaves_no_log_to_replay(void **state)
+static void a_clean_close_leaves_nothing_to_index(void **state)
 {
 	struct world *world = *state;
 	world_open(world);
 	world_fill(world, 500);
-	assert_true(wal_bytes(world) > 0);
 	ps_store_close(world->store);
-	world->store = NULL;
-	assert_int_equal(wal_bytes(world), 0);
-	world_open(world);
+	world_open(world); /* indexes */
+	ps_store_close(world->store);
+	const struct ps_store_options options = {.dir = world->dir, .leave_tail = true};
+	assert_err(ps_store_open(&options, &world->store, NULL), RT_OK);
 	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 		assert_int_equal(ps_store_last_offset(world->store, shard), 500);
 		assert_int_equal(ps_store_index_watermark(world->store, shard), 500);
 		assert_int_equal(world_readable(world, shard), 500);
 	}
+}
+
+/* It may be cut yet: a node of a cluster that was verified has to be able to go on. */
+static void who_verifies_does_not_take_the_tail_for_committed(void **state)
+{
+	struct world *world = *state;
+	struct ps_verify_report report;
+	world_open(world);
+	world_fill(world, 50);
+	ps_store_close(world->store);
+	assert_err(ps_store_verify(world->dir, NULL, NULL, &report, NULL), RT_OK);
+	assert_int_equal(report.records, 50 * WORLD_LOGS);
+	assert_int_equal(report.problems, 0);
+	const struct ps_store_options options = {.dir = world->dir, .leave_tail = true};
+	assert_err(ps_store_open(&options, &world->store, NULL), RT_OK);
+	assert_err(world_cut(world, 1, 41), RT_OK);
 }
 
 static void meta_rows_come_back(void **state)
@@ -94,6 +87,39 @@ static void meta_rows_come_back(void **state)
 		RT_E_NOTFOUND);
 }
 
+static bool list_row(void *arg, struct rt_bytes key, struct rt_bytes value)
+{
+	char *list = arg;
+	sprintf(list + strlen(list), "%.*s=%.*s ", (int)key.size, key.data, (int)value.size,
+		value.data);
+	return value.size > 0;
+}
+
+static void meta_rows_are_scanned_by_key(void **state)
+{
+	struct world *world = *state;
+	static const char *const puts[][2] = {{"b2", "x"}, {"a", "no"}, {"b10", "y"}, {"c", "no"},
+		{"b", "z"}, {"b2", "new"}, {"b3", ""}, {"b4", "not seen"}};
+	world_open(world);
+	for (size_t i = 0; i < sizeof(puts) / sizeof(puts[0]); i++) {
+		struct ps_meta_row row = {rt_bytes_str(puts[i][0]), rt_bytes_str(puts[i][1])};
+		assert_err(ps_store_append(world->store, NULL, 0, &row, 1, NULL), RT_OK);
+		assert_err(ps_store_sync(world->store, NULL), RT_OK);
+		if (i == 3) {
+			world_settle(world);
+		}
+	}
+	for (int turn = 0; turn < 2; turn++) {
+		char list[100] = "";
+		assert_err(
+			ps_store_meta_scan(world->store, rt_bytes_str("b"), list_row, list, NULL),
+			RT_OK);
+		assert_string_equal(list, "b=z b10=y b2=new b3= ");
+		world_crash(world);
+		world_open(world);
+	}
+}
+
 static void reopen(struct world *world)
 {
 	ps_store_close(world->store);
@@ -107,6 +133,9 @@ static void an_entity_is_loaded_by_its_index_rows(void **state)
 	world_open(world);
 	world_fill(world, 400);
 	reopen(world); /* indexes what was appended */
+	world_settle(world);
+	world_fill(world, 800); /* these stay in the journal */
+	reopen(world);
 	char pid[32];
 	for (uint32_t entity = 0; entity < 8; entity++) {
 		struct ps_load load = {.shard = 1,
@@ -115,7 +144,7 @@ static void an_entity_is_loaded_by_its_index_rows(void **state)
 			.upto_seq = UINT64_MAX};
 		ps_load_run(&load, world->store);
 		assert_string_equal(rt_err_name(load.err), "RT_OK");
-		assert_int_equal(load.record_count, 50);
+		assert_int_equal(load.record_count, 150);
 		assert_false(load.more);
 		assert_int_equal(load.next_seq, world->seq[1][entity] + 1);
 		ps_load_clear(&load);
@@ -421,6 +450,7 @@ static void a_feed_is_read_with_filters(void **state)
 	world_open(world);
 	world_fill(world, 300);
 	reopen(world);
+	world_settle(world);
 	world_fill(world, 100); /* above the watermark: tags are looked for in the log */
 	struct ps_scan all = {.shard = 0, .from = 1, .upto = 400, .max_bytes = 5000};
 	scan(world, &all, 400);
@@ -692,8 +722,10 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(reads_back_what_was_appended),
-		TEST(a_clean_close_leaves_no_log_to_replay),
+		TEST(a_clean_close_leaves_nothing_to_index),
+		TEST(who_verifies_does_not_take_the_tail_for_committed),
 		TEST(meta_rows_come_back),
+		TEST(meta_rows_are_scanned_by_key),
 		TEST(an_entity_is_loaded_by_its_index_rows),
 		TEST(an_entity_is_loaded_in_pages_from_any_number),
 		TEST(a_snapshot_replaces_what_came_before),

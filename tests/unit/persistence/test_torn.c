@@ -1,7 +1,9 @@
+/* The end of RocksDB's own logs after a power cut: the manifest, and the write-ahead log of an older
+ * format. */
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "tests/unit/persistence/world.h"
+#include "tests/unit/persistence/older.h"
 
 /* First file of the copy that matches and has data. */
 static void find_file(const char *copy, const char *pattern, char path[200])
@@ -48,13 +50,12 @@ static rt_err open_copy(struct world *world, const char *copy, struct rt_errinfo
 static void damage(struct world *world, const char *pattern, uint8_t tail, struct rt_errinfo *info,
 	rt_err *out_err)
 {
-	char copy[80], path[200];
-	world_open(world);
-	world_fill(world, 50); /* ends inside a block, see append_torn */
-	world_crash_copy(world, copy);
-	find_file(copy, pattern, path);
+	char path[200];
+	begin_older(world, 2);
+	end_older(world, RECORDS); /* ends inside a block, see append_torn */
+	find_file(world->dir, pattern, path);
 	append_torn(path, tail);
-	*out_err = open_copy(world, copy, info);
+	*out_err = world_try_open(world, info);
 }
 
 static void opens_whole_after_a_write_ahead_log_torn_to_zeros(void **state)
@@ -64,7 +65,7 @@ static void opens_whole_after_a_write_ahead_log_torn_to_zeros(void **state)
 	rt_err err;
 	damage(world, "*.log", 0, &info, &err);
 	assert_err(err, RT_OK);
-	assert_int_equal(ps_store_last_offset(world->store, 1), world->offset[1]);
+	assert_int_equal(ps_store_last_offset(world->store, 1), RECORDS);
 }
 
 static void opens_whole_after_a_manifest_torn_to_zeros(void **state)
@@ -74,7 +75,7 @@ static void opens_whole_after_a_manifest_torn_to_zeros(void **state)
 	rt_err err;
 	damage(world, "MANIFEST-*", 0, &info, &err);
 	assert_err(err, RT_OK);
-	assert_int_equal(ps_store_last_offset(world->store, 1), world->offset[1]);
+	assert_int_equal(ps_store_last_offset(world->store, 1), RECORDS);
 }
 
 static void refuses_a_wrong_last_record_without_a_missing_page(void **state)
@@ -102,20 +103,36 @@ static void refuses_a_page_of_zeros_in_the_middle(void **state)
 {
 	struct world *world = *state;
 	struct rt_errinfo info = {0};
-	char copy[80], path[200];
+	char path[200];
 	static const uint8_t zeros[4096];
-	world_open(world);
-	world_fill(world, 500);
-	world_crash_copy(world, copy);
-	find_file(copy, "*.log", path);
+	begin_older(world, 2);
+	end_older(world, RECORDS);
+	find_file(world->dir, "*.log", path);
 	int fd = open(path, O_WRONLY);
 	off_t size = lseek(fd, 0, SEEK_END);
 	assert_true(size > 40960);
 	assert_int_equal(pwrite(fd, zeros, sizeof(zeros), 8192), sizeof(zeros));
-	assert_err(open_copy(world, copy, &info), RT_E_CORRUPT);
+	assert_err(world_try_open(world, &info), RT_E_CORRUPT);
 	assert_non_null(strstr(info.text, ".log"));
 	assert_int_equal(lseek(fd, 0, SEEK_END), size); /* and nothing was cut */
 	close(fd);
+}
+
+/* Since there is a journal it holds snapshots only. */
+static void opens_whole_whatever_became_of_the_write_ahead_log(void **state)
+{
+	struct world *world = *state;
+	char copy[80], path[200];
+	struct ps_snapshot snapshot = {.seq = 5000, .offset = 1, .state = rt_bytes_str("state")};
+	world_open(world);
+	world_fill(world, 50);
+	assert_err(ps_store_snapshot_put(world->store, 0, rt_bytes_str("t|e1"), &snapshot, NULL),
+		RT_OK);
+	world_crash_copy(world, copy);
+	find_file(copy, "*.log", path);
+	append_torn(path, 0x77);
+	assert_err(open_copy(world, copy, NULL), RT_OK);
+	assert_int_equal(world_readable(world, 0), 50);
 }
 
 static void names_the_file_that_names_a_missing_manifest(void **state)
@@ -155,6 +172,7 @@ int main(void)
 		TEST(refuses_a_wrong_last_record_without_a_missing_page),
 		TEST(refuses_a_wrong_last_edit_of_the_manifest),
 		TEST(refuses_a_page_of_zeros_in_the_middle),
+		TEST(opens_whole_whatever_became_of_the_write_ahead_log),
 		TEST(names_the_file_that_names_a_missing_manifest),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -633,7 +633,7 @@ static void what_was_staged_before_a_wipe_leaves_no_row(void **state)
 		assert_err(ps_store_snapshot_get(
 				   store, i, rt_bytes_str("t|e1"), UINT64_MAX, &snapshot, NULL),
 			RT_E_NOTFOUND);
-		assert_int_equal(count_rows(store, i), i == 0 ? 2 : 0);
+		assert_int_equal(count_rows(store, i), i == 0 ? 2 : 0); /* with how far rows go */
 	}
 }
 

@@ -11,6 +11,7 @@
 
 #include "persistence/db.h"
 #include "persistence/record.h"
+#include "persistence/settle.h"
 #include "persistence/store.h"
 #include "tests/support/test.h"
 
@@ -20,6 +21,7 @@
 struct world {
 	char dir[64];
 	struct ps_store *store;
+	uint64_t journal_bytes;      /* for the next open; 0: the usual */
 	uint64_t offset[WORLD_LOGS]; /* last one */
 	uint64_t seq[WORLD_LOGS][8]; /* last one of entity "t|e<n>" of a shard */
 };
@@ -35,8 +37,10 @@ static inline struct world *world_new(void)
 
 static inline rt_err world_try_open(struct world *world, struct rt_errinfo *info)
 {
-	struct ps_store_options options = {
-		.dir = world->dir, .create = true, .shard_count = WORLD_SHARDS};
+	struct ps_store_options options = {.dir = world->dir,
+		.create = true,
+		.shard_count = WORLD_SHARDS,
+		.journal_bytes = world->journal_bytes};
 	return ps_store_open(&options, &world->store, info);
 }
 
@@ -55,6 +59,43 @@ static inline void world_little_room(struct world *world)
 	world->store->free_low = UINT64_MAX;
 	ps_store_update_space(world->store);
 	assert_true(ps_store_space_low(world->store));
+}
+
+/* All that is committed or indexed goes into RocksDB, and the journal is cut as short as it can be. */
+static inline void world_settle(struct world *world)
+{
+	struct rt_errinfo info = {0};
+	rt_err err = ps_settle_step(world->store, true, NULL, &info);
+	if (err != RT_OK) {
+		fail_msg("settle: %s: %s", rt_err_name(err), info.text);
+	}
+}
+
+/* As the shard's worker says it when it stages a record. */
+static inline void world_commit(struct world *world, uint32_t shard, uint64_t upto)
+{
+	struct ps_shard *at = &world->store->shards[shard];
+	at->wipes_done = at->wipes;
+	ps_shard_stage(at, upto);
+}
+
+/* Rows of a shard that RocksDB has. */
+static inline uint64_t world_rows(struct world *world, enum ps_family family, uint32_t shard)
+{
+	uint8_t low[2];
+	uint8_t high[2];
+	uint64_t count = 0;
+	ps_put_u16(low, shard);
+	ps_put_u16(high, shard + 1);
+	struct ps_range range = {rt_bytes_of(low, 2), rt_bytes_of(high, 2), true, 0};
+	struct ps_iter iter;
+	ps_iter_init(&iter, world->store, family, &range);
+	rocksdb_iter_seek(iter.it, (const char *)low, 2);
+	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+		count++;
+	}
+	assert_err(ps_iter_done(&iter, NULL, "count"), RT_OK);
+	return count;
 }
 
 static inline void world_free(struct world *world)

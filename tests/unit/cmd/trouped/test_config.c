@@ -226,6 +226,9 @@ static void refuses_values_that_make_no_sense(void **state)
 	assert_err(READ("--data="), RT_E_INVAL);
 	assert_err(READ("--passivate", "0"), RT_E_INVAL);
 	assert_says("--passivate: 0 is too small; at least 1");
+	assert_err(READ("--journal", "63K"), RT_E_INVAL);
+	assert_says("--journal: 63K is too small; at least 65536");
+	assert_err(READ("--journal", "64K"), RT_OK);
 	assert_err(READ("--snapshot-every", "0"), RT_E_INVAL);
 	assert_err(READ("--memory", "0"), RT_E_INVAL);
 	assert_err(READ("--config", "/nonexistent/file"), RT_E_IO);

@@ -1,0 +1,288 @@
+/* Reads a shard's log: from RocksDB up to where its tail begins, and from the journal then. That
+ * border only moves up, after the rows are there. */
+#include "persistence/db.h"
+
+#define SCAN_READAHEAD  (2u * 1024u * 1024u)
+#define SCAN_LONG       4096u /* records: worth reading so far ahead for */
+#define PIECE_READAHEAD (256u * 1024u)
+#define PIECE_LONG      128u /* records: a longer read is not worth a place in the cache */
+#define FETCH_BYTES     (256u * 1024u) /* of the journal at a time, and one record more */
+
+struct log_reader {
+	struct ps_store *store;
+	struct ps_shard *at;
+	struct rt_errinfo *info;
+	uint64_t cuts; /* when it began */
+	uint32_t wipes;
+	uint64_t sure; /* what was read up to here is committed */
+	struct ps_fetch fetch;
+};
+
+static void read_begin(
+	struct log_reader *reader, struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
+{
+	RT_ASSERT(shard < store->log_count);
+	reader->store = store;
+	reader->at = &store->shards[shard];
+	reader->info = info;
+	reader->cuts = atomic_load(&reader->at->cuts);
+	reader->wipes = atomic_load(&reader->at->wipes);
+	reader->sure = UINT64_MAX;
+	reader->fetch.shard = shard;
+	reader->fetch.memory = NULL;
+	reader->fetch.memory_cap = 0;
+}
+
+/* Whether records of the shard were taken away meanwhile. Called after one was missed: the number
+ * changes before it goes. */
+static bool read_was_cut(const struct log_reader *reader)
+{
+	return reader->cuts % 2 != 0 || atomic_load(&reader->at->cuts) != reader->cuts;
+}
+
+static rt_err read_gap(const struct log_reader *reader, uint64_t offset)
+{
+	return rt_errinfo_set(reader->info, RT_E_CORRUPT, "%s: shard %u: offset %llu is missing",
+		reader->store->db_dir, reader->fetch.shard, (unsigned long long)offset);
+}
+
+/* ---- the journal ---- */
+
+/* With `tails`: finds the places of the first of count offsets in the fetch. None, if records that
+ * were read before may have been replaced since: the two would not fit together. */
+static void read_find_places(struct log_reader *reader, size_t count)
+{
+	struct ps_fetch *fetch = &reader->fetch;
+	const struct ps_tail *tail = &reader->at->tail;
+	size_t bytes = 0;
+	fetch->count = 0;
+	if (atomic_load(&reader->at->wipes) != reader->wipes ||
+		(fetch->offsets[0] - 1 > reader->sure && read_was_cut(reader))) {
+		return;
+	}
+	for (; fetch->count < count && bytes < FETCH_BYTES; fetch->count++) {
+		uint64_t offset = fetch->offsets[fetch->count];
+		if (offset < tail->from || offset >= ps_tail_end(tail)) {
+			break;
+		}
+		fetch->places[fetch->count] = tail->places[offset - tail->from];
+		bytes += ps_place_size(fetch->places[fetch->count]);
+	}
+	if (fetch->count > 0) {
+		reader->sure = ps_shard_committed(reader->at);
+	}
+}
+
+/* Reads the first of count offsets in the fetch, as far as the journal has them. *settled: where
+ * the tail begins. */
+static rt_err read_journal(struct log_reader *reader, size_t count, uint64_t *settled)
+{
+	struct ps_store *store = reader->store;
+	if (store->journal == NULL) {
+		reader->fetch.count = 0;
+		*settled = UINT64_MAX;
+		return RT_OK;
+	}
+	ps_journal_hold(store->journal);
+	uv_mutex_lock(&store->tails);
+	read_find_places(reader, count);
+	*settled = atomic_load(&reader->at->wipes) == reader->wipes ? reader->at->tail.from : 0;
+	uv_mutex_unlock(&store->tails);
+	rt_err err = ps_journal_fetch(store->journal, &reader->fetch, reader->info);
+	ps_journal_release(store->journal);
+	return err;
+}
+
+/* ---- in order ---- */
+
+/* Each iterator reads all of it, so no more than what is wanted. Blocks hold more records on disk
+ * than in memory: half of the bytes is plenty. */
+static size_t ahead_of(uint64_t records, size_t bytes)
+{
+	if (records <= PIECE_LONG) {
+		return 0;
+	}
+	size_t ahead = records > SCAN_LONG ? SCAN_READAHEAD : PIECE_READAHEAD;
+	return ahead > bytes / 2 ? bytes / 2 : ahead;
+}
+
+struct log_visit {
+	ps_visit_fn *visit;
+	void *arg;
+	uint64_t next;
+	bool go;
+};
+
+static rt_err read_rows(
+	struct log_reader *reader, struct log_visit *to, uint64_t upto, size_t bytes)
+{
+	uint8_t low[PS_KEY_LOG];
+	uint8_t high[PS_KEY_LOG];
+	uint32_t shard = reader->fetch.shard;
+	struct ps_range range = {ps_key_log(low, shard, to->next),
+		ps_key_log(high, shard, upto + 1), true, ahead_of(upto - to->next + 1, bytes)};
+	struct ps_iter iter;
+	ps_iter_init(&iter, reader->store, PS_LOG, &range);
+	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
+	for (; to->go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+		if (ps_get_u64(ps_iter_key(&iter).data + 2) != to->next) {
+			break;
+		}
+		to->go = to->visit(to->arg, to->next++, ps_iter_value(&iter));
+	}
+	RT_TRY(ps_iter_done(&iter, reader->info, "read log"));
+	if (to->go && to->next <= upto) {
+		to->go = false;
+		return read_was_cut(reader) ? RT_OK : read_gap(reader, to->next);
+	}
+	return RT_OK;
+}
+
+static rt_err read_on(struct log_reader *reader, struct log_visit *to, uint64_t upto, size_t bytes)
+{
+	struct ps_fetch *fetch = &reader->fetch;
+	uint64_t settled;
+	size_t count = upto - to->next < PS_FETCH_MAX ? upto - to->next + 1 : PS_FETCH_MAX;
+	for (size_t i = 0; i < count; i++) {
+		fetch->offsets[i] = to->next + i;
+	}
+	RT_TRY(read_journal(reader, count, &settled));
+	if (to->next < settled) {
+		return read_rows(reader, to, upto < settled ? upto : settled - 1, bytes);
+	}
+	to->go = fetch->count > 0; /* else it was cut meanwhile */
+	for (size_t i = 0; to->go && i < fetch->count; i++) {
+		to->go = to->visit(to->arg, to->next++, fetch->records[i]);
+	}
+	return RT_OK;
+}
+
+rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps_visit_fn *visit,
+	void *arg, struct rt_errinfo *info)
+{
+	struct log_reader reader;
+	read_begin(&reader, store, span->shard, info);
+	uint64_t first = ps_store_first_offset(store, span->shard);
+	uint64_t last = ps_store_last_offset(store, span->shard);
+	if (span->from < first) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"shard %u: offset %llu is trimmed, the log begins at %llu", span->shard,
+			(unsigned long long)span->from, (unsigned long long)first);
+	}
+	uint64_t upto = span->upto < last ? span->upto : last;
+	struct log_visit to = {visit, arg, span->from, true};
+	rt_err err = RT_OK;
+	while (err == RT_OK && to.go && to.next <= upto) {
+		err = read_on(&reader, &to, upto, span->bytes);
+	}
+	free(reader.fetch.memory);
+	return err;
+}
+
+/* ---- by offsets ---- */
+
+/* The first count of the fetch, with one call. */
+static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *take, void *arg)
+{
+	const uint64_t *offsets = reader->fetch.offsets;
+	uint8_t keys[PS_FETCH_MAX][PS_KEY_LOG];
+	const char *list[PS_FETCH_MAX] = {NULL};
+	size_t sizes[PS_FETCH_MAX] = {0};
+	rocksdb_pinnableslice_t *values[PS_FETCH_MAX];
+	char *messages[PS_FETCH_MAX];
+	struct ps_rocks *rocks = &reader->store->rocks;
+	for (size_t i = 0; i < count; i++) {
+		ps_key_log(keys[i], reader->fetch.shard, offsets[i]);
+		list[i] = (const char *)keys[i];
+		sizes[i] = PS_KEY_LOG;
+	}
+	rocksdb_batched_multi_get_cf(rocks->db, rocks->point, rocks->family[PS_LOG], count, list,
+		sizes, values, messages, true);
+	rt_err err = RT_OK;
+	for (size_t i = 0; i < count; i++) {
+		size_t size;
+		if (err != RT_OK) {
+			rocksdb_free(messages[i]);
+		} else if (messages[i] != NULL) {
+			err = ps_db_error(messages[i], reader->info, "read record");
+		} else if (values[i] == NULL) {
+			err = read_gap(reader, offsets[i]);
+		} else {
+			const char *value = rocksdb_pinnableslice_value(values[i], &size);
+			err = take(arg, offsets[i], rt_bytes_of(value, size));
+		}
+		if (values[i] != NULL) {
+			rocksdb_pinnableslice_destroy(values[i]);
+		}
+	}
+	return err;
+}
+
+/* Takes some of the offsets from *done on. */
+static rt_err pick_some(struct log_reader *reader, const struct ps_picks *picks, size_t *done,
+	ps_take_fn *take, void *arg)
+{
+	struct ps_fetch *fetch = &reader->fetch;
+	size_t count = picks->count - *done < PS_FETCH_MAX ? picks->count - *done : PS_FETCH_MAX;
+	uint64_t settled;
+	memcpy(fetch->offsets, picks->offsets + *done, count * sizeof(*fetch->offsets));
+	reader->sure = UINT64_MAX; /* each stands for itself */
+	RT_TRY(read_journal(reader, count, &settled));
+	for (size_t i = 0; i < fetch->count; i++) {
+		RT_TRY(take(arg, fetch->offsets[i], fetch->records[i]));
+	}
+	size_t rows = 0;
+	while (rows < count && fetch->offsets[rows] < settled) {
+		rows++;
+	}
+	*done += fetch->count + rows;
+	if (rows > 0) {
+		return pick_rows(reader, rows, take, arg);
+	}
+	return fetch->count > 0 ? RT_OK : read_gap(reader, fetch->offsets[0]);
+}
+
+static rt_err pick_all(
+	struct log_reader *reader, const struct ps_picks *picks, ps_take_fn *take, void *arg)
+{
+	rt_err err = RT_OK;
+	for (size_t done = 0; err == RT_OK && done < picks->count;) {
+		err = pick_some(reader, picks, &done, take, arg);
+	}
+	free(reader->fetch.memory);
+	return err;
+}
+
+rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take_fn *take,
+	void *arg, struct rt_errinfo *info)
+{
+	struct log_reader reader;
+	read_begin(&reader, store, picks->shard, info);
+	return pick_all(&reader, picks, take, arg);
+}
+
+static rt_err pick_copy(void *arg, uint64_t offset, struct rt_bytes record)
+{
+	uint8_t *copy = malloc(record.size + 1);
+	(void)offset;
+	if (copy == NULL) {
+		return RT_E_NOMEM;
+	}
+	memcpy(copy, record.data, record.size);
+	*(struct rt_bytes *)arg = rt_bytes_of(copy, record.size);
+	return RT_OK;
+}
+
+rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_bytes *out,
+	struct rt_errinfo *info)
+{
+	struct log_reader reader;
+	read_begin(&reader, store, shard, info);
+	if (offset < ps_store_first_offset(store, shard) ||
+		offset > ps_store_last_offset(store, shard)) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND, "shard %u: no offset %llu", shard,
+			(unsigned long long)offset);
+	}
+	rt_err err = pick_all(&reader, &(struct ps_picks){shard, &offset, 1}, pick_copy, out);
+	return err == RT_E_CORRUPT && read_was_cut(&reader) ? RT_E_NOTFOUND : err;
+}

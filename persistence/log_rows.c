@@ -1,0 +1,86 @@
+#include "persistence/log_rows.h"
+
+rt_err ps_rows_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,
+	struct rt_errinfo *info)
+{
+	uint8_t low[PS_KEY_LOG];
+	uint8_t high[PS_KEY_LOG];
+	struct ps_range range = {ps_key_log(low, shard, 0), ps_key_log(high, shard, end), true, 0};
+	struct ps_iter iter;
+	ps_iter_init(&iter, store, PS_LOG, &range);
+	rocksdb_iter_seek_to_last(iter.it);
+	bool found = ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_LOG;
+	*out = found ? ps_get_u64(ps_iter_key(&iter).data + 2) : 0;
+	return ps_iter_done(&iter, info, "find the end of the log");
+}
+
+static rt_err rows_delete_range(struct ps_store *store, enum ps_family family, struct rt_bytes low,
+	struct rt_bytes high, struct rt_errinfo *info)
+{
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+	rocksdb_writebatch_delete_range_cf(batch, store->rocks.family[family],
+		(const char *)low.data, low.size, (const char *)high.data, high.size);
+	rt_err err = ps_db_write(store, batch, info);
+	rocksdb_writebatch_destroy(batch);
+	return err;
+}
+
+/* Whole files go, which is usually all. A deletion is written only for what is left: files that are
+ * moved in later would have to be merged with it. */
+rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t end,
+	struct rt_errinfo *info)
+{
+	uint8_t low[PS_KEY_LOG];
+	uint8_t high[PS_KEY_LOG];
+	uint64_t left;
+	char *message = NULL;
+	if (from >= end) {
+		return RT_OK;
+	}
+	store->settling.erased = true;
+	ps_key_log(low, shard, from);
+	ps_key_log(high, shard, end - 1); /* for this call the range includes its end */
+	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_LOG],
+		(const char *)low, sizeof(low), (const char *)high, sizeof(high), &message);
+	if (message != NULL) {
+		return ps_db_fail(store, message, info, "drop files");
+	}
+	RT_TRY(ps_rows_last(store, shard, end, &left, info));
+	return left < from ? RT_OK
+			   : rows_delete_range(store, PS_LOG, rt_bytes_of(low, sizeof(low)),
+				     ps_key_log(high, shard, left + 1), info);
+}
+
+rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
+{
+	static const enum ps_family derived[] = {PS_INDEX, PS_DEDUPE, PS_TAGS, PS_SNAPSHOTS};
+	uint8_t low[2];
+	uint8_t high[PS_KEY_NAMED + 1];
+	ps_put_u16(low, shard);
+	store->shards[shard].chunk_end = 0;
+	store->shards[shard].unsaved = 0;
+	for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++) {
+		RT_TRY(rows_delete_range(store, derived[i], rt_bytes_of(low, sizeof(low)),
+			ps_key_shard_end(high, shard), info));
+	}
+	return ps_rows_erase(store, shard, 1, UINT64_MAX, info);
+}
+
+rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
+{
+	struct ps_shard *at = &store->shards[shard];
+	uint8_t key[PS_KEY_MARK + 1];
+	uint64_t first = 1;
+	uint64_t watermark = 0;
+	uint64_t last;
+	RT_TRY(ps_meta_get_number(store, PS_META_FLOOR, shard, &first, info));
+	RT_TRY(ps_db_get_number(store, PS_INDEX, ps_key_mark(key, shard, false), &watermark, info));
+	RT_TRY(ps_db_get_number(
+		store, PS_INDEX, ps_key_mark(key, shard, true), &at->chunk_end, info));
+	RT_TRY(ps_rows_last(store, shard, UINT64_MAX, &last, info));
+	at->first = first;
+	at->watermark = watermark > first - 1 ? watermark : first - 1;
+	at->last = last > first - 1 ? last : first - 1;
+	at->durable = at->last;
+	return RT_OK;
+}

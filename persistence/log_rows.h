@@ -1,0 +1,26 @@
+/*
+ * log_rows.h - the part of a shard's log that is in RocksDB: where it ends, and how it is erased.
+ * Private to this module.
+ *
+ * Durability: an erasure is not durable, and may be there in part after a crash. The journal has
+ *             the reason for it until ps_settle_save, and the next open erases again.
+ * Threads:    erase with `indexing`, or at open.
+ */
+#ifndef PERSISTENCE_LOG_ROWS_H
+#define PERSISTENCE_LOG_ROWS_H
+
+#include "persistence/db.h"
+
+/* The offset of the last row before `end`; 0: there is none. */
+RT_NODISCARD rt_err ps_rows_last(struct ps_store *store, uint32_t shard, uint64_t end,
+	uint64_t *out, struct rt_errinfo *info);
+/* Deletes the rows from..end, without that one. */
+RT_NODISCARD rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from,
+	uint64_t end, struct rt_errinfo *info);
+/* Deletes all rows of the shard, and all that is derived from them. */
+RT_NODISCARD rt_err ps_rows_erase_all(
+	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+/* At open: sets the shard's positions to what RocksDB has, without the journal. */
+RT_NODISCARD rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
+
+#endif

@@ -1,0 +1,42 @@
+/*
+ * meta.h - all rows of the meta family, in memory. A row is written to the journal and put here;
+ * RocksDB gets it when the journal is to forget it. So the writer never waits for RocksDB. Private
+ * to this module; ps_store_meta_get and ps_store_meta_scan are its public side.
+ *
+ * Memory:  rows are copied. There are a few for each shard, and one for each declared type.
+ * Threads: any.
+ */
+#ifndef PERSISTENCE_META_H
+#define PERSISTENCE_META_H
+
+#include <rocksdb/c.h>
+#include <uv.h>
+
+#include "persistence/store.h"
+
+struct ps_meta {
+	uv_mutex_t lock;
+	struct ps_meta_kept *rows; /* by key */
+	size_t count, cap;
+};
+
+void ps_meta_init(struct ps_meta *meta);
+void ps_meta_done(struct ps_meta *meta);
+/* What RocksDB has. */
+RT_NODISCARD rt_err ps_meta_load(struct ps_store *store, struct rt_errinfo *info);
+void ps_meta_put(struct ps_store *store, const struct ps_meta_row *row);
+/* Adds the rows that were put since the last time to a batch. */
+void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
+
+/* This module's own rows begin with a NUL. These hold a number for each shard. */
+#define PS_META_FLOOR "\0floor" /* the first offset of its log */
+#define PS_META_WIPE  "\0wipe " /* older.h */
+#define PS_META_SHARD 8u        /* bytes of such a key */
+struct rt_bytes ps_meta_key(uint8_t out[PS_META_SHARD], const char name[6], uint32_t shard);
+void ps_meta_put_number(
+	struct ps_store *store, const char name[6], uint32_t shard, uint64_t number);
+/* *out stays as it is when there is no such row. RT_E_CORRUPT. */
+RT_NODISCARD rt_err ps_meta_get_number(struct ps_store *store, const char name[6], uint32_t shard,
+	uint64_t *out, struct rt_errinfo *info);
+
+#endif

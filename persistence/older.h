@@ -1,0 +1,26 @@
+/*
+ * older.h - stores of formats 1 and 2, which have no journal. Private to this module.
+ *
+ * There all records are in RocksDB, also those that may still be cut; a row says when a wipe was
+ * not finished; and the file HIGHWATER says how far each log was synced, since RocksDB cannot see
+ * that its write-ahead log has lost its end.
+ *
+ * Order: the records above the index watermark are copied to a new journal, with PS_RUN_VOID. The
+ *        caller then writes the new format number, and the replay deletes their rows. A crash before
+ *        that number leaves the old store, one after it the new.
+ */
+#ifndef PERSISTENCE_OLDER_H
+#define PERSISTENCE_OLDER_H
+
+#include "persistence/db.h"
+
+/* Before a database is opened: whether its write-ahead log may hold records. */
+bool ps_older_is(const char *dir);
+/* Finishes wipes and finds the shards' positions. RT_E_CORRUPT: a log has lost its end. */
+RT_NODISCARD rt_err ps_older_load(
+	struct ps_store *store, const char *wal_names, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_older_make_journal(struct ps_store *store, struct rt_errinfo *info);
+/* Removes what only the older formats need, if it is still there. */
+RT_NODISCARD rt_err ps_older_forget(struct ps_store *store, struct rt_errinfo *info);
+
+#endif

@@ -1,0 +1,64 @@
+/*
+ * segment.h - one file of the journal: "000012.journal". Private to this module.
+ *
+ * It is written full of zeros before it is used, or was used before: so a sync of what is written
+ * into it changes nothing but that data, which is the cheapest sync there is, and needs no room.
+ *
+ * Format:  a page with magic, store id, number, salt and a checksum; then groups (group.h). Each
+ *          use of a file has a new random salt, which the checksums of its groups include: what an
+ *          earlier use left, or what a user put into an event, is never taken for a group.
+ * Threads: any; the calls block.
+ * Failure: RT_E_IO or RT_E_NOSPACE with the path in the detail.
+ */
+#ifndef PERSISTENCE_SEGMENT_H
+#define PERSISTENCE_SEGMENT_H
+
+#include <stdatomic.h>
+
+#include "runtime/base/bytes.h"
+#include "runtime/base/err.h"
+
+#define PS_PAGE           4096u
+#define PS_SEGMENT_HEAD   PS_PAGE
+#define PS_SEGMENT_ENDING ".journal"
+#define PS_SEGMENT_FRESH  "journal.new" /* while it is made */
+
+/* Whose files they are. */
+struct ps_home {
+	const char *dir;
+	const char *id; /* 32 characters */
+};
+
+struct ps_segment {
+	int fd;
+	char *path;
+	uint64_t number, salt;
+	uint64_t size; /* of the file */
+	/* Where it stands in the journal; journal.c sets them when its first group is written. */
+	uint64_t base, first_group;
+	_Atomic uint64_t span; /* bytes of the journal from base on that are in this file */
+};
+
+char *ps_segment_path(const struct ps_home *home, uint64_t number); /* malloc'd */
+/* A new file of size bytes: there whole and durably, or not at all. */
+RT_NODISCARD rt_err ps_segment_make(const struct ps_home *home, uint64_t number, uint64_t size,
+	struct ps_segment **out, struct rt_errinfo *info);
+/* Makes an empty segment with another number of one that is not needed any more. */
+RT_NODISCARD rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_home *home,
+	uint64_t number, struct rt_errinfo *info);
+/* RT_E_NOTFOUND. RT_E_CORRUPT: its head is damaged, or that of another file. */
+RT_NODISCARD rt_err ps_segment_open(const struct ps_home *home, uint64_t number,
+	struct ps_segment **out, struct rt_errinfo *info);
+void ps_segment_close(struct ps_segment *segment);
+
+/* All of size bytes. RT_E_CORRUPT: the file ends before. */
+RT_NODISCARD rt_err ps_segment_read(const struct ps_segment *segment, uint64_t at, uint8_t *to,
+	size_t size, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_segment_write(const struct ps_segment *segment, uint64_t at,
+	struct rt_bytes bytes, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_segment_sync(const struct ps_segment *segment, struct rt_errinfo *info);
+/* Drops its pages from `at` on from the system's cache. Large reads and writes leave pages of up to
+ * 2 MiB there, and each sync of a small group would have to look through a whole one. */
+void ps_segment_forget(const struct ps_segment *segment, uint64_t at);
+
+#endif

@@ -1,0 +1,62 @@
+/*
+ * tail.h - the records of a shard that are in the journal and not yet in RocksDB: where each is.
+ * Private to this module.
+ *
+ * Memory:  eight bytes a record; the journal's limit is theirs (settle.h).
+ * Threads: under the store's `tails`.
+ */
+#ifndef PERSISTENCE_TAIL_H
+#define PERSISTENCE_TAIL_H
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "runtime/base/array.h"
+
+struct ps_tail {
+	uint64_t from;    /* offset of the first; RocksDB has all before it */
+	uint64_t *places; /* journal.h; they ascend */
+	size_t count, cap;
+};
+
+/* The offset of the next record. */
+static inline uint64_t ps_tail_end(const struct ps_tail *tail)
+{
+	return tail->from + tail->count;
+}
+
+static inline void ps_tail_push(struct ps_tail *tail, uint64_t place)
+{
+	RT_ARRAY_GROW(tail->places, tail->cap, tail->count + 1);
+	tail->places[tail->count++] = place;
+}
+
+/* Forgets all from that offset on. */
+static inline void ps_tail_cut(struct ps_tail *tail, uint64_t from)
+{
+	RT_ASSERT(from >= tail->from && from <= ps_tail_end(tail));
+	tail->count = from - tail->from;
+}
+
+/* Forgets all; the next record stands at that offset. */
+static inline void ps_tail_reset(struct ps_tail *tail, uint64_t from)
+{
+	free(tail->places);
+	*tail = (struct ps_tail){.from = from};
+}
+
+/* Forgets all before that offset, and gives their memory back. */
+static inline void ps_tail_drop(struct ps_tail *tail, uint64_t from)
+{
+	RT_ASSERT(from >= tail->from && from <= ps_tail_end(tail));
+	struct ps_tail rest = {.from = from, .count = ps_tail_end(tail) - from};
+	if (rest.count > 0) {
+		RT_ARRAY_GROW(rest.places, rest.cap, rest.count);
+		memcpy(rest.places, tail->places + (from - tail->from),
+			rest.count * sizeof(*rest.places));
+	}
+	free(tail->places);
+	*tail = rest;
+}
+
+#endif
