@@ -153,9 +153,10 @@ def method(lines: list[page.Line], runs: Runs, other: before.Before | None) -> s
     given["BENCH_BEFORE"] = other.name if other else None
     command = "make bench" + "".join(f" {name}={shlex.quote(value)}" for name, value in given.items() if value)
     rounds = max(map(len, runs.results.values()), default=0)
+    cold = any(result.get("cold") for results in runs.results.values() for result in results.values())
     return f"`{command}`: {CORES} cores ({processor()}) for servers and clients, of which others used at most" \
            f" {max(line['others'] for line in lines):.0%}; medians of {rounds} round{'s' * (rounds != 1)}," \
-           f" stores on {filesystem(runs.folder)}"
+           f" stores on {filesystem(runs.folder)}" + "; Pekko was not warm yet, and can do more" * cold
 
 
 def machine_text(runs):

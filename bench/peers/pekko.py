@@ -17,6 +17,7 @@ import time
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
 
+from machine import CORES
 from node import Absent
 from peers.postgres import Postgres, missing as postgres_missing
 from peers.wrk import ENTITIES, Deposits, Figures, need
@@ -26,6 +27,9 @@ INSTALLED = "build/bench/pekko"
 CLASSPATH = f"{INSTALLED}/classes:{SOURCE}:{INSTALLED}/lib/*"
 WARM_SECONDS = float(os.environ.get("PEKKO_WARM", "120"))
 WARM_COMMANDS = 300_000
+# On two cores the JDK has no common pool unless told so, and starts a thread for each step of a future.
+JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch",
+       f"-Djava.util.concurrent.ForkJoinPool.common.parallelism={max(2, CORES - 1)}"]
 
 
 def _make(source: str, product: str, *command: str) -> None:
@@ -69,8 +73,7 @@ class Pekko:
             self.postgres.sql(schema())
             with open(f"{folder}/log", "w") as log:
                 jvm = stack.enter_context(subprocess.Popen(
-                    ["java", "-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch", "-cp", CLASSPATH,
-                     f"-Dbank.postgres={self.postgres.port}", "Bank"],
+                    ["java", *JVM, "-cp", CLASSPATH, f"-Dbank.postgres={self.postgres.port}", "Bank"],
                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log))
             stack.callback(jvm.kill)
             said = jvm.stdout.readline() if jvm.stdout and select.select([jvm.stdout], [], [], 120)[0] else b""
@@ -83,7 +86,7 @@ class Pekko:
                                      server_us=jvm.pid, database_us=self.postgres.process.pid)
             with ThreadPoolExecutor(64) as pool:
                 list(pool.map(self._open, range(64)))
-            self._warm()
+            self.cold = not self._warm()
             self.close = stack.pop_all().close
 
     def _ask(self, *paths: str) -> bytes:
@@ -100,7 +103,7 @@ class Pekko:
     def _open(self, first: int) -> None:
         self._ask(*(f"/account/a{i}/Open" for i in range(first, ENTITIES, 64)))
 
-    def _warm(self) -> None:
+    def _warm(self) -> bool:
         """The JVM compiles what has run often, not long: on a slow start its compilers rest and are not done."""
         began, compiled_ms = time.monotonic(), 0
         while time.monotonic() - began < WARM_SECONDS:
@@ -108,11 +111,11 @@ class Pekko:
             before, compiled_ms = compiled_ms, int(self._ask("/compiled"))
             print(f"    pekko warms up: {rate:,.0f}/s, {compiled_ms - before} ms of compiling", file=sys.stderr)
             if self.deposits.answered >= WARM_COMMANDS and compiled_ms - before < 500:
-                return
-        print(f"    pekko is NOT WARM after PEKKO_WARM={WARM_SECONDS:g} s, and slower than it can be", file=sys.stderr)
+                return True
+        return False
 
     def run(self, callers: int, seconds: float) -> Figures:
         result = self.deposits.run(callers, seconds, keys=False)
         events = int(self.postgres.sql("SELECT count(*) FROM event_journal"))
         self.deposits.check("the journal has", events - ENTITIES)
-        return result
+        return {**result, "cold": self.cold}

@@ -98,6 +98,11 @@ public final class Bank {
         return sharding.entityRefFor(ACCOUNT, id).ask(replyTo -> new Command(order, replyTo), PATIENCE);
     }
 
+    // On the thread that has the reply: thenApply of a Scala future would go over the JDK's common pool.
+    CompletionStage<HttpResponse> answer(String id, Order order) {
+        return ask(id, order).thenApplyAsync(Bank::response, Runnable::run);
+    }
+
     static HttpResponse json(int status, String text) {
         return HttpResponse.create().withStatus(status).withEntity(ContentTypes.APPLICATION_JSON, text);
     }
@@ -109,7 +114,7 @@ public final class Bank {
 
     CompletionStage<HttpResponse> deposit(String id, HttpEntity.Strict body) {
         try {
-            return ask(id, DEPOSIT.<Deposit>readValue(body.getData().toArray())).thenApply(Bank::response);
+            return answer(id, DEPOSIT.<Deposit>readValue(body.getData().toArray()));
         } catch (IOException notJson) {
             return CompletableFuture.completedFuture(json(400, "{}"));
         }
@@ -123,7 +128,7 @@ public final class Bank {
                     : request.entity().toStrict(PATIENCE.toMillis(), system).thenCompose(all -> deposit(path[2], all));
         }
         if (path.length == 4 && path[3].equals("Open")) {
-            return ask(path[2], new Open()).thenApply(Bank::response);
+            return answer(path[2], new Open());
         }
         if (path.length == 3 && path[1].equals("total")) {
             return Source.range(0, Integer.parseInt(path[2]) - 1).mapAsyncUnordered(64, i -> ask("a" + i, new Balance()))
