@@ -24,6 +24,14 @@ void rt_loop_wake(void *arg, struct rt_worker *worker)
 	}
 }
 
+void rt_worker_yield(struct rt_worker *worker)
+{
+	if (!worker->run.in_slice) {
+		loop_unpark(worker);
+		rt_slice(worker, RT_SLICE_NS);
+	}
+}
+
 uv_loop_t *rt_worker_loop(struct rt_worker *worker)
 {
 	return &worker->loop.uv;

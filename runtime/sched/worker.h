@@ -51,6 +51,9 @@ uint64_t rt_worker_clock_ms(struct rt_worker *worker); /* the same clock, read n
 /* For descriptors that are served on its thread; also before it starts. Their callbacks may post and
  * start timers. */
 uv_loop_t *rt_worker_loop(struct rt_worker *worker);
+/* From such a callback, of which there may be thousands in a row: timers, posts and actors have a
+ * slice now. Inside a slice it does nothing. */
+void rt_worker_yield(struct rt_worker *worker);
 /* The worker running on this thread, or NULL. */
 struct rt_worker *rt_worker_self(void);
 /* One pointer for the layer above (the shard region). */

@@ -15,6 +15,8 @@
 #define OUTPUT_EAGER_BYTES ((size_t)256 << 10) /* are written without waiting for more answers */
 #define OUTPUT_DEAF_BYTES  ((size_t)1 << 20)   /* unsent: no more is read until the client reads */
 #define PROGRESS_BYTES     ((size_t)16 << 10)  /* less, in or out, is as good as nothing */
+#define YIELD_BYTES        ((size_t)256 << 10)
+#define READ_COST_BYTES    1024u /* a read counts as much more */
 
 /*   SERVED --leave--> MOVING --arrive--> SERVED
  *      +-----close--> CLOSING --libuv has let go--> CLOSED --its last message is done--> freed */
@@ -134,6 +136,17 @@ static bool connection_flush(struct td_connection *connection)
 
 /* ---- leaving a hall, for good or for another ---- */
 
+static void connection_hold(struct td_connection *connection, size_t bytes)
+{
+	size_t more = bytes - connection->held_bytes; /* wraps if it is less */
+	if (more != 0) {
+		connection->held_bytes = bytes;
+		connection_hall(connection)->held_bytes += more;
+		atomic_fetch_add_explicit(
+			&connection->peer.listener->held_bytes, more, memory_order_relaxed);
+	}
+}
+
 static void connection_unstall(struct td_connection *connection)
 {
 	if (connection->stalled) {
@@ -166,8 +179,7 @@ static void connection_leave(
 	connection_unstall(connection);
 	connection_unanswer(connection);
 	TAILQ_REMOVE(&hall->all, connection, in_all);
-	hall->held_bytes -= connection->held_bytes;
-	connection->held_bytes = 0;
+	connection_hold(connection, 0);
 	uv_close((uv_handle_t *)&connection->poll, then);
 }
 
@@ -233,11 +245,20 @@ static void connection_cut_off(struct td_connection *connection, const char *why
 	connection_close(connection);
 }
 
+/* A hall may have more than its share while the others leave theirs unused. */
+static bool hall_holds_too_much(const struct td_hall *hall)
+{
+	const struct td_listener *listener = hall->listener;
+	size_t most = listener->options.held_bytes_max;
+	return hall->held_bytes > most / (listener->hall_count + 1) &&
+	       atomic_load_explicit(&listener->held_bytes, memory_order_relaxed) > most;
+}
+
 /* Those that have stalled longest make room, so that they cannot keep the others out. */
 static void hall_make_room(struct td_hall *hall)
 {
 	for (struct td_connection *connection = TAILQ_FIRST(&hall->stalled), *next;
-		connection != NULL && hall->held_bytes > hall->held_max; connection = next) {
+		connection != NULL && hall_holds_too_much(hall); connection = next) {
 		next = TAILQ_NEXT(connection, in_stalled);
 		if (connection->held_bytes > 0) {
 			connection_cut_off(connection,
@@ -281,10 +302,8 @@ static void connection_settle(struct td_connection *connection)
 	if (stalls && !connection->stalled) {
 		connection_stall(connection);
 	}
-	hall->held_bytes -= connection->held_bytes;
-	connection->held_bytes =
-		connection->frames.kept_cap + (blocked ? connection->output_cap : 0);
-	hall->held_bytes += connection->held_bytes;
+	connection_hold(
+		connection, connection->frames.kept_cap + (blocked ? connection->output_size : 0));
 	hall_make_room(hall);
 }
 
@@ -446,6 +465,7 @@ static void connection_receive(struct td_connection *connection)
 {
 	struct td_hall *hall = connection_hall(connection);
 	ssize_t size = connection_read(connection, hall->input, sizeof(hall->input));
+	hall->read_bytes += READ_COST_BYTES + (size > 0 ? (size_t)size : 0);
 	int requests =
 		size < 0 ? -1 : connection_take(connection, rt_bytes_of(hall->input, (size_t)size));
 	if (connection->state != CONNECTION_SERVED) {
@@ -470,6 +490,7 @@ static void connection_receive(struct td_connection *connection)
 static void connection_on_poll(uv_poll_t *poll, int status, int events)
 {
 	struct td_connection *connection = RT_CONTAINER(poll, struct td_connection, poll);
+	struct td_hall *hall = connection_hall(connection);
 	if (status != 0) {
 		connection_close(connection);
 		return;
@@ -479,6 +500,11 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	}
 	if ((events & UV_READABLE) != 0 && connection->state == CONNECTION_SERVED) {
 		connection_receive(connection);
+	}
+	/* libuv goes through all that are readable first, however many; heartbeats must not wait. */
+	if (hall->read_bytes >= YIELD_BYTES) {
+		hall->read_bytes = 0;
+		rt_worker_yield(hall->worker);
 	}
 }
 

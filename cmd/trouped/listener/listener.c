@@ -10,10 +10,10 @@
 #include "runtime/base/container.h"
 #include "runtime/base/memory.h"
 
-#define HELD_BYTES      ((size_t)512 << 20)
-#define HALL_HELD_BYTES ((size_t)64 << 20) /* at least: the largest answers must fit */
-#define SEND_WITHIN_MS  250u               /* the last answers, at close */
-#define LINGER_MS       20u
+#define HELD_BYTES     ((size_t)512 << 20)
+#define HELD_BYTES_MIN ((size_t)64 << 20) /* the largest answers must fit */
+#define SEND_WITHIN_MS 250u               /* the last answers, at close */
+#define LINGER_MS      20u
 
 /* ---- steps in a hall ---- */
 
@@ -57,21 +57,14 @@ static void listener_wait_for_none(const _Atomic uint32_t *count)
 
 static void listener_defaults(struct td_listener_options *options)
 {
+	size_t held = rt_memory_share(HELD_BYTES);
 #define OR(field, value) (options->field != 0 ? options->field : (value))
 	options->calls_max = OR(calls_max, 65536);
 	options->client_calls_max = OR(client_calls_max, 16384);
 	options->polls_max = OR(polls_max, 1536);
 	options->patience_ms = OR(patience_ms, 10000);
+	options->held_bytes_max = OR(held_bytes_max, held > HELD_BYTES_MIN ? held : HELD_BYTES_MIN);
 #undef OR
-}
-
-/* What each of so many halls may hold for clients that stall. */
-static size_t listener_held_max(const struct td_listener *listener, uint32_t halls)
-{
-	size_t share = rt_memory_share(HELD_BYTES) / halls;
-	return listener->options.held_bytes_max != 0 ? listener->options.held_bytes_max
-	       : share > HALL_HELD_BYTES             ? share
-						     : HALL_HELD_BYTES;
 }
 
 /* What clients dial: the port that the system chose in place of 0. */
@@ -92,7 +85,6 @@ static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *i
 	RT_TRY(rt_system_new(&one, &listener->own, info));
 	listener->lobby = RT_MUST(calloc(1, sizeof(*listener->lobby)));
 	td_hall_init(listener->lobby, listener, rt_system_worker(listener->own, 0));
-	listener->lobby->held_max = listener_held_max(listener, 1);
 	for (size_t i = 0; i < listener->options.url_count; i++) {
 		const char *url = listener->options.urls[i];
 		int port = 0;
@@ -138,10 +130,8 @@ static void listener_add_halls(struct td_hall *lobby, void *workers)
 	RT_ASSERT(listener->halls == NULL && !atomic_load(&listener->stopping));
 	listener->halls = RT_MUST(calloc(count, sizeof(*listener->halls)));
 	listener->hall_count = count;
-	lobby->held_max = listener_held_max(listener, count + 1);
 	for (uint32_t i = 0; i < count; i++) {
 		td_hall_init(&listener->halls[i], listener, rt_system_worker(workers, i));
-		listener->halls[i].held_max = lobby->held_max;
 	}
 }
 

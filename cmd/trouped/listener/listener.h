@@ -46,7 +46,7 @@ struct td_listener_options {
 	uint32_t client_calls_max; /* under way of one connection; 16,384 */
 	uint32_t polls_max;        /* messages that may wait long for events; 1,536 */
 	uint32_t patience_ms;      /* with a client that stalls; 10,000 */
-	size_t held_bytes_max;     /* for such clients, on one thread; 512 MiB on all together */
+	size_t held_bytes_max;     /* for all such clients; 512 MiB, less where memory is short */
 };
 
 /* RT_E_INVAL: not a URL. RT_E_IO: address in use, not permitted. RT_E_NOMEM. */

@@ -64,7 +64,8 @@ struct td_hall {
 	struct td_connections all;
 	struct td_connections answered; /* in this turn; `flush` writes to them */
 	struct td_connections stalled;  /* owe bytes or do not take theirs; longest first */
-	size_t held_bytes, held_max;    /* for the stalled */
+	size_t held_bytes;              /* for the stalled */
+	size_t read_bytes;              /* since its worker was last given a turn in between */
 	struct rt_post flush;
 	bool flush_posted;
 	struct rt_timer patience;
@@ -114,6 +115,7 @@ struct td_listener {
 	_Atomic uint32_t polls;       /* those of them that may wait long for events, */
 	_Atomic uint32_t open_calls;  /* their calls */
 	_Atomic uint64_t bytes;       /* and their bytes */
+	_Atomic size_t held_bytes;    /* of all halls */
 	_Atomic uint64_t messages, calls, malformed, busy, refused, send_failures;
 };
 

@@ -203,6 +203,72 @@ static void shares_connections_out_among_the_workers(void **state)
 	}
 }
 
+struct turns {
+	struct rt_post post; /* first */
+	struct rt_worker *worker;
+	uv_sem_t held, go;
+	uint32_t calls;
+	_Atomic uint32_t calls_before_turn;
+};
+
+static void hold_worker(struct rt_worker *worker, struct rt_post *post)
+{
+	struct turns *turns = (struct turns *)post;
+	(void)worker;
+	uv_sem_post(&turns->held);
+	uv_sem_wait(&turns->go);
+}
+
+static void note_turn(struct rt_worker *worker, struct rt_post *post)
+{
+	struct turns *turns = (struct turns *)post;
+	(void)worker;
+	turns->calls_before_turn = turns->calls;
+}
+
+static void post_at_first_call(void *arg, struct ac_call *call)
+{
+	struct turns *turns = arg;
+	if (rt_worker_self() == turns->worker && turns->calls++ == 0) {
+		turns->post = (struct rt_post){.run = note_turn};
+		rt_worker_post_always(turns->worker, &turns->post);
+	}
+	call->done(call);
+}
+
+static void a_worker_has_turns_while_many_connections_are_readable(void **state)
+{
+	(void)state;
+	enum {
+		CLIENTS = 80
+	};
+	struct turns turns = {.post.run = hold_worker};
+	struct house house = house_open(
+		(struct td_listener_options){.views = {.take = post_at_first_call, .arg = &turns}});
+	int fds[CLIENTS];
+	turns.worker = rt_system_worker(house.workers, 0);
+	uv_sem_init(&turns.held, 0);
+	uv_sem_init(&turns.go, 0);
+	for (int i = 0; i < CLIENTS; i++) {
+		fds[i] = enter(&house);
+		ask(fds[i], OK);
+		ask(fds[i], OK);
+	}
+	rt_worker_post_always(turns.worker, &turns.post);
+	uv_sem_wait(&turns.held);
+	for (int i = 0; i < CLIENTS; i++) {
+		put(fds[i], frame, build(TROUPE__KIND__KIND_VIEW, 20000));
+	}
+	uv_sem_post(&turns.go);
+	for (int i = 0; i < CLIENTS; i++) {
+		expect(fds[i], OK);
+		close(fds[i]);
+	}
+	house_close(&house);
+	assert_int_equal(turns.calls, CLIENTS / 2);
+	assert_in_range(turns.calls_before_turn, 1, CLIENTS / 4);
+}
+
 static void answers_all_that_was_under_way_while_a_connection_moved(void **state)
 {
 	(void)state;
@@ -453,6 +519,7 @@ int main(void)
 		TEST(returns_the_route_and_passes_over_nine_hops),
 		TEST(ends_a_connection_that_does_not_speak_sp),
 		TEST(shares_connections_out_among_the_workers),
+		TEST(a_worker_has_turns_while_many_connections_are_readable),
 		TEST(answers_all_that_was_under_way_while_a_connection_moved),
 		TEST(ends_what_stalls_and_keeps_what_is_idle),
 		TEST(unfinished_messages_make_room_for_others),
