@@ -82,13 +82,13 @@ def fold(every: list[Sample], begins: float, ends: float) -> tuple[Stacks, Stack
     return nodes, beside
 
 
-def draw(stacks: Stacks, path: str, title: str) -> None:
+def draw(stacks: Stacks, path: str, title: str) -> str:
     with open(f"{path}.folded", "w", encoding="utf-8") as file:
         file.writelines(f"{';'.join(stack)} {count}\n" for stack, count in sorted(stacks.items()))
     with open(f"{path}.svg", "wb") as svg:
         subprocess.run(["perl", RENDERER, "--title", title, "--width", "1600", "--hash", f"{path}.folded"],
                        stdout=svg, check=True)
-    print(f"{path}.svg")
+    return f"{path}.svg"
 
 
 def summarize(stacks: Stacks, commands: int) -> None:
@@ -102,7 +102,6 @@ def summarize(stacks: Stacks, commands: int) -> None:
         for name, count in parts.most_common(20):
             each = f"{count / HERTZ * 1e6 / commands:.2f}" if commands else ""
             print(f"{count / total:6.1%} {each:>7}  {name[:100]}")
-    print()
 
 
 def measure(probe: str, out: str) -> None:
@@ -135,11 +134,11 @@ def profile(name: str, probe: str, scratch: str) -> None:
     if not nodes and not beside:
         sys.exit(f"make profile: perf took no samples of {probe}")
     title = f"{name}: {result['value']:,.0f} {result.get('unit', '')}" if "value" in result else name
-    print(title)
-    summarize(nodes or beside, result["count"] if "begins" in result else 0)
-    draw(nodes or beside, f"{FOLDER}/{name}", title)
+    paths = [draw(nodes or beside, f"{FOLDER}/{name}", title)]
     if nodes and beside:
-        draw(beside, f"{FOLDER}/{name}.beside", f"beside the nodes of {title}")
+        paths.append(draw(beside, f"{FOLDER}/{name}.beside", f"beside the nodes of {title}"))
+    print(title, *paths, sep="\n")
+    summarize(nodes or beside, result["count"] if "begins" in result else 0)
 
 
 def main(words: list[str]) -> None:
