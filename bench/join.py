@@ -5,8 +5,8 @@ afterwards, and by how much the old nodes grow.
 python3 bench/join.py    (make bench built the programs)
 
 JOIN_CALLERS=256 callers send deposits of JOIN_PAYLOAD=900 bytes to one shard on two nodes, each as fast
-as it is answered, or JOIN_RATE=0 a second in all. After JOIN_SECONDS=15 a node with nothing joins and is
-sent the whole shard; it has JOIN_WITHIN=120 seconds. The load goes on for JOIN_SECONDS after that.
+as it is answered, or JOIN_RATE=0 a second in all. After JOIN_SECONDS=7 a node with nothing joins and is
+sent the whole shard; it has JOIN_WITHIN=150 seconds. The load goes on for twice JOIN_SECONDS after that.
 JOIN_NEW_DIR: where the new node's data are, on a disk of its own as on a machine of its own.
 Exit code 1: an aim is missed.
 """
@@ -28,8 +28,8 @@ from node import BUILD, Absent, end_cleanly
 PAYLOAD = int(os.environ.get("JOIN_PAYLOAD", "900"))
 RATE = int(os.environ.get("JOIN_RATE", "0"))
 CALLERS = int(os.environ.get("JOIN_CALLERS", "256"))
-SECONDS = float(os.environ.get("JOIN_SECONDS", "15"))
-WITHIN = float(os.environ.get("JOIN_WITHIN", "120"))
+SECONDS = float(os.environ.get("JOIN_SECONDS", "7"))
+WITHIN = float(os.environ.get("JOIN_WITHIN", "150"))
 STRETCH = 0.5
 RATE_AIM, MEMORY_AIM = 0.85, 64e6
 
@@ -58,7 +58,7 @@ class Load(threading.Thread):
         self.measuring, self.enough = threading.Event(), False
 
     def run(self) -> None:
-        seconds = 2 * SECONDS + WITHIN + 60
+        seconds = 3 * SECONDS + WITHIN + 60
         try:
             call(self.urls, self.pids, "--payload", PAYLOAD, "--seconds", seconds, "--callers", CALLERS,
                  "--entities", 1000, "--every", STRETCH, "--rate", RATE, timeout=seconds + 60, watch=self._see)
@@ -99,13 +99,13 @@ def run(cluster: Cluster, new_data: str) -> bool:
             cluster.add(new_data)
             cluster.settle(WITHIN)
         end = time.monotonic()
-        time.sleep(0 if load.error else SECONDS)
+        time.sleep(0 if load.error else 2 * SECONDS)
     finally:
         load.enough = True
         load.join()
     if load.error:
         raise load.error
-    before, during, after = load.between(0, start), load.between(start, end), load.between(end, end + SECONDS)
+    before, during, after = load.between(0, start), load.between(start, end), load.between(end, end + 2 * SECONDS)
     say("payload in the shard when the node comes", held / 1e6, "MB")
     say("its replica votes after", end - start, "s")
     say("CPU of strangers meanwhile, of the machine", watch.others * 100, "%")

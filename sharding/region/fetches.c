@@ -1,11 +1,12 @@
 /* Records for peers that are behind, read from the log on a reader thread.
  *
- * They are read at the node's pace, and one piece at a time then: pieces of several shards at once
+ * They are read at the node's pace, and one read at a time then: pieces of several shards at once
  * would stand in front of the commands on every disk of their groups. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "persistence/reader.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
@@ -17,22 +18,24 @@ struct sh_fetch {
 	struct sh_replica_read read;
 	uint64_t begun_ms;
 	rt_err err;
-	struct rt_bytes records[SH_PIECE_RECORDS];
-	uint32_t count;
-	size_t bytes;
+	struct rt_bytes *records;
+	uint32_t count, record_cap;
+	bool paid;      /* in advance, as if it was full */
+	uint8_t *block; /* the records, one behind the other */
+	size_t bytes, cap;
 };
 
 static bool fetch_one(void *arg, uint64_t offset, struct rt_bytes record)
 {
 	struct sh_fetch *fetch = arg;
 	(void)offset;
-	uint8_t *copy = malloc(record.size);
-	if (copy == NULL) {
+	if (!RT_ARRAY_RESERVE(fetch->block, fetch->cap, fetch->bytes + record.size) ||
+		!RT_ARRAY_RESERVE(fetch->records, fetch->record_cap, fetch->count + 1)) {
 		fetch->err = RT_E_NOMEM;
 		return false;
 	}
-	memcpy(copy, record.data, record.size);
-	fetch->records[fetch->count++] = rt_bytes_of(copy, record.size);
+	memcpy(fetch->block + fetch->bytes, record.data, record.size);
+	fetch->records[fetch->count++].size = record.size;
 	fetch->bytes += record.size;
 	return fetch->count < fetch->read.max_count && fetch->bytes < fetch->read.max_bytes;
 }
@@ -45,6 +48,11 @@ static void fetch_work(struct ps_job *job, struct ps_store *store)
 	rt_err err = ps_store_read(store, fetch->group->shard.index, read->from,
 		upto < read->upto ? upto : read->upto, fetch_one, fetch, NULL);
 	fetch->err = fetch->err == RT_OK ? err : fetch->err;
+	size_t at = 0;
+	for (uint32_t i = 0; i < fetch->count; i++) { /* The block no longer moves. */
+		fetch->records[i].data = fetch->block + at;
+		at += fetch->records[i].size;
+	}
 }
 
 static void fetch_end(struct sh_fetch *fetch)
@@ -52,9 +60,8 @@ static void fetch_end(struct sh_fetch *fetch)
 	struct sh_group *group = fetch->group;
 	rt_err err = sh_replica_read_done(group->replica, sh_region_now_ms(group->region),
 		fetch->read.ticket, fetch->err, fetch->records, fetch->count);
-	for (uint32_t i = 0; i < fetch->count; i++) {
-		rt_bytes_free(fetch->records[i]);
-	}
+	free(fetch->records);
+	free(fetch->block);
 	free(fetch);
 	if (err != RT_OK) {
 		sh_region_fail(group->region, err);
@@ -68,9 +75,17 @@ static void fetch_done(struct ps_job *job)
 	struct sh_fetch *fetch = (struct sh_fetch *)job;
 	struct sh_region *region = fetch->group->region;
 	struct sh_pace *pace = region->options.pace;
+	const struct sh_replica_read *read = &fetch->read;
+	uint64_t now_ns = sh_region_now_ns(region);
 	region->fetches.busy--;
+	if (fetch->paid) {
+		size_t paid = read->max_bytes;
+		sh_pace_took(pace, now_ns, 0, fetch->bytes > paid ? fetch->bytes - paid : 0);
+		sh_pace_give(pace, now_ns, read->max_count - fetch->count,
+			fetch->bytes < paid ? paid - fetch->bytes : 0);
+	}
 	sh_pace_felt(pace, rt_worker_clock_ms(region->host.worker) - fetch->begun_ms);
-	sh_pace_took(pace, sh_region_now_ns(region), fetch->count, fetch->bytes);
+	region->fetches.pieces = sh_pace_pieces(pace, now_ns, region->fetches.pieces);
 	fetch_end(fetch);
 	fetches_begin(region);
 }
@@ -91,6 +106,19 @@ static bool fetches_may_begin(struct sh_region *region)
 	return fetches->busy == 0 && wait_ns == 0;
 }
 
+/* In advance, so that all that commands write while it is read counts for it. */
+static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
+{
+	struct sh_replica_read *read = &fetch->read;
+	uint64_t now_ns = sh_region_now_ns(region);
+	fetch->paid = !sh_pace_is_idle(region->options.pace, now_ns);
+	if (fetch->paid && read->several) {
+		read->max_count *= region->fetches.pieces;
+		read->max_bytes *= region->fetches.pieces;
+	}
+	sh_pace_took(region->options.pace, now_ns, read->max_count, read->max_bytes);
+}
+
 static void fetches_begin(struct sh_region *region)
 {
 	struct sh_fetches *fetches = &region->fetches;
@@ -98,6 +126,7 @@ static void fetches_begin(struct sh_region *region)
 		struct sh_fetch *fetch = STAILQ_FIRST(&fetches->waiting);
 		STAILQ_REMOVE_HEAD(&fetches->waiting, next);
 		fetches->busy++;
+		fetch_pay(region, fetch);
 		fetch->begun_ms = rt_worker_clock_ms(region->host.worker);
 		/* Once the job is taken, fetch->err is the reader thread's. */
 		rt_err err = ac_host_read(&region->host, &fetch->job);
@@ -135,6 +164,7 @@ rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read)
 void sh_fetches_open(struct sh_fetches *fetches)
 {
 	STAILQ_INIT(&fetches->waiting);
+	fetches->pieces = 1;
 	rt_timer_init(&fetches->timer, fetches_due);
 }
 

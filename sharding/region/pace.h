@@ -22,6 +22,7 @@
 #define SH_PACE_QUICK   2u                   /* ms for a piece: there is time to spare */
 #define SH_PACE_SPARE   (2u * 256u)          /* most of `spare` */
 #define SH_PACE_RECORD  512u                 /* bytes that one costs beside its own */
+#define SH_PACE_PIECES  16u                  /* read at once, at most */
 #define SH_PACE_LATE_NS UINT64_C(100000000)  /* a read that comes late makes up for so much */
 #define SH_PACE_BUSY_NS UINT64_C(1000000000) /* after the newest command */
 #define SH_PACE_WAIT_NS UINT64_C(10000000)   /* at most: commands shorten it meanwhile */
@@ -51,8 +52,8 @@ static inline void sh_pace_felt(struct sh_pace *pace, uint64_t took_ms)
 	atomic_store_explicit(&pace->spare, spare, memory_order_relaxed);
 }
 
-/* Commands wrote so much: as much more may be read for peers that are behind. */
-static inline void sh_pace_busy(
+/* So much more may be read. */
+static inline void sh_pace_give(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
 	uint64_t cost_ns = sh_pace_cost_ns(pace, records, bytes);
@@ -63,6 +64,13 @@ static inline void sh_pace_busy(
 		next = was > floor_ns + cost_ns ? was - cost_ns : was < floor_ns ? was : floor_ns;
 	} while (!atomic_compare_exchange_weak_explicit(
 		&pace->paid_ns, &was, next, memory_order_relaxed, memory_order_relaxed));
+}
+
+/* Commands wrote so much: as much more may be read for peers that are behind. */
+static inline void sh_pace_busy(
+	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
+{
+	sh_pace_give(pace, now_ns, records, bytes);
 	atomic_store_explicit(&pace->busy_ns, now_ns, memory_order_relaxed);
 }
 
@@ -82,7 +90,17 @@ static inline uint64_t sh_pace_wait_ns(struct sh_pace *pace, uint64_t now_ns)
 	return paid_ns - now_ns < SH_PACE_WAIT_NS ? paid_ns - now_ns : SH_PACE_WAIT_NS;
 }
 
-/* So much was read. */
+/* How many pieces to read at once next, after a read of so many that is paid for. If commands wrote
+ * as much while it lasted, a peer would never catch up with reads of that size. */
+static inline uint32_t sh_pace_pieces(struct sh_pace *pace, uint64_t now_ns, uint32_t pieces)
+{
+	if (sh_pace_is_idle(pace, now_ns) || sh_pace_wait_ns(pace, now_ns) > 0) {
+		return pieces > 1 ? pieces - 1 : 1;
+	}
+	return pieces < SH_PACE_PIECES / 2 ? 2 * pieces : SH_PACE_PIECES;
+}
+
+/* So much is read. */
 static inline void sh_pace_took(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {

@@ -289,6 +289,7 @@ void sh_timeouts_set(struct sh_region *region);
 struct sh_fetches {
 	STAILQ_HEAD(, sh_fetch) waiting; /* for their time */
 	uint32_t busy;
+	uint32_t pieces; /* of the next one, if it takes several */
 	struct rt_timer timer;
 };
 void sh_fetches_open(struct sh_fetches *fetches);

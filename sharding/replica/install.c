@@ -303,7 +303,7 @@ void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *
 		send_chunk(replica, serve, NULL, 0);
 		return;
 	}
-	serve->ticket = sh_replica_read_log(replica, serve->from, serve->upto);
+	serve->ticket = sh_replica_read_log(replica, serve->from, serve->upto, false);
 }
 
 rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,

@@ -15,7 +15,11 @@ struct sh_lag {
 	uint64_t first; /* index of records[0] */
 	struct rt_bytes *records;
 	uint32_t count;
-	void *ticket; /* of the read under way */
+	void *ticket;  /* of the read under way */
+	uint64_t told; /* when that began */
+	/* It lacks less than a piece of that. What came meanwhile it gets from memory, however much
+	 * it is: under load more than a piece comes during every read. */
+	bool near;
 };
 
 static void outbox_send(struct sh_replica *replica, const struct sh_raft_message *head,
@@ -105,7 +109,7 @@ static void outbox_sweep(struct sh_replica *replica)
 	const struct sh_members *members = &sh_raft_members(&replica->raft)->members;
 	for (struct sh_lag **at = &replica->lags; *at != NULL;) {
 		struct sh_lag *lag = *at;
-		bool idle = lag->ticket == NULL && lag->count == 0;
+		bool idle = lag->ticket == NULL && lag->count == 0 && !lag->near;
 		if (!idle && sh_members_find(members, lag->node) >= 0) {
 			at = &lag->next;
 		} else {
@@ -147,7 +151,9 @@ static void read_for(struct sh_replica *replica, uint64_t node, uint64_t from, u
 		upto = replica->cache.first - 1;
 	}
 	lag->first = from;
-	lag->ticket = sh_replica_read_log(replica, from, upto);
+	lag->told = replica->told;
+	lag->near = false;
+	lag->ticket = sh_replica_read_log(replica, from, upto, true);
 	outbox_sweep(replica);
 }
 
@@ -201,6 +207,8 @@ rt_err sh_outbox_read_done(struct sh_replica *replica, const void *ticket, rt_er
 		count = still_true(replica, lag->first, records, count);
 		lag->records = count == 0 ? NULL : copy_records(records, count);
 		lag->count = lag->records == NULL ? 0 : count;
+		lag->near =
+			lag->count > 0 && lag->first + lag->count + SH_PIECE_RECORDS > lag->told;
 	}
 	bool some = lag->count > 0;
 	outbox_sweep(replica);
@@ -212,7 +220,8 @@ rt_err sh_outbox_read_done(struct sh_replica *replica, const void *ticket, rt_er
 static bool record_for(const struct sh_replica *replica, const struct sh_lag *lag, uint64_t index,
 	struct rt_bytes *out)
 {
-	if (!is_far_behind(replica, index) && sh_cache_get(&replica->cache, index, out)) {
+	bool near = (lag != NULL && lag->near) || !is_far_behind(replica, index);
+	if (near && sh_cache_get(&replica->cache, index, out)) {
 		return true;
 	}
 	if (lag == NULL || index < lag->first || index - lag->first >= lag->count) {
@@ -243,6 +252,7 @@ static void outbox_used(struct sh_replica *replica, uint64_t node, uint64_t last
 {
 	struct sh_lag *lag = find_lag(replica, node);
 	if (lag != NULL && lag->ticket == NULL && last + 1 >= lag->first + lag->count) {
+		lag->near = lag->near && last < replica->told;
 		empty_lag(lag);
 		outbox_sweep(replica);
 	}
@@ -310,6 +320,7 @@ rt_err sh_outbox_resume(struct sh_replica *replica)
 void sh_outbox_follow(struct sh_replica *replica)
 {
 	for (struct sh_lag *lag = replica->lags; lag != NULL; lag = lag->next) {
+		lag->near = false;
 		empty_lag(lag);
 	}
 	outbox_sweep(replica);

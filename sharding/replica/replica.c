@@ -111,14 +111,15 @@ static rt_err maybe_lead(struct sh_replica *replica)
 }
 
 /* A peer that lacks more than a piece is sent it from the log (outbox.c), so no more need be kept,
- * unless the owner itself has not taken it yet. Many records go at once: they lie together. */
+ * unless such a peer is about to need it, or the owner itself has not taken it yet. Many records go
+ * at once: they lie together. */
 static void trim_cache(struct sh_replica *replica)
 {
 	struct sh_cache *cache = &replica->cache;
 	bool alone = sh_raft_members(&replica->raft)->members.count < 2;
 	uint64_t most = alone ? 0 : replica->cache_bytes;
-	bool surplus =
-		cache->first + 2 * SH_PIECE_RECORDS <= replica->told && !replica->raft.behind;
+	bool surplus = cache->first + 2 * SH_PIECE_RECORDS <= replica->told &&
+		       !replica->raft.behind && replica->lags == NULL;
 	while (surplus && cache->count > 0 && cache->first + SH_PIECE_RECORDS <= replica->told) {
 		sh_cache_drop(cache);
 	}
@@ -430,12 +431,13 @@ rt_err sh_replica_durable(struct sh_replica *replica, uint64_t now_ms, uint64_t 
 	return replica_settle(replica, sh_install_durable(replica));
 }
 
-void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto)
+void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several)
 {
 	const struct sh_replica_read read = {.from = from,
 		.upto = upto,
 		.max_bytes = SH_MESSAGE_BYTES,
 		.max_count = SH_PIECE_RECORDS,
+		.several = several,
 		.ticket = (void *)++replica->ticket};
 	return replica->port->read(replica->arg, &read) == RT_OK ? read.ticket : NULL;
 }

@@ -41,6 +41,7 @@ struct sh_write {
 struct sh_replica_read { /* Records from..upto, stopping at about max_bytes. */
 	uint64_t from, upto;
 	uint32_t max_bytes, max_count;
+	bool several; /* several times as much will do too */
 	void *ticket; /* the replica's; give it back */
 };
 

@@ -110,7 +110,7 @@ static inline bool sh_replica_inert(const struct sh_replica *replica)
 /* Begins to read records from..upto for a peer, a piece of them at most. Returns the ticket that the
  * answer will have, NULL: not now. A ticket is a number, not a pointer: an answer that comes after
  * its asker is gone finds nobody with that ticket. */
-void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto);
+void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several);
 
 /* ---- replica_write.c ---- */
 /* Gives it to the port, and counts it. */

@@ -169,12 +169,34 @@ static void an_idle_node_reads_without_a_limit(void **state)
 	assert_int_equal(sh_pace_wait_ns(&pace, 9 * SECOND + 1), 0);
 }
 
+/* Reads take 20 ms whatever their size, and commands write five pieces meanwhile. */
+static void reads_grow_until_they_outrun_the_commands(void **state)
+{
+	(void)state;
+	struct sh_pace pace = {0};
+	uint32_t size = 1, count = 0;
+	uint64_t done = 0;
+	for (uint64_t now = 7 * SECOND; now < 17 * SECOND; now += MS) {
+		sh_pace_busy(&pace, now, 0, PIECE / 4);
+		size = now == done ? sh_pace_pieces(&pace, now, size) : size;
+		if (now >= done && sh_pace_wait_ns(&pace, now) == 0) {
+			sh_pace_took(&pace, now, 0, (size_t)size * PIECE);
+			count += size;
+			done = now + 20 * MS;
+		}
+	}
+	assert_in_range(count, 2500 + 290, 2500 + 330);
+	assert_in_range(size, 4, 12);
+	assert_int_equal(sh_pace_pieces(&pace, 30 * SECOND, 2), 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_busy_node_reads_so_much_a_second),
 		cmocka_unit_test(who_is_behind_gains_on_the_commands),
 		cmocka_unit_test(who_waits_gains_on_the_commands),
+		cmocka_unit_test(reads_grow_until_they_outrun_the_commands),
 		cmocka_unit_test(nothing_is_saved_up),
 		cmocka_unit_test(many_small_records_cost_more),
 		cmocka_unit_test(pieces_follow_each_other_evenly),

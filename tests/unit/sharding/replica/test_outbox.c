@@ -126,6 +126,33 @@ static void who_is_far_behind_is_read_for_what_is_in_memory_too(void **state)
 	replicabed_free(bed);
 }
 
+static void commit_pieces(struct replicabed *bed, uint32_t pieces)
+{
+	for (uint32_t i = 0; i < pieces * SH_PIECE_RECORDS; i++) {
+		replicabed_ack(bed, 2, replicabed_propose(bed, 10));
+		replicabed_sync(bed);
+	}
+	replicabed_forget(bed);
+}
+
+/* Else it would be read for as long as the load lasts, and never get a vote. */
+static void who_was_read_all_gets_what_came_meanwhile_from_memory(void **state)
+{
+	struct replicabed *bed = replicabed_leader("1 2 3");
+	uint64_t next = 2;
+	(void)state;
+	commit_pieces(bed, 3);
+	replicabed_ack(bed, 3, 1);
+	assert_true(replicabed_read(bed, RT_OK));
+	next = sent_to(bed, 3, next);
+	replicabed_ack(bed, 3, next - 1);
+	commit_pieces(bed, 3);
+	assert_true(replicabed_read(bed, RT_OK));
+	assert_int_equal(sent_to(bed, 3, next), replicabed_last(bed) + 1);
+	assert_null(bed->reads);
+	replicabed_free(bed);
+}
+
 static void a_read_that_fails_is_tried_again_with_the_next_tick(void **state)
 {
 	struct replicabed *bed = leader_with_old_records("1 2 3");
@@ -245,6 +272,7 @@ int main(void)
 		cmocka_unit_test(sends_as_many_records_as_fit),
 		cmocka_unit_test(reads_what_a_slow_peer_needs_from_the_log),
 		cmocka_unit_test(who_is_far_behind_is_read_for_what_is_in_memory_too),
+		cmocka_unit_test(who_was_read_all_gets_what_came_meanwhile_from_memory),
 		cmocka_unit_test(a_read_that_fails_is_tried_again_with_the_next_tick),
 		cmocka_unit_test(never_sends_what_was_read_and_is_not_in_the_log_any_more),
 		cmocka_unit_test(records_wait_for_term_and_vote_too),
