@@ -8,6 +8,10 @@
 static bool is_of_type(const struct troupe_process *process, struct rt_bytes pid)
 {
 	for (const char *const *type = process->types; *type != NULL; type++) {
+		/* Every record is shown to every process manager, and few are for it. */
+		if (pid.size == 0 || pid.data[0] != (uint8_t)(*type)[0]) {
+			continue;
+		}
 		size_t size = strlen(*type);
 		if (pid.size > size && pid.data[size] == '|' &&
 			memcmp(pid.data, *type, size) == 0) {
