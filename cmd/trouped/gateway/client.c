@@ -99,7 +99,10 @@ void td_client_send(struct td_client *client, struct iovec *parts, size_t count)
 	if (client->state == TD_CLIENT_CLOSED) {
 		return;
 	}
-	ssize_t sent = client->out.size > 0 ? 0 : sendmsg(client->fd, &message, MSG_NOSIGNAL);
+	ssize_t sent = client->out.size > 0 ? 0
+		       : count == 1
+			       ? send(client->fd, parts->iov_base, parts->iov_len, MSG_NOSIGNAL)
+			       : sendmsg(client->fd, &message, MSG_NOSIGNAL);
 	bool failed = sent < 0 && errno != EAGAIN && errno != EINTR;
 	size_t skip = sent < 0 ? 0 : (size_t)sent, before = client->out.size;
 	for (size_t i = 0; i < count && !failed; i++) {

@@ -18,6 +18,7 @@
 #include "runtime/base/clock.h"
 
 #define EVENTS        256 /* of a turn */
+#define ANSWERS       16  /* of a turn, unless it had more events */
 #define IDLE_REQUESTS 2048u
 #define ARENA_BYTES   2048u
 
@@ -68,23 +69,28 @@ static void gateway_obey(struct td_gateway *gateway)
 	}
 }
 
-static void gateway_answer(struct td_gateway *gateway)
+/* Some at a time, so that the node gets new requests and works while the rest is sent. */
+static void gateway_answer(struct td_gateway *gateway, int most)
 {
-	struct ac_call *call = take_finished(gateway);
-	while (call != NULL) {
-		struct ac_call *next = call->next;
+	if (gateway->answered == NULL) {
+		gateway->answered = take_finished(gateway);
+	}
+	for (int i = 0; i < most && gateway->answered != NULL; i++) {
+		struct ac_call *call = gateway->answered;
+		gateway->answered = call->next;
 		call->next = NULL;
 		td_request_answered(call->owner);
-		call = next;
 	}
 }
 
-/* Whoever hands a call back after the look at `finished` sees `sleeps`, and wakes us. */
-static void gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
+/* Whoever hands a call back after the look at `finished` sees `sleeps`, and wakes us.
+ * How many events there were. */
+static int gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
 {
 	struct epoll_event events[EVENTS];
 	int wait_ms = until_ms == UINT64_MAX ? -1 : (int)(until_ms - gateway->now_ms);
-	atomic_store(&gateway->sleeps, true);
+	wait_ms = gateway->answered != NULL ? 0 : wait_ms;
+	atomic_store(&gateway->sleeps, wait_ms != 0);
 	int count = epoll_wait(gateway->epoll, events, EVENTS,
 		atomic_load(&gateway->finished) != NULL ? 0 : wait_ms);
 	atomic_store(&gateway->sleeps, false);
@@ -100,6 +106,7 @@ static void gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
 	if (comes) { /* last: those who have left make room */
 		td_seats_accept(gateway);
 	}
+	return count;
 }
 
 static void gateway_run(void *arg)
@@ -109,9 +116,9 @@ static void gateway_run(void *arg)
 	pthread_setname_np(pthread_self(), "http");
 	while (!gateway->ending || gateway->requests.under_way > 0 ||
 		!TAILQ_EMPTY(&gateway->clients[TD_CLIENT_READING])) {
-		gateway_poll(gateway, until_ms);
+		int events = gateway_poll(gateway, until_ms);
 		gateway_submit(gateway);
-		gateway_answer(gateway);
+		gateway_answer(gateway, events > ANSWERS ? events : ANSWERS);
 		uint64_t seats_ms = td_seats_sweep(gateway);
 		gateway_submit(gateway);
 		gateway_obey(gateway);

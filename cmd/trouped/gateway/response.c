@@ -148,12 +148,14 @@ void td_response_send(struct td_request *request)
 		parts[2].iov_len = 2;
 	}
 	parts[2].iov_len += chunks && last ? 5 : 0;
+	bool joined = !chunks && size <= TD_TEXT_KEPT; /* a copy costs less than a second part */
+	pr_text_add(said, text->data, joined ? size : 0);
 	parts[0] = (struct iovec){said->data, said->size};
 	request->headed = true;
 	if (said->failed) {
 		td_client_close(client);
 	}
-	td_client_send(client, parts, chunks ? 3 : 2);
+	td_client_send(client, parts, chunks ? 3 : joined ? 1 : 2);
 	if (last) {
 		td_request_end(request);
 	} else if (text->cap > TD_TEXT_KEPT) {

@@ -46,6 +46,7 @@ struct td_gateway {
 	uint32_t streams, uploads; /* of the requests under way */
 	struct ac_codec codec;
 	struct ac_call *chain, **chain_end; /* for the node, at the end of the turn */
+	struct ac_call *answered;           /* taken from finished, the oldest first */
 	struct rt_random random;
 	struct td_keys *keys;
 	uint64_t asked_ms; /* the workers, who have not answered since; 0: they have */
