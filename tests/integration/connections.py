@@ -141,10 +141,10 @@ class Limits(Case):
         first = self.served()
         taken = {int(name) for name in os.listdir(f"/proc/{self.node.pid}/fd")}
         resource.prlimit(self.node.pid, resource.RLIMIT_NOFILE, (max(taken) + 1, 428))
-        for _ in range(max(taken) + 1 - len(taken)):
-            self.served()
-        for sock in [self.dial() for _ in range(20)]:
-            self.assert_refused(sock, "too many connections")
+        # The store opens and closes files meanwhile, so how many still fit is not known.
+        answers = [hear(self.dial(LIVE), b"}") for _ in range(max(taken) + 1 - len(taken) + 40)]
+        self.assertEqual({answer[9:12] for answer in answers} - {b"200"}, {b"503"})
+        self.assertIn(b"none to spare", b"".join(answers))
         first.sendall(LIVE)
         self.assertIn(b"200 OK", hear(first, b"}"))
         resource.prlimit(self.node.pid, resource.RLIMIT_NOFILE, (428, 428))

@@ -280,6 +280,9 @@ static void seats_admit(struct td_gateway *gateway, int fd)
 void td_seats_accept(struct td_gateway *gateway)
 {
 	struct td_seats *seats = &gateway->seats;
+	if (seats->spare < 0) { /* another thread took it while it was free */
+		seats->spare = eventfd(0, EFD_CLOEXEC);
+	}
 	for (uint32_t i = 0; i < ACCEPTS; i++) {
 		int fd = seats_next(seats), why = errno;
 		if (fd >= 0) {
