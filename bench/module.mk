@@ -9,7 +9,7 @@ bench/actors_SRCS := bench/actors.c
 
 # The event store alone, and stores in bulk.
 BENCHES += bench/store
-bench/store_SRCS := bench/store.c bench/store_write.c bench/store_read.c bench/store_generate.c
+bench/store_SRCS := bench/store.c bench/store_write.c bench/store_read.c bench/store_generate.c bench/store_weigh.c
 
 # Replication: core, host, codec, memory, one voter against none.
 BENCHES += bench/raft

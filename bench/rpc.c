@@ -29,6 +29,7 @@
 #define DEPOSIT_REF_FIELD    0x12u /* field 2, bytes */
 #define ID_BYTES             40u
 #define PAYLOAD_MIN          8u
+#define TEXT_BYTES           (16u << 20) /* that fresh texts are cut from */
 #define PACE_NS              1000000u
 #define STEP_NS              20000000u
 
@@ -54,6 +55,7 @@ static struct account *accounts;
 static struct rpc_caller *callers;
 static enum phase phase;
 static size_t payload_size; /* of a deposit */
+static uint8_t *texts;
 static _Atomic uint32_t next_open;
 static _Atomic uint64_t measure_from_ns, measure_to_ns;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -96,6 +98,12 @@ static bool prepare(struct rpc_caller *caller)
 		caller->entity = rt_random_below(&caller->random, options.entities);
 		caller->command = "Deposit";
 		caller->payload_size = payload_size;
+		if (options.fresh) {
+			memcpy(caller->payload + PAYLOAD_MIN - 1,
+				texts + rt_random_below(
+						&caller->random, TEXT_BYTES - RPC_PAYLOAD_MAX),
+				payload_size - (PAYLOAD_MIN - 1));
+		}
 	}
 	caller->id = accounts[caller->entity].id;
 	return true;
@@ -243,6 +251,13 @@ static void set_up(void)
 		rt_random_seed(&caller->random, run + i);
 		(options.json ? fill_json : fill_payload)(caller);
 	}
+	texts = options.fresh ? malloc(TEXT_BYTES) : NULL;
+	if (options.fresh && texts == NULL) {
+		rpc_fail("texts", "out of memory");
+	}
+	for (uint32_t i = 0; options.fresh && i < TEXT_BYTES; i++) {
+		texts[i] = (uint8_t)('0' + rt_random_below(&callers[0].random, 75));
+	}
 }
 
 /* Open is 1, the deposits follow without a gap: their sum is known from their number. */
@@ -353,7 +368,7 @@ static _Noreturn void usage(int status)
 	fprintf(status == 0 ? stdout : stderr,
 		"usage: rpc --url URL[,URL] [--callers N] [--entities N] [--payload BYTES]\n"
 		"           [--seconds S] [--warm S] [--every S] [--rate N] [--in-flight N]\n"
-		"           [--batch N] [--foreign] [--json] [--server PID]\n");
+		"           [--batch N] [--foreign] [--json | --fresh] [--server PID]\n");
 	exit(status);
 }
 
@@ -372,6 +387,7 @@ static void read_options(int argc, char **argv)
 		{"batch", required_argument, NULL, 'b'},
 		{"foreign", no_argument, NULL, 'f'},
 		{"json", no_argument, NULL, 'j'},
+		{"fresh", no_argument, NULL, 'n'},
 		{"server", required_argument, NULL, 'p'},
 		{"help", no_argument, NULL, 'h'},
 		{0},
@@ -399,6 +415,8 @@ static void read_options(int argc, char **argv)
 			transport = &rpc_foreign;
 		} else if (name == 'j') {
 			options.json = true;
+		} else if (name == 'n') {
+			options.fresh = true;
 		} else if (name == 'p') {
 			options.server = atoi(optarg);
 		} else if (name < 128 && numbers[name] != NULL) {
@@ -409,7 +427,7 @@ static void read_options(int argc, char **argv)
 	}
 	if (options.url == NULL || options.callers == 0 || options.entities == 0 ||
 		options.payload < PAYLOAD_MIN || options.payload > RPC_PAYLOAD_MAX ||
-		options.seconds <= 0 || optind != argc) {
+		options.seconds <= 0 || (options.json && options.fresh) || optind != argc) {
 		usage(2);
 	}
 }

@@ -27,6 +27,7 @@ struct rpc_options {
 	uint32_t in_flight, batch; /* of the client library; 0: its defaults */
 	bool foreign;              /* one call per message, straight on libnng */
 	bool json;                 /* payloads are JSON text */
+	bool fresh; /* each deposit has another text, so that none compresses by repeats */
 	double warm_seconds, seconds;
 	double every_seconds; /* a line about each such stretch; 0: none */
 	int server;           /* process id, 0: not known */

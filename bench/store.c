@@ -5,6 +5,8 @@
  * usage: store --dir DIR [--entities N] [--events N] [--group N] [--keep | --reuse]
  *            N events in all over N entities in groups of --group, one record each. A JSON line
  *            per figure. --keep leaves the store, --reuse only reads one that was kept.
+ *        store --weigh DIR
+ *            how many records a stopped node has, and their bytes, plain and compressed.
  *        store --generate DIR --entities N --events N [--type account]
  *            N entities with N events each, for a daemon to open. Its shard count is 64.
  */
@@ -97,6 +99,7 @@ static _Noreturn void usage(void)
 {
 	fputs("usage: store --dir DIR [--entities N] [--events N] [--group N] "
 	      "[--keep | --reuse]\n"
+	      "       store --weigh DIR\n"
 	      "       store --generate DIR --entities N --events N [--type account]\n",
 		stderr);
 	exit(2);
@@ -115,7 +118,7 @@ static uint64_t number(const char *text)
 int main(int argc, char **argv)
 {
 	static const struct option names[] = {{"dir", required_argument, NULL, 'd'},
-		{"generate", required_argument, NULL, 'g'},
+		{"weigh", required_argument, NULL, 'w'}, {"generate", required_argument, NULL, 'g'},
 		{"entities", required_argument, NULL, 'n'},
 		{"events", required_argument, NULL, 'm'}, {"group", required_argument, NULL, 'b'},
 		{"type", required_argument, NULL, 't'}, {"keep", no_argument, NULL, 'k'},
@@ -126,6 +129,10 @@ int main(int argc, char **argv)
 		switch (option) {
 		case 'g':
 			options.generate = true;
+			options.dir = optarg;
+			break;
+		case 'w':
+			options.weigh = true;
 			options.dir = optarg;
 			break;
 		case 'd':
@@ -157,6 +164,13 @@ int main(int argc, char **argv)
 	}
 	if (options.dir == NULL || optind != argc) {
 		usage();
+	}
+	if (options.weigh) {
+		struct bench_weight weight = bench_weigh(options.dir);
+		bench_print("records", (double)weight.records, "records", NULL);
+		bench_print("record_bytes", weight.plain, "bytes", NULL);
+		bench_print("compressed_bytes", weight.compressed, "bytes", NULL);
+		return 0;
 	}
 	if (options.generate) {
 		bench_generate(&options);

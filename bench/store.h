@@ -12,7 +12,7 @@ struct options {
 	const char *dir; /* where the stores go; generate: the store */
 	uint64_t entities, events;
 	uint32_t group;
-	bool generate, keep, reuse;
+	bool generate, weigh, keep, reuse;
 };
 
 _Noreturn void bench_fail(const char *what, const char *why);
@@ -40,6 +40,12 @@ void bench_pid(struct bench_record *out, uint64_t entity);
 void bench_write(const struct options *options);
 /* The read side of that store. */
 void bench_read(const struct options *options);
+/* What the records of a closed store are worth, as they are and compressed: bytes for each. */
+struct bench_weight {
+	uint64_t records;
+	double plain, compressed;
+};
+struct bench_weight bench_weigh(const char *dir);
 /* A store of valid account events, in bulk. */
 void bench_generate(const struct options *options);
 

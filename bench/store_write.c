@@ -1,6 +1,5 @@
 /* store_write.c - raw appends, then the same groups through writer and indexer. */
 #include <dirent.h>
-#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <semaphore.h>
@@ -13,6 +12,7 @@
 #include "bench/store.h"
 #include "persistence/db.h"
 #include "persistence/indexer.h"
+#include "persistence/settle.h"
 #include "persistence/writer.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hist.h"
@@ -64,52 +64,6 @@ static uint64_t written_bytes(void)
 		fclose(file);
 	}
 	return wrote - cancelled;
-}
-
-/* ---- what the payload is worth when it is compressed ---- */
-
-typedef size_t compress_fn(void *to, size_t cap, const void *from, size_t size, int level);
-
-/* Bytes per record of the records alone, in the order of a shard's log, with zstd in blocks of 128
- * KiB. The library is the one RocksDB stands on. */
-static double compressed_record_bytes(const struct options *options)
-{
-	enum {
-		SAMPLE = 65536,
-		BLOCK = 131072
-	};
-	void *library = dlopen("libzstd.so.1", RTLD_NOW);
-	compress_fn *compress = NULL;
-	if (library != NULL) {
-		*(void **)&compress = dlsym(library, "ZSTD_compress");
-	}
-	if (compress == NULL) {
-		return 0;
-	}
-	char *block = malloc(BLOCK);
-	char *out = malloc(2 * BLOCK);
-	size_t used = 0;
-	size_t total = 0;
-	uint64_t count = 0;
-	uint64_t seed = 7;
-	struct bench_record record;
-	for (uint64_t i = 0; i < options->events && count < SAMPLE; i++) {
-		bench_record_make(&record, options, i, &seed);
-		if (record.shard != 0 && options->events > BENCH_SHARDS * (uint64_t)SAMPLE) {
-			continue;
-		}
-		if (used + record.size > BLOCK) {
-			total += compress(out, 2 * BLOCK, block, used, 3);
-			used = 0;
-		}
-		memcpy(block + used, record.bytes, record.size);
-		used += record.size;
-		count++;
-	}
-	total += used > 0 ? compress(out, 2 * BLOCK, block, used, 3) : 0;
-	free(block);
-	free(out);
-	return (double)total / (double)count;
 }
 
 /* ---- the worker that feeds the writer and stages what came back ---- */
@@ -226,12 +180,13 @@ static void add_snapshots(const struct options *options, struct ps_store *store)
 	}
 }
 
-/* Waits until flushes and compactions are through. */
+/* Empties the journal, and waits until flushes and compactions are through. */
 static void settle(struct ps_store *store)
 {
 	static const char *const names[] = {"rocksdb.compaction-pending",
 		"rocksdb.num-running-compactions", "rocksdb.num-running-flushes",
 		"rocksdb.mem-table-flush-pending"};
+	bench_check("settle", ps_settle_step(store, true, NULL, NULL), NULL);
 	for (int family = 0; family < PS_FAMILIES; family++) {
 		bench_check("flush", ps_db_flush(store, (enum ps_family)family, NULL), NULL);
 	}
@@ -262,6 +217,7 @@ static void settle(struct ps_store *store)
 	}
 }
 
+/* Without the journal, which does not grow with the store. */
 static uint64_t disk_bytes(const char *dir)
 {
 	char path[5000];
@@ -271,7 +227,8 @@ static uint64_t disk_bytes(const char *dir)
 	for (struct dirent *entry; list != NULL && (entry = readdir(list)) != NULL;) {
 		struct stat st;
 		snprintf(path, sizeof(path), "%s/db/%s", dir, entry->d_name);
-		if (stat(path, &st) == 0 && S_ISREG(st.st_mode)) {
+		if (stat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+			strstr(entry->d_name, PS_SEGMENT_ENDING) == NULL) {
 			bytes += (uint64_t)st.st_size;
 		}
 	}
@@ -321,13 +278,14 @@ void bench_write(const struct options *options)
 	ps_store_close(store);
 	late = written_bytes() - late;
 	uint64_t disk = disk_bytes(dir);
+	double compressed = bench_weigh(dir).compressed;
 	bench_print("record_bytes", (double)feeder->bytes / (double)feeder->made, "bytes", NULL);
 	bench_print("amplification_running", (double)written / (double)feeder->bytes, "x", NULL);
 	bench_print(
-		"amplification", (double)(written + late) / (double)feeder->bytes, "x", "<= 2.0");
+		"amplification", (double)(written + late) / (double)feeder->bytes, "x", "<= 1.8");
 	bench_print("disk_bytes", (double)disk / (double)feeder->made, "bytes an event", NULL);
-	bench_print("compressed_bytes", compressed_record_bytes(options), "bytes an event", NULL);
-	bench_print("disk", (double)disk / (double)feeder->made / compressed_record_bytes(options),
-		"x of compressed", "<= 1.1");
+	bench_print("compressed_bytes", compressed, "bytes an event", NULL);
+	bench_print("disk", (double)disk / (double)feeder->made / compressed, "x of compressed",
+		"<= 1.15");
 	free(feeder);
 }
