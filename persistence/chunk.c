@@ -6,28 +6,27 @@
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
+#define KEY_BYTES     6u    /* that items are sorted by: all of a command id's hash */
 #define PAIRS_PER_ROW 1024u /* one row of a hot entity stays below a block or two */
+
+/* With the key beside it, sorting does not touch the records. */
+struct chunk_item {
+	uint64_t key;
+	const struct ps_staged *staged;
+};
 
 struct ps_chunk {
 	struct ps_store *store;
 	const struct ps_staged **items; /* in order of arrival, then sorted */
 	const struct ps_staged **sorted;
 	size_t count, cap;
+	struct chunk_item *keyed; /* twice those of a shard */
+	size_t keyed_cap;
 	uint64_t *last;  /* per shard: highest offset, 0 when untouched */
 	uint16_t *wipes; /* per shard: of what was added */
 	size_t *start;   /* per shard: counting sort */
 	rocksdb_writebatch_t *batch;
 };
-
-static uint64_t chunk_locate(struct rt_bytes pid)
-{
-	const uint8_t *bar = memchr(pid.data, '|', pid.size);
-	const uint8_t *id = bar == NULL ? pid.data : bar + 1;
-	size_t size = (size_t)(pid.data + pid.size - id);
-	uint8_t head[8] = {0};
-	memcpy(head, id, size < 8 ? size : 8);
-	return ps_get_u64(head);
-}
 
 static size_t tags_size(const struct ps_record *record)
 {
@@ -67,11 +66,10 @@ void ps_staged_put(
 	at->first_seq = record->first_seq;
 	at->events = record->event_count;
 	at->pid_size = (uint16_t)record->pid.size;
-	at->locate = chunk_locate(record->pid);
+	at->entity = rt_hash(record->pid.data, record->pid.size);
 	at->has_id = record->command_id.size > 0;
 	if (at->has_id) {
-		uint64_t entity = rt_hash(record->pid.data, record->pid.size);
-		at->hash = ps_dedupe_hash(entity, record->command_id);
+		at->hash = ps_dedupe_hash(at->entity, record->command_id);
 	}
 	memcpy(at->bytes, record->pid.data, record->pid.size);
 	uint8_t *end = at->bytes + record->pid.size;
@@ -104,6 +102,7 @@ void ps_chunk_free(struct ps_chunk *chunk)
 	rocksdb_writebatch_destroy(chunk->batch);
 	free(chunk->items);
 	free(chunk->sorted);
+	free(chunk->keyed);
 	free(chunk->last);
 	free(chunk->wipes);
 	free(chunk->start);
@@ -186,32 +185,42 @@ static void sort_by_shard(struct ps_chunk *chunk)
 	/* Each start now stands at the end of its shard. */
 }
 
-static int by_entity(const void *left, const void *right)
+/* The records of a shard in the order of their command ids' hashes, or so that those of an entity
+ * stand together; by offset where that says nothing. A radix sort keeps that order. */
+static const struct ps_staged **sort_shard(
+	struct ps_chunk *chunk, uint32_t shard, bool by_id, size_t *out_count)
 {
-	const struct ps_staged *a = *(const struct ps_staged *const *)left;
-	const struct ps_staged *b = *(const struct ps_staged *const *)right;
-	if (a->locate != b->locate) {
-		return a->locate < b->locate ? -1 : 1;
+	size_t begin = shard == 0 ? 0 : chunk->start[shard - 1];
+	size_t count = *out_count = chunk->start[shard] - begin;
+	const struct ps_staged **items = &chunk->sorted[begin];
+	if (count < 2) {
+		return items;
 	}
-	size_t size = a->pid_size < b->pid_size ? a->pid_size : b->pid_size;
-	int order = memcmp(a->bytes, b->bytes, size);
-	if (order != 0) {
-		return order;
+	RT_ARRAY_GROW(chunk->keyed, chunk->keyed_cap, 2 * count);
+	struct chunk_item *from = chunk->keyed;
+	struct chunk_item *to = from + count;
+	for (size_t i = 0; i < count; i++) {
+		from[i] = (struct chunk_item){by_id ? items[i]->hash : items[i]->entity, items[i]};
 	}
-	if (a->pid_size != b->pid_size) {
-		return a->pid_size < b->pid_size ? -1 : 1;
+	for (unsigned shift = 0; shift < 8 * KEY_BYTES; shift += 8) {
+		size_t start[UINT8_MAX + 2] = {0};
+		for (size_t i = 0; i < count; i++) {
+			start[(uint8_t)(from[i].key >> shift) + 1]++;
+		}
+		for (unsigned i = 0; i < UINT8_MAX; i++) {
+			start[i + 1] += start[i];
+		}
+		for (size_t i = 0; i < count; i++) {
+			to[start[(uint8_t)(from[i].key >> shift)]++] = from[i];
+		}
+		struct chunk_item *done = to;
+		to = from;
+		from = done;
 	}
-	return a->offset < b->offset ? -1 : a->offset > b->offset;
-}
-
-static int by_hash(const void *left, const void *right)
-{
-	const struct ps_staged *a = *(const struct ps_staged *const *)left;
-	const struct ps_staged *b = *(const struct ps_staged *const *)right;
-	if (a->hash != b->hash) {
-		return a->hash < b->hash ? -1 : 1;
+	for (size_t i = 0; i < count; i++) {
+		items[i] = from[i].staged;
 	}
-	return a->offset < b->offset ? -1 : a->offset > b->offset;
+	return items;
 }
 
 static rt_err chunk_added(struct ps_chunk *chunk, struct rt_errinfo *info)
@@ -223,7 +232,7 @@ static rt_err chunk_added(struct ps_chunk *chunk, struct rt_errinfo *info)
 
 static bool same_entity(const struct ps_staged *a, const struct ps_staged *b)
 {
-	return a->locate == b->locate && a->pid_size == b->pid_size &&
+	return a->entity == b->entity && a->pid_size == b->pid_size &&
 	       memcmp(a->bytes, b->bytes, a->pid_size) == 0;
 }
 
@@ -294,12 +303,11 @@ static rt_err write_dedupe(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	struct ps_table table;
 	ps_table_init(&table, chunk->store, PS_DEDUPE, chunk->count);
-	size_t begin = 0;
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		size_t end = chunk->start[shard];
-		qsort(&chunk->sorted[begin], end - begin, sizeof(*chunk->sorted), by_hash);
-		for (size_t i = begin; i < end; i++) {
-			const struct ps_staged *item = chunk->sorted[i];
+		size_t count;
+		const struct ps_staged **items = sort_shard(chunk, shard, true, &count);
+		for (size_t i = 0; i < count; i++) {
+			const struct ps_staged *item = items[i];
 			if (!item->has_id) {
 				continue;
 			}
@@ -307,7 +315,6 @@ static rt_err write_dedupe(struct ps_chunk *chunk, struct rt_errinfo *info)
 			ps_table_put(&table, ps_key_dedupe(key, shard, item->hash, item->offset),
 				rt_bytes_of("\1", 1));
 		}
-		begin = end;
 	}
 	return ps_table_ingest(&table, info);
 }
@@ -410,12 +417,11 @@ static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 	RT_TRY(write_dedupe(chunk, info));
 	RT_TRY(write_tags(chunk, info));
 	RT_TRY(write_open(chunk, info));
-	size_t begin = 0;
+	sort_by_shard(chunk); /* by offset again */
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		size_t end = chunk->start[shard];
-		qsort(&chunk->sorted[begin], end - begin, sizeof(*chunk->sorted), by_entity);
-		RT_TRY(write_index(chunk, &chunk->sorted[begin], end - begin, info));
-		begin = end;
+		size_t count;
+		const struct ps_staged **items = sort_shard(chunk, shard, false, &count);
+		RT_TRY(write_index(chunk, items, count, info));
 	}
 	return ps_db_write(chunk->store, chunk->batch, info);
 }

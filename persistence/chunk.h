@@ -18,7 +18,7 @@
 struct ps_staged {
 	uint64_t offset, first_seq;
 	uint64_t hash;   /* of the command id, meaningful when has_id */
-	uint64_t locate; /* the id's first eight bytes: sorts like the pid within a type */
+	uint64_t entity; /* hash of the pid */
 	uint32_t events;
 	uint32_t tags_size; /* after the pid: size u8 and bytes of each */
 	uint16_t shard;
