@@ -122,7 +122,7 @@ int main(int argc, char **argv)
 		{"entities", required_argument, NULL, 'n'},
 		{"events", required_argument, NULL, 'm'}, {"group", required_argument, NULL, 'b'},
 		{"type", required_argument, NULL, 't'}, {"keep", no_argument, NULL, 'k'},
-		{NULL, 0, NULL, 0}};
+		{"reuse", no_argument, NULL, 'r'}, {NULL, 0, NULL, 0}};
 	struct options options = {.entities = 100000, .events = 5000000, .group = 512};
 	int option;
 	while ((option = getopt_long(argc, argv, "", names, NULL)) != -1) {

@@ -15,6 +15,7 @@
 #include <stdatomic.h>
 #include <uv.h>
 
+#include "persistence/crew.h"
 #include "persistence/journal.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
@@ -117,6 +118,7 @@ struct ps_store {
 	uint32_t shard_count;
 	uint32_t log_count; /* shard_count + 1 */
 	uint64_t free_low;
+	uint64_t slow_read_ns;      /* a record that takes so long has come from the disk */
 	struct ps_shard *shards;    /* log_count */
 	struct ps_journal *journal; /* NULL: one of an older format is looked at */
 	_Atomic bool loaded;        /* shards is complete: RocksDB's threads may look */
@@ -124,6 +126,7 @@ struct ps_store {
 	struct ps_writing writing;
 	struct ps_settling settling;
 	struct ps_meta meta;
+	struct ps_crew crew;
 
 	/* Any thread. */
 	struct ps_counts counts;

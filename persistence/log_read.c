@@ -1,12 +1,15 @@
 /* Reads a shard's log: from RocksDB up to where its tail begins, and from the journal then. That
  * border only moves up, after the rows are there. */
 #include "persistence/db.h"
+#include "runtime/base/clock.h"
 
 #define SCAN_READAHEAD  (2u * 1024u * 1024u)
 #define SCAN_LONG       4096u /* records: worth reading so far ahead for */
 #define PIECE_READAHEAD (256u * 1024u)
 #define PIECE_LONG      128u /* records: a longer read is not worth a place in the cache */
 #define FETCH_BYTES     (256u * 1024u) /* of the journal at a time, and one record more */
+#define PART_ROWS       2u             /* that one thread reads at a time */
+#define PARTS_LEAST     4u             /* fewer are not worth waking anybody */
 
 struct log_reader {
 	struct ps_store *store;
@@ -181,23 +184,61 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 
 /* ---- by offsets ---- */
 
-/* The first count of the fetch, with one call. */
+struct log_rows {
+	const struct ps_rocks *rocks;
+	size_t count;
+	uint8_t keys[PS_FETCH_MAX][PS_KEY_LOG];
+	const char *list[PS_FETCH_MAX];
+	size_t sizes[PS_FETCH_MAX];
+	rocksdb_pinnableslice_t *values[PS_FETCH_MAX];
+	char *messages[PS_FETCH_MAX];
+};
+
+static void pick_get(struct log_rows *rows, size_t from, size_t most)
+{
+	size_t count = rows->count - from < most ? rows->count - from : most;
+	rocksdb_batched_multi_get_cf(rows->rocks->db, rows->rocks->point,
+		rows->rocks->family[PS_LOG], count, rows->list + from, rows->sizes + from,
+		rows->values + from, rows->messages + from, true);
+}
+
+static void pick_part(void *arg, size_t index)
+{
+	pick_get(arg, (1 + index) * PART_ROWS, PART_ROWS);
+}
+
+/* The records of an entity lie far apart, a block for each. The first ones show whether the disk has
+ * to be waited for. */
+static void pick_get_all(struct ps_store *store, struct log_rows *rows)
+{
+	size_t parts = (rows->count - 1) / PART_ROWS; /* after the first */
+	if (parts < PARTS_LEAST) {
+		pick_get(rows, 0, rows->count);
+		return;
+	}
+	uint64_t began = rt_clock_now_ns();
+	pick_get(rows, 0, PART_ROWS);
+	if (rt_clock_now_ns() - began >= PART_ROWS * store->slow_read_ns) {
+		ps_crew_run(&store->crew, parts, pick_part, rows);
+	} else {
+		pick_get(rows, PART_ROWS, rows->count);
+	}
+}
+
+/* The first count of the fetch. */
 static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *take, void *arg)
 {
 	const uint64_t *offsets = reader->fetch.offsets;
-	uint8_t keys[PS_FETCH_MAX][PS_KEY_LOG];
-	const char *list[PS_FETCH_MAX] = {NULL};
-	size_t sizes[PS_FETCH_MAX] = {0};
-	rocksdb_pinnableslice_t *values[PS_FETCH_MAX];
-	char *messages[PS_FETCH_MAX];
-	struct ps_rocks *rocks = &reader->store->rocks;
+	struct log_rows rows = {.rocks = &reader->store->rocks, .count = count};
+	rocksdb_pinnableslice_t **values = rows.values;
+	char **messages = rows.messages;
 	for (size_t i = 0; i < count; i++) {
-		ps_key_log(keys[i], reader->fetch.shard, offsets[i]);
-		list[i] = (const char *)keys[i];
-		sizes[i] = PS_KEY_LOG;
+		rows.list[i] =
+			(const char *)ps_key_log(rows.keys[i], reader->fetch.shard, offsets[i])
+				.data;
+		rows.sizes[i] = PS_KEY_LOG;
 	}
-	rocksdb_batched_multi_get_cf(rocks->db, rocks->point, rocks->family[PS_LOG], count, list,
-		sizes, values, messages, true);
+	pick_get_all(reader->store, &rows);
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < count; i++) {
 		size_t size;

@@ -3,6 +3,7 @@ persistence_PREFIX := ps|troupe
 persistence_SRCS := \
 	persistence/catchup.c \
 	persistence/chunk.c \
+	persistence/crew.c \
 	persistence/db.c \
 	persistence/derived.c \
 	persistence/files.c \

@@ -19,7 +19,8 @@
 #define FORMAT_VERSION  3u
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
 #define FREE_LOW_BYTES  (256u * 1024u * 1024u)
-#define DIR_MAX         400u /* bytes of its path */
+#define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */
+#define DIR_MAX         400u   /* bytes of its path */
 #define SHARDS_MAX      65535u
 #define SHARDS_DEFAULT  64u
 /* Twice what the indexer puts into a chunk: a chunk that a crash left half written lies within the
@@ -41,12 +42,15 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 	store->settling.most = options->journal_bytes == 0 ? rt_memory_share(PS_SETTLE_BYTES)
 							   : options->journal_bytes;
 	store->settling.bytes = store->settling.most;
+	store->slow_read_ns = SLOW_READ_NS;
 	ps_meta_init(&store->meta);
+	ps_crew_init(&store->crew);
 	return store;
 }
 
 static void store_free(struct ps_store *store)
 {
+	ps_crew_done(&store->crew);
 	ps_db_close(store);
 	ps_journal_close(store->journal);
 	ps_meta_done(&store->meta);

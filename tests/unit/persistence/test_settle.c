@@ -2,6 +2,7 @@
 #include <dlfcn.h>
 #include <sched.h>
 
+#include "persistence/reader.h"
 #include "tests/unit/persistence/world.h"
 
 #define PASS_BYTES (128u * 1024u)
@@ -341,6 +342,40 @@ static void a_reader_misses_nothing_while_records_move(void **state)
 	crash_and_open(world);
 }
 
+static void load_entities(void *arg)
+{
+	struct watcher *watcher = arg;
+	for (uint32_t turn = 0; turn < 40; turn++) {
+		char pid[32];
+		struct ps_load load = {.pid = world_pid(pid, turn % 8),
+			.from_seq = 1 + turn,
+			.upto_seq = UINT64_MAX};
+		ps_load_run(&load, watcher->store); /* checks that the numbers follow each other */
+		watcher->wrong +=
+			load.err != RT_OK || load.next_seq != the_world->seq[0][turn % 8] + 1;
+		ps_load_clear(&load);
+	}
+}
+
+static void from_a_slow_disk_records_are_read_side_by_side(void **state)
+{
+	struct world *world = *state;
+	work(world, 0, 700);
+	work(world, 0, 50);
+	ps_store_close(world->store);
+	world_open(world); /* indexes */
+	struct watcher watchers[2] = {{.store = world->store}, {.store = world->store}};
+	world->store->slow_read_ns = UINT32_MAX;
+	load_entities(&watchers[0]);
+	assert_int_equal(world->store->crew.thread_count, 0);
+	world->store->slow_read_ns = 0;
+	assert_int_equal(uv_thread_create(&watchers[1].thread, load_entities, &watchers[1]), 0);
+	load_entities(&watchers[0]);
+	uv_thread_join(&watchers[1].thread);
+	assert_int_equal(watchers[0].wrong + watchers[1].wrong, 0);
+	assert_int_equal(world->store->crew.thread_count, PS_CREW_THREADS);
+}
+
 struct cutting {
 	struct world *world;
 	uint64_t seen;
@@ -383,6 +418,7 @@ int main(void)
 		TEST(the_writer_waits_for_a_pass_but_not_for_room),
 		TEST(a_disk_with_little_room_has_a_short_journal),
 		TEST(a_reader_misses_nothing_while_records_move),
+		TEST(from_a_slow_disk_records_are_read_side_by_side),
 		TEST(a_reader_never_sees_half_of_the_old_tail_and_half_of_the_new),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,33 @@
+/*
+ * crew.h - a few threads that wait for the disk side by side, for one who has many small reads to
+ * do. RocksDB as packaged does those of one call one after the other. Private to this module.
+ *
+ * Threads: any may call run, several at a time. The crew's are started when it is first needed;
+ *          if none can be, the caller does all parts itself.
+ */
+#ifndef PERSISTENCE_CREW_H
+#define PERSISTENCE_CREW_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/queue.h>
+#include <uv.h>
+
+#define PS_CREW_THREADS 7u
+
+struct ps_crew {
+	uv_mutex_t lock;
+	uv_cond_t work, done;
+	TAILQ_HEAD(, ps_crew_job) jobs; /* with parts that nobody has taken */
+	uv_thread_t threads[PS_CREW_THREADS];
+	size_t thread_count;
+	bool stopping;
+};
+
+void ps_crew_init(struct ps_crew *crew);
+void ps_crew_done(struct ps_crew *crew);
+/* Calls part for 0 to count - 1, on any thread, and returns when all have returned. */
+void ps_crew_run(
+	struct ps_crew *crew, size_t count, void (*part)(void *arg, size_t index), void *arg);
+
+#endif
