@@ -84,6 +84,7 @@ static bool remote_check(const struct sh_region *region, struct ac_call *call)
 void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes batch)
 {
 	struct pr_call in;
+	struct ac_calls calls = {0};
 	while (pr_batch_next(&batch, &in) == 1) {
 		struct ac_call probe = {.in = in};
 		if (!sh_calls_has_address(&in)) {
@@ -97,9 +98,13 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 		call->hash = probe.hash;
 		call->shard = probe.shard;
 		if (remote_check(region, call)) {
-			sh_strangers_admit(region, call);
+			ac_calls_add(&calls, call);
 		} else {
 			sh_calls_answer(region, call);
 		}
+	}
+	ac_host_expect(&region->host, calls.first);
+	for (struct ac_call *call; (call = ac_calls_take(&calls)) != NULL;) {
+		sh_strangers_admit(region, call);
 	}
 }
