@@ -340,9 +340,7 @@ static int narrow_socket(void)
 
 static void send_until_cut_off(const struct house *house, int fd, const uint8_t *bytes, size_t size)
 {
-	for (int i = 0; send(fd, bytes, size, MSG_NOSIGNAL) >= 0; i++) {
-		assert_true(i < 100000);
-	}
+	assert_soon(send(fd, bytes, size, MSG_NOSIGNAL) < 0);
 	assert_true(errno == ECONNRESET || errno == EPIPE);
 	assert_soon(house_stats(house).connections == 0);
 	assert_true(house_stats(house).send_failures > 0);
