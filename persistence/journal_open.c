@@ -180,25 +180,37 @@ static rt_err reading_take(struct reading *reading, struct rt_bytes group)
 	return RT_OK;
 }
 
+/* At the end of the current segment's groups. *out: the first of the next one, which is the current
+ * one then; or nothing. */
+static rt_err reading_turn(struct reading *reading, struct rt_bytes *out)
+{
+	struct ps_journal *journal = reading->journal;
+	struct ps_segment **current = &journal->segments[journal->current];
+	if (reading->rewritten) {
+		reading->rewritten = false;
+		RT_TRY(ps_segment_sync(*current, reading->info));
+	}
+	if (journal->spares > 0) {
+		RT_TRY(reading_group(reading, current[1], PS_SEGMENT_HEAD, out));
+	}
+	if (out->size > 0) {
+		ps_journal_advance(journal);
+	}
+	return RT_OK;
+}
+
 static rt_err reading_groups(struct reading *reading)
 {
 	struct ps_journal *journal = reading->journal;
 	for (;;) {
-		struct ps_segment **current = &journal->segments[journal->current];
 		struct rt_bytes group;
-		RT_TRY(reading_group(reading, *current, journal->at, &group));
+		RT_TRY(reading_group(
+			reading, journal->segments[journal->current], journal->at, &group));
 		if (group.size == 0) {
-			if (reading->rewritten) {
-				reading->rewritten = false;
-				RT_TRY(ps_segment_sync(*current, reading->info));
-			}
-			if (journal->spares > 0) {
-				RT_TRY(reading_group(reading, current[1], PS_SEGMENT_HEAD, &group));
-			}
-			if (group.size == 0) {
-				return RT_OK;
-			}
-			ps_journal_advance(journal);
+			RT_TRY(reading_turn(reading, &group));
+		}
+		if (group.size == 0) {
+			return RT_OK;
 		}
 		RT_TRY(reading_take(reading, group));
 	}

@@ -271,7 +271,7 @@ static rt_err log_append(struct ps_store *store, struct log_batch *batch, struct
 rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, size_t row_count,
 	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info)
 {
-	struct rt_errinfo local; /* ps_db_stop keeps the text */
+	struct rt_errinfo local = {0}; /* ps_db_stop keeps the text */
 	struct log_batch batch = {rows, meta, row_count, meta_count, &store->writing.plan, false};
 	info = info == NULL ? &local : info;
 	RT_TRY(ps_db_writable(store, info));
@@ -280,7 +280,7 @@ rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, si
 
 rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
 {
-	struct rt_errinfo local;
+	struct rt_errinfo local = {0};
 	ps_journal_lock(store->journal);
 	rt_err err = ps_log_sync(store, info == NULL ? &local : info);
 	ps_journal_unlock(store->journal);

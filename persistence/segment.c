@@ -27,22 +27,21 @@ char *ps_segment_path(const struct ps_home *home, uint64_t number)
 	return ps_path(home->dir, name);
 }
 
-/* Takes the path, also when it fails. */
-static rt_err segment_new(char *path, int flags, struct ps_segment **out, struct rt_errinfo *info)
+/* Takes the path. NULL: it cannot be opened, and *err says why. */
+static struct ps_segment *segment_new(char *path, int flags, rt_err *err, struct rt_errinfo *info)
 {
 	int fd = open(path, flags | O_RDWR | O_CLOEXEC, 0640);
 	if (fd < 0) {
-		rt_err err = errno == ENOENT && flags == 0
-				     ? rt_errinfo_set(info, RT_E_NOTFOUND, "%s is missing", path)
-				     : ps_file_failed(info, "open", path, -errno);
+		*err = errno == ENOENT && flags == 0
+			       ? rt_errinfo_set(info, RT_E_NOTFOUND, "%s is missing", path)
+			       : ps_file_failed(info, "open", path, -errno);
 		free(path);
-		return err;
+		return NULL;
 	}
 	struct ps_segment *segment = RT_MUST(calloc(1, sizeof(*segment)));
 	segment->fd = fd;
 	segment->path = path;
-	*out = segment;
-	return RT_OK;
+	return segment;
 }
 
 void ps_segment_close(struct ps_segment *segment)
@@ -127,11 +126,14 @@ rt_err ps_segment_make(const struct ps_home *home, uint64_t number, uint64_t siz
 	struct ps_segment **out, struct rt_errinfo *info)
 {
 	RT_ASSERT(size > PS_SEGMENT_HEAD && size % PS_PAGE == 0);
-	struct ps_segment *segment;
-	RT_TRY(segment_new(
-		ps_path(home->dir, PS_SEGMENT_FRESH), O_CREAT | O_TRUNC, &segment, info));
+	rt_err err;
+	struct ps_segment *segment =
+		segment_new(ps_path(home->dir, PS_SEGMENT_FRESH), O_CREAT | O_TRUNC, &err, info);
+	if (segment == NULL) {
+		return err;
+	}
 	segment->size = size;
-	rt_err err = segment_fill(segment, info);
+	err = segment_fill(segment, info);
 	if (err == RT_OK) {
 		err = ps_segment_recycle(segment, home, number, info);
 	}
@@ -169,10 +171,13 @@ static rt_err segment_load(
 rt_err ps_segment_open(const struct ps_home *home, uint64_t number, struct ps_segment **out,
 	struct rt_errinfo *info)
 {
-	struct ps_segment *segment;
-	RT_TRY(segment_new(ps_segment_path(home, number), 0, &segment, info));
+	rt_err err;
+	struct ps_segment *segment = segment_new(ps_segment_path(home, number), 0, &err, info);
+	if (segment == NULL) {
+		return err;
+	}
 	segment->number = number;
-	rt_err err = segment_load(segment, home, info);
+	err = segment_load(segment, home, info);
 	if (err != RT_OK) {
 		ps_segment_close(segment);
 		return err;

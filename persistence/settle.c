@@ -324,7 +324,7 @@ static rt_err settle_save_from(
 
 rt_err ps_settle_save(struct ps_store *store, struct rt_errinfo *info)
 {
-	struct rt_errinfo local;
+	struct rt_errinfo local = {0};
 	return settle_save_from(store, store->journal->segments[0], info == NULL ? &local : info);
 }
 
