@@ -468,9 +468,11 @@ static void what_a_wipe_takes_from_a_shared_file_stays_away(void **state)
 	wipe(book, 1, 100);
 	add(book, 1, 10);
 	commit(book);
+	assert_int_equal(world_rows(book->world, PS_LOG, 1), 0);
 	check(book);
 	check_crashed(book);
 	put_shared_file(book); /* as if the erasure had got no further than the files */
+	assert_err(ps_db_flush(book->world->store, PS_LOG, NULL), RT_OK);
 	check_crashed(book);
 	world_settle(book->world);
 	assert_int_equal(world_rows(book->world, PS_LOG, 1), 10);
