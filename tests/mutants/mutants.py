@@ -152,7 +152,7 @@ def lanes(args):
         Lane("replica", [source for source in sorted(glob.glob("tests/unit/sharding/**/test_*.c", recursive=True))
                       if not re.search(NOT_REPLICA, source)], 60),
         Lane("actors", ["tests/unit/actors/entity/test_%s.c" % name for name in ("after", "dedupe", "shard", "shard_story", "unindexed")],
-             120),
+             30),
     ]
     if not args.few and os.path.exists("tests/sim/main.c"):
         sim = Lane("sim", [], 300, ["-n", str(args.seeds), "-j", str(args.jobs)])
