@@ -171,14 +171,6 @@ rt_err ac_sessions_add(struct ac_sessions *sessions, const struct ac_session_opt
 	return err;
 }
 
-uint32_t ac_sessions_count(struct ac_sessions *sessions)
-{
-	uv_mutex_lock(&sessions->mutex);
-	uint32_t count = sessions->count;
-	ac_sessions_unlock(sessions);
-	return count;
-}
-
 void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed)
 {
 	struct ac_session *session;

@@ -69,7 +69,6 @@ void ac_sessions_bye(struct ac_sessions *sessions, struct ac_call *call);
 void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection);
 /* packed: a Turns that has only `nodes`; copied. */
 void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed);
-uint32_t ac_sessions_count(struct ac_sessions *sessions);
 /* Adds a JSON array with an object for each session. */
 void ac_sessions_status(struct ac_sessions *sessions, struct pr_text *out);
 

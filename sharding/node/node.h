@@ -87,10 +87,9 @@ bool sh_node_seek(struct sh_node *node);
  * a worker, or at once on this thread when the node refuses it (BUSY, BAD_REQUEST, NOT_FOUND). */
 void sh_node_submit(struct sh_node *node, struct ac_call *chain);
 /* A call of KIND_WORK (docs/workers.md); its done runs exactly once, on any thread. The sessions of
- * a connection end when that is said to have hung up. None of the three beside or after close. */
+ * a connection end when that is said to have hung up. Neither beside or after close. */
 void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection);
 void sh_node_hung_up(struct sh_node *node, uint64_t connection);
-bool sh_node_has_workers(struct sh_node *node);
 
 /* JSON object for people and scrapers: store, shards, entities, scheduler, quarantined entities.
  * Waits for each worker in turn, so never on a worker. out is overwritten. */

@@ -163,11 +163,6 @@ void sh_node_hung_up(struct sh_node *node, uint64_t connection)
 	}
 }
 
-bool sh_node_has_workers(struct sh_node *node)
-{
-	return node_takes_workers(node) && ac_sessions_count(node->sessions) > 0;
-}
-
 void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state)
 {
 	enum {

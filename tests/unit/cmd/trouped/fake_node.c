@@ -105,12 +105,6 @@ void sh_node_hung_up(struct sh_node *node, uint64_t connection)
 	(void)node, (void)connection;
 }
 
-bool sh_node_has_workers(struct sh_node *node)
-{
-	(void)node;
-	return false;
-}
-
 void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 {
 	pthread_mutex_lock(&node->lock);
