@@ -3,9 +3,9 @@
  *
  * Without a limit a newcomer takes whatever the node has left, and more: its pieces are large, and
  * commands queue behind them on every core and disk of the group. While commands are carried out
- * the pieces follow each other at even distances (the generic cell rate algorithm): as much as the
- * commands write, so that a newcomer arrives whatever the load is, and SH_PACE_BYTES on top. That
- * grows while pieces are read without delay, since then there are cores and disks to spare, and
+ * the pieces follow each other at even distances (the generic cell rate algorithm): nine eighths of
+ * what the commands write, so that a newcomer arrives whatever the load is, and SH_PACE_BYTES on top.
+ * That grows while pieces are read without delay, since then there are cores and disks to spare, and
  * falls quickly when they are not. An idle node sends at full speed.
  *
  * Threads: any; one struct for all workers of a node.
@@ -66,11 +66,12 @@ static inline void sh_pace_give(
 		&pace->paid_ns, &was, next, memory_order_relaxed, memory_order_relaxed));
 }
 
-/* Commands wrote so much: as much more may be read for peers that are behind. */
+/* Commands wrote so much: as much more, and an eighth, may be read for peers that are behind. */
 static inline void sh_pace_busy(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
-	sh_pace_give(pace, now_ns, records, bytes);
+	size_t cost = (size_t)records * SH_PACE_RECORD + bytes;
+	sh_pace_give(pace, now_ns, 0, cost + cost / 8);
 	atomic_store_explicit(&pace->busy_ns, now_ns, memory_order_relaxed);
 }
 

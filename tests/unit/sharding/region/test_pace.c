@@ -50,7 +50,7 @@ static void many_small_records_cost_more(void **state)
 	assert_in_range(count, 157, 165);
 }
 
-/* Whatever the commands write, somebody who is behind gets that and the same on top. */
+/* Whatever the commands write, somebody who is behind gets nine eighths of that and the same on top. */
 static void who_is_behind_gains_on_the_commands(void **state)
 {
 	(void)state;
@@ -65,7 +65,7 @@ static void who_is_behind_gains_on_the_commands(void **state)
 				count++;
 			}
 		}
-		assert_in_range(count, 10 * loads[i] + 315, 10 * loads[i] + 330);
+		assert_in_range(count, 90 * loads[i] / 8 + 315, 90 * loads[i] / 8 + 330);
 	}
 }
 
@@ -88,7 +88,7 @@ static void who_waits_gains_on_the_commands(void **state)
 		}
 		next = now + (wait_ns + MS - 1) / MS * MS;
 	}
-	assert_in_range(count, 2000 + 300, 2000 + 330);
+	assert_in_range(count, 2250 + 300, 2250 + 330);
 }
 
 /* What was written while nobody was behind is not saved up. */
@@ -185,7 +185,7 @@ static void reads_grow_until_they_outrun_the_commands(void **state)
 			done = now + 20 * MS;
 		}
 	}
-	assert_in_range(count, 2500 + 290, 2500 + 330);
+	assert_in_range(count, 2812 + 290, 2812 + 330);
 	assert_in_range(size, 4, 12);
 	assert_int_equal(sh_pace_pieces(&pace, 30 * SECOND, 2), 1);
 }
