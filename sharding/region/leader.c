@@ -101,6 +101,8 @@ static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 void sh_region_place(struct sh_region *region, struct sh_place *place)
 {
 	struct sh_group *group = sh_region_group(region, place->shard);
+	/* A node that was removed while it fetched the shard has a log that will never grow. */
+	place->here = place->here && sh_group_is_member(group);
 	place->node = sh_leader_whom(group);
 	place->node = place->node == place->but ? 0 : place->node;
 	if (place->node == 0 && !place->here && region->options.wire != NULL) {

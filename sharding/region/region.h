@@ -91,7 +91,7 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count);
 struct sh_place {
 	uint32_t shard; /* of this worker */
 	uint64_t offset;
-	bool here;     /* a beginning of it is here: only the leader knows more */
+	bool here;     /* a beginning of it is here, and grows: only the leader knows more */
 	uint64_t but;  /* a node that could not say; 0: none */
 	uint64_t node; /* out: the node to ask; 0: none is known, or can be reached */
 	bool over;     /* out: this node leads, and no log of the group was ever that long */
