@@ -21,6 +21,7 @@ struct mem_record *mem_record_new(struct rt_bytes bytes)
 	struct mem_record *record = malloc(sizeof(*record) + bytes.size);
 	RT_ASSERT(record != NULL);
 	record->refs = 1;
+	record->committed = false;
 	record->size = (uint32_t)bytes.size;
 	memcpy(record->bytes, bytes.data, bytes.size);
 	rt_err err = ps_record_decode(rt_bytes_of(record->bytes, bytes.size), &record->head);

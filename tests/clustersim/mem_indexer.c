@@ -62,6 +62,11 @@ void ps_stage_record(
 	struct mem_store *store = stage->indexer->store;
 	RT_ASSERT(shard < store->disk->log_count && offset > 0);
 	RT_ARRAY_GROW(stage->items, stage->cap, stage->count + 1);
+	const struct ps_shard *at = &store->base.shards[shard];
+	struct mem_record *kept = mem_log_at(&store->logs[shard], offset);
+	if (kept != NULL && at->wipes == at->wipes_done) {
+		kept->committed = true;
+	}
 	bool rows = record->kind == PS_KIND_COMMAND;
 	stage->items[stage->count++] = (struct staged){.shard = shard,
 		.wipes = (uint16_t)store->base.shards[shard].wipes_done,

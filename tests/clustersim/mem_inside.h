@@ -8,6 +8,7 @@
 struct mem_record {
 	uint32_t refs, size;
 	uint64_t pid_hash, id_hash;
+	bool committed; /* the store was told so: the real one may have moved it into RocksDB */
 	struct ps_record head; /* views of bytes */
 	uint8_t bytes[];
 };

@@ -194,6 +194,7 @@ static void push_record(struct mem_ops *ops, const struct ps_round *round, uint3
 	if (entry->kind == PS_ROW_RECORD) {
 		op.kind = MEM_OP_RECORD;
 		op.record = mem_record_new(rt_bytes_of(round->bytes + entry->pos, entry->size));
+		op.record->committed = entry->committed;
 	} else {
 		op.kind = entry->kind == PS_ROW_CUT ? MEM_OP_CUT : MEM_OP_WIPE;
 	}
@@ -268,6 +269,8 @@ static void show_row(struct mem_store *store, const struct mem_op *op)
 		mem_log_push(log, op->record);
 		break;
 	case MEM_OP_CUT:
+		RT_ASSERT(mem_log_at(log, op->offset) == NULL ||
+			  !mem_log_at(log, op->offset)->committed);
 		mem_log_cut(log, op->offset);
 		at->durable = at->durable < op->offset - 1 ? at->durable : op->offset - 1;
 		break;
