@@ -10,7 +10,7 @@
 #define CACHE_BYTES  (64u * 1024u * 1024u)
 #define LOCK_TRIES   60
 #define LOCK_WAIT_MS 50u
-#define FILES_SHARE  8u /* of the descriptors that the process may have, for table files */
+#define FILES_SHARE  16u /* of the descriptors that the process may have, for table files */
 #define FILES_MAX    65536u
 
 static const char *const family_names[PS_FAMILIES] = {
@@ -220,13 +220,13 @@ static rocksdb_options_t *family_option(
 	return options;
 }
 
-/* Flushes and compactions take what commands leave of the CPU: at the same priority they halve the
- * rate of commands for as long as they run. When they fall behind, RocksDB holds up the indexer. */
+/* Compactions take what commands leave of the CPU: at the same priority they halve the rate of
+ * commands for as long as they run. When they fall behind, RocksDB holds up the indexer. Flushes are
+ * small, and indexer and settler wait for them. */
 static void lower_background_priority(rocksdb_options_t *options)
 {
 	rocksdb_env_t *env = rocksdb_create_default_env();
 	rocksdb_env_lower_thread_pool_cpu_priority(env);
-	rocksdb_env_lower_high_priority_thread_pool_cpu_priority(env);
 	rocksdb_options_set_env(options, env);
 	rocksdb_env_destroy(env); /* only the handle: the default environment stays */
 }
