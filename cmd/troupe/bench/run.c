@@ -88,11 +88,20 @@ static void run_drop_overdue(struct run *run, uint64_t now)
 	}
 }
 
+static void run_follow_stages(struct run *run, uint64_t now)
+{
+	if (!run->setup && !run->plan->open) {
+		double level = ceil(tr_stages_level(&run->plan->stages, now));
+		run->allowed = (uint32_t)fmin(level, run->plan->callers);
+	}
+}
+
 /* A caller with the next call that is to go now; NULL: there is none, or nobody is free. */
 static struct caller *run_take(struct run *run, uint64_t now)
 {
 	bool scheduled = run->plan->open && !run->setup;
 	run_drop_overdue(run, now);
+	run_follow_stages(run, now);
 	if (run->stop || run->under_way >= run->allowed || run->next_number >= run->end_number ||
 		(scheduled ? run_due(run) > now : now >= run->end_ns)) {
 		return NULL;
@@ -250,10 +259,7 @@ static void run_tell(struct run *run, uint64_t now)
 
 static void run_send_due(struct run *run, uint64_t now)
 {
-	if (!run->setup && !run->plan->open) {
-		double level = ceil(tr_stages_level(&run->plan->stages, now));
-		run->allowed = (uint32_t)fmin(level, run->plan->callers);
-	}
+	run_follow_stages(run, now);
 	/* So many and no more: calls that fail at once must not keep this thread from the rest. */
 	for (uint32_t left = run->allowed; left > 0; left--) {
 		struct caller *caller = run_take(run, run_now(run));
