@@ -179,7 +179,8 @@ class Trial:
 # ---- torn tail --------------------------------------------------------------------------------
 
 def groups_of(path):
-	"""(start, end) of every group in a segment of the journal."""
+	"""(start, end) of every group in a segment of the journal, without zeros that it may end with: a
+	tear there would change nothing."""
 	with open(path, "rb") as f:
 		data = f.read()
 	marker, = struct.unpack_from(">I", data, 60)  # the lower half of the salt
@@ -188,7 +189,7 @@ def groups_of(path):
 		found, size = struct.unpack_from(">II", data, at)
 		if found != marker | 1:
 			break
-		groups.append((at, at + GROUP_HEAD + size))
+		groups.append((at, at + len(data[at:at + GROUP_HEAD + size].rstrip(b"\0"))))
 		at += (GROUP_HEAD + size + 7) // 8 * 8
 	return groups
 

@@ -449,6 +449,8 @@ static void put_shared_file(struct book *book)
 {
 	struct ps_store *store = book->world->store;
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+	uint32_t term = book->term;
+	book->term = 1; /* as fill wrote them */
 	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 		uint8_t key[PS_KEY_LOG];
 		struct ps_meta_row row = {
@@ -458,6 +460,7 @@ static void put_shared_file(struct book *book)
 	}
 	assert_err(ps_db_write(store, batch, NULL), RT_OK);
 	rocksdb_writebatch_destroy(batch);
+	book->term = term;
 }
 
 static void what_a_wipe_takes_from_a_shared_file_stays_away(void **state)

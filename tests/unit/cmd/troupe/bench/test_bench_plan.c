@@ -71,10 +71,7 @@ static void reads_numbers_and_times_as_they_are_typed(void **state)
 {
 	(void)state;
 	static const char *const rates[] = {"2500", "2,500", "2_500", "2'500", "2.5k", "2.5 K/s",
-		"2500.0", "2.5e3", "150000/min", " 2500 / sec ",
-		"\xc2\xa0"
-		"2500\r",
-		"9M/h", "02500"};
+		"2500.0", "2.5e3", "150000/min", " 2500 / sec ", "\u00a02500\r", "9M/h", "02500"};
 	for (size_t i = 0; i < sizeof(rates) / sizeof(rates[0]); i++) {
 		GOOD("--rate", rates[i]);
 		assert_stage(1, 5 * S, 2500, 2500);
