@@ -11,7 +11,7 @@
 #define SPAN_OPEN     (POSITION_MASK / 2) /* of a segment that is not full yet */
 #define GAP_BYTES     1024u /* between two records: cheaper to read along than another call */
 #define SPARES_WANTED 2u
-#define GROWTH        4u /* from one small segment to the next */
+#define SPARE_LEAST   (1024u * 1024u)
 
 struct ps_journal *ps_journal_new(const struct ps_home *home)
 {
@@ -328,7 +328,8 @@ rt_err ps_journal_provide(struct ps_journal *journal, uint64_t size, struct rt_e
 		if (spare > 0 && newest < size) {
 			break; /* a store that has seen little stays small */
 		}
-		uint64_t grown = (newest / PS_PAGE + 1) * PS_PAGE * GROWTH;
+		uint64_t half = journal->bytes / 2 / PS_PAGE * PS_PAGE;
+		uint64_t grown = half > SPARE_LEAST ? half : SPARE_LEAST;
 		struct ps_segment *segment;
 		RT_TRY(ps_segment_make(&journal->home, journal_next_number(journal),
 			grown < size ? grown : size, &segment, info));

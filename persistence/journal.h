@@ -122,7 +122,7 @@ RT_NODISCARD rt_err ps_journal_fetch(
 const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, uint64_t place);
 /* With the lock: the segment in which the newest so many bytes begin. */
 const struct ps_segment *ps_journal_recent(const struct ps_journal *journal, uint64_t bytes);
-/* Makes a spare if one is wanted. They begin small and grow to size bytes. RT_E_NOSPACE: nothing
+/* Makes a spare if one is wanted. It has size bytes, or less while the journal is short. RT_E_NOSPACE: nothing
  * has changed. */
 RT_NODISCARD rt_err ps_journal_provide(
 	struct ps_journal *journal, uint64_t size, struct rt_errinfo *info);

@@ -346,8 +346,9 @@ static rt_err pass_run(struct pass *pass, bool force)
 	RT_TRY(pass_has_room(pass));
 	RT_TRY(pass_carry(pass, &start));
 	RT_TRY(settle_save_from(store, start, pass->info));
+	/* More than the next pass's bytes: spares are wanted up to its end. */
 	rt_err err = ps_journal_drop(
-		journal, start->number, settle_segment_bytes(store), pass->bytes, pass->info);
+		journal, start->number, settle_segment_bytes(store), 2 * pass->bytes, pass->info);
 	store->settling.fresh -= fresh;
 	return ps_db_stop(store, err, pass->info);
 }

@@ -11,6 +11,7 @@
 /* The functions below stand before the libraries': they call this between the steps of a pass. */
 static void (*between)(const char *before);
 static struct world *the_world;
+static _Atomic int made; /* segments */
 
 static void step(const char *before)
 {
@@ -41,6 +42,7 @@ void rocksdb_flush_cf(rocksdb_t *db, const rocksdb_flushoptions_t *options,
 int uv_fs_rename(uv_loop_t *loop, uv_fs_t *req, const char *from, const char *to, uv_fs_cb done)
 {
 	step("rename");
+	made += strstr(from, PS_SEGMENT_FRESH) != NULL;
 	return REAL(uv_fs_rename)(loop, req, from, to, done);
 }
 
@@ -159,6 +161,16 @@ static void silent_shards_do_not_keep_the_journal_long(void **state)
 	assert_err(ps_store_sync(world->store, NULL), RT_OK);
 	world->offset[1] = 10;
 	crash_and_open(world);
+}
+
+static void a_steady_load_needs_no_new_files(void **state)
+{
+	struct world *world = *state;
+	for (int turn = 0; turn < 300; turn++) {
+		made = turn < 150 ? 0 : made;
+		work(world, 0, 20);
+	}
+	assert_int_equal(made, 0);
 }
 
 static void a_long_tail_is_not_written_again_with_each_pass(void **state)
@@ -411,6 +423,7 @@ int main(void)
 		TEST(each_shard_gets_a_file_at_the_last_level),
 		TEST(a_wiped_log_goes_to_the_last_level_again),
 		TEST(silent_shards_do_not_keep_the_journal_long),
+		TEST(a_steady_load_needs_no_new_files),
 		TEST(a_long_tail_is_not_written_again_with_each_pass),
 		TEST(records_that_say_that_they_are_committed_move),
 		TEST(a_crash_at_any_step_loses_nothing),
