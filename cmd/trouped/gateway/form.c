@@ -26,12 +26,20 @@ static void form_parameter(const char *line, const char *name, char *out, size_t
 	}
 }
 
-bool td_form_init(struct td_form *form, const char *type, const struct td_form_taker *taker)
+/* Its first boundary may come without a line before it. False: the type names none. */
+static bool form_set_border(struct td_form *form, const char *type)
 {
-	*form = (struct td_form){.taker = *taker, .border = "\r\n--", .held = 2};
+	memcpy(form->border, "\r\n--", 4);
 	form_parameter(type, "boundary", form->border + 4, 201);
 	form->border_size = strlen(form->border);
-	return strncasecmp(type, "multipart/form-data", 19) == 0 && form->border_size > 4;
+	form->held = 2;
+	return form->border_size > 4;
+}
+
+bool td_form_init(struct td_form *form, const char *type, const struct td_form_taker *taker)
+{
+	*form = (struct td_form){.taker = *taker};
+	return form_set_border(form, type) && strncasecmp(type, "multipart/form-data", 19) == 0;
 }
 
 static bool form_give(struct td_form *form, const char *data, size_t size)
@@ -68,16 +76,42 @@ static bool form_content(struct td_form *form, const char *data, size_t size, si
 	return form_give(form, data, *out_taken);
 }
 
+/* The value of a header of the part; name: with the CR LF before and the colon behind it. */
+static const char *form_line(const struct td_form *form, const char *name)
+{
+	const char *line = strcasestr(form->header, name);
+	line = line == NULL ? "" : line + strlen(name);
+	return line + strspn(line, " \t");
+}
+
 static bool form_begin_part(struct td_form *form)
 {
-	static const char disposition[] = "\r\ncontent-disposition:";
-	char name[1024], filename[1024];
-	const char *line = strcasestr(form->header, disposition);
-	line = line == NULL ? "" : line + sizeof(disposition) - 1;
-	form_parameter(line, "name", name, sizeof(name));
-	form_parameter(line, "filename", filename, sizeof(filename));
+	char filename[1024];
+	const char *disposition = form_line(form, "\r\ncontent-disposition:");
+	const char *type = form_line(form, "\r\ncontent-type:");
+	if (form->outer[0] == '\0') {
+		form_parameter(disposition, "name", form->name, sizeof(form->name));
+		if (strncasecmp(type, "multipart/mixed", 15) == 0) {
+			memcpy(form->outer, form->border, sizeof(form->outer));
+			form->state = TD_FORM_BEFORE;
+			return form_set_border(form, type);
+		}
+	}
+	form_parameter(disposition, "filename", filename, sizeof(filename));
 	form->state = TD_FORM_CONTENT;
-	return form->taker.part(form->taker.arg, name, filename);
+	return form->taker.part(form->taker.arg, form->name, filename);
+}
+
+/* After the last boundary: the form's, or that of several files. */
+static enum td_form_state form_end(struct td_form *form)
+{
+	if (form->outer[0] == '\0') {
+		return TD_FORM_ENDED;
+	}
+	memcpy(form->border, form->outer, sizeof(form->border));
+	form->border_size = strlen(form->border);
+	form->outer[0] = '\0';
+	return TD_FORM_BEFORE;
 }
 
 /* A byte of the boundary's line or of the headers, which are kept from its CR LF on. */
@@ -92,7 +126,7 @@ static bool form_header(struct td_form *form, char c)
 	form->header[form->header_size++] = c;
 	form->header[form->header_size] = '\0';
 	if (form->header_size == 2) {
-		form->state = c == '-' ? TD_FORM_ENDED : TD_FORM_HEADER;
+		form->state = c == '-' ? form_end(form) : TD_FORM_HEADER;
 		return strcmp(form->header, "--") == 0 || strcmp(form->header, "\r\n") == 0;
 	}
 	bool ends = form->header_size >= 4 &&

@@ -1,5 +1,6 @@
 /*
- * form.h - takes a body of multipart/form-data (RFC 7578) apart as it comes.
+ * form.h - takes a body of multipart/form-data (RFC 7578) apart as it comes. Several files
+ * under one name may come as a part of multipart/mixed; each is a part with that name then.
  *
  * Threads: any.
  * Memory:  none but the struct, however large the parts are.
@@ -34,7 +35,9 @@ struct td_form {
 	enum td_form_state state;
 	char border[208]; /* CR LF -- boundary */
 	size_t border_size;
-	size_t held; /* so many bytes of it came last, and may be content yet */
+	char outer[208]; /* the form's own border, within a part of several files; else "" */
+	char name[1024]; /* of the form's last part */
+	size_t held;     /* so many bytes of it came last, and may be content yet */
 	char header[8192];
 	size_t header_size;
 };

@@ -53,6 +53,24 @@ static void reads_forms_as_clients_write_them(void **state)
 	assert_string_equal(parts_of(TYPE, "", 1), "");
 }
 
+static void takes_several_files_under_one_name_apart(void **state)
+{
+	(void)state;
+	for (size_t step = 1; step < 300; step += 7) {
+		assert_string_equal(
+			parts_of(TYPE,
+				"--bb\r\nContent-Disposition: form-data; name=files\r\n"
+				"Content-Type: multipart/mixed; boundary=in\r\n\r\n"
+				"--in\r\nContent-Disposition: attachment; filename=a\r\n\r\n1\r\n"
+				"--in\r\nContent-Disposition: attachment; "
+				"filename=b\r\n\r\n2\r\n--in--\r\n"
+				"--bb\r\nContent-Disposition: form-data; "
+				"name=last\r\n\r\n3\r\n--bb--",
+				step),
+			"<files|a>1<files|b>2<last|>3");
+	}
+}
+
 static void refuses_what_is_none(void **state)
 {
 	(void)state;
@@ -100,6 +118,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(reads_forms_as_clients_write_them),
+		cmocka_unit_test(takes_several_files_under_one_name_apart),
 		cmocka_unit_test(refuses_what_is_none),
 		cmocka_unit_test(gives_back_content_that_looks_like_boundaries),
 	};
