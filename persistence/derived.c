@@ -481,8 +481,11 @@ rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard, struct rt_b
 	if (err == RT_OK) {
 		/* Most are not worth a place in the write-ahead log; without any, a busy entity's
 		 * events would all be read again after a crash. */
-		bool lasts = snapshot->seq / SNAPSHOT_STEP > newest / SNAPSHOT_STEP &&
-			     !ps_store_space_low(store);
+		bool lasts = snapshot->seq / SNAPSHOT_STEP > newest / SNAPSHOT_STEP;
+		if (lasts) { /* A disk that has just run full would fail the store for it. */
+			ps_store_update_space(store);
+			lasts = !ps_store_space_low(store);
+		}
 		rocksdb_write(store->rocks.db, lasts ? store->rocks.wal : store->rocks.no_wal,
 			batch, &message);
 	}

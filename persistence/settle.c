@@ -51,7 +51,12 @@ static rt_err settle_provide(struct ps_store *store, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	rt_err err = ps_journal_provide(store->journal, settle_segment_bytes(store), info);
-	return err == RT_E_NOSPACE ? err : ps_db_stop(store, err, info);
+	if (err == RT_E_NOSPACE) {
+		ps_store_update_space(
+			store); /* commands are refused before the spares are used up */
+		return err;
+	}
+	return ps_db_stop(store, err, info);
 }
 
 /* ---- table files ---- */

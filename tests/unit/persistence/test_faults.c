@@ -324,6 +324,24 @@ static void a_pass_without_room_is_tried_again(void **state)
 	everything_acknowledged_is_there(world);
 }
 
+/* The store has not looked at the disk since it became full. */
+static void what_meets_a_full_disk_first_tells_the_others(void **state)
+{
+	struct world *world = *state;
+	const struct ps_snapshot snapshot = {
+		.seq = 5000, .offset = 1, .state = rt_bytes_str("state")};
+	world->store->free_low = UINT64_MAX;
+	arm("journal.new", ENOSPC, true, true);
+	assert_err(ps_settle_step(world->store, false, NULL, NULL), RT_E_NOSPACE);
+	assert_true(atomic_exchange(&world->store->space_low, false));
+	disarm();
+	arm(".log", ENOSPC, true, true);
+	assert_err(ps_store_snapshot_put(world->store, 0, rt_bytes_str("t|e1"), &snapshot, NULL),
+		RT_OK);
+	assert_true(ps_store_space_low(world->store));
+	assert_err(world_append(world, 0, 1), RT_OK);
+}
+
 /* ---- wipes ---- */
 
 /* Shards 1 and 2 become three other records each, above and among the old ones, and the store fails
@@ -541,6 +559,7 @@ int main(void)
 		TEST(a_chunk_without_room),
 		TEST(a_pass_that_cannot_write_fails_the_store),
 		TEST(a_pass_without_room_is_tried_again),
+		TEST(what_meets_a_full_disk_first_tells_the_others),
 		TEST(a_wipe_that_is_cut_off_is_ended_by_an_open),
 		TEST(an_erase_that_is_cut_off_is_ended_by_an_open),
 		TEST(an_erase_that_is_not_in_the_journal_takes_nothing),
