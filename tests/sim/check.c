@@ -439,6 +439,11 @@ static void check_ack(struct sim_replica *r, const struct sh_raft_message *m)
 	if (m->index == 0 || (r->image_lost && m->index <= truth_of(r)->count)) {
 		return;
 	}
+	/* So is what waited for its term, when a newer term and that one's cut became durable in the
+	 * same sync: the disk was as it says in between. */
+	if (m->term < r->hard_term && !r->image_lost && m->index > sim_log_last(&r->image)) {
+		return;
+	}
 	SIM_CHECK(r, !r->image_lost && m->index <= sim_log_last(&r->image),
 		"acknowledges %" PRIu64 ", the disk has %" PRIu64, m->index,
 		sim_log_last(&r->image));
