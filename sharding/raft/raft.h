@@ -313,7 +313,7 @@ RT_NODISCARD rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_
 
 /* No member known here answers this node's campaign: all of them may have been replaced. This asks
  * `node`, which is said to lead the group now, for a pre-vote; if this node was removed, the answer
- * says so. Nothing is asked while no pre-vote is under way, or if `node` is a member as far as is
+ * says so. Nothing is asked while no pre-vote is under way, or if `node` is a voter as far as is
  * known here. A member without a vote, for which no timer starts a campaign, starts a pre-vote here
  * when it has not heard from a leader for an election timeout. */
 RT_NODISCARD rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node);

@@ -136,8 +136,7 @@ rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node)
 		raft->now - raft->contact > raft->settings.election_ms) {
 		sh_core_campaign(raft, true); /* no timer does that for a member without a vote */
 	}
-	if (err == RT_OK && raft->role == SH_PRE_CANDIDATE &&
-		sh_members_find(&sh_raft_members(raft)->members, node) < 0) {
+	if (err == RT_OK && raft->role == SH_PRE_CANDIDATE && !sh_core_votes(raft, node)) {
 		ask_one(raft, node, true);
 	}
 	return err;

@@ -89,7 +89,7 @@ static void reconcile_step(
 	}
 }
 
-/* A replica that was removed while it could not be told, and whose other members are all gone,
+/* A replica that was removed while it could not be told, and whose other voters do not lead,
  * would look for a leader for ever; one without a vote never looks for one. It speaks to the node
  * that leads now, as others say, and is told by it. */
 static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
@@ -99,7 +99,7 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 	uint64_t leader = sh_leader_of(group);
 	int at = sh_members_find(members, raft->settings.node);
 	bool stands_by = at >= 0 && (members->voters >> at & 1) == 0;
-	bool lost = raft->role == SH_PRE_CANDIDATE && sh_members_find(members, leader) < 0;
+	bool lost = raft->role == SH_PRE_CANDIDATE && !sh_members_votes(members, leader);
 	if ((stands_by || lost) && leader != 0 && leader != raft->settings.node) {
 		if (lost) {
 			sh_upkeep_soon(group->region);

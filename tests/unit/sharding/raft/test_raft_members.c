@@ -183,7 +183,7 @@ static void who_knows_nobody_of_the_group_any_more_is_told_at_the_door(void **st
 	struct sh_raft *lost = bed_raft(bed, 3);
 	assert_int_equal(lost->role, SH_PRE_CANDIDATE);
 	assert_false(lost->removed);
-	bed_ask_removed(bed, 3, 2); /* a member as far as it knows: asked already */
+	bed_ask_removed(bed, 3, 2); /* a voter as far as it knows: asked already */
 	bed_settle(bed);
 	assert_false(lost->removed);
 	bed_ask_removed(bed, 3, 4);
@@ -192,6 +192,31 @@ static void who_knows_nobody_of_the_group_any_more_is_told_at_the_door(void **st
 	bed_ask_removed(bed, 3, 4);
 	bed_run(bed, 1000);
 	assert_true(bed_leads(bed, 4));
+	bed_free(bed);
+}
+
+/* It asks voters only, and none of them leads. */
+static void who_knows_the_leader_without_a_vote_is_told_at_the_door(void **state)
+{
+	(void)state;
+	struct bed *bed = bed_new("1 2 3 4s");
+	bed_elect(bed, 1);
+	bed_settle(bed);
+	bed_isolate(bed, 3);
+	bed_change(bed, 1, "1 2 3 4");
+	bed_run(bed, 250);
+	bed_change(bed, 1, "1 2 4");
+	bed_run(bed, 250);
+	assert_err(bed_transfer(bed, 1, 4), RT_OK);
+	bed_run(bed, 5000);
+	bed_heal(bed);
+	bed_awake(bed);
+	bed_run(bed, 5000);
+	assert_true(bed_leads(bed, 4));
+	assert_false(bed_raft(bed, 3)->removed);
+	bed_ask_removed(bed, 3, 4);
+	bed_settle(bed);
+	assert_true(bed_raft(bed, 3)->removed);
 	bed_free(bed);
 }
 
@@ -316,6 +341,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_standby_counts_for_nothing),
 		cmocka_unit_test(a_group_moves_to_other_nodes),
 		cmocka_unit_test(who_knows_nobody_of_the_group_any_more_is_told_at_the_door),
+		cmocka_unit_test(who_knows_the_leader_without_a_vote_is_told_at_the_door),
 		cmocka_unit_test(who_has_no_vote_hears_that_it_was_removed),
 		cmocka_unit_test(who_is_removed_by_an_entry_that_nobody_else_has_stands),
 		cmocka_unit_test(a_leader_that_gives_up_its_vote_steps_down),
