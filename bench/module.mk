@@ -39,7 +39,6 @@ $(B)/bench/account.so: $(account_module)
 tools: $(B)/bench/account.so
 
 -include bench/thesis/module.mk
--include bench/crowd.mk
 
 # ---- peers ----
 PEERS := $(if $(wildcard /usr/include/caf/all.hpp),build/bench/caf) \
