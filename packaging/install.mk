@@ -63,7 +63,8 @@ DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](..
 DOC_FILES   := LICENSE $(wildcard docs/*.png)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
 	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))
-DOC_TREES   := actors/apps/account/account.c $(patsubst docs/%,%,$(wildcard docs/tutorial/* docs/examples/*/*) $(SHOP_FILES))
+DOC_TREES   := actors/apps/account/account.c $(patsubst docs/%,%,\
+	$(wildcard docs/tutorial/* docs/examples/*/* docs/thesis/*.svg) $(SHOP_FILES))
 INSTALL     := install
 FILLED      := sed -e 's|@PREFIX@|$(PREFIX)|g' -e 's|@VERSION@|$(VERSION)|g'
 
