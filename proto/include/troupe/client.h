@@ -49,6 +49,8 @@ enum troupe_code { /* Code of troupe.proto, then the client's own */
 	TROUPE_TIMEOUT = 10,
 	TROUPE_INTERNAL = 11,
 	TROUPE_GONE = 12,
+	TROUPE_UNAUTHENTICATED = 13,
+	TROUPE_FORBIDDEN = 14,
 	TROUPE_E_CONNECT = 100, /* no node answered before the deadline; nothing was sent */
 	TROUPE_E_CLOSED = 101,  /* the client was closed first; outcome unknown */
 	TROUPE_E_PROTOCOL = 102 /* the node's answer could not be read */

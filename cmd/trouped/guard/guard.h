@@ -1,0 +1,86 @@
+/*
+ * guard.h - who calls, and whether they may. Every door asks here, and nothing behind it asks again.
+ *
+ * A door identifies the token of each message or request, and has each call admitted before it goes
+ * to the node or the views. The guard keeps a copy of the cluster's tokens, counts their limits,
+ * ends the reads of those that are revoked, and writes the audit trail.
+ *
+ * Threads:  open, start, stop and free from one; a pass from one at a time; the rest from any.
+ * Memory:   a holder lives as long as the guard, so a caller may be copied and kept.
+ * Blocking: only stop.
+ */
+#ifndef CMD_TROUPED_GUARD_GUARD_H
+#define CMD_TROUPED_GUARD_GUARD_H
+
+#include "actors/contract/call.h"
+#include "proto/json.h"
+#include "proto/token.h"
+
+struct td_guard; /* NULL is one that lets everybody do everything */
+struct td_holder;
+
+struct td_guard_options {
+	bool required;    /* false: who shows no token may do everything */
+	const char *node; /* its name in the trail; copied */
+	/* Takes a call to the cluster, as sh_node_submit does. */
+	void (*ask)(void *arg, struct ac_call *call);
+	void *arg;
+};
+
+struct td_guard *td_guard_open(const struct td_guard_options *options);
+/* Writes what is left of the trail and asks no more. Before the node stops. */
+void td_guard_stop(struct td_guard *guard);
+void td_guard_free(struct td_guard *guard); /* after all calls were answered */
+bool td_guard_required(const struct td_guard *guard);
+/* False: it needs the cluster's tokens and has not got them yet. */
+bool td_guard_ready(struct td_guard *guard);
+
+/* ---- who ---- */
+struct td_caller {
+	struct td_holder *holder; /* NULL: has shown no token */
+	uint8_t address[16];      /* IPv6, or IPv4 mapped into it; zeros: a socket of this machine */
+	bool local;               /* came by the node's own socket */
+};
+
+/* What the guard knows of one connection, so that the same token is not hashed again. */
+struct td_pass {
+	struct td_caller caller;
+	char token[PR_TOKEN_CHARS]; /* the last one */
+	uint64_t version;           /* of the tokens, when that was not among them; 0: it was */
+	uint64_t shut_until_ms;     /* it has guessed: no other token is looked at before */
+};
+/* fd: its socket; below 0: none that says where it comes from. */
+void td_pass_init(struct td_pass *pass, int fd, bool local);
+
+enum td_found {
+	TD_FOUND_GOOD,    /* *out is who calls */
+	TD_FOUND_REFUSED, /* UNAUTHENTICATED, BUSY or UNAVAILABLE in *refusal; its text is static */
+	TD_FOUND_LATER    /* td_guard_await, then once more with `waited` */
+};
+/* token: as it came; empty: none. Who shows none is GOOD here, and is refused call by call, since
+ * some need no token. A door that has no room to wait says `waited` at once. */
+enum td_found td_guard_identify(struct td_guard *guard, struct td_pass *pass, struct rt_bytes token,
+	bool waited, struct td_caller *out, struct pr_answer *refusal);
+/* Calls call->done, on any thread and maybe from inside, when the cluster has been asked for new
+ * tokens and a caller who guesses has waited for that. Only call->done and ->owner are looked at. */
+void td_guard_await(struct td_guard *guard, const struct td_pass *pass, struct ac_call *call);
+
+/* The name of the caller's token; NULL: has none. */
+const char *td_caller_name(const struct td_caller *caller);
+/* Appends {"name":...,"required":...,"rights":[...],"may":[...],"expiresMs":...}: `may` has roles
+ * spelled out. */
+void td_guard_describe(struct td_guard *guard, const struct td_caller *caller, struct pr_text *out);
+
+/* ---- what ---- */
+/* `in`, `done`, `owner` and `deadline_ms` of the call are set. Returns what is to be submitted in
+ * its place, often itself; neither may be changed from here on. NULL: nothing, the guard answers it,
+ * maybe from inside. Either way call->done runs once. */
+RT_NODISCARD struct ac_call *td_guard_admit(
+	struct td_guard *guard, const struct td_caller *caller, struct ac_call *call);
+/* Would it be admitted, limits aside? For what is offered, and what is served without a call. */
+bool td_guard_may(struct td_guard *guard, const struct td_caller *caller, const struct pr_call *in);
+/* A refusal that admit has not seen goes into the trail. Texts are copied, and cut. */
+void td_guard_note(struct td_guard *guard, const struct td_caller *caller, const char *what,
+	const struct pr_answer *refusal);
+
+#endif
