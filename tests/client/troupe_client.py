@@ -7,6 +7,7 @@
 TroupeClient never repeats anything: OSError means that the outcome is unknown and that the client is
 to be closed. RetryingClient repeats with the same command id until its deadline, and goes from node
 to node when it was given several. One thread each.
+Both take token="troupe_..." and ca="authority.pem"; with ca they speak TLS.
 Payloads are dicts (sent as JSON) or bytes; with json=True answers come back as parsed JSON.
 """
 import collections
@@ -14,15 +15,16 @@ import json as json_
 import os
 import random
 import socket
+import ssl
 import struct
 import time
 import urllib.parse
 
 COMMAND, QUERY, EVENTS, STATE, FEED, TYPES, STATUS, PING, CLUSTER, PROJECTION, VIEW = range(11)
 (OK, REFUSED, CONFLICT, BAD_REQUEST, NOT_FOUND, BUSY, UNAVAILABLE, UNKNOWN, QUARANTINED, TOO_LARGE,
- TIMEOUT, INTERNAL) = range(12)
+ TIMEOUT, INTERNAL, GONE, UNAUTHENTICATED, FORBIDDEN) = range(15)
 CODE_NAMES = ("OK REFUSED CONFLICT BAD_REQUEST NOT_FOUND BUSY UNAVAILABLE UNKNOWN QUARANTINED "
-              "TOO_LARGE TIMEOUT INTERNAL").split()
+              "TOO_LARGE TIMEOUT INTERNAL GONE UNAUTHENTICATED FORBIDDEN").split()
 REPEATABLE = frozenset((BUSY, UNAVAILABLE, UNKNOWN, TIMEOUT))
 HANDSHAKE = b"\0SP\0\0\x30\0\0"
 HANDSHAKE_OF_NODE = b"\0SP\0\0\x31\0\0"
@@ -33,7 +35,7 @@ Call = collections.namedtuple("Call", "kind type id name payload command_id expe
 Answer = collections.namedtuple("Answer", "code error payload seq offset shard events repeated "
                                           "command_id retry_after_ms call_id node", defaults=(0,))
 Event = collections.namedtuple("Event", "type id seq shard offset manifest version payload time_ms "
-                                        "command_id tags depends_on", defaults=("",))
+                                        "command_id tags depends_on by", defaults=("", ""))
 Page = collections.namedtuple("Page", "events position next_seq more")
 
 
@@ -188,7 +190,7 @@ def decode_event(data, json=True):
     return Event(got.get(1, b"").decode(), got.get(2, b"").decode(), got.get(3, 0), got.get(4, 0),
                  got.get(5, 0), got.get(6, b"").decode(), got.get(7, 0),
                  json_.loads(payload) if json and payload else payload, got.get(9, 0),
-                 got.get(10, b""), tags, got.get(12, b"").decode())
+                 got.get(10, b""), tags, got.get(12, b"").decode(), got.get(14, b"").decode())
 
 
 def decode_page(data, json=True):
@@ -210,12 +212,16 @@ def _parsed(answer, json):
 # ---- SP over TCP ------------------------------------------------------------------------------
 
 class Link:
-    """One REQ connection. send() any number, receive() in whatever order they are answered."""
+    """One REQ connection. send() any number, receive() in whatever order they are answered.
+    ca: a PEM file with the authority that has signed the node's certificate; None: no TLS."""
 
-    def __init__(self, host, port, timeout=10.0):
+    def __init__(self, host, port, timeout=10.0, ca=None):
         self.socket = socket.create_connection((host, port), timeout)
         try:
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if ca is not None:
+                context = ssl.create_default_context(cafile=ca)
+                self.socket = context.wrap_socket(self.socket, server_hostname=host)
             self.input = self.socket.makefile("rb")
             self.socket.sendall(HANDSHAKE)
             if self.exactly(8) != HANDSHAKE_OF_NODE:
@@ -337,8 +343,9 @@ _SLOW = _PAGES + (PROJECTION, VIEW)
 
 
 class TroupeClient(_Calls):
-    def __init__(self, host, port, timeout=30.0):
-        self.link = Link(host, port, timeout)
+    def __init__(self, host, port, timeout=30.0, token=None, ca=None):
+        self.link = Link(host, port, timeout, ca)
+        self.token = token
 
     def close(self):
         self.link.close()
@@ -347,8 +354,8 @@ class TroupeClient(_Calls):
         """One message, at most 1,024 calls and 1 MiB. The answers in the order of the calls."""
         if not calls:
             return []
-        data = self.link.ask(b"".join([encode_call(c, i) for i, c in enumerate(calls, 1)]))
-        got = decode_answers(data)
+        body = b"".join([encode_call(c, i) for i, c in enumerate(calls, 1)])
+        got = decode_answers(self.link.ask(body + chunk(2, self.token)))
         if len(got) == 1 and got[0].call_id == 0:
             # The message could not be taken apart: this holds for each of its calls.
             return got * len(calls)
@@ -365,11 +372,11 @@ class TroupeClient(_Calls):
 
 
 def parse_urls(urls):
-    """"tcp://host:port,..." as a list of (host, port)."""
+    """"tcp://host:port,tls+tcp://host:port,..." as a list of (host, port)."""
     out = []
     for url in urls.split(","):
         parts = urllib.parse.urlsplit(url)
-        if parts.scheme != "tcp" or not parts.hostname or not parts.port:
+        if parts.scheme not in ("tcp", "tls+tcp") or not parts.hostname or not parts.port:
             raise ValueError("not tcp://HOST:PORT: %r" % url)
         out.append((parts.hostname, parts.port))
     return out
@@ -384,7 +391,10 @@ class RetryingClient(_Calls):
     8 and 16 s in the next tries; for reads that may wait: `timeout`), or when the node serves
     nothing of a message or turns a call away twice."""
 
-    def __init__(self, host, port=None, deadline_s=30.0, timeout=10.0):
+    def __init__(self, host, port=None, deadline_s=30.0, timeout=10.0, token=None, ca=None):
+        if port is None and "tls+tcp://" in host and ca is None:
+            raise ValueError("tls+tcp:// needs ca")
+        self.token, self.ca = token, ca
         self.nodes = parse_urls(host) if port is None else [(host, port)]
         self.at = random.randrange(len(self.nodes))
         self.deadline_s, self.timeout = deadline_s, timeout
@@ -417,10 +427,12 @@ class RetryingClient(_Calls):
             if self.client is None:
                 # A node that is stopped takes connections, but says no word.
                 self.client = TroupeClient(*self.nodes[self.at], min(
-                    patience, 1.0 if len(self.nodes) > 1 else patience))
+                    patience, 1.0 if len(self.nodes) > 1 else patience), self.token, self.ca)
             self.client.link.socket.settimeout(patience + (.5 if len(self.nodes) > 1 else 0))
             self.attempts += 1
             return self.client.send_batch(calls), None
+        except ssl.SSLCertVerificationError:
+            raise
         except (OSError, ValueError) as error:
             self.close()
             self.move_on()
