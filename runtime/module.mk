@@ -1,4 +1,4 @@
-# runtime: errors, bytes, memory, loops, the actor scheduler. Uses nothing else of ours.
+# runtime: errors, bytes, memory, loops, the actor scheduler, TLS. Uses nothing else of ours.
 runtime_PREFIX := rt
 runtime_SRCS := \
 	runtime/base/arena.c \
@@ -28,4 +28,9 @@ runtime_SRCS := \
 	runtime/sched/supervise.c \
 	runtime/sched/system.c \
 	runtime/sched/timer.c \
-	runtime/sched/wake.c
+	runtime/sched/wake.c \
+	runtime/tls/certificate.c \
+	runtime/tls/pem.c \
+	runtime/tls/stream.c \
+	runtime/tls/tls.c \
+	runtime/tls/trust.c

@@ -7,7 +7,10 @@
  *
  * Threads:  an rt_tls from any; a stream from one at a time, and it may move between them.
  * Memory:   everything that is passed in is copied. A stream may outlive its rt_tls.
- * Blocking: never. No write raises SIGPIPE.
+ * Limits:   RT_TLS_CHAIN_BYTES of certificates from either side. An idle stream holds no buffer.
+ *           No renegotiation, no resumed sessions: each stream is checked against what is set now.
+ * Blocking: never, but that the first rt_tls_connect that trusts the system reads its authorities.
+ *           No write raises SIGPIPE.
  */
 #ifndef RUNTIME_TLS_TLS_H
 #define RUNTIME_TLS_TLS_H
@@ -22,15 +25,20 @@
 #define RT_TLS_FIRST_BYTE    0x16u /* of every client, and of no other protocol that nodes speak */
 #define RT_TLS_FINGERPRINT   72u   /* "sha256:", 64 digits of a certificate's DER, and the NUL */
 #define RT_TLS_BINDING_BYTES 32u
+#define RT_TLS_CHAIN_BYTES   32768
+#define RT_TLS_PEM_BYTES     (4u << 20)
 
 struct rt_tls;
 struct rt_tls_stream;
 
-/* Texts are PEM. With neither `trust` nor `fingerprint` the authorities of the system are trusted. */
+/* Texts are PEM as people save it, or DER. With neither `trust` nor `fingerprint` the authorities of
+ * the system are trusted, but only to say who a `host` is: they sign for anybody. */
 struct rt_tls_settings {
-	struct rt_bytes chain, key; /* its own certificate first; empty: it shows none */
-	struct rt_bytes trust;      /* authorities */
-	const char *fingerprint;    /* of an authority that the other side sends along, or NULL */
+	/* Its own certificate is the one that fits the key; empty: it shows none. Who signed it is
+	 * sent along, from `chain` or `trust`. No `key`: that is in `chain`. */
+	struct rt_bytes chain, key;
+	struct rt_bytes trust;   /* authorities */
+	const char *fingerprint; /* of an authority that the other side sends along, or NULL */
 };
 
 /* Until it is set it has no certificate, and every handshake fails. */
@@ -57,12 +65,50 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room);
 ssize_t rt_tls_write(struct rt_tls_stream *stream, struct rt_bytes bytes);
 /* After "not now": it waits for the socket to take bytes. Else it waits for some to come. */
 bool rt_tls_wants_write(const struct rt_tls_stream *stream);
-/* It has taken bytes from the socket that the next read gives: no poll will tell of them. */
+/* Read again, whatever a poll says: it has taken bytes from the socket, or met the end. Also after
+ * a handshake or a write. Without this, a read that did not fill its room has emptied the socket. */
 bool rt_tls_has_input(const struct rt_tls_stream *stream);
 bool rt_tls_established(const struct rt_tls_stream *stream);
+
+enum rt_tls_end {
+	RT_TLS_OPEN,
+	RT_TLS_CLOSED,   /* with close_notify; writes go on */
+	RT_TLS_CUT,      /* the socket ended or failed; where it only ended, writes go on */
+	RT_TLS_UNSPOKEN, /* the other side sent what is not TLS, or hung up before its first byte */
+	RT_TLS_UNTRUSTED, /* no authority that is trusted here signed its certificate */
+	RT_TLS_UNFIT,     /* its certificate is missing, expired, too large or for another host */
+	RT_TLS_REFUSED,   /* the other side does not take ours */
+	RT_TLS_BROKEN,    /* anything else */
+};
+enum rt_tls_end rt_tls_end(const struct rt_tls_stream *stream);
 /* After the end: why, in words. Lives as long as the stream. */
 const char *rt_tls_why(const struct rt_tls_stream *stream);
+/* As PEM, from malloc; NULL: it showed none. The other side's own certificate, and the authority at
+ * the top of its chain. Also after a handshake that failed, and then nothing of it is proven: that
+ * is how a person is asked whether to trust it. */
+char *rt_tls_peer(const struct rt_tls_stream *stream);
+char *rt_tls_peer_authority(const struct rt_tls_stream *stream);
 /* Of an established stream: bytes that both ends have and no other connection has (RFC 9266). */
 RT_NODISCARD bool rt_tls_binding(struct rt_tls_stream *stream, uint8_t out[RT_TLS_BINDING_BYTES]);
+
+/* ---- certificates ---- */
+/* As people type it: any letter case, colons or blanks, with or without "sha256:", or the line of
+ * `openssl x509 -fingerprint -sha256`. RT_E_INVAL says what was found. */
+RT_NODISCARD rt_err rt_tls_fingerprint_parse(
+	const char *typed, char out[RT_TLS_FINGERPRINT], struct rt_errinfo *info);
+
+/* Texts are printable ASCII, and end in "..." where they are cut. */
+struct rt_tls_facts {
+	char fingerprint[RT_TLS_FINGERPRINT];
+	char subject[128], issuer[128]; /* common names */
+	char names[256];                /* hosts and addresses that it is for, with ", " between */
+	uint64_t from_ms, until_ms;     /* Unix time */
+	bool authority;
+};
+/* Of the first certificate in a text. */
+RT_NODISCARD rt_err rt_tls_describe(
+	struct rt_bytes pem, struct rt_tls_facts *out, struct rt_errinfo *info);
+/* All certificates in a text as clean PEM, from malloc, for libraries that forgive less. */
+RT_NODISCARD rt_err rt_tls_clean(struct rt_bytes pem, char **out, struct rt_errinfo *info);
 
 #endif

@@ -1,0 +1,213 @@
+/* What a certificate says, in texts that may be printed: a stranger wrote them. */
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <openssl/err.h>
+#include <stdio.h>
+#include <strings.h>
+#include <time.h>
+
+#include "runtime/base/instant.h"
+#include "runtime/base/text.h"
+#include "runtime/tls/tls_core.h"
+
+#define PREFIX "sha256:"
+#define DIGITS 64u
+
+void rt_certificate_fingerprint(const X509 *certificate, char out[RT_TLS_FINGERPRINT])
+{
+	uint8_t digest[EVP_MAX_MD_SIZE];
+	unsigned size = 0;
+	memcpy(out, PREFIX, sizeof PREFIX);
+	if (X509_digest(certificate, EVP_sha256(), digest, &size) != 1) {
+		return;
+	}
+	for (size_t i = 0; i < size; i++) {
+		(void)snprintf(out + strlen(PREFIX) + 2 * i, 3, "%02x", digest[i]);
+	}
+}
+
+static struct rt_bytes fingerprint_without(struct rt_bytes text, const char *word)
+{
+	const size_t size = strlen(word);
+	if (text.size < size || strncasecmp((const char *)text.data, word, size) != 0) {
+		return text;
+	}
+	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
+}
+
+rt_err rt_tls_fingerprint_parse(
+	const char *typed, char out[RT_TLS_FINGERPRINT], struct rt_errinfo *info)
+{
+	static const char *const heads[] = {"sha256", "sha-256", "fingerprint", "="};
+	struct rt_bytes text = rt_text_trim(rt_bytes_str(typed));
+	for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
+		text = fingerprint_without(text, heads[i]);
+	}
+	char clean[RT_TLS_FINGERPRINT] = PREFIX;
+	size_t count = 0;
+	for (size_t i = 0, blank = 0; i<text.size; i += blank> 0 ? blank : 1) {
+		const uint8_t c = text.data[i];
+		blank = c == ':' ? 1 : rt_text_blank(rt_bytes_of(text.data + i, text.size - i));
+		if (blank == 0 && !isxdigit(c)) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"a fingerprint is sha256: and 64 digits of 0-9 and a-f; character "
+				"%zu is '%c'",
+				(size_t)((const char *)text.data - typed) + i + 1,
+				c >= ' ' && c <= '~' ? c : '?');
+		}
+		if (blank == 0 && count++ < DIGITS) {
+			clean[strlen(PREFIX) + count - 1] = (char)tolower(c);
+		}
+	}
+	if (count != DIGITS) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a fingerprint is sha256: and 64 digits of 0-9 and a-f; this has %zu%s",
+			count, count == 40 ? ", like one of SHA-1" : "");
+	}
+	memcpy(out, clean, sizeof clean);
+	return RT_OK;
+}
+
+static void certificate_append(char *out, size_t room, struct rt_bytes text)
+{
+	size_t at = strlen(out);
+	for (size_t i = 0; i < text.size; i++) {
+		if (at == room - 1) {
+			memcpy(out + room - 4, "...", 3);
+			break;
+		}
+		out[at++] = (char)(text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
+	}
+	out[at] = '\0';
+}
+
+static void certificate_name(const X509_NAME *name, char *out, size_t room)
+{
+	const int common = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
+	const X509_NAME_ENTRY *entry =
+		X509_NAME_get_entry(name, common >= 0 ? common : X509_NAME_entry_count(name) - 1);
+	uint8_t *text = NULL;
+	const int size = entry ? ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry)) : 0;
+	certificate_append(out, room, rt_bytes_of(text, size > 0 ? (size_t)size : 0));
+	OPENSSL_free(text);
+}
+
+static void certificate_hosts(const X509 *certificate, char *out, size_t room)
+{
+	GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
+	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+		int type = 0;
+		const ASN1_STRING *value =
+			GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &type);
+		if (type != GEN_DNS && type != GEN_IPADD) {
+			continue;
+		}
+		struct rt_bytes text = rt_bytes_of(
+			ASN1_STRING_get0_data(value), (size_t)ASN1_STRING_length(value));
+		char address[INET6_ADDRSTRLEN] = "?";
+		if (type == GEN_IPADD) {
+			if (text.size == 4 || text.size == 16) {
+				(void)inet_ntop(text.size == 4 ? AF_INET : AF_INET6, text.data,
+					address, sizeof address);
+			}
+			text = rt_bytes_str(address);
+		}
+		certificate_append(out, room, rt_bytes_str(out[0] != '\0' ? ", " : ""));
+		certificate_append(out, room, text);
+	}
+	GENERAL_NAMES_free(names);
+}
+
+static uint64_t certificate_ms(const ASN1_TIME *time)
+{
+	struct tm parts = {0};
+	const time_t seconds = ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : 0;
+	return seconds > 0 ? (uint64_t)seconds * 1000 : 0;
+}
+
+void rt_certificate_facts(X509 *certificate, struct rt_tls_facts *out)
+{
+	*out = (struct rt_tls_facts){
+		.from_ms = certificate_ms(X509_get0_notBefore(certificate)),
+		.until_ms = certificate_ms(X509_get0_notAfter(certificate)),
+		.authority = X509_check_ca(certificate) != 0,
+	};
+	rt_certificate_fingerprint(certificate, out->fingerprint);
+	certificate_name(X509_get_subject_name(certificate), out->subject, sizeof out->subject);
+	certificate_name(X509_get_issuer_name(certificate), out->issuer, sizeof out->issuer);
+	certificate_hosts(certificate, out->names, sizeof out->names);
+}
+
+bool rt_certificate_is_current(X509 *certificate, char *why, size_t size)
+{
+	const ASN1_TIME *from = X509_get0_notBefore(certificate);
+	const ASN1_TIME *until = X509_get0_notAfter(certificate);
+	const bool early = X509_cmp_current_time(from) > 0;
+	if (!early && X509_cmp_current_time(until) > 0) {
+		return true;
+	}
+	char when[RT_INSTANT_CHARS];
+	rt_instant_print(certificate_ms(early ? from : until), when);
+	(void)snprintf(why, size, "%s %.10s at %.8s UTC%s",
+		early ? "becomes valid only on" : "expired on", when, when + 11,
+		early ? " (are the clocks right?)" : "");
+	return false;
+}
+
+X509 *rt_certificate_issuer(X509 *certificate, STACK_OF(X509) * among)
+{
+	if (X509_check_issued(certificate, certificate) == X509_V_OK) {
+		return NULL;
+	}
+	for (int i = 0; i < sk_X509_num(among); i++) {
+		if (X509_check_issued(sk_X509_value(among, i), certificate) == X509_V_OK) {
+			return sk_X509_value(among, i);
+		}
+	}
+	return NULL;
+}
+
+/* Frees `memory`. */
+static char *certificate_text(BIO *memory, bool whole)
+{
+	char *data = NULL;
+	const long size = whole ? BIO_get_mem_data(memory, &data) : 0;
+	char *text = size > 0 ? strndup(data, (size_t)size) : NULL;
+	BIO_free(memory);
+	ERR_clear_error();
+	return text;
+}
+
+char *rt_certificate_pem(X509 *certificate)
+{
+	BIO *memory = certificate != NULL ? BIO_new(BIO_s_mem()) : NULL;
+	return certificate_text(memory, memory && PEM_write_bio_X509(memory, certificate) == 1);
+}
+
+rt_err rt_tls_describe(struct rt_bytes pem, struct rt_tls_facts *out, struct rt_errinfo *info)
+{
+	STACK_OF(X509) *all = NULL;
+	RT_TRY(rt_pem_certificates(pem, &all, info));
+	rt_certificate_facts(sk_X509_value(all, 0), out);
+	rt_pem_free(all);
+	ERR_clear_error();
+	return RT_OK;
+}
+
+rt_err rt_tls_clean(struct rt_bytes pem, char **out, struct rt_errinfo *info)
+{
+	STACK_OF(X509) *all = NULL;
+	RT_TRY(rt_pem_certificates(pem, &all, info));
+	BIO *memory = BIO_new(BIO_s_mem());
+	bool whole = memory != NULL;
+	for (int i = 0; whole && i < sk_X509_num(all); i++) {
+		whole = PEM_write_bio_X509(memory, sk_X509_value(all, i)) == 1;
+	}
+	rt_pem_free(all);
+	char *text = certificate_text(memory, whole);
+	if (text == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	}
+	*out = text;
+	return RT_OK;
+}

@@ -1,0 +1,253 @@
+/* Finds the blocks of a PEM file however it was saved or pasted; OpenSSL reads what is in them. Its
+ * own reader takes no indented line, skips what is damaged and asks the terminal for passwords. */
+#include <openssl/err.h>
+#include <openssl/pkcs12.h>
+
+#include "runtime/base/text.h"
+#include "runtime/tls/tls_core.h"
+
+#define BEGIN "-----BEGIN "
+#define END   "-----END "
+#define MARK  "-----"
+
+struct pem {
+	char *text; /* UTF-8 */
+	uint8_t *der;
+	size_t room; /* of each */
+	const char *at;
+	/* Of the block that was found last. */
+	char label[48];
+	struct rt_bytes body;
+	unsigned line;
+};
+
+static void pem_done(struct pem *pem)
+{
+	OPENSSL_clear_free(pem->text, pem->room);
+	OPENSSL_clear_free(pem->der, pem->room);
+	ERR_clear_error();
+}
+
+static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo *info)
+{
+	*pem = (struct pem){.line = 1};
+	if (file.size > RT_TLS_PEM_BYTES) {
+		return rt_errinfo_set(info, RT_E_INVAL, "it has %zu bytes, and the limit is %u",
+			file.size, RT_TLS_PEM_BYTES);
+	}
+	if (file.size == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL, "it is empty");
+	}
+	pem->room = 2 * file.size + 8;
+	pem->at = pem->text = OPENSSL_zalloc(pem->room);
+	pem->der = OPENSSL_malloc(pem->room);
+	if (pem->text == NULL || pem->der == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	}
+	const enum rt_text_order order = rt_text_order(file);
+	if (order == RT_TEXT_BYTES) {
+		memcpy(pem->text, file.data, file.size);
+		return RT_OK;
+	}
+	char *to = pem->text;
+	for (size_t size = 1; size > 0; to += size) {
+		size = rt_text_take(&file, order, to);
+	}
+	return RT_OK;
+}
+
+/* Not strstr, which some sanitizers make measure the whole rest of the text each time. */
+static const char *pem_find(const struct pem *pem, const char *from, const char *what)
+{
+	return memmem(from, pem->room - (size_t)(from - pem->text), what, strlen(what));
+}
+
+/* RT_E_NOTFOUND: there is no further block. */
+static rt_err pem_next(struct pem *pem, struct rt_errinfo *info)
+{
+	const char *begin = pem_find(pem, pem->at, BEGIN);
+	if (begin == NULL) {
+		return RT_E_NOTFOUND;
+	}
+	for (; pem->at < begin; pem->at++) {
+		pem->line += *pem->at == '\n';
+	}
+	pem->at += strlen(BEGIN);
+	size_t size = 0;
+	for (; size < sizeof pem->label - 1 && pem->at[size] >= ' ' && pem->at[size] <= 'Z' &&
+		pem->at[size] != '-';
+		size++) {
+		pem->label[size] = pem->at[size];
+	}
+	pem->label[size] = '\0';
+	const char *body = pem->at + size;
+	const char *end = NULL;
+	if (strncmp(body, MARK, strlen(MARK)) == 0) {
+		body += strlen(MARK);
+		end = pem_find(pem, body, MARK);
+	}
+	if (end == NULL || strncmp(end, END, strlen(END)) != 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the %s that begins in line %u is cut off: its line -----END is missing",
+			pem->label, pem->line);
+	}
+	pem->body = rt_bytes_of(body, (size_t)(end - body));
+	return RT_OK;
+}
+
+static bool pem_is(const struct pem *pem, const char *ending)
+{
+	const size_t has = strlen(pem->label), size = strlen(ending);
+	return has >= size && strcmp(pem->label + has - size, ending) == 0;
+}
+
+/* Bytes in pem->der; 0: the block is not base64. Line ends may be written \n, as in JSON. */
+static long pem_decode(struct pem *pem)
+{
+	uint8_t *digits = pem->der + pem->room - pem->body.size;
+	size_t count = 0;
+	long size = 0;
+	for (size_t i = 0; i < pem->body.size;) {
+		const struct rt_bytes rest = rt_bytes_of(pem->body.data + i, pem->body.size - i);
+		const bool escape = rest.size > 1 && rest.data[0] == '\\' &&
+				    (rest.data[1] == 'n' || rest.data[1] == 'r');
+		const size_t blank = escape ? 2 : rt_text_blank(rest);
+		if (blank == 0) {
+			digits[count++] = rest.data[0];
+		}
+		i += blank > 0 ? blank : 1;
+	}
+	for (size_t i = 0; i < count; i += 4) {
+		uint8_t three[3];
+		if (count - i < 4 || EVP_DecodeBlock(three, digits + i, 4) != 3) {
+			return 0;
+		}
+		memcpy(pem->der + size, three, 3);
+		size += 3;
+	}
+	return size;
+}
+
+static rt_err pem_damaged(const struct pem *pem, struct rt_errinfo *info)
+{
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"the %s that begins in line %u is damaged: characters are missing or changed",
+		pem->label, pem->line);
+}
+
+static rt_err pem_lacks(
+	const struct pem *pem, struct rt_bytes file, const char *what, struct rt_errinfo *info)
+{
+	if (pem->label[0] != '\0') {
+		return rt_errinfo_set(info, RT_E_INVAL, "it holds no %s, but in line %u a block %s",
+			what, pem->line, pem->label);
+	}
+	PKCS12 *bundle = d2i_PKCS12(NULL, &file.data, (long)file.size);
+	if (bundle != NULL) {
+		PKCS12_free(bundle);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"it is PKCS#12; `openssl pkcs12 -in FILE -noenc -out NEW` makes PEM of it");
+	}
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"it holds no %s: none of its %zu bytes begins a line -----BEGIN %s-----", what,
+		file.size, what);
+}
+
+static bool pem_add(STACK_OF(X509) * all, const uint8_t *der, long size)
+{
+	X509 *one = d2i_X509(NULL, &der, size);
+	if (one == NULL || sk_X509_push(all, one) <= 0) {
+		X509_free(one);
+		return false;
+	}
+	return true;
+}
+
+static rt_err pem_gather(
+	struct pem *pem, struct rt_bytes file, STACK_OF(X509) * all, struct rt_errinfo *info)
+{
+	rt_err err;
+	while ((err = pem_next(pem, info)) == RT_OK) {
+		if (pem_is(pem, "CERTIFICATE") && !pem_add(all, pem->der, pem_decode(pem))) {
+			return pem_damaged(pem, info);
+		}
+	}
+	if (err != RT_E_NOTFOUND) {
+		return err;
+	}
+	if (sk_X509_num(all) > 0 || pem_add(all, file.data, (long)file.size)) {
+		return RT_OK;
+	}
+	return pem_lacks(pem, file, "CERTIFICATE", info);
+}
+
+void rt_pem_free(STACK_OF(X509) * certificates)
+{
+	sk_X509_pop_free(certificates, X509_free);
+}
+
+rt_err rt_pem_certificates(struct rt_bytes file, STACK_OF(X509) * *out, struct rt_errinfo *info)
+{
+	struct pem pem;
+	STACK_OF(X509) *all = sk_X509_new_null();
+	rt_err err = pem_init(&pem, file, info);
+	if (err == RT_OK) {
+		err = all != NULL ? pem_gather(&pem, file, all, info)
+				  : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	}
+	pem_done(&pem);
+	if (err != RT_OK) {
+		rt_pem_free(all);
+		return err;
+	}
+	*out = all;
+	return RT_OK;
+}
+
+static rt_err pem_read_key(struct pem *pem, EVP_PKEY **out, struct rt_errinfo *info)
+{
+	if (pem_is(pem, "ENCRYPTED PRIVATE KEY") ||
+		memmem(pem->body.data, pem->body.size, "Proc-Type:", 10) != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"it is locked with a password; `openssl pkey -in FILE -out NEW` takes that "
+			"off");
+	}
+	if (pem_is(pem, "OPENSSH PRIVATE KEY")) {
+		return rt_errinfo_set(info, RT_E_INVAL, "it is a key of ssh, not of a certificate");
+	}
+	const uint8_t *der = pem->der;
+	*out = d2i_AutoPrivateKey(NULL, &der, pem_decode(pem));
+	return *out != NULL ? RT_OK : pem_damaged(pem, info);
+}
+
+static rt_err pem_find_key(
+	struct pem *pem, struct rt_bytes file, EVP_PKEY **out, struct rt_errinfo *info)
+{
+	rt_err err;
+	while ((err = pem_next(pem, info)) == RT_OK) {
+		if (pem_is(pem, "PRIVATE KEY")) {
+			return pem_read_key(pem, out, info);
+		}
+	}
+	if (err != RT_E_NOTFOUND) {
+		return err;
+	}
+	const uint8_t *der = file.data;
+	*out = d2i_AutoPrivateKey(NULL, &der, (long)file.size);
+	return *out != NULL ? RT_OK : pem_lacks(pem, file, "PRIVATE KEY", info);
+}
+
+rt_err rt_pem_key(struct rt_bytes file, EVP_PKEY **out, struct rt_errinfo *info)
+{
+	struct pem pem;
+	EVP_PKEY *key = NULL;
+	rt_err err = pem_init(&pem, file, info);
+	if (err == RT_OK) {
+		err = pem_find_key(&pem, file, &key, info);
+	}
+	pem_done(&pem);
+	if (err == RT_OK) {
+		*out = key;
+	}
+	return err;
+}

@@ -1,0 +1,433 @@
+/*
+ * OpenSSL reaches the socket through a BIO of ours, which takes every write whole and keeps what the
+ * socket does not. So SSL_write never has to be repeated, and a stream may be read while a write
+ * waits, which SSL_get_error(3) forbids otherwise. The caller is told that its bytes are taken once
+ * their records have left; until then it keeps coming back, and nothing is left lying here.
+ */
+#include <errno.h>
+#include <openssl/err.h>
+#include <pthread.h>
+#include <sys/socket.h>
+
+#include "runtime/tls/tls_core.h"
+
+#define RECORD_BYTES 16384u
+/* What is sealed for one system call, and asked for in one. */
+#define TURN_BYTES   (4 * RECORD_BYTES)
+/* More waits only for one who asks for alerts and reads none. */
+#define UNSENT_BYTES (2 * TURN_BYTES)
+
+struct rt_tls_stream {
+	SSL *ssl;
+	struct rt_trust trust;
+	int fd;
+	int send_error, receive_error; /* errno */
+	uint8_t *unsent;
+	size_t unsent_from, unsent_to, unsent_room;
+	size_t sealed;  /* of the caller's bytes: in records, and not yet reported as taken */
+	size_t budget;  /* what this call may still take from the socket */
+	bool gathering; /* more records follow at once */
+	bool drained;   /* the socket had less than was asked for, in this call */
+	bool heard, foreign, hung_up;
+	bool established, read_ended;
+	bool failed; /* no further call of OpenSSL is allowed: SSL_get_error(3) */
+	bool wants_write, has_input;
+};
+
+static size_t stream_send(struct rt_tls_stream *stream, const uint8_t *data, size_t size)
+{
+	ssize_t sent;
+	do {
+		sent = send(stream->fd, data, size, MSG_NOSIGNAL | MSG_DONTWAIT);
+	} while (sent < 0 && errno == EINTR);
+	if (sent < 0 && errno != EAGAIN) {
+		stream->send_error = errno;
+	}
+	return sent > 0 ? (size_t)sent : 0;
+}
+
+/* True: nothing is left. */
+static bool stream_flush(struct rt_tls_stream *stream)
+{
+	if (stream->unsent == NULL) {
+		return true;
+	}
+	stream->unsent_from += stream_send(stream, stream->unsent + stream->unsent_from,
+		stream->unsent_to - stream->unsent_from);
+	if (stream->unsent_from < stream->unsent_to && stream->send_error == 0) {
+		return false;
+	}
+	free(stream->unsent);
+	stream->unsent = NULL;
+	stream->unsent_from = stream->unsent_to = stream->unsent_room = 0;
+	return true;
+}
+
+static bool stream_keep(struct rt_tls_stream *stream, const uint8_t *data, size_t size)
+{
+	const size_t needed = stream->unsent_to + size;
+	if (needed > stream->unsent_room) {
+		const size_t room =
+			needed + (stream->gathering ? TURN_BYTES - RECORD_BYTES + 256 : 0);
+		uint8_t *larger = needed <= UNSENT_BYTES ? realloc(stream->unsent, room) : NULL;
+		if (larger == NULL) {
+			return false;
+		}
+		stream->unsent = larger;
+		stream->unsent_room = room;
+	}
+	memcpy(stream->unsent + stream->unsent_to, data, size);
+	stream->unsent_to = needed;
+	return true;
+}
+
+static int stream_bio_write(BIO *bio, const char *data, int size)
+{
+	struct rt_tls_stream *stream = BIO_get_data(bio);
+	const uint8_t *bytes = (const uint8_t *)data;
+	const bool direct = stream->unsent == NULL && !stream->gathering && !stream->send_error;
+	const size_t sent = direct ? stream_send(stream, bytes, (size_t)size) : 0;
+	if (sent < (size_t)size && stream->send_error == 0 &&
+		!stream_keep(stream, bytes + sent, (size_t)size - sent)) {
+		stream->send_error = ENOBUFS;
+	}
+	return size;
+}
+
+/* The end of the socket is "not now" to OpenSSL too: it would refuse to write after it. */
+static int stream_bio_read(BIO *bio, char *into, int room)
+{
+	struct rt_tls_stream *stream = BIO_get_data(bio);
+	BIO_set_retry_read(bio);
+	if (stream->drained || stream->hung_up || stream->budget == 0) {
+		return -1;
+	}
+	ssize_t got;
+	do {
+		got = recv(stream->fd, into, (size_t)room, MSG_DONTWAIT);
+	} while (got < 0 && errno == EINTR);
+	stream->drained = got < room;
+	if (got <= 0) {
+		stream->hung_up = got == 0 || errno != EAGAIN;
+		stream->receive_error = got < 0 && stream->hung_up ? errno : 0;
+		return -1;
+	}
+	if (!stream->heard && into[0] != SSL3_RT_HANDSHAKE && into[0] != SSL3_RT_ALERT) {
+		stream->foreign = stream->hung_up = true;
+		return -1;
+	}
+	stream->heard = true;
+	stream->budget -= (size_t)got < stream->budget ? (size_t)got : stream->budget;
+	BIO_clear_retry_flags(bio);
+	return (int)got;
+}
+
+static long stream_bio_control(BIO *bio, int command, long number, void *pointer)
+{
+	(void)bio, (void)number, (void)pointer;
+	return command == BIO_CTRL_FLUSH;
+}
+
+static BIO_METHOD *method;
+
+static void stream_make_method(void)
+{
+	method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "troupe");
+	if (method != NULL) {
+		BIO_meth_set_write(method, stream_bio_write);
+		BIO_meth_set_read(method, stream_bio_read);
+		BIO_meth_set_ctrl(method, stream_bio_control);
+	}
+}
+
+static struct rt_tls_stream *stream_discard(struct rt_tls_stream *stream)
+{
+	SSL_free(stream->ssl);
+	rt_trust_done(&stream->trust);
+	free(stream->unsent);
+	free(stream);
+	ERR_clear_error();
+	return NULL;
+}
+
+/* Without the brackets of an address in a URL, its zone, and the last dot of a name. */
+static char *stream_host(const char *host)
+{
+	host += host[0] == '[';
+	const size_t size = strcspn(host, "]%");
+	return strndup(host, size - (size > 1 && host[size - 1] == '.'));
+}
+
+static struct rt_tls_stream *stream_new(struct rt_tls *tls, int fd, const char *host)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	pthread_once(&once, stream_make_method);
+	struct rt_tls_stream *stream = method != NULL ? calloc(1, sizeof *stream) : NULL;
+	if (stream == NULL) {
+		return NULL;
+	}
+	stream->fd = fd;
+	if (host != NULL && (stream->trust.host = stream_host(host)) == NULL) {
+		return stream_discard(stream);
+	}
+	stream->ssl = rt_tls_session(tls, &stream->trust);
+	BIO *bio = stream->ssl != NULL ? BIO_new(method) : NULL;
+	if (bio == NULL) {
+		return stream_discard(stream);
+	}
+	BIO_set_data(bio, stream);
+	BIO_set_init(bio, 1);
+	SSL_set_bio(stream->ssl, bio, bio);
+	return stream;
+}
+
+struct rt_tls_stream *rt_tls_accept(struct rt_tls *tls, int fd, bool mutual)
+{
+	struct rt_tls_stream *stream = stream_new(tls, fd, NULL);
+	if (stream != NULL) {
+		SSL_set_verify(stream->ssl,
+			mutual ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
+			       : SSL_VERIFY_NONE,
+			NULL);
+		SSL_set_accept_state(stream->ssl);
+	}
+	return stream;
+}
+
+static bool stream_expect(struct rt_tls_stream *stream, char *host)
+{
+	X509_VERIFY_PARAM *expected = SSL_get0_param(stream->ssl);
+	/* An empty name would switch the check off: X509_VERIFY_PARAM_set1_host(3). One that begins
+	 * with a dot would stand for all below it: X509_check_host(3). */
+	if (host[0] == '\0' || host[0] == '.') {
+		return false;
+	}
+	X509_VERIFY_PARAM_set_hostflags(expected, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+	return X509_VERIFY_PARAM_set1_ip_asc(expected, host) == 1 ||
+	       (X509_VERIFY_PARAM_set1_host(expected, host, 0) == 1 &&
+		       SSL_set_tlsext_host_name(stream->ssl, host) == 1);
+}
+
+struct rt_tls_stream *rt_tls_connect(struct rt_tls *tls, int fd, const char *host)
+{
+	struct rt_tls_stream *stream = stream_new(tls, fd, host);
+	if (stream == NULL) {
+		return NULL;
+	}
+	SSL_set_verify(stream->ssl, SSL_VERIFY_PEER, NULL);
+	SSL_set_connect_state(stream->ssl);
+	if (host != NULL && !stream_expect(stream, stream->trust.host)) {
+		rt_trust_end(
+			&stream->trust, RT_TLS_UNFIT, "no certificate can be for '%.64s'", host);
+		stream->failed = true;
+	}
+	ERR_clear_error();
+	return stream;
+}
+
+void rt_tls_close(struct rt_tls_stream *stream)
+{
+	if (stream == NULL) {
+		return;
+	}
+	/* With records unsent the stream is cut, and the other side is to see that. */
+	if (stream->established && !stream->failed && stream_flush(stream) && !stream->send_error) {
+		ERR_clear_error();
+		(void)SSL_shutdown(stream->ssl);
+	}
+	stream_discard(stream);
+}
+
+/* The queue of errors has to be empty: SSL_get_error(3). Looking costs a tenth of emptying. */
+static void stream_begin(struct rt_tls_stream *stream, size_t budget)
+{
+	if (ERR_peek_error() != 0) {
+		ERR_clear_error();
+	}
+	stream->budget = budget;
+	stream->drained = stream->wants_write = false;
+}
+
+static void stream_cut(struct rt_tls_stream *stream, int error)
+{
+	char buffer[64];
+	if (stream->foreign) {
+		rt_trust_end(&stream->trust, RT_TLS_UNSPOKEN, "the other side does not speak TLS");
+	} else if (!stream->heard && (error == 0 || error == ECONNRESET || error == EPIPE)) {
+		rt_trust_end(&stream->trust, RT_TLS_UNSPOKEN,
+			"the other side hung up without a word: it does not speak TLS, or not yet");
+	} else if (error != 0) {
+		rt_trust_end(&stream->trust, RT_TLS_CUT, "the connection failed: %s",
+			strerror_r(error, buffer, sizeof buffer));
+	} else {
+		rt_trust_end(&stream->trust, RT_TLS_CUT, "the other side hung up %s",
+			stream->established ? "without closing TLS" : "during the handshake");
+	}
+}
+
+/* After a call of OpenSSL that did not succeed. */
+static void stream_stopped(struct rt_tls_stream *stream, int result)
+{
+	const int error = SSL_get_error(stream->ssl, result);
+	if (error == SSL_ERROR_WANT_READ) {
+		if (stream->hung_up) {
+			stream_cut(stream, stream->receive_error);
+			stream->read_ended = true;
+		}
+	} else if (error == SSL_ERROR_ZERO_RETURN) {
+		rt_trust_end(&stream->trust, RT_TLS_CLOSED, "the other side closed the connection");
+		stream->read_ended = true;
+	} else {
+		rt_trust_explain(&stream->trust);
+		stream->failed = stream->read_ended = true;
+	}
+	/* One who keeps sending what gives the caller nothing does not keep the thread. */
+	stream->has_input = stream->budget == 0 && !stream->drained;
+}
+
+int rt_tls_handshake(struct rt_tls_stream *stream)
+{
+	if (stream->failed || stream->established) {
+		return stream->failed ? -1 : 1;
+	}
+	stream_begin(stream, 2 * TURN_BYTES);
+	const int result = SSL_do_handshake(stream->ssl);
+	if (result != 1) {
+		stream_stopped(stream, result);
+	}
+	stream->wants_write = !stream_flush(stream);
+	if (stream->send_error != 0) {
+		stream_cut(stream, stream->send_error);
+	}
+	if (stream->read_ended || stream->send_error != 0) {
+		stream->failed = true;
+		return -1;
+	}
+	if (result != 1 || stream->wants_write) {
+		return 0;
+	}
+	stream->established = true;
+	stream->has_input = SSL_has_pending(stream->ssl) == 1;
+	SSL_set_default_read_buffer_len(stream->ssl, TURN_BYTES + 1024);
+	return 1;
+}
+
+ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room)
+{
+	const int shaken = rt_tls_handshake(stream);
+	if (shaken == 0) {
+		return 0;
+	}
+	if (shaken < 0 || stream->read_ended) {
+		stream->has_input = false;
+		return -1;
+	}
+	stream_begin(stream, room + 2 * TURN_BYTES);
+	size_t size = 0;
+	int result = 1;
+	while (size < room && result == 1) {
+		size_t got = 0;
+		result = SSL_read_ex(stream->ssl, into + size, room - size, &got);
+		size += result == 1 ? got : 0;
+		/* Asking again would only make OpenSSL allocate a buffer and free it. */
+		if (result == 1 && stream->drained && SSL_has_pending(stream->ssl) == 0) {
+			break;
+		}
+	}
+	if (result == 1) {
+		stream->has_input = SSL_has_pending(stream->ssl) == 1;
+	} else {
+		stream_stopped(stream, result);
+	}
+	if (stream->sealed == 0) {
+		(void)stream_flush(stream); /* alerts */
+	}
+	if (stream->read_ended) {
+		stream->has_input = size > 0;
+	}
+	return size == 0 && stream->read_ended ? -1 : (ssize_t)size;
+}
+
+static void stream_seal(struct rt_tls_stream *stream, struct rt_bytes bytes)
+{
+	const size_t size = bytes.size < TURN_BYTES ? bytes.size : TURN_BYTES;
+	stream_begin(stream, 0);
+	stream->gathering = size > RECORD_BYTES;
+	if (SSL_write_ex(stream->ssl, bytes.data, size, &stream->sealed) != 1) {
+		rt_trust_explain(&stream->trust);
+		stream->failed = true;
+	}
+	stream->gathering = false;
+}
+
+ssize_t rt_tls_write(struct rt_tls_stream *stream, struct rt_bytes bytes)
+{
+	const int shaken = rt_tls_handshake(stream);
+	if (shaken <= 0) {
+		return shaken;
+	}
+	size_t taken = 0;
+	while (stream_flush(stream) && !stream->send_error && !stream->failed) {
+		const size_t left = bytes.size - taken;
+		const size_t gone = stream->sealed < left ? stream->sealed : left;
+		stream->sealed -= gone;
+		taken += gone;
+		if (taken == bytes.size) {
+			break;
+		}
+		stream_seal(stream, rt_bytes_of(bytes.data + taken, bytes.size - taken));
+	}
+	stream->wants_write = taken < bytes.size;
+	if (stream->send_error != 0) {
+		stream_cut(stream, stream->send_error);
+	}
+	return taken == 0 && (stream->send_error != 0 || stream->failed) ? -1 : (ssize_t)taken;
+}
+
+bool rt_tls_wants_write(const struct rt_tls_stream *stream)
+{
+	return stream->wants_write;
+}
+
+bool rt_tls_has_input(const struct rt_tls_stream *stream)
+{
+	return stream->has_input;
+}
+
+bool rt_tls_established(const struct rt_tls_stream *stream)
+{
+	return stream->established;
+}
+
+enum rt_tls_end rt_tls_end(const struct rt_tls_stream *stream)
+{
+	return stream->trust.end;
+}
+
+const char *rt_tls_why(const struct rt_tls_stream *stream)
+{
+	if (stream->trust.why != NULL) {
+		return stream->trust.why;
+	}
+	return stream->trust.end == RT_TLS_OPEN ? "the connection is open" : "out of memory";
+}
+
+char *rt_tls_peer(const struct rt_tls_stream *stream)
+{
+	return rt_certificate_pem(stream->trust.peer);
+}
+
+char *rt_tls_peer_authority(const struct rt_tls_stream *stream)
+{
+	return rt_certificate_pem(stream->trust.authority);
+}
+
+bool rt_tls_binding(struct rt_tls_stream *stream, uint8_t out[RT_TLS_BINDING_BYTES])
+{
+	static const char label[] = "EXPORTER-Channel-Binding";
+	/* In TLS 1.2 they are of one connection only with the extended master secret. */
+	const bool unique = stream->established && (SSL_version(stream->ssl) >= TLS1_3_VERSION ||
+							   SSL_get_extms_support(stream->ssl) == 1);
+	return unique && SSL_export_keying_material(stream->ssl, out, RT_TLS_BINDING_BYTES, label,
+				 sizeof label - 1, (const uint8_t *)"", 0, 1) == 1;
+}

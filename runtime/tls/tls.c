@@ -1,0 +1,299 @@
+/* A context of OpenSSL is not changed once it is in use (openssl-threads(7)): rt_tls_set makes a new
+ * one, and each SSL keeps the one that it was made from alive. */
+#include <openssl/err.h>
+#include <pthread.h>
+#if defined(__aarch64__)
+#include <sys/auxv.h>
+#endif
+
+#include "runtime/tls/tls_core.h"
+
+#define AES_12         "ECDHE+AES128+AESGCM:ECDHE+AES256+AESGCM"
+#define CHACHA_12      "ECDHE+CHACHA20"
+#define AES_13         "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384"
+#define CHACHA_13      "TLS_CHACHA20_POLY1305_SHA256"
+/* No finite fields: with the largest a stranger's hello would cost a tenth of a second. */
+#define GROUPS         "X25519:P-256:P-384:P-521"
+/* 112 bits: no RSA below 2048, no signature with SHA-1. */
+#define SECURITY_LEVEL 2
+
+struct rt_tls {
+	pthread_mutex_t lock;
+	SSL_CTX *context;
+	char fingerprint[RT_TLS_FINGERPRINT];
+	bool has_store;
+	X509_STORE *system; /* read when it is first needed */
+};
+
+/* What the texts of the settings hold. */
+struct parts {
+	STACK_OF(X509) * chain, *trust;
+	EVP_PKEY *key;
+	char fingerprint[RT_TLS_FINGERPRINT];
+};
+
+struct rt_tls *rt_tls_new(void)
+{
+	struct rt_tls *tls = calloc(1, sizeof *tls);
+	if (tls != NULL) {
+		pthread_mutex_init(&tls->lock, NULL);
+	}
+	return tls;
+}
+
+void rt_tls_free(struct rt_tls *tls)
+{
+	if (tls == NULL) {
+		return;
+	}
+	SSL_CTX_free(tls->context);
+	X509_STORE_free(tls->system);
+	pthread_mutex_destroy(&tls->lock);
+	free(tls);
+}
+
+static bool tls_has_aes(void)
+{
+#if defined(__x86_64__)
+	return __builtin_cpu_supports("aes");
+#elif defined(__aarch64__)
+	return (getauxval(AT_HWCAP) & HWCAP_AES) != 0;
+#else
+	return false;
+#endif
+}
+
+/* Everything is said here, so that no openssl.cnf of the machine loosens it. */
+static SSL_CTX *tls_context(void)
+{
+	SSL_CTX *context = SSL_CTX_new(TLS_method());
+	if (context == NULL) {
+		return NULL;
+	}
+	SSL_CTX_set_security_level(context, SECURITY_LEVEL);
+	SSL_CTX_clear_options(context, SSL_OP_ALLOW_UNSAFE_LEGACY_RENEGOTIATION);
+	SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
+					     SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE |
+					     SSL_OP_PRIORITIZE_CHACHA);
+	SSL_CTX_set_mode(
+		context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN | SSL_MODE_AUTO_RETRY);
+	SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+	SSL_CTX_set_read_ahead(context, 1);
+	SSL_CTX_set_max_cert_list(context, RT_TLS_CHAIN_BYTES);
+	SSL_CTX_set_verify_depth(context, RT_TLS_DEPTH);
+	SSL_CTX_set_cert_verify_callback(context, rt_trust_verify, NULL);
+	const bool aes = tls_has_aes();
+	/* With partial chains an authority is trusted as it is named, be there others above it. */
+	if (X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN) &&
+		SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) &&
+		SSL_CTX_set_num_tickets(context, 0) && SSL_CTX_set1_groups_list(context, GROUPS) &&
+		SSL_CTX_set_cipher_list(
+			context, aes ? AES_12 ":" CHACHA_12 : CHACHA_12 ":" AES_12) &&
+		SSL_CTX_set_ciphersuites(
+			context, aes ? AES_13 ":" CHACHA_13 : CHACHA_13 ":" AES_13)) {
+		return context;
+	}
+	SSL_CTX_free(context);
+	return NULL;
+}
+
+static rt_err tls_about(rt_err err, const char *what, struct rt_errinfo *info)
+{
+	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "%s", what);
+}
+
+static rt_err tls_parse(
+	const struct rt_tls_settings *settings, struct parts *parts, struct rt_errinfo *info)
+{
+	if (settings->chain.size > 0 || settings->key.size > 0) {
+		const struct rt_bytes key =
+			settings->key.size > 0 ? settings->key : settings->chain;
+		RT_TRY(tls_about(rt_pem_certificates(settings->chain, &parts->chain, info),
+			"the certificate", info));
+		RT_TRY(tls_about(rt_pem_key(key, &parts->key, info), "the key", info));
+	}
+	if (settings->trust.size > 0) {
+		RT_TRY(tls_about(rt_pem_certificates(settings->trust, &parts->trust, info),
+			"the authority", info));
+	}
+	if (settings->fingerprint != NULL) {
+		RT_TRY(rt_tls_fingerprint_parse(settings->fingerprint, parts->fingerprint, info));
+	}
+	return RT_OK;
+}
+
+static rt_err tls_unfit(X509 *certificate, const char *why, struct rt_errinfo *info)
+{
+	struct rt_tls_facts facts;
+	rt_certificate_facts(certificate, &facts);
+	return rt_errinfo_set(info, RT_E_INVAL, "the certificate of '%s' %s",
+		facts.subject[0] != '\0' ? facts.subject : facts.names, why);
+}
+
+static rt_err tls_refused(X509 *certificate, struct rt_errinfo *info)
+{
+	const unsigned long error = ERR_peek_last_error();
+	const int reason = ERR_GET_REASON(error);
+	const char *text = ERR_reason_error_string(error);
+	char why[128];
+	if (reason == SSL_R_EE_KEY_TOO_SMALL || reason == SSL_R_CA_KEY_TOO_SMALL) {
+		(void)snprintf(why, sizeof why,
+			"has a key of %d bits; RSA needs 2048, and a curve 256",
+			EVP_PKEY_get_bits(X509_get0_pubkey(certificate)));
+	} else if (reason == SSL_R_CA_MD_TOO_WEAK) {
+		(void)snprintf(why, sizeof why, "is signed with %s; SHA-256 or better is needed",
+			OBJ_nid2ln(X509_get_signature_nid(certificate)));
+	} else {
+		(void)snprintf(
+			why, sizeof why, "cannot be used: %s", text ? text : "out of memory");
+	}
+	return tls_unfit(certificate, why, info);
+}
+
+/* Of several for one key, as after a renewal that was appended, the one that lasts longest. */
+static X509 *tls_own(const struct parts *parts)
+{
+	X509 *own = NULL;
+	for (int i = 0; i < sk_X509_num(parts->chain); i++) {
+		X509 *one = sk_X509_value(parts->chain, i);
+		if (X509_check_private_key(one, parts->key) == 1 &&
+			(own == NULL || ASN1_TIME_compare(X509_get0_notAfter(one),
+						X509_get0_notAfter(own)) > 0)) {
+			own = one;
+		}
+	}
+	return own;
+}
+
+/* In the order that TLS 1.2 demands, each after the one that it signed. */
+static rt_err tls_show_issuers(
+	SSL_CTX *context, X509 *own, const struct parts *parts, struct rt_errinfo *info)
+{
+	enum {
+		FRAME_BYTES = 9
+	}; /* around a certificate in its message, at most */
+	long bytes = FRAME_BYTES + i2d_X509(own, NULL);
+	X509 *last = own;
+	for (int depth = 0; depth < RT_TLS_DEPTH; depth++) {
+		X509 *next = rt_certificate_issuer(last, parts->chain);
+		last = next != NULL ? next : rt_certificate_issuer(last, parts->trust);
+		if (last == NULL) {
+			break;
+		}
+		if (SSL_CTX_add1_chain_cert(context, last) != 1) {
+			return tls_refused(last, info);
+		}
+		bytes += FRAME_BYTES + i2d_X509(last, NULL);
+	}
+	if (bytes > RT_TLS_CHAIN_BYTES) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the certificate and its authorities have %ld bytes, and the limit is %d",
+			bytes, RT_TLS_CHAIN_BYTES);
+	}
+	return RT_OK;
+}
+
+static rt_err tls_show(SSL_CTX *context, const struct parts *parts, struct rt_errinfo *info)
+{
+	X509 *own = tls_own(parts);
+	char why[96];
+	if (own == NULL) {
+		return tls_unfit(sk_X509_value(parts->chain, 0), "was made for another key", info);
+	}
+	if (!rt_certificate_is_current(own, why, sizeof why)) {
+		return tls_unfit(own, why, info);
+	}
+	if (EVP_PKEY_is_a(parts->key, "DSA")) {
+		return tls_unfit(own, "has a key of DSA; RSA, a curve or Ed25519 is needed", info);
+	}
+	if (SSL_CTX_use_certificate(context, own) != 1 ||
+		SSL_CTX_use_PrivateKey(context, parts->key) != 1) {
+		return tls_refused(own, info);
+	}
+	return tls_show_issuers(context, own, parts, info);
+}
+
+static rt_err tls_fill(SSL_CTX *context, const struct parts *parts, struct rt_errinfo *info)
+{
+	if (context == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "OpenSSL cannot make a context");
+	}
+	for (int i = 0; i < sk_X509_num(parts->trust); i++) {
+		X509 *authority = sk_X509_value(parts->trust, i);
+		if (X509_STORE_add_cert(SSL_CTX_get_cert_store(context), authority) != 1) {
+			return tls_refused(authority, info);
+		}
+	}
+	return parts->chain != NULL ? tls_show(context, parts, info) : RT_OK;
+}
+
+rt_err rt_tls_set(
+	struct rt_tls *tls, const struct rt_tls_settings *settings, struct rt_errinfo *info)
+{
+	struct parts parts = {0};
+	SSL_CTX *context = NULL;
+	rt_err err = tls_parse(settings, &parts, info);
+	if (err == RT_OK) {
+		context = tls_context();
+		err = tls_fill(context, &parts, info);
+	}
+	if (err == RT_OK) {
+		pthread_mutex_lock(&tls->lock);
+		SSL_CTX *before = tls->context;
+		tls->context = context;
+		tls->has_store = parts.trust != NULL;
+		memcpy(tls->fingerprint, parts.fingerprint, sizeof tls->fingerprint);
+		pthread_mutex_unlock(&tls->lock);
+		context = before;
+	}
+	SSL_CTX_free(context);
+	rt_pem_free(parts.chain);
+	rt_pem_free(parts.trust);
+	EVP_PKEY_free(parts.key);
+	ERR_clear_error();
+	return err;
+}
+
+bool rt_tls_is_set(struct rt_tls *tls)
+{
+	pthread_mutex_lock(&tls->lock);
+	const bool set = tls->context != NULL;
+	pthread_mutex_unlock(&tls->lock);
+	return set;
+}
+
+static bool tls_trust_system(struct rt_tls *tls, SSL *ssl)
+{
+	pthread_mutex_lock(&tls->lock);
+	X509_STORE *system = tls->system;
+	pthread_mutex_unlock(&tls->lock);
+	if (system == NULL) {
+		X509_STORE *read = X509_STORE_new();
+		if (read == NULL || X509_STORE_set_default_paths(read) != 1) {
+			X509_STORE_free(read);
+			return false;
+		}
+		pthread_mutex_lock(&tls->lock);
+		system = tls->system = tls->system != NULL ? tls->system : read;
+		pthread_mutex_unlock(&tls->lock);
+		X509_STORE_free(system != read ? read : NULL);
+	}
+	return SSL_set1_verify_cert_store(ssl, system) == 1;
+}
+
+SSL *rt_tls_session(struct rt_tls *tls, struct rt_trust *trust)
+{
+	pthread_mutex_lock(&tls->lock);
+	SSL *ssl = tls->context != NULL ? SSL_new(tls->context) : NULL;
+	memcpy(trust->fingerprint, tls->fingerprint, sizeof trust->fingerprint);
+	trust->has_store = tls->has_store;
+	pthread_mutex_unlock(&tls->lock);
+	if (ssl != NULL && trust->host != NULL && !trust->has_store && !trust->fingerprint[0]) {
+		trust->has_store = tls_trust_system(tls, ssl);
+	}
+	if (ssl != NULL && SSL_set_app_data(ssl, trust) != 1) {
+		SSL_free(ssl);
+		return NULL;
+	}
+	return ssl;
+}

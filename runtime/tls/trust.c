@@ -1,0 +1,210 @@
+/* Whether the other side is believed, and the words for why a stream has ended. */
+#include <openssl/err.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "runtime/tls/tls_core.h"
+
+void rt_trust_end(struct rt_trust *trust, enum rt_tls_end end, const char *format, ...)
+{
+	if (trust->end != RT_TLS_OPEN && (trust->end != RT_TLS_CUT || end == RT_TLS_CUT)) {
+		return;
+	}
+	/* One size, and written in place, so that what rt_tls_why gave stays readable. */
+	if (trust->why == NULL) {
+		trust->why = malloc(RT_ERRINFO_TEXT);
+	}
+	trust->end = end;
+	if (trust->why != NULL) {
+		va_list arguments;
+		va_start(arguments, format);
+		(void)vsnprintf(trust->why, RT_ERRINFO_TEXT, format, arguments);
+		va_end(arguments);
+	}
+}
+
+void rt_trust_done(struct rt_trust *trust)
+{
+	X509_free(trust->peer);
+	X509_free(trust->authority);
+	free(trust->host);
+	free(trust->why);
+}
+
+static void trust_keep(X509 **place, X509 *certificate)
+{
+	X509_free(*place);
+	*place = certificate != NULL && X509_up_ref(certificate) == 1 ? certificate : NULL;
+}
+
+static X509 *trust_top(X509 *certificate, STACK_OF(X509) * shown)
+{
+	/* Counted, since certificates can name each other. */
+	for (int i = 0; i < RT_TLS_DEPTH; i++) {
+		X509 *issuer = rt_certificate_issuer(certificate, shown);
+		if (issuer == NULL) {
+			break;
+		}
+		certificate = issuer;
+	}
+	return certificate;
+}
+
+static X509 *trust_pinned(const struct rt_trust *trust, STACK_OF(X509) * shown)
+{
+	for (int i = 0; trust->fingerprint[0] != '\0' && i < sk_X509_num(shown); i++) {
+		char fingerprint[RT_TLS_FINGERPRINT];
+		rt_certificate_fingerprint(sk_X509_value(shown, i), fingerprint);
+		if (strcmp(fingerprint, trust->fingerprint) == 0) {
+			return sk_X509_value(shown, i);
+		}
+	}
+	return NULL;
+}
+
+static void trust_stranger(struct rt_trust *trust, X509 *top)
+{
+	struct rt_tls_facts facts;
+	rt_certificate_facts(top, &facts);
+	const bool pinned = trust->fingerprint[0] != '\0';
+	if (X509_check_issued(top, top) == X509_V_OK) {
+		rt_trust_end(trust, RT_TLS_UNTRUSTED,
+			"its certificate is from the authority '%s' (%s), which is not trusted "
+			"here%s%s",
+			facts.subject, facts.fingerprint, pinned ? ": trusted is " : "",
+			trust->fingerprint);
+		return;
+	}
+	rt_trust_end(trust, RT_TLS_UNTRUSTED,
+		"its certificate is from the authority '%s', which %s%s", facts.issuer,
+		pinned ? "it does not send along, so that cannot be compared with "
+		       : "is not trusted here",
+		trust->fingerprint);
+}
+
+static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *top)
+{
+	X509 *faulty = X509_STORE_CTX_get_current_cert(check);
+	const int error = X509_STORE_CTX_get_error(check);
+	const char *whose = X509_STORE_CTX_get_error_depth(check) == 0
+				    ? "its certificate"
+				    : "the authority of its certificate";
+	struct rt_tls_facts facts;
+	char when[96] = "is not valid now";
+	switch (error) {
+	case X509_V_ERR_HOSTNAME_MISMATCH:
+	case X509_V_ERR_IP_ADDRESS_MISMATCH:
+		rt_certificate_facts(X509_STORE_CTX_get0_cert(check), &facts);
+		rt_trust_end(trust, RT_TLS_UNFIT, "its certificate is for %s, not %s",
+			facts.names[0] != '\0' ? facts.names : facts.subject, trust->host);
+		break;
+	case X509_V_ERR_CERT_HAS_EXPIRED:
+	case X509_V_ERR_CERT_NOT_YET_VALID:
+		(void)rt_certificate_is_current(faulty, when, sizeof when);
+		rt_trust_end(trust, RT_TLS_UNFIT, "%s %s", whose, when);
+		break;
+	case X509_V_ERR_INVALID_PURPOSE:
+		rt_trust_end(trust, RT_TLS_UNFIT,
+			"%s is not for this use: servers need the extended key usage serverAuth, "
+			"and nodes clientAuth too",
+			whose);
+		break;
+	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+	case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+		trust_stranger(trust, top);
+		break;
+	default:
+		rt_trust_end(trust, RT_TLS_UNFIT, "%s cannot be taken: %s", whose,
+			X509_verify_cert_error_string(error));
+	}
+}
+
+/* Anybody can send an authority along. So one that has the fingerprint only becomes the place where
+ * OpenSSL's usual check has to arrive (X509_STORE_CTX_set0_trusted_stack(3)). */
+int rt_trust_verify(X509_STORE_CTX *check, void *unused)
+{
+	(void)unused;
+	const SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
+	struct rt_trust *trust = SSL_get_app_data(ssl);
+	STACK_OF(X509) *shown = X509_STORE_CTX_get0_untrusted(check);
+	X509 *pinned = trust_pinned(trust, shown);
+	X509 *top = trust_top(X509_STORE_CTX_get0_cert(check), shown);
+	trust_keep(&trust->peer, X509_STORE_CTX_get0_cert(check));
+	STACK_OF(X509) *anchors = sk_X509_new_null();
+	if (anchors == NULL || (pinned != NULL && sk_X509_push(anchors, pinned) <= 0)) {
+		sk_X509_free(anchors);
+		X509_STORE_CTX_set_error(check, X509_V_ERR_OUT_OF_MEM);
+		return 0;
+	}
+	if (pinned != NULL || !trust->has_store) {
+		X509_STORE_CTX_set0_trusted_stack(check, anchors);
+	}
+	const bool good = X509_verify_cert(check) == 1;
+	if (good) {
+		STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
+		top = sk_X509_value(chain, sk_X509_num(chain) - 1);
+	} else {
+		trust_refuse(trust, check, top);
+	}
+	trust_keep(&trust->authority, top);
+	X509_STORE_CTX_set0_trusted_stack(check, NULL);
+	sk_X509_free(anchors);
+	return good;
+}
+
+#define TEXT_OF(number) #number
+#define TEXT(number)    TEXT_OF(number)
+#define NO_VERSION      "the two sides have no version of TLS in common: 1.2 and 1.3 are spoken here"
+#define NO_CIPHER \
+	"the two sides have no cipher in common: ECDHE with AES-GCM or ChaCha20 is spoken here"
+
+static const struct {
+	int reason;
+	enum rt_tls_end end;
+	const char *words;
+} reasons[] = {
+	{SSL_R_UNSUPPORTED_PROTOCOL, RT_TLS_BROKEN, NO_VERSION},
+	{SSL_R_VERSION_TOO_LOW, RT_TLS_BROKEN, NO_VERSION},
+	{SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, RT_TLS_BROKEN, NO_VERSION},
+	{SSL_R_NO_SHARED_CIPHER, RT_TLS_BROKEN, NO_CIPHER},
+	{SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE, RT_TLS_BROKEN,
+		"the other side broke off the handshake: it has no cipher in common with this one, "
+		"or wants a certificate of it"},
+	{SSL_R_EXCESSIVE_MESSAGE_SIZE, RT_TLS_UNFIT,
+		"it announces certificates of more than the limit of " TEXT(
+			RT_TLS_CHAIN_BYTES) " bytes"},
+	{SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, RT_TLS_UNFIT, "it shows no certificate"},
+	{SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED, RT_TLS_REFUSED,
+		"the other side wants a certificate, and there is none here"},
+	{SSL_R_TLSV1_ALERT_UNKNOWN_CA, RT_TLS_REFUSED,
+		"the other side does not trust the authority of the certificate here"},
+	{SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED, RT_TLS_REFUSED,
+		"the other side says that the certificate here has expired"},
+	{SSL_R_SSLV3_ALERT_BAD_CERTIFICATE, RT_TLS_REFUSED,
+		"the other side does not take the certificate here: is it for that name, and are "
+		"the clocks right?"},
+	{SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN, RT_TLS_REFUSED,
+		"the other side does not take the certificate here"},
+	{SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE, RT_TLS_REFUSED,
+		"the other side says that the certificate here is not for this use: servers need "
+		"the extended key usage serverAuth, and nodes clientAuth too"},
+	{SSL_R_DECRYPTION_FAILED_OR_BAD_RECORD_MAC, RT_TLS_BROKEN,
+		"bytes were changed on their way"},
+};
+
+void rt_trust_explain(struct rt_trust *trust)
+{
+	const char *first = ERR_reason_error_string(ERR_peek_error());
+	for (unsigned long error = ERR_get_error(); error != 0; error = ERR_get_error()) {
+		for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++) {
+			if (ERR_GET_LIB(error) == ERR_LIB_SSL &&
+				ERR_GET_REASON(error) == reasons[i].reason) {
+				rt_trust_end(trust, reasons[i].end, "%s", reasons[i].words);
+			}
+		}
+	}
+	rt_trust_end(trust, RT_TLS_BROKEN, "TLS failed: %s", first ? first : "no reason is given");
+}
