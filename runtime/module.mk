@@ -30,6 +30,7 @@ runtime_SRCS := \
 	runtime/sched/timer.c \
 	runtime/sched/wake.c \
 	runtime/tls/certificate.c \
+	runtime/tls/crowd.c \
 	runtime/tls/pem.c \
 	runtime/tls/stream.c \
 	runtime/tls/tls.c \

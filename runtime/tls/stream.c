@@ -11,11 +11,15 @@
 
 #include "runtime/tls/tls_core.h"
 
-#define RECORD_BYTES 16384u
+#define RECORD_BYTES     16384u
 /* What is sealed for one system call, and asked for in one. */
-#define TURN_BYTES   (4 * RECORD_BYTES)
+#define TURN_BYTES       (4 * RECORD_BYTES)
 /* More waits only for one who asks for alerts and reads none. */
-#define UNSENT_BYTES (2 * TURN_BYTES)
+#define UNSENT_BYTES     (2 * TURN_BYTES)
+#define INPUT_BYTES      (TURN_BYTES + 1024)
+/* New keys, tickets and alerts after the handshake: so many, and one more for each TURN_BYTES. */
+#define ASIDES           32u
+#define HELLO_HEAD_BYTES 9 /* of the first record, and of the message in it */
 
 struct rt_tls_stream {
 	SSL *ssl;
@@ -24,14 +28,16 @@ struct rt_tls_stream {
 	int send_error, receive_error; /* errno */
 	uint8_t *unsent;
 	size_t unsent_from, unsent_to, unsent_room;
-	size_t sealed;  /* of the caller's bytes: in records, and not yet reported as taken */
-	size_t budget;  /* what this call may still take from the socket */
+	size_t sealed;    /* of the caller's bytes: in records, and not yet reported as taken */
+	size_t budget;    /* what this call may still take from the socket */
+	uint64_t carried; /* the callers' bytes, both ways */
+	uint64_t asides;
 	bool gathering; /* more records follow at once */
 	bool drained;   /* the socket had less than was asked for, in this call */
 	bool heard, foreign, hung_up;
 	bool established, read_ended;
 	bool failed; /* no further call of OpenSSL is allowed: SSL_get_error(3) */
-	bool wants_write, has_input;
+	bool wants_write, has_input, inside_record;
 };
 
 static size_t stream_send(struct rt_tls_stream *stream, const uint8_t *data, size_t size)
@@ -94,6 +100,23 @@ static int stream_bio_write(BIO *bio, const char *data, int size)
 	return size;
 }
 
+/* OpenSSL would set 170 KB aside for a first message that only says that it is so long. */
+static void stream_look_at_first(struct rt_tls_stream *stream, const uint8_t *bytes, size_t size)
+{
+	if (bytes[0] != SSL3_RT_HANDSHAKE && bytes[0] != SSL3_RT_ALERT) {
+		stream->foreign = stream->hung_up = true;
+	} else if (size >= HELLO_HEAD_BYTES && bytes[0] == SSL3_RT_HANDSHAKE &&
+		   (bytes[3] != 0 || bytes[4] >= 4)) {
+		const int announced = bytes[6] << 16 | bytes[7] << 8 | bytes[8];
+		if (announced > RT_TLS_CHAIN_BYTES) {
+			rt_trust_end(&stream->trust, RT_TLS_BROKEN,
+				"its hello has %d bytes, and the limit is %d", announced,
+				RT_TLS_CHAIN_BYTES);
+			stream->hung_up = true;
+		}
+	}
+}
+
 /* The end of the socket is "not now" to OpenSSL too: it would refuse to write after it. */
 static int stream_bio_read(BIO *bio, char *into, int room)
 {
@@ -112,8 +135,10 @@ static int stream_bio_read(BIO *bio, char *into, int room)
 		stream->receive_error = got < 0 && stream->hung_up ? errno : 0;
 		return -1;
 	}
-	if (!stream->heard && into[0] != SSL3_RT_HANDSHAKE && into[0] != SSL3_RT_ALERT) {
-		stream->foreign = stream->hung_up = true;
+	if (!stream->heard) {
+		stream_look_at_first(stream, (const uint8_t *)into, (size_t)got);
+	}
+	if (stream->hung_up) {
 		return -1;
 	}
 	stream->heard = true;
@@ -285,6 +310,21 @@ static void stream_stopped(struct rt_tls_stream *stream, int result)
 	stream->has_input = stream->budget == 0 && !stream->drained;
 }
 
+/* A change of keys costs as much as thousands of its 27 bytes, and SSL_read goes through all that
+ * have come. It stops at the next record once it takes the stream for closed: SSL_set_shutdown(3). */
+static void stream_on_message(
+	int sent, int version, int type, const void *data, size_t size, SSL *ssl, void *arg)
+{
+	struct rt_tls_stream *stream = arg;
+	(void)version, (void)data, (void)size;
+	if ((type == SSL3_RT_ALERT || (type == SSL3_RT_HANDSHAKE && !sent)) &&
+		++stream->asides > ASIDES + stream->carried / TURN_BYTES) {
+		rt_trust_end(&stream->trust, RT_TLS_BROKEN,
+			"it sends more than %u messages of TLS itself and hardly any data", ASIDES);
+		SSL_set_shutdown(ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
+	}
+}
+
 int rt_tls_handshake(struct rt_tls_stream *stream)
 {
 	if (stream->failed || stream->established) {
@@ -308,7 +348,9 @@ int rt_tls_handshake(struct rt_tls_stream *stream)
 	}
 	stream->established = true;
 	stream->has_input = SSL_has_pending(stream->ssl) == 1;
-	SSL_set_default_read_buffer_len(stream->ssl, TURN_BYTES + 1024);
+	SSL_set_default_read_buffer_len(stream->ssl, INPUT_BYTES);
+	SSL_set_msg_callback(stream->ssl, stream_on_message);
+	SSL_set_msg_callback_arg(stream->ssl, stream);
 	return 1;
 }
 
@@ -322,7 +364,7 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room)
 		stream->has_input = false;
 		return -1;
 	}
-	stream_begin(stream, room + 2 * TURN_BYTES);
+	stream_begin(stream, room + RECORD_BYTES);
 	size_t size = 0;
 	int result = 1;
 	while (size < room && result == 1) {
@@ -339,6 +381,11 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room)
 	} else {
 		stream_stopped(stream, result);
 	}
+	stream->carried += size;
+	/* Its head alone is not "pending" any more: SSL_rstate_string(3). */
+	stream->inside_record = result != 1 && !stream->read_ended &&
+				(SSL_has_pending(stream->ssl) == 1 ||
+					strcmp(SSL_rstate_string(stream->ssl), "RB") == 0);
 	if (stream->sealed == 0) {
 		(void)stream_flush(stream); /* alerts */
 	}
@@ -377,6 +424,7 @@ ssize_t rt_tls_write(struct rt_tls_stream *stream, struct rt_bytes bytes)
 		}
 		stream_seal(stream, rt_bytes_of(bytes.data + taken, bytes.size - taken));
 	}
+	stream->carried += taken;
 	stream->wants_write = taken < bytes.size;
 	if (stream->send_error != 0) {
 		stream_cut(stream, stream->send_error);
@@ -397,6 +445,11 @@ bool rt_tls_has_input(const struct rt_tls_stream *stream)
 bool rt_tls_established(const struct rt_tls_stream *stream)
 {
 	return stream->established;
+}
+
+size_t rt_tls_held(const struct rt_tls_stream *stream)
+{
+	return stream->inside_record ? INPUT_BYTES : 0;
 }
 
 enum rt_tls_end rt_tls_end(const struct rt_tls_stream *stream)

@@ -69,6 +69,8 @@ bool rt_tls_wants_write(const struct rt_tls_stream *stream);
  * a handshake or a write. Without this, a read that did not fill its room has emptied the socket. */
 bool rt_tls_has_input(const struct rt_tls_stream *stream);
 bool rt_tls_established(const struct rt_tls_stream *stream);
+/* It has a buffer of so many bytes for a record of which the rest has not come; else 0. */
+size_t rt_tls_held(const struct rt_tls_stream *stream);
 
 enum rt_tls_end {
 	RT_TLS_OPEN,
