@@ -54,5 +54,9 @@ void cmd_event_add(struct pr_text *line, const struct pr_event *event)
 		pr_text_str(line, ",\"dependsOn\":");
 		pr_text_json_string(line, event->depends_on);
 	}
+	if (event->by.size > 0) {
+		pr_text_str(line, ",\"by\":");
+		pr_text_json_string(line, event->by);
+	}
 	pr_text_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
 }

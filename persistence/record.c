@@ -16,6 +16,7 @@ enum {
 	REC_DEPENDS,
 	REC_REFUSAL,
 	REC_CONTENT,
+	REC_BY,
 };
 enum {
 	EV_MANIFEST = 1,
@@ -180,6 +181,9 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_DEPENDS:
 		record->depends_on = f->bytes;
 		return record_is_text(f, PS_DEPENDS_MAX);
+	case REC_BY:
+		record->by = f->bytes;
+		return record_is_text(f, PS_BY_MAX);
 	case REC_REFUSAL:
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
@@ -260,16 +264,17 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	return RT_OK;
 }
 
-/* It stands behind the events, which are passed over by their lengths. */
-static struct rt_bytes find_depends(const uint8_t *at, const uint8_t *end)
+/* What events show of their command stands behind them; they are passed over by their lengths. */
+static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
-	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_DEPENDS) {
+	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_BY) {
 		if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
-			return f.bytes;
+			record->depends_on = f.bytes;
+		} else if (f.number == REC_BY && record_is_text(&f, PS_BY_MAX)) {
+			record->by = f.bytes;
 		}
 	}
-	return (struct rt_bytes){0};
 }
 
 rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out)
@@ -296,7 +301,7 @@ rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out)
 		last = f.number;
 	}
 	record.events = rt_bytes_of(at, (size_t)(end - at));
-	record.depends_on = find_depends(at, end);
+	record_find_causes(&record, at, end);
 	if (!record_makes_sense(&record)) {
 		return RT_E_CORRUPT;
 	}
@@ -363,7 +368,8 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_number_size(head->time_ms) + pr_bytes_size(head->pid) +
 		      pr_number_size(head->first_seq) + pr_bytes_size(head->command_id) +
 		      pr_bytes_size(head->answer) + pr_bytes_size(head->depends_on) +
-		      pr_bytes_size(head->refusal) + (head->content == 0 ? 0 : 5);
+		      pr_bytes_size(head->refusal) + (head->content == 0 ? 0 : 5) +
+		      pr_bytes_size(head->by);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -410,6 +416,7 @@ uint8_t *ps_record_encode(
 	at = pr_bytes_put(at, REC_DEPENDS, head->depends_on);
 	at = pr_bytes_put(at, REC_REFUSAL, head->refusal);
 	at = put_content(at, head->content);
+	at = pr_bytes_put(at, REC_BY, head->by);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

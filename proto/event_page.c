@@ -19,6 +19,7 @@ enum {
 	EV_TAG,
 	EV_DEPENDS_ON,
 	EV_INDEX,
+	EV_BY,
 };
 enum {
 	PAGE_EVENT = 1,
@@ -70,6 +71,8 @@ static bool event_page_field(
 		return pr_field_text(field, &out->depends_on);
 	case EV_INDEX:
 		return pr_field_u32(field, &out->index);
+	case EV_BY:
+		return pr_field_text(field, &out->by);
 	default:
 		return true;
 	}
@@ -187,7 +190,8 @@ size_t pr_event_body_size(const struct pr_event *event)
 	       pr_bytes_size(event->manifest) + pr_number_size(event->version) +
 	       pr_bytes_size(event->payload) + pr_number_size(event->time_ms) +
 	       pr_bytes_size(event->command_id) + event->tags.size +
-	       pr_bytes_size(event->depends_on) + pr_number_size(event->index);
+	       pr_bytes_size(event->depends_on) + pr_number_size(event->index) +
+	       pr_bytes_size(event->by);
 }
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
@@ -205,7 +209,8 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 	at = pr_bytes_put(at, EV_COMMAND_ID, event->command_id);
 	at = tags_put(at, event->tags);
 	at = pr_bytes_put(at, EV_DEPENDS_ON, event->depends_on);
-	return pr_number_put(at, EV_INDEX, event->index);
+	at = pr_number_put(at, EV_INDEX, event->index);
+	return pr_bytes_put(at, EV_BY, event->by);
 }
 
 size_t pr_page_rest_size(const struct pr_page *page)

@@ -30,6 +30,8 @@ proto_SRCS := \
 	proto/queue/receiver.c \
 	proto/queue/sender.c \
 	proto/queue/sequence.c \
+	proto/token.c \
+	proto/token_hash.c \
 	proto/utf8.c \
 	proto/wire.c
 proto_PROTOS := proto/queue/queue.proto proto/troupe.proto proto/work.proto

@@ -3,7 +3,9 @@
 #include "proto/field.h"
 
 /* Batch and Answers have the same shape: this field, repeated. Others are from the future. */
-#define ITEM 1u
+#define ITEM        1u
+#define BATCH_TOKEN 2u
+#define CALL_BY     18u
 
 static bool call_field(const struct pr_field *field, struct pr_call *out)
 {
@@ -42,6 +44,8 @@ static bool call_field(const struct pr_field *field, struct pr_call *out)
 		return pr_field_u32(field, &out->content);
 	case 17:
 		return pr_field_bool(field, &out->made);
+	case CALL_BY:
+		return pr_field_text(field, &out->by);
 	default:
 		return true;
 	}
@@ -81,10 +85,27 @@ static bool answer_field(const struct pr_field *field, struct pr_answer *out)
 	}
 }
 
+/* As pr_item_next; a token that stands before the call is noted. */
+static int wire_call_next(struct rt_bytes *cursor, struct rt_bytes *body, struct rt_bytes *token)
+{
+	struct pr_field field;
+	int got;
+	while ((got = pr_field_next(cursor, &field)) > 0) {
+		if (field.number == ITEM) {
+			return pr_field_bytes(&field, body) ? 1 : -1;
+		}
+		if (field.number == BATCH_TOKEN && !pr_field_text(&field, token)) {
+			return -1;
+		}
+	}
+	return got;
+}
+
 int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out)
 {
 	struct rt_bytes body;
-	int got = pr_item_next(cursor, ITEM, &body);
+	struct rt_bytes token;
+	int got = wire_call_next(cursor, &body, &token);
 	if (got <= 0) {
 		return got;
 	}
@@ -98,11 +119,12 @@ int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out)
 	return got == 0 ? 1 : -1;
 }
 
-bool pr_batch_count(struct rt_bytes batch, uint32_t *out)
+bool pr_batch_count(struct rt_bytes batch, uint32_t *out, struct rt_bytes *out_token)
 {
 	struct rt_bytes body;
 	int got;
-	for (*out = 0; (got = pr_item_next(&batch, ITEM, &body)) > 0; ++*out) {
+	*out_token = (struct rt_bytes){0};
+	for (*out = 0; (got = wire_call_next(&batch, &body, out_token)) > 0; ++*out) {
 	}
 	return got == 0;
 }
@@ -148,7 +170,8 @@ size_t pr_call_body_size(const struct pr_call *call)
 	       pr_number_size(call->timeout_ms) + pr_number_size(call->stale) +
 	       pr_number_size(call->after) + pr_bytes_size(call->depends_on) +
 	       pr_bytes_size(call->position) + pr_number_size(call->settled) +
-	       long_size(call->content) + long_size(call->made);
+	       long_size(call->content) + long_size(call->made) + long_size(call->by.size) +
+	       call->by.size;
 }
 
 static size_t wire_answer_size(const struct pr_answer *answer)
@@ -192,7 +215,13 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 	at = pr_bytes_put(at, 14, call->position);
 	at = pr_number_put(at, 15, call->settled);
 	at = long_put(at, 16, call->content);
-	return long_put(at, 17, call->made);
+	at = long_put(at, 17, call->made);
+	if (call->by.size > 0) {
+		at = pr_varint_put(at, CALL_BY << 3 | PR_WIRE_BYTES);
+		at = pr_varint_put(at, call->by.size);
+		memcpy(at, call->by.data, call->by.size);
+	}
+	return at + call->by.size;
 }
 
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)

@@ -19,6 +19,7 @@
 #define PR_TYPE_MAX       32u
 #define PR_NAME_MAX       64u
 #define PR_COMMAND_ID_MAX 64u
+#define PR_BY_MAX         64u
 #define PR_PAYLOAD_MAX    (256u * 1024u)
 
 struct pr_call {
@@ -26,6 +27,7 @@ struct pr_call {
 	struct rt_bytes type, id, name, payload, command_id;
 	struct rt_bytes depends_on; /* a position (places.h); empty: none */
 	struct rt_bytes position;   /* that a view must have reached; empty: none */
+	struct rt_bytes by;         /* the name of the caller's token; empty: none */
 	uint64_t expected;          /* sequence number + 1; 0: any */
 	uint64_t after; /* offset in the entity's shard that a read must include; 0: any */
 	uint32_t kind, timeout_ms;
@@ -49,8 +51,8 @@ struct pr_answer {
  * nanoseconds and no memory here). The sizes above are the caller's to check, per call, so that one
  * call over a limit gets an answer and the others are served. */
 int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out);
-/* How many calls it has, without looking into them. False: malformed. */
-bool pr_batch_count(struct rt_bytes batch, uint32_t *out);
+/* How many calls it has, without looking into them, and its token. False: malformed. */
+bool pr_batch_count(struct rt_bytes batch, uint32_t *out, struct rt_bytes *out_token);
 
 size_t pr_answer_size(const struct pr_answer *answer); /* inside Answers, with tag and length */
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer);

@@ -107,6 +107,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.answer = decision->reply,
 		.refusal = rt_bytes_str(decision->refusal != NULL ? decision->refusal : ""),
 		.content = decision->content,
+		.by = call->in.by,
 		.depends_on = depends_on(call, places)};
 	if (ps_record_size(&head, decision->events) > PS_RECORD_MAX) {
 		return "the record of one command is over 1 MiB";

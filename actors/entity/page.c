@@ -78,7 +78,8 @@ static struct pr_event page_common(const struct ac_page_row *row)
 		.seq = row->record->first_seq,
 		.time_ms = row->record->time_ms,
 		.command_id = row->record->command_id,
-		.depends_on = row->record->depends_on};
+		.depends_on = row->record->depends_on,
+		.by = row->record->by};
 	ac_pid_split(row->record->pid, &event.type, &event.id);
 	return event;
 }

@@ -64,7 +64,8 @@ static struct rt_bytes deed_put_bytes(uint8_t **at, struct rt_bytes bytes)
 struct ac_deed *ac_deed_new(const struct ac_projection_event *event)
 {
 	size_t tags = event->tag_count * sizeof(char *);
-	size_t size = tags + text_size(event->type) + text_size(event->id) +
+	const char *by = event->by != NULL ? event->by : "";
+	size_t size = tags + text_size(by) + text_size(event->type) + text_size(event->id) +
 		      text_size(event->manifest) + event->payload.size + event->command_id.size;
 	for (size_t i = 0; i < event->tag_count; i++) {
 		size += text_size(event->tags[i]);
@@ -76,6 +77,7 @@ struct ac_deed *ac_deed_new(const struct ac_projection_event *event)
 	deed->event.id = put_text(&at, event->id);
 	deed->event.manifest = put_text(&at, event->manifest);
 	deed->event.depends_on = "";
+	deed->event.by = put_text(&at, by);
 	deed->event.payload = deed_put_bytes(&at, event->payload);
 	deed->event.command_id = deed_put_bytes(&at, event->command_id);
 	for (size_t i = 0; i < event->tag_count; i++) {
@@ -168,6 +170,7 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 		.payload = rt_bytes_of(at, protobuf_c_message_pack(message, at)),
 		.command_id = rt_bytes_of(order->id, sizeof(order->id)),
 		.depends_on = rt_bytes_of((const uint8_t *)order->cause, (size_t)cause),
+		.by = rt_bytes_str(deed->event.by),
 		.settled = true,
 		.content = AC_CONTENT_GIVEN}; /* An upgrade may fill the command in another way. */
 	order->call.done = orders->deeds->answered;

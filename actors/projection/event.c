@@ -47,6 +47,7 @@ rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projecti
 		.command_id = event->command_id.data,
 		.command_id_size = event->command_id.size,
 		.tags = event->tags,
-		.tag_count = event->tag_count};
+		.tag_count = event->tag_count,
+		.by = event->by != NULL ? event->by : ""};
 	return err;
 }

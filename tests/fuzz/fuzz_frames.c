@@ -28,7 +28,8 @@ static void check_batch(struct rt_bytes body)
 	for (struct rt_bytes cursor = body; (got = pr_batch_next(&cursor, &call)) == 1;) {
 		calls++;
 	}
-	RT_ASSERT(got < 0 || (pr_batch_count(body, &counted) && counted == calls));
+	RT_ASSERT(got < 0 ||
+		  (pr_batch_count(body, &counted, &(struct rt_bytes){0}) && counted == calls));
 	if (body.size <= 2 * PR_FIELDS_MAX) {
 		RT_ASSERT((got == 0) ==
 			  (pr_guard_check(&troupe__batch__descriptor, body, NULL) == RT_OK));

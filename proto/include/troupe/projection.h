@@ -126,6 +126,7 @@ struct troupe_view_event {
 	 * stored version, not ended by a NUL. Size 0: no worker declared it. */
 	const char *json;
 	size_t json_size;
+	const char *by; /* the name of the token that caused it; "": there was none */
 };
 
 /* A question to the view. The SQL runs on a snapshot, alone; $1, $2... are its parameters, taken

@@ -1,0 +1,81 @@
+#include "proto/token.h"
+
+#include <ctype.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "runtime/base/assert.h"
+#include "runtime/base/text.h"
+
+#define PREFIX_CHARS (sizeof(PR_TOKEN_PREFIX) - 1)
+
+void pr_token_make(char out[PR_TOKEN_CHARS + 1])
+{
+	uint8_t chance[(PR_TOKEN_CHARS - PREFIX_CHARS) / 2];
+	int made = getentropy(chance, sizeof(chance));
+	RT_ASSERT(made == 0);
+	memcpy(out, PR_TOKEN_PREFIX, PREFIX_CHARS);
+	for (size_t i = 0; i < sizeof(chance); i++) {
+		out[PREFIX_CHARS + 2 * i] = "0123456789abcdef"[chance[i] >> 4];
+		out[PREFIX_CHARS + 2 * i + 1] = "0123456789abcdef"[chance[i] & 15];
+	}
+	out[PR_TOKEN_CHARS] = '\0';
+}
+
+static bool token_begins(struct rt_bytes text, const char *with)
+{
+	return text.size >= strlen(with) &&
+	       strncasecmp((const char *)text.data, with, strlen(with)) == 0;
+}
+
+static struct rt_bytes token_unquoted(struct rt_bytes text)
+{
+	text = rt_text_trim(text);
+	bool quoted = text.size >= 2 && (text.data[0] == '"' || text.data[0] == '\'') &&
+		      text.data[text.size - 1] == text.data[0];
+	return quoted ? rt_text_trim(rt_bytes_of(text.data + 1, text.size - 2)) : text;
+}
+
+static struct rt_bytes token_bare(struct rt_bytes text)
+{
+	const size_t word = sizeof("bearer") - 1;
+	text = token_unquoted(rt_text_body(text));
+	if (token_begins(text, "bearer") &&
+		rt_text_blank(rt_bytes_of(text.data + word, text.size - word)) > 0) {
+		text = token_unquoted(rt_bytes_of(text.data + word, text.size - word));
+	}
+	return text;
+}
+
+bool pr_token_is_meant(struct rt_bytes text)
+{
+	return token_begins(token_bare(text), PR_TOKEN_PREFIX);
+}
+
+const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])
+{
+	if (rt_text_order(text) != RT_TEXT_BYTES) {
+		return "the token is saved as UTF-16; save it as UTF-8";
+	}
+	text = token_bare(text);
+	if (!token_begins(text, PR_TOKEN_PREFIX)) {
+		return text.size == 0 ? "the token is empty"
+				      : "a token begins with " PR_TOKEN_PREFIX
+					", and this does not";
+	}
+	if (text.size != PR_TOKEN_CHARS) {
+		return text.size < PR_TOKEN_CHARS
+			       ? "a token has 55 characters, and this has fewer: is it cut off?"
+			       : "a token has 55 characters, and this has more";
+	}
+	for (size_t i = 0; i < PR_TOKEN_CHARS; i++) {
+		if (i >= PREFIX_CHARS && !isxdigit(text.data[i])) {
+			return "a token has only 0-9 and a-f behind " PR_TOKEN_PREFIX
+			       ", and this has other characters";
+		}
+		out[i] = (char)(text.data[i] >= 'A' && text.data[i] <= 'Z' ? text.data[i] | 0x20
+									   : text.data[i]);
+	}
+	out[PR_TOKEN_CHARS] = '\0';
+	return NULL;
+}
