@@ -44,6 +44,9 @@ actors_DOMAIN_SRCS := \
 	actors/apps/notes/text.c \
 	actors/apps/notes/views.c
 actors_SRCS := $(actors_DOMAIN_SRCS) \
+	actors/access/rights.c \
+	actors/access/tokens.c \
+	actors/access/trail.c \
 	actors/entity/after.c \
 	actors/entity/ahead.c \
 	actors/apps/browser/application.c \
@@ -116,6 +119,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/unindexed.c \
 	actors/entity/versions.c
 actors_PROTOS := \
+	actors/access/access.proto \
 	actors/apps/flight/flight.proto \
 	actors/apps/flight/http.proto \
 	actors/apps/account/account.proto \

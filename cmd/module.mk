@@ -30,13 +30,15 @@ cmd_SRCS := \
 	cmd/trouped/assertion.c \
 	cmd/trouped/config.c \
 	cmd/trouped/lines.c \
+	cmd/trouped/local.c \
 	cmd/trouped/role.c \
+	cmd/trouped/safety.c \
 	cmd/trouped/screen.c \
 	cmd/trouped/value.c \
 	cmd/trouped/views/desk.c \
 	cmd/trouped/views/views.c
 cmd_LIBS := -lunistring
-cmd_LISTS := $(addprefix cmd/,troupe/module.mk trouped/gateway/module.mk trouped/listener/module.mk)
+cmd_LISTS := $(addprefix cmd/,troupe/module.mk trouped/gateway/module.mk trouped/guard/module.mk trouped/listener/module.mk)
 include $(cmd_LISTS)
 
 PROGRAMS += cmd/trouped/trouped

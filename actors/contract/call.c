@@ -52,6 +52,26 @@ void ac_call_rewind(struct ac_call *call)
 	call->next = NULL;
 }
 
+/* A view into one call, as a view of the same place in the other. */
+static struct rt_bytes call_moved(
+	struct rt_bytes view, const struct ac_call *from, const struct ac_call *to)
+{
+	uintptr_t at = (uintptr_t)view.data - (uintptr_t)from;
+	return at < sizeof(*from) ? rt_bytes_of((const uint8_t *)to + at, view.size) : view;
+}
+
+void ac_call_move_answer(struct ac_call *to, struct ac_call *from)
+{
+	memcpy(to->inline_, from->inline_, sizeof(to->inline_));
+	memcpy(to->made_id, from->made_id, sizeof(to->made_id));
+	to->out = from->out;
+	to->out.payload = call_moved(from->out.payload, from, to);
+	to->out.error = call_moved(from->out.error, from, to);
+	to->out.command_id = call_moved(from->out.command_id, from, to);
+	to->heap = from->heap;
+	from->heap = NULL;
+}
+
 /* Room for an answer's bytes, instead of what the call held until now. */
 static uint8_t *call_room(struct ac_call *call, size_t size)
 {

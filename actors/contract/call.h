@@ -38,6 +38,13 @@ struct ac_call {
 	/* Set by the runtime before done; out.call_id is copied from in.call_id. */
 	struct pr_answer out;
 
+	/* The guard's, while a token's limit counts the call. */
+	struct {
+		void *holder;
+		void (*done)(struct ac_call *call);
+		bool limited; /* for the door: BUSY is that of such a limit */
+	} guarded;
+
 	/* Private to actors/ and sharding/. */
 	uint64_t hash;
 	uint64_t held_until_ms; /* waits for a leader until then; 0: has not waited yet */
@@ -91,6 +98,9 @@ void ac_call_clear(struct ac_call *call);
 /* Forgets what was answered, so that it can be handled again from the beginning; the command id
  * that the node made for it stays. */
 void ac_call_rewind(struct ac_call *call);
+
+/* Moves the answer into a call that has none. */
+void ac_call_move_answer(struct ac_call *to, struct ac_call *from);
 
 /* Sets the answer's code and error text (formatted, kept by the call). */
 void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...) RT_PRINTF(3, 4);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/access/access.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/declared_core.h"
 #include "actors/contract/progress.h"
@@ -337,6 +338,19 @@ rt_err ac_registry_add_application(struct ac_registry *registry,
 	return RT_OK;
 }
 
+/* Every node has these. No module can have their names, and no list of types shows them. */
+static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
+{
+	static const struct ac_type tokens = {
+		.aggregate = &ac_tokens_aggregate, .name_size = sizeof(AC_TOKENS_TYPE) - 1};
+	static const struct ac_type trail = {
+		.aggregate = &ac_trail_aggregate, .name_size = sizeof(AC_TRAIL_TYPE) - 1};
+	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE))  ? &ac_catalog_type
+	       : rt_bytes_equal(name, rt_bytes_str(AC_TOKENS_TYPE)) ? &tokens
+	       : rt_bytes_equal(name, rt_bytes_str(AC_TRAIL_TYPE))  ? &trail
+								    : NULL;
+}
+
 const struct ac_type *ac_registry_find(const struct ac_registry *registry, struct rt_bytes name)
 {
 	for (uint32_t i = 0; i < registry->count; i++) {
@@ -346,7 +360,7 @@ const struct ac_type *ac_registry_find(const struct ac_registry *registry, struc
 			return type;
 		}
 	}
-	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE)) ? &ac_catalog_type : NULL;
+	return registry_find_unlisted(name);
 }
 
 static bool is_stored(const struct stored *stored, struct rt_bytes type)

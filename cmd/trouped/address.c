@@ -20,7 +20,8 @@ struct address {
 static bool address_of(const char *url, struct address *out)
 {
 	const char *host = strstr(url, "://");
-	if (host == NULL || (strncmp(url, "tcp", 3) != 0 && strncmp(url, "http:", 5) != 0)) {
+	if (host == NULL || (strncmp(url, "tcp", 3) != 0 && strncmp(url, "tls+tcp", 7) != 0 &&
+				    strncmp(url, "http", 4) != 0)) {
 		return false;
 	}
 	host += 3;
@@ -102,9 +103,11 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	}
 	port += port > 0 ? 1 : 0;
 	bool loopback = is_wildcard(url) && config->advertise_cluster == NULL;
+	size_t tls = strncmp(url, "tls+", 4) == 0 ? 4 : 0; /* Nodes know that of each other. */
 	int size = loopback ? snprintf(text, sizeof(text), "tcp://%s:%lu", pr_url_loopback(), port)
-			    : snprintf(text, sizeof(text), "%.*s%.*s:%lu", (int)rpc.scheme_size,
-				      rpc.scheme, (int)rpc.host_size, rpc.host, port);
+			    : snprintf(text, sizeof(text), "%.*s%.*s:%lu",
+				      (int)(rpc.scheme_size - tls), rpc.scheme + tls,
+				      (int)rpc.host_size, rpc.host, port);
 	if (size >= (int)sizeof(text)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "rpc: %s is too long", url);
 	}

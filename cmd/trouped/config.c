@@ -11,6 +11,7 @@
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/role.h"
+#include "cmd/trouped/safety.h"
 #include "cmd/trouped/value.h"
 #include "persistence/store.h"
 #include "proto/client/url.h"
@@ -58,6 +59,8 @@ static const struct setting settings[] = {
 	{"general-routes", YES_NO, false, AT(general_routes), 0, 0, "yes|no",
 		"HTTP for every aggregate and view, for operators and the pages; no: only the "
 		"routes of applications, /health and /openapi.json (yes)"},
+	{"routes", WORDS, false, AT(routes), 0, 0, "GROUP,...",
+		"serve only these over HTTP: application, v1, operations, pages, examples (all)"},
 	{"workers", NUMBER, false, AT(node.workers), 0, 256, "N", "worker threads (0: cores - 1)"},
 	{"shards", NUMBER, false, AT(node.shards), 0, 4096, "N",
 		"shards of a new cluster, fixed for its life (0: 64)"},
@@ -99,8 +102,19 @@ static const struct setting settings[] = {
 		"nodes that projections read events from (this one)"},
 	{"log-level", LEVEL, false, AT(log_level), 0, 0, "LEVEL",
 		"debug, info, warn, error or off (info)"},
+	{"tls", TEXT, false, AT(safety.tls), 0, 0, "auto",
+		"encrypt, with certificates that the cluster makes and renews itself"},
+	{"tls-cert", TEXT, false, AT(safety.certificate), 0, 0, "FILE",
+		"encrypt, with this certificate and its chain (PEM)"},
+	{"tls-key", TEXT, false, AT(safety.key), 0, 0, "FILE", "the key of that certificate (PEM)"},
+	{"tls-ca", TEXT, false, AT(safety.authorities), 0, 0, "FILE",
+		"the authorities of other nodes' certificates (PEM)"},
+	{"invite", TEXT, false, AT(safety.invite), 0, 0, "INVITATION",
+		"what lets this node join, as troupe cluster invite prints it"},
+	{"tokens", TEXT, false, AT(safety.tokens), 0, 0, "required|optional",
+		"whether callers need a token (required with TLS)"},
 	{"insecure-listen-anywhere", SWITCH, false, AT(listen_anywhere), 0, 0, NULL,
-		"allow addresses that other machines reach; there is no authentication yet"},
+		"let other machines call without encryption or a token"},
 	{"config", TEXT, true, AT(file), 0, 0, "FILE", "read settings from a file; flags win"},
 	{"print-config", SWITCH, true, AT(print_config), 0, 0, NULL,
 		"print the settings as a file, and end"},
@@ -345,12 +359,14 @@ static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 	if (config->data == NULL) {
 		td_value_text(&config->data, "./troupe-data");
 	}
+	RT_TRY(td_role_derive(config, info));
+	RT_TRY(td_safety_derive(config, info));
 	if (config->rpc.count == 0) {
 		char url[32];
-		snprintf(url, sizeof(url), "tcp://%s:7470", pr_url_loopback());
+		snprintf(url, sizeof(url), "%stcp://%s:7470", config->safety.encrypts ? "tls+" : "",
+			pr_url_loopback());
 		RT_TRY(td_list_add(&config->rpc, url, info));
 	}
-	RT_TRY(td_role_derive(config, info));
 	return td_address_derive(config, info);
 }
 

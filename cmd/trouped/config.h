@@ -32,15 +32,25 @@ struct td_config_node {
 	uint64_t replication, election_ms, heartbeat_ms, dead_after_s;
 };
 
+/* Encryption and tokens: as they were said, then what follows (safety.h). */
+struct td_config_safety {
+	char *tls, *certificate, *key, *authorities, *invite, *tokens; /* NULL: not given */
+	bool encrypts, automatic; /* it speaks TLS; with certificates of the cluster's authority */
+	bool lenient;             /* it takes plain connections beside those */
+	bool required;            /* it asks for tokens */
+};
+
 struct td_config {
 	char *data;
 	struct td_list rpc, modules;
 	struct td_config_node node;
 	uint64_t connections, http_connections; /* at most; 0: the door's own */
 	bool create;
-	bool examples;       /* the applications that are built in run */
-	bool general_routes; /* over HTTP: of every aggregate and view, for operators, pages */
+	bool examples;         /* the applications that are built in run */
+	bool general_routes;   /* over HTTP: of every aggregate and view, for operators, pages */
+	struct td_list routes; /* groups of them; none: all */
 	bool listen_anywhere;
+	struct td_config_safety safety;
 	enum rt_log_level log_level;
 
 	char *cluster; /* where other nodes call: given, or the host of the first tcp rpc URL and

@@ -19,6 +19,8 @@
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/gateway/gateway.h"
 #include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/local.h"
+#include "cmd/trouped/safety.h"
 #include "cmd/trouped/screen.h"
 #include "cmd/trouped/views/views.h"
 #include "proto/client/now.h"
@@ -147,12 +149,15 @@ struct house {
 	struct ac_registry *registry;
 	struct sh_node *node;   /* NULL: without the write role */
 	struct td_views *views; /* NULL: without the view role */
+	struct rt_tls *tls;     /* NULL: nothing is encrypted */
+	struct td_guard *guard;
 	struct td_listener *listener;
+	struct td_local *local;              /* NULL: an open node */
 	struct td_gateway *gateway;          /* NULL: no HTTP */
 	struct td_loads *loads;              /* likewise */
 	char join[URLS_MAX], feed[URLS_MAX]; /* with commas */
 	char instance[160];
-	const char *projections[TD_LIST_MAX + 1];
+	const char *projections[TD_LIST_MAX + 1], *routes[TD_LIST_MAX + 1];
 };
 
 static rt_err fill_registry(struct house *house, struct rt_errinfo *info)
@@ -212,6 +217,8 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 			.advertise = config->advertise_cluster,
 			.name = config->name,
 			.join = config->join.count > 0 ? house->join : NULL,
+			.tls = house->tls,
+			.lenient = config->safety.lenient,
 			.replication = (uint32_t)config->node.replication,
 			.dead_after_ms = (uint32_t)(config->node.dead_after_s * 1000),
 			.election_ms = (uint32_t)config->node.election_ms,
@@ -260,6 +267,32 @@ static uint32_t descriptors_of_http(const struct td_config *config)
 					     : TD_CONNECTIONS_MAX;
 }
 
+static void ask_node(void *node, struct ac_call *call)
+{
+	sh_node_submit(node, call);
+}
+
+static rt_err open_guard(struct house *house, struct rt_errinfo *info)
+{
+	const struct td_config *config = &house->config;
+	const struct td_guard_options options = {.required = config->safety.required,
+		.node = config->name != NULL            ? config->name
+			: config->advertise_rpc != NULL ? config->advertise_rpc
+							: config->rpc.items[0],
+		.ask = house->node != NULL ? ask_node : NULL,
+		.arg = house->node,
+		.elsewhere = house->feed};
+	return td_guard_open(&options, &house->guard, info);
+}
+
+/* Where parts of this process call its node. */
+static void own_url(const struct house *house, char out[URLS_MAX])
+{
+	td_address_local(house->local != NULL ? td_local_url(house->local)
+					      : td_listener_url(house->listener, 0),
+		out, URLS_MAX);
+}
+
 static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_listener_options options = {
@@ -269,10 +302,14 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 		.views = {.take = house->views != NULL ? take_for_views : NULL,
 			.status = views_status,
 			.arg = house},
+		.guard = house->guard,
+		.tls = house->tls,
+		.lenient = house->config.safety.lenient,
 		.connections_max = (uint32_t)house->config.connections,
 		.descriptors_wanted = descriptors_of_http(&house->config),
 	};
-	return td_listener_open(&options, &house->listener, info);
+	RT_TRY(td_listener_open(&options, &house->listener, info));
+	return td_local_open(&house->config, &options, house->listener, &house->local, info);
 }
 
 static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
@@ -281,7 +318,10 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 	if (strcmp(house->config.http, "none") == 0) {
 		return RT_OK;
 	}
-	td_address_local(td_listener_url(house->listener, 0), url, sizeof(url));
+	own_url(house, url);
+	for (size_t i = 0; i < house->config.routes.count; i++) {
+		house->routes[i] = house->config.routes.items[i];
+	}
 	if (house->config.examples) {
 		RT_TRY(td_loads_open(house->config.data, house->node != NULL ? url : house->feed,
 			&house->loads, info));
@@ -294,6 +334,10 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.views = {.take = house->views != NULL ? take_for_views : NULL,
 			.status = house->views != NULL ? views_status : NULL,
 			.arg = house},
+		.guard = house->guard,
+		.tls = house->tls,
+		.lenient = house->config.safety.lenient,
+		.routes = house->config.routes.count > 0 ? house->routes : NULL,
 		.settled = house->views != NULL ? have_views_settled : NULL,
 		.spool_dir = house->config.data,
 		.elsewhere = house->node == NULL ? house->feed : NULL,
@@ -371,8 +415,7 @@ static rt_err make_views(struct house *house, struct rt_errinfo *info)
 static rt_err start_views(struct house *house, struct rt_errinfo *info)
 {
 	if (house->feed[0] == '\0') {
-		td_address_local(
-			td_listener_url(house->listener, 0), house->feed, sizeof(house->feed));
+		own_url(house, house->feed);
 	}
 	return td_views_start(house->views, house->feed, info);
 }
@@ -382,12 +425,14 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	const struct td_config *config = &house->config;
 	RT_TRY(fill_registry(house, info));
 	RT_TRY(name_projections(house, info));
+	RT_TRY(td_safety_open(config, &house->tls, info));
 	if (config->views) {
 		RT_TRY(make_views(house, info));
 	}
 	if (config->writes) {
 		RT_TRY(make_node(house, info));
 	}
+	RT_TRY(open_guard(house, info));
 	RT_TRY(open_listener(house, info));
 	RT_TRY(open_gateway(house, info));
 	if (config->writes) {
@@ -447,20 +492,26 @@ static void daemon_stop(struct house *house)
 	if (house->gateway != NULL) {
 		td_gateway_stop(house->gateway);
 	}
+	td_local_stop(house->local);
+	td_guard_stop(house->guard);
 	/* Clients go on to other nodes when their connections end, which the store takes longer
 	 * for. */
 	bool answered = house->node == NULL || sh_node_drain(house->node);
 	if (answered) {
 		td_gateway_close(house->gateway);
+		td_local_close(house->local);
 		td_listener_close(house->listener);
 	}
 	sh_node_close(house->node);
 	if (!answered) {
 		td_gateway_close(house->gateway);
+		td_local_close(house->local);
 		td_listener_close(house->listener);
 	}
 	td_loads_close(house->loads);
 	td_views_free(house->views);
+	td_guard_free(house->guard);
+	rt_tls_free(house->tls);
 	ac_registry_free(house->registry);
 }
 
@@ -500,6 +551,14 @@ static int daemon_serve(struct house *house)
 static int daemon_run(struct house *house)
 {
 	rt_log_set_level(house->config.log_level);
+	if (house->config.feed.count ==
+		0) { /* It is for other clusters: this node calls only itself. */
+		/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
+		unsetenv("TROUPE_TOKEN");
+		unsetenv("TROUPE_TOKEN_FILE");
+		unsetenv("TROUPE_CA");
+		/* NOLINTEND(concurrency-mt-unsafe) */
+	}
 	allow_many_files();
 	sem_init(&something_happened, 0, 0);
 	catch_signal(SIGTERM, on_stop_signal);

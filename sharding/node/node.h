@@ -13,6 +13,7 @@
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"
 #include "runtime/base/err.h"
+#include "runtime/tls/tls.h"
 
 struct sh_node;
 
@@ -23,6 +24,8 @@ struct sh_node_cluster {
 	const char *name;      /* for people; NULL: "n" and the number */
 	const char *join; /* URLs of nodes, with commas, which a new node asks to be taken in */
 	bool (*stopped)(void *arg); /* called while start waits; true ends it. NULL: never */
+	struct rt_tls *tls;         /* NULL: nodes speak plainly */
+	bool lenient;               /* they may beside TLS */
 	uint32_t replication;       /* of a new cluster; 0: 3 */
 	uint32_t dead_after_ms;     /* of a new cluster; 0: 60,000 */
 	uint32_t election_ms;       /* 0: 1,000 */

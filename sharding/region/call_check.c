@@ -1,4 +1,5 @@
 /* Which shard a call is for, and whether its names and sizes are allowed. */
+#include "actors/access/access.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/progress.h"
 #include "proto/places.h"
@@ -14,7 +15,9 @@ static bool check_is_cluster(const struct ac_call *call)
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_PROGRESS_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE));
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE)) ||
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_TOKENS_TYPE)) ||
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_TRAIL_TYPE));
 }
 
 void sh_region_address(struct ac_call *call, uint32_t shard_count)
@@ -54,6 +57,9 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 	} else if (call->in.command_id.size > PR_COMMAND_ID_MAX) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field command_id: over %u bytes", PR_COMMAND_ID_MAX);
+	} else if (call->in.by.size > PR_BY_MAX) {
+		ac_call_fail(
+			call, TROUPE__CODE__CODE_BAD_REQUEST, "field by: over %u bytes", PR_BY_MAX);
 	} else if (wrong != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field depends_on: %s", wrong);
 	} else {

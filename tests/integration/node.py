@@ -133,8 +133,8 @@ class Node:
     def http(self):
         """Where it serves HTTP, (host, port)."""
         for line in self.screen.splitlines():
-            if line.strip().startswith("http://"):
-                host, port = line.strip()[len("http://"):].rsplit(":", 1)
+            if line.strip().startswith(("http://", "https://")):
+                host, port = line.strip().split("//")[1].rsplit(":", 1)
                 return host, int(port)
         raise AssertionError("no HTTP:\n" + self.screen)
 
@@ -172,11 +172,14 @@ class Node:
             self.started_in = time.monotonic() - began
         return self
 
+    def answers(self):
+        return ping(self.host, self.port)
+
     def wait_ready(self):
         if not self._ready.wait(self.timeout):
             self.kill9()
             raise TimeoutError("trouped was not ready after %g s:\n%s" % (self.timeout, self.log()))
-        if not self.port or not ping(self.host, self.port):
+        if not self.port or not self.answers():
             code = self.wait(self.timeout)
             raise RuntimeError("trouped ended with code %s:\n%s" % (code, self.log()))
 

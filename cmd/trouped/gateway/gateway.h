@@ -26,6 +26,10 @@ struct td_gateway_options {
 	const struct ac_registry *registry;
 	struct sh_node *node; /* NULL: all calls go to views */
 	struct td_listener_views views;
+	struct td_guard *guard;
+	struct rt_tls *tls;         /* NULL: plain HTTP */
+	bool lenient;               /* plain HTTP beside TLS */
+	const char *const *routes;  /* groups that are served, ending with NULL; NULL: all */
 	bool (*settled)(void *arg); /* have the views caught up? arg: of views; NULL: no views */
 	const char *elsewhere;      /* URLs of nodes that have the events, without a node here */
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */

@@ -5,7 +5,7 @@
  * to the node or the views. The guard keeps a copy of the cluster's tokens, counts their limits,
  * ends the reads of those that are revoked, and writes the audit trail.
  *
- * Threads:  open, start, stop and free from one; a pass from one at a time; the rest from any.
+ * Threads:  open, stop and free from one; a pass from one at a time; the rest from any.
  * Memory:   a holder lives as long as the guard, so a caller may be copied and kept.
  * Blocking: only stop.
  */
@@ -25,9 +25,12 @@ struct td_guard_options {
 	/* Takes a call to the cluster, as sh_node_submit does. */
 	void (*ask)(void *arg, struct ac_call *call);
 	void *arg;
+	const char *elsewhere; /* without `ask`: URLs of nodes, with commas */
 };
 
-struct td_guard *td_guard_open(const struct td_guard_options *options);
+/* RT_E_INVAL: what is wrong with `elsewhere`, or with the token for it. */
+RT_NODISCARD rt_err td_guard_open(
+	const struct td_guard_options *options, struct td_guard **out, struct rt_errinfo *info);
 /* Writes what is left of the trail and asks no more. Before the node stops. */
 void td_guard_stop(struct td_guard *guard);
 void td_guard_free(struct td_guard *guard); /* after all calls were answered */
@@ -38,15 +41,15 @@ bool td_guard_ready(struct td_guard *guard);
 /* ---- who ---- */
 struct td_caller {
 	struct td_holder *holder; /* NULL: has shown no token */
-	uint8_t address[16];      /* IPv6, or IPv4 mapped into it; zeros: a socket of this machine */
-	bool local;               /* came by the node's own socket */
+	uint8_t address[16]; /* IPv6, or IPv4 mapped into it; zeros: a socket of this machine */
+	bool local;          /* came by the node's own socket */
 };
 
 /* What the guard knows of one connection, so that the same token is not hashed again. */
 struct td_pass {
 	struct td_caller caller;
 	char token[PR_TOKEN_CHARS]; /* the last one */
-	uint64_t version;           /* of the tokens, when that was not among them; 0: it was */
+	uint64_t version;           /* of the tokens when that was found missing; 0: it was not */
 	uint64_t shut_until_ms;     /* it has guessed: no other token is looked at before */
 };
 /* fd: its socket; below 0: none that says where it comes from. */
@@ -82,5 +85,7 @@ bool td_guard_may(struct td_guard *guard, const struct td_caller *caller, const 
 /* A refusal that admit has not seen goes into the trail. Texts are copied, and cut. */
 void td_guard_note(struct td_guard *guard, const struct td_caller *caller, const char *what,
 	const struct pr_answer *refusal);
+void td_guard_note_call(struct td_guard *guard, const struct td_caller *caller,
+	const struct pr_call *in, const struct pr_answer *refusal);
 
 #endif

@@ -525,6 +525,7 @@ void td_connection_open(struct td_listener *listener, int fd, bool ipc)
 	connection->frames.ipc = ipc;
 	connection->came_ms = rt_worker_now_ms(lobby->worker);
 	connection->peer.carrier = &carrier;
+	td_pass_init(&connection->peer.pass, fd, listener->options.beside != NULL);
 	td_entrance_greet(listener, &connection->peer);
 	if (!connection->peer.admitted) {
 		TAILQ_INSERT_TAIL(&listener->entrance.guests, connection, in_guests);

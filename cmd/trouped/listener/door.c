@@ -21,6 +21,8 @@
 #define WORKERS_BYTES     (256 * MIB) /* likewise */
 #define DEADLINE_MS       30000u      /* of a call that names none */
 #define DEADLINE_MAX_MS   (10u * 60u * 1000u)
+#define DOUBTED_MAX       16u        /* messages of a connection that wait for the guard, */
+#define DOUBTED_BYTES     (32 * MIB) /* and of all */
 #define LATER_MS          (10 * TD_BUSY_RETRY_MS)
 
 /* One allocation: this, the calls, and the body that they are views of. */
@@ -30,7 +32,9 @@ struct message {
 	struct td_route route;
 	struct rt_post post; /* to the hall of its peer */
 	uint32_t size, count;
-	bool polls; /* counted in listener.polls */
+	bool polls;            /* counted in listener.polls */
+	struct rt_bytes token; /* a view of the body */
+	struct td_caller caller;
 	_Atomic uint32_t remaining;
 	struct ac_call calls[];
 };
@@ -39,7 +43,7 @@ struct message {
 struct request {
 	struct td_peer *peer;
 	const struct td_route *route;
-	struct rt_bytes body;
+	struct rt_bytes body, token;
 };
 
 static void door_count(_Atomic uint64_t *counter, uint64_t by)
@@ -80,7 +84,8 @@ static RT_PRINTF(4, 5) void door_refuse_calls(const struct request *request, uin
 		one.call_id = call.call_id;
 		size += pr_answer_size(&one);
 	}
-	door_count(&peer->listener->busy, 1);
+	door_count(&peer->listener->busy,
+		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE);
 	uint8_t *at = peer->carrier->room(peer, request->route, size);
 	for (struct rt_bytes cursor = request->body;
 		at != NULL && pr_batch_next(&cursor, &call) == 1;) {
@@ -213,20 +218,26 @@ static void door_answer(struct message *message)
 	atomic_fetch_sub(&listener->active, 1); /* Last: until then close waits. */
 }
 
-/* On any thread, until it is that of the peer, which may move meanwhile. While `posting` is counted
- * the hall that was read stays, and so does the listener. */
+/* To the thread of its peer. While `posting` is counted the hall that was read stays, and so does the
+ * listener. */
+static void door_post(struct message *message, void (*run)(struct rt_worker *, struct rt_post *))
+{
+	struct td_listener *listener = message->listener;
+	atomic_fetch_add(&listener->posting, 1);
+	message->post = (struct rt_post){.run = run};
+	rt_worker_post_always(atomic_load(&message->peer->hall)->worker, &message->post);
+	atomic_fetch_sub(&listener->posting, 1);
+}
+
+/* On any thread, until it is that of the peer, which may move meanwhile. */
 static void door_deliver(struct rt_worker *here, struct rt_post *post)
 {
 	struct message *message = RT_CONTAINER(post, struct message, post);
-	struct td_listener *listener = message->listener;
 	if (atomic_load(&message->peer->hall)->worker == here) {
 		door_answer(message);
-		return;
+	} else {
+		door_post(message, door_deliver);
 	}
-	atomic_fetch_add(&listener->posting, 1);
-	*post = (struct rt_post){.run = door_deliver};
-	rt_worker_post_always(atomic_load(&message->peer->hall)->worker, post);
-	atomic_fetch_sub(&listener->posting, 1);
 }
 
 /* Release: the answer is written before the count falls; acquire: the last one sees all answers. */
@@ -250,7 +261,8 @@ static void door_add_stats(struct td_listener *listener, struct ac_call *call)
 		return;
 	}
 	struct td_listener_stats stats;
-	td_listener_stats(listener, &stats);
+	td_listener_stats(
+		listener->options.beside != NULL ? listener->options.beside : listener, &stats);
 	struct pr_text text = {0};
 	pr_text_add(&text, (const char *)node.data, node.size - 1);
 	pr_text_printf(&text,
@@ -320,9 +332,6 @@ static bool door_answer_at_once(struct message *message, struct ac_call *call)
 		call->out.lasting = true;
 		return true;
 	}
-	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		call->done = door_status_done;
-	}
 	return (kind->waits == PR_WAITS_FOR_EVENTS ||
 		       (kind->waits == PR_WAITS_FOR_POSITION && call->in.position.size > 0)) &&
 	       door_refuse_poll(message, call);
@@ -335,12 +344,18 @@ static void door_submit(struct message *message)
 	const struct td_listener_options *options = &message->listener->options;
 	struct ac_call *chain = NULL;
 	struct ac_call **tail = &chain;
-	uint32_t here = 1;
 	atomic_init(&message->remaining, message->count + 1);
 	for (uint32_t i = 0; i < message->count; i++) {
-		struct ac_call *call = &message->calls[i];
+		struct ac_call *own = &message->calls[i];
+		if (own->in.kind == TROUPE__KIND__KIND_STATUS) {
+			own->done = door_status_done;
+		}
+		struct ac_call *call = td_guard_admit(options->guard, &message->caller, own);
+		if (call == NULL) {
+			continue;
+		}
 		if (door_answer_at_once(message, call)) {
-			here++;
+			call->done(call);
 		} else if (options->node == NULL || pr_kind_of(call->in.kind)->by == PR_BY_VIEWS) {
 			options->views.take(options->views.arg, call);
 		} else if (call->in.kind == TROUPE__KIND__KIND_WORK) {
@@ -354,7 +369,7 @@ static void door_submit(struct message *message)
 	if (chain != NULL) {
 		sh_node_submit(options->node, chain);
 	}
-	door_drop(message, here);
+	door_drop(message, 1);
 }
 
 /* ---- taking apart ---- */
@@ -374,6 +389,11 @@ static struct message *door_message_new(const struct request *request, uint32_t 
 	message->size = (uint32_t)request->body.size;
 	message->count = count;
 	memcpy(&message->calls[count], request->body.data, request->body.size);
+	if (request->token.size > 0) {
+		size_t at = (size_t)(request->token.data - request->body.data);
+		message->token =
+			rt_bytes_of((uint8_t *)&message->calls[count] + at, request->token.size);
+	}
 	return message;
 }
 
@@ -410,14 +430,101 @@ static void door_admit(struct message *message)
 	door_submit(message);
 }
 
+/* ---- who calls ---- */
+
+static void door_judge(const struct request *request, struct message *message, bool waited);
+
+static size_t door_doubted_bytes(const struct message *message)
+{
+	return sizeof(*message) + message->count * sizeof(struct ac_call) + message->size;
+}
+
+/* On any thread, until it is that of the peer; as door_deliver. */
+static void door_resume(struct rt_worker *here, struct rt_post *post)
+{
+	struct message *message = RT_CONTAINER(post, struct message, post);
+	struct td_listener *listener = message->listener;
+	struct td_peer *peer = message->peer;
+	if (atomic_load(&peer->hall)->worker != here) {
+		door_post(message, door_resume);
+		return;
+	}
+	const struct td_route route = message->route;
+	const struct request request = {peer, &route,
+		rt_bytes_of(&message->calls[message->count], message->size), message->token};
+	peer->messages--;
+	peer->doubted--;
+	atomic_fetch_sub_explicit(
+		&listener->doubted_bytes, door_doubted_bytes(message), memory_order_relaxed);
+	message->calls[0].done = door_call_done;
+	door_judge(&request, message, true);
+	atomic_fetch_sub(&listener->active, 1);
+}
+
+static void door_waited(struct ac_call *call)
+{
+	door_resume(rt_worker_self(), &((struct message *)call->owner)->post);
+}
+
+/* Such messages have room of their own: anybody can send them. False: there is none. */
+static bool door_wait(struct message *message)
+{
+	struct td_peer *peer = message->peer;
+	struct td_listener *listener = message->listener;
+	size_t bytes = door_doubted_bytes(message);
+	if (message->count == 0 || peer->doubted == DOUBTED_MAX ||
+		peer->messages == PEER_MESSAGES_MAX ||
+		atomic_load_explicit(&listener->doubted_bytes, memory_order_relaxed) + bytes >
+			DOUBTED_BYTES) {
+		return false;
+	}
+	peer->messages++;
+	peer->doubted++;
+	atomic_fetch_add_explicit(&listener->doubted_bytes, bytes, memory_order_relaxed);
+	atomic_fetch_add(&listener->active, 1);
+	message->calls[0].done = door_waited;
+	td_guard_await(listener->options.guard, &peer->pass, &message->calls[0]);
+	return true;
+}
+
+/* Takes the message. */
+static void door_judge(const struct request *request, struct message *message, bool waited)
+{
+	struct td_peer *peer = request->peer;
+	struct td_guard *guard = peer->listener->options.guard;
+	struct pr_answer refusal;
+	enum td_found found = td_guard_identify(
+		guard, &peer->pass, message->token, waited, &message->caller, &refusal);
+	if (found == TD_FOUND_GOOD) {
+		peer->trusted |= message->caller.holder != NULL || !td_guard_required(guard);
+		if (!door_refuse_excess(request, message)) {
+			door_admit(message);
+			return;
+		}
+	} else if (found == TD_FOUND_REFUSED) {
+		if (message->count > 0) {
+			td_guard_note_call(
+				guard, &message->caller, &message->calls[0].in, &refusal);
+		}
+		door_refuse_calls(request, refusal.code, refusal.retry_after_ms, "%.*s",
+			(int)refusal.error.size, (const char *)refusal.error.data);
+	} else if (door_wait(message)) {
+		return;
+	} else {
+		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, LATER_MS,
+			"too many messages wait for their tokens to be looked up");
+	}
+	free(message);
+}
+
 void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_bytes body)
 {
-	const struct request request = {.peer = peer, .route = route, .body = body};
+	struct request request = {.peer = peer, .route = route, .body = body};
 	uint32_t count = 0;
 	door_count(&peer->listener->messages, 1);
 	/* What is taken apart passes the guard too, unless it has too many fields, of two bytes at
 	 * least. So the guard looks only at large messages, and finds the words for bad ones. */
-	bool plain = pr_batch_count(body, &count) && count <= PR_CALLS_MAX &&
+	bool plain = pr_batch_count(body, &count, &request.token) && count <= PR_CALLS_MAX &&
 		     body.size <= (size_t)2 * PR_FIELDS_MAX;
 	if (!plain && door_refuse_malformed(&request, count)) {
 		return;
@@ -432,10 +539,8 @@ void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_
 		if (!door_refuse_malformed(&request, count)) {
 			door_refuse_message(&request, TROUPE__CODE__CODE_BAD_REQUEST, "malformed");
 		}
-	} else if (door_refuse_excess(&request, message)) {
-		free(message);
 	} else {
-		door_admit(message);
+		door_judge(&request, message, false);
 	}
 }
 

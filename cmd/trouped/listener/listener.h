@@ -16,8 +16,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cmd/trouped/guard/guard.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"
+#include "runtime/tls/tls.h"
 #include "sharding/node/node.h"
 
 #define TD_URLS_MAX 16u
@@ -36,6 +38,11 @@ struct td_listener_options {
 	size_t url_count;
 	struct sh_node *node; /* NULL: all calls go to views */
 	struct td_listener_views views;
+	struct td_guard *guard;
+	struct rt_tls *tls; /* NULL: none is spoken */
+	bool lenient;       /* tls+tcp:// takes plain connections too */
+	/* It is the node's own socket beside this one, whose numbers it tells; NULL: it is not. */
+	const struct td_listener *beside;
 	/* 0: as many as memory and descriptors allow. An eighth of the descriptors always stays for
 	 * the store and the cluster, and without a number here also those of `descriptors_wanted`,
 	 * up to a quarter. */

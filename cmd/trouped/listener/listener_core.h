@@ -53,7 +53,10 @@ struct td_peer {
 	uint32_t messages, calls; /* under way, */
 	size_t bytes;             /* likewise */
 	bool admitted;            /* false: one too many, and told so */
-	bool works;               /* it may have sessions, which end with it */
+	bool trusted;             /* the guard has let a message through */
+	uint32_t doubted;         /* messages that wait for the guard */
+	struct td_pass pass;
+	bool works; /* it may have sessions, which end with it */
 };
 
 struct td_hall {
@@ -116,6 +119,7 @@ struct td_listener {
 	_Atomic uint32_t open_calls;  /* their calls */
 	_Atomic uint64_t bytes;       /* and their bytes */
 	_Atomic size_t held_bytes;    /* of all halls */
+	_Atomic size_t doubted_bytes; /* of messages that wait for the guard */
 	_Atomic uint64_t messages, calls, malformed, busy, refused, send_failures;
 };
 

@@ -1,0 +1,242 @@
+#include "actors/access/rights.h"
+
+#include <stdio.h>
+#include <strings.h>
+
+#include "runtime/base/text.h"
+
+#define WORDS_MAX 4u
+#define BIT(verb) (1u << AC_MAY_##verb)
+#define READS     (BIT(QUERY) | BIT(EVENTS) | BIT(FEED) | BIT(VIEW))
+
+static const struct verb {
+	const char *name;
+	uint32_t parts;
+	bool typed; /* the first one is an aggregate type */
+	const char *example;
+} verbs[AC_VERBS] = {
+	[AC_MAY_COMMAND] = {"command", 3, true, "command order/* or command order/17 Cancel"},
+	[AC_MAY_QUERY] = {"query", 3, true, "query order/* or query order/17 Total"},
+	[AC_MAY_EVENTS] = {"events", 2, true, "events order/*"},
+	[AC_MAY_FEED] = {"feed", 2, true, "feed order or feed order/eu-*"},
+	[AC_MAY_VIEW] = {"view", 2, false, "view sales or view sales/by_day"},
+	[AC_MAY_WORK] = {"work", 1, true, "work order"},
+	[AC_MAY_PROJECTION] = {"projection", 1, false, "projection sales or projection *"},
+	[AC_MAY_PROCESS] = {"process", 1, false, "process transfers or process *"},
+	[AC_MAY_STATUS] = {"status", 0, false, "status"},
+	[AC_MAY_CLUSTER] = {"cluster", 0, false, "cluster"},
+	[AC_MAY_AUDIT] = {"audit", 0, false, "audit"},
+	[AC_MAY_TOKENS] = {"tokens", 0, false, "tokens"},
+	[AC_MAY_GATE] = {"gate", 0, false, "gate"},
+	[AC_MAY_JOIN] = {"join", 0, false, NULL},
+};
+
+static const struct role {
+	const char *name;
+	uint32_t verbs; /* about everything */
+} roles[] = {
+	{"read", READS},
+	{"write", READS | BIT(COMMAND)},
+	{"operate", BIT(STATUS) | BIT(PROJECTION) | BIT(PROCESS) | BIT(CLUSTER) | BIT(AUDIT)},
+	{"view-node", READS | BIT(STATUS) | BIT(GATE)},
+	{"admin", (1u << AC_VERBS) - 1},
+};
+
+const char *ac_verb_name(enum ac_verb verb)
+{
+	return verbs[verb].name;
+}
+
+/* ---- words ---- */
+
+/* At most WORDS_MAX, which is one more than any right has. */
+static uint32_t rights_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX])
+{
+	uint32_t count = 0;
+	while (count < WORDS_MAX && (text = rt_text_trim(text)).size > 0) {
+		size_t size = 0;
+		while (size < text.size &&
+			rt_text_blank(rt_bytes_of(text.data + size, text.size - size)) == 0) {
+			size++;
+		}
+		out[count++] = rt_bytes_of(text.data, size);
+		text = rt_bytes_of(text.data + size, text.size - size);
+	}
+	return count;
+}
+
+static bool rights_word_is(struct rt_bytes word, const char *name)
+{
+	return word.size == strlen(name) &&
+	       strncasecmp((const char *)word.data, name, word.size) == 0;
+}
+
+static const struct role *rights_role(struct rt_bytes word)
+{
+	for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++) {
+		if (rights_word_is(word, roles[i].name)) {
+			return &roles[i];
+		}
+	}
+	return NULL;
+}
+
+static struct ac_right rights_about_all(enum ac_verb verb)
+{
+	return (struct ac_right){verb, {{.open = true}, {.open = true}, {.open = true}}};
+}
+
+static struct ac_pattern rights_pattern(struct rt_bytes word)
+{
+	bool open = word.size > 0 && word.data[word.size - 1] == '*';
+	return (struct ac_pattern){rt_bytes_of(word.data, word.size - open), open};
+}
+
+/* ---- a right ---- */
+
+static bool rights_is_plain(uint8_t sign)
+{
+	return (sign >= 'a' && sign <= 'z') || (sign >= 'A' && sign <= 'Z') ||
+	       (sign >= '0' && sign <= '9') || sign == '_' || sign == '-';
+}
+
+/* NULL, or what is wrong with it. */
+static const char *rights_check_part(
+	const struct verb *verb, uint32_t index, const struct ac_pattern *part)
+{
+	bool type = verb->typed && index == 0;
+	bool id = verb->typed && index == 1;
+	if (part->text.size == 0 && !part->open) {
+		return "nothing stands on one side of its /";
+	}
+	if (part->text.size > (type ? 32 : id ? 128 : 64)) {
+		return "a type has 32 bytes at most, an id 128 and a name 64";
+	}
+	for (size_t i = 0; i < part->text.size; i++) {
+		uint8_t sign = part->text.data[i];
+		if (sign == '*') {
+			return "a * stands at the end of a part only";
+		}
+		if (id && (sign <= ' ' || sign == '|' || sign == 0x7f)) {
+			return "an id has no | and no control characters";
+		}
+		if (!id && !rights_is_plain(sign) && (type || sign != '.')) {
+			return "a type or a name has letters, digits, - and _ only";
+		}
+	}
+	return NULL;
+}
+
+/* NULL, or what is wrong with it; out->verb is AC_VERBS if that is the first word. */
+static const char *rights_parse(const struct rt_bytes *words, uint32_t count, struct ac_right *out)
+{
+	*out = rights_about_all(0);
+	while (out->verb < AC_VERBS &&
+		(count == 0 || !rights_word_is(words[0], verbs[out->verb].name))) {
+		out->verb++;
+	}
+	if (out->verb == AC_VERBS) {
+		return "no such right or role";
+	}
+	const struct verb *verb = &verbs[out->verb];
+	if (count == 1) {
+		return verb->parts == 0 ? NULL : "it does not say of what";
+	}
+	if (count > (verb->parts == 0 ? 1u : verb->parts < 3 ? 2u : 3u)) {
+		return "it has too many words; give each right by itself";
+	}
+	struct rt_bytes what = words[1];
+	const uint8_t *slash = verb->parts > 1 ? memchr(what.data, '/', what.size) : NULL;
+	size_t first = slash != NULL ? (size_t)(slash - what.data) : what.size;
+	out->parts[0] = rights_pattern(rt_bytes_of(what.data, first));
+	if (slash != NULL) {
+		out->parts[1] = rights_pattern(rt_bytes_of(slash + 1, what.size - first - 1));
+	}
+	if (count == 3) {
+		out->parts[2] = rights_pattern(words[2]);
+	}
+	const char *wrong = NULL;
+	for (uint32_t i = 0; wrong == NULL && i < verb->parts; i++) {
+		wrong = rights_check_part(verb, i, &out->parts[i]);
+	}
+	return wrong;
+}
+
+void ac_right_print(const struct ac_right *right, char out[AC_RIGHT_TEXT])
+{
+	static const char before[AC_RIGHT_PARTS] = {' ', '/', ' '};
+	const struct verb *verb = &verbs[right->verb];
+	uint32_t parts = verb->parts;
+	if (parts == 3 && ac_pattern_is_all(&right->parts[2])) {
+		parts--;
+	}
+	size_t at = (size_t)snprintf(out, AC_RIGHT_TEXT, "%s", verb->name);
+	for (uint32_t i = 0; i < parts && at < AC_RIGHT_TEXT; i++) {
+		const struct ac_pattern *part = &right->parts[i];
+		at += (size_t)snprintf(out + at, AC_RIGHT_TEXT - at, "%c%.*s%s", before[i],
+			(int)part->text.size,
+			part->text.size > 0 ? (const char *)part->text.data : "",
+			part->open ? "*" : "");
+	}
+}
+
+/* Types are in lower case, however they were typed. */
+static void rights_lower_type(char *right)
+{
+	for (char *at = right; *at != '\0' && *at != '/'; at++) {
+		*at = (char)(*at >= 'A' && *at <= 'Z' ? *at | 0x20 : *at);
+	}
+}
+
+rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_errinfo *info)
+{
+	struct rt_bytes words[WORDS_MAX];
+	struct ac_right right;
+	uint32_t count = rights_split(rt_bytes_str(typed), words);
+	const struct role *role = count > 0 ? rights_role(words[0]) : NULL;
+	if (role != NULL && count == 1) {
+		(void)snprintf(out, AC_RIGHT_TEXT, "%s", role->name);
+		return RT_OK;
+	}
+	if (role != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the role %s is about everything; for less give rights such as "
+			"\"command order/*\", \"query order/*\" or \"feed order\"",
+			role->name);
+	}
+	const char *wrong = rights_parse(words, count, &right);
+	if (right.verb >= AC_MAY_JOIN) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"no such right or role; rights begin with command, query, events, feed, "
+			"view, "
+			"work, projection, process, status, cluster, audit, tokens or gate, and "
+			"roles are read, "
+			"write, operate, admin and view-node");
+	}
+	if (wrong != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL, "%s; it is written like %s", wrong,
+			verbs[right.verb].example);
+	}
+	ac_right_print(&right, out);
+	if (verbs[right.verb].typed) {
+		rights_lower_type(out);
+	}
+	return RT_OK;
+}
+
+uint32_t ac_right_read(const char *stored, struct ac_right out[AC_VERBS])
+{
+	struct rt_bytes words[WORDS_MAX];
+	uint32_t count = rights_split(rt_bytes_str(stored), words);
+	const struct role *role = count == 1 ? rights_role(words[0]) : NULL;
+	if (role == NULL) {
+		return rights_parse(words, count, &out[0]) == NULL;
+	}
+	count = 0;
+	for (enum ac_verb verb = 0; verb < AC_VERBS; verb++) {
+		if ((role->verbs >> verb & 1) != 0) {
+			out[count++] = rights_about_all(verb);
+		}
+	}
+	return count;
+}

@@ -1,0 +1,286 @@
+/* Which right a call needs. What is not named here needs the role admin, so a new kind of call, a new
+ * question to the cluster or a new entity of Troupe's own is shut until somebody opens it. */
+#include <jansson.h>
+#include <stdio.h>
+
+#include "actors/contract/catalog.h"
+#include "actors/contract/progress.h"
+#include "cmd/trouped/guard/guard_core.h"
+#include "proto/call_kinds.h"
+#include "proto/field.h"
+#include "proto/work.pb-c.h"
+#include "sharding/cluster/cluster.h"
+
+#define HELLO_TYPE 2u /* fields of work.proto */
+#define TYPE_NAME  1u
+
+#define need_is(bytes, word) rt_bytes_equal(bytes, rt_bytes_of(word, sizeof(word) - 1))
+
+/* One question to a holder. */
+struct asking {
+	const struct td_holder *holder;
+	const struct pr_call *in;
+	char *lacks; /* NULL: nobody wants to know */
+};
+
+bool td_holder_covers(const struct td_holder *holder, enum ac_verb verb,
+	const struct rt_bytes *parts, uint32_t count)
+{
+	bool covers = td_holder_has(holder->all, verb);
+	for (uint32_t i = 0; !covers && i < holder->right_count; i++) {
+		const struct ac_right *right = &holder->rights[i];
+		covers = right->verb == verb;
+		for (uint32_t k = 0; covers && k < count; k++) {
+			covers = ac_pattern_covers(&right->parts[k], parts[k]);
+		}
+	}
+	return covers;
+}
+
+static bool need_right(const struct asking *asking, enum ac_verb verb, const struct rt_bytes *parts,
+	uint32_t count)
+{
+	if (td_holder_covers(asking->holder, verb, parts, count)) {
+		return true;
+	}
+	if (asking->lacks != NULL) {
+		struct ac_right right = {.verb = verb};
+		for (uint32_t i = 0; i < AC_RIGHT_PARTS; i++) {
+			right.parts[i] = i < count ? (struct ac_pattern){.text = parts[i]}
+						   : (struct ac_pattern){.open = true};
+		}
+		ac_right_print(&right, asking->lacks);
+	}
+	return false;
+}
+
+/* Any right with that verb. */
+static bool need_verb(const struct asking *asking, enum ac_verb verb)
+{
+	return need_right(asking, verb, NULL, 0);
+}
+
+static bool need_admin(const struct asking *asking)
+{
+	if (asking->lacks != NULL) {
+		(void)snprintf(asking->lacks, AC_RIGHT_TEXT, "admin");
+	}
+	return asking->holder->all == (1u << AC_VERBS) - 1;
+}
+
+/* Any token but an invitation. */
+static bool need_token(const struct asking *asking)
+{
+	return asking->holder->some != 1u << AC_MAY_JOIN || need_verb(asking, AC_MAY_STATUS);
+}
+
+/* ---- entities ---- */
+
+static enum ac_verb need_verb_of(const struct pr_call *in)
+{
+	return in->kind == TROUPE__KIND__KIND_COMMAND ? AC_MAY_COMMAND
+	       : in->kind == TROUPE__KIND__KIND_QUERY ? AC_MAY_QUERY
+						      : AC_MAY_EVENTS;
+}
+
+/* No `*` stands for these. */
+static bool need_is_own_type(struct rt_bytes type)
+{
+	return type.size > 0 &&
+	       (need_is(type, SH_CLUSTER_TYPE) || need_is(type, AC_PROGRESS_TYPE) ||
+		       type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL);
+}
+
+/* A module may have an aggregate of that name. */
+static bool need_names_process(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	for (uint32_t i = 0; i < asking->holder->right_count; i++) {
+		const struct ac_right *right = &asking->holder->rights[i];
+		if (right->verb == need_verb_of(in) && !right->parts[0].open &&
+			need_is(right->parts[0].text, AC_PROGRESS_TYPE) &&
+			ac_pattern_covers(&right->parts[1], in->id) &&
+			ac_pattern_covers(&right->parts[2], in->name)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool need_of_process(const struct asking *asking, bool writes)
+{
+	const struct td_holder *holder = asking->holder;
+	return (!writes && td_holder_has(holder->some, AC_MAY_STATUS)) ||
+	       (td_holder_has(holder->all, AC_MAY_WORK) && !need_is(asking->in->name, "Skip")) ||
+	       need_names_process(asking) || need_right(asking, AC_MAY_PROCESS, &asking->in->id, 1);
+}
+
+static bool need_of_tokens(const struct asking *asking, bool writes)
+{
+	struct rt_bytes name = asking->in->name;
+	if (!writes) {
+		return td_holder_has(asking->holder->some, AC_MAY_GATE) ||
+		       need_verb(asking, AC_MAY_TOKENS);
+	}
+	return need_is(name, "Add") || need_is(name, "Revoke") ? need_verb(asking, AC_MAY_TOKENS)
+	       : need_is(name, "Use")                          ? need_verb(asking, AC_MAY_GATE)
+							       : need_admin(asking);
+}
+
+static bool need_of_own_entity(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	bool writes = in->kind == TROUPE__KIND__KIND_COMMAND;
+	if (need_is(in->type, SH_CLUSTER_TYPE)) {
+		bool operates = !writes || need_is(in->name, "Drain") ||
+				need_is(in->name, "Move") || need_is(in->name, "Remove") ||
+				need_is(in->name, "Configure");
+		return operates ? need_verb(asking, AC_MAY_CLUSTER) : need_admin(asking);
+	}
+	if (need_is(in->type, AC_PROGRESS_TYPE)) {
+		return need_of_process(asking, writes);
+	}
+	if (need_is(in->type, AC_TOKENS_TYPE)) {
+		return need_of_tokens(asking, writes);
+	}
+	if (need_is(in->type, AC_TRAIL_TYPE)) {
+		return need_verb(asking, writes ? AC_MAY_GATE : AC_MAY_AUDIT);
+	}
+	return need_is(in->type, AC_CATALOG_TYPE) && !writes ? need_token(asking)
+							     : need_admin(asking);
+}
+
+static bool need_of_entity(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	if (need_is_own_type(in->type)) {
+		return need_of_own_entity(asking);
+	}
+	const struct rt_bytes parts[] = {in->type, in->id, in->name};
+	enum ac_verb verb = need_verb_of(in);
+	return need_right(asking, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3);
+}
+
+/* ---- other kinds ---- */
+
+static bool need_of_cluster(const struct asking *asking)
+{
+	struct rt_bytes name = asking->in->name;
+	if (need_is(name, "presence") || need_is(name, "caller") || need_is(name, "authority")) {
+		return true;
+	}
+	return need_is(name, "status") || need_is(name, "hash") ? need_verb(asking, AC_MAY_STATUS)
+	       : need_is(name, "enter")                         ? need_verb(asking, AC_MAY_JOIN)
+	       : need_is(name, "certify")                       ? need_verb(asking, AC_MAY_GATE)
+								: need_admin(asking);
+}
+
+static bool need_only_looks(struct rt_bytes verb)
+{
+	return need_is(verb, "list") || need_is(verb, "status");
+}
+
+/* Its name is read as ac_projections_call reads it. */
+static bool need_of_projection(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	if (need_only_looks(in->name)) {
+		return td_holder_has(asking->holder->some, AC_MAY_PROJECTION) ||
+		       need_verb(asking, AC_MAY_STATUS);
+	}
+	if (!td_holder_has(asking->holder->some, AC_MAY_PROJECTION) &&
+		in->payload.size > PR_PAYLOAD_MAX) {
+		return need_verb(asking, AC_MAY_PROJECTION);
+	}
+	json_t *args = json_loadb(
+		(const char *)in->payload.data, in->payload.size, JSON_REJECT_DUPLICATES, NULL);
+	const char *which = json_string_value(json_object_get(args, "projection"));
+	const struct rt_bytes name = rt_bytes_str(which != NULL ? which : "*");
+	bool met = need_right(asking, AC_MAY_PROJECTION, &name, 1);
+	json_decref(args);
+	return met;
+}
+
+/* What cannot be read here the node refuses too. */
+static bool need_of_types(const struct asking *asking, struct rt_bytes hello)
+{
+	struct rt_bytes type;
+	struct rt_bytes name;
+	bool met = true;
+	while (met && pr_item_next(&hello, HELLO_TYPE, &type) == 1) {
+		while (met && pr_item_next(&type, TYPE_NAME, &name) == 1) {
+			met = need_right(asking, AC_MAY_WORK, &name, 1);
+		}
+	}
+	return met;
+}
+
+static bool need_of_work(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	if (!need_is(in->name, "hello") || !td_holder_has(asking->holder->some, AC_MAY_WORK)) {
+		return need_verb(asking, AC_MAY_WORK);
+	}
+	struct rt_bytes packed = {0};
+	struct rt_errinfo info = {0};
+	bool met = !in->json ? need_of_types(asking, in->payload)
+			     : pr_json_parse(&troupe__work__hello__descriptor, in->payload, &packed,
+				       &info) != RT_OK ||
+				       need_of_types(asking, packed);
+	rt_bytes_free(packed);
+	return met;
+}
+
+bool td_need_met(
+	const struct td_holder *holder, const struct pr_call *in, char lacks[AC_RIGHT_TEXT])
+{
+	const struct asking asking = {holder, in, lacks};
+	switch (in->kind) {
+	case TROUPE__KIND__KIND_COMMAND:
+	case TROUPE__KIND__KIND_QUERY:
+	case TROUPE__KIND__KIND_EVENTS:
+	case TROUPE__KIND__KIND_STATE:
+		return need_of_entity(&asking);
+	case TROUPE__KIND__KIND_FEED:
+		return td_sieve_allows(holder, in->payload, lacks);
+	case TROUPE__KIND__KIND_TYPES:
+		return need_token(&asking);
+	case TROUPE__KIND__KIND_STATUS:
+		return need_verb(&asking, AC_MAY_STATUS);
+	case TROUPE__KIND__KIND_PING:
+		return true;
+	case TROUPE__KIND__KIND_CLUSTER:
+		return need_of_cluster(&asking);
+	case TROUPE__KIND__KIND_PROJECTION:
+		return need_of_projection(&asking);
+	case TROUPE__KIND__KIND_VIEW:
+		return need_right(
+			&asking, AC_MAY_VIEW, (const struct rt_bytes[]){in->type, in->name}, 2);
+	case TROUPE__KIND__KIND_WORK:
+		return need_of_work(&asking);
+	default:
+		return pr_kind_of(in->kind)->by == PR_BY_NOBODY || need_admin(&asking);
+	}
+}
+
+bool td_need_none(const struct pr_call *in)
+{
+	return in->kind == TROUPE__KIND__KIND_PING ||
+	       (in->kind == TROUPE__KIND__KIND_CLUSTER && need_is(in->name, "presence"));
+}
+
+bool td_need_is_audited(const struct pr_call *in)
+{
+	switch (in->kind) {
+	case TROUPE__KIND__KIND_COMMAND:
+		return need_is(in->type, SH_CLUSTER_TYPE) ||
+		       (need_is(in->type, AC_PROGRESS_TYPE) && need_is(in->name, "Skip")) ||
+		       (need_is(in->type, AC_TOKENS_TYPE) && !need_is(in->name, "Use"));
+	case TROUPE__KIND__KIND_CLUSTER:
+		return need_is(in->name, "enter") || need_is(in->name, "certify");
+	case TROUPE__KIND__KIND_PROJECTION:
+		return !need_only_looks(in->name) && !need_is(in->name, "parked");
+	default:
+		return false;
+	}
+}
