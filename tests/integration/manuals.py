@@ -25,8 +25,8 @@ PAGES = ["README.md", "ARCHITECTURE.md"] + sorted(glob.glob("docs/**/*.md", root
 # What takes minutes, or changes the machine.
 NOT_RUN = re.compile(r"make (test|bench|chaos|spin|sim|explore|mutants|fuzz|check|lint|interop\S*)\b|python3 bench/|"
                      r"(sudo|apt-get|docker|kubectl|nginx)\b")
-# Their commands need packages or a running shop: tests/interop and shop.py type them.
-TYPED_ELSEWHERE = {"docs/python.md", "docs/typescript.md", "docs/shop.md"}
+# Their commands need packages, a running shop or three machines: tests/interop and other tests here type them.
+TYPED_ELSEWHERE = {"docs/security.md", "docs/python.md", "docs/typescript.md", "docs/shop.md"}
 MAKE_RUN = "trouped --data run/data --roles write,view"
 # What systemd does with the unit that `make install` puts in place.
 SYSTEMCTL = r"""

@@ -10,7 +10,7 @@
 #define COMMAND_MS 1500u
 #define AGAIN_MS   250u
 
-static void errand_back(struct ac_call *call)
+static void errand_return(struct ac_call *call)
 {
 	struct td_errand *errand = (struct td_errand *)call;
 	struct td_guard *guard = errand->guard;
@@ -26,7 +26,7 @@ static void errand_came_back(void *arg, const struct troupe_answer *answer)
 							 : (uint32_t)answer->code;
 	ac_call_refuse(
 		arg, code, answer->error, rt_bytes_of(answer->payload, answer->payload_size));
-	errand_back(arg);
+	errand_return(arg);
 }
 
 void td_errand_drop(struct td_errand *errand)
@@ -61,7 +61,7 @@ void td_errand_send(
 			.payload = errand->payload,
 			.command_id = rt_bytes_of(errand->id, command ? sizeof(errand->id) : 0)},
 		.deadline_ms = rt_clock_now_ms() + within_ms,
-		.done = errand_back};
+		.done = errand_return};
 	const struct troupe_call passed = {.kind = (enum troupe_kind)kind,
 		.type = type,
 		.id = id,
@@ -78,7 +78,7 @@ void td_errand_send(
 		guard->options.ask(guard->options.arg, &errand->call);
 	} else if (troupe_client_submit(guard->elsewhere, &passed, errand_came_back, errand) != 0) {
 		ac_call_fail(&errand->call, TROUPE__CODE__CODE_BUSY, "no room for the call");
-		errand_back(&errand->call);
+		errand_return(&errand->call);
 	}
 	uv_mutex_lock(&guard->lock);
 }

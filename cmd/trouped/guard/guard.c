@@ -121,7 +121,8 @@ static void guard_run(void *arg)
 		uint64_t wanted = guard->tokens.wanted;
 		end_ms = guard->stopping ? guard_earlier(end_ms, now_ms + STOP_MS) : end_ms;
 		uint64_t next_ms = guard->stopping ? end_ms : guard_read(guard, now_ms);
-		if (version != guard->version || now_ms >= tended_ms + READ_EVERY_MS) {
+		if (version != guard->version || now_ms >= tended_ms + READ_EVERY_MS ||
+			guard->stopping) {
 			version = guard->version;
 			tended_ms = now_ms;
 			td_holders_tend(guard, now_ms);
@@ -130,7 +131,8 @@ static void guard_run(void *arg)
 		next_ms = guard_earlier(next_ms, td_doubts_release(guard, now_ms));
 		next_ms = guard_earlier(next_ms, tended_ms + READ_EVERY_MS);
 		bool unwritten = td_notes_tend(guard, now_ms);
-		if (guard->stopping && (!unwritten || now_ms >= end_ms)) {
+		if (guard->stopping &&
+			((!unwritten && guard->telling.payload.data == NULL) || now_ms >= end_ms)) {
 			break;
 		}
 		if (next_ms > now_ms && (guard->stopping || !guard_has_news(guard, wanted))) {

@@ -144,11 +144,12 @@ void td_holders_set(struct td_guard *guard, const Troupe__Access__Tokens *tokens
 static bool holder_is_untold(const struct td_holder *holder, uint64_t now_ms, uint64_t since_ms)
 {
 	return atomic_load_explicit(&holder->used, memory_order_relaxed) &&
-	       holder->standing == TD_VALID &&
-	       (holder->told_ms == 0 || now_ms >= holder->told_ms + since_ms);
+	       (holder->told_ms == 0 || now_ms >= holder->told_ms + since_ms ||
+		       holder->standing != TD_VALID || holder->guard->stopping);
 }
 
-/* When one is due, those go along that soon would be: busy tokens cost one event a minute together. */
+/* When one is due, those go along that soon would be: busy tokens cost one event a minute together.
+ * Uses are told by name, so none of a token that has ended and whose name another one has. */
 static void holders_gather_uses(struct td_guard *guard, uint64_t now_ms)
 {
 	Troupe__Access__Use use = TROUPE__ACCESS__USE__INIT;
@@ -158,7 +159,10 @@ static void holders_gather_uses(struct td_guard *guard, uint64_t now_ms)
 		if (holder_is_untold(holder, now_ms, TELL_EVERY_MS / 2)) {
 			atomic_store_explicit(&holder->used, false, memory_order_relaxed);
 			holder->told_ms = now_ms;
-			use.names[use.n_names++] = holder->token->name;
+			if (holder->standing == TD_VALID ||
+				td_holders_named(guard, holder->name)->standing != TD_VALID) {
+				use.names[use.n_names++] = holder->token->name;
+			}
 		}
 	}
 	td_errand_load(&guard->telling, &use.base);

@@ -259,6 +259,13 @@ static void notes_count_the_rest(struct td_guard *guard, int sort)
 	}
 }
 
+static int notes_compare(const void *one, const void *other)
+{
+	uint64_t a = (*(Troupe__Access__Entry *const *)one)->at_ms;
+	uint64_t b = (*(Troupe__Access__Entry *const *)other)->at_ms;
+	return (a > b) - (a < b);
+}
+
 /* Refusals go along with a command of an operator, so that the trail has them in their order. */
 static void notes_gather(struct td_guard *guard, uint64_t now_ms)
 {
@@ -278,6 +285,7 @@ static void notes_gather(struct td_guard *guard, uint64_t now_ms)
 			refused[note.n_refused++] = entries->all[i];
 		}
 	}
+	qsort(refused, note.n_refused, sizeof(void *), notes_compare);
 	note.refused = refused;
 	note.done = done->all;
 	note.n_done = done->count < AC_TRAIL_ENTRIES - note.n_refused
