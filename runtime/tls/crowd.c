@@ -21,7 +21,9 @@ void rt_crowd_init(struct rt_crowd *crowd, uv_loop_t *loop, void (*serve)(struct
 		TAILQ_INIT(&crowd->origins[i].shaking);
 		TAILQ_INIT(&crowd->origins[i].queue);
 	}
-	(void)uv_idle_init(loop, &crowd->idle);
+	if (loop != NULL) {
+		(void)uv_idle_init(loop, &crowd->idle);
+	}
 }
 
 static struct rt_origin *crowd_origin(struct rt_crowd *crowd, int fd)
@@ -60,7 +62,7 @@ static void crowd_unqueue(struct rt_crowd *crowd, struct rt_stranger *stranger)
 	if (TAILQ_EMPTY(&origin->queue)) {
 		TAILQ_REMOVE(&crowd->waiting, origin, in_waiting);
 	}
-	if (TAILQ_EMPTY(&crowd->waiting)) {
+	if (TAILQ_EMPTY(&crowd->waiting) && crowd->idle.loop != NULL) {
 		(void)uv_idle_stop(&crowd->idle);
 	}
 }
@@ -80,10 +82,12 @@ void rt_crowd_leave(struct rt_crowd *crowd, struct rt_stranger *stranger)
 	stranger->origin = NULL;
 }
 
-static void crowd_on_idle(uv_idle_t *idle)
+bool rt_crowd_serve(struct rt_crowd *crowd)
 {
-	struct rt_crowd *crowd = RT_CONTAINER(idle, struct rt_crowd, idle);
 	struct rt_origin *origin = TAILQ_FIRST(&crowd->waiting);
+	if (origin == NULL) {
+		return false;
+	}
 	struct rt_stranger *stranger = TAILQ_FIRST(&origin->queue);
 	TAILQ_REMOVE(&crowd->waiting, origin, in_waiting);
 	TAILQ_INSERT_TAIL(&crowd->waiting, origin, in_waiting);
@@ -92,6 +96,12 @@ static void crowd_on_idle(uv_idle_t *idle)
 		stranger->turns++;
 	}
 	crowd->serve(stranger);
+	return true;
+}
+
+static void crowd_on_idle(uv_idle_t *idle)
+{
+	(void)rt_crowd_serve(RT_CONTAINER(idle, struct rt_crowd, idle));
 }
 
 void rt_crowd_queue(struct rt_crowd *crowd, struct rt_stranger *stranger)
@@ -110,7 +120,9 @@ void rt_crowd_queue(struct rt_crowd *crowd, struct rt_stranger *stranger)
 	} else {
 		TAILQ_INSERT_TAIL(&origin->queue, stranger, in_queue);
 	}
-	(void)uv_idle_start(&crowd->idle, crowd_on_idle);
+	if (crowd->idle.loop != NULL) {
+		(void)uv_idle_start(&crowd->idle, crowd_on_idle);
+	}
 }
 
 static struct rt_origin *crowd_largest(struct rt_crowd *crowd, bool shaking)

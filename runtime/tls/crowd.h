@@ -44,12 +44,14 @@ struct rt_crowd {
 	struct rt_origin origins[RT_CROWD_ORIGINS];
 };
 
+/* Without a loop the caller calls rt_crowd_serve while somebody is `waiting`. */
 void rt_crowd_init(struct rt_crowd *crowd, uv_loop_t *loop, void (*serve)(struct rt_stranger *));
 void rt_crowd_join(struct rt_crowd *crowd, struct rt_stranger *stranger, int fd);
 /* It is known now, or gone. Idempotent. */
 void rt_crowd_leave(struct rt_crowd *crowd, struct rt_stranger *stranger);
 /* It has something to read: `serve` will be called. Do not poll it for input while it is `queued`. */
 void rt_crowd_queue(struct rt_crowd *crowd, struct rt_stranger *stranger);
+bool rt_crowd_serve(struct rt_crowd *crowd); /* the next; false: nobody queues */
 /* Says whether its handshake is open. Returns another one that has to be closed for it, or NULL. */
 struct rt_stranger *rt_crowd_shakes(
 	struct rt_crowd *crowd, struct rt_stranger *stranger, bool open);

@@ -34,6 +34,8 @@ struct parts {
 
 struct rt_tls *rt_tls_new(void)
 {
+	/* Else exit() frees OpenSSL under threads that are inside: OPENSSL_init_crypto(3). */
+	(void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL);
 	struct rt_tls *tls = calloc(1, sizeof *tls);
 	if (tls != NULL) {
 		pthread_mutex_init(&tls->lock, NULL);
@@ -260,6 +262,30 @@ bool rt_tls_is_set(struct rt_tls *tls)
 	const bool set = tls->context != NULL;
 	pthread_mutex_unlock(&tls->lock);
 	return set;
+}
+
+static char *tls_shown(struct rt_tls *tls, bool top)
+{
+	STACK_OF(X509) *above = NULL;
+	pthread_mutex_lock(&tls->lock);
+	X509 *shown = tls->context != NULL ? SSL_CTX_get0_certificate(tls->context) : NULL;
+	if (top && shown != NULL && SSL_CTX_get0_chain_certs(tls->context, &above) == 1 &&
+		sk_X509_num(above) > 0) {
+		shown = sk_X509_value(above, sk_X509_num(above) - 1);
+	}
+	char *pem = rt_certificate_pem(shown);
+	pthread_mutex_unlock(&tls->lock);
+	return pem;
+}
+
+char *rt_tls_own(struct rt_tls *tls)
+{
+	return tls_shown(tls, false);
+}
+
+char *rt_tls_own_authority(struct rt_tls *tls)
+{
+	return tls_shown(tls, true);
 }
 
 static bool tls_trust_system(struct rt_tls *tls, SSL *ssl)

@@ -48,6 +48,9 @@ void rt_tls_free(struct rt_tls *tls); /* NULL is a no-op */
 RT_NODISCARD rt_err rt_tls_set(
 	struct rt_tls *tls, const struct rt_tls_settings *settings, struct rt_errinfo *info);
 bool rt_tls_is_set(struct rt_tls *tls);
+/* As PEM, from malloc; NULL: none. The certificate that it shows now, and the top of its chain. */
+char *rt_tls_own(struct rt_tls *tls);
+char *rt_tls_own_authority(struct rt_tls *tls);
 
 /* The socket stays the caller's. NULL: no memory, or not set. mutual: the client has to show a
  * certificate that is trusted. */

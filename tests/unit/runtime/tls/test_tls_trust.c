@@ -205,6 +205,12 @@ static void new_settings_hold_for_new_streams_and_bad_ones_change_nothing(void *
 	struct rt_tls_settings settings = {rt_bytes_str(node.pem), rt_bytes_str(node.key_pem),
 		rt_bytes_str(authority.pem), NULL};
 	assert_err(rt_tls_set(tls, &settings, NULL), RT_OK);
+	char *own = rt_tls_own(tls), *top = rt_tls_own_authority(tls);
+	assert_string_equal(own, node.pem);
+	assert_string_equal(top, authority.pem);
+	assert_null(rt_tls_own_authority(client_tls));
+	free(own);
+	free(top);
 	struct pair open = pair_of(tls, true, node_tls, NULL);
 	assert_true(pair_shake(&open));
 	settings.trust = rt_bytes_str("nothing");
