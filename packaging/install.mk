@@ -3,19 +3,24 @@
 # The library holds the client and the receiver of queues, without the runtime, and shows troupe_*
 # only.
 LIB_VERSION := 0
-LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/flights.c \
-	proto/client/nodes.c proto/client/pending.c proto/client/url.c proto/event_page.c \
+LIB_BASE    := proto/client/url.c runtime/base/assert.c runtime/base/err.c runtime/base/text.c
+LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/credentials.c \
+	proto/client/flights.c proto/client/nodes.c proto/client/pending.c proto/event_page.c \
 	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/lost.c proto/queue/receiver.c \
-	proto/queue/sequence.c \
-	proto/utf8.c proto/wire.c runtime/base/arena.c runtime/base/assert.c runtime/base/text.c
+	proto/queue/sequence.c proto/token.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
+# What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its
+# table (proto/client/lines.h). Programs that are linked without it have no tls+tcp.
+LIB_TLS     := proto/client/lines.c proto/client/link.c runtime/base/date.c runtime/base/instant.c \
+	$(addprefix runtime/tls/,certificate.c pem.c stream.c tls.c trust.c) $(LIB_BASE)
 LIB_PROTOS  := proto/troupe.proto
-LIB_OBJS    := $(LIB_SRCS:%.c=$(B)/lib/%.o) $(LIB_PROTOS:%.proto=$(B)/lib/%.pb-c.o)
-LIB_LIBS    := -lnng -lprotobuf-c -lpthread
+LIB_PLAIN   := $(LIB_SRCS:%.c=$(B)/lib/%.o) $(LIB_PROTOS:%.proto=$(B)/lib/%.pb-c.o)
+LIB_OBJS    := $(sort $(LIB_PLAIN) $(LIB_TLS:%.c=$(B)/lib/%.o))
+LIB_LIBS    := -lnng -lprotobuf-c -lssl -lcrypto -lpthread
 LIB_SO      := libtroupe.so.$(LIB_VERSION)
 LIBRARIES   := $(B)/lib/libtroupe.a $(B)/lib/$(LIB_SO) $(B)/lib/libtroupe-given.a
 
 # Their own objects: shared code cannot be position-independent for executables only.
-LIB_CFLAGS = $(filter-out -fPIE,$(ALL_CFLAGS)) -fPIC
+LIB_CFLAGS = $(filter-out -fPIE,$(ALL_CFLAGS)) -fPIC -DPR_LIBRARY
 $(B)/lib/%.o: %.c $(B)/.flags | $(PB_HEADERS)
 	$(call say,CC)
 	@mkdir -p $(@D)
@@ -28,9 +33,10 @@ $(B)/lib/%.pb-c.o: $(GEN)/%.pb-c.c $(B)/.flags
 
 $(B)/lib/libtroupe.a: $(LIB_OBJS)
 	$(call say,AR)
-	$(Q)ld -r -o $(@:.a=.o) $^
-	$(Q)objcopy --wildcard --keep-global-symbol='troupe_*' $(@:.a=.o)
-	$(Q)rm -f $@ && ar rcs $@ $(@:.a=.o)
+	$(Q)ld -r -o $(@:.a=.o) $(LIB_PLAIN)
+	$(Q)ld -r -o $(@:.a=-tls.o) $(LIB_TLS:%.c=$(B)/lib/%.o)
+	$(Q)for o in $(@:.a=.o) $(@:.a=-tls.o); do objcopy --wildcard --keep-global-symbol='troupe_*' $$o || exit 1; done
+	$(Q)rm -f $@ && ar rcs $@ $(@:.a=.o) $(@:.a=-tls.o)
 $(B)/lib/$(LIB_SO): $(LIB_OBJS) packaging/libtroupe.map
 	$(call say,LD)
 	$(Q)$(CC) $(filter-out -pie,$(ALL_LDFLAGS)) -shared -Wl,-soname,$(LIB_SO) \

@@ -5,7 +5,10 @@ proto_SRCS := \
 	proto/client/attach.c \
 	proto/client/blocking.c \
 	proto/client/client.c \
+	proto/client/credentials.c \
 	proto/client/flights.c \
+	proto/client/lines.c \
+	proto/client/link.c \
 	proto/client/nodes.c \
 	proto/client/pending.c \
 	proto/client/url.c \

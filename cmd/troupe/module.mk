@@ -41,7 +41,6 @@ cmd_SRCS += \
 	cmd/troupe/work/command.c \
 	cmd/troupe/work/fault.c \
 	cmd/troupe/work/hello.c \
-	cmd/troupe/work/link.c \
 	cmd/troupe/work/reactions.c \
 	cmd/troupe/work/sessions.c \
 	cmd/troupe/work/states.c \

@@ -19,7 +19,8 @@ enum tr_exit {
 	TR_DONE = 0,
 	TR_REFUSED = 1, /* by the aggregate, a conflict, or a store that verify finds damaged */
 	TR_USAGE = 2,
-	TR_UNAVAILABLE = 3
+	TR_UNAVAILABLE = 3,
+	TR_DENIED = 4 /* no token, a bad one, or one without the right; a node that is not trusted */
 };
 
 struct tr_command;

@@ -33,6 +33,10 @@ bool pr_attach(nng_socket socket, const char *urls, bool listen, char *why, size
 		if (!pr_url_read(rt_bytes_of(urls, size), url, why, why_size)) {
 			return false;
 		}
+		if (pr_url_is_tls(url)) {
+			snprintf(why, why_size, "%s: a queue has no TLS between sender and receiver", url);
+			return false;
+		}
 		int result = attach_all(socket, url, listen);
 		if (result != 0) {
 			snprintf(why, why_size, "%s: %s", url, nng_strerror(result));

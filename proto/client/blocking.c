@@ -13,7 +13,7 @@ const char *troupe_code_name(int code)
 {
 	static const char *const names[] = {"ok", "refused", "conflict", "bad_request", "not_found",
 		"busy", "unavailable", "unknown", "quarantined", "too_large", "timeout", "internal",
-		"gone"};
+		"gone", "unauthenticated", "forbidden"};
 	static const char *const own[] = {"no_connection", "closed", "protocol"};
 	if (code >= 0 && code < (int)(sizeof(names) / sizeof(names[0]))) {
 		return names[code];

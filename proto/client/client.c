@@ -1,4 +1,3 @@
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -7,6 +6,7 @@
 #include "proto/client/flights.h"
 #include "proto/client/now.h"
 #include "proto/client/relay.h"
+#include "proto/client/thread.h"
 #include "proto/places.h"
 #include "proto/utf8.h"
 #include "runtime/base/random.h"
@@ -56,21 +56,6 @@ static void wake_up(void *arg)
 
 /* ---- life ---------------------------------------------------------------------------------- */
 
-/* The application's signals are not for this thread. */
-static int start_thread(pthread_t *out, const char *name, void *(*run)(void *), void *arg)
-{
-	sigset_t all;
-	sigset_t before;
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	int result = pthread_create(out, NULL, run, arg);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (result == 0) {
-		pthread_setname_np(*out, name);
-	}
-	return result == 0 ? 0 : NNG_ENOMEM;
-}
-
 static int client_open(struct troupe_client *client, const struct troupe_client_options *options)
 {
 	uint64_t seeds[3];
@@ -89,38 +74,52 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	client->nodes.lock = &client->lock;
 	client->nodes.wake = wake_up;
 	client->nodes.arg = client;
-	int result = start_thread(&client->clock, "troupe:clock", keep_time, client);
-	client->clock_started = result == 0;
-	if (result != 0 || (result = nng_aio_alloc(&client->kick, client_kicked, client)) != 0) {
+	client->clock_started = pr_thread_start(&client->clock, "troupe:clock", keep_time, client);
+	int result = client->clock_started ? nng_aio_alloc(&client->kick, client_kicked, client) : NNG_ENOMEM;
+	if (result != 0) {
 		return result;
 	}
 	return pr_client_open_flights(client, options);
 }
 
-struct troupe_client *troupe_client_open(
-	const struct troupe_client_options *options, char *error, size_t error_size)
+static bool client_connect(struct troupe_client *client, const char *urls,
+	const struct troupe_credentials *given, struct rt_errinfo *info)
 {
-	char why[256] = "open: no URL";
+	const struct troupe_credentials read = {
+		.token = client->token, .ca = given != NULL ? given->ca : NULL};
+	return pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) == RT_OK &&
+	       pr_nodes_open(&client->nodes, urls, &read, client->random, info->text, sizeof(info->text));
+}
+
+struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
+	const struct troupe_credentials *credentials, char *error, size_t error_size)
+{
+	struct rt_errinfo info = {.text = "open: no URL"};
 	struct troupe_client *client = NULL;
 	if (options != NULL && options->url != NULL) {
-		snprintf(why, sizeof(why), "open: out of memory");
+		rt_errinfo_set(&info, RT_E_NOMEM, "open: out of memory");
 		client = calloc(1, sizeof(*client));
 	}
 	if (client != NULL) {
 		pr_wait_init(&client->lock, &client->clock_wake);
 		int result = client_open(client, options);
 		if (result != 0) {
-			snprintf(why, sizeof(why), "open: %s", nng_strerror(result));
-		} else if (pr_nodes_open(&client->nodes, options->url, client->random, why,
-				   sizeof(why))) {
+			rt_errinfo_set(&info, RT_E_NOMEM, "open: %s", nng_strerror(result));
+		} else if (client_connect(client, options->url, credentials, &info)) {
 			return client;
 		}
 		troupe_client_close(client);
 	}
 	if (error != NULL && error_size > 0) {
-		snprintf(error, error_size, "%s", why);
+		snprintf(error, error_size, "%s", info.text);
 	}
 	return NULL;
+}
+
+struct troupe_client *troupe_client_open(
+	const struct troupe_client_options *options, char *error, size_t error_size)
+{
+	return troupe_client_open_with(options, NULL, error, error_size);
 }
 
 static void client_stop(nng_aio *aio)
@@ -142,13 +141,14 @@ static void stop_clock(struct troupe_client *client)
 	pthread_join(client->clock, NULL);
 }
 
-/* Lock held. Is an answer to come over a connection that stands? */
-static bool is_owed(const struct troupe_client *client, bool slow)
+/* Lock held. Is an answer to come over a connection that stands? lingers: any that nng waits
+ * for; else any but of a slow call. */
+static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;
 	for (uint32_t i = 0; i < PR_FLIGHTS_ALL; i++) {
 		const struct pr_flight *flight = &client->flights[i];
-		owed = owed || (flight->state != PR_FLIGHT_IDLE && (slow || !flight->slow) &&
+		owed = owed || (flight->state != PR_FLIGHT_IDLE && (lingers ? flight->node->line == NULL : !flight->slow) &&
 				       pr_node_connected(flight->node));
 	}
 	return owed;
@@ -214,6 +214,7 @@ static void client_end(struct troupe_client *client)
 	}
 	pthread_cond_destroy(&client->clock_wake);
 	pthread_mutex_destroy(&client->lock);
+	explicit_bzero(client->token, sizeof(client->token));
 	free(client);
 }
 
@@ -252,7 +253,7 @@ void troupe_client_close(struct troupe_client *client)
 	bool owed = is_owed(client, true);
 	pthread_mutex_unlock(&client->lock);
 	pthread_t thread;
-	if (!owed || start_thread(&thread, "troupe:end", client_linger, client) != 0) {
+	if (!owed || !pr_thread_start(&thread, "troupe:end", client_linger, client)) {
 		client_end(client);
 	} else {
 		pthread_detach(thread);

@@ -3,12 +3,14 @@
 #include <stdlib.h>
 
 #include "proto/client/now.h"
+#include "proto/field.h"
 #include "proto/guard.h"
 #include "proto/wire.h"
 #include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* no further call once a message is larger */
 #define SPREAD_AT      8u                         /* fewer calls than this go out together */
+#define BATCH_TOKEN    2u /* the number of that field */
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
 #define GRACE_MS       100u /* an aio outlives the deadlines of its calls, which the wheel keeps */
@@ -32,11 +34,13 @@ static bool flights_build(struct pr_flight *flight, size_t room, uint64_t now)
 {
 	uint64_t last = now;
 	uint32_t longest = 0;
+	const struct rt_bytes token = rt_bytes_str(flight->client->token);
+	room += pr_bytes_size(token);
 	if (nng_msg_alloc(&flight->message, room) != 0) {
 		return false;
 	}
 	uint8_t *start = nng_msg_body(flight->message);
-	uint8_t *at = start;
+	uint8_t *at = pr_bytes_put(start, BATCH_TOKEN, token);
 	for (uint32_t i = 0; i < flight->count; i++) {
 		struct pr_pending *pending = flight->calls[i];
 		uint32_t most = flight->slow ? UINT32_MAX
@@ -87,10 +91,10 @@ static bool flights_load(struct pr_flight *flight, struct pr_node *node, struct 
 static bool flights_open_flight(struct pr_flight *flight, const struct pr_node *node)
 {
 	bool *opened = &flight->opened[node->index];
-	if (!*opened) {
+	if (!*opened && node->line == NULL) {
 		*opened = nng_ctx_open(&flight->contexts[node->index], node->socket) == 0;
 	}
-	return *opened;
+	return *opened || node->line != NULL;
 }
 
 /* Gives waiting calls to idle flights, in even shares so that both sides always have work. Messages
@@ -138,6 +142,32 @@ void pr_client_pump(struct troupe_client *client, struct pr_chores *chores)
 	pump_queue(client, &client->slow, true, chores);
 }
 
+static struct rt_bytes flights_body(nng_msg *message)
+{
+	return rt_bytes_of(nng_msg_body(message), nng_msg_len(message));
+}
+
+static void flights_send(struct pr_flight *flight)
+{
+	const struct pr_node *node = flight->node;
+	if (node->line != NULL) {
+		node->nodes->carrier->send(node->line, &flight->ride, flights_body(flight->message));
+	} else {
+		nng_aio_set_msg(flight->aio, flight->message);
+		nng_ctx_send(flight->contexts[node->index], flight->aio);
+	}
+}
+
+static void flights_cancel(struct pr_flight *flight)
+{
+	const struct pr_node *node = flight->node;
+	if (node->line != NULL) {
+		node->nodes->carrier->cancel(node->line, &flight->ride);
+	} else {
+		nng_aio_cancel(flight->aio);
+	}
+}
+
 /* The count keeps close from freeing what this
  * thread still uses; its pair is the acquiring load there. */
 void pr_client_leave(struct troupe_client *client, struct pr_chores *chores)
@@ -152,8 +182,7 @@ void pr_client_leave(struct troupe_client *client, struct pr_chores *chores)
 	while (chores->go != NULL) {
 		struct pr_flight *flight = chores->go;
 		chores->go = flight->go_next; /* before the send: its callback may use it again */
-		nng_aio_set_msg(flight->aio, flight->message);
-		nng_ctx_send(flight->contexts[flight->node->index], flight->aio);
+		flights_send(flight);
 	}
 	pr_errands_run(&chores->errands);
 	if (chores->tick) {
@@ -222,9 +251,8 @@ static struct pr_pending *take_call(struct pr_flight *flight, uint64_t call_id)
 }
 
 /* The flight's calls are this thread's alone. Returns those to try again. */
-static struct pr_pending *deliver_message(struct pr_flight *flight, nng_msg *message)
+static struct pr_pending *deliver_message(struct pr_flight *flight, struct rt_bytes cursor)
 {
-	struct rt_bytes cursor = rt_bytes_of(nng_msg_body(message), nng_msg_len(message));
 	struct pr_pending *again = NULL;
 	struct pr_answer view;
 	struct pr_answer for_all = {.code = TROUPE_E_PROTOCOL,
@@ -292,7 +320,7 @@ static void flights_try_again(struct pr_flight *flight, struct pr_pending *again
 	}
 }
 
-static void flights_arrived(struct pr_flight *flight, nng_msg *message)
+static void flights_arrived(struct pr_flight *flight, struct rt_bytes message)
 {
 	struct troupe_client *client = flight->client;
 	struct pr_chores chores = {0};
@@ -307,7 +335,6 @@ static void flights_arrived(struct pr_flight *flight, nng_msg *message)
 	delivering = client;
 	struct pr_pending *again = deliver_message(flight, message);
 	delivering = before;
-	nng_msg_free(message);
 
 	pthread_mutex_lock(&client->lock);
 	flights_try_again(flight, again, asked, &chores.errands);
@@ -318,13 +345,13 @@ static void flights_arrived(struct pr_flight *flight, nng_msg *message)
 
 /* The message was not sent, or its answer will not come. Another node gets the calls at once, the
  * first time. */
-static void flights_failed(struct pr_flight *flight, int result)
+static void flights_failed(struct pr_flight *flight, bool sent, bool broke)
 {
 	struct troupe_client *client = flight->client;
 	struct pr_chores chores = {0};
 	pthread_mutex_lock(&client->lock);
 	flights_unhook(flight);
-	if (result == NNG_ECONNRESET) {
+	if (broke) {
 		pr_node_broke(flight->node);
 	}
 	for (uint32_t i = 0; i < flight->count; i++) {
@@ -332,7 +359,7 @@ static void flights_failed(struct pr_flight *flight, int result)
 		if (pending == NULL) {
 			continue;
 		}
-		if (flight->state == PR_FLIGHT_SENDING) {
+		if (!sent) {
 			pending->attempts--;
 		} else {
 			pending->outcome_known = false;
@@ -369,12 +396,25 @@ static void flight_done(void *arg)
 	if (result == 0 && sending) {
 		flights_receive(flight);
 	} else if (result == 0) {
-		flights_arrived(flight, nng_aio_get_msg(flight->aio));
+		nng_msg *message = nng_aio_get_msg(flight->aio);
+		flights_arrived(flight, flights_body(message));
+		nng_msg_free(message);
 	} else {
 		if (sending) {
 			nng_msg_free(nng_aio_get_msg(flight->aio));
 		}
-		flights_failed(flight, result);
+		flights_failed(flight, !sending, result == NNG_ECONNRESET);
+	}
+}
+
+static void flight_rode(void *arg, enum pr_ride_end end, struct rt_bytes answer)
+{
+	struct pr_flight *flight = arg;
+	nng_msg_free(flight->message);
+	if (end == PR_RIDE_ANSWERED) {
+		flights_arrived(flight, answer);
+	} else {
+		flights_failed(flight, end != PR_RIDE_UNSENT, end == PR_RIDE_BROKE);
 	}
 }
 
@@ -403,10 +443,6 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 		if (now >= pending->deadline_ms) {
 			struct pr_flight *flight = pending->flight;
 			pr_client_withdraw(client, pending);
-			if (flight != NULL && flight->live == 0 &&
-				flight->state == PR_FLIGHT_RECEIVING) {
-				nng_aio_cancel(flight->aio);
-			}
 			pending->queue_next = expired;
 			expired = pending;
 		} else {
@@ -416,14 +452,36 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 	return expired;
 }
 
-/* Lock held. Takes messages back from nodes that will not answer them. Once is not always enough:
+/* Lock held. Adds the calls that were never sent, and never will be, to those that are over. */
+static struct pr_pending *take_unsent(
+	struct troupe_client *client, struct pr_queue *queue, struct pr_pending *over)
+{
+	for (struct pr_pending *pending = queue->head, *next; pending != NULL; pending = next) {
+		next = pending->queue_next;
+		if (pending->attempts == 0) {
+			pr_queue_remove(queue, pending);
+			pr_wheel_remove(&client->wheel, pending);
+			pending->queue_next = over;
+			over = pending;
+		}
+	}
+	return over;
+}
+
+/* Lock held. Takes messages back that nobody waits for, or from nodes that will not answer them. Once is not always enough:
  * there is nothing to cancel between the end of the send and the begin of the receive. */
 static void flights_recall(struct troupe_client *client, struct pr_errands *errands)
 {
-	uint32_t count = client->nodes.count > 1 ? client->flight_count + PR_FLIGHTS_SLOW : 0;
-	for (uint32_t i = 0; i < count; i++) {
+	for (uint32_t i = 0; i < client->flight_count + PR_FLIGHTS_SLOW; i++) {
 		struct pr_flight *flight = &client->flights[i];
 		if (flight->state != PR_FLIGHT_SENDING && flight->state != PR_FLIGHT_RECEIVING) {
+			continue;
+		}
+		if (flight->live == 0 &&
+			(flight->state == PR_FLIGHT_RECEIVING || flight->node->line != NULL)) {
+			flights_cancel(flight);
+		}
+		if (client->nodes.count == 1) {
 			continue;
 		}
 		flight->ticks_left -= flight->ticks_left > 0;
@@ -432,7 +490,7 @@ static void flights_recall(struct troupe_client *client, struct pr_errands *erra
 		}
 		if (flight->ticks_left == 0 || flight->node->silent ||
 			(flight->state == PR_FLIGHT_SENDING && !pr_node_connected(flight->node))) {
-			nng_aio_cancel(flight->aio);
+			flights_cancel(flight);
 		}
 	}
 }
@@ -441,9 +499,14 @@ void pr_client_tick(struct troupe_client *client)
 {
 	struct pr_chores chores = {0};
 	struct pr_pending *expired = NULL;
+	char trouble[RT_ERRINFO_TEXT] = "";
 	if (!client->closing) {
 		uint64_t now = pr_now_ms();
 		expired = take_expired(client, now);
+		if (pr_nodes_trouble(&client->nodes, trouble, sizeof(trouble))) {
+			expired = take_unsent(client, &client->fast, expired);
+			expired = take_unsent(client, &client->slow, expired);
+		}
 		pr_nodes_tick(&client->nodes, now, &chores.errands);
 		flights_recall(client, &chores.errands);
 	}
@@ -454,7 +517,7 @@ void pr_client_tick(struct troupe_client *client)
 	while (expired != NULL) {
 		struct pr_pending *pending = expired;
 		expired = pending->queue_next;
-		pr_pending_finish_expired(pending);
+		pr_pending_finish_expired(pending, trouble);
 	}
 	delivering = before;
 	pthread_mutex_lock(&client->lock);
@@ -469,6 +532,7 @@ int pr_client_open_flights(
 	for (uint32_t i = 0; i < client->flight_count + PR_FLIGHTS_SLOW; i++) {
 		struct pr_flight *flight = &client->flights[i];
 		flight->client = client;
+		flight->ride = (struct pr_ride){.done = flight_rode, .arg = flight};
 		flight->slow = i >= client->flight_count;
 		flight->limit = flight->slow ? 1 : batch < PR_CALLS_MAX ? batch : PR_CALLS_MAX;
 		flight->calls = calloc(flight->limit, sizeof(struct pr_pending *));

@@ -11,7 +11,8 @@
  * A flight is one message at a time, on a REQ context of the node it goes to: IDLE -> SENDING ->
  * RECEIVING -> DELIVERING -> IDLE. Only the callback of its aio moves it on; taking it from IDLE to
  * SENDING is done under the lock by whoever finds work for it. nng is called without the lock,
- * except nng_aio_cancel, whose callback never runs on the caller's stack.
+ * except nng_aio_cancel, whose callback never runs on the caller's stack. To a node with a line the
+ * message is a ride instead, and SENDING lasts until its end.
  */
 #ifndef PROTO_CLIENT_FLIGHTS_H
 #define PROTO_CLIENT_FLIGHTS_H
@@ -42,6 +43,7 @@ struct pr_flight {
 	nng_ctx contexts[PR_NODES_MAX];
 	bool opened[PR_NODES_MAX];
 	nng_aio *aio;
+	struct pr_ride ride;
 	enum pr_flight_state state;
 	bool slow;
 	uint32_t limit; /* calls */
@@ -49,7 +51,7 @@ struct pr_flight {
 	uint32_t live;
 	uint64_t last_deadline_ms;
 	uint32_t ticks_left;       /* until the client gives the node up */
-	nng_msg *message;          /* built, not yet given to nng */
+	nng_msg *message;          /* built, not yet given to nng; or that rides */
 	struct pr_flight *go_next; /* list of flights to send */
 	struct pr_pending **calls;
 };
@@ -58,6 +60,7 @@ struct troupe_client {
 	/* Set at creation. */
 	uint32_t queue_max, timeout_ms, flight_count;
 	uint64_t id_salt[2];
+	char token[PR_SHOWN_TOKEN_MAX]; /* "": none */
 	nng_aio *kick;
 	pthread_t clock;
 	bool clock_started;

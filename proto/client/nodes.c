@@ -6,6 +6,10 @@
 
 #include "runtime/base/assert.h"
 
+#ifdef PR_LIBRARY
+#pragma weak troupe_tls /* libtroupe.a has it in a member of its own, which needs OpenSSL. */
+#endif
+
 #define ANSWERS_MAX ((size_t)64 * 1024 * 1024) /* one message of a node */
 
 /* Quiet counts twice per tick of 10 ms for a node that owes an ordinary answer, and once for one
@@ -35,6 +39,27 @@ static bool nodes_usable(const struct pr_node *node)
 {
 	return pr_node_connected(node) &&
 	       (node->nodes->count == 1 || (!node->silent && node->doubt_ticks == 0));
+}
+
+bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size)
+{
+	uint32_t all = 0, hopeless = 0; /* a bit for each URL that was given */
+	out[0] = '\0';
+	for (uint32_t i = 0; i < nodes->count; i++) {
+		const struct pr_node *node = &nodes->all[i];
+		char why[256] = "";
+		if (pr_node_connected(node)) {
+			out[0] = '\0';
+			return false;
+		}
+		bool lasts = node->line != NULL && nodes->carrier->trouble(node->line, why, sizeof(why));
+		if (why[0] != '\0' && hopeless == 0 && (lasts || out[0] == '\0')) {
+			snprintf(out, size, "%.200s: %s", nodes->all[node->given].url, why);
+		}
+		all |= 1u << node->given;
+		hopeless |= (uint32_t)lasts << node->given;
+	}
+	return hopeless == all;
 }
 
 /* ---- which one ----------------------------------------------------------------------------- */
@@ -143,7 +168,7 @@ static void nodes_judge(struct pr_node *node, uint64_t now_ms, struct pr_errands
 /* Each time twice as long: a connection may take its time. */
 static void look_at_dialer(struct pr_node *node, struct pr_errands *errands)
 {
-	if (!node->dialled || pr_node_connected(node)) {
+	if (!node->dialled || node->line != NULL || pr_node_connected(node)) {
 		node->apart_ticks = node->redial_ticks = 0;
 		return;
 	}
@@ -201,10 +226,27 @@ static void ping_done(void *arg)
 	}
 }
 
+static void ping_rode(void *arg, enum pr_ride_end end, struct rt_bytes answer)
+{
+	struct pr_node *node = arg;
+	(void)answer;
+	pthread_mutex_lock(node->nodes->lock);
+	node->ping = PR_PING_IDLE;
+	if (end == PR_RIDE_ANSWERED) {
+		pr_node_heard(node);
+	}
+	pthread_mutex_unlock(node->nodes->lock);
+	node->nodes->wake(node->nodes->arg);
+}
+
 static void send_ping(struct pr_node *node)
 {
 	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7}; /* one call: id 1, kind PING */
 	nng_msg *message;
+	if (node->line != NULL) {
+		node->nodes->carrier->send(node->line, &node->ping_ride, rt_bytes_of(ping, sizeof(ping)));
+		return;
+	}
 	if (nng_msg_alloc(&message, sizeof(ping)) != 0) {
 		pthread_mutex_lock(node->nodes->lock);
 		node->ping = PR_PING_IDLE;
@@ -228,6 +270,10 @@ static int make_dialer(const struct pr_node *node, nng_dialer *out)
 static void nodes_dial(struct pr_node *node, bool anew)
 {
 	nng_dialer other;
+	if (node->line != NULL) {
+		node->nodes->carrier->dial(node->line);
+		return;
+	}
 	anew = anew && make_dialer(node, &other) == 0;
 	pthread_mutex_lock(node->nodes->lock);
 	nng_dialer dialer = node->dialer;
@@ -254,24 +300,24 @@ void pr_errands_run(struct pr_errands *errands)
 
 /* ---- life ---------------------------------------------------------------------------------- */
 
-/* Runs inside nng: takes no lock. */
-static void pipe_changed(nng_pipe pipe, nng_pipe_ev event, void *arg)
+/* Runs inside nng too: takes no lock. */
+static void node_changed(void *arg, bool connected)
 {
 	struct pr_node *node = arg;
-	(void)pipe;
-	if (event == NNG_PIPE_EV_REM_POST) {
-		atomic_fetch_sub(&node->pipes, 1);
-	} else {
-		atomic_fetch_add(&node->pipes, 1);
-	}
-	if (event == NNG_PIPE_EV_ADD_POST || node->nodes->count > 1) {
+	atomic_fetch_add(&node->pipes, connected ? 1 : -1);
+	if (connected || node->nodes->count > 1) {
 		node->nodes->wake(node->nodes->arg);
 	}
 }
 
-static int open_node(struct pr_node *node, const char *url)
+static void pipe_changed(nng_pipe pipe, nng_pipe_ev event, void *arg)
 {
-	memcpy(node->url, url, strlen(url) + 1); /* url.c writes none that is longer */
+	(void)pipe;
+	node_changed(arg, event == NNG_PIPE_EV_ADD_POST);
+}
+
+static int open_node(struct pr_node *node)
+{
 	int result = nng_req0_open(&node->socket);
 	if (result != 0) {
 		return result;
@@ -290,34 +336,73 @@ static int open_node(struct pr_node *node, const char *url)
 	return make_dialer(node, &node->dialer);
 }
 
-static bool add_node(struct pr_nodes *nodes, const char *url, char *why, size_t why_size)
+static bool add_node(
+	struct pr_nodes *nodes, const char *url, uint32_t given, char *why, size_t why_size)
 {
 	struct pr_node *node = &nodes->all[nodes->count];
 	node->nodes = nodes;
 	node->index = nodes->count++;
-	int result = open_node(node, url);
+	node->given = given;
+	memcpy(node->url, url, strlen(url) + 1); /* url.c writes none that is longer */
+	if (pr_url_is_tls(url)) {
+		char host[PR_HOST_MAX];
+		pr_url_host(nodes->all[given].url, host);
+		node->ping_ride = (struct pr_ride){.done = ping_rode, .arg = node};
+		node->line = nodes->carrier->add(nodes->lines, url, host, node_changed, node);
+		return true;
+	}
+	int result = open_node(node);
 	if (result != 0) {
 		snprintf(why, why_size, "%s: %s", url,
-			result == NNG_ENOTSUP ? "there is no such transport; use tcp, ws or ipc"
+			result == NNG_ENOTSUP ? "there is no such transport; use tcp, tls+tcp, ws or ipc"
 					      : nng_strerror(result));
 	}
 	return result == 0;
 }
 
 /* A name with several addresses is several nodes: the first one that answers is used. */
-static bool add_addresses(struct pr_nodes *nodes, const char *url, char *why, size_t why_size)
+static bool add_addresses(struct pr_nodes *nodes, uint32_t given, char *why, size_t why_size)
 {
+	const char *url = nodes->all[given].url;
 	char others[PR_ADDRESSES_MAX][PR_URL_MAX];
 	uint32_t count = nodes->count < PR_NODES_MAX ? pr_url_addresses(url, others) : 0;
 	bool added = true;
 	for (uint32_t i = 0; added && i < count && nodes->count < PR_NODES_MAX; i++) {
-		added = add_node(nodes, others[i], why, why_size);
+		added = add_node(nodes, others[i], given, why, why_size);
 	}
 	return added;
 }
 
-bool pr_nodes_open(
-	struct pr_nodes *nodes, const char *urls, uint64_t random, char *why, size_t why_size)
+static rt_err nodes_open_lines(struct pr_nodes *nodes, const char *ca, struct rt_errinfo *info)
+{
+	struct pr_trust trust;
+	nodes->carrier = &troupe_tls;
+	if (nodes->carrier == NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"tls+tcp: this program was linked without TLS; beside libtroupe.a it needs "
+			"-Wl,-u,troupe_tls -lssl -lcrypto");
+	}
+	RT_TRY(pr_trust_init(&trust, ca, info));
+	nodes->lines = nodes->carrier->open(&trust, info);
+	pr_trust_done(&trust);
+	return nodes->lines != NULL ? RT_OK : RT_E_INVAL;
+}
+
+static bool nodes_prepare(struct pr_nodes *nodes, const char *url,
+	const struct troupe_credentials *credentials, char *why, size_t why_size)
+{
+	struct rt_errinfo info = {0};
+	rt_err err = pr_url_is_tls(url) && nodes->lines == NULL
+			     ? nodes_open_lines(nodes, credentials->ca, &info)
+			     : pr_credentials_check_url(credentials->token, credentials->ca, url, &info);
+	if (err != RT_OK) {
+		snprintf(why, why_size, "%s", info.text);
+	}
+	return err == RT_OK;
+}
+
+bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
+	const struct troupe_credentials *credentials, uint64_t random, char *why, size_t why_size)
 {
 	do {
 		char url[PR_URL_MAX];
@@ -327,14 +412,15 @@ bool pr_nodes_open(
 			return false;
 		}
 		if (!pr_url_read(rt_bytes_of(urls, size), url, why, why_size) ||
-			!add_node(nodes, url, why, why_size)) {
+			!nodes_prepare(nodes, url, credentials, why, why_size) ||
+!add_node(nodes, url, nodes->count, why, why_size)) {
 			return false;
 		}
 		urls = urls[size] == ',' ? urls + size + 1 : NULL;
 	} while (urls != NULL);
 	uint32_t given = nodes->count;
 	for (uint32_t i = 0; i < given; i++) {
-		if (!add_addresses(nodes, nodes->all[i].url, why, why_size)) {
+		if (!add_addresses(nodes, i, why, why_size)) {
 			return false;
 		}
 	}
@@ -348,6 +434,9 @@ bool pr_nodes_open(
 
 void pr_nodes_stop(struct pr_nodes *nodes)
 {
+	if (nodes->lines != NULL) {
+		nodes->carrier->stop(nodes->lines);
+	}
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		if (nodes->all[i].ping_aio != NULL) {
 			nng_aio_stop(nodes->all[i].ping_aio);
@@ -360,5 +449,8 @@ void pr_nodes_close(struct pr_nodes *nodes)
 {
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		nng_close(nodes->all[i].socket); /* nng refuses one that was never opened */
+	}
+	if (nodes->lines != NULL) {
+		nodes->carrier->free(nodes->lines);
 	}
 }

@@ -1,5 +1,5 @@
 /*
- * nodes.h - the nodes a client knows, with one REQ socket each: which of them it talks to, and
+ * nodes.h - the nodes a client knows, with a REQ socket or a line (lines.h) each: which of them it talks to, and
  * which are gone, silent or in doubt.
  *
  * A client talks to one node at a time, so that calls arrive in the order in which they were
@@ -26,11 +26,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <troupe/client.h>
 
+#include "proto/client/lines.h"
 #include "proto/client/url.h"
 #include "runtime/base/err.h"
 
-#define PR_NODES_MAX 16u
+#define PR_NODES_MAX PR_LINES_MAX
 
 enum pr_ping { /* IDLE -> SENDING -> RECEIVING -> IDLE, moved on by the callback of its aio */
 	PR_PING_IDLE,
@@ -43,9 +45,11 @@ struct pr_nodes;
 struct pr_node {
 	struct pr_nodes *nodes;
 	uint32_t index;
+	uint32_t given;       /* the index of the URL whose name it is an address of, or its own */
+	struct pr_line *line; /* of tls+tcp, in place of socket, dialer and aio */
 	nng_socket socket;
 	nng_dialer dialer;
-	atomic_int pipes; /* written by nng's threads; above 0: connected */
+	atomic_int pipes; /* written by nng's threads, or the line's; above 0: connected */
 
 	char url[PR_URL_MAX];
 	bool dialled;
@@ -62,6 +66,7 @@ struct pr_node {
 	enum pr_ping ping;
 	nng_ctx ping_context;
 	nng_aio *ping_aio;
+	struct pr_ride ping_ride;
 };
 
 struct pr_nodes {
@@ -69,6 +74,8 @@ struct pr_nodes {
 	uint32_t count, current;
 	uint32_t dial_ticks; /* until the next one may be dialled */
 	pthread_mutex_t *lock;
+	const struct pr_carrier *carrier; /* both NULL without a tls+tcp URL */
+	struct pr_lines *lines;
 	void (*wake)(void *arg); /* something may be possible now; takes no lock, may run in nng */
 	void *arg;
 };
@@ -80,14 +87,17 @@ struct pr_errands {
 };
 
 /* `urls` is a list with commas. `random` decides where to begin; that node is dialled. False: why
- * says what is wrong with which URL; close it all the same. */
-RT_NODISCARD bool pr_nodes_open(
-	struct pr_nodes *nodes, const char *urls, uint64_t random, char *why, size_t why_size);
+ * says what is wrong with which URL; close it all the same. credentials: with the token as it is
+ * sent, "" for none. */
+RT_NODISCARD bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
+	const struct troupe_credentials *credentials, uint64_t random, char *why, size_t why_size);
 /* Before close. After this nothing calls wake but pipes that end. */
 void pr_nodes_stop(struct pr_nodes *nodes);
 void pr_nodes_close(struct pr_nodes *nodes);
 
 bool pr_node_connected(const struct pr_node *node);
+/* While no node is connected: what a line says why, else "". True: waiting helps with no URL. */
+bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size);
 /* The node to send to; NULL: none can be used now, and the errands may help. */
 struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_errands *errands);
 /* The node did not serve what it was asked, while others might. */

@@ -136,22 +136,31 @@ void pr_pending_refused(struct pr_pending *pending, const struct pr_answer *view
 	}
 }
 
-void pr_pending_finish_expired(struct pr_pending *pending)
+void pr_pending_finish_expired(struct pr_pending *pending, const char *trouble)
 {
+	char text[512];
 	if (pending->attempts == 0) {
 		pr_pending_finish_own(pending, TROUPE_E_CONNECT,
-			"not sent before the deadline: no connection, or earlier calls are not "
+			trouble[0] != '\0' ? trouble : "not sent before the deadline: no connection, or earlier calls are not "
 			"answered");
 	} else if (pending->outcome_known && pending->flight == NULL && pending->last_code != 0) {
-		char text[512];
 		bool said = pending->last_error != NULL;
 		snprintf(text, sizeof(text), "the node was %s until the deadline%s%s",
 			pending->last_code == TROUPE_BUSY ? "busy" : "unavailable",
 			said ? ": " : "", said ? pending->last_error : "");
 		pr_pending_finish_own(pending, pending->last_code, text);
 	} else {
-		pr_pending_finish_own(pending, TROUPE_TIMEOUT, "no answer before the deadline");
+		snprintf(text, sizeof(text), "no answer before the deadline%s%s",
+			trouble[0] != '\0' ? "; " : "", trouble);
+		pr_pending_finish_own(pending, TROUPE_TIMEOUT, text);
 	}
+}
+
+/* The door says that this try wrote nothing. It has not looked for the earlier ones. */
+static bool pending_is_in_doubt(const struct pr_pending *pending, uint32_t code)
+{
+	return (code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) &&
+	       pending->command_id_size > 0 && !pending->outcome_known;
 }
 
 void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answer *view)
@@ -163,6 +172,14 @@ void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answ
 		memcpy(text, view->error.data, size);
 	}
 	text[size] = '\0';
+	if (pending_is_in_doubt(pending, view->code)) {
+		char doubt[640];
+		snprintf(doubt, sizeof(doubt),
+			"an earlier try may have been written, and the next one was %s: %s",
+			troupe_code_name((int)view->code), text);
+		pr_pending_finish_own(pending, TROUPE_UNKNOWN, doubt);
+		return;
+	}
 	struct troupe_answer answer = {.code = (int)view->code,
 		.error = text,
 		.payload = view->payload.data,

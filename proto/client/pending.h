@@ -70,7 +70,8 @@ uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t 
 /* Each calls back and frees; no lock may be held, the call is in no list any more. */
 void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answer *view);
 void pr_pending_finish_own(struct pr_pending *pending, int code, const char *error);
-void pr_pending_finish_expired(struct pr_pending *pending);
+/* trouble: why there is no connection; "": not known. */
+void pr_pending_finish_expired(struct pr_pending *pending, const char *trouble);
 
 /* Remembers how a try ended that is to be followed by another. */
 void pr_pending_refused(struct pr_pending *pending, const struct pr_answer *view);

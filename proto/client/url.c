@@ -1,11 +1,13 @@
 #include "proto/client/url.h"
 
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -24,8 +26,7 @@ static RT_PRINTF(3, 4) bool url_refuse(char *why, size_t why_size, const char *f
 	return false;
 }
 
-/* Files of settings for containers keep the quotes. */
-static struct rt_bytes url_bare(struct rt_bytes text)
+struct rt_bytes pr_url_bare(struct rt_bytes text)
 {
 	text = rt_text_trim(text);
 	uint8_t first = text.size > 1 ? text.data[0] : 0;
@@ -71,7 +72,7 @@ static bool is_address(const char *text)
 bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size)
 {
 	char given[PR_URL_MAX - 8];
-	text = url_bare(text);
+	text = pr_url_bare(text);
 	if (text.size == 0 || text.size >= sizeof(given)) {
 		return url_refuse(
 			why, why_size, text.size == 0 ? "an empty URL" : "a URL is too long");
@@ -96,7 +97,11 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 			"prints as \"ready\", such as tcp://127.0.0.1:7470",
 			given);
 	}
-	if (strncmp(out, "tcp", 3) != 0) {
+	if (strncmp(out, "tls://", 6) == 0 || strncmp(out, "ssl://", 6) == 0 ||
+		strncmp(out, "tcp+tls://", 10) == 0) {
+		return url_refuse(why, why_size, "%s: TLS is written tls+tcp://%s", given, host);
+	}
+	if (strncmp(out, "tcp", 3) != 0 && !pr_url_is_tls(out)) {
 		return true;
 	}
 	size_t size = strlen(host);
@@ -107,6 +112,36 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 }
 
 /* ---- where it leads ---- */
+
+bool pr_url_is_tls(const char *url)
+{
+	return strncmp(url, "tls+tcp://", 10) == 0 || strncmp(url, "tls+tcp4://", 11) == 0 ||
+	       strncmp(url, "tls+tcp6://", 11) == 0;
+}
+
+void pr_url_host(const char *url, char out[PR_HOST_MAX])
+{
+	const char *host = strstr(url, "://") + 3;
+	bool six = host[0] == '[';
+	snprintf(out, PR_HOST_MAX, "%.*s", (int)strcspn(host + six, six ? "]" : ":/"), host + six);
+}
+
+bool pr_url_is_local(const char *url)
+{
+	char host[PR_HOST_MAX];
+	struct in_addr four;
+	struct in6_addr six;
+	if (strncmp(url, "ipc://", 6) == 0 || strncmp(url, "inproc://", 9) == 0 ||
+		strncmp(url, "unix://", 7) == 0 || strncmp(url, "abstract://", 11) == 0) {
+		return true;
+	}
+	pr_url_host(url, host);
+	if (inet_pton(AF_INET, host, &four) == 1) {
+		return ntohl(four.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+	}
+	return inet_pton(AF_INET6, host, &six) == 1 ? IN6_IS_ADDR_LOOPBACK(&six)
+						    : strcasecmp(host, "localhost") == 0;
+}
 
 const char *pr_url_loopback(void)
 {
@@ -170,7 +205,7 @@ uint32_t pr_url_addresses(const char *url, char out[PR_ADDRESSES_MAX][PR_URL_MAX
 	char host[PR_URL_MAX];
 	const char *begin = strstr(url, "://");
 	const char *port = strrchr(url, ':');
-	if (strncmp(url, "tcp://", 6) != 0 || begin + 3 >= port) {
+	if ((strncmp(url, "tcp://", 6) != 0 && strncmp(url, "tls+tcp://", 10) != 0) || begin + 3 >= port) {
 		return 0;
 	}
 	snprintf(host, sizeof(host), "%.*s", (int)(port - begin - 3), begin + 3);
@@ -181,7 +216,7 @@ uint32_t pr_url_addresses(const char *url, char out[PR_ADDRESSES_MAX][PR_URL_MAX
 		if (getnameinfo(at->ai_addr, at->ai_addrlen, number, sizeof(number), NULL, 0,
 			    NI_NUMERICHOST) == 0) {
 			bool six = at->ai_family == AF_INET6;
-			snprintf(out[count++], PR_URL_MAX, "tcp://%s%s%s%s", six ? "[" : "", number,
+			snprintf(out[count++], PR_URL_MAX, "%.*s://%s%s%s%s", (int)(begin - url), url, six ? "[" : "", number,
 				six ? "]" : "", port);
 		}
 	}

@@ -482,7 +482,7 @@ static bool receiver_check(const struct troupe_queue_options *o, char *error, si
 	       receiver_fail(error, error_size, "open", "load and deliver are needed");
 }
 
-static bool open_queue(struct troupe_queue *q, char *error, size_t error_size)
+static bool open_queue(struct troupe_queue *q, const struct troupe_credentials *credentials, char *error, size_t error_size)
 {
 	const struct troupe_client_options client = {.url = q->options.node};
 	rt_arena_init(&q->arena, (size_t)64 * 1024, 0);
@@ -491,7 +491,7 @@ static bool open_queue(struct troupe_queue *q, char *error, size_t error_size)
 		!pr_sequence_init(&q->sequence, q->options.entities, q->options.stash_bytes)) {
 		return receiver_fail(error, error_size, "open", "out of memory");
 	}
-	q->client = troupe_client_open(&client, error, error_size);
+	q->client = troupe_client_open_with(&client, credentials, error, error_size);
 	if (q->client == NULL || !receiver_open_socket(q, error, error_size)) {
 		return false;
 	}
@@ -499,8 +499,8 @@ static bool open_queue(struct troupe_queue *q, char *error, size_t error_size)
 	return q->thread_started || receiver_fail(error, error_size, "open", "no thread");
 }
 
-struct troupe_queue *troupe_queue_open(
-	const struct troupe_queue_options *options, char *error, size_t error_size)
+struct troupe_queue *troupe_queue_open_with(
+	const struct troupe_queue_options *options, const struct troupe_credentials *credentials, char *error, size_t error_size)
 {
 	if (!receiver_check(options, error, error_size)) {
 		return NULL;
@@ -513,11 +513,17 @@ struct troupe_queue *troupe_queue_open(
 	q->options = *options;
 	receiver_set_defaults(&q->options);
 	pr_wait_init(&q->lock, &q->wake);
-	if (!open_queue(q, error, error_size)) {
+	if (!open_queue(q, credentials, error, error_size)) {
 		troupe_queue_close(q);
 		return NULL;
 	}
 	return q;
+}
+
+struct troupe_queue *troupe_queue_open(
+	const struct troupe_queue_options *options, char *error, size_t error_size)
+{
+	return troupe_queue_open_with(options, NULL, error, error_size);
 }
 
 static void receiver_close_thread(struct troupe_queue *q)

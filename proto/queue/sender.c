@@ -257,6 +257,9 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 		s->next_read_ms = 0; /* An older node: it has no marks to compare. */
 	} else if (code == TROUPE_BAD_REQUEST || code == TROUPE_NOT_FOUND) {
 		sender_stop(s, RT_E_INVAL, answer);
+	} else if (code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) {
+		s->stats.denied = code;
+		sender_stop(s, RT_E_INVAL, answer);
 	} else {
 		s->pause_ms = pr_longer_pause_ms(s->pause_ms);
 		s->next_read_ms = pr_now_ms() + s->pause_ms;

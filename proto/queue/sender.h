@@ -26,7 +26,7 @@
 struct pr_sender;
 
 struct pr_sender_options {
-	const char *node; /* as client.h */
+	const char *node; /* as client.h; with the credentials of the environment */
 	const char *push; /* one nng URL */
 	bool listen;      /* there; else connect to it */
 	const char *name; /* NULL: "troupe" */
@@ -46,6 +46,7 @@ struct pr_sender_stats {
 	uint64_t connections;
 	bool connected;
 	rt_err failed; /* RT_OK: it runs. Else it has stopped, for good */
+	int denied;    /* the code, if that is since the node would not have the token; else 0 */
 	char error[RT_ERRINFO_TEXT];
 };
 

@@ -19,6 +19,8 @@ struct tr_address {
 struct tr_addresses {
 	uint32_t given; /* The first ones; they stay. */
 	uint32_t count; /* All behind them are free. */
+	bool tls;       /* A given one has it, so all that are named are called with it. */
+	bool has_token; /* No address is followed that would show it to the network. */
 	struct tr_address at[TR_ADDRESSES_MAX];
 };
 

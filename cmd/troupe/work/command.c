@@ -10,6 +10,7 @@
 #include "cmd/troupe/work/hello.h"
 #include "cmd/troupe/work/work.h"
 #include "cmd/trouped/value.h"
+#include "proto/client/link.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
@@ -59,6 +60,21 @@ static rt_err work_read_options(
 			info, RT_E_INVAL, options->url == set ? "TROUPE_URL" : "--url");
 	}
 	return RT_OK;
+}
+
+static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *info)
+{
+	struct tr_addresses *addresses = &work->notes->addresses;
+	struct pr_trust trust;
+	RT_TRY(pr_credentials_token(NULL, work->token, info));
+	addresses->has_token = work->token[0] != '\0';
+	for (uint32_t i = 0; i < addresses->given; i++) {
+		RT_TRY(pr_credentials_check_url(work->token, NULL, addresses->at[i].url, info));
+	}
+	RT_TRY(pr_trust_init(&trust, NULL, info));
+	work->tls = pr_link_trust(&trust, info);
+	pr_trust_done(&trust);
+	return work->tls != NULL ? RT_OK : RT_E_INVAL;
 }
 
 static void work_declare(
@@ -193,8 +209,8 @@ static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *chi
 		int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 		child->pid = 0;
 		work->restarted = true;
-		if (code == TR_USAGE) {
-			return TR_USAGE;
+		if (code == TR_USAGE || code == TR_DENIED) {
+			return (enum tr_exit)code;
 		}
 		if (code != TR_EXIT_AGAIN) {
 			rt_log(RT_LOG_ERROR, "work",
@@ -254,6 +270,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	RT_ASSERT(work.notes != MAP_FAILED);
 	rt_log_set_level(RT_LOG_INFO);
 	if (work_read_options(&work, options, &info) == RT_OK &&
+work_read_credentials(&work, &info) == RT_OK &&
 		work_load(&work, options, &said, &info) == RT_OK) {
 		code = work_supervise(&work);
 	} else {
@@ -262,6 +279,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	pr_text_clear(&said);
 	free(work.hello.data);
 	free(work.processes);
+	rt_tls_free(work.tls);
 	munmap(work.notes, sizeof(*work.notes));
 	ac_registry_free(work.registry);
 	return code;

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "cmd/troupe/options.h"
-#include "cmd/troupe/work/link.h"
 #include "cmd/troupe/work/turns.h"
 #include "cmd/troupe/work/work.h"
+#include "proto/client/link.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/work.pb-c.h"
@@ -21,7 +21,7 @@
 #define PAUSE_MS     10u /* doubles */
 #define PAUSE_MAX_MS 500u
 #define LEAVE_MS     1000u
-#define REQUEST_MAX  0x7fffffffu
+#define BATCH_TOKEN  2u /* the number of that field */
 
 /*   CLOSED --> HELLO --> WORKING --> BYE; from each back to CLOSED */
 enum session_stage {
@@ -45,12 +45,12 @@ struct session {
 	uint32_t index;       /* of its address */
 	char url[PR_URL_MAX]; /* as that was when it was called */
 	enum session_stage stage;
-	struct tr_link link;
+	struct pr_link link;
 	uint64_t number;
 	uint32_t request; /* the last one */
 	uint64_t due_ms;  /* CLOSED: of the next try; else of an answer */
 	uint32_t pause_ms;
-	bool rejected; /* for its types, since the last welcome */
+	bool rejected; /* for its types or its token, since the last welcome */
 	struct session_poll polls[POLLS];
 	struct session_poll *sending; /* has the link until its last piece is sent */
 };
@@ -85,7 +85,7 @@ static void session_close(struct session *session, const char *why)
 	if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
 		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again", session->url, why);
 	}
-	tr_link_close(&session->link);
+	pr_link_close(&session->link);
 	for (uint32_t i = 0; i < POLLS; i++) {
 		free(session->polls[i].results.data);
 		session->polls[i] = (struct session_poll){0};
@@ -119,9 +119,15 @@ static void session_call(struct session *session, const char *name, const struct
 		.kind = TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str(name),
 		.payload = rt_bytes_of(payload->data, payload->size)};
-	session->request = session->request % REQUEST_MAX + 1;
+	session->request = session->request % PR_LINK_REQUEST_MAX + 1;
 	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
-	tr_link_send(&session->link, session->request, &call);
+	const struct rt_bytes token = rt_bytes_str(session->all->work->token);
+	uint8_t *at = pr_link_add(
+		&session->link, session->request, pr_bytes_size(token) + pr_call_size(&call));
+	if (at != NULL) {
+		pr_call_put(pr_bytes_put(at, BATCH_TOKEN, token), &call);
+	}
+	pr_link_flush(&session->link);
 }
 
 static bool session_has_more(const struct session_poll *poll)
@@ -181,8 +187,9 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	snprintf(why, sizeof(why), "%s: %.*s", troupe_code_name((int)answer->code),
 		(int)answer->error.size,
 		answer->error.size > 0 ? (const char *)answer->error.data : "");
-	if (session->stage != HELLO ||
-		(answer->code != TROUPE_BAD_REQUEST && answer->code != TROUPE_TOO_LARGE)) {
+	bool denied = answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN;
+	if (!denied && (session->stage != HELLO ||
+		(answer->code != TROUPE_BAD_REQUEST && answer->code != TROUPE_TOO_LARGE))) {
 		session_close(session, why);
 		return;
 	}
@@ -190,14 +197,15 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 		rt_log(RT_LOG_ERROR, "work", "%s does not take this worker: %s", session->url, why);
 	}
 	/* While a module moves out of the nodes, some of them still have it, or are too old for
-	 * workers. So the worker gives up only if all that it was given reject it from the start. */
+	 * workers. So the worker gives up only if all that it was given reject it from the start,
+	 * or will not have its token. */
 	struct sessions *all = session->all;
 	bool hopeless = session->rejected = true;
 	for (uint32_t i = 0; i < all->addresses->given; i++) {
-		hopeless = hopeless && all->at[i].rejected && all->addresses->at[i].node == 0;
+		hopeless = hopeless && all->at[i].rejected && (denied || all->addresses->at[i].node == 0);
 	}
 	if (hopeless) {
-		all->exit_code = TR_USAGE;
+		all->exit_code = denied ? TR_DENIED : TR_USAGE;
 		sessions_leave(all);
 	}
 	session_close(session, NULL);
@@ -272,10 +280,13 @@ static void session_polled(
 static void session_listen(struct session *session, short allowed)
 {
 	struct pr_answer answer;
+	struct rt_bytes answers;
 	uint32_t request;
-	tr_link_move(&session->link, allowed);
-	while (session->stage != CLOSED && tr_link_next(&session->link, &request, &answer)) {
-		if (session->stage == WORKING) {
+	pr_link_move(&session->link, allowed);
+	while (session->stage != CLOSED && pr_link_next(&session->link, &request, &answers)) {
+		if (pr_answers_next(&answers, &answer) != 1) {
+			session_close(session, "its answer cannot be read");
+		} else if (session->stage == WORKING) {
 			session_polled(session, request, &answer);
 		} else if (request != session->request) {
 			continue; /* A poll from before the bye. */
@@ -309,7 +320,7 @@ static uint64_t session_tend(struct session *session)
 		}
 		memcpy(session->url, url, sizeof(session->url));
 		session->stage = HELLO;
-		tr_link_open(&session->link, url);
+		pr_link_open(&session->link, url, all->work->tls, NULL);
 		session_call(session, "hello", &all->work->hello);
 	}
 	unwanted = unwanted || strcmp(url, session->url) != 0;
@@ -341,7 +352,7 @@ static bool sessions_step(struct sessions *all, int signals)
 		uint64_t due_ms = session_tend(session);
 		next_ms = due_ms < next_ms ? due_ms : next_ms;
 		open = open || session->stage != CLOSED;
-		wishes[i] = session->stage != CLOSED ? tr_link_wish(&session->link)
+		wishes[i] = session->stage != CLOSED ? pr_link_wish(&session->link)
 						     : (struct pollfd){.fd = -1};
 	}
 	if (all->leave_ms != 0 && (!open || all->leave_ms <= all->now_ms)) {

@@ -16,6 +16,7 @@
 #include "cmd/troupe/work/addresses.h"
 #include "cmd/troupe/work/buffer.h"
 #include "cmd/troupe/work/fault.h"
+#include "proto/client/credentials.h"
 
 #define TR_BLAMES_MAX 2048u
 
@@ -37,6 +38,8 @@ struct tr_work {
 	uint32_t process_count, process_cap;
 	uint64_t memory_bytes;
 	uint32_t patience_ms;
+	char token[PR_SHOWN_TOKEN_MAX];
+	struct rt_tls *tls;
 	struct tr_notes *notes;
 	pid_t parent;
 	sigset_t stops; /* SIGTERM and SIGINT */
@@ -44,7 +47,7 @@ struct tr_work {
 };
 
 /* The children. Each begins with the stops blocked, runs until one of them comes, and
- * returns its exit code. TR_USAGE: a new start would not help. */
+ * returns its exit code. TR_USAGE, TR_DENIED: a new start would not help. */
 int tr_sessions_run(const struct tr_work *work);
 int tr_reactions_run(const struct tr_work *work);
 

@@ -72,7 +72,7 @@ enum troupe_kind { /* Kind of troupe.proto */
 };
 
 struct troupe_client_options {
-	/* nng URL: tcp://127.0.0.1:7470, ipc:///path, ws://... Several nodes of one cluster, at
+	/* nng URL: tcp://127.0.0.1:7470, tls+tcp://HOST:7470, ipc:///path, ws://... Several nodes of one cluster, at
 	 * most 16, with commas. All addresses of a name are tried; looking it up takes open a
 	 * second at most. */
 	const char *url;
@@ -80,6 +80,17 @@ struct troupe_client_options {
 	uint32_t batch;      /* calls per message; 0: 128, at most 1,024 */
 	uint32_t timeout_ms; /* default deadline of a call; 0: 10,000 */
 	uint32_t queue;      /* waiting calls; 0: 65,536 */
+};
+
+/* NULL: what the environment says; "": none. */
+struct troupe_credentials {
+	/* On whose word calls are made. TROUPE_TOKEN, else the file TROUPE_TOKEN_FILE. It is sent
+	 * to another machine over tls+tcp only, unless ca is "none". */
+	const char *token;
+	/* The authority of the nodes, for tls+tcp: a PEM file, PEM itself, or its fingerprint
+	 * "sha256:HEX". TROUPE_CA. With none, the authorities of the system are trusted. A node's
+	 * certificate has to be for the host in its URL. */
+	const char *ca;
 };
 
 struct troupe_call {
@@ -120,9 +131,12 @@ struct troupe_answer {
 typedef void troupe_answer_fn(void *arg, const struct troupe_answer *answer);
 
 /* Connects in the background; calls wait for the connection until their deadline. Returns NULL and
- * writes a reason into error (may be NULL) when a URL or memory is bad. */
+ * writes a reason into error (may be NULL) when a URL, the credentials or memory are bad. */
 struct troupe_client *troupe_client_open(
 	const struct troupe_client_options *options, char *error, size_t error_size);
+/* The same with credentials of its own, which are copied; NULL: those of the environment. */
+struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
+	const struct troupe_credentials *credentials, char *error, size_t error_size);
 /* Gives what was sent, but for reads that may wait, up to 250 ms to be answered, answers everything
  * else with TROUPE_E_CLOSED, waits for callbacks, frees. A connection over which an answer is still
  * to come, of a read that waits for events, stays open until that is there or overdue. */
@@ -134,7 +148,11 @@ void troupe_client_close(struct troupe_client *client);
  *
  * At the deadline the answer's code tells what is known: TROUPE_E_CONNECT nothing was ever sent,
  * TROUPE_BUSY or TROUPE_UNAVAILABLE every node that was asked said so and wrote nothing,
- * TROUPE_TIMEOUT the outcome of a command is unknown. */
+ * TROUPE_TIMEOUT the outcome of a command is unknown. TROUPE_E_CONNECT comes at once, with the
+ * reason, when no node's certificate is trusted.
+ *
+ * TROUPE_UNAUTHENTICATED and TROUPE_FORBIDDEN are not tried again, and nothing was written. Where
+ * an earlier try of that command may have been, the code is TROUPE_UNKNOWN instead. */
 int troupe_client_submit(struct troupe_client *client, const struct troupe_call *call,
 	troupe_answer_fn *done, void *arg);
 

@@ -33,6 +33,7 @@ extern "C" {
 #endif
 
 struct troupe_queue;
+struct troupe_credentials; /* of <troupe/client.h> */
 
 struct troupe_queue_event {
 	const char *type, *id;
@@ -97,6 +98,11 @@ struct troupe_queue_stats {
 /* NULL: error (may be NULL) says why: a URL, an address in use, memory. */
 struct troupe_queue *troupe_queue_open(
 	const struct troupe_queue_options *options, char *error, size_t error_size);
+/* The same with credentials for `node`; NULL, as above: those of the environment. Its reads need the
+ * right `events`; refused ones count as fetches_failed and are tried again. What senders push is
+ * neither encrypted nor checked: listen where only they can reach. */
+struct troupe_queue *troupe_queue_open_with(const struct troupe_queue_options *options,
+	const struct troupe_credentials *credentials, char *error, size_t error_size);
 /* Waits for a callback that runs. What was not taken then comes again from `load` on. */
 void troupe_queue_close(struct troupe_queue *queue);
 void troupe_queue_stats(struct troupe_queue *queue, struct troupe_queue_stats *out);

@@ -5,7 +5,7 @@
 
 #include "actors/apps/account/account.h"
 #include "cmd/troupe/work/addresses.h"
-#include "cmd/troupe/work/link.h"
+#include "proto/client/link.h"
 #include "cmd/troupe/work/turns.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/log.h"
@@ -177,18 +177,19 @@ static int answers_in(const char *bytes, size_t size, size_t step)
 {
 	int pair[2], count = 0;
 	struct pr_answer answer;
+	struct rt_bytes body;
 	uint32_t request;
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
-	struct tr_link link = {.fd = pair[0]};
+	struct pr_link link = {.fd = pair[0]};
 	for (size_t at = 0; at < size && link.broken == NULL; at += step) {
 		assert_true(write(pair[1], bytes + at, step < size - at ? step : size - at) > 0);
-		tr_link_move(&link, POLLIN);
-		while (tr_link_next(&link, &request, &answer)) {
-			count += request == 9 && answer.code == 5;
+		pr_link_move(&link, POLLIN);
+		while (pr_link_next(&link, &request, &body)) {
+			count += request == 9 && pr_answers_next(&body, &answer) == 1 && answer.code == 5;
 		}
 	}
 	count = link.broken != NULL ? -1 : count;
-	tr_link_close(&link);
+	pr_link_close(&link);
 	close(pair[1]);
 	return count;
 }

@@ -1,0 +1,218 @@
+#include "proto/client/credentials.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "proto/client/url.h"
+#include "runtime/base/text.h"
+
+#define TOKEN_FILE_MAX 4096u
+#define PEM_FILE_MAX   (4u * 1024u * 1024u)
+#define PATH_ROOM      4096u
+#define DIGITS         64u
+
+static const char *credentials_from_environment(const char *name)
+{
+	const char *value = getenv(name); /* NOLINT(concurrency-mt-unsafe): read only */
+	return value != NULL ? value : "";
+}
+
+static bool credentials_have(struct rt_bytes text, const char *part)
+{
+	return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
+}
+
+static bool credentials_begin(struct rt_bytes text, const char *word)
+{
+	return text.size >= strlen(word) &&
+	       strncasecmp((const char *)text.data, word, strlen(word)) == 0;
+}
+
+/* ---- files ---- */
+
+/* As PowerShell saves. Owns `file`, and gives what is owned instead; no data: no memory. */
+static struct rt_bytes credentials_narrow(struct rt_bytes file)
+{
+	enum rt_text_order order = rt_text_order(file);
+	if (order == RT_TEXT_BYTES) {
+		return file;
+	}
+	char *text = malloc(2 * file.size + 4);
+	struct rt_bytes rest = rt_bytes_of(file.data + 2, file.size - 2);
+	size_t size = 0, more = 1;
+	while (text != NULL && more > 0) {
+		more = rt_text_take(&rest, order, text + size);
+		size += more;
+	}
+	rt_bytes_free(file);
+	return rt_bytes_of(text, size);
+}
+
+static rt_err credentials_load(struct rt_bytes given, const char *source, size_t most,
+	struct rt_bytes *out, struct rt_errinfo *info)
+{
+	char path[PATH_ROOM];
+	snprintf(path, sizeof(path), "%.*s", (int)given.size, (const char *)given.data);
+	FILE *file = fopen(path, "rbe");
+	if (file == NULL && pr_token_is_meant(given)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: expected the name of a file, found a token; that belongs in TROUPE_TOKEN",
+			source);
+	}
+	uint8_t *data = file != NULL ? malloc(most + 1) : NULL;
+	size_t size = data != NULL ? fread(data, 1, most + 1, file) : 0;
+	int error = data == NULL || ferror(file) != 0 ? errno : 0;
+	if (file != NULL) {
+		(void)fclose(file);
+	}
+	if (data == NULL || error != 0 || size > most) {
+		free(data);
+		return size > most ? rt_errinfo_set(info, RT_E_INVAL,
+					     "%s: %.200s has more than %zu bytes", source, path, most)
+				   : rt_errinfo_set(info, RT_E_INVAL, "%s: %.200s: %s", source, path,
+					     strerrordesc_np(error));
+	}
+	*out = credentials_narrow(rt_bytes_of(data, size));
+	return out->data != NULL ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+}
+
+/* ---- tokens ---- */
+static rt_err credentials_clean(struct rt_bytes text, const char *source,
+	char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
+{
+	if (credentials_begin(text, PR_TOKEN_AS) && text.size < PR_SHOWN_TOKEN_MAX) {
+		snprintf(out, PR_SHOWN_TOKEN_MAX, "%.*s", (int)text.size, (const char *)text.data);
+		return RT_OK;
+	}
+	const char *wrong = pr_token_read(text, out);
+	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "%s: %s", source, wrong);
+}
+
+rt_err pr_credentials_token_file(const char *path, const char *source, char out[PR_SHOWN_TOKEN_MAX],
+	struct rt_errinfo *info)
+{
+	struct rt_bytes file = {0};
+	RT_TRY(credentials_load(
+		pr_url_bare(rt_bytes_str(path)), source, TOKEN_FILE_MAX, &file, info));
+	struct rt_bytes text = rt_text_trim(rt_text_body(file));
+	rt_err err = text.size > 0
+			     ? credentials_clean(text, source, out, info)
+			     : rt_errinfo_set(info, RT_E_INVAL, "%s: %.200s is empty", source, path);
+	rt_bytes_free(file);
+	return err;
+}
+
+rt_err pr_credentials_token(
+	const char *given, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
+{
+	const char *source = given != NULL ? "the token" : "TROUPE_TOKEN";
+	const char *path = given != NULL ? "" : credentials_from_environment("TROUPE_TOKEN_FILE");
+	struct rt_bytes text = pr_url_bare(
+		rt_bytes_str(given != NULL ? given : credentials_from_environment(source)));
+	out[0] = '\0';
+	if (text.size > 0) {
+		return credentials_clean(text, source, out, info);
+	}
+	return path[0] != '\0' ? pr_credentials_token_file(path, "TROUPE_TOKEN_FILE", out, info)
+			       : RT_OK;
+}
+
+/* ---- authorities ---- */
+
+/* Also as `openssl x509 -fingerprint -sha256` and browsers show one. How many digits it has; -1:
+ * it is not meant as one. */
+static int trust_read_fingerprint(struct rt_bytes text, char out[RT_TLS_FINGERPRINT])
+{
+	static const char *const fronts[] = {"sha256 fingerprint=", "sha256:", "sha-256:"};
+	size_t at = 0, count = 0;
+	for (size_t i = 0; at == 0 && i < sizeof(fronts) / sizeof(fronts[0]); i++) {
+		at = credentials_begin(text, fronts[i]) ? strlen(fronts[i]) : 0;
+	}
+	const bool named = at > 0;
+	char *digits = stpcpy(out, "sha256:");
+	for (; at < text.size; at++) {
+		if (isxdigit(text.data[at]) != 0) {
+			digits[count < DIGITS ? count : DIGITS] = (char)tolower(text.data[at]);
+			count++;
+		} else if (text.data[at] != ':' && text.data[at] != ' ') {
+			count = 0;
+			break;
+		}
+	}
+	digits[DIGITS] = '\0';
+	if (count != DIGITS) {
+		out[0] = '\0';
+	}
+	return named || count == DIGITS ? (int)(count < PATH_ROOM ? count : PATH_ROOM) : -1;
+}
+
+static struct rt_bytes trust_given(const char *given)
+{
+	return pr_url_bare(
+		rt_bytes_str(given != NULL ? given : credentials_from_environment("TROUPE_CA")));
+}
+
+static bool trust_is_none(struct rt_bytes text)
+{
+	return text.size == strlen("none") && credentials_begin(text, "none");
+}
+
+/* RT_E_NOTFOUND: the text is neither PEM nor a fingerprint. */
+static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt_errinfo *info)
+{
+	if (credentials_have(text, "-----BEGIN")) {
+		trust->pem = rt_bytes_of(strndup((const char *)text.data, text.size),
+			strnlen((const char *)text.data, text.size));
+		return trust->pem.data != NULL ? RT_OK
+					       : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	}
+	int digits = trust_read_fingerprint(text, trust->fingerprint);
+	if (digits < 0 || digits == DIGITS) {
+		return digits < 0 ? RT_E_NOTFOUND : RT_OK;
+	}
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"%s: a fingerprint is sha256: and 64 hexadecimal digits, found %d%s", trust->source,
+		digits, digits == 0 ? " or other letters" : "");
+}
+
+rt_err pr_trust_init(struct pr_trust *trust, const char *given, struct rt_errinfo *info)
+{
+	const struct rt_bytes text = trust_given(given);
+	struct rt_bytes file = {0};
+	*trust = (struct pr_trust){.source = given != NULL ? "the authority" : "TROUPE_CA"};
+	rt_err err = text.size == 0 || trust_is_none(text) ? RT_OK : trust_take(trust, text, info);
+	if (err != RT_E_NOTFOUND) {
+		return err;
+	}
+	RT_TRY(credentials_load(text, trust->source, PEM_FILE_MAX, &file, info));
+	err = trust_take(trust, rt_text_trim(rt_text_body(file)), info);
+	rt_bytes_free(file);
+	if (err == RT_E_NOTFOUND) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: %.*s has no certificate in PEM (-----BEGIN CERTIFICATE-----)",
+			trust->source, (int)(text.size < 200 ? text.size : 200),
+			(const char *)text.data);
+	}
+	return err;
+}
+
+void pr_trust_done(struct pr_trust *trust)
+{
+	rt_bytes_free(trust->pem);
+	trust->pem = (struct rt_bytes){0};
+}
+
+rt_err pr_credentials_check_url(
+	const char *token, const char *ca, const char *url, struct rt_errinfo *info)
+{
+	if (token[0] == '\0' || pr_url_is_tls(url) || pr_url_is_local(url) ||
+		trust_is_none(trust_given(ca))) {
+		return RT_OK;
+	}
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"%.100s: the token would cross the network unencrypted; use tls+tcp://, or say with "
+		"TROUPE_CA=none that this is meant",
+		url);
+}
