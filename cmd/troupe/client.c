@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "cmd/nearest.h"
+#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/reach.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -13,10 +15,11 @@
 
 struct troupe_client *tr_client_open(const struct tr_options *options)
 {
-	char error[256] = "";
+	char error[RT_ERRINFO_TEXT] = "";
 	const struct troupe_client_options o = {
 		.url = options->url, .timeout_ms = (uint32_t)options->timeout_ms};
-	struct troupe_client *client = troupe_client_open(&o, error, sizeof(error));
+	const struct troupe_credentials credentials = {.token = tr_reach_token(options->url)};
+	struct troupe_client *client = troupe_client_open_with(&o, &credentials, error, sizeof(error));
 	if (client == NULL) {
 		const char *set =
 			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): read only */
@@ -68,6 +71,9 @@ enum tr_exit tr_exit_of(int code)
 	case TROUPE_TOO_LARGE:
 	case TROUPE_GONE:
 		return TR_USAGE;
+	case TROUPE_UNAUTHENTICATED:
+	case TROUPE_FORBIDDEN:
+		return TR_DENIED;
 	default:
 		return TR_UNAVAILABLE;
 	}
@@ -135,15 +141,35 @@ static void cli_call_suggest(const struct tr_options *options, struct troupe_cli
 	troupe_answer_free(&answer);
 }
 
+void tr_client_denied(const struct tr_options *options, int code, const char *why)
+{
+	struct pr_text line = {0};
+	tr_plain_add(&line, rt_bytes_str(why));
+	pr_text_add(&line, "", 1);
+	fprintf(stderr, "troupe: %s: %s\n", troupe_code_name(code), line.failed ? "" : line.data);
+	pr_text_clear(&line);
+	if (strstr(why, "tls+tcp://") == NULL) { /* else it is the URL that is wrong */
+		fprintf(stderr, "troupe: %s\n", tr_reach_cure(options->url, code));
+	}
+}
+
 static void cli_call_explain(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer)
 {
 	char hint[128] = "";
 	const char *text = answer->error != NULL ? answer->error : "";
+	if (answer->code == TROUPE_E_CONNECT && strncmp(text, "tls+", 4) == 0) {
+		fprintf(stderr, "troupe: no node answered: %s\n", text);
+		return;
+	}
 	if (answer->code == TROUPE_E_CONNECT) {
 		fprintf(stderr,
 			"troupe: no node answered at %s within %g s; is trouped running there?\n",
 			options->url, (double)options->timeout_ms / 1000);
+		return;
+	}
+	if (tr_exit_of(answer->code) == TR_DENIED) {
+		tr_client_denied(options, answer->code, text);
 		return;
 	}
 	if (answer->code == TROUPE_NOT_FOUND && call->kind <= TROUPE_TYPES && call->type != NULL) {

@@ -9,6 +9,7 @@
 #include <troupe/client.h>
 
 #include "cmd/troupe/options.h"
+#include "proto/event_page.h"
 #include "proto/json.h"
 
 /* NULL: the reason is on standard error. */
@@ -28,6 +29,8 @@ enum tr_exit tr_client_ask_once(const struct tr_options *options, const struct t
 /* As tr_client_ask, of an answer that is there. */
 enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
+/* Says why the node would not have the token, and what to do. */
+void tr_client_denied(const struct tr_options *options, int code, const char *why);
 enum tr_exit tr_exit_of(int code);
 enum tr_exit tr_exit_of_store(rt_err err); /* of a stopped node */
 
@@ -38,6 +41,11 @@ enum tr_exit tr_check_after(const struct tr_options *options, const struct troup
 /* Sends a command with a random command id, and prints what became of it. */
 enum tr_exit tr_send_command(const struct tr_options *options, const char *type, const char *id,
 	const char *name, struct rt_bytes json);
+
+/* Prints an entity's events as `add` words them, with --limit and --follow. Payloads are JSON. */
+typedef void tr_event_fn(const struct tr_options *options, const struct pr_event *event, struct pr_text *line);
+enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
+	uint64_t from_seq, tr_event_fn *add);
 
 /* Prints the text and empties it. False: nobody reads standard output any more. */
 bool tr_print_text(struct pr_text *text);

@@ -23,6 +23,15 @@ enum tr_exit tr_process_list(const struct tr_options *options);
 enum tr_exit tr_process_skip(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);
 
+/* ---- access/ ---- */
+enum tr_exit tr_token_add(const struct tr_options *options);
+enum tr_exit tr_token_list(const struct tr_options *options);
+enum tr_exit tr_token_revoke(const struct tr_options *options);
+enum tr_exit tr_whoami(const struct tr_options *options);
+enum tr_exit tr_audit(const struct tr_options *options);
+enum tr_exit tr_cluster_authority(const struct tr_options *options);
+enum tr_exit tr_cluster_invite(const struct tr_options *options);
+
 /* ---- cluster/ ---- */
 enum tr_exit tr_cluster_status(const struct tr_options *options);
 enum tr_exit tr_cluster_drain(const struct tr_options *options);

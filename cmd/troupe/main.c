@@ -2,6 +2,7 @@
 #include <signal.h>
 #include <string.h>
 
+#include "cmd/troupe/access/reach.h"
 #include "cmd/troupe/options.h"
 #include "runtime/base/log.h"
 
@@ -34,7 +35,7 @@ static enum tr_exit cli_help(const struct tr_options *options)
 	return cli_explain(name);
 }
 
-static enum tr_exit cli_run(const struct tr_options *options)
+static enum tr_exit cli_run(struct tr_options *options)
 {
 	const struct tr_command *command = options->command;
 	if (command == NULL && options->group != NULL) {
@@ -48,7 +49,8 @@ static enum tr_exit cli_run(const struct tr_options *options)
 		return cli_explain(command->name);
 	}
 	if (command->run != NULL) {
-		return command->run(options);
+		enum tr_exit code = tr_reach_prepare(options);
+		return code == TR_DONE ? command->run(options) : code;
 	}
 	if (strcmp(command->name, "version") == 0) {
 		printf("troupe %s\n", TROUPE_VERSION);

@@ -1,5 +1,13 @@
 # cmd/troupe: the command line.
 cmd_SRCS += \
+	cmd/troupe/access/audit.c \
+	cmd/troupe/access/invite.c \
+	cmd/troupe/access/known.c \
+	cmd/troupe/access/plain.c \
+	cmd/troupe/access/reach.c \
+	cmd/troupe/access/span.c \
+	cmd/troupe/access/token.c \
+	cmd/troupe/access/trust.c \
 	cmd/troupe/bench/amount.c \
 	cmd/troupe/bench/command.c \
 	cmd/troupe/bench/compare.c \
@@ -22,7 +30,9 @@ cmd_SRCS += \
 	cmd/troupe/cluster/up.c \
 	cmd/troupe/cluster/view.c \
 	cmd/troupe/commands.c \
+	cmd/troupe/flags.c \
 	cmd/troupe/frame.c \
+	cmd/troupe/help.c \
 	cmd/troupe/node.c \
 	cmd/troupe/options.c \
 	cmd/troupe/process.c \
@@ -34,6 +44,7 @@ cmd_SRCS += \
 	cmd/troupe/queue.c \
 	cmd/troupe/read.c \
 	cmd/troupe/send.c \
+	cmd/troupe/values.c \
 	cmd/troupe/verify.c \
 	cmd/troupe/view.c \
 	cmd/troupe/watch.c \

@@ -20,7 +20,8 @@ enum tr_exit {
 	TR_REFUSED = 1, /* by the aggregate, a conflict, or a store that verify finds damaged */
 	TR_USAGE = 2,
 	TR_UNAVAILABLE = 3,
-	TR_DENIED = 4 /* no token, a bad one, or one without the right; a node that is not trusted */
+	TR_DENIED =
+		4 /* no token, a bad one, or one without the right; a node that is not trusted */
 };
 
 struct tr_command;
@@ -70,7 +71,10 @@ struct tr_options {
 	uint64_t word_count;
 	bool help;
 
-	const char *url;
+	const char *url; /* NULL until tr_reach_prepare, if none was given */
+	struct {
+		const char *data, *ca, *token_file;
+	} reach;
 	uint64_t timeout_ms;
 	const char *command_id; /* NULL: one is made */
 	int64_t expect;         /* -1: any */
@@ -93,6 +97,7 @@ struct tr_options {
 	struct {
 		const char *push, *listen, *name, *state;
 		uint64_t heads_ms;
+		bool insecure;
 	} queue;
 	struct {
 		bool shards, cancel, accept_loss;
@@ -117,6 +122,11 @@ struct tr_options {
 		const char *memory, *name;
 		uint64_t patience_ms;
 	} work;
+	struct {
+		struct tr_texts rights, roles;
+		const char *expires, *rate, *calls, *readers, *nodes;
+		bool loopback;
+	} token;
 };
 
 struct tr_command {
@@ -128,7 +138,7 @@ struct tr_command {
 	enum tr_exit (*run)(const struct tr_options *options);
 };
 
-#define TR_FLAG_CLIENT    0x01u /* --url --timeout */
+#define TR_FLAG_CLIENT    0x01u /* --url --data --ca --token-file --timeout */
 #define TR_FLAG_SEND      0x02u /* --command-id --expect --depends-on */
 #define TR_FLAG_FROM      0x04u
 #define TR_FLAG_LIMIT     0x08u
@@ -152,10 +162,15 @@ struct tr_command {
 #define TR_FLAG_LOAD      0x200000u /* files, --lenient --horizon --resume --dry-run */
 #define TR_FLAG_RECOVER   0x400000u /* --accept-loss */
 #define TR_FLAG_WORK      0x800000u /* --url --module --memory --patience --name */
+#define TR_FLAG_TOKEN 0x1000000u /* --may --role --expires --rate --calls --readers */
+#define TR_FLAG_INVITE 0x2000000u /* --nodes --loopback */
+#define TR_FLAG_AUDIT 0x4000000u /* --from */
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];
 const struct tr_command *tr_command_find(const char *name);
+/* "cluster status" is of the group "cluster". */
+bool tr_command_is_of(const struct tr_command *command, const char *group);
 bool tr_command_is_group(const char *word); /* the first word of some with two */
 
 /* RT_E_INVAL: info->text says what is wrong and what was probably meant. */

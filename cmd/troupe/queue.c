@@ -4,7 +4,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "proto/client/url.h"
 #include "proto/queue/sender.h"
 
 #define SENDERS_MAX 16u
@@ -26,6 +29,23 @@ static const char *state_path(
 	return out;
 }
 
+/* What is pushed has left the node's protection. A URL that is wrong is the sender's to explain. */
+static bool cli_queue_may_push(const struct tr_options *options, const char *url)
+{
+	char read[PR_URL_MAX], why[PR_URL_MAX];
+	if (options->queue.insecure || !tr_reach_is_guarded(options->url) ||
+		!pr_url_read(rt_bytes_str(url), read, why, sizeof(why)) || pr_url_is_local(read) ||
+		pr_url_is_tls(read)) {
+		return true;
+	}
+	fprintf(stderr,
+		"troupe: %s: events of a guarded feed would go to the network unencrypted, to anybody "
+		"there.\nRun troupe queue on the receiver's machine and push to loopback or ipc, or say "
+		"--insecure-push.\n",
+		read);
+	return false;
+}
+
 static bool open_one(
 	const struct tr_options *options, struct senders *senders, const char *url, bool listen)
 {
@@ -33,6 +53,9 @@ static bool open_one(
 	struct rt_errinfo info = {0};
 	if (senders->count == SENDERS_MAX) {
 		fprintf(stderr, "troupe: at most %u receivers\n", SENDERS_MAX);
+		return false;
+	}
+	if (!cli_queue_may_push(options, url)) {
 		return false;
 	}
 	bool begin = options->from == NULL || strcmp(options->from, "begin") == 0;
@@ -72,17 +95,22 @@ static bool cli_queue_open_all(
 	return true;
 }
 
-static bool cli_queue_failed(const struct senders *senders)
+/* TR_DONE: all senders run. */
+static enum tr_exit cli_queue_look(const struct tr_options *options, const struct senders *senders)
 {
 	struct pr_sender_stats stats;
 	for (uint32_t i = 0; i < senders->count; i++) {
 		pr_sender_stats(senders->list[i], &stats);
+		if (stats.denied != 0) {
+			tr_client_denied(options, stats.denied, stats.error);
+			return TR_DENIED;
+		}
 		if (stats.failed != RT_OK) {
 			fprintf(stderr, "troupe: %s\n", stats.error);
-			return true;
+			return TR_USAGE;
 		}
 	}
-	return false;
+	return TR_DONE;
 }
 
 static void print_stats(struct pr_sender *sender)
@@ -96,16 +124,16 @@ static void print_stats(struct pr_sender *sender)
 	fflush(stdout);
 }
 
-/* False: a sender cannot go on, and has said why. */
-static bool wait_for_end(const struct senders *senders, const sigset_t *signals)
+/* Unless it is TR_DONE, a sender cannot go on, and has said why. */
+static enum tr_exit wait_for_end(
+	const struct tr_options *options, const struct senders *senders, const sigset_t *signals)
 {
 	const struct timespec turn = {.tv_nsec = 200000000};
-	while (sigtimedwait(signals, NULL, &turn) < 0) {
-		if (cli_queue_failed(senders)) {
-			return false;
-		}
+	enum tr_exit code = TR_DONE;
+	for (bool ends = false; !ends && code == TR_DONE; code = cli_queue_look(options, senders)) {
+		ends = sigtimedwait(signals, NULL, &turn) >= 0;
 	}
-	return !cli_queue_failed(senders);
+	return code;
 }
 
 enum tr_exit tr_queue(const struct tr_options *options)
@@ -122,12 +150,12 @@ enum tr_exit tr_queue(const struct tr_options *options)
 	pthread_sigmask(SIG_BLOCK, &signals, NULL); /* of all threads that are made from here on */
 	bool good = cli_queue_open_all(options, &senders, options->queue.push, false) &&
 		    cli_queue_open_all(options, &senders, options->queue.listen, true);
-	good = good && wait_for_end(&senders, &signals);
+	enum tr_exit code = good ? wait_for_end(options, &senders, &signals) : TR_USAGE;
 	for (uint32_t i = 0; i < senders.count; i++) {
-		if (good) {
+		if (code == TR_DONE) {
 			print_stats(senders.list[i]);
 		}
 		pr_sender_close(senders.list[i]);
 	}
-	return good ? TR_DONE : TR_USAGE;
+	return code;
 }

@@ -23,12 +23,24 @@ struct reading {
 	uint64_t next_seq;
 	char *position; /* feed; malloc'd */
 	uint8_t *request;
+	tr_event_fn *add; /* NULL: JSON */
 	bool feed, stop;
 	bool gone; /* the position is of another past of the store */
 };
 
 /* The position stands on a page's last event: a reader that goes on from its newest position
- * misses nothing. False: the page is malformed. */
+ * misses nothing. */
+static void cli_read_add_json(const struct pr_event *event, const struct pr_page *ends, struct pr_text *line)
+{
+	cmd_event_add(line, event);
+	if (ends != NULL) {
+		pr_text_str(line, ",\"position\":");
+		pr_text_json_string(line, ends->position);
+	}
+	pr_text_str(line, "}");
+}
+
+/* False: the page is malformed. */
 static bool print_page(struct reading *reading, struct rt_bytes body, const struct pr_page *page)
 {
 	struct pr_text line = {0};
@@ -39,12 +51,11 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		if (got != 1) {
 			break;
 		}
-		cmd_event_add(&line, &event);
-		if (reading->feed && i + 1 == page->events) {
-			pr_text_str(&line, ",\"position\":");
-			pr_text_json_string(&line, page->position);
+		if (reading->add != NULL) {
+			reading->add(reading->options, &event, &line);
+		} else {
+			cli_read_add_json(&event, reading->feed && i + 1 == page->events ? page : NULL, &line);
 		}
-		pr_text_str(&line, "}");
 		reading->stop = !tr_print_line(&line);
 		reading->left -= reading->left == UINT64_MAX ? 0 : 1;
 	}
@@ -227,6 +238,16 @@ enum tr_exit tr_events(const struct tr_options *options)
 	enum tr_exit code = read_all(&reading);
 	free(type);
 	return code;
+}
+
+enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
+	uint64_t from_seq, tr_event_fn *add)
+{
+	struct reading reading = {.options = options,
+		.next_seq = from_seq,
+		.add = add,
+		.call = {.kind = TROUPE_EVENTS, .type = type, .id = id}};
+	return read_all(&reading);
 }
 
 enum tr_exit tr_feed(const struct tr_options *options)

@@ -85,8 +85,8 @@ void tr_pause_ms(uint32_t ms)
 	}
 }
 
-/* Asks once; the picture, or below the last one what is wrong. */
-static void watch_look(const struct tr_options *options, struct troupe_client *client,
+/* Asks once; the picture, or below the last one what is wrong. False: the token is refused. */
+static bool watch_look(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_watch *watch, struct pr_text *picture, struct pr_text *trouble)
 {
 	struct rt_errinfo info = {0};
@@ -94,7 +94,9 @@ static void watch_look(const struct tr_options *options, struct troupe_client *c
 	struct pr_text fresh = {0};
 	trouble->size = 0;
 	int code = troupe_client_call(client, &watch->call, &answer);
-	if (code != TROUPE_OK) {
+	if (tr_exit_of(code) == TR_DENIED) {
+		tr_client_denied(options, code, answer.error);
+	} else if (code != TROUPE_OK) {
 		pr_text_printf(trouble, "no answer from %s: %s%s%s\n", options->url,
 			troupe_code_name(code), answer.error[0] != '\0' ? ": " : "", answer.error);
 	} else if (!watch_add_answer(options, watch, &answer, &fresh, &info)) {
@@ -106,6 +108,7 @@ static void watch_look(const struct tr_options *options, struct troupe_client *c
 	}
 	pr_text_clear(&fresh);
 	troupe_answer_free(&answer);
+	return tr_exit_of(code) != TR_DENIED;
 }
 
 /* One picture: over the last one on a terminal, behind it elsewhere. */
@@ -138,13 +141,18 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 	if (terminal) {
 		fputs(HIDE_CURSOR "\033[2J", stdout);
 	}
-	do {
-		watch_look(options, client, watch, &picture, &trouble);
-	} while (watch_show(options, terminal, &picture, &trouble) && (tr_pause_ms(1000), true));
+	bool admitted;
+	while ((admitted = watch_look(options, client, watch, &picture, &trouble)) &&
+		watch_show(options, terminal, &picture, &trouble)) {
+		tr_pause_ms(1000);
+	}
+	if (terminal) {
+		fputs(SHOW_CURSOR, stdout);
+	}
 	pr_text_clear(&picture);
 	pr_text_clear(&trouble);
 	troupe_client_close(client);
-	return TR_DONE; /* nobody reads on */
+	return admitted ? TR_DONE /* nobody reads on */ : TR_DENIED;
 }
 
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch)

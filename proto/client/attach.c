@@ -34,7 +34,8 @@ bool pr_attach(nng_socket socket, const char *urls, bool listen, char *why, size
 			return false;
 		}
 		if (pr_url_is_tls(url)) {
-			snprintf(why, why_size, "%s: a queue has no TLS between sender and receiver", url);
+			snprintf(why, why_size,
+				"%s: a queue has no TLS between sender and receiver", url);
 			return false;
 		}
 		int result = attach_all(socket, url, listen);

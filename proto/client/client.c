@@ -75,7 +75,8 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	client->nodes.wake = wake_up;
 	client->nodes.arg = client;
 	client->clock_started = pr_thread_start(&client->clock, "troupe:clock", keep_time, client);
-	int result = client->clock_started ? nng_aio_alloc(&client->kick, client_kicked, client) : NNG_ENOMEM;
+	int result = client->clock_started ? nng_aio_alloc(&client->kick, client_kicked, client)
+					   : NNG_ENOMEM;
 	if (result != 0) {
 		return result;
 	}
@@ -87,8 +88,10 @@ static bool client_connect(struct troupe_client *client, const char *urls,
 {
 	const struct troupe_credentials read = {
 		.token = client->token, .ca = given != NULL ? given->ca : NULL};
-	return pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) == RT_OK &&
-	       pr_nodes_open(&client->nodes, urls, &read, client->random, info->text, sizeof(info->text));
+	return pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) ==
+		       RT_OK &&
+	       pr_nodes_open(
+		       &client->nodes, urls, &read, client->random, info->text, sizeof(info->text));
 }
 
 struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
@@ -148,7 +151,8 @@ static bool is_owed(const struct troupe_client *client, bool lingers)
 	bool owed = false;
 	for (uint32_t i = 0; i < PR_FLIGHTS_ALL; i++) {
 		const struct pr_flight *flight = &client->flights[i];
-		owed = owed || (flight->state != PR_FLIGHT_IDLE && (lingers ? flight->node->line == NULL : !flight->slow) &&
+		owed = owed || (flight->state != PR_FLIGHT_IDLE &&
+				       (lingers ? flight->node->line == NULL : !flight->slow) &&
 				       pr_node_connected(flight->node));
 	}
 	return owed;

@@ -58,7 +58,8 @@ static rt_err credentials_load(struct rt_bytes given, const char *source, size_t
 	FILE *file = fopen(path, "rbe");
 	if (file == NULL && pr_token_is_meant(given)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: expected the name of a file, found a token; that belongs in TROUPE_TOKEN",
+			"%s: expected the name of a file, found a token; that belongs in "
+			"TROUPE_TOKEN",
 			source);
 	}
 	uint8_t *data = file != NULL ? malloc(most + 1) : NULL;
@@ -69,10 +70,11 @@ static rt_err credentials_load(struct rt_bytes given, const char *source, size_t
 	}
 	if (data == NULL || error != 0 || size > most) {
 		free(data);
-		return size > most ? rt_errinfo_set(info, RT_E_INVAL,
-					     "%s: %.200s has more than %zu bytes", source, path, most)
-				   : rt_errinfo_set(info, RT_E_INVAL, "%s: %.200s: %s", source, path,
-					     strerrordesc_np(error));
+		return size > most
+			       ? rt_errinfo_set(info, RT_E_INVAL,
+					 "%s: %.200s has more than %zu bytes", source, path, most)
+			       : rt_errinfo_set(info, RT_E_INVAL, "%s: %.200s: %s", source, path,
+					 strerrordesc_np(error));
 	}
 	*out = credentials_narrow(rt_bytes_of(data, size));
 	return out->data != NULL ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
@@ -90,16 +92,16 @@ static rt_err credentials_clean(struct rt_bytes text, const char *source,
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "%s: %s", source, wrong);
 }
 
-rt_err pr_credentials_token_file(const char *path, const char *source, char out[PR_SHOWN_TOKEN_MAX],
-	struct rt_errinfo *info)
+rt_err pr_credentials_token_file(
+	const char *path, const char *source, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
 {
 	struct rt_bytes file = {0};
 	RT_TRY(credentials_load(
 		pr_url_bare(rt_bytes_str(path)), source, TOKEN_FILE_MAX, &file, info));
 	struct rt_bytes text = rt_text_trim(rt_text_body(file));
-	rt_err err = text.size > 0
-			     ? credentials_clean(text, source, out, info)
-			     : rt_errinfo_set(info, RT_E_INVAL, "%s: %.200s is empty", source, path);
+	rt_err err = text.size > 0 ? credentials_clean(text, source, out, info)
+				   : rt_errinfo_set(
+					     info, RT_E_INVAL, "%s: %.200s is empty", source, path);
 	rt_bytes_free(file);
 	return err;
 }
@@ -177,11 +179,11 @@ static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt
 		digits, digits == 0 ? " or other letters" : "");
 }
 
-rt_err pr_trust_init(struct pr_trust *trust, const char *given, struct rt_errinfo *info)
+rt_err pr_trust_init(struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info)
 {
 	const struct rt_bytes text = trust_given(given);
 	struct rt_bytes file = {0};
-	*trust = (struct pr_trust){.source = given != NULL ? "the authority" : "TROUPE_CA"};
+	*trust = (struct pr_trust){.source = given != NULL ? source : "TROUPE_CA"};
 	rt_err err = text.size == 0 || trust_is_none(text) ? RT_OK : trust_take(trust, text, info);
 	if (err != RT_E_NOTFOUND) {
 		return err;
@@ -212,7 +214,8 @@ rt_err pr_credentials_check_url(
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"%.100s: the token would cross the network unencrypted; use tls+tcp://, or say with "
+		"%.100s: the token would cross the network unencrypted; use tls+tcp://, or say "
+		"with "
 		"TROUPE_CA=none that this is meant",
 		url);
 }

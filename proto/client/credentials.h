@@ -28,9 +28,10 @@ struct pr_trust {
 	const char *source; /* where it is from, for errors */
 };
 
-/* given NULL: TROUPE_CA. A fingerprint, PEM, the name of a file with either, or "none". */
+/* given NULL: TROUPE_CA. A fingerprint, PEM, the name of a file with either, or "none".
+ * source: what to call `given` in an error. */
 RT_NODISCARD rt_err pr_trust_init(
-	struct pr_trust *trust, const char *given, struct rt_errinfo *info);
+	struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info);
 void pr_trust_done(struct pr_trust *trust);
 
 /* RT_E_INVAL with the cure when a token would go to another machine without TLS, and `ca`, as for

@@ -10,7 +10,7 @@
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* no further call once a message is larger */
 #define SPREAD_AT      8u                         /* fewer calls than this go out together */
-#define BATCH_TOKEN    2u /* the number of that field */
+#define BATCH_TOKEN    2u                         /* the number of that field */
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
 #define GRACE_MS       100u /* an aio outlives the deadlines of its calls, which the wheel keeps */
@@ -151,7 +151,8 @@ static void flights_send(struct pr_flight *flight)
 {
 	const struct pr_node *node = flight->node;
 	if (node->line != NULL) {
-		node->nodes->carrier->send(node->line, &flight->ride, flights_body(flight->message));
+		node->nodes->carrier->send(
+			node->line, &flight->ride, flights_body(flight->message));
 	} else {
 		nng_aio_set_msg(flight->aio, flight->message);
 		nng_ctx_send(flight->contexts[node->index], flight->aio);
@@ -441,7 +442,6 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 		struct pr_pending *pending = due;
 		due = pending->wheel_next;
 		if (now >= pending->deadline_ms) {
-			struct pr_flight *flight = pending->flight;
 			pr_client_withdraw(client, pending);
 			pending->queue_next = expired;
 			expired = pending;

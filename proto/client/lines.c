@@ -119,7 +119,8 @@ static void line_drop(struct pr_line *line, const char *why, uint64_t now_ms)
 	line->pause_ms = stood || line->pause_ms == 0 ? PAUSE_MS : 2 * line->pause_ms;
 	line->pause_ms = line->pause_ms < PAUSE_MAX_MS ? line->pause_ms : PAUSE_MAX_MS;
 	/* By chance, so that the clients of a node do not all come back at once. */
-	line->due_ms = now_ms + line->pause_ms / 2 + (now_ms + (uint64_t)gettid()) % (line->pause_ms / 2);
+	line->due_ms =
+		now_ms + line->pause_ms / 2 + (now_ms + (uint64_t)gettid()) % (line->pause_ms / 2);
 	if (stood) {
 		line_tell(line, false);
 	}

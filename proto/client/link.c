@@ -217,7 +217,8 @@ static void link_note_tls(struct pr_link *link)
 	if (end == RT_TLS_UNSPOKEN && strstr(why, "not yet") == NULL) {
 		link_break(link, "TLS is not spoken there; a node without it takes tcp://", true);
 	}
-	link_break(link, why, end == RT_TLS_UNTRUSTED || end == RT_TLS_UNFIT || end == RT_TLS_REFUSED);
+	link_break(
+		link, why, end == RT_TLS_UNTRUSTED || end == RT_TLS_UNFIT || end == RT_TLS_REFUSED);
 }
 
 static void link_send_rest(struct pr_link *link)

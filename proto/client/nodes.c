@@ -52,7 +52,8 @@ bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size)
 			out[0] = '\0';
 			return false;
 		}
-		bool lasts = node->line != NULL && nodes->carrier->trouble(node->line, why, sizeof(why));
+		bool lasts =
+			node->line != NULL && nodes->carrier->trouble(node->line, why, sizeof(why));
 		if (why[0] != '\0' && hopeless == 0 && (lasts || out[0] == '\0')) {
 			snprintf(out, size, "%.200s: %s", nodes->all[node->given].url, why);
 		}
@@ -244,7 +245,8 @@ static void send_ping(struct pr_node *node)
 	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7}; /* one call: id 1, kind PING */
 	nng_msg *message;
 	if (node->line != NULL) {
-		node->nodes->carrier->send(node->line, &node->ping_ride, rt_bytes_of(ping, sizeof(ping)));
+		node->nodes->carrier->send(
+			node->line, &node->ping_ride, rt_bytes_of(ping, sizeof(ping)));
 		return;
 	}
 	if (nng_msg_alloc(&message, sizeof(ping)) != 0) {
@@ -354,8 +356,9 @@ static bool add_node(
 	int result = open_node(node);
 	if (result != 0) {
 		snprintf(why, why_size, "%s: %s", url,
-			result == NNG_ENOTSUP ? "there is no such transport; use tcp, tls+tcp, ws or ipc"
-					      : nng_strerror(result));
+			result == NNG_ENOTSUP
+				? "there is no such transport; use tcp, tls+tcp, ws or ipc"
+				: nng_strerror(result));
 	}
 	return result == 0;
 }
@@ -382,7 +385,7 @@ static rt_err nodes_open_lines(struct pr_nodes *nodes, const char *ca, struct rt
 			"tls+tcp: this program was linked without TLS; beside libtroupe.a it needs "
 			"-Wl,-u,troupe_tls -lssl -lcrypto");
 	}
-	RT_TRY(pr_trust_init(&trust, ca, info));
+	RT_TRY(pr_trust_init(&trust, ca, "the authority", info));
 	nodes->lines = nodes->carrier->open(&trust, info);
 	pr_trust_done(&trust);
 	return nodes->lines != NULL ? RT_OK : RT_E_INVAL;
@@ -392,9 +395,10 @@ static bool nodes_prepare(struct pr_nodes *nodes, const char *url,
 	const struct troupe_credentials *credentials, char *why, size_t why_size)
 {
 	struct rt_errinfo info = {0};
-	rt_err err = pr_url_is_tls(url) && nodes->lines == NULL
-			     ? nodes_open_lines(nodes, credentials->ca, &info)
-			     : pr_credentials_check_url(credentials->token, credentials->ca, url, &info);
+	rt_err err =
+		pr_url_is_tls(url) && nodes->lines == NULL
+			? nodes_open_lines(nodes, credentials->ca, &info)
+			: pr_credentials_check_url(credentials->token, credentials->ca, url, &info);
 	if (err != RT_OK) {
 		snprintf(why, why_size, "%s", info.text);
 	}
@@ -413,7 +417,7 @@ bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 		}
 		if (!pr_url_read(rt_bytes_of(urls, size), url, why, why_size) ||
 			!nodes_prepare(nodes, url, credentials, why, why_size) ||
-!add_node(nodes, url, nodes->count, why, why_size)) {
+			!add_node(nodes, url, nodes->count, why, why_size)) {
 			return false;
 		}
 		urls = urls[size] == ',' ? urls + size + 1 : NULL;

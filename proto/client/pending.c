@@ -141,8 +141,10 @@ void pr_pending_finish_expired(struct pr_pending *pending, const char *trouble)
 	char text[512];
 	if (pending->attempts == 0) {
 		pr_pending_finish_own(pending, TROUPE_E_CONNECT,
-			trouble[0] != '\0' ? trouble : "not sent before the deadline: no connection, or earlier calls are not "
-			"answered");
+			trouble[0] != '\0' ? trouble
+					   : "not sent before the deadline: no connection, or "
+					     "earlier calls are not "
+					     "answered");
 	} else if (pending->outcome_known && pending->flight == NULL && pending->last_code != 0) {
 		bool said = pending->last_error != NULL;
 		snprintf(text, sizeof(text), "the node was %s until the deadline%s%s",

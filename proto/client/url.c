@@ -119,6 +119,17 @@ bool pr_url_is_tls(const char *url)
 	       strncmp(url, "tls+tcp6://", 11) == 0;
 }
 
+void pr_url_add_tls(char url[PR_URL_MAX])
+{
+	size_t size = strlen(url) + 1;
+	if (strncmp(url, "tcp", 3) == 0) {
+		size = size < PR_URL_MAX - 4 ? size : PR_URL_MAX - 4;
+		memmove(url + 4, url, size);
+		memcpy(url, "tls+", 4); /* NOLINT(bugprone-not-null-terminated-result) */
+		url[PR_URL_MAX - 1] = '\0';
+	}
+}
+
 void pr_url_host(const char *url, char out[PR_HOST_MAX])
 {
 	const char *host = strstr(url, "://") + 3;
@@ -205,7 +216,8 @@ uint32_t pr_url_addresses(const char *url, char out[PR_ADDRESSES_MAX][PR_URL_MAX
 	char host[PR_URL_MAX];
 	const char *begin = strstr(url, "://");
 	const char *port = strrchr(url, ':');
-	if ((strncmp(url, "tcp://", 6) != 0 && strncmp(url, "tls+tcp://", 10) != 0) || begin + 3 >= port) {
+	if ((strncmp(url, "tcp://", 6) != 0 && strncmp(url, "tls+tcp://", 10) != 0) ||
+		begin + 3 >= port) {
 		return 0;
 	}
 	snprintf(host, sizeof(host), "%.*s", (int)(port - begin - 3), begin + 3);
@@ -216,8 +228,8 @@ uint32_t pr_url_addresses(const char *url, char out[PR_ADDRESSES_MAX][PR_URL_MAX
 		if (getnameinfo(at->ai_addr, at->ai_addrlen, number, sizeof(number), NULL, 0,
 			    NI_NUMERICHOST) == 0) {
 			bool six = at->ai_family == AF_INET6;
-			snprintf(out[count++], PR_URL_MAX, "%.*s://%s%s%s%s", (int)(begin - url), url, six ? "[" : "", number,
-				six ? "]" : "", port);
+			snprintf(out[count++], PR_URL_MAX, "%.*s://%s%s%s%s", (int)(begin - url),
+				url, six ? "[" : "", number, six ? "]" : "", port);
 		}
 	}
 	if (all != NULL) {

@@ -32,6 +32,10 @@ bool pr_url_is_tls(const char *url);
 void pr_url_host(const char *url, char out[PR_HOST_MAX]);
 bool pr_url_is_local(const char *url);
 
+/* Makes tls+tcp of tcp. For who was given TLS and is told of a node by its URL from before it had
+ * that: it takes both on one port then. */
+void pr_url_add_tls(char url[PR_URL_MAX]);
+
 /* What programs on this machine reach each other by: "127.0.0.1", or "[::1]" where IPv4 is not
  * there. */
 const char *pr_url_loopback(void);

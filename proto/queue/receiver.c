@@ -482,7 +482,8 @@ static bool receiver_check(const struct troupe_queue_options *o, char *error, si
 	       receiver_fail(error, error_size, "open", "load and deliver are needed");
 }
 
-static bool open_queue(struct troupe_queue *q, const struct troupe_credentials *credentials, char *error, size_t error_size)
+static bool open_queue(struct troupe_queue *q, const struct troupe_credentials *credentials,
+	char *error, size_t error_size)
 {
 	const struct troupe_client_options client = {.url = q->options.node};
 	rt_arena_init(&q->arena, (size_t)64 * 1024, 0);
@@ -499,8 +500,8 @@ static bool open_queue(struct troupe_queue *q, const struct troupe_credentials *
 	return q->thread_started || receiver_fail(error, error_size, "open", "no thread");
 }
 
-struct troupe_queue *troupe_queue_open_with(
-	const struct troupe_queue_options *options, const struct troupe_credentials *credentials, char *error, size_t error_size)
+struct troupe_queue *troupe_queue_open_with(const struct troupe_queue_options *options,
+	const struct troupe_credentials *credentials, char *error, size_t error_size)
 {
 	if (!receiver_check(options, error, error_size)) {
 		return NULL;

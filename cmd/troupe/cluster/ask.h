@@ -18,4 +18,7 @@ enum tr_exit tr_cluster_view(
 /* The same with a client of its own. */
 enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *out);
 
+/* The answer to a question that may as well fail: then NULL, and nothing is said. */
+json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload);
+
 #endif

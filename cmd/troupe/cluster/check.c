@@ -2,6 +2,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cmd/text.h"
+#include "cmd/troupe/access/reach.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/hashes.h"
 #include "cmd/troupe/cluster/table.h"
@@ -14,6 +16,8 @@ struct check {
 	struct tr_hashes *all; /* of the nodes that answered */
 	size_t count;
 	size_t silent, differing;
+	uint64_t own; /* the node whose own socket is called; 0: none */
+	bool denied;
 };
 
 static void say_not_compared(const struct tr_member *member, const char *why)
@@ -28,11 +32,14 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 	struct tr_hashes *hashes)
 {
 	struct tr_options there = *check->options;
-	there.url = member->rpc;
+	char url[PR_URL_MAX];
+	there.url = member->node == check->own ? there.url : tr_reach_other(there.url, member->rpc, url);
 	const struct troupe_call call = tr_cluster_call("hash", question);
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	bool good = tr_client_ask_once(&there, &call, &answer) == TR_DONE;
+	enum tr_exit code = tr_client_ask_once(&there, &call, &answer);
+	bool good = code == TR_DONE;
+	check->denied = check->denied || code == TR_DENIED;
 	if (good && tr_hashes_read(hashes, rt_bytes_of(answer.payload, answer.payload_size),
 			    &info) != RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);
@@ -183,7 +190,21 @@ static enum tr_exit check_compare(struct check *check)
 	fprintf(stderr, "troupe: %zu shards on %zu nodes: %zu equal, %zu differ\n",
 		check->view.group_count, check->count, check->view.group_count - check->differing,
 		check->differing);
-	return check->differing > 0 ? TR_REFUSED : check->silent > 0 ? TR_UNAVAILABLE : TR_DONE;
+	if (check->differing > 0 || check->denied) {
+		return check->differing > 0 ? TR_REFUSED : TR_DENIED;
+	}
+	return check->silent > 0 ? TR_UNAVAILABLE : TR_DONE;
+}
+
+/* A node's own socket says which node it is, and whom to trust at the others. */
+static void check_ask_own(struct check *check)
+{
+	json_t *hashes = tr_cluster_try(check->options, "hash", "{\"shards\":[0]}");
+	json_t *authority = tr_cluster_try(check->options, "authority", "");
+	check->own = (uint64_t)json_integer_value(json_object_get(hashes, "node"));
+	tr_reach_learn_authority(cmd_text_of(authority, "pem"));
+	json_decref(hashes);
+	json_decref(authority);
 }
 
 enum tr_exit tr_cluster_check(const struct tr_options *options)
@@ -192,6 +213,9 @@ enum tr_exit tr_cluster_check(const struct tr_options *options)
 	enum tr_exit code = tr_cluster_look(options, &check.view);
 	if (code != TR_DONE) {
 		return code;
+	}
+	if (tr_reach_is_own(options->url)) {
+		check_ask_own(&check);
 	}
 	code = check_compare(&check);
 	for (size_t i = 0; i < check.count; i++) {

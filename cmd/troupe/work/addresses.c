@@ -6,6 +6,7 @@
 #include "proto/field.h"
 #include "proto/guard.h"
 #include "proto/work.pb-c.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
 #define TURNS_NODES 4u /* the number of that field */
@@ -15,9 +16,9 @@ static rt_err addresses_read_url(struct rt_bytes text, char *out, struct rt_erri
 	if (!pr_url_read(text, out, info->text, sizeof(info->text))) {
 		return RT_E_INVAL;
 	}
-	return pr_link_can_reach(out)
-		       ? RT_OK
-		       : rt_errinfo_set(info, RT_E_INVAL, "%s: a worker needs tcp, tls+tcp or ipc", out);
+	return pr_link_can_reach(out) ? RT_OK
+				      : rt_errinfo_set(info, RT_E_INVAL,
+						"%s: a worker needs tcp, tls+tcp or ipc", out);
 }
 
 rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struct rt_errinfo *info)
@@ -30,7 +31,8 @@ rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struc
 		}
 		RT_TRY(addresses_read_url(
 			rt_bytes_of(urls, size), addresses->at[addresses->given].url, info));
-		addresses->tls = addresses->tls || pr_url_is_tls(addresses->at[addresses->given].url);
+		addresses->tls =
+			addresses->tls || pr_url_is_tls(addresses->at[addresses->given].url);
 		addresses->count = ++addresses->given;
 		urls = urls[size] == ',' ? urls + size + 1 : NULL;
 	} while (urls != NULL);
@@ -63,19 +65,18 @@ static bool addresses_add(struct tr_addresses *addresses, const struct tr_addres
 	return true;
 }
 
-/* A node that has just got TLS may still be named by its old URL, on the same port. */
 static rt_err addresses_follow(
 	const struct tr_addresses *addresses, const char *url, char *out, struct rt_errinfo *info)
 {
 	RT_TRY(addresses_read_url(rt_bytes_str(url), out, info));
-	if (addresses->tls && strncmp(out, "tcp", 3) == 0) {
-		memmove(out + 4, out, strlen(out) + 1); /* url.c leaves room for a scheme */
-		memcpy(out, "tls+", 4);
+	if (addresses->tls) {
+		pr_url_add_tls(out);
 	}
 	return pr_credentials_check_url(addresses->has_token ? "some" : "", NULL, out, info);
 }
 
-static uint32_t addresses_named(const struct tr_addresses *addresses, struct rt_bytes turns, struct tr_address *out)
+static uint32_t addresses_named(
+	const struct tr_addresses *addresses, struct rt_bytes turns, struct tr_address *out)
 {
 	struct rt_bytes body;
 	uint32_t count = 0;
@@ -83,8 +84,8 @@ static uint32_t addresses_named(const struct tr_addresses *addresses, struct rt_
 		struct rt_errinfo info = {.text = "its address is malformed"};
 		Troupe__Work__Node *node =
 			pr_guard_unpack(&troupe__work__node__descriptor, NULL, body);
-		if (node != NULL && addresses_follow(addresses, node->url, out[count].url,
-					    &info) == RT_OK) {
+		if (node != NULL &&
+			addresses_follow(addresses, node->url, out[count].url, &info) == RT_OK) {
 			out[count++].node = node->node;
 		} else {
 			rt_log(RT_LOG_WARN, "work", "a node is reached by --url only: %s",

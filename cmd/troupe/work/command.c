@@ -71,7 +71,7 @@ static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *inf
 	for (uint32_t i = 0; i < addresses->given; i++) {
 		RT_TRY(pr_credentials_check_url(work->token, NULL, addresses->at[i].url, info));
 	}
-	RT_TRY(pr_trust_init(&trust, NULL, info));
+	RT_TRY(pr_trust_init(&trust, NULL, NULL, info));
 	work->tls = pr_link_trust(&trust, info);
 	pr_trust_done(&trust);
 	return work->tls != NULL ? RT_OK : RT_E_INVAL;
@@ -270,7 +270,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	RT_ASSERT(work.notes != MAP_FAILED);
 	rt_log_set_level(RT_LOG_INFO);
 	if (work_read_options(&work, options, &info) == RT_OK &&
-work_read_credentials(&work, &info) == RT_OK &&
+		work_read_credentials(&work, &info) == RT_OK &&
 		work_load(&work, options, &said, &info) == RT_OK) {
 		code = work_supervise(&work);
 	} else {

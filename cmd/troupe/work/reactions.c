@@ -9,6 +9,7 @@
 #include "runtime/base/log.h"
 
 #define PAUSE_MS 100u
+#define MIND_MS 2000u
 
 /* Signal handlers have no argument. */
 static struct {
@@ -73,6 +74,15 @@ static struct troupe_client *reactions_connect(const struct tr_addresses *addres
 	return client;
 }
 
+static void reactions_end_if_denied(const struct troupe_answer *answer)
+{
+	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
+		rt_log(RT_LOG_ERROR, "process", "the nodes do not take this worker's token: %s: %s",
+			troupe_code_name(answer->code), answer->error);
+		_exit(TR_DENIED);
+	}
+}
+
 /* Asks until a node says it. */
 static uint32_t reactions_count_shards(struct troupe_client *client)
 {
@@ -84,6 +94,7 @@ static uint32_t reactions_count_shards(struct troupe_client *client)
 					 : NULL;
 		size_t count = json_array_size(json_object_get(status, "shards"));
 		json_decref(status);
+		reactions_end_if_denied(&answer);
 		troupe_answer_free(&answer);
 		if (count > 0) {
 			return (uint32_t)count;
@@ -93,6 +104,19 @@ static uint32_t reactions_count_shards(struct troupe_client *client)
 				"process managers wait for a node with shards");
 		}
 		uv_sleep(PAUSE_MS);
+	}
+}
+
+/* Without their token the process managers would try for ever. */
+static void reactions_mind_token(struct troupe_client *client)
+{
+	const struct troupe_call call = {.kind = TROUPE_CLUSTER, .name = "caller", .expected = -1};
+	for (;;) {
+		struct troupe_answer answer;
+		(void)troupe_client_call(client, &call, &answer);
+		reactions_end_if_denied(&answer);
+		troupe_answer_free(&answer);
+		uv_sleep(MIND_MS);
 	}
 }
 
@@ -118,6 +142,9 @@ int tr_reactions_run(const struct tr_work *work)
 		struct troupe_client *client = reactions_connect(&work->notes->addresses);
 		options.shard_count = reactions_count_shards(client);
 		ac_process_remote_start(&options, work->processes[i], client, reactions_lost);
+	}
+	if (work->token[0] != '\0') {
+		reactions_mind_token(reactions_connect(&work->notes->addresses));
 	}
 	for (;;) {
 		pause();

@@ -83,7 +83,9 @@ static void session_close(struct session *session, const char *why)
 		return; /* The heap is left alone. */
 	}
 	if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
-		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again", session->url, why);
+		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again%s", session->url, why,
+			session->link.hopeless && session->link.tls != NULL
+				? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)" : "");
 	}
 	pr_link_close(&session->link);
 	for (uint32_t i = 0; i < POLLS; i++) {
@@ -188,8 +190,8 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 		(int)answer->error.size,
 		answer->error.size > 0 ? (const char *)answer->error.data : "");
 	bool denied = answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN;
-	if (!denied && (session->stage != HELLO ||
-		(answer->code != TROUPE_BAD_REQUEST && answer->code != TROUPE_TOO_LARGE))) {
+	if (!denied && (session->stage != HELLO || (answer->code != TROUPE_BAD_REQUEST &&
+							   answer->code != TROUPE_TOO_LARGE))) {
 		session_close(session, why);
 		return;
 	}
@@ -202,7 +204,8 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	struct sessions *all = session->all;
 	bool hopeless = session->rejected = true;
 	for (uint32_t i = 0; i < all->addresses->given; i++) {
-		hopeless = hopeless && all->at[i].rejected && (denied || all->addresses->at[i].node == 0);
+		hopeless = hopeless && all->at[i].rejected &&
+			   (denied || all->addresses->at[i].node == 0);
 	}
 	if (hopeless) {
 		all->exit_code = denied ? TR_DENIED : TR_USAGE;

@@ -5,8 +5,8 @@
 
 #include "actors/apps/account/account.h"
 #include "cmd/troupe/work/addresses.h"
-#include "proto/client/link.h"
 #include "cmd/troupe/work/turns.h"
+#include "proto/client/link.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/log.h"
 #include "runtime/base/random.h"
@@ -185,7 +185,8 @@ static int answers_in(const char *bytes, size_t size, size_t step)
 		assert_true(write(pair[1], bytes + at, step < size - at ? step : size - at) > 0);
 		pr_link_move(&link, POLLIN);
 		while (pr_link_next(&link, &request, &body)) {
-			count += request == 9 && pr_answers_next(&body, &answer) == 1 && answer.code == 5;
+			count += request == 9 && pr_answers_next(&body, &answer) == 1 &&
+				 answer.code == 5;
 		}
 	}
 	count = link.broken != NULL ? -1 : count;

@@ -1,0 +1,120 @@
+/* troupe audit: the events of troupe.audit/trail, for people. */
+#include <inttypes.h>
+
+#include "cmd/event.h"
+#include "cmd/text.h"
+#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/span.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "proto/field.h"
+#include "runtime/base/clock.h"
+
+#define TRAIL_TYPE "troupe.audit"
+#define TRAIL_ID   "trail"
+
+static void audit_add_field(const json_t *entry, const char *name, const char *before, struct pr_text *line)
+{
+	const char *text = cmd_text_of(entry, name);
+	if (text[0] != '\0') {
+		pr_text_str(line, before);
+		tr_plain_add(line, rt_bytes_str(text));
+	}
+}
+
+/* The outcome stands before all that a stranger can word. */
+static void audit_add_line(const struct tr_options *options, const struct pr_event *event, struct pr_text *line)
+{
+	char time[RT_INSTANT_CHARS];
+	if (options->json) {
+		struct pr_text json = {0};
+		cmd_event_add(&json, event);
+		pr_text_str(&json, "}");
+		tr_plain_add(line, rt_bytes_of(json.data, json.size));
+		pr_text_clear(&json);
+		return;
+	}
+	json_t *entry = json_loadb((const char *)event->payload.data, event->payload.size, JSON_ALLOW_NUL, NULL);
+	const json_int_t at_ms = json_integer_value(json_object_get(entry, "at_ms"));
+	const json_int_t times = json_integer_value(json_object_get(entry, "times"));
+	pr_text_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
+		tr_span_print_time(at_ms > 0 ? (uint64_t)at_ms : event->time_ms, time),
+		rt_bytes_equal(event->manifest, rt_bytes_str("Refused")) ? "refused" : "done",
+		cmd_text_of(entry, "token")[0] == '\0' ? "(no token)" : "");
+	audit_add_field(entry, "token", "", line);
+	audit_add_field(entry, "from", " from ", line);
+	audit_add_field(entry, "node", " at ", line);
+	if (times > 1) {
+		pr_text_printf(line, ", %" JSON_INTEGER_FORMAT " times", times);
+	}
+	audit_add_field(entry, "what", ": ", line);
+	audit_add_field(entry, "detail", " ", line);
+	audit_add_field(entry, "outcome", " -> ", line);
+	json_decref(entry);
+}
+
+/* *out: there is such an entry, and it was written before that time. */
+static enum tr_exit audit_is_before(const struct tr_options *options, struct troupe_client *client,
+	uint64_t seq, uint64_t time_ms, bool *out)
+{
+	uint8_t request[24]; /* ReadEvents */
+	const struct troupe_call call = {.kind = TROUPE_EVENTS,
+		.type = TRAIL_TYPE,
+		.id = TRAIL_ID,
+		.payload = request,
+		.payload_size = (size_t)(pr_number_put(pr_number_put(request, 1, seq), 2, 1) - request),
+		.expected = -1};
+	struct troupe_answer answer;
+	struct pr_event event;
+	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	struct rt_bytes page = rt_bytes_of(answer.payload, answer.payload_size);
+	*out = code == TR_DONE && pr_page_next(&page, &event) == 1 && event.time_ms < time_ms;
+	troupe_answer_free(&answer);
+	return code;
+}
+
+/* The first entry from that time on: in steps that double, then in steps that halve. */
+static enum tr_exit audit_find(const struct tr_options *options, uint64_t time_ms, uint64_t *out_seq)
+{
+	struct troupe_client *client = tr_client_open(options);
+	enum tr_exit code = client != NULL ? TR_DONE : TR_USAGE;
+	uint64_t last = 0; /* that is known to be before */
+	bool grows = true;
+	for (uint64_t step = 1; code == TR_DONE && step > 0; step = grows ? 2 * step : step / 2) {
+		bool before = false;
+		code = audit_is_before(options, client, last + step, time_ms, &before);
+		last += before ? step : 0;
+		grows = grows && before;
+	}
+	troupe_client_close(client);
+	*out_seq = last + 1;
+	return code;
+}
+
+static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *out_seq)
+{
+	struct rt_errinfo info = {0};
+	uint64_t ms = 0;
+	if (cmd_text_number(options->from, out_seq)) {
+		return TR_DONE;
+	}
+	if (strcmp(options->from, "end") == 0) {
+		return audit_find(options, UINT64_MAX, out_seq);
+	}
+	if (tr_span_read_day(options->from, &ms)) {
+		return audit_find(options, ms, out_seq);
+	}
+	if (tr_span_read(options->from, &ms, &info) != RT_OK) {
+		fprintf(stderr, "troupe: --from: %s; or an entry's number, or end\n", info.text);
+		return TR_USAGE;
+	}
+	const uint64_t now_ms = rt_clock_wall_ms();
+	return audit_find(options, now_ms > ms ? now_ms - ms : 0, out_seq);
+}
+
+enum tr_exit tr_audit(const struct tr_options *options)
+{
+	uint64_t seq = 1;
+	enum tr_exit code = options->from != NULL ? audit_read_from(options, &seq) : TR_DONE;
+	return code == TR_DONE ? tr_read_events(options, TRAIL_TYPE, TRAIL_ID, seq, audit_add_line) : code;
+}

@@ -1,0 +1,389 @@
+/* troupe token add, list and revoke, and troupe whoami. */
+#include "cmd/troupe/access/token.h"
+
+#include <inttypes.h>
+#include <strings.h>
+
+#include "cmd/text.h"
+#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/access/span.h"
+#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/commands.h"
+#include "proto/client/lines.h"
+#include "runtime/base/clock.h"
+
+#define URL_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-._:/[]%"
+
+/* A refusal is said too. *out: the reply if it is TR_DONE, else NULL. */
+static enum tr_exit token_ask(const struct tr_options *options, const struct troupe_call *call, json_t **out)
+{
+	struct troupe_answer answer;
+	enum tr_exit code = tr_client_ask_once(options, call, &answer);
+	*out = code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
+	if (code == TR_REFUSED) {
+		struct pr_text line = {0};
+		tr_plain_add(&line, rt_bytes_str(answer.error));
+		fprintf(stderr, "troupe: %.*s\n", (int)line.size, line.data);
+		pr_text_clear(&line);
+	} else if (call->kind == TROUPE_COMMAND &&
+		   (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT)) {
+		fprintf(stderr, "troupe: it may or may not have been done; see troupe token list\n");
+	}
+	troupe_answer_free(&answer);
+	return code;
+}
+
+/* Takes the text. */
+static enum tr_exit token_call(const struct tr_options *options, enum troupe_kind kind,
+	const char *name, struct pr_text *json, json_t **out)
+{
+	const struct troupe_call call = {.kind = kind,
+		.type = "troupe.access",
+		.id = "tokens",
+		.name = name,
+		.payload = json->data,
+		.payload_size = json->size,
+		.json = true,
+		.expected = -1};
+	enum tr_exit code = token_ask(options, &call, out);
+	pr_text_clear(json);
+	return code;
+}
+
+static uint64_t token_number(const json_t *object, const char *name)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, name));
+}
+
+static void token_add_rights(const json_t *rights, struct pr_text *out)
+{
+	for (size_t i = 0; i < json_array_size(rights); i++) {
+		const char *right = json_string_value(json_array_get(rights, i));
+		pr_text_str(out, i > 0 ? ", " : "");
+		tr_plain_add(out, rt_bytes_str(right != NULL ? right : "?"));
+	}
+}
+
+/* ---- add ---- */
+enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, const char *fields,
+	char out[PR_TOKEN_CHARS + 1], json_t **out_reply)
+{
+	struct pr_text json = {0};
+	uint8_t hash[PR_TOKEN_HASH_BYTES];
+	tr_reach_keep_secret();
+	pr_token_make(out);
+	pr_token_hash(out, hash);
+	pr_text_str(&json, "{\"name\":");
+	pr_text_json_string(&json, rt_bytes_str(name));
+	pr_text_str(&json, ",\"hash\":");
+	pr_text_json_base64(&json, rt_bytes_of(hash, sizeof(hash)));
+	pr_text_str(&json, fields);
+	pr_text_str(&json, "}");
+	return token_call(options, TROUPE_COMMAND, "Add", &json, out_reply);
+}
+
+bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
+{
+	struct rt_errinfo info = {0};
+	struct rt_bytes rest = pr_url_bare(rt_bytes_str(text));
+	double number = 0;
+	rt_err err = tr_amount_number(&rest, &number, &info);
+	if (err == RT_OK && strcmp(flag, "rate") == 0) {
+		(void)tr_amount_skip(&rest, "/s");
+	}
+	if (err == RT_OK && (rest.size > 0 || number < 1 || number > UINT32_MAX ||
+				    number != (double)(uint32_t)number)) {
+		err = tr_amount_expected("a whole number from 1", rt_bytes_str(text), &info);
+	}
+	if (err != RT_OK) {
+		fprintf(stderr, "troupe: --%s: %s\n", flag, info.text);
+		return false;
+	}
+	*out = (uint32_t)number;
+	return true;
+}
+
+bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text *out)
+{
+	const json_t *nodes = json_object_get(status, "nodes");
+	struct pr_text urls = {0};
+	for (size_t i = 0, count = 0; i < json_array_size(nodes) && count < PR_LINES_MAX; i++) {
+		const json_t *node = json_array_get(nodes, i);
+		const char *url = cmd_text_of(node, "rpc");
+		if (strcmp(cmd_text_of(node, "state"), "up") == 0 && strstr(url, "://") != NULL &&
+			url[strspn(url, URL_LETTERS)] == '\0' &&
+			(which == TR_URLS_ALL || pr_url_is_tls(url)) &&
+			(which != TR_URLS_TLS_AFAR || !pr_url_is_local(url))) {
+			pr_text_printf(&urls, "%s%s", count++ > 0 ? "," : "", url);
+		}
+	}
+	bool any = urls.size > 0;
+	if (any) {
+		const char *quote = memchr(urls.data, '[', urls.size) != NULL ? "'" : "";
+		pr_text_printf(out, "%s%.*s%s", quote, (int)urls.size, urls.data, quote);
+		pr_text_add(out, "", 1);
+	}
+	pr_text_clear(&urls);
+	return any;
+}
+
+static bool token_read_expiry(const char *text, uint64_t *out_ms)
+{
+	struct rt_errinfo info = {0};
+	struct rt_bytes word = pr_url_bare(rt_bytes_str(text));
+	const uint64_t now_ms = rt_clock_wall_ms();
+	uint64_t at_ms = 0;
+	if (tr_amount_skip(&word, "never") && word.size == 0) {
+		return true;
+	}
+	if (!tr_span_read_day(text, &at_ms)) {
+		(void)!tr_span_read(text, out_ms, &info);
+	} else if (at_ms > now_ms) {
+		*out_ms = at_ms - now_ms;
+	} else {
+		rt_errinfo_set(&info, RT_E_INVAL, "%s is over", text);
+	}
+	if (info.code != RT_OK) {
+		fprintf(stderr, "troupe: --expires: %s\n", info.text);
+	}
+	return info.code == RT_OK;
+}
+
+static void token_put_rights(const struct tr_options *options, struct pr_text *out)
+{
+	const char *comma = "";
+	pr_text_str(out, ",\"rights\":[");
+	for (uint32_t i = 0; i < options->token.roles.count; i++) {
+		for (const char *at = options->token.roles.at[i]; at != NULL; comma = ",") {
+			size_t size = strcspn(at, ",");
+			pr_text_str(out, comma);
+			pr_text_json_string(out, rt_bytes_of(at, size));
+			at = at[size] == ',' ? at + size + 1 : NULL;
+		}
+	}
+	for (uint32_t i = 0; i < options->token.rights.count; i++, comma = ",") {
+		pr_text_str(out, comma);
+		pr_text_json_string(out, rt_bytes_str(options->token.rights.at[i]));
+	}
+	pr_text_str(out, "]");
+}
+
+static bool token_put_fields(const struct tr_options *options, struct pr_text *out)
+{
+	static const char *const flags[] = {"rate", "calls", "readers"};
+	const char *const given[] = {options->token.rate, options->token.calls, options->token.readers};
+	uint32_t limits[3] = {0};
+	uint64_t lasts_ms = 0;
+	if (options->bench.settings.count > 0) {
+		fprintf(stderr, "troupe: --%s belongs behind the words token add\n",
+			options->bench.settings.at[0].name);
+		return false;
+	}
+	if (options->token.roles.count + options->token.rights.count == 0) {
+		fprintf(stderr, "troupe: token add needs --role (read, write, operate, admin) or --may "
+				"RIGHT; troupe help token add names the rights\n");
+		return false;
+	}
+	for (size_t i = 0; i < 3; i++) {
+		if (given[i] != NULL && !tr_token_read_count(flags[i], given[i], &limits[i])) {
+			return false;
+		}
+	}
+	if (options->token.expires != NULL && !token_read_expiry(options->token.expires, &lasts_ms)) {
+		return false;
+	}
+	token_put_rights(options, out);
+	pr_text_printf(out, ",\"limits\":{\"rate\":%u,\"calls\":%u,\"readers\":%u},\"lasts_ms\":%" PRIu64,
+		limits[0], limits[1], limits[2], lasts_ms);
+	pr_text_add(out, "", 1);
+	return true;
+}
+
+static void token_explain(const struct tr_options *options, const json_t *token)
+{
+	struct pr_text text = {0}, urls = {0};
+	char time[RT_INSTANT_CHARS];
+	json_t *status = tr_cluster_try(options, "status", "");
+	json_t *authority = tr_cluster_try(options, "authority", "");
+	const char *fingerprint = cmd_text_of(authority, "fingerprint");
+	bool named = tr_token_add_urls(status, TR_URLS_TLS, &urls) ||
+		     tr_token_add_urls(status, TR_URLS_ALL, &urls);
+	pr_text_str(&text, "troupe: token ");
+	tr_plain_add(&text, rt_bytes_str(cmd_text_of(token, "name")));
+	pr_text_str(&text, " (");
+	token_add_rights(json_object_get(token, "rights"), &text);
+	pr_text_printf(&text,
+		"), expires %s. It is shown only this once. Where it is used:\n"
+		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
+		tr_span_print_time(token_number(token, "expires_ms"), time),
+		named ? urls.data : tr_reach_is_own(options->url) ? "<a node>" : options->url);
+	pr_text_str(&text, fingerprint[0] != '\0' ? " TROUPE_CA=" : "");
+	tr_plain_add(&text, rt_bytes_str(fingerprint));
+	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
+	pr_text_clear(&text);
+	pr_text_clear(&urls);
+	json_decref(status);
+	json_decref(authority);
+}
+
+enum tr_exit tr_token_add(const struct tr_options *options)
+{
+	struct pr_text fields = {0};
+	char token[PR_TOKEN_CHARS + 1];
+	json_t *reply = NULL;
+	enum tr_exit code = token_put_fields(options, &fields)
+				    ? tr_token_issue(options, options->words[0], fields.data, token, &reply)
+				    : TR_USAGE;
+	if (code == TR_DONE && (puts(token) < 0 || fflush(stdout) != 0)) {
+		perror("troupe: the token was made, but is lost: revoke it. Standard output");
+		code = TR_UNAVAILABLE;
+	} else if (code == TR_DONE) {
+		token_explain(options, reply);
+	}
+	json_decref(reply);
+	pr_text_clear(&fields);
+	return code;
+}
+
+enum tr_exit tr_token_revoke(const struct tr_options *options)
+{
+	struct pr_text json = {0};
+	json_t *reply = NULL;
+	pr_text_str(&json, "{\"name\":");
+	pr_text_json_string(&json, rt_bytes_str(options->words[0]));
+	pr_text_str(&json, "}");
+	enum tr_exit code = token_call(options, TROUPE_COMMAND, "Revoke", &json, &reply);
+	if (code == TR_DONE) {
+		fprintf(stderr, "troupe: %s is revoked\n", options->words[0]);
+	}
+	json_decref(reply);
+	return code;
+}
+
+/* ---- list ---- */
+static const char *token_state(const json_t *token)
+{
+	const uint64_t expires_ms = token_number(token, "expires_ms"), nodes = token_number(token, "nodes");
+	if (token_number(token, "revoked_ms") != 0) {
+		return "revoked";
+	}
+	if (nodes > 0 && json_array_size(json_object_get(token, "keys")) >= nodes) {
+		return "used";
+	}
+	return expires_ms != 0 && expires_ms <= rt_clock_wall_ms() ? "expired" : "valid";
+}
+
+static void token_add_row(const json_t *token, int width, struct pr_text *out)
+{
+	static const char *const limits[] = {"rate", "calls", "readers"};
+	char expires[RT_INSTANT_CHARS], used[RT_INSTANT_CHARS];
+	const size_t begin = out->size;
+	tr_plain_add(out, rt_bytes_str(cmd_text_of(token, "name")));
+	pr_text_printf(out, "%*s  %-7s  %-20s  %-20s  ", width - (int)(out->size - begin), "",
+		token_state(token), tr_span_print_time(token_number(token, "expires_ms"), expires),
+		tr_span_print_time(token_number(token, "used_ms"), used));
+	token_add_rights(json_object_get(token, "rights"), out);
+	if (token_number(token, "nodes") > 0) {
+		pr_text_printf(out, "an invitation: %zu of %" PRIu64 " joined",
+			json_array_size(json_object_get(token, "keys")), token_number(token, "nodes"));
+	}
+	for (size_t i = 0; i < 3; i++) {
+		uint64_t limit = token_number(json_object_get(token, "limits"), limits[i]);
+		if (limit > 0) {
+			pr_text_printf(out, "; %s %" PRIu64, limits[i], limit);
+		}
+	}
+}
+
+static void token_add_json(const json_t *token, struct pr_text *out)
+{
+	static const char *const times[][2] = {{"added_ms", "addedMs"}, {"expires_ms", "expiresMs"},
+		{"revoked_ms", "revokedMs"}, {"used_ms", "usedMs"}};
+	json_t *line = json_pack("{ss ss sO* sO* sI sI}", "name", cmd_text_of(token, "name"), "state",
+		token_state(token), "rights", json_object_get(token, "rights"), "limits",
+		json_object_get(token, "limits"), "nodes", (json_int_t)token_number(token, "nodes"),
+		"joined", (json_int_t)json_array_size(json_object_get(token, "keys")));
+	for (size_t i = 0; i < sizeof(times) / sizeof(times[0]); i++) {
+		json_object_set_new(line, times[i][1], json_integer((json_int_t)token_number(token, times[i][0])));
+	}
+	char *text = json_dumps(line, JSON_COMPACT);
+	tr_plain_add(out, rt_bytes_str(text != NULL ? text : "{}"));
+	free(text);
+	json_decref(line);
+}
+
+enum tr_exit tr_token_list(const struct tr_options *options)
+{
+	struct pr_text line = {0};
+	json_t *reply = NULL;
+	enum tr_exit code = token_call(options, TROUPE_QUERY, "List", &line, &reply);
+	const json_t *tokens = json_object_get(reply, "tokens");
+	int width = (int)strlen("NAME");
+	for (size_t i = 0; i < json_array_size(tokens); i++) {
+		int size = (int)strlen(cmd_text_of(json_array_get(tokens, i), "name"));
+		width = size > width ? size : width;
+	}
+	if (code == TR_DONE && !options->json) {
+		printf("%-*s  %-7s  %-20s  %-20s  %s\n", width, "NAME", "STATE", "EXPIRES", "LAST USE",
+			"RIGHTS AND LIMITS");
+	}
+	for (size_t i = 0; i < json_array_size(tokens); i++) {
+		if (options->json) {
+			token_add_json(json_array_get(tokens, i), &line);
+		} else {
+			token_add_row(json_array_get(tokens, i), width, &line);
+		}
+		tr_print_line(&line);
+	}
+	pr_text_clear(&line);
+	json_decref(reply);
+	return code;
+}
+
+/* ---- whoami ---- */
+static void token_add_caller(const json_t *caller, struct pr_text *out)
+{
+	char time[RT_INSTANT_CHARS];
+	const char *name = cmd_text_of(caller, "name");
+	const json_t *rights = json_object_get(caller, "rights"), *may = json_object_get(caller, "may");
+	if (name[0] == '\0') {
+		pr_text_str(out, "nobody: this node asks for no token, and lets you do everything");
+		return;
+	}
+	tr_plain_add(out, rt_bytes_str(name));
+	pr_text_str(out, "\nrights:  ");
+	token_add_rights(rights, out);
+	if (!json_equal(rights, may)) {
+		pr_text_str(out, "\nthat is: ");
+		token_add_rights(may, out);
+	}
+	pr_text_printf(out, "\nexpires: %s", tr_span_print_time(token_number(caller, "expiresMs"), time));
+}
+
+enum tr_exit tr_whoami(const struct tr_options *options)
+{
+	const struct troupe_call call = tr_cluster_call("caller", "");
+	struct pr_text line = {0};
+	json_t *caller = NULL;
+	enum tr_exit code = token_ask(options, &call, &caller);
+	if (code == TR_DONE && cmd_text_of(caller, "name")[0] == '\0' &&
+		json_is_true(json_object_get(caller, "required"))) {
+		tr_client_denied(options, TROUPE_UNAUTHENTICATED, "this node asks for a token");
+		code = TR_DENIED;
+	}
+	if (code == TR_DONE && options->json) {
+		char *text = json_dumps(caller, JSON_COMPACT);
+		tr_plain_add(&line, rt_bytes_str(text != NULL ? text : "{}"));
+		free(text);
+	} else if (code == TR_DONE) {
+		token_add_caller(caller, &line);
+	}
+	if (code == TR_DONE) {
+		tr_print_line(&line);
+	}
+	pr_text_clear(&line);
+	json_decref(caller);
+	return code;
+}

@@ -1,0 +1,257 @@
+#include "cmd/troupe/access/trust.h"
+
+#include <strings.h>
+#include <unistd.h>
+
+#include "cmd/troupe/access/known.h"
+#include "proto/client/lines.h"
+#include "proto/client/link.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/text.h"
+
+#define OTHERS_MS 1000u /* that nodes get to answer, when there is no need to wait for them */
+#define AGAIN_MS  100u
+#define LOOK_MS   5
+
+struct trust_node {
+	char url[PR_URL_MAX];
+	struct pr_link link;
+	bool open, failed;
+	uint64_t again_ms;
+};
+
+/* A handshake with each node, until one is through. */
+struct trust_visit {
+	struct trust_node nodes[PR_LINES_MAX];
+	uint32_t count;
+	const char *trusted;        /* the URL at which that happened; NULL: none */
+	const char *url;            /* of the failure that says most; NULL: none */
+	char why[RT_ERRINFO_TEXT];
+	bool hopeless, unknown;     /* unknown: nobody who is trusted has signed */
+	struct rt_tls_facts signer; /* then: who has, if that was sent along */
+};
+
+/* What is wrong with a URL, the client says. */
+static void trust_list_nodes(struct trust_visit *visit, const char *urls)
+{
+	while (urls != NULL && visit->count < PR_LINES_MAX) {
+		char *url = visit->nodes[visit->count].url, why[PR_URL_MAX];
+		size_t size = strcspn(urls, ",");
+		visit->count += pr_url_read(rt_bytes_of(urls, size), url, why, sizeof(why)) &&
+				pr_url_is_tls(url);
+		urls = urls[size] == ',' ? urls + size + 1 : NULL;
+	}
+}
+
+static void trust_note_failure(struct trust_visit *visit, const struct trust_node *node)
+{
+	const struct pr_link *link = &node->link;
+	if (visit->hopeless) {
+		return;
+	}
+	visit->url = node->url;
+	visit->hopeless = link->hopeless;
+	snprintf(visit->why, sizeof(visit->why), "%s", link->broken);
+	visit->unknown = link->stream != NULL && rt_tls_end(link->stream) == RT_TLS_UNTRUSTED;
+	char *pem = visit->unknown ? rt_tls_peer_authority(link->stream) : NULL;
+	if (pem == NULL || rt_tls_describe(rt_bytes_str(pem), &visit->signer, NULL) != RT_OK) {
+		visit->signer.fingerprint[0] = '\0';
+	}
+	free(pem);
+}
+
+static void trust_move_node(
+	struct trust_visit *visit, struct trust_node *node, struct rt_tls *tls, short allowed)
+{
+	struct rt_bytes message;
+	uint32_t request;
+	if (!node->open && node->again_ms <= rt_clock_now_ms()) {
+		pr_link_open(&node->link, node->url, tls, NULL);
+		node->open = true;
+	}
+	if (!node->open) {
+		return;
+	}
+	pr_link_move(&node->link, allowed);
+	(void)pr_link_next(&node->link, &request, &message);
+	if (node->link.greeted) {
+		visit->trusted = node->url;
+	} else if (node->link.broken != NULL) {
+		trust_note_failure(visit, node);
+		bool last = node->link.tries == 0; /* of the addresses of its name */
+		node->failed = node->failed || last || node->link.hopeless;
+		node->again_ms = rt_clock_now_ms() + (last ? AGAIN_MS : 0);
+		node->open = false;
+		pr_link_close(&node->link);
+	}
+}
+
+/* wait_ms: for a node that says anything at all; 0: no need to. */
+static void trust_knock(struct trust_visit *visit, struct rt_tls *tls, uint64_t wait_ms)
+{
+	struct pollfd wishes[PR_LINES_MAX] = {0};
+	const uint64_t begun_ms = rt_clock_now_ms();
+	for (;;) {
+		bool all_failed = true;
+		for (uint32_t i = 0; i < visit->count; i++) {
+			struct trust_node *node = &visit->nodes[i];
+			trust_move_node(visit, node, tls, wishes[i].revents);
+			wishes[i] = pr_link_wish(&node->link);
+			all_failed = all_failed && node->failed;
+		}
+		uint64_t spent_ms = rt_clock_now_ms() - begun_ms;
+		bool waits = wait_ms > 0 && !visit->hopeless;
+		if (visit->trusted != NULL ||
+			(waits ? spent_ms >= wait_ms : all_failed || spent_ms >= OTHERS_MS)) {
+			return;
+		}
+		(void)poll(wishes, visit->count, LOOK_MS);
+	}
+}
+
+/* False: the authority cannot be used, which is said. */
+static bool trust_visit_nodes(struct trust_visit *visit, const struct pr_trust *trust, uint64_t wait_ms)
+{
+	struct rt_errinfo info = {0};
+	struct rt_tls *tls = pr_link_trust(trust, &info);
+	if (tls == NULL) {
+		fprintf(stderr, "troupe: %s\n", info.text);
+		return false;
+	}
+	visit->trusted = visit->url = NULL;
+	visit->hopeless = visit->unknown = false;
+	for (uint32_t i = 0; i < visit->count; i++) {
+		struct trust_node *node = &visit->nodes[i];
+		node->link = (struct pr_link){.fd = -1};
+		node->open = node->failed = false;
+		node->again_ms = 0;
+	}
+	trust_knock(visit, tls, wait_ms);
+	for (uint32_t i = 0; i < visit->count; i++) {
+		pr_link_done(&visit->nodes[i].link);
+	}
+	rt_tls_free(tls);
+	return true;
+}
+
+static enum tr_exit trust_refuse(const struct trust_visit *visit, const char *urls)
+{
+	fprintf(stderr, "troupe: %s%s: %s\n", visit->hopeless ? "" : "no node answered: ",
+		visit->url != NULL ? visit->url : urls,
+		visit->url != NULL ? visit->why : "no word within --timeout");
+	return visit->hopeless ? TR_DENIED : TR_UNAVAILABLE;
+}
+
+/* ---- an authority that is not known ---- */
+
+/* Where a person answers; NULL: there is none. */
+static FILE *trust_open_terminal(void)
+{
+	if (isatty(STDERR_FILENO) != 1) {
+		return NULL;
+	}
+	return isatty(STDIN_FILENO) == 1 ? fdopen(dup(STDIN_FILENO), "r") : fopen("/dev/tty", "re");
+}
+
+static bool trust_ask_person(FILE *terminal, const struct trust_visit *visit)
+{
+	char line[256], pasted[RT_TLS_FINGERPRINT];
+	fprintf(stderr,
+		"%s is not known yet. Its authority is \"%s\", with the fingerprint\n  %s\n"
+		"Compare it with what trouped printed, or troupe cluster authority on a node's "
+		"machine.\nTrust it (yes, no, or paste the fingerprint)? ",
+		visit->url, visit->signer.subject, visit->signer.fingerprint);
+	if (fgets(line, sizeof(line), terminal) == NULL) {
+		return false;
+	}
+	if (rt_tls_fingerprint_parse(line, pasted, NULL) == RT_OK) {
+		bool same = strcmp(pasted, visit->signer.fingerprint) == 0;
+		fputs(same ? "" : "troupe: that is another fingerprint\n", stderr);
+		return same;
+	}
+	const struct rt_bytes word = rt_text_trim(rt_bytes_str(line));
+	return (word.size == 1 || word.size == 3) &&
+	       strncasecmp((const char *)word.data, "yes", word.size) == 0;
+}
+
+static enum tr_exit trust_meet(const struct tr_options *options, struct trust_visit *visit,
+	struct tr_known *known, struct pr_trust *trust)
+{
+	struct rt_errinfo info = {0};
+	FILE *terminal = visit->signer.fingerprint[0] != '\0' ? trust_open_terminal() : NULL;
+	if (terminal == NULL) {
+		(void)trust_refuse(visit, options->url);
+		fprintf(stderr, "troupe: set TROUPE_CA to the fingerprint or the file that troupe "
+				"cluster authority prints on a node's machine\n");
+		return TR_DENIED;
+	}
+	bool agreed = trust_ask_person(terminal, visit);
+	(void)fclose(terminal);
+	if (!agreed) {
+		fprintf(stderr, "troupe: not trusted; nothing was sent\n");
+		return TR_DENIED;
+	}
+	/* Anybody can show an authority. Only now the node proves that it has its word. */
+	const char *url = visit->url;
+	memcpy(trust->fingerprint, visit->signer.fingerprint, sizeof(trust->fingerprint));
+	if (!trust_visit_nodes(visit, trust, options->timeout_ms)) {
+		return TR_USAGE;
+	}
+	if (visit->trusted == NULL) {
+		return trust_refuse(visit, options->url);
+	}
+	if (tr_known_add(known, url, trust->fingerprint, &info) != RT_OK) {
+		fprintf(stderr, "troupe: the answer cannot be remembered: %s\n", info.text);
+	}
+	return TR_DONE;
+}
+
+static enum tr_exit trust_warn(const struct trust_visit *visit, const struct tr_known *known)
+{
+	fprintf(stderr,
+		"troupe: WARNING: THE AUTHORITY AT %s HAS CHANGED. Nothing was sent.\n"
+		"  known:  %s\n  now:    %s\n"
+		"Somebody may stand between you and the node. If the cluster was made anew, remove "
+		"line %u of\n%s.\n",
+		visit->url, known->fingerprint,
+		visit->signer.fingerprint[0] != '\0' ? visit->signer.fingerprint : "not shown",
+		known->line, known->path);
+	return TR_DENIED;
+}
+
+static enum tr_exit trust_judge(
+	const struct tr_options *options, struct trust_visit *visit, struct pr_trust *trust)
+{
+	struct rt_errinfo info = {0};
+	struct tr_known known;
+	const bool given = trust->pem.size > 0 || trust->fingerprint[0] != '\0';
+	tr_known_init(&known);
+	for (uint32_t i = 0; !given && known.line == 0 && i < visit->count; i++) {
+		if (tr_known_find(&known, visit->nodes[i].url, &info) != RT_OK) {
+			fprintf(stderr, "troupe: %s\n", info.text);
+			return TR_USAGE;
+		}
+		memcpy(trust->fingerprint, known.fingerprint, sizeof(trust->fingerprint));
+	}
+	const bool pinned = given || known.line != 0;
+	if (!trust_visit_nodes(visit, trust, pinned ? 0 : options->timeout_ms)) {
+		return TR_USAGE;
+	}
+	if (visit->trusted != NULL || (pinned && !visit->hopeless)) {
+		return TR_DONE;
+	}
+	if (!visit->unknown || given) {
+		return trust_refuse(visit, options->url);
+	}
+	return pinned ? trust_warn(visit, &known) : trust_meet(options, visit, &known, trust);
+}
+
+enum tr_exit tr_trust_settle(const struct tr_options *options, struct pr_trust *trust)
+{
+	struct trust_visit *visit = RT_MUST(calloc(1, sizeof(*visit)));
+	trust_list_nodes(visit, options->url);
+	enum tr_exit code = visit->count > 0 ? trust_judge(options, visit, trust) : TR_DONE;
+	free(visit);
+	return code;
+}

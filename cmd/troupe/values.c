@@ -1,0 +1,168 @@
+/* The values of options, from their text. */
+#include <string.h>
+
+#include "cmd/text.h"
+#include "cmd/troupe/flags.h"
+#include "runtime/base/instant.h"
+
+/* A number from here on is a time: of 1973, while no entity comes to so many events. */
+#define TIMES_FROM_MS UINT64_C(100000000000)
+
+static rt_err not_a(const char *what, const char *value, struct rt_errinfo *info)
+{
+	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.60s\"", what, value);
+}
+
+static rt_err set_number(uint64_t *field, const char *value, struct rt_errinfo *info)
+{
+	return cmd_text_number(value, field) ? RT_OK : not_a("a number", value, info);
+}
+
+static rt_err set_seconds(uint64_t *field_ms, const char *value, struct rt_errinfo *info)
+{
+	char *end = NULL;
+	double seconds = strtod(value, &end);
+	if (value[0] < '0' || value[0] > '9' || *end != '\0' || !(seconds > 0) || seconds > 600) {
+		return not_a("seconds, more than 0 and at most 600", value, info);
+	}
+	*field_ms = (uint64_t)(seconds * 1000 + 0.5);
+	*field_ms += *field_ms == 0 ? 1 : 0;
+	return RT_OK;
+}
+
+static rt_err set_position(struct tr_after *field, const char *value, struct rt_errinfo *info)
+{
+	const char *colon = strchr(value, ':');
+	char shard[24] = "0";
+	uint64_t number = 0;
+	if (colon != NULL) {
+		snprintf(shard, sizeof(shard), "%.*s", (int)(colon - value), value);
+	}
+	if (!cmd_text_number(shard, &number) || number > UINT32_MAX ||
+		(colon != NULL && colon - value >= (ptrdiff_t)sizeof(shard)) ||
+		!cmd_text_number(colon != NULL ? colon + 1 : value, &field->offset) ||
+		field->offset == 0) {
+		return not_a("SHARD:OFFSET or OFFSET", value, info);
+	}
+	field->shard = colon != NULL ? (int64_t)number : -1;
+	return RT_OK;
+}
+
+static rt_err set_moment(struct tr_at *field, const char *value, struct rt_errinfo *info)
+{
+	uint64_t number = 0;
+	*field = (struct tr_at){0};
+	if (cmd_text_number(value, &number) && number > 0) {
+		*(number < TIMES_FROM_MS ? &field->seq : &field->time_ms) = number;
+	} else if (!rt_instant_parse(value, &field->time_ms) || field->time_ms == 0) {
+		return not_a("a sequence number from 1, a time like 2026-11-29T12:00:00Z, or Unix "
+			     "milliseconds",
+			value, info);
+	}
+	return RT_OK;
+}
+
+static rt_err set_part(struct tr_part *field, const char *value, struct rt_errinfo *info)
+{
+	const char *slash = strchr(value, '/');
+	char index[24] = "";
+	uint64_t k = 0;
+	uint64_t n = 0;
+	if (slash != NULL && slash - value < (ptrdiff_t)sizeof(index)) {
+		snprintf(index, sizeof(index), "%.*s", (int)(slash - value), value);
+	}
+	if (!cmd_text_number(index, &k) || !cmd_text_number(slash + 1, &n) || k >= n ||
+		n > UINT32_MAX) {
+		return not_a("K/N with K less than N", value, info);
+	}
+	*field = (struct tr_part){(uint32_t)k, (uint32_t)n};
+	return RT_OK;
+}
+
+static rt_err set_shards(struct tr_shards *field, const char *value, struct rt_errinfo *info)
+{
+	const char *at = value;
+	for (field->count = 0; field->count < TR_SHARDS_MAX; at++) {
+		char *end = NULL;
+		uint64_t shard = strtoull(at, &end, 10);
+		if (*at < '0' || *at > '9' || shard >= TR_SHARDS_MAX) {
+			break;
+		}
+		field->at[field->count++] = (uint32_t)shard;
+		at = end;
+		if (*at == '\0') {
+			return RT_OK;
+		}
+		if (*at != ',') {
+			break;
+		}
+	}
+	return not_a("numbers of shards with commas", value, info);
+}
+
+static rt_err set_port(uint64_t *field, const char *value, struct rt_errinfo *info)
+{
+	bool good = cmd_text_number(value, field) && *field > 0 && *field <= 65535;
+	return good ? RT_OK : not_a("a port", value, info);
+}
+
+static rt_err options_add_text(struct tr_texts *field, const char *value, struct rt_errinfo *info)
+{
+	if (field->count == TR_TEXTS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", TR_TEXTS_MAX);
+	}
+	field->at[field->count++] = value;
+	return RT_OK;
+}
+
+static rt_err options_add_setting(
+	struct tr_settings *field, const char *name, const char *value, struct rt_errinfo *info)
+{
+	if (field->count == TR_SETTINGS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "at most %u options", TR_SETTINGS_MAX);
+	}
+	field->at[field->count].name = name;
+	field->at[field->count++].value = value;
+	return RT_OK;
+}
+
+rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag, const char *value,
+	struct rt_errinfo *info)
+{
+	void *field = (char *)options + flag->at;
+	uint64_t number = 0;
+	switch (flag->kind) {
+	case TR_TEXT:
+		*(const char **)field = value;
+		break;
+	case TR_TEXTS:
+		return options_add_text(field, value, info);
+	case TR_NUMBER:
+		return set_number(field, value, info);
+	case TR_SECONDS:
+		return set_seconds(field, value, info);
+	case TR_EXPECT:
+		RT_TRY(set_number(&number, value, info));
+		if (number > INT64_MAX) {
+			return not_a("a sequence number", value, info);
+		}
+		*(int64_t *)field = (int64_t)number;
+		break;
+	case TR_POSITION:
+		return set_position(field, value, info);
+	case TR_MOMENT:
+		return set_moment(field, value, info);
+	case TR_PART:
+		return set_part(field, value, info);
+	case TR_SHARDS:
+		return set_shards(field, value, info);
+	case TR_PORT:
+		return set_port(field, value, info);
+	case TR_SETTING:
+		return options_add_setting(field, flag->name, value, info);
+	case TR_SWITCH:
+		*(bool *)field = true;
+		break;
+	}
+	return RT_OK;
+}
