@@ -19,7 +19,8 @@ struct troupe_client *tr_client_open(const struct tr_options *options)
 	const struct troupe_client_options o = {
 		.url = options->url, .timeout_ms = (uint32_t)options->timeout_ms};
 	const struct troupe_credentials credentials = {.token = tr_reach_token(options->url)};
-	struct troupe_client *client = troupe_client_open_with(&o, &credentials, error, sizeof(error));
+	struct troupe_client *client =
+		troupe_client_open_with(&o, &credentials, error, sizeof(error));
 	if (client == NULL) {
 		const char *set =
 			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): read only */

@@ -43,7 +43,8 @@ enum tr_exit tr_send_command(const struct tr_options *options, const char *type,
 	const char *name, struct rt_bytes json);
 
 /* Prints an entity's events as `add` words them, with --limit and --follow. Payloads are JSON. */
-typedef void tr_event_fn(const struct tr_options *options, const struct pr_event *event, struct pr_text *line);
+typedef void tr_event_fn(
+	const struct tr_options *options, const struct pr_event *event, struct pr_text *line);
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
 	uint64_t from_seq, tr_event_fn *add);
 

@@ -116,27 +116,35 @@ const struct tr_command tr_commands[] = {
 		"  troupe cluster up 5 --dir /tmp/five -- --replication 5 --shards 16\n",
 		1, 1, TR_FLAG_UP, tr_cluster_up},
 	{"token add", "NAME", "make a token, and show it once",
-		"The token alone goes to standard output. The first one is made on a node's machine.\n"
-		"Rights: command TYPE/ID [NAME], query TYPE/ID [NAME], events TYPE/ID, feed TYPE/ID,\n"
-		"view PROJECTION/QUERY, work TYPE, status, projection NAME, process NAME, cluster,\n"
+		"The token alone goes to standard output. The first one is made on a node's "
+		"machine.\n"
+		"Rights: command TYPE/ID [NAME], query TYPE/ID [NAME], events TYPE/ID, feed "
+		"TYPE/ID,\n"
+		"view PROJECTION/QUERY, work TYPE, status, projection NAME, process NAME, "
+		"cluster,\n"
 		"audit, tokens. A * at the end of a part stands for any rest.\n"
 		"  troupe token add admin --role admin --data ./troupe-data\n"
-		"  troupe token add shop --may 'command order/*' --may 'feed order' --expires 90d\n",
+		"  troupe token add shop --may 'command order/*' --may 'feed order' --expires "
+		"90d\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_TOKEN, tr_token_add},
 	{"token list", "", "show the tokens, their rights and their last use",
 		"Invitations are among them. The last use is kept to a minute.\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_token_list},
-	{"token revoke", "NAME", "end a token on all nodes",
-		"Reads that wait with it end too.\n", 1, 1, TR_FLAG_CLIENT, tr_token_revoke},
+	{"token revoke", "NAME", "end a token on all nodes", "Reads that wait with it end too.\n",
+		1, 1, TR_FLAG_CLIENT, tr_token_revoke},
 	{"whoami", "", "show who the node takes you for, and what you may",
 		"The token is that of --token-file, TROUPE_TOKEN or TROUPE_TOKEN_FILE. A node at\n"
-		"tls+tcp:// is trusted by --ca or TROUPE_CA, else by what you answered before, the\n"
+		"tls+tcp:// is trusted by --ca or TROUPE_CA, else by what you answered before, "
+		"the\n"
 		"authorities of the system, or your answer now.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_whoami},
 	{"audit", "", "show refusals, and what operators did",
-		"One line each, oldest first: number, time, token, address, node, call and outcome.\n"
+		"One line each, oldest first: number, time, token, address, node, call and "
+		"outcome.\n"
 		"  troupe audit --from 2h --follow\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON, tr_audit},
+		0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON,
+		tr_audit},
 	{"projection list", "", "show how projections stand",
 		"How far behind each is, in events and in milliseconds; events per second; parked "
 		"events; what\n"

@@ -20,7 +20,8 @@ void tr_help(FILE *to)
 		    "--timeout S.\n"
 		    "Answers are JSON lines on standard output; messages go to standard error.\n"
 		    "Ends with 0 done, 1 refused by the aggregate, 2 wrong usage or input, 3 "
-		    "unavailable,\n4 not let in, or not trusted: see TROUPE_TOKEN and TROUPE_CA in troupe help whoami.\n");
+		    "unavailable,\n4 not let in, or not trusted: see TROUPE_TOKEN and TROUPE_CA in "
+		    "troupe help whoami.\n");
 }
 
 void tr_group_help(const char *group, FILE *to)

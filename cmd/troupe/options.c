@@ -12,7 +12,8 @@
 #define NAMES_MAX          32u
 #define NAME_ROOM          32u
 
-static const struct tr_flag *find_flag(const char *name, size_t size, const struct tr_command *command)
+static const struct tr_flag *find_flag(
+	const char *name, size_t size, const struct tr_command *command)
 {
 	for (size_t i = 0; i < tr_flag_count; i++) {
 		if (strlen(tr_flags[i].name) == size && memcmp(tr_flags[i].name, name, size) == 0 &&
@@ -175,7 +176,8 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 			info, RT_E_INVAL, "%s needs %s", command->name, command->words);
 	}
 	if (options->url != NULL && options->reach.data != NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "--url and --data name a node each; give one");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "--url and --data name a node each; give one");
 	}
 	if (options->command_id != NULL &&
 		(options->command_id[0] == '\0' || strlen(options->command_id) > 64)) {
@@ -201,10 +203,14 @@ static rt_err options_refuse_tokens(int argc, const char *const *argv, struct rt
 	char token[PR_TOKEN_CHARS + 1];
 	for (int at = 1; at < argc; at++) {
 		const char *value = strncmp(argv[at], "--", 2) == 0 ? strchr(argv[at], '=') : NULL;
-		if (pr_token_read(rt_bytes_str(value != NULL ? value + 1 : argv[at]), token) == NULL) {
+		if (pr_token_read(rt_bytes_str(value != NULL ? value + 1 : argv[at]), token) ==
+			NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"word %d is a token, which others can read on a command line: put it in "
-				"TROUPE_TOKEN, or in a file for --token-file. To revoke one, give its name", at);
+				"word %d is a token, which others can read on a command line: put "
+				"it in "
+				"TROUPE_TOKEN, or in a file for --token-file. To revoke one, give "
+				"its name",
+				at);
 		}
 	}
 	return RT_OK;
@@ -214,9 +220,8 @@ static rt_err options_refuse_tokens(int argc, const char *const *argv, struct rt
 rt_err tr_options_read(
 	int argc, const char *const *argv, struct tr_options *out, struct rt_errinfo *info)
 {
-	*out = (struct tr_options){		.timeout_ms = DEFAULT_TIMEOUT_MS,
-		.expect = -1,
-		.after = {.shard = -1}};
+	*out = (struct tr_options){
+		.timeout_ms = DEFAULT_TIMEOUT_MS, .expect = -1, .after = {.shard = -1}};
 	bool only_words = false;
 	RT_TRY(options_refuse_tokens(argc, argv, info));
 	for (int at = 1; at < argc;) {

@@ -157,14 +157,14 @@ struct tr_command {
 #define TR_FLAG_RESET     0x10000u /* --to --clear --keep */
 #define TR_FLAG_ALL       0x20000u
 #define TR_FLAG_POSITION  0x40000u
-#define TR_FLAG_QUEUE     0x80000u  /* --push --listen --name --state --heads */
-#define TR_FLAG_NARROW    0x100000u /* --id --shard --part */
-#define TR_FLAG_LOAD      0x200000u /* files, --lenient --horizon --resume --dry-run */
-#define TR_FLAG_RECOVER   0x400000u /* --accept-loss */
-#define TR_FLAG_WORK      0x800000u /* --url --module --memory --patience --name */
-#define TR_FLAG_TOKEN 0x1000000u /* --may --role --expires --rate --calls --readers */
-#define TR_FLAG_INVITE 0x2000000u /* --nodes --loopback */
-#define TR_FLAG_AUDIT 0x4000000u /* --from */
+#define TR_FLAG_QUEUE     0x80000u   /* --push --listen --name --state --heads */
+#define TR_FLAG_NARROW    0x100000u  /* --id --shard --part */
+#define TR_FLAG_LOAD      0x200000u  /* files, --lenient --horizon --resume --dry-run */
+#define TR_FLAG_RECOVER   0x400000u  /* --accept-loss */
+#define TR_FLAG_WORK      0x800000u  /* --url --module --memory --patience --name */
+#define TR_FLAG_TOKEN     0x1000000u /* --may --role --expires --rate --calls --readers */
+#define TR_FLAG_INVITE    0x2000000u /* --nodes --expires --loopback */
+#define TR_FLAG_AUDIT     0x4000000u /* --from */
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];

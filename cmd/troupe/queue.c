@@ -39,8 +39,10 @@ static bool cli_queue_may_push(const struct tr_options *options, const char *url
 		return true;
 	}
 	fprintf(stderr,
-		"troupe: %s: events of a guarded feed would go to the network unencrypted, to anybody "
-		"there.\nRun troupe queue on the receiver's machine and push to loopback or ipc, or say "
+		"troupe: %s: events of a guarded feed would go to the network unencrypted, to "
+		"anybody "
+		"there.\nRun troupe queue on the receiver's machine and push to loopback or ipc, "
+		"or say "
 		"--insecure-push.\n",
 		read);
 	return false;

@@ -30,7 +30,8 @@ struct reading {
 
 /* The position stands on a page's last event: a reader that goes on from its newest position
  * misses nothing. */
-static void cli_read_add_json(const struct pr_event *event, const struct pr_page *ends, struct pr_text *line)
+static void cli_read_add_json(
+	const struct pr_event *event, const struct pr_page *ends, struct pr_text *line)
 {
 	cmd_event_add(line, event);
 	if (ends != NULL) {
@@ -54,7 +55,8 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		if (reading->add != NULL) {
 			reading->add(reading->options, &event, &line);
 		} else {
-			cli_read_add_json(&event, reading->feed && i + 1 == page->events ? page : NULL, &line);
+			cli_read_add_json(&event,
+				reading->feed && i + 1 == page->events ? page : NULL, &line);
 		}
 		reading->stop = !tr_print_line(&line);
 		reading->left -= reading->left == UINT64_MAX ? 0 : 1;

@@ -179,7 +179,8 @@ static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt
 		digits, digits == 0 ? " or other letters" : "");
 }
 
-rt_err pr_trust_init(struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info)
+rt_err pr_trust_init(
+	struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info)
 {
 	const struct rt_bytes text = trust_given(given);
 	struct rt_bytes file = {0};

@@ -12,6 +12,8 @@
 #include "proto/token.h"
 #include "runtime/tls/tls.h"
 
+/* In the error of TROUPE_E_CONNECT, behind the URL, when what answers there cannot be verified. */
+#define PR_NOT_TRUSTED     " is not trusted"
 #define PR_SHOWN_TOKEN_MAX 72u /* a token, or PR_TOKEN_AS and a name; and the NUL */
 
 /* given NULL: TROUPE_TOKEN, else the file TROUPE_TOKEN_FILE. "" comes out for none. */

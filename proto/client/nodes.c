@@ -55,7 +55,8 @@ bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size)
 		bool lasts =
 			node->line != NULL && nodes->carrier->trouble(node->line, why, sizeof(why));
 		if (why[0] != '\0' && hopeless == 0 && (lasts || out[0] == '\0')) {
-			snprintf(out, size, "%.200s: %s", nodes->all[node->given].url, why);
+			snprintf(out, size, "%.200s%s: %s", nodes->all[node->given].url,
+				lasts ? PR_NOT_TRUSTED : "", why);
 		}
 		all |= 1u << node->given;
 		hopeless |= (uint32_t)lasts << node->given;

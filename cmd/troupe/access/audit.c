@@ -13,7 +13,8 @@
 #define TRAIL_TYPE "troupe.audit"
 #define TRAIL_ID   "trail"
 
-static void audit_add_field(const json_t *entry, const char *name, const char *before, struct pr_text *line)
+static void audit_add_field(
+	const json_t *entry, const char *name, const char *before, struct pr_text *line)
 {
 	const char *text = cmd_text_of(entry, name);
 	if (text[0] != '\0') {
@@ -23,7 +24,8 @@ static void audit_add_field(const json_t *entry, const char *name, const char *b
 }
 
 /* The outcome stands before all that a stranger can word. */
-static void audit_add_line(const struct tr_options *options, const struct pr_event *event, struct pr_text *line)
+static void audit_add_line(
+	const struct tr_options *options, const struct pr_event *event, struct pr_text *line)
 {
 	char time[RT_INSTANT_CHARS];
 	if (options->json) {
@@ -34,7 +36,8 @@ static void audit_add_line(const struct tr_options *options, const struct pr_eve
 		pr_text_clear(&json);
 		return;
 	}
-	json_t *entry = json_loadb((const char *)event->payload.data, event->payload.size, JSON_ALLOW_NUL, NULL);
+	json_t *entry = json_loadb(
+		(const char *)event->payload.data, event->payload.size, JSON_ALLOW_NUL, NULL);
 	const json_int_t at_ms = json_integer_value(json_object_get(entry, "at_ms"));
 	const json_int_t times = json_integer_value(json_object_get(entry, "times"));
 	pr_text_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
@@ -62,7 +65,8 @@ static enum tr_exit audit_is_before(const struct tr_options *options, struct tro
 		.type = TRAIL_TYPE,
 		.id = TRAIL_ID,
 		.payload = request,
-		.payload_size = (size_t)(pr_number_put(pr_number_put(request, 1, seq), 2, 1) - request),
+		.payload_size =
+			(size_t)(pr_number_put(pr_number_put(request, 1, seq), 2, 1) - request),
 		.expected = -1};
 	struct troupe_answer answer;
 	struct pr_event event;
@@ -74,7 +78,8 @@ static enum tr_exit audit_is_before(const struct tr_options *options, struct tro
 }
 
 /* The first entry from that time on: in steps that double, then in steps that halve. */
-static enum tr_exit audit_find(const struct tr_options *options, uint64_t time_ms, uint64_t *out_seq)
+static enum tr_exit audit_find(
+	const struct tr_options *options, uint64_t time_ms, uint64_t *out_seq)
 {
 	struct troupe_client *client = tr_client_open(options);
 	enum tr_exit code = client != NULL ? TR_DONE : TR_USAGE;
@@ -116,5 +121,6 @@ enum tr_exit tr_audit(const struct tr_options *options)
 {
 	uint64_t seq = 1;
 	enum tr_exit code = options->from != NULL ? audit_read_from(options, &seq) : TR_DONE;
-	return code == TR_DONE ? tr_read_events(options, TRAIL_TYPE, TRAIL_ID, seq, audit_add_line) : code;
+	return code == TR_DONE ? tr_read_events(options, TRAIL_TYPE, TRAIL_ID, seq, audit_add_line)
+			       : code;
 }

@@ -1,16 +1,14 @@
 /* troupe cluster authority and invite: what clients and new nodes need to come in. */
+#include <inttypes.h>
 #include <sys/random.h>
 
 #include "cmd/text.h"
+#include "cmd/troupe/access/span.h"
 #include "cmd/troupe/access/token.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/commands.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/tls.h"
-
-#define NO_TLS                                                                                    \
-	"troupe: the nodes have no TLS. Start them with --tls auto; a node joins an open cluster " \
-	"with trouped --join URL alone\n"
 
 /* Unless it is TR_DONE, the reason is said. *out_pem is from malloc. */
 static enum tr_exit invite_ask_authority(
@@ -20,14 +18,22 @@ static enum tr_exit invite_ask_authority(
 	struct troupe_answer answer;
 	struct rt_errinfo info = {0};
 	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
-	json_t *json = code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
+	json_t *json =
+		code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
 	if (code == TR_REFUSED) {
 		fprintf(stderr, "troupe: %s\n", answer.error);
-	} else if (code == TR_DONE &&
-		(rt_tls_fingerprint_parse(cmd_text_of(json, "fingerprint"), fingerprint, &info) != RT_OK ||
-			rt_tls_clean(rt_bytes_str(cmd_text_of(json, "pem")), out_pem, &info) != RT_OK)) {
+	} else if (code == TR_DONE && (rt_tls_fingerprint_parse(cmd_text_of(json, "fingerprint"),
+					       fingerprint, &info) != RT_OK ||
+					      rt_tls_clean(rt_bytes_str(cmd_text_of(json, "pem")),
+						      out_pem, &info) != RT_OK)) {
 		fprintf(stderr, "troupe: the node has named no authority: %s\n", info.text);
 		code = TR_UNAVAILABLE;
+	}
+	if (answer.code == TROUPE_REFUSED || answer.code == TROUPE_NOT_FOUND ||
+		answer.code == TROUPE_BAD_REQUEST) {
+		fprintf(stderr,
+			"troupe: that takes nodes with TLS: start them with --tls auto. An open "
+			"cluster is joined with trouped --join URL alone\n");
 	}
 	json_decref(json);
 	troupe_answer_free(&answer);
@@ -54,12 +60,14 @@ static enum tr_exit invite_find_nodes(const struct tr_options *options, struct p
 	if (code != TR_DONE) {
 		return code;
 	}
-	if (!tr_token_add_urls(view.root, options->token.loopback ? TR_URLS_TLS : TR_URLS_TLS_AFAR, urls)) {
+	if (!tr_token_add_urls(
+		    view.root, options->token.loopback ? TR_URLS_TLS : TR_URLS_TLS_AFAR, urls)) {
 		fputs(tr_token_add_urls(view.root, TR_URLS_TLS, urls)
-				? "troupe: the nodes listen on loopback, where no other machine reaches "
+				? "troupe: the nodes listen on loopback, where no other machine "
+				  "reaches "
 				  "them. Start them with --rpc tls+tcp://ADDRESS:7470, or say "
 				  "--loopback for a node on the same machine\n"
-				: NO_TLS,
+				: "troupe: no node that is up has a tcp address to join at\n",
 			stderr);
 		code = TR_REFUSED;
 	}
@@ -67,24 +75,27 @@ static enum tr_exit invite_find_nodes(const struct tr_options *options, struct p
 	return code;
 }
 
-static enum tr_exit invite_issue(
-	const struct tr_options *options, uint32_t nodes, const char *urls, const char *fingerprint)
+static enum tr_exit invite_issue(const struct tr_options *options, uint32_t nodes,
+	uint64_t lasts_ms, const char *urls, const char *fingerprint)
 {
-	char token[PR_TOKEN_CHARS + 1], name[24], fields[32];
+	char token[PR_TOKEN_CHARS + 1], name[24], fields[64], time[RT_INSTANT_CHARS];
 	uint32_t chance = 0;
 	json_t *reply = NULL;
 	RT_ASSERT(getrandom(&chance, sizeof(chance), 0) == sizeof(chance));
 	snprintf(name, sizeof(name), "invite-%08x", chance);
-	snprintf(fields, sizeof(fields), ",\"nodes\":%u", nodes);
+	snprintf(fields, sizeof(fields), ",\"nodes\":%u,\"lasts_ms\":%" PRIu64, nodes, lasts_ms);
 	enum tr_exit code = tr_token_issue(options, name, fields, token, &reply);
+	const json_int_t expires_ms = json_integer_value(json_object_get(reply, "expires_ms"));
 	json_decref(reply);
 	if (code == TR_DONE) {
-		printf("trouped --join %s --invite %s.%s\n", urls, token, strchr(fingerprint, ':') + 1);
+		printf("trouped --join %s --invite %s.%s\n", urls, token,
+			strchr(fingerprint, ':') + 1);
 		fflush(stdout);
 		fprintf(stderr,
-			"troupe: run this on the new machine within an hour. It is good for %u node%s; "
+			"troupe: run this on the new machine before %s. It is good for %u node%s; "
 			"troupe token revoke %s ends it\n",
-			nodes, nodes == 1 ? "" : "s", name);
+			tr_span_print_time((uint64_t)expires_ms, time), nodes,
+			nodes == 1 ? "" : "s", name);
 	}
 	return code;
 }
@@ -94,12 +105,23 @@ enum tr_exit tr_cluster_invite(const struct tr_options *options)
 	struct pr_text urls = {0};
 	char *pem = NULL, fingerprint[RT_TLS_FINGERPRINT];
 	uint32_t nodes = 1;
-	if (options->token.nodes != NULL && !tr_token_read_count("nodes", options->token.nodes, &nodes)) {
+	uint64_t lasts_ms = 0;
+	if (options->token.nodes != NULL &&
+		!tr_token_read_count("nodes", options->token.nodes, &nodes)) {
 		return TR_USAGE;
 	}
-	enum tr_exit code = invite_find_nodes(options, &urls);
-	code = code == TR_DONE ? invite_ask_authority(options, &pem, fingerprint) : code;
-	code = code == TR_DONE ? invite_issue(options, nodes, urls.data, fingerprint) : code;
+	if (options->token.expires != NULL &&
+		!tr_token_read_expiry(options->token.expires, &lasts_ms)) {
+		return TR_USAGE;
+	}
+	if (options->token.expires != NULL && lasts_ms == 0) {
+		fprintf(stderr, "troupe: --expires: an invitation has an end\n");
+		return TR_USAGE;
+	}
+	enum tr_exit code = invite_ask_authority(options, &pem, fingerprint);
+	code = code == TR_DONE ? invite_find_nodes(options, &urls) : code;
+	code = code == TR_DONE ? invite_issue(options, nodes, lasts_ms, urls.data, fingerprint)
+			       : code;
 	free(pem);
 	pr_text_clear(&urls);
 	return code;

@@ -11,13 +11,15 @@
 
 void tr_known_init(struct tr_known *known)
 {
-	const char *config = getenv("XDG_CONFIG_HOME"); /* NOLINT(concurrency-mt-unsafe): no threads */
-	const char *home = getenv("HOME");              /* NOLINT(concurrency-mt-unsafe) */
+	const char *config =
+		getenv("XDG_CONFIG_HOME"); /* NOLINT(concurrency-mt-unsafe): no threads */
+	const char *home = getenv("HOME"); /* NOLINT(concurrency-mt-unsafe) */
 	*known = (struct tr_known){0};
 	if (config != NULL && config[0] == '/') { /* Others do not count, says XDG. */
 		snprintf(known->path, sizeof(known->path), "%s/troupe/known_clusters", config);
 	} else if (home != NULL && home[0] != '\0') {
-		snprintf(known->path, sizeof(known->path), "%s/.config/troupe/known_clusters", home);
+		snprintf(
+			known->path, sizeof(known->path), "%s/.config/troupe/known_clusters", home);
 	}
 }
 
@@ -66,7 +68,8 @@ rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo 
 	}
 	free(line);
 	(void)fclose(file);
-	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "%.300s:%u", known->path, known->line);
+	return err == RT_OK ? err
+			    : rt_errinfo_wrap(info, err, "%.300s:%u", known->path, known->line);
 }
 
 rt_err tr_known_add(
@@ -84,7 +87,8 @@ rt_err tr_known_add(
 	int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	off_t size = fd >= 0 ? lseek(fd, 0, SEEK_END) : -1;
 	bool good = size == 0 || (size > 0 && pread(fd, &last, 1, size - 1) == 1);
-	good = good && dprintf(fd, "%s%s %s\n", last == '\n' ? "" : "\n", known_address(url), fingerprint) > 0;
+	good = good && dprintf(fd, "%s%s %s\n", last == '\n' ? "" : "\n", known_address(url),
+			       fingerprint) > 0;
 	rt_err err = good ? RT_OK : rt_errinfo_set(info, RT_E_IO, "%.400s: %m", path);
 	if (fd >= 0) {
 		close(fd);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -92,7 +93,8 @@ static const char *reach_default_url(void)
 	if (reach_own_socket(DEFAULT_DATA) == 0) {
 		return reach.own;
 	}
-	return strcmp(pr_url_loopback(), "[::1]") == 0 ? "tcp://[::1]:7470" : "tcp://127.0.0.1:7470";
+	return strcmp(pr_url_loopback(), "[::1]") == 0 ? "tcp://[::1]:7470"
+						       : "tcp://127.0.0.1:7470";
 }
 
 /* ---- who calls, and who answers ---- */
@@ -152,7 +154,8 @@ static bool reach_calls_a_node(const struct tr_options *options)
 {
 	const uint32_t flags = options->command->flags;
 	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
-	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares && !options->load.dry_run;
+	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares &&
+	       !options->load.dry_run;
 }
 
 enum tr_exit tr_reach_prepare(struct tr_options *options)
@@ -200,16 +203,19 @@ const char *tr_reach_token(const char *url)
 const char *tr_reach_cure(const char *url, int code)
 {
 	if (tr_reach_is_own(url) && reach.has_token) {
-		return "this is the node's own socket: without TROUPE_TOKEN it lets you do everything";
+		return "this is the node's own socket: without TROUPE_TOKEN it lets you do "
+		       "everything";
 	}
 	if (code == TROUPE_FORBIDDEN) {
-		return "troupe whoami shows what this token may; troupe token add makes one that may more";
+		return "troupe whoami shows what this token may; troupe token add makes one that "
+		       "may more";
 	}
-	return reach.has_token
-		       ? "ask for a new token: troupe token list shows what became of this one, troupe "
-			 "token add makes another"
-		       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe token add NAME "
-			 "--role ROLE --data DIR makes one";
+	return reach.has_token ? "ask for a new token: troupe token list shows what became of this "
+				 "one, troupe "
+				 "token add makes another"
+			       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
+				 "token add NAME "
+				 "--role ROLE --data DIR makes one";
 }
 
 const char *tr_reach_other(const char *url, const char *named, char room[PR_URL_MAX])

@@ -61,7 +61,8 @@ rt_err tr_span_read(const char *text, uint64_t *out_ms, struct rt_errinfo *info)
 		bool capital = rest.size > 0 && rest.data[0] == 'M';
 		struct rt_bytes behind = rest;
 		if (number >= 0 && capital && tr_amount_skip(&behind, "m")) {
-			return tr_amount_expected("min or months, since M may be either", all, info);
+			return tr_amount_expected(
+				"min or months, since M may be either", all, info);
 		}
 		double unit = number >= 0 ? span_take_unit(&rest) : 0;
 		if (unit <= 0) {
@@ -89,6 +90,7 @@ const char *tr_span_print_time(uint64_t ms, char out[RT_INSTANT_CHARS])
 {
 	const size_t seconds = strlen("2027-01-31T12:00:00");
 	rt_instant_print(ms, out);
-	snprintf(out + (ms != 0 ? seconds : 0), RT_INSTANT_CHARS - seconds, ms != 0 ? "Z" : "never");
+	snprintf(
+		out + (ms != 0 ? seconds : 0), RT_INSTANT_CHARS - seconds, ms != 0 ? "Z" : "never");
 	return out;
 }

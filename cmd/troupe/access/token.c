@@ -17,7 +17,8 @@
 #define URL_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-._:/[]%"
 
 /* A refusal is said too. *out: the reply if it is TR_DONE, else NULL. */
-static enum tr_exit token_ask(const struct tr_options *options, const struct troupe_call *call, json_t **out)
+static enum tr_exit token_ask(
+	const struct tr_options *options, const struct troupe_call *call, json_t **out)
 {
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_ask_once(options, call, &answer);
@@ -29,7 +30,8 @@ static enum tr_exit token_ask(const struct tr_options *options, const struct tro
 		pr_text_clear(&line);
 	} else if (call->kind == TROUPE_COMMAND &&
 		   (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT)) {
-		fprintf(stderr, "troupe: it may or may not have been done; see troupe token list\n");
+		fprintf(stderr,
+			"troupe: it may or may not have been done; see troupe token list\n");
 	}
 	troupe_answer_free(&answer);
 	return code;
@@ -111,7 +113,11 @@ bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text 
 	struct pr_text urls = {0};
 	for (size_t i = 0, count = 0; i < json_array_size(nodes) && count < PR_LINES_MAX; i++) {
 		const json_t *node = json_array_get(nodes, i);
-		const char *url = cmd_text_of(node, "rpc");
+		char url[PR_URL_MAX];
+		snprintf(url, sizeof(url), "%s", cmd_text_of(node, "rpc"));
+		if (which != TR_URLS_ALL) {
+			pr_url_add_tls(url);
+		}
 		if (strcmp(cmd_text_of(node, "state"), "up") == 0 && strstr(url, "://") != NULL &&
 			url[strspn(url, URL_LETTERS)] == '\0' &&
 			(which == TR_URLS_ALL || pr_url_is_tls(url)) &&
@@ -129,7 +135,7 @@ bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text 
 	return any;
 }
 
-static bool token_read_expiry(const char *text, uint64_t *out_ms)
+bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 {
 	struct rt_errinfo info = {0};
 	struct rt_bytes word = pr_url_bare(rt_bytes_str(text));
@@ -173,7 +179,8 @@ static void token_put_rights(const struct tr_options *options, struct pr_text *o
 static bool token_put_fields(const struct tr_options *options, struct pr_text *out)
 {
 	static const char *const flags[] = {"rate", "calls", "readers"};
-	const char *const given[] = {options->token.rate, options->token.calls, options->token.readers};
+	const char *const given[] = {
+		options->token.rate, options->token.calls, options->token.readers};
 	uint32_t limits[3] = {0};
 	uint64_t lasts_ms = 0;
 	if (options->bench.settings.count > 0) {
@@ -182,8 +189,9 @@ static bool token_put_fields(const struct tr_options *options, struct pr_text *o
 		return false;
 	}
 	if (options->token.roles.count + options->token.rights.count == 0) {
-		fprintf(stderr, "troupe: token add needs --role (read, write, operate, admin) or --may "
-				"RIGHT; troupe help token add names the rights\n");
+		fprintf(stderr,
+			"troupe: token add needs --role (read, write, operate, admin) or --may "
+			"RIGHT; troupe help token add names the rights\n");
 		return false;
 	}
 	for (size_t i = 0; i < 3; i++) {
@@ -191,11 +199,13 @@ static bool token_put_fields(const struct tr_options *options, struct pr_text *o
 			return false;
 		}
 	}
-	if (options->token.expires != NULL && !token_read_expiry(options->token.expires, &lasts_ms)) {
+	if (options->token.expires != NULL &&
+		!tr_token_read_expiry(options->token.expires, &lasts_ms)) {
 		return false;
 	}
 	token_put_rights(options, out);
-	pr_text_printf(out, ",\"limits\":{\"rate\":%u,\"calls\":%u,\"readers\":%u},\"lasts_ms\":%" PRIu64,
+	pr_text_printf(out,
+		",\"limits\":{\"rate\":%u,\"calls\":%u,\"readers\":%u},\"lasts_ms\":%" PRIu64,
 		limits[0], limits[1], limits[2], lasts_ms);
 	pr_text_add(out, "", 1);
 	return true;
@@ -208,8 +218,8 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 	json_t *status = tr_cluster_try(options, "status", "");
 	json_t *authority = tr_cluster_try(options, "authority", "");
 	const char *fingerprint = cmd_text_of(authority, "fingerprint");
-	bool named = tr_token_add_urls(status, TR_URLS_TLS, &urls) ||
-		     tr_token_add_urls(status, TR_URLS_ALL, &urls);
+	bool named = tr_token_add_urls(
+		status, fingerprint[0] != '\0' ? TR_URLS_TLS : TR_URLS_ALL, &urls);
 	pr_text_str(&text, "troupe: token ");
 	tr_plain_add(&text, rt_bytes_str(cmd_text_of(token, "name")));
 	pr_text_str(&text, " (");
@@ -218,7 +228,9 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 		"), expires %s. It is shown only this once. Where it is used:\n"
 		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
 		tr_span_print_time(token_number(token, "expires_ms"), time),
-		named ? urls.data : tr_reach_is_own(options->url) ? "<a node>" : options->url);
+		named                           ? urls.data
+		: tr_reach_is_own(options->url) ? "<a node>"
+						: options->url);
 	pr_text_str(&text, fingerprint[0] != '\0' ? " TROUPE_CA=" : "");
 	tr_plain_add(&text, rt_bytes_str(fingerprint));
 	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
@@ -233,9 +245,10 @@ enum tr_exit tr_token_add(const struct tr_options *options)
 	struct pr_text fields = {0};
 	char token[PR_TOKEN_CHARS + 1];
 	json_t *reply = NULL;
-	enum tr_exit code = token_put_fields(options, &fields)
-				    ? tr_token_issue(options, options->words[0], fields.data, token, &reply)
-				    : TR_USAGE;
+	enum tr_exit code =
+		token_put_fields(options, &fields)
+			? tr_token_issue(options, options->words[0], fields.data, token, &reply)
+			: TR_USAGE;
 	if (code == TR_DONE && (puts(token) < 0 || fflush(stdout) != 0)) {
 		perror("troupe: the token was made, but is lost: revoke it. Standard output");
 		code = TR_UNAVAILABLE;
@@ -265,7 +278,8 @@ enum tr_exit tr_token_revoke(const struct tr_options *options)
 /* ---- list ---- */
 static const char *token_state(const json_t *token)
 {
-	const uint64_t expires_ms = token_number(token, "expires_ms"), nodes = token_number(token, "nodes");
+	const uint64_t expires_ms = token_number(token, "expires_ms"),
+		       nodes = token_number(token, "nodes");
 	if (token_number(token, "revoked_ms") != 0) {
 		return "revoked";
 	}
@@ -287,7 +301,8 @@ static void token_add_row(const json_t *token, int width, struct pr_text *out)
 	token_add_rights(json_object_get(token, "rights"), out);
 	if (token_number(token, "nodes") > 0) {
 		pr_text_printf(out, "an invitation: %zu of %" PRIu64 " joined",
-			json_array_size(json_object_get(token, "keys")), token_number(token, "nodes"));
+			json_array_size(json_object_get(token, "keys")),
+			token_number(token, "nodes"));
 	}
 	for (size_t i = 0; i < 3; i++) {
 		uint64_t limit = token_number(json_object_get(token, "limits"), limits[i]);
@@ -301,12 +316,13 @@ static void token_add_json(const json_t *token, struct pr_text *out)
 {
 	static const char *const times[][2] = {{"added_ms", "addedMs"}, {"expires_ms", "expiresMs"},
 		{"revoked_ms", "revokedMs"}, {"used_ms", "usedMs"}};
-	json_t *line = json_pack("{ss ss sO* sO* sI sI}", "name", cmd_text_of(token, "name"), "state",
-		token_state(token), "rights", json_object_get(token, "rights"), "limits",
+	json_t *line = json_pack("{ss ss sO* sO* sI sI}", "name", cmd_text_of(token, "name"),
+		"state", token_state(token), "rights", json_object_get(token, "rights"), "limits",
 		json_object_get(token, "limits"), "nodes", (json_int_t)token_number(token, "nodes"),
 		"joined", (json_int_t)json_array_size(json_object_get(token, "keys")));
 	for (size_t i = 0; i < sizeof(times) / sizeof(times[0]); i++) {
-		json_object_set_new(line, times[i][1], json_integer((json_int_t)token_number(token, times[i][0])));
+		json_object_set_new(line, times[i][1],
+			json_integer((json_int_t)token_number(token, times[i][0])));
 	}
 	char *text = json_dumps(line, JSON_COMPACT);
 	tr_plain_add(out, rt_bytes_str(text != NULL ? text : "{}"));
@@ -326,8 +342,8 @@ enum tr_exit tr_token_list(const struct tr_options *options)
 		width = size > width ? size : width;
 	}
 	if (code == TR_DONE && !options->json) {
-		printf("%-*s  %-7s  %-20s  %-20s  %s\n", width, "NAME", "STATE", "EXPIRES", "LAST USE",
-			"RIGHTS AND LIMITS");
+		printf("%-*s  %-7s  %-20s  %-20s  %s\n", width, "NAME", "STATE", "EXPIRES",
+			"LAST USE", "RIGHTS AND LIMITS");
 	}
 	for (size_t i = 0; i < json_array_size(tokens); i++) {
 		if (options->json) {
@@ -347,7 +363,8 @@ static void token_add_caller(const json_t *caller, struct pr_text *out)
 {
 	char time[RT_INSTANT_CHARS];
 	const char *name = cmd_text_of(caller, "name");
-	const json_t *rights = json_object_get(caller, "rights"), *may = json_object_get(caller, "may");
+	const json_t *rights = json_object_get(caller, "rights"),
+		     *may = json_object_get(caller, "may");
 	if (name[0] == '\0') {
 		pr_text_str(out, "nobody: this node asks for no token, and lets you do everything");
 		return;
@@ -359,7 +376,8 @@ static void token_add_caller(const json_t *caller, struct pr_text *out)
 		pr_text_str(out, "\nthat is: ");
 		token_add_rights(may, out);
 	}
-	pr_text_printf(out, "\nexpires: %s", tr_span_print_time(token_number(caller, "expiresMs"), time));
+	pr_text_printf(
+		out, "\nexpires: %s", tr_span_print_time(token_number(caller, "expiresMs"), time));
 }
 
 enum tr_exit tr_whoami(const struct tr_options *options)

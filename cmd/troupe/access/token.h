@@ -16,10 +16,12 @@ enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, 
 	char out[PR_TOKEN_CHARS + 1], json_t **out_reply);
 /* A whole number from 1, as people type it. False: said so. */
 bool tr_token_read_count(const char *flag, const char *text, uint32_t *out);
+/* How long from now; "never" leaves it as it is. False: said so. */
+bool tr_token_read_expiry(const char *text, uint64_t *out_ms);
 
 enum tr_urls {
 	TR_URLS_ALL,
-	TR_URLS_TLS,
+	TR_URLS_TLS,     /* of a cluster that has it */
 	TR_URLS_TLS_AFAR /* not on loopback */
 };
 /* Of the members that are up in a cluster's status, with commas, as a word for a shell, and a NUL.

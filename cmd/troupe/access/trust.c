@@ -25,8 +25,8 @@ struct trust_node {
 struct trust_visit {
 	struct trust_node nodes[PR_LINES_MAX];
 	uint32_t count;
-	const char *trusted;        /* the URL at which that happened; NULL: none */
-	const char *url;            /* of the failure that says most; NULL: none */
+	const char *trusted; /* the URL at which that happened; NULL: none */
+	const char *url;     /* of the failure that says most; NULL: none */
 	char why[RT_ERRINFO_TEXT];
 	bool hopeless, unknown;     /* unknown: nobody who is trusted has signed */
 	struct rt_tls_facts signer; /* then: who has, if that was sent along */
@@ -111,7 +111,8 @@ static void trust_knock(struct trust_visit *visit, struct rt_tls *tls, uint64_t 
 }
 
 /* False: the authority cannot be used, which is said. */
-static bool trust_visit_nodes(struct trust_visit *visit, const struct pr_trust *trust, uint64_t wait_ms)
+static bool trust_visit_nodes(
+	struct trust_visit *visit, const struct pr_trust *trust, uint64_t wait_ms)
 {
 	struct rt_errinfo info = {0};
 	struct rt_tls *tls = pr_link_trust(trust, &info);
@@ -137,8 +138,9 @@ static bool trust_visit_nodes(struct trust_visit *visit, const struct pr_trust *
 
 static enum tr_exit trust_refuse(const struct trust_visit *visit, const char *urls)
 {
-	fprintf(stderr, "troupe: %s%s: %s\n", visit->hopeless ? "" : "no node answered: ",
-		visit->url != NULL ? visit->url : urls,
+	fprintf(stderr, "troupe: %s%s%s: %s\n",
+		visit->hopeless ? "" : "no node answered: ", visit->url != NULL ? visit->url : urls,
+		visit->hopeless ? PR_NOT_TRUSTED : "",
 		visit->url != NULL ? visit->why : "no word within --timeout");
 	return visit->hopeless ? TR_DENIED : TR_UNAVAILABLE;
 }

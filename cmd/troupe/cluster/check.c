@@ -33,7 +33,8 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 {
 	struct tr_options there = *check->options;
 	char url[PR_URL_MAX];
-	there.url = member->node == check->own ? there.url : tr_reach_other(there.url, member->rpc, url);
+	there.url = member->node == check->own ? there.url
+					       : tr_reach_other(there.url, member->rpc, url);
 	const struct troupe_call call = tr_cluster_call("hash", question);
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;

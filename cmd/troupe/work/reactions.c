@@ -9,7 +9,7 @@
 #include "runtime/base/log.h"
 
 #define PAUSE_MS 100u
-#define MIND_MS 2000u
+#define MIND_MS  2000u
 
 /* Signal handlers have no argument. */
 static struct {

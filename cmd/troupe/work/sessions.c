@@ -85,7 +85,8 @@ static void session_close(struct session *session, const char *why)
 	if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
 		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again%s", session->url, why,
 			session->link.hopeless && session->link.tls != NULL
-				? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)" : "");
+				? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)"
+				: "");
 	}
 	pr_link_close(&session->link);
 	for (uint32_t i = 0; i < POLLS; i++) {
