@@ -136,7 +136,7 @@ static bool trust_visit_nodes(
 	return true;
 }
 
-static enum tr_exit trust_refuse(const struct trust_visit *visit, const char *urls)
+static enum tr_exit trust_give_up(const struct trust_visit *visit, const char *urls)
 {
 	fprintf(stderr, "troupe: %s%s%s: %s\n",
 		visit->hopeless ? "" : "no node answered: ", visit->url != NULL ? visit->url : urls,
@@ -183,7 +183,7 @@ static enum tr_exit trust_meet(const struct tr_options *options, struct trust_vi
 	struct rt_errinfo info = {0};
 	FILE *terminal = visit->signer.fingerprint[0] != '\0' ? trust_open_terminal() : NULL;
 	if (terminal == NULL) {
-		(void)trust_refuse(visit, options->url);
+		(void)trust_give_up(visit, options->url);
 		fprintf(stderr, "troupe: set TROUPE_CA to the fingerprint or the file that troupe "
 				"cluster authority prints on a node's machine\n");
 		return TR_DENIED;
@@ -201,7 +201,7 @@ static enum tr_exit trust_meet(const struct tr_options *options, struct trust_vi
 		return TR_USAGE;
 	}
 	if (visit->trusted == NULL) {
-		return trust_refuse(visit, options->url);
+		return trust_give_up(visit, options->url);
 	}
 	if (tr_known_add(known, url, trust->fingerprint, &info) != RT_OK) {
 		fprintf(stderr, "troupe: the answer cannot be remembered: %s\n", info.text);
@@ -244,7 +244,7 @@ static enum tr_exit trust_judge(
 		return TR_DONE;
 	}
 	if (!visit->unknown || given) {
-		return trust_refuse(visit, options->url);
+		return trust_give_up(visit, options->url);
 	}
 	return pinned ? trust_warn(visit, &known) : trust_meet(options, visit, &known, trust);
 }

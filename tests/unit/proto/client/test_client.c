@@ -630,7 +630,7 @@ static void a_bad_url_says_why(void **state)
 static void codes_are_those_of_the_wire(void **state)
 {
 	(void)state;
-	for (int code = 0; code <= TROUPE__CODE__CODE_GONE; code++) {
+	for (int code = 0; code <= TROUPE__CODE__CODE_FORBIDDEN; code++) {
 		const ProtobufCEnumValue *value =
 			protobuf_c_enum_descriptor_get_value(&troupe__code__descriptor, code);
 		assert_non_null(value);
@@ -641,7 +641,7 @@ static void codes_are_those_of_the_wire(void **state)
 		}
 		assert_string_equal(troupe_code_name(code), name);
 	}
-	assert_string_equal(troupe_code_name(13), "?");
+	assert_string_equal(troupe_code_name(15), "?");
 	assert_string_equal(troupe_code_name(-1), "?");
 	assert_string_equal(troupe_code_name(TROUPE_E_PROTOCOL), "protocol");
 	assert_int_equal(TROUPE_PING, TROUPE__KIND__KIND_PING);
