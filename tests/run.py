@@ -293,13 +293,14 @@ def stage_lint(driver):
 
 
 def sanitized(driver: Driver, variant: str) -> int:
-    """Unit tests and, beside them, turns of workers, which only a whole daemon takes."""
+    """Unit tests and, beside them, what only a whole daemon does: turns of workers, and calls with tokens."""
     driver.make("V=" + variant, "trouped", log="build-daemon-" + variant)
-    path = "tests/integration/workers.py"
+    cases = {"tests/integration/workers.py": ["Calls", "Turns"], "tests/integration/tokens.py": ["OneNode", "Guessing"]}
     env = {**driver.binaries(), **SANITIZERS, "TROUPED": "build/%s/cmd/trouped/trouped" % variant}
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        run = pool.submit(driver.execute, [sys.executable, path, "Calls", "Turns"], variant + "-workers", 600, env)
-        return driver.unit_stage(variant) + driver.script_cases(path, run.result())
+        runs = {path: pool.submit(driver.execute, [sys.executable, path, *words], variant + "-" + path, 600, env)
+                for path, words in cases.items()}
+        return driver.unit_stage(variant) + sum(driver.script_cases(path, run.result()) for path, run in runs.items())
 
 
 def stage_asan(driver):

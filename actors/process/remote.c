@@ -25,6 +25,7 @@ struct remote {
 	struct troupe_client *client;
 	void (*lost)(const char *why);
 	bool active;
+	bool refused;     /* its token was, and that is logged */
 	uint64_t seq;     /* of the progress, as it was read or written last */
 	int64_t partings; /* in the progress; -1: not known yet */
 
@@ -130,6 +131,12 @@ static void remote_back(struct rt_worker *worker, struct rt_post *post)
 	struct ac_call *call = trip->call;
 	uint32_t code = call->out.code;
 	(void)worker;
+	if ((code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) && !remote->refused) {
+		remote->refused = true;
+		rt_log(RT_LOG_ERROR, "process", "%s cannot go on: %.*s",
+			remote->runner->deeds.process->name, (int)call->out.error.size,
+			(const char *)call->out.error.data);
+	}
 	if (call->in.kind == TROUPE_FEED) {
 		if (code == TROUPE_GONE || code == TROUPE_BAD_REQUEST) {
 			char why[RT_ERRINFO_TEXT];

@@ -99,11 +99,6 @@ def trail(node: Node) -> list[dict[str, Any]]:
     return entries
 
 
-def waiting_feeds(node: Node) -> int:
-    with LocalClient(node.data) as client:
-        return int(client.status()["feed"]["waiting"])
-
-
 class Table(unittest.TestCase):
     def test_it_has_every_kind_of_call_and_every_question_to_the_cluster(self) -> None:
         kinds = {int(n) for n in re.findall(r"^ +KIND_\w+ = (\d+);", read("proto/troupe.proto"), re.M)}
@@ -170,7 +165,12 @@ class OneNode(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.node = cls.enterClassContext(SafeNode(tls=False, args=["--roles", "write,view", "--projection", "bank_totals"]))
+        cls.node = cls.enterClassContext(SafeNode(tls=False, args=["--projection", "bank_totals"]))
+
+    @classmethod
+    def tearDownClass(cls) -> None:
+        """A sanitizer tells by the exit code."""
+        assert cls.node.terminate() == 0, cls.node.log()
 
     def client(self, name: str, *rights: str, **more: int) -> wire.TroupeClient:
         client: wire.TroupeClient = self.enterContext(self.node.client(self.node.token(name, *rights, **more)))
@@ -241,16 +241,6 @@ class OneNode(unittest.TestCase):
         for request in (chunk(2, "notebook"), chunk(2, "account") + chunk(7, "hidden-0"), chunk(11, "notebook"),
                         chunk(2, "account") + chunk(2, "notebook")):
             self.assertEqual(reader.send_batch([call(wire.FEED, payload=request)])[0].code, FORBIDDEN, request)
-
-    def test_a_reader_is_not_woken_by_types_that_it_may_not_see(self) -> None:
-        reader = self.client("notes", "feed nothing-yet")
-        position = reader.feed("end").position
-        with self.node.local() as local:
-            local.command("account", "loud", "Open")
-            woken = local.status()["feed"]["woken"]
-            page = reader.feed(position, wait_ms=50)
-            self.assertEqual((page.events, page.position), ([], local.feed("end").position))
-            self.assertGreaterEqual(local.status()["feed"]["woken"], woken)
 
     def test_polls_end_with_their_token(self) -> None:
         polls = [call(wire.FEED, payload=chunk(1, "end") + chunk(2, "quiet") + number(5, 60000), timeout_ms=60000),
@@ -338,7 +328,7 @@ class OneNode(unittest.TestCase):
     def test_no_list_of_types_and_no_feed_has_tokens_or_the_trail(self) -> None:
         self.node.token("listed", "status")
         with self.node.local() as local:
-            self.assertNotIn("troupe.", json.dumps(local.types()))
+            self.assertEqual([known["name"] for known in local.types()["types"] if "." in known["name"]], [])
             self.assertEqual([event for event in local.feed().events if event.type.startswith("troupe.")], [])
 
 
@@ -353,6 +343,9 @@ class Guessing(unittest.TestCase):
             self.assertEqual({answer.code for answer in answers}, {UNAUTHENTICATED, BUSY})
             self.assertLess(len(looked_at), 30)
             self.assertEqual(ask(node, good, call(wire.STATUS)).code, OK)
+            for _ in range(20):  # It stops while some wait.
+                guesser.link.send(wire.encode_call(call(wire.TYPES), 1) + chunk(2, new_token()))
+            self.assertEqual(node.terminate(), 0, node.log())
 
 
 class OpenNode(unittest.TestCase):

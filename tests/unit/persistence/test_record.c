@@ -38,6 +38,7 @@ static struct ps_record sample_head(void)
 		.event_count = 2,
 		.answer = text("fine"),
 		.depends_on = text("3:17,8:2"),
+		.by = text("shop"),
 		.content = 0x01020380};
 }
 
@@ -72,6 +73,7 @@ static void what_is_encoded_is_decoded(void **state)
 	assert_true(rt_bytes_equal(got.command_id, head.command_id));
 	assert_true(rt_bytes_equal(got.answer, head.answer));
 	assert_true(rt_bytes_equal(got.depends_on, head.depends_on));
+	assert_true(rt_bytes_equal(got.by, head.by));
 	assert_int_equal(got.content, 0x01020380);
 	assert_int_equal(got.event_count, 2);
 	struct ps_event event;
@@ -152,6 +154,7 @@ static void compare_with_protobuf(
 	pb.answer.len = head->answer.size;
 	char *depends_on = strndup((const char *)head->depends_on.data, head->depends_on.size);
 	pb.depends_on = depends_on;
+	pb.by = strndup(head->by.size > 0 ? (const char *)head->by.data : "", head->by.size);
 	char *refusal = head->refusal.size > 0
 				? strndup((const char *)head->refusal.data, head->refusal.size)
 				: strdup("");
@@ -170,6 +173,7 @@ static void compare_with_protobuf(
 	free(theirs);
 	free(pid);
 	free(depends_on);
+	free(pb.by);
 	free(refusal);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		pb_event_free(list[i]);
@@ -195,7 +199,7 @@ static void encodes_as_protobuf_does(void **state)
 	char pid[200];
 	char id[64];
 	char answer[200];
-	char depends_on[PS_DEPENDS_MAX];
+	char depends_on[PS_DEPENDS_MAX], by[PS_BY_MAX];
 	char refusal[PS_REFUSAL_MAX];
 	for (int round = 0; round < 2000; round++) {
 		struct ps_record head = {.kind = PS_KIND_COMMAND};
@@ -208,6 +212,7 @@ static void encodes_as_protobuf_does(void **state)
 		head.answer.size = rnd() % 2 == 0 ? 0 : head.answer.size;
 		head.depends_on = random_text(depends_on, sizeof(depends_on));
 		head.depends_on.size = rnd() % 2 == 0 ? 0 : head.depends_on.size;
+		head.by = rnd() % 2 == 0 ? random_text(by, sizeof(by)) : text("");
 		head.content = rnd() % 2 == 0 ? 0 : (uint32_t)rnd();
 		head.event_count = (uint32_t)(rnd() % 16);
 		head.refusal = random_text(refusal, sizeof(refusal));
@@ -250,7 +255,7 @@ static void refuses_every_shortened_record(void **state)
 		free(copy);
 	}
 	/* A cut between the fields after first_seq leaves a smaller record that is well formed. */
-	assert_true(refused >= size - 6);
+	assert_true(refused >= size - 7);
 }
 
 static void survives_every_flipped_bit(void **state)
@@ -306,7 +311,7 @@ static void refuses_what_no_encoder_writes(void **state)
 static void skips_fields_of_a_newer_build(void **state)
 {
 	(void)state;
-	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x60\x05\x6a\x02yz";
+	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x68\x05\x72\x02yz";
 	struct ps_record got;
 	assert_err(ps_record_decode(rt_bytes_of(bytes, sizeof(bytes) - 1), &got), RT_OK);
 	assert_int_equal(got.first_seq, 1);

@@ -56,6 +56,7 @@ static struct pr_call rnd_call(void)
 		.settled = rnd() % 2 == 0,
 		.content = rnd() % 2 == 0 ? 0 : (uint32_t)rnd(),
 		.made = rnd() % 2 == 0,
+		.by = rnd() % 2 == 0 ? rt_bytes_str(rnd_text()) : (struct rt_bytes){0},
 		.after = rnd_number(),
 		.depends_on = rnd() % 2 == 0 ? rt_bytes_str(rnd_text()) : (struct rt_bytes){0},
 		.position = rnd() % 2 == 0 ? rt_bytes_str(rnd_text()) : (struct rt_bytes){0}};
@@ -88,6 +89,7 @@ static void fill_call(Troupe__Call *out, const struct pr_call *call)
 	out->settled = call->settled;
 	out->content = call->content;
 	out->made = call->made;
+	out->by = call->by.size > 0 ? text_of(call->by) : out->by;
 	out->after = call->after;
 	out->depends_on = call->depends_on.size > 0 ? text_of(call->depends_on) : out->depends_on;
 	out->position = call->position.size > 0 ? text_of(call->position) : out->position;
@@ -118,6 +120,7 @@ static void assert_same_call(const struct pr_call *view, const Troupe__Call *cal
 	assert_int_equal(view->made, call->made != 0);
 	assert_int_equal(view->after, call->after);
 	assert_same_text(view->depends_on, call->depends_on);
+	assert_same_text(view->by, call->by);
 	assert_same_text(view->position, call->position);
 }
 

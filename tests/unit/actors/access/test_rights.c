@@ -1,0 +1,91 @@
+/* Threads: one. */
+#include "actors/access/rights.h"
+#include "tests/support/test.h"
+
+static void a_right_has_one_spelling(void **unused)
+{
+	static const char *const same[][2] = {
+		{"command order/*", "command order/*"},
+		{"command order", "command order/*"},
+		{"command order/* *", "command order/*"},
+		{"\xef\xbb\xbf COMMAND\tOrder/Eu-*\xc2\xa0"
+		 "Cancel \r\n",
+			"command order/Eu-* Cancel"},
+		{"query order/a/b Total", "query order/a/b Total"},
+		{"feed *", "feed */*"},
+		{"view Sales", "view Sales/*"},
+		{"work Order", "work order"},
+		{" Status ", "status"},
+		{"ADMIN", "admin"},
+	};
+	(void)unused;
+	for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
+		char text[AC_RIGHT_TEXT];
+		struct rt_errinfo info = {0};
+		assert_err(ac_right_clean(same[i][0], text, &info), RT_OK);
+		assert_string_equal(text, same[i][1]);
+	}
+}
+
+static void what_is_no_right_is_told_why(void **unused)
+{
+	static const char *const wrong[][2] = {
+		{"", "no such right or role"},
+		{"commands order", "no such right or role"},
+		{"join", "no such right or role"},
+		{"command", "it does not say of what"},
+		{"write order/*", "the role write is about everything"},
+		{"status order", "too many words"},
+		{"feed order Placed", "too many words"},
+		{"command order/* Place Cancel", "too many words"},
+		{"command order/*, query", "at the end of a part only"},
+		{"command order,stock", "letters, digits"},
+		{"command order/", "nothing stands on one side"},
+		{"command /17", "nothing stands on one side"},
+		{"command order/*-eu", "at the end of a part only"},
+		{"command order/a|b", "an id has no |"},
+		{"command troupe.access/tokens", "letters, digits"},
+		{"work order/17", "letters, digits"},
+		{"work abcdefghijklmnopqrstuvwxyz0123456", "32 bytes at most"},
+	};
+	(void)unused;
+	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+		char text[AC_RIGHT_TEXT];
+		struct rt_errinfo info = {0};
+		assert_err(ac_right_clean(wrong[i][0], text, &info), RT_E_INVAL);
+		if (strstr(info.text, wrong[i][1]) == NULL) {
+			fail_msg("\"%s\": %s", wrong[i][0], info.text);
+		}
+	}
+}
+
+static void assert_role(const char *role, const char *expected)
+{
+	struct ac_right rights[AC_VERBS];
+	char verbs[200] = "";
+	for (uint32_t i = 0, count = ac_right_read(role, rights); i < count; i++) {
+		strcat(strcat(verbs, i > 0 ? " " : ""), ac_verb_name(rights[i].verb));
+		assert_true(ac_pattern_is_all(&rights[i].parts[0]));
+	}
+	assert_string_equal(verbs, expected);
+}
+
+static void roles_are_what_the_manual_says(void **unused)
+{
+	(void)unused;
+	assert_role("read", "query events feed view");
+	assert_role("write", "command query events feed view");
+	assert_role("operate", "projection process status cluster audit");
+	assert_role("view-node", "query events feed view status gate");
+	assert_role("effect of-a-later-release", "");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_right_has_one_spelling),
+		cmocka_unit_test(what_is_no_right_is_told_why),
+		cmocka_unit_test(roles_are_what_the_manual_says),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
