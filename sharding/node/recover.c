@@ -6,6 +6,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/catalog_rows.h"
+#include "sharding/node/recover_access.h"
 #include "sharding/node/recover_places.h"
 #include "sharding/replica/mark.h"
 #include "sharding/replica/own.h"
@@ -108,7 +109,7 @@ static void recover_put_row(struct recovery *recovery, const struct ps_log_row *
 	recovery->rows[recovery->row_count++] = *row;
 }
 
-/* Empties the log. That of the meta group keeps the catalog and how far process managers are; its nodes and
+/* Empties the log. That of the meta group keeps the catalog, tokens, the trail and how far process managers are; its nodes and
  * placements are no longer true. */
 static void recover_begin_anew(struct recovery *recovery, struct group *group)
 {
@@ -158,6 +159,7 @@ static rt_err keep_places(struct recovery *recovery, struct rt_errinfo *info)
 	RT_TRY(sh_places_read(recovery->store, shards, places, info));
 	struct sh_catalog_records catalog = {.term = recovery->groups[shards].term};
 	RT_TRY(sh_catalog_rows_records(recovery->store, &catalog, info));
+	rt_err err = sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, &catalog, info);
 	size_t kept = (size_t)catalog.count + places->count + 1;
 	uint64_t *last = RT_MUST(calloc(shards, sizeof(*last)));
 	recovery->kept = RT_MUST(realloc(catalog.at, kept * sizeof(*recovery->kept)));
@@ -172,7 +174,7 @@ static rt_err keep_places(struct recovery *recovery, struct rt_errinfo *info)
 			sh_places_record(places, i, recovery->groups[shards].term, last);
 	}
 	free(last);
-	return RT_OK;
+	return err;
 }
 
 static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *info)

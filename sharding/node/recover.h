@@ -6,7 +6,8 @@
  * the node's logs the truth: all of their records are committed, and the node is the only member of
  * every group, and node 1 of a new cluster. That cluster refuses nodes with data of the old one, so
  * none that comes back after all can disagree; they join anew with empty folders. Process managers
- * go on where they were, and never beyond the end of a log. What workers declared is kept.
+ * go on where they were, and never beyond the end of a log. What workers declared is kept, and so
+ * are tokens and the audit trail if the node has the meta group's log.
  *
  * Lost is what other nodes acknowledged before this one had it.
  *

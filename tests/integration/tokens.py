@@ -10,6 +10,7 @@ import os
 import re
 import resource
 import signal
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -18,7 +19,7 @@ from typing import Any, NamedTuple
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from cluster import ClusterTest  # noqa: E402
-from node import ROOT, Node, let_the_clock_move, until  # noqa: E402
+from node import ROOT, Node, let_the_clock_move, troupe, until  # noqa: E402
 from safe import TOKENS, TRAIL, LocalClient, SafeNode, addition, new_token, wire  # noqa: E402
 from troupe_client import BUSY, FORBIDDEN, OK, UNAUTHENTICATED, chunk, number  # noqa: E402
 from troupe_worker import WORK, Counter  # noqa: E402
@@ -374,6 +375,19 @@ class Secrets(unittest.TestCase):
             node.kill9()
             node.start()
             self.assertEqual(ask(node, token, call(wire.STATUS)).code, OK)
+
+    def test_a_recovered_cluster_keeps_tokens_and_the_trail(self) -> None:
+        with SafeNode(tls=False) as node:
+            kept, revoked = node.token("kept", "status"), node.token("revoked", "status")
+            node.revoke("revoked")
+            for times in (1, 2):
+                node.terminate()
+                subprocess.run([troupe(), "cluster", "recover", node.data], check=True, capture_output=True)
+                node.start()
+                self.assertEqual(ask(node, kept, call(wire.STATUS)).code, OK)
+                self.assertEqual(ask(node, revoked, call(wire.STATUS)).error, "the token was revoked")
+                self.assertEqual(len([entry for entry in trail(node) if entry["event"] == "Done"]), 2 + times)
+                node.token("more-%d" % times, "status")
 
     def test_a_node_that_has_seen_tokens_leaves_no_core_file(self) -> None:
         def dumps(make: type[Node], **more: Any) -> bool:

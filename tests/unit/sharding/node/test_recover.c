@@ -6,6 +6,7 @@
 #include "actors/contract/progress.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/recover.h"
+#include "sharding/node/recover_access.h"
 #include "sharding/replica/mark.h"
 #include "sharding/replica/own.h"
 #include "tests/support/nodecall.h"
@@ -228,9 +229,40 @@ static void names_the_shard_that_is_damaged(void **state)
 	end(&done);
 }
 
+static void of_a_long_trail_the_newest_entries_are_kept(void **unused)
+{
+	(void)unused;
+	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS});
+	for (int i = 0; i < 5; i++) {
+		snprintf(text, sizeof(text),
+			"{\"done\":[{\"what\":\"%0400d\"},{\"what\":\"entry %d\"}]}", 0, i);
+		assert_int_equal(t_call(&t, TROUPE__KIND__KIND_COMMAND, "troupe.audit/trail",
+					 "Note", text, NULL, 0),
+			0);
+	}
+	t_node_close(&t);
+	struct ps_store *store = open_store();
+	struct sh_catalog_records kept = {.term = 9};
+	assert_err(sh_access_records(store, 1200, &kept, NULL), RT_OK);
+	assert_int_equal(kept.count, 2);
+	for (uint32_t i = 0; i < kept.count; i++) {
+		struct ps_record record;
+		assert_err(ps_record_decode(kept.at[i], &record), RT_OK);
+		assert_int_equal(record.first_seq, 1 + 2 * i);
+		assert_int_equal(record.term, 9);
+		assert_non_null(memmem(
+			kept.at[i].data, kept.at[i].size, i == 0 ? "entry 3" : "entry 4", 7));
+		rt_bytes_free(kept.at[i]);
+	}
+	free(kept.at);
+	ps_store_close(store);
+	t_node_remove(&t);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(of_a_long_trail_the_newest_entries_are_kept),
 		cmocka_unit_test(a_vote_that_was_lost_is_done_without),
 		cmocka_unit_test(can_be_repeated),
 		cmocka_unit_test(process_managers_go_on_where_they_were),
