@@ -1,17 +1,16 @@
 /* A connection over tcp or ipc, on the loop of its hall. All that has come is read at once, and all
  * answers of a turn are written at once. An idle one has no buffer. */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cmd/trouped/listener/channel.h"
 #include "cmd/trouped/listener/listener_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
-#define OUTPUT_FIRST_BYTES 1000u
 #define OUTPUT_EAGER_BYTES ((size_t)256 << 10) /* are written without waiting for more answers */
 #define OUTPUT_DEAF_BYTES  ((size_t)1 << 20)   /* unsent: no more is read until the client reads */
 #define PROGRESS_BYTES     ((size_t)16 << 10)  /* less, in or out, is as good as nothing */
@@ -30,15 +29,15 @@ enum connection_state {
 struct td_connection {
 	struct td_peer peer;
 	enum connection_state state;
-	int fd;
+	struct td_channel channel;
+	bool needs_tls;
+	struct rt_stranger stranger; /* in the lobby's crowd until it is known, if there is one */
 	uv_poll_t poll;
 	int events; /* that it waits for */
 	struct rt_post arrival;
+	struct rt_timer rest;
+	bool rests; /* until that fires it is not read */
 	struct td_frames frames;
-
-	uint8_t *output;
-	size_t output_sent, output_size, output_cap;
-	bool blocked; /* the kernel did not take all of it */
 
 	/* In the lists of its hall, and in that of the entrance. */
 	TAILQ_ENTRY(td_connection) in_all, in_answered, in_stalled, in_guests;
@@ -48,22 +47,6 @@ struct td_connection {
 	size_t held_bytes;
 };
 
-/* ---- the stream ---- */
-
-/* Every byte of a client passes these two and nothing else knows of the socket's content, so this
- * is the place for encryption. Both: 0 is "not now", below 0 the end. */
-static ssize_t connection_read(const struct td_connection *connection, uint8_t *into, size_t room)
-{
-	ssize_t size = recv(connection->fd, into, room, 0);
-	return size > 0 ? size : size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
-}
-
-static ssize_t connection_write(const struct td_connection *connection, struct rt_bytes bytes)
-{
-	ssize_t size = send(connection->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
-	return size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : size;
-}
-
 /* ---- output ---- */
 
 static struct td_hall *connection_hall(const struct td_connection *connection)
@@ -71,67 +54,20 @@ static struct td_hall *connection_hall(const struct td_connection *connection)
 	return atomic_load_explicit(&connection->peer.hall, memory_order_relaxed);
 }
 
-static size_t connection_unsent(const struct td_connection *connection)
-{
-	return connection->output_size - connection->output_sent;
-}
-
-static void connection_drop_output(struct td_connection *connection)
-{
-	free(connection->output);
-	connection->output = NULL;
-	connection->output_sent = connection->output_size = connection->output_cap = 0;
-}
-
-/* NULL: no memory. */
-static uint8_t *connection_append(struct td_connection *connection, size_t size)
-{
-	size_t unsent = connection_unsent(connection);
-	if (size > connection->output_cap - connection->output_size) {
-		size_t cap = 2 * unsent + size + OUTPUT_FIRST_BYTES;
-		uint8_t *larger = malloc(cap);
-		if (larger == NULL) {
-			return NULL;
-		}
-		if (unsent > 0) {
-			memcpy(larger, connection->output + connection->output_sent, unsent);
-		}
-		connection_drop_output(connection);
-		connection->output = larger;
-		connection->output_size = unsent;
-		connection->output_cap = cap;
-	}
-	connection->output_size += size;
-	return connection->output + connection->output_size - size;
-}
-
 static uint8_t *connection_append_answer(
 	struct td_connection *connection, const struct td_route *route, size_t size)
 {
-	uint8_t *at = connection_append(
-		connection, td_frames_head_size(&connection->frames, route) + size);
+	uint8_t *at = td_channel_append(
+		&connection->channel, td_frames_head_size(&connection->frames, route) + size);
 	return at == NULL ? NULL : td_frames_head_put(&connection->frames, at, route, size);
 }
 
 /* False: the connection has ended. */
 static bool connection_flush(struct td_connection *connection)
 {
-	size_t unsent = connection_unsent(connection);
-	if (unsent == 0) {
-		return true;
-	}
-	ssize_t size = connection_write(
-		connection, rt_bytes_of(connection->output + connection->output_sent, unsent));
-	if (size < 0) {
-		return false;
-	}
-	connection->progress_bytes += (size_t)size;
-	connection->output_sent += (size_t)size;
-	connection->blocked = (size_t)size < unsent;
-	if (!connection->blocked) {
-		connection_drop_output(connection);
-	}
-	return true;
+	ssize_t size = td_channel_flush(&connection->channel);
+	connection->progress_bytes += size > 0 ? (size_t)size : 0;
+	return size >= 0;
 }
 
 /* ---- leaving a hall, for good or for another ---- */
@@ -176,6 +112,8 @@ static void connection_leave(
 	struct td_hall *hall = connection_hall(connection);
 	RT_ASSERT(connection->state == CONNECTION_SERVED);
 	connection->state = state;
+	connection->rests = false;
+	rt_timer_stop(hall->worker, &connection->rest);
 	connection_unstall(connection);
 	connection_unanswer(connection);
 	TAILQ_REMOVE(&hall->all, connection, in_all);
@@ -205,10 +143,7 @@ static void connection_on_closed(uv_handle_t *handle)
 static void connection_close_socket(struct td_connection *connection)
 {
 	struct td_listener *listener = connection->peer.listener;
-	if (connection->blocked) {
-		/* Else the kernel goes on offering what it has. */
-		const struct linger at_once = {.l_onoff = 1, .l_linger = 0};
-		(void)setsockopt(connection->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+	if (connection->channel.blocked) {
 		atomic_fetch_add_explicit(&listener->send_failures, 1, memory_order_relaxed);
 	}
 	if (connection->peer.admitted) {
@@ -216,8 +151,8 @@ static void connection_close_socket(struct td_connection *connection)
 	} else {
 		connection_unguest(connection);
 	}
-	close(connection->fd);
-	connection_drop_output(connection);
+	rt_crowd_leave(&listener->entrance.crowd, &connection->stranger);
+	td_channel_close(&connection->channel);
 }
 
 static void connection_close(struct td_connection *connection)
@@ -235,7 +170,7 @@ static void connection_cut_off(struct td_connection *connection, const char *why
 		.error = rt_bytes_str(why),
 		.retry_after_ms = TD_BUSY_RETRY_MS};
 	struct td_route route;
-	if (!connection->blocked && td_frames_route(&connection->frames, &route)) {
+	if (!connection->channel.blocked && td_frames_route(&connection->frames, &route)) {
 		uint8_t *at = connection_append_answer(connection, &route, pr_answer_size(&busy));
 		if (at != NULL) {
 			pr_answer_put(at, &busy);
@@ -283,27 +218,36 @@ static void connection_stall(struct td_connection *connection)
 
 static void connection_on_poll(uv_poll_t *poll, int status, int events);
 
+static bool connection_reads(const struct td_connection *connection)
+{
+	return !connection->stranger.queued && !connection->rests &&
+	       !(connection->channel.blocked &&
+		       td_channel_unsent(&connection->channel) > OUTPUT_DEAF_BYTES);
+}
+
 /* After anything has happened to it: what it waits for, since when, and with how much memory. */
 static void connection_settle(struct td_connection *connection)
 {
 	struct td_hall *hall = connection_hall(connection);
-	bool blocked = connection->blocked;
+	const struct td_channel *channel = &connection->channel;
+	bool reads = connection_reads(connection);
+	/* Input that TLS has taken from the socket makes that not readable, but it is writable. */
 	int events =
-		(blocked ? UV_WRITABLE : 0) |
-		(blocked && connection_unsent(connection) > OUTPUT_DEAF_BYTES ? 0 : UV_READABLE);
+		(channel->blocked || (reads && td_channel_has_input(channel)) ? UV_WRITABLE : 0) |
+		(reads ? UV_READABLE : 0);
 	if (events != connection->events) {
 		connection->events = events;
 		(void)uv_poll_start(&connection->poll, events, connection_on_poll);
 	}
-	bool stalls = blocked || td_frames_waits(&connection->frames);
+	size_t held = td_channel_held(channel);
+	bool stalls = held > 0 || td_frames_waits(&connection->frames);
 	if (!stalls || connection->progress_bytes >= PROGRESS_BYTES) {
 		connection_unstall(connection);
 	}
 	if (stalls && !connection->stalled) {
 		connection_stall(connection);
 	}
-	connection_hold(
-		connection, connection->frames.kept_cap + (blocked ? connection->output_size : 0));
+	connection_hold(connection, connection->frames.kept_cap + held);
 	hall_make_room(hall);
 }
 
@@ -363,9 +307,17 @@ static uint8_t *connection_room(struct td_peer *peer, const struct td_route *rou
 	}
 	uint8_t *at = connection_append_answer(connection, route, size);
 	if (at == NULL) { /* So that the client asks again. */
-		(void)shutdown(connection->fd, SHUT_RDWR);
+		(void)shutdown(connection->channel.fd, SHUT_RDWR);
 	}
 	return at;
+}
+
+/* Who has shown a good token leaves the crowd; one that queues there does after its turn. */
+static void connection_recognize(struct td_connection *connection)
+{
+	if (connection->peer.trusted && !connection->stranger.queued) {
+		rt_crowd_leave(&connection->peer.listener->entrance.crowd, &connection->stranger);
+	}
 }
 
 static void connection_send(struct td_peer *peer, const struct td_route *route)
@@ -373,12 +325,13 @@ static void connection_send(struct td_peer *peer, const struct td_route *route)
 	struct td_connection *connection = RT_CONTAINER(peer, struct td_connection, peer);
 	struct td_hall *hall = connection_hall(connection);
 	(void)route;
+	connection_recognize(connection);
 	if (connection->state != CONNECTION_SERVED) {
 		connection_free_if_unused(
 			connection); /* One that moves is written to on arrival. */
-	} else if (connection->blocked) {
+	} else if (connection->channel.blocked) {
 		connection_settle(connection);
-	} else if (connection_unsent(connection) >= OUTPUT_EAGER_BYTES) {
+	} else if (td_channel_unsent(&connection->channel) >= OUTPUT_EAGER_BYTES) {
 		connection_send_now(connection);
 	} else if (!connection->answered) {
 		connection->answered = true;
@@ -390,12 +343,30 @@ static void connection_send(struct td_peer *peer, const struct td_route *route)
 	}
 }
 
+static void connection_on_rested(struct rt_worker *worker, struct rt_timer *timer)
+{
+	struct td_connection *connection = RT_CONTAINER(timer, struct td_connection, rest);
+	(void)worker;
+	connection->rests = false;
+	connection_settle(connection);
+}
+
+/* It stops polling when it is settled next, or is readable. */
+static void connection_rest(struct td_peer *peer, uint32_t ms)
+{
+	struct td_connection *connection = RT_CONTAINER(peer, struct td_connection, peer);
+	if (connection->state == CONNECTION_SERVED && !connection->rests) {
+		connection->rests = true;
+		rt_timer_start(connection_hall(connection)->worker, &connection->rest, ms);
+	}
+}
+
 /* ---- moving ---- */
 
 static void connection_arrive(struct rt_worker *worker, struct rt_post *post)
 {
 	struct td_connection *connection = RT_CONTAINER(post, struct td_connection, arrival);
-	if (uv_poll_init(rt_worker_loop(worker), &connection->poll, connection->fd) != 0) {
+	if (uv_poll_init(rt_worker_loop(worker), &connection->poll, connection->channel.fd) != 0) {
 		connection_close_socket(connection);
 		connection_on_closed((uv_handle_t *)&connection->poll);
 		return;
@@ -436,7 +407,8 @@ static bool connection_may_move(const struct td_connection *connection)
 {
 	const struct td_listener *listener = connection->peer.listener;
 	return connection_hall(connection) == listener->lobby && listener->hall_count > 0 &&
-	       connection->peer.admitted && !atomic_load(&listener->stopping);
+	       connection->peer.admitted && connection->stranger.origin == NULL &&
+	       !atomic_load(&listener->stopping);
 }
 
 /* ---- input ---- */
@@ -452,11 +424,15 @@ static int connection_take(struct td_connection *connection, struct rt_bytes inp
 		if (found != TD_FRAMED_REQUEST) {
 			return found == TD_FRAMED_BROKEN ? -1 : count;
 		}
+		count++;
+		if (connection->needs_tls && connection->channel.tls == NULL) {
+			td_entrance_turn_away(&connection->peer, &route, body);
+			continue;
+		}
 		if (!connection->peer.admitted && td_entrance_admit(&connection->peer)) {
 			connection_unguest(connection);
 		}
 		td_door_take(&connection->peer, &route, body);
-		count++;
 	}
 	return count;
 }
@@ -464,13 +440,14 @@ static int connection_take(struct td_connection *connection, struct rt_bytes inp
 static void connection_receive(struct td_connection *connection)
 {
 	struct td_hall *hall = connection_hall(connection);
-	ssize_t size = connection_read(connection, hall->input, sizeof(hall->input));
+	ssize_t size = td_channel_read(&connection->channel, hall->input, sizeof(hall->input));
 	hall->read_bytes += READ_COST_BYTES + (size > 0 ? (size_t)size : 0);
 	int requests =
 		size < 0 ? -1 : connection_take(connection, rt_bytes_of(hall->input, (size_t)size));
 	if (connection->state != CONNECTION_SERVED) {
 		return;
 	}
+	connection_recognize(connection);
 	if (requests < 0) {
 		(void)connection_flush(connection);
 		connection_close(connection);
@@ -480,10 +457,30 @@ static void connection_receive(struct td_connection *connection)
 		connection_leave(connection, CONNECTION_MOVING, connection_on_left);
 	} else {
 		/* Asking more does not excuse a client that takes no answers. */
-		if (!connection->blocked) {
+		if (!connection->channel.blocked) {
 			connection->progress_bytes += requests > 0 ? PROGRESS_BYTES : (size_t)size;
 		}
-		connection_settle(connection);
+		if (connection->answered || connection->channel.blocked) {
+			connection_settle(connection);
+		} else { /* the greeting, which had to wait for TLS */
+			connection_send_now(connection);
+		}
+	}
+}
+
+static struct td_connection *connection_of(struct rt_stranger *stranger)
+{
+	return RT_CONTAINER(stranger, struct td_connection, stranger);
+}
+
+void td_connection_serve(struct rt_stranger *stranger)
+{
+	struct td_connection *connection = connection_of(stranger);
+	connection_receive(connection);
+	struct rt_stranger *other = rt_crowd_shakes(&connection->peer.listener->entrance.crowd,
+		stranger, td_channel_shakes_hands(&connection->channel));
+	if (other != NULL) {
+		connection_close(connection_of(other));
 	}
 }
 
@@ -498,8 +495,15 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	if ((events & UV_WRITABLE) != 0) {
 		connection_send_now(connection);
 	}
-	if ((events & UV_READABLE) != 0 && connection->state == CONNECTION_SERVED) {
+	bool readable = connection->state == CONNECTION_SERVED && connection_reads(connection) &&
+			((events & UV_READABLE) != 0 || td_channel_has_input(&connection->channel));
+	if (readable && connection->stranger.origin != NULL) {
+		rt_crowd_queue(&hall->listener->entrance.crowd, &connection->stranger);
+		connection_settle(connection);
+	} else if (readable) {
 		connection_receive(connection);
+	} else if (connection->rests) {
+		connection_settle(connection);
 	}
 	/* libuv goes through all that are readable first, however many; heartbeats must not wait. */
 	if (hall->read_bytes >= YIELD_BYTES) {
@@ -508,21 +512,26 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	}
 }
 
-void td_connection_open(struct td_listener *listener, int fd, bool ipc)
+void td_connection_open(struct td_listener *listener, int fd, const struct td_port *port)
 {
-	static const struct td_carrier carrier = {.room = connection_room, .send = connection_send};
+	static const struct td_carrier carrier = {
+		.room = connection_room, .send = connection_send, .rest = connection_rest};
 	struct td_hall *lobby = listener->lobby;
 	struct td_connection *connection = calloc(1, sizeof(*connection));
-	uint8_t *greeting =
-		connection == NULL ? NULL : connection_append(connection, TD_GREETING_BYTES);
+	uint8_t *greeting = connection == NULL
+				    ? NULL
+				    : td_channel_append(&connection->channel, TD_GREETING_BYTES);
 	if (greeting == NULL) {
 		free(connection);
 		close(fd);
 		return;
 	}
 	memcpy(greeting, TD_GREETING, TD_GREETING_BYTES);
-	connection->fd = fd;
-	connection->frames.ipc = ipc;
+	connection->channel.fd = fd;
+	connection->frames.ipc = port->ipc;
+	connection->channel.offer = port->ipc ? NULL : listener->options.tls;
+	connection->needs_tls = port->tls && !listener->options.lenient;
+	rt_timer_init(&connection->rest, connection_on_rested);
 	connection->came_ms = rt_worker_now_ms(lobby->worker);
 	connection->peer.carrier = &carrier;
 	td_pass_init(&connection->peer.pass, fd, listener->options.beside != NULL);
@@ -530,6 +539,9 @@ void td_connection_open(struct td_listener *listener, int fd, bool ipc)
 	if (!connection->peer.admitted) {
 		TAILQ_INSERT_TAIL(&listener->entrance.guests, connection, in_guests);
 		listener->entrance.guest_count++;
+	}
+	if (listener->entrance.wary) {
+		rt_crowd_join(&listener->entrance.crowd, &connection->stranger, fd);
 	}
 	atomic_fetch_add(&lobby->count, 1);
 	connection_arrive(lobby->worker, &connection->arrival);
@@ -559,6 +571,19 @@ bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
 	return true;
 }
 
+bool td_hall_dismiss_stranger(const struct td_peer *favoured, uint64_t age_ms)
+{
+	struct td_listener *listener = favoured->listener;
+	struct rt_stranger *spare = rt_crowd_spare(&listener->entrance.crowd);
+	if (spare == NULL || &connection_of(spare)->peer == favoured ||
+		connection_of(spare)->came_ms + age_ms >
+			rt_worker_now_ms(listener->lobby->worker)) {
+		return false;
+	}
+	connection_close(connection_of(spare));
+	return true;
+}
+
 void td_hall_vacate(struct td_hall *hall)
 {
 	while (!TAILQ_EMPTY(&hall->all)) {
@@ -571,7 +596,7 @@ bool td_hall_has_unsent(const struct td_hall *hall)
 {
 	const struct td_connection *connection;
 	TAILQ_FOREACH (connection, &hall->all, in_all) {
-		if (connection_unsent(connection) > 0) {
+		if (td_channel_unsent(&connection->channel) > 0) {
 			return true;
 		}
 	}

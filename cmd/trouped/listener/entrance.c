@@ -1,6 +1,6 @@
 /* Accepts connections. One too many is accepted as well, as a guest: it is answered BUSY, and
  * admitted once there is a place. Guests have few places of their own, and the oldest gives its
- * place to the next. */
+ * place to the next. Where tokens are needed, a place is one's own only once a good one was shown. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/resource.h>
@@ -8,18 +8,21 @@
 #include <unistd.h>
 
 #include "cmd/trouped/listener/listener_core.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
-#define ACCEPTS         32u /* before those that are here have their turn */
-#define GUESTS_MAX      1024u
-#define GUEST_MS        100u /* in which a guest can ask and be told */
-#define PAUSE_MS        10u
-#define WARN_EVERY_MS   60000u
-#define DESCRIPTORS_MAX (1u << 24)
-#define CONNECTION_BYTES \
-	(32u * 1024u) /* of memory for each; an idle one takes 5, with the kernel */
+#define ACCEPTS              32u /* before those that are here have their turn */
+#define GUESTS_MAX           1024u
+#define GUEST_MS             100u /* in which a guest can ask and be told */
+#define OUSTED_MAX           4u   /* for one place; a guest that goes leaves none */
+#define PAUSE_MS             10u
+#define WARN_EVERY_MS        60000u
+#define DESCRIPTORS_MAX      (1u << 24)
+/* Of memory for each. An idle one takes 5 KB with the kernel, and 20 with TLS. */
+#define CONNECTION_BYTES     (32u * 1024u)
+#define TLS_CONNECTION_BYTES (128u * 1024u)
 
 /* ---- how many ---- */
 
@@ -41,7 +44,8 @@ static void entrance_set_limits(struct td_listener *listener)
 	if (options->connections_max == 0) {
 		options->connections_max =
 			entrance_least(most - entrance_least(options->descriptors_wanted, all / 4),
-				rt_memory_limit() / CONNECTION_BYTES);
+				rt_memory_limit() / (options->tls != NULL ? TLS_CONNECTION_BYTES
+									  : CONNECTION_BYTES));
 	} else if (options->connections_max > most) {
 		rt_log(RT_LOG_WARN, "listener",
 			"%u connections were asked for, but %u open files (ulimit -n) allow %u",
@@ -66,11 +70,31 @@ static bool entrance_has_descriptors(const struct td_entrance *entrance)
 	return fd >= 0 && fd < entrance->descriptor_max;
 }
 
+/* While they are few, each has the time to show a token: else newcomers would oust each other. */
+static bool entrance_oust_stranger(const struct td_peer *peer)
+{
+	const struct td_entrance *entrance = &peer->listener->entrance;
+	return td_guard_required(peer->listener->options.guard) &&
+	       td_hall_dismiss_stranger(
+		       peer, entrance->crowd.count > entrance->guest_count + entrance->guests_max
+				     ? 0
+				     : GUEST_MS);
+}
+
+static bool entrance_has_place(const struct td_listener *listener)
+{
+	return atomic_load(&listener->connections) < listener->options.connections_max &&
+	       entrance_has_descriptors(&listener->entrance);
+}
+
 bool td_entrance_admit(struct td_peer *peer)
 {
 	struct td_listener *listener = peer->listener;
-	peer->admitted = atomic_load(&listener->connections) < listener->options.connections_max &&
-			 entrance_has_descriptors(&listener->entrance);
+	bool place = entrance_has_place(listener);
+	for (uint32_t i = 0; !place && i < OUSTED_MAX && entrance_oust_stranger(peer); i++) {
+		place = entrance_has_place(listener);
+	}
+	peer->admitted = place;
 	atomic_fetch_add(&listener->connections, peer->admitted);
 	return peer->admitted;
 }
@@ -94,6 +118,27 @@ void td_entrance_greet(struct td_listener *listener, struct td_peer *peer)
 			"ulimit -n)",
 			atomic_load(&listener->connections), listener->options.connections_max);
 	}
+}
+
+/* In plain words, which are the only ones that such a client can show to its user. */
+void td_entrance_turn_away(struct td_peer *peer, const struct td_route *route, struct rt_bytes body)
+{
+	struct pr_answer one = {.code = TROUPE__CODE__CODE_UNAUTHENTICATED,
+		.error = rt_bytes_str("this port speaks TLS: use tls+tcp:// in place of tcp://")};
+	struct pr_call call;
+	size_t size = 0;
+	uint32_t count = 0;
+	for (struct rt_bytes rest = body; count < PR_CALLS_MAX && pr_batch_next(&rest, &call) == 1;
+		count++) {
+		one.call_id = call.call_id;
+		size += pr_answer_size(&one);
+	}
+	uint8_t *at = peer->carrier->room(peer, route, size);
+	for (; at != NULL && count > 0 && pr_batch_next(&body, &call) == 1; count--) {
+		one.call_id = call.call_id;
+		at = pr_answer_put(at, &one);
+	}
+	peer->carrier->send(peer, route);
 }
 
 /* ---- accepting ---- */
@@ -164,7 +209,7 @@ static bool entrance_let_first_in(struct td_listener *listener, const struct td_
 	if (fd < 0) {
 		return errno == EAGAIN || errno == ECONNABORTED || errno == EINTR;
 	}
-	td_connection_open(listener, fd, port->ipc);
+	td_connection_open(listener, fd, port);
 	return true;
 }
 
@@ -182,7 +227,7 @@ static void entrance_on_port(uv_poll_t *poll, int status, int events)
 		if (fd < 0) {
 			return;
 		}
-		td_connection_open(listener, fd, port->ipc);
+		td_connection_open(listener, fd, port);
 	}
 }
 
@@ -198,6 +243,11 @@ void td_entrance_init(struct td_listener *listener)
 rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info)
 {
 	struct td_entrance *entrance = &listener->entrance;
+	const struct td_listener_options *options = &listener->options;
+	entrance->wary = options->beside == NULL &&
+			 (options->tls != NULL || td_guard_required(options->guard));
+	rt_crowd_init(
+		&entrance->crowd, rt_worker_loop(listener->lobby->worker), td_connection_serve);
 	for (uint32_t i = 0; i < entrance->port_count; i++) {
 		struct td_port *port = &entrance->ports[i];
 		int failed = uv_poll_init(

@@ -88,6 +88,11 @@ static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *i
 	for (size_t i = 0; i < listener->options.url_count; i++) {
 		const char *url = listener->options.urls[i];
 		int port = 0;
+		if (td_url_is_tls(url) && listener->options.tls == NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"listen on %s: that needs --tls auto, or --tls-cert and --tls-key",
+				url);
+		}
 		RT_TRY(td_url_is_nngs(url) ? td_ws_listen(listener, url, &port, info)
 					   : td_ports_open(&listener->entrance, url, &port, info));
 		listener->urls[i] = listener_dialable(url, port);

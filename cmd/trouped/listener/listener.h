@@ -7,7 +7,9 @@
  * Memory:   a message is kept until its last call is done, because the calls are views of it.
  * Limits:   all below, and 256 MiB of messages, 32 MiB and 256 messages of one connection. What is
  *           over one is answered BUSY, also on a connection too many. Cut off is a client that
- *           sends over PR_FRAME_MAX, or stalls inside a message or with its answers.
+ *           sends over PR_FRAME_MAX, or stalls inside a message or with its answers. Those
+ *           that have not shown a token where one is needed take turns, and give their places to
+ *           newcomers: runtime/tls/crowd.h.
  * Blocking: close waits for the calls under way; the node must still answer them or have done so.
  */
 #ifndef CMD_TROUPED_LISTENER_LISTENER_H
@@ -34,12 +36,12 @@ struct td_listener_views {
 };
 
 struct td_listener_options {
-	const char *const *urls; /* tcp://, ipc://, ws:// */
+	const char *const *urls; /* tcp://, tls+tcp://, ipc://, ws:// */
 	size_t url_count;
 	struct sh_node *node; /* NULL: all calls go to views */
 	struct td_listener_views views;
 	struct td_guard *guard;
-	struct rt_tls *tls; /* NULL: none is spoken */
+	struct rt_tls *tls; /* taken on tcp:// too, never on ws://; NULL: none is spoken */
 	bool lenient;       /* tls+tcp:// takes plain connections too */
 	/* It is the node's own socket beside this one, whose numbers it tells; NULL: it is not. */
 	const struct td_listener *beside;
@@ -56,7 +58,7 @@ struct td_listener_options {
 	size_t held_bytes_max;     /* for all such clients; 512 MiB, less where memory is short */
 };
 
-/* RT_E_INVAL: not a URL. RT_E_IO: address in use, not permitted. RT_E_NOMEM. */
+/* RT_E_INVAL: not a URL, or tls+tcp:// without `tls`. RT_E_IO: address in use, not permitted. RT_E_NOMEM. */
 RT_NODISCARD rt_err td_listener_open(const struct td_listener_options *options,
 	struct td_listener **out, struct rt_errinfo *info);
 /* What a client dials: as given, with the port filled in where it was 0. Valid until close. */

@@ -4,7 +4,7 @@
  *   listener.c    its life and its limits
  *   ports.c       the sockets that it listens on
  *   entrance.c    accepts, and says who is one too many
- *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire
+ *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire, channel.c their TLS
  *   ws.c          the same by nng, for ws
  *   door.c        a message becomes calls, and their answers a message
  *
@@ -12,9 +12,10 @@
  * there before the node's workers and after them, and on a node that has none. A connection is in
  * one hall at a time, and only that thread touches it:
  *
- *   accepted --> lobby --its first message--> the emptiest hall of a worker --stop--> lobby
+ *   accepted --> lobby --a message that the guard lets through--> the emptiest hall of a worker
+ *                  ^----------------------------stop-------------------------------'
  *
- * So clients that come, go or stall without saying anything cost the workers nothing.
+ * So clients that come, go, shake hands, guess or stall cost the workers nothing.
  */
 #ifndef CMD_TROUPED_LISTENER_LISTENER_CORE_H
 #define CMD_TROUPED_LISTENER_LISTENER_CORE_H
@@ -26,6 +27,7 @@
 #include "cmd/trouped/listener/listener.h"
 #include "proto/client/url.h"
 #include "runtime/base/annot.h"
+#include "runtime/tls/crowd.h"
 
 #define TD_PORTS_MAX     (TD_URLS_MAX * PR_ADDRESSES_MAX)
 #define TD_SPARES        8u
@@ -42,6 +44,8 @@ struct td_carrier {
 	/* Where to write a body of this size. NULL: nowhere, the peer is gone or cut off. */
 	uint8_t *(*room)(struct td_peer *peer, const struct td_route *route, size_t size);
 	void (*send)(struct td_peer *peer, const struct td_route *route);
+	/* It is not read for so long; answers still go out. Before the `send` of a message. */
+	void (*rest)(struct td_peer *peer, uint32_t ms);
 };
 
 /* A client, and how much of the node it uses right now. */
@@ -81,6 +85,7 @@ struct td_port {
 	uv_poll_t poll;
 	int fd;
 	bool ipc;
+	bool tls;   /* its URL says so */
 	char *path; /* its file; NULL: none */
 };
 
@@ -93,6 +98,8 @@ struct td_entrance {
 	struct td_connections guests; /* not admitted; oldest first */
 	uint32_t guest_count, guests_max;
 	int descriptor_max; /* those above are left to the store and the cluster */
+	bool wary;          /* there is TLS or a need of tokens: connections begin in the crowd */
+	struct rt_crowd crowd;
 	struct rt_timer pause;
 	uint64_t last_id;
 	uint64_t warned_ms;
@@ -132,9 +139,10 @@ void td_door_hung_up(struct td_peer *peer);
 /* ---- url.c ---- */
 /* Its transport is left to nng. */
 bool td_url_is_nngs(const char *url);
+bool td_url_is_tls(const char *url);
 
 /* ---- ports.c; before the lobby runs ---- */
-/* Listens at all addresses of a tcp, ipc or abstract URL. port: the one that was taken. */
+/* Listens at all addresses of a tcp, tls+tcp, ipc or abstract URL. port: the one that was taken. */
 RT_NODISCARD rt_err td_ports_open(
 	struct td_entrance *entrance, const char *url, int *port, struct rt_errinfo *info);
 void td_port_close(struct td_port *port); /* any thread */
@@ -144,17 +152,23 @@ void td_port_close(struct td_port *port); /* any thread */
 void td_entrance_init(struct td_listener *listener);
 RT_NODISCARD rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info);
 void td_entrance_stop(struct td_listener *listener);
-/* Admits a peer if there is a place. */
+/* Admits a peer if there is a place, or one who has shown no token can be made to give its own. */
 bool td_entrance_admit(struct td_peer *peer);
 /* A new peer, in the lobby; admitted if there is a place. */
 void td_entrance_greet(struct td_listener *listener, struct td_peer *peer);
+/* Answers a message that has come without TLS where that is needed. */
+void td_entrance_turn_away(
+	struct td_peer *peer, const struct td_route *route, struct rt_bytes body);
 
 /* ---- connection.c; in the hall ---- */
 void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker);
 /* Takes the descriptor. */
-void td_connection_open(struct td_listener *listener, int fd, bool ipc);
+void td_connection_open(struct td_listener *listener, int fd, const struct td_port *port);
+void td_connection_serve(struct rt_stranger *stranger); /* its turn in the crowd */
 /* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
 bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms);
+/* Likewise the one that the crowd can spare best, for the sake of another. */
+bool td_hall_dismiss_stranger(const struct td_peer *favoured, uint64_t age_ms);
 void td_hall_vacate(struct td_hall *hall); /* all go to the lobby */
 bool td_hall_has_unsent(const struct td_hall *hall);
 void td_hall_close_all(struct td_hall *hall);

@@ -132,7 +132,7 @@ static const char *ports_open_tcp(struct td_entrance *entrance, const nng_url *u
 	if (strtoul(url->u_port, NULL, 10) > UINT16_MAX) {
 		return "a port is 65535 at most";
 	}
-	char version = url->u_scheme[strlen("tcp")];
+	char version = url->u_scheme[strlen(url->u_scheme) - 1];
 	const struct addrinfo hints = {.ai_flags = AI_PASSIVE,
 		.ai_socktype = SOCK_STREAM,
 		.ai_family = version == '4'   ? AF_INET
@@ -230,8 +230,12 @@ rt_err td_ports_open(
 		return rt_errinfo_set(info, RT_E_INVAL, "listen on %s: that is not a URL", url);
 	}
 	const char *why = NULL;
-	if (strncmp(parsed->u_scheme, "tcp", 3) == 0) {
+	if (strstr(parsed->u_scheme, "tcp") != NULL) {
+		uint32_t first = entrance->port_count;
 		why = ports_open_tcp(entrance, parsed, port);
+		for (uint32_t i = first; i < entrance->port_count; i++) {
+			entrance->ports[i].tls = td_url_is_tls(url);
+		}
 	} else if (strcmp(parsed->u_scheme, "abstract") == 0) {
 		why = ports_open_abstract(entrance, parsed->u_path);
 	} else {

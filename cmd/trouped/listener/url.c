@@ -40,7 +40,8 @@ static bool host_loopback(const char *host)
 rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info)
 {
 	static const char *const local[] = {"ipc", "unix", "abstract", "inproc", NULL};
-	static const char *const net[] = {"tcp", "tcp4", "tcp6", "ws", NULL};
+	static const char *const net[] = {
+		"tcp", "tcp4", "tcp6", "tls+tcp", "tls+tcp4", "tls+tcp6", "ws", NULL};
 	nng_url *parsed = NULL;
 	if (strstr(url, "://") == NULL || nng_url_parse(&parsed, url) != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -55,17 +56,25 @@ rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info
 		*out_loopback = host_loopback(parsed->u_hostname);
 	} else {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"\"%s\": transport %s is not offered; use tcp, ws or ipc", url,
-			parsed->u_scheme);
+			"\"%s\": transport %s is not offered; use %s", url, parsed->u_scheme,
+			strncmp(parsed->u_scheme, "wss", 3) == 0 ||
+					strstr(parsed->u_scheme, "tls") != NULL
+				? "tls+tcp for encryption"
+				: "tcp, tls+tcp, ws or ipc");
 	}
 	nng_url_free(parsed);
 	return err;
 }
 
+bool td_url_is_tls(const char *url)
+{
+	return strncasecmp(url, "tls+tcp", strlen("tls+tcp")) == 0;
+}
+
 bool td_url_is_nngs(const char *url)
 {
-	static const char *const ours[] = {
-		"tcp://", "tcp4://", "tcp6://", "ipc://", "unix://", "abstract://"};
+	static const char *const ours[] = {"tls+tcp://", "tls+tcp4://", "tls+tcp6://", "tcp://",
+		"tcp4://", "tcp6://", "ipc://", "unix://", "abstract://"};
 	for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++) {
 		if (strncasecmp(url, ours[i], strlen(ours[i])) == 0) {
 			return false;

@@ -228,11 +228,18 @@ static void ws_moved(struct rt_worker *worker, struct rt_post *post)
 	}
 }
 
+/* nng reads all of them. */
+static void ws_read_on(struct td_peer *peer, uint32_t ms)
+{
+	(void)peer, (void)ms;
+}
+
 /* ---- connections ---- */
 
 static void ws_came(struct rt_worker *worker, struct rt_post *post)
 {
-	static const struct td_carrier carrier = {.room = ws_room, .send = ws_send};
+	static const struct td_carrier carrier = {
+		.room = ws_room, .send = ws_send, .rest = ws_read_on};
 	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
 	struct td_ws *ws = event->ws;
 	struct ws_client *client = RT_MUST(calloc(1, sizeof(*client)));

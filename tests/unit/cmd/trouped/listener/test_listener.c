@@ -401,7 +401,7 @@ static void tells_loopback_from_the_rest(void **state)
 	static const char *const far[] = {"tcp://0.0.0.0:7470", "tcp://*:7470", "tcp://:7470",
 		"tcp://192.168.1.1:7470", "tcp://127.evil.example:1", "ws://*:80/", "tcp://[::]:5"};
 	static const char *const bad[] = {
-		"", "7470", "127.0.0.1:7470", "http://127.0.0.1/", "tls+tcp://127.0.0.1:1"};
+		"", "7470", "127.0.0.1:7470", "http://127.0.0.1/", "wss://127.0.0.1:1"};
 	struct rt_errinfo info = {0};
 	bool loopback = false;
 	for (size_t i = 0; i < sizeof(near) / sizeof(near[0]); i++) {
