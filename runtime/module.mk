@@ -29,8 +29,10 @@ runtime_SRCS := \
 	runtime/sched/system.c \
 	runtime/sched/timer.c \
 	runtime/sched/wake.c \
+	runtime/tls/authority.c \
 	runtime/tls/certificate.c \
 	runtime/tls/crowd.c \
+	runtime/tls/identity.c \
 	runtime/tls/pem.c \
 	runtime/tls/stream.c \
 	runtime/tls/tls.c \
