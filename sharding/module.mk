@@ -37,6 +37,7 @@ sharding_SRCS := \
 	sharding/node/node_calls.c \
 	sharding/node/node_catalog.c \
 	sharding/node/node_door.c \
+	sharding/node/node_enter.c \
 	sharding/node/node_place.c \
 	sharding/replica/outbox.c \
 	sharding/transport/outgoing.c \
@@ -80,11 +81,15 @@ sharding_SRCS := \
 	sharding/transport/socket.c \
 	sharding/region/space.c \
 	sharding/region/strangers.c \
+	sharding/node/node_stand.c \
 	sharding/node/node_status.c \
 	sharding/node/node_work.c \
 	sharding/region/tail.c \
 	sharding/transport/transport.c \
+	sharding/transport/transport_bytes.c \
+	sharding/transport/transport_dial.c \
 	sharding/transport/transport_gate.c \
+	sharding/transport/transport_hello.c \
 	sharding/transport/transport_in.c \
 	sharding/transport/transport_intake.c \
 	sharding/transport/transport_out.c

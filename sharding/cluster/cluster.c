@@ -90,6 +90,30 @@ static bool refuse_urls(struct troupe_out *out, const char *rpc, const char *pee
 	return true;
 }
 
+static bool cluster_is_digest(const char *text)
+{
+	return strlen(text) == 64 && strspn(text, "0123456789abcdef") == 64;
+}
+
+/* That of a node which has left counts too: it is not to come back under another number. */
+static bool refuse_identity(
+	const Troupe__Cluster__ClusterState *state, const char *identity, struct troupe_out *out)
+{
+	if (identity[0] == '\0') {
+		return true;
+	}
+	if (!cluster_is_digest(identity)) {
+		return troupe_refuse(out, "identity must be 64 hexadecimal digits");
+	}
+	for (size_t i = 0; state != NULL && i < state->n_members; i++) {
+		if (strcmp(state->members[i]->identity, identity) == 0) {
+			return troupe_refuse(out, "this is the identity of node %" PRIu64,
+				state->members[i]->node);
+		}
+	}
+	return true;
+}
+
 static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Found *command, struct troupe_out *out)
 {
@@ -123,25 +147,32 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	event.founder = &founder;
 	if (!refuse_settings(out, event.replication, event.moves_max, event.dead_after_ms) ||
 		!refuse_node(out, founder.key, founder.name) ||
-		!refuse_urls(out, founder.rpc, founder.peer)) {
+		!refuse_urls(out, founder.rpc, founder.peer) ||
+		!refuse_identity(NULL, founder.identity, out)) {
 		return false;
 	}
 	troupe_emit(out, &event.base);
 	return true;
 }
 
-/* Nothing is emitted if the member has these URLs already. */
-static void emit_announced(
-	const Troupe__Cluster__Member *member, char *rpc, char *peer, struct troupe_out *out)
+/* Nothing is emitted if the member has all of it already. */
+static void emit_announced(const Troupe__Cluster__Member *member,
+	const Troupe__Cluster__Announce *news, struct troupe_out *out)
 {
 	Troupe__Cluster__NodeAnnounced event = TROUPE__CLUSTER__NODE_ANNOUNCED__INIT;
-	if (strcmp(member->rpc, rpc) == 0 && strcmp(member->peer, peer) == 0) {
-		return;
-	}
 	event.node = member->node;
-	event.rpc = rpc;
-	event.peer = peer;
-	troupe_emit(out, &event.base);
+	event.rpc = news->rpc;
+	event.peer = news->peer;
+	if (strcmp(member->identity, news->identity) != 0) {
+		event.identity = news->identity;
+	}
+	if (strcmp(member->authority, news->authority) != 0) {
+		event.authority = news->authority;
+	}
+	if (strcmp(member->rpc, news->rpc) != 0 || strcmp(member->peer, news->peer) != 0 ||
+		event.identity[0] != '\0' || event.authority[0] != '\0') {
+		troupe_emit(out, &event.base);
+	}
 }
 
 /* The nodes as they are once the joining one is among them. */
@@ -180,8 +211,14 @@ static bool join_again(const Troupe__Cluster__ClusterState *state,
 			"node %" PRIu64 " has left the cluster; join with an empty data folder",
 			known->node);
 	}
+	if (strcmp(known->identity, command->identity) != 0 && known->identity[0] != '\0') {
+		return troupe_refuse(out, "node %" PRIu64 " has another identity", known->node);
+	}
 	if (command->rpc[0] != '\0' || command->peer[0] != '\0') {
-		emit_announced(known, command->rpc, command->peer, out);
+		Troupe__Cluster__Announce news = TROUPE__CLUSTER__ANNOUNCE__INIT;
+		news.rpc = command->rpc;
+		news.peer = command->peer;
+		emit_announced(known, &news, out);
 		member.rpc = command->rpc;
 		member.peer = command->peer;
 	}
@@ -207,6 +244,9 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 			return join_again(state, state->members[i], command, out);
 		}
 	}
+	if (!refuse_identity(state, command->identity, out)) {
+		return false;
+	}
 	if (state->n_members - sh_cluster_count(state, SH_NODE_LEFT) >= SH_CLUSTER_NODES_MAX) {
 		return troupe_refuse(
 			out, "the cluster has %u nodes, which is the limit", SH_CLUSTER_NODES_MAX);
@@ -217,9 +257,31 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 	member.name = command->name[0] != '\0' ? command->name : name;
 	member.rpc = command->rpc;
 	member.peer = command->peer;
+	member.identity = command->identity;
 	event.member = &member;
 	troupe_emit(out, &event.base);
 	reply_joined(state, &member, out);
+	return true;
+}
+
+/* Of two nodes that are started with an authority to make, one does. */
+static bool refuse_authority(const Troupe__Cluster__ClusterState *state,
+	const Troupe__Cluster__Announce *command, struct troupe_out *out)
+{
+	const char *said = command->authority;
+	if (strcmp(said, SH_CLUSTER_CLAIMED) != 0) {
+		return said[0] == '\0' ||
+		       (strncmp(said, "sha256:", 7) == 0 && cluster_is_digest(said + 7)) ||
+		       troupe_refuse(out, "authority must be sha256: and 64 hexadecimal digits");
+	}
+	for (size_t i = 0; i < state->n_members; i++) {
+		const Troupe__Cluster__Member *other = state->members[i];
+		if (other->node != command->node && other->state != SH_NODE_LEFT &&
+			other->authority[0] != '\0') {
+			return troupe_refuse(
+				out, "node %" PRIu64 " has the authority", other->node);
+		}
+	}
 	return true;
 }
 
@@ -227,10 +289,20 @@ static bool decide_announce(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Announce *command, struct troupe_out *out)
 {
 	const Troupe__Cluster__Member *member = sh_cluster_present(state, command->node, out);
-	if (member == NULL || !refuse_urls(out, command->rpc, command->peer)) {
+	if (member == NULL || !refuse_urls(out, command->rpc, command->peer) ||
+		!refuse_authority(state, command, out)) {
 		return false;
 	}
-	emit_announced(member, command->rpc, command->peer, out);
+	if (command->identity[0] != '\0' && strcmp(member->identity, command->identity) != 0) {
+		if (member->identity[0] != '\0') {
+			return troupe_refuse(
+				out, "node %" PRIu64 " has another identity", member->node);
+		}
+		if (!refuse_identity(state, command->identity, out)) {
+			return false;
+		}
+	}
+	emit_announced(member, command, out);
 	return true;
 }
 
@@ -443,7 +515,7 @@ const struct troupe_aggregate sh_cluster_aggregate = {
 	.evolve = sh_cluster_evolve,
 	.answer = sh_cluster_answer,
 	.snapshot = &troupe__cluster__cluster_state__descriptor,
-	.snapshot_version = 1,
+	.snapshot_version = 2, /* who writes 1 leaves out identities that it has not understood */
 	.save = sh_cluster_save,
 	.restore = sh_cluster_restore,
 };

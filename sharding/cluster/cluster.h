@@ -29,6 +29,8 @@
 #define SH_CLUSTER_TYPE      "cluster" /* and the id of its one entity */
 /* The refusal of a founder whose first command is under way: the node that joins asks again. */
 #define SH_CLUSTER_UNFOUNDED "the cluster is not founded"
+/* Member.authority of the one node that is to make the cluster's. */
+#define SH_CLUSTER_CLAIMED   "claimed"
 
 #define SH_CLUSTER_NODES_MAX       64u  /* that have not left */
 #define SH_CLUSTER_KNOWN_MAX       192u /* with those that have */

@@ -256,6 +256,12 @@ static bool apply_announced(
 	}
 	set_text(&member->rpc, event->rpc);
 	set_text(&member->peer, event->peer);
+	if (event->identity[0] != '\0') {
+		set_text(&member->identity, event->identity);
+	}
+	if (event->authority[0] != '\0') {
+		set_text(&member->authority, event->authority);
+	}
 	return true;
 }
 

@@ -173,6 +173,7 @@ static void coordinator_found(struct sh_coordinator *coordinator)
 	founder.name = (char *)(uintptr_t)options->name;
 	founder.rpc = (char *)(uintptr_t)options->rpc;
 	founder.peer = (char *)(uintptr_t)options->peer;
+	founder.identity = (char *)(uintptr_t)options->identity;
 	message.cluster = (char *)(uintptr_t)options->cluster;
 	message.shard_count = options->shard_count;
 	message.replication = options->replication;

@@ -34,8 +34,8 @@ struct sh_coordinator_options {
 	const struct sh_coordinator_port *port;
 	uint64_t node; /* this one */
 	/* For the first command of a cluster that has none; key NULL: this node founds none.
-	 * Borrowed until the coordinator is freed; name, rpc and peer may be NULL. */
-	const char *cluster, *key, *name, *rpc, *peer;
+	 * Borrowed until the coordinator is freed; all after key may be NULL. */
+	const char *cluster, *key, *name, *rpc, *peer, *identity;
 	uint32_t shard_count, replication, dead_after_ms; /* 0: as in cluster.h */
 };
 

@@ -27,6 +27,12 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 	coordinator_status_print_text(out, "rpc", member->rpc);
 	coordinator_status_print_text(out, "peer", member->peer);
 	coordinator_status_print_text(out, "state", states[member->state]);
+	if (member->identity[0] != '\0') {
+		coordinator_status_print_text(out, "identity", member->identity);
+	}
+	if (member->authority[0] != '\0') {
+		coordinator_status_print_text(out, "authority", member->authority);
+	}
 	pr_text_printf(out,
 		",\"reachable\":%s,\"heardMs\":%" PRIu64 ",\"replicas\":%" PRIu32
 		",\"leaders\":%" PRIu32 ",\"spaceLow\":%s}",

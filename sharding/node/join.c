@@ -5,13 +5,17 @@
 #include <troupe/client.h>
 #include <uv.h>
 
+#include "proto/client/credentials.h"
 #include "proto/guard.h"
 #include "runtime/base/assert.h"
+#include "runtime/tls/authority.h"
 #include "sharding/cluster/cluster.h"
 
 #define TRY_MS 10000u /* then the cluster is asked again */
 
 struct sh_joining {
+	struct sh_node_keys keys;
+	bool enters; /* by CLUSTER "enter" */
 	struct troupe_client *client;
 	uint8_t *payload;
 	size_t payload_size;
@@ -20,49 +24,87 @@ struct sh_joining {
 	bool asking;
 	rt_err err;
 	Troupe__Cluster__Joined *joined;
+	char *authority;
 	struct rt_errinfo info;
 };
 
-static rt_err read_reply(
-	const struct troupe_answer *answer, Troupe__Cluster__Joined **out, struct rt_errinfo *info)
+static Troupe__Cluster__Joined *read_entered(struct sh_joining *joining, struct rt_bytes bytes)
+{
+	Troupe__Cluster__Entered *entered =
+		pr_guard_unpack(&troupe__cluster__entered__descriptor, NULL, bytes);
+	if (entered == NULL) {
+		return NULL;
+	}
+	Troupe__Cluster__Joined *joined = entered->joined;
+	entered->joined = NULL;
+	joining->authority = RT_MUST(strdup(entered->authority));
+	troupe__cluster__entered__free_unpacked(entered, NULL);
+	return joined;
+}
+
+static rt_err read_reply(struct sh_joining *joining, const struct troupe_answer *answer)
 {
 	struct rt_bytes bytes = rt_bytes_of(answer->payload, answer->payload_size);
-	*out = pr_guard_unpack(&troupe__cluster__joined__descriptor, NULL, bytes);
-	if (*out == NULL || (*out)->node == 0 || strlen((*out)->cluster) != 32 ||
-		(*out)->shard_count == 0) {
-		troupe__cluster__joined__free_unpacked(*out, NULL);
-		*out = NULL;
-		return rt_errinfo_set(info, RT_E_PROTO, "the cluster's answer cannot be read");
+	Troupe__Cluster__Joined *joined =
+		joining->enters
+			? read_entered(joining, bytes)
+			: pr_guard_unpack(&troupe__cluster__joined__descriptor, NULL, bytes);
+	if (joined == NULL || joined->node == 0 || strlen(joined->cluster) != 32 ||
+		joined->shard_count == 0) {
+		troupe__cluster__joined__free_unpacked(joined, NULL);
+		return rt_errinfo_set(
+			&joining->info, RT_E_PROTO, "the cluster's answer cannot be read");
 	}
+	joining->joined = joined;
 	return RT_OK;
+}
+
+static rt_err read_refusal(struct sh_joining *joining, const struct troupe_answer *answer)
+{
+	struct rt_errinfo *info = &joining->info;
+	bool invited = joining->keys.invitation != NULL;
+	bool shut = answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN;
+	bool refused =
+		answer->code == TROUPE_REFUSED && strcmp(answer->error, SH_CLUSTER_UNFOUNDED) != 0;
+	if (invited && (shut || refused)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the invitation is not taken: %s. `troupe cluster invite` prints a new one",
+			answer->error);
+	}
+	if (answer->code == TROUPE_E_CONNECT && strstr(answer->error, PR_NOT_TRUSTED) != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL, "%s: %s",
+			invited ? "the invitation does not fit, and was not shown" : "join",
+			answer->error);
+	}
+	if (shut) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"join: %s. A new node needs the line that `troupe cluster invite` prints",
+			answer->error);
+	}
+	if (refused) {
+		return rt_errinfo_set(info, RT_E_INVAL, "refused: %s", answer->error);
+	}
+	return rt_errinfo_set(info, RT_E_UNAVAILABLE, "%s%s%s", troupe_code_name(answer->code),
+		answer->error[0] != '\0' ? ": " : "", answer->error);
 }
 
 static void join_answered(void *arg, const struct troupe_answer *answer)
 {
 	struct sh_joining *joining = arg;
 	uv_mutex_lock(&joining->lock);
-	struct rt_errinfo *info = &joining->info;
-	*info = (struct rt_errinfo){0};
+	joining->info = (struct rt_errinfo){0};
 	joining->asking = false;
-	if (answer->code == TROUPE_OK) {
-		joining->err = read_reply(answer, &joining->joined, info);
-	} else if (answer->code == TROUPE_REFUSED &&
-		   strcmp(answer->error, SH_CLUSTER_UNFOUNDED) != 0) {
-		joining->err = rt_errinfo_set(info, RT_E_INVAL, "refused: %s", answer->error);
-	} else {
-		joining->err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "%s%s%s",
-			troupe_code_name(answer->code), answer->error[0] != '\0' ? ": " : "",
-			answer->error);
-	}
+	joining->err = answer->code == TROUPE_OK ? read_reply(joining, answer)
+						 : read_refusal(joining, answer);
 	uv_mutex_unlock(&joining->lock);
 }
 
 static rt_err join_ask(struct sh_joining *joining, struct rt_errinfo *info)
 {
-	const struct troupe_call call = {.kind = TROUPE_COMMAND,
+	const struct troupe_call call = {.kind = joining->enters ? TROUPE_CLUSTER : TROUPE_COMMAND,
 		.type = "cluster",
 		.id = "cluster",
-		.name = "Join",
+		.name = joining->enters ? "enter" : "Join",
 		.payload = joining->payload,
 		.payload_size = joining->payload_size,
 		.timeout_ms = TRY_MS,
@@ -73,26 +115,38 @@ static rt_err join_ask(struct sh_joining *joining, struct rt_errinfo *info)
 			 : rt_errinfo_set(info, RT_E_INVAL, "join: %s", troupe_code_name(code));
 }
 
-/* Packs the command Join. */
-static void join_pack(struct sh_joining *joining, const char *key, const char *name)
+static void join_pack(struct sh_joining *joining, const struct sh_joiner *who)
 {
 	Troupe__Cluster__Join join = TROUPE__CLUSTER__JOIN__INIT;
-	join.key = (char *)(uintptr_t)key; /* protobuf-c only reads it */
-	join.name = (char *)(uintptr_t)name;
-	joining->payload_size = troupe__cluster__join__get_packed_size(&join);
-	joining->payload = RT_MUST(malloc(joining->payload_size + 1));
-	troupe__cluster__join__pack(&join, joining->payload);
+	Troupe__Cluster__Enter enter = TROUPE__CLUSTER__ENTER__INIT;
+	char proof[RT_PROOF_CHARS + 1];
+	const struct rt_identity *identity = who->keys.identity;
+	enter.key = join.key = (char *)(uintptr_t)who->key; /* protobuf-c only reads it */
+	enter.name = join.name = (char *)(uintptr_t)who->name;
+	if (identity != NULL) {
+		enter.identity = join.identity = (char *)(uintptr_t)rt_identity_public(identity);
+		rt_identity_prove(identity, SH_ENTER_PURPOSE, rt_bytes_str(who->key), proof);
+		enter.proof = proof;
+		enter.wants_authority = who->keys.shares;
+	}
+	const ProtobufCMessage *message = joining->enters ? &enter.base : &join.base;
+	joining->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
+	joining->payload_size = protobuf_c_message_pack(message, joining->payload);
 }
 
-rt_err sh_joining_begin(const char *urls, const char *key, const char *name,
-	struct sh_joining **out, struct rt_errinfo *info)
+rt_err sh_joining_begin(
+	const struct sh_joiner *who, struct sh_joining **out, struct rt_errinfo *info)
 {
 	char why[256] = "";
-	const struct troupe_client_options options = {.url = urls};
+	const struct troupe_client_options options = {.url = who->urls};
+	const struct troupe_credentials credentials = {
+		.token = who->member ? "" : who->keys.invitation, .ca = who->keys.ca};
 	struct sh_joining *joining = RT_MUST(calloc(1, sizeof(*joining)));
 	uv_mutex_init(&joining->lock);
-	join_pack(joining, key, name);
-	joining->client = troupe_client_open(&options, why, sizeof(why));
+	joining->keys = who->keys;
+	joining->enters = who->member || who->keys.invitation != NULL;
+	join_pack(joining, who);
+	joining->client = troupe_client_open_with(&options, &credentials, why, sizeof(why));
 	rt_err err = joining->client == NULL ? rt_errinfo_set(info, RT_E_INVAL, "join: %s", why)
 					     : join_ask(joining, info);
 	if (err != RT_OK) {
@@ -122,6 +176,13 @@ rt_err sh_joining_look(
 		RT_TRY(join_ask(joining, info));
 		return RT_E_AGAIN;
 	}
+	if (err == RT_OK && joining->enters && joining->keys.shares) {
+		err = joining->keys.given(joining->keys.arg, joining->authority, info);
+	}
+	if (err != RT_OK) {
+		troupe__cluster__joined__free_unpacked(*out, NULL);
+		*out = NULL;
+	}
 	return err;
 }
 
@@ -133,6 +194,7 @@ void sh_joining_end(struct sh_joining *joining)
 	troupe_client_close(joining->client);
 	troupe__cluster__joined__free_unpacked(joining->joined, NULL);
 	uv_mutex_destroy(&joining->lock);
+	rt_secret_free(joining->authority);
 	free(joining->payload);
 	free(joining);
 }

@@ -9,14 +9,24 @@
 
 #include "runtime/base/err.h"
 #include "sharding/cluster/cluster.pb-c.h"
+#include "sharding/node/node.h"
+
+#define SH_ENTER_PURPOSE "troupe node enters" /* of Enter.proof */
 
 struct sh_joining;
 
-/* urls: for clients, of any nodes of the cluster, with commas between. key: of this node; asking
- * again with it gives the same node. */
-RT_NODISCARD rt_err sh_joining_begin(const char *urls, const char *key, const char *name,
-	struct sh_joining **out, struct rt_errinfo *info);
-/* RT_E_AGAIN: no answer yet. RT_OK: *out is freed with protobuf-c. RT_E_INVAL: refused, and why. */
+/* Borrowed until the end. */
+struct sh_joiner {
+	const char *urls; /* for clients, of any nodes of the cluster, with commas between */
+	const char *key;  /* of this node; asking again with it gives the same node */
+	const char *name;
+	struct sh_node_keys keys;
+	bool member; /* it is one, and asks for the authority alone */
+};
+RT_NODISCARD rt_err sh_joining_begin(
+	const struct sh_joiner *who, struct sh_joining **out, struct rt_errinfo *info);
+/* RT_E_AGAIN: no answer yet. RT_OK: *out is freed with protobuf-c, and an authority that came with it
+ * was given to the keys. RT_E_INVAL: refused, and why. */
 RT_NODISCARD rt_err sh_joining_look(
 	struct sh_joining *joining, Troupe__Cluster__Joined **out, struct rt_errinfo *info);
 void sh_joining_end(struct sh_joining *joining); /* NULL is a no-op */

@@ -39,11 +39,19 @@ static bool newcomer_knows_port(const struct sh_node *node)
 	       (cluster->listen != NULL && strcmp(cluster->listen, node->place.listens) == 0);
 }
 
+/* Nothing proves who rings, so nobody is heard. Neither does a second cluster begin unnoticed: it
+ * knows none of the tokens of the first. */
+static int newcomer_doorbell(const struct sh_node *node)
+{
+	const struct sh_node_keys *keys = &node->options.keys;
+	return keys->tls != NULL && !keys->lenient ? -1 : node->place.socket;
+}
+
 /* Nodes that call meanwhile are told that this one is new. */
 static void newcomer_pause(struct sh_node *node)
 {
 	struct sh_handshake caller;
-	if (node->place.socket >= 0) {
+	if (newcomer_doorbell(node) >= 0) {
 		(void)sh_doorbell_wait(node->place.socket, LOOK_MS, &caller);
 	} else {
 		uv_sleep(LOOK_MS);
@@ -91,7 +99,7 @@ static rt_err newcomer_found(struct sh_node *node, struct rt_errinfo *info)
 	if (sh_self_read_file(node->options.dir, SH_STRANDED, why, sizeof(why))) {
 		return sh_newcomer_strand(node, why);
 	}
-	int socket = node->place.socket;
+	int socket = newcomer_doorbell(node);
 	uint32_t patience =
 		socket < 0 ? 0 : sh_doorbell_patience_ms(socket, newcomer_knows_port(node));
 	if (patience == 0 || !sh_doorbell_wait(socket, patience, &caller)) {
@@ -113,7 +121,9 @@ static rt_err newcomer_found(struct sh_node *node, struct rt_errinfo *info)
 static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 {
 	struct sh_presence heard;
-	bool all = true;
+	char alias[SH_ID_CHARS + 1];
+	bool all = node->options.keys.invitation == NULL;
+	sh_node_alias(node, alias);
 	(void)sh_presences_get(others, 0, &heard);
 	if (heard.kind == SH_PRESENCE_NEW) {
 		uv_mutex_lock(&node->mutex);
@@ -122,8 +132,7 @@ static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 	}
 	for (uint32_t i = 0; i < sh_presences_count(others); i++) {
 		(void)sh_presences_get(others, i, &heard);
-		all = all && heard.kind == SH_PRESENCE_NEW &&
-		      strcmp(heard.founder, node->self.key) == 0;
+		all = all && heard.kind == SH_PRESENCE_NEW && strcmp(heard.founder, alias) == 0;
 	}
 	return all;
 }
@@ -140,7 +149,8 @@ static void newcomer_describe(struct sh_presences *others, char *out, size_t roo
 		char why[256];
 		const char *url = sh_presences_get(others, i, &heard);
 		const char *what = heard.kind == SH_PRESENCE_NONE ? heard.why : words[heard.kind];
-		if (heard.kind == SH_PRESENCE_NONE && sh_socket_try(url, why, sizeof(why))) {
+		const char *plain = url + (strncmp(url, "tls+", 4) == 0 ? 4 : 0);
+		if (heard.kind == SH_PRESENCE_NONE && sh_socket_try(plain, why, sizeof(why))) {
 			what = why;
 		}
 		int size = snprintf(out + at, room - at, "%s%s: %s", i == 0 ? "" : "; ", url, what);
@@ -199,10 +209,13 @@ rt_err sh_newcomer_arrive(
 	struct sh_joining *joining = NULL;
 	struct sh_presences *others = NULL;
 	newcomer_wait(node, "this node has no data and is joining a cluster", false);
-	rt_err err = sh_presences_open(join, &others, info);
+	rt_err err = sh_presences_open(join, node->options.keys.ca, &others, info);
 	if (err == RT_OK) {
-		err = sh_joining_begin(
-			join, node->self.key, name == NULL ? "" : name, &joining, info);
+		const struct sh_joiner who = {.urls = join,
+			.key = node->self.key,
+			.name = name == NULL ? "" : name,
+			.keys = node->options.keys};
+		err = sh_joining_begin(&who, &joining, info);
 	}
 	if (err == RT_OK) {
 		err = wait_to_join(node, joining, others, joined, info);

@@ -13,6 +13,7 @@
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"
 #include "runtime/base/err.h"
+#include "runtime/tls/identity.h"
 #include "runtime/tls/tls.h"
 
 struct sh_node;
@@ -24,8 +25,6 @@ struct sh_node_cluster {
 	const char *name;      /* for people; NULL: "n" and the number */
 	const char *join; /* URLs of nodes, with commas, which a new node asks to be taken in */
 	bool (*stopped)(void *arg); /* called while start waits; true ends it. NULL: never */
-	struct rt_tls *tls;         /* NULL: nodes speak plainly */
-	bool lenient;               /* they may beside TLS */
 	uint32_t replication;       /* of a new cluster; 0: 3 */
 	uint32_t dead_after_ms;     /* of a new cluster; 0: 60,000 */
 	uint32_t election_ms;       /* 0: 1,000 */
@@ -34,6 +33,29 @@ struct sh_node_cluster {
 	void (*left)(void *arg);
 	/* Another node refuses this one for good: a clone of a live one, another cluster. */
 	void (*refused)(void *arg, const char *why);
+};
+
+/* Of a node with TLS; else all zero. All is borrowed until close, and called on any thread. */
+struct sh_node_keys {
+	struct rt_tls *tls;
+	const struct rt_identity *identity;
+	bool lenient;           /* takes plain connections of nodes too */
+	bool shares;            /* members hold the key of the authority that signs for them */
+	const char *invitation; /* the token to join with; NULL: none */
+	const char *ca;         /* whom the nodes of `join` are trusted by, as clients say it */
+	/* If it shares: its key and certificate (rt_secret_free); NULL: this node has not got them. */
+	char *(*authority)(void *arg);
+	/* A member has given them. They are durable when this returns. */
+	rt_err (*given)(void *arg, const char *authority, struct rt_errinfo *info);
+	void *arg;
+};
+
+/* What the daemon says in the node's place. Either may be NULL; any thread. */
+struct sh_node_desk {
+	bool (*answer)(void *arg, struct ac_call *call); /* a CLUSTER call; false: not this one */
+	/* Appends fields, each with a comma behind it, and complaints as strings of a list. */
+	void (*status)(void *arg, struct pr_text *fields, struct pr_text *attention);
+	void *arg;
 };
 
 struct sh_node_options {
@@ -47,6 +69,8 @@ struct sh_node_options {
 	uint64_t journal_bytes;       /* that move into RocksDB at a time; 0: the store's own */
 	bool last_words;              /* keeps notes of crashes; the only node of its process */
 	struct sh_node_cluster cluster;
+	struct sh_node_keys keys;
+	struct sh_node_desk desk;
 	void (*failed)(void *arg, const char *why); /* a write or sync failed: any thread, once */
 	void *arg;
 };
@@ -85,6 +109,20 @@ bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms);
  * there, until a table of the cluster has come. Call it every second or so until it returns true.
  * The same thread as start. */
 bool sh_node_seek(struct sh_node *node);
+
+enum sh_standing {
+	SH_STANDING_AGAIN, /* not yet; info says why, if there is something to say */
+	SH_STANDING_GOOD,
+	SH_STANDING_MAKE /* this node, and no other, is to make the authority */
+};
+/* A node with keys has the cluster record its identity, and which authority it holds. If it shares
+ * and has none (NULL), it asks a member for it. After start and before drain, one thread at a time
+ * and no worker; takes a second at most. */
+enum sh_standing sh_node_stand(
+	struct sh_node *node, const char *fingerprint, struct rt_errinfo *info);
+/* The folder holds no node, and none has begun to join from it. */
+bool sh_node_is_blank(const char *dir);
+bool sh_node_has_data(const char *dir);
 
 /* A chain of calls (ac_call.next) from one listener thread. Every call's done runs exactly once, on
  * a worker, or at once on this thread when the node refuses it (BUSY, BAD_REQUEST, NOT_FOUND). */

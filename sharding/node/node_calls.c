@@ -72,6 +72,10 @@ static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 		sh_node_presence(node, call);
 		return true;
 	}
+	const struct sh_node_desk *desk = &node->options.desk;
+	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER && desk->answer != NULL) {
+		return desk->answer(desk->arg, call);
+	}
 	return call->in.kind == TROUPE__KIND__KIND_PING;
 }
 
@@ -112,10 +116,27 @@ static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 	return true;
 }
 
-static bool is_hash(const struct ac_call *call)
+static bool is_about_cluster(const struct ac_call *call, const char *name)
 {
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER &&
-	       rt_bytes_equal(call->in.name, rt_bytes_str("hash"));
+	       rt_bytes_equal(call->in.name, rt_bytes_str(name));
+}
+
+/* False: it is for an entity, or the coordinator. */
+static bool node_calls_take(struct sh_node *node, struct ac_call *call)
+{
+	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
+		sh_node_answer_status(node, call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
+		sh_catalog_answer_types(node, call);
+	} else if (is_about_cluster(call, "hash")) {
+		sh_node_answer_hash(node, call);
+	} else if (is_about_cluster(call, "enter")) {
+		sh_node_answer_enter(node, call);
+	} else {
+		return false;
+	}
+	return true;
 }
 
 static uint32_t count_feeds(const struct ac_call *chain)
@@ -152,16 +173,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 			rt_worker_post_always(rt_system_worker(node->system, 0), &call->post);
 			continue;
 		}
-		if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-			sh_node_answer_status(node, call);
-			continue;
-		}
-		if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
-			sh_catalog_answer_types(node, call);
-			continue;
-		}
-		if (is_hash(call)) {
-			sh_node_answer_hash(node, call);
+		if (node_calls_take(node, call)) {
 			continue;
 		}
 		if (!check_entity_call(node, call, by)) {

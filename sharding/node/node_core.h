@@ -5,6 +5,8 @@
  *   node_calls.c   calls of listeners: checked, admitted, on their way to a worker
  *   node_catalog.c what workers say of their types, kept in the cluster
  *   node_door.c    calls that come while the node does not serve; who it is; whether it is ready
+ *   node_enter.c   newcomers with an invitation
+ *   node_stand.c   what the cluster records of its own keys
  *   node_place.c   its place among other nodes: how it gets there, and where the others are
  *   newcomer.c     without data: how it comes into a cluster (newcomer.h)
  *   node_work.c    calls of workers, the programs that run aggregates
@@ -134,9 +136,15 @@ void sh_catalog_start(struct sh_node *node, struct sh_region *region); /* on eac
 void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char *why);
 /* Takes a chain of calls that comes while the door is not open. */
 void sh_node_door_take(struct sh_node *node, struct ac_call *chain);
+/* What others know it by while it has no data. */
+void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
 /* The question of presence.h, which a node answers in any state. */
 bool sh_node_is_presence(const struct ac_call *call);
 void sh_node_presence(struct sh_node *node, struct ac_call *call);
+
+/* ---- node_enter.c ---- */
+/* Answers an admitted CLUSTER "enter". */
+void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_place.c ---- */
 /* Listens for other nodes, before there is anything to say to them. */

@@ -20,10 +20,18 @@ bool sh_node_is_presence(const struct ac_call *call)
 	       rt_bytes_equal(call->in.name, rt_bytes_str("presence"));
 }
 
-/* A node without data has the key that it joins with, and no number. */
+/* Anybody may ask, so a node with keys does not tell what it joins with. */
+void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
+{
+	const struct rt_identity *identity = node->options.keys.identity;
+	memcpy(out, identity != NULL ? rt_identity_public(identity) : node->self.key, SH_ID_CHARS);
+	out[SH_ID_CHARS] = '\0';
+}
+
+/* A node without data has no number. */
 void sh_node_presence(struct sh_node *node, struct ac_call *call)
 {
-	char founder[SH_ID_CHARS + 1];
+	char founder[SH_ID_CHARS + 1], alias[SH_ID_CHARS + 1];
 	Troupe__Cluster__Presence presence = TROUPE__CLUSTER__PRESENCE__INIT;
 	uv_mutex_lock(&node->mutex);
 	memcpy(founder, node->place.founder, sizeof(founder));
@@ -33,7 +41,8 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 		presence.node = node->self.node;
 		presence.peer = (char *)(uintptr_t)sh_peers_url(node->place.peers);
 	} else {
-		presence.key = node->self.key;
+		sh_node_alias(node, alias);
+		presence.key = alias;
 		presence.founder = founder;
 	}
 	uint8_t *packed =

@@ -40,6 +40,24 @@ void sh_node_leave_place(struct sh_node *node)
 
 /* ---- the store ---- */
 
+static bool place_has(const char *dir, const char *name)
+{
+	char *path = ps_path(dir, name);
+	bool there = ps_exists(path);
+	free(path);
+	return there;
+}
+
+bool sh_node_has_data(const char *dir)
+{
+	return place_has(dir, "db");
+}
+
+bool sh_node_is_blank(const char *dir)
+{
+	return !sh_node_has_data(dir) && !place_has(dir, SH_JOINING);
+}
+
 /* The store is made with the row "self" in it: if the node is killed now, it must not take itself
  * for a founder afterwards. */
 static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
@@ -94,14 +112,6 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	return RT_OK;
 }
 
-static bool is_stranded(const struct sh_node *node)
-{
-	char *path = ps_path(node->options.dir, SH_STRANDED);
-	bool there = ps_exists(path);
-	free(path);
-	return there;
-}
-
 rt_err sh_node_open_store(
 	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info)
 {
@@ -113,7 +123,7 @@ rt_err sh_node_open_store(
 		.leave_tail = true};
 	rt_err err = ps_store_open(&store, &node->store, info);
 	bool absent = err == RT_E_NOTFOUND && o->create;
-	if (err == RT_OK && is_stranded(node)) {
+	if (err == RT_OK && place_has(o->dir, SH_STRANDED)) {
 		return sh_newcomer_strand(node, NULL);
 	}
 	if (absent) {
@@ -190,6 +200,7 @@ rt_err sh_node_open_peers(
 	struct sh_node *node, const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
+	const struct sh_node_keys *keys = &node->options.keys;
 	struct sh_node_place *place = &node->place;
 	snprintf(
 		place->name, sizeof(place->name), "%s", cluster->name == NULL ? "" : cluster->name);
@@ -200,6 +211,7 @@ rt_err sh_node_open_peers(
 	place->coordinator = (struct sh_coordinator_options){.cluster = node->self.cluster,
 		.key = node->self.key,
 		.name = place->name,
+		.identity = keys->identity == NULL ? NULL : rt_identity_public(keys->identity),
 		.replication = cluster->replication,
 		.dead_after_ms = cluster->dead_after_ms};
 	if (cluster->listen == NULL) {
@@ -210,6 +222,7 @@ rt_err sh_node_open_peers(
 		.socket = &place->socket,
 		.rpc = atomic_load_explicit(&node->rpc, memory_order_acquire),
 		.advertise = cluster->advertise,
+		.safety = {.tls = keys->tls, .identity = keys->identity, .lenient = keys->lenient},
 		.system = node->system,
 		.shard_count = node->shard_count,
 		.refused = peers_refused,
@@ -272,7 +285,8 @@ bool sh_node_seek(struct sh_node *node)
 		place->seeking = NULL;
 		return true;
 	}
-	if (place->seeking == NULL && sh_presences_open(join, &place->seeking, NULL) != RT_OK) {
+	if (place->seeking == NULL &&
+		sh_presences_open(join, node->options.keys.ca, &place->seeking, NULL) != RT_OK) {
 		return true;
 	}
 	for (uint32_t i = 0; i < sh_presences_count(place->seeking); i++) {

@@ -149,6 +149,9 @@ static void status_begin(struct status_walk *walk)
 	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));
 	pr_text_printf(text, "\"serving\":%s,", atomic_load(&node->failed) ? "false" : "true");
+	if (node->options.desk.status != NULL) {
+		node->options.desk.status(node->options.desk.arg, text, &walk->attention);
+	}
 	add_store(text, node);
 	add_shards(text, node);
 	add_feeds(text, node->feed);

@@ -24,8 +24,9 @@
 struct known {
 	uint64_t node;
 	char key[SH_ID_CHARS + 1];
-	char url[TEXT_MAX];  /* where it is dialled */
-	char told[TEXT_MAX]; /* by the newest table */
+	char identity[RT_IDENTITY_CHARS + 1]; /* empty: none is recorded */
+	char url[TEXT_MAX];                   /* where it is dialled */
+	char told[TEXT_MAX];                  /* by the newest table */
 	bool left, up;
 };
 
@@ -274,6 +275,27 @@ static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	rt_worker_post_always(rt_system_worker(peers->options.system, 0), &later->post);
 }
 
+/* A lenient node takes who proves nothing, but not who proves to be another. */
+static bool peers_is_it(
+	const struct sh_peers *peers, const struct known *known, const char *identity)
+{
+	const struct sh_safety *safety = &peers->options.safety;
+	bool strict = safety->tls != NULL && !safety->lenient;
+	return identity[0] == '\0' || known->identity[0] == '\0'
+		       ? !strict
+		       : strcmp(known->identity, identity) == 0;
+}
+
+static bool on_believed(void *arg, uint64_t node, const char *identity)
+{
+	struct sh_peers *peers = arg;
+	uv_mutex_lock(&peers->lock);
+	const struct known *known = peers_find(peers, node);
+	bool believed = known != NULL && peers_is_it(peers, known, identity);
+	uv_mutex_unlock(&peers->lock);
+	return believed;
+}
+
 static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t room)
 {
 	struct sh_peers *peers = arg;
@@ -290,6 +312,12 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 		snprintf(why, room,
 			"node %llu has other data than the member of that number: its key differs",
 			(unsigned long long)who->node);
+	} else if (!peers_is_it(peers, known, who->identity)) {
+		snprintf(why, room, "node %llu %s", (unsigned long long)who->node,
+			known->identity[0] != '\0'
+				? "has another identity than the member of that number"
+				: "has no identity in the cluster's table: that is recorded while "
+				  "nodes run with TLS and --insecure-listen-anywhere");
 	} else {
 		good = true;
 		/* Unless the node is connected: then a copy of it may say so. */
@@ -353,6 +381,7 @@ static const struct sh_transport_port port = {
 	.changed = on_changed,
 	.known = on_known,
 	.refused = peers_on_refused,
+	.believed = on_believed,
 	.stranger = on_stranger,
 };
 
@@ -367,7 +396,11 @@ static bool peers_take_node(
 		*known = (struct known){.node = member->node};
 	}
 	snprintf(known->key, sizeof(known->key), "%s", member->key);
-	known->left = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_LEFT;
+	/* Both are for good, also if a table comes that is older, or of an earlier release. */
+	if (known->identity[0] == '\0') {
+		snprintf(known->identity, sizeof(known->identity), "%s", member->identity);
+	}
+	known->left |= member->state == TROUPE__CLUSTER__NODE_STATE__NODE_LEFT;
 	if (member->peer[0] != '\0' && strcmp(known->told, member->peer) != 0) {
 		snprintf(known->told, sizeof(known->told), "%s", member->peer);
 		snprintf(known->url, sizeof(known->url), "%s", member->peer);
@@ -469,6 +502,7 @@ rt_err sh_peers_open(
 	peers->wire = (struct sh_wire){.send = wire_send, .up = wire_up, .arg = peers};
 	struct sh_transport_options transport = {.listen = options->listen,
 		.socket = options->socket,
+		.safety = options->safety,
 		.port = &port,
 		.arg = peers,
 		.self = {.node = options->self.node,

@@ -10,7 +10,7 @@
 #include "runtime/sched/worker.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/self.h"
-#include "sharding/transport/wire.h"
+#include "sharding/transport/transport.h"
 
 struct sh_peers;
 
@@ -26,6 +26,7 @@ struct sh_peers_options {
 	const char *listen, *advertise; /* see node.h */
 	const char *rpc;                /* URL for clients; NULL: not known yet */
 	int *socket;                    /* see transport.h */
+	struct sh_safety safety;        /* likewise */
 	struct rt_system *system;
 	uint32_t shard_count;
 	void (*refused)(void *arg, const char *why); /* all nodes refuse this one */

@@ -62,7 +62,8 @@ static void presence_answered(void *arg, const struct troupe_answer *answer)
 	uv_mutex_unlock(&asked->presences->lock);
 }
 
-static rt_err presence_add(struct sh_presences *presences, const char *url, struct rt_errinfo *info)
+static rt_err presence_add(
+	struct sh_presences *presences, const char *url, const char *ca, struct rt_errinfo *info)
 {
 	struct asked *asked = &presences->asked[presences->count];
 	char why[128] = "";
@@ -72,7 +73,8 @@ static rt_err presence_add(struct sh_presences *presences, const char *url, stru
 	*asked = (struct asked){.presences = presences, .last.why = "not heard yet"};
 	snprintf(asked->url, sizeof(asked->url), "%s", url);
 	const struct troupe_client_options options = {.url = asked->url, .timeout_ms = ASK_MS};
-	asked->client = troupe_client_open(&options, why, sizeof(why));
+	const struct troupe_credentials credentials = {.token = "", .ca = ca};
+	asked->client = troupe_client_open_with(&options, &credentials, why, sizeof(why));
 	if (asked->client == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "join: %s", why);
 	}
@@ -80,14 +82,15 @@ static rt_err presence_add(struct sh_presences *presences, const char *url, stru
 	return RT_OK;
 }
 
-rt_err sh_presences_open(const char *urls, struct sh_presences **out, struct rt_errinfo *info)
+rt_err sh_presences_open(
+	const char *urls, const char *ca, struct sh_presences **out, struct rt_errinfo *info)
 {
 	struct sh_presences *presences = RT_MUST(calloc(1, sizeof(*presences)));
 	char *copy = RT_MUST(strdup(urls));
 	uv_mutex_init(&presences->lock);
 	rt_err err = RT_OK;
 	for (char *rest = copy; err == RT_OK && rest != NULL;) {
-		err = presence_add(presences, strsep(&rest, ","), info);
+		err = presence_add(presences, strsep(&rest, ","), ca, info);
 	}
 	free(copy);
 	if (err != RT_OK) {

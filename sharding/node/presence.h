@@ -33,9 +33,9 @@ struct sh_presence {
 };
 
 struct sh_presences;
-/* urls: with commas between. RT_E_INVAL: one of them is no URL. */
+/* urls: with commas between. ca: as clients say it. RT_E_INVAL: one of them is no URL. */
 RT_NODISCARD rt_err sh_presences_open(
-	const char *urls, struct sh_presences **out, struct rt_errinfo *info);
+	const char *urls, const char *ca, struct sh_presences **out, struct rt_errinfo *info);
 void sh_presences_close(struct sh_presences *presences); /* NULL is a no-op */
 /* Asks all nodes that have answered the last question. */
 void sh_presences_ask(struct sh_presences *presences);

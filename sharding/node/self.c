@@ -9,7 +9,6 @@
 #include "runtime/base/assert.h"
 
 #define VERSION 1u
-#define JOINING "joining" /* file with the key of a node that joins */
 
 static const char digits[] = "0123456789abcdef";
 
@@ -41,18 +40,18 @@ bool sh_self_read_file(const char *dir, const char *name, char *out, size_t room
 rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info)
 {
 	/* A file that cannot be read is as good as none. */
-	if (sh_self_read_file(dir, JOINING, out, SH_ID_CHARS + 1) &&
+	if (sh_self_read_file(dir, SH_JOINING, out, SH_ID_CHARS + 1) &&
 		strspn(out, digits) == SH_ID_CHARS) {
 		return RT_OK;
 	}
 	sh_self_random(out);
 	RT_TRY(ps_dir_make(dir, info));
-	return ps_file_write(dir, JOINING, out, info);
+	return ps_file_write(dir, SH_JOINING, out, info);
 }
 
 rt_err sh_self_joined(const char *dir, struct rt_errinfo *info)
 {
-	return ps_file_remove(dir, JOINING, info);
+	return ps_file_remove(dir, SH_JOINING, info);
 }
 
 void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES])

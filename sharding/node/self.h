@@ -13,6 +13,7 @@
 #include "persistence/store.h"
 
 #define SH_ID_CHARS 32u
+#define SH_JOINING  "joining" /* file with the key of a node that joins */
 
 struct sh_self {
 	char cluster[SH_ID_CHARS + 1]; /* hexadecimal, like the key */

@@ -19,12 +19,19 @@ enum {
 	F_RPC,
 	F_PEER,
 	F_TEXT,
+	F_IDENTITY,
+	F_PROOF,
 	FIELDS
 };
 
 /* The fields that are text; the others are numbers. */
-static const bool is_text[FIELDS] = {
-	[F_CLUSTER] = true, [F_KEY] = true, [F_RPC] = true, [F_PEER] = true, [F_TEXT] = true};
+static const bool is_text[FIELDS] = {[F_CLUSTER] = true,
+	[F_KEY] = true,
+	[F_RPC] = true,
+	[F_PEER] = true,
+	[F_TEXT] = true,
+	[F_IDENTITY] = true,
+	[F_PROOF] = true};
 
 #define NUMBER_MAX (UINT64_C(1) << 62)
 
@@ -94,6 +101,10 @@ size_t sh_handshake_encode(const struct sh_handshake *handshake, uint8_t out[SH_
 		at = pr_bytes_put(at, F_TEXT, rt_bytes_str(handshake->text));
 	} else {
 		at = put_who(at, &handshake->who);
+	}
+	if (handshake->proof[0] != '\0') {
+		at = pr_bytes_put(at, F_IDENTITY, rt_bytes_str(handshake->who.identity));
+		at = pr_bytes_put(at, F_PROOF, rt_bytes_str(handshake->proof));
 	}
 	size_t body = (size_t)(at - out) - SH_HANDSHAKE_HEAD;
 	memcpy(out, magic, sizeof(magic));
@@ -173,6 +184,18 @@ static bool refusal_of(struct rt_bytes text, struct sh_handshake *out)
 	return true;
 }
 
+static bool proof_of(const struct parts *parts, struct sh_handshake *out)
+{
+	struct rt_bytes identity = parts->text[F_IDENTITY];
+	struct rt_bytes proof = parts->text[F_PROOF];
+	if (identity.size == 0 && proof.size == 0) {
+		return true;
+	}
+	return identity.size == RT_IDENTITY_CHARS && proof.size == RT_PROOF_CHARS &&
+	       handshake_text_of(identity, out->who.identity, sizeof(out->who.identity)) &&
+	       handshake_text_of(proof, out->proof, sizeof(out->proof));
+}
+
 static rt_err hello_of(const struct parts *parts, struct sh_handshake *out)
 {
 	bool who = who_of(parts, out);
@@ -180,8 +203,8 @@ static rt_err hello_of(const struct parts *parts, struct sh_handshake *out)
 		return RT_E_VERSION;
 	}
 	out->target = parts->number[F_TARGET];
-	if (!who || parts->number[F_LANE] >= SH_LANES || out->target == 0 ||
-		out->target > NUMBER_MAX) {
+	if (!who || !proof_of(parts, out) || parts->number[F_LANE] >= SH_LANES ||
+		out->target == 0 || out->target > NUMBER_MAX) {
 		return RT_E_PROTO;
 	}
 	out->lane = (enum sh_lane)parts->number[F_LANE];
@@ -222,5 +245,5 @@ rt_err sh_handshake_decode(struct rt_bytes whole, struct sh_handshake *out)
 	}
 	bool good =
 		out->kind == SH_WELCOME ? who_of(&parts, out) : refusal_of(parts.text[F_TEXT], out);
-	return good ? RT_OK : RT_E_PROTO;
+	return good && proof_of(&parts, out) ? RT_OK : RT_E_PROTO;
 }

@@ -5,7 +5,8 @@
  * words. All three have one shape: "TRPN", kind and size of the body (u16 little endian), and the
  * body, fields of protobuf in ascending order. A reader skips fields that it does not know, so that
  * a later version still learns why it is refused. Hello and welcome differ, so that a node never
- * takes an echo of its own hello for an answer.
+ * takes an echo of its own hello for an answer. Inside TLS each of the three carries the identity of
+ * its sender, and a proof that is good for this kind of words on this connection alone.
  *
  * Memory: the URLs of a decoded handshake point into it: it is not to be copied.
  * Limits: bytes from a peer are never trusted. Decoding checks sizes, the order of fields, that
@@ -39,10 +40,11 @@ struct sh_handshake {
 	enum sh_greeting kind;
 	uint32_t version_min; /* welcome: both are the one that is spoken from now on */
 	uint32_t version_max;
-	enum sh_lane lane;             /* hello */
-	uint64_t target;               /* hello: the node it wants to talk to */
-	struct sh_identity who;        /* not in a refusal */
-	char text[SH_REFUSAL_MAX + 1]; /* refusal */
+	enum sh_lane lane;              /* hello */
+	uint64_t target;                /* hello: the node it wants to talk to */
+	struct sh_identity who;         /* not in a refusal */
+	char text[SH_REFUSAL_MAX + 1];  /* refusal */
+	char proof[RT_PROOF_CHARS + 1]; /* of who.identity, also in a refusal; both or neither */
 	char rpc[SH_URL_MAX + 1], peer[SH_URL_MAX + 1];
 };
 

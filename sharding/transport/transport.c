@@ -68,6 +68,8 @@ bool sh_watch_open(struct sh_transport *transport, struct sh_watch *watch, int f
 
 void sh_watch_close(struct sh_watch *watch)
 {
+	rt_tls_close(watch->tls);
+	watch->tls = NULL;
 	if (watch->fd >= 0) {
 		(void)close(watch->fd);
 		watch->fd = -1;

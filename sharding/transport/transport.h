@@ -5,6 +5,7 @@
  * node that dialled. It begins with a handshake that names cluster, node and process on both sides
  * (handshake.h). A node that does not belong here is refused with a text that both sides log. The
  * RAFT lane is dialled first and watched: a peer that says nothing for silence_ms loses all lanes.
+ * With `safety` all of it is inside TLS, and both sides show a certificate and prove an identity.
  *
  * Threads:  everything from any thread. The port is called on a thread of the transport's own,
  *           `receive` also inside sh_transport_take, never two at once; none of it may block, take
@@ -23,6 +24,8 @@
 
 #include <stdatomic.h>
 
+#include "runtime/tls/identity.h"
+#include "runtime/tls/tls.h"
 #include "sharding/transport/wire.h"
 
 #define SH_FRAME_MAX   (8u * 1024u * 1024u)
@@ -40,6 +43,14 @@ struct sh_identity {
 	uint64_t instance;      /* random, of this process */
 	uint64_t incarnation;   /* how often the data was opened by a node */
 	const char *rpc, *peer; /* URLs for clients and for nodes; peer NULL: what was bound */
+	char identity[RT_IDENTITY_CHARS + 1]; /* that another node has proven; empty: none */
+};
+
+/* All zero: plain. Borrowed until close. */
+struct sh_safety {
+	struct rt_tls *tls;
+	const struct rt_identity *identity;
+	bool lenient; /* takes plain connections too, and dials them where TLS fails */
 };
 
 /* A received frame. */
@@ -65,6 +76,9 @@ struct sh_transport_port {
 	/* A peer refused this node: it is of another cluster, does not know this one, or is connected
 	 * to another process that runs as this node. */
 	void (*refused)(void *arg, uint64_t node, const char *why);
+	/* Is this the identity of that node (empty: it has proven none)? Else its refusal is only
+	 * logged. NULL: yes. */
+	bool (*believed)(void *arg, uint64_t node, const char *identity);
 	/* A node of another cluster takes this one for a node of its own. May be NULL. */
 	void (*stranger)(void *arg, const struct sh_identity *who, uint64_t target);
 };
@@ -77,6 +91,7 @@ struct sh_transport_options {
 	uint32_t retry_ms;    /* until a node that could not be reached is dialled again; 0: 20 */
 	uint64_t queue_bytes; /* per peer and lane; 0: 64 MiB */
 	uint64_t unreleased_bytes; /* per connection; 0: 32 MiB */
+	struct sh_safety safety;
 	const struct sh_transport_port *port;
 	void *arg;
 };

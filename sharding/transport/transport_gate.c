@@ -1,33 +1,67 @@
-#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "runtime/base/assert.h"
-#include "sharding/transport/socket.h"
 #include "sharding/transport/transport_parts.h"
 
 #define REASON_BYTES 512u
 
-rt_err sh_gate_recv(
-	int fd, uint8_t *buffer, size_t *have, struct sh_handshake *out, const char **why)
+/* So that a hello is of no use as a welcome. */
+static const char *const purposes[] = {[SH_HELLO] = "troupe node hello",
+	[SH_WELCOME] = "troupe node welcome",
+	[SH_REFUSAL] = "troupe node refusal"};
+
+bool sh_gate_is_strict(const struct sh_transport *transport)
 {
-	ssize_t got = recv(fd, buffer + *have, SH_HANDSHAKE_MAX - *have, 0);
-	if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
-		return RT_E_AGAIN;
+	return transport->options.safety.tls != NULL && !transport->options.safety.lenient;
+}
+
+bool sh_gate_say(
+	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words)
+{
+	const struct rt_identity *identity = transport->options.safety.identity;
+	uint8_t binding[RT_TLS_BINDING_BYTES];
+	uint8_t buffer[SH_HANDSHAKE_MAX];
+	if (watch->tls != NULL && rt_tls_binding(watch->tls, binding)) {
+		memcpy(words->who.identity, rt_identity_public(identity), RT_IDENTITY_CHARS + 1);
+		rt_identity_prove(identity, purposes[words->kind],
+			rt_bytes_of(binding, sizeof(binding)), words->proof);
 	}
+	const struct iovec whole = {buffer, sh_handshake_encode(words, buffer)};
+	return sh_watch_write(watch, &whole, 1) == whole.iov_len;
+}
+
+static bool gate_is_proven(struct sh_watch *watch, const struct sh_handshake *words)
+{
+	uint8_t binding[RT_TLS_BINDING_BYTES];
+	return watch->tls != NULL && rt_tls_binding(watch->tls, binding) &&
+	       rt_identity_proven(words->who.identity, purposes[words->kind],
+		       rt_bytes_of(binding, sizeof(binding)), words->proof);
+}
+
+rt_err sh_gate_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struct sh_handshake *out,
+	const char **why)
+{
+	const struct iovec room = {buffer + *have, SH_HANDSHAKE_MAX - *have};
+	ssize_t got = sh_watch_read(watch, &room, 1, why);
 	if (got <= 0) {
-		*why = got == 0 ? "it hung up" : sh_socket_error(errno);
-		return RT_E_IO;
+		return got == 0 ? RT_E_AGAIN : RT_E_IO;
 	}
 	*have += (size_t)got;
 	size_t size = SH_HANDSHAKE_HEAD;
 	if (*have >= size) {
 		RT_TRY(sh_handshake_size(buffer, &size));
 	}
-	return *have < size ? RT_E_AGAIN : sh_handshake_decode(rt_bytes_of(buffer, *have), out);
+	if (*have < size) {
+		return RT_E_AGAIN;
+	}
+	rt_err err = sh_handshake_decode(rt_bytes_of(buffer, *have), out);
+	if (err != RT_OK || !gate_is_proven(watch, out)) {
+		out->who.identity[0] = '\0';
+	}
+	return err;
 }
 
 /* Where it can be found: a node that serves no clients yet names no URL for them. */
@@ -75,6 +109,9 @@ static bool gate_running(struct sh_transport *transport, const struct sh_identit
 static bool gate_check_who(struct sh_transport *transport, const struct sh_identity *who, char *why)
 {
 	char reason[REASON_BYTES] = "";
+	if (sh_gate_is_strict(transport) && who->identity[0] == '\0') {
+		return gate_refuse(transport, who, why, "it has not proven an identity");
+	}
 	if (!transport->options.port->known(transport->options.arg, who, reason, sizeof(reason))) {
 		reason[sizeof(reason) - 1] = '\0';
 		if (reason[0] != '\0') {
@@ -99,7 +136,8 @@ bool sh_gate_hello(struct sh_transport *transport, const struct sh_handshake *he
 	const struct sh_identity *self = &transport->options.self;
 	const struct sh_identity *who = &hello->who;
 	if (strcmp(self->cluster, who->cluster) != 0) {
-		if (port->stranger != NULL) {
+		/* Nothing proves what it says of another cluster. */
+		if (port->stranger != NULL && !sh_gate_is_strict(transport)) {
 			port->stranger(transport->options.arg, who, hello->target);
 		}
 		return gate_refuse(transport, who, why, SH_REFUSAL_OTHER "%s, not %s",

@@ -1,11 +1,8 @@
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/socket.h>
 #include <sys/uio.h>
-#include <unistd.h>
 
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -100,9 +97,9 @@ static void inlet_broken(struct sh_inlet *inlet, const char *why)
 /* A peer that does not read its pongs gets no more of them: the socket is full. */
 static void inlet_pong(struct sh_inlet *inlet, uint64_t now)
 {
-	static const uint8_t word[SH_LENGTH];
+	uint8_t word[SH_LENGTH] = {0};
 	inlet->ponged = now;
-	(void)send(inlet->watch.fd, word, sizeof(word), MSG_NOSIGNAL);
+	(void)sh_watch_write(&inlet->watch, &(struct iovec){word, sizeof(word)}, 1);
 }
 
 static size_t big_fill(struct sh_inlet *inlet, size_t size)
@@ -187,19 +184,21 @@ static bool pause_full(struct sh_inlet *inlet)
 }
 
 /* *more: it filled all its room. */
-static ssize_t read_some(struct sh_inlet *inlet, bool *more)
+static ssize_t read_some(struct sh_inlet *inlet, bool *more, const char **why)
 {
 	struct iovec iov[2];
-	struct msghdr message = {.msg_iov = iov};
+	size_t count = 0;
 	size_t left = inlet->big == NULL ? 0 : inlet->big->frame.bytes.size - inlet->big_have;
 	size_t room = READ_BYTES - inlet->have;
 	if (left > 0) {
-		iov[message.msg_iovlen++] =
-			(struct iovec){inlet->big->data + inlet->big_have, left};
+		iov[count++] = (struct iovec){inlet->big->data + inlet->big_have, left};
 	}
-	iov[message.msg_iovlen++] = (struct iovec){inlet->buffer + inlet->have, room};
-	ssize_t got = recvmsg(inlet->watch.fd, &message, 0);
+	iov[count++] = (struct iovec){inlet->buffer + inlet->have, room};
+	ssize_t got = sh_watch_read(&inlet->watch, iov, count, why);
 	*more = got == (ssize_t)(left + room);
+	if (got >= 0 && sh_watch_has_input(&inlet->watch)) {
+		*more = inlet->transport->changed = true; /* sh_inlet_tend reads it */
+	}
 	return got;
 }
 
@@ -207,16 +206,14 @@ static ssize_t read_some(struct sh_inlet *inlet, bool *more)
 static const char *inlet_read(struct sh_inlet *inlet, uint64_t now, bool *more)
 {
 	bool pinged = false;
-	ssize_t got = read_some(inlet, more);
-	if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
-		return NULL;
-	}
+	const char *why = NULL;
+	ssize_t got = read_some(inlet, more, &why);
 	if (got <= 0) {
-		return got == 0 ? "it hung up" : sh_socket_error(errno);
+		return why;
 	}
 	inlet->heard = now;
 	inlet->have += big_fill(inlet, (size_t)got);
-	const char *why = take_all(inlet, &pinged);
+	why = take_all(inlet, &pinged);
 	if (why != NULL) {
 		return why;
 	}
@@ -232,7 +229,7 @@ static const char *inlet_read(struct sh_inlet *inlet, uint64_t now, bool *more)
 	return NULL;
 }
 
-static void inlet_receive(struct sh_inlet *inlet, uint64_t now)
+void sh_inlet_receive(struct sh_inlet *inlet, uint64_t now)
 {
 	bool more;
 	const char *why = inlet_read(inlet, now, &more);
@@ -249,143 +246,7 @@ static void inlet_receive(struct sh_inlet *inlet, uint64_t now)
 	inlet_broken(inlet, why);
 }
 
-/* ---- life ---- */
-
-void sh_inlet_release(struct sh_inlet *inlet)
-{
-	if (atomic_fetch_sub(&inlet->references, 1) == 1) {
-		uv_mutex_destroy(&inlet->lock);
-		free(inlet);
-	}
-}
-
-/* What only an open connection needs. */
-static void inlet_strip(struct sh_inlet *inlet)
-{
-	sh_watch_close(&inlet->watch);
-	free(inlet->buffer);
-	free(inlet->hello);
-	free(inlet->big);
-	inlet->buffer = NULL;
-	inlet->hello = NULL;
-	inlet->big = NULL;
-}
-
-static bool inlet_build(struct sh_inlet *inlet)
-{
-	inlet->buffer = malloc(SH_HANDSHAKE_MAX);
-	inlet->hello = calloc(1, sizeof(*inlet->hello));
-	return inlet->buffer != NULL && inlet->hello != NULL;
-}
-
-static bool inlet_unfinished(const struct sh_inlet *inlet)
-{
-	return inlet->state == SH_INLET_HELLO || inlet->state == SH_INLET_HELD ||
-	       inlet->state == SH_INLET_REFUSING;
-}
-
-static void inlet_make_room(struct sh_transport *transport)
-{
-	struct sh_inlet *at = transport->inlets;
-	while (at != NULL && !inlet_unfinished(at)) {
-		at = at->next;
-	}
-	RT_ASSERT(at != NULL);
-	sh_inlet_close(at);
-}
-
-static void inlet_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now);
-
-void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now)
-{
-	struct sh_inlet *inlet = calloc(1, sizeof(*inlet));
-	if (inlet == NULL || uv_mutex_init(&inlet->lock) != 0) {
-		(void)close(fd);
-		free(inlet);
-		return;
-	}
-	inlet->watch = (struct sh_watch){.ready = inlet_on_ready, .fd = -1};
-	inlet->transport = transport;
-	atomic_init(&inlet->references, 1);
-	if (!sh_watch_open(transport, &inlet->watch, fd, EPOLLIN) || !inlet_build(inlet)) {
-		inlet_strip(inlet);
-		sh_inlet_release(inlet);
-		return;
-	}
-	/* The oldest connection that has not finished its handshake makes room: honest nodes need
-	 * an instant for it. */
-	if (transport->unfinished == SH_UNFINISHED_MAX) {
-		inlet_make_room(transport);
-	}
-	transport->unfinished++;
-	*transport->inlets_tail = inlet;
-	transport->inlets_tail = &inlet->next;
-	sh_socket_peer(fd, inlet->address, sizeof(inlet->address));
-	inlet->deadline = now + SH_HANDSHAKE_MS;
-}
-
-/* Only the RAFT lane shows whether the node lives, so the others close with it. */
-static void inlet_part(struct sh_inlet *inlet)
-{
-	struct sh_remote *remote = inlet->remote;
-	enum sh_lane lane = SH_LANE_RAFT;
-	inlet->remote = NULL;
-	while (remote->inlet[lane] != inlet) {
-		lane++;
-		RT_ASSERT(lane < SH_LANES);
-	}
-	remote->inlet[lane] = NULL;
-	for (uint32_t i = 0; lane == SH_LANE_RAFT && i < SH_LANES; i++) {
-		if (remote->inlet[i] != NULL) {
-			sh_inlet_close(remote->inlet[i]);
-		}
-	}
-}
-
-/* Frames that are not released yet keep the memory of the inlet, not its connection. */
-void sh_inlet_close(struct sh_inlet *inlet)
-{
-	if (inlet->state == SH_INLET_DEAD) {
-		return;
-	}
-	if (inlet_unfinished(inlet)) {
-		inlet->transport->unfinished--;
-	}
-	inlet->state = SH_INLET_DEAD;
-	uv_mutex_lock(&inlet->lock);
-	inlet->closed = true;
-	uv_mutex_unlock(&inlet->lock);
-	inlet->transport->changed = true;
-	inlet_strip(inlet);
-	if (inlet->remote != NULL) {
-		inlet_part(inlet);
-	}
-}
-
-/* A fresh connection takes 4 KiB at once. */
-static bool inlet_say(struct sh_inlet *inlet, const struct sh_handshake *words)
-{
-	size_t size = sh_handshake_encode(words, inlet->buffer);
-	return send(inlet->watch.fd, inlet->buffer, size, MSG_NOSIGNAL) == (ssize_t)size;
-}
-
-/* The socket stays open until the other side closes it: closing it first could discard the refusal
- * before it was read. */
-static void inlet_refuse(struct sh_inlet *inlet, const char *why)
-{
-	struct sh_transport *transport = inlet->transport;
-	struct sh_handshake words = {
-		.kind = SH_REFUSAL, .version_min = SH_VERSION_MIN, .version_max = SH_VERSION_MAX};
-	sh_transport_log(transport, inlet->hello->who.node, SH_NOTE_MS, "refused %s: %s",
-		inlet->address, why);
-	(void)snprintf(words.text, sizeof(words.text), "%s", why);
-	inlet->state = SH_INLET_REFUSING;
-	if (!inlet_say(inlet, &words) || !sh_watch_want(transport, &inlet->watch, EPOLLIN)) {
-		sh_inlet_close(inlet);
-	}
-}
-
-static void inlet_stand(struct sh_inlet *inlet, uint64_t now)
+void sh_inlet_stand(struct sh_inlet *inlet, uint64_t now)
 {
 	uint8_t *buffer = malloc(READ_BYTES);
 	(void)sh_watch_want(inlet->transport, &inlet->watch, 0);
@@ -398,136 +259,6 @@ static void inlet_stand(struct sh_inlet *inlet, uint64_t now)
 	free(inlet->buffer);
 	inlet->buffer = buffer;
 	inlet->ponged = inlet->heard = now;
-}
-
-static void inlet_welcome(struct sh_inlet *inlet, struct sh_remote *remote, uint64_t now)
-{
-	struct sh_transport *transport = inlet->transport;
-	const struct sh_handshake *hello = inlet->hello;
-	struct sh_handshake words = {.kind = SH_WELCOME, .who = transport->options.self};
-	uint32_t version =
-		hello->version_max < SH_VERSION_MAX ? hello->version_max : SH_VERSION_MAX;
-	words.version_min = version;
-	words.version_max = version;
-	/* The old connection ends before the new one begins. */
-	struct sh_inlet *old = remote->inlet[hello->lane];
-	if (old != NULL) {
-		sh_inlet_close(old);
-	}
-	transport->unfinished--;
-	transport->changed = true;
-	inlet->state = SH_INLET_STANDS;
-	inlet->remote = remote;
-	remote->inlet[hello->lane] = inlet;
-	if (hello->who.incarnation > remote->incarnation) {
-		remote->incarnation = hello->who.incarnation;
-	}
-	if (hello->lane == SH_LANE_RAFT) {
-		/* The node is there, and this one's answers go over the connection that this one
-		 * dials. */
-		sh_outlet_retry_now(&remote->outlet[SH_LANE_RAFT]);
-	}
-	if (inlet_say(inlet, &words)) {
-		inlet_stand(inlet, now);
-	} else {
-		sh_inlet_close(inlet);
-	}
-}
-
-/* Another process was connected as the same node when this one said hello. If that process is heard
- * after the hello, it lives, and this one is refused. If it closes, or is silent for long enough,
- * it is gone. */
-static void judge_clone(struct sh_inlet *inlet, struct sh_remote *remote, uint64_t now)
-{
-	struct sh_transport *transport = inlet->transport;
-	const struct sh_inlet *old = remote->inlet[SH_LANE_RAFT];
-	if (old == NULL || old->hello->who.instance == inlet->hello->who.instance) {
-		inlet_welcome(inlet, remote, now);
-		return;
-	}
-	uint64_t heard = old->heard;
-	if (heard > inlet->greeted) {
-		char why[SH_REFUSAL_MAX + 1];
-		sh_gate_clone(old, inlet->hello, why);
-		inlet_refuse(inlet, why);
-	} else if (now >= heard + transport->silence) {
-		inlet_welcome(inlet, remote, now);
-	} else {
-		inlet->state = SH_INLET_HELD;
-		inlet->deadline = heard + transport->silence + SH_HANDSHAKE_MS;
-		(void)sh_watch_want(transport, &inlet->watch, 0);
-		/* Nothing tells this inlet when the other process is heard, so it looks again
-		 * soon. */
-		sh_transport_note_due(transport, now + 10);
-	}
-}
-
-static void inlet_judge(struct sh_inlet *inlet, uint64_t now)
-{
-	struct sh_transport *transport = inlet->transport;
-	const struct sh_handshake *hello = inlet->hello;
-	char why[SH_REFUSAL_MAX + 1];
-	if (!sh_gate_hello(transport, hello, why)) {
-		inlet_refuse(inlet, why);
-		return;
-	}
-	struct sh_remote *remote = sh_transport_remote(transport, hello->who.node);
-	if (remote == NULL) {
-		sh_inlet_close(inlet);
-		return;
-	}
-	if (hello->lane == SH_LANE_RAFT) {
-		judge_clone(inlet, remote, now);
-		return;
-	}
-	const struct sh_inlet *raft = remote->inlet[SH_LANE_RAFT];
-	if (raft == NULL || raft->hello->who.instance != hello->who.instance) {
-		/* The node's RAFT lane just broke; the node will see that too, and dial all lanes
-		 * anew. */
-		sh_inlet_close(inlet);
-		return;
-	}
-	inlet_welcome(inlet, remote, now);
-}
-
-static void close_stranger(struct sh_inlet *inlet, const char *why)
-{
-	sh_transport_log(inlet->transport, 0, SH_NOTE_MS, "closed a connection from %s: %s",
-		inlet->address, why);
-	sh_inlet_close(inlet);
-}
-
-static void hear_hello(struct sh_inlet *inlet, uint64_t now)
-{
-	char words[SH_REFUSAL_MAX + 1];
-	const char *why = "it said no hello of a node";
-	rt_err err = sh_gate_recv(inlet->watch.fd, inlet->buffer, &inlet->have, inlet->hello, &why);
-	if (err == RT_E_AGAIN) {
-		return;
-	}
-	inlet->have = 0;
-	inlet->greeted = now;
-	if (err == RT_E_VERSION) {
-		(void)sh_gate_version(inlet->transport, inlet->hello, words);
-		inlet_refuse(inlet, words);
-	} else if (err != RT_OK || inlet->hello->kind != SH_HELLO) {
-		close_stranger(inlet, why);
-	} else {
-		inlet_judge(inlet, now);
-	}
-}
-
-static void inlet_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now)
-{
-	struct sh_inlet *inlet = (struct sh_inlet *)(void *)watch;
-	(void)events;
-	if (inlet->state == SH_INLET_STANDS) {
-		inlet_receive(inlet, now);
-	} else if (inlet->state == SH_INLET_HELLO) {
-		hear_hello(inlet, now);
-	} else {
-		sh_inlet_close(inlet); /* the node that was refused has hung up */
-	}
 }
 
 /* A paused inlet reads nothing, so it cannot know whether the peer lives, but it goes on sending
@@ -571,22 +302,16 @@ static void inlet_resume(struct sh_inlet *inlet, uint64_t now)
 	}
 }
 
-void sh_inlet_step(struct sh_inlet *inlet, uint64_t now)
+void sh_inlet_tend(struct sh_inlet *inlet, uint64_t now)
 {
-	if (inlet->state == SH_INLET_HELD) {
-		judge_clone(
-			inlet, sh_transport_remote(inlet->transport, inlet->hello->who.node), now);
-	}
-	if (inlet->state == SH_INLET_STANDS && atomic_exchange(&inlet->resume, false)) {
+	if (atomic_exchange(&inlet->resume, false)) {
 		inlet_resume(inlet, now);
+	}
+	if (inlet->watch.on && sh_watch_has_input(&inlet->watch)) {
+		sh_inlet_receive(inlet, now);
+		sh_transport_note_due(inlet->transport, now); /* There may be more. */
 	}
 	if (inlet->state == SH_INLET_STANDS) {
 		inlet_watch(inlet, now);
-	} else if (inlet->state == SH_INLET_HELLO && now >= inlet->deadline) {
-		close_stranger(inlet, "it said no hello in time");
-	} else if (inlet_unfinished(inlet) && now >= inlet->deadline) {
-		sh_inlet_close(inlet);
-	} else if (inlet_unfinished(inlet)) {
-		sh_transport_note_due(inlet->transport, inlet->deadline);
 	}
 }

@@ -1,11 +1,14 @@
 /*
  * transport_parts.h - what the transport is made of; only its own files include this.
  *
- *   outlet    a connection that this node dialled, on one lane: it sends     transport_out.c
- *   inlet     a connection that another node dialled: this one receives      transport_in.c
+ *   outlet    a connection that this node dialled, on one lane               transport_dial.c
+ *             and the frames that it sends                                   transport_out.c
+ *   inlet     a connection that another node dialled                         transport_hello.c
+ *             and the frames that it receives                                transport_in.c
  *   gate      which nodes may connect, and the words of a refusal            transport_gate.c
  *   remote    a node: three outlets, at most three inlets                    transport.c
  *   watch     a socket that the keeper waits for                             transport.c
+ *             and its bytes, plain or by TLS                                 transport_bytes.c
  *   intake    the inlets of consensus and calls: others may wait for them    transport_intake.c
  *
  * Threads: one thread per transport, the keeper, waits for all sockets. It dials, greets, judges,
@@ -41,7 +44,8 @@ struct sh_watch {
 	void (*ready)(struct sh_watch *watch, uint32_t events, uint64_t now);
 	int fd; /* below 0: none */
 	bool on;
-	bool in_intake; /* not in the keeper's own epoll */
+	bool in_intake;            /* not in the keeper's own epoll */
+	struct rt_tls_stream *tls; /* NULL: plain */
 };
 
 /* Frames, each with its length, whole ones only. */
@@ -55,6 +59,7 @@ enum sh_line_state {
 	SH_LINE_NONE,
 	SH_LINE_LOOKING, /* its name is looked up */
 	SH_LINE_DIALLING,
+	SH_LINE_SECURING,
 	SH_LINE_ASKING, /* said hello, waits for the answer */
 	SH_LINE_STANDS
 };
@@ -65,11 +70,14 @@ struct sh_outlet {
 	enum sh_lane lane;
 	enum sh_line_state state;
 	uint32_t turn; /* which address of a name */
+	bool plain;    /* lenient, and TLS has failed: for one try */
 	uint64_t next_at, backoff;
 	uint64_t began, deadline;      /* of the try */
 	uint64_t heard, pinged, stood; /* ms */
 	size_t have;                   /* of the answer */
 	uint8_t buffer[SH_HANDSHAKE_MAX];
+
+	uv_mutex_t sealing; /* of watch.tls while it stands: senders write, the keeper reads */
 
 	uv_mutex_t lock;               /* of what follows */
 	bool standing;                 /* takes frames */
@@ -86,6 +94,8 @@ struct sh_outlet {
 };
 
 enum sh_inlet_state {
+	SH_INLET_FIRST, /* its first byte says whether TLS follows */
+	SH_INLET_SECURING,
 	SH_INLET_HELLO,
 	SH_INLET_HELD,     /* waits: another process that runs as that node may be alive */
 	SH_INLET_REFUSING, /* the other side was told, and is to hang up */
@@ -105,6 +115,7 @@ struct sh_inlet {
 	uint64_t heard, ponged;     /* ms */
 	struct sh_handshake *hello;
 	char address[64];
+	bool familiar; /* a node was reached at that address */
 	uint8_t *buffer;
 	size_t have;        /* of the buffer */
 	struct sh_box *big; /* a frame that is read into directly */
@@ -125,6 +136,7 @@ struct sh_remote {
 	char url[SH_URL_MAX + 1];     /* transport->lock; empty: hung up */
 	bool url_changed;             /* transport->lock; since the keeper looked */
 	char dialled[SH_URL_MAX + 1]; /* empty: hung up */
+	char address[64];             /* where that led last */
 	struct sh_outlet outlet[SH_LANES];
 	struct sh_inlet *inlet[SH_LANES];
 	uint64_t instance;    /* the process our RAFT lane goes to */
@@ -150,6 +162,8 @@ struct sh_transport {
 	struct sh_watch listener, waker;
 	struct sh_intake intake;
 	uint64_t accept_at; /* after a failure; 0: accepts */
+	/* When the time that the TLS of callers has cost is made up for; by sh_inlet.familiar. */
+	uint64_t earned_ns[2];
 	struct sh_inlet *inlets, **inlets_tail;
 	uint32_t unfinished;
 	bool changed; /* something other than frames happened: the keeper looks at everything */
@@ -183,6 +197,18 @@ void sh_remote_update(struct sh_remote *remote, const char *why);
 void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t period_ms,
 	const char *fmt, ...) RT_PRINTF(4, 5);
 
+/* ---- transport_bytes.c ---- */
+/* All: 0 is "not now"; below 0 the end, and *why is good until the watch is closed. */
+ssize_t sh_watch_read(
+	struct sh_watch *watch, const struct iovec *parts, size_t count, const char **why);
+/* After a part or nothing was taken, the next write begins with the rest. 0 at the end too, which
+ * the next read tells of. */
+size_t sh_watch_write(struct sh_watch *watch, const struct iovec *parts, size_t count);
+/* 1: the handshake of TLS is over. Waits for what it needs next. */
+int sh_watch_secure(struct sh_transport *transport, struct sh_watch *watch, const char **why);
+/* There is something to read of which epoll does not know. */
+bool sh_watch_has_input(const struct sh_watch *watch);
+
 /* ---- transport_intake.c ---- */
 /* False: see errno. */
 bool sh_intake_open(struct sh_transport *transport);
@@ -192,9 +218,14 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now);
 
 /* ---- transport_gate.c ---- */
 /* Reads on in a handshake, into a buffer of SH_HANDSHAKE_MAX bytes. RT_E_AGAIN: not all of it came
- * yet. RT_E_IO: the connection ended, and *why says how. Else what sh_handshake_decode says. */
-RT_NODISCARD rt_err sh_gate_recv(
-	int fd, uint8_t *buffer, size_t *have, struct sh_handshake *out, const char **why);
+ * yet. RT_E_IO: the connection ended, and *why says how. Else what sh_handshake_decode says; an
+ * identity that is not proven is left out. */
+RT_NODISCARD rt_err sh_gate_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
+	struct sh_handshake *out, const char **why);
+/* Adds the proof, and sends: a fresh connection takes 4 KiB at once. False: this one did not. */
+bool sh_gate_say(
+	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words);
+bool sh_gate_is_strict(const struct sh_transport *transport);
 /* True: welcome. False: why says the reason, both sides named. */
 bool sh_gate_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
 /* Calls port->known. */
@@ -203,9 +234,16 @@ bool sh_gate_welcome(const struct sh_remote *remote, const struct sh_handshake *
 void sh_gate_clone(const struct sh_inlet *old, const struct sh_handshake *hello, char *why);
 
 /* ---- transport_out.c ---- */
+RT_NODISCARD rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame);
+void sh_outlet_ping(struct sh_outlet *outlet);
+/* The socket takes bytes again. */
+void sh_outlet_go_on(struct sh_outlet *outlet);
+/* Frees what was not sent. No thread sends any more. */
+void sh_outlet_drop(struct sh_outlet *outlet);
+
+/* ---- transport_dial.c ---- */
 void sh_outlet_init(struct sh_outlet *outlet, struct sh_remote *remote, enum sh_lane lane);
 void sh_outlet_done(struct sh_outlet *outlet);
-RT_NODISCARD rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame);
 void sh_outlet_step(struct sh_outlet *outlet, uint64_t now);
 /* Also what is still dialling. */
 void sh_outlet_hang_up(struct sh_outlet *outlet);
@@ -213,6 +251,12 @@ void sh_outlet_hang_up(struct sh_outlet *outlet);
 void sh_outlet_retry_now(struct sh_outlet *outlet);
 
 /* ---- transport_in.c ---- */
+/* Of one that was welcomed: from now on frames are read. */
+void sh_inlet_stand(struct sh_inlet *inlet, uint64_t now);
+void sh_inlet_receive(struct sh_inlet *inlet, uint64_t now);
+void sh_inlet_tend(struct sh_inlet *inlet, uint64_t now);
+
+/* ---- transport_hello.c ---- */
 /* Owns the socket. */
 void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now);
 void sh_inlet_step(struct sh_inlet *inlet, uint64_t now);

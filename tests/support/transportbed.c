@@ -154,7 +154,7 @@ static void on_refused(void *arg, uint64_t peer, const char *why)
 }
 
 static const struct sh_transport_port bed_port = {
-	on_receive, on_changed, on_known, on_refused, NULL};
+	.receive = on_receive, .changed = on_changed, .known = on_known, .refused = on_refused};
 
 /* ---- nodes ---- */
 

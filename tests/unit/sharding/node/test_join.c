@@ -10,7 +10,8 @@ static rt_err join(const char *says, unsigned *out_messages)
 	struct rt_errinfo info = {0};
 	Troupe__Cluster__Joined *joined = NULL;
 	server->says = says;
-	assert_err(sh_joining_begin(server->url, "k", "n2", &joining, &info), RT_OK);
+	const struct sh_joiner who = {.urls = server->url, .key = "k", .name = "n2"};
+	assert_err(sh_joining_begin(&who, &joining, &info), RT_OK);
 	rt_err err;
 	while ((err = sh_joining_look(joining, &joined, &info)) == RT_E_AGAIN) {
 	}

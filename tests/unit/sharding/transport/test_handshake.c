@@ -196,7 +196,7 @@ static void fields_are_said_once_in_order_and_unknown_ones_skipped(void **state)
 	struct sh_handshake heard;
 	assert_err(ANSWER(bytes, "\x08\1\x10\1\x62\2no"), RT_OK);
 	assert_string_equal(heard.text, "no");
-	assert_err(ANSWER(bytes, "\x08\1\x10\1\x62\2no\x68\5"), RT_OK);      /* field 13 */
+	assert_err(ANSWER(bytes, "\x08\1\x10\1\x62\2no\x78\5"), RT_OK);      /* field 15 */
 	assert_err(ANSWER(bytes, "\x10\1\x08\1\x62\2no"), RT_E_PROTO);       /* order */
 	assert_err(ANSWER(bytes, "\x08\1\x08\1\x10\1\x62\2no"), RT_E_PROTO); /* twice */
 	assert_err(ANSWER(bytes, "\x0a\1x\x10\1\x62\2no"), RT_E_PROTO);      /* bytes, not number */
@@ -205,6 +205,28 @@ static void fields_are_said_once_in_order_and_unknown_ones_skipped(void **state)
 	assert_err(ANSWER(bytes, "\x08\1\x10\1"), RT_E_PROTO);               /* no reason */
 	assert_err(ANSWER(bytes, "\x08\2\x10\1\x62\2no"), RT_E_PROTO);       /* versions 2 to 1 */
 	assert_err(ANSWER(bytes, "\x10\1\x62\2no"), RT_E_PROTO);             /* versions 0 to 1 */
+}
+
+static void an_identity_comes_with_its_proof_or_not_at_all(void **state)
+{
+	(void)state;
+	uint8_t bytes[SH_HANDSHAKE_MAX];
+	struct sh_handshake heard;
+	for (enum sh_greeting kind = SH_HELLO; kind <= SH_REFUSAL; kind++) {
+		struct sh_handshake said = hello();
+		said.kind = kind;
+		said.text[0] = 'x';
+		memset(said.who.identity, 'a', RT_IDENTITY_CHARS);
+		memset(said.proof, 'b', RT_PROOF_CHARS);
+		assert_err(decode(bytes, sh_handshake_encode(&said, bytes), &heard), RT_OK);
+		assert_string_equal(heard.who.identity, said.who.identity);
+		assert_string_equal(heard.proof, said.proof);
+		said.proof[RT_PROOF_CHARS - 1] = '\0';
+		assert_err(decode(bytes, sh_handshake_encode(&said, bytes), &heard), RT_E_PROTO);
+		said.proof[RT_PROOF_CHARS - 1] = 'b';
+		said.who.identity[0] = '\0';
+		assert_err(decode(bytes, sh_handshake_encode(&said, bytes), &heard), RT_E_PROTO);
+	}
 }
 
 /* It can be told why, though nothing else of it is understood. */
@@ -250,6 +272,7 @@ int main(void)
 		cmocka_unit_test(every_cut_is_refused),
 		cmocka_unit_test(a_head_that_is_none_is_refused),
 		cmocka_unit_test(fields_are_said_once_in_order_and_unknown_ones_skipped),
+		cmocka_unit_test(an_identity_comes_with_its_proof_or_not_at_all),
 		cmocka_unit_test(of_another_version_only_the_version_counts),
 		cmocka_unit_test(flipped_bits_never_make_an_invalid_one),
 	};

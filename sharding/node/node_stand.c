@@ -1,0 +1,182 @@
+/* A member of a cluster that was open has no identity in its table, and no authority. It announces
+ * the first. The second it asks of a member that has one; if none has, it claims to make it, which
+ * the cluster grants once. */
+#include <stdio.h>
+
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "sharding/node/join.h"
+#include "sharding/node/node_core.h"
+
+#define ASK_MS  400u
+#define LOOK_MS 10u
+
+struct question {
+	struct ac_call call; /* first */
+	uv_sem_t answered;
+};
+
+static void stand_answered(struct ac_call *call)
+{
+	uv_sem_post(&((struct question *)call)->answered);
+}
+
+/* The answer is in the call: ac_call_clear. */
+static void stand_ask(struct sh_node *node, struct question *question, struct pr_call in)
+{
+	in.type = in.id = rt_bytes_str(SH_CLUSTER_TYPE);
+	question->call = (struct ac_call){
+		.in = in, .done = stand_answered, .deadline_ms = rt_clock_now_ms() + ASK_MS};
+	uv_sem_init(&question->answered, 0);
+	sh_node_submit(node, &question->call);
+	uv_sem_wait(&question->answered);
+	uv_sem_destroy(&question->answered);
+}
+
+/* NULL: the cluster does not say it now. */
+static Troupe__Cluster__ClusterState *stand_state(struct sh_node *node, uint64_t *out_seq)
+{
+	struct question question;
+	const struct pr_answer *out = &question.call.out;
+	stand_ask(node, &question,
+		(struct pr_call){.kind = TROUPE__KIND__KIND_QUERY, .name = rt_bytes_str("State")});
+	Troupe__Cluster__ClusterState *state =
+		out->code != TROUPE__CODE__CODE_OK
+			? NULL
+			: pr_guard_unpack(
+				  &troupe__cluster__cluster_state__descriptor, NULL, out->payload);
+	*out_seq = out->seq;
+	ac_call_clear(&question.call);
+	return state;
+}
+
+static void stand_announce(struct sh_node *node, const Troupe__Cluster__Member *self, uint64_t seq,
+	const char *authority, struct rt_errinfo *info)
+{
+	struct question question;
+	const struct pr_answer *out = &question.call.out;
+	Troupe__Cluster__Announce news = TROUPE__CLUSTER__ANNOUNCE__INIT;
+	news.node = self->node;
+	news.rpc = self->rpc;
+	news.peer = self->peer;
+	news.identity = (char *)(uintptr_t)rt_identity_public(node->options.keys.identity);
+	news.authority = (char *)(uintptr_t)authority;
+	uint8_t *packed = RT_MUST(malloc(troupe__cluster__announce__get_packed_size(&news)));
+	stand_ask(node, &question,
+		(struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
+			.name = rt_bytes_str("Announce"),
+			.expected = seq + 1,
+			.payload = rt_bytes_of(
+				packed, troupe__cluster__announce__pack(&news, packed))});
+	if (out->code == TROUPE__CODE__CODE_REFUSED) {
+		rt_errinfo_set(info, RT_E_INVAL, "%.*s", (int)out->error.size,
+			(const char *)out->error.data);
+	} else if (out->code == TROUPE__CODE__CODE_OK && out->events == 0) {
+		rt_errinfo_set(info, RT_E_VERSION,
+			"the coordinator is of an earlier release: go on with the next node");
+	}
+	ac_call_clear(&question.call);
+	free(packed);
+}
+
+/* By TLS, though a lenient node advertises a plain URL. */
+static void stand_fetch(
+	struct sh_node *node, const Troupe__Cluster__Member *holder, struct rt_errinfo *info)
+{
+	char url[SH_CLUSTER_URL_MAX + 8];
+	struct sh_joiner who = {.urls = url,
+		.key = node->self.key,
+		.name = "",
+		.keys = node->options.keys,
+		.member = true};
+	struct sh_joining *joining = NULL;
+	Troupe__Cluster__Joined *joined = NULL;
+	snprintf(url, sizeof(url), "%s%s", strncmp(holder->rpc, "tcp", 3) == 0 ? "tls+" : "",
+		holder->rpc);
+	who.keys.ca = holder->authority;
+	who.keys.invitation = NULL;
+	rt_err err = sh_joining_begin(&who, &joining, info);
+	for (uint32_t ms = 0; err == RT_OK && joined == NULL; ms += LOOK_MS) {
+		uv_sleep(LOOK_MS);
+		err = sh_joining_look(joining, &joined, info);
+		err = err == RT_E_AGAIN && ms < 2 * ASK_MS ? RT_OK : err;
+	}
+	if (err == RT_E_AGAIN) {
+		rt_errinfo_set(info, err, "it does not answer");
+	}
+	if (err != RT_OK) {
+		rt_errinfo_wrap(info, err, "asking node %llu at %s for the authority",
+			(unsigned long long)holder->node, url);
+	}
+	troupe__cluster__joined__free_unpacked(joined, NULL);
+	sh_joining_end(joining);
+}
+
+/* Another member that has the authority, any of them; else one that is to make it; else NULL. */
+static const Troupe__Cluster__Member *stand_holder(
+	const Troupe__Cluster__ClusterState *state, uint64_t self)
+{
+	const Troupe__Cluster__Member *maker = NULL;
+	uint64_t first = sh_node_random() % state->n_members;
+	for (size_t i = 0; i < state->n_members; i++) {
+		const Troupe__Cluster__Member *other =
+			state->members[(first + i) % state->n_members];
+		if (other->node == self || other->state == SH_NODE_LEFT ||
+			other->authority[0] == '\0') {
+			continue;
+		}
+		if (strcmp(other->authority, SH_CLUSTER_CLAIMED) != 0) {
+			return other;
+		}
+		maker = other;
+	}
+	return maker;
+}
+
+static enum sh_standing stand_by(struct sh_node *node, const Troupe__Cluster__ClusterState *state,
+	uint64_t seq, const char *fingerprint, struct rt_errinfo *info)
+{
+	const struct sh_node_keys *keys = &node->options.keys;
+	const Troupe__Cluster__Member *self = sh_cluster_node(state, node->self.node);
+	if (self == NULL || self->state == SH_NODE_LEFT) {
+		return SH_STANDING_AGAIN;
+	}
+	const Troupe__Cluster__Member *holder = stand_holder(state, self->node);
+	bool lacks = keys->shares && fingerprint == NULL;
+	const char *authority = lacks && holder == NULL  ? SH_CLUSTER_CLAIMED
+				: keys->shares && !lacks ? fingerprint
+							 : "";
+	if (strcmp(self->identity, rt_identity_public(keys->identity)) != 0 ||
+		(authority[0] != '\0' && strcmp(self->authority, authority) != 0)) {
+		stand_announce(node, self, seq, authority, info);
+		return SH_STANDING_AGAIN;
+	}
+	if (!lacks || holder == NULL) {
+		return lacks ? SH_STANDING_MAKE : SH_STANDING_GOOD;
+	}
+	if (strcmp(holder->authority, SH_CLUSTER_CLAIMED) == 0) {
+		rt_errinfo_set(info, RT_E_AGAIN, "node %llu is to make the authority",
+			(unsigned long long)holder->node);
+	} else {
+		stand_fetch(node, holder, info);
+	}
+	return SH_STANDING_AGAIN;
+}
+
+enum sh_standing sh_node_stand(
+	struct sh_node *node, const char *fingerprint, struct rt_errinfo *info)
+{
+	uint64_t seq = 0;
+	*info = (struct rt_errinfo){0};
+	Troupe__Cluster__ClusterState *state = stand_state(node, &seq);
+	enum sh_standing standing = SH_STANDING_AGAIN;
+	if (state != NULL) {
+		standing = stand_by(node, state, seq, fingerprint, info);
+	} else {
+		rt_errinfo_set(info, RT_E_UNAVAILABLE, "the cluster does not answer");
+	}
+	troupe__cluster__cluster_state__free_unpacked(state, NULL);
+	return standing;
+}
