@@ -29,8 +29,14 @@ cmd_SRCS := \
 	cmd/trouped/address.c \
 	cmd/trouped/assertion.c \
 	cmd/trouped/config.c \
+	cmd/trouped/ending.c \
+	cmd/trouped/keys.c \
+	cmd/trouped/keys_auto.c \
+	cmd/trouped/keys_desk.c \
+	cmd/trouped/keys_files.c \
 	cmd/trouped/lines.c \
 	cmd/trouped/local.c \
+	cmd/trouped/machine.c \
 	cmd/trouped/role.c \
 	cmd/trouped/safety.c \
 	cmd/trouped/screen.c \

@@ -7,6 +7,7 @@
 
 #include "cmd/text.h"
 #include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/machine.h"
 #include "cmd/trouped/value.h"
 #include "proto/client/url.h"
 #include "runtime/base/assert.h"
@@ -67,6 +68,60 @@ void td_address_local(const char *url, char *out, size_t room)
 	}
 }
 
+static bool address_is_plain(const char *url)
+{
+	return strncmp(url, "tcp", 3) == 0;
+}
+
+static bool address_is_tls(const char *url)
+{
+	return strncmp(url, "tls+tcp", 7) == 0;
+}
+
+void td_address_advertised(
+	const struct td_config *config, const char *bound, char *out, size_t room)
+{
+	const char *url = config->advertise_rpc != NULL ? config->advertise_rpc : bound;
+	bool lenient = config->safety.lenient;
+	snprintf(out, room, "%s%s",
+		!lenient && address_is_tls(bound) && address_is_plain(url) ? "tls+" : "",
+		url + (lenient && address_is_tls(url) ? 4 : 0));
+}
+
+/* True: it is for all addresses of the machine. */
+static bool names_add_url(struct rt_names *names, const char *url)
+{
+	struct address address;
+	if (url == NULL || !address_of(url, &address) || is_wildcard(url)) {
+		return url != NULL && is_wildcard(url);
+	}
+	(void)rt_names_add(names, rt_bytes_of(address.host, address.host_size));
+	return false;
+}
+
+void td_address_names(const struct td_config *config, struct rt_names *out)
+{
+	static const char *const always[] = {"localhost", "127.0.0.1", "::1"};
+	char http[300];
+	snprintf(http, sizeof(http), "tcp://%s", config->http);
+	bool all = names_add_url(out, config->advertise_rpc);
+	for (size_t i = 0; i < config->rpc.count; i++) {
+		all |= names_add_url(out, config->rpc.items[i]);
+	}
+	all |= names_add_url(out, http);
+	(void)names_add_url(out, config->advertise_cluster);
+	(void)names_add_url(out, config->writes ? config->cluster : NULL);
+	for (size_t i = 0; i < config->safety.names.count; i++) {
+		(void)rt_names_add(out, rt_bytes_str(config->safety.names.items[i]));
+	}
+	for (size_t i = 0; i < sizeof(always) / sizeof(always[0]); i++) {
+		(void)rt_names_add(out, rt_bytes_str(always[i]));
+	}
+	if (all) {
+		td_machine_names(out);
+	}
+}
+
 static bool first_address(const struct td_config *config, struct address *out, const char **out_url)
 {
 	for (size_t i = 0; i < config->rpc.count; i++) {
@@ -103,7 +158,7 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	}
 	port += port > 0 ? 1 : 0;
 	bool loopback = is_wildcard(url) && config->advertise_cluster == NULL;
-	size_t tls = strncmp(url, "tls+", 4) == 0 ? 4 : 0; /* Nodes know that of each other. */
+	size_t tls = address_is_tls(url) ? 4 : 0;
 	int size = loopback ? snprintf(text, sizeof(text), "tcp://%s:%lu", pr_url_loopback(), port)
 			    : snprintf(text, sizeof(text), "%.*s%.*s:%lu",
 				      (int)(rpc.scheme_size - tls), rpc.scheme + tls,
@@ -161,6 +216,72 @@ static rt_err clean_list(const char *name, struct td_list *list, struct rt_errin
 	return RT_OK;
 }
 
+/* A node that was invited is meant to be called by the others, so it listens where they are. */
+static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
+{
+	char host[TD_MACHINE_ADDRESS] = "";
+	char url[TD_MACHINE_ADDRESS + 32];
+	if (config->safety.token[0] == '\0') {
+		snprintf(host, sizeof(host), "%s", pr_url_loopback());
+	}
+	for (size_t i = 0; host[0] == '\0' && i < config->join.count; i++) {
+		struct address other;
+		if (address_of(config->join.items[i], &other)) {
+			td_machine_towards(rt_bytes_of(other.host, other.host_size), host);
+		}
+	}
+	if (host[0] == '\0') {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"join: this machine knows no way to %s, so it cannot tell where to listen; "
+			"say that with --rpc",
+			config->join.items[0]);
+	}
+	snprintf(url, sizeof(url), "%stcp://%s:7470", config->safety.encrypts ? "tls+" : "", host);
+	return td_list_add(&config->rpc, url, info);
+}
+
+static void address_add_tls(struct td_list *list)
+{
+	for (size_t i = 0; i < list->count; i++) {
+		char url[PR_URL_MAX + 4];
+		if (address_is_plain(list->items[i])) {
+			snprintf(url, sizeof(url), "tls+%s", list->items[i]);
+			td_value_text(&list->items[i], url);
+		}
+	}
+}
+
+/* Whether nodes speak TLS with each other does not depend on their URLs. */
+static rt_err address_drop_tls(
+	const struct td_config *config, const char *name, char *url, struct rt_errinfo *info)
+{
+	if (url == NULL || !address_is_tls(url)) {
+		return RT_OK;
+	}
+	if (!config->safety.encrypts) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "%s: %s needs --tls auto, or --tls-cert", name, url);
+	}
+	memmove(url, url + 4, strlen(url + 4) + 1);
+	return RT_OK;
+}
+
+/* The lines of an open cluster go on working: a lenient port speaks both, and a member of a safe
+ * cluster nothing but TLS. */
+static rt_err derive_schemes(struct td_config *config, struct rt_errinfo *info)
+{
+	const struct td_config_safety *safety = &config->safety;
+	if (safety->lenient) {
+		address_add_tls(&config->rpc);
+	}
+	if (safety->token[0] != '\0' || (safety->encrypts && !safety->lenient)) {
+		address_add_tls(&config->join);
+	}
+	RT_TRY(address_drop_tls(config, "cluster", config->cluster, info));
+	RT_TRY(address_drop_tls(config, "advertise-cluster", config->advertise_cluster, info));
+	return config->rpc.count == 0 ? derive_rpc(config, info) : RT_OK;
+}
+
 rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info)
 {
 	RT_TRY(clean_list("rpc", &config->rpc, info));
@@ -169,24 +290,34 @@ rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info)
 	RT_TRY(address_clean("cluster", &config->cluster, info));
 	RT_TRY(address_clean("advertise-rpc", &config->advertise_rpc, info));
 	RT_TRY(address_clean("advertise-cluster", &config->advertise_cluster, info));
+	RT_TRY(derive_schemes(config, info));
 	RT_TRY(derive_cluster(config, info));
 	derive_http(config);
 	return RT_OK;
 }
 
 static rt_err check_listen(
-	const struct td_config *config, const char *name, const char *url, struct rt_errinfo *info)
+	struct td_config *config, const char *name, const char *url, struct rt_errinfo *info)
 {
 	bool loopback = false;
 	rt_err err = td_url_check(url, &loopback, info);
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "%s", name);
 	}
-	if (!loopback && !config->listen_anywhere) {
+	struct td_config_safety *safety = &config->safety;
+	bool encrypted = safety->encrypts && (strcmp(name, "rpc") != 0 || address_is_tls(url));
+	if (!loopback && !config->listen_anywhere && !(encrypted && safety->required)) {
+		safety->exposed = true;
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: other machines can reach %s, and there is no authentication yet; if "
-			"that is meant, add --insecure-listen-anywhere",
-			name, url);
+			"%s: other machines can reach %s, %s; if that is meant, add "
+			"--insecure-listen-anywhere",
+			name, url,
+			encrypted ? "and would need no token"
+				  : "and nothing there would be encrypted");
+	}
+	if (address_is_tls(url) && !safety->encrypts) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "%s: %s needs --tls auto, or --tls-cert", name, url);
 	}
 	return RT_OK;
 }
@@ -200,8 +331,11 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 		td_value_text(&config->http, "none");
 		return RT_OK;
 	}
+	bool https = config->safety.encrypts && strncasecmp(config->http, "https://", 8) == 0;
 	const char *host =
-		strncasecmp(config->http, "http://", 7) == 0 ? config->http + 7 : config->http;
+		config->http + (https                                                 ? 8
+				       : strncasecmp(config->http, "http://", 7) == 0 ? 7
+										      : 0);
 	int size = snprintf(url, sizeof(url), "tcp://%.*s", (int)strcspn(host, "/"), host);
 	if (size >= (int)sizeof(url) || !address_of(url, &address) ||
 		!cmd_text_number(address.port, &port) || port > 65535) {
@@ -230,7 +364,7 @@ static rt_err check_advertised(const char *name, const char *url, struct rt_erri
 	if (err == RT_OK && is_wildcard(url)) {
 		err = rt_errinfo_set(info, RT_E_INVAL, "nobody can call %s", url);
 	}
-	if (err == RT_OK && strncmp(url, "tcp", 3) == 0 &&
+	if (err == RT_OK && (address_is_plain(url) || address_is_tls(url)) &&
 		(!address_of(url, &address) || strtoul(address.port, NULL, 10) == 0)) {
 		err = rt_errinfo_set(info, RT_E_INVAL, "%s has no port", url);
 	}

@@ -12,8 +12,9 @@
 #define CMD_TROUPED_ADDRESS_H
 
 #include "cmd/trouped/config.h"
+#include "runtime/tls/authority.h"
 
-/* Fills config->cluster and config->http unless they were given. RT_E_INVAL: no port follows from
+/* Fills config->rpc, ->cluster and ->http unless they were given. RT_E_INVAL: no port follows from
  * the rpc URL. */
 RT_NODISCARD rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info);
 
@@ -21,7 +22,14 @@ RT_NODISCARD rt_err td_address_derive(struct td_config *config, struct rt_errinf
  * become loopback's. */
 void td_address_local(const char *url, char *out, size_t room);
 
-/* RT_E_INVAL: not a URL; one that other machines reach though nobody said so; one for all addresses
+/* What clients are told to call. A lenient node says tcp, which all of them still speak. */
+void td_address_advertised(
+	const struct td_config *config, const char *bound, char *out, size_t room);
+/* The hosts by which it may be called, as they are now; beyond RT_NAMES_MAX some addresses of the
+ * machine are left out. Any thread. */
+void td_address_names(const struct td_config *config, struct rt_names *out);
+
+/* RT_E_INVAL: not a URL; one that other machines reach though it is not safe, and nobody said so; one for all addresses
  * where others must be told a single one. */
 RT_NODISCARD rt_err td_address_check(struct td_config *config, struct rt_errinfo *info);
 

@@ -14,7 +14,6 @@
 #include "cmd/trouped/safety.h"
 #include "cmd/trouped/value.h"
 #include "persistence/store.h"
-#include "proto/client/url.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/text.h"
@@ -44,7 +43,8 @@ struct setting {
 static const struct setting settings[] = {
 	{"data", TEXT, false, AT(data), 0, 0, "DIR", "where the store is (./troupe-data)"},
 	{"rpc", LIST, false, AT(rpc), 0, 0, "URL",
-		"where clients call: tcp, ws or ipc URL (tcp://127.0.0.1:7470); repeat for more"},
+		"where clients call: tcp, tls+tcp, ws or ipc URL (tcp://127.0.0.1:7470); repeat "
+		"for more"},
 	{"http", TEXT, false, AT(http), 0, 0, "HOST:PORT",
 		"where HTTP is served, or none (rpc's host, its port + 10)"},
 	{"connections", NUMBER, false, AT(connections), 0, 10000000, "N",
@@ -104,13 +104,17 @@ static const struct setting settings[] = {
 		"debug, info, warn, error or off (info)"},
 	{"tls", TEXT, false, AT(safety.tls), 0, 0, "auto",
 		"encrypt, with certificates that the cluster makes and renews itself"},
+	{"tls-name", WORDS, false, AT(safety.names), 0, 0, "HOST,...",
+		"other hosts that such a certificate is for, as of a load balancer"},
+	{"tls-lifetime", NUMBER, false, AT(safety.lifetime_s), 3, 398u * 86400, "SECONDS",
+		"of such a certificate; it is renewed after two thirds (7776000: 90 days)"},
 	{"tls-cert", TEXT, false, AT(safety.certificate), 0, 0, "FILE",
 		"encrypt, with this certificate and its chain (PEM)"},
 	{"tls-key", TEXT, false, AT(safety.key), 0, 0, "FILE", "the key of that certificate (PEM)"},
 	{"tls-ca", TEXT, false, AT(safety.authorities), 0, 0, "FILE",
 		"the authorities of other nodes' certificates (PEM)"},
 	{"invite", TEXT, false, AT(safety.invite), 0, 0, "INVITATION",
-		"what lets this node join, as troupe cluster invite prints it"},
+		"what lets this node join, as troupe cluster invite prints it (TROUPE_INVITE)"},
 	{"tokens", TEXT, false, AT(safety.tokens), 0, 0, "required|optional",
 		"whether callers need a token (required with TLS)"},
 	{"insecure-listen-anywhere", SWITCH, false, AT(listen_anywhere), 0, 0, NULL,
@@ -361,12 +365,6 @@ static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 	}
 	RT_TRY(td_role_derive(config, info));
 	RT_TRY(td_safety_derive(config, info));
-	if (config->rpc.count == 0) {
-		char url[32];
-		snprintf(url, sizeof(url), "%stcp://%s:7470", config->safety.encrypts ? "tls+" : "",
-			pr_url_loopback());
-		RT_TRY(td_list_add(&config->rpc, url, info));
-	}
 	return td_address_derive(config, info);
 }
 
@@ -430,7 +428,7 @@ static rt_err find_file(
 	return RT_OK;
 }
 
-rt_err td_config_read(
+static rt_err config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info)
 {
 	*out = (struct td_config){
@@ -442,6 +440,7 @@ rt_err td_config_read(
 		.replication = 3,
 		.election_ms = 1000,
 		.dead_after_s = 60};
+	out->safety.lifetime_s = UINT64_C(90) * 86400;
 	RT_TRY(find_file(argc, argv, out, info));
 	if (out->file != NULL) {
 		RT_TRY(apply_file(out, out->file, info));
@@ -449,6 +448,17 @@ rt_err td_config_read(
 	RT_TRY(apply_flags(argc, argv, out, info));
 	RT_TRY(apply_defaults(out, info));
 	return config_check(out, info);
+}
+
+/* Words about a mistake show what was found, and that may be an invitation in the wrong place. */
+rt_err td_config_read(
+	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info)
+{
+	rt_err err = config_read(argc, argv, out, info);
+	if (err != RT_OK && info != NULL) {
+		td_safety_blot(info->text);
+	}
+	return err;
 }
 
 void td_config_done(struct td_config *config)

@@ -15,8 +15,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "proto/token.h"
 #include "runtime/base/err.h"
 #include "runtime/base/log.h"
+#include "runtime/tls/tls.h"
 
 #define TD_LIST_MAX 16u
 
@@ -35,6 +37,11 @@ struct td_config_node {
 /* Encryption and tokens: as they were said, then what follows (safety.h). */
 struct td_config_safety {
 	char *tls, *certificate, *key, *authorities, *invite, *tokens; /* NULL: not given */
+	struct td_list names; /* hosts that its certificate is for, beside those it knows */
+	uint64_t lifetime_s;
+	char token[PR_TOKEN_CHARS + 1],
+		fingerprint[RT_TLS_FINGERPRINT]; /* of the invitation, or empty */
+	bool exposed; /* reading failed since other machines could call, and it is not safe */
 	bool encrypts, automatic; /* it speaks TLS; with certificates of the cluster's authority */
 	bool lenient;             /* it takes plain connections beside those */
 	bool required;            /* it asks for tokens */
@@ -78,7 +85,7 @@ RT_NODISCARD rt_err td_config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info);
 void td_config_done(struct td_config *config);
 
-/* All settings in the format of the file: reading them back gives the same. */
+/* All settings in the format of the file: reading them back gives the same, but for the invitation. */
 void td_config_print(const struct td_config *config, FILE *to);
 void td_config_help(FILE *to);
 

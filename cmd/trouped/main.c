@@ -1,13 +1,10 @@
-/* trouped: one node. Wiring, life and death of the process. */
+/* trouped: one node. Its parts are wired, started and stopped here. */
 #include <inttypes.h>
 #include <malloc.h>
-#include <semaphore.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/time.h>
 #include <unistd.h>
 
 #include "actors/contract/progress.h"
@@ -15,15 +12,15 @@
 #include "cmd/flight/loads.h"
 #include "cmd/nearest.h"
 #include "cmd/trouped/address.h"
-#include "cmd/trouped/assertion.h"
 #include "cmd/trouped/config.h"
+#include "cmd/trouped/ending.h"
 #include "cmd/trouped/gateway/gateway.h"
+#include "cmd/trouped/keys.h"
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/local.h"
 #include "cmd/trouped/safety.h"
 #include "cmd/trouped/screen.h"
 #include "cmd/trouped/views/views.h"
-#include "proto/client/now.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/crash.h"
@@ -31,125 +28,22 @@
 #include "runtime/base/random.h"
 #include "sharding/cluster/cluster.h"
 
-#define EXIT_USAGE       2
-#define READY_WITHIN_MS  30000u
-#define READY_STEP_MS    100u
-#define URLS_MAX         2048u
-#define STOP_WITHIN_USEC 4700000 /* of the 5 s that a stop may take */
-#define STOP_WITHIN_S    4u      /* the same while it starts */
-#define SEEK_MS          1000u
-#define MAPPED_BYTES     (1 << 20) /* of a block of a memtable */
-#define KEPT_BYTES       (8 << 20) /* free at the end of each of the allocator's heaps */
-
-/* ---- what ends the process ---- */
-
-static sem_t something_happened;
-static volatile sig_atomic_t stop_signal;
-static volatile sig_atomic_t late_exit_code;
-static volatile sig_atomic_t starting;
-static _Atomic int failing; /* 0; 1: the reason is being written; 2: it can be read */
-static char failure[512];
-static _Atomic bool has_left; /* the cluster, on purpose */
-static _Atomic int refused;   /* like failing: the cluster does not take this node */
-static char refusal[512];
-
-static void on_stop_signal(int number)
-{
-	if (stop_signal != 0) {
-		_Exit(128 + number);
-	}
-	stop_signal = number;
-	if (starting) { /* The store may take long to open, and nothing is lost when it is not. */
-		alarm(STOP_WITHIN_S);
-	}
-	sem_post(&something_happened);
-}
-
-/* What was acknowledged is on disk; only the flush is missing that spares the next start time. */
-static void on_late(int number)
-{
-	(void)number;
-	_Exit(late_exit_code);
-}
-
-static void on_storage_failed(void *arg, const char *why)
-{
-	(void)arg;
-	int none = 0;
-	if (atomic_compare_exchange_strong(&failing, &none, 1)) {
-		strncpy(failure, why, sizeof(failure) - 1);
-		atomic_store(&failing, 2);
-		sem_post(&something_happened);
-	}
-}
-
-static void on_left(void *arg)
-{
-	(void)arg;
-	if (!atomic_exchange(&has_left, true)) {
-		sem_post(&something_happened);
-	}
-}
-
-static void daemon_on_refused(void *arg, const char *why)
-{
-	(void)arg;
-	int none = 0;
-	if (atomic_compare_exchange_strong(&refused, &none, 1)) {
-		strncpy(refusal, why, sizeof(refusal) - 1);
-		atomic_store(&refused, 2);
-		sem_post(&something_happened);
-	}
-}
-
-static bool daemon_ended(void)
-{
-	return stop_signal != 0 || atomic_load(&failing) == 2 || atomic_load(&refused) == 2 ||
-	       atomic_load(&has_left);
-}
-
-static void catch_signal(int number, void (*handler)(int))
-{
-	struct sigaction action = {.sa_handler = handler, .sa_flags = SA_RESTART};
-	sigemptyset(&action.sa_mask);
-	sigaction(number, &action, NULL);
-}
-
-/* False: the end came first. By a clock that nobody sets. */
-static bool wait_a_while(uint32_t ms)
-{
-	const struct timespec until = pr_wait_until(ms);
-	(void)sem_clockwait(&something_happened, CLOCK_MONOTONIC, &until);
-	return !daemon_ended();
-}
-
-/* The other nodes may have new addresses: the node asks for them every second until it has found
- * its cluster. */
-static void wait_for_the_end(struct sh_node *node)
-{
-	while (node != NULL && !sh_node_seek(node) && wait_a_while(SEEK_MS)) {
-	}
-	while (!daemon_ended()) {
-		(void)sem_wait(&something_happened);
-	}
-}
-
-static void start_stop_clock(int exit_code)
-{
-	late_exit_code = exit_code;
-	struct itimerval limit = {.it_value = {.tv_sec = STOP_WITHIN_USEC / 1000000,
-					  .tv_usec = STOP_WITHIN_USEC % 1000000}};
-	setitimer(ITIMER_REAL, &limit, NULL);
-}
-
-/* ---- start ---- */
+#define EXIT_USAGE      2
+#define READY_WITHIN_MS 30000u
+#define READY_STEP_MS   100u
+#define KEYS_WITHIN_MS  5000u
+#define KEYS_STEP_MS    20u
+#define URLS_MAX        2048u
+#define SEEK_MS         1000u
+#define MAPPED_BYTES    (1 << 20) /* of a block of a memtable */
+#define KEPT_BYTES      (8 << 20) /* free at the end of each of the allocator's heaps */
 
 struct house {
 	struct td_config config;
 	struct ac_registry *registry;
 	struct sh_node *node;   /* NULL: without the write role */
 	struct td_views *views; /* NULL: without the view role */
-	struct rt_tls *tls;     /* NULL: nothing is encrypted */
+	struct td_keys *keys;   /* NULL: nothing is encrypted */
 	struct td_guard *guard;
 	struct td_listener *listener;
 	struct td_local *local;              /* NULL: an open node */
@@ -192,12 +86,6 @@ static rt_err daemon_with_commas(
 	return RT_OK;
 }
 
-static bool is_stopped(void *arg)
-{
-	(void)arg;
-	return daemon_ended();
-}
-
 /* The node opens its ports first. So a supervisor sees that it lives, and a port that is taken is
  * noticed before the node joins a cluster. */
 static rt_err make_node(struct house *house, struct rt_errinfo *info)
@@ -217,19 +105,24 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 			.advertise = config->advertise_cluster,
 			.name = config->name,
 			.join = config->join.count > 0 ? house->join : NULL,
-			.tls = house->tls,
-			.lenient = config->safety.lenient,
 			.replication = (uint32_t)config->node.replication,
 			.dead_after_ms = (uint32_t)(config->node.dead_after_s * 1000),
 			.election_ms = (uint32_t)config->node.election_ms,
 			.heartbeat_ms = (uint32_t)config->node.heartbeat_ms,
-			.stopped = is_stopped,
-			.left = on_left,
-			.refused = daemon_on_refused},
+			.stopped = td_ending_has_come,
+			.left = td_ending_left,
+			.refused = td_ending_refused},
+		.keys = td_keys_of_node(house->keys),
+		.desk = td_keys_desk(house->keys),
 		.last_words = true,
-		.failed = on_storage_failed,
+		.failed = td_ending_failed,
 	};
 	return sh_node_new(&options, house->registry, &house->node, info);
+}
+
+static void take_alone(void *views, struct ac_call *call)
+{
+	td_views_take(views, call);
 }
 
 /* Views answer only while the node serves, because they show its events. */
@@ -237,7 +130,11 @@ static void take_for_views(void *arg, struct ac_call *call)
 {
 	struct house *house = arg;
 	char why[1024];
-	if (house->node == NULL || !sh_node_shut(house->node, why, sizeof(why))) {
+	if (house->node == NULL) {
+		td_keys_take(house->keys, call, take_alone, house->views);
+		return;
+	}
+	if (!sh_node_shut(house->node, why, sizeof(why))) {
 		td_views_take(house->views, call);
 		return;
 	}
@@ -303,7 +200,7 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 			.status = views_status,
 			.arg = house},
 		.guard = house->guard,
-		.tls = house->tls,
+		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
 		.connections_max = (uint32_t)house->config.connections,
 		.descriptors_wanted = descriptors_of_http(&house->config),
@@ -335,7 +232,7 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 			.status = house->views != NULL ? views_status : NULL,
 			.arg = house},
 		.guard = house->guard,
-		.tls = house->tls,
+		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
 		.routes = house->config.routes.count > 0 ? house->routes : NULL,
 		.settled = house->views != NULL ? have_views_settled : NULL,
@@ -420,12 +317,24 @@ static rt_err start_views(struct house *house, struct rt_errinfo *info)
 	return td_views_start(house->views, house->feed, info);
 }
 
+/* Without one nobody can call a node of the view role alone. */
+static rt_err wait_for_certificate(struct house *house, struct rt_errinfo *info)
+{
+	rt_err err = RT_E_AGAIN;
+	while ((err = td_keys_settled(house->keys, info)) == RT_E_AGAIN) {
+		if (!td_ending_wait(KEYS_STEP_MS)) {
+			return RT_E_CLOSED;
+		}
+	}
+	return err;
+}
+
 static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_config *config = &house->config;
 	RT_TRY(fill_registry(house, info));
 	RT_TRY(name_projections(house, info));
-	RT_TRY(td_safety_open(config, &house->tls, info));
+	RT_TRY(td_keys_open(config, house->feed, &house->keys, info));
 	if (config->views) {
 		RT_TRY(make_views(house, info));
 	}
@@ -436,11 +345,15 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	RT_TRY(open_listener(house, info));
 	RT_TRY(open_gateway(house, info));
 	if (config->writes) {
-		const char *given = config->advertise_rpc;
-		sh_node_advertise(
-			house->node, given != NULL ? given : td_listener_url(house->listener, 0));
+		char url[URLS_MAX];
+		td_address_advertised(
+			config, td_listener_url(house->listener, 0), url, sizeof(url));
+		sh_node_advertise(house->node, url);
 		RT_TRY(sh_node_start(house->node, info));
 		td_listener_use(house->listener, sh_node_workers(house->node));
+		td_keys_use(house->keys, house->node);
+	} else if (!config->safety.lenient) {
+		RT_TRY(wait_for_certificate(house, info));
 	}
 	return config->views ? start_views(house, info) : RT_OK;
 }
@@ -450,7 +363,7 @@ static void wait_until_led(struct house *house)
 {
 	uint32_t left_ms = house->config.join.count > 0 ? READY_WITHIN_MS : 0;
 	bool ready = sh_node_wait_ready(house->node, 0);
-	for (; !ready && left_ms > 0 && !daemon_ended(); left_ms -= READY_STEP_MS) {
+	for (; !ready && left_ms > 0 && !td_ending_has_come(NULL); left_ms -= READY_STEP_MS) {
 		if (left_ms % SEEK_MS == 0) {
 			(void)sh_node_seek(house->node);
 		}
@@ -462,12 +375,23 @@ static void wait_until_led(struct house *house)
 	}
 }
 
+/* So that the screen has the fingerprint, and the next node may be restarted. */
+static void wait_until_settled(struct house *house)
+{
+	struct rt_errinfo info;
+	for (uint32_t ms = 0;
+		ms < KEYS_WITHIN_MS && td_keys_settled(house->keys, &info) == RT_E_AGAIN &&
+		td_ending_wait(KEYS_STEP_MS);
+		ms += KEYS_STEP_MS) {
+	}
+}
+
 /* A node of the view role alone is ready when its views have all past events. */
 static void wait_until_caught_up(struct house *house)
 {
 	uint64_t behind = 0;
 	for (uint32_t step = 1;
-		!td_views_settled(house->views, &behind) && wait_a_while(READY_STEP_MS); step++) {
+		!td_views_settled(house->views, &behind) && td_ending_wait(READY_STEP_MS); step++) {
 		if (step % (1000 / READY_STEP_MS) == 0) {
 			printf("catching up with %s: ", house->feed);
 			printf(behind > 0 ? "%" PRIu64 " events to go\n" : "...\n", behind);
@@ -480,6 +404,10 @@ static void wait_until_caught_up(struct house *house)
 static void daemon_stop(struct house *house)
 {
 	td_loads_stop(house->loads);
+	td_keys_stop(house->keys);
+	if (td_ending_has_left()) {
+		td_keys_leave(house->keys);
+	}
 	if (house->node != NULL) {
 		sh_node_hand_over(house->node);
 	}
@@ -511,7 +439,7 @@ static void daemon_stop(struct house *house)
 	td_loads_close(house->loads);
 	td_views_free(house->views);
 	td_guard_free(house->guard);
-	rt_tls_free(house->tls);
+	td_keys_free(house->keys);
 	ac_registry_free(house->registry);
 }
 
@@ -523,36 +451,27 @@ static int daemon_serve(struct house *house)
 		.http = house->gateway != NULL ? td_gateway_url(house->gateway) : NULL,
 		.feed = house->feed,
 		.projections = house->projections,
+		.keys = house->keys,
 		.node = house->node};
 	if (house->node != NULL) {
 		sh_node_identity(house->node, &screen.cluster, &screen.number, &screen.peer);
 		wait_until_led(house);
+		wait_until_settled(house);
 	} else {
 		wait_until_caught_up(house);
 	}
 	td_screen_print(&screen, stdout);
-	wait_for_the_end(house->node);
-	if (atomic_load(&failing) == 2) {
-		rt_log(RT_LOG_ERROR, "trouped", "storage failed, stopping: %s", failure);
-		return TD_EXIT_STORAGE;
+	/* The other nodes may have new addresses: it asks for them until it has found its cluster. */
+	while (house->node != NULL && !sh_node_seek(house->node) && td_ending_wait(SEEK_MS)) {
 	}
-	if (atomic_load(&refused) == 2) {
-		rt_log(RT_LOG_ERROR, "trouped", "the cluster refuses this node: %s", refusal);
-		return EXIT_FAILURE;
-	}
-	if (atomic_load(&has_left)) {
-		rt_log(RT_LOG_INFO, "trouped", "this node has left its cluster; stopping");
-		return EXIT_SUCCESS;
-	}
-	rt_log(RT_LOG_INFO, "trouped", "stopping after signal %d", (int)stop_signal);
-	return EXIT_SUCCESS;
+	return td_ending_await();
 }
 
 static int daemon_run(struct house *house)
 {
 	rt_log_set_level(house->config.log_level);
-	if (house->config.feed.count ==
-		0) { /* It is for other clusters: this node calls only itself. */
+	/* They are for other clusters: this node calls only itself. */
+	if (house->config.feed.count == 0) {
 		/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
 		unsetenv("TROUPE_TOKEN");
 		unsetenv("TROUPE_TOKEN_FILE");
@@ -560,34 +479,22 @@ static int daemon_run(struct house *house)
 		/* NOLINTEND(concurrency-mt-unsafe) */
 	}
 	allow_many_files();
-	sem_init(&something_happened, 0, 0);
-	catch_signal(SIGTERM, on_stop_signal);
-	catch_signal(SIGINT, on_stop_signal);
-	catch_signal(SIGALRM, on_late);
 	struct rt_errinfo info = {0};
-	starting = 1;
+	td_ending_watch();
 	rt_err err = daemon_start(house, &info);
-	starting = 0;
+	td_ending_started();
 	int code = EXIT_FAILURE;
-	if (err == RT_E_CLOSED && stop_signal != 0) {
-		rt_log(RT_LOG_INFO, "trouped", "stopping after signal %d", (int)stop_signal);
-		code = EXIT_SUCCESS;
+	if (err == RT_E_CLOSED && td_ending_has_come(NULL)) {
+		code = td_ending_await();
 	} else if (err != RT_OK) {
 		fprintf(stderr, "trouped: %s\n",
 			info.text[0] != '\0' ? info.text : rt_err_text(err));
 	} else {
 		code = daemon_serve(house);
 	}
-	start_stop_clock(code);
+	td_ending_begin(code);
 	daemon_stop(house);
-	if (atomic_load(&failing) == 2 && code == EXIT_SUCCESS) {
-		rt_log(RT_LOG_ERROR, "trouped", "storage failed while stopping: %s", failure);
-		code = TD_EXIT_STORAGE;
-	}
-	if (code == EXIT_SUCCESS) {
-		rt_log(RT_LOG_INFO, "trouped", "stopped");
-	}
-	return code;
+	return td_ending_code(code);
 }
 
 /* A memtable that was written out goes back to the system. By itself glibc begins to keep such
@@ -610,8 +517,12 @@ int main(int argc, char **argv)
 	struct rt_errinfo info = {0};
 	int code = EXIT_SUCCESS;
 	rt_err err = td_config_read(argc, (const char *const *)argv, &house.config, &info);
+	td_safety_hide(&house.config, argc, argv);
 	if (house.config.help) {
 		td_config_help(stdout);
+	} else if (err != RT_OK && house.config.safety.exposed) {
+		td_screen_exposed(&house.config, (const char *const *)argv, info.text, stderr);
+		code = EXIT_USAGE;
 	} else if (err != RT_OK) {
 		fprintf(stderr, "trouped: %s\nTry trouped --help.\n", info.text);
 		code = EXIT_USAGE;

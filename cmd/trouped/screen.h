@@ -8,6 +8,7 @@
 
 #include "actors/contract/registry.h"
 #include "cmd/trouped/config.h"
+#include "cmd/trouped/keys.h"
 #include "cmd/trouped/listener/listener.h"
 #include "sharding/node/node.h"
 
@@ -15,6 +16,7 @@ struct td_screen {
 	const struct td_config *config;
 	const struct ac_registry *registry;
 	const struct td_listener *listener;
+	struct td_keys *keys;           /* NULL: no TLS */
 	const char *http;               /* URL; NULL: not served */
 	struct sh_node *node;           /* NULL: without the write role */
 	const char *feed;               /* URLs that projections read from */
@@ -27,5 +29,9 @@ struct td_screen {
 };
 
 void td_screen_print(const struct td_screen *screen, FILE *to);
+/* In its place, if it does not start since it would be open to other machines: how it is made safe.
+ * argv ends with NULL, and has no secrets. */
+void td_screen_exposed(
+	const struct td_config *config, const char *const *argv, const char *why, FILE *to);
 
 #endif
