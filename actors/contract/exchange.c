@@ -181,6 +181,11 @@ const char *troupe_http_request_header(struct troupe_http *http, const char *nam
 	return http->header == NULL ? NULL : http->header(http->arg, name);
 }
 
+const char *troupe_http_caller(struct troupe_http *http)
+{
+	return http->caller;
+}
+
 bool troupe_http_number(
 	struct troupe_http *http, const char *name, int64_t least, int64_t most, int64_t *number)
 {

@@ -38,6 +38,7 @@ struct troupe_http {
 	const char *(*parameter)(void *arg, const char *name); /* decoded; NULL: not given */
 	const char *(*header)(void *arg, const char *name);    /* of the request; NULL: not given */
 	void *arg;
+	const char *caller; /* the name of its token; NULL: it has none */
 
 	enum ac_exchange_want want;
 

@@ -13,6 +13,7 @@ struct tk_routes {
 	struct td_routed routed;
 	struct troupe_http http;
 	struct ac_exchange_header *next_headers, *headers, *parameters;
+	const char *caller;
 	uint64_t requests;
 	size_t streamed; /* events of the log that a stream has passed */
 };
@@ -73,6 +74,11 @@ static const char *visit_parameter(void *routes, const char *name)
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value)
 {
 	visit_add_pair(test, &visit_routes(test)->next_headers, name, value);
+}
+
+void troupe_given_caller(struct troupe_test *test, const char *name)
+{
+	visit_routes(test)->caller = name == NULL ? NULL : tk_copy(test, rt_bytes_str(name));
 }
 
 /* at: the ?, or the end of the target. */
@@ -216,6 +222,7 @@ void troupe_when_request(
 		.parameter = visit_parameter,
 		.header = visit_header,
 		.arg = routes,
+		.caller = routes->caller,
 		.status = 200};
 	routes->headers = routes->next_headers;
 	routes->next_headers = routes->parameters = NULL;

@@ -121,6 +121,9 @@ void troupe_then_rows(
 /* A header of the next request. Only the handle reads it: what the gateway does for If-Match and
  * Idempotency-Key is not done. */
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value);
+/* What troupe_http_caller says in the requests from here on; NULL, as at first: nobody. Rights are
+ * not looked at. */
+void troupe_given_caller(struct troupe_test *test, const char *name);
 /* Runs the route with the application's aggregates and views. target: "/orders?limit=3". body:
  * JSON, or NULL. The uuid of the first request is 00000000-0000-4000-8000-000000000001. */
 void troupe_when_request(
@@ -165,6 +168,7 @@ void troupe_test_at(const char *file, int line);
 #define troupe_then_view(...)        TROUPE_AT(troupe_then_view(__VA_ARGS__))
 #define troupe_then_rows(...)        TROUPE_AT(troupe_then_rows(__VA_ARGS__))
 #define troupe_given_header(...)     TROUPE_AT(troupe_given_header(__VA_ARGS__))
+#define troupe_given_caller(...)     TROUPE_AT(troupe_given_caller(__VA_ARGS__))
 #define troupe_when_request(...)     TROUPE_AT(troupe_when_request(__VA_ARGS__))
 #define troupe_then_response(...)    TROUPE_AT(troupe_then_response(__VA_ARGS__))
 #define troupe_then_header(...)      TROUPE_AT(troupe_then_header(__VA_ARGS__))

@@ -5,7 +5,8 @@
  * `handle` runs first with step 0. It makes one call (troupe_http_command, _query, _view) and runs
  * again with step 1 and the answer of that call, and so on, until it responds; what it has to
  * remember between steps it puts into `keep`. Answers that no business rule gave never reach it:
- * the gateway turns busy, unavailable, unknown and timeout into 503 and 504 by itself.
+ * the gateway turns busy, unavailable, unknown and timeout into 503 and 504 by itself. Calls are
+ * made with the rights of the caller's token; one that it lacks the right for ends with 403.
  *
  * A repeated Idempotency-Key gives the same uuid and the same command ids, so a repeated request
  * has its effect once and gets the first answer again.
@@ -60,8 +61,11 @@ struct troupe_http;
 const char *troupe_http_parameter(struct troupe_http *http, const char *name);
 
 /* A header of the request, in any letter case; NULL: there is none. A proxy in front may put the
- * name of the user there. */
+ * name of the user there. Tokens of Troupe are left out, and so is the cookie of its pages. */
 const char *troupe_http_request_header(struct troupe_http *http, const char *name);
+
+/* The name of the caller's token; NULL: there is none, on a node that requires none. */
+const char *troupe_http_caller(struct troupe_http *http);
 
 /* The parameter as a number from least to most. Not given: *number stays as it is. False: it is no
  * such number, and the response says so. */

@@ -216,6 +216,9 @@ static void post(const struct troupe_http_request *request, struct troupe_http *
 	} else if (request->step == 1) {
 		troupe_http_query(http, "sum", request->path[0], "Total", NULL);
 	} else {
+		if (troupe_http_caller(http) != NULL) {
+			troupe_http_header(http, "X-By", troupe_http_caller(http));
+		}
 		troupe_http_header(http, "X-For", user != NULL ? user : request->uuid);
 		troupe_http_respond(http, 201, request->answer.message);
 	}
@@ -406,9 +409,11 @@ static void judges_claims_about_routes(void **unused)
 	(void)unused;
 	begin();
 	troupe_given_header(t, "x-user", "ann");
+	troupe_given_caller(t, "shop");
 	troupe_when_request(t, "POST", "/sums/%61", TROUPE_QUOTE({"number" : 1}));
 	troupe_then_response(t, 201, TROUPE_QUOTE({"count" : 10}));
 	troupe_then_header(t, "x-for", "ann");
+	troupe_then_header(t, "x-by", "shop");
 	troupe_then(t, CHANGED(1));
 	assert_fails(troupe_then_response(t, 200, NULL), "found:    201 {");
 	assert_fails(troupe_then_response(t, 201, "{}"), "another body");
