@@ -27,6 +27,15 @@ rt_err cmd_applications_add(struct ac_registry *registry, bool examples, struct 
 	return ac_registry_add_application(registry, &browser_application, info);
 }
 
+bool cmd_applications_is_example(const struct troupe_application *application)
+{
+	size_t i = 0;
+	while (examples_all[i] != NULL && examples_all[i] != application) {
+		i++;
+	}
+	return examples_all[i] != NULL;
+}
+
 rt_err cmd_applications_load(
 	struct ac_registry *registry, const char *file, bool examples, struct rt_errinfo *info)
 {

@@ -13,7 +13,7 @@
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
 
-#define TERMS_BYTES   32u
+#define TERMS_BYTES   (32u + LD_NAME_CHARS)
 #define CONTENT_CHARS 34u
 
 static rt_err folder_failed(const char *what, const char *path, struct rt_errinfo *info)
@@ -161,7 +161,8 @@ rt_err ld_folder_order(
 	if (terms->horizon != FLIGHT_OPEN) {
 		rt_date_print(terms->horizon, horizon);
 	}
-	snprintf(text, sizeof(text), "%s %s\n", terms->lenient ? "lenient" : "strict", horizon);
+	snprintf(text, sizeof(text), "%s %s\n%s", terms->lenient ? "lenient" : "strict", horizon,
+		terms->by);
 	return write_whole(folder, "order", text, strlen(text), info);
 }
 
@@ -177,6 +178,8 @@ rt_err ld_folder_terms(const struct ld_folder *folder, struct ld_terms *out)
 	}
 	*out = (struct ld_terms){.lenient = text.data[0] == 'l', .horizon = FLIGHT_OPEN};
 	(void)rt_date_parse(blank + 1, &out->horizon);
+	const char *second = strchr(blank, '\n');
+	snprintf(out->by, sizeof(out->by), "%s", second == NULL ? "" : second + 1);
 	pr_text_clear(&text);
 	return RT_OK;
 }

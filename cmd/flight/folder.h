@@ -15,7 +15,8 @@
 #include "cmd/flight/load.h"
 #include "proto/json.h"
 
-#define LD_PATH_MAX 1024u
+#define LD_PATH_MAX   1024u
+#define LD_NAME_CHARS 65u
 
 struct ld_folder {
 	char path[LD_PATH_MAX - 64]; /* DIR/ID */
@@ -24,7 +25,8 @@ struct ld_folder {
 
 struct ld_terms {
 	bool lenient;
-	int32_t horizon; /* FLIGHT_OPEN: none */
+	int32_t horizon;        /* FLIGHT_OPEN: none */
+	char by[LD_NAME_CHARS]; /* the name of the token that sent it; "": none */
 };
 
 /* Names only; DIR/ID must fit into path. */

@@ -12,11 +12,24 @@
 
 static const struct ld_plan unread;
 
-static struct troupe_client *job_open_client(const struct td_jobs *jobs)
+/* On the word of who sent it, never on the node's. NULL: `error` says why. */
+static struct troupe_client *job_open_client(const struct td_job *job, char error[LD_TEXT_BYTES])
 {
-	char error[LD_TEXT_BYTES] = "";
+	const struct td_jobs *jobs = job->jobs;
 	const struct troupe_client_options options = {.url = jobs->url};
-	struct troupe_client *client = troupe_client_open(&options, error, sizeof(error));
+	struct troupe_credentials credentials = {.token = job->token};
+	char as[sizeof(PR_TOKEN_AS) + LD_NAME_CHARS];
+	if (job->terms.by[0] != '\0' && jobs->local) {
+		snprintf(as, sizeof(as), PR_TOKEN_AS "%s", job->terms.by);
+		credentials.token = as;
+	} else if (job->terms.by[0] != '\0' && job->token[0] == '\0') {
+		snprintf(error, LD_TEXT_BYTES,
+			"cut off by a restart of this node, which does not keep the sender's "
+			"token");
+		return NULL;
+	}
+	struct troupe_client *client =
+		troupe_client_open_with(&options, &credentials, error, LD_TEXT_BYTES);
 	if (client == NULL) {
 		rt_log(RT_LOG_ERROR, "loads", "%s: %s", jobs->url, error);
 	}
@@ -94,11 +107,16 @@ static void job_carry_out(struct td_job *job, const struct ld_plan *plan)
 {
 	char error[LD_TEXT_BYTES] = "";
 	struct ld_order order = {.plan = plan,
-		.client = job_open_client(job->jobs),
+		.client = job_open_client(job, error),
 		.progress = on_progress,
 		.arg = job,
 		.stop = &job->jobs->stopping};
-	if (order.client == NULL || !flight_uuid_read(order.id, job->id)) {
+	if (order.client == NULL) {
+		job_finish(job, plan, TROUPE_INTERNAL, error);
+		return;
+	}
+	if (!flight_uuid_read(order.id, job->id)) {
+		troupe_client_close(order.client);
 		return;
 	}
 	int code = TROUPE_OK;
@@ -254,7 +272,7 @@ void td_job_minima(struct td_job *job)
 		td_job_fail(job, job_status_of(err), info.text);
 		return;
 	}
-	struct troupe_client *client = job_open_client(job->jobs);
+	struct troupe_client *client = job_open_client(job, error);
 	int code = client == NULL ? TROUPE_INTERNAL
 				  : ld_minima_set(minima, client, &job->jobs->stopping, error);
 	troupe_client_close(client);
@@ -263,7 +281,12 @@ void td_job_minima(struct td_job *job)
 		pr_text_printf(&json, "{\"set\":%u}", ld_minima_count(minima));
 		job_respond(job, 200, &json);
 	} else {
-		td_job_fail(job, code == TROUPE_REFUSED ? 422 : 503, error);
+		td_job_fail(job,
+			code == TROUPE_REFUSED           ? 422
+			: code == TROUPE_UNAUTHENTICATED ? 401
+			: code == TROUPE_FORBIDDEN       ? 403
+							 : 503,
+			error);
 	}
 	ld_minima_free(minima);
 }

@@ -10,6 +10,7 @@
 #include "cmd/flight/folder.h"
 #include "cmd/flight/load.h"
 #include "cmd/flight/minima.h"
+#include "proto/token.h"
 
 #define TD_JOB_ID_CHARS 37u
 
@@ -18,6 +19,7 @@ struct td_upload_later;
 /* What all jobs share. */
 struct td_jobs {
 	char url[2048]; /* of the node, or several with commas */
+	bool local;     /* it is the node's own socket, where the name of a token stands for it */
 	atomic_bool stopping;
 	pthread_mutex_t lock;
 	pthread_cond_t stopped;
@@ -34,6 +36,7 @@ struct td_job {
 	char id[TD_JOB_ID_CHARS];
 	struct ld_folder folder;
 	struct ld_terms terms;
+	char token[PR_TOKEN_CHARS + 1]; /* the sender's, unless the socket is local; never stored */
 
 	/* Under the lock. */
 	const struct ld_plan *plan; /* NULL: the files are being read */

@@ -58,6 +58,7 @@ static void *run_job(void *arg)
 		td_job_minima(job);
 	}
 	close_files(job);
+	explicit_bzero(job->token, sizeof(job->token));
 	pthread_mutex_lock(&job->jobs->lock);
 	job->over = true;
 	pthread_mutex_unlock(&job->jobs->lock);
@@ -112,6 +113,9 @@ static bool start_job(struct td_loads *loads, struct td_job *job)
 /* ---- routes --------------------------------------------------------------------------------- */
 
 static const char *const load_parts[] = {"ssim", "assignment", NULL};
+static const char *const load_types[] = {"rotation", "airplane", "registration", NULL};
+static const char *const airport_types[] = {"airport", NULL};
+static const char *const airplane_types[] = {"airplane", "registration", NULL};
 static const struct troupe_http_field load_parameters[] = {
 	{"lenient", "true: does without records that are wrong"},
 	{"horizon", "last day of periods that the file leaves open, like 2026-10-24"},
@@ -149,6 +153,9 @@ static bool read_terms(struct troupe_http *http, struct ld_terms *out)
 /* The answer comes from the job's thread, if there can be one. */
 static void loads_hand_over(struct td_loads *loads, struct td_upload *upload, struct td_job *job)
 {
+	const char *by = troupe_http_caller(upload->http);
+	snprintf(job->terms.by, sizeof(job->terms.by), "%s", by == NULL ? "" : by);
+	snprintf(job->token, sizeof(job->token), "%s", loads->shared.local ? "" : upload->token);
 	job->later = td_upload_later(upload);
 	if (!start_job(loads, job)) {
 		td_job_fail(job, 503, "too many files are being loaded");
@@ -254,20 +261,24 @@ static void make_routes(struct td_loads *loads)
 			 .parameters = load_parameters},
 			.bytes_max = BYTES_MAX,
 			.parts = load_parts,
+			.commands = load_types,
 			.take = take_load},
 		{.route = {.method = "GET",
 			 .path = "/loads/{id}",
 			 .about = "How far a load is, or what became of it."},
+			.commands = load_types,
 			.take = take_status},
 		{.route = {.method = "POST",
 			 .path = "/config/airports",
 			 .about = "Minimal ground times from CSV: code, min_ground_minutes."},
 			.bytes_max = BYTES_MAX,
+			.commands = airport_types,
 			.take = take_airports},
 		{.route = {.method = "POST",
 			 .path = "/config/airplanes",
 			 .about = "Minimal ground times from CSV: airplane, min_ground_minutes."},
 			.bytes_max = BYTES_MAX,
+			.commands = airplane_types,
 			.take = take_airplanes},
 	};
 	for (uint32_t i = 0; i < ROUTES; i++) {
@@ -322,6 +333,9 @@ rt_err td_loads_open(
 		return rt_errinfo_set(info, RT_E_TOOLARGE, "%s: the path is too long", data);
 	}
 	snprintf(loads->shared.url, sizeof(loads->shared.url), "%s", url);
+	const char *last = strrchr(url, '/');
+	loads->shared.local = strncmp(url, "ipc://", 6) == 0 && strchr(url, ',') == NULL &&
+			      strcmp(last + 1, PR_LOCAL_SOCKET) == 0;
 	pr_wait_init(&loads->shared.lock, &loads->shared.stopped);
 	make_routes(loads);
 	take_up_all(loads);

@@ -3,6 +3,8 @@
  *
  * Each runs on a thread of its own, as a client of this node. A load that was promised (202) goes
  * on until it is done, over restarts too: its files are kept below the data directory (folder.h).
+ * It has the rights and the name of the token that sent it. Anywhere but at the node's own socket
+ * that takes the token itself, so there such a load ends with a restart.
  *
  * Threads:  open, stop and close from one thread.
  * Order:    open when the listener is there, before the gateway, which is given the routes; stop

@@ -79,7 +79,7 @@ class OpenApi(unittest.TestCase):
                     self.assertIn("description", self.resolve(response))
                     self.check_content(self.resolve(response))
                 self.check_content(operation.get("requestBody", {}))
-                if path.startswith(("/models/", "/admin/")):
+                if path.startswith(("/models/", "/admin/", "/.troupe/")):
                     continue
                 headers = {one["name"] for one in parameters if one["in"] == "header"}
                 self.assertIn("X-Position" if method == "get" else "Idempotency-Key", headers)

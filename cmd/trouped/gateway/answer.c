@@ -33,9 +33,31 @@ static int answer_status_of(uint32_t code)
 		return 413;
 	case TROUPE__CODE__CODE_GONE: /* the position is of another past of this store */
 		return 410;
+	case TROUPE__CODE__CODE_UNAUTHENTICATED:
+		return 401;
+	case TROUPE__CODE__CODE_FORBIDDEN:
+		return 403;
 	default:
 		return 500;
 	}
+}
+
+static void answer_fail(struct td_request *request, int status, const struct pr_answer *out)
+{
+	request->limited = status == 429;
+	if (status == 429 || status == 503) {
+		answer_again(request, out->retry_after_ms);
+	} else if (status == 401 || status == 403) {
+		td_caller_challenge(request, status);
+	}
+	troupe_http_fail(&request->http, status, "%.*s", (int)out->error.size,
+		out->error.size > 0 ? (const char *)out->error.data : "");
+}
+
+void td_answer_refuse(struct td_request *request, const struct pr_answer *refusal)
+{
+	bool guesses = refusal->code == TROUPE__CODE__CODE_BUSY;
+	answer_fail(request, guesses ? 429 : answer_status_of(refusal->code), refusal);
 }
 
 void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room)
@@ -85,10 +107,7 @@ bool td_answer_failed(struct td_request *request)
 		(out->code == TROUPE__CODE__CODE_NOT_FOUND && reads)) {
 		return false;
 	}
-	int status = answer_status_of(out->code);
-	if (status == 503) {
-		answer_again(request, out->retry_after_ms);
-	}
+	int status = request->call.guarded.limited ? 429 : answer_status_of(out->code);
 	char error[512], field[256];
 	snprintf(error, sizeof(error), "%.*s", (int)out->error.size,
 		out->error.size > 0 ? (const char *)out->error.data : "");
@@ -99,7 +118,7 @@ bool td_answer_failed(struct td_request *request)
 	} else if (status == 409) {
 		respond_conflict(request);
 	} else {
-		troupe_http_fail(&request->http, status, "%s", error);
+		answer_fail(request, status, out);
 	}
 	ac_call_clear(&request->call);
 	return true;

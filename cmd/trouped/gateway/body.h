@@ -33,6 +33,8 @@ bool td_message_is_json(const char *type);
 int td_files_open(const char *dir, int flags, char **out_path);
 /* Removes those that a crash has left. */
 void td_files_sweep(const char *dir);
+/* False: the caller lacks a right that the route needs, and the response says so. */
+RT_NODISCARD bool td_files_allowed(struct td_request *request);
 void td_files_begin(struct td_request *request);
 void td_files_take(struct td_request *request, const char *data, size_t size);
 void td_files_end(struct td_request *request);

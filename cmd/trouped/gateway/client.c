@@ -9,10 +9,12 @@
 
 #include "cmd/trouped/gateway/server.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 
 #define SILENT_MS 60000u
 #define BODY_MS   10000u /* and more for what has come, */
 #define BODY_RATE 16u    /* a millisecond for so many bytes of it */
+#define RETRY_MS  1000u  /* the least that Retry-After can say */
 #define ENDING_MS 1000u  /* of each step, once the gateway closes */
 
 /* The same for all of a state, so its list is in the order in which their time is up. */
@@ -22,6 +24,8 @@ static const uint32_t limits_ms[TD_CLIENT_STATES] = {
 	[TD_CLIENT_BODY] = 1000,   /* until it is looked at again */
 	[TD_CLIENT_READING] = 60000,
 	[TD_CLIENT_LINGERING] = 2000,
+	[TD_CLIENT_RESTING] = 200,
+	[TD_CLIENT_SHAKING] = 5000,
 };
 
 void td_client_enter(struct td_client *client, enum td_client_state state)
@@ -48,7 +52,9 @@ bool td_client_open(struct td_gateway *gateway, int fd, struct td_client **out)
 		.events = EPOLLIN,
 		.since_ms = gateway->now_ms,
 		.came_ms = gateway->now_ms,
+		.silent = gateway->options.tls != NULL,
 		.out.limit = SIZE_MAX / 2};
+	td_pass_init(&client->pass, fd, false);
 	TAILQ_INSERT_TAIL(&gateway->clients[TD_CLIENT_IDLE], client, link);
 	*out = client;
 	return true;
@@ -66,8 +72,11 @@ void td_client_close(struct td_client *client)
 	if (client->state != TD_CLIENT_CLOSED) {
 		/* A child that is being started has the socket too, and would keep it in epoll. */
 		(void)epoll_ctl(client->gateway->epoll, EPOLL_CTL_DEL, client->fd, NULL);
+		rt_tls_close(client->tls);
+		client->tls = NULL;
 		close(client->fd);
 		client_forget_out(client);
+		td_seats_know(client, true);
 		td_seats_leave(client);
 		td_client_enter(client, TD_CLIENT_CLOSED);
 	}
@@ -78,10 +87,8 @@ static bool client_listens(const struct td_client *client)
 	return client->state <= TD_CLIENT_BODY || client->state == TD_CLIENT_LINGERING;
 }
 
-/* It stays asked for input while it waits, until some comes: mostly none does. */
-static void client_watch(struct td_client *client, bool input)
+static void client_ask_for(struct td_client *client, uint32_t events)
 {
-	uint32_t events = (input ? EPOLLIN : 0) | (client->out.size > 0 ? EPOLLOUT : 0);
 	struct epoll_event event = {.events = events, .data.ptr = client};
 	if (events != client->events && client->state != TD_CLIENT_CLOSED) {
 		client->events = events;
@@ -91,19 +98,62 @@ static void client_watch(struct td_client *client, bool input)
 	}
 }
 
+/* It stays asked for input while it waits, until some comes: mostly none does. No poll tells of what
+ * TLS has taken from the socket already; that the socket has room does, in the next turn. */
+static void client_watch(struct td_client *client, bool input)
+{
+	bool output = client->out.size > 0 || (client->unread && client_listens(client));
+	client_ask_for(client, (input ? EPOLLIN : 0) | (output ? EPOLLOUT : 0));
+}
+
 /* ---- out ---- */
+
+/* How many bytes it has taken; below 0: it never will. */
+static ssize_t client_put(struct td_client *client, struct iovec *parts, size_t count)
+{
+	if (client->tls != NULL) {
+		const uint8_t *data = parts->iov_base;
+		size_t at = 0;
+		ssize_t sent = 1;
+		while (at < parts->iov_len && sent > 0) {
+			sent = rt_tls_write(
+				client->tls, rt_bytes_of(data + at, parts->iov_len - at));
+			at += sent > 0 ? (size_t)sent : 0;
+		}
+		client->unread = client->unread || rt_tls_has_input(client->tls);
+		return sent < 0 ? sent : (ssize_t)at;
+	}
+	const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
+	ssize_t sent = count == 1 ? send(client->fd, parts->iov_base, parts->iov_len, MSG_NOSIGNAL)
+				  : sendmsg(client->fd, &message, MSG_NOSIGNAL);
+	return sent < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : sent;
+}
+
+/* False: it has not taken a byte. */
+static bool client_flush(struct td_client *client)
+{
+	struct iovec rest = {client->out.data + client->sent, client->out.size - client->sent};
+	ssize_t sent = client_put(client, &rest, 1);
+	if (sent < 0) {
+		td_client_close(client);
+		return false;
+	}
+	client->sent += (size_t)sent;
+	if (client->sent == client->out.size) {
+		client_forget_out(client);
+	}
+	return sent > 0;
+}
+
 void td_client_send(struct td_client *client, struct iovec *parts, size_t count)
 {
 	struct td_gateway *gateway = client->gateway;
-	const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
 	if (client->state == TD_CLIENT_CLOSED) {
 		return;
 	}
-	ssize_t sent = client->out.size > 0 ? 0
-		       : count == 1
-			       ? send(client->fd, parts->iov_base, parts->iov_len, MSG_NOSIGNAL)
-			       : sendmsg(client->fd, &message, MSG_NOSIGNAL);
-	bool failed = sent < 0 && errno != EAGAIN && errno != EINTR;
+	bool joins = client->tls != NULL && count > 1; /* or each part would be a record */
+	ssize_t sent = client->out.size > 0 || joins ? 0 : client_put(client, parts, count);
+	bool failed = sent < 0;
 	size_t skip = sent < 0 ? 0 : (size_t)sent, before = client->out.size;
 	for (size_t i = 0; i < count && !failed; i++) {
 		size_t gone = skip < parts[i].iov_len ? skip : parts[i].iov_len;
@@ -116,11 +166,22 @@ void td_client_send(struct td_client *client, struct iovec *parts, size_t count)
 	gateway->unsent_bytes += client->out.size - before;
 	if (failed || client->out.failed) {
 		td_client_close(client);
+	} else if (joins && client->out.size > 0) {
+		(void)client_flush(client);
 	}
 	while (gateway->unsent_bytes > TD_HELD_MAX &&
 		!TAILQ_EMPTY(&gateway->clients[TD_CLIENT_READING])) {
 		td_client_close(TAILQ_FIRST(&gateway->clients[TD_CLIENT_READING]));
 	}
+}
+
+/* TLS ends here: what still comes is not looked at. */
+static bool client_say_no_more(struct td_client *client)
+{
+	rt_tls_close(client->tls);
+	client->tls = NULL;
+	client->unread = false;
+	return shutdown(client->fd, SHUT_WR) == 0;
 }
 
 void td_client_sent(struct td_client *client)
@@ -135,7 +196,7 @@ void td_client_sent(struct td_client *client)
 		td_response_go_on(client->request);
 	} else if (!client->ends) {
 		td_client_enter(client, TD_CLIENT_IDLE);
-	} else if (client->lingers && shutdown(client->fd, SHUT_WR) == 0) {
+	} else if (client->lingers && client_say_no_more(client)) {
 		td_client_enter(client, TD_CLIENT_LINGERING);
 	} else {
 		td_client_close(client);
@@ -144,19 +205,9 @@ void td_client_sent(struct td_client *client)
 
 static void client_write(struct td_client *client)
 {
-	ssize_t sent = send(client->fd, client->out.data + client->sent,
-		client->out.size - client->sent, MSG_NOSIGNAL);
-	if (sent < 0 && errno != EAGAIN && errno != EINTR) {
-		td_client_close(client);
-		return;
-	}
-	client->sent += sent < 0 ? 0 : (size_t)sent;
-	bool all = client->sent == client->out.size;
-	if (all) {
-		client_forget_out(client);
-	}
+	bool some = client_flush(client), all = client->out.size == 0;
 	/* A stream's time begins anew with all that it takes. */
-	if (client->state == TD_CLIENT_READING && (all || (sent > 0 && client->request != NULL))) {
+	if (client->state == TD_CLIENT_READING && (all || (some && client->request != NULL))) {
 		td_client_sent(client);
 	}
 }
@@ -205,12 +256,30 @@ void td_client_go_on(struct td_client *client)
 	client_watch(client, client_listens(client) || (client->events & EPOLLIN) != 0);
 }
 
+/* 0: nothing now; below: nothing more. An end behind some bytes is found again by the next read. */
+static ssize_t client_get(struct td_client *client, char *into, size_t room)
+{
+	if (client->tls == NULL) {
+		ssize_t got = recv(client->fd, into, room, 0);
+		return got > 0 ? got : got < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
+	}
+	size_t size = 0;
+	ssize_t got;
+	do {
+		got = rt_tls_read(client->tls, (uint8_t *)into + size, room - size);
+		size += got > 0 ? (size_t)got : 0;
+		client->unread = got < 0 || (got == 0 ? rt_tls_wants_write(client->tls)
+						      : rt_tls_has_input(client->tls));
+	} while (got > 0 && client->unread && size < room);
+	return size > 0 ? (ssize_t)size : got;
+}
+
 static void client_read(struct td_client *client)
 {
 	struct pr_text *in = &client->in;
 	char *data = client->gateway->heard;
-	ssize_t got = recv(client->fd, data, sizeof(client->gateway->heard), 0);
-	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) {
+	ssize_t got = client_get(client, data, sizeof(client->gateway->heard));
+	if (got < 0) {
 		td_client_close(client);
 	}
 	if (got <= 0 || client->state == TD_CLIENT_LINGERING) {
@@ -229,12 +298,63 @@ static void client_read(struct td_client *client)
 	}
 }
 
+/* ---- handshakes ---- */
+void td_client_shake(struct rt_stranger *stranger)
+{
+	struct td_client *client = RT_CONTAINER(stranger, struct td_client, stranger);
+	struct rt_crowd *crowd = &client->gateway->seats.crowd;
+	if (client->tls == NULL) {
+		struct rt_stranger *other = rt_crowd_shakes(crowd, stranger, true);
+		if (other != NULL) {
+			td_client_close(RT_CONTAINER(other, struct td_client, stranger));
+		}
+		client->tls = rt_tls_accept(client->gateway->options.tls, client->fd, false);
+	}
+	int done = client->tls == NULL ? -1 : rt_tls_handshake(client->tls);
+	if (done < 0) {
+		td_client_close(client);
+	} else if (done == 0) {
+		client_ask_for(client, rt_tls_wants_write(client->tls) ? EPOLLOUT : EPOLLIN);
+	} else {
+		(void)rt_crowd_shakes(crowd, stranger, false);
+		td_client_enter(client, TD_CLIENT_IDLE);
+		td_seats_know(client, !td_guard_required(client->gateway->options.guard));
+		td_client_ready(client, EPOLLIN);
+	}
+}
+
+/* False: nothing has come after all. */
+static bool client_hear_first(struct td_client *client)
+{
+	uint8_t first = 0;
+	ssize_t got = recv(client->fd, &first, 1, MSG_PEEK);
+	client->silent = got < 0 && (errno == EAGAIN || errno == EINTR);
+	if (first == RT_TLS_FIRST_BYTE) {
+		td_client_enter(client, TD_CLIENT_SHAKING);
+	}
+	return !client->silent;
+}
+
+static void client_stand_in_line(struct td_client *client, uint32_t events)
+{
+	if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
+		td_client_close(client);
+	} else {
+		rt_crowd_queue(&client->gateway->seats.crowd, &client->stranger);
+		client_ask_for(client, 0);
+	}
+}
+
 void td_client_ready(struct td_client *client, uint32_t events)
 {
-	if (client->state == TD_CLIENT_CLOSED) {
+	if (client->state == TD_CLIENT_CLOSED || (client->silent && !client_hear_first(client))) {
 		return;
 	}
-	if (client_listens(client) && (events & ~(uint32_t)EPOLLOUT) != 0) {
+	if (client->state == TD_CLIENT_SHAKING) {
+		client_stand_in_line(client, events);
+		return;
+	}
+	if (client_listens(client) && ((events & ~(uint32_t)EPOLLOUT) != 0 || client->unread)) {
 		client_read(client);
 	} else if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
 		td_client_close(client);
@@ -248,6 +368,18 @@ void td_client_ready(struct td_client *client, uint32_t events)
 }
 
 /* ---- time ---- */
+bool td_client_rests(struct td_client *client)
+{
+	uint64_t now = client->gateway->now_ms;
+	bool rests = client->state != TD_CLIENT_RESTING && client->limited_ms != 0 &&
+		     now - client->limited_ms < RETRY_MS;
+	client->limited_ms = now;
+	if (rests) {
+		td_client_enter(client, TD_CLIENT_RESTING);
+	}
+	return rests;
+}
+
 static bool client_may_go_on(const struct td_client *client)
 {
 	uint64_t now = client->gateway->now_ms;
@@ -266,6 +398,9 @@ static uint64_t client_sweep_state(struct td_gateway *gateway, enum td_client_st
 		}
 		if (client_may_go_on(client)) {
 			td_client_enter(client, state);
+		} else if (state == TD_CLIENT_RESTING) {
+			td_response_send(client->request);
+			td_client_go_on(client);
 		} else {
 			td_client_close(client);
 		}
@@ -275,7 +410,8 @@ static uint64_t client_sweep_state(struct td_gateway *gateway, enum td_client_st
 
 uint64_t td_client_sweep(struct td_gateway *gateway)
 {
-	uint64_t next = UINT64_MAX;
+	/* First, since they go on to other states. */
+	uint64_t next = client_sweep_state(gateway, TD_CLIENT_RESTING);
 	for (enum td_client_state state = 0; state < TD_CLIENT_STATES; state++) {
 		uint64_t due = limits_ms[state] == 0 ? next : client_sweep_state(gateway, state);
 		next = due < next ? due : next;

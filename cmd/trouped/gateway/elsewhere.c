@@ -19,7 +19,12 @@ static void came_back(void *arg, const struct troupe_answer *answer)
 	struct ac_call *call = arg;
 	uint32_t code = answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
 							 : (uint32_t)answer->code;
-	if (code == TROUPE__CODE__CODE_OK) {
+	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED || code == TROUPE__CODE__CODE_FORBIDDEN) {
+		/* The caller's token is good. */
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"the nodes that have the events refuse this node's own token: %s",
+			answer->error);
+	} else if (code == TROUPE__CODE__CODE_OK) {
 		ac_call_payload(call, rt_bytes_of(answer->payload, answer->payload_size));
 	} else {
 		ac_call_refuse(call, code, answer->error,

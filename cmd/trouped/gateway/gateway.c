@@ -9,18 +9,22 @@
 #include <troupe/client.h>
 #include <unistd.h>
 
+#include "cmd/applications.h"
 #include "cmd/trouped/gateway/body.h"
 #include "cmd/trouped/gateway/elsewhere.h"
+#include "cmd/trouped/gateway/groups.h"
 #include "cmd/trouped/gateway/server.h"
 #include "cmd/trouped/gateway/upload.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/log.h"
 
 #define EVENTS        256 /* of a turn */
 #define ANSWERS       16  /* of a turn, unless it had more events */
 #define IDLE_REQUESTS 2048u
 #define ARENA_BYTES   2048u
+#define SHAKING_NS    (5 * RT_NS_PER_MS) /* of a turn */
 
 enum order {
 	SERVE,
@@ -89,7 +93,9 @@ static int gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
 {
 	struct epoll_event events[EVENTS];
 	int wait_ms = until_ms == UINT64_MAX ? -1 : (int)(until_ms - gateway->now_ms);
-	wait_ms = gateway->answered != NULL ? 0 : wait_ms;
+	wait_ms = gateway->answered != NULL || !TAILQ_EMPTY(&gateway->seats.crowd.waiting)
+			  ? 0
+			  : wait_ms;
 	atomic_store(&gateway->sleeps, wait_ms != 0);
 	int count = epoll_wait(gateway->epoll, events, EVENTS,
 		atomic_load(&gateway->finished) != NULL ? 0 : wait_ms);
@@ -109,6 +115,21 @@ static int gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
 	return count;
 }
 
+/* Handshakes get as long as the rest of the turn has had, within bounds: a busy node still takes new
+ * clients, and a flood of them delays a request by little. */
+static void gateway_shake(struct td_gateway *gateway)
+{
+	struct rt_crowd *crowd = &gateway->seats.crowd;
+	if (TAILQ_EMPTY(&crowd->waiting)) {
+		return;
+	}
+	uint64_t now_ns = rt_clock_now_ns();
+	uint64_t share_ns = now_ns - gateway->now_ms * RT_NS_PER_MS;
+	uint64_t until_ns = now_ns + (share_ns < SHAKING_NS ? share_ns : SHAKING_NS);
+	while (rt_crowd_serve(crowd) && rt_clock_now_ns() < until_ns) {
+	}
+}
+
 static void gateway_run(void *arg)
 {
 	struct td_gateway *gateway = arg;
@@ -119,10 +140,13 @@ static void gateway_run(void *arg)
 		int events = gateway_poll(gateway, until_ms);
 		gateway_submit(gateway);
 		gateway_answer(gateway, events > ANSWERS ? events : ANSWERS);
+		gateway_shake(gateway);
 		uint64_t seats_ms = td_seats_sweep(gateway);
 		gateway_submit(gateway);
 		gateway_obey(gateway);
 		until_ms = td_client_sweep(gateway);
+		gateway_submit(
+			gateway); /* what stood in line behind a refusal that was held back */
 		until_ms = seats_ms < until_ms ? seats_ms : until_ms;
 	}
 }
@@ -157,19 +181,11 @@ struct ac_call *td_server_promise(struct td_request *request)
 	return call;
 }
 
-void td_server_call(struct td_gateway *gateway, struct ac_call *call)
+static void gateway_pass_on(struct td_gateway *gateway, struct ac_call *call)
 {
 	const struct td_gateway_options *options = &gateway->options;
-	bool of_views = options->node == NULL || pr_kind_of(call->in.kind)->by == PR_BY_VIEWS;
-	call->next = NULL;
-	call->done = gateway_finished;
-	call->heap = NULL;
-	call->out = (struct pr_answer){0};
-	if (gateway->refusing) {
-		call->out.retry_after_ms = 1000;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
-		gateway_finished(call);
-	} else if (!of_views) {
+	if (options->node != NULL && pr_kind_of(call->in.kind)->by != PR_BY_VIEWS) {
+		call->next = NULL;
 		*gateway->chain_end = call;
 		gateway->chain_end = &call->next;
 	} else if (td_elsewhere_take(gateway->elsewhere, call)) {
@@ -179,7 +195,31 @@ void td_server_call(struct td_gateway *gateway, struct ac_call *call)
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"this node has the write role only; ask one that runs projections");
+		call->done(call);
+	}
+}
+
+void td_server_call(struct td_request *request, bool own)
+{
+	struct td_gateway *gateway = request->gateway;
+	struct ac_call *call = &request->call;
+	call->next = NULL;
+	call->done = gateway_finished;
+	call->owner = request;
+	call->heap = NULL;
+	call->out = (struct pr_answer){0};
+	call->guarded.limited = false;
+	if (gateway->refusing) {
+		call->out.retry_after_ms = 1000;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 		gateway_finished(call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && !request->who.vouched) {
+		/* An application may write at a GET, which any page can have a browser send. */
+		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
+		gateway_finished(call);
+	} else if ((call = td_guard_admit(gateway->options.guard,
+			    own ? &gateway->itself : &request->who.caller, call)) != NULL) {
+		gateway_pass_on(gateway, call);
 	}
 }
 
@@ -215,31 +255,46 @@ void td_server_give_back(struct td_request *request)
 }
 
 /* ---- life ---- */
-static bool always_there(const char *path)
-{
-	return strncmp(path, "/health/", 8) == 0 || strcmp(path, "/openapi.json") == 0;
-}
-
-static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
+static rt_err add_applications(struct td_gateway *gateway, struct rt_errinfo *info)
 {
 	const struct ac_registry *registry = gateway->options.registry;
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_application *application =
 			ac_registry_application_at(registry, i);
-		const struct troupe_route *route = application->routes;
+		uint32_t group = cmd_applications_is_example(application) ? TD_GROUP_EXAMPLES
+									  : TD_GROUP_APPLICATION;
+		const struct troupe_route *route =
+			(gateway->groups & group) != 0 ? application->routes : NULL;
 		for (; route != NULL && route->method != NULL; route++) {
 			const struct td_route given = {
 				.application = application->name, .route = route};
 			RT_TRY(td_router_add(gateway->router, &given, info));
 		}
 	}
+	return RT_OK;
+}
+
+static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
+{
+	RT_TRY(td_groups_read(gateway->options.routes, &gateway->groups, info));
+	if (gateway->options.applications_only) {
+		gateway->groups &= TD_GROUP_APPLICATION | TD_GROUP_EXAMPLES;
+	}
+	RT_TRY(add_applications(gateway, info));
 	for (const struct td_native *native = td_natives; native->route.method != NULL; native++) {
 		const struct td_route given = {.route = &native->route, .native = native};
-		if (!gateway->options.applications_only || always_there(native->route.path)) {
-			RT_TRY(td_router_add(gateway->router, &given, info));
+		rt_err err = (gateway->groups & native->group) == native->group
+				     ? td_router_add(gateway->router, &given, info)
+				     : RT_OK;
+		if (err == RT_E_EXISTS && native->group == TD_GROUP_PAGES) {
+			rt_log(RT_LOG_WARN, "http", "an application has %s: pages cannot sign in",
+				native->route.path);
+		} else if (err != RT_OK) {
+			return err;
 		}
 	}
-	const struct td_upload_route *const *upload = gateway->options.uploads;
+	const struct td_upload_route *const *upload =
+		(gateway->groups & TD_GROUP_EXAMPLES) != 0 ? gateway->options.uploads : NULL;
 	for (; upload != NULL && *upload != NULL; upload++) {
 		const struct td_route given = {.route = &(*upload)->route, .upload = *upload};
 		RT_TRY(td_router_add(gateway->router, &given, info));
@@ -247,9 +302,20 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 	return RT_OK;
 }
 
+/* As at the node's own socket. */
+static void gateway_know_itself(struct td_gateway *gateway)
+{
+	struct td_pass pass = {.caller.local = true};
+	struct pr_answer refusal;
+	enum td_found found = td_guard_identify(gateway->options.guard, &pass, (struct rt_bytes){0},
+		true, &gateway->itself, &refusal);
+	RT_ASSERT(found == TD_FOUND_GOOD);
+}
+
 static rt_err gateway_start(struct td_gateway *gateway, struct rt_errinfo *info)
 {
 	struct epoll_event woken = {.events = EPOLLIN | EPOLLET};
+	gateway_know_itself(gateway);
 	RT_TRY(add_routes(gateway, info));
 	if (gateway->options.elsewhere != NULL) {
 		RT_TRY(td_elsewhere_open(gateway->options.elsewhere, &gateway->elsewhere, info));
@@ -276,6 +342,7 @@ rt_err td_gateway_open(
 	gateway->chain_end = &gateway->chain;
 	gateway->epoll = gateway->wake = gateway->seats.fd = gateway->seats.spare = -1;
 	TAILQ_INIT(&gateway->seats.standing);
+	rt_crowd_init(&gateway->seats.crowd, NULL, td_client_shake);
 	for (enum td_client_state state = 0; state < TD_CLIENT_STATES; state++) {
 		TAILQ_INIT(&gateway->clients[state]);
 	}
@@ -301,6 +368,13 @@ rt_err td_gateway_open(
 const char *td_gateway_url(const struct td_gateway *gateway)
 {
 	return gateway->url;
+}
+
+bool td_gateway_serves(const struct td_gateway *gateway, const char *group)
+{
+	const char *const words[] = {group, NULL};
+	uint32_t bit = 0;
+	return td_groups_read(words, &bit, NULL) == RT_OK && (gateway->groups & bit) != 0;
 }
 
 void td_gateway_stop(struct td_gateway *gateway)

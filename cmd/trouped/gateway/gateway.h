@@ -39,11 +39,13 @@ struct td_gateway_options {
 	uint32_t connections_max; /* 0: TD_CONNECTIONS_MAX. Fewer where descriptors are few */
 };
 
-/* RT_E_INVAL: not an address, or two routes that are the same. RT_E_IO: cannot listen there. */
+/* RT_E_INVAL: not an address, no such group, or two routes that are the same. RT_E_IO: cannot listen there. */
 RT_NODISCARD rt_err td_gateway_open(
 	const struct td_gateway_options *options, struct td_gateway **out, struct rt_errinfo *info);
-/* "http://127.0.0.1:7480", with the port that was bound. Valid until close. */
+/* "http://127.0.0.1:7480", or https, with the port that was bound. Valid until close. */
 const char *td_gateway_url(const struct td_gateway *gateway);
+/* group: a word of --routes. */
+bool td_gateway_serves(const struct td_gateway *gateway, const char *group);
 
 /* No call reaches the node once this has returned: new ones are answered 503. Calls under way go
  * on. Idempotent. */

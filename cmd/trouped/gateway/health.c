@@ -40,10 +40,22 @@ static bool say_shut(struct td_request *request)
 	return shut;
 }
 
+/* Why not is for those who may see how the node stands. */
+static void health_keep_reasons(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	if (http->want == AC_EXCHANGE_RESPONSE && http->status == 503 &&
+		!td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "")) {
+		ac_exchange_begin(http);
+		troupe_http_fail(http, 503, "not now; a token with the right status is told why");
+	}
+}
+
 void td_health_started(struct td_request *request)
 {
 	const struct sh_node *node = request->gateway->options.node;
 	if (node != NULL && !sh_node_started(node) && say_shut(request)) {
+		health_keep_reasons(request);
 		return;
 	}
 	troupe_http_respond_text(&request->http, 200, NULL, "{\"started\":true}", 16);
@@ -53,6 +65,7 @@ void td_health_live(struct td_request *request)
 {
 	if (silent_ms(request->gateway) > STUCK_MS) {
 		respond_not(request, "a worker has not answered for more than 30 s");
+		health_keep_reasons(request);
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, "{\"live\":true}", 13);
 	}
@@ -171,7 +184,7 @@ void td_health_ready(struct td_request *request)
 	} else if (request->in.step > 0) {
 		health_look(request, writes, views);
 	} else if (say_shut(request)) {
-		return;
+		/* It has no workers to ask. */
 	} else if (silent_ms(gateway) > SILENT_MS) {
 		respond_not(request, "a worker does not answer");
 	} else {
@@ -179,4 +192,5 @@ void td_health_ready(struct td_request *request)
 		troupe_http_query(&request->http, "", "", "", NULL);
 		request->kind = TROUPE__KIND__KIND_STATUS;
 	}
+	health_keep_reasons(request);
 }

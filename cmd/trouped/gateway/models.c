@@ -154,6 +154,18 @@ void td_models_rebuild_all(struct td_request *request)
 	const struct ac_registry *registry = request->gateway->options.registry;
 	uint32_t step = request->in.step;
 	uint32_t *count = request->in.keep;
+	for (uint32_t i = 0; step == 0 && i < ac_registry_projection_count(registry); i++) {
+		const char *name = ac_registry_projection_at(registry, i)->name;
+		models_order(request, "rebuild", name);
+		const struct pr_call in = {.kind = request->kind,
+			.name = rt_bytes_str(request->http.name),
+			.payload = request->http.payload,
+			.json = true};
+		if (!td_guard_may(request->gateway->options.guard, &request->who.caller, &in)) {
+			return; /* it is refused, before any other is built */
+		}
+		ac_exchange_begin(&request->http);
+	}
 	*count += step > 0 && request->in.answer.found ? 1 : 0;
 	if (step < ac_registry_projection_count(registry)) {
 		models_order(request, "rebuild", ac_registry_projection_at(registry, step)->name);

@@ -2,11 +2,13 @@
 cmd_SRCS += \
 	cmd/trouped/gateway/answer.c \
 	cmd/trouped/gateway/body.c \
+	cmd/trouped/gateway/caller.c \
 	cmd/trouped/gateway/client.c \
 	cmd/trouped/gateway/elsewhere.c \
 	cmd/trouped/gateway/form.c \
 	cmd/trouped/gateway/front.c \
 	cmd/trouped/gateway/gateway.c \
+	cmd/trouped/gateway/groups.c \
 	cmd/trouped/gateway/health.c \
 	cmd/trouped/gateway/keys.c \
 	cmd/trouped/gateway/lookup.c \

@@ -1,5 +1,7 @@
 #include "cmd/trouped/gateway/natives.h"
 
+#include "cmd/trouped/gateway/groups.h"
+
 static const struct troupe_http_field events_parameters[] = {
 	{"from", "sequence number of the first event; 1 when it is not given"},
 	{"limit", "events at most"},
@@ -19,50 +21,59 @@ static const struct troupe_http_field feed_parameters[] = {
 	{0},
 };
 
-#define NATIVE(method, path, about, handle)                                                       \
-	{                                                                                         \
-		{(method), (path), (about), NULL, NULL, NULL, NULL}, (handle), NULL, false, false \
-	}
-/* With parameters that are not listed here. */
-#define NATIVE_ANY(method, path, about, gives, handle)                                        \
-	{                                                                                     \
-		{(method), (path), (about), NULL, NULL, NULL, NULL}, (handle), (gives), true, \
-			false                                                                 \
-	}
+#define ROUTE(verb, where, what) \
+	.route.method = (verb), .route.path = (where), .route.about = (what)
+#define HEALTH     .any_parameters = true, .open = true
+#define SESSION    .group = TD_GROUP_PAGES, .open = true
+#define V1         .group = TD_GROUP_V1
+#define OPERATIONS .group = TD_GROUP_OPERATIONS
+
 const struct td_native td_natives[] = {
-	NATIVE_ANY("GET", "/openapi.json", "All routes, for programs.", NULL, td_openapi_show),
-	NATIVE_ANY("GET", "/health/started", "200 from when the node is open.", NULL,
-		td_health_started),
-	NATIVE_ANY("GET", "/health/live", "200 unless only a restart helps.", NULL, td_health_live),
-	NATIVE_ANY("GET", "/health/ready",
-		"200 while this node does all that it is for, else 503 and why.", NULL,
-		td_health_ready),
-	{{"POST", "/v1/{type}/{id}/{name}",
-		 "Any command of any aggregate; the body has its fields.", NULL, NULL, NULL, NULL},
-		td_v1_command, "Accepted", false, true},
-	NATIVE_ANY("GET", "/v1/{type}/{id}/{name}",
-		"Any query of any aggregate; the parameters are its fields.", NULL, td_v1_query),
-	{{"GET", "/v1/{type}/{id}/events", "The events of an entity.", NULL, NULL,
-		 events_parameters, NULL},
-		td_v1_events, "Events", false, false},
-	{{"GET", "/v1/feed", "The events of all entities; as server-sent events too.", NULL, NULL,
-		 feed_parameters, NULL},
-		td_v1_feed, "Events", false, false},
-	NATIVE_ANY("GET", "/v1/views/{view}/{query}",
-		"Any query of any view; the parameters are its own.", "Rows", td_v1_view),
-	NATIVE("GET", "/v1/cluster", "The nodes, and where each shard is.", td_v1_cluster),
-	NATIVE("GET", "/v1/status", "Numbers of this node and its views.", td_v1_status),
-	NATIVE("GET", "/models", "The read models of this node, and how they stand.",
-		td_models_list),
-	NATIVE("POST", "/models/{name}/pause", "Holds a read model where it is.", td_models_pause),
-	NATIVE("POST", "/models/{name}/resume", "Lets it go on.", td_models_resume),
-	NATIVE("POST", "/models/{name}/rebuild",
-		"Builds it anew beside the one that answers, which it replaces then.",
-		td_models_rebuild),
-	NATIVE("GET", "/admin/consumers", "How much of the log each view has read.",
-		td_models_consumers),
-	NATIVE("POST", "/admin/views/{name}/rebuild", "The same as for a model of that name.",
-		td_models_rebuild),
-	NATIVE("POST", "/admin/rebuild", "Builds all views anew.", td_models_rebuild_all),
-	{{0}, NULL, NULL, false, false},
+	{ROUTE("GET", "/openapi.json", "All routes, for programs."), .handle = td_openapi_show,
+		.any_parameters = true},
+	{ROUTE("GET", "/health/started", "200 from when the node is open."),
+		.handle = td_health_started, HEALTH},
+	{ROUTE("GET", "/health/live", "200 unless only a restart helps."), .handle = td_health_live,
+		HEALTH},
+	{ROUTE("GET", "/health/ready",
+		 "200 while this node does all that it is for, else 503 and why."),
+		.handle = td_health_ready, HEALTH},
+	{ROUTE("GET", TD_SESSION_PATH, "Who calls, and what they may do."),
+		.handle = td_session_show, SESSION},
+	{ROUTE("POST", TD_SESSION_PATH, "Signs in: the token becomes the cookie of the pages."),
+		.handle = td_session_begin, SESSION},
+	{ROUTE("DELETE", TD_SESSION_PATH, "Signs out."), .handle = td_session_end, SESSION},
+	{ROUTE("POST", "/v1/{type}/{id}/{name}",
+		 "Any command of any aggregate; the body has its fields."),
+		.handle = td_v1_command, V1, .gives = "Accepted", .takes_fields = true},
+	{ROUTE("GET", "/v1/{type}/{id}/{name}",
+		 "Any query of any aggregate; the parameters are its fields."),
+		.handle = td_v1_query, V1, .any_parameters = true},
+	{ROUTE("GET", "/v1/{type}/{id}/events", "The events of an entity."), .handle = td_v1_events,
+		V1, .gives = "Events", .route.parameters = events_parameters},
+	{ROUTE("GET", "/v1/feed", "The events of all entities; as server-sent events too."),
+		.handle = td_v1_feed, V1, .gives = "Events", .route.parameters = feed_parameters},
+	{ROUTE("GET", "/v1/views/{view}/{query}",
+		 "Any query of any view; the parameters are its own."),
+		.handle = td_v1_view, V1, .gives = "Rows", .any_parameters = true},
+	{ROUTE("GET", "/v1/cluster", "The nodes, and where each shard is."),
+		.handle = td_v1_cluster, OPERATIONS},
+	{ROUTE("GET", "/v1/status", "Numbers of this node and its views."), .handle = td_v1_status,
+		OPERATIONS},
+	{ROUTE("GET", "/models", "The read models of this node, and how they stand."),
+		.handle = td_models_list, OPERATIONS},
+	{ROUTE("POST", "/models/{name}/pause", "Holds a read model where it is."),
+		.handle = td_models_pause, OPERATIONS},
+	{ROUTE("POST", "/models/{name}/resume", "Lets it go on."), .handle = td_models_resume,
+		OPERATIONS},
+	{ROUTE("POST", "/models/{name}/rebuild",
+		 "Builds it anew beside the one that answers, which it replaces then."),
+		.handle = td_models_rebuild, OPERATIONS},
+	{ROUTE("GET", "/admin/consumers", "How much of the log each view has read."),
+		.handle = td_models_consumers, OPERATIONS},
+	{ROUTE("POST", "/admin/views/{name}/rebuild", "The same as for a model of that name."),
+		.handle = td_models_rebuild, OPERATIONS},
+	{ROUTE("POST", "/admin/rebuild", "Builds all views anew."), .handle = td_models_rebuild_all,
+		OPERATIONS},
+	{.handle = NULL},
 };

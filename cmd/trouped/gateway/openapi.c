@@ -4,6 +4,7 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "cmd/trouped/gateway/groups.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/schemas.h"
 #include "cmd/trouped/gateway/server.h"
@@ -31,7 +32,16 @@ static const char responses[] =
 	"\"responses\":{\"Refused\":{\"description\":\"Nothing was done.\"," CONTENT(
 		REF("Problem")) "},\"Failed\":{\"description\":\"503: nothing was done. 504: "
 				"perhaps; repeat it "
-				"with the same Idempotency-Key.\"," CONTENT(REF("Problem")) "}},";
+				"with the same Idempotency-Key.\"," CONTENT(REF("Problem")) "}";
+
+#define PROBLEM CONTENT(REF("Problem"))
+/* More responses, and the scheme. */
+static const char guarded[] =
+	",\"401\":{\"description\":\"No token, or one that is unknown, expired or "
+	"revoked.\"," PROBLEM "},"
+	"\"403\":{\"description\":\"The token lacks a right, which is named.\"," PROBLEM "},"
+	"\"429\":{\"description\":\"Over a limit of the token; see Retry-After.\"," PROBLEM "}},"
+	"\"securitySchemes\":{\"token\":{\"type\":\"http\",\"scheme\":\"bearer\"}";
 
 static const char schemas_of_all[] =
 	"\"Problem\":{\"type\":\"object\",\"properties\":{\"error\":{\"type\":\"string\"},"
@@ -61,6 +71,7 @@ struct document {
 	struct rt_arena *arena;
 	struct pr_text text;
 	struct td_schemas schemas;
+	bool guarded; /* tokens are required */
 };
 
 static bool openapi_reads(const struct troupe_route *route)
@@ -242,8 +253,16 @@ static void add_responses(struct document *document, const struct td_route *at)
 	} else if (openapi_reads(at->route)) {
 		pr_text_str(out, "," CONTENT("{}"));
 	}
-	pr_text_str(out, "},\"4XX\":{\"$ref\":\"#/components/responses/Refused\"},"
+	bool open =
+		at->native != NULL && at->native->open && at->native->handle != td_session_begin;
+	pr_text_str(out, "}");
+	for (size_t i = 0; document->guarded && !open && td_typed_refusals[i] != NULL; i++) {
+		pr_text_printf(out, ",\"%s\":{\"$ref\":\"#/components/responses/%s\"}",
+			td_typed_refusals[i], td_typed_refusals[i]);
+	}
+	pr_text_str(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Refused\"},"
 			 "\"5XX\":{\"$ref\":\"#/components/responses/Failed\"}}");
+	pr_text_str(out, document->guarded && open ? ",\"security\":[]" : "");
 }
 
 static void add_route(struct document *document, const struct td_route *at, const char *path)
@@ -282,18 +301,19 @@ static bool is_same_path(const struct td_route *a, const struct td_route *b)
 void td_openapi_show(struct td_request *request)
 {
 	const struct td_router *router = request->gateway->router;
-	struct document document = {.arena = &request->arena};
+	struct document document = {.arena = &request->arena,
+		.guarded = td_guard_required(request->gateway->options.guard)};
 	struct pr_text *text = &document.text;
 	const char *path = "";
 	struct pr_text typed = {0};
-	bool general = !request->gateway->options.applications_only;
+	bool general = (request->gateway->groups & TD_GROUP_V1) != 0;
 	if (td_v1_learns(request, general ? "" : NULL)) {
 		return;
 	}
 	pr_text_printf(text,
 		"{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"Troupe\",\"version\":\"%s\"},"
-		"\"servers\":[{\"url\":\"/\"}],\"security\":[],\"paths\":{",
-		TROUPE_VERSION);
+		"\"servers\":[{\"url\":\"/\"}],\"security\":[%s],\"paths\":{",
+		TROUPE_VERSION, document.guarded ? "{\"token\":[]}" : "");
 	/* Methods of one path follow one another. */
 	for (uint32_t i = 0; i < td_router_count(router); i++) {
 		const struct td_route *route = td_router_at(router, i);
@@ -309,9 +329,11 @@ void td_openapi_show(struct td_request *request)
 	}
 	pr_text_str(text, "}");
 	if (general) {
-		td_typed_print(request->gateway->options.registry, router, text, &typed);
+		td_typed_print(
+			request->gateway->options.registry, router, document.guarded, text, &typed);
 	}
-	pr_text_printf(text, "},\n\"components\":{%s%s\"schemas\":{\n", parameters, responses);
+	pr_text_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
+		document.guarded ? guarded : "");
 	td_schemas_print(&document.schemas, text);
 	pr_text_str(text, schemas_of_all);
 	pr_text_add(text, typed.data, typed.size);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cmd/trouped/gateway/groups.h"
 #include "cmd/trouped/gateway/server.h"
 #include "runtime/base/hash.h"
 
@@ -64,7 +65,7 @@ bool td_pages_show(struct td_request *request, const char *path)
 {
 	struct troupe_http *http = &request->http;
 	const struct page *page =
-		request->gateway->options.applications_only ? NULL : pages_find(path);
+		(request->gateway->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
 	if (page == NULL) {
 		return false;
 	}

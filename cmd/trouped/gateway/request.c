@@ -70,7 +70,7 @@ static const char *request_parameter(void *arg, const char *name)
 
 static const char *request_header(void *arg, const char *name)
 {
-	return td_request_header(arg, name);
+	return td_caller_header(arg, name);
 }
 
 /* What cannot be read is not taken for what was not given. */
@@ -154,7 +154,7 @@ static bool request_find_room(struct td_request *request)
 	uint32_t most = gateway->options.requests_max;
 	char why[128];
 	if (td_seats_claim(request->client, why, sizeof(why)) == NULL) {
-		if (gateway->requests.under_way - gateway->streams <= most) {
+		if (gateway->requests.under_way <= most + gateway->streams + gateway->awaiting) {
 			return true;
 		}
 		snprintf(why, sizeof(why), "too many requests are under way: this node takes %u",
@@ -174,9 +174,15 @@ static bool request_find_room(struct td_request *request)
 void td_request_call(struct td_request *request, uint32_t within_ms)
 {
 	request->call.deadline_ms = rt_clock_now_ms() + within_ms;
-	request->call.owner = request;
 	request->state = TD_CALLING;
-	td_server_call(request->gateway, &request->call);
+	td_server_call(request, false);
+}
+
+void td_request_call_own(struct td_request *request, uint32_t within_ms)
+{
+	request->call.deadline_ms = rt_clock_now_ms() + within_ms;
+	request->state = TD_CALLING;
+	td_server_call(request, true);
 }
 
 /* A handle words its commands on what it has read by then, so it is the request that is known
@@ -209,7 +215,16 @@ static void request_call(struct td_request *request, uint32_t kind)
 	} else if (kind == TROUPE__KIND__KIND_VIEW) {
 		in->position = request->places.sees;
 	}
-	td_request_call(request, in->position.size > 0 ? TD_PATIENCE_MS : TD_DEADLINE_MS);
+	const struct td_native *native = request->routed.route->native;
+	if (native != NULL && native->open) {
+		td_request_call_own(request, TD_DEADLINE_MS);
+	} else if (request->terms.differs &&
+		   td_guard_may(request->gateway->options.guard, &request->who.caller, in)) {
+		ac_exchange_begin(&request->http);
+		td_answer_reused(request);
+	} else {
+		td_request_call(request, in->position.size > 0 ? TD_PATIENCE_MS : TD_DEADLINE_MS);
+	}
 }
 
 static void request_step(struct td_request *request)
@@ -291,12 +306,35 @@ static bool request_try_again(struct td_request *request)
 	return true;
 }
 
+static void request_admit(struct td_request *request);
+
+/* The guard knows now whether its token is a new one. */
+static void request_awaited(struct td_request *request)
+{
+	struct td_client *client = request->client;
+	request->gateway->awaiting--;
+	request->state = TD_READING;
+	if (client == NULL) {
+		td_request_end(request);
+	} else {
+		request_admit(request);
+		td_client_go_on(client);
+	}
+}
+
 void td_request_answered(struct td_request *request)
 {
 	RT_ASSERT(request->state == TD_CALLING);
+	if (request->who.awaits) {
+		request_awaited(request);
+		return;
+	}
 	request->state = TD_WORKING;
-	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS) {
-		request->gateway->asked_ms = 0; /* whatever it says */
+	uint32_t code = request->call.out.code;
+	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS && !request->call.guarded.limited &&
+		code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
+		code != TROUPE__CODE__CODE_FORBIDDEN) {
+		request->gateway->asked_ms = 0; /* whatever the node says */
 	}
 	if (request->stream != NULL) {
 		td_stream_answered(request);
@@ -338,10 +376,10 @@ void td_request_fail(struct td_request *request, int status, const char *text)
 /* Proxies may send the whole URL where others send the path. */
 static const char *path_of(const char *url)
 {
-	if (strncasecmp(url, "http://", 7) != 0) {
+	if (strncasecmp(url, "http://", 7) != 0 && strncasecmp(url, "https://", 8) != 0) {
 		return url;
 	}
-	const char *path = strchr(url + 7, '/');
+	const char *path = strchr(strchr(url, '/') + 2, '/');
 	return path == NULL ? "/" : path;
 }
 
@@ -359,13 +397,14 @@ static bool has_a_slash_too_many(struct td_request *request, const char *path)
 	return other.route != NULL || other.allow[0] != '\0';
 }
 
-static void find_route(struct td_request *request, const char *method, const char *path)
+/* False: it is a page, which is the same for everybody. */
+static bool find_route(struct td_request *request, const char *method, const char *path)
 {
 	struct td_routed *routed = &request->routed;
 	td_router_find(request->gateway->router, method, path, &request->arena, routed);
 	bool reads = strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
 	if (reads && routed->route == NULL && !routed->malformed && td_pages_show(request, path)) {
-		return;
+		return false;
 	}
 	if (routed->route == NULL && strcmp(path, "/") == 0) {
 		td_router_find(
@@ -386,24 +425,6 @@ static void find_route(struct td_request *request, const char *method, const cha
 		   !td_message_is_json(td_request_header(request, "Content-Type"))) {
 		td_request_fail(request, 415, "send JSON, with Content-Type: application/json");
 	}
-}
-
-/* True: the response goes out at once and the connection ends, because where the next request
- * begins is not certain, or too far away. */
-static bool refuse_at_once(struct td_request *request, const char *path)
-{
-	const struct td_front *front = &request->front;
-	if (front->wrong != NULL) {
-		td_request_fail(request, front->status, front->wrong);
-	} else if (request_find_room(request)) {
-		find_route(request, front->method, path);
-		if (front->content_length <= td_body_limit(request) + TD_DRAIN_MAX) {
-			return false;
-		}
-		ac_exchange_begin(&request->http);
-		td_body_too_large(request, front->content_length, td_body_limit(request));
-	}
-	request->client->ends = true;
 	return true;
 }
 
@@ -413,8 +434,9 @@ static struct td_request *request_new(struct td_client *client)
 	client->request = request;
 	request->client = client;
 	request->state = TD_READING;
-	request->waits = request->headed = false;
+	request->waits = request->headed = request->limited = false;
 	request->routed.route = NULL;
+	request->who = (struct td_who){0};
 	request->body.size = 0;
 	request->body.too_large = false;
 	request->kind = 0;
@@ -442,12 +464,16 @@ static struct td_request *request_new(struct td_client *client)
 }
 
 /* A key that came with another content is a mistake of the client's: its first answer would say
- * that this one was done. */
+ * that this one was done. One with a token is told so only if it may make the call. */
 static bool is_another(struct td_request *request)
 {
 	if (!request->terms.keyed || request->routed.route->native != NULL ||
 		td_keys_look(request->gateway->keys, request->command_id, request->content) !=
 			TD_KEY_DIFFERS) {
+		return false;
+	}
+	if (request->who.caller.holder != NULL && request->routed.route->upload == NULL) {
+		request->terms.differs = true;
 		return false;
 	}
 	td_answer_reused(request);
@@ -481,20 +507,26 @@ static void request_serve(struct td_request *request)
 	}
 }
 
-void td_request_begin(struct td_client *client, const char *data, size_t size)
+/* Where the next request begins is not certain, or too far away. */
+static void request_refuse_at_once(struct td_request *request)
+{
+	request->client->ends = true;
+	td_response_send(request);
+}
+
+static void request_take_body(struct td_request *request)
 {
 	static char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
-	struct td_request *request = request_new(client);
-	struct td_front *front = &request->front;
-	td_front_read(front, &request->arena, data, size);
-	const char *path = front->wrong == NULL ? path_of(front->path) : "";
-	request->heads = strcmp(front->method, "HEAD") == 0;
-	if (refuse_at_once(request, path)) {
-		td_response_send(request);
+	struct td_client *client = request->client;
+	const struct td_front *front = &request->front;
+	if (front->content_length > td_body_limit(request) + TD_DRAIN_MAX) {
+		ac_exchange_begin(&request->http);
+		td_body_too_large(request, front->content_length, td_body_limit(request));
+		request_refuse_at_once(request);
 		return;
 	}
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
-		td_terms_read(request, front->method, path);
+		td_terms_read(request, front->method, request->path);
 	}
 	td_body_begin(request);
 	if (front->whole) {
@@ -506,6 +538,45 @@ void td_request_begin(struct td_client *client, const char *data, size_t size)
 	td_client_enter(client, TD_CLIENT_BODY);
 	if (front->expects) {
 		td_client_send(client, &(struct iovec){go_on, sizeof(go_on) - 1}, 1);
+	}
+}
+
+/* Of the body of one that is refused nothing is kept, and only a small one is waited for. */
+static void request_admit(struct td_request *request)
+{
+	const struct td_front *front = &request->front;
+	bool good = td_caller_identify(request);
+	if (request->state == TD_CALLING) {
+		td_client_enter(request->client, TD_CLIENT_WAITING);
+	} else if ((good && td_files_allowed(request)) ||
+		   (!front->chunked && !front->expects && front->content_length <= TD_BODY_MAX)) {
+		request->http.caller = td_caller_name(&request->who.caller);
+		request_take_body(request);
+	} else {
+		request_refuse_at_once(request);
+	}
+}
+
+void td_request_begin(struct td_client *client, const char *data, size_t size)
+{
+	const struct td_gateway_options *options = &client->gateway->options;
+	struct td_request *request = request_new(client);
+	struct td_front *front = &request->front;
+	td_front_read(front, &request->arena, data, size);
+	request->path = front->wrong == NULL ? path_of(front->path) : "";
+	request->heads = strcmp(front->method, "HEAD") == 0;
+	if (options->tls != NULL && client->tls == NULL && !options->lenient) {
+		td_request_fail(request, 400, "this port speaks TLS: use https://");
+		request_refuse_at_once(request);
+	} else if (front->wrong != NULL) {
+		td_request_fail(request, front->status, front->wrong);
+		request_refuse_at_once(request);
+	} else if (!request_find_room(request)) {
+		request_refuse_at_once(request);
+	} else if (find_route(request, front->method, request->path)) {
+		request_admit(request);
+	} else {
+		request_take_body(request);
 	}
 }
 

@@ -13,6 +13,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/exchange.h"
+#include "cmd/trouped/gateway/caller.h"
 #include "cmd/trouped/gateway/front.h"
 #include "cmd/trouped/gateway/position.h"
 #include "cmd/trouped/gateway/router.h"
@@ -53,6 +54,7 @@ struct td_body {
 struct td_places {
 	struct rt_bytes sees, rests_on;
 	struct td_position *looking; /* one of them is being looked up */
+	bool blind;                  /* the caller must not learn whether that event is there */
 	bool seeks_end; /* where the feed ends is being asked: the view has to be there */
 };
 
@@ -64,7 +66,9 @@ struct td_request {
 	bool waits; /* for events: it is counted as a stream */
 
 	struct td_front front;
+	const char *path; /* escaped, without scheme and host */
 	struct td_routed routed;
+	struct td_who who;
 	struct rt_arena arena;
 	struct td_body body;
 
@@ -83,6 +87,7 @@ struct td_request {
 	struct pr_text written; /* positions of its commands, for X-Position */
 	uint64_t parked;        /* events that the view lacks which answered it */
 
+	bool limited;             /* the response says that a limit of the token is reached */
 	bool headed;              /* the header of the response is sent */
 	bool heads;               /* HEAD: no content */
 	bool announces;           /* an event says when the stream has caught up */
@@ -110,6 +115,8 @@ void td_request_free(struct td_request *request);
 
 /* Hands request->call, whose `in` is filled, to the node. */
 void td_request_call(struct td_request *request, uint32_t within_ms);
+/* The same on the gateway's own word: the caller is shown nothing of the answer. */
+void td_request_call_own(struct td_request *request, uint32_t within_ms);
 /* Responds so, unless there is a response already. */
 void td_request_fail(struct td_request *request, int status, const char *text);
 /* A header of the request; NULL: there is none. */
@@ -133,6 +140,8 @@ void td_lookup_end_answered(struct td_request *request);
 /* ---- answer.c ---- */
 /* True: no business rule gave this answer, and it has become the response. */
 bool td_answer_failed(struct td_request *request);
+/* The response to a refusal of the guard. */
+void td_answer_refuse(struct td_request *request, const struct pr_answer *refusal);
 /* 400 from "field amount: expected ...", whose field it tells. */
 void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room);
 /* 422: the Idempotency-Key was used before, with another content. */

@@ -52,11 +52,17 @@ static void response_add_terms(struct td_request *request, struct pr_text *said)
 static void response_add_given(struct td_request *request, struct pr_text *said)
 {
 	const struct ac_exchange_header *header = request->http.headers;
-	bool dated = false;
+	bool dated = false, hushed = request->who.by_cookie;
+	if (hushed) { /* caches know Authorization, not cookies; other pages may embed nothing */
+		response_add(said, "Cross-Origin-Resource-Policy", "same-origin");
+		pr_text_str(said, request->stream == NULL ? "Cache-Control: no-store\r\n" : "");
+	}
 	for (; header != NULL; header = header->next) {
 		const char *name = header->name;
 		if (strcasecmp(name, "Connection") == 0) {
 			request->client->ends |= strcasestr(header->value, "close") != NULL;
+		} else if (hushed && strcasecmp(name, "Cache-Control") == 0) {
+			continue;
 		} else if (name[0] != '\0' && strpbrk(name, " \t:") == NULL &&
 			   header->value[0] != '\0' && strcasecmp(name, "Content-Length") != 0 &&
 			   strcasecmp(name, "Transfer-Encoding") != 0) {
@@ -134,6 +140,9 @@ void td_response_send(struct td_request *request)
 	response_note_key(request);
 	if (client == NULL) {
 		td_request_end(request);
+		return;
+	}
+	if (request->limited && td_client_rests(client)) {
 		return;
 	}
 	said->size = 0;

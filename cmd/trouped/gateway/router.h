@@ -28,6 +28,8 @@ struct td_native {
 	const char *gives;   /* its answer's schema, in openapi.c; NULL: anything */
 	bool any_parameters; /* the aggregate or view checks them, or they are ignored */
 	bool takes_fields;   /* of a command, as JSON */
+	uint8_t group;       /* enum td_group */
+	bool open;           /* needs no token */
 };
 
 extern const struct td_native td_natives[]; /* ends with a method that is NULL */

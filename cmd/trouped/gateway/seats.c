@@ -1,6 +1,7 @@
 #include "cmd/trouped/gateway/seats.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #include "cmd/trouped/gateway/server.h"
+#include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
 #define BACKLOG     65535 /* the kernel takes net.core.somaxconn at most */
@@ -88,8 +90,9 @@ static rt_err seats_open_socket(struct td_gateway *gateway, int *out_fd, struct 
 		err = seats_listen_at(host, "0", &in_use, out_fd, info);
 	}
 	if (err == RT_OK) {
-		snprintf(gateway->url, sizeof(gateway->url), "http://%.*s:%u",
-			(int)(colon - address), address, seats_port_of(*out_fd));
+		snprintf(gateway->url, sizeof(gateway->url), "%s://%.*s:%u",
+			gateway->options.tls != NULL ? "https" : "http", (int)(colon - address),
+			address, seats_port_of(*out_fd));
 	}
 	return err;
 }
@@ -176,6 +179,16 @@ void td_seats_move(struct td_client *client, enum td_seat seat)
 	}
 }
 
+void td_seats_know(struct td_client *client, bool known)
+{
+	struct td_seats *seats = &client->gateway->seats;
+	if (known) {
+		rt_crowd_leave(&seats->crowd, &client->stranger);
+	} else if (client->stranger.origin == NULL && client->state != TD_CLIENT_CLOSED) {
+		rt_crowd_join(&seats->crowd, &client->stranger, client->fd);
+	}
+}
+
 bool td_seats_can_stay(const struct td_client *client)
 {
 	return client->fd < client->gateway->seats.ceiling;
@@ -211,8 +224,9 @@ const char *td_seats_claim(struct td_client *client, char *why, size_t room)
 
 /* ---- those too many ---- */
 
-/* What has come is read: closing over it would reset the connection. */
-static void seats_refuse(struct td_gateway *gateway, int fd)
+/* What has come is read: closing over it would reset the connection. client: NULL, or that of fd.
+ * Who may speak TLS and has not shaken hands could not read it. */
+static void seats_refuse(struct td_gateway *gateway, int fd, struct td_client *client)
 {
 	char why[128], text[384];
 	size_t length = strlen(seats_why(&gateway->seats, why, sizeof(why))) + 12;
@@ -220,7 +234,14 @@ static void seats_refuse(struct td_gateway *gateway, int fd)
 		"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\n"
 		"Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n{\"error\":\"%s\"}",
 		length, why);
-	(void)!send(fd, text, (size_t)size, MSG_NOSIGNAL);
+	if (client != NULL && !client->silent) {
+		td_client_send(client, &(struct iovec){text, (size_t)size}, 1);
+	} else if (gateway->options.tls == NULL) {
+		(void)!send(fd, text, (size_t)size, MSG_NOSIGNAL);
+	}
+	if (client != NULL && client->state == TD_CLIENT_CLOSED) {
+		return;
+	}
 	(void)!recv(fd, gateway->heard, sizeof(gateway->heard), 0);
 }
 
@@ -234,7 +255,7 @@ static void seats_dismiss(struct td_gateway *gateway)
 		return;
 	}
 	if (client->state <= TD_CLIENT_HEADER) {
-		seats_refuse(gateway, client->fd);
+		seats_refuse(gateway, client->fd, client);
 	}
 	td_client_close(client);
 }
@@ -254,24 +275,47 @@ static bool seats_refuse_next(struct td_gateway *gateway)
 	int fd = seats_next(seats);
 	bool told = fd >= 0 || errno == EAGAIN;
 	if (fd >= 0) {
-		seats_refuse(gateway, fd);
+		seats_refuse(gateway, fd, NULL);
 		close(fd);
 	}
 	seats->spare = eventfd(0, EFD_CLOEXEC);
 	return told;
 }
 
+/* The descriptor to go on with: the stranger's, if the new one is among the store's. */
+static int seats_make_room(struct td_seats *seats, int fd)
+{
+	bool has_room = fd < seats->ceiling && seats_are_free(seats);
+	while (!has_room) {
+		struct rt_stranger *stranger = rt_crowd_spare(&seats->crowd);
+		if (stranger == NULL) {
+			return fd;
+		}
+		struct td_client *client = RT_CONTAINER(stranger, struct td_client, stranger);
+		has_room = client->seat == TD_SEAT_REQUESTS;
+		td_client_close(client);
+	}
+	int lower = fd < seats->ceiling ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	if (lower >= 0) {
+		close(fd);
+	}
+	return lower >= 0 ? lower : fd;
+}
+
 static void seats_admit(struct td_gateway *gateway, int fd)
 {
+	const struct td_gateway_options *options = &gateway->options;
 	struct td_seats *seats = &gateway->seats;
 	struct td_client *client = NULL;
+	fd = seats_make_room(seats, fd);
 	if (!td_client_open(gateway, fd, &client)) {
-		seats_refuse(gateway, fd);
+		seats_refuse(gateway, fd, NULL);
 		close(fd);
 		return;
 	}
 	bool seated = td_seats_can_stay(client) && seats_are_free(seats);
 	seats_take(client, seated ? TD_SEAT_REQUESTS : TD_SEAT_NONE);
+	td_seats_know(client, options->tls == NULL && !td_guard_required(options->guard));
 	if (seats->taken[TD_SEAT_NONE] > seats->most[TD_SEAT_NONE]) {
 		seats_dismiss(gateway);
 	}

@@ -6,6 +6,9 @@
  * understands; after a moment, or when too many stand, it is refused unheard. A part of the
  * descriptors is left to the store whoever uses up the others, and one is kept to say no with.
  *
+ * Where tokens are required, a connection is a stranger until it shows a good one; with TLS alone,
+ * until its handshake is over. When there is no seat, a stranger gives up its own.
+ *
  * Threads: the gateway's.
  */
 #ifndef CMD_TROUPED_GATEWAY_SEATS_H
@@ -20,6 +23,7 @@ struct td_seats {
 	uint64_t descriptors;
 	uint32_t taken[TD_SEATS], most[TD_SEATS];
 	struct td_client_list standing;
+	struct rt_crowd crowd;  /* the strangers */
 	uint64_t deaf_until_ms; /* nothing can be accepted; 0: it can */
 };
 
@@ -36,6 +40,8 @@ const char *td_seats_claim(struct td_client *client, char *why, size_t room);
 /* False: it came when only the store's descriptors were left. */
 bool td_seats_can_stay(const struct td_client *client);
 void td_seats_move(struct td_client *client, enum td_seat seat);
+/* known false: it is a stranger from now on, if it was not. */
+void td_seats_know(struct td_client *client, bool known);
 void td_seats_leave(struct td_client *client);
 
 #endif

@@ -30,6 +30,8 @@ struct td_gateway {
 	struct td_router *router;
 	struct troupe_client *elsewhere; /* NULL: this node has the write role */
 	char url[300];
+	struct td_caller itself;
+	uint32_t groups; /* of routes that are served */
 
 	uv_thread_t thread;
 	bool runs;
@@ -43,7 +45,7 @@ struct td_gateway {
 	struct td_client_list clients[TD_CLIENT_STATES];
 	size_t body_bytes, unsent_bytes;
 	struct td_requests requests;
-	uint32_t streams, uploads; /* of the requests under way */
+	uint32_t streams, uploads, awaiting; /* of the requests under way */
 	struct ac_codec codec;
 	struct ac_call *chain, **chain_end; /* for the node, at the end of the turn */
 	struct ac_call *answered;           /* taken from finished, the oldest first */
@@ -65,8 +67,10 @@ struct td_gateway {
 
 struct td_request *td_server_request(struct td_gateway *gateway);
 void td_server_give_back(struct td_request *request);
-/* The call comes back through td_request_answered, in another turn of the loop. */
-void td_server_call(struct td_gateway *gateway, struct ac_call *call);
+/* The only way to the node, and it leads past the guard. The request's call comes back through
+ * td_request_answered, in another turn of the loop. own: the gateway makes it for itself, and shows
+ * the caller nothing of its answer. */
+void td_server_call(struct td_request *request, bool own);
 /* A call that goes nowhere: whoever is given it calls done, once, from any thread. */
 struct ac_call *td_server_promise(struct td_request *request);
 

@@ -151,6 +151,7 @@ static void sse_show(struct td_request *request, const struct pr_event *event)
 		.message = read.message,
 		.command_id = event->command_id.data,
 		.command_id_size = event->command_id.size,
+		.by = sse_word(codec, event->by),
 		.tags = tags,
 		.tag_count = tag_count};
 	if (ac_blame_event("show", request->http.route->path, &view, NULL) == RT_OK) {
@@ -281,6 +282,7 @@ static void sse_refuse(struct td_request *request)
 		snprintf(why, sizeof(why), "%.*s", (int)request->call.out.error.size,
 			(const char *)request->call.out.error.data);
 		td_stream_put_off(request, why);
+		request->limited = request->call.guarded.limited;
 		ac_call_clear(&request->call);
 	} else if (!td_answer_failed(request)) {
 		troupe_http_fail(&request->http, 404, "there is no such feed");
@@ -320,6 +322,22 @@ static void say_alive(struct td_request *request)
 	}
 }
 
+/* An EventSource would come again in vain, or at once. */
+static void sse_say_why(struct td_request *request)
+{
+	const struct ac_call *call = &request->call;
+	struct pr_text *text = &request->http.text;
+	int status = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ? 401
+		     : call->out.code == TROUPE__CODE__CODE_FORBIDDEN     ? 403
+		     : call->guarded.limited                              ? 429
+									  : 0;
+	if (status != 0) {
+		pr_text_printf(text, "event: refused\ndata: {\"status\":%d,\"error\":", status);
+		pr_text_json_string(text, call->out.error);
+		pr_text_str(text, "}\n\n");
+	}
+}
+
 void td_stream_answered(struct td_request *request)
 {
 	struct td_stream *stream = request->stream;
@@ -336,6 +354,7 @@ void td_stream_answered(struct td_request *request)
 		/* The client comes again with the last id. */
 		http->text.size = 0;
 		stream->ended = true;
+		sse_say_why(request);
 	} else if (http->text.size == 0) {
 		say_alive(request);
 	}

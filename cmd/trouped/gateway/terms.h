@@ -18,6 +18,7 @@ struct td_request;
 struct td_terms {
 	bool writes;    /* the method is neither GET nor HEAD */
 	bool keyed;     /* there is an Idempotency-Key */
+	bool differs;   /* and it came with another content before */
 	bool exists;    /* If-Match: * */
 	bool is_new;    /* If-None-Match: * */
 	uint32_t count; /* If-Match: one of these sequence numbers; 0: any */

@@ -32,7 +32,10 @@ struct typed {
 	json_t *taken;      /* names, as generators of clients compare them */
 	struct form *empty; /* named, and not filled yet: messages may nest without end */
 	size_t count, cap;
+	bool guarded;
 };
+
+const char *const td_typed_refusals[] = {"401", "403", "429", NULL};
 
 struct typed_field {
 	const char *name;
@@ -280,6 +283,10 @@ static json_t *typed_operation(struct typed *typed, const char *name, bool comma
 	json_t *responses = json_pack("{s:{s:s,s:o},s:o,s:o}", "2XX", "description", "Done.",
 		"content", typed_content(answer), "4XX", typed_reference("responses", "Refused"),
 		"5XX", typed_reference("responses", "Failed"));
+	for (size_t i = 0; typed->guarded && td_typed_refusals[i] != NULL; i++) {
+		json_object_set_new(responses, td_typed_refusals[i],
+			typed_reference("responses", td_typed_refusals[i]));
+	}
 	json_t *id = json_pack("{s:s,s:s,s:b,s:{s:s}}", "name", "id", "in", "path", "required", 1,
 		"schema", "type", "string");
 	json_t *operation = json_pack("{s:[s],s:o,s:o,s:[o],s:o}", "tags",
@@ -379,9 +386,9 @@ static void typed_move_members(json_t *object, struct pr_text *out)
 }
 
 void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
-	struct pr_text *paths, struct pr_text *schemas)
+	bool guarded, struct pr_text *paths, struct pr_text *schemas)
 {
-	struct typed typed = {.router = router, .taken = json_object()};
+	struct typed typed = {.router = router, .guarded = guarded, .taken = json_object()};
 	for (uint32_t i = 0; !paths->failed && !schemas->failed &&
 			     (typed.type = ac_registry_known_at(registry, i)) != NULL;
 		i++) {

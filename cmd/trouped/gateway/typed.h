@@ -13,8 +13,11 @@
 #include "actors/contract/registry.h"
 #include "cmd/trouped/gateway/router.h"
 
+/* Statuses of a node that requires tokens, and the names of their responses; ends with NULL. */
+extern const char *const td_typed_refusals[];
+
 /* Appends members of "paths" and of "schemas", with a comma before each. */
 void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
-	struct pr_text *paths, struct pr_text *schemas);
+	bool guarded, struct pr_text *paths, struct pr_text *schemas);
 
 #endif

@@ -14,6 +14,7 @@
 #include "cmd/trouped/gateway/body.h"
 #include "cmd/trouped/gateway/form.h"
 #include "cmd/trouped/gateway/server.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
@@ -111,6 +112,22 @@ static bool upload_on_content(void *arg, const char *data, size_t size)
 {
 	struct td_files *files = arg;
 	return write_part(files->request, &files->parts[files->count - 1], data, size);
+}
+
+bool td_files_allowed(struct td_request *request)
+{
+	const struct td_route *route = request->routed.route;
+	const char *const *type =
+		route != NULL && route->upload != NULL ? route->upload->commands : NULL;
+	for (; type != NULL && *type != NULL; type++) {
+		if (!td_caller_may(request, TROUPE__KIND__KIND_COMMAND, *type, "*", "*")) {
+			char right[PR_TYPE_MAX + 16];
+			snprintf(right, sizeof(right), "command %s/*", *type);
+			td_caller_forbid(request, right);
+			return false;
+		}
+	}
+	return true;
 }
 
 void td_files_begin(struct td_request *request)
@@ -215,16 +232,25 @@ void td_files_serve(struct td_request *request)
 	struct td_files *files = request->body.files;
 	if (request->in.step > 0) {
 		const struct pr_answer *out = &request->call.out;
+		if (out->seq == 401 || out->seq == 403) {
+			td_caller_challenge(request, (int)out->seq);
+		}
 		troupe_http_respond_text(&request->http, (int)out->seq, NULL,
 			(const char *)out->payload.data, out->payload.size);
 		ac_call_clear(&request->call);
 		return;
 	}
+	char token[PR_TOKEN_CHARS + 1] = "";
+	if (request->who.caller.holder != NULL) {
+		(void)!pr_token_read(request->who.token, token);
+	}
 	struct td_upload upload = {.request = &request->in,
+		.token = token,
 		.http = &request->http,
 		.parts = files == NULL ? NULL : files->parts,
 		.part_count = files == NULL ? 0 : files->count};
 	route->take(route->arg, &upload);
+	explicit_bzero(token, sizeof(token));
 	if (request->state != TD_CALLING && request->http.want != AC_EXCHANGE_RESPONSE) {
 		td_request_fail(request, 500, "this route does not respond");
 	}

@@ -31,6 +31,7 @@ struct td_upload {
 	struct troupe_http *http;                  /* troupe_http_respond and its kin */
 	struct td_upload_part *parts;
 	uint32_t part_count;
+	const char *token; /* the caller's, clean; "": none. troupe_http_caller has its name */
 };
 
 struct td_upload_route {
@@ -39,6 +40,9 @@ struct td_upload_route {
 	/* Names of the files of a form, ends with NULL; NULL: one file, not in a form. For the
 	 * OpenAPI document. */
 	const char *const *parts;
+	/* Aggregates that the caller must be allowed to command, every entity of them; ends with
+	 * NULL. Looked at before a byte is kept. */
+	const char *const *commands;
 	/* Responds through upload->http, or calls td_upload_later. */
 	void (*take)(void *arg, struct td_upload *upload);
 	void *arg;

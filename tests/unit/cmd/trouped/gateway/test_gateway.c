@@ -58,9 +58,9 @@ static void take_later(void *arg, struct td_upload *upload)
 }
 
 static const struct td_upload_route now = {
-	{"POST", "/files/{name}", "", NULL, NULL, NULL, NULL}, 300000, NULL, take_now, &node};
+	{"POST", "/files/{name}", "", NULL, NULL, NULL, NULL}, 300000, NULL, NULL, take_now, &node};
 static const struct td_upload_route later = {
-	{"GET", "/later", "", NULL, NULL, NULL, NULL}, 0, NULL, take_later, NULL};
+	{"GET", "/later", "", NULL, NULL, NULL, NULL}, 0, NULL, NULL, take_later, NULL};
 static const struct td_upload_route *const uploads[] = {&now, &later, NULL};
 
 /* ---- requests ---- */
