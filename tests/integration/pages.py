@@ -41,6 +41,7 @@ class PagesTest(unittest.TestCase):
 
     def open(self, page):
         self.browser.open("http://%s:%d/%s" % (*self.node.http, page))
+        self.browser.until("return document.body.matches('.begun')")
         self.browser.errors()
 
     def choose(self, field, value):

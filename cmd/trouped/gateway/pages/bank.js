@@ -1,5 +1,6 @@
 // Accounts, what is booked on them, and transfers, which are on their way for a moment.
 import {ask, at, attempt, count, el, follow, showList, soon, time} from "/common.js";
+import {may} from "/session.js";
 
 const LEDGER = 50; // entries shown, the newest
 const KINDS = {
@@ -10,6 +11,7 @@ const KINDS = {
 	"transfer-in": "Transfer from",
 	"transfer-reverted": "Returned by",
 };
+const COMMANDS = {deposits: "Deposit", checks: "WriteCheck", withdrawals: "WithdrawAtm", transfers: "Transfer"};
 
 let limit = 50;
 const named = () => decodeURIComponent(location.hash.slice(1));
@@ -72,6 +74,7 @@ async function showAccount() {
 	if (!account) {
 		return;
 	}
+	offerBookings();
 	const from = Math.max(account.last_seq - LEDGER + 1, 0);
 	const entries = await ask("GET",
 		`/accounts/${encodeURIComponent(chosen)}/ledger?from=${from}&limit=${LEDGER}`);
@@ -125,6 +128,19 @@ async function book(form) {
 	refresh();
 }
 
+function offerBookings() {
+	const {what} = at("book").elements;
+	for (const option of what.options) {
+		option.hidden = option.disabled = !may(`command account/${chosen} ${COMMANDS[option.value]}`);
+	}
+	const offered = [...what.options].filter((option) => !option.disabled);
+	at("book").hidden = offered.length === 0;
+	if (offered.length > 0 && what.selectedOptions[0].disabled) {
+		what.value = offered[0].value;
+		showFields();
+	}
+}
+
 function showFields() {
 	const {what, to, number} = at("book").elements;
 	at("to").hidden = what.value !== "transfers";
@@ -148,4 +164,5 @@ at("more").onclick = () => {
 	refresh();
 };
 showFields();
-follow("/v1/feed?position=end&type=account", refresh);
+at("open").hidden = !may("command account/? Open");
+follow("/v1/feed?position=end&type=account", "feed account/*", refresh);

@@ -1,6 +1,7 @@
 // Values and the commands that change them. The node has no list of all values: the browser keeps
 // the ids of those that were created in it.
 import {ask, at, attempt, el, follow, showList} from "/common.js";
+import {may} from "/session.js";
 
 const KEPT = 50;
 const STATES = {accepted: "good", rejected: "bad"};
@@ -103,5 +104,9 @@ async function readAll() {
 	show();
 }
 
+if (!may("command calculator_commands/* Submit")) {
+	at("create").hidden = at("change").hidden = true;
+	at("none").textContent = "This token cannot create any. The commands of others appear below.";
+}
 show();
-follow("/commands/stream", onCommand, () => attempt(at("problem"), readAll));
+follow("/commands/stream", "feed calculator_commands/*", onCommand, () => attempt(at("problem"), readAll));

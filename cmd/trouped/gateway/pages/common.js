@@ -1,4 +1,6 @@
-// What all pages share: asking the node, making elements, following what happens.
+// What all pages share: asking the node, making elements, following what happens. A page's own
+// script runs only when somebody is signed in who may see it, or nobody has to be.
+import {forget, may, recheck, serves, session, signIn} from "/session.js";
 
 // Events that this page knows of. Every answer has to include them, so what was just written or
 // announced is never missing from what is read next.
@@ -39,6 +41,9 @@ export async function ask(method, path, body) {
 	known.written = response.headers.get("X-Position") ?? known.written;
 	const text = await response.text();
 	const answer = text ? JSON.parse(text) : null;
+	if (response.status === 401) {
+		recheck();
+	}
 	if (!response.ok) {
 		throw new Refusal(response.status, answer);
 	}
@@ -101,25 +106,42 @@ export function time(ms) {
 		: {dateStyle: "medium", timeStyle: "short"});
 }
 
-// All pages, and of some the application that they are for, by one of its routes.
-const PAGES = [["/", "Troupe"], ["/schedule.html", "Schedule", "flight", "/rotations"],
-	["/notes.html", "Notes", "notes", "/notes"], ["/bank.html", "Bank", "account", "/bank"],
-	["/calculator.html", "Calculator", "calculator", "/values"], ["/routes.html", "API"]];
+// All pages, and of some the application that they are for, one of its routes, and what they read.
+const PAGES = [
+	{page: "/", title: "Troupe"},
+	{page: "/schedule.html", title: "Schedule", name: "flight", route: "/rotations", groups: ["examples"],
+		rights: ["view schedule/*"]},
+	{page: "/notes.html", title: "Notes", name: "notes", route: "/notes", groups: ["examples"],
+		rights: ["view notes/*"]},
+	{page: "/bank.html", title: "Bank", name: "account", route: "/bank", groups: ["examples", "v1"],
+		rights: ["view bank_totals/*", "view account_list/*", "view account_ledger/*", "view transfers/*"]},
+	{page: "/calculator.html", title: "Calculator", name: "calculator", route: "/values", groups: ["examples"],
+		rights: ["query calculator/* Value", "view calculator/*"]},
+	{page: "/routes.html", title: "API"},
+];
 
-document.querySelector("nav").append(...PAGES.map(([page, title]) =>
-	el("a", {href: page, "aria-current": page === location.pathname && "page"}, title)));
+// Why a page cannot be used; nothing: it can.
+function hindrance({groups = [], rights = []}) {
+	const group = groups.find((one) => !serves(one));
+	const right = rights.find((one) => !may(one));
+	return group ? `This node does not serve the routes of the group “${group}”.`
+		: right && `The token ${session.name} lacks the right “${right}”.`;
+}
+
+const unlink = (page) =>
+	document.querySelectorAll(`a[href="${page}"]`).forEach((link) => (link.closest("li") ?? link).remove());
 
 // Takes away what leads to pages without their application. Names of the applications that have a page.
 export function showWhatIsThere(paths) {
-	const there = [];
-	for (const [page, , name, route] of PAGES.filter((one) => one.length > 2)) {
-		if (route in paths) {
-			there.push(name);
-		} else {
-			document.querySelectorAll(`a[href="${page}"]`).forEach((link) => (link.closest("li") ?? link).remove());
-		}
-	}
-	return there;
+	const applications = PAGES.filter(({route}) => route);
+	applications.filter(({route}) => !(route in paths)).forEach(({page}) => unlink(page));
+	return applications.filter(({route}) => route in paths).map(({name}) => name);
+}
+
+// Whether the routes of an application are likely to answer: a route does not say what it reads.
+export function mayRead(application) {
+	const rights = PAGES.find(({name}) => name === application)?.rights;
+	return (rights ?? ["query */* *", "view */*", "feed */*"]).every(may);
 }
 
 // Runs what a person asked for and says what was wrong with it, where `place` is.
@@ -137,8 +159,13 @@ export async function attempt(place, action) {
 // Calls `seen` with every event of the feed from now on, and `again` when the page has to be read as a
 // whole: at first, and whenever something may have happened that it was not told of. The top line
 // shows whether the node can be heard. Browsers allow a node six connections, and a stream is one, so
-// a page that nobody looks at has none.
-export function follow(path, seen, again = seen) {
+// a page that nobody looks at has none. Without the right to follow, the page is read from time to time.
+export function follow(path, right, seen, again = seen) {
+	if (!may(right) || (path.startsWith("/v1/") && !serves("v1"))) {
+		setInterval(() => document.hidden || again(), 3000);
+		again();
+		return;
+	}
 	const live = at("live");
 	let source;
 	let behind = true;
@@ -152,7 +179,7 @@ export function follow(path, seen, again = seen) {
 		read = true;
 		known.written = known.followed = "";
 		try {
-			known.followed = (await ask("GET", "/v1/feed?position=end&limit=1")).position;
+			known.followed = serves("v1") ? (await ask("GET", "/v1/feed?position=end&limit=1")).position : "";
 		} catch {
 			// What is read next says why.
 		}
@@ -179,6 +206,12 @@ export function follow(path, seen, again = seen) {
 				setTimeout(open, 2000);
 			}
 		};
+		source.addEventListener("refused", (message) => {
+			if (JSON.parse(message.data).status === 401) {
+				source.close();
+				recheck();
+			}
+		});
 		source.onmessage = (message) => {
 			known.followed = message.lastEventId;
 			seen(JSON.parse(message.data));
@@ -217,4 +250,62 @@ export function soon(action, pause = 200) {
 		}
 		runs = false;
 	};
+}
+
+// ---- before a page begins ----
+function showInstead(...children) {
+	document.querySelector("main").replaceWith(el("main", {class: "narrow"}, ...children));
+}
+
+function askForToken() {
+	const wrong = el("p", {id: "wrong-token", role: "alert"}, session.refusal ? `Signed out: ${session.refusal}` : "");
+	const token = el("input", {id: "token", type: "password", required: true, autocomplete: "current-password"});
+	const submit = (event) => {
+		event.preventDefault();
+		attempt(wrong, () => signIn(token.value));
+	};
+	showInstead(el("h1", null, "Sign in"),
+		el("p", null, "This node needs a token. Whoever looks after it makes one for you:"),
+		el("pre", {tabindex: 0}, "troupe token add NAME --role read"),
+		el("form", {id: "sign-in", submit}, el("label", {class: "grow"}, "Token", token),
+			el("button", {class: "first"}, "Sign in")),
+		wrong);
+	return token;
+}
+
+function showWho() {
+	const click = () => forget().finally(() => location.reload());
+	document.querySelector("header").append(el("span", {id: "who"},
+		el("span", {title: `Signed in as ${session.name}`}, session.name),
+		el("button", {type: "button", id: "sign-out", class: "small", click}, "Sign out")));
+	setInterval(() => document.hidden || recheck(), 5000);
+}
+
+// False: something else stands in the page's place.
+async function begin() {
+	const here = PAGES.find(({page}) => page === location.pathname || page === `${location.pathname}.html`);
+	const signedOut = !session.name && (session.required || session.refusal);
+	const why = !signedOut && here && hindrance(here);
+	document.querySelector("nav").append(...PAGES.slice(0, signedOut ? 1 : undefined).map(({page, title}) =>
+		el("a", {href: page, "aria-current": page === here?.page && "page"}, title)));
+	if (session.refusal) {
+		await forget();
+	}
+	const field = signedOut && askForToken();
+	if (!signedOut) {
+		PAGES.filter(hindrance).forEach(({page}) => unlink(page));
+	}
+	if (why) {
+		showInstead(el("h1", null, here.title), el("p", {id: "hindrance"}, why));
+	}
+	if (session.name) {
+		showWho();
+	}
+	document.body.classList.add("begun");
+	field && field.focus();
+	return !signedOut && !why;
+}
+
+if (!await begin()) {
+	await new Promise(() => {});
 }

@@ -1,5 +1,15 @@
 // What this node is and how it stands, asked again every other second.
-import {ask, at, count, el, showWhatIsThere} from "/common.js";
+import {ask, at, count, el, mayRead, showWhatIsThere, time} from "/common.js";
+import {may, serves, session} from "/session.js";
+
+// Options of curl, the path, and the right that it needs.
+const COMMANDS = [
+	[`--json '{"subject": "milk", "body": "2 l"}' `, "/notes", "command notebook/notes CreateNote"],
+	["", "/notes", "view notes/*"],
+	["-X POST ", "/accounts", "command account/* Open"],
+	["-N -H 'Accept: text/event-stream' ", "/v1/feed", "feed ?/?"],
+	["", "/v1/cluster", session.name && "status"],
+];
 
 function nodeRow(node) {
 	const good = node.state === "up" && node.reachable;
@@ -31,19 +41,42 @@ async function showState() {
 	setTimeout(showState, 2000);
 }
 
+function showCommands(paths) {
+	const curl = session.name ? 'curl --oauth2-bearer "$TROUPE_TOKEN" ' : "curl ";
+	const lines = COMMANDS.filter(([, path, right]) => right && path in paths && may(right))
+		.map(([options, path]) => curl + options + location.origin + path);
+	const trust = location.protocol === "https:" ? ["export CURL_CA_BUNDLE=ca.pem  # the authority of this node"] : [];
+	at("curl").textContent = [...trust, ...lines].join("\n");
+	at("terminal").hidden = lines.length === 0;
+}
+
 // Applications without a page have at least routes.
 async function showApplications() {
 	const {paths} = await ask("GET", "/openapi.json");
 	const withPages = new Set(["troupe", ...showWhatIsThere(paths)]);
-	at("curl").textContent = at("curl").textContent.split("\n")
-		.filter((line) => new URL(line.split(" ").pop()).pathname in paths).join("\n");
+	at("built-in").hidden = at("applications").children.length === 0;
+	showCommands(paths);
 	const tags = Object.values(paths).flatMap(Object.values).map((route) => route.tags[0]);
 	for (const name of new Set(tags.filter((tag) => !withPages.has(tag)))) {
-		at("applications").append(el("li", null, el("a", {class: "card", href: `/routes.html#${name}`},
-			el("strong", null, name), " Has no page, but routes.")));
+		if (mayRead(name) || may(`command ${name}/? ?`) || may(`query ${name}/? ?`)) {
+			at("applications").append(el("li", null, el("a", {class: "card", href: `/routes.html#${name}`},
+				el("strong", null, name), " Has no page, but routes.")));
+		}
 	}
 }
 
-at("curl").textContent = at("curl").textContent.replaceAll("http://127.0.0.1:7480", location.origin);
+function showRights() {
+	const rights = session.rights.flatMap((right, i) => [i > 0 ? ", " : "", el("code", null, right)]);
+	at("rights").querySelector("p").append(el("strong", null, session.name), " may: ", ...rights,
+		session.expiresMs > 0 ? `. It is good until ${time(session.expiresMs)}.` : ".");
+	at("rights").hidden = false;
+}
+
 showApplications();
-showState();
+if (session.name) {
+	showRights();
+}
+if (serves("operations") && may("status")) {
+	at("operations").hidden = false;
+	showState();
+}

@@ -1,7 +1,9 @@
 // Notes: each subject once. A second note with it is refused, and what was typed stays.
 import {ask, at, attempt, el, follow, showList, soon} from "/common.js";
+import {may} from "/session.js";
 
 const PAGE = 200;
+const mayNote = (what) => may(`command notebook/notes ${what}Note`);
 const form = at("note");
 const fields = form.elements;
 let pages = 1;
@@ -47,14 +49,15 @@ function card(note) {
 			el("strong", null, note.subject),
 			el("p", null, note.body),
 			el("div", null,
-				el("button", {type: "button", class: "small", click: () => edit(note),
-					"aria-label": `Edit ${note.subject}`}, "Edit"), " ",
-				el("button", {type: "button", class: "small", click: () => remove(note),
-					"aria-label": `Delete ${note.subject}`}, "Delete"))));
+				mayNote("Update") ? el("button", {type: "button", class: "small", click: () => edit(note),
+					"aria-label": `Edit ${note.subject}`}, "Edit") : null, " ",
+				mayNote("Delete") ? el("button", {type: "button", class: "small", click: () => remove(note),
+					"aria-label": `Delete ${note.subject}`}, "Delete") : null)));
 }
 
 function edit(note) {
 	edited = note;
+	form.hidden = !note && !mayNote("Create");
 	at("save").textContent = note ? "Save" : "Create";
 	at("cancel").hidden = !note;
 	at("wrong").textContent = "";
@@ -107,4 +110,5 @@ at("more").onclick = () => {
 	pages++;
 	refresh();
 };
-follow("/v1/feed?position=end&type=notebook", refresh);
+form.hidden = !mayNote("Create");
+follow("/v1/feed?position=end&type=notebook", "feed notebook/notes", refresh);

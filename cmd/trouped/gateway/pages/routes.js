@@ -1,5 +1,6 @@
 // All routes, application by application, from what the node tells programs about them.
-import {ask, at, el, showWhatIsThere} from "/common.js";
+import {ask, at, el, mayRead, showWhatIsThere} from "/common.js";
+import {may} from "/session.js";
 
 const {paths, components} = await ask("GET", "/openapi.json");
 
@@ -9,8 +10,14 @@ function fieldsOf(body) {
 	return Object.keys(found?.properties ?? {});
 }
 
+function answers(path, application) {
+	return application !== "troupe" ? mayRead(application)
+		: path === "/v1/feed" ? may("feed ?/?")
+		: !/^\/(v1|models|admin)\b/.test(path) || may("status");
+}
+
 function row(path, method, route) {
-	const opens = method === "get" && !path.includes("{");
+	const opens = method === "get" && !path.includes("{") && answers(path, route.tags[0]);
 	const parameters = (route.parameters ?? []).filter((one) => one.in === "query");
 	const fields = fieldsOf(route.requestBody).concat(parameters.map((one) => `?${one.name}`));
 	return el("li", null, el("code", null, `${method.toUpperCase()} `,

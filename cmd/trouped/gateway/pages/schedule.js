@@ -2,6 +2,7 @@
 // rotations are read at once, their legs when they come into sight.
 import {ask, at, attempt, count, el, follow, showList, soon} from "/common.js";
 import {clock, date, Gantt} from "/gantt.js";
+import {may} from "/session.js";
 
 const CHECKS = [
 	{name: "continuity", kind: "break", title: "continuity"},
@@ -169,6 +170,7 @@ function showRotation() {
 		return;
 	}
 	at("label").textContent = `${row.label}: ${row.legs.length} legs`;
+	at("leg").closest("details").hidden = !may(`command rotation/${row.id} AddLegToRotation`);
 	showList(at("legs"), row.legs.map((leg) => ({...leg, rotation: row.id})), legRow);
 }
 
@@ -176,7 +178,7 @@ function legRow(leg) {
 	return el("tr", null, el("td", null, leg.name), el("td", null, leg.route),
 		el("td", null, date(leg.begin)),
 		el("td", null, `${clock(leg.begin)}–${clock(leg.end)}`),
-		el("td", null, el("button", {
+		el("td", null, !may(`command rotation/${leg.rotation} RemoveLegFromRotation`) ? null : el("button", {
 			type: "button",
 			class: "small",
 			"aria-label": `Remove ${leg.name} ${leg.route}`,
@@ -272,7 +274,8 @@ at("load").onsubmit = (event) => {
 	attempt(at("wrong-load"), () => load(new FormData(event.target)));
 };
 at("example").onclick = () => attempt(at("wrong-load"), loadExample);
-follow("/v1/feed?position=end", onEvent, () => {
+at("loading").hidden = !["rotation", "airplane", "registration", "airport"].every((type) => may(`command ${type}/* *`));
+follow("/v1/feed?position=end", "feed rotation/*", onEvent, () => {
 	named = false;
 	refresh();
 });
