@@ -226,11 +226,11 @@ static void ends_a_handshake_and_a_record_that_stall(void **state)
 	put(inside, GREETING, 8);
 	assert_true(get(inside, bytes, TD_GREETING_BYTES));
 	assert_int_equal(write(inside.fd, "\x17\3\3\1\0", 5), 5);
-	assert_int_equal(rt_tls_handshake(shaking.stream), 0);
+	assert_int_equal(write(shaking.fd, "\x16\3\1\1\0\1", 6), 6);
 	assert_soon(house_stats(&house).connections == 0);
 	leave(inside, RT_TLS_CLOSED);
 	leave(silent, RT_TLS_UNSPOKEN);
-	leave(shaking, RT_TLS_CUT);
+	leave(shaking, RT_TLS_UNSPOKEN);
 	house_close(&house);
 }
 
