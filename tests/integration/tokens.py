@@ -56,7 +56,7 @@ DOORS = [
     Door(call(wire.CLUSTER, name="hash"), "status"),
     Door(call(wire.CLUSTER, name="enter", payload=b"\xff"), "admin", code=wire.BAD_REQUEST),
     Door(call(wire.CLUSTER, name="certify", payload=b"\xff"), "gate", code=wire.BAD_REQUEST),
-    Door(call(wire.CLUSTER, name="new-next-year"), "admin", code=wire.NOT_FOUND),
+    Door(call(wire.CLUSTER, name="new-next-year"), "admin", code=wire.BAD_REQUEST),
     Door(call(wire.PROJECTION, name="list"), "status", ("projection",)),
     Door(call(wire.PROJECTION, name="status", payload={"projection": "bank_totals"}), "status", ("projection",)),
     Door(call(wire.PROJECTION, name="parked", payload={"projection": "bank_totals"}), "projection bank_totals"),

@@ -21,6 +21,8 @@
 #define WORKERS_BYTES     (256 * MIB) /* likewise */
 #define DEADLINE_MS       30000u      /* of a call that names none */
 #define DEADLINE_MAX_MS   (10u * 60u * 1000u)
+#define REST_MS           50u        /* of a connection that is over its token's limit, */
+#define REST_REFUSED_MS   10u        /* or has no right to what it asks */
 #define DOUBTED_MAX       16u        /* messages of a connection that wait for the guard, */
 #define DOUBTED_BYTES     (32 * MIB) /* and of all */
 #define LATER_MS          (10 * TD_BUSY_RETRY_MS)
@@ -52,6 +54,21 @@ static void door_count(_Atomic uint64_t *counter, uint64_t by)
 }
 
 /* ---- refusals ---- */
+
+/* So a client that does not listen to a refusal takes little from the others. */
+static void door_rest(struct td_peer *peer, uint32_t ms)
+{
+	if (ms > 0) {
+		peer->carrier->rest(peer, ms);
+	}
+}
+
+static uint32_t door_rest_after(const struct ac_call *call)
+{
+	bool refused = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
+		       call->out.code == TROUPE__CODE__CODE_FORBIDDEN;
+	return call->guarded.limited ? REST_MS : refused ? REST_REFUSED_MS : 0;
+}
 
 /* One answer to a message that cannot be taken apart. */
 static void door_refuse_message(const struct request *request, uint32_t code, const char *text)
@@ -92,6 +109,7 @@ static RT_PRINTF(4, 5) void door_refuse_calls(const struct request *request, uin
 		one.call_id = call.call_id;
 		at = pr_answer_put(at, &one);
 	}
+	door_rest(peer, code == TROUPE__CODE__CODE_UNAUTHENTICATED ? REST_REFUSED_MS : 0);
 	peer->carrier->send(peer, request->route);
 }
 
@@ -200,7 +218,10 @@ static void door_answer(struct message *message)
 	size_t size = door_answers_size(message);
 	uint8_t *begin = peer->carrier->room(peer, &message->route, size);
 	uint8_t *at = begin;
+	uint32_t rest_ms = 0;
 	for (uint32_t i = 0; i < message->count; i++) {
+		uint32_t ms = door_rest_after(&message->calls[i]);
+		rest_ms = ms > rest_ms ? ms : rest_ms;
 		at = at == NULL ? NULL : pr_answer_put(at, &message->calls[i].out);
 		ac_call_clear(&message->calls[i]);
 	}
@@ -213,6 +234,7 @@ static void door_answer(struct message *message)
 	if (message->polls) {
 		atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
 	}
+	door_rest(peer, rest_ms);
 	peer->carrier->send(peer, &message->route);
 	free(message);
 	atomic_fetch_sub(&listener->active, 1); /* Last: until then close waits. */
