@@ -184,14 +184,14 @@ class OneNode(unittest.TestCase):
         self.assertEqual(client.query("account", "eu-1", "Balance").code, OK)
         self.assertEqual(client.send_batch([wire.view("bank_totals", "totals")])[0].code, OK)
         hello = {"types": [dict(Counter.declaration, name="count"), Counter.declaration]}
+        two_names = chunk(2, chunk(1, "count") + chunk(1, "other"))
         for one, lacks in [(wire.command("account", "eu", "Open"), "command account/eu Open"),
                            (wire.command("account", "eu-1", "OpenAll"), "command account/eu-1 OpenAll"),
                            (wire.command("accounts", "eu-1", "Open"), "command accounts/eu-1 Open"),
                            (wire.query("account", "eu-10", "Balance"), "query account/eu-10 Balance"),
                            (wire.view("bank_totals", "t"), "view bank_totals/t"),
                            (call(WORK, name="hello", payload=hello), "work counter"),
-                           (call(WORK, name="hello", json=False, payload=chunk(2, chunk(1, "count") + chunk(1, "other"))),
-                            "work other"),
+                           (call(WORK, name="hello", json=False, payload=two_names), "work other"),
                            (call(wire.PROJECTION, name="pause", payload={"projection": "bank_totals"}),
                             "projection bank_totals")]:
             answer = client.send_batch([one])[0]
@@ -212,8 +212,8 @@ class OneNode(unittest.TestCase):
             for_teller.command("account", "by-1", "Deposit", {"amount": 5})
             self.assertEqual(for_teller.command("cluster", "cluster", "Configure", {}).code, FORBIDDEN)
         self.assertEqual(ask(self.node, "as:teller", call(wire.TYPES)).code, UNAUTHENTICATED)
-        self.assertEqual([event.by for event in client.events("account", "by-1").events], ["teller", "local", "teller"])
-        self.assertEqual([event.by for event in client.feed(type="account", id="by-1").events], ["teller", "local", "teller"])
+        for page in (client.events("account", "by-1"), client.feed(type="account", id="by-1")):
+            self.assertEqual([event.by for event in page.events], ["teller", "local", "teller"])
 
     def test_a_process_manager_hands_the_name_on(self) -> None:
         with self.node.local() as local:
@@ -279,7 +279,8 @@ class OneNode(unittest.TestCase):
 
     def test_a_token_as_it_is_pasted(self) -> None:
         token = self.node.token("pasted", "status")
-        for text in (token.upper(), " %s\r\n" % token, '"%s"' % token, "\ufeff" + token, "Bearer  " + token, token + "\xa0"):
+        for text in (token.upper(), " %s\r\n" % token, '"%s"' % token, "\ufeff" + token, "Bearer  " + token,
+                     token + "\xa0"):
             self.assertEqual(ask(self.node, text, call(wire.CLUSTER, name="caller")).payload["name"], "pasted", text)
         self.assertIn("cut off", ask(self.node, token[:-3], call(wire.TYPES)).error)
 
@@ -296,15 +297,16 @@ class OneNode(unittest.TestCase):
 
         until(self, lambda: sum(entry["times"] for entry in seen()) >= 6)
         done = [(entry["what"], entry["outcome"].split(":")[0]) for entry in seen() if entry["event"] == "Done"]
-        self.assertEqual(done, [("command cluster/cluster Configure", "ok"), ("command cluster/cluster Remove", "refused"),
-                                ("projection resume", "ok")])
+        self.assertEqual(done, [("command cluster/cluster Configure", "ok"),
+                                ("command cluster/cluster Remove", "refused"), ("projection resume", "ok")])
         self.assertEqual(json.loads(seen()[0]["detail"])["moves_max"], 7)
         refused = [entry for entry in seen() if entry["event"] == "Refused"]
         self.assertEqual({(entry["what"], entry["from"]) for entry in refused},
                          {("command account/?[2Jtroupe_... Open", "127.0.0.1")})
         self.assertEqual(sum(entry["times"] for entry in refused), 3)
         added, = [entry for entry in trail(self.node) if '"watched"' in entry["detail"]]
-        self.assertEqual((added["token"], json.loads(added["detail"])["rights"]), ("local", ["cluster", "projection *"]))
+        self.assertEqual(added["token"], "local")
+        self.assertEqual(json.loads(added["detail"])["rights"], ["cluster", "projection *"])
 
     def test_a_flood_of_refusals_is_counted(self) -> None:
         self.client("flood", "status").send_batch([wire.command("account", "f%d" % i, "Open") for i in range(1000)])
@@ -362,7 +364,8 @@ class OpenNode(unittest.TestCase):
             self.assertEqual(client.query("account", "ann", "Balance").code, FORBIDDEN)
             client.token = None
             self.assertEqual([event.by for event in client.events("account", "ann").events], ["", "", "shop"])
-            self.assertEqual(client.view("bank_totals", "totals", position="%d:%d" % (opened.shard, opened.offset))[0]["accounts"], 1)
+            totals, = client.view("bank_totals", "totals", position="%d:%d" % (opened.shard, opened.offset))
+            self.assertEqual(totals["accounts"], 1)
             self.assertFalse(os.path.exists(os.path.join(node.data, "local.sock")))
 
 
@@ -465,7 +468,7 @@ class ViewNode(unittest.TestCase):
                 self.assertEqual(ask(views, reader, totals).payload["rows"][0]["accounts"], 1)
                 self.assertEqual(ask(views, None, totals).code, UNAUTHENTICATED)
                 self.assertEqual(ask(views, reader, call(wire.STATUS)).code, FORBIDDEN)
-                until(self, lambda: [entry for entry in trail(writer) if (entry["node"], entry["token"]) == ("v1", "reader")])
+                until(self, lambda: ("v1", "reader") in [(entry["node"], entry["token"]) for entry in trail(writer)])
                 writer.revoke("views")
                 until(self, lambda: ask(views, reader, totals).code != OK)
 
