@@ -1,4 +1,4 @@
-# Other people's SP libraries against a running node: pynng from PyPI and, when there is a Go
+# Other people's SP libraries against running nodes, with TLS and a token too: pynng from PyPI and, when there is a Go
 # compiler, mangos through the module proxy. Everything fetched stays in build/interop. Then the packages
 # for Python and TypeScript, installed in temporary folders. Not part of `make test`, which needs no network.
 INTEROP := build/interop

@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """Talks to a node through pynng: pynng_client.py URL. Protobuf by hand, so that SP alone is under test."""
 import asyncio
+import os
 import sys
 import time
 
 import pynng
 
-COMMAND, STATUS, PING = 0, 6, 7
+COMMAND, STATUS, PING, PROJECTION = 0, 6, 7, 9
+UNAUTHENTICATED, FORBIDDEN = 13, 14
+TOKEN = os.environ.get("TROUPE_TOKEN", "")
 
 
 def varint(value):
@@ -52,8 +55,19 @@ def fields(data):
     return found
 
 
-def batch(*calls):
-    return b"".join(run(1, one) for one in calls)
+def batch(*calls, token=TOKEN):
+    return b"".join(run(1, one) for one in calls) + (run(2, token.encode()) if token else b"")
+
+
+def connect(url):
+    """nng's TLS compares names only, so it is told one that the certificate has."""
+    tls = None
+    if url.startswith("tls+"):
+        tls = pynng.TLSConfig(pynng.TLSConfig.MODE_CLIENT, ca_files=os.environ["TROUPE_CA"], server_name="localhost",
+                              auth_mode=pynng.TLSConfig.AUTH_MODE_REQUIRED)
+    socket = pynng.Req0(resend_time=-1, recv_timeout=10000, send_timeout=10000, tls_config=tls)
+    socket.dial(url, block=True)
+    return socket
 
 
 def answers(reply):
@@ -69,13 +83,13 @@ async def pings(socket, which):
 
 
 async def many(url):
-    with pynng.Req0(dial=url, resend_time=-1, recv_timeout=10000) as socket:
+    with connect(url) as socket:
         await asyncio.gather(*(pings(socket, which) for which in range(64)))
 
 
 def main(url):
     entity = "pynng-%d" % time.time_ns()
-    with pynng.Req0(dial=url, resend_time=-1, recv_timeout=10000, send_timeout=10000) as socket:
+    with connect(url) as socket:
         socket.send(batch(call(1, PING), call(2, COMMAND, entity, "Open", b"{}", entity.encode())))
         ping, opened = answers(socket.recv())
         assert ping.get(2, [0]) == [0], ping
@@ -85,8 +99,13 @@ def main(url):
         assert again[5] == [1] and again[11] == [1], again
         socket.send(batch(call(4, STATUS)))
         assert answers(socket.recv())[0][6][0].startswith(b"{")
+        if TOKEN:
+            socket.send(batch(call(5, STATUS), token=""))
+            assert answers(socket.recv())[0][2] == [UNAUTHENTICATED]
+            socket.send(batch(call(6, PROJECTION, name="pause", payload=b'{"projection": "account_list"}')))
+            assert answers(socket.recv())[0][2] == [FORBIDDEN]
     asyncio.run(many(url))
-    print("pynng: ok")
+    print("pynng: ok at", url)
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from typing import Any, TypeVar, overload
 
 from ._aggregate import Aggregate, Command, Query
 from ._client import AsyncClient, _seconds
+from ._credentials import Authority, Credentials
 from ._feed import Interest, Source
 from ._link import Nodes, addresses
 from ._results import Page, Position, Positions, Rows, Sent, Stored
@@ -45,10 +46,14 @@ class Client:
 
     `nodes` is one URL or several; default TROUPE_URL, else tcp://127.0.0.1:7470. It connects when needed, and
     repeats a call on the next node, with the same command id, for `timeout` seconds. Failures are `Error`s.
+    `token` defaults to TROUPE_TOKEN or the file TROUPE_TOKEN_FILE. `ca`, default TROUPE_CA, is the authority of nodes
+    at tls+tcp://: a PEM file, or its fingerprint.
     """
 
-    def __init__(self, nodes: Nodes = None, *, timeout: float = 30) -> None:
-        self._nodes, self._timeout = [node.url for node in addresses(nodes)], _seconds(timeout)
+    def __init__(self, nodes: Nodes = None, *, timeout: float = 30, token: str | None = None,
+                 ca: Authority = None) -> None:
+        self._nodes, self._timeout = addresses(nodes), _seconds(timeout)
+        self._credentials = Credentials(self._nodes, token, ca)
         self._locks: dict[int, threading.RLock] = {}  # by process: a fork may copy one that is held
         self._background: _Background | None = None
         self._closed = False
@@ -146,7 +151,7 @@ class Client:
             if self._closed:
                 raise RuntimeError("the client is closed")
             if self._background is None or self._background.pid != os.getpid():
-                self._background = _Background(AsyncClient(self._nodes, timeout=self._timeout))
+                self._background = _Background(AsyncClient._of(self._nodes, self._credentials, self._timeout))
                 self._stop: Callable[[], object] = weakref.finalize(self, self._background.stop)
             return self._background
 

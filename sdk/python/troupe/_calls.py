@@ -9,8 +9,9 @@ from collections import deque
 from typing import NamedTuple
 
 from . import _wire as wire
-from ._errors import Busy, Timeout, TooLarge, Unavailable, Unknown
-from ._link import Address, Link, address, cancel, pause
+from ._credentials import Address, Credentials, Untrusted
+from ._errors import Busy, Forbidden, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown
+from ._link import Link, address, cancel, pause
 from ._wire import Answer
 
 _AGAIN = (Busy.code, Unavailable.code, Unknown.code, Timeout.code)
@@ -55,8 +56,9 @@ class _Lane:
             self._link.close()
 
     def _fail(self, tries: deque[_Try], code: int, why: object) -> None:
+        answer = Answer(code=code, error=f"{self._node.url}: {why}".encode(), lasting=isinstance(why, Untrusted))
         while tries:
-            _settle(tries.popleft().answer, Answer(code=code, error=f"{self._node.url}: {why}".encode()))
+            _settle(tries.popleft().answer, answer)
 
     async def _fly(self) -> None:
         taken: deque[_Try] = deque()
@@ -64,7 +66,8 @@ class _Lane:
             while self._queue:
                 async with self._opening:
                     if self._queue and (self._link is None or self._link.broken):
-                        self._link = await Link.open(self._node, 1.5 if len(self._calls.nodes) > 1 else 10)
+                        silence = 1.5 if len(self._calls.nodes) > 1 else 10
+                        self._link = await Link.open(self._node, silence, self._calls.credentials)
                 if self._link:
                     await self._exchange(self._link, taken)
         except OSError as error:
@@ -95,8 +98,8 @@ class _Lane:
 
 
 class Calls:
-    def __init__(self, nodes: list[Address]) -> None:
-        self.nodes = nodes
+    def __init__(self, nodes: list[Address], credentials: Credentials) -> None:
+        self.nodes, self.credentials = nodes, credentials
         self._current = random.choice(nodes)
         self._lanes: dict[tuple[Address, bool], _Lane] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -113,15 +116,17 @@ class Calls:
         await asyncio.sleep(0)  # Transports close their sockets in the next round of the loop.
 
     async def discover(self) -> None:
-        """Keeps the nodes of the cluster beside those that were given, until it is cancelled."""
+        """Keeps the nodes of the cluster beside those that were given, until it is cancelled or may not ask."""
         seeds = self.nodes
         while True:
             answer = await self.call(wire.CLUSTER, wire.text(4, "status"), 10, apart=True)
+            if answer.code == Forbidden.code:
+                return
             if not answer.code:
                 found = []
                 for node in json.loads(answer.payload).get("nodes", []):
                     with contextlib.suppress(ValueError):
-                        found += [address(node["rpc"])] if node["state"] != "left" else []
+                        found += [self.credentials.follow(address(node["rpc"]))] if node["state"] != "left" else []
                 self.nodes = list(dict.fromkeys([*seeds, self._current, *(found if len(found) > 1 else [])]))
             await asyncio.sleep(5)
 
@@ -135,20 +140,26 @@ class Calls:
             return Answer(code=TooLarge.code, error=b"a call of %d bytes; a payload has 262144 at most" % len(body))
         body += wire.number(8, kind) + b"\x48\x01"  # json
         deadline, tries, doubt = loop.time() + timeout + wait, 0, False
-        answer = Answer()
+        answer, never = Answer(), set[Address]()  # nodes that will not serve it, however long it waits
         while True:
             node, before = self._current, answer
             seconds = wait + (2 << min(tries, 5) if len(self.nodes) > 1 else min(timeout, 500))
             answer = await self._try(node, apart or wait > 0, _Try(body, seconds, deadline, loop.create_future()))
             tries += 1
+            if doubt and answer.code in (Unauthenticated.code, Forbidden.code):
+                return answer._replace(code=Unknown.code, error=b"an earlier try may have been written, and the next "
+                                                                b"one was not let in: " + answer.error)
             if answer.code not in _AGAIN:
                 return answer
             if kind == wire.COMMAND and not doubt and answer.code in (Unknown.code, Timeout.code):
                 doubt, body = True, body + _SETTLED
             if tries > (4 if answer.code == Busy.code else 1):
                 self.leave(node)
+            if answer.lasting:
+                never.add(node)
+                self.leave(node)
             rest = max(pause(tries - 1), answer.retry_after_ms / 1000)
-            if loop.time() + rest + .05 > deadline or answer.lasting and tries >= len(self.nodes):
+            if loop.time() + rest + .05 > deadline or never.issuperset(self.nodes):
                 break
             if not self.closed and (tries > 1 or node == self._current or answer.code == Busy.code):
                 await asyncio.sleep(rest)

@@ -13,6 +13,7 @@ from typing import Any, TypeVar, overload
 from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Query
 from ._calls import Calls
+from ._credentials import Address, Authority, Credentials
 from ._errors import BY_CODE, Busy, Error, Refused, Unavailable, Unknown
 from ._feed import Interest, Source, name_of, only_shards, read_page
 from ._link import Nodes, addresses
@@ -71,11 +72,21 @@ class AsyncClient:
 
     `nodes` is one URL or several; default TROUPE_URL, else tcp://127.0.0.1:7470. It connects when needed, and
     repeats a call on the next node, with the same command id, for `timeout` seconds. Failures are `Error`s.
+    `token` defaults to TROUPE_TOKEN or the file TROUPE_TOKEN_FILE. `ca`, default TROUPE_CA, is the authority of nodes
+    at tls+tcp://: a PEM file, or its fingerprint.
     """
 
-    def __init__(self, nodes: Nodes = None, *, timeout: float = 30) -> None:
-        self._calls = Calls(addresses(nodes))
+    def __init__(self, nodes: Nodes = None, *, timeout: float = 30, token: str | None = None,
+                 ca: Authority = None) -> None:
+        found = addresses(nodes)
+        self._calls = Calls(found, Credentials(found, token, ca))
         self._timeout = _seconds(timeout)
+
+    @classmethod
+    def _of(cls, nodes: list[Address], credentials: Credentials, timeout: float) -> AsyncClient:
+        client = cls.__new__(cls)
+        client._calls, client._timeout = Calls(nodes, credentials), timeout
+        return client
 
     async def __aenter__(self) -> AsyncClient:
         return self

@@ -91,6 +91,18 @@ class Gone(Error):
     code = 12
 
 
+class Unauthenticated(Error):
+    """There is no token, or one that is unknown, expired or revoked. Nothing was written."""
+
+    code = 13
+
+
+class Forbidden(Error):
+    """The token lacks the right that the message names. Nothing was written."""
+
+    code = 14
+
+
 class Invalid(ValueError):
     """A value does not fit its type hint. `path` leads to the field."""
 

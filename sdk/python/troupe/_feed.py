@@ -16,7 +16,7 @@ from ._model import Model, model_of
 from ._results import Page, Position, Stored
 
 Source = Union[type[Aggregate], str]
-_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0]
+_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b""]
 
 
 def name_of(source: Source) -> str:
@@ -28,9 +28,11 @@ def read_page(payload: bytes) -> Page:
     packed, position, _, more = wire.parse(payload, [wire.MANY, b"", 0, 0])
     events = []
     for one in packed:
-        type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index = wire.parse(one, _STORED)
+        (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
+         by) = wire.parse(one, _STORED)
         events.append(Stored(data, type.decode(), id.decode(), seq, name.decode(), version, time,
-                             Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode()))
+                             Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode(),
+                             "", by.decode()))
     return Page(events, position.decode(), bool(more))
 
 

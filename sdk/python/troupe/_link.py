@@ -1,28 +1,23 @@
-"""Addresses of nodes, and one connection to a node: SP REQ over tcp or ipc."""
+"""Addresses of nodes, and one connection to a node: SP REQ over tcp, tls+tcp or ipc."""
 from __future__ import annotations
 
 import asyncio
 import os
 import random
 import re
+import ssl
 import struct
 from collections.abc import Callable, Generator, Sequence
-from typing import Any, NamedTuple, Union, cast
+from typing import Any, Union, cast
 
 from . import _wire as wire
+from ._credentials import AROUND, Address, Credentials, Untrusted
 
 Talk = Generator[Union[bytes, float], bytes, bytes]
 Nodes = Union[str, Sequence[str], None]
-_AROUND = " \t\r\n\ufeff\u00a0\u200b\"'"
 _MESSAGE_MAX = 64 << 20
 _TICK = .25
 _PING = wire.batch([wire.number(8, wire.PING)])
-
-
-class Address(NamedTuple):
-    url: str
-    place: str  # a host, or the path of a socket
-    port: int  # 0: ipc
 
 
 def address(url: str) -> Address:
@@ -30,17 +25,17 @@ def address(url: str) -> Address:
     if scheme.lower() == "ipc" and rest:
         return Address("ipc://" + rest, rest, 0)
     found = re.fullmatch(r"(\[[\w:.%]+\]|(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?):([0-9]{1,5})/*", rest)
-    if scheme.lower() in ("tcp", "tcp4", "tcp6") and found and 0 < int(found[2]) < 65536:
-        return Address("tcp://" + rest.rstrip("/"), found[1].strip("[]"), int(found[2]))
-    raise ValueError('expected an address as trouped prints it after "ready" (tcp://HOST:PORT, tcp://[IPV6]:PORT or '
-                     f"ipc://PATH; several with commas), found {url!r}")
+    if re.fullmatch(r"(tls\+)?tcp[46]?", scheme.lower()) and found and 0 < int(found[2]) < 65536:
+        return Address(scheme.lower().rstrip("46") + "://" + rest.rstrip("/"), found[1].strip("[]"), int(found[2]))
+    raise ValueError('expected an address as trouped prints it after "ready" (tcp://HOST:PORT, tcp://[IPV6]:PORT, '
+                     f"tls+tcp://HOST:PORT or ipc://PATH; several with commas), found {url!r}")
 
 
 def addresses(nodes: Nodes) -> list[Address]:
     source = "nodes"
     if nodes is None:
-        source, nodes = "TROUPE_URL", os.environ.get("TROUPE_URL", "").strip(_AROUND) or "tcp://127.0.0.1:7470"
-    urls = [url.strip(_AROUND) for url in (nodes if isinstance(nodes, str) else ",".join(nodes)).split(",")]
+        source, nodes = "TROUPE_URL", os.environ.get("TROUPE_URL", "").strip(AROUND) or "tcp://127.0.0.1:7470"
+    urls = [url.strip(AROUND) for url in (nodes if isinstance(nodes, str) else ",".join(nodes)).split(",")]
     try:
         return list(dict.fromkeys(address(url) for url in list(filter(None, urls)) or [""]))
     except ValueError as error:
@@ -59,11 +54,36 @@ async def cancel(*tasks: asyncio.Future[Any]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
+async def _secure(to: Address, credentials: Credentials, protocol: Callable[[], asyncio.BaseProtocol]) -> None:
+    """Connects with TLS. For a fingerprint a first connection fetches the authority, and carries nothing else."""
+    loop, host = asyncio.get_running_loop(), to.place.partition("%")[0].rstrip(".")
+    try:
+        if credentials.context is None:
+            anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
+            shown, _ = await loop.create_connection(asyncio.Protocol, to.place, to.port, ssl=anybody,
+                                                    server_hostname=host)
+            try:
+                credentials.recognise(shown.get_extra_info("ssl_object"))
+            finally:
+                shown.abort()
+        await loop.create_connection(protocol, to.place, to.port, ssl=credentials.context, server_hostname=host)
+    except ssl.SSLCertVerificationError as error:
+        raise Untrusted(f"not trusted: {error.verify_message}; TROUPE_CA or `ca` says whom to trust") from None
+    except ssl.SSLError as error:
+        if error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
+            raise Untrusted("not trusted: TLS is not spoken there; a node without it takes tcp://") from None
+        raise
+    except ConnectionResetError:
+        raise ConnectionError("the other side hung up during the handshake of TLS") from None
+
+
 class Link(asyncio.BufferedProtocol):
     """Time is counted in ticks of the loop, so that a loop which was held up does not blame the node."""
 
-    def __init__(self, ipc: bool, silence: float) -> None:
+    def __init__(self, ipc: bool, silence: float, credentials: Credentials) -> None:
         self.broken = ""
+        self._credentials = credentials
         self._loop = asyncio.get_running_loop()
         self._prefix = b"\x01" if ipc else b""
         self._silence = silence / _TICK
@@ -74,10 +94,11 @@ class Link(asyncio.BufferedProtocol):
         self._id = self._ticks = self._quiet = 0
 
     @staticmethod
-    async def open(to: Address, silence: float) -> Link:
+    async def open(to: Address, silence: float, credentials: Credentials) -> Link:
         """The link breaks when the node owes an answer and says nothing for `silence` seconds, even to a ping."""
-        link, loop = Link(not to.port, silence), asyncio.get_running_loop()
-        opening = loop.create_task(loop.create_connection(lambda: link, to.place, to.port) if to.port
+        link, loop = Link(not to.port, silence, credentials), asyncio.get_running_loop()
+        opening: asyncio.Task[Any] = loop.create_task(_secure(to, credentials, lambda: link) if to.tls
+                                   else loop.create_connection(lambda: link, to.place, to.port) if to.port
                                    else loop.create_unix_connection(lambda: link, to.place))
         try:
             await asyncio.wait([opening], timeout=max(silence, 2))
@@ -135,6 +156,7 @@ class Link(asyncio.BufferedProtocol):
 
     def _send(self, body: bytes) -> int:
         self._id = (self._id + 1) & 0x7fffffff | 0x80000000
+        body = self._credentials.sign(body)
         self._transport.write(self._prefix + struct.pack(">QI", len(body) + 4, self._id) + body)
         return self._id
 

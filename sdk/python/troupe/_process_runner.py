@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from . import _wire as wire
 from ._aggregate import Command, Query
 from ._client import AsyncClient
-from ._errors import BadRequest, Conflict, Error, NotFound, Refused, TooLarge
+from ._errors import BadRequest, Conflict, Error, Forbidden, NotFound, Refused, TooLarge, Unauthenticated
 from ._feed import label
 from ._link import cancel, pause
 from ._process import Process
@@ -232,6 +232,8 @@ async def run_process(process: Process, client: AsyncClient) -> None:
             log.info("%s stands by: another worker runs it", process.name)
             await _stand_by(process, client)
             log.info("%s takes over", process.name)
+        except (Unauthenticated, Forbidden):
+            raise
         except Error as error:
             log.warning("%s: %s; it begins again at its saved progress", process.name, error)
             await asyncio.sleep(KEEP_SECONDS)

@@ -13,7 +13,7 @@ from typing import Any
 
 from ._causes import Causes
 from ._client import AsyncClient
-from ._errors import BadRequest, Gone, Timeout
+from ._errors import BadRequest, Forbidden, Gone, Timeout, Unauthenticated
 from ._feed import Interest, Source, label, only_shards
 from ._link import pause
 from ._results import Cursor, Page, Positions, Stored, offsets_of
@@ -174,6 +174,8 @@ async def run_projection(projection: Projection, client: AsyncClient) -> None:
                             log.info("projection %s goes on", projection.name)
                         tries, said = 0, ""
                     await asyncio.sleep(POLL_SECONDS / 4)  # Another instance is at work.
+            except (Unauthenticated, Forbidden):
+                raise
             except Exception as error:
                 if said != repr(error):
                     said = repr(error)

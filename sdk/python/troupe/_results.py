@@ -62,6 +62,8 @@ class Stored(Generic[T]):
     depends_on: str = ""
     resume: str = field(default="", repr=False)
     """In a feed, the position to store once this event is dealt with. From there none is lost; some may come twice."""
+    by: str = ""
+    """The name of the token that caused it; empty if there was none."""
 
     @property
     def time(self) -> datetime:

@@ -10,8 +10,9 @@ from collections.abc import Callable
 from typing import Any
 
 from . import _wire as wire
-from ._errors import BadRequest, Busy, TooLarge
-from ._link import Address, Link, Talk, address, cancel, pause
+from ._credentials import Address, Credentials, Untrusted
+from ._errors import BY_CODE, BadRequest, Busy, Error, Forbidden, TooLarge, Unauthenticated, Unavailable
+from ._link import Link, Talk, address, cancel, pause
 from ._turns import States
 
 log = logging.getLogger("troupe")
@@ -31,6 +32,8 @@ def _call(message: bytes, hopeless: tuple[int, ...] = ()) -> Talk:
     """The payload of the answer."""
     while (answer := wire.answers((yield message), 1)[0]).code == Busy.code:
         yield max(answer.retry_after_ms, 10) / 1000
+    if answer.code in (Unauthenticated.code, Forbidden.code):
+        raise BY_CODE[answer.code](answer.why)
     if answer.code:
         # A node of a release without workers rejects the kind of call; it may be about to be upgraded.
         final = answer.code in hopeless and not answer.why.startswith("field kind")
@@ -39,8 +42,11 @@ def _call(message: bytes, hopeless: tuple[int, ...] = ()) -> Talk:
 
 
 class Sessions:
-    def __init__(self, seeds: list[Address], hello: dict[str, Any], states: States, ready: Callable[[], None]) -> None:
-        self._seeds = seeds
+    def __init__(self, seeds: list[Address], credentials: Credentials, hello: dict[str, Any], states: States,
+                 ready: Callable[[], None]) -> None:
+        self._seeds, self._credentials = seeds, credentials
+        self._shut: set[Address] = set()  # that have refused the token since their last welcome
+        self._welcomed = False
         self._hello = _message(_HELLO + wire.number(9, 1), json.dumps(hello, separators=(",", ":")).encode())
         if len(self._hello) > _HELLO_MAX:
             raise TooLarge(f"the types are described in {len(self._hello)} bytes, and the limit is {_HELLO_MAX}")
@@ -54,7 +60,7 @@ class Sessions:
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def run(self) -> None:
-        """Until it is cancelled, or a node rejects the types."""
+        """Until it is cancelled, a node rejects the types, or all that were given the token."""
         try:
             self._spread()
             await self._failure
@@ -70,7 +76,7 @@ class Sessions:
         self._named = {}
         for node, url in (wire.parse(one, [0, b""]) for one in nodes):
             try:
-                self._named[address(url.decode())] = node
+                self._named[self._credentials.follow(address(url.decode()))] = node
             except ValueError as error:
                 if node not in self._open:
                     log.warning("node %d cannot be reached: %s", node, error)
@@ -81,11 +87,18 @@ class Sessions:
         while to in self._seeds or to in self._named:
             try:
                 if self._named.get(to, node) not in self._open:  # Else the node is served under another address.
-                    with contextlib.closing(await Link.open(to, _SECONDS)) as link:
+                    with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
                         node, session = await self._greet(link)
-                        tries, said = 0, ""
+                        tries, said, self._welcomed = 0, "", True
+                        self._shut.discard(to)
                         await self._serve(link, to, node, session)
-            except OSError as error:
+            except (OSError, Unauthenticated, Forbidden) as error:
+                if isinstance(error, Error):
+                    self._shut_out(to, error)
+                elif isinstance(error, Untrusted) and not self._welcomed:  # Later it may be about to be renewed.
+                    self._shut_out(to, Unavailable(f"{to.url}: {error}"))
+                if self._failure.done():
+                    return
                 if said != str(error):
                     said = str(error)
                     log.warning("%s: %s; trying again", to.url, said)
@@ -96,6 +109,11 @@ class Sessions:
             await asyncio.sleep(pause(tries))
             tries += 1
         del self._tasks[to]
+
+    def _shut_out(self, to: Address, error: Error) -> None:
+        self._shut.add(to)
+        if self._shut.issuperset(self._seeds) and not self._failure.done():
+            self._failure.set_exception(error)
 
     async def _greet(self, link: Link) -> tuple[int, bytes]:
         welcome = json.loads(await link.converse(_call(self._hello, (BadRequest.code, TooLarge.code)), _SECONDS))

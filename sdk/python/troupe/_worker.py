@@ -15,7 +15,8 @@ from pathlib import Path
 
 from ._aggregate import Aggregate
 from ._client import AsyncClient
-from ._errors import Error
+from ._credentials import Authority, Credentials
+from ._errors import Error, Unavailable
 from ._link import Nodes, addresses, cancel
 from ._model import model_of
 from ._process import Process
@@ -29,12 +30,13 @@ class Worker:
     """A worker within an asyncio program of your own; `run` has the meaning of the arguments."""
 
     def __init__(self, *parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
-                 patience: float = 3, memory_mb: float = 256) -> None:
+                 patience: float = 3, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
         if not .1 <= patience <= 3600:
             raise ValueError(f"patience: expected 0.1 to 3600 seconds, found {patience}")
         if not 0 < memory_mb < math.inf:
             raise ValueError(f"memory_mb: expected a number above 0, found {memory_mb}")
         self._nodes = addresses(nodes)
+        self._credentials = Credentials(self._nodes, token, ca)
         self._budget = int(memory_mb * (1 << 20))
         self._followers = [part for part in parts if isinstance(part, (Process, Projection))]
         self._models = [model_of(part) for part in parts if not isinstance(part, (Process, Projection))]
@@ -50,7 +52,7 @@ class Worker:
         """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not."""
         tasks = []
         if self._models:
-            sessions = Sessions(self._nodes, self._hello, States(self._models, self._budget), ready)
+            sessions = Sessions(self._nodes, self._credentials, self._hello, States(self._models, self._budget), ready)
             tasks.append(asyncio.create_task(sessions.run()))
         else:
             ready()
@@ -77,7 +79,7 @@ class Worker:
             task.result()
 
     async def _follow(self, part: Process | Projection) -> None:
-        async with AsyncClient([node.url for node in self._nodes], timeout=10) as client:
+        async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
             finding = asyncio.create_task(client._calls.discover())
             try:
                 await (run_process(part, client) if isinstance(part, Process) else run_projection(part, client))
@@ -104,16 +106,18 @@ async def _until_signal(worker: Worker) -> None:
 
 
 def run(*parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
-        patience: float = 3, memory_mb: float = 256) -> None:
+        patience: float = 3, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
     """Serves aggregates, process managers and projections until SIGINT or SIGTERM.
 
     `nodes`: any of the cluster; default TROUPE_URL, else tcp://127.0.0.1:7470. `name` is shown by `troupe status`.
     After `patience` seconds without a result a node turns to another worker. Beyond `memory_mb` of states the least
-    recently used are dropped.
+    recently used are dropped. `token` and `ca` are as for a `Client`; a worker whose token is refused ends.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-    worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb)
+    worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb, token=token, ca=ca)
     try:
         asyncio.run(_until_signal(worker))
+    except Unavailable as error:
+        raise SystemExit(f"troupe: {error}") from None
     except Error as error:
         raise SystemExit(f"troupe: the node does not accept this worker: {error}") from None

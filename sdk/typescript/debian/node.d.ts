@@ -6,7 +6,8 @@ interface Buffer extends Uint8Array {
   readBigUInt64LE(at: number): bigint;
   readUInt32BE(at: number): number;
   subarray(start?: number, end?: number): Buffer;
-  toString(encoding?: "hex" | "base64url", start?: number, end?: number): string;
+  swap16(): Buffer;
+  toString(encoding?: "hex" | "base64url" | "utf16le", start?: number, end?: number): string;
   write(text: string, at: number): number;
   writeUInt32BE(value: number, at: number): number;
   writeUIntBE(value: number, at: number, size: number): number;
@@ -16,7 +17,7 @@ declare const Buffer: {
   allocUnsafe(size: number): Buffer;
   byteLength(text: string): number;
   concat(parts: Uint8Array[]): Buffer;
-  from(data: string | number[] | Uint8Array, encoding?: "hex"): Buffer;
+  from(data: string | number[] | Uint8Array, encoding?: "hex" | "base64" | "utf16le"): Buffer;
 };
 
 interface AbortSignal {
@@ -68,7 +69,16 @@ declare module "node:child_process" {
   export function execFileSync(program: string, words: string[]): Buffer;
 }
 declare module "node:crypto" {
+  export class X509Certificate {
+    constructor(der: Buffer);
+    toString(): string;
+  }
+  export function createHash(kind: "sha256"): { update(data: Buffer): { digest(encoding: "hex"): string } };
   export function randomBytes(size: number): Buffer;
+}
+declare module "node:fs" {
+  export function readFileSync(path: string): Buffer;
+  export function writeFileSync(path: string, data: Uint8Array | string): void;
 }
 declare module "node:net" {
   export interface Socket {
@@ -87,6 +97,7 @@ declare module "node:net" {
   type OnRead = { buffer: Uint8Array; callback: (size: number) => boolean };
   export function connect(options: Place & { noDelay?: boolean; autoSelectFamily?: boolean; onread?: OnRead }): Socket;
   export function createServer(accept: (socket: Socket) => void): Server;
+  export function isIP(text: string): number;
 }
 declare module "node:os" {
   export function hostname(): string;
@@ -96,6 +107,23 @@ declare module "node:test" {
 }
 declare module "node:timers/promises" {
   export function setImmediate(): Promise<void>;
+}
+declare module "node:tls" {
+  import type { Socket } from "node:net";
+  export interface SecureContext {
+    context: unknown;
+  }
+  interface Certificate {
+    raw?: Buffer;
+    issuerCertificate: Certificate | undefined;
+  }
+  export interface TLSSocket extends Socket {
+    getPeerCertificate(detailed: true): Certificate | undefined;
+    once(event: "secureConnect", listener: () => void): this;
+    setNoDelay(on: boolean): this;
+  }
+  export function connect(options: { host: string; port: number; rejectUnauthorized: boolean }): TLSSocket;
+  export function createSecureContext(options: { ca?: string[]; minVersion: "TLSv1.2" }): SecureContext;
 }
 declare module "node:util" {
   export function inspect(value: unknown, options?: { depth: number }): string;

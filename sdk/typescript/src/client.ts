@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { type Aggregate, type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BadRequest, Refused, TooLarge, TroupeError } from "./errors.js";
+import { type CredentialOptions, Credentials } from "./credentials.js";
+import { BadRequest, Forbidden, Refused, TooLarge, TroupeError } from "./errors.js";
 import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
 import { Lane } from "./lane.js";
@@ -12,7 +13,7 @@ import { type Schema, t } from "./schema.js";
 import { pause } from "./wait.js";
 import { type Answer, type Call, Code, Kind } from "./wire.js";
 
-export interface ClientOptions {
+export interface ClientOptions extends CredentialOptions {
   /** URLs of nodes, as a list or with commas. Default: `TROUPE_URL`, or else tcp://127.0.0.1:7470. */
   nodes?: string | readonly string[] | undefined;
   /** How long a call is tried unless it says otherwise. Default: 30,000. */
@@ -157,6 +158,7 @@ function readOf(kind: number, target: Target, id: string, { stale, after }: Read
 export class Client {
   /** The lanes share it. */
   readonly #addresses: Address[];
+  readonly #credentials: Credentials;
   readonly #batched: Lane;
   /** For calls that may take long: an answer message waits for all its calls. */
   readonly #apart: Lane[];
@@ -165,13 +167,15 @@ export class Client {
   #idCount = 0;
 
   constructor(options: ClientOptions | string | string[] = {}) {
-    const { nodes, timeoutMs = 30_000 }: ClientOptions =
+    const { nodes, timeoutMs = 30_000, token, ca }: ClientOptions =
       typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
     const addresses = (this.#addresses = addressesOf(nodes));
+    const credentials = (this.#credentials = new Credentials(addresses, { token, ca }));
     const first = Math.floor(Math.random() * addresses.length);
-    this.#batched = new Lane(addresses, first, { flights: 2, calls: 128 });
+    this.#batched = new Lane(addresses, credentials, first, { flights: 2, calls: 128 });
     // A node takes 256 messages of a connection, and 1,536 that wait.
-    this.#apart = Array.from({ length: 6 }, () => new Lane(addresses, first, { flights: 250, calls: 1 }));
+    const most = { flights: 250, calls: 1 };
+    this.#apart = Array.from({ length: 6 }, () => new Lane(addresses, credentials, first, most));
     this.#timeoutMs = timeoutOf(timeoutMs);
   }
 
@@ -307,16 +311,18 @@ export class Client {
     for (const lane of [this.#batched, ...this.#apart]) lane.close();
   }
 
-  /** @internal Keeps the nodes of the cluster beside those that were given, until the signal. */
+  /** @internal Keeps the nodes of the cluster beside those that were given, until the signal or a refusal. */
   async discover(signal: AbortSignal): Promise<void> {
     const seeds = this.#addresses.map(({ url }) => url);
     for (; !signal.aborted; await pause(5000, signal)) {
       try {
         const nodes = (await this.cluster({ signal })).nodes as { state: string; rpc: string }[];
-        const urls = nodes.filter(({ state }) => state !== "left" && nodes.length > 1).map(({ rpc }) => rpc);
+        const members = nodes.filter(({ state }) => state !== "left" && nodes.length > 1);
+        const urls = members.map(({ rpc }) => this.#credentials.follow(rpc, "a node").url);
         this.#addresses.splice(0, Infinity, ...addressesOf([...new Set([...seeds, ...urls])]));
-      } catch {
-        continue; // The nodes that are known stay, and the calls of the owner say what is wrong.
+      } catch (error) {
+        // The nodes that are known stay, and the calls of the owner say what is wrong.
+        if (error instanceof Forbidden) return;
       }
     }
   }

@@ -1,5 +1,7 @@
-// One socket to one node: the REQ side of SP, over tcp or ipc.
-import { type Socket, connect } from "node:net";
+// One socket to one node: the REQ side of SP, over tcp, tls+tcp or ipc.
+import { type Socket, connect, isIP } from "node:net";
+import { connect as connectTls } from "node:tls";
+import { type Credentials, isTls } from "./credentials.js";
 import { textOf } from "./log.js";
 import type { Address } from "./options.js";
 import { Reader, Writer } from "./protobuf.js";
@@ -25,7 +27,12 @@ export class Connection {
   isOpen = false;
   /** Why it is closed. */
   failure: Error | undefined;
-  readonly #socket: Socket;
+  /** What answered cannot be verified, so that waiting will not help. */
+  isUntrusted = false;
+  #socket: Socket;
+  readonly #credentials: Credentials;
+  /** Nothing is written to a node before it is verified. */
+  #held: Buffer[] | undefined;
   readonly #watch: ReturnType<typeof setInterval>;
   readonly #requests = new Map<number, Request>();
   /** Bytes before the request id. */
@@ -40,24 +47,16 @@ export class Connection {
   /** It closes when the node owes something and is silent for `silenceMs`; with `pings` it asks at half time. */
   constructor(
     readonly address: Address,
+    credentials: Credentials,
     silenceMs: number,
     pings: boolean,
   ) {
+    this.#credentials = credentials;
     this.#head = "path" in address.socket ? 9 : 8;
     this.opened = new Promise((resolve) => (this.#greeted = resolve));
-    const callback = (size: number): boolean => {
-      try {
-        this.#receive(Buffer.from(ROOM.subarray(0, size)));
-      } catch (error) {
-        this.close(textOf(error));
-      }
-      return true;
-    };
-    const onread = { buffer: ROOM, callback };
-    this.#socket = connect({ ...address.socket, noDelay: true, autoSelectFamily: true, onread }).unref();
-    this.#socket.on("error", (error) => this.close(textOf(error)));
-    this.#socket.on("close", () => this.close("the node closed the connection"));
-    this.#socket.write(REQ);
+    this.#held = isTls(address) ? [] : undefined;
+    this.#socket = this.#dial();
+    this.#write(REQ);
     // Ticks are counted, not the time: a process that was busy itself must not blame the node.
     this.#watch = setInterval(() => {
       if (this.isOpen && this.#requests.size === 0) return;
@@ -68,17 +67,73 @@ export class Connection {
     }, TICK_MS).unref();
   }
 
+  #dial(): Socket {
+    const callback = (size: number): boolean => {
+      try {
+        this.#receive(Buffer.from(ROOM.subarray(0, size)));
+      } catch (error) {
+        this.close(textOf(error));
+      }
+      return true;
+    };
+    const place = this.address.socket;
+    const options = { ...place, noDelay: true, autoSelectFamily: true, onread: { buffer: ROOM, callback } };
+    const socket = this.#held && "host" in place ? this.#secure({ ...options, ...place }) : connect(options);
+    socket.on("error", (error) => socket === this.#socket && this.#fail(error));
+    socket.on("close", () => socket === this.#socket && this.close("the node closed the connection"));
+    return socket.unref();
+  }
+
+  /** For a fingerprint a first connection fetches the authority, and carries nothing else. */
+  #secure(options: { host: string; port: number }): Socket {
+    const secureContext = this.#credentials.context;
+    const name = isIP(options.host) ? {} : { servername: options.host.replace(/\.$/, "") };
+    const trust = secureContext ? { secureContext, rejectUnauthorized: true } : { rejectUnauthorized: false };
+    const socket = connectTls({ ...options, ...name, ...trust }).setNoDelay(true);
+    return socket.once("secureConnect", () => {
+      if (secureContext) {
+        for (const bytes of this.#held ?? []) socket.write(bytes);
+        this.#held = undefined;
+        return;
+      }
+      try {
+        this.#credentials.recognise(socket);
+        this.#socket = this.#dial();
+      } catch (error) {
+        this.#distrust(textOf(error));
+      }
+      socket.destroy();
+    });
+  }
+
+  #fail(error: Error & { code?: string }): void {
+    const { authorizationError } = this.#socket as Socket & { authorizationError?: unknown };
+    if (this.#held && authorizationError) this.#distrust(`${textOf(error)}; TROUPE_CA or "ca" says whom to trust`);
+    else if (this.#held && /WRONG_VERSION_NUMBER|RECORD_LAYER/.test(error.code ?? ""))
+      this.#distrust("TLS is not spoken there; a node without it takes tcp://");
+    else this.close(textOf(error));
+  }
+
+  #distrust(why: string): void {
+    this.isUntrusted = true;
+    this.close(`not trusted: ${why}`);
+  }
+
+  #write(bytes: Buffer): void {
+    if (this.#held) this.#held.push(bytes);
+    else this.#socket.write(bytes);
+  }
+
   /** Sends a Batch of `count` calls. */
   request(batch: Uint8Array, count: number): Promise<Answer[]> {
     if (this.failure) return Promise.reject(this.failure);
     const id = (this.#lastId = (this.#lastId + 1) % 2 ** 30);
-    const frame = Buffer.allocUnsafe(this.#head + 4 + batch.length);
+    const frame = this.#credentials.frame(this.#head + 4, batch);
     frame[0] = 1; // For ipc; over tcp the length begins here.
     frame.writeUInt32BE(0, this.#head - 8);
-    frame.writeUInt32BE(4 + batch.length, this.#head - 4);
+    frame.writeUInt32BE(frame.length - this.#head, this.#head - 4);
     frame.writeUInt32BE(2 ** 31 + id, this.#head);
-    frame.set(batch, this.#head + 4);
-    this.#socket.write(frame);
+    this.#write(frame);
     return new Promise((resolve, reject) => this.#requests.set(id, { count, resolve, reject }));
   }
 
@@ -89,6 +144,7 @@ export class Connection {
   }
 
   #receive(chunk: Buffer): void {
+    if (this.#held) return;
     this.#quietMs = 0;
     this.#chunks.push(chunk);
     if ((this.#missing -= chunk.length) > 0) return;

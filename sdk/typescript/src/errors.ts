@@ -70,3 +70,13 @@ export class Internal extends TroupeError {
 export class Gone extends TroupeError {
   readonly code = "GONE";
 }
+
+/** There is no token, or one that is unknown, expired or revoked. Nothing was written. */
+export class Unauthenticated extends TroupeError {
+  readonly code = "UNAUTHENTICATED";
+}
+
+/** The token lacks the right that the message names. Nothing was written. */
+export class Forbidden extends TroupeError {
+  readonly code = "FORBIDDEN";
+}

@@ -20,6 +20,8 @@ export interface Envelope extends Context {
   readonly tags: readonly string[];
   /** What its command rested on, as SHARD:OFFSET,... */
   readonly dependsOn: string;
+  /** The name of the token that caused it, if there was one. */
+  readonly by?: string;
 }
 
 /** Any event of an aggregate. A test of `name` tells the compiler what `data` is. */
@@ -61,7 +63,7 @@ export function blankEnvelope() {
 }
 
 function readEvent(from: Reader): RawEvent {
-  const envelope = blankEnvelope();
+  const envelope: ReturnType<typeof blankEnvelope> & { by?: string } = blankEnvelope();
   let payload = "{}";
   while (from.next()) {
     if (from.field === 1) envelope.type = from.text();
@@ -77,6 +79,7 @@ function readEvent(from: Reader): RawEvent {
     else if (from.field === 11) envelope.tags.push(from.text());
     else if (from.field === 12) envelope.dependsOn = from.text();
     else if (from.field === 13) envelope.index = from.number;
+    else if (from.field === 14) envelope.by = from.text();
   }
   return { envelope, payload };
 }

@@ -13,6 +13,7 @@ export type {
   StateOptions,
   ViewOptions,
 } from "./client.js";
+export type { CredentialOptions } from "./credentials.js";
 export { postgres, sqlite } from "./database.js";
 export type { Database, Row, Sql, Transaction } from "./database.js";
 export * from "./errors.js";

@@ -1,5 +1,6 @@
 // Calls on their way to the cluster: batches, deadlines, repeats and the change to another node.
 import { Connection } from "./connection.js";
+import type { Credentials } from "./credentials.js";
 import { Timeout, Unavailable, Unknown } from "./errors.js";
 import { textOf } from "./log.js";
 import { type Address, INT32_MAX } from "./options.js";
@@ -40,10 +41,13 @@ export class Lane {
   #scheduled = false;
   #failures = 0;
   #trouble = "";
+  /** URLs at which the last try met somebody who cannot be verified. */
+  readonly #untrusted = new Set<string>();
   #closed = false;
 
   constructor(
     private readonly nodes: Address[],
+    private readonly credentials: Credentials,
     private node: number,
     private readonly most: { flights: number; calls: number },
   ) {}
@@ -118,6 +122,7 @@ export class Lane {
     }
     if (this.#connection?.failure) {
       this.#trouble = textOf(this.#connection.failure);
+      this.#judge(this.#connection);
       this.#moveOn();
       const rounds = ++this.#failures / this.nodes.length;
       this.#schedule(Number.isInteger(rounds) ? backoffMs(rounds - 1) : 0);
@@ -125,12 +130,22 @@ export class Lane {
     }
     while (this.#first < this.#queue.length && this.#flights < this.most.flights) {
       if (!this.#connection) {
-        this.#connection = new Connection(this.nodes[this.node % this.nodes.length], SILENCE_MS, true);
+        const address = this.nodes[this.node % this.nodes.length];
+        this.#connection = new Connection(address, this.credentials, SILENCE_MS, true);
         void this.#connection.opened.then(() => this.#schedule());
       }
       if (!this.#connection.isOpen) return;
       void this.#fly(this.#connection);
     }
+  }
+
+  /** Calls that were never sent do not wait for nodes of which none is trusted. */
+  #judge({ address, isUntrusted }: Connection): void {
+    if (isUntrusted) this.#untrusted.add(address.url);
+    else this.#untrusted.delete(address.url);
+    if (!this.nodes.every(({ url }) => this.#untrusted.has(url))) return;
+    this.#untrusted.clear();
+    for (const { end, tries } of this.#open) if (tries === 0) end(undefined, new Unavailable(this.#trouble));
   }
 
   #moveOn(): void {
@@ -174,6 +189,7 @@ export class Lane {
     if (!answers) return this.#requeue(calls);
     this.#failures = 0;
     this.#trouble = "";
+    this.#untrusted.clear();
     const again = calls.filter((pending, i) => !this.#settle(pending, answers[i]));
     if (again.length === 0) return;
     const suspect = again.length === calls.length || again.some(({ tries }) => tries > 1);
@@ -190,7 +206,11 @@ export class Lane {
       !REPEATED.includes(answer.code) ||
       (answer.lasting && pending.tries >= this.nodes.length && !pending.unsure) ||
       (answer.code === Code.timeout && pending.call.kind === Kind.view);
-    if (isFinal) pending.end(answer);
+    const isDenied = answer.code === Code.unauthenticated || answer.code === Code.forbidden;
+    if (isDenied && pending.unsure && pending.call.kind === Kind.command) {
+      const why = `an earlier try may have been written, and the next one was not let in: ${answer.error}`;
+      pending.end(undefined, new Unknown(why));
+    } else if (isFinal) pending.end(answer);
     pending.last = answer;
     pending.unsure ||= answer.code === Code.unknown || answer.code === Code.timeout;
     return isFinal;

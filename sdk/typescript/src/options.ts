@@ -6,7 +6,7 @@ export interface Address {
 }
 
 /** Files of settings for containers keep the quotes. */
-const bare = (text: string): string =>
+export const bare = (text: string): string =>
   text
     .trim()
     .replace(/^(["'])([^"']*)\1$/, "$2")
@@ -19,11 +19,13 @@ export function addressOf(url: string, place: string): Address {
   if (/^ipc:\/\/./i.test(url)) return { url, socket: { path: url.slice(6) } };
   if (/^http/i.test(url) && url.includes("://"))
     wrong('is for HTTP clients; this takes the address that trouped prints as "ready"');
-  const match = /^(?:tcp:\/\/)?(\[[\w:.%]+\]|[^\s:/;@"'[\]]+):(\d+)\/*$/i.exec(url);
-  if (!match) wrong("is not a URL such as tcp://127.0.0.1:7470, tcp://[::1]:7470 or ipc:///run/troupe.sock");
+  const match = /^(?:(?:tls\+)?tcp:\/\/)?(\[[\w:.%]+\]|[^\s:/;@"'[\]]+):(\d+)\/*$/i.exec(url);
+  if (!match)
+    wrong("is not a URL such as tcp://127.0.0.1:7470, tcp://[::1]:7470, tls+tcp://a:7470 or ipc:///run/troupe.sock");
   const [host, port] = [match[1], Number(match[2])];
   if (port < 1 || port > 65535) wrong("has a port that is not from 1 to 65535");
-  return { url: `tcp://${host.toLowerCase()}:${port}`, socket: { host: host.replace(/[[\]]/g, ""), port } };
+  const scheme = /^tls\+tcp:\/\//i.test(url) ? "tls+tcp" : "tcp";
+  return { url: `${scheme}://${host.toLowerCase()}:${port}`, socket: { host: host.replace(/[[\]]/g, ""), port } };
 }
 
 export function addressesOf(nodes?: string | readonly string[]): Address[] {

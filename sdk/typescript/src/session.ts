@@ -1,5 +1,6 @@
 // A worker's session with one node: hello, work, bye.
 import { Connection } from "./connection.js";
+import type { Credentials } from "./credentials.js";
 import type { Address } from "./options.js";
 import { EMPTY, Writer } from "./protobuf.js";
 import type { Member, Taker } from "./turns.js";
@@ -19,9 +20,14 @@ export class Session {
 
   constructor(
     address: Address,
+    credentials: Credentials,
     private readonly taker: Taker,
   ) {
-    this.#connection = new Connection(address, SILENCE_MS, false);
+    this.#connection = new Connection(address, credentials, SILENCE_MS, false);
+  }
+
+  get isUntrusted(): boolean {
+    return this.#connection.isUntrusted;
   }
 
   /** Returns the number of the node. */

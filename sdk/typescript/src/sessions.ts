@@ -1,14 +1,17 @@
 // Keeps one session with every node of the cluster.
-import { BadRequest, TooLarge, TroupeError } from "./errors.js";
+import type { Credentials } from "./credentials.js";
+import { BadRequest, TooLarge, TroupeError, Unavailable } from "./errors.js";
 import { type Logger, textOf } from "./log.js";
-import { type Address, addressOf } from "./options.js";
+import type { Address } from "./options.js";
 import { Session } from "./session.js";
 import type { Member, Taker } from "./turns.js";
 import { backoffMs, onAbort, pause } from "./wait.js";
+import { isDenial } from "./wire.js";
 
 interface Setup {
   /** The addresses that the user gave. */
   seeds: Address[];
+  credentials: Credentials;
   hello: string;
   /** The types, for the log. */
   served: string;
@@ -39,6 +42,9 @@ export class Sessions {
   /** Nodes that have a session. */
   readonly #live = new Set<number>();
   #members: Member[] = [];
+  /** URLs that have refused the token since their last welcome. */
+  readonly #shut = new Set<string>();
+  #welcomed = false;
 
   constructor(private readonly setup: Setup) {}
 
@@ -48,11 +54,14 @@ export class Sessions {
   }
 
   #meet(members: Member[]): void {
-    this.#members = members;
+    this.#members = [];
     for (const { node, url } of members) {
       try {
-        this.#link(addressOf(url, `node ${node}`), node, () => this.#members.some((member) => member.url === url));
+        const address = this.setup.credentials.follow(url, `node ${node}`);
+        this.#members.push({ node, url: address.url });
+        this.#link(address, node, () => this.#members.some((member) => member.url === address.url));
       } catch (error) {
+        this.#members.push({ node, url });
         if (!this.#live.has(node)) this.setup.log.warn(textOf(error));
       }
     }
@@ -83,9 +92,14 @@ export class Sessions {
     );
   }
 
+  #shutOut({ address }: Link, error: unknown): void {
+    this.#shut.add(address.url);
+    if (this.setup.seeds.every(({ url }) => this.#shut.has(url))) this.setup.fail(error);
+  }
+
   async #serve(link: Link): Promise<void> {
-    const { hello, served, newTaker, log, signal, fail } = this.setup;
-    const session = new Session(link.address, newTaker());
+    const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
+    const session = new Session(link.address, credentials, newTaker());
     const unlisten = onAbort(signal, () => void session.end());
     try {
       const node = await session.hello(hello).catch((error: unknown) => {
@@ -93,6 +107,8 @@ export class Sessions {
         throw error;
       });
       link.node = node;
+      this.#welcomed = true;
+      this.#shut.delete(link.address.url);
       if (this.#live.has(node)) return;
       this.#live.add(node);
       link.failures = 0;
@@ -100,6 +116,9 @@ export class Sessions {
       log.info(`serving ${served} at ${link.address.url}`);
       await session.work((members) => this.#meet(members)).finally(() => this.#live.delete(node));
     } catch (error) {
+      if (isDenial(error)) this.#shutOut(link, error);
+      // Later the certificate may be about to be renewed.
+      else if (session.isUntrusted && !this.#welcomed) this.#shutOut(link, new Unavailable(textOf(error)));
       const trouble = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
       if (!signal.aborted && trouble !== link.trouble) log.warn(`${trouble}; trying again`);
       link.trouble = trouble;

@@ -1,5 +1,6 @@
 // Pauses, and the signals that cut them short.
 import { type Logger, textOf, traceOf } from "./log.js";
+import { isDenial } from "./wire.js";
 
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
@@ -35,13 +36,17 @@ export function backoffMs(failures: number, mostMs = 500): number {
 
 const CALM_MS = 60_000;
 
-/** Runs a task again and again until the signal. After a failure it pauses; the same one is logged once a minute. */
+/**
+ * Runs a task again and again until the signal, or until its token is refused. After a failure it
+ * pauses; the same one is logged once a minute.
+ */
 export async function persist(who: string, log: Logger, signal: AbortSignal, task: () => Promise<void>): Promise<void> {
   let said = { text: "", at: 0 };
   for (let failures = 0; !signal.aborted;) {
     const begun = performance.now();
     await task().catch(async (error: unknown) => {
       if (signal.aborted) return;
+      if (isDenial(error)) throw error;
       const [text, at] = [textOf(error), performance.now()];
       if (text !== said.text || at - said.at > CALM_MS) {
         log.error(`${who}: ${text}; trying again${traceOf(error instanceof Error && error.cause)}`);

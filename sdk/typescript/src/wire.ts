@@ -25,6 +25,8 @@ export const Code = {
   unknown: 7,
   timeout: 10,
   internal: 11,
+  unauthenticated: 13,
+  forbidden: 14,
 };
 
 /** By code, from 1. */
@@ -41,7 +43,13 @@ const ERRORS = [
   errors.Timeout,
   errors.Internal,
   errors.Gone,
+  errors.Unauthenticated,
+  errors.Forbidden,
 ];
+
+/** Trying again with the same token will not help. */
+export const isDenial = (error: unknown): boolean =>
+  error instanceof errors.Unauthenticated || error instanceof errors.Forbidden;
 
 export interface Call {
   kind: number;

@@ -1,6 +1,7 @@
 import { hostname } from "node:os";
 import type { Aggregate } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
+import { Credentials } from "./credentials.js";
 import { declare } from "./declare.js";
 import { TooLarge } from "./errors.js";
 import { type Logger, standardError } from "./log.js";
@@ -13,7 +14,7 @@ import { Taker } from "./turns.js";
 import { View } from "./view.js";
 import { onAbort } from "./wait.js";
 
-export interface WorkOptions extends Pick<ClientOptions, "nodes"> {
+export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca"> {
   /** What `troupe status` calls it. Default: AGGREGATE@HOST:PID. */
   name?: string | undefined;
   /** How long a node waits for results before it gives the turns to another worker. Default: 3,000. */
@@ -66,18 +67,21 @@ async function serve(
   if (size > HELLO_MAX) throw new TooLarge(`the declarations take ${size} bytes; the limit is ${HELLO_MAX}`);
   const newTaker = (): Taker => new Taker(types, budget, log);
   const served = [...types.keys()].join(", ");
-  await new Sessions({ seeds: addressesOf(options.nodes), hello, served, newTaker, log, signal, fail }).run();
+  const seeds = addressesOf(options.nodes);
+  const credentials = new Credentials(seeds, options);
+  await new Sessions({ seeds, credentials, hello, served, newTaker, log, signal, fail }).run();
 }
 
 /**
  * Runs aggregates, process managers and projections, and resolves when it was told to end and has
- * said goodbye. It outlasts nodes and databases that are away, and rejects if a node refuses its types.
+ * said goodbye. It outlasts nodes and databases that are away, and rejects if a node refuses its types,
+ * or all that were given its token.
  *
  * @example await work([order, stock, fulfilment, orders.into(sqlite(db))])
  */
 export async function work(parts: readonly Part[], options: WorkOptions = {}): Promise<void> {
   checkParts(parts);
-  const { nodes, log = standardError } = options;
+  const { nodes, token, ca, log = standardError } = options;
   const ending = new AbortController();
   const failures: unknown[] = [];
   const end = (): void => ending.abort();
@@ -88,7 +92,7 @@ export async function work(parts: readonly Part[], options: WorkOptions = {}): P
   // Each has a client of its own, so that commands which wait hold up no other.
   const follow = async (part: Part): Promise<void> => {
     if ("rules" in part) return;
-    const client = new Client({ nodes, timeoutMs: 10_000 });
+    const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
     const running =
       part instanceof View ? part.run(client, log, ending.signal) : runProcess(part, client, log, ending.signal);
     await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());

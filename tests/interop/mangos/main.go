@@ -3,21 +3,29 @@ package main
 
 import (
 	"bytes"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"go.nanomsg.org/mangos/v3"
 	"go.nanomsg.org/mangos/v3/protocol/req"
 	_ "go.nanomsg.org/mangos/v3/transport/tcp"
+	_ "go.nanomsg.org/mangos/v3/transport/tlstcp"
 )
 
 const (
 	command = 0
 	status  = 6
 	ping    = 7
+
+	unauthenticated = 13
 )
+
+var token = os.Getenv("TROUPE_TOKEN")
 
 func number(out []byte, field int, value uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(out, uint64(field)<<3), value)
@@ -72,6 +80,9 @@ func want(ok bool, what string) {
 
 func exchange(socket mangos.Context, calls ...[]byte) [][]byte {
 	var batch []byte
+	if token != "" {
+		batch = text(batch, 2, []byte(token))
+	}
 	for _, one := range calls {
 		batch = text(batch, 1, one)
 	}
@@ -83,11 +94,24 @@ func exchange(socket mangos.Context, calls ...[]byte) [][]byte {
 	return runs[1]
 }
 
+func options(url string) map[string]interface{} {
+	address := strings.TrimPrefix(url, "tls+tcp://")
+	if address == url {
+		return nil
+	}
+	pem, err := os.ReadFile(os.Getenv("TROUPE_CA"))
+	check(err)
+	roots := x509.NewCertPool()
+	want(roots.AppendCertsFromPEM(pem), "the authority is PEM")
+	host := address[:strings.LastIndex(address, ":")]
+	return map[string]interface{}{mangos.OptionTLSConfig: &tls.Config{RootCAs: roots, ServerName: host}}
+}
+
 func main() {
 	socket, err := req.NewSocket()
 	check(err)
 	check(socket.SetOption(mangos.OptionRetryTime, time.Duration(0)))
-	check(socket.Dial(os.Args[1]))
+	check(socket.DialOptions(os.Args[1], options(os.Args[1])))
 	context, err := socket.OpenContext()
 	check(err)
 	check(context.SetOption(mangos.OptionRecvDeadline, 10*time.Second))
@@ -106,6 +130,12 @@ func main() {
 
 	_, runs = fields(exchange(context, call(4, status, "", "", "", ""))[0])
 	want(len(runs[6]) == 1 && bytes.HasPrefix(runs[6][0], []byte("{")), "status is JSON")
+
+	if token != "" {
+		token = ""
+		refused, _ := fields(exchange(context, call(5, status, "", "", "", ""))[0])
+		want(refused[2] == unauthenticated, "a call without the token is refused")
+	}
 
 	// 64 contexts at once.
 	done := make(chan error, 64)
@@ -135,5 +165,5 @@ func main() {
 	for i := 0; i < 64; i++ {
 		check(<-done)
 	}
-	fmt.Println("mangos: ok")
+	fmt.Println("mangos: ok at", os.Args[1])
 }

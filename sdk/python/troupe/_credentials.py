@@ -1,0 +1,159 @@
+"""The token that a program shows and the authority that it trusts, as people paste and save them."""
+from __future__ import annotations
+
+import hashlib
+import ipaddress
+import os
+import re
+import ssl
+from collections.abc import Iterable
+from typing import Any, NamedTuple, Union
+
+from . import _wire as wire
+
+AROUND = " \t\r\n\ufeff\u00a0\u200b\"'"
+Authority = Union[str, "os.PathLike[str]", None]
+_FILE_MAX = 4 << 20
+_PARTIAL_CHAIN = 0x80000  # ssl.VERIFY_X509_PARTIAL_CHAIN, which has its name from Python 3.10 on
+
+
+class Untrusted(ConnectionError):
+    """What answers at an address cannot be verified, so that waiting will not help."""
+
+
+class Address(NamedTuple):
+    url: str
+    place: str  # a host, or the path of a socket
+    port: int  # 0: ipc
+
+    @property
+    def tls(self) -> bool:
+        return self.url.startswith("tls+")
+
+    @property
+    def local(self) -> bool:
+        try:
+            return not self.port or self.place.lower() == "localhost" or ipaddress.ip_address(self.place).is_loopback
+        except ValueError:
+            return False
+
+
+def _load(path: str, source: str) -> str:
+    try:
+        with open(path, "rb") as file:
+            data = file.read(_FILE_MAX + 1)
+    except OSError as error:
+        why = f"{path:.200}: {error.strerror}"
+    else:
+        if len(data) <= _FILE_MAX:
+            return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8", "replace")
+        why = f"{path:.200} has more than {_FILE_MAX} bytes"
+    if re.search(r"(?i)troupe_[0-9a-f]{16}", path):
+        why = "expected the name of a file, found a token; that belongs in TROUPE_TOKEN"
+    raise ValueError(f"{source}: {why}")
+
+
+def _token(given: str | None) -> str:
+    source, text = ("token", given) if given is not None else ("TROUPE_TOKEN", os.environ.get("TROUPE_TOKEN", ""))
+    if not isinstance(text, str):
+        raise TypeError(f"token: expected text, found {type(text).__name__}")
+    path = os.environ.get("TROUPE_TOKEN_FILE", "").strip(AROUND)
+    if not text.strip(AROUND):
+        if given is not None or not path:
+            return ""
+        source, text = "TROUPE_TOKEN_FILE", _load(path, "TROUPE_TOKEN_FILE")
+    text = re.sub(r"(?i)^bearer\s", "", text.strip(AROUND + "\x1a")).strip(AROUND)
+    if re.fullmatch(r"(?ai)troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64}", text):
+        return text.lower()
+    raise ValueError(f"{source}: a token is troupe_ and 48 hexadecimal digits; found {len(text)} characters"
+                     + ("" if text.lower().startswith("troupe_") else " that begin otherwise"))
+
+
+def _fingerprint(text: str, source: str) -> str:
+    """Its digits; none if the text is not meant as one."""
+    rest, named = re.subn(r"(?i)^sha-?256(:| fingerprint=)", "", text)
+    digits = re.sub("[: ]", "", rest).lower()
+    if re.fullmatch("[0-9a-f]{64}", digits):
+        return digits
+    if named:
+        raise ValueError(f"{source}: a fingerprint is sha256: and 64 hexadecimal digits, found {len(digits)} characters")
+    return ""
+
+
+def _context(authorities: str | bytes | None) -> ssl.SSLContext:
+    """It checks the chain and the host. None: the authorities of the system."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    if authorities is None:
+        context.load_default_certs()
+    else:
+        context.load_verify_locations(cadata=authorities)
+        context.verify_flags |= _PARTIAL_CHAIN
+    return context
+
+
+class Credentials:
+    """None stands for the environment, "" for none. Neither its repr nor an error shows the token."""
+
+    def __init__(self, nodes: Iterable[Address], token: str | None, ca: Authority) -> None:
+        self._field = wire.text(2, _token(token))
+        source = "TROUPE_CA" if ca is None else "ca"
+        text = (os.environ.get(source, "") if ca is None else os.fspath(ca)).strip(AROUND)
+        self._in_the_clear = text.lower() == "none"
+        self._fingerprint = ""
+        self._tls = False
+        self.context: ssl.SSLContext | None = None  # of a fingerprint: once a node has shown that authority
+        for node in nodes:
+            self._check(node)
+            self._tls = self._tls or node.tls
+        if self._tls and text and not self._in_the_clear:
+            self._trust(text, source)
+        elif self._tls:
+            self.context = _context(None)
+
+    def _trust(self, text: str, source: str) -> None:
+        if "-----BEGIN" not in text and not _fingerprint(text, source):
+            source, text = f"{source}: {text:.200}", _load(text, source).strip(AROUND + "\x1a")
+        self._fingerprint = _fingerprint(text, source)
+        if self._fingerprint:
+            return
+        found = re.findall(r"-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----", text)
+        try:
+            self.context = _context("".join(
+                "-----BEGIN CERTIFICATE-----\n%s\n-----END CERTIFICATE-----\n" % "\n".join(body.split())
+                for body in found))
+        except (ssl.SSLError, ValueError, TypeError):
+            raise ValueError(f"{source}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found "
+                             + ("a damaged one" if found else "none")) from None
+
+    def _check(self, node: Address) -> None:
+        if self._field and not (node.tls or node.local or self._in_the_clear):
+            raise ValueError(f"{node.url}: the token would cross the network unencrypted; use tls+tcp://, or say with "
+                             "TROUPE_CA=none that this is meant")
+
+    def follow(self, node: Address) -> Address:
+        """A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs."""
+        if self._tls and node.port and not node.tls:
+            node = node._replace(url="tls+" + node.url)
+        if node.tls and not self._tls:
+            raise ValueError(f"{node.url} needs TLS: give the nodes as tls+tcp://")
+        self._check(node)
+        return node
+
+    def sign(self, batch: bytes) -> bytes:
+        return self._field + batch
+
+    def recognise(self, shown: ssl.SSLObject) -> None:
+        """Trusts the certificate with the fingerprint, if it is in the chain of a handshake that verified nothing."""
+        inner: Any = getattr(shown, "_sslobj", None)  # The method is public from Python 3.13 on.
+        if hasattr(shown, "get_unverified_chain"):
+            chain = list(shown.get_unverified_chain())
+        elif hasattr(inner, "get_unverified_chain"):
+            chain = [ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in inner.get_unverified_chain() or ()]
+        else:
+            raise Untrusted("this Python cannot go by a fingerprint; give the file of troupe cluster authority")
+        for certificate in chain:
+            if hashlib.sha256(certificate).hexdigest() == self._fingerprint:
+                self.context = _context(certificate)
+                return
+        raise Untrusted(f"not trusted: its authority is not sha256:{self._fingerprint}")

@@ -1,0 +1,145 @@
+// The token that a program shows and the authority that it trusts, as people paste and save them.
+import { X509Certificate, createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { isIP } from "node:net";
+import { type SecureContext, type TLSSocket, createSecureContext } from "node:tls";
+import { textOf } from "./log.js";
+import { type Address, addressOf, bare } from "./options.js";
+import { Writer } from "./protobuf.js";
+
+export interface CredentialOptions {
+  /** On whose word calls are made. Default: `TROUPE_TOKEN`, or else the file `TROUPE_TOKEN_FILE`; "" is none. */
+  token?: string | undefined;
+  /**
+   * The authority of nodes at tls+tcp://: a PEM file, PEM itself, or its fingerprint "sha256:HEX".
+   * Default: `TROUPE_CA`, or else the authorities of Node.js. With "none" a token may go over tcp:// to other machines.
+   */
+  ca?: string | undefined;
+}
+
+const PEM = /-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g;
+
+function load(path: string, place: string): string {
+  let data: Buffer;
+  try {
+    data = readFileSync(path);
+  } catch (error) {
+    const misplaced = "expected the name of a file, found a token; that belongs in TROUPE_TOKEN";
+    throw new TypeError(`${place}: ${/troupe_[0-9a-f]{16}/i.test(path) ? misplaced : textOf(error)}`);
+  }
+  const even = data.subarray(0, data.length & ~1);
+  const wide = data[0] === 0xff && data[1] === 0xfe ? even : data[0] === 0xfe && data[1] === 0xff && even.swap16();
+  return bare((wide ? wide.toString("utf16le") : data.toString()).replaceAll("\x1a", ""));
+}
+
+function tokenOf(given: unknown): string {
+  if (given !== undefined && typeof given !== "string") throw new TypeError(`token: expected text, found ${typeof given}`);
+  let place = given === undefined ? "TROUPE_TOKEN" : "token";
+  let text = bare(given ?? process.env.TROUPE_TOKEN ?? "");
+  if (!text) {
+    const path = given === undefined ? bare(process.env.TROUPE_TOKEN_FILE ?? "") : "";
+    if (!path) return "";
+    text = load(path, (place = "TROUPE_TOKEN_FILE"));
+  }
+  text = bare(text.replace(/^bearer\s/i, ""));
+  if (/^(troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64})$/i.test(text)) return text.toLowerCase();
+  const found = `${text.length} characters${/^troupe_/i.test(text) ? "" : " that begin otherwise"}`;
+  throw new TypeError(`${place}: a token is troupe_ and 48 hexadecimal digits; found ${found}`);
+}
+
+/** Its digits; none if the text is not meant as one. */
+function fingerprintOf(text: string, place: string): string {
+  const rest = text.replace(/^sha-?256(:| fingerprint=)/i, "");
+  const digits = rest.replace(/[: ]/g, "").toLowerCase();
+  if (/^[0-9a-f]{64}$/.test(digits)) return digits;
+  if (rest === text) return "";
+  throw new TypeError(`${place}: a fingerprint is sha256: and 64 hexadecimal digits, found ${digits.length} characters`);
+}
+
+function contextOf(authorities: Buffer[]): SecureContext {
+  const ca = authorities.map((der) => new X509Certificate(der).toString());
+  const options = { ca, minVersion: "TLSv1.2" as const, allowPartialTrustChain: true };
+  return createSecureContext(options);
+}
+
+export const isTls = ({ url }: Address): boolean => url.startsWith("tls+");
+
+function isLocal({ socket }: Address): boolean {
+  if ("path" in socket) return true;
+  return /^(localhost|::1)$/i.test(socket.host) || (isIP(socket.host) === 4 && socket.host.startsWith("127."));
+}
+
+/** Neither an inspection nor an error shows the token. */
+export class Credentials {
+  /** The token as a field of Batch. */
+  readonly #field: Buffer;
+  readonly #inTheClear: boolean;
+  readonly #tls: boolean;
+  #fingerprint = "";
+  #context: SecureContext | undefined;
+
+  constructor(nodes: Address[], { token, ca }: CredentialOptions) {
+    const text = bare(ca ?? process.env.TROUPE_CA ?? "");
+    this.#field = Buffer.from(new Writer().bytes(2, tokenOf(token)).done());
+    this.#inTheClear = text.toLowerCase() === "none";
+    this.#tls = nodes.some(isTls);
+    for (const node of nodes) this.#check(node);
+    if (this.#tls && text && !this.#inTheClear) this.#trust(text, ca === undefined ? "TROUPE_CA" : "ca");
+  }
+
+  /** Undefined while it has only a fingerprint, and no node has shown that authority. */
+  get context(): SecureContext | undefined {
+    if (!this.#fingerprint) this.#context ??= createSecureContext({ minVersion: "TLSv1.2" });
+    return this.#context;
+  }
+
+  /** A frame with room for `head` bytes, and behind them the batch with the token. */
+  frame(head: number, batch: Uint8Array): Buffer {
+    const frame = Buffer.allocUnsafe(head + this.#field.length + batch.length);
+    frame.set(this.#field, head);
+    frame.set(batch, head + this.#field.length);
+    return frame;
+  }
+
+  /** A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs. */
+  follow(url: string, place: string): Address {
+    const node = addressOf(this.#tls ? url.replace(/^tcp:/, "tls+tcp:") : url, place);
+    if (isTls(node) && !this.#tls) throw new TypeError(`${place}: ${url} needs TLS: give the nodes as tls+tcp://`);
+    this.#check(node);
+    return node;
+  }
+
+  /** Trusts the certificate with the fingerprint, which has to be in the chain of a handshake that verified nothing. */
+  recognise(shown: TLSSocket): void {
+    let one = shown.getPeerCertificate(true);
+    for (let depth = 0; one?.raw && depth < 16; depth++, one = one.issuerCertificate) {
+      if (createHash("sha256").update(one.raw).digest("hex") !== this.#fingerprint) continue;
+      this.#context = contextOf([one.raw]);
+      return;
+    }
+    throw new Error(`its authority is not sha256:${this.#fingerprint}`);
+  }
+
+  #trust(given: string, source: string): void {
+    const isFile = !given.includes("-----BEGIN") && !fingerprintOf(given, source);
+    const text = isFile ? load(given, source) : given;
+    const place = isFile ? `${source}: ${given}` : source;
+    if ((this.#fingerprint = fingerprintOf(text, place))) return;
+    const found = [...text.matchAll(PEM)].map(([, body]) => Buffer.from(body, "base64"));
+    const expected = `${place}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found`;
+    if (found.length === 0) throw new TypeError(`${expected} none`);
+    try {
+      this.#context = contextOf(found);
+    } catch {
+      throw new TypeError(`${expected} a damaged one`);
+    }
+  }
+
+  #check(node: Address): void {
+    if (this.#field.length === 0 || isTls(node) || isLocal(node) || this.#inTheClear) return;
+    throw new TypeError(
+      `${node.url}: the token would cross the network unencrypted; ` +
+        "use tls+tcp://, or say with TROUPE_CA=none that this is meant",
+    );
+  }
+}
