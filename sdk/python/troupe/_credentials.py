@@ -76,7 +76,7 @@ def _fingerprint(text: str, source: str) -> str:
     if re.fullmatch("[0-9a-f]{64}", digits):
         return digits
     if named:
-        raise ValueError(f"{source}: a fingerprint is sha256: and 64 hexadecimal digits, found {len(digits)} characters")
+        raise ValueError(f"{source}: a fingerprint is sha256: and 64 hexadecimal digits, found {len(digits)}")
     return ""
 
 

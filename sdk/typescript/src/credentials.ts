@@ -112,10 +112,13 @@ export class Credentials {
   /** Trusts the certificate with the fingerprint, which has to be in the chain of a handshake that verified nothing. */
   recognise(shown: TLSSocket): void {
     let one = shown.getPeerCertificate(true);
-    for (let depth = 0; one?.raw && depth < 16; depth++, one = one.issuerCertificate) {
-      if (createHash("sha256").update(one.raw).digest("hex") !== this.#fingerprint) continue;
-      this.#context = contextOf([one.raw]);
-      return;
+    // An authority is its own issuer.
+    for (let depth = 0; one?.raw && depth < 16; depth++) {
+      if (createHash("sha256").update(one.raw).digest("hex") === this.#fingerprint) {
+        this.#context = contextOf([one.raw]);
+        return;
+      }
+      one = one.issuerCertificate;
     }
     throw new Error(`its authority is not sha256:${this.#fingerprint}`);
   }

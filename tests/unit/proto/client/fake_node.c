@@ -63,6 +63,12 @@ static bool holds(const struct server *server, const struct pr_call *call)
 static void note_message(struct server *server, struct rt_bytes bytes)
 {
 	struct pr_call first;
+	struct rt_bytes token = {0};
+	uint32_t count;
+	if (pr_batch_count(bytes, &count, &token)) {
+		snprintf(server->token, sizeof(server->token), "%.*s", (int)token.size,
+			token.size > 0 ? (const char *)token.data : "");
+	}
 	if (pr_batch_next(&bytes, &first) > 0 && first.kind == TROUPE_PING) {
 		server->pings++;
 	} else {

@@ -49,6 +49,7 @@ struct server {
 	unsigned messages, calls, biggest, waiting, pings;
 	uint32_t timeout_ms; /* of the last call that is no ping */
 	bool settled;        /* likewise */
+	char token[80];      /* of the last message */
 	unsigned seen;
 	uint8_t ids[SEEN_MAX][16]; /* command ids in the order of arrival */
 };

@@ -116,7 +116,8 @@ static void final_codes_are_not_repeated(void **state)
 {
 	(void)state;
 	static const int codes[] = {TROUPE_REFUSED, TROUPE_CONFLICT, TROUPE_BAD_REQUEST,
-		TROUPE_NOT_FOUND, TROUPE_QUARANTINED, TROUPE_TOO_LARGE, TROUPE_INTERNAL, 99};
+		TROUPE_NOT_FOUND, TROUPE_QUARANTINED, TROUPE_TOO_LARGE, TROUPE_INTERNAL,
+		TROUPE_UNAUTHENTICATED, TROUPE_FORBIDDEN, 99};
 	for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
 		struct server *server = server_start(CODE, (uint32_t)codes[i], NULL);
 		struct troupe_client *client = client_open(server->url);
