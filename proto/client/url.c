@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "proto/token.h"
 #include "runtime/base/text.h"
 
 #define LOOK_UP_S 1
@@ -69,6 +70,19 @@ static bool is_address(const char *text)
 	return port != NULL && port > text && strchr(text, '/') == NULL && is_port(port + 1);
 }
 
+/* URLs are repeated in messages and logs. */
+static bool url_has_token(const char *text)
+{
+	for (const char *at = strcasestr(text, PR_TOKEN_PREFIX); at != NULL;
+		at = strcasestr(at + 1, PR_TOKEN_PREFIX)) {
+		const size_t front = strlen(PR_TOKEN_PREFIX);
+		if (front + strspn(at + front, "0123456789abcdefABCDEF") >= PR_TOKEN_CHARS) {
+			return true;
+		}
+	}
+	return false;
+}
+
 bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size)
 {
 	char given[PR_URL_MAX - 8];
@@ -79,6 +93,10 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 	}
 	memcpy(given, text.data, text.size);
 	given[text.size] = '\0';
+	if (url_has_token(given)) {
+		return url_refuse(
+			why, why_size, "a URL has a token in it; that belongs in TROUPE_TOKEN");
+	}
 	char *host = strstr(given, "://");
 	if (host == NULL && !is_address(given)) {
 		return url_refuse(why, why_size,
@@ -145,6 +163,9 @@ bool pr_url_is_local(const char *url)
 	if (strncmp(url, "ipc://", 6) == 0 || strncmp(url, "inproc://", 9) == 0 ||
 		strncmp(url, "unix://", 7) == 0 || strncmp(url, "abstract://", 11) == 0) {
 		return true;
+	}
+	if (strchr(url, '@') != NULL) {
+		return false; /* nng takes what stands before it for a user */
 	}
 	pr_url_host(url, host);
 	if (inet_pton(AF_INET, host, &four) == 1) {

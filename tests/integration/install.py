@@ -19,6 +19,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from manual import dead_links  # noqa: E402
 from node import ROOT, Node  # noqa: E402
+from safe import SafeNode  # noqa: E402
 
 PREFIX = "/opt/troupe"
 MODULE = r"""
@@ -189,6 +190,13 @@ class Install(unittest.TestCase):
             self.path("lib/libtroupe.a"), *libraries)
         self.assertNotIn("libtroupe", run("ldd", program))
         self.talk(program)
+        with SafeNode() as node:
+            environment = node.environment(node.token("installed", "write"))
+            run(program, node.url, env=environment)
+            run("cc", "-std=c11", "-o", program, self.source, *self.flags("--cflags"),
+                self.path("lib/libtroupe.a"), "-lprotobuf-c", "-lnng")
+            without = subprocess.run([program, node.url], env=environment, capture_output=True, text=True)
+        self.assertIn("linked without TLS", without.stdout + without.stderr)
 
     def test_a_module_brings_an_application_with_routes(self):
         source, module = os.path.join(self.dest, "greeter.c"), os.path.join(self.dest, "greeter.so")

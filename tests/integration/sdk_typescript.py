@@ -14,6 +14,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import cluster  # noqa: E402
 from node import ROOT, Node, troupe  # noqa: E402
+from safe import SafeNode  # noqa: E402
 
 BUILT = os.path.join(ROOT, "build", "typescript")
 
@@ -66,6 +67,11 @@ class TypeScript(cluster.ClusterTest):
 
     def test_projections(self) -> None:
         self.runs["projection"].result()
+
+    def test_tokens_and_tls(self) -> None:
+        with SafeNode(args=["--shards", "4"]) as node, Node(args=["--shards", "4"]) as plain:
+            run_file(f"{BUILT}/test/safe.test.js", **node.environment(node.token("admin", "admin")),
+                     PLAIN_URL=plain.url, NODE_DATA=node.data)
 
     def test_a_node_of_three_dies(self) -> None:
         first = self.start(3)[0]

@@ -21,6 +21,8 @@ _PING = wire.batch([wire.number(8, wire.PING)])
 
 
 def address(url: str) -> Address:
+    if re.search(r"(?i)troupe_[0-9a-f]{48}", url):
+        raise ValueError("a URL has a token in it; that belongs in `token` or TROUPE_TOKEN")
     scheme, _, rest = (url if "://" in url else "tcp://" + url).partition("://")
     if scheme.lower() == "ipc" and rest:
         return Address("ipc://" + rest, rest, 0)

@@ -91,6 +91,7 @@ declare module "node:net" {
   }
   interface Server {
     listen(path: string): this;
+    listen(port: number, host: string): this;
     unref(): this;
   }
   type Place = { host: string; port: number } | { path: string };

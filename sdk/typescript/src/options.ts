@@ -16,6 +16,8 @@ export function addressOf(url: string, place: string): Address {
   function wrong(problem: string): never {
     throw new TypeError(`${place}: ${JSON.stringify(url)} ${problem}`);
   }
+  if (/troupe_[0-9a-f]{48}/i.test(url))
+    throw new TypeError(`${place}: a URL has a token in it; that belongs in "token" or TROUPE_TOKEN`);
   if (/^ipc:\/\/./i.test(url)) return { url, socket: { path: url.slice(6) } };
   if (/^http/i.test(url) && url.includes("://"))
     wrong('is for HTTP clients; this takes the address that trouped prints as "ready"');
