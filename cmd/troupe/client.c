@@ -18,9 +18,7 @@ struct troupe_client *tr_client_open(const struct tr_options *options)
 	char error[RT_ERRINFO_TEXT] = "";
 	const struct troupe_client_options o = {
 		.url = options->url, .timeout_ms = (uint32_t)options->timeout_ms};
-	const struct troupe_credentials credentials = {.token = tr_reach_token(options->url)};
-	struct troupe_client *client =
-		troupe_client_open_with(&o, &credentials, error, sizeof(error));
+	struct troupe_client *client = troupe_client_open(&o, error, sizeof(error));
 	if (client == NULL) {
 		const char *set =
 			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): read only */
@@ -142,7 +140,7 @@ static void cli_call_suggest(const struct tr_options *options, struct troupe_cli
 	troupe_answer_free(&answer);
 }
 
-void tr_client_denied(const struct tr_options *options, int code, const char *why)
+void tr_client_denied(int code, const char *why)
 {
 	struct pr_text line = {0};
 	tr_plain_add(&line, rt_bytes_str(why));
@@ -150,7 +148,7 @@ void tr_client_denied(const struct tr_options *options, int code, const char *wh
 	fprintf(stderr, "troupe: %s: %s\n", troupe_code_name(code), line.failed ? "" : line.data);
 	pr_text_clear(&line);
 	if (strstr(why, "tls+tcp://") == NULL) { /* else it is the URL that is wrong */
-		fprintf(stderr, "troupe: %s\n", tr_reach_cure(options->url, code));
+		fprintf(stderr, "troupe: %s\n", tr_reach_cure(code));
 	}
 }
 
@@ -170,7 +168,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 		return;
 	}
 	if (tr_exit_of(answer->code) == TR_DENIED) {
-		tr_client_denied(options, answer->code, text);
+		tr_client_denied(answer->code, text);
 		return;
 	}
 	if (answer->code == TROUPE_NOT_FOUND && call->kind <= TROUPE_TYPES && call->type != NULL) {

@@ -30,7 +30,7 @@ enum tr_exit tr_client_ask_once(const struct tr_options *options, const struct t
 enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
 /* Says why the node would not have the token, and what to do. */
-void tr_client_denied(const struct tr_options *options, int code, const char *why);
+void tr_client_denied(int code, const char *why);
 enum tr_exit tr_exit_of(int code);
 enum tr_exit tr_exit_of_store(rt_err err); /* of a stopped node */
 

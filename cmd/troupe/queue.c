@@ -98,13 +98,13 @@ static bool cli_queue_open_all(
 }
 
 /* TR_DONE: all senders run. */
-static enum tr_exit cli_queue_look(const struct tr_options *options, const struct senders *senders)
+static enum tr_exit cli_queue_look(const struct senders *senders)
 {
 	struct pr_sender_stats stats;
 	for (uint32_t i = 0; i < senders->count; i++) {
 		pr_sender_stats(senders->list[i], &stats);
 		if (stats.denied != 0) {
-			tr_client_denied(options, stats.denied, stats.error);
+			tr_client_denied(stats.denied, stats.error);
 			return TR_DENIED;
 		}
 		if (stats.failed != RT_OK) {
@@ -127,12 +127,11 @@ static void print_stats(struct pr_sender *sender)
 }
 
 /* Unless it is TR_DONE, a sender cannot go on, and has said why. */
-static enum tr_exit wait_for_end(
-	const struct tr_options *options, const struct senders *senders, const sigset_t *signals)
+static enum tr_exit wait_for_end(const struct senders *senders, const sigset_t *signals)
 {
 	const struct timespec turn = {.tv_nsec = 200000000};
 	enum tr_exit code = TR_DONE;
-	for (bool ends = false; !ends && code == TR_DONE; code = cli_queue_look(options, senders)) {
+	for (bool ends = false; !ends && code == TR_DONE; code = cli_queue_look(senders)) {
 		ends = sigtimedwait(signals, NULL, &turn) >= 0;
 	}
 	return code;
@@ -152,7 +151,7 @@ enum tr_exit tr_queue(const struct tr_options *options)
 	pthread_sigmask(SIG_BLOCK, &signals, NULL); /* of all threads that are made from here on */
 	bool good = cli_queue_open_all(options, &senders, options->queue.push, false) &&
 		    cli_queue_open_all(options, &senders, options->queue.listen, true);
-	enum tr_exit code = good ? wait_for_end(options, &senders, &signals) : TR_USAGE;
+	enum tr_exit code = good ? wait_for_end(&senders, &signals) : TR_USAGE;
 	for (uint32_t i = 0; i < senders.count; i++) {
 		if (code == TR_DONE) {
 			print_stats(senders.list[i]);

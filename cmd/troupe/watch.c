@@ -95,7 +95,7 @@ static bool watch_look(const struct tr_options *options, struct troupe_client *c
 	trouble->size = 0;
 	int code = troupe_client_call(client, &watch->call, &answer);
 	if (tr_exit_of(code) == TR_DENIED) {
-		tr_client_denied(options, code, answer.error);
+		tr_client_denied(code, answer.error);
 	} else if (code != TROUPE_OK) {
 		pr_text_printf(trouble, "no answer from %s: %s%s%s\n", options->url,
 			troupe_code_name(code), answer.error[0] != '\0' ? ": " : "", answer.error);

@@ -193,7 +193,7 @@ class Services(Case):
     def test_a_guarded_feed_is_pushed_within_the_machine_until_its_token_is_revoked(self) -> None:
         token = self.node.token("pusher", "feed account")
         # Only the usual forms count as loopback, so this one stands for another machine.
-        self.do("queue --push tcp://127.1:1", token, USAGE, "--insecure-push")
+        self.do(f"queue --push tcp://127.1:{self.node.port}", token, USAGE, "--insecure-push")
         self.local("send account/q Open")
         sender = self.start(f"queue --type account --state state --listen ipc://{self.home}/queue", token)
         until(self, (self.home / "state").exists)

@@ -56,6 +56,7 @@ enum tr_exit tr_cluster_authority(const struct tr_options *options)
 static enum tr_exit invite_find_nodes(const struct tr_options *options, struct pr_text *urls)
 {
 	struct tr_view view;
+	json_decref(tr_token_ask_members(options));
 	enum tr_exit code = tr_cluster_look(options, &view);
 	if (code != TR_DONE) {
 		return code;

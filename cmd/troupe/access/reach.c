@@ -20,7 +20,6 @@
 
 static struct {
 	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)]; /* "": none */
-	bool as_local; /* no token is shown there */
 	bool has_token;
 } reach;
 
@@ -74,7 +73,6 @@ static enum tr_exit reach_data(struct tr_options *options)
 	int error = reach_own_socket(dir);
 	if (error == 0) {
 		options->url = reach.own;
-		reach.as_local = options->reach.token_file == NULL;
 		return TR_DONE;
 	}
 	fprintf(stderr, "troupe: --data: %s/" PR_LOCAL_SOCKET ": %s; %s\n", dir, strerror(error),
@@ -91,6 +89,10 @@ static const char *reach_default_url(void)
 		return url;
 	}
 	if (reach_own_socket(DEFAULT_DATA) == 0) {
+		if (reach.has_token) {
+			fprintf(stderr, "troupe: without TROUPE_URL this calls " DEFAULT_DATA
+					"/" PR_LOCAL_SOCKET ", where the token does not count\n");
+		}
 		return reach.own;
 	}
 	return strcmp(pr_url_loopback(), "[::1]") == 0 ? "tcp://[::1]:7470"
@@ -195,17 +197,8 @@ bool tr_reach_is_guarded(const char *url)
 	return reach.has_token || reach_has_tls(url) || tr_reach_is_own(url);
 }
 
-const char *tr_reach_token(const char *url)
+const char *tr_reach_cure(int code)
 {
-	return reach.as_local && url == reach.own ? "" : NULL;
-}
-
-const char *tr_reach_cure(const char *url, int code)
-{
-	if (tr_reach_is_own(url) && reach.has_token) {
-		return "this is the node's own socket: without TROUPE_TOKEN it lets you do "
-		       "everything";
-	}
 	if (code == TROUPE_FORBIDDEN) {
 		return "troupe whoami shows what this token may; troupe token add makes one that "
 		       "may more";

@@ -21,10 +21,8 @@ void tr_reach_keep_secret(void);
 bool tr_reach_is_own(const char *url);
 /* What is read there is not for everybody, as far as one can tell. */
 bool tr_reach_is_guarded(const char *url);
-/* For troupe_credentials: "" at the socket that --data names, else NULL. */
-const char *tr_reach_token(const char *url);
 /* What to do about an answer with that code. */
-const char *tr_reach_cure(const char *url, int code);
+const char *tr_reach_cure(int code);
 
 /* The URL of a node that the one at `url` has named: with TLS if that has it. */
 const char *tr_reach_other(const char *url, const char *named, char room[PR_URL_MAX]);

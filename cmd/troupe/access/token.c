@@ -11,9 +11,11 @@
 #include "cmd/troupe/bench/amount.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/watch.h"
 #include "proto/client/lines.h"
 #include "runtime/base/clock.h"
 
+#define LOOK_MS     20u
 #define URL_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-._:/[]%"
 
 /* A refusal is said too. *out: the reply if it is TR_DONE, else NULL. */
@@ -105,6 +107,23 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 	}
 	*out = (uint32_t)number;
 	return true;
+}
+
+json_t *tr_token_ask_members(const struct tr_options *options)
+{
+	const uint64_t until_ms = rt_clock_now_ms() + options->timeout_ms;
+	for (;; tr_pause_ms(LOOK_MS)) {
+		json_t *status = tr_cluster_try(options, "status", "");
+		const json_t *nodes = json_object_get(status, "nodes");
+		bool known = status == NULL || rt_clock_now_ms() >= until_ms;
+		for (size_t i = 0; i < json_array_size(nodes); i++) {
+			known = known || cmd_text_of(json_array_get(nodes, i), "rpc")[0] != '\0';
+		}
+		if (known) {
+			return status;
+		}
+		json_decref(status);
+	}
 }
 
 bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text *out)
@@ -215,7 +234,7 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 {
 	struct pr_text text = {0}, urls = {0};
 	char time[RT_INSTANT_CHARS];
-	json_t *status = tr_cluster_try(options, "status", "");
+	json_t *status = tr_token_ask_members(options);
 	json_t *authority = tr_cluster_try(options, "authority", "");
 	const char *fingerprint = cmd_text_of(authority, "fingerprint");
 	bool named = tr_token_add_urls(
@@ -388,7 +407,7 @@ enum tr_exit tr_whoami(const struct tr_options *options)
 	enum tr_exit code = token_ask(options, &call, &caller);
 	if (code == TR_DONE && cmd_text_of(caller, "name")[0] == '\0' &&
 		json_is_true(json_object_get(caller, "required"))) {
-		tr_client_denied(options, TROUPE_UNAUTHENTICATED, "this node asks for a token");
+		tr_client_denied(TROUPE_UNAUTHENTICATED, "this node asks for a token");
 		code = TR_DENIED;
 	}
 	if (code == TR_DONE && options->json) {

@@ -19,6 +19,10 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out);
 /* How long from now; "never" leaves it as it is. False: said so. */
 bool tr_token_read_expiry(const char *text, uint64_t *out_ms);
 
+/* The cluster's status, once a node's address is in it, which takes a new one a moment. NULL: it
+ * is not told, and nothing is said. */
+json_t *tr_token_ask_members(const struct tr_options *options);
+
 enum tr_urls {
 	TR_URLS_ALL,
 	TR_URLS_TLS,     /* of a cluster that has it */

@@ -105,7 +105,8 @@ class Safe(Bed):
         await self.relay(lambda serve: asyncio.start_unix_server(serve, path),
                          lambda: asyncio.open_unix_connection(self.node.data + "/local.sock"),
                          lambda: loses and not self.node.revoke(loses.pop()))
-        async with AsyncClient("ipc://" + path, token=self.node.token("doomed", "write")) as client:
+        self.node.token("doomed", "write")
+        async with AsyncClient("ipc://" + path, token="as:doomed") as client:
             await client.types()
             loses.append("doomed")
             with self.assertRaisesRegex(Unknown, "earlier try .* revoked"):

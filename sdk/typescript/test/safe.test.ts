@@ -91,7 +91,7 @@ test("a refusal after a lost answer leaves the outcome unknown", async () => {
 test("a worker serves with its token, and ends when that is revoked", async () => {
   const [from, to] = [counter("source"), counter("sink")];
   const copy = processManager("copy").on(from, { Added: ({ n }, { send }) => send(to, "a", "Add", { n }) });
-  const token = tokenOf("worker", "work *", "feed source", "command sink");
+  const token = tokenOf("worker", "work *", "feed source", "command sink", "status");
   const client = new Client();
   const served = async () => {
     await client.send(from, "a", "Add", { n: 1 });

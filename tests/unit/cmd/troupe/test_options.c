@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cmd/troupe/access/reach.h"
 #include "cmd/troupe/options.h"
@@ -70,7 +71,9 @@ static void reads_the_filters_of_a_feed(void **state)
 
 static void takes_the_url_from_flag_environment_or_default(void **state)
 {
+	char empty[] = "/tmp/troupe-test-XXXXXX"; /* with no node's folder in it */
 	(void)state;
+	assert_int_equal(chdir(mkdtemp(empty)), 0);
 	unsetenv("TROUPE_URL");
 	assert_err(READ("events", "a/b"), RT_OK);
 	assert_int_equal(tr_reach_prepare(&options), TR_DONE);
@@ -83,6 +86,7 @@ static void takes_the_url_from_flag_environment_or_default(void **state)
 	assert_int_equal(tr_reach_prepare(&options), TR_DONE);
 	assert_string_equal(options.url, "tcp://127.0.0.1:1");
 	unsetenv("TROUPE_URL");
+	assert_int_equal(rmdir(empty), 0);
 }
 
 static void suggests_what_was_meant(void **state)
