@@ -117,6 +117,7 @@ class Tokens(Case):
         (self.home / ("deep" * 40)).symlink_to(self.node.data)
         for line in ("whoami", "whoami --data " + "deep" * 40):
             self.assertRegex(self.do(line), r"\Alocal\n")
+        self.do("whoami", says="token does not count", TROUPE_TOKEN=self.node.token("idle", "read"))
 
     def test_the_trail_is_plain_text_and_can_be_followed(self) -> None:
         token = self.node.token("auditor", "audit")
@@ -213,9 +214,10 @@ class Joining(Case):
                                rf"--invite troupe_[0-9a-f]{{48}}\.{self.fingerprint[7:]}\n\Z")
         self.enterContext(SafeNode(args=["--workers", "1", *line.split()[1:]]))
         self.assertRegex(self.local("token list"), r"\ninvite-[0-9a-f]{8} +used .* 1 of 1 joined")
+        until(self, lambda: self.local("cluster status --json").count("tls+tcp://") == 2)
         self.local("cluster check", DENIED, "set TROUPE_TOKEN")
-        token = self.node.token("operator", "operate")
-        until(self, lambda: self.start(f"cluster check --data {self.node.data}", env={"TROUPE_TOKEN": token}).wait() == 0)
+        env = {"TROUPE_TOKEN": self.node.token("operator", "operate")}
+        until(self, lambda: self.start(f"cluster check --data {self.node.data}", env=env).wait() == DONE)
 
 
 if __name__ == "__main__":

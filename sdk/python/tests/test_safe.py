@@ -59,7 +59,9 @@ class Safe(Bed):
             async with AsyncClient(token=f"Bearer {token.upper()}\r\n", ca=ca) as client:
                 await client.send(f"a{i}", OPEN)
                 self.assertEqual([event.by async for event in client.events("account", f"a{i}")], ["shop"])
-        with mock.patch.dict(os.environ, TROUPE_TOKEN="", TROUPE_TOKEN_FILE=str(folder / "token")), Client() as blocking:
+        with mock.patch.dict(os.environ, TROUPE_TOKEN="", TROUPE_TOKEN_FILE=str(folder / "token")):
+            blocking = Client()
+        with blocking:
             self.assertEqual([event.by for event in blocking.events("account", "a0")], ["shop"])
             self.assertNotIn(token, repr(vars(blocking)))
 
