@@ -170,7 +170,7 @@ class Aggregates(Case):
         for words, said in [([], "needs --module"), (["--module", "none.so"], "module none.so: No such file"),
                             (rough + ["--memory", "1T"], '--memory: expected bytes such as 256M, found "1T"'),
                             (rough + ["--patience", "0.05"], "at least 0.1"), (rough + ["--name", ""], "--name"),
-                            (rough + ["--url", "ws://127.0.0.1:%d/" % node.port], "needs tcp or ipc"),
+                            (rough + ["--url", "ws://127.0.0.1:%d/" % node.port], "needs tcp, tls+tcp or ipc"),
                             (rough, "does not take this worker")]:
             result = run_troupe("work", *words, url=node.url)
             self.assertEqual(result.code, USAGE, result.err)
