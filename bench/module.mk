@@ -24,6 +24,10 @@ BENCHES += bench/rpc bench/touch
 bench/rpc_SRCS := bench/rpc.c bench/rpc_transport.c
 bench/touch_SRCS := bench/touch.c
 
+# What it costs to check a token.
+BENCHES += bench/guard
+bench/guard_SRCS := bench/guard.c
+
 # Feeds: how soon, and how fast.
 BENCHES += bench/feed
 bench/feed_SRCS := bench/feed.c
