@@ -37,9 +37,13 @@ class Cluster:
     def urls(self):
         return ",".join(node.url for node in self.nodes)
 
+    def reach(self) -> list[str]:
+        """How `troupe` gets to it."""
+        return ["--url", self.urls()]
+
     def status(self):
-        done = subprocess.run([f"{self.build}/cmd/troupe/troupe", "cluster", "status", "--json", "--url",
-                               self.urls()], check=False, capture_output=True, text=True, timeout=30)
+        done = subprocess.run([f"{self.build}/cmd/troupe/troupe", "cluster", "status", "--json", *self.reach()],
+                              check=False, capture_output=True, text=True, timeout=30)
         return json.loads(done.stdout) if done.returncode == 0 else None
 
     def settle(self, seconds=120):
@@ -93,7 +97,7 @@ class Spent:
                  for name, used in thread_split(pid).items()} for pid in self.pids]
 
 
-def call(urls, pids, *options, timeout=120, watch=None, build=BUILD):
+def call(urls, pids, *options, timeout=120, watch=None, build=BUILD, environment=None):
     """bench/rpc against these nodes; its last line, with "threads": [{thread name: us a command}] of
     the nodes and then of the client, and when the measured time "begins" and "ends" by the monotonic
     clock. watch(line) sees each line before the last one as it comes, and says True when it has seen
@@ -103,7 +107,8 @@ def call(urls, pids, *options, timeout=120, watch=None, build=BUILD):
         raise Absent(f"{command[0]}: not built")
     lines, spent, used, span = [], None, None, {}
     deadline = time.monotonic() + timeout
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+                          env=environment) as process:
         for text in process.stdout:
             line = json.loads(text)
             lines.append(line)

@@ -12,15 +12,16 @@ import troupe_client as wire  # noqa: E402
 
 
 class OverHttp:
-    """Started with all accounts open."""
+    """Takes a node that serves HTTP, and opens all accounts."""
 
-    def __init__(self, data: str, build: str) -> None:
-        need("HTTP", wrk="wrk")
-        self.node = Node(data, "--http", "127.0.0.1:0", build=build)
+    def __init__(self, node: Node, token: str | None = None, ca: str | None = None) -> None:
+        self.node, self.token, self.ca = node, token, ca
         try:
-            url = re.findall(r"http://127\.0\.0\.1:\d+", self.node.says())[0]
+            need("HTTP", wrk="wrk")
+            url = re.findall(r"https?://127\.0\.0\.1:\d+", self.node.says())[0]
             self.deposits = Deposits("http", f"{url}/v1/account", lambda: self._total(wire.query, "Balance"),
                                      server_us=self.node.process.pid)
+            self.deposits.token = token
             self._total(wire.command, "Open")
         except BaseException:
             self.close()
@@ -29,7 +30,7 @@ class OverHttp:
     def _total(self, kind: Callable[[str, str, str], object], name: str) -> int:
         """Of the balances in what all accounts answer."""
         calls = [kind("account", f"a{i}", name) for i in range(ENTITIES)]
-        with wire.RetryingClient(self.node.url) as client:
+        with wire.RetryingClient(self.node.url, token=self.token, ca=self.ca) as client:
             return sum(answer.payload["balance"] for at in range(0, ENTITIES, 500)
                        for answer in client.send_batch(calls[at:at + 500]))
 

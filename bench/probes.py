@@ -20,6 +20,7 @@ from peers.pekko import Pekko
 from peers.postgres import Postgres, missing as postgres_missing
 from peers.redis import Redis, missing as redis_missing
 from restate import Restate
+from secured import Pair
 
 PEERS = "build/bench"
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
@@ -141,7 +142,15 @@ class Probes:
 
     def _http(self, rest: str) -> dict[str, float]:
         data = os.path.join(self.folder, "http")
-        return self._server("http", lambda: OverHttp(data, self.build)).run(int(rest), self.seconds)
+        server = self._server("http", lambda: OverHttp(Node(data, "--http", "127.0.0.1:0", build=self.build)))
+        return server.run(int(rest), self.seconds)
+
+    def _safe(self, rest: str) -> dict[str, float]:
+        """With encryption and tokens, beside without."""
+        if rest == "token":
+            return json_lines([f"{self.build}/bench/guard"])[-1]
+        name = "safe-" + rest
+        return self._server(name, lambda: Pair(os.path.join(self.folder, name), rest, self.build)).run(self.seconds)
 
     def _pekko(self, rest: str) -> dict[str, float]:
         return self._server("pekko", lambda: Pekko(self.folder)).run(int(rest), self.seconds)

@@ -189,6 +189,22 @@ def _clusters():
     ]
 
 
+def _safety() -> list[Row]:
+    """With encryption and tokens, beside the same without."""
+    rows = []
+    for name, text, least in (("rpc", "TLS, token, 256 callers", 0.85), ("cluster", "TLS, token, 3 nodes", 0.8),
+                              ("http", "HTTPS, token, 256 connections", 0.75)):
+        probe = f"safe.{name}"
+        rows += [Row(probe, text, (probe, "value"), (probe, "open_value"), least=least, unit="cmd/s", peer_name="open"),
+                 Row(probe + ".cpu", "the same, nodes' CPU per command", (probe, "nodes_us"), (probe, "open_nodes_us"),
+                     unit="us", peer_name="open")]
+    return rows + [Row("safe.token" + name, text, ("safe.token", field), most=most, unit="ns")
+                   for name, text, field, most in (("", "checking a token, 1 command a message", "value", 200),
+                                                   (".batched", "the same, 64 a message", "batched", 200),
+                                                   (".limited", "1 a message, a token with limits", "limited", 200),
+                                                   (".changing", "another token in each message", "changing", None))]
+
+
 def _schedules():
     """Each rotation in its order, into an empty node."""
     probe = "load.us2015-4d"
@@ -224,7 +240,7 @@ def _workers() -> list[Row]:
 
 
 ROWS = _messages() + _memory() + _commands() + _http() + _workers() + _storage() + _replication() + _clusters() + \
-    _schedules()
+    _safety() + _schedules()
 
 
 def chosen(words, before=False):

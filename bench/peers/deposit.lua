@@ -1,7 +1,9 @@
 -- For wrk with one thread: deposits of one cent to URL/aN/Deposit.
--- Arguments: accounts, and a prefix for idempotency keys or none.
+-- Arguments: accounts, and a prefix for idempotency keys or none. TROUPE_TOKEN is sent if it is set.
 local body = '{"amount":1,"ref":"' .. string.rep("r", 124) .. '"}'
 local headers = {["Content-Type"] = "application/json"}
+local token = os.getenv("TROUPE_TOKEN") or ""
+headers["Authorization"] = token ~= "" and "Bearer " .. token or nil
 local accounts, prefix
 local count = 0
 

@@ -27,12 +27,14 @@ class Deposits:
     def __init__(self, name: str, url: str, total: Callable[[], int], **parts: int) -> None:
         self.name, self.url, self.total, self.parts = name, url, total, parts
         self.answered = self.cut_off = 0
+        self.token: str | None = None
 
     def send(self, callers: int, seconds: float, keys: bool) -> Figures:
         entities = ENTITIES if callers > 1 else ENTITIES // 10
         words = ["wrk", "-t1", f"-c{callers}", f"-d{max(1, round(seconds))}s", "--timeout", "30s",
                  "-s", "bench/peers/deposit.lua", self.url, "--", str(entities)]
-        out = subprocess.check_output(words + ([os.urandom(4).hex()] if keys else []), text=True)
+        out = subprocess.check_output(words + ([os.urandom(4).hex()] if keys else []), text=True,
+                                      env=dict(os.environ, TROUPE_TOKEN=self.token or ""))
         result: Figures = json.loads(out.splitlines()[-1])
         if result["errors"]:
             raise RuntimeError(f"{self.name}: calls failed: {out}")

@@ -222,7 +222,9 @@ static void entrance_on_port(uv_poll_t *poll, int status, int events)
 		entrance_pause(listener);
 		return;
 	}
-	for (uint32_t i = 1; i < ACCEPTS && !entrance_is_crowded(&listener->entrance); i++) {
+	/* The kernel's queue knows no turns, so nobody is left to wait there for others' handshakes. */
+	uint32_t most = TAILQ_EMPTY(&listener->entrance.crowd.waiting) ? ACCEPTS : 8 * ACCEPTS;
+	for (uint32_t i = 1; i < most && !entrance_is_crowded(&listener->entrance); i++) {
 		int fd = entrance_accept(port);
 		if (fd < 0) {
 			return;
