@@ -32,7 +32,9 @@ def _find(name):
 
 
 class Browser:
-    def __init__(self, width=1280, height=800, scale=1, dark=False):
+    def __init__(self, width=1280, height=800, scale=1, dark=False, key=None):
+        """key: SHA-256 of a public key, in base64, whose certificates are trusted."""
+        self.key = key
         self.folder = tempfile.mkdtemp(prefix="troupe-browser-")
         self.session = None
         self.driver = subprocess.Popen([_find("chromedriver"), "--port=0"], stdout=subprocess.PIPE,
@@ -57,6 +59,7 @@ class Browser:
                          "--force-device-scale-factor=%g" % scale]
         flags += ["--no-sandbox"] if os.geteuid() == 0 else []
         flags += ["--blink-settings=preferredColorScheme=0"] if dark else []
+        flags += ["--ignore-certificate-errors-spki-list=" + self.key] if self.key else []
         options = {"binary": _find("chromium"), "args": flags}
         if width < 600:
             options["mobileEmulation"] = {

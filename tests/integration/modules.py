@@ -67,7 +67,23 @@ static void greet(const struct troupe_http_request *request, struct troupe_http 
 	(void)request;
 	troupe_http_fail(http, who == NULL ? 401 : 403, "%%s", who == NULL ? "nobody" : who);
 }
+static void tell(const struct troupe_http_request *request, struct troupe_http *http)
+{
+	const char *caller = troupe_http_caller(http), *value = troupe_http_request_header(http, request->path[0]);
+	troupe_http_fail(http, 200, "%%s: %%s", caller == NULL ? "nobody" : caller, value == NULL ? "none" : value);
+}
+static void click(const struct troupe_http_request *request, struct troupe_http *http)
+{
+	if (request->step == 0) {
+		troupe_http_command(http, "%(type)s", "clicks", "Deposit", NULL);
+	} else {
+		troupe_http_header(http, "Cache-Control", "public, max-age=60");
+		troupe_http_respond(http, 204, NULL);
+	}
+}
 static const struct troupe_route routes[] = {
+	{.method = "GET", .path = "/%(type)s/headers/{name}", .about = "Says a header.", .handle = tell},
+	{.method = "GET", .path = "/%(type)s/click", .about = "Writes, though it is a GET.", .handle = click},
 	{.method = "GET", .path = "/%(type)s/greeting", .about = "Says who asks.", .handle = greet}, {0}};
 const struct troupe_application troupe_application = {
 	.abi = TROUPE_APPLICATION_ABI, .name = "%(type)s", .aggregates = aggregates, .routes = routes};
@@ -131,8 +147,8 @@ class Names(OneNode):
             self.assertEqual(web.get("/account/greeting").status, 401)
             self.assertEqual(web.get("/health/live").status, 200)
             self.assertEqual(sorted(web.get("/openapi.json")["paths"]),
-                             ["/account/greeting", "/health/live", "/health/ready", "/health/started",
-                              "/openapi.json"])
+                             ["/account/click", "/account/greeting", "/account/headers/{name}", "/health/live",
+                              "/health/ready", "/health/started", "/openapi.json"])
             for path in ("/v1/status", "/models", "/notes", "/", "/loads/x"):
                 self.assertEqual(web.get(path).status, 404, path)
 

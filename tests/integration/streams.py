@@ -9,14 +9,14 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 import gateway  # noqa: E402
 from node import Node  # noqa: E402
-from web import Web  # noqa: E402
+from web import Web, connection_to  # noqa: E402
 
 
 class Stream:
     """Blocks of lines, as they come: [(field, value), ...]; a comment has no field."""
 
     def __init__(self, node, path="/v1/feed", **headers):
-        self.connection = http.client.HTTPConnection(*node.http, timeout=60)
+        self.connection = connection_to(node)
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         self.connection.request("GET", path, headers={"Accept": "text/event-stream", **headers})
         self.response = self.connection.getresponse()

@@ -6,11 +6,21 @@
 """
 import http.client
 import json
+import ssl
 import threading
 import time
+from typing import Any
 
 
 IDLE_SECONDS = 30  # a connection may be kept; the node ends it after 60
+
+
+def connection_to(node: Any, timeout: float = 60) -> http.client.HTTPConnection:
+    """By https where the node has an authority."""
+    host, port = node.http
+    if getattr(node, "ca", None) is None:
+        return http.client.HTTPConnection(host, port, timeout=timeout)
+    return http.client.HTTPSConnection(host, port, timeout=timeout, context=ssl.create_default_context(cafile=node.ca))
 
 
 class Answer:
@@ -30,7 +40,8 @@ class Answer:
 
 
 class Web:
-    def __init__(self, node, timeout=60):
+    def __init__(self, node, timeout=60, token=None):
+        self.token = token
         self.node, self.timeout, self.connection, self.used = node, timeout, None, 0
 
     def __enter__(self):
@@ -53,8 +64,10 @@ class Web:
         if self.connection is None:
             if "ready" not in self.node.screen:
                 raise ConnectionError("the node is starting")
-            self.connection = http.client.HTTPConnection(*self.node.http, timeout=self.timeout)
+            self.connection = connection_to(self.node, self.timeout)
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        if self.token is not None:
+            headers.setdefault("Authorization", "Bearer " + self.token)
         if body is not None:
             headers.setdefault("Content-Type", "application/json")
             body = (body if isinstance(body, str) else json.dumps(body)).encode()
