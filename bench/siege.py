@@ -56,8 +56,10 @@ class Siege(NamedTuple):
 
 
 def hello(version: ssl.TLSVersion) -> bytes:
+    """With the group that costs the node most."""
     context, out = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
     context.maximum_version = version
+    context.set_ecdh_curve("secp384r1")
     with contextlib.suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), out, server_hostname="node").do_handshake()
     return out.read()

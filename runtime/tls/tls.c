@@ -13,7 +13,8 @@
 #define AES_13         "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384"
 #define CHACHA_13      "TLS_CHACHA20_POLY1305_SHA256"
 /* No finite fields: with the largest a stranger's hello would cost a tenth of a second. */
-#define GROUPS         "X25519:P-256:P-384:P-521"
+#define QUICK_GROUPS   "X25519:P-256"
+#define GROUPS         QUICK_GROUPS ":P-384:P-521"
 /* 112 bits: no RSA below 2048, no signature with SHA-1. */
 #define SECURITY_LEVEL 2
 
@@ -65,6 +66,33 @@ static bool tls_has_aes(void)
 #endif
 }
 
+/* In TLS 1.3 OpenSSL takes the group that the client has begun with, and P-384 costs ten times what
+ * the first two do. A client that knows one of them is asked to begin again. Not one that has to show
+ * a certificate: in TLS 1.2 the curve of that must be among the groups. */
+static int tls_on_hello(SSL *ssl, int *alert, void *unused)
+{
+	enum {
+		P256 = 23,
+		X25519 = 29
+	}; /* RFC 8446, 4.2.7 */
+	const uint8_t *list = NULL;
+	size_t size = 0;
+	(void)unused;
+	if (SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE ||
+		SSL_client_hello_get0_ext(ssl, TLSEXT_TYPE_supported_groups, &list, &size) != 1) {
+		return SSL_CLIENT_HELLO_SUCCESS;
+	}
+	for (size_t at = 2; at + 1 < size; at += 2) {
+		if (list[at] == 0 && (list[at + 1] == P256 || list[at + 1] == X25519)) {
+			*alert = SSL_AD_INTERNAL_ERROR;
+			return SSL_set1_groups_list(ssl, QUICK_GROUPS) == 1
+				       ? SSL_CLIENT_HELLO_SUCCESS
+				       : SSL_CLIENT_HELLO_ERROR;
+		}
+	}
+	return SSL_CLIENT_HELLO_SUCCESS;
+}
+
 /* Everything is said here, so that no openssl.cnf of the machine loosens it. */
 static SSL_CTX *tls_context(void)
 {
@@ -84,6 +112,7 @@ static SSL_CTX *tls_context(void)
 	SSL_CTX_set_max_cert_list(context, RT_TLS_CHAIN_BYTES);
 	SSL_CTX_set_verify_depth(context, RT_TLS_DEPTH);
 	SSL_CTX_set_cert_verify_callback(context, rt_trust_verify, NULL);
+	SSL_CTX_set_client_hello_cb(context, tls_on_hello, NULL);
 	const bool aes = tls_has_aes();
 	/* With partial chains an authority is trusted as it is named, be there others above it. */
 	if (X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN) &&

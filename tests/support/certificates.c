@@ -55,9 +55,9 @@ static void papers_fill(X509 *certificate, X509 *issuer, const struct wanted *wa
 struct papers papers_make(struct wanted wanted)
 {
 	struct papers made = {.certificate = RT_MUST(X509_new())};
-	made.key = RT_MUST(wanted.kind == NULL
-				   ? EVP_EC_gen("P-256")
-				   : EVP_PKEY_Q_keygen(NULL, NULL, wanted.kind, wanted.bits));
+	const char *kind = wanted.kind != NULL ? wanted.kind : "P-256";
+	made.key = RT_MUST(kind[0] == 'P' ? EVP_EC_gen(kind)
+					  : EVP_PKEY_Q_keygen(NULL, NULL, kind, wanted.bits));
 	const struct papers *issuer = wanted.issuer != NULL ? wanted.issuer : &made;
 	X509_set_pubkey(made.certificate, made.key);
 	papers_fill(made.certificate, issuer->certificate, &wanted);

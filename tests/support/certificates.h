@@ -19,7 +19,7 @@ struct wanted {
 	bool authority;
 	const char *hosts;    /* NULL: "DNS:localhost,IP:127.0.0.1,IP:::1" */
 	const char *usage;    /* extended key usage; NULL: any */
-	const char *kind;     /* of the key: "ED25519", "RSA"; NULL: P-256 */
+	const char *kind;     /* of the key: "ED25519", "RSA", "P-384"; NULL: P-256 */
 	size_t bits;          /* of RSA */
 	long from_s, until_s; /* Unix time; 0: an hour before now, and after */
 	size_t padding;       /* bytes of a comment in it */

@@ -323,6 +323,30 @@ static void names_old_versions_and_weak_ciphers(void **state)
 	pair_close(&pair);
 }
 
+/* SSL_CTX_set_client_hello_cb(3). Its own certificate is of the slow curve. */
+static void takes_a_slow_group_only_from_who_knows_no_other(void **state)
+{
+	(void)state;
+	struct papers own =
+		papers_make((struct wanted){.name = "n", .issuer = &authority, .kind = "P-384"});
+	struct rt_tls *tls = papers_tls(&own, &authority, NULL);
+	for (int i = 0; i < 8; i++) {
+		const bool only = (i & 1) != 0, mutual = (i & 2) != 0;
+		struct pair pair = pair_with_client(
+			tls, mutual, &own, (i & 4) != 0 ? TLS1_2_VERSION : TLS1_3_VERSION);
+		assert_int_equal(
+			SSL_set1_groups_list(pair.other, only ? "P-384" : "P-384:X25519"), 1);
+		assert_true(pair_shake(&pair));
+		if (!mutual) {
+			assert_int_equal(SSL_get_negotiated_group(pair.other),
+				only ? NID_secp384r1 : NID_X25519);
+		}
+		pair_close(&pair);
+	}
+	rt_tls_free(tls);
+	papers_done(&own);
+}
+
 static void knows_one_who_does_not_speak_tls(void **state)
 {
 	(void)state;
@@ -450,6 +474,7 @@ int main(void)
 		cmocka_unit_test(is_not_misled_by_errors_of_others),
 		cmocka_unit_test(gives_nothing_to_resume_a_session_with),
 		cmocka_unit_test(names_old_versions_and_weak_ciphers),
+		cmocka_unit_test(takes_a_slow_group_only_from_who_knows_no_other),
 		cmocka_unit_test(knows_one_who_does_not_speak_tls),
 		cmocka_unit_test(refuses_a_long_hello_at_its_head),
 		cmocka_unit_test(both_ends_and_no_others_have_the_same_binding),
