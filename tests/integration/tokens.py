@@ -363,7 +363,9 @@ class OpenNode(unittest.TestCase):
             client.token = token
             self.assertEqual(client.query("account", "ann", "Balance").code, FORBIDDEN)
             client.token = None
-            self.assertEqual([event.by for event in client.events("account", "ann").events], ["", "", "shop"])
+            deposit = wire.encode_call(wire.command("account", "ann", "Deposit", {"amount": 1}), 1)
+            client.link.ask(chunk(1, deposit[2:] + chunk(18, "shop")))
+            self.assertEqual([event.by for event in client.events("account", "ann").events], ["", "", "shop", ""])
             totals, = client.view("bank_totals", "totals", position="%d:%d" % (opened.shard, opened.offset))
             self.assertEqual(totals["accounts"], 1)
             self.assertFalse(os.path.exists(os.path.join(node.data, "local.sock")))
