@@ -10,6 +10,7 @@ import os
 import re
 import resource
 import signal
+import struct
 import subprocess
 import sys
 import tempfile
@@ -339,12 +340,14 @@ class Guessing(unittest.TestCase):
     def test_a_connection_that_guesses_has_to_wait_and_good_tokens_do_not(self) -> None:
         with SafeNode(tls=False) as node, node.client(None) as guesser:
             good = node.token("good", "status")
-            for _ in range(200):
-                guesser.link.send(wire.encode_call(call(wire.TYPES), 1) + chunk(2, new_token()))
-            answers = [wire.decode_answers(guesser.link.receive()[1])[0] for _ in range(200)]
-            looked_at = [answer for answer in answers if answer.code == UNAUTHENTICATED]
-            self.assertEqual({answer.code for answer in answers}, {UNAUTHENTICATED, BUSY})
-            self.assertLess(len(looked_at), 30)
+            for guesser.token in [new_token() for _ in range(14)]:
+                self.assertEqual(guesser.send_batch([call(wire.TYPES)])[0].code, UNAUTHENTICATED)
+            # Two at once, and the second is good: it is not looked at while the first waits.
+            messages = [wire.encode_call(call(wire.TYPES), 1) + chunk(2, token) for token in (new_token(), good)]
+            guesser.link.socket.sendall(b"".join(struct.pack(">QI", 4 + len(m), 1 << 31) + m for m in messages))
+            second, first = (wire.decode_answers(guesser.link.receive()[1])[0] for _ in messages)
+            self.assertEqual((first.code, second.code), (UNAUTHENTICATED, BUSY))
+            self.assertIn("has shown a wrong token", second.error)
             self.assertEqual(ask(node, good, call(wire.STATUS)).code, OK)
             for _ in range(20):  # It stops while some wait.
                 guesser.link.send(wire.encode_call(call(wire.TYPES), 1) + chunk(2, new_token()))
