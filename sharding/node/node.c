@@ -299,20 +299,13 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 
 static rt_err open_parts(struct sh_node *node, struct rt_errinfo *info)
 {
-	Troupe__Cluster__Joined *joined = NULL;
-	rt_err err = sh_node_open_store(node, &joined, info);
-	if (err == RT_OK) {
-		node->shard_count = ps_store_shard_count(node->store);
-		err = open_threads(node, info);
-	}
-	if (err == RT_OK && node->options.last_words) {
+	RT_TRY(sh_node_open_store(node, info));
+	node->shard_count = ps_store_shard_count(node->store);
+	RT_TRY(open_threads(node, info));
+	if (node->options.last_words) {
 		sh_last_words_open(node->options.dir, sh_node_random());
 	}
-	if (err == RT_OK) {
-		err = sh_node_open_peers(node, joined, info);
-	}
-	troupe__cluster__joined__free_unpacked(joined, NULL);
-	return err;
+	return sh_node_open_peers(node, info);
 }
 
 static void node_set_defaults(struct sh_node_options *o)

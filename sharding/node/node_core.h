@@ -149,12 +149,9 @@ void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 /* ---- node_place.c ---- */
 /* Listens for other nodes, before there is anything to say to them. */
 RT_NODISCARD rt_err sh_node_take_place(struct sh_node *node, struct rt_errinfo *info);
-/* Opens the store, which a new node has only once it knows its cluster. joined: NULL, or what the
- * cluster said. */
-RT_NODISCARD rt_err sh_node_open_store(
-	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info);
-RT_NODISCARD rt_err sh_node_open_peers(
-	struct sh_node *node, const Troupe__Cluster__Joined *joined, struct rt_errinfo *info);
+/* Opens the store, which a new node has only once it knows its cluster. */
+RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
+RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
 /* A newer table of the cluster has come: region.h. */
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
 void sh_node_leave_place(struct sh_node *node); /* closes what the peers do not own */

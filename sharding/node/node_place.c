@@ -6,6 +6,7 @@
 
 #include "persistence/files.h"
 #include "proto/guard.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/cluster.h"
@@ -17,6 +18,9 @@
 
 #define FRESH_NS (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
 #define ROUNDS   3u                            /* of questions in sh_node_seek, at least */
+#define MEMBERS \
+	"members" /* file with the first table of a node that has joined, until its store has it */
+#define MEMBERS_BYTES (256u * 1024u)
 
 /* ---- the address ---- */
 
@@ -58,6 +62,41 @@ bool sh_node_is_blank(const char *dir)
 	return !sh_node_has_data(dir) && !place_has(dir, SH_JOINING);
 }
 
+/* A node that knows no members lets none of them in, and so would never get a table. */
+static rt_err write_members(
+	const char *dir, const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
+{
+	Troupe__Cluster__ClusterState state = TROUPE__CLUSTER__CLUSTER_STATE__INIT;
+	Troupe__Cluster__ClusterTable table = TROUPE__CLUSTER__CLUSTER_TABLE__INIT;
+	struct pr_text text = {0};
+	state.members = joined->members;
+	state.n_members = joined->n_members;
+	table.state = &state;
+	pr_json_print_message(&table.base, &text);
+	pr_text_add(&text, "", 1);
+	rt_err err = text.failed ? rt_errinfo_set(info, RT_E_NOMEM, "no memory for the members")
+				 : ps_file_write(dir, MEMBERS, text.data, info);
+	pr_text_clear(&text);
+	return err;
+}
+
+static rt_err keep_members(struct sh_node *node, struct rt_errinfo *info)
+{
+	struct ps_meta_row row = {.key = rt_bytes_str("table")};
+	char *text = RT_MUST(malloc(MEMBERS_BYTES));
+	rt_err err = RT_OK;
+	if (!node->self.founder &&
+		sh_self_read_file(node->options.dir, MEMBERS, text, MEMBERS_BYTES) &&
+		pr_json_parse(&troupe__cluster__cluster_table__descriptor, rt_bytes_str(text),
+			&row.value, info) == RT_OK) {
+		err = ps_store_append(node->store, NULL, 0, &row, 1, info);
+		err = err == RT_OK ? ps_store_sync(node->store, info) : err;
+	}
+	rt_bytes_free(row.value);
+	free(text);
+	return err == RT_OK ? ps_file_remove(node->options.dir, MEMBERS, info) : err;
+}
+
 /* The store is made with the row "self" in it: if the node is killed now, it must not take itself
  * for a founder afterwards. */
 static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
@@ -67,6 +106,7 @@ static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
 	uint8_t row[SH_SELF_BYTES];
 	rt_log(RT_LOG_INFO, "node", "joined cluster %s as node %llu", joined->cluster,
 		(unsigned long long)joined->node);
+	RT_TRY(write_members(store->dir, joined, info));
 	memcpy(self.cluster, joined->cluster, SH_ID_CHARS);
 	memcpy(self.key, node->self.key, SH_ID_CHARS);
 	sh_self_encode(&self, row);
@@ -79,20 +119,23 @@ static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
 }
 
 /* Joins a cluster or founds one, and makes the store. */
-static rt_err make_store(struct sh_node *node, struct ps_store_options *store,
-	Troupe__Cluster__Joined **joined, struct rt_errinfo *info)
+static rt_err make_store(
+	struct sh_node *node, struct ps_store_options *store, struct rt_errinfo *info)
 {
 	const char *join = node->options.cluster.join;
+	Troupe__Cluster__Joined *joined = NULL;
 	*info = (struct rt_errinfo){0};
 	if (join != NULL) {
 		RT_TRY(sh_self_join_key(store->dir, node->self.key, info));
 		rt_log(RT_LOG_INFO, "node", "joining the cluster at %s", join);
 	}
-	RT_TRY(sh_newcomer_arrive(node, joined, info));
+	RT_TRY(sh_newcomer_arrive(node, &joined, info));
 	sh_node_door_set(node, SH_DOOR_OPENING, "the node opens its store");
 	store->create = true;
-	return *joined == NULL ? ps_store_open(store, &node->store, info)
-			       : make_joined(node, store, *joined, info);
+	rt_err err = joined == NULL ? ps_store_open(store, &node->store, info)
+				    : make_joined(node, store, joined, info);
+	troupe__cluster__joined__free_unpacked(joined, NULL);
+	return err;
 }
 
 static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info)
@@ -103,6 +146,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 		RT_TRY(ps_file_remove(o->dir, SH_STRANDED, info));
 	}
 	RT_TRY(sh_self_open(node->store, &node->self, info));
+	RT_TRY(keep_members(node, info));
 	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
 	RT_TRY(ac_versions_check(node->store, node->registry, info));
 	if (ps_store_shard_count(node->store) > SH_SHARDS_MAX) {
@@ -112,8 +156,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	return RT_OK;
 }
 
-rt_err sh_node_open_store(
-	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info)
+rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
 	struct ps_store_options store = {.dir = o->dir,
@@ -127,11 +170,11 @@ rt_err sh_node_open_store(
 		return sh_newcomer_strand(node, NULL);
 	}
 	if (absent) {
-		err = make_store(node, &store, joined, info);
+		err = make_store(node, &store, info);
 	}
 	RT_TRY(err);
 	RT_TRY(open_self(node, absent, info));
-	if (absent && *joined == NULL) {
+	if (absent && node->self.founder) {
 		rt_log(RT_LOG_INFO, "node", "founded cluster %s", node->self.cluster);
 	} else if (!absent && o->cluster.join != NULL) {
 		rt_log(RT_LOG_INFO, "node", "this data is node %llu of cluster %s: nothing to join",
@@ -196,8 +239,7 @@ static void node_place_stranger(void *arg, const struct sh_stranger *who)
 	}
 }
 
-rt_err sh_node_open_peers(
-	struct sh_node *node, const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
+rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
 	const struct sh_node_keys *keys = &node->options.keys;
@@ -231,11 +273,7 @@ rt_err sh_node_open_peers(
 		.arg = node};
 	RT_TRY(sh_peers_open(&options, &place->peers, info));
 	place->coordinator.peer = sh_peers_url(place->peers);
-	if (joined != NULL) {
-		sh_peers_nodes(place->peers, joined->members, joined->n_members);
-	} else {
-		read_table(node);
-	}
+	read_table(node);
 	return RT_OK;
 }
 
