@@ -299,15 +299,17 @@ static void keys_keep(void *arg)
 
 /* ---- life ---- */
 
-/* The invitation says whom to trust only until the node is a member: the authority may change. */
+/* An invitation says whom to trust only until the node is a member: the authority may change. */
 static char *keys_join_ca(const struct td_keys *keys)
 {
-	const struct td_config *config = keys->config;
-	if (config->safety.token[0] != '\0' && !sh_node_has_data(config->data)) {
-		return RT_MUST(strdup(config->safety.fingerprint));
+	const struct td_config_safety *safety = &keys->config->safety;
+	bool invited = safety->token[0] != '\0' && !sh_node_has_data(keys->config->data);
+	if (invited &&
+		(safety->automatic || strcmp(safety->fingerprint, keys->shown.fingerprint) == 0)) {
+		return RT_MUST(strdup(safety->fingerprint));
 	}
-	if (config->safety.authorities != NULL) {
-		return RT_MUST(strdup(config->safety.authorities));
+	if (safety->authorities != NULL) {
+		return RT_MUST(strdup(safety->authorities));
 	}
 	return keys->shown.ca != NULL ? RT_MUST(strdup(keys->shown.fingerprint)) : NULL;
 }

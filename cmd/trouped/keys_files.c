@@ -72,13 +72,13 @@ static rt_err files_take(struct td_keys *keys, struct rt_tls *trial,
 	const struct rt_tls_facts own = td_keys_facts(trial);
 	uint64_t now_ms = rt_clock_wall_ms();
 	bool fit = files_fit(trial, why, sizeof(why));
-	if (now_ms < keys->shown.until_ms && (now_ms < own.from_ms || now_ms >= own.until_ms)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "the new certificate %s",
-			now_ms < own.from_ms ? "is not valid yet" : "has ended");
-	}
 	if (now_ms < keys->shown.until_ms && keys->fit && !fit) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would not take the new one: %s", why);
+	}
+	/* It would be a member that nobody hears. */
+	if (!fit && keys->config->join.count > 0 && !sh_node_has_data(keys->config->data)) {
+		return rt_errinfo_set(info, RT_E_INVAL, "other nodes would not take it: %s", why);
 	}
 	uint64_t quarter_ms = own.until_ms > own.from_ms ? (own.until_ms - own.from_ms) / 4 : 0;
 	RT_TRY(td_keys_show(

@@ -52,6 +52,13 @@ static Troupe__Cluster__ClusterState *stand_state(struct sh_node *node, uint64_t
 	return state;
 }
 
+static char *stand_rpc(struct sh_node *node)
+{
+	char *rpc = atomic_load(&node->rpc);
+	return rpc != NULL ? rpc : (char *)(uintptr_t) "";
+}
+
+/* With its addresses, which an invitation names as soon as the node says that it is ready. */
 static void stand_announce(struct sh_node *node, const Troupe__Cluster__Member *self, uint64_t seq,
 	const char *authority, struct rt_errinfo *info)
 {
@@ -59,8 +66,8 @@ static void stand_announce(struct sh_node *node, const Troupe__Cluster__Member *
 	const struct pr_answer *out = &question.call.out;
 	Troupe__Cluster__Announce news = TROUPE__CLUSTER__ANNOUNCE__INIT;
 	news.node = self->node;
-	news.rpc = self->rpc;
-	news.peer = self->peer;
+	news.rpc = stand_rpc(node);
+	news.peer = (char *)(uintptr_t)sh_peers_url(node->place.peers);
 	news.identity = (char *)(uintptr_t)rt_identity_public(node->options.keys.identity);
 	news.authority = (char *)(uintptr_t)authority;
 	uint8_t *packed = RT_MUST(malloc(troupe__cluster__announce__get_packed_size(&news)));
@@ -149,6 +156,7 @@ static enum sh_standing stand_by(struct sh_node *node, const Troupe__Cluster__Cl
 				: keys->shares && !lacks ? fingerprint
 							 : "";
 	if (strcmp(self->identity, rt_identity_public(keys->identity)) != 0 ||
+		strcmp(self->rpc, stand_rpc(node)) != 0 ||
 		(authority[0] != '\0' && strcmp(self->authority, authority) != 0)) {
 		stand_announce(node, self, seq, authority, info);
 		return SH_STANDING_AGAIN;
