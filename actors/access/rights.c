@@ -190,7 +190,7 @@ static void rights_lower_type(char *right)
 
 rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_errinfo *info)
 {
-	struct rt_bytes words[WORDS_MAX];
+	struct rt_bytes words[WORDS_MAX] = {{0}};
 	struct ac_right right;
 	uint32_t count = rights_split(rt_bytes_str(typed), words);
 	const struct role *role = count > 0 ? rights_role(words[0]) : NULL;
@@ -226,7 +226,7 @@ rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_erri
 
 uint32_t ac_right_read(const char *stored, struct ac_right out[AC_VERBS])
 {
-	struct rt_bytes words[WORDS_MAX];
+	struct rt_bytes words[WORDS_MAX] = {{0}};
 	uint32_t count = rights_split(rt_bytes_str(stored), words);
 	const struct role *role = count == 1 ? rights_role(words[0]) : NULL;
 	if (role == NULL) {

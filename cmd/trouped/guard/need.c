@@ -46,8 +46,10 @@ static bool need_right(const struct asking *asking, enum ac_verb verb, const str
 	if (asking->lacks != NULL) {
 		struct ac_right right = {.verb = verb};
 		for (uint32_t i = 0; i < AC_RIGHT_PARTS; i++) {
-			right.parts[i] = i < count ? (struct ac_pattern){.text = parts[i]}
-						   : (struct ac_pattern){.open = true};
+			right.parts[i].open = i >= count;
+			if (i < count) {
+				right.parts[i].text = parts[i];
+			}
 		}
 		ac_right_print(&right, asking->lacks);
 	}
