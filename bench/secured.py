@@ -12,6 +12,7 @@ from overhttp import OverHttp
 from peers.wrk import Figures
 
 RIGHTS = ("--may", "feed account", "--may", "query account/*", "--may", "command account/*")
+HTTP_SECONDS = 8  # wrk counts its 256 handshakes into each run.
 
 
 class Secured(Cluster):
@@ -72,7 +73,7 @@ class Pair:
         accounts = OverHttp(cluster.nodes[0], token, ca)
 
         def run(seconds: float) -> Figures:
-            result = accounts.run(256, seconds)
+            result = accounts.run(256, max(seconds, HTTP_SECONDS))
             return {**result, "nodes_us": result["servers_us"]}
 
         return run

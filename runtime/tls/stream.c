@@ -72,7 +72,7 @@ static bool stream_flush(struct rt_tls_stream *stream)
 static bool stream_keep(struct rt_tls_stream *stream, const uint8_t *data, size_t size)
 {
 	const size_t needed = stream->unsent_to + size;
-	if (needed > stream->unsent_room) {
+	if (stream->unsent == NULL || needed > stream->unsent_room) {
 		const size_t room =
 			needed + (stream->gathering ? TURN_BYTES - RECORD_BYTES + 256 : 0);
 		uint8_t *larger = needed <= UNSENT_BYTES ? realloc(stream->unsent, room) : NULL;
@@ -312,6 +312,7 @@ static void stream_stopped(struct rt_tls_stream *stream, int result)
 
 /* A change of keys costs as much as thousands of its 27 bytes, and SSL_read goes through all that
  * have come. It stops at the next record once it takes the stream for closed: SSL_set_shutdown(3). */
+/* NOLINTNEXTLINE(readability-function-size): the parameters are OpenSSL's. */
 static void stream_on_message(
 	int sent, int version, int type, const void *data, size_t size, SSL *ssl, void *arg)
 {

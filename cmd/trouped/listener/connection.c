@@ -1,12 +1,12 @@
 /* A connection over tcp or ipc, on the loop of its hall. All that has come is read at once, and all
  * answers of a turn are written at once. An idle one has no buffer. */
+#include "cmd/trouped/listener/connection.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "cmd/trouped/listener/channel.h"
-#include "cmd/trouped/listener/listener_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -16,36 +16,6 @@
 #define PROGRESS_BYTES     ((size_t)16 << 10)  /* less, in or out, is as good as nothing */
 #define YIELD_BYTES        ((size_t)256 << 10)
 #define READ_COST_BYTES    1024u /* a read counts as much more */
-
-/*   SERVED --leave--> MOVING --arrive--> SERVED
- *      +-----close--> CLOSING --libuv has let go--> CLOSED --its last message is done--> freed */
-enum connection_state {
-	CONNECTION_MOVING, /* also when it is new */
-	CONNECTION_SERVED,
-	CONNECTION_CLOSING,
-	CONNECTION_CLOSED
-};
-
-struct td_connection {
-	struct td_peer peer;
-	enum connection_state state;
-	struct td_channel channel;
-	bool needs_tls;
-	struct rt_stranger stranger; /* in the lobby's crowd until it is known, if there is one */
-	uv_poll_t poll;
-	int events; /* that it waits for */
-	struct rt_post arrival;
-	struct rt_timer rest;
-	bool rests; /* until that fires it is not read */
-	struct td_frames frames;
-
-	/* In the lists of its hall, and in that of the entrance. */
-	TAILQ_ENTRY(td_connection) in_all, in_answered, in_stalled, in_guests;
-	bool answered, stalled;
-	uint64_t came_ms, stalled_ms;
-	size_t progress_bytes; /* since stalled_ms */
-	size_t held_bytes;
-};
 
 /* ---- output ---- */
 
@@ -62,8 +32,7 @@ static uint8_t *connection_append_answer(
 	return at == NULL ? NULL : td_frames_head_put(&connection->frames, at, route, size);
 }
 
-/* False: the connection has ended. */
-static bool connection_flush(struct td_connection *connection)
+bool td_connection_flush(struct td_connection *connection)
 {
 	ssize_t size = td_channel_flush(&connection->channel);
 	connection->progress_bytes += size > 0 ? (size_t)size : 0;
@@ -155,7 +124,7 @@ static void connection_close_socket(struct td_connection *connection)
 	td_channel_close(&connection->channel);
 }
 
-static void connection_close(struct td_connection *connection)
+void td_connection_close(struct td_connection *connection)
 {
 	connection_leave(connection, CONNECTION_CLOSING, connection_on_closed);
 	connection_close_socket(connection);
@@ -174,10 +143,10 @@ static void connection_cut_off(struct td_connection *connection, const char *why
 		uint8_t *at = connection_append_answer(connection, &route, pr_answer_size(&busy));
 		if (at != NULL) {
 			pr_answer_put(at, &busy);
-			(void)connection_flush(connection);
+			(void)td_connection_flush(connection);
 		}
 	}
-	connection_close(connection);
+	td_connection_close(connection);
 }
 
 /* A hall may have more than its share while the others leave theirs unused. */
@@ -254,10 +223,10 @@ static void connection_settle(struct td_connection *connection)
 static void connection_send_now(struct td_connection *connection)
 {
 	connection_unanswer(connection);
-	if (connection_flush(connection)) {
+	if (td_connection_flush(connection)) {
 		connection_settle(connection);
 	} else {
-		connection_close(connection);
+		td_connection_close(connection);
 	}
 }
 
@@ -437,7 +406,7 @@ static int connection_take(struct td_connection *connection, struct rt_bytes inp
 	return count;
 }
 
-static void connection_receive(struct td_connection *connection)
+void td_connection_receive(struct td_connection *connection)
 {
 	struct td_hall *hall = connection_hall(connection);
 	ssize_t size = td_channel_read(&connection->channel, hall->input, sizeof(hall->input));
@@ -449,11 +418,11 @@ static void connection_receive(struct td_connection *connection)
 	}
 	connection_recognize(connection);
 	if (requests < 0) {
-		(void)connection_flush(connection);
-		connection_close(connection);
+		(void)td_connection_flush(connection);
+		td_connection_close(connection);
 	} else if (requests > 0 && connection_may_move(connection)) {
 		/* What the lobby has answered does not wait for a worker. */
-		(void)connection_flush(connection);
+		(void)td_connection_flush(connection);
 		connection_leave(connection, CONNECTION_MOVING, connection_on_left);
 	} else {
 		/* Asking more does not excuse a client that takes no answers. */
@@ -468,28 +437,12 @@ static void connection_receive(struct td_connection *connection)
 	}
 }
 
-static struct td_connection *connection_of(struct rt_stranger *stranger)
-{
-	return RT_CONTAINER(stranger, struct td_connection, stranger);
-}
-
-void td_connection_serve(struct rt_stranger *stranger)
-{
-	struct td_connection *connection = connection_of(stranger);
-	connection_receive(connection);
-	struct rt_stranger *other = rt_crowd_shakes(&connection->peer.listener->entrance.crowd,
-		stranger, td_channel_shakes_hands(&connection->channel));
-	if (other != NULL) {
-		connection_close(connection_of(other));
-	}
-}
-
 static void connection_on_poll(uv_poll_t *poll, int status, int events)
 {
 	struct td_connection *connection = RT_CONTAINER(poll, struct td_connection, poll);
 	struct td_hall *hall = connection_hall(connection);
 	if (status != 0) {
-		connection_close(connection);
+		td_connection_close(connection);
 		return;
 	}
 	if ((events & UV_WRITABLE) != 0) {
@@ -501,7 +454,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 		rt_crowd_queue(&hall->listener->entrance.crowd, &connection->stranger);
 		connection_settle(connection);
 	} else if (readable) {
-		connection_receive(connection);
+		td_connection_receive(connection);
 	} else if (connection->rests) {
 		connection_settle(connection);
 	}
@@ -560,30 +513,6 @@ void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_
 	rt_timer_init(&hall->patience, hall_on_patience);
 }
 
-bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
-{
-	struct td_connection *oldest = TAILQ_FIRST(&lobby->listener->entrance.guests);
-	if (oldest == NULL || oldest->came_ms + age_ms > rt_worker_now_ms(lobby->worker)) {
-		return false;
-	}
-	(void)connection_flush(oldest);
-	connection_close(oldest);
-	return true;
-}
-
-bool td_hall_dismiss_stranger(const struct td_peer *favoured, uint64_t age_ms)
-{
-	struct td_listener *listener = favoured->listener;
-	struct rt_stranger *spare = rt_crowd_spare(&listener->entrance.crowd);
-	if (spare == NULL || &connection_of(spare)->peer == favoured ||
-		connection_of(spare)->came_ms + age_ms >
-			rt_worker_now_ms(listener->lobby->worker)) {
-		return false;
-	}
-	connection_close(connection_of(spare));
-	return true;
-}
-
 void td_hall_vacate(struct td_hall *hall)
 {
 	while (!TAILQ_EMPTY(&hall->all)) {
@@ -606,7 +535,7 @@ bool td_hall_has_unsent(const struct td_hall *hall)
 void td_hall_close_all(struct td_hall *hall)
 {
 	while (!TAILQ_EMPTY(&hall->all)) {
-		connection_close(TAILQ_FIRST(&hall->all));
+		td_connection_close(TAILQ_FIRST(&hall->all));
 	}
 	rt_timer_stop(hall->worker, &hall->patience);
 }

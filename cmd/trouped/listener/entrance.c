@@ -75,7 +75,7 @@ static bool entrance_oust_stranger(const struct td_peer *peer)
 {
 	const struct td_entrance *entrance = &peer->listener->entrance;
 	return td_guard_required(peer->listener->options.guard) &&
-	       td_hall_dismiss_stranger(
+	       td_strangers_dismiss(
 		       peer, entrance->crowd.count > entrance->guest_count + entrance->guests_max
 				     ? 0
 				     : GUEST_MS);
@@ -249,7 +249,7 @@ rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info)
 	entrance->wary = options->beside == NULL &&
 			 (options->tls != NULL || td_guard_required(options->guard));
 	rt_crowd_init(
-		&entrance->crowd, rt_worker_loop(listener->lobby->worker), td_connection_serve);
+		&entrance->crowd, rt_worker_loop(listener->lobby->worker), td_strangers_serve);
 	for (uint32_t i = 0; i < entrance->port_count; i++) {
 		struct td_port *port = &entrance->ports[i];
 		int failed = uv_poll_init(

@@ -5,6 +5,7 @@
  *   ports.c       the sockets that it listens on
  *   entrance.c    accepts, and says who is one too many
  *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire, channel.c their TLS
+ *   strangers.c   those of them that nobody knows yet
  *   ws.c          the same by nng, for ws
  *   door.c        a message becomes calls, and their answers a message
  *
@@ -164,14 +165,16 @@ void td_entrance_turn_away(
 void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker);
 /* Takes the descriptor. */
 void td_connection_open(struct td_listener *listener, int fd, const struct td_port *port);
-void td_connection_serve(struct rt_stranger *stranger); /* its turn in the crowd */
-/* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
-bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms);
-/* Likewise the one that the crowd can spare best, for the sake of another. */
-bool td_hall_dismiss_stranger(const struct td_peer *favoured, uint64_t age_ms);
 void td_hall_vacate(struct td_hall *hall); /* all go to the lobby */
 bool td_hall_has_unsent(const struct td_hall *hall);
 void td_hall_close_all(struct td_hall *hall);
+
+/* ---- strangers.c; in the lobby ---- */
+void td_strangers_serve(struct rt_stranger *stranger); /* its turn in the crowd */
+/* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
+bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms);
+/* Likewise the one that the crowd can spare best, for the sake of another. */
+bool td_strangers_dismiss(const struct td_peer *favoured, uint64_t age_ms);
 
 /* ---- ws.c; not in the lobby ---- */
 /* Listens by nng. port: the one that was taken, if it has one. */

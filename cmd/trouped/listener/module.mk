@@ -7,5 +7,6 @@ cmd_SRCS += \
 	cmd/trouped/listener/frames.c \
 	cmd/trouped/listener/listener.c \
 	cmd/trouped/listener/ports.c \
+	cmd/trouped/listener/strangers.c \
 	cmd/trouped/listener/url.c \
 	cmd/trouped/listener/ws.c
