@@ -201,11 +201,16 @@ void td_desk_stop(struct td_desk *desk)
 		pthread_join(desk->threads[i], NULL);
 	}
 	desk->thread_count = 0;
+	/* Projections still run, and tell the desk when they have moved. */
+	pthread_mutex_lock(&desk->lock);
 	list_move(&desk->waiting, &desk->ready);
 	while (desk->ready.first != NULL) {
-		desk_refuse(list_take(&desk->ready), TROUPE__CODE__CODE_UNAVAILABLE,
-			CLOSING_RETRY_MS, shutting_down);
+		struct ac_call *call = list_take(&desk->ready);
+		pthread_mutex_unlock(&desk->lock);
+		desk_refuse(call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
+		pthread_mutex_lock(&desk->lock);
 	}
+	pthread_mutex_unlock(&desk->lock);
 }
 
 void td_desk_close(struct td_desk *desk)
