@@ -53,6 +53,7 @@ const char *ac_verb_name(enum ac_verb verb)
 static uint32_t rights_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX])
 {
 	uint32_t count = 0;
+	out[0] = out[1] = out[2] = out[3] = rt_bytes_str("");
 	while (count < WORDS_MAX && (text = rt_text_trim(text)).size > 0) {
 		size_t size = 0;
 		while (size < text.size &&
@@ -190,7 +191,7 @@ static void rights_lower_type(char *right)
 
 rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_errinfo *info)
 {
-	struct rt_bytes words[WORDS_MAX] = {{0}};
+	struct rt_bytes words[WORDS_MAX];
 	struct ac_right right;
 	uint32_t count = rights_split(rt_bytes_str(typed), words);
 	const struct role *role = count > 0 ? rights_role(words[0]) : NULL;
@@ -226,7 +227,7 @@ rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_erri
 
 uint32_t ac_right_read(const char *stored, struct ac_right out[AC_VERBS])
 {
-	struct rt_bytes words[WORDS_MAX] = {{0}};
+	struct rt_bytes words[WORDS_MAX];
 	uint32_t count = rights_split(rt_bytes_str(stored), words);
 	const struct role *role = count == 1 ? rights_role(words[0]) : NULL;
 	if (role == NULL) {

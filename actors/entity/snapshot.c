@@ -49,7 +49,9 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 	if (copy == NULL) {
 		return;
 	}
-	memcpy(copy, state.data, state.size);
+	if (state.size > 0) {
+		memcpy(copy, state.data, state.size);
+	}
 	rt_bytes_free(entity->snapshots.taken.state);
 	entity->snapshots.taken = (struct ps_snapshot){.seq = entity->seq,
 		.offset = entity->last_offset,
