@@ -167,8 +167,12 @@ export class Client {
   #idCount = 0;
 
   constructor(options: ClientOptions | string | string[] = {}) {
-    const { nodes, timeoutMs = 30_000, token, ca }: ClientOptions =
-      typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
+    const {
+      nodes,
+      timeoutMs = 30_000,
+      token,
+      ca,
+    }: ClientOptions = typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
     const addresses = (this.#addresses = addressesOf(nodes));
     const credentials = (this.#credentials = new Credentials(addresses, { token, ca }));
     const first = Math.floor(Math.random() * addresses.length);

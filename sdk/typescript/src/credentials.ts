@@ -33,7 +33,8 @@ function load(path: string, place: string): string {
 }
 
 function tokenOf(given: unknown): string {
-  if (given !== undefined && typeof given !== "string") throw new TypeError(`token: expected text, found ${typeof given}`);
+  if (given !== undefined && typeof given !== "string")
+    throw new TypeError(`token: expected text, found ${typeof given}`);
   let place = given === undefined ? "TROUPE_TOKEN" : "token";
   let text = bare(given ?? process.env.TROUPE_TOKEN ?? "");
   if (!text) {
@@ -53,7 +54,9 @@ function fingerprintOf(text: string, place: string): string {
   const digits = rest.replace(/[: ]/g, "").toLowerCase();
   if (/^[0-9a-f]{64}$/.test(digits)) return digits;
   if (rest === text) return "";
-  throw new TypeError(`${place}: a fingerprint is sha256: and 64 hexadecimal digits, found ${digits.length} characters`);
+  throw new TypeError(
+    `${place}: a fingerprint is sha256: and 64 hexadecimal digits, found ${digits.length} characters`,
+  );
 }
 
 function contextOf(authorities: Buffer[]): SecureContext {

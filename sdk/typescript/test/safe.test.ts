@@ -53,7 +53,10 @@ test("a node that cannot be verified is said at once", async () => {
   const port = Number(elsewhere.split(":")[2]);
   const relay = createServer((near) => {
     const far = connect({ host: "127.0.0.1", port }).unref();
-    for (const [from, to] of [[near.unref(), far], [far, near]])
+    for (const [from, to] of [
+      [near.unref(), far],
+      [far, near],
+    ])
       from.on("data", (chunk: Buffer) => to.write(chunk)).on("error", () => to.destroy());
   });
   relay.listen(port, "127.0.0.2").unref();
