@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import pty
+import re
 import shlex
 import ssl
 import subprocess
@@ -183,9 +184,10 @@ class Services(Case):
     def test_a_worker_serves_until_its_token_is_revoked(self) -> None:
         line = f"work --module {work_module.module(work_module.ROUGH)}"
         self.do(line, self.node.token("idle", "work other"), DENIED, "forbidden")
+        line += f" --url tls+tcp://localhost:{self.node.port}"  # The name is looked up before a fork, and after.
         worker = self.start(line, self.node.token("worker", "work *", "feed rough", "command rough", "status"))
         assert worker.stderr
-        next(said for said in worker.stderr if "works for node" in said)
+        self.assertIn("works for node", next(said for said in worker.stderr if re.search("works for|no answer", said)))
         self.local("""send rough/a Do '{"to": "b"}'""")
         self.assertEqual(json.loads(self.local("events rough/b --follow --limit 1"))["by"], "worker")
         self.node.revoke("worker")

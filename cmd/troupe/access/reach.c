@@ -3,10 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <troupe/client.h>
 #include <unistd.h>
 
@@ -132,6 +135,36 @@ static bool reach_has_tls(const char *urls)
 	return strcasestr(urls, "tls+tcp") != NULL;
 }
 
+/* For a process that will fork. The C library keeps the thread that has looked up a name for a
+ * while, and in a child it would wait for that one for ever. */
+static enum tr_exit reach_settle_apart(const struct tr_options *options, struct pr_trust *trust)
+{
+	struct {
+		enum tr_exit code;
+		char fingerprint[RT_TLS_FINGERPRINT];
+	} *shared = mmap(
+		NULL, sizeof(*shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	RT_ASSERT(shared != MAP_FAILED);
+	shared->code = TR_UNAVAILABLE;
+	pid_t pid = fork();
+	if (pid == 0) {
+		(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+		enum tr_exit settled = tr_trust_settle(options, trust);
+		memcpy(shared->fingerprint, trust->fingerprint, sizeof(shared->fingerprint));
+		shared->code = settled;
+		_exit(0);
+	}
+	if (pid < 0) {
+		perror("troupe: fork");
+	}
+	while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR) {
+	}
+	enum tr_exit code = shared->code;
+	memcpy(trust->fingerprint, shared->fingerprint, sizeof(trust->fingerprint));
+	munmap(shared, sizeof(*shared));
+	return code;
+}
+
 static enum tr_exit reach_settle_trust(const struct tr_options *options)
 {
 	struct rt_errinfo info = {0};
@@ -146,7 +179,8 @@ static enum tr_exit reach_settle_trust(const struct tr_options *options)
 		fprintf(stderr, "troupe: %s\n", info.text);
 		return TR_USAGE;
 	}
-	enum tr_exit code = tr_trust_settle(options, &trust);
+	bool forks = (options->command->flags & TR_FLAG_WORK) != 0;
+	enum tr_exit code = (forks ? reach_settle_apart : tr_trust_settle)(options, &trust);
 	reach_export_trust(&trust);
 	pr_trust_done(&trust);
 	return code;

@@ -2,7 +2,7 @@
  * trust.h - whom troupe trusts at tls+tcp: the authority that it is given, else the one that it
  * remembers for the address, else those of the system, else the one that a person says yes to.
  *
- * Threads: starts none, and does not touch nng, so that the process may fork afterwards.
+ * Threads: one. Blocking: up to --timeout, and while a person is asked.
  */
 #ifndef CMD_TROUPE_ACCESS_TRUST_H
 #define CMD_TROUPE_ACCESS_TRUST_H

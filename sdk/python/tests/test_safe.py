@@ -147,3 +147,11 @@ class Safe(Bed):
             return Credentials([address(given)], None, None).follow(address("tcp://b.invalid:1")).url
         self.assertEqual(follow("tls+tcp://a.invalid:1"), "tls+tcp://b.invalid:1")
         self.assertRaisesRegex(ValueError, "unencrypted", follow, "tcp://127.0.0.1:1")
+
+    async def test_a_node_that_has_got_tls_is_followed_there(self) -> None:
+        async with AsyncClient(f"ipc://{self.node.data}/local.sock") as client:
+            calls = client._calls
+            calls.nodes = [calls.credentials.follow(address(self.node.url))]
+            calls._current = calls.nodes[0]
+            await client.send("d", OPEN)
+            self.assertEqual([event.by async for event in client.events("account", "d")], ["admin"])

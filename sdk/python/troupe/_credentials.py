@@ -100,18 +100,18 @@ class Credentials:
         source = "TROUPE_CA" if ca is None else "ca"
         text = (os.environ.get(source, "") if ca is None else os.fspath(ca)).strip(AROUND)
         self._in_the_clear = text.lower() == "none"
+        self._authority = "" if self._in_the_clear else text, source  # read when a node with TLS is met
         self._fingerprint = ""
-        self._tls = False
+        self._tls = False  # a node that was given has it
         self.context: ssl.SSLContext | None = None  # of a fingerprint: once a node has shown that authority
         for node in nodes:
             self._check(node)
             self._tls = self._tls or node.tls
-        if self._tls and text and not self._in_the_clear:
-            self._trust(text, source)
-        elif self._tls:
-            self.context = _context(None)
 
     def _trust(self, text: str, source: str) -> None:
+        if not text:
+            self.context = _context(None)
+            return
         if "-----BEGIN" not in text and not _fingerprint(text, source):
             source, text = f"{source}: {text:.200}", _load(text, source).strip(AROUND + "\x1a")
         self._fingerprint = _fingerprint(text, source)
@@ -127,6 +127,8 @@ class Credentials:
                              + ("a damaged one" if found else "none")) from None
 
     def _check(self, node: Address) -> None:
+        if node.tls and not (self.context or self._fingerprint):
+            self._trust(*self._authority)
         if self._field and not (node.tls or node.local or self._in_the_clear):
             raise ValueError(f"{node.url}: the token would cross the network unencrypted; use tls+tcp://, or say with "
                              "TROUPE_CA=none that this is meant")
@@ -135,8 +137,6 @@ class Credentials:
         """A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs."""
         if self._tls and node.port and not node.tls:
             node = node._replace(url="tls+" + node.url)
-        if node.tls and not self._tls:
-            raise ValueError(f"{node.url} needs TLS: give the nodes as tls+tcp://")
         self._check(node)
         return node
 

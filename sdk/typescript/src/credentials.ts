@@ -77,7 +77,10 @@ export class Credentials {
   /** The token as a field of Batch. */
   readonly #field: Buffer;
   readonly #inTheClear: boolean;
+  /** A node that was given has TLS. */
   readonly #tls: boolean;
+  /** Until a node with TLS is met, and it is read. */
+  #authority: { text: string; source: string } | undefined;
   #fingerprint = "";
   #context: SecureContext | undefined;
 
@@ -86,8 +89,8 @@ export class Credentials {
     this.#field = Buffer.from(new Writer().bytes(2, tokenOf(token)).done());
     this.#inTheClear = text.toLowerCase() === "none";
     this.#tls = nodes.some(isTls);
+    if (text && !this.#inTheClear) this.#authority = { text, source: ca === undefined ? "TROUPE_CA" : "ca" };
     for (const node of nodes) this.#check(node);
-    if (this.#tls && text && !this.#inTheClear) this.#trust(text, ca === undefined ? "TROUPE_CA" : "ca");
   }
 
   /** Undefined while it has only a fingerprint, and no node has shown that authority. */
@@ -107,7 +110,6 @@ export class Credentials {
   /** A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs. */
   follow(url: string, place: string): Address {
     const node = addressOf(this.#tls ? url.replace(/^tcp:/, "tls+tcp:") : url, place);
-    if (isTls(node) && !this.#tls) throw new TypeError(`${place}: ${url} needs TLS: give the nodes as tls+tcp://`);
     this.#check(node);
     return node;
   }
@@ -142,6 +144,10 @@ export class Credentials {
   }
 
   #check(node: Address): void {
+    if (isTls(node) && this.#authority) {
+      this.#trust(this.#authority.text, this.#authority.source);
+      this.#authority = undefined;
+    }
     if (this.#field.length === 0 || isTls(node) || isLocal(node) || this.#inTheClear) return;
     throw new TypeError(
       `${node.url}: the token would cross the network unencrypted; ` +

@@ -112,4 +112,7 @@ test("nodes that others name are not called without TLS", () => {
   const follow = (given: string) => new Credentials(addressesOf(given), {}).follow("tcp://b.invalid:1", "node 2").url;
   assert.equal(follow("tls+tcp://a.invalid:1"), "tls+tcp://b.invalid:1");
   assert.throws(() => follow("tcp://127.0.0.1:1"), /unencrypted/);
+  // The authority is read when the first node with TLS is named.
+  const plain = new Credentials(addressesOf("tcp://127.0.0.1:1"), { ca: "sha256:12" });
+  assert.throws(() => plain.follow("tls+tcp://b.invalid:1", "node 2"), /64 hexadecimal digits/);
 });
