@@ -261,7 +261,11 @@ static void peers_dial(struct rt_worker *worker, struct rt_post *post)
 {
 	struct dial *dial = (struct dial *)post;
 	(void)worker;
-	if (!atomic_load_explicit(&dial->peers->closed, memory_order_acquire)) {
+	/* Else this would take back the hanging up, maybe before that is done. */
+	uv_mutex_lock(&dial->peers->lock);
+	bool left = peers_find(dial->peers, dial->node)->left;
+	uv_mutex_unlock(&dial->peers->lock);
+	if (!left && !atomic_load_explicit(&dial->peers->closed, memory_order_acquire)) {
 		peers_connect(dial->peers, dial->node, dial->url);
 	}
 	free(dial);

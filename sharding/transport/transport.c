@@ -490,7 +490,7 @@ rt_err sh_transport_peer(struct sh_transport *transport, uint64_t node, const ch
 	}
 	const char *wanted = url == NULL ? "" : url;
 	uv_mutex_lock(&transport->lock);
-	if (strcmp(remote->url, wanted) != 0) {
+	if (url == NULL || strcmp(remote->url, wanted) != 0) {
 		(void)snprintf(remote->url, sizeof(remote->url), "%s", wanted);
 		remote->url_changed = true;
 		sh_transport_wake(transport);

@@ -52,14 +52,31 @@ static bool inlet_unfinished(const struct sh_inlet *inlet)
 	return inlet->state != SH_INLET_STANDS && inlet->state != SH_INLET_DEAD;
 }
 
+static bool inlet_is_familiar(const struct sh_inlet *inlet)
+{
+	const struct sh_transport *transport = inlet->transport;
+	for (uint32_t i = 0; i < atomic_load(&transport->count); i++) {
+		const struct sh_remote *remote = transport->remotes[i];
+		if (remote->dialled[0] != '\0' && strcmp(remote->address, inlet->address) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* The oldest connection that has not finished its handshake makes room: honest nodes need an instant
+ * for it. Those from their addresses go last. */
 static void inlet_make_room(struct sh_transport *transport)
 {
-	struct sh_inlet *at = transport->inlets;
-	while (at != NULL && !inlet_unfinished(at)) {
-		at = at->next;
+	struct sh_inlet *oldest = NULL;
+	for (struct sh_inlet *at = transport->inlets;
+		at != NULL && (oldest == NULL || oldest->familiar); at = at->next) {
+		if (inlet_unfinished(at) && (oldest == NULL || !at->familiar)) {
+			oldest = at;
+		}
 	}
-	RT_ASSERT(at != NULL);
-	sh_inlet_close(at);
+	RT_ASSERT(oldest != NULL);
+	sh_inlet_close(oldest);
 }
 
 static void inlet_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now);
@@ -81,8 +98,6 @@ void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now)
 		sh_inlet_release(inlet);
 		return;
 	}
-	/* The oldest connection that has not finished its handshake makes room: honest nodes need
-	 * an instant for it. */
 	if (transport->unfinished == SH_UNFINISHED_MAX) {
 		inlet_make_room(transport);
 	}
@@ -90,6 +105,7 @@ void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now)
 	*transport->inlets_tail = inlet;
 	transport->inlets_tail = &inlet->next;
 	sh_socket_peer(fd, inlet->address, sizeof(inlet->address));
+	inlet->familiar = inlet_is_familiar(inlet);
 	inlet->deadline = now + SH_HANDSHAKE_MS;
 }
 
@@ -268,18 +284,6 @@ static void hear_hello(struct sh_inlet *inlet, uint64_t now)
 	}
 }
 
-static bool inlet_is_familiar(const struct sh_inlet *inlet)
-{
-	const struct sh_transport *transport = inlet->transport;
-	for (uint32_t i = 0; i < atomic_load(&transport->count); i++) {
-		const struct sh_remote *remote = transport->remotes[i];
-		if (remote->dialled[0] != '\0' && strcmp(remote->address, inlet->address) == 0) {
-			return true;
-		}
-	}
-	return false;
-}
-
 /* Of a plain caller a strict node hears the hello too, so that it can be told why it is refused. */
 static void hear_first(struct sh_inlet *inlet)
 {
@@ -293,7 +297,6 @@ static void hear_first(struct sh_inlet *inlet)
 	if (first != RT_TLS_FIRST_BYTE) {
 		return;
 	}
-	inlet->familiar = inlet_is_familiar(inlet);
 	if (inlet->transport->earned_ns[inlet->familiar] > rt_clock_now_ns() + CALLERS_AHEAD_NS) {
 		close_stranger(inlet, "too many call at a time");
 		return;
@@ -358,8 +361,7 @@ static void inlet_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now
 void sh_inlet_step(struct sh_inlet *inlet, uint64_t now)
 {
 	if (inlet->state == SH_INLET_HELD) {
-		judge_clone(
-			inlet, sh_transport_remote(inlet->transport, inlet->hello->who.node), now);
+		inlet_judge(inlet, now); /* all of it: the node may have been removed meanwhile */
 	}
 	if (inlet->state == SH_INLET_STANDS) {
 		sh_inlet_tend(inlet, now);

@@ -14,7 +14,7 @@ import time
 import unittest
 from typing import Any
 
-from node import trouped
+from node import troupe, trouped
 from safe import new_token
 from safe_cluster import AUTO, Company, Member, SafeCluster, wire
 
@@ -215,6 +215,18 @@ class Joining(SafeCluster):
         others = [self.member(name, "--join", first.url, env=env).start(wait=False) for name in ("n2", "n3")]
         self.spread([first, *others])
         self.ends(self.member("n4", "--join", first.url, env=env), 1, "is not taken")
+
+    def test_a_recovered_cluster_keeps_its_authority_and_invites(self) -> None:
+        first, second = self.cluster(2)
+        token, fingerprint = first.token("shop", "write"), first.ask("authority")["fingerprint"]
+        first.kill9()
+        second.kill9()
+        subprocess.run([troupe(), "cluster", "recover", second.data], check=True, capture_output=True)
+        self.assertEqual(second.start().ask("authority")["fingerprint"], fingerprint)
+        third = self.invited("n3", second).start()
+        self.spread([second, third])
+        with third.client(token) as client:
+            self.until(lambda: client.command("account", "a", "Open", {}, command_id="once").code == wire.OK)
 
     def test_a_certificate_of_the_company_is_not_enough(self) -> None:
         company = Company(self.folder)

@@ -212,6 +212,48 @@ static void a_proof_is_good_for_one_connection_role_and_key(void **state)
 	pair_done();
 }
 
+static void fake_hello(struct bed_fake *fake, uint64_t instance)
+{
+	uint8_t bytes[SH_HANDSHAKE_MAX];
+	struct sh_handshake hello = bed_hello(2, 1, SH_LANE_RAFT);
+	hello.who.instance = instance;
+	bed_fake_dial(fake, &one, SH_LANE_RAFT);
+	bed_fake_send(fake, SH_LANE_RAFT, bytes, sh_handshake_encode(&hello, bytes));
+}
+
+static uint32_t times_asked(void)
+{
+	uv_mutex_lock(&one.lock);
+	uint32_t asked = one.asked;
+	uv_mutex_unlock(&one.lock);
+	return asked;
+}
+
+/* It was never dialled, and has a second hello waiting for the end of its first connection. */
+static void a_node_that_is_removed_keeps_no_connection(void **state)
+{
+	(void)state;
+	struct bed_fake first = {0}, second = {0};
+	uint8_t head[SH_HANDSHAKE_HEAD];
+	bed_prepare(&one, 1);
+	one.options.silence_ms = 60000;
+	bed_start(&one);
+	bed_fake_dial(&first, &one, SH_LANE_RAFT);
+	bed_fake_greet(&first, SH_LANE_RAFT, bed_hello(2, 1, SH_LANE_RAFT));
+	fake_hello(&second, 77);
+	while (times_asked() < 2) {
+		bed_idle(&one, 1);
+	}
+	bed_shun(&one, BED_KEY);
+	assert_err(sh_transport_peer(one.transport, 2, NULL), RT_OK);
+	assert_int_equal(bed_fake_recv(&first, SH_LANE_RAFT, head, 1), 0);
+	bed_fake_recv_all(&second, SH_LANE_RAFT, head, sizeof(head));
+	assert_int_equal(head[4], SH_REFUSAL);
+	bed_fake_done(&first);
+	bed_fake_done(&second);
+	bed_done(&one);
+}
+
 int main(void)
 {
 	signal(SIGPIPE, SIG_IGN);
@@ -221,6 +263,7 @@ int main(void)
 		cmocka_unit_test(a_lenient_node_talks_to_all_kinds),
 		cmocka_unit_test(a_strict_node_talks_to_no_other_kind),
 		cmocka_unit_test(a_proof_is_good_for_one_connection_role_and_key),
+		cmocka_unit_test(a_node_that_is_removed_keeps_no_connection),
 	};
 	return cmocka_run_group_tests(tests, make_papers, free_papers);
 }
