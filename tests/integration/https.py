@@ -6,6 +6,7 @@
 import http.client
 import json
 import os
+import re
 import resource
 import select
 import socket
@@ -102,12 +103,19 @@ class Https(Case):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
         self.assertEqual(sock.makefile("rb").read().count(b"HTTP/1.1 200 OK"), 2)
 
+    def test_a_strangers_requests_in_line_are_all_answered_until_it_shows_a_token(self) -> None:
+        sock = self.secure()
+        sock.sendall(b"".join(b"GET %s HTTP/1.1\r\nHost: h\r\n\r\n" % path for path in (b"/bank/x", b"/icon.svg", b"/health/live") * 200) +
+                     self.request("POST /accounts") + self.request("POST /accounts", "Connection: close"))
+        self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", sock.makefile("rb").read()), [b"401", b"200", b"200"] * 200 + [b"201"] * 2)
+
     def test_large_answers_reach_a_client_that_reads_late(self) -> None:
-        sock, count = self.secure(), 100
+        sock, count = self.secure(), 80
         sock.sendall(self.request("GET /openapi.json") * (count - 1) + self.request("GET /openapi.json", "Connection: close"))
         with Web(self.node, token=self.token) as web:
             for _ in range(count):  # The node goes on with the others meanwhile, until the buffers are full.
-                document = web.get("/openapi.json").body
+                web.get("/v1/cluster")
+            document = web.get("/openapi.json").body
         answers = sock.makefile("rb").read().split(b"HTTP/1.1 200 OK")[1:]
         bodies = [one.split(b"\r\n\r\n", 1)[1] for one in answers]
         self.assertEqual((len(bodies), len(set(bodies)), json.loads(bodies[0])), (count, 1, document))

@@ -51,12 +51,20 @@ static bool is_gzip(const char *coding)
 	return strcasecmp(coding, "gzip") == 0 || strcasecmp(coding, "x-gzip") == 0;
 }
 
+/* A route that needs no token takes no body, and strangers are to fill no memory. */
+static bool body_is_wanted(const struct td_request *request)
+{
+	const struct td_route *route = request->routed.route;
+	return request->http.want == AC_EXCHANGE_NOTHING &&
+	       (route->native == NULL || !route->native->open);
+}
+
 void td_body_begin(struct td_request *request)
 {
 	const char *coding = td_request_header(request, "Content-Encoding");
 	const struct td_route *route = request->routed.route;
 	bool coded = coding != NULL && strcasecmp(coding, "identity") != 0;
-	if (request->http.want != AC_EXCHANGE_NOTHING) {
+	if (!body_is_wanted(request)) {
 		return;
 	}
 	if (route->upload != NULL && route->upload->bytes_max > 0 && !coded) {
@@ -115,7 +123,7 @@ bool td_body_take(struct td_request *request, const char *data, size_t size)
 	if (request->body.size > limit) {
 		request->body.too_large = true; /* answered when it is known how large */
 	}
-	if (request->http.want != AC_EXCHANGE_NOTHING || request->body.too_large) {
+	if (!body_is_wanted(request) || request->body.too_large) {
 		return request->body.size <= limit + TD_DRAIN_MAX;
 	}
 	if (request->body.files != NULL) {

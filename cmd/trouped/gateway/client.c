@@ -11,11 +11,12 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
-#define SILENT_MS 60000u
-#define BODY_MS   10000u /* and more for what has come, */
-#define BODY_RATE 16u    /* a millisecond for so many bytes of it */
-#define RETRY_MS  1000u  /* the least that Retry-After can say */
-#define ENDING_MS 1000u  /* of each step, once the gateway closes */
+#define SILENT_MS      60000u
+#define BODY_MS        10000u /* and more for what has come, */
+#define BODY_RATE      16u    /* a millisecond for so many bytes of it */
+#define RETRY_MS       1000u  /* the least that Retry-After can say */
+#define STRANGER_BYTES 4096u  /* of one read */
+#define ENDING_MS      1000u  /* of each step, once the gateway closes */
 
 /* The same for all of a state, so its list is in the order in which their time is up. */
 static const uint32_t limits_ms[TD_CLIENT_STATES] = {
@@ -84,7 +85,8 @@ void td_client_close(struct td_client *client)
 
 static bool client_listens(const struct td_client *client)
 {
-	return client->state <= TD_CLIENT_BODY || client->state == TD_CLIENT_LINGERING;
+	return (client->state <= TD_CLIENT_BODY && !client->stranger.queued) ||
+	       client->state == TD_CLIENT_LINGERING;
 }
 
 static void client_ask_for(struct td_client *client, uint32_t events)
@@ -220,9 +222,14 @@ static size_t client_take_header(struct td_client *client, const char *data, siz
 	if (data[0] == '\r' || data[0] == '\n') {
 		return 1; /* behind a body, of some clients */
 	}
+	if (client->has_had_turn && client->stranger.origin != NULL) {
+		rt_crowd_queue(&client->gateway->seats.crowd, &client->stranger);
+		return 0;
+	}
 	size_t taken = td_front_size(data, size, client->looked);
 	client->looked = taken == 0 ? size : 0;
 	if (taken > 0) {
+		client->has_had_turn = true;
 		td_request_begin(client, data, taken);
 	} else if (client->state == TD_CLIENT_IDLE) {
 		td_client_enter(client, TD_CLIENT_HEADER);
@@ -278,7 +285,8 @@ static void client_read(struct td_client *client)
 {
 	struct pr_text *in = &client->in;
 	char *data = client->gateway->heard;
-	ssize_t got = client_get(client, data, sizeof(client->gateway->heard));
+	ssize_t got = client_get(client, data,
+		client->stranger.origin != NULL ? STRANGER_BYTES : sizeof(client->gateway->heard));
 	if (got < 0) {
 		td_client_close(client);
 	}
@@ -299,9 +307,9 @@ static void client_read(struct td_client *client)
 }
 
 /* ---- handshakes ---- */
-void td_client_shake(struct rt_stranger *stranger)
+static void client_shake(struct td_client *client)
 {
-	struct td_client *client = RT_CONTAINER(stranger, struct td_client, stranger);
+	struct rt_stranger *stranger = &client->stranger;
 	struct rt_crowd *crowd = &client->gateway->seats.crowd;
 	if (client->tls == NULL) {
 		struct rt_stranger *other = rt_crowd_shakes(crowd, stranger, true);
@@ -320,6 +328,17 @@ void td_client_shake(struct rt_stranger *stranger)
 		td_client_enter(client, TD_CLIENT_IDLE);
 		td_seats_know(client, !td_guard_required(client->gateway->options.guard));
 		td_client_ready(client, EPOLLIN);
+	}
+}
+
+void td_client_take_turn(struct rt_stranger *stranger)
+{
+	struct td_client *client = RT_CONTAINER(stranger, struct td_client, stranger);
+	client->has_had_turn = false;
+	if (client->state == TD_CLIENT_SHAKING) {
+		client_shake(client);
+	} else {
+		td_client_go_on(client);
 	}
 }
 

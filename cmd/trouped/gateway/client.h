@@ -60,10 +60,11 @@ struct td_client {
 	uint32_t events; /* that epoll is asked for */
 	enum td_client_state state;
 	enum td_seat seat;
-	bool ends;    /* with this response */
-	bool lingers; /* then */
-	bool silent;  /* its first byte will say whether it speaks TLS */
-	bool unread;  /* TLS has more for us, or has to write before it reads */
+	bool ends;         /* with this response */
+	bool lingers;      /* then */
+	bool silent;       /* its first byte will say whether it speaks TLS */
+	bool unread;       /* TLS has more for us, or has to write before it reads */
+	bool has_had_turn; /* as a stranger: its next request waits for another */
 	uint64_t since_ms;
 	uint64_t limited_ms;                    /* it was last told to wait; 0: never */
 	uint64_t came_ms, heard_ms, body_bytes; /* it, or its body, began; was last heard of */
@@ -77,8 +78,8 @@ TAILQ_HEAD(td_client_list, td_client);
 RT_NODISCARD bool td_client_open(struct td_gateway *gateway, int fd, struct td_client **out);
 /* What epoll says of it. */
 void td_client_ready(struct td_client *client, uint32_t events);
-/* One step of its handshake, when the crowd gives it a turn. */
-void td_client_shake(struct rt_stranger *stranger);
+/* Its turn in the crowd: one step of its handshake, or one request. */
+void td_client_take_turn(struct rt_stranger *stranger);
 void td_client_enter(struct td_client *client, enum td_client_state state);
 /* Copies what the kernel does not take at once. A failure closes it. */
 void td_client_send(struct td_client *client, struct iovec *parts, size_t count);

@@ -24,7 +24,7 @@
 #define ANSWERS       16  /* of a turn, unless it had more events */
 #define IDLE_REQUESTS 2048u
 #define ARENA_BYTES   2048u
-#define SHAKING_NS    (5 * RT_NS_PER_MS) /* of a turn */
+#define STRANGERS_NS  (5 * RT_NS_PER_MS) /* of a turn */
 
 enum order {
 	SERVE,
@@ -115,9 +115,9 @@ static int gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
 	return count;
 }
 
-/* Handshakes get as long as the rest of the turn has had, within bounds: a busy node still takes new
+/* Strangers get as long as the rest of the turn has had, within bounds: a busy node still takes new
  * clients, and a flood of them delays a request by little. */
-static void gateway_shake(struct td_gateway *gateway)
+static void gateway_serve_strangers(struct td_gateway *gateway)
 {
 	struct rt_crowd *crowd = &gateway->seats.crowd;
 	if (TAILQ_EMPTY(&crowd->waiting)) {
@@ -125,7 +125,7 @@ static void gateway_shake(struct td_gateway *gateway)
 	}
 	uint64_t now_ns = rt_clock_now_ns();
 	uint64_t share_ns = now_ns - gateway->now_ms * RT_NS_PER_MS;
-	uint64_t until_ns = now_ns + (share_ns < SHAKING_NS ? share_ns : SHAKING_NS);
+	uint64_t until_ns = now_ns + (share_ns < STRANGERS_NS ? share_ns : STRANGERS_NS);
 	while (rt_crowd_serve(crowd) && rt_clock_now_ns() < until_ns) {
 	}
 }
@@ -140,7 +140,7 @@ static void gateway_run(void *arg)
 		int events = gateway_poll(gateway, until_ms);
 		gateway_submit(gateway);
 		gateway_answer(gateway, events > ANSWERS ? events : ANSWERS);
-		gateway_shake(gateway);
+		gateway_serve_strangers(gateway);
 		uint64_t seats_ms = td_seats_sweep(gateway);
 		gateway_submit(gateway);
 		gateway_obey(gateway);
@@ -342,7 +342,7 @@ rt_err td_gateway_open(
 	gateway->chain_end = &gateway->chain;
 	gateway->epoll = gateway->wake = gateway->seats.fd = gateway->seats.spare = -1;
 	TAILQ_INIT(&gateway->seats.standing);
-	rt_crowd_init(&gateway->seats.crowd, NULL, td_client_shake);
+	rt_crowd_init(&gateway->seats.crowd, NULL, td_client_take_turn);
 	for (enum td_client_state state = 0; state < TD_CLIENT_STATES; state++) {
 		TAILQ_INIT(&gateway->clients[state]);
 	}

@@ -13,6 +13,8 @@
 #include "runtime/base/clock.h"
 
 #define SILENT_MS 2000u  /* until the node is of no use */
+#define FRESH_MS  100u   /* a verdict is good so long for those who are told no reasons, */
+#define STALE_MS  1000u  /* and so long while the next is asked for */
 #define STUCK_MS  30000u /* until only a restart helps */
 
 static uint64_t silent_ms(const struct td_gateway *gateway)
@@ -40,12 +42,16 @@ static bool say_shut(struct td_request *request)
 	return shut;
 }
 
+static bool health_may_see(const struct td_request *request)
+{
+	return td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "");
+}
+
 /* Why not is for those who may see how the node stands. */
 static void health_keep_reasons(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
-	if (http->want == AC_EXCHANGE_RESPONSE && http->status == 503 &&
-		!td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "")) {
+	if (http->want == AC_EXCHANGE_RESPONSE && http->status == 503 && !health_may_see(request)) {
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 503, "not now; a token with the right status is told why");
 	}
@@ -173,18 +179,36 @@ static void health_look(struct td_request *request, bool writes, bool views)
 	json_decref(status);
 }
 
+/* Anybody may ask, so asking often must not keep the workers busy. */
+static bool health_repeats(struct td_request *request, const struct td_verdict *last)
+{
+	const struct td_gateway *gateway = request->gateway;
+	if (last->at_ms == 0 || health_may_see(request) ||
+		gateway->now_ms - last->at_ms >= (gateway->asked_ms != 0 ? STALE_MS : FRESH_MS)) {
+		return false;
+	}
+	if (last->ready) {
+		troupe_http_respond_text(&request->http, 200, NULL, "{\"ready\":true}", 14);
+	} else {
+		respond_not(request, "");
+	}
+	return true;
+}
+
 void td_health_ready(struct td_request *request)
 {
 	struct td_gateway *gateway = request->gateway;
 	const char *role = td_front_value(request->front.parameters, "role");
 	bool writes = role == NULL || strcmp(role, "write") == 0;
 	bool views = role == NULL || strcmp(role, "view") == 0;
+	struct td_verdict *verdict = &gateway->verdicts[writes && views ? 0 : writes ? 1 : 2];
 	if (!writes && !views) {
 		troupe_http_invalid(&request->http, "role", "expected write or view");
 	} else if (request->in.step > 0) {
 		health_look(request, writes, views);
-	} else if (say_shut(request)) {
-		/* It has no workers to ask. */
+		*verdict = (struct td_verdict){gateway->now_ms, request->http.status == 200};
+	} else if (say_shut(request) || health_repeats(request, verdict)) {
+		/* No worker is asked. */
 	} else if (silent_ms(gateway) > SILENT_MS) {
 		respond_not(request, "a worker does not answer");
 	} else {

@@ -7,7 +7,8 @@
  * descriptors is left to the store whoever uses up the others, and one is kept to say no with.
  *
  * Where tokens are required, a connection is a stranger until it shows a good one; with TLS alone,
- * until its handshake is over. When there is no seat, a stranger gives up its own.
+ * until its handshake is over. When there is no seat, a stranger gives up its own. Handshakes,
+ * and all requests of a stranger but its first, wait for turns (crowd.h).
  *
  * Threads: the gateway's.
  */

@@ -52,6 +52,10 @@ struct td_gateway {
 	struct rt_random random;
 	struct td_keys *keys;
 	uint64_t asked_ms; /* the workers, who have not answered since; 0: they have */
+	struct td_verdict {
+		uint64_t at_ms;
+		bool ready;
+	} verdicts[3]; /* health.c: the last, by the role that was asked for */
 	bool refusing, ending;
 	struct td_paging *paging; /* stream.c */
 	struct pr_text said;      /* the header of a response */
