@@ -71,6 +71,7 @@ static struct ac_projection_event entity_next_event(
 		.id = entity->id,
 		.manifest = name,
 		.depends_on = "",
+		.by = entity->test->caller,
 		.version = version,
 		.payload = rt_bytes_of(tk_copy(entity->test, payload), payload.size),
 		.command_id = rt_bytes_str("given"),

@@ -13,7 +13,6 @@ struct tk_routes {
 	struct td_routed routed;
 	struct troupe_http http;
 	struct ac_exchange_header *next_headers, *headers, *parameters;
-	const char *caller;
 	uint64_t requests;
 	size_t streamed; /* events of the log that a stream has passed */
 };
@@ -78,7 +77,7 @@ void troupe_given_header(struct troupe_test *test, const char *name, const char 
 
 void troupe_given_caller(struct troupe_test *test, const char *name)
 {
-	visit_routes(test)->caller = name == NULL ? NULL : tk_copy(test, rt_bytes_str(name));
+	test->caller = name == NULL ? NULL : tk_copy(test, rt_bytes_str(name));
 }
 
 /* at: the ?, or the end of the target. */
@@ -222,7 +221,7 @@ void troupe_when_request(
 		.parameter = visit_parameter,
 		.header = visit_header,
 		.arg = routes,
-		.caller = routes->caller,
+		.caller = test->caller,
 		.status = 200};
 	routes->headers = routes->next_headers;
 	routes->next_headers = routes->parameters = NULL;

@@ -55,6 +55,8 @@ struct troupe_test {
 	uint64_t time_ms, random, commands, records;
 	struct rt_bytes command_id; /* empty: they are counted */
 
+	const char *caller; /* NULL: nobody */
+
 	/* The last `when`. */
 	bool has_run;
 	size_t before; /* log_count */

@@ -157,7 +157,7 @@ class Table(unittest.TestCase):
         name = "account_list" if "/v1/" not in path else "Deposit" if method == "POST" else "Balance"
         words = {"type": "account", "id": load if "/loads" in path else "ann", "name": name, "view": "account_list",
                  "query": "accounts"}
-        rights = [re.sub("[A-Z]{2,}", lambda word: words[word[0].lower()], right) for right in row.rights]
+        rights = [re.sub("([A-Z]{2,})", r"{\1}", right).lower().format(**words) for right in row.rights]
         body = FILES.get(path, (b'{"amount":1}' if name == "Deposit" else None, "application/json"))
         return Door(method, path.format(**words), row, tuple(rights), *body)
 
@@ -191,17 +191,19 @@ class Table(unittest.TestCase):
 
     def test_the_document_says_which_routes_need_a_token(self) -> None:
         self.assertEqual(self.document["security"], [{"token": []}])
-        self.assertEqual(self.document["components"]["securitySchemes"], {"token": {"type": "http", "scheme": "bearer"}})
+        self.assertEqual(self.document["components"]["securitySchemes"],
+                         {"token": {"type": "http", "scheme": "bearer"}})
         for path, operations in self.document["paths"].items():
             for method, operation in operations.items():
                 row = self.rows.get("%s %s" % (method.upper(), path), self.rows["a route of an application"])
                 self.assertEqual(operation.get("security") != [], row.none == 401, path)
                 self.assertEqual({"401", "403", "429"} <= set(operation["responses"]), row.none == 401, path)
-                self.assertLessEqual({one["$ref"].split("/")[-1] for one in operation["responses"].values() if "$ref" in one},
-                                     set(self.document["components"]["responses"]))
+                named = {one["$ref"].split("/")[-1] for one in operation["responses"].values() if "$ref" in one}
+                self.assertLessEqual(named, set(self.document["components"]["responses"]))
 
     def test_every_route_with_every_sort_of_token(self) -> None:
-        node, tokens = self.node, {}
+        node = self.node
+        tokens: dict[tuple[str, ...], str] = {}
         for name in ("ann", "bob"):
             ask(node, self.admin, "POST", "/v1/account/%s/Open" % name, b"{}")
         doors = self.doors(upload(self, node, self.admin)["loadId"])
@@ -212,7 +214,8 @@ class Table(unittest.TestCase):
         until(self, lambda: ask(node, bad["expired"], "GET", "/openapi.json").status == 401)
         for rights in {door.rights for door in doors}:
             needed = VERBS[:5] if rights == ("write",) else tuple(right.split()[0] for right in rights)
-            others = tuple(verb for verb in VERBS if not verb.startswith(needed) and (verb, rights) != ("projection *", ("status",)))
+            needed += ("projection",) if rights == ("status",) else ()  # Who gives them orders may list them.
+            others = tuple(verb for verb in VERBS if not verb.startswith(needed))
             others = ("write",) if rights == ("admin",) else others  # No * stands for Troupe's own entities.
             for some in (rights, others):
                 if some not in tokens:
@@ -255,7 +258,8 @@ class Table(unittest.TestCase):
                 knock(door, sort, token, door.row.bad)
             knock(door, "other", tokens[("not", *door.rights)], door.row.other)
         self.assertEqual((events_by(node, self.admin), os.listdir(os.path.join(node.data, "loads"))), before)
-        self.assertEqual([view for view in views_of(node, self.admin) if view["state"] == "paused" or view["rebuild"]], [])
+        self.assertEqual([view for view in views_of(node, self.admin)
+                          if view["state"] == "paused" or view["rebuild"]], [])
         for door in sorted(doors, key=lambda door: "rebuild" in door.path):
             if "rebuild" in door.path:
                 until(self, lambda: not any(isinstance(view["rebuild"], dict) for view in views_of(node, self.admin)))
@@ -288,7 +292,8 @@ class OneNode(unittest.TestCase):
         return str(ask(self.node, token, "POST", SESSION).headers["Set-Cookie"]).split(";")[0]
 
     def test_a_token_is_taken_as_it_is_pasted(self) -> None:
-        for text in ("bearer  %s " % self.admin, "BEARER " + self.admin.upper(), 'Bearer "%s"' % self.admin, self.admin):
+        token = self.admin
+        for text in ("bearer  %s " % token, "BEARER " + token.upper(), 'Bearer "%s"' % token, token):
             self.assertEqual(ask(self.node, None, "GET", "/models", Authorization=text).status, 200)
         said = ask(self.node, self.admin[:-1], "GET", "/models")
         self.assertEqual((said.status, b"cut off" in said.text), (401, True))
@@ -359,7 +364,8 @@ class OneNode(unittest.TestCase):
         cookie = self.cookie(self.admin)
 
         def told(token: str | None, name: str, **headers: str) -> str:
-            return str(json.loads(ask(self.node, token, "GET", "/stars/headers/" + name, **headers).text)["error"])
+            said = ask(self.node, token, "GET", "/stars/headers/" + name, None, **headers)
+            return str(json.loads(said.text)["error"])
         self.assertEqual(told(self.admin, "authorization"), "admin: none")
         self.assertEqual(told(self.admin, "X-Copy", X_Copy="it is " + self.admin.upper()), "admin: none")
         self.assertEqual(told(self.admin, "X-Own", X_Own="troupe_of_actors"), "admin: troupe_of_actors")
@@ -370,12 +376,15 @@ class OneNode(unittest.TestCase):
     def test_the_cookie_writes_only_for_our_own_pages(self) -> None:
         here = "https://%s:%d" % self.node.http
         self.assertEqual(ask(self.node, self.admin, "POST", SESSION).headers["Set-Cookie"],
-                         "__Host-troupe-token-%d=%s; Path=/; HttpOnly; SameSite=Strict; Secure" % (self.node.http[1], self.admin))
+                         "__Host-troupe-token-%d=%s; Path=/; HttpOnly; SameSite=Strict; Secure"
+                         % (self.node.http[1], self.admin))
         cookie = self.cookie(self.admin)
         before = events_by(self.node, self.admin)
-        for headers in ({}, {"Origin": "https://127.0.0.1:1"}, {"Origin": here.replace("https", "http")}, {"Origin": "null"},
-                        {"Sec_Fetch_Site": "same-site"}, {"Sec_Fetch_Site": "cross-site", "Origin": here},
-                        {"Sec_Fetch_Site": "none"}):
+        others: list[dict[str, str]] = [
+            {}, {"Origin": "https://127.0.0.1:1"}, {"Origin": here.replace("https", "http")}, {"Origin": "null"},
+            {"Sec_Fetch_Site": "same-site"}, {"Sec_Fetch_Site": "cross-site", "Origin": here},
+            {"Sec_Fetch_Site": "none"}]
+        for headers in others:
             for method, path in (("POST", "/accounts"), ("POST", "/admin/rebuild"), ("GET", "/stars/click")):
                 with self.subTest(path=path, **headers):
                     self.assertEqual(ask(self.node, None, method, path, None, Cookie=cookie, **headers).status, 403)
@@ -408,6 +417,9 @@ class Loads(unittest.TestCase):
                 narrow = node.token("ledger", "feed account", "query account/ann")
                 self.assertEqual(events_by(views, narrow), [])
                 self.assertEqual(ask(views, narrow, "GET", "/v1/account/bob/Balance").status, 403)
+                until(self, lambda: ask(views, None, "GET", "/health/ready").status == 200)
+                node.revoke("admin")
+                until(self, lambda: b"tokens are not known" in ask(views, None, "GET", "/health/ready").text)
 
     def test_a_load_that_was_cut_off_goes_on_as_its_sender_or_not_at_all(self) -> None:
         with SafeNode(tls=False, args=["--shards", "4"]) as node:
@@ -426,7 +438,8 @@ class Loads(unittest.TestCase):
             node.start()
 
             def states() -> list[str]:
-                now = [json.loads(ask(node, admin, "GET", "/loads/" + load).text).get("state") for load in loads.values()]
+                now = [json.loads(ask(node, admin, "GET", "/loads/" + load).text).get("state")
+                       for load in loads.values()]
                 return now if {"running", None}.isdisjoint(now) else []
             self.assertEqual(until(self, states), ["done", "failed"])
             self.assertEqual(set(events_by(node, admin)), {"planner"})
@@ -436,7 +449,8 @@ class Open(unittest.TestCase):
     def test_without_options_an_authorization_is_the_applications(self) -> None:
         with Node(args=["--module", MODULE]) as node, Web(node) as web:
             for text in ("Bearer eyJhbGciOi.J9.x", "Basic YTpi"):
-                self.assertEqual(web.get("/stars/headers/Authorization", Authorization=text)["error"], "nobody: " + text)
+                told = web.get("/stars/headers/Authorization", Authorization=text)
+                self.assertEqual(told["error"], "nobody: " + text)
             self.assertEqual(web.get("/stars/headers/Cookie", Cookie="a=1;b=2")["error"], "nobody: a=1;b=2")
             self.assertEqual(web.get("/openapi.json")["security"], [])
             self.assertEqual(ask(node, new_token(), "GET", "/models").status, 401)
@@ -445,7 +459,8 @@ class Open(unittest.TestCase):
         source = os.path.join(FOLDER.name, "faults.c")
         with open(source, "w") as file:
             file.write(health.SOURCE)
-        with SafeNode(tls=False, args=["--shards", "4", "--module", health.compiled(FOLDER.name, "faults", source)]) as node:
+        module = health.compiled(FOLDER.name, "faults", source)
+        with SafeNode(tls=False, args=["--shards", "4", "--module", module]) as node:
             operator, writer = node.token("operator", "operate"), node.token("writer", "write")
             ask(node, writer, "POST", "/v1/account/greedy/Open", b"{}")
             until(self, lambda: b"faulty has stopped" in ask(node, operator, "GET", "/health/ready").text)
@@ -454,8 +469,8 @@ class Open(unittest.TestCase):
                 self.assertEqual((said.status, b"faulty" in said.text), (503, False))
 
     def test_routes_says_which_groups_are_served(self) -> None:
-        probes = {"application": "/stars/headers/x", "examples": "/households/h/events", "v1": "/v1/feed", "operations": "/v1/status",
-                  "pages": "/notes.html"}
+        probes = {"application": "/stars/headers/x", "examples": "/households/h/events", "v1": "/v1/feed",
+                  "operations": "/v1/status", "pages": "/notes.html"}
         for args, groups in ((["--routes", "application"], {"application"}),
                              (["--routes", "/V1, Pages"], {"v1", "pages"}),
                              (["--routes", "operations", "--routes", "examples"], {"operations", "examples"}),
@@ -473,7 +488,8 @@ class Open(unittest.TestCase):
         refused = run_trouped("--data", os.path.join(FOLDER.name, "data"), "--rpc", "tcp://127.0.0.1:0", "--cluster",
                               "tcp://127.0.0.1:0", "--http", "127.0.0.1:0", "--routes", "v1,page")
         self.assertNotEqual(refused.code, 0)
-        self.assertIn('"page"; there are application, v1, operations, pages and examples; did you mean pages?', refused.err)
+        self.assertIn('"page"; there are application, v1, operations, pages and examples; did you mean pages?',
+                      refused.err)
 
 
 if __name__ == "__main__":

@@ -25,9 +25,9 @@ from web import Web  # noqa: E402
 
 def hello() -> bytes:
     """What a client says first."""
-    out = ssl.MemoryBIO()
+    context, out = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
     try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), out, server_hostname="localhost").do_handshake()
+        context.wrap_bio(ssl.MemoryBIO(), out, server_hostname="localhost").do_handshake()
     except ssl.SSLWantReadError:
         pass
     return out.read()
@@ -50,7 +50,8 @@ class Case(unittest.TestCase):
         """An end without close_notify is an error."""
         context = ssl.create_default_context(cafile=self.node.ca)
         context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
-        return self.enterContext(context.wrap_socket(self.plain(), server_hostname="127.0.0.1", suppress_ragged_eofs=False))
+        return self.enterContext(
+            context.wrap_socket(self.plain(), server_hostname="127.0.0.1", suppress_ragged_eofs=False))
 
     def request(self, line: str, *headers: str, body: bytes = b"", token: str | None = None) -> bytes:
         return "\r\n".join([line + " HTTP/1.1", "Host: h", "Authorization: Bearer " + (token or self.token),
@@ -72,18 +73,21 @@ class Https(Case):
         self.assertIn("accountId", self.curl(*trust, *token).stdout)
         self.assertIn("needs a token", self.curl(*trust).stdout)
         self.assertEqual(self.curl(*token).returncode, 60, "it does not know the authority")
-        self.assertEqual(self.curl("-X", "POST", *token, scheme="http").stdout, '{"error":"this port speaks TLS: use https://"}')
+        self.assertEqual(self.curl("-X", "POST", *token, scheme="http").stdout,
+                         '{"error":"this port speaks TLS: use https://"}')
 
     def test_openssl_gets_new_protocols_and_strong_ciphers_only(self) -> None:
         for words, alert in ((["-tls1_3"], None), (["-tls1_2"], None),
                              (["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"], "alert protocol version"),
                              (["-tls1", "-cipher", "ALL:@SECLEVEL=0"], "alert protocol version"),
-                             (["-tls1_2", "-cipher", "ALL:eNULL:!AESGCM:!CHACHA20:@SECLEVEL=0"], "alert handshake failure")):
+                             (["-tls1_2", "-cipher", "ALL:eNULL:!AESGCM:!CHACHA20:@SECLEVEL=0"], "handshake failure")):
             with self.subTest(words=words):
-                run = subprocess.run(["openssl", "s_client", "-connect", "%s:%d" % self.node.http, "-CAfile", str(self.node.ca),
-                                      "-verify_return_error", "-verify_ip", "127.0.0.1", "-quiet", *words], timeout=60,
-                                     input=self.request("GET /health/live", "Connection: close"), capture_output=True)
-                self.assertEqual((run.returncode == 0, run.stdout.endswith(b'{"live":true}')), (alert is None,) * 2, run)
+                run = subprocess.run(
+                    ["openssl", "s_client", "-connect", "%s:%d" % self.node.http, "-CAfile", str(self.node.ca),
+                     "-verify_return_error", "-verify_ip", "127.0.0.1", "-quiet", *words],
+                    input=self.request("GET /health/live", "Connection: close"), capture_output=True, timeout=60)
+                self.assertEqual(run.returncode == 0, alert is None, run)
+                self.assertEqual(b'{"live":true}' in run.stdout, alert is None, run)
                 self.assertIn(alert or "", run.stderr.decode())
 
     def test_requests_in_line_are_answered_in_order_and_the_end_is_said(self) -> None:
@@ -93,7 +97,8 @@ class Https(Case):
         sock.sendall(self.request("POST /v1/account/line/Open", body=b"{}") + deposit * count +
                      self.request("GET /accounts/line", "Connection: close"))
         answers = sock.makefile("rb").read().split(b"HTTP/1.1 200 OK")[2:]
-        self.assertEqual([json.loads(one.split(b"\r\n\r\n")[1])["balance"] for one in answers], [*range(1, count + 1), count])
+        self.assertEqual([json.loads(one.split(b"\r\n\r\n")[1])["balance"] for one in answers],
+                         [*range(1, count + 1), count])
 
     def test_many_small_records_at_once_are_all_read(self) -> None:
         sock = self.secure()
@@ -105,13 +110,16 @@ class Https(Case):
 
     def test_a_strangers_requests_in_line_are_all_answered_until_it_shows_a_token(self) -> None:
         sock = self.secure()
-        sock.sendall(b"".join(b"GET %s HTTP/1.1\r\nHost: h\r\n\r\n" % path for path in (b"/bank/x", b"/icon.svg", b"/health/live") * 200) +
+        paths = (b"/bank/x", b"/icon.svg", b"/health/live") * 200
+        sock.sendall(b"".join(b"GET %s HTTP/1.1\r\nHost: h\r\n\r\n" % path for path in paths) +
                      self.request("POST /accounts") + self.request("POST /accounts", "Connection: close"))
-        self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", sock.makefile("rb").read()), [b"401", b"200", b"200"] * 200 + [b"201"] * 2)
+        self.assertEqual(re.findall(rb"HTTP/1.1 (\d+)", sock.makefile("rb").read()),
+                         [b"401", b"200", b"200"] * 200 + [b"201"] * 2)
 
     def test_large_answers_reach_a_client_that_reads_late(self) -> None:
         sock, count = self.secure(), 80
-        sock.sendall(self.request("GET /openapi.json") * (count - 1) + self.request("GET /openapi.json", "Connection: close"))
+        sock.sendall(self.request("GET /openapi.json") * (count - 1) +
+                     self.request("GET /openapi.json", "Connection: close"))
         with Web(self.node, token=self.token) as web:
             for _ in range(count):  # The node goes on with the others meanwhile, until the buffers are full.
                 web.get("/v1/cluster")
@@ -123,7 +131,8 @@ class Https(Case):
     def test_a_large_body_is_taken_while_its_token_is_looked_up(self) -> None:
         sock = self.secure()
         body = b"code,min_ground_minutes\nHNL,30\n" + b"\n" * 3000000
-        sock.sendall(self.request("POST /config/airports", "Connection: close", body=body, token=self.node.token("new", "write")))
+        sock.sendall(self.request("POST /config/airports", "Connection: close", body=body,
+                                  token=self.node.token("new", "write")))
         self.assertTrue(sock.makefile("rb").read().endswith(b'{"set":1}'))
 
     def test_a_stream_follows(self) -> None:
@@ -165,7 +174,7 @@ class Seats(Case):
 
     def test_a_lenient_node_takes_both(self) -> None:
         self.node = self.enterContext(SafeNode(args=["--shards", "4", "--insecure-listen-anywhere"]))
-        plain = http.client.HTTPConnection(*self.node.http, timeout=60)
+        plain = http.client.HTTPConnection("%s:%d" % self.node.http, timeout=60)
         self.addCleanup(plain.close)
         plain.request("POST", "/accounts")
         with Web(self.node) as web:

@@ -24,6 +24,7 @@ PAGES = {"notes.html": ("#notes", "milk", {"Create", "Edit", "Delete"}),
          "bank.html#ann": ("#name", "ann", {"Open", "Book"}),
          "calculator.html": ("#live", "live", {"Create"}),
          "schedule.html": ("#sums", "1 legs", {"Add a leg", "×"})}
+ONLY_SHOW = {"−", "+", "All days", "ann0.00", "0continuity", "0ground time", "0flights twice"}
 SHOWN = """return [...document.querySelectorAll(arguments[0])]
     .filter((one) => one.checkVisibility()).map((one) => one.textContent.trim())"""
 
@@ -75,10 +76,10 @@ class SignedIn(unittest.TestCase):
         self.open(page)
         self.browser.until_text(*PAGES[page][:2])
         if page == "schedule.html":
-            self.browser.until("""document.getElementById("gantt").dispatchEvent(new KeyboardEvent("keydown", {key: "ArrowDown"}));
-                                  return document.querySelector("#legs tr")""")
-        return set(self.shown("main button, main summary")) - {"−", "+", "All days", "ann0.00", "0continuity", "0ground time",
-                                                               "0flights twice"}
+            self.browser.until("""
+                document.getElementById("gantt").dispatchEvent(new KeyboardEvent("keydown", {key: "ArrowDown"}));
+                return document.querySelector("#legs tr")""")
+        return set(self.shown("main button, main summary")) - ONLY_SHOW
 
     def test_a_person_signs_in_and_out_and_no_script_sees_the_token(self) -> None:
         self.open("notes.html")
@@ -90,8 +91,9 @@ class SignedIn(unittest.TestCase):
         self.enter(self.node.token("pat", "read"))
         self.browser.until_text("#notes", "milk")
         self.assertEqual(self.browser.run("return document.cookie"), "")
-        self.assertNotIn("troupe_", self.browser.run("""return fetch("/.troupe/session").then((answer) => answer.text()).then((text) =>
-            JSON.stringify([text, localStorage, sessionStorage, location.href, document.documentElement.outerHTML]))"""))
+        self.assertNotIn("troupe_", self.browser.run("""
+            return fetch("/.troupe/session").then((answer) => answer.text()).then((text) => JSON.stringify(
+                [text, localStorage, sessionStorage, location.href, document.documentElement.outerHTML]))"""))
         self.browser.click("#sign-out")
         self.browser.until_text("h1", "Sign in")
         self.assertEqual(self.browser.run("return fetch('/notes').then((answer) => answer.status)"), 401)

@@ -209,6 +209,9 @@ void td_health_ready(struct td_request *request)
 		*verdict = (struct td_verdict){gateway->now_ms, request->http.status == 200};
 	} else if (say_shut(request) || health_repeats(request, verdict)) {
 		/* No worker is asked. */
+	} else if (!td_guard_ready(gateway->options.guard)) {
+		respond_not(request, "the cluster's tokens are not known here");
+		return; /* which everybody is told, since nobody can show a right now */
 	} else if (silent_ms(gateway) > SILENT_MS) {
 		respond_not(request, "a worker does not answer");
 	} else {

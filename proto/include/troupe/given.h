@@ -121,8 +121,8 @@ void troupe_then_rows(
 /* A header of the next request. Only the handle reads it: what the gateway does for If-Match and
  * Idempotency-Key is not done. */
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value);
-/* What troupe_http_caller says in the requests from here on; NULL, as at first: nobody. Rights are
- * not looked at. */
+/* What troupe_http_caller says from here on, and the `by` of new events; NULL, as at first: nobody.
+ * Rights are not looked at. */
 void troupe_given_caller(struct troupe_test *test, const char *name);
 /* Runs the route with the application's aggregates and views. target: "/orders?limit=3". body:
  * JSON, or NULL. The uuid of the first request is 00000000-0000-4000-8000-000000000001. */

@@ -240,6 +240,7 @@ static void history(const struct troupe_http_request *request, struct troupe_htt
 
 static void show(struct troupe_http *http, const struct troupe_view_event *event)
 {
+	assert_string_equal(event->by, "shop");
 	troupe_http_event(http, event->id, COUNT((int64_t)event->seq));
 }
 
