@@ -465,7 +465,7 @@ class Open(unittest.TestCase):
             ask(node, writer, "POST", "/v1/account/greedy/Open", b"{}")
             until(self, lambda: b"faulty has stopped" in ask(node, operator, "GET", "/health/ready").text)
             for token in (None, writer, new_token()):
-                said = ask(node, token, "GET", "/health/ready")
+                said = ask(node, token, "GET", "/health/ready?role=write")
                 self.assertEqual((said.status, b"faulty" in said.text), (503, False))
 
     def test_routes_says_which_groups_are_served(self) -> None:

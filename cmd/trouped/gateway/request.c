@@ -216,7 +216,7 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->position = request->places.sees;
 	}
 	const struct td_native *native = request->routed.route->native;
-	if (native != NULL && native->open) {
+	if (native != NULL && native->handle == td_health_ready) {
 		td_request_call_own(request, TD_DEADLINE_MS);
 	} else if (request->terms.differs &&
 		   td_guard_may(request->gateway->options.guard, &request->who.caller, in)) {
