@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <troupe/client.h>
 #include <troupe/queue.h>
 #include <unistd.h>
 
@@ -402,6 +403,9 @@ static void says_why_it_cannot_open(void **state)
 	options.listen = queue_url; /* in use */
 	assert_null(troupe_queue_open(&options, error, sizeof(error)));
 	assert_non_null(strstr(error, queue_url));
+	const struct troupe_credentials credentials = {.token = "troupe_cut"};
+	assert_null(troupe_queue_open_with(&options, &credentials, error, sizeof(error)));
+	assert_non_null(strstr(error, "cut off"));
 	options.load = NULL;
 	assert_null(troupe_queue_open(&options, NULL, 0));
 }
