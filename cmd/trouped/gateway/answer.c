@@ -156,7 +156,7 @@ static uint64_t parked_in(struct rt_bytes view)
 {
 	static const char name[] = "],\"position\":";
 	static const char parked[] = ",\"parked\":";
-	const char *end = memrchr(view.data, ']', view.size);
+	const char *end = view.size == 0 ? NULL : memrchr(view.data, ']', view.size);
 	size_t left = end == NULL ? 0 : view.size - (size_t)((const uint8_t *)end - view.data);
 	const char *at = left < sizeof(name) || memcmp(end, name, sizeof(name) - 1) != 0
 				 ? NULL
