@@ -131,11 +131,12 @@ class Alone(SafeCluster):
     def test_secrets_are_neither_in_the_process_list_nor_in_a_core_file(self) -> None:
         token, password = new_token(), "open-sesame"
         invitation = token + "." + "ab" * 32
-        for k, (safety, args, env) in enumerate((
-                (["--invite=" + invitation], [], {}), (list(AUTO), [], {"TROUPE_INVITE": invitation}),
-                ([], ["--view", f"postgresql://me:{password}@127.0.0.1:9/db"], {}),
-                ([], [f"--view=postgresql://127.0.0.1:9/db?password={password}"], {}))):
-            node = self.member(f"n{k}", *safety, args=["--join", "tcp://127.0.0.1:9", *args], env=env)
+        starts: list[tuple[list[str], dict[str, str]]] = [
+            (["--invite=" + invitation], {}), ([], {"TROUPE_INVITE": invitation}),
+            (["--view", f"postgresql://me:{password}@127.0.0.1:9/db"], {}),
+            ([f"--view=postgresql://127.0.0.1:9/db?password={password}"], {})]
+        for k, (args, env) in enumerate(starts):
+            node = self.member(f"n{k}", args=["--join", "tcp://127.0.0.1:9", *args], env=env)
             node.start(wait=False)
             self.logs(node, "joining the cluster")
             seen = read(f"/proc/{node.pid}/cmdline") + node.log()
