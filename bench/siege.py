@@ -144,6 +144,8 @@ class Caller:
         self.cluster, self.context = cluster, ssl.create_default_context(cafile=cluster.ca)
         self.ports = {"rpc": node.port, "https": int(re.findall(r"https://127\.0\.0\.1:(\d+)", node.says())[0]),
                       "nodes": node.cluster_port}
+        self.as_node = ssl.create_default_context(cafile=cluster.ca)
+        self.as_node.set_ecdh_curve("prime256v1")  # Nodes begin with a quick one, whatever openssl.cnf says.
         self.client, self.web = self.new_client(), self.new_web()
         self.client.command("account", "ann", "Open")
 
@@ -164,7 +166,7 @@ class Caller:
             with contextlib.closing(self.new_web()) as web:
                 return ask_by_http(web, self.cluster.token) == 200
         with socket.create_connection((HOST, self.ports[door]), PATIENCE_S) as sock:
-            self.context.wrap_socket(sock, server_hostname=HOST).close()
+            self.as_node.wrap_socket(sock, server_hostname=HOST).close()
             return True
 
 
