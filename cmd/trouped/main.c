@@ -470,8 +470,10 @@ static int daemon_serve(struct house *house)
 static int daemon_run(struct house *house)
 {
 	rt_log_set_level(house->config.log_level);
-	/* They are for other clusters: this node calls only itself. */
-	if (house->config.feed.count == 0) {
+	/* Else they are for other clusters. Without TLS there are no invitations: it joins with a token. */
+	bool calls_others = house->config.feed.count > 0 ||
+			    (house->config.safety.required && !house->config.safety.encrypts);
+	if (!calls_others) {
 		/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
 		unsetenv("TROUPE_TOKEN");
 		unsetenv("TROUPE_TOKEN_FILE");

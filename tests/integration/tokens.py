@@ -461,6 +461,14 @@ class Cluster(ClusterTest):
             until(self, lambda: client.query("account", "ann", "Balance").code == OK)
 
 
+class WithoutTls(unittest.TestCase):
+    def test_a_node_joins_with_the_token_of_an_admin(self) -> None:
+        with SafeNode(tls=False) as first:
+            admin = first.token("admin", "admin")
+            with SafeNode(tls=False, env={"TROUPE_TOKEN": admin}, args=["--join", first.url], timeout=30) as second:
+                self.assertEqual(len(ask(second, admin, call(wire.CLUSTER, name="status")).payload["nodes"]), 2)
+
+
 class ViewNode(unittest.TestCase):
     def test_it_asks_its_cluster_and_takes_no_token_once_its_own_is_revoked(self) -> None:
         with SafeNode(tls=False) as writer:
