@@ -18,7 +18,8 @@
 #define PR_TOKEN_PREFIX     "troupe_"
 #define PR_TOKEN_CHARS      55u
 #define PR_TOKEN_HASH_BYTES 32u
-/* At a node's own socket, which needs no token: this and a name stand for the token of that name. */
+/* At a node's own socket, which needs no token: this and a name stand for the token of that name,
+ * and this alone for none. */
 #define PR_TOKEN_AS         "as:"
 #define PR_LOCAL_SOCKET     "local.sock" /* in the folder of a node that asks for tokens */
 

@@ -19,7 +19,7 @@ static struct troupe_client *job_open_client(const struct td_job *job, char erro
 	const struct troupe_client_options options = {.url = jobs->url};
 	struct troupe_credentials credentials = {.token = job->token};
 	char as[sizeof(PR_TOKEN_AS) + LD_NAME_CHARS];
-	if (job->terms.by[0] != '\0' && jobs->local) {
+	if (jobs->local) {
 		snprintf(as, sizeof(as), PR_TOKEN_AS "%s", job->terms.by);
 		credentials.token = as;
 	} else if (job->terms.by[0] != '\0' && job->token[0] == '\0') {

@@ -421,6 +421,11 @@ class Loads(unittest.TestCase):
                 node.revoke("admin")
                 until(self, lambda: b"tokens are not known" in ask(views, None, "GET", "/health/ready").text)
 
+    def test_a_load_without_a_token_has_no_name(self) -> None:
+        with SafeNode(args=["--shards", "4", "--tokens", "optional"]) as node:
+            self.assertEqual(upload(self, node, None)["state"], "done")
+            self.assertEqual(set(events_by(node, node.token("admin", "admin"))), {None})
+
     def test_a_load_that_was_cut_off_goes_on_as_its_sender_or_not_at_all(self) -> None:
         with SafeNode(tls=False, args=["--shards", "4"]) as node:
             admin = node.token("admin", "admin")

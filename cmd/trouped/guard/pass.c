@@ -230,6 +230,9 @@ static enum td_found pass_identify_local(struct td_guard *guard, struct rt_bytes
 		out->holder = guard->local;
 		return TD_FOUND_GOOD;
 	}
+	if (token.size == word) {
+		return TD_FOUND_GOOD;
+	}
 	uv_mutex_lock(&guard->lock);
 	struct td_holder *holder =
 		td_holders_named(guard, rt_bytes_of(token.data + word, token.size - word));
