@@ -403,12 +403,13 @@ class Secrets(unittest.TestCase):
 
             def allow() -> None:
                 os.chdir(folder)
+                signal.signal(signal.SIGQUIT, signal.SIG_DFL)  # A shell has its background jobs ignore it.
                 resource.setrlimit(resource.RLIMIT_CORE, (1 << 20, resource.getrlimit(resource.RLIMIT_CORE)[1]))
 
             with make(preexec=allow, **more) as node:
                 node.signal(signal.SIGQUIT)
-                ended = os.waitid(os.P_PID, node.pid, os.WEXITED | os.WNOWAIT)
-                return ended is not None and ended.si_code == os.CLD_DUMPED
+                ended = until(self, lambda: os.waitid(os.P_PID, node.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG))
+                return bool(ended.si_code == os.CLD_DUMPED)
 
         if resource.getrlimit(resource.RLIMIT_CORE)[1] == 0 or not dumps(Node):
             self.skipTest("this system makes no core files")
