@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """What a noisy customer costs a quiet one, on a node with encryption and tokens.
 
-    bench/neighbour.py [--rounds 5] [--seconds 3] [--rate 5000] [--limit 1000]
+    bench/neighbour.py [--rounds 21] [--seconds 1] [--rate 5000] [--limit 1000]
 
-The quiet one sends durable commands at --rate. The noisy one has a token for --limit calls a second, and sends all that
-it can. In each round the quiet one's p99 is measured alone and beside each sort of noise; the ratios are the medians of
-the rounds' own. Ends with 1 if a command of the quiet one fails, or a ratio of a limited token is over 1.3.
+The quiet one sends durable commands at --rate. The noisy one has a token for --limit calls a second, and sends all
+that it can. In each round the quiet one's p99 is measured alone and beside each sort of noise; rounds are many and
+short, since one slow sync decides a p99, and the ratios are those of the medians. Ends with 1 if a command of the
+quiet one fails, or a ratio of a limited token is over 1.3.
 """
 
 import argparse
@@ -103,7 +104,7 @@ def quiet(node: SafeNode, token: str, *words: str) -> dict[str, Any]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
-    for name, default in (("rounds", 5), ("seconds", 3), ("rate", 5000), ("limit", 1000)):
+    for name, default in (("rounds", 21), ("seconds", 1), ("rate", 5000), ("limit", 1000)):
         parser.add_argument("--" + name, type=int, default=default)
     args = parser.parse_args()
     p99s: dict[str, list[float]] = {name: [] for name, _, _ in NOISES}
@@ -115,14 +116,14 @@ def main() -> int:
         for number in range(args.rounds):
             for name, noise, limited in random.Random(number).sample(NOISES, len(NOISES)):
                 with noise(node, tokens[limited]):
-                    p99s[name].append(quiet(node, own, "--rate", str(args.rate), "--warm-up", "1", "--seconds",
+                    p99s[name].append(quiet(node, own, "--rate", str(args.rate), "--warm-up", "300ms", "--seconds",
                                             str(args.seconds), "--command", 'Deposit {"amount": 1}')["p99Us"])
     missed = False
     for name, _, limited in NOISES:
-        ratios = [beside / alone for beside, alone in zip(p99s[name], p99s["alone"])]
-        missed |= limited and statistics.median(ratios) > P99_WITHIN
-        print(f"{name:40} p99 {statistics.median(p99s[name]):8,.0f} us  {statistics.median(ratios):5.2f}x "
-              f"({min(ratios):.2f} to {max(ratios):.2f})")
+        low, median, high = statistics.quantiles(p99s[name], n=4)
+        ratio = median / statistics.median(p99s["alone"])
+        missed |= limited and ratio > P99_WITHIN
+        print(f"{name:40} p99 {median:8,.0f} us  {ratio:5.2f}x  (quartiles {low:,.0f} and {high:,.0f} us)")
     return int(missed)
 
 
