@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, Quarantined, aggregate, t, work } from "troupe";
-import { all, counter, evolved, range, working } from "./bed.js";
+import { all, counter, evolved, range, until, working } from "./bed.js";
 
 const client = new Client();
 
@@ -51,13 +51,16 @@ test("a snapshot serves the next worker, unless its version was raised", async (
   await working([counter("long")], async () => {
     for (const n of [1, 1, 1]) await client.send("long", "a", "Add", { n, times: 1000 });
   });
-  for (const snapshotVersion of [1, 2]) {
+  const evolvedBy = async (snapshotVersion: number) => {
     evolved.count = 0;
     await working([counter("long", 1, snapshotVersion)], async () =>
       assert.equal(await client.query("long", "a", "Total"), 3000),
     );
-    assert.equal(evolved.count === 3000, snapshotVersion === 2);
-  }
+    return evolved.count;
+  };
+  // The node stores a snapshot some time after its answer.
+  await until(async () => (await evolvedBy(1)) < 3000);
+  assert.equal(await evolvedBy(2), 3000);
 });
 
 test("old events are upcast; those that a program cannot read are never guessed at", async () => {
