@@ -3,11 +3,12 @@
 # The library holds the client and the receiver of queues, without the runtime, and shows troupe_*
 # only.
 LIB_VERSION := 0
-LIB_BASE    := proto/client/url.c runtime/base/assert.c runtime/base/err.c runtime/base/text.c
+LIB_BASE    := proto/client/url.c proto/token.c runtime/base/assert.c runtime/base/err.c runtime/base/text.c \
+	runtime/tls/fingerprint.c
 LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/credentials.c \
 	proto/client/flights.c proto/client/nodes.c proto/client/pending.c proto/event_page.c \
 	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/lost.c proto/queue/receiver.c \
-	proto/queue/sequence.c proto/token.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
+	proto/queue/sequence.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
 # What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its
 # table (proto/client/lines.h). Programs that are linked without it have no tls+tcp.
 LIB_TLS     := proto/client/lines.c proto/client/link.c runtime/base/date.c runtime/base/instant.c \

@@ -32,6 +32,7 @@ runtime_SRCS := \
 	runtime/tls/authority.c \
 	runtime/tls/certificate.c \
 	runtime/tls/crowd.c \
+	runtime/tls/fingerprint.c \
 	runtime/tls/identity.c \
 	runtime/tls/pem.c \
 	runtime/tls/stream.c \

@@ -1,6 +1,5 @@
 #include "proto/client/credentials.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <strings.h>
@@ -11,7 +10,6 @@
 #define TOKEN_FILE_MAX 4096u
 #define PEM_FILE_MAX   (4u * 1024u * 1024u)
 #define PATH_ROOM      4096u
-#define DIGITS         64u
 
 static const char *credentials_from_environment(const char *name)
 {
@@ -123,33 +121,6 @@ rt_err pr_credentials_token(
 
 /* ---- authorities ---- */
 
-/* Also as `openssl x509 -fingerprint -sha256` and browsers show one. How many digits it has; -1:
- * it is not meant as one. */
-static int trust_read_fingerprint(struct rt_bytes text, char out[RT_TLS_FINGERPRINT])
-{
-	static const char *const fronts[] = {"sha256 fingerprint=", "sha256:", "sha-256:"};
-	size_t at = 0, count = 0;
-	for (size_t i = 0; at == 0 && i < sizeof(fronts) / sizeof(fronts[0]); i++) {
-		at = credentials_begin(text, fronts[i]) ? strlen(fronts[i]) : 0;
-	}
-	const bool named = at > 0;
-	char *digits = stpcpy(out, "sha256:");
-	for (; at < text.size; at++) {
-		if (isxdigit(text.data[at]) != 0) {
-			digits[count < DIGITS ? count : DIGITS] = (char)tolower(text.data[at]);
-			count++;
-		} else if (text.data[at] != ':' && text.data[at] != ' ') {
-			count = 0;
-			break;
-		}
-	}
-	digits[DIGITS] = '\0';
-	if (count != DIGITS) {
-		out[0] = '\0';
-	}
-	return named || count == DIGITS ? (int)(count < PATH_ROOM ? count : PATH_ROOM) : -1;
-}
-
 static struct rt_bytes trust_given(const char *given)
 {
 	return pr_url_bare(
@@ -170,13 +141,20 @@ static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt
 		return trust->pem.data != NULL ? RT_OK
 					       : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
-	int digits = trust_read_fingerprint(text, trust->fingerprint);
-	if (digits < 0 || digits == DIGITS) {
-		return digits < 0 ? RT_E_NOTFOUND : RT_OK;
+	char typed[4 * RT_TLS_FINGERPRINT];
+	struct rt_errinfo why = {0};
+	int size = snprintf(typed, sizeof(typed), "%.*s", (int)text.size, (const char *)text.data);
+	if (size >= (int)sizeof(typed) || strlen(typed) != text.size) {
+		return RT_E_NOTFOUND;
 	}
-	return rt_errinfo_set(info, RT_E_INVAL,
-		"%s: a fingerprint is sha256: and 64 hexadecimal digits, found %d%s", trust->source,
-		digits, digits == 0 ? " or other letters" : "");
+	if (rt_tls_fingerprint_parse(typed, trust->fingerprint, &why) == RT_OK) {
+		return RT_OK;
+	}
+	bool meant = credentials_begin(text, RT_TLS_DIGEST) ||
+		     credentials_begin(text, "sha-256:") ||
+		     credentials_begin(text, "sha256 fingerprint=");
+	return meant ? rt_errinfo_set(info, RT_E_INVAL, "%s: %s", trust->source, why.text)
+		     : RT_E_NOTFOUND;
 }
 
 rt_err pr_trust_init(

@@ -1,71 +1,23 @@
 /* What a certificate says, in texts that may be printed: a stranger wrote them. */
 #include <arpa/inet.h>
-#include <ctype.h>
 #include <openssl/err.h>
 #include <stdio.h>
-#include <strings.h>
 #include <time.h>
 
 #include "runtime/base/instant.h"
-#include "runtime/base/text.h"
 #include "runtime/tls/tls_core.h"
-
-#define PREFIX "sha256:"
-#define DIGITS 64u
 
 void rt_certificate_fingerprint(const X509 *certificate, char out[RT_TLS_FINGERPRINT])
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
 	unsigned size = 0;
-	memcpy(out, PREFIX, sizeof PREFIX);
+	memcpy(out, RT_TLS_DIGEST, sizeof RT_TLS_DIGEST);
 	if (X509_digest(certificate, EVP_sha256(), digest, &size) != 1) {
 		return;
 	}
 	for (size_t i = 0; i < size; i++) {
-		(void)snprintf(out + strlen(PREFIX) + 2 * i, 3, "%02x", digest[i]);
+		(void)snprintf(out + strlen(RT_TLS_DIGEST) + 2 * i, 3, "%02x", digest[i]);
 	}
-}
-
-static struct rt_bytes fingerprint_without(struct rt_bytes text, const char *word)
-{
-	const size_t size = strlen(word);
-	if (text.size < size || strncasecmp((const char *)text.data, word, size) != 0) {
-		return text;
-	}
-	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
-}
-
-rt_err rt_tls_fingerprint_parse(
-	const char *typed, char out[RT_TLS_FINGERPRINT], struct rt_errinfo *info)
-{
-	static const char *const heads[] = {"sha256", "sha-256", "fingerprint", "="};
-	struct rt_bytes text = rt_text_trim(rt_bytes_str(typed));
-	for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
-		text = fingerprint_without(text, heads[i]);
-	}
-	char clean[RT_TLS_FINGERPRINT] = PREFIX;
-	size_t count = 0;
-	for (size_t i = 0, blank = 0; i<text.size; i += blank> 0 ? blank : 1) {
-		const uint8_t c = text.data[i];
-		blank = c == ':' ? 1 : rt_text_blank(rt_bytes_of(text.data + i, text.size - i));
-		if (blank == 0 && !isxdigit(c)) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"a fingerprint is sha256: and 64 digits of 0-9 and a-f; character "
-				"%zu is '%c'",
-				(size_t)((const char *)text.data - typed) + i + 1,
-				c >= ' ' && c <= '~' ? c : '?');
-		}
-		if (blank == 0 && count++ < DIGITS) {
-			clean[strlen(PREFIX) + count - 1] = (char)tolower(c);
-		}
-	}
-	if (count != DIGITS) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"a fingerprint is sha256: and 64 digits of 0-9 and a-f; this has %zu%s",
-			count, count == 40 ? ", like one of SHA-1" : "");
-	}
-	memcpy(out, clean, sizeof clean);
-	return RT_OK;
 }
 
 static void certificate_append(char *out, size_t room, struct rt_bytes text)

@@ -23,7 +23,8 @@
 #include "runtime/base/err.h"
 
 #define RT_TLS_FIRST_BYTE    0x16u /* of every client, and of no other protocol that nodes speak */
-#define RT_TLS_FINGERPRINT   72u   /* "sha256:", 64 digits of a certificate's DER, and the NUL */
+#define RT_TLS_DIGEST        "sha256:"
+#define RT_TLS_FINGERPRINT   72u /* "sha256:", 64 digits of a certificate's DER, and the NUL */
 #define RT_TLS_BINDING_BYTES 32u
 #define RT_TLS_CHAIN_BYTES   32768
 #define RT_TLS_PEM_BYTES     (4u << 20)

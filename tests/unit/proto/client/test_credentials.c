@@ -88,7 +88,7 @@ static void what_is_wrong_is_said_without_the_token(void **state)
 	assert_err(pr_trust_init(&trust, path, "C", &info), RT_E_INVAL);
 	assert_says("has no certificate in PEM");
 	assert_err(pr_trust_init(&trust, "sha256:" HALF, "C", &info), RT_E_INVAL);
-	assert_says("64 hexadecimal digits, found 32");
+	assert_says("64 hexadecimal digits; this has 32");
 	assert_false(troupe_client_open(
 		&(struct troupe_client_options){.url = TOKEN}, info.text, sizeof(info.text)));
 	assert_says("a token");
@@ -97,7 +97,7 @@ static void what_is_wrong_is_said_without_the_token(void **state)
 static void a_fingerprint_is_read_as_tools_show_it(void **state)
 {
 	const char *const typed[] = {"sha256:" HALF HALF, " 'SHA256:" HALF HALF "'\r", HALF HALF,
-		"sha256 Fingerprint=" COLONS ":" COLONS, path};
+		"sha256 Fingerprint=" COLONS ":" COLONS, "sha256:" HALF "\xc2\xa0" HALF, path};
 	(void)state;
 	save("sha256:" HALF HALF "\r\n", 73);
 	for (size_t i = 0; i < sizeof(typed) / sizeof(typed[0]); i++) {
