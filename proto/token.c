@@ -11,7 +11,7 @@
 
 void pr_token_make(char out[PR_TOKEN_CHARS + 1])
 {
-	uint8_t chance[(PR_TOKEN_CHARS - PREFIX_CHARS) / 2];
+	uint8_t chance[PR_TOKEN_DIGITS / 2];
 	int made = getentropy(chance, sizeof(chance));
 	RT_ASSERT(made == 0);
 	memcpy(out, PR_TOKEN_PREFIX, PREFIX_CHARS);
@@ -50,6 +50,17 @@ static struct rt_bytes token_bare(struct rt_bytes text)
 bool pr_token_is_meant(struct rt_bytes text)
 {
 	return token_begins(token_bare(text), PR_TOKEN_PREFIX);
+}
+
+char *pr_token_find(const char *text, size_t digits)
+{
+	for (char *at; (at = strcasestr(text, PR_TOKEN_PREFIX)) != NULL; text = at) {
+		at += PREFIX_CHARS;
+		if (strspn(at, "0123456789abcdefABCDEF") >= digits) {
+			return at;
+		}
+	}
+	return NULL;
 }
 
 const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])

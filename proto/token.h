@@ -16,6 +16,7 @@
 #include "runtime/base/err.h"
 
 #define PR_TOKEN_PREFIX     "troupe_"
+#define PR_TOKEN_DIGITS     48u
 #define PR_TOKEN_CHARS      55u
 #define PR_TOKEN_HASH_BYTES 32u
 /* At a node's own socket, which needs no token: this and a name stand for the token of that name,
@@ -29,6 +30,8 @@ void pr_token_make(char out[PR_TOKEN_CHARS + 1]);
 RT_NODISCARD const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1]);
 /* It is meant to be one of ours, good or not; other texts may be an application's own. */
 bool pr_token_is_meant(struct rt_bytes text);
+/* The digits of the first token in a text that has at least so many of them; NULL: there is none. */
+char *pr_token_find(const char *text, size_t digits);
 void pr_token_hash(const char token[PR_TOKEN_CHARS + 1], uint8_t out[PR_TOKEN_HASH_BYTES]);
 
 #endif

@@ -126,11 +126,7 @@ rt_err td_safety_derive(struct td_config *config, struct rt_errinfo *info)
 
 void td_safety_blot(char *text)
 {
-	for (char *at = text; (at = strcasestr(at, PR_TOKEN_PREFIX)) != NULL;) {
-		at += sizeof(PR_TOKEN_PREFIX) - 1;
-		if (strspn(at, "0123456789abcdefABCDEF") < BLOT_DIGITS) {
-			continue;
-		}
+	for (char *at = text; (at = pr_token_find(at, BLOT_DIGITS)) != NULL;) {
 		for (; isalnum((unsigned char)*at); at++) {
 			*at = '*';
 		}

@@ -70,19 +70,6 @@ static bool is_address(const char *text)
 	return port != NULL && port > text && strchr(text, '/') == NULL && is_port(port + 1);
 }
 
-/* URLs are repeated in messages and logs. */
-static bool url_has_token(const char *text)
-{
-	for (const char *at = strcasestr(text, PR_TOKEN_PREFIX); at != NULL;
-		at = strcasestr(at + 1, PR_TOKEN_PREFIX)) {
-		const size_t front = strlen(PR_TOKEN_PREFIX);
-		if (front + strspn(at + front, "0123456789abcdefABCDEF") >= PR_TOKEN_CHARS) {
-			return true;
-		}
-	}
-	return false;
-}
-
 bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size)
 {
 	char given[PR_URL_MAX - 8];
@@ -93,7 +80,8 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 	}
 	memcpy(given, text.data, text.size);
 	given[text.size] = '\0';
-	if (url_has_token(given)) {
+	/* URLs are repeated in messages and logs. */
+	if (pr_token_find(given, PR_TOKEN_DIGITS) != NULL) {
 		return url_refuse(
 			why, why_size, "a URL has a token in it; that belongs in TROUPE_TOKEN");
 	}

@@ -85,18 +85,6 @@ static void caller_find_token(struct td_request *request)
 }
 
 /* ---- what applications see ---- */
-static bool caller_shows_token(const char *text)
-{
-	const size_t prefix = strlen(PR_TOKEN_PREFIX);
-	while ((text = strcasestr(text, PR_TOKEN_PREFIX)) != NULL) {
-		text += prefix;
-		if (strspn(text, "0123456789abcdefABCDEF") >= PR_TOKEN_CHARS - prefix) {
-			return true;
-		}
-	}
-	return false;
-}
-
 /* NULL: there are none. */
 static const char *caller_other_cookies(struct td_request *request, const char *rest)
 {
@@ -121,7 +109,7 @@ const char *td_caller_header(struct td_request *request, const char *name)
 			strstr(value, COOKIE) != NULL) {
 			value = caller_other_cookies(request, value);
 		}
-		if (value != NULL && !caller_shows_token(value)) {
+		if (value != NULL && pr_token_find(value, PR_TOKEN_DIGITS) == NULL) {
 			return value;
 		}
 	}
