@@ -5,6 +5,7 @@
  * that was open, and only gets the authority. */
 #include <stdio.h>
 
+#include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
@@ -123,8 +124,8 @@ static void entry_redeem(struct entry *entry)
 	redeem.name = name;
 	redeem.key = key;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
-		.type = rt_bytes_str("troupe.access"),
-		.id = rt_bytes_str("tokens"),
+		.type = rt_bytes_str(AC_TOKENS_TYPE),
+		.id = rt_bytes_str(AC_TOKENS_ID),
 		.name = rt_bytes_str("Redeem")};
 	entry_ask(entry, in, &redeem.base, entry_join);
 }

@@ -1,6 +1,7 @@
 /* troupe audit: the events of troupe.audit/trail, for people. */
 #include <inttypes.h>
 
+#include "actors/access/access.h"
 #include "cmd/event.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/plain.h"
@@ -9,9 +10,6 @@
 #include "cmd/troupe/commands.h"
 #include "proto/field.h"
 #include "runtime/base/clock.h"
-
-#define TRAIL_TYPE "troupe.audit"
-#define TRAIL_ID   "trail"
 
 static void audit_add_field(
 	const json_t *entry, const char *name, const char *before, struct pr_text *line)
@@ -62,8 +60,8 @@ static enum tr_exit audit_is_before(const struct tr_options *options, struct tro
 {
 	uint8_t request[24]; /* ReadEvents */
 	const struct troupe_call call = {.kind = TROUPE_EVENTS,
-		.type = TRAIL_TYPE,
-		.id = TRAIL_ID,
+		.type = AC_TRAIL_TYPE,
+		.id = AC_TRAIL_ID,
 		.payload = request,
 		.payload_size =
 			(size_t)(pr_number_put(pr_number_put(request, 1, seq), 2, 1) - request),
@@ -121,6 +119,7 @@ enum tr_exit tr_audit(const struct tr_options *options)
 {
 	uint64_t seq = 1;
 	enum tr_exit code = options->from != NULL ? audit_read_from(options, &seq) : TR_DONE;
-	return code == TR_DONE ? tr_read_events(options, TRAIL_TYPE, TRAIL_ID, seq, audit_add_line)
-			       : code;
+	return code == TR_DONE
+		       ? tr_read_events(options, AC_TRAIL_TYPE, AC_TRAIL_ID, seq, audit_add_line)
+		       : code;
 }

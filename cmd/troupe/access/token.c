@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <strings.h>
 
+#include "actors/access/access.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/access/reach.h"
@@ -44,8 +45,8 @@ static enum tr_exit token_call(const struct tr_options *options, enum troupe_kin
 	const char *name, struct pr_text *json, json_t **out)
 {
 	const struct troupe_call call = {.kind = kind,
-		.type = "troupe.access",
-		.id = "tokens",
+		.type = AC_TOKENS_TYPE,
+		.id = AC_TOKENS_ID,
 		.name = name,
 		.payload = json->data,
 		.payload_size = json->size,
