@@ -72,7 +72,8 @@ class Https(Case):
         trust, token = ("-X", "POST", "--cacert", str(self.node.ca)), ("--oauth2-bearer", self.token)
         self.assertIn("accountId", self.curl(*trust, *token).stdout)
         self.assertIn("needs a token", self.curl(*trust).stdout)
-        self.assertEqual(self.curl(*token).returncode, 60, "it does not know the authority")
+        with SafeNode() as other:
+            self.assertEqual(self.curl("--cacert", str(other.ca), *token).returncode, 60, "another authority")
         self.assertEqual(self.curl("-X", "POST", *token, scheme="http").stdout,
                          '{"error":"this port speaks TLS: use https://"}')
 
