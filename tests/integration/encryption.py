@@ -7,7 +7,6 @@ from those with a token. How long the others wait meanwhile is measured by bench
 import contextlib
 import os
 import resource
-import select
 import socket
 import ssl
 import struct
@@ -21,7 +20,7 @@ from typing import Iterator
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from node import trouped, until  # noqa: E402
-from safe import SafeNode, new_token, wire  # noqa: E402
+from safe import SafeNode, has_ended, hello, new_token, wire  # noqa: E402
 
 HANDSHAKES = 1024  # RT_CROWD_HANDSHAKES
 WEAK = {"TLS 1.0": ("-tls1", "ALL", "alert protocol version"),
@@ -42,20 +41,6 @@ def certificates(folder: str) -> tuple[str, str, str]:
     make("node", "-newkey", "rsa:2048", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE",
          "-addext", "subjectAltName=IP:127.0.0.1")
     return f"{folder}/node.pem", f"{folder}/node.key", f"{folder}/ca.pem"
-
-
-def hello() -> bytes:
-    """The first words of a client."""
-    out = ssl.MemoryBIO()
-    with contextlib.suppress(ssl.SSLWantReadError):
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), out, server_hostname="node").do_handshake()
-    return out.read()
-
-
-def has_ended(sock: socket.socket) -> bool:
-    poll = select.poll()
-    poll.register(sock, select.POLLRDHUP)
-    return bool(poll.poll(0))
 
 
 class WithCertificates(unittest.TestCase):

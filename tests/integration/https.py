@@ -8,7 +8,6 @@ import json
 import os
 import re
 import resource
-import select
 import socket
 import ssl
 import subprocess
@@ -18,25 +17,9 @@ import unittest
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from node import until  # noqa: E402
-from safe import SafeNode  # noqa: E402
+from safe import SafeNode, has_ended, hello  # noqa: E402
 from streams import Stream  # noqa: E402
 from web import Web  # noqa: E402
-
-
-def hello() -> bytes:
-    """What a client says first."""
-    context, out = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
-    try:
-        context.wrap_bio(ssl.MemoryBIO(), out, server_hostname="localhost").do_handshake()
-    except ssl.SSLWantReadError:
-        pass
-    return out.read()
-
-
-def has_ended(sock: socket.socket) -> bool:
-    poll = select.poll()
-    poll.register(sock, select.POLLRDHUP)
-    return bool(poll.poll(0))
 
 
 class Case(unittest.TestCase):

@@ -10,10 +10,13 @@
 Standard library only.
 """
 import base64
+import contextlib
 import hashlib
 import os
 import secrets
+import select
 import socket
+import ssl
 import struct
 import sys
 from typing import Any
@@ -36,6 +39,20 @@ def addition(name: str, token: str, *rights: str, lasts_ms: int = 0, nodes: int 
     """The command Add."""
     return {"name": name, "hash": base64.b64encode(hashlib.sha256(token.encode()).digest()).decode(),
             "rights": list(rights), "lasts_ms": lasts_ms, "nodes": nodes, "limits": limits}
+
+
+def hello() -> bytes:
+    """The first words of a client."""
+    out = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), out, server_hostname="node").do_handshake()
+    return out.read()
+
+
+def has_ended(sock: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(sock, select.POLLRDHUP)
+    return bool(poll.poll(0))
 
 
 class LocalLink(wire.Link):
