@@ -63,9 +63,11 @@ static void node_door_status(struct ac_call *call, const char *why)
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
-static void node_door_answer(struct ac_call *call, const char *why)
+static void node_door_answer(struct sh_node *node, struct ac_call *call, const char *why)
 {
-	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
+	if (sh_node_is_presence(call)) {
+		sh_node_presence(node, call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		node_door_status(call, why);
 	} else {
 		call->out.retry_after_ms = RETRY_MS;
@@ -94,7 +96,7 @@ void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char
 	for (struct ac_call *next; chain != NULL; chain = next) {
 		next = chain->next;
 		chain->next = NULL;
-		node_door_answer(chain, why);
+		node_door_answer(node, chain, why);
 	}
 }
 
@@ -132,11 +134,8 @@ static bool node_door_take(struct sh_node *node, struct ac_call *call)
 		door->waiting_end = &call->next;
 	}
 	uv_mutex_unlock(&node->mutex);
-	if (state == SH_DOOR_SHUT && sh_node_is_presence(call)) {
-		sh_node_presence(node, call);
-		sh_node_return(call);
-	} else if (state == SH_DOOR_SHUT) {
-		node_door_answer(call, why);
+	if (state == SH_DOOR_SHUT) {
+		node_door_answer(node, call, why);
 	}
 	return state != SH_DOOR_OPEN;
 }
