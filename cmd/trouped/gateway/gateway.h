@@ -24,7 +24,8 @@ struct td_gateway_options {
 	const char *address; /* HOST:PORT; port 0: any */
 	bool any_port;       /* the port is in use: takes another one and says so */
 	const struct ac_registry *registry;
-	struct sh_node *node; /* NULL: all calls go to views */
+	struct sh_node *node;               /* NULL: all calls go to views */
+	const struct td_listener *listener; /* the other door, for /metrics; NULL: none */
 	struct td_listener_views views;
 	struct td_guard *guard;
 	struct rt_tls *tls;         /* NULL: plain HTTP */

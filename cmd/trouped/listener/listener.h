@@ -38,7 +38,8 @@ struct td_listener_views {
 struct td_listener_options {
 	const char *const *urls; /* tcp://, tls+tcp://, ipc://, ws:// */
 	size_t url_count;
-	struct sh_node *node; /* NULL: all calls go to views */
+	struct sh_node *node;               /* NULL: all calls go to views */
+	const struct ac_registry *registry; /* the types that calls are counted by; NULL: none */
 	struct td_listener_views views;
 	struct td_guard *guard;
 	struct rt_tls *tls; /* taken on tcp:// too, never on ws://; NULL: none is spoken */
