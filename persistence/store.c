@@ -3,6 +3,7 @@
 #include "persistence/db.h"
 #include "persistence/settle.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
 uint32_t ps_store_shard_count(const struct ps_store *store)
@@ -121,6 +122,10 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		.space_low = ps_store_space_low(store),
 		.failed = atomic_load_explicit(&store->failed, memory_order_acquire),
 	};
+	uint64_t began_ns = store_load(&store->counts.sync_began_ns), now_ns = rt_clock_now_ns();
+	out->syncing_ms =
+		began_ns != 0 && now_ns > began_ns ? (now_ns - began_ns) / RT_NS_PER_MS : 0;
+	rt_durations_read(&store->counts.sync_times, &out->sync_times);
 	if (out->failed) {
 		uv_mutex_lock(&store->lock);
 		memcpy(out->failure, store->failure, sizeof(out->failure));

@@ -22,6 +22,7 @@
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
+#include "runtime/base/durations.h"
 #include "runtime/base/err.h"
 
 struct ps_store;
@@ -198,7 +199,9 @@ RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg,
 struct ps_store_stats {
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
-	bool failed; /* a write or sync failed; text says which */
+	struct rt_durations_read sync_times;
+	uint64_t syncing_ms; /* the sync that is under way has taken so long */
+	bool failed;         /* a write or sync failed; text says which */
 	bool space_low;
 	char failure[256];
 };
