@@ -6,6 +6,7 @@ persistence_SRCS := \
 	persistence/crew.c \
 	persistence/db.c \
 	persistence/derived.c \
+	persistence/events.c \
 	persistence/files.c \
 	persistence/footer.c \
 	persistence/group.c \
