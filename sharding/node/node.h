@@ -135,5 +135,7 @@ void sh_node_hung_up(struct sh_node *node, uint64_t connection);
 /* JSON object for people and scrapers: store, shards, entities, scheduler, quarantined entities.
  * Waits for each worker in turn, so never on a worker. out is overwritten. */
 void sh_node_status(struct sh_node *node, struct pr_text *out);
+/* The same without "workers", and without waiting for any. Only while it serves (sh_node_shut). */
+void sh_node_glance(struct sh_node *node, struct pr_text *out);
 
 #endif

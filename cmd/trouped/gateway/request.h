@@ -65,6 +65,8 @@ struct td_request {
 	enum td_request_state state;
 	bool waits; /* for events: it is counted as a stream */
 
+	uint64_t began_ns, called_ns; /* the turns of its header and its last call; 0: counted */
+
 	struct td_front front;
 	const char *path; /* escaped, without scheme and host */
 	struct td_routed routed;
