@@ -58,6 +58,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/catalog_fetch.c \
 	actors/contract/codec.c \
 	actors/contract/content.c \
+	actors/entity/copy.c \
 	actors/entity/decide.c \
 	actors/contract/declared.c \
 	actors/contract/declared_check.c \

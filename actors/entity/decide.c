@@ -2,6 +2,7 @@
 
 #include "actors/contract/blame.h"
 #include "actors/contract/content.h"
+#include "actors/contract/copy.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/places.h"
@@ -209,7 +210,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 {
 	struct ac_host *host = entity->shard->host;
 	int index = ac_type_command(entity->type, call->in.name);
-	if (index < 0) {
+	if (index < 0 && !ac_copy_is_command(call->in.name)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no command \"%.*s\"",
 			entity->aggregate->name, (int)call->in.name.size,
 			(const char *)call->in.name.data);
@@ -219,6 +220,10 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	call->out.seq = entity->seq;
 	if (!ac_decision_is_expected(call, entity->seq)) {
 		ac_decision_answer(entity, call);
+		return;
+	}
+	if (index < 0) {
+		ac_copy_take(entity, call);
 		return;
 	}
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];

@@ -119,6 +119,10 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 /* Sends an answer that rests on the state: at once, or when the entity's records are committed. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
+/* copy.c: writes the events of a command AC_COPY_COMMAND, or answers why not. Its id is new, and the
+ * entity is where the call expects it. */
+void ac_copy_take(struct ac_entity *entity, struct ac_call *call);
+
 /* stream.c: reads of an entity's stream that go to the store; on a shard that does not lead, of its
  * state too. */
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);

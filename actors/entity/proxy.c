@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "actors/contract/copy.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -109,7 +110,7 @@ void ac_proxy_unseat(struct ac_proxy *proxy)
 	ac_proxy_end_read(proxy);
 	ac_proxy_unask(proxy);
 	ac_seat_release(&proxy->seat);
-	proxy->begun = proxy->whole = false;
+	proxy->begun = proxy->whole = proxy->outrun = false;
 	proxy_set_phase(proxy, AC_PROXY_IDLE);
 }
 
@@ -210,6 +211,11 @@ bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call)
 	}
 }
 
+bool ac_proxy_is_copy(const struct ac_call *call)
+{
+	return call->in.kind == TROUPE__KIND__KIND_COMMAND && ac_copy_is_command(call->in.name);
+}
+
 bool ac_proxy_signature(
 	const struct ac_type *type, const struct ac_call *call, struct troupe_command_type *out)
 {
@@ -224,7 +230,7 @@ bool ac_proxy_signature(
 		out->message = index < 0 ? NULL : aggregate->queries[index].message;
 		out->reply = index < 0 ? NULL : aggregate->queries[index].reply;
 	}
-	return index >= 0;
+	return index >= 0 || ac_proxy_is_copy(call);
 }
 
 /* The events count too: a snapshot must not hide one from a program that does not know it. */
@@ -334,6 +340,14 @@ static bool proxy_take_seat(struct ac_proxy *proxy)
 }
 
 /* ---- what comes next ---- */
+static void proxy_copy(struct ac_proxy *proxy)
+{
+	proxy->full = false;
+	proxy->outrun = true;
+	ac_copy_take(proxy->entity, ac_calls_take(&proxy->calls));
+	proxy->seq = proxy->entity->seq;
+}
+
 static void proxy_step(struct ac_proxy *proxy)
 {
 	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
@@ -350,8 +364,11 @@ static void proxy_step(struct ac_proxy *proxy)
 	if (proxy->calls.count < count) {
 		return; /* Another call may be the first. */
 	}
-	if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {
-		ac_proxy_ask(proxy);
+	bool copies = ac_proxy_is_copy(proxy->calls.first);
+	if (proxy->outrun && !copies) {
+		ac_proxy_reseat(proxy);
+	} else if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {
+		(copies ? proxy_copy : ac_proxy_ask)(proxy);
 	} else if (proxy->whole) {
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);
 	} else if (proxy_is_committed(proxy)) {

@@ -178,6 +178,26 @@ rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 	return found;
 }
 
+rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
+	const struct ps_record *record, struct rt_errinfo *info)
+{
+	struct rt_bytes rest = record->events;
+	struct ps_event event;
+	while (ps_record_next_event(&rest, &event)) {
+		const struct event_name name = {
+			versions_type_of(record->pid), event.manifest, event.version};
+		uint8_t bytes[KEY_MAX];
+		const struct ps_meta_row row = {versions_key_of(bytes, &name), rt_bytes_of("", 1)};
+		uint64_t hash = rt_hash(row.key.data, row.key.size);
+		const struct ac_version *known = versions_place_of(versions, row.key, hash);
+		if (known == NULL || known->key == NULL) {
+			RT_TRY(ps_store_append(store, NULL, 0, &row, 1, info));
+			versions_remember(versions, row.key, hash, true);
+		}
+	}
+	return RT_OK;
+}
+
 /* ---- at the start ---- */
 struct check {
 	const struct ac_registry *registry;

@@ -36,6 +36,10 @@ RT_NODISCARD rt_err ac_versions_add(struct ac_versions *versions, struct ps_roun
 RT_NODISCARD rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, struct rt_bytes record, struct rt_errinfo *info);
 
+/* The same for a store without a writer, which is being filled. */
+RT_NODISCARD rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
+	const struct ps_record *record, struct rt_errinfo *info);
+
 /* RT_E_VERSION: the store may hold events that an aggregate of the registry does not know or cannot
  * read; info names the first. Types without an aggregate are told in the log. */
 RT_NODISCARD rt_err ac_versions_check(

@@ -7,6 +7,7 @@
 
 #include "actors/contract/blame.h"
 #include "actors/contract/content.h"
+#include "actors/contract/copy.h"
 #include "actors/contract/progress.h"
 #include "persistence/key.h"
 #include "proto/guard.h"
@@ -128,6 +129,21 @@ static void deed_make_id(const struct ac_deeds *deeds, const struct ac_deed *dee
 	out[15] = (uint8_t)(deed->count >> 8 | history_of(deeds, &deed->event) << 2);
 }
 
+bool ac_order_is(const struct ps_record *record, struct ac_process_step *out)
+{
+	const uint8_t *id = record->command_id.data;
+	char cause[AC_ORDER_CAUSE];
+	if (record->command_id.size != AC_ORDER_ID || record->depends_on.size == 0) {
+		return false;
+	}
+	*out = (struct ac_process_step){.offset = ps_get_u64(id + 4) & ((UINT64_C(1) << 48) - 1),
+		.shard = ps_get_u16(id + 4),
+		.index = ps_get_u16(id + 12),
+		.key = ps_get_u32(id)};
+	snprintf(cause, sizeof(cause), "%" PRIu32 ":%" PRIu64, out->shard, out->offset);
+	return rt_bytes_equal(record->depends_on, rt_bytes_str(cause));
+}
+
 static const char *deed_check(const struct troupe_orders *orders, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message)
 {
@@ -236,6 +252,9 @@ rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *e
 {
 	struct troupe_view_event view;
 	struct troupe_orders orders = {.deeds = deeds, .event = event, .deed = *deed};
+	if (event->by != NULL && ac_copy_is_by(rt_bytes_str(event->by))) {
+		return RT_OK;
+	}
 	RT_TRY(view_of(deeds, event, 0, &view, info));
 	RT_TRY(deed_blame(deeds, "react", &view, info));
 	deeds->process->react(&view, &orders);

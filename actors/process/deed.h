@@ -80,6 +80,9 @@ void ac_deeds_done(struct ac_deeds *deeds);
 struct ac_deed *ac_deed_new(const struct ac_projection_event *event); /* copies */
 void ac_deed_free(struct ac_deed *deed); /* with orders; none of them is away */
 
+/* Is it the record of an order? out: of which process manager, and for which event. */
+bool ac_order_is(const struct ps_record *record, struct ac_process_step *out);
+
 /* Runs react. *deed: NULL, or made before; made now when something was ordered. An error: the event
  * cannot be read, or react did what it must not; nothing is ordered then. */
 RT_NODISCARD rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *event,

@@ -55,6 +55,8 @@ class Process:
 
     async def _react(self, event: Stored[bytes], deliver: Deliver) -> None:
         """Returns when all commands are decided, also those that the function did not wait for."""
+        if event.by.startswith("copy:"):  # of troupe restore --only: it has happened before
+            return
         send = Send(deliver)
         try:
             try:

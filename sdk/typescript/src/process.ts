@@ -45,6 +45,7 @@ export class ProcessManager extends Subscriber<ProcessTools> {
 
   /** @internal Runs the function for an event, until all that it sent is decided. */
   async react(event: RawEvent, carry: (order: Order) => Promise<unknown>): Promise<void> {
+    if (event.envelope.by?.startsWith("copy:")) return; // of troupe restore --only: it has happened before
     const defects: unknown[] = [];
     let told: Promise<unknown> = Promise.resolve();
     let count = 0;
