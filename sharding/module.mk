@@ -82,6 +82,7 @@ sharding_SRCS := \
 	sharding/region/space.c \
 	sharding/region/strangers.c \
 	sharding/node/node_stand.c \
+	$(wildcard sharding/node/bulletins.c) \
 	sharding/node/node_status.c \
 	sharding/node/node_work.c \
 	sharding/region/tail.c \
