@@ -30,9 +30,18 @@ static void add_store(struct pr_text *text, const struct sh_node *node)
 	pr_text_str(text, ",");
 	NUMBER(text, "diskBytes", stats.disk_bytes);
 	NUMBER(text, "freeBytes", stats.free_space_bytes);
+	NUMBER(text, "lowBytes", SH_FREE_SPACE_LOW);
 	NUMBER(text, "memtableBytes", stats.memtable_bytes);
 	NUMBER(text, "blockCacheBytes", stats.block_cache_bytes);
 	NUMBER(text, "syncs", stats.syncs);
+	NUMBER(text, "syncNs", stats.sync_times.sum_ns);
+	pr_text_str(text, "\"syncSteps\":[");
+	for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
+		pr_text_str(text, i == 0 ? "" : ",");
+		pr_text_number(text, stats.sync_times.steps[i]);
+	}
+	pr_text_str(text, "],");
+	NUMBER(text, "syncingMs", stats.syncing_ms);
 	NUMBER(text, "records", stats.appended_records);
 	NUMBER(text, "recordBytes", stats.appended_bytes);
 	NUMBER(text, "indexBacklog", ps_indexer_backlog(node->indexer));
@@ -84,7 +93,8 @@ static void add_worker(
 			atomic_load_explicit(counters[i].value, memory_order_relaxed));
 	}
 	NUMBER(text, "leaderless", sh_region_unknown(region));
-	pr_text_str(text, "\"quarantined\":");
+	sh_region_status(region, text);
+	pr_text_str(text, ",\"quarantined\":");
 	sh_region_quarantined(region, text);
 	pr_text_str(text, ",\"processes\":");
 	ac_processes_status(processes, text);
@@ -123,7 +133,11 @@ static void status_visit(struct rt_worker *worker, struct rt_post *post)
 	struct status_walk *walk = (struct status_walk *)post;
 	struct sh_node *node = walk->node;
 	struct sh_region *region = node->regions[rt_worker_index(worker)];
-	pr_text_str(&walk->text, walk->next == 0 ? "" : ",");
+	if (walk->next == 0) {
+		pr_text_str(&walk->text, ",");
+		sh_region_nodes(region, &walk->text);
+	}
+	pr_text_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
 	add_worker(&walk->text, region, node->processes[rt_worker_index(worker)]);
 	(void)ac_processes_complain(node->processes[rt_worker_index(worker)],
 		walk->attention.size == 0, &walk->attention);
@@ -137,17 +151,28 @@ static void status_visit(struct rt_worker *worker, struct rt_post *post)
 	status_end(walk);
 }
 
-static void status_begin(struct status_walk *walk)
+static uint64_t status_silent_ms(const struct sh_node *node)
+{
+	uint64_t most = 0, now_ms = rt_clock_now_ms();
+	for (uint32_t i = 0; i < node->worker_count; i++) {
+		uint64_t ms = sh_region_silent_ms(node->regions[i], now_ms);
+		most = ms > most ? ms : most;
+	}
+	return most;
+}
+
+/* All that any thread may look at. The object stays open. */
+static void status_glance(struct status_walk *walk)
 {
 	struct sh_node *node = walk->node;
 	struct pr_text *text = &walk->text;
-	walk->post.run = status_visit;
 	ac_crashes_complain(&walk->attention);
 	pr_text_printf(text, "{\"version\":\"%s\",\"cluster\":\"%s\",", TROUPE_VERSION,
 		node->self.cluster);
 	NUMBER(text, "node", node->self.node);
 	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));
+	NUMBER(text, "silentMs", status_silent_ms(node));
 	pr_text_printf(text, "\"serving\":%s,", atomic_load(&node->failed) ? "false" : "true");
 	if (node->options.desk.status != NULL) {
 		node->options.desk.status(node->options.desk.arg, text, &walk->attention);
@@ -157,8 +182,22 @@ static void status_begin(struct status_walk *walk)
 	add_feeds(text, node->feed);
 	pr_text_str(text, ",\"sessions\":");
 	ac_sessions_status(node->sessions, text);
-	pr_text_str(text, ",\"workers\":[");
-	rt_worker_post_always(rt_system_worker(node->system, 0), &walk->post);
+}
+
+static void status_begin(struct status_walk *walk)
+{
+	status_glance(walk);
+	walk->post.run = status_visit;
+	rt_worker_post_always(rt_system_worker(walk->node->system, 0), &walk->post);
+}
+
+void sh_node_glance(struct sh_node *node, struct pr_text *out)
+{
+	struct status_walk walk = {.node = node};
+	status_glance(&walk);
+	pr_text_str(&walk.text, "}");
+	put_attention(&walk);
+	*out = walk.text;
 }
 
 void sh_node_answer_status(struct sh_node *node, struct ac_call *call)

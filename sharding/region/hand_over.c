@@ -89,13 +89,20 @@ static void hand_over_begin(struct sh_group *group, uint64_t node, uint64_t now_
 	hand_over->until_ms = now_ms + sh_replica_raft(group->replica)->settings.election_ms;
 }
 
-void sh_hand_over_end(struct sh_group *group)
+static void hand_over_forget(struct sh_group *group)
 {
 	if (group->hand_over.to != 0) {
 		group->region->hand_overs.count--;
 		group->hand_over.to = 0;
 		group->hand_over.asked = false;
 	}
+}
+
+void sh_hand_over_end(struct sh_group *group)
+{
+	group->region->counts.hand_overs +=
+		group->hand_over.asked && !sh_raft_leads(sh_replica_raft(group->replica));
+	hand_over_forget(group);
 }
 
 /* heir: 0: no node is ready, and it is tried again soon. */
@@ -131,7 +138,8 @@ void sh_hand_over_settle(struct sh_group *group)
 static void hand_over_give_up(struct sh_group *group, uint64_t now_ms)
 {
 	group->hand_over.quiet_until_ms = now_ms + QUIET_MS;
-	sh_hand_over_end(group);
+	group->region->counts.hand_overs_failed++;
+	hand_over_forget(group);
 	sh_calls_wake(group);
 }
 

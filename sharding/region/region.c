@@ -264,29 +264,3 @@ bool sh_region_serves(const struct sh_region *region, uint32_t shard)
 	return sh_region_owns(region, shard) &&
 	       region->groups[shard / region->options.worker_count].serve.state == SH_SERVING;
 }
-
-uint32_t sh_region_unknown(const struct sh_region *region)
-{
-	uint32_t unknown = 0;
-	for (uint32_t i = 0; i < region->count; i++) {
-		const struct sh_group *group = &region->groups[i];
-		uint64_t leader = sh_leader_of(group);
-		bool here = leader == region->options.node;
-		unknown += leader == 0 || (here && group->serve.state != SH_SERVING);
-	}
-	return unknown;
-}
-
-void sh_region_quarantined(struct sh_region *region, struct pr_text *out)
-{
-	pr_text_str(out, "[");
-	const struct ac_entity *first = LIST_FIRST(&region->host.quarantined), *e;
-	LIST_FOREACH (e, &region->host.quarantined, quarantine) {
-		pr_text_str(out, e == first ? "{\"entity\":" : ",{\"entity\":");
-		pr_text_json_string(out, ac_entity_pid(e));
-		pr_text_str(out, ",\"reason\":");
-		pr_text_json_string(out, rt_bytes_str(e->reason));
-		pr_text_str(out, "}");
-	}
-	pr_text_str(out, "]");
-}

@@ -125,5 +125,13 @@ const struct sh_replica *sh_region_replica(const struct sh_region *region, uint3
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Groups of this worker whose leader is not known. */
 uint32_t sh_region_unknown(const struct sh_region *region);
+/* Appends "groups":{...},"followers":[...]: how the groups of this worker stand, and the peers in those
+ * that it leads. */
+void sh_region_status(const struct sh_region *region, struct pr_text *out);
+/* Appends "replication":N,"nodes":[...] and a comma: the others, by the table that is known here.
+ * Nothing before there is one. */
+void sh_region_nodes(const struct sh_region *region, struct pr_text *out);
+/* How long its worker is overdue at a timer that fires four times a second. Any thread. */
+uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms);
 
 #endif

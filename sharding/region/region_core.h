@@ -168,6 +168,7 @@ struct sh_serve {
 	uint64_t staged;    /* the indexer has, or had at open, everything up to here */
 	struct ps_catchup catchup;
 	bool catching;        /* records that are not in memory are read for the indexer */
+	uint64_t heir_term;   /* in which it has campaigned because the leader asked it to */
 	uint32_t fills;       /* reasons so far to read the known command ids anew */
 	uint32_t catch_fills; /* as it was when catch-up began */
 	/* Why this node cannot read all of the log, which a newer one wrote: it keeps the copy,
@@ -177,6 +178,10 @@ struct sh_serve {
 void sh_serve_open(struct sh_group *group);
 /* Tells the leader of the group whether this node could take over and serve at once. */
 void sh_serve_tell(struct sh_group *group);
+static inline void sh_serve_inherits(struct sh_serve *serve, uint64_t term)
+{
+	serve->heir_term = term;
+}
 void sh_serve_lead(struct sh_group *group, uint64_t term);
 void sh_serve_follow(struct sh_group *group, uint64_t leader, const char *why);
 void sh_serve_committed(struct sh_group *group, uint64_t upto);
@@ -250,7 +255,7 @@ void sh_hand_over_prefer(struct sh_group *group, const Troupe__Cluster__Placemen
 	bool stays, uint64_t now_ms);
 /* The group begins to serve here. */
 void sh_hand_over_settle(struct sh_group *group);
-/* Leadership is gone, or the hand-over is given up. */
+/* The group is not served here any more. */
 void sh_hand_over_end(struct sh_group *group);
 /* At the end of each turn: those that can go on, or are over. */
 void sh_hand_overs_turn(struct sh_region *region, uint64_t now_ms);
@@ -309,10 +314,11 @@ void sh_renew(struct sh_region *region, uint64_t now_ms);
 
 /* ---- upkeep.c: what is looked at now and then ---- */
 struct sh_upkeep {
-	struct rt_timer slow;  /* disk space, idle entities */
-	struct rt_timer timer; /* removed logs, members, reports */
-	bool wanted;           /* some of it cannot wait for long */
-	bool soon;             /* the timer is set so */
+	struct rt_timer slow;    /* disk space, idle entities */
+	struct rt_timer timer;   /* removed logs, members, reports */
+	bool wanted;             /* some of it cannot wait for long */
+	bool soon;               /* the timer is set so */
+	_Atomic uint64_t due_ms; /* of the timer, for any thread; 0: it is not set */
 };
 void sh_upkeep_open(struct sh_upkeep *upkeep);
 void sh_upkeep_start(struct sh_region *region);
@@ -419,6 +425,12 @@ struct sh_region {
 	uint32_t remote_count; /* remote.c: calls under way */
 	bool progressed;       /* serve.c: more is committed, in this turn */
 	const void *readable;  /* region_host.c: the newest read that was told its fate */
+
+	/* ---- for the status, since the start ---- */
+	struct {
+		uint64_t commits, elections;            /* serve.c */
+		uint64_t hand_overs, hand_overs_failed; /* hand_over.c */
+	} counts;
 
 	/* ---- now and then ---- */
 	struct sh_upkeep upkeep;

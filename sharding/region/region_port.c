@@ -84,6 +84,9 @@ static void port_send(void *arg, const struct sh_message *message)
 	const struct sh_raft_message *head = &message->head;
 	enum sh_outgoing_kind kind =
 		head->type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
+	if (head->type == SH_MSG_VOTE && (head->flags & SH_FLAG_TRANSFER) != 0) {
+		sh_serve_inherits(&group->serve, head->term);
+	}
 	size_t size = sh_message_size(message);
 	uint8_t *at = (head->flags & SH_FLAG_TELL) != 0
 			      ? sh_notices_room(region, head->to, size)

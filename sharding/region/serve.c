@@ -181,6 +181,10 @@ void sh_serve_prepare(struct sh_group *group)
 
 void sh_serve_lead(struct sh_group *group, uint64_t term)
 {
+	const struct sh_members *members =
+		&sh_raft_members(sh_replica_raft(group->replica))->members;
+	group->region->counts.elections +=
+		term != group->serve.heir_term && sh_members_voter_count(members) > 1;
 	group->serve.state = SH_PREPARING;
 	group->serve.term = term;
 	sh_leader_set(group, group->region->options.node);
@@ -246,6 +250,9 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 
 void sh_serve_committed(struct sh_group *group, uint64_t upto)
 {
+	if (group->serve.state == SH_SERVING) {
+		group->region->counts.commits += upto - group->serve.committed;
+	}
 	group->serve.committed = upto;
 	serve_stage(group);
 	serve_publish(group, upto);

@@ -17,12 +17,27 @@ static void upkeep_slow(struct rt_worker *worker, struct rt_timer *timer)
 	rt_timer_start(worker, timer, SLOW_MS);
 }
 
+static void upkeep_after(struct sh_region *region, uint32_t ms)
+{
+	struct rt_worker *worker = region->host.worker;
+	rt_timer_start(worker, &region->upkeep.timer, ms);
+	atomic_store_explicit(
+		&region->upkeep.due_ms, rt_worker_now_ms(worker) + ms, memory_order_relaxed);
+}
+
+uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms)
+{
+	uint64_t due_ms = atomic_load_explicit(&region->upkeep.due_ms, memory_order_relaxed);
+	return due_ms != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
+}
+
 static void upkeep_run(struct rt_worker *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.timer);
 	struct sh_upkeep *upkeep = &region->upkeep;
 	uint64_t now_ms = rt_worker_now_ms(worker);
 	if (sh_region_is_dropped(region)) {
+		upkeep->due_ms = 0;
 		return;
 	}
 	upkeep->wanted = region->hand_overs.count > 0;
@@ -30,7 +45,7 @@ static void upkeep_run(struct rt_worker *worker, struct rt_timer *timer)
 	sh_reconcile(region, now_ms);
 	sh_report_tick(region, now_ms);
 	upkeep->soon = upkeep->wanted;
-	rt_timer_start(worker, timer, upkeep->soon ? SOON_MS : CALM_MS);
+	upkeep_after(region, upkeep->soon ? SOON_MS : CALM_MS);
 }
 
 void sh_upkeep_open(struct sh_upkeep *upkeep)
@@ -43,7 +58,7 @@ void sh_upkeep_start(struct sh_region *region)
 {
 	sh_space_tick(region);
 	rt_timer_start(region->host.worker, &region->upkeep.slow, SLOW_MS);
-	rt_timer_start(region->host.worker, &region->upkeep.timer, SOON_MS);
+	upkeep_after(region, SOON_MS);
 }
 
 void sh_upkeep_turn(struct sh_region *region)
@@ -51,7 +66,7 @@ void sh_upkeep_turn(struct sh_region *region)
 	struct sh_upkeep *upkeep = &region->upkeep;
 	if ((upkeep->wanted || region->report.soon) && !upkeep->soon) {
 		upkeep->soon = true;
-		rt_timer_start(region->host.worker, &upkeep->timer, SOON_MS);
+		upkeep_after(region, SOON_MS);
 	}
 }
 
@@ -59,4 +74,5 @@ void sh_upkeep_stop(struct sh_region *region)
 {
 	rt_timer_stop(region->host.worker, &region->upkeep.slow);
 	rt_timer_stop(region->host.worker, &region->upkeep.timer);
+	region->upkeep.due_ms = 0;
 }

@@ -83,6 +83,7 @@ static void gateway_answer(struct td_gateway *gateway, int most)
 		struct ac_call *call = gateway->answered;
 		gateway->answered = call->next;
 		call->next = NULL;
+		td_figures_answered(call->owner);
 		td_request_answered(call->owner);
 	}
 }
@@ -100,7 +101,8 @@ static int gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
 	int count = epoll_wait(gateway->epoll, events, EVENTS,
 		atomic_load(&gateway->finished) != NULL ? 0 : wait_ms);
 	atomic_store(&gateway->sleeps, false);
-	gateway->now_ms = rt_clock_now_ms();
+	gateway->now_ns = rt_clock_now_ns();
+	gateway->now_ms = gateway->now_ns / RT_NS_PER_MS;
 	bool comes = false;
 	for (int i = 0; i < count; i++) {
 		if (events[i].data.ptr == &gateway->seats) {
@@ -148,6 +150,7 @@ static void gateway_run(void *arg)
 		gateway_submit(
 			gateway); /* what stood in line behind a refusal that was held back */
 		until_ms = seats_ms < until_ms ? seats_ms : until_ms;
+		td_figures_turn(gateway);
 	}
 }
 
@@ -209,6 +212,7 @@ void td_server_call(struct td_request *request, bool own)
 	call->heap = NULL;
 	call->out = (struct pr_answer){0};
 	call->guarded.limited = false;
+	request->called_ns = own ? 0 : gateway->now_ns;
 	if (gateway->refusing) {
 		call->out.retry_after_ms = 1000;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
@@ -237,6 +241,7 @@ struct td_request *td_server_request(struct td_gateway *gateway)
 		request->gateway = gateway;
 	}
 	gateway->requests.under_way++;
+	request->began_ns = gateway->now_ns;
 	return request;
 }
 
@@ -289,6 +294,10 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 		if (err == RT_E_EXISTS && native->group == TD_GROUP_PAGES) {
 			rt_log(RT_LOG_WARN, "http", "an application has %s: pages cannot sign in",
 				native->route.path);
+		} else if (err == RT_E_EXISTS && native->yields) {
+			rt_log(RT_LOG_WARN, "http",
+				"an application has %s: the node's own is not served",
+				native->route.path);
 		} else if (err != RT_OK) {
 			return err;
 		}
@@ -326,6 +335,7 @@ static rt_err gateway_start(struct td_gateway *gateway, struct rt_errinfo *info)
 		return rt_errinfo_set(info, RT_E_IO, "http: no descriptors for its loop");
 	}
 	RT_TRY(td_seats_open(gateway, info));
+	RT_TRY(td_figures_open(gateway, info));
 	if (gateway->options.requests_max == 0) {
 		gateway->options.requests_max = gateway->seats.most[TD_SEAT_REQUESTS];
 	}
@@ -383,6 +393,7 @@ void td_gateway_stop(struct td_gateway *gateway)
 		atomic_store(&gateway->order, STOP);
 		gateway_wake(gateway);
 		uv_sem_wait(&gateway->stopped);
+		td_figures_stop(gateway);
 	}
 }
 
@@ -422,6 +433,7 @@ void td_gateway_close(struct td_gateway *gateway)
 		}
 	}
 	gateway_close_loop(gateway);
+	td_figures_close(gateway);
 	while (gateway->requests.idle != NULL) {
 		struct td_request *request = gateway->requests.idle;
 		gateway->requests.idle = request->next;

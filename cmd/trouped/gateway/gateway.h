@@ -28,11 +28,12 @@ struct td_gateway_options {
 	const struct td_listener *listener; /* the other door, for /metrics; NULL: none */
 	struct td_listener_views views;
 	struct td_guard *guard;
-	struct rt_tls *tls;         /* NULL: plain HTTP */
-	bool lenient;               /* plain HTTP beside TLS */
-	const char *const *routes;  /* groups that are served, ending with NULL; NULL: all */
-	bool (*settled)(void *arg); /* have the views caught up? arg: of views; NULL: no views */
-	const char *elsewhere;      /* URLs of nodes that have the events, without a node here */
+	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
+	struct rt_tls *tls;           /* NULL: plain HTTP */
+	bool lenient;                 /* plain HTTP beside TLS */
+	const char *const *routes;    /* groups that are served, ending with NULL; NULL: all */
+	bool (*settled)(void *arg);   /* have the views caught up? arg: of views; NULL: no views */
+	const char *elsewhere;        /* URLs of nodes that have the events, without a node here */
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
 	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
 	const char *spool_dir;    /* for files that are sent; NULL: /tmp */
@@ -47,6 +48,8 @@ RT_NODISCARD rt_err td_gateway_open(
 const char *td_gateway_url(const struct td_gateway *gateway);
 /* group: a word of --routes. */
 bool td_gateway_serves(const struct td_gateway *gateway, const char *group);
+/* Calls, requests and connections for which the node had no room, since open. Any thread. */
+uint64_t td_gateway_busy(const struct td_gateway *gateway);
 
 /* No call reaches the node once this has returned: new ones are answered 503. Calls under way go
  * on. Idempotent. */

@@ -1,5 +1,6 @@
 #include "cmd/trouped/gateway/natives.h"
 
+#include "cmd/trouped/gateway/figures.h"
 #include "cmd/trouped/gateway/groups.h"
 
 static const struct troupe_http_field events_parameters[] = {
@@ -60,6 +61,10 @@ const struct td_native td_natives[] = {
 		.handle = td_v1_cluster, OPERATIONS},
 	{ROUTE("GET", "/v1/status", "Numbers of this node and its views."), .handle = td_v1_status,
 		OPERATIONS},
+	{ROUTE("GET", "/v1/history", "The last hour of this node, for charts."),
+		.handle = td_figures_history, OPERATIONS, .yields = true},
+	{ROUTE("GET", "/metrics", "Numbers of this node for Prometheus and its kin, as text."),
+		.handle = td_figures_metrics, OPERATIONS, .any_parameters = true, .yields = true},
 	{ROUTE("GET", "/models", "The read models of this node, and how they stand."),
 		.handle = td_models_list, OPERATIONS},
 	{ROUTE("POST", "/models/{name}/pause", "Holds a read model where it is."),

@@ -85,6 +85,7 @@ static bool response_head(struct td_request *request, struct pr_text *said)
 		     : http->status >= 200 && http->status < 1000 ? http->status
 								  : 500;
 	bool empty = status == 204 || status == 304;
+	td_figures_responded(request, status);
 	pr_text_str(said, "HTTP/1.1 ");
 	pr_text_number(said, (uint64_t)status);
 	pr_text_str(said, " ");
@@ -139,6 +140,7 @@ void td_response_send(struct td_request *request)
 	request->state = TD_ANSWERED;
 	response_note_key(request);
 	if (client == NULL) {
+		td_figures_responded(request, TD_STATUS_LEFT);
 		td_request_end(request);
 		return;
 	}

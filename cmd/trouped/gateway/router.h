@@ -30,6 +30,7 @@ struct td_native {
 	bool takes_fields;   /* of a command, as JSON */
 	uint8_t group;       /* enum td_group */
 	bool open;           /* needs no token */
+	bool yields; /* to the same route of an application, which may be older than this one */
 };
 
 extern const struct td_native td_natives[]; /* ends with a method that is NULL */

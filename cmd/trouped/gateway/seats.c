@@ -229,6 +229,7 @@ const char *td_seats_claim(struct td_client *client, char *why, size_t room)
 static void seats_refuse(struct td_gateway *gateway, int fd, struct td_client *client)
 {
 	char why[128], text[384];
+	gateway->figures.refused_connections++;
 	size_t length = strlen(seats_why(&gateway->seats, why, sizeof(why))) + 12;
 	int size = snprintf(text, sizeof(text),
 		"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\n"

@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "actors/entity/shard.h"
+#include "cmd/trouped/gateway/figures.h"
 #include "cmd/trouped/gateway/gateway.h"
 #include "cmd/trouped/gateway/keys.h"
 #include "cmd/trouped/gateway/request.h"
@@ -40,7 +41,8 @@ struct td_gateway {
 	uv_sem_t stopped;
 
 	/* The gateway's thread only. */
-	uint64_t now_ms; /* when the turn began */
+	uint64_t now_ms, now_ns; /* when the turn began */
+	struct td_figures figures;
 	struct td_seats seats;
 	struct td_client_list clients[TD_CLIENT_STATES];
 	size_t body_bytes, unsent_bytes;

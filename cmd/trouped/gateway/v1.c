@@ -408,5 +408,9 @@ void td_v1_status(struct td_request *request)
 		views->status(views->arg, &text);
 		pr_text_str(&text, "}");
 	}
-	v1_respond(request, 200, &text);
+	struct pr_text told = {0};
+	td_troubles_tell(
+		request->gateway->options.troubles, rt_bytes_of(text.data, text.size), &told);
+	pr_text_clear(&text);
+	v1_respond(request, 200, &told);
 }

@@ -34,6 +34,7 @@ struct message {
 	struct td_route route;
 	struct rt_post post; /* to the hall of its peer */
 	uint32_t size, count;
+	uint64_t came_ns;
 	bool polls;            /* counted in listener.polls */
 	struct rt_bytes token; /* a view of the body */
 	struct td_caller caller;
@@ -51,6 +52,12 @@ struct request {
 static void door_count(_Atomic uint64_t *counter, uint64_t by)
 {
 	atomic_fetch_add_explicit(counter, by, memory_order_relaxed);
+}
+
+/* In the peer's hall. */
+static struct td_sheet *door_sheet(const struct td_peer *peer)
+{
+	return atomic_load_explicit(&peer->hall, memory_order_relaxed)->sheet;
 }
 
 /* ---- refusals ---- */
@@ -100,6 +107,7 @@ static RT_PRINTF(4, 5) void door_refuse_calls(const struct request *request, uin
 	for (struct rt_bytes cursor = request->body; pr_batch_next(&cursor, &call) == 1;) {
 		one.call_id = call.call_id;
 		size += pr_answer_size(&one);
+		td_sheet_refusal(door_sheet(peer), &call, code);
 	}
 	door_count(&peer->listener->busy,
 		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE);
@@ -216,6 +224,8 @@ static void door_answer(struct message *message)
 	struct td_peer *peer = message->peer;
 	struct td_listener *listener = message->listener;
 	size_t size = door_answers_size(message);
+	td_sheet_calls(door_sheet(peer), message->calls, message->count,
+		rt_clock_now_ns() - message->came_ns);
 	uint8_t *begin = peer->carrier->room(peer, &message->route, size);
 	uint8_t *at = begin;
 	uint32_t rest_ms = 0;
@@ -275,7 +285,7 @@ static void door_call_done(struct ac_call *call)
 	door_drop(call->owner, 1);
 }
 
-/* Adds the numbers of the listener to those of the node. */
+/* Adds the numbers of the listener to those of the node, and what is wrong in front. */
 static void door_add_stats(struct td_listener *listener, struct ac_call *call)
 {
 	struct rt_bytes node = call->out.payload;
@@ -301,10 +311,13 @@ static void door_add_stats(struct td_listener *listener, struct ac_call *call)
 		listener->options.views.status(listener->options.views.arg, &text);
 	}
 	pr_text_str(&text, "}");
-	if (text.failed) {
-		pr_text_clear(&text);
+	struct pr_text told = {.failed = text.failed};
+	td_troubles_tell(listener->options.troubles, rt_bytes_of(text.data, text.size), &told);
+	pr_text_clear(&text);
+	if (told.failed) {
+		pr_text_clear(&told);
 	} else {
-		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+		ac_call_payload_take(call, (uint8_t *)told.data, told.size);
 	}
 }
 
@@ -423,7 +436,8 @@ static struct message *door_message_new(const struct request *request, uint32_t 
 static bool door_take_apart(struct message *message)
 {
 	struct rt_bytes body = rt_bytes_of(&message->calls[message->count], message->size);
-	uint64_t now_ms = rt_clock_now_ms();
+	message->came_ns = rt_clock_now_ns();
+	uint64_t now_ms = message->came_ns / RT_NS_PER_MS;
 	for (uint32_t i = 0; i < message->count; i++) {
 		struct ac_call *call = &message->calls[i];
 		if (pr_batch_next(&body, &call->in) != 1) {

@@ -113,6 +113,10 @@ rt_err td_listener_open(const struct td_listener_options *options, struct td_lis
 	memset(listener, 0, sizeof(*listener));
 	listener->options = *options;
 	listener_defaults(&listener->options);
+	listener->tally = options->beside != NULL ? options->beside->tally
+						  : td_tally_new("rpc", options->registry);
+	listener->options.troubles =
+		options->beside != NULL ? options->beside->options.troubles : options->troubles;
 	td_entrance_init(listener);
 	rt_err err = listener_set_up(listener, info);
 	if (err != RT_OK) {
@@ -235,6 +239,7 @@ void td_listener_close(struct td_listener *listener)
 	for (size_t i = 0; i < TD_URLS_MAX; i++) {
 		free(listener->urls[i]);
 	}
+	td_tally_free(listener->options.beside == NULL ? listener->tally : NULL);
 	free(listener->halls);
 	free(listener->lobby);
 	free(listener);
@@ -253,4 +258,9 @@ void td_listener_stats(const struct td_listener *listener, struct td_listener_st
 		.refused_connections = atomic_load(&listener->refused),
 		.send_failures = atomic_load(&listener->send_failures),
 	};
+}
+
+const struct td_tally *td_listener_tally(const struct td_listener *listener)
+{
+	return listener->tally;
 }

@@ -19,6 +19,8 @@
 #include <stdint.h>
 
 #include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/metrics/tally.h"
+#include "cmd/trouped/troubles/troubles.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"
 #include "runtime/tls/tls.h"
@@ -42,6 +44,7 @@ struct td_listener_options {
 	const struct ac_registry *registry; /* the types that calls are counted by; NULL: none */
 	struct td_listener_views views;
 	struct td_guard *guard;
+	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
 	struct rt_tls *tls; /* taken on tcp:// too, never on ws://; NULL: none is spoken */
 	bool lenient;       /* tls+tcp:// takes plain connections too */
 	/* It is the node's own socket beside this one, whose numbers it tells; NULL: it is not. */
@@ -81,6 +84,8 @@ struct td_listener_stats {
 	uint64_t malformed, busy, refused_connections, send_failures;
 };
 void td_listener_stats(const struct td_listener *listener, struct td_listener_stats *out);
+/* Its calls, and those of the listener beside it. Until close. */
+const struct td_tally *td_listener_tally(const struct td_listener *listener);
 
 /* True: only programs on this machine can reach it (loopback address, ipc, inproc). RT_E_INVAL: not
  * a URL, or a transport that is not offered. */

@@ -1,0 +1,362 @@
+/* Which number of a node's STATUS is which metric. What a node does not have, since it has one role
+ * only or waits to join, is left out; nothing is shown as 0 that is not known. */
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/text.h"
+#include "cmd/trouped/metrics/metrics_core.h"
+#include "runtime/base/assert.h"
+
+#define LABEL_CHARS 24u
+
+/* The value of a family is the sum of `field` over the objects at a place. True is 1, a list its
+ * length, and a text 1 unless it is empty. A field that ends with Ms is shown in seconds. */
+struct family {
+	const char *name, *help;
+	const struct place *place;
+	const char *field;
+	const char *is; /* 1 where the field is this text */
+	bool most;      /* the greatest in place of the sum */
+};
+
+struct place {
+	const char *path[3];     /* members, from the top; a list stands for each that is in it */
+	const char *label, *key; /* objects are told apart by this field; NULL: they are not */
+};
+
+static const struct place top = {{NULL}, NULL, NULL};
+static const struct place store = {{"store"}, NULL, NULL};
+static const struct place memory = {{"memory"}, NULL, NULL};
+static const struct place tls = {{"tls"}, NULL, NULL};
+static const struct place feeds = {{"feeds"}, NULL, NULL};
+static const struct place peers = {{"nodes"}, "peer", "node"};
+static const struct place clocks = {{"peers"}, "peer", "node"};
+static const struct place workers = {{"workers"}, NULL, NULL};
+static const struct place groups = {{"workers", "groups"}, NULL, NULL};
+static const struct place followers = {{"workers", "followers"}, "peer", "node"};
+static const struct place processes = {{"workers", "processes"}, "process", "name"};
+static const struct place projections = {{"projections"}, "projection", "name"};
+
+#define FAMILY(called, at, what, about) \
+	.name = "troupe_" called, .place = &(at), .field = (what), .help = (about)
+
+static const struct family families[] = {
+	{FAMILY("serving", top, "serving", "1: the node takes calls for entities.")},
+	{FAMILY("worker_silence_seconds", top, "silentMs",
+		"How long the worker thread that is most overdue has not come round.")},
+	{FAMILY("requests_in_flight", top, "callsUnderWay",
+		"Calls under way in the node, those of other nodes too.")},
+	{FAMILY("requests_held", groups, "held", "Calls that wait for a shard to have a leader.")},
+	{FAMILY("feed_readers_waiting", feeds, "waiting", "Reads that wait for the next event.")},
+	{FAMILY("sessions", top, "sessions", "Programs that run aggregates for this node.")},
+
+	{FAMILY("entities", workers, "entities", "Entities in memory.")},
+	{FAMILY("entities_quarantined", workers, "quarantined",
+		"Entities whose events contradict their aggregate.")},
+	{FAMILY("entity_loads_total", workers, "recoveries", "Entities that were loaded.")},
+	{FAMILY("entity_passivations_total", workers, "passivated",
+		"Entities that have left the memory.")},
+	{FAMILY("entity_snapshots_total", workers, "snapshots", "Snapshots that were written.")},
+	{FAMILY("events_total", workers, "events", "Events that entities have made here.")},
+
+	{FAMILY("commits_total", groups, "commits",
+		"Records that were committed in shards while this node led them.")},
+	{FAMILY("elections_total", groups, "elections",
+		"Elections that this node has won, but for hand-overs.")},
+	{FAMILY("handovers_total", groups, "handOvers",
+		"Shards whose leadership this node has handed over.")},
+	{FAMILY("handover_failures_total", groups, "handOversFailed",
+		"Hand-overs that this node has given up.")},
+	{FAMILY("shards", groups, "count", "Shards of the cluster, with its own group.")},
+	{FAMILY("shards_led", groups, "led", "Shards that this node leads.")},
+	{FAMILY("shards_leaderless", workers, "leaderless",
+		"Shards of which this node knows no leader.")},
+	{FAMILY("shards_under_replicated", groups, "underReplicated",
+		"Shards that this node leads with fewer answering voters than they should have.")},
+	{FAMILY("shards_unreadable", groups, "unreadable",
+		"Shards with events that only a newer program can read.")},
+	{FAMILY("replica_lag_records", followers, "lagRecords",
+		"Records that a peer lacks of the shards which this node leads.")},
+	{FAMILY("replica_silence_seconds", followers, "silentMs",
+		 "How long a peer has not answered in a shard which this node leads."),
+		.most = true},
+	{FAMILY("peer_connected", peers, "linked", "1: this node has a connection to the peer.")},
+	{FAMILY("peer_dead", peers, "state", "1: the cluster has given the peer up."),
+		.is = "dead"},
+	{FAMILY("peer_clock_offset_seconds", clocks, "clockOffsetMs",
+		"How far the clock of the peer is ahead.")},
+
+	{FAMILY("projection_running", projections, "state", "1: the projection takes events."),
+		.is = "running"},
+	{FAMILY("projection_paused", projections, "state", "1: somebody has paused it."),
+		.is = "paused"},
+	{FAMILY("projection_lag_records", projections, "lagEvents",
+		"Records of the log that the projection has not seen.")},
+	{FAMILY("projection_lag_seconds", projections, "lagMs",
+		"The age of the oldest event that it has not seen.")},
+	{FAMILY("projection_parked_events", projections, "parked",
+		"Events that it could not take and has put aside.")},
+
+	{FAMILY("process_manager_events_total", processes, "events",
+		"Events that the process manager has looked at here.")},
+	{FAMILY("process_manager_commands_total", processes, "orders",
+		"Commands that it has ordered.")},
+	{FAMILY("process_manager_refusals_total", processes, "refused",
+		"Those of them that were refused.")},
+	{FAMILY("process_manager_commands_in_flight", processes, "underWay",
+		"Those of them that are under way.")},
+	{FAMILY("process_manager_lag_seconds", processes, "behindMs",
+		 "The age of the oldest event whose commands are not done."),
+		.most = true},
+	{FAMILY("process_manager_halted_shards", processes, "haltedAt",
+		"Shards in which it stands still.")},
+
+	{FAMILY("syncs_total", store, "syncs", "Syncs of the journal.")},
+	{FAMILY("sync_pending_seconds", store, "syncingMs",
+		"How long the sync that is under way has taken.")},
+	{FAMILY("written_records_total", store, "records", "Records that were written here.")},
+	{FAMILY("written_bytes_total", store, "recordBytes", "Their bytes.")},
+	{FAMILY("index_backlog_records", store, "indexBacklog",
+		"Records that wait for the index.")},
+	{FAMILY("disk_used_bytes", store, "diskBytes", "The size of the store.")},
+	{FAMILY("disk_free_bytes", store, "freeBytes", "Free space on the disk of the store.")},
+	{FAMILY("disk_reserve_bytes", store, "lowBytes",
+		"With less free space the node takes no commands.")},
+
+	{FAMILY("memory_budget_bytes", memory, "budgetBytes", "The sum of all budgets of memory.")},
+	{FAMILY("memory_limit_bytes", memory, "limitBytes",
+		"The memory of the container or the machine.")},
+	{FAMILY("memory_entities_bytes", workers, "entityBytes", "Memory of entities.")},
+	{FAMILY("memory_memtables_bytes", store, "memtableBytes", "Write buffers of the store.")},
+	{FAMILY("memory_block_cache_bytes", store, "blockCacheBytes", "The cache of the store.")},
+
+	{FAMILY("certificate_expiry_timestamp_seconds", tls, "expiresMs",
+		"When the certificate of this node ends.")},
+};
+#define FAMILIES (sizeof(families) / sizeof(families[0]))
+
+/* ---- from the STATUS ---- */
+static bool families_end_with(const char *text, const char *end)
+{
+	return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+static double families_number(const struct family *family, const json_t *value)
+{
+	if (json_is_string(value)) {
+		const char *text = json_string_value(value);
+		return family->is != NULL ? strcmp(text, family->is) == 0 : text[0] != '\0';
+	}
+	if (json_is_number(value)) {
+		return json_number_value(value) /
+		       (families_end_with(family->field, "Ms") ? 1000 : 1);
+	}
+	return json_is_array(value)     ? (double)json_array_size(value)
+	       : json_is_boolean(value) ? json_is_true(value)
+					: (double)NAN;
+}
+
+/* values: by the value of their label. */
+static void families_add(const struct family *family, const json_t *object, json_t *values)
+{
+	char number[LABEL_CHARS] = "";
+	const char *label = number;
+	double value = families_number(family, json_object_get(object, family->field));
+	const json_t *key =
+		family->place->key == NULL ? NULL : json_object_get(object, family->place->key);
+	if (json_is_string(key)) {
+		label = json_string_value(key);
+	} else if (key != NULL) {
+		snprintf(number, sizeof(number), "%.0f", json_number_value(key));
+	}
+	const json_t *before = json_object_get(values, label);
+	if (before != NULL && !isnan(value)) {
+		double had = json_real_value(before);
+		value = family->most ? fmax(had, value) : had + value;
+	}
+	if (!isnan(value)) {
+		(void)json_object_set_new(values, label, json_real(value));
+	}
+}
+
+/* The caller owns the result. */
+static json_t *families_values(const struct family *family, json_t *status)
+{
+	json_t *values = RT_MUST(json_object()), *level = RT_MUST(json_pack("[O]", status)), *each;
+	size_t i;
+	for (const char *const *member = family->place->path; *member != NULL; member++) {
+		json_t *next = RT_MUST(json_array());
+		json_array_foreach(level, i, each)
+		{
+			json_t *inner = json_object_get(each, *member);
+			(void)(json_is_array(inner) ? json_array_extend(next, inner)
+						    : json_array_append(next, inner));
+		}
+		json_decref(level);
+		level = next;
+	}
+	json_array_foreach(level, i, each)
+	{
+		families_add(family, each, values);
+	}
+	json_decref(level);
+	return values;
+}
+
+double td_families_most(const struct td_reading *reading, const char *name)
+{
+	size_t i = 0;
+	while (strcmp(families[i].name, name) != 0) {
+		i++;
+		RT_ASSERT(i < FAMILIES);
+	}
+	json_t *values = families_values(&families[i], reading->status), *value;
+	const char *label;
+	double most = (double)NAN;
+	json_object_foreach(values, label, value)
+	{
+		most = fmax(most, json_real_value(value));
+	}
+	json_decref(values);
+	return most;
+}
+
+struct rt_durations_read td_families_syncs(const struct td_reading *reading)
+{
+	const json_t *said = json_object_get(reading->status, "store");
+	const json_t *steps = json_object_get(said, "syncSteps");
+	struct rt_durations_read times = {
+		.sum_ns = (uint64_t)json_number_value(json_object_get(said, "syncNs"))};
+	for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
+		times.steps[i] = (uint64_t)json_number_value(json_array_get(steps, i));
+		times.count += times.steps[i];
+	}
+	return times;
+}
+
+/* ---- as metrics ---- */
+static enum td_metric_type families_type_of(const char *name)
+{
+	return families_end_with(name, "_total") ? TD_COUNTER : TD_GAUGE;
+}
+
+static void families_expose_one(
+	const struct family *family, json_t *status, struct td_exposition *out)
+{
+	json_t *values = families_values(family, status), *value;
+	const char *label;
+	if (json_object_size(values) > 0) {
+		td_exposition_family(
+			out, families_type_of(family->name), family->name, family->help);
+	}
+	json_object_foreach(values, label, value)
+	{
+		if (family->place->label != NULL) {
+			td_exposition_label(out, family->place->label, label);
+		}
+		td_exposition_value(out, json_real_value(value));
+	}
+	json_decref(values);
+}
+
+static void families_expose_node(const json_t *status, struct td_exposition *out)
+{
+	char number[LABEL_CHARS] = "";
+	const json_t *node = json_object_get(status, "node");
+	if (node != NULL) {
+		snprintf(number, sizeof(number), "%.0f", json_number_value(node));
+	}
+	td_exposition_family(out, TD_INFO, "troupe_node_info", "Which node this is.");
+	td_exposition_label(out, "version", TROUPE_VERSION);
+	td_exposition_label(out, "cluster_id", cmd_text_of(status, "cluster"));
+	td_exposition_label(out, "node_id", number);
+	td_exposition_value(out, 1);
+}
+
+static void families_expose_troubles(const json_t *status, struct td_exposition *out)
+{
+	const json_t *troubles = json_object_get(status, "troubles");
+	td_exposition_family(out, TD_GAUGE, "troupe_trouble",
+		"1: somebody has to see to this; troupe status says what helps.");
+	for (size_t kind = 0; kind < TD_TROUBLE_KINDS; kind++) {
+		bool there = false;
+		for (size_t i = 0; i < json_array_size(troubles); i++) {
+			there |= strcmp(cmd_text_of(json_array_get(troubles, i), "kind"),
+					 td_trouble_kinds[kind]) == 0;
+		}
+		td_exposition_label(out, "kind", td_trouble_kinds[kind]);
+		td_exposition_value(out, there);
+	}
+}
+
+static void families_expose_doors(const struct td_doors *doors, struct td_exposition *out)
+{
+	const struct {
+		const char *name, *help;
+		uint64_t rpc, http;
+	} numbers[] = {
+		{"troupe_connections", "Connections of clients.", doors->rpc.connections,
+			doors->http.connections},
+		{"troupe_connections_max", "How many of them the door takes.",
+			doors->rpc.connections_max, doors->http.connections_max},
+		{"troupe_connections_refused_total", "Connections for which there was no room.",
+			doors->rpc.refused_connections, doors->http.refused_connections},
+	};
+	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+		td_exposition_family(
+			out, families_type_of(numbers[i].name), numbers[i].name, numbers[i].help);
+		td_exposition_label(out, "door", "http");
+		td_exposition_value(out, (double)numbers[i].http);
+		td_exposition_label(out, "door", "rpc");
+		td_exposition_value(out, (double)numbers[i].rpc);
+	}
+}
+
+static void families_expose_process(const struct td_reading *reading, struct td_exposition *out)
+{
+	const struct td_usage *usage = &reading->usage;
+	const struct {
+		const char *name, *help;
+		double value;
+	} numbers[] = {
+		{"troupe_http_streams", "HTTP requests that follow events or wait for them.",
+			(double)reading->doors.streams},
+		{"troupe_malformed_messages_total", "Messages that could not be taken apart.",
+			(double)reading->doors.malformed},
+		{"troupe_time_seconds", "The clock of this node.", (double)reading->wall_ms / 1000},
+		{"process_start_time_seconds", "When the process has started.",
+			(double)reading->started_ms / 1000},
+		{"process_cpu_seconds_total", "CPU time, of the user and the system.",
+			usage->cpu_s},
+		{"process_resident_memory_bytes", "Resident memory.", usage->resident_bytes},
+		{"process_virtual_memory_bytes", "Virtual memory.", usage->virtual_bytes},
+		{"process_threads", "Threads.", usage->threads},
+		{"process_open_fds", "Open file descriptors.", usage->descriptors},
+		{"process_max_fds", "The limit of open file descriptors.", usage->descriptors_max},
+	};
+	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+		if (!isnan(numbers[i].value)) {
+			td_exposition_family(out, families_type_of(numbers[i].name),
+				numbers[i].name, numbers[i].help);
+			td_exposition_value(out, numbers[i].value);
+		}
+	}
+}
+
+void td_families_expose(const struct td_reading *reading, struct td_exposition *out)
+{
+	families_expose_node(reading->status, out);
+	families_expose_troubles(reading->status, out);
+	for (size_t i = 0; i < FAMILIES; i++) {
+		families_expose_one(&families[i], reading->status, out);
+	}
+	if (json_object_get(reading->status, "store") != NULL) {
+		const struct rt_durations_read syncs = td_families_syncs(reading);
+		td_exposition_family(
+			out, TD_HISTOGRAM, "troupe_sync_duration_seconds", "How long syncs took.");
+		td_exposition_histogram(out, &syncs);
+	}
+	families_expose_doors(&reading->doors, out);
+	families_expose_process(reading, out);
+}

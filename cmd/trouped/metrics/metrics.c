@@ -1,0 +1,290 @@
+#include "cmd/trouped/metrics/metrics.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/trouped/metrics/metrics_core.h"
+#include "proto/client/now.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+
+#define PATIENCE_MS 500u /* with the workers */
+#define WHY_CHARS   1024u
+
+enum question {
+	QUESTION_NONE,
+	QUESTION_OUT, /* one at a time, however long it takes */
+	QUESTION_BACK
+};
+
+struct td_metrics {
+	struct td_metrics_options options;
+	pthread_t thread;
+	bool runs;
+
+	pthread_mutex_t lock;
+	pthread_cond_t changed;
+	struct ac_calls waiting[TD_METRICS_FORMS];
+	enum question question;
+	bool ending;
+
+	/* Their thread's. */
+	struct ac_call call; /* the question; the node's while it is out */
+	uint64_t started_ms;
+	json_t *last; /* the last answer */
+	struct td_usage_files files;
+	struct td_charts charts;
+};
+
+/* ---- reading the node ---- */
+static void metrics_wait_until(struct td_metrics *metrics, uint64_t until_ms)
+{
+	uint64_t now_ms = rt_clock_now_ms();
+	const struct timespec until =
+		pr_wait_until(until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
+	(void)pthread_cond_timedwait(&metrics->changed, &metrics->lock, &until);
+}
+
+static void metrics_answered(struct ac_call *call)
+{
+	struct td_metrics *metrics = call->owner;
+	pthread_mutex_lock(&metrics->lock);
+	metrics->question = QUESTION_BACK;
+	pthread_cond_broadcast(&metrics->changed);
+	pthread_mutex_unlock(&metrics->lock);
+}
+
+static json_t *metrics_parse(const void *text, size_t size)
+{
+	return size == 0 ? NULL : json_loadb(text, size, JSON_ALLOW_NUL, NULL);
+}
+
+/* NULL: no answer in time. One that comes too late is of another time, and is dropped. */
+static json_t *metrics_ask_node(struct td_metrics *metrics)
+{
+	struct ac_call *call = &metrics->call;
+	pthread_mutex_lock(&metrics->lock);
+	bool asks = metrics->question != QUESTION_OUT;
+	metrics->question = QUESTION_OUT;
+	pthread_mutex_unlock(&metrics->lock);
+	if (!asks) {
+		return NULL;
+	}
+	ac_call_clear(call);
+	*call = (struct ac_call){
+		.in.kind = TROUPE__KIND__KIND_STATUS, .done = metrics_answered, .owner = metrics};
+	uint64_t until_ms = rt_clock_now_ms() + PATIENCE_MS;
+	metrics->options.status(metrics->options.arg, call);
+	pthread_mutex_lock(&metrics->lock);
+	while (metrics->question == QUESTION_OUT && rt_clock_now_ms() < until_ms) {
+		metrics_wait_until(metrics, until_ms);
+	}
+	bool back = metrics->question == QUESTION_BACK;
+	pthread_mutex_unlock(&metrics->lock);
+	return back && call->out.code == TROUPE__CODE__CODE_OK
+		       ? metrics_parse(call->out.payload.data, call->out.payload.size)
+		       : NULL;
+}
+
+/* All that is known without the workers, and what they said last. */
+static json_t *metrics_glance(struct td_metrics *metrics)
+{
+	struct pr_text text = {0};
+	sh_node_glance(metrics->options.node, &text);
+	json_t *status = metrics_parse(text.data, text.size);
+	pr_text_clear(&text);
+	if (status != NULL && metrics->last != NULL) {
+		(void)json_object_update_missing(status, metrics->last);
+	}
+	return status;
+}
+
+static json_t *metrics_status(struct td_metrics *metrics)
+{
+	struct sh_node *node = metrics->options.node;
+	char why[WHY_CHARS];
+	if (node != NULL && sh_node_shut(node, why, sizeof(why))) {
+		return json_pack("{s:b,s:o*}", "serving", false, "why", json_string(why));
+	}
+	json_t *status = metrics_ask_node(metrics);
+	if (json_object_get(status, "workers") != NULL) {
+		json_decref(metrics->last);
+		metrics->last =
+			json_pack("{s:O,s:O*}", "workers", json_object_get(status, "workers"),
+				"nodes", json_object_get(status, "nodes"));
+		/* Our own question is none of its clients'. */
+		json_t *calls = json_object_get(status, "callsUnderWay");
+		(void)json_integer_set(calls, json_integer_value(calls) - 1);
+	}
+	return status == NULL && node != NULL ? metrics_glance(metrics) : status;
+}
+
+/* Takes the status. */
+static json_t *metrics_add_troubles(struct td_troubles *troubles, json_t *status)
+{
+	char *text = RT_MUST(json_dumps(status, JSON_COMPACT));
+	struct pr_text told = {0};
+	td_troubles_tell(troubles, rt_bytes_str(text), &told);
+	json_t *with = metrics_parse(told.data, told.size);
+	free(text);
+	pr_text_clear(&told);
+	json_decref(with != NULL ? status : NULL);
+	return with != NULL ? with : status;
+}
+
+static struct td_reading metrics_read(struct td_metrics *metrics)
+{
+	const struct td_metrics_options *options = &metrics->options;
+	struct td_reading reading = {
+		.status = metrics_status(metrics), .started_ms = metrics->started_ms};
+	struct pr_text views = {0};
+	reading.status = reading.status != NULL ? reading.status : RT_MUST(json_object());
+	options->views(options->arg, &views);
+	(void)json_object_set_new(
+		reading.status, "projections", metrics_parse(views.data, views.size));
+	pr_text_clear(&views);
+	reading.status = metrics_add_troubles(options->troubles, reading.status);
+	options->doors(options->arg, &reading.doors);
+	reading.usage = td_usage_read(&metrics->files);
+	reading.at_ms = rt_clock_now_ms();
+	reading.wall_ms = rt_clock_wall_ms();
+	return reading;
+}
+
+/* ---- answers ---- */
+static void metrics_answer(struct ac_calls *calls, struct pr_text *text)
+{
+	for (struct ac_call *call; (call = ac_calls_take(calls)) != NULL;) {
+		if (text->failed) {
+			ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
+				"the metrics take more than 16 MiB, or than there is memory");
+		} else {
+			ac_call_payload(call, rt_bytes_of(text->data, text->size));
+		}
+		call->done(call);
+	}
+	pr_text_clear(text);
+}
+
+/* One reading serves all who have waited for it. */
+static void metrics_turn(struct td_metrics *metrics, struct ac_calls calls[TD_METRICS_FORMS])
+{
+	const struct td_tally *const *tallies = metrics->options.tallies;
+	size_t count = tallies[1] != NULL ? 2 : 1;
+	struct td_reading reading = metrics_read(metrics);
+	struct td_totals totals = {0};
+	for (size_t i = 0; i < count; i++) {
+		td_tally_total(tallies[i], &totals);
+	}
+	td_charts_take(&metrics->charts, &reading, &totals);
+	for (enum td_metrics_form form = 0; form < TD_METRICS_FORMS; form++) {
+		struct td_exposition out = {.open = form == TD_METRICS_OPEN};
+		if (calls[form].count > 0 && form == TD_METRICS_HOUR) {
+			td_charts_print(&metrics->charts, &reading, &totals, &out.text);
+		} else if (calls[form].count > 0) {
+			td_families_expose(&reading, &out);
+			td_tallies_expose(tallies, count, &out);
+			td_exposition_end(&out);
+		}
+		metrics_answer(&calls[form], &out.text);
+	}
+	json_decref(reading.status);
+}
+
+static bool metrics_are_wanted(const struct td_metrics *metrics)
+{
+	bool wanted = false;
+	for (enum td_metrics_form form = 0; form < TD_METRICS_FORMS; form++) {
+		wanted |= metrics->waiting[form].count > 0;
+	}
+	return wanted;
+}
+
+static void *metrics_run(void *arg)
+{
+	struct td_metrics *metrics = arg;
+	pthread_setname_np(pthread_self(), "metrics");
+	pthread_mutex_lock(&metrics->lock);
+	while (!metrics->ending || metrics_are_wanted(metrics)) {
+		if (!metrics_are_wanted(metrics) && rt_clock_now_ms() < metrics->charts.due_ms) {
+			metrics_wait_until(metrics, metrics->charts.due_ms);
+			continue;
+		}
+		struct ac_calls calls[TD_METRICS_FORMS];
+		memcpy(calls, metrics->waiting, sizeof(calls));
+		memset(metrics->waiting, 0, sizeof(calls));
+		pthread_mutex_unlock(&metrics->lock);
+		metrics_turn(metrics, calls);
+		pthread_mutex_lock(&metrics->lock);
+	}
+	pthread_mutex_unlock(&metrics->lock);
+	return NULL;
+}
+
+void td_metrics_ask(struct td_metrics *metrics, enum td_metrics_form form, struct ac_call *call)
+{
+	pthread_mutex_lock(&metrics->lock);
+	bool ending = metrics->ending;
+	if (!ending) {
+		ac_calls_add(&metrics->waiting[form], call);
+		pthread_cond_broadcast(&metrics->changed);
+	}
+	pthread_mutex_unlock(&metrics->lock);
+	if (ending) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+		call->done(call);
+	}
+}
+
+/* ---- life ---- */
+rt_err td_metrics_open(
+	const struct td_metrics_options *options, struct td_metrics **out, struct rt_errinfo *info)
+{
+	struct td_metrics *metrics = RT_MUST(calloc(1, sizeof(*metrics)));
+	metrics->options = *options;
+	metrics->started_ms = rt_clock_wall_ms();
+	pr_wait_init(&metrics->lock, &metrics->changed);
+	td_usage_open(&metrics->files);
+	td_charts_init(&metrics->charts, rt_clock_now_ms());
+	metrics->runs = pthread_create(&metrics->thread, NULL, metrics_run, metrics) == 0;
+	if (!metrics->runs) {
+		td_metrics_free(metrics);
+		return rt_errinfo_set(info, RT_E_NOMEM, "metrics: no thread");
+	}
+	*out = metrics;
+	return RT_OK;
+}
+
+void td_metrics_stop(struct td_metrics *metrics)
+{
+	if (metrics == NULL || !metrics->runs) {
+		return;
+	}
+	pthread_mutex_lock(&metrics->lock);
+	metrics->ending = true;
+	pthread_cond_broadcast(&metrics->changed);
+	pthread_mutex_unlock(&metrics->lock);
+	pthread_join(metrics->thread, NULL);
+	metrics->runs = false;
+}
+
+void td_metrics_free(struct td_metrics *metrics)
+{
+	if (metrics == NULL) {
+		return;
+	}
+	td_metrics_stop(metrics);
+	pthread_mutex_lock(&metrics->lock);
+	while (metrics->question == QUESTION_OUT) {
+		pthread_cond_wait(&metrics->changed, &metrics->lock);
+	}
+	pthread_mutex_unlock(&metrics->lock);
+	ac_call_clear(&metrics->call);
+	json_decref(metrics->last);
+	td_usage_close(&metrics->files);
+	pthread_cond_destroy(&metrics->changed);
+	pthread_mutex_destroy(&metrics->lock);
+	free(metrics);
+}

@@ -1,0 +1,153 @@
+/* What a region says of itself in the status of its node. */
+#include <inttypes.h>
+
+#include "actors/entity/entity.h"
+#include "sharding/cluster/cluster.h"
+#include "sharding/region/region_core.h"
+
+uint32_t sh_region_unknown(const struct sh_region *region)
+{
+	uint32_t unknown = 0;
+	for (uint32_t i = 0; i < region->count; i++) {
+		const struct sh_group *group = &region->groups[i];
+		uint64_t leader = sh_leader_of(group);
+		bool here = leader == region->options.node;
+		unknown += leader == 0 || (here && group->serve.state != SH_SERVING);
+	}
+	return unknown;
+}
+
+void sh_region_quarantined(struct sh_region *region, struct pr_text *out)
+{
+	pr_text_str(out, "[");
+	const struct ac_entity *first = LIST_FIRST(&region->host.quarantined), *e;
+	LIST_FOREACH (e, &region->host.quarantined, quarantine) {
+		pr_text_str(out, e == first ? "{\"entity\":" : ",{\"entity\":");
+		pr_text_json_string(out, ac_entity_pid(e));
+		pr_text_str(out, ",\"reason\":");
+		pr_text_json_string(out, rt_bytes_str(e->reason));
+		pr_text_str(out, "}");
+	}
+	pr_text_str(out, "]");
+}
+
+/* ---- groups ---- */
+
+/* Over the groups that are led here. */
+struct followers {
+	uint32_t count;
+	struct follower {
+		uint64_t node, lag_records, silent_ms;
+	} all[SH_UP_MAX];
+};
+
+static void region_status_add_follower(
+	struct followers *followers, uint64_t node, uint64_t lag_records, uint64_t silent_ms)
+{
+	uint32_t at = 0;
+	while (at < followers->count && followers->all[at].node != node) {
+		at++;
+	}
+	if (at < SH_UP_MAX) {
+		struct follower *follower = &followers->all[at];
+		followers->count += at == followers->count;
+		follower->node = node;
+		follower->lag_records += lag_records;
+		follower->silent_ms =
+			silent_ms > follower->silent_ms ? silent_ms : follower->silent_ms;
+	}
+}
+
+/* Returns how many voters answer, this one too. Lag is of what is committed: the rest is on its way. */
+static uint32_t region_status_look(const struct sh_group *group, struct followers *followers)
+{
+	const struct sh_raft *raft = sh_replica_raft(group->replica);
+	const struct sh_members *members = &sh_raft_members(raft)->members;
+	uint64_t now_ms = sh_region_now_ms(group->region);
+	uint32_t answering = 0;
+	for (int i = 0; i < members->count; i++) {
+		const struct sh_raft_peer *peer = &raft->lead.peers[i];
+		bool self = members->node[i] == raft->settings.node;
+		uint64_t silent_ms = self || peer->heard_at > now_ms ? 0 : now_ms - peer->heard_at;
+		answering +=
+			(members->voters >> i & 1) != 0 && silent_ms <= raft->settings.election_ms;
+		if (!self) {
+			region_status_add_follower(followers, members->node[i],
+				raft->commit > peer->match ? raft->commit - peer->match : 0,
+				silent_ms);
+		}
+	}
+	return answering;
+}
+
+/* A node that was given up counts: a copy less is what it costs, until another takes its place. */
+static uint32_t region_status_copies_wanted(const struct sh_region *region)
+{
+	if (region->report.table == NULL) {
+		return 1;
+	}
+	const Troupe__Cluster__ClusterState *state = region->report.table->state;
+	uint32_t nodes = 0;
+	for (size_t i = 0; i < state->n_members; i++) {
+		nodes += state->members[i]->state != SH_NODE_LEFT;
+	}
+	return nodes < state->replication ? nodes : state->replication;
+}
+
+void sh_region_status(const struct sh_region *region, struct pr_text *out)
+{
+	struct followers followers = {0};
+	uint32_t led = 0, under = 0, unreadable = 0, wanted = region_status_copies_wanted(region);
+	for (uint32_t i = 0; i < region->count; i++) {
+		const struct sh_group *group = &region->groups[i];
+		unreadable += group->serve.unread[0] != '\0';
+		if (sh_raft_leads(sh_replica_raft(group->replica))) {
+			led++;
+			under += region_status_look(group, &followers) < wanted;
+		}
+	}
+	pr_text_printf(out,
+		"\"groups\":{\"count\":%" PRIu32 ",\"led\":%" PRIu32 ",\"underReplicated\":%" PRIu32
+		",\"unreadable\":%" PRIu32 ",\"held\":%" PRIu32 ",\"commits\":%" PRIu64
+		",\"elections\":%" PRIu64 ",\"handOvers\":%" PRIu64 ",\"handOversFailed\":%" PRIu64
+		"},\"followers\":[",
+		region->count, led, under, unreadable, region->calls.held_count,
+		region->counts.commits, region->counts.elections, region->counts.hand_overs,
+		region->counts.hand_overs_failed);
+	for (uint32_t i = 0; i < followers.count; i++) {
+		const struct follower *follower = &followers.all[i];
+		pr_text_printf(out,
+			"%s{\"node\":%" PRIu64 ",\"lagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64
+			"}",
+			i == 0 ? "" : ",", follower->node, follower->lag_records,
+			follower->silent_ms);
+	}
+	pr_text_str(out, "]");
+}
+
+/* ---- nodes ---- */
+void sh_region_nodes(const struct sh_region *region, struct pr_text *out)
+{
+	if (region->report.table == NULL) {
+		return;
+	}
+	const Troupe__Cluster__ClusterState *state = region->report.table->state;
+	const struct sh_wire *wire = region->options.wire;
+	const char *before = "";
+	pr_text_printf(out, "\"replication\":%" PRIu32 ",\"nodes\":[", state->replication);
+	for (size_t i = 0; i < state->n_members; i++) {
+		const Troupe__Cluster__Member *member = state->members[i];
+		if (member->state == SH_NODE_LEFT || member->node == region->options.node) {
+			continue;
+		}
+		pr_text_printf(out, "%s{\"node\":%" PRIu64 ",\"name\":", before, member->node);
+		pr_text_json_string(out, rt_bytes_str(member->name));
+		pr_text_printf(out, ",\"state\":\"%s\",\"linked\":%s}",
+			member->state == SH_NODE_DEAD       ? "dead"
+			: member->state == SH_NODE_DRAINING ? "draining"
+							    : "up",
+			wire != NULL && wire->up(wire->arg, member->node) ? "true" : "false");
+		before = ",";
+	}
+	pr_text_str(out, "],");
+}
