@@ -60,7 +60,7 @@ WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
             -Wwrite-strings -Wformat=2 -Wimplicit-fallthrough -fno-common
 # Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less.
 DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V)),-g1,-g3) -fno-omit-frame-pointer
-LIBS     := -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -ldl -lpthread -lm
+LIBS     := -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -ldl -lpthread -lm
 
 CC_debug      := gcc
 CC_release    := gcc
