@@ -54,6 +54,7 @@ sharding_SRCS := \
 	sharding/region/reconcile.c \
 	sharding/node/recover.c \
 	sharding/node/recover_access.c \
+	sharding/node/recover_ages.c \
 	sharding/node/recover_places.c \
 	sharding/region/region.c \
 	sharding/region/region_frame.c \

@@ -5,6 +5,7 @@
 
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/log.h"
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/recover_access.h"
 #include "sharding/node/recover_places.h"
@@ -18,6 +19,7 @@ struct group {
 	uint32_t number;
 	uint64_t last, term;
 	bool whole; /* as far as is known here: this node is a voter */
+	bool alone; /* and the only one */
 	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
 	uint8_t record[SH_OWN_BYTES];
 	struct rt_bytes mark; /* malloc'd */
@@ -30,6 +32,7 @@ struct recovery {
 	struct ps_log_row *rows;
 	struct ps_meta_row *meta;
 	uint32_t group_count, row_count, meta_count;
+	uint64_t *last; /* of each shard's log as it is kept */
 	struct sh_places places;
 	struct rt_bytes *kept; /* records of the meta group's log as it will be */
 	uint32_t kept_count;
@@ -72,6 +75,7 @@ static rt_err recover_look(struct group *group, uint64_t node, struct rt_errinfo
 	group->last = raft->last; /* 0: removed, never there, or a copy that was not finished */
 	group->term = raft->term + 1;
 	group->whole = raft->last > 0 && sh_members_votes(&sh_raft_members(raft)->members, node);
+	group->alone = group->whole && sh_members_voter_count(&sh_raft_members(raft)->members) == 1;
 	sh_replica_close(replica);
 	return RT_OK;
 }
@@ -155,25 +159,25 @@ static rt_err keep_places(struct recovery *recovery, struct rt_errinfo *info)
 {
 	uint32_t shards = recovery->group_count - 1;
 	struct sh_places *places = &recovery->places;
-	places->shard_count = shards;
-	RT_TRY(sh_places_read(recovery->store, shards, places, info));
+	/* The other half is for the commands that come before the repeats. */
+	*places = (struct sh_places){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
+	for (uint32_t i = 0; i < shards; i++) {
+		recovery->last[i] = recovery->groups[i].last;
+		places->replicated = places->replicated || !recovery->groups[i].alone;
+	}
+	RT_TRY(sh_places_read(recovery->store, places, info));
 	struct sh_catalog_records catalog = {.term = recovery->groups[shards].term};
 	RT_TRY(sh_catalog_rows_records(recovery->store, &catalog, info));
 	rt_err err = sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, &catalog, info);
 	size_t kept = (size_t)catalog.count + places->count + 1;
-	uint64_t *last = RT_MUST(calloc(shards, sizeof(*last)));
 	recovery->kept = RT_MUST(realloc(catalog.at, kept * sizeof(*recovery->kept)));
 	recovery->kept_count = catalog.count;
 	/* One for each log, and those that are kept of the meta group's. */
 	recovery->rows = RT_MUST(calloc(recovery->group_count + kept, sizeof(*recovery->rows)));
-	for (uint32_t i = 0; i < shards; i++) {
-		last[i] = recovery->groups[i].last;
-	}
 	for (uint32_t i = 0; i < places->count; i++) {
 		recovery->kept[recovery->kept_count++] =
-			sh_places_record(places, i, recovery->groups[shards].term, last);
+			sh_places_record(places, i, recovery->groups[shards].term);
 	}
-	free(last);
 	return err;
 }
 
@@ -206,6 +210,7 @@ static void recover_done(struct recovery *recovery)
 	}
 	sh_places_done(&recovery->places);
 	free(recovery->kept);
+	free(recovery->last);
 	free(recovery->groups);
 	free(recovery->rows);
 	free(recovery->meta);
@@ -218,12 +223,18 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 	*out = (struct sh_recovered){.shard_count = ps_store_shard_count(store)};
 	out->missing = RT_MUST(calloc(recovery.group_count, sizeof(*out->missing)));
 	recovery.groups = RT_MUST(calloc(recovery.group_count, sizeof(*recovery.groups)));
+	recovery.last = RT_MUST(calloc(recovery.group_count, sizeof(*recovery.last)));
 	recovery.meta = RT_MUST(calloc(2u * recovery.group_count + 2, sizeof(*recovery.meta)));
 	rt_err err = look_at_all(&recovery, out, info);
 	if (err == RT_OK && out->missing_count > 0 && !accept_missing) {
 		err = rt_errinfo_set(info, RT_E_NOTFOUND,
 			"this node has no whole replica of %u of %u shards", out->missing_count,
 			out->shard_count);
+	}
+	if (err == RT_OK && recovery.groups[out->shard_count].last == 0 && out->records > 0) {
+		rt_log(RT_LOG_WARN, "recover",
+			"this data is without the cluster's own log: tokens are lost, and process "
+			"managers begin at the first event");
 	}
 	if (err == RT_OK) {
 		sh_self_random(recovery.self.cluster);

@@ -5,9 +5,9 @@
  * A group that lost its majority elects no leader, even if a log that is left is whole. This makes
  * the node's logs the truth: all of their records are committed, and the node is the only member of
  * every group, and node 1 of a new cluster. That cluster refuses nodes with data of the old one, so
- * none that comes back after all can disagree; they join anew with empty folders. Process managers
- * go on where they were, and never beyond the end of a log. What workers declared is kept, and so
- * are tokens and the audit trail if the node has the meta group's log.
+ * none that comes back after all can disagree; they join anew with empty folders. What workers
+ * declared is kept. If the node has the meta group's log, so are tokens, the audit trail and the
+ * places of process managers (recover_places.h).
  *
  * Lost is what other nodes acknowledged before this one had it.
  *

@@ -10,11 +10,56 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "sharding/node/recover_ages.h"
 
 #define PREFIX  AC_PROGRESS_TYPE "|"
 #define REACHED "Reached"
+#define SKIPPED "Skipped"
 #define PARTED  "Parted"
 
+struct payloads {
+	struct rt_bytes *at;
+	uint32_t count, cap;
+};
+
+struct sh_place_of {
+	struct rt_bytes pid;
+	uint64_t *offsets; /* of each shard */
+	uint64_t *sure;    /* likewise, before the time of doubt */
+	struct payloads skips, partings;
+};
+
+/* One pass over the log. */
+struct reading {
+	struct sh_places *places;
+	uint64_t doubt_ms;  /* the second pass takes the places before it; 0: this is the first */
+	uint64_t newest_ms; /* of the last record */
+};
+
+static struct rt_bytes recover_places_copy(struct rt_bytes bytes)
+{
+	uint8_t *copy = RT_MUST(malloc(bytes.size + 1));
+	if (bytes.size > 0) {
+		memcpy(copy, bytes.data, bytes.size);
+	}
+	return rt_bytes_of(copy, bytes.size);
+}
+
+static void recover_places_keep(struct payloads *list, struct rt_bytes payload)
+{
+	RT_ARRAY_GROW(list->at, list->cap, list->count + 1);
+	list->at[list->count++] = recover_places_copy(payload);
+}
+
+static void recover_places_drop(struct payloads *list)
+{
+	for (uint32_t i = 0; i < list->count; i++) {
+		rt_bytes_free(list->at[i]);
+	}
+	free(list->at);
+}
+
+/* ---- what the log says ---- */
 static struct sh_place_of *recover_places_find(struct sh_places *places, struct rt_bytes pid)
 {
 	for (uint32_t i = 0; i < places->count; i++) {
@@ -22,43 +67,30 @@ static struct sh_place_of *recover_places_find(struct sh_places *places, struct 
 			return &places->at[i];
 		}
 	}
-	uint8_t *copy = RT_MUST(malloc(pid.size));
-	uint64_t *offsets = RT_MUST(calloc(places->shard_count, sizeof(*offsets)));
 	RT_ARRAY_GROW(places->at, places->cap, places->count + 1);
-	memcpy(copy, pid.data, pid.size);
-	places->at[places->count] =
-		(struct sh_place_of){.pid = rt_bytes_of(copy, pid.size), .offsets = offsets};
+	places->at[places->count] = (struct sh_place_of){.pid = recover_places_copy(pid),
+		.offsets = RT_MUST(calloc(places->shard_count, sizeof(uint64_t))),
+		.sure = RT_MUST(calloc(places->shard_count, sizeof(uint64_t)))};
 	return &places->at[places->count++];
 }
 
-static void take_reached(
-	const struct sh_places *places, struct sh_place_of *place, struct rt_bytes payload)
+static void take_reached(uint64_t *offsets, uint32_t shard_count, struct rt_bytes payload)
 {
 	Troupe__Process__Reached *reached =
 		pr_guard_unpack(&troupe__process__reached__descriptor, NULL, payload);
 	for (size_t i = 0; reached != NULL && i < reached->n_shards && i < reached->n_offsets;
 		i++) {
 		uint32_t shard = reached->shards[i];
-		if (shard < places->shard_count && reached->offsets[i] > place->offsets[shard]) {
-			place->offsets[shard] = reached->offsets[i];
+		if (shard < shard_count && reached->offsets[i] > offsets[shard]) {
+			offsets[shard] = reached->offsets[i];
 		}
 	}
 	troupe__process__reached__free_unpacked(reached, NULL);
 }
 
-static void recover_places_add_parting(struct sh_place_of *place, struct rt_bytes payload)
-{
-	uint8_t *copy = RT_MUST(malloc(payload.size + 1));
-	RT_ARRAY_GROW(place->partings, place->parting_cap, place->parting_count + 1);
-	if (payload.size > 0) {
-		memcpy(copy, payload.data, payload.size);
-	}
-	place->partings[place->parting_count++] = rt_bytes_of(copy, payload.size);
-}
-
 static bool recover_places_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
-	struct sh_places *places = arg;
+	struct reading *reading = arg;
 	struct ps_record record;
 	struct ps_event event;
 	const size_t prefix = sizeof(PREFIX) - 1;
@@ -68,25 +100,90 @@ static bool recover_places_take_record(void *arg, uint64_t offset, struct rt_byt
 		ps_record_decode(bytes, &record) != RT_OK) {
 		return true;
 	}
-	struct sh_place_of *place = recover_places_find(places, record.pid);
+	bool first_pass = reading->doubt_ms == 0;
+	/* Only a recovery writes several events at once. */
+	if (!first_pass && record.time_ms >= reading->doubt_ms && record.event_count == 1) {
+		return true;
+	}
+	struct sh_place_of *place = recover_places_find(reading->places, record.pid);
+	reading->newest_ms = record.time_ms;
 	while (ps_record_next_event(&record.events, &event)) {
 		if (rt_bytes_equal(event.manifest, rt_bytes_str(REACHED))) {
-			take_reached(places, place, event.payload);
-		} else if (rt_bytes_equal(event.manifest, rt_bytes_str(PARTED))) {
-			recover_places_add_parting(place, event.payload);
+			take_reached(first_pass ? place->offsets : place->sure,
+				reading->places->shard_count, event.payload);
+		} else if (first_pass && rt_bytes_equal(event.manifest, rt_bytes_str(SKIPPED))) {
+			recover_places_keep(&place->skips, event.payload);
+		} else if (first_pass && rt_bytes_equal(event.manifest, rt_bytes_str(PARTED))) {
+			recover_places_keep(&place->partings, event.payload);
 		}
 	}
 	return true;
 }
 
-rt_err sh_places_read(
-	struct ps_store *store, uint32_t log, struct sh_places *out, struct rt_errinfo *info)
+static rt_err recover_places_pass(
+	struct ps_store *store, struct reading *reading, struct rt_errinfo *info)
 {
+	uint32_t log = reading->places->shard_count;
 	uint64_t first = ps_store_first_offset(store, log);
 	uint64_t last = ps_store_last_offset(store, log);
 	return last == 0 || first > last ? RT_OK
 					 : ps_store_read(store, log, first, last,
-						   recover_places_take_record, out, info);
+						   recover_places_take_record, reading, info);
+}
+
+/* ---- where to go on ---- */
+/* Others will have the offsets of events that are lost. *whole_ms: no later than the end of a log
+ * that has lost some. One that begins empty has lost its entities too, so nothing is ordered anew
+ * for its sake. */
+static rt_err recover_places_end_at_logs(struct ps_store *store, struct sh_places *places,
+	uint64_t *whole_ms, struct rt_errinfo *info)
+{
+	for (uint32_t shard = 0; shard < places->shard_count; shard++) {
+		uint64_t last = places->last[shard];
+		uint64_t end_ms = UINT64_MAX;
+		bool beyond = false;
+		for (uint32_t i = 0; i < places->count; i++) {
+			uint64_t *offset = &places->at[i].offsets[shard];
+			beyond = beyond || *offset > last;
+			*offset = *offset < last ? *offset : last;
+		}
+		if (beyond && last > 0) {
+			RT_TRY(sh_ages_time_of(store, shard, last, &end_ms, info));
+		}
+		*whole_ms = end_ms < *whole_ms ? end_ms : *whole_ms;
+	}
+	return RT_OK;
+}
+
+static void recover_places_go_back(
+	struct sh_place_of *place, uint32_t shard_count, const uint64_t *remembered)
+{
+	for (uint32_t i = 0; i < shard_count; i++) {
+		uint64_t offset = place->sure[i] > remembered[i] ? place->sure[i] : remembered[i];
+		place->offsets[i] = offset < place->offsets[i] ? offset : place->offsets[i];
+	}
+}
+
+rt_err sh_places_read(struct ps_store *store, struct sh_places *places, struct rt_errinfo *info)
+{
+	struct reading reading = {.places = places};
+	places->shard_count = ps_store_shard_count(store);
+	RT_TRY(recover_places_pass(store, &reading, info));
+	uint64_t whole_ms = places->replicated ? reading.newest_ms : UINT64_MAX;
+	RT_TRY(recover_places_end_at_logs(store, places, &whole_ms, info));
+	if (whole_ms == UINT64_MAX || places->count == 0) {
+		return RT_OK;
+	}
+	whole_ms = whole_ms < reading.newest_ms ? whole_ms : reading.newest_ms;
+	reading.doubt_ms = whole_ms > SH_PLACES_DOUBT_MS ? whole_ms - SH_PLACES_DOUBT_MS : 1;
+	RT_TRY(recover_places_pass(store, &reading, info));
+	uint64_t *remembered = RT_MUST(calloc(places->shard_count, sizeof(*remembered)));
+	rt_err err = sh_ages_remembered(store, places->last, places->window, remembered, info);
+	for (uint32_t i = 0; err == RT_OK && i < places->count; i++) {
+		recover_places_go_back(&places->at[i], places->shard_count, remembered);
+	}
+	free(remembered);
+	return err;
 }
 
 void sh_places_done(struct sh_places *places)
@@ -94,15 +191,15 @@ void sh_places_done(struct sh_places *places)
 	for (uint32_t i = 0; i < places->count; i++) {
 		rt_bytes_free(places->at[i].pid);
 		free(places->at[i].offsets);
-		for (uint32_t k = 0; k < places->at[i].parting_count; k++) {
-			rt_bytes_free(places->at[i].partings[k]);
-		}
-		free(places->at[i].partings);
+		free(places->at[i].sure);
+		recover_places_drop(&places->at[i].skips);
+		recover_places_drop(&places->at[i].partings);
 	}
 	free(places->at);
 	*places = (struct sh_places){0};
 }
 
+/* ---- the new record ---- */
 static struct rt_bytes recover_places_pack(const ProtobufCMessage *message)
 {
 	size_t size = protobuf_c_message_get_packed_size(message);
@@ -110,17 +207,15 @@ static struct rt_bytes recover_places_pack(const ProtobufCMessage *message)
 	return rt_bytes_of(bytes, protobuf_c_message_pack(message, bytes));
 }
 
-static struct rt_bytes pack_reached(
-	const struct sh_places *places, const struct sh_place_of *place, const uint64_t *last)
+static struct rt_bytes pack_reached(const struct sh_places *places, const struct sh_place_of *place)
 {
 	Troupe__Process__Reached reached = TROUPE__PROCESS__REACHED__INIT;
 	reached.shards = RT_MUST(calloc(places->shard_count, sizeof(*reached.shards)));
 	reached.offsets = RT_MUST(calloc(places->shard_count, sizeof(*reached.offsets)));
 	for (uint32_t i = 0; i < places->shard_count; i++) {
-		uint64_t offset = place->offsets[i] < last[i] ? place->offsets[i] : last[i];
-		if (offset > 0) {
+		if (place->offsets[i] > 0) {
 			reached.shards[reached.n_shards++] = i;
-			reached.offsets[reached.n_offsets++] = offset;
+			reached.offsets[reached.n_offsets++] = place->offsets[i];
 		}
 	}
 	struct rt_bytes packed = recover_places_pack(&reached.base);
@@ -129,24 +224,46 @@ static struct rt_bytes pack_reached(
 	return packed;
 }
 
-struct rt_bytes sh_places_record(
-	struct sh_places *places, uint32_t index, uint64_t term, const uint64_t *last)
+/* Not one that is lost: another event will stand there. */
+static bool is_still_to_skip(
+	const struct sh_places *places, const struct sh_place_of *place, struct rt_bytes payload)
 {
-	struct sh_place_of *place = &places->at[index];
+	Troupe__Process__Skipped *skip =
+		pr_guard_unpack(&troupe__process__skipped__descriptor, NULL, payload);
+	bool ahead = skip != NULL && skip->shard < places->shard_count &&
+		     skip->offset > place->offsets[skip->shard] &&
+		     skip->offset <= places->last[skip->shard];
+	troupe__process__skipped__free_unpacked(skip, NULL);
+	return ahead;
+}
+
+static struct ps_event_out recover_places_event(const char *manifest, struct rt_bytes payload)
+{
+	return (struct ps_event_out){
+		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
+}
+
+struct rt_bytes sh_places_record(const struct sh_places *places, uint32_t index, uint64_t term)
+{
+	const struct sh_place_of *place = &places->at[index];
 	Troupe__Process__Parted parted = TROUPE__PROCESS__PARTED__INIT;
-	parted.offsets = (uint64_t *)(uintptr_t)last;
+	parted.offsets = (uint64_t *)(uintptr_t)places->last;
 	parted.n_offsets = places->shard_count;
 	struct rt_bytes now = recover_places_pack(&parted.base);
-	struct rt_bytes reached = pack_reached(places, place, last);
-	recover_places_add_parting(place, now);
-	uint32_t count = place->parting_count + 1;
-	struct ps_event_out *events = RT_MUST(calloc(count, sizeof(*events)));
-	events[0] = (struct ps_event_out){
-		.manifest = rt_bytes_str(REACHED), .version = 1, .payload = reached};
-	for (uint32_t i = 1; i < count; i++) {
-		events[i] = (struct ps_event_out){.manifest = rt_bytes_str(PARTED),
-			.version = 1,
-			.payload = place->partings[i - 1]};
+	struct rt_bytes reached = pack_reached(places, place);
+	struct ps_event_out *events =
+		RT_MUST(calloc(2u + place->partings.count + place->skips.count, sizeof(*events)));
+	uint32_t count = 0;
+	events[count++] = recover_places_event(REACHED, reached);
+	for (uint32_t i = 0; i < place->partings.count; i++) {
+		events[count++] = recover_places_event(PARTED, place->partings.at[i]);
+	}
+	events[count++] = recover_places_event(PARTED, now);
+	/* At one for which a record has no room the manager stops again, and says so. */
+	for (uint32_t i = 0; i < place->skips.count && count < PS_EVENTS_MAX; i++) {
+		if (is_still_to_skip(places, place, place->skips.at[i])) {
+			events[count++] = recover_places_event(SKIPPED, place->skips.at[i]);
+		}
 	}
 	const struct ps_record record = {.term = term,
 		.kind = PS_KIND_COMMAND,

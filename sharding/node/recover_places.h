@@ -1,6 +1,12 @@
 /*
  * recover_places.h - keeps how far process managers are (actors/contract/progress.h) when a node's
- * data is recovered. It stands in the log of the meta group, of which nothing else is kept.
+ * data is recovered. It stands in the log of the meta group, which is begun anew.
+ *
+ * A place says that the orders for all events before it were carried out, in other shards. A replica
+ * that was behind may lack them. So managers go back to where they were some seconds before their
+ * last word, or before the end of a log that is known to be short since a place lies beyond it.
+ * What they order again is recognised where it is, and carried out where it is not. They go back no
+ * further than shards remember command ids, nor behind an earlier recovery.
  *
  * Memory: what is found is malloc'd.
  */
@@ -9,26 +15,24 @@
 
 #include "persistence/store.h"
 
-/* Of one process manager. */
-struct sh_place_of {
-	struct rt_bytes pid;
-	uint64_t *offsets;         /* of each shard */
-	struct rt_bytes *partings; /* payloads of earlier Parted events */
-	uint32_t parting_count, parting_cap;
-};
+/* By how much replicas may lag unnoticed, and clocks differ. */
+#define SH_PLACES_DOUBT_MS 5000u
+
+struct sh_place_of;
 struct sh_places {
-	struct sh_place_of *at;
+	const uint64_t *last;   /* in: the end of each shard's log; 0: it begins empty */
+	bool replicated;        /* in: other nodes may have had more */
+	uint64_t window;        /* in: a repeat is recognised among so many records of a shard */
+	struct sh_place_of *at; /* one for each process manager */
 	uint32_t count, cap, shard_count;
 };
 
-/* Reads the log with this number. out: zeroes, and the shard count. */
+/* Finds where each of them is to go on. */
 RT_NODISCARD rt_err sh_places_read(
-	struct ps_store *store, uint32_t log, struct sh_places *out, struct rt_errinfo *info);
+	struct ps_store *store, struct sh_places *places, struct rt_errinfo *info);
 void sh_places_done(struct sh_places *places);
-/* A record of how far one of them is, for the begin of a log; malloc'd. last: the end of each
- * shard's log. Events beyond it may be lost, and others will have their offsets: so the manager is
- * set back to the end. */
-struct rt_bytes sh_places_record(
-	struct sh_places *places, uint32_t index, uint64_t term, const uint64_t *last);
+/* A record of one of them for the begin of a log, with the events that it is still to skip;
+ * malloc'd. */
+struct rt_bytes sh_places_record(const struct sh_places *places, uint32_t index, uint64_t term);
 
 #endif

@@ -7,11 +7,13 @@ import os
 import shutil
 import sys
 import unittest
+from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import DONE, REFUSED, UNAVAILABLE, USAGE, run_troupe  # noqa: E402
 from cluster import PATIENCE, SHARDS, ClusterTest  # noqa: E402
 from cluster_commands import wait_until  # noqa: E402
+from work_module import ROUGH, Worker, module, tearDownModule  # noqa: E402, F401
 
 
 class Recovery(ClusterTest):
@@ -92,6 +94,40 @@ class Recovery(ClusterTest):
         self.assert_open({k: v for k, v in opened.items() if v["shard"] not in missing}, url=nodes[3].url)
         lost = next(k for k, v in opened.items() if v["shard"] in missing)
         self.assertEqual(self.send(lost, "Open", url=nodes[3].url)["seq"], 1)
+
+    def processes_go_on(self, in_worker: bool) -> None:
+        """With replicas of unequal age: tests/chaos/recovery.py."""
+        node = self.add("n1", args=[] if in_worker else ["--module", module(ROUGH)])
+        worker = Worker(self, node.url) if in_worker else None
+
+        def place(sent: Any) -> int:
+            kept = run_troupe("query", "process/echo", "Offsets", url=node.url)
+            return sum(kept.answer["reply"]["offsets"][sent["shard"]:][:1]) if kept.code == DONE else 0
+
+        def echo() -> Any:
+            sent = self.send("rough/a", "Do", {"to": "b"})
+            wait_until(lambda: place(sent) >= sent["offset"], PATIENCE)
+            return sent
+
+        old = echo()
+        self.send("rough/a", "Do", {"to": "b"})  # The manager may be at any step of this one.
+        if worker:
+            worker.stop()
+        node.kill9()
+        self.recover(node)
+        node.start()
+        kept = self.call("events", "process/echo").lines[0]["data"]
+        self.assertGreaterEqual(dict(zip(kept["shards"], kept["offsets"])).get(old["shard"], 0), old["offset"])
+        if worker:
+            Worker(self, node.url)
+        echo()
+        self.assertEqual(self.call("query", "rough/b", "Count").answer["reply"]["count"], 3)
+
+    def test_a_process_manager_in_the_nodes_goes_on_where_it_was(self) -> None:
+        self.processes_go_on(in_worker=False)
+
+    def test_one_in_a_worker_too(self) -> None:
+        self.processes_go_on(in_worker=True)
 
     def test_where_there_is_no_data(self):
         self.assertEqual(run_troupe("cluster", "recover", os.path.join(self.directory, "none")).code, USAGE)

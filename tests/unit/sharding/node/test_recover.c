@@ -4,9 +4,11 @@
 
 #include "actors/apps/account/account.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/progress.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/recover.h"
 #include "sharding/node/recover_access.h"
+#include "sharding/node/recover_places.h"
 #include "sharding/replica/mark.h"
 #include "sharding/replica/own.h"
 #include "tests/support/nodecall.h"
@@ -141,38 +143,151 @@ static void then_is_at(const char *process, const char *offsets)
 	assert_int_equal(strncmp(text, offsets, strlen(offsets)), 0);
 }
 
-/* But never beyond the end of a log: new events will have those offsets. */
+static void tell(const char *entity, const char *command, const char *json)
+{
+	assert_int_equal(t_call(&t, TROUPE__KIND__KIND_COMMAND, entity, command, json, NULL, 0), 0);
+}
+
+static void when_recovered(void)
+{
+	struct sh_recovered done;
+	t_node_close(&t);
+	struct ps_store *store = open_store();
+	assert_err(sh_recover(store, false, &done, NULL), RT_OK);
+	free(done.missing);
+	ps_store_close(store);
+	t_node_reopen(&t);
+}
+
 static void process_managers_go_on_where_they_were(void **state)
 {
 	(void)state;
-	char expected[64];
 	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS});
-	assert_int_equal(t_call(&t, TROUPE__KIND__KIND_COMMAND, "process/ship", "Reach",
-				 "{\"shards\":[0],\"offsets\":[1]}", NULL, 0),
-		0);
-	assert_int_equal(t_call(&t, TROUPE__KIND__KIND_COMMAND, "process/pay", "Reach",
-				 "{\"shards\":[3],\"offsets\":[1]}", NULL, 0),
-		0);
-	assert_int_equal(t_call(&t, TROUPE__KIND__KIND_COMMAND, "process/ship", "Reach",
-				 "{\"shards\":[1,2],\"offsets\":[1,999]}", NULL, 0),
-		0);
-	t_node_close(&t);
+	tell("process/ship", "Reach", "{\"shards\":[0],\"offsets\":[1]}");
+	tell("process/pay", "Reach", "{\"shards\":[3],\"offsets\":[1]}");
+	tell("process/ship", "Reach", "{\"shards\":[1,2],\"offsets\":[1,1]}");
 	for (int i = 0; i < 2; i++) {
-		struct ps_store *store = open_store();
-		struct sh_recovered done;
-		if (i == 0) {
-			snprintf(expected, sizeof(expected), "{\"offsets\":[1,1,%d],",
-				(int)ps_store_last_offset(store, 2));
-		}
-		assert_err(sh_recover(store, false, &done, NULL), RT_OK);
-		free(done.missing);
-		ps_store_close(store);
-		t_node_reopen(&t);
-		then_is_at("ship", expected);
+		when_recovered();
+		then_is_at("ship", "{\"offsets\":[1,1,1],");
 		then_is_at("pay", "{\"offsets\":[0,0,0,1],");
-		t_node_close(&t);
 	}
-	t_node_reopen(&t);
+	end(&(struct sh_recovered){0});
+}
+
+/* Not one beyond the end of a log: another event will stand there. */
+static void what_is_to_be_skipped_still_is(void **state)
+{
+	(void)state;
+	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS});
+	tell("process/ship", "Skip", "{\"shard\":0,\"offset\":1}");
+	tell("process/ship", "Reach", "{\"shards\":[0],\"offsets\":[1]}");
+	tell("process/ship", "Skip", "{\"shard\":1,\"offset\":1}");
+	tell("process/ship", "Skip", "{\"shard\":2,\"offset\":999}");
+	for (int i = 0; i < 2; i++) {
+		when_recovered();
+		then_is_at("ship", "{\"offsets\":[1],\"skipped\":[{\"shard\":1,\"offset\":1}],");
+	}
+	end(&(struct sh_recovered){0});
+}
+
+/* ---- logs of unequal age ---- */
+#define STEP_MS UINT64_C(4000)
+
+static void append(struct ps_store *store, uint32_t log, uint64_t step, const char *pid,
+	const struct ps_event_out *event)
+{
+	uint8_t bytes[256];
+	struct ps_log_row row = {.shard = log, .offset = ps_store_last_offset(store, log) + 1};
+	const struct ps_record record = {.term = 1,
+		.kind = PS_KIND_COMMAND,
+		.time_ms = step * STEP_MS,
+		.pid = rt_bytes_str(pid),
+		.first_seq = row.offset,
+		.event_count = 1};
+	row.record = rt_bytes_of(bytes, (size_t)(ps_record_encode(bytes, &record, event) - bytes));
+	assert_err(ps_store_append(store, &row, 1, NULL, 0, NULL), RT_OK);
+}
+
+/* At each of 20 steps every shard got an event, and the process manager said that it is there. */
+static struct ps_store *given_steps(void)
+{
+	struct ps_store *store;
+	uint8_t packed[64];
+	uint32_t shards[SHARDS] = {0, 1, 2, 3};
+	t = (struct t_node){.dir = "/tmp/troupe-test-XXXXXX"};
+	assert_non_null(mkdtemp(t.dir));
+	const struct ps_store_options options = {
+		.dir = t.dir, .create = true, .shard_count = SHARDS};
+	assert_err(ps_store_open(&options, &store, NULL), RT_OK);
+	for (uint64_t step = 1; step <= 20; step++) {
+		uint64_t offsets[SHARDS] = {step, step, step, step};
+		Troupe__Process__Reached reached = TROUPE__PROCESS__REACHED__INIT;
+		reached.n_shards = reached.n_offsets = SHARDS;
+		reached.shards = shards;
+		reached.offsets = offsets;
+		const struct ps_event_out event = {.manifest = rt_bytes_str("Reached"),
+			.version = 1,
+			.payload = rt_bytes_of(
+				packed, troupe__process__reached__pack(&reached, packed))};
+		for (uint32_t log = 0; log <= SHARDS; log++) {
+			append(store, log, step, log < SHARDS ? "any|one" : "process|ship", &event);
+		}
+	}
+	assert_err(ps_store_sync(store, NULL), RT_OK);
+	return store;
+}
+
+static void they_go_back_to_where_all_logs_have_their_orders(void **state)
+{
+	(void)state;
+	static const struct {
+		uint64_t last[SHARDS];
+		bool replicated;
+		uint64_t window, expected[SHARDS];
+	} cases[] = {
+		{{20, 20, 20, 20}, false, 100, {20, 20, 20, 20}},
+		{{20, 20, 20, 20}, true, 100, {18, 18, 18, 18}}, /* any may lag by a moment */
+		{{20, 10, 20, 15}, false, 100, {8, 8, 8, 8}},    /* the shortest counts */
+		{{20, 0, 20, 20}, false, 100, {20, 0, 20, 20}},  /* but not one that is missing */
+		{{20, 10, 20, 15}, true, 7, {13, 10, 13, 13}},   /* older orders would double */
+		{{20, 20, 20, 20}, true, 1, {19, 19, 19, 19}},
+	};
+	struct ps_store *store = given_steps();
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct sh_places places = {.last = cases[i].last,
+			.replicated = cases[i].replicated,
+			.window = cases[i].window};
+		struct ps_record record;
+		struct ps_event event;
+		uint64_t offsets[SHARDS] = {0};
+		assert_err(sh_places_read(store, &places, NULL), RT_OK);
+		assert_int_equal(places.count, 1);
+		struct rt_bytes bytes = sh_places_record(&places, 0, 2);
+		assert_err(ps_record_decode(bytes, &record), RT_OK);
+		assert_true(ps_record_next_event(&record.events, &event));
+		Troupe__Process__Reached *reached = troupe__process__reached__unpack(
+			NULL, event.payload.size, event.payload.data);
+		for (size_t k = 0; k < reached->n_shards; k++) {
+			offsets[reached->shards[k]] = reached->offsets[k];
+		}
+		assert_memory_equal(offsets, cases[i].expected, sizeof(offsets));
+		troupe__process__reached__free_unpacked(reached, NULL);
+		rt_bytes_free(bytes);
+		sh_places_done(&places);
+	}
+	ps_store_close(store);
+	t_node_remove(&t);
+}
+
+static void they_go_back_no_further_than_the_last_recovery(void **state)
+{
+	(void)state;
+	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS});
+	tell("process/ship", "Reach", "{\"shards\":[0],\"offsets\":[1]}");
+	when_recovered();
+	tell("process/ship", "Reach", "{\"shards\":[1,2],\"offsets\":[1,999]}");
+	when_recovered();
+	then_is_at("ship", "{\"offsets\":[1],");
 	end(&(struct sh_recovered){0});
 }
 
@@ -266,6 +381,9 @@ int main(void)
 		cmocka_unit_test(a_vote_that_was_lost_is_done_without),
 		cmocka_unit_test(can_be_repeated),
 		cmocka_unit_test(process_managers_go_on_where_they_were),
+		cmocka_unit_test(what_is_to_be_skipped_still_is),
+		cmocka_unit_test(they_go_back_to_where_all_logs_have_their_orders),
+		cmocka_unit_test(they_go_back_no_further_than_the_last_recovery),
 		cmocka_unit_test(a_shard_that_is_not_whole_begins_empty_if_told_to),
 		cmocka_unit_test(names_the_shard_that_is_damaged),
 	};

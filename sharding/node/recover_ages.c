@@ -1,0 +1,55 @@
+#include "sharding/node/recover_ages.h"
+
+#include <inttypes.h>
+
+#include "persistence/record.h"
+
+rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_ms,
+	struct rt_errinfo *info)
+{
+	struct rt_bytes bytes;
+	struct ps_record record = {0};
+	RT_TRY(ps_store_get(store, shard, offset, &bytes, info));
+	rt_err err = ps_record_peek(bytes, &record);
+	*out_ms = record.time_ms;
+	rt_bytes_free(bytes);
+	return err == RT_OK ? RT_OK
+			    : rt_errinfo_set(info, RT_E_CORRUPT,
+				      "shard %" PRIu32 ": the record at %" PRIu64 " is damaged",
+				      shard, offset);
+}
+
+/* *offset: in, the end of the log; out, the last record that is not younger than time_ms. */
+static rt_err ages_find(struct ps_store *store, uint32_t shard, uint64_t time_ms, uint64_t *offset,
+	struct rt_errinfo *info)
+{
+	uint64_t young = *offset + 1;
+	*offset = *offset > 0 ? ps_store_first_offset(store, shard) - 1 : 0;
+	while (*offset + 1 < young) {
+		uint64_t middle = *offset + (young - *offset) / 2;
+		uint64_t its_ms;
+		RT_TRY(sh_ages_time_of(store, shard, middle, &its_ms, info));
+		*(its_ms <= time_ms ? offset : &young) = middle;
+	}
+	return RT_OK;
+}
+
+rt_err sh_ages_remembered(struct ps_store *store, const uint64_t *last, uint64_t window,
+	uint64_t *out_offsets, struct rt_errinfo *info)
+{
+	uint32_t shards = ps_store_shard_count(store);
+	uint64_t forgotten_ms = 0;
+	for (uint32_t i = 0; i < shards; i++) {
+		uint64_t its_ms = 0;
+		if (last[i] >= ps_store_first_offset(store, i) + window) {
+			RT_TRY(sh_ages_time_of(store, i, last[i] - window, &its_ms, info));
+		}
+		forgotten_ms = its_ms > forgotten_ms ? its_ms : forgotten_ms;
+	}
+	/* An order is written after its event. */
+	for (uint32_t i = 0; i < shards; i++) {
+		out_offsets[i] = forgotten_ms > 0 ? last[i] : 0;
+		RT_TRY(ages_find(store, i, forgotten_ms, &out_offsets[i], info));
+	}
+	return RT_OK;
+}
