@@ -19,6 +19,7 @@ import rig
 SKIPPED = 77
 LAST_LINES = 30  # of a failed run, said again at the end
 CLUSTER_SECONDS = int(os.environ.get("CHAOS_SECONDS") or 1800)
+CLUSTERSIM = os.path.join(rig.ROOT, "build", "release", "tests", "clustersim", "clustersim")
 
 # name, program and its arguments, seconds it may take
 FULL = (
@@ -35,10 +36,12 @@ FULL = (
 	("data of a single node becomes a cluster", ["upgrade.py"], 300),
 	("calculator through a cluster, a kill every 5 s", ["calc_cluster.py"], 300),
 	("transfers in a cluster, a kill every 5 s", ["transfers.py"], 300),
+	("recovery of a node that was behind", ["recovery.py"], 300),
 	("growing and shrinking", ["grow.py"], 900),
 	("fail-over", ["failover.py"], 1800),
 	("cluster under faults", ["cluster.py"], CLUSTER_SECONDS + 900),
 	("nodes and workers under faults, 100 rounds", ["workers.py"], 3600),
+	("a simulated day", [CLUSTERSIM, "day", "1440", "-n", "1"], 3600),
 )
 # The tests of these runs themselves stand beside the other scripts there (tests/run.py).
 SHORT = (
@@ -61,16 +64,18 @@ SHORT = (
 	("cluster under faults", ["cluster.py", "--short", "--seconds", "15", "--epoch", "10",
 	                          "--rate", "1500"], 600),
 	("nodes and workers under faults", ["workers.py", "--rounds", "1", "--faults", "kill,move"], 600),
+	("a simulated hour and a half", [CLUSTERSIM, "day", "96", "-n", "1"], 600),
 )
 
 
 def one(name, words, seconds, seed):
 	"""Runs it; "ok", "FAILED" or "SKIPPED", and its last lines. Its output is indented, so that
 	nobody takes its summary for ours."""
+	script = words[0].endswith(".py")
 	if seed is not None and not words[0].startswith("test_"):
-		words = [*words, "--seed", str(seed)]
+		words = [*words, "--seed" if script else "-s", str(seed)]
 	begin = time.monotonic()
-	run = subprocess.Popen([sys.executable, os.path.join(HERE, words[0]), *words[1:]],
+	run = subprocess.Popen([sys.executable, os.path.join(HERE, words[0]), *words[1:]] if script else words,
 	                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
 	                       errors="replace")
 	try:

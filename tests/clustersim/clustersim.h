@@ -118,6 +118,7 @@ enum cs_event_kind {
 	CS_EV_HEAL,
 	CS_EV_QUIET,
 	CS_EV_POLL,
+	CS_EV_DAY, /* a fault of a long life begins or ends, or a minute does */
 	CS_EV_KINDS
 };
 struct cs_event {
@@ -297,12 +298,19 @@ struct cs_shape { /* The character of a seed. Times in microseconds, shares in p
 		repeats, expecting, deadlines, gives_up;
 };
 
+#define CS_DAY_PARTS 24u
+struct cs_day {
+	uint32_t minutes; /* a multiple of the parts; 0: the world is one of seconds */
+	int64_t live_bytes[CS_DAY_PARTS];
+};
+
 struct cs {
 	uint64_t seed;
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
 	struct rt_random random;
 	struct cs_shape shape;
+	struct cs_day day;
 	struct ac_registry *registry;
 	bool faults, healed, quiet;
 	bool losing;                              /* a node is gone, and not removed yet */
@@ -354,6 +362,11 @@ void cs_kill_by(struct cs *cs, struct cs_node *node, uint32_t percent, uint64_t 
 
 /* ---- shape.c ---- */
 void cs_shape(struct cs *cs);
+
+/* ---- day.c ---- */
+void cs_day_shape(struct cs *cs);
+void cs_day_due(struct cs *cs);
+void cs_day_check(struct cs *cs); /* in the end: nothing grew or got slower */
 
 /* ---- node.c ---- */
 void cs_node_make(struct cs *cs, uint32_t id, const char *key);

@@ -299,8 +299,9 @@ static uint64_t offset_shown(const struct history *history, const struct cs_op *
 	/* A stale read that is to include an offset: its version is not older than that. */
 	const struct stream *stream = &history->streams[op->entity];
 	uint64_t seq = 0;
-	for (uint64_t i = 1; i < stream->count && stream->steps[i].offset <= op->after; i++) {
-		seq = i;
+	for (uint64_t beyond = stream->count; seq + 1 < beyond;) {
+		uint64_t middle = (seq + beyond) / 2;
+		*(stream->steps[middle].offset <= op->after ? &seq : &beyond) = middle;
 	}
 	return seq;
 }

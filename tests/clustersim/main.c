@@ -1,9 +1,13 @@
-/* clustersim: its command line is that of tests/support/seeds.h. */
+/* clustersim: its command line is that of tests/support/seeds.h. With `day MINUTES` in front, each
+ * seed is one long life (day.c). */
 #include <stdlib.h>
+#include <string.h>
 
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "tests/clustersim/clustersim.h"
+
+static uint32_t minutes;
 
 static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_trace *trace)
 {
@@ -11,6 +15,7 @@ static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_t
 	RT_ASSERT(cs != NULL);
 	cs->seed = seed;
 	cs->leaning = leaning;
+	cs->day.minutes = minutes;
 	cs->stats = (struct cs_stats *)(void *)stats;
 	cs->trace = trace;
 	rt_log_set_level(trace->on ? RT_LOG_INFO : RT_LOG_OFF);
@@ -26,5 +31,15 @@ int main(int argc, char **argv)
 #undef X
 	const struct seeds_program program = {
 		.stats = stats, .stat_count = sizeof(stats) / sizeof(stats[0]), .run = run};
+	if (argc > 2 && strcmp(argv[1], "day") == 0) {
+		minutes = (uint32_t)strtoul(argv[2], NULL, 10);
+		if (minutes == 0 || minutes % CS_DAY_PARTS != 0) {
+			fprintf(stderr, "day %s: minutes are a multiple of %u\n", argv[2],
+				CS_DAY_PARTS);
+			return 2;
+		}
+		argv[2] = argv[0];
+		return seeds_main(argc - 2, argv + 2, &program);
+	}
 	return seeds_main(argc, argv, &program);
 }

@@ -78,4 +78,9 @@ bool mem_disk_exists(const struct mem_disk *disk);
 /* What the running process would read. */
 struct rt_bytes mem_disk_written(const struct mem_disk *disk, uint32_t shard, uint64_t offset);
 
+/* What malloc counts for a block, or NULL. */
+size_t mem_block_bytes(const void *block);
+/* The same for all of its records and their lists, as written and as synced. */
+size_t mem_disk_log_bytes(const struct mem_disk *disk);
+
 #endif

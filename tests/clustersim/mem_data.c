@@ -1,4 +1,5 @@
 /* Records, logs, rows and snapshots as plain lists. */
+#include <malloc.h>
 #include <stdlib.h>
 
 #include "runtime/base/hash.h"
@@ -266,4 +267,32 @@ void mem_image_apply(struct mem_disk *disk, struct mem_ops *ops, uint32_t rounds
 		apply(&disk->image, &ops->items[i]);
 	}
 	mem_ops_done(ops);
+}
+
+/* ---- what they take ---- */
+size_t mem_block_bytes(const void *block)
+{
+	return block == NULL ? 0 : malloc_usable_size((void *)(uintptr_t)block) + sizeof(size_t);
+}
+
+/* Without the records that the other log has too. */
+static size_t log_bytes(const struct mem_log *log, const struct mem_log *other)
+{
+	size_t bytes = mem_block_bytes(log->items);
+	for (uint32_t i = 0; i < log->count; i++) {
+		bool shared = other != NULL && mem_log_at(other, log->first + i) == log->items[i];
+		bytes += shared ? 0 : mem_block_bytes(log->items[i]);
+	}
+	return bytes;
+}
+
+size_t mem_disk_log_bytes(const struct mem_disk *disk)
+{
+	size_t bytes = 0;
+	for (uint32_t i = 0; i < disk->log_count; i++) {
+		const struct mem_log *synced = &disk->image.logs[i];
+		bytes += log_bytes(synced, NULL);
+		bytes += disk->store != NULL ? log_bytes(&disk->store->logs[i], synced) : 0;
+	}
+	return bytes;
 }

@@ -323,7 +323,8 @@ static void open_parts(struct cs_node *node)
 	atomic_store(&node->pace.paid_ns, 0);
 	atomic_store(&node->pace.busy_ns, 0);
 	RT_ASSERT(node->worker_count <= CS_WORKERS);
-	node->tails = sh_tails_new(cs->shape.shards);
+	/* Shards share their room: as one of 1,024 it is full within minutes of a day. */
+	node->tails = sh_tails_new(cs->day.minutes > 0 ? 1024 : cs->shape.shards);
 	struct rt_system_options system = {
 		.workers = node->worker_count, .mailbox_cap = cs->shape.mailbox};
 	struct ps_store_options store = {.dir = node->name,

@@ -7,12 +7,12 @@
 #include "sharding/cluster/cluster.h"
 #include "tests/clustersim/clustersim.h"
 
-#define FAULTS_AT  CS_MS(1500)
-#define HEAL_AT    CS_S(14)
-#define QUIET_AT   CS_S(16)
-#define BOUND      CS_S(60) /* from quiet to all agree */
-#define POLL_EVERY CS_MS(250)
-#define EVENTS_MAX 3000000u
+#define FAULTS_AT   CS_MS(1500)
+#define HEAL_AFTER  CS_S(14) /* the start, or the end of a day */
+#define QUIET_AFTER CS_S(2)  /* healing */
+#define BOUND       CS_S(60) /* from quiet to all agree */
+#define POLL_EVERY  CS_MS(250)
+#define EVENTS_MAX  3000000u /* and as many again in 100 minutes of a day */
 
 /* ---- events: a binary heap ---- */
 static bool before(const struct cs_event *a, const struct cs_event *b)
@@ -149,6 +149,11 @@ static void fill_disk(struct cs *cs, struct cs_node *node)
 }
 
 /* ---- phases ---- */
+static uint64_t heal_at(const struct cs *cs)
+{
+	return CS_S(60) * cs->day.minutes + HEAL_AFTER;
+}
+
 static void heal(struct cs *cs)
 {
 	CS_TRACE(cs, "all faults end");
@@ -179,9 +184,9 @@ static bool poll(struct cs *cs)
 	if (why == NULL) {
 		return true;
 	}
-	if (cs->now > QUIET_AT + BOUND) {
+	if (cs->now > heal_at(cs) + QUIET_AFTER + BOUND) {
 		cs_fail(cs, "no agreement %d s after the last fault: %s",
-			(int)((cs->now - HEAL_AT) / CS_S(1)), why);
+			(int)((cs->now - heal_at(cs)) / CS_S(1)), why);
 	}
 	cs_at(cs, cs->now + POLL_EVERY, (struct cs_event){.kind = CS_EV_POLL});
 	return false;
@@ -319,6 +324,9 @@ static void happen(struct cs *cs, struct cs_event *event)
 	case CS_EV_HEAL:
 		heal(cs);
 		break;
+	case CS_EV_DAY:
+		cs_day_due(cs);
+		break;
 	case CS_EV_QUIET:
 		CS_TRACE(cs, "clients begin nothing new");
 		cs->quiet = true;
@@ -332,7 +340,12 @@ static void happen(struct cs *cs, struct cs_event *event)
 static void begin(struct cs *cs)
 {
 	rt_random_seed(&cs->random, cs->seed);
-	cs_shape(cs);
+	if (cs->day.minutes > 0) {
+		cs_day_shape(cs);
+		cs_day_due(cs);
+	} else {
+		cs_shape(cs);
+	}
 	CS_TRACE(cs, "seed %" PRIu64 " is %s: %u nodes, %u replicas, %u shards, %u workers",
 		cs->seed, cs->shape.name, cs->shape.nodes, cs->shape.replication, cs->shape.shards,
 		cs->shape.workers);
@@ -354,9 +367,9 @@ static void begin(struct cs *cs)
 	cs_client_start(cs);
 	cs_reader_start(cs);
 	cs_at(cs, FAULTS_AT, (struct cs_event){.kind = CS_EV_FAULTS});
-	cs_at(cs, HEAL_AT, (struct cs_event){.kind = CS_EV_HEAL});
-	cs_at(cs, QUIET_AT, (struct cs_event){.kind = CS_EV_QUIET});
-	cs_at(cs, QUIET_AT + 1, (struct cs_event){.kind = CS_EV_POLL});
+	cs_at(cs, heal_at(cs), (struct cs_event){.kind = CS_EV_HEAL});
+	cs_at(cs, heal_at(cs) + QUIET_AFTER, (struct cs_event){.kind = CS_EV_QUIET});
+	cs_at(cs, heal_at(cs) + QUIET_AFTER + 1, (struct cs_event){.kind = CS_EV_POLL});
 	cs->admin.wanted = cs->shape.nodes - 1;
 }
 
@@ -365,6 +378,9 @@ static void end(struct cs *cs)
 	cs_check_done(cs);
 	cs_reader_check(cs);
 	cs_history_check(cs);
+	if (cs->day.minutes > 0) {
+		cs_day_check(cs);
+	}
 	cs->stats->seeds++;
 	cs->stats->virtual_ms += cs->now / CS_MS(1);
 	cs->stats->events += cs->event_seq;
@@ -403,10 +419,8 @@ void cs_run(struct cs *cs)
 {
 	begin(cs);
 	for (bool done = false; !done;) {
-		CS_CHECK(cs, cs->event_seq < EVENTS_MAX,
-			"more than %u events: somebody is busy "
-			"with nothing",
-			EVENTS_MAX);
+		CS_CHECK(cs, cs->event_seq < (uint64_t)EVENTS_MAX * (1 + cs->day.minutes / 100),
+			"more than %u events: somebody is busy with nothing", EVENTS_MAX);
 		struct cs_node *node = next_node(cs);
 		if (node != NULL && node->wake_at < cs->heap[0].at) {
 			cs->now = node->wake_at > cs->now ? node->wake_at : cs->now;

@@ -8,6 +8,7 @@
  *                     late: it is done, and EIO is answered all the same
  *                     lie: success is answered and nothing done (sync only)
  *                     short: half is written (write only)
+ *                     slow: it is done FS_SLOW_MS later, and the trigger file grows by a byte
  *                     kill: SIGKILL instead of the call; killed: SIGKILL right after it
  *              after  the first so many - 1 matching calls are left alone
  *              ppm    of a million later ones so many are hit; all when missing or 0
@@ -28,7 +29,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 #define RULES_MAX 8
@@ -50,6 +53,7 @@ enum mode {
 	SHORT,
 	KILL,
 	KILLED,
+	SLOW,
 	MODES
 };
 
@@ -65,10 +69,11 @@ static struct rule rules[RULES_MAX];
 static size_t rule_count;
 static const char *match, *trigger;
 static _Atomic uint64_t dice;
+static long slow_ms;
 
 static const char *const op_names[OPS] = {"sync", "write", "open", "rename", "alloc"};
 static const char *const mode_names[MODES] = {
-	"pass", "EIO", "ENOSPC", "late", "lie", "short", "kill", "killed"};
+	"pass", "EIO", "ENOSPC", "late", "lie", "short", "kill", "killed", "slow"};
 
 static int find(const char *const *names, int count, const char *word)
 {
@@ -85,10 +90,12 @@ __attribute__((constructor)) static void read_environment(void)
 {
 	const char *text = getenv("FS_FAULT");
 	const char *seed = getenv("FS_SEED");
+	const char *slow = getenv("FS_SLOW_MS");
 
 	match = getenv("FS_MATCH");
 	trigger = getenv("FS_TRIGGER");
 	dice = seed != NULL ? strtoull(seed, NULL, 10) : 1;
+	slow_ms = slow != NULL ? strtol(slow, NULL, 10) : 100;
 	while (text != NULL && *text != '\0' && rule_count < RULES_MAX) {
 		char op[16], mode[16];
 		struct rule *rule = &rules[rule_count++];
@@ -129,6 +136,17 @@ static bool matches_fd(int fd)
 	return strstr(path, match) != NULL;
 }
 
+static void dawdle(void)
+{
+	struct stat file;
+
+	if (trigger != NULL && stat(trigger, &file) == 0 &&
+		truncate(trigger, file.st_size + 1) != 0) {
+		return; /* It was taken away meanwhile. */
+	}
+	nanosleep(&(struct timespec){slow_ms / 1000, slow_ms % 1000 * 1000000}, NULL);
+}
+
 /* What is to happen to this call. Dies here for KILL. errno is the program's. */
 static enum mode judge(enum op op, int fd, const char *path)
 {
@@ -150,6 +168,9 @@ static enum mode judge(enum op op, int fd, const char *path)
 	}
 	if (mode == KILL) {
 		raise(SIGKILL);
+	}
+	if (mode == SLOW) {
+		dawdle();
 	}
 	errno = saved;
 	return mode;
