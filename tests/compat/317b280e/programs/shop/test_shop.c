@@ -1,0 +1,38 @@
+#include <troupe/given.h>
+
+#include "shop.h"
+
+static void an_order_is_paid_in_full(void)
+{
+	struct troupe_test *t = troupe_test_aggregate(&order.aggregate, "1");
+	troupe_given(t, TROUPE_MESSAGE(shop__placed, .customer = "ann", .total = 8));
+	troupe_given(t, TROUPE_MESSAGE(shop__confirmed));
+	troupe_when(t, TROUPE_MESSAGE(shop__pay, .amount = 7));
+	troupe_then_refused(t, "the total is 8");
+	troupe_when(t, TROUPE_MESSAGE(shop__pay, .amount = 8));
+	troupe_then(t, TROUPE_MESSAGE(shop__paid, .amount = 8));
+	troupe_test_free(t);
+}
+
+static void a_cancelled_order_gives_its_stock_back(void)
+{
+	struct troupe_test *t = troupe_test_application(&troupe_application);
+	troupe_test_entity(t, "stock", "tea");
+	troupe_given(t, TROUPE_MESSAGE(shop__added, .quantity = 3));
+	troupe_test_entity(t, "order", "1");
+	troupe_when(t, TROUPE_JSON(t, shop__place, {"customer": "ann", "lines": [
+		{"sku": "tea", "quantity": 2, "price": 4}, {"sku": "cup", "quantity": 1, "price": 9}]}));
+	troupe_when_delivered(t);
+	troupe_then(t, TROUPE_MESSAGE(shop__cancelled, .reason = "only 0 left"));
+	troupe_then_view(t, "orders", "all", NULL,
+		TROUPE_QUOTE([{"id": "1", "customer": "ann", "total": 17, "status": "cancelled"}]));
+	troupe_test_entity(t, "stock", "tea");
+	troupe_then_state(t, TROUPE_MESSAGE(shop__stock, .available = 3));
+	troupe_test_free(t);
+}
+
+int main(void)
+{
+	an_order_is_paid_in_full();
+	a_cancelled_order_gives_its_stock_back();
+}
