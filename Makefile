@@ -4,6 +4,7 @@
 #   make demo       three nodes, a flight schedule in them, and one of them killed
 #   make test       install what is missing, build everything, run every test that CI runs
 #   make            trouped and troupe, release build     make install  PREFIX=/usr/local, DESTDIR=
+#   make deb        the packages troupe and troupe-dev, into build/deb
 #   make sdk        the packages for Python and TypeScript, into build/sdk
 #
 # After a change:
@@ -20,6 +21,7 @@
 #   make fuzz       libFuzzer, FUZZ_SECONDS=n             make stress   threads against each other
 #   make bench      the tables of bench/                  make coverage lines that unit tests reach
 #   make profile    a flame graph of one of their rows: BENCH=rpc.many
+#   make test-packages  as root: packages, unit and container in a bare Debian tree
 #   make deps       install the Debian packages           make clean    remove build/
 #
 # V = debug release asan tsan ubsan cov. Each keeps its own build/$(V); t, check and stress are debug

@@ -1,15 +1,16 @@
 #!/bin/sh
-# Installs the missing packages of packaging/deps.txt: deps.sh build | test. Does nothing, and needs
+# Installs the missing packages of packaging/deps.txt: deps.sh GROUP. Does nothing, and needs
 # no network and no rights, when all are there.
 here=$(dirname "$0")
 case $1 in
-build) packages=$(awk '$1 == "build" { print $2 }' "$here/deps.txt") ;;
-test) packages=$(awk '$1 == "build" || $1 == "test" { print $2 }' "$here/deps.txt") ;;
+build | test | deb) groups="build|$1" ;;
+packages) groups="build|deb|packages" ;;
 *)
-	echo "usage: deps.sh build|test" >&2
+	echo "usage: deps.sh build|test|deb|packages" >&2
 	exit 2
 	;;
 esac
+packages=$(awk -v groups="^($groups)\$" '$1 ~ groups { print $2 }' "$here/deps.txt")
 packages=$(echo $packages)
 if ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
 	echo "deps: this is not Debian; please see to the equivalents of: $packages" >&2

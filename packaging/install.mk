@@ -58,20 +58,25 @@ libraries: $(LIBRARIES)
 BIN_DIR     := $(PREFIX)/bin
 LIB_DIR     := $(PREFIX)/lib
 INCLUDE_DIR := $(PREFIX)/include/troupe
-MAN_DIR     := $(PREFIX)/share/man/man1
+MAN_DIR     := $(PREFIX)/share/man
 DOC_DIR     := $(PREFIX)/share/doc/troupe
 DATA_DIR    := $(PREFIX)/share/troupe
 UNIT_DIR    := $(PREFIX)/lib/systemd/system
-MAN_PAGES   := $(wildcard docs/man/*.1)
+MAN_PAGES   := $(wildcard docs/man/*.[1-8])
+man_path     = $(MAN_DIR)/man$(subst .,,$(suffix $(1)))/$(notdir $(1))
+# Dashboard, alerts, the files for containers, and a file of settings to begin with.
+DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
+	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml trouped.conf))))
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
 DOC_PAGES   := README.md ARCHITECTURE.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
-	-e 's|](\.\./actors/access/|](../../troupe/|g' -e 's,](\.\./\(README\|ARCHITECTURE\),](\1,g'
+	-e 's,](\.\./\(actors/access\|packaging\)/,](../../troupe/,g' \
+	-e 's,](\.\./\(README\|ARCHITECTURE\),](\1,g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
 	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))
 DOC_TREES   := actors/apps/account/account.c $(patsubst docs/%,%,\
-	$(wildcard docs/tutorial/* docs/examples/*/* docs/thesis/*.svg) $(SHOP_FILES))
+	$(wildcard docs/tutorial/* docs/examples/*/* docs/thesis/*.svg docs/*/*.png) $(SHOP_FILES))
 INSTALL     := install
 FILLED      := sed -e 's|@PREFIX@|$(PREFIX)|g' -e 's|@VERSION@|$(VERSION)|g'
 
@@ -79,7 +84,7 @@ FILLED      := sed -e 's|@PREFIX@|$(PREFIX)|g' -e 's|@VERSION@|$(VERSION)|g'
 install: deps-build
 	$(Q)$(MAKE) --no-print-directory all libraries
 	$(Q)$(INSTALL) -d $(addprefix "$(DESTDIR)",$(BIN_DIR) $(LIB_DIR)/pkgconfig $(INCLUDE_DIR) \
-	  $(MAN_DIR) $(DOC_DIR) $(DATA_DIR) $(UNIT_DIR))
+	  $(DOC_DIR) $(DATA_DIR) $(UNIT_DIR))
 	$(Q)$(INSTALL) $(B)/cmd/trouped/trouped $(B)/cmd/troupe/troupe "$(DESTDIR)$(BIN_DIR)"
 	$(Q)$(INSTALL) -m 644 $(LIBRARIES) "$(DESTDIR)$(LIB_DIR)"
 	$(Q)ln -sf $(LIB_SO) "$(DESTDIR)$(LIB_DIR)/libtroupe.so"
@@ -87,7 +92,8 @@ install: deps-build
 	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto actors/access/access.proto "$(DESTDIR)$(DATA_DIR)"
 	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' proto/queue/queue.proto > \
 	  "$(DESTDIR)$(DATA_DIR)/queue.proto"
-	$(Q)$(if $(MAN_PAGES),$(INSTALL) -m 644 $(MAN_PAGES) "$(DESTDIR)$(MAN_DIR)")
+	$(Q)$(foreach file,$(DATA_FILES),$(INSTALL) -D -m 644 packaging/$(file) "$(DESTDIR)$(DATA_DIR)/$(file)" &&) true
+	$(Q)$(foreach page,$(MAN_PAGES),$(INSTALL) -D -m 644 $(page) "$(DESTDIR)$(call man_path,$(page))" &&) true
 	$(Q)$(foreach page,$(DOC_PAGES),$(DOC_LINKS) $(page) > "$(DESTDIR)$(DOC_DIR)/$(notdir $(page))" &&) true
 	$(Q)$(INSTALL) -m 644 $(DOC_FILES) "$(DESTDIR)$(DOC_DIR)"
 	$(Q)$(foreach file,$(DOC_TREES),$(INSTALL) -D -m 644 $(firstword $(wildcard $(file) docs/$(file))) \
@@ -104,6 +110,6 @@ uninstall:
 	  $(LIB_DIR)/libtroupe.a $(LIB_DIR)/libtroupe.so $(LIB_DIR)/$(LIB_SO) \
 	  $(LIB_DIR)/libtroupe-given.a $(LIB_DIR)/pkgconfig/troupe-given.pc \
 	  $(LIB_DIR)/pkgconfig/troupe.pc $(UNIT_DIR)/trouped.service \
-	  $(addprefix $(MAN_DIR)/,$(notdir $(MAN_PAGES))))
+	  $(foreach page,$(MAN_PAGES),$(call man_path,$(page))))
 	$(Q)rm -rf $(addprefix "$(DESTDIR)",$(INCLUDE_DIR) $(DOC_DIR) $(DATA_DIR))
 	@echo "removed from $(DESTDIR)$(PREFIX)"

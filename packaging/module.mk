@@ -20,4 +20,4 @@ demo: deps-build
 test: deps
 	$(Q)$(PYTHON) tests/run.py $(TEST_ARGS)
 
--include packaging/install.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk
+-include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk

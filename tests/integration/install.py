@@ -151,7 +151,8 @@ class Install(unittest.TestCase):
         pages = glob.glob("**/*.md", root_dir=folder, recursive=True)
         self.assertEqual(dead_links(pages, folder), [])
         named = set()
-        for path in glob.glob(self.path("include/troupe/*.h")) + glob.glob(self.path("share/troupe/*")):
+        for path in glob.glob(self.path("include/troupe/*.h")) + glob.glob(self.path("share/troupe/**/*.*"),
+                                                                           recursive=True):
             with open(path) as file:
                 named.update(re.findall(r"\bdocs/([\w/]+\.md)\b", file.read()))
         self.assertIn("processes.md", named)

@@ -1,0 +1,32 @@
+# make deb: the packages troupe and troupe-dev, into build/deb. make test-packages: they and the
+# container's files, tried in a bare Debian tree. docs/install.md has both.
+DEB_DIR  ?= build/deb
+# The sources whose `make install` is packed.
+DEB_TREE ?= .
+DEB_MAINTAINER ?= Troupe project <packages@troupe.invalid>
+# A later commit gives a higher version. Without a repository there is only the program's own.
+DEB_COMMIT   = $(shell TZ=UTC git log -1 --format=+%cd.%h --date=format-local:%Y%m%d%H%M%S 2>/dev/null)
+DEB_VERSION ?= $(VERSION)$(DEB_COMMIT)
+DEB_DATE     = $(shell git log -1 --format=%cD 2>/dev/null || date -R)
+
+.PHONY: deb test-packages
+# Debian's tools want debian/ at the top of what they build, so they get a folder of their own.
+deb:
+	$(Q)sh packaging/deps.sh deb
+	$(Q)$(MAKE) --no-print-directory -C "$(DEB_TREE)" V=release all libraries
+	$(Q)rm -rf "$(DEB_DIR)/source" "$(DEB_DIR)"/troupe[_-]* && mkdir -p "$(DEB_DIR)/source"
+	$(Q)umask 022 && $(MAKE) --no-print-directory -C "$(DEB_TREE)" V=release install PREFIX=/usr \
+	  DESTDIR="$(abspath $(DEB_DIR))/source/installed" > /dev/null
+	$(Q)cp -r packaging/debian packaging/trouped.conf packaging/trouped.service.in docs/man/libtroupe.3 \
+	  "$(DEB_DIR)/source"
+	$(Q)sed -i 's|@MAINTAINER@|$(DEB_MAINTAINER)|; s|@VERSION@|$(DEB_VERSION)|; s|@DATE@|$(DEB_DATE)|' \
+	  "$(DEB_DIR)/source/debian/control" "$(DEB_DIR)/source/debian/changelog"
+	$(Q)cd "$(DEB_DIR)/source" && env -u MAKEFLAGS -u MAKELEVEL dpkg-buildpackage --build=binary --no-sign \
+	  > ../build.log 2>&1 || { tail -n 30 ../build.log; exit 1; }
+	$(Q)rm -rf "$(DEB_DIR)/source" && ls "$(DEB_DIR)"/*.deb
+
+# As root, with Debian's mirror at hand. PACKAGES_ARGS=Debian or Containers runs one half.
+test-packages:
+	$(Q)sh packaging/deps.sh packages
+	$(Q)$(MAKE) --no-print-directory deb
+	$(Q)$(PYTHON) tests/packages/check.py $(PACKAGES_ARGS)

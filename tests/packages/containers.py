@@ -1,0 +1,267 @@
+"""The image, the compose file and the manifest, played in namespaces: no engine, no kubelet, no limits."""
+import functools
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+from collections.abc import Sequence
+from typing import Any
+
+import yaml  # type: ignore[import]
+
+from image import FILE, Image, build
+from tree import KEPT, PATIENCE, ROOT, Box, children, run, until
+
+COMPOSE = os.path.join(os.path.dirname(FILE), "compose.yaml")
+MANIFEST = os.path.join(os.path.dirname(FILE), "kubernetes.yaml")
+# The file that troupe-member reads, and a command that needs a majority but no application.
+INVITE = "/run/troupe/invite"
+WRITE = "troupe token add %s --role admin --timeout 60"
+
+
+@functools.cache
+def image() -> Image:
+    """PACKAGES_BUILT=1 takes the package of build/deb, and leaves out the stage that compiles."""
+    if not os.environ.get("PACKAGES_BUILT"):
+        return build({})
+    with tempfile.TemporaryDirectory() as folder:
+        os.symlink(ROOT, folder + "/source")
+        return build({"build": folder})
+
+
+class Played(unittest.TestCase):
+    """A bridge in a namespace of its own. Each start of a container has a new address there."""
+
+    def setUp(self) -> None:
+        self.image = image()
+        self.folder = tempfile.mkdtemp(dir=KEPT, prefix="run-")
+        self.addCleanup(shutil.rmtree, self.folder)
+        self.starts = 0
+        self.addresses: dict[str, str] = {}
+        self.hub = self.namespace("hub")
+        self.ip(self.hub, "link add bridge0 type bridge", "address add 192.0.2.1/24 dev bridge0", "link set bridge0 up")
+
+    def namespace(self, name: str) -> str:
+        name = "troupe-packages-%d-%s" % (os.getpid(), name)
+        run("ip", "netns", "add", name)
+        self.addCleanup(run, "ip", "netns", "delete", name)
+        self.ip(name, "link set lo up")
+        return name
+
+    def ip(self, namespace: str, *commands: str) -> None:
+        for command in commands:
+            run("ip", "-n", namespace, *command.split())
+
+    def volume(self, name: str, target: str) -> str:
+        """As Docker makes one: with the owner and the mode of that folder in the image."""
+        path = os.path.join(self.folder, name)
+        if not os.path.exists(path):
+            run("cp", "-a", self.image.tree.layers[0] + target, path)
+        return "%s:%s:rw" % (path, target)
+
+    def start(self, host: str, command: Sequence[str], binds: Sequence[str], connected: bool = True) -> Box:
+        self.starts += 1
+        network = self.namespace(str(self.starts))
+        if connected:
+            self.addresses[host] = "192.0.2.%d" % (self.starts + 1)
+            self.ip(self.hub, "link add v%d type veth peer eth0 netns %s" % (self.starts, network),
+                    "link set v%d master bridge0 up" % self.starts)
+            self.ip(network, "address add %s/24 dev eth0" % self.addresses[host], "link set eth0 up")
+        with open(self.folder + "/hosts", "w") as hosts:
+            hosts.write("127.0.0.1 localhost\n" + "".join("%s %s\n" % (a, n) for n, a in self.addresses.items()))
+        os.chmod(self.folder + "/hosts", 0o644)
+        return self.box(command, network, [*binds, self.folder + "/hosts:/etc/hosts:ro"], host.split(".")[0])
+
+    def box(self, command: Sequence[str], network: str, binds: Sequence[str], host: str) -> Box:
+        box = Box(self.image.tree, tempfile.mkdtemp(dir=self.folder), command, network,
+                  [*binds, "/dev/null:/etc/resolv.conf:ro"], self.image.user, self.image.workdir, True, self.image.env,
+                  host=host)
+        self.addCleanup(box.close)
+        return box
+
+    def is_healthy(self, box: Box) -> bool:
+        return box.attempt(*self.image.words["HEALTHCHECK"]).returncode == 0
+
+    def get(self, host: str, port: int, path: str, *words: str, name: str = "127.0.0.1") -> str:
+        """The status; 000: there is none. The request is for `name`, as through a published port or a service."""
+        return subprocess.run(["ip", "netns", "exec", self.hub, "curl", "--silent", "--noproxy", "*", "--max-time", "5",
+                               "--output", "/dev/null", "--write-out", "%{http_code}", "--connect-to",
+                               "::%s:%d" % (self.addresses[host], port), *words, "https://%s%s" % (name, path)],
+                              capture_output=True, text=True).stdout
+
+    def has_three(self, box: Box) -> None:
+        """And every shard is on each of them."""
+        def look() -> bool:
+            status = json.loads(box.attempt("troupe", "cluster", "status", "--json").stdout or "{}")
+            return (sorted(node["state"] for node in status.get("nodes", [])) == ["up"] * 3
+                    and all([one["voter"] for one in group["replicas"]] == [True] * 3 for group in status["groups"]))
+        until("a cluster of three", look)
+
+
+class Containers(Played):
+    def node(self, *words: str) -> Box:
+        command = [*self.image.words["ENTRYPOINT"], *(words or self.image.words["CMD"])]
+        return self.start("node", command, [self.volume("data", "/data")])
+
+    def test_the_image_is_safe_confined_and_keeps_its_data(self) -> None:
+        box = self.node()
+        until("healthy", lambda: self.is_healthy(box))
+        self.assertEqual(box.sh("awk '/^Uid|^CapEff/ { print $2 }' /proc/1/status").split(), ["7470", "0" * 16])
+        self.assertIn("Read-only", box.attempt("touch", "/tmp/file").stderr)
+        self.assertFalse(box.succeeds("command -v gcc"))
+        self.assertNotIn("account", box.sh("troupe types"))
+        token = box.sh(WRITE % "first")
+        self.assertEqual(self.get("node", 7480, "/v1/status", "--cacert", self.folder + "/data/tls/ca.pem"), "401")
+        self.assertEqual(box.stop(signal.SIGTERM), 0)
+        box = self.node()
+        until("healthy", lambda: self.is_healthy(box))
+        self.assertEqual(self.get("node", 7480, "/v1/status", "--cacert", self.folder + "/data/tls/ca.pem",
+                                  "--header", "Authorization: Bearer " + token), "200")
+        self.assertEqual(box.stop(signal.SIGINT), 0)
+
+    def test_process_1_leaves_no_zombie_and_ends_as_the_node_does(self) -> None:
+        box = self.node()
+        until("healthy", lambda: self.is_healthy(box))
+        node, = children(box.pid)
+        orphan = box.sh("sleep 600 > /dev/null 2>&1 & echo $!")
+        self.assertEqual(len(children(box.pid)), 2)
+        box.sh("kill " + orphan)
+        until("the orphan is gone", lambda: children(box.pid) == [node])
+        os.kill(node, signal.SIGABRT)
+        self.assertEqual(box.process.wait(PATIENCE), 128 + signal.SIGABRT)
+        self.assertEqual(self.node("--shards=many").process.wait(PATIENCE), 2)
+
+    def test_the_examples_need_nothing_but_the_volume(self) -> None:
+        box = self.node("--examples=yes", "--roles=write,view")
+        until("healthy", lambda: self.is_healthy(box))
+        done = json.loads(box.sh("troupe send account/alice Open"))
+        self.assertIn('"accounts":1', box.sh("troupe view bank_totals totals --position %(shard)d:%(offset)d" % done))
+
+    def compose_up(self) -> dict[str, Box]:
+        with open(COMPOSE) as file:
+            services = yaml.safe_load(file)["services"]
+        boxes = {}
+        for name, service in reversed(services.items()):  # depends_on promises little more
+            self.assertTrue(service["read_only"])
+            start = functools.partial(self.start, name, service["entrypoint"] + service["command"],
+                                      [self.volume(*volume.split(":")) for volume in service["volumes"]],
+                                      service.get("network_mode") != "none")
+            boxes[name] = start()
+            if service["restart"] == "on-failure":
+                once, again = boxes.pop(name), start
+        while once.process.wait(PATIENCE) != 0:
+            self.assertLess(self.starts, 100, once.said())
+            once = again()
+        for name, box in boxes.items():
+            until(name + " is healthy", lambda: self.is_healthy(box))
+        return boxes
+
+    def test_compose_makes_a_safe_cluster_and_brings_it_back(self) -> None:
+        boxes = self.compose_up()
+        self.has_three(boxes["n3"])
+        token, authority = boxes["n2"].sh(WRITE % "admin"), boxes["n1"].sh("troupe cluster authority")
+        self.assertEqual([box.stop(signal.SIGTERM) for box in boxes.values()], [0, 0, 0])
+
+        boxes = self.compose_up()
+        self.has_three(boxes["n1"])
+        boxes["n1"].stop(signal.SIGKILL)
+        # A caller beside the engine reaches ports, and knows no names.
+        caller = self.box(["sleep", "infinity"], self.hub, [], "caller")
+        urls = ",".join("tls+tcp://%s:7470" % self.addresses[name] for name in ("n1", "n2", "n3"))
+        done = caller.attempt("env", "TROUPE_URL=" + urls, "TROUPE_TOKEN=" + token, "TROUPE_CA=" + authority,
+                              *(WRITE % "second").split())
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(self.get("n2", 7480, "/v1/status", "--cacert", self.folder + "/n1/tls/ca.pem"), "401")
+
+    def pod(self, number: int) -> Box:
+        container, name = pod_spec()["containers"][0], "troupe-%d" % number
+        fields = {"metadata.name": name, "metadata.namespace": "shop"}
+        env = {one["name"]: fields[one["valueFrom"]["fieldRef"]["fieldPath"]] for one in container["env"]}
+        words = [re.sub(r"\$\((\w+)\)", lambda m: env[m[1]], word) for word in container["command"] + container["args"]]
+        # A volume is root's, and fsGroup opens it to the group.
+        volumes = {"data": "%s/%s" % (self.folder, name), "invite": self.folder + "/secret"}
+        run("install", "-d", "-g", str(pod_spec()["securityContext"]["fsGroup"]), "-m", "2775", *volumes.values())
+        os.makedirs(volumes["data"] + "/lost+found", 0o770, exist_ok=True)
+        return self.start(name + ".troupe", words, [
+            "%s:%s:%s" % (volumes[one["name"]], one["mountPath"], "ro" if one.get("readOnly") else "rw")
+            for one in container["volumeMounts"]])
+
+    def probe(self, number: int, kind: str) -> bool:
+        container = pod_spec()["containers"][0]
+        get = container[kind + "Probe"]["httpGet"]
+        port, = [one["containerPort"] for one in container["ports"] if one["name"] == get["port"]]
+        self.assertEqual(get["scheme"], "HTTPS")
+        return self.get("troupe-%d.troupe" % number, port, get["path"], "--insecure") == "200"
+
+    def secret(self, line: str) -> None:
+        """The kubelet replaces the file at once."""
+        with open(self.folder + "/secret/new", "w") as file:
+            file.write(line)
+        os.chmod(file.name, pod_spec()["volumes"][0]["secret"]["defaultMode"])
+        os.rename(file.name, self.folder + "/secret/" + os.path.basename(INVITE))
+
+    def are_ready(self, *numbers: int) -> None:
+        for number in numbers:
+            until("pod %d is ready" % number, lambda: self.probe(number, "readiness"))
+
+    def test_the_manifest_makes_a_safe_cluster_and_its_probes_are_true(self) -> None:
+        self.assertEqual("%(runAsUser)d:%(runAsGroup)d" % pod_spec()["securityContext"], self.image.user)
+        pods = [self.pod(number) for number in range(3)]
+        self.are_ready(0)
+        until("the others wait", lambda: all("waits for an invitation" in pod.said() for pod in pods[1:]))
+        self.secret(pods[0].sh("troupe cluster invite --nodes 2"))
+        self.are_ready(1, 2)
+        self.has_three(pods[0])
+        self.assertEqual(self.get("troupe-1.troupe", 7480, "/v1/status", "--cacert",
+                                  self.folder + "/troupe-0/tls/ca.pem", name="troupe-ready.shop.svc"), "401")
+        pods[1].sh(WRITE % "before")
+
+        for number in (2, 1, 0):  # an update
+            self.assertEqual(pods[number].stop(signal.SIGTERM), 0)
+            pods[number - 1].sh(WRITE % ("without-%d" % number))
+            pods[number] = self.pod(number)
+            self.are_ready(number)
+
+        # All are gone. One alone has done its part and must not be restarted, but wants no traffic.
+        for pod in pods:
+            pod.stop(signal.SIGKILL)
+        self.addresses.clear()
+        pods[0] = self.pod(0)
+        until("started", lambda: self.probe(0, "startup"))
+        self.assertEqual((self.probe(0, "liveness"), self.probe(0, "readiness")), (True, False))
+        pods[1:] = [self.pod(1), self.pod(2)]
+        self.are_ready(0, 1, 2)
+
+        # The founder loses its volume: it founds nothing, and comes back by a new invitation.
+        pods[0].stop(signal.SIGKILL)
+        shutil.rmtree(self.folder + "/troupe-0")
+        self.assertEqual(self.pod(0).process.wait(PATIENCE), 1)
+        self.secret(pods[1].sh("troupe cluster invite --timeout 60") + "\r\n\r\n")
+        pods[0] = self.pod(0)
+        self.are_ready(0)
+        self.assertIn("without-2", pods[0].sh("troupe token list"))
+
+
+def pod_spec() -> Any:
+    with open(MANIFEST) as file:
+        found, = [one for one in yaml.safe_load_all(file) if one["kind"] == "StatefulSet"]
+    return found["spec"]["template"]["spec"]
+
+
+class Schemas(unittest.TestCase):
+    """By other people's tools, where they are on the PATH. Neither needs an engine or a cluster."""
+
+    def test_compose(self) -> None:
+        for tool in (["docker-compose"], ["docker", "compose"]):
+            if shutil.which(tool[0]) and subprocess.run([*tool, "version"], capture_output=True).returncode == 0:
+                services = run(*tool, "--file", COMPOSE, "config", "--services").split()
+                return self.assertEqual(sorted(services), ["invite", "n1", "n2", "n3"])
+        self.skipTest("there is no docker compose")
+
+    @unittest.skipUnless(shutil.which("kubernetes-validate"), "there is no kubernetes-validate (PyPI)")
+    def test_manifest(self) -> None:
+        self.assertEqual(run("kubernetes-validate", "--strict", MANIFEST).count("INFO"), 4)
