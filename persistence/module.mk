@@ -1,6 +1,10 @@
 # persistence: the event store. Records, the journal, the RocksDB store, group commit, the index, reads.
 persistence_PREFIX := ps|troupe
 persistence_SRCS := \
+	persistence/backup/layout.c \
+	persistence/backup/open.c \
+	persistence/backup/read.c \
+	persistence/backup/write.c \
 	persistence/catchup.c \
 	persistence/chunk.c \
 	persistence/crew.c \
@@ -8,6 +12,7 @@ persistence_SRCS := \
 	persistence/derived.c \
 	persistence/events.c \
 	persistence/files.c \
+	persistence/fill.c \
 	persistence/footer.c \
 	persistence/group.c \
 	persistence/indexer.c \

@@ -1,5 +1,5 @@
 # sharding: the Raft core and its replica, shard regions, feeds, the node that holds them together.
-sharding_PREFIX := sh|troupe__cluster
+sharding_PREFIX := sh|troupe__cluster|troupe__log
 sharding_SRCS := \
 	sharding/cluster/allocate.c \
 	sharding/region/ask.c \
@@ -86,6 +86,7 @@ sharding_SRCS := \
 	$(wildcard sharding/node/bulletins.c) \
 	sharding/node/node_status.c \
 	sharding/node/node_work.c \
+	sharding/region/log_calls.c \
 	sharding/region/tail.c \
 	sharding/transport/transport.c \
 	sharding/transport/transport_bytes.c \
@@ -95,4 +96,4 @@ sharding_SRCS := \
 	sharding/transport/transport_in.c \
 	sharding/transport/transport_intake.c \
 	sharding/transport/transport_out.c
-sharding_PROTOS := sharding/cluster/cluster.proto
+sharding_PROTOS := sharding/cluster/cluster.proto sharding/region/log.proto

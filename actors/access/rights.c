@@ -28,6 +28,7 @@ static const struct verb {
 	[AC_MAY_AUDIT] = {"audit", 0, false, "audit"},
 	[AC_MAY_TOKENS] = {"tokens", 0, false, "tokens"},
 	[AC_MAY_GATE] = {"gate", 0, false, "gate"},
+	[AC_MAY_BACKUP] = {"backup", 0, false, "backup"},
 	[AC_MAY_JOIN] = {"join", 0, false, NULL},
 };
 

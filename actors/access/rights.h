@@ -29,6 +29,7 @@ enum ac_verb {
 	AC_MAY_AUDIT,
 	AC_MAY_TOKENS,
 	AC_MAY_GATE,
+	AC_MAY_BACKUP,
 	AC_MAY_JOIN, /* of invitations; nobody can be given it */
 	AC_VERBS
 };

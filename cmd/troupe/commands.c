@@ -122,7 +122,7 @@ const struct tr_command tr_commands[] = {
 		"TYPE/ID,\n"
 		"view PROJECTION/QUERY, work TYPE, status, projection NAME, process NAME, "
 		"cluster,\n"
-		"audit, tokens. A * at the end of a part stands for any rest.\n"
+		"audit, tokens, backup. A * at the end of a part stands for any rest.\n"
 		"  troupe token add admin --role admin --data ./troupe-data\n"
 		"  troupe token add shop --may 'command order/*' --may 'feed order' --expires "
 		"90d\n",
@@ -204,6 +204,25 @@ const struct tr_command tr_commands[] = {
 		"  troupe load ssim summer.ssim.gz --assign rotations.csv --airports "
 		"airports.csv\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_LOAD | TR_FLAG_JSON, tr_load_ssim},
+	{"backup", "DIR|FILE", "back up a cluster while it runs",
+		"Adds what is new since the last backup there. A new name with an ending is a "
+		"file,\n"
+		"any other a folder. It rests between its reads while the node is busy.\n"
+		"See also backup list, backup verify and restore.\n"
+		"  troupe backup /backup/shop\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},
+	{"backup list", "BACKUP", "show the backups in a folder or file",
+		"One line each: number, time, and what it added.\n", 1, 1, TR_FLAG_JSON,
+		tr_backup_list},
+	{"backup verify", "BACKUP", "read all of a backup with its checksums",
+		"Exit code 1: it is damaged; standard error says where.\n", 1, 1, TR_FLAG_JSON,
+		tr_backup_verify},
+	{"restore", "BACKUP", "make a node's data, or one entity, from a backup",
+		"The data is that of a new cluster of one node, which others can join.\n"
+		"  troupe restore /backup/shop --data ./restored\n"
+		"  troupe restore /backup/shop --data ./restored --at 2026-11-29T12:00:00Z\n"
+		"  troupe restore /backup/shop --only order/17 --as order/17-copy\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_JSON, tr_restore},
 	{"verify", "DIR", "check the store of a stopped node",
 		"Reads everything with its checksums, and checks the index against the log.\n"
 		"Exit code 1: something is wrong; standard error says what.\n"

@@ -32,6 +32,12 @@ enum tr_exit tr_audit(const struct tr_options *options);
 enum tr_exit tr_cluster_authority(const struct tr_options *options);
 enum tr_exit tr_cluster_invite(const struct tr_options *options);
 
+/* ---- backup/ ---- */
+enum tr_exit tr_backup(const struct tr_options *options);
+enum tr_exit tr_backup_list(const struct tr_options *options);
+enum tr_exit tr_backup_verify(const struct tr_options *options);
+enum tr_exit tr_restore(const struct tr_options *options);
+
 /* ---- cluster/ ---- */
 enum tr_exit tr_cluster_status(const struct tr_options *options);
 enum tr_exit tr_cluster_drain(const struct tr_options *options);

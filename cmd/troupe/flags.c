@@ -1,9 +1,13 @@
 #include "cmd/troupe/flags.h"
 
+#include <string.h>
+
 #define AT(field) offsetof(struct tr_options, field)
 const struct tr_flag tr_flags[] = {
 	{"url", TR_TEXT, AT(url), TR_FLAG_CLIENT | TR_FLAG_WORK, "URL,...",
 		"the node, or some of a cluster ($TROUPE_URL, or tcp://127.0.0.1:7470)"},
+	{"data", TR_TEXT, AT(reach.data), TR_FLAG_RESTORE, "DIR",
+		"the new node's folder; with --only that of a node that runs"},
 	{"data", TR_TEXT, AT(reach.data), TR_FLAG_CLIENT | TR_FLAG_WORK, "DIR",
 		"the node with this folder, by its own socket, which needs no token"},
 	{"ca", TR_TEXT, AT(reach.ca), TR_FLAG_CLIENT | TR_FLAG_WORK, "FILE|FINGERPRINT",
@@ -151,6 +155,16 @@ const struct tr_flag tr_flags[] = {
 		"after 30m, 7d, or at a date or time (1h)"},
 	{"loopback", TR_SWITCH, AT(token.loopback), TR_FLAG_INVITE, NULL,
 		"the new node runs on the same machine"},
+	{"hurry", TR_SWITCH, AT(backup.hurry), TR_FLAG_BACKUP, NULL,
+		"as fast as it goes, also when the node is busy"},
+	{"at", TR_TEXT, AT(backup.at), TR_FLAG_RESTORE, "TIME|POSITION",
+		"as it was at 2026-11-29T12:00:00Z, at SHARD:OFFSET or at a feed's position"},
+	{"backup", TR_NUMBER, AT(backup.number), TR_FLAG_RESTORE, "N",
+		"as if this one of backup list were the last"},
+	{"only", TR_TEXT, AT(backup.only), TR_FLAG_RESTORE, "TYPE/ID",
+		"one entity, into a cluster that runs; --at may be a sequence number then"},
+	{"as", TR_TEXT, AT(backup.as), TR_FLAG_RESTORE, "TYPE/ID",
+		"the entity without events that gets its history (the same)"},
 	{"help", TR_SWITCH, AT(help), 0, NULL, "print this, and end"},
 };
 #undef AT
@@ -160,4 +174,15 @@ _Static_assert(sizeof(tr_flags) / sizeof(tr_flags[0]) <= TR_FLAGS_MAX, "room for
 bool tr_flag_belongs(const struct tr_flag *flag, const struct tr_command *command)
 {
 	return flag->of == 0 || command == NULL || (command->flags & flag->of) != 0;
+}
+
+const struct tr_flag *tr_flag_find(const char *name, size_t size, const struct tr_command *command)
+{
+	for (size_t i = 0; i < tr_flag_count; i++) {
+		if (strlen(tr_flags[i].name) == size && memcmp(tr_flags[i].name, name, size) == 0 &&
+			tr_flag_belongs(&tr_flags[i], command)) {
+			return &tr_flags[i];
+		}
+	}
+	return NULL;
 }

@@ -37,6 +37,8 @@ extern const struct tr_flag tr_flags[];
 extern const size_t tr_flag_count;
 
 bool tr_flag_belongs(const struct tr_flag *flag, const struct tr_command *command);
+/* The first of that name that belongs; NULL: none. */
+const struct tr_flag *tr_flag_find(const char *name, size_t size, const struct tr_command *command);
 /* RT_E_INVAL: what was expected, and what was found. */
 RT_NODISCARD rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag,
 	const char *value, struct rt_errinfo *info);

@@ -1,4 +1,6 @@
 /* What troupe says of itself and of its commands. */
+#include <string.h>
+
 #include "cmd/troupe/flags.h"
 
 static void options_print_summary(const struct tr_command *command, FILE *to)
@@ -40,7 +42,8 @@ void tr_command_help(const struct tr_command *command, FILE *to)
 	fprintf(to, "Usage: troupe %s %s [OPTION]...\n%s.\n\n%s\n", command->name, command->words,
 		command->summary, command->about);
 	for (size_t i = 0; i < tr_flag_count; i++) {
-		if (tr_flag_belongs(&tr_flags[i], command)) {
+		if (tr_flag_find(tr_flags[i].name, strlen(tr_flags[i].name), command) ==
+			&tr_flags[i]) {
 			char left[40];
 			snprintf(left, sizeof(left), "--%s %s", tr_flags[i].name,
 				tr_flags[i].value != NULL ? tr_flags[i].value : "");

@@ -8,6 +8,14 @@ cmd_SRCS += \
 	cmd/troupe/access/span.c \
 	cmd/troupe/access/token.c \
 	cmd/troupe/access/trust.c \
+	cmd/troupe/backup/burst.c \
+	cmd/troupe/backup/copy.c \
+	cmd/troupe/backup/cut.c \
+	cmd/troupe/backup/list.c \
+	cmd/troupe/backup/moment.c \
+	cmd/troupe/backup/orders.c \
+	cmd/troupe/backup/restore.c \
+	cmd/troupe/backup/take.c \
 	cmd/troupe/bench/amount.c \
 	cmd/troupe/bench/command.c \
 	cmd/troupe/bench/compare.c \

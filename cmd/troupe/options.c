@@ -12,18 +12,6 @@
 #define NAMES_MAX          32u
 #define NAME_ROOM          32u
 
-static const struct tr_flag *find_flag(
-	const char *name, size_t size, const struct tr_command *command)
-{
-	for (size_t i = 0; i < tr_flag_count; i++) {
-		if (strlen(tr_flags[i].name) == size && memcmp(tr_flags[i].name, name, size) == 0 &&
-			tr_flag_belongs(&tr_flags[i], command)) {
-			return &tr_flags[i];
-		}
-	}
-	return NULL;
-}
-
 const struct tr_command *tr_command_find(const char *name)
 {
 	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
@@ -112,7 +100,7 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 {
 	const char *word = argv[(*at)++];
 	size_t size = strcspn(word + 2, "=");
-	const struct tr_flag *flag = find_flag(word + 2, size, options->command);
+	const struct tr_flag *flag = tr_flag_find(word + 2, size, options->command);
 	if (flag == NULL) {
 		return unknown_flag(word, size, options->command, info);
 	}
@@ -148,10 +136,21 @@ static rt_err take_command(struct tr_options *options, const char *word, struct 
 	return options->command != NULL ? RT_OK : unknown_command(options->group, word, info);
 }
 
+/* "backup" is a command, and the first word of some. */
+static bool options_fall_back(struct tr_options *options)
+{
+	options->command = options->group != NULL ? tr_command_find(options->group) : NULL;
+	options->group = options->command != NULL ? NULL : options->group;
+	return options->command != NULL;
+}
+
 static rt_err take_word(struct tr_options *options, const char *word, struct rt_errinfo *info)
 {
 	if (options->command == NULL) {
-		return take_command(options, word, info);
+		rt_err err = take_command(options, word, info);
+		if (err == RT_OK || !options_fall_back(options)) {
+			return err;
+		}
 	}
 	if (options->word_count == options->command->words_max) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: unexpected word \"%.60s\"",
@@ -233,6 +232,9 @@ rt_err tr_options_read(
 		} else {
 			RT_TRY(take_word(out, argv[at++], info));
 		}
+	}
+	if (out->command == NULL) {
+		(void)options_fall_back(out);
 	}
 	return options_check(out, info);
 }

@@ -32,6 +32,7 @@ struct tr_after {
 	int64_t shard;   /* -1: the entity's, whichever that is */
 };
 
+#define TR_TIMES_FROM_MS UINT64_C(100000000000) /* smaller numbers count events */
 /* When a state is wanted of; at most one of them. */
 struct tr_at {
 	uint64_t seq, time_ms; /* 0: not given */
@@ -127,6 +128,11 @@ struct tr_options {
 		const char *expires, *rate, *calls, *readers, *nodes;
 		bool loopback;
 	} token;
+	struct {
+		const char *at, *only, *as;
+		uint64_t number;
+		bool hurry;
+	} backup;
 };
 
 struct tr_command {
@@ -157,14 +163,16 @@ struct tr_command {
 #define TR_FLAG_RESET     0x10000u /* --to --clear --keep */
 #define TR_FLAG_ALL       0x20000u
 #define TR_FLAG_POSITION  0x40000u
-#define TR_FLAG_QUEUE     0x80000u   /* --push --listen --name --state --heads */
-#define TR_FLAG_NARROW    0x100000u  /* --id --shard --part */
-#define TR_FLAG_LOAD      0x200000u  /* files, --lenient --horizon --resume --dry-run */
-#define TR_FLAG_RECOVER   0x400000u  /* --accept-loss */
-#define TR_FLAG_WORK      0x800000u  /* --url --module --memory --patience --name */
-#define TR_FLAG_TOKEN     0x1000000u /* --may --role --expires --rate --calls --readers */
-#define TR_FLAG_INVITE    0x2000000u /* --nodes --expires --loopback */
-#define TR_FLAG_AUDIT     0x4000000u /* --from */
+#define TR_FLAG_QUEUE     0x80000u    /* --push --listen --name --state --heads */
+#define TR_FLAG_NARROW    0x100000u   /* --id --shard --part */
+#define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
+#define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
+#define TR_FLAG_WORK      0x800000u   /* --url --module --memory --patience --name */
+#define TR_FLAG_TOKEN     0x1000000u  /* --may --role --expires --rate --calls --readers */
+#define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
+#define TR_FLAG_AUDIT     0x4000000u  /* --from */
+#define TR_FLAG_BACKUP    0x8000000u  /* --hurry */
+#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as */
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];

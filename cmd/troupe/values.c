@@ -6,7 +6,6 @@
 #include "runtime/base/instant.h"
 
 /* A number from here on is a time: of 1973, while no entity comes to so many events. */
-#define TIMES_FROM_MS UINT64_C(100000000000)
 
 static rt_err not_a(const char *what, const char *value, struct rt_errinfo *info)
 {
@@ -53,7 +52,7 @@ static rt_err set_moment(struct tr_at *field, const char *value, struct rt_errin
 	uint64_t number = 0;
 	*field = (struct tr_at){0};
 	if (cmd_text_number(value, &number) && number > 0) {
-		*(number < TIMES_FROM_MS ? &field->seq : &field->time_ms) = number;
+		*(number < TR_TIMES_FROM_MS ? &field->seq : &field->time_ms) = number;
 	} else if (!rt_instant_parse(value, &field->time_ms) || field->time_ms == 0) {
 		return not_a("a sequence number from 1, a time like 2026-11-29T12:00:00Z, or Unix "
 			     "milliseconds",

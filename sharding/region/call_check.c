@@ -6,6 +6,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/hash.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 #include "sharding/shard.h"
 
@@ -25,8 +26,14 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 	uint8_t at[PS_PID_MAX];
 	struct rt_bytes pid = ac_call_pid(call, at);
 	call->hash = rt_hash(pid.data, pid.size);
-	call->shard =
-		check_is_cluster(call) ? shard_count : sh_shard_of_hash(call->hash, shard_count);
+	if (check_is_cluster(call)) {
+		call->shard = shard_count;
+	} else if (sh_log_is_call(&call->in)) {
+		uint32_t log = sh_log_of(call->in.id, shard_count);
+		call->shard = log < shard_count ? log : shard_count;
+	} else {
+		call->shard = sh_shard_of_hash(call->hash, shard_count);
+	}
 }
 
 /* What is wrong with the position that a command depends on, or NULL. */
@@ -45,7 +52,7 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
-	if (!ac_type_name_is_good(call->in.type) &&
+	if (!ac_type_name_is_good(call->in.type) && !sh_log_is_call(&call->in) &&
 		ac_registry_find(registry, call->in.type) == NULL) {
 		ac_call_no_type(call, true);
 	} else if (!ac_id_is_good(call->in.id)) {

@@ -12,6 +12,7 @@
  */
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
+#include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 
 #define HELD_SHARD_MAX  1024u
@@ -155,6 +156,8 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (sh_region_is_dropped(region)) {
 		ac_shard_call(&group->shard, call); /* The shard says why it serves nothing. */
+	} else if (sh_log_is_call(&call->in) && sh_log_take(group, call)) {
+		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unread[0] == '\0') {
 		ac_shard_read(&group->shard, call);

@@ -66,6 +66,12 @@ enum sh_history_answer sh_history_mark(
 	return SH_HISTORY_UNREAD;
 }
 
+uint32_t sh_history_mark_of(struct rt_bytes record)
+{
+	uint32_t mark = (uint32_t)(rt_hash_mix(rt_hash(record.data, record.size)) & PR_MARK_MAX);
+	return mark + (mark == 0);
+}
+
 /* ---- reading ---- */
 static rt_err term_at(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_term,
 	uint32_t *out_mark, struct rt_errinfo *info)
@@ -75,8 +81,7 @@ static rt_err term_at(struct ps_store *store, uint32_t shard, uint64_t offset, u
 	RT_TRY(ps_store_get(store, shard, offset, &bytes, info));
 	rt_err err = ps_record_peek(bytes, &record);
 	*out_term = record.term;
-	*out_mark = (uint32_t)(rt_hash_mix(rt_hash(bytes.data, bytes.size)) & PR_MARK_MAX);
-	*out_mark += *out_mark == 0;
+	*out_mark = sh_history_mark_of(bytes);
 	rt_bytes_free(bytes);
 	return err == RT_OK ? RT_OK
 			    : rt_errinfo_set(info, err, "shard %u: offset %llu: not a record",

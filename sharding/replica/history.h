@@ -40,6 +40,9 @@ enum sh_history_answer {
 enum sh_history_answer sh_history_mark(
 	struct sh_history *history, uint32_t shard, uint64_t offset, uint32_t *out_mark);
 
+/* The mark of all places in the term that begins with this record. */
+uint32_t sh_history_mark_of(struct rt_bytes record);
+
 /* Marks to be read from the log. */
 struct sh_history_place {
 	uint32_t shard;

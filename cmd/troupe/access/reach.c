@@ -190,7 +190,8 @@ static bool reach_calls_a_node(const struct tr_options *options)
 {
 	const uint32_t flags = options->command->flags;
 	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
-	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares &&
+	bool makes_data = (flags & TR_FLAG_RESTORE) != 0 && options->backup.only == NULL;
+	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares && !makes_data &&
 	       !options->load.dry_run;
 }
 

@@ -4,12 +4,14 @@
 #include <stdio.h>
 
 #include "actors/contract/catalog.h"
+#include "actors/contract/copy.h"
 #include "actors/contract/progress.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
 #include "proto/field.h"
 #include "proto/work.pb-c.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/region/log_calls.h"
 
 #define HELLO_TYPE 2u /* fields of work.proto */
 #define TYPE_NAME  1u
@@ -148,6 +150,9 @@ static bool need_of_own_entity(const struct asking *asking)
 	if (need_is(in->type, AC_TRAIL_TYPE)) {
 		return need_verb(asking, writes ? AC_MAY_GATE : AC_MAY_AUDIT);
 	}
+	if (sh_log_is_call(in)) {
+		return need_verb(asking, AC_MAY_BACKUP);
+	}
 	return need_is(in->type, AC_CATALOG_TYPE) && !writes ? need_token(asking)
 							     : need_admin(asking);
 }
@@ -155,6 +160,9 @@ static bool need_of_own_entity(const struct asking *asking)
 static bool need_of_entity(const struct asking *asking)
 {
 	const struct pr_call *in = asking->in;
+	if (ac_copy_is_command(in->name)) {
+		return need_admin(asking);
+	}
 	if (need_is_own_type(in->type)) {
 		return need_of_own_entity(asking);
 	}
@@ -276,8 +284,12 @@ bool td_need_is_audited(const struct pr_call *in)
 	switch (in->kind) {
 	case TROUPE__KIND__KIND_COMMAND:
 		return need_is(in->type, SH_CLUSTER_TYPE) ||
+		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
 		       (need_is(in->type, AC_PROGRESS_TYPE) && need_is(in->name, "Skip")) ||
 		       (need_is(in->type, AC_TOKENS_TYPE) && !need_is(in->name, "Use"));
+	case TROUPE__KIND__KIND_QUERY: /* a backup begins with it */
+		return sh_log_is_call(in) && need_is(in->id, SH_LOG_META) &&
+		       need_is(in->name, SH_LOG_END);
 	case TROUPE__KIND__KIND_CLUSTER:
 		return need_is(in->name, "enter") || need_is(in->name, "certify");
 	case TROUPE__KIND__KIND_PROJECTION:

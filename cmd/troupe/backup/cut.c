@@ -1,0 +1,198 @@
+#include "cmd/troupe/backup/cut.h"
+
+#include "proto/places.h"
+#include "runtime/base/assert.h"
+
+/* An earlier order that is dated so much after a later one was under way beside it. */
+#define CLOCKS_DIFFER_MS 60000u
+
+/* Through the log of one shard. */
+struct walk {
+	struct tr_cut *cut;
+	uint64_t *wanted; /* of each shard: the cut has to go at least so far */
+	bool (*see)(struct walk *walk, const struct tr_stored *stored);
+	uint32_t shard, part;
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+static uint32_t cut_shards(const struct tr_cut *cut)
+{
+	return cut->backup->log_count - 1;
+}
+
+static uint32_t cut_last_part(const struct tr_cut *cut)
+{
+	return cut->backup->part_count - 1;
+}
+
+static bool walk_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct walk *walk = arg;
+	struct tr_stored stored = {.shard = walk->shard, .offset = offset, .bytes = bytes};
+	walk->err = tr_moment_decode(&stored, walk->info);
+	return walk->err == RT_OK && walk->see(walk, &stored);
+}
+
+static rt_err walk_run(struct walk *walk, uint32_t shard, uint64_t from, uint32_t last)
+{
+	const struct ps_backup_span span = {shard, last, from, &walk->part};
+	walk->shard = shard;
+	RT_TRY(ps_backup_read(walk->cut->backup, &span, walk_visit, walk, walk->info));
+	return walk->err;
+}
+
+static void walk_want(struct walk *walk, uint32_t shard, uint64_t offset)
+{
+	walk->wanted[shard] = offset > walk->wanted[shard] ? offset : walk->wanted[shard];
+}
+
+/* ---- causes that records name ---- */
+
+/* Nobody checks a depends_on. One beyond what was there after the record is no cause. */
+static void walk_want_causes(struct walk *walk, const struct tr_stored *stored)
+{
+	const struct tr_cut *cut = walk->cut;
+	const struct ps_backup_part *part = &cut->backup->parts[walk->part];
+	struct pr_places places;
+	if (stored->record.depends_on.size == 0 ||
+		pr_places_parse(stored->record.depends_on, cut_shards(cut), &places) != NULL) {
+		return;
+	}
+	part += stored->offset > part->ends[stored->shard].second_asked &&
+		walk->part < cut_last_part(cut);
+	for (const struct pr_place *at = places.at; at < places.at + places.count; at++) {
+		if (at->offset <= part->ends[at->shard].offset) {
+			walk_want(walk, at->shard, at->offset);
+		}
+	}
+}
+
+static bool walk_see_next(struct walk *walk, const struct tr_stored *stored)
+{
+	struct tr_cut *cut = walk->cut;
+	bool belongs = false;
+	walk->err = tr_moment_has(cut->moment, stored, &belongs, walk->info);
+	if (walk->err != RT_OK || (!belongs && stored->offset > walk->wanted[stored->shard])) {
+		return false;
+	}
+	cut->causes += !belongs;
+	cut->ends[stored->shard] = stored->offset;
+	walk_want_causes(walk, stored);
+	walk->err = cut->take(cut->arg, stored, walk->info);
+	return walk->err == RT_OK;
+}
+
+static bool cut_lacks(const struct walk *walk)
+{
+	bool lacks = false;
+	for (uint32_t i = 0; i < cut_shards(walk->cut); i++) {
+		lacks = lacks || walk->cut->ends[i] < walk->wanted[i];
+	}
+	return lacks;
+}
+
+static rt_err cut_grow(struct walk *walk, bool first)
+{
+	const struct tr_cut *cut = walk->cut;
+	walk->see = walk_see_next;
+	for (; first || cut_lacks(walk); first = false) {
+		for (uint32_t i = 0; i < cut_shards(cut); i++) {
+			if (first || cut->ends[i] < walk->wanted[i]) {
+				RT_TRY(walk_run(walk, i, cut->ends[i] + 1, cut_last_part(cut)));
+			}
+		}
+	}
+	return RT_OK;
+}
+
+/* ---- orders that come after the cut ---- */
+
+static void cut_find_part(struct tr_cut *cut)
+{
+	for (uint32_t i = 0; i < cut_shards(cut); i++) {
+		while (cut->part < cut_last_part(cut) &&
+			cut->backup->parts[cut->part].ends[i].second_asked < cut->ends[i]) {
+			cut->part++;
+		}
+	}
+}
+
+static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
+{
+	struct tr_cut *cut = walk->cut;
+	struct tr_order order;
+	if (tr_order_of(stored, &order) && order.event.shard < cut_shards(cut) &&
+		order.event.offset <= cut->ends[order.event.shard]) {
+		order.part = walk->part;
+		tr_orders_add(&cut->orders, &order);
+	}
+	return true;
+}
+
+/* What was committed during the last asking may lack its own causes, unless it is older than a
+ * record of the cut. */
+static bool walk_see_sibling(struct walk *walk, const struct tr_stored *stored)
+{
+	const struct tr_cut *cut = walk->cut;
+	const struct ps_backup_part *last = &cut->backup->parts[cut_last_part(cut)];
+	struct tr_order order;
+	if (stored->offset > cut->ends[stored->shard]) {
+		return false;
+	}
+	if (!tr_order_of(stored, &order) || order.number == 0) {
+		return true;
+	}
+	for (const struct tr_order *other = tr_orders_first(&cut->orders, &order);
+		tr_orders_precedes(&cut->orders, other, &order); other++) {
+		bool sure = other->offset <= last->ends[other->shard].second_asked;
+		if (other->time_ms <= order.time_ms + (sure ? CLOCKS_DIFFER_MS : 0)) {
+			walk_want(walk, other->shard, other->offset);
+		}
+	}
+	return true;
+}
+
+static rt_err cut_see_orders(struct walk *walk)
+{
+	struct tr_cut *cut = walk->cut;
+	cut_find_part(cut);
+	cut->orders.count = 0;
+	walk->see = walk_see_later;
+	for (uint32_t i = 0; i < cut_shards(cut); i++) {
+		RT_TRY(walk_run(walk, i, cut->ends[i] + 1, cut->part));
+	}
+	tr_orders_sort(&cut->orders);
+	uint32_t first = cut->part; /* that has one of them */
+	for (size_t i = 0; i < cut->orders.count; i++) {
+		first = cut->orders.at[i].part < first ? cut->orders.at[i].part : first;
+	}
+	walk->see = walk_see_sibling;
+	for (uint32_t i = 0; cut->orders.count > 0 && i < cut_shards(cut); i++) {
+		uint64_t before =
+			first > 0 ? cut->backup->parts[first - 1].ends[i].second_asked : 0;
+		RT_TRY(walk_run(walk, i, before + 1, cut->part));
+	}
+	return RT_OK;
+}
+
+rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info)
+{
+	struct walk walk = {.cut = cut,
+		.wanted = RT_MUST(calloc(cut_shards(cut), sizeof(*walk.wanted))),
+		.info = info};
+	rt_err err = RT_OK;
+	cut->ends = RT_MUST(calloc(cut_shards(cut), sizeof(*cut->ends)));
+	for (bool first = true; err == RT_OK && (first || cut_lacks(&walk)); first = false) {
+		err = cut_grow(&walk, first);
+		err = err == RT_OK ? cut_see_orders(&walk) : err;
+	}
+	free(walk.wanted);
+	return err;
+}
+
+void tr_cut_done(struct tr_cut *cut)
+{
+	free(cut->ends);
+	tr_orders_done(&cut->orders);
+}

@@ -1,0 +1,116 @@
+/* troupe backup list and verify. */
+#include "cmd/troupe/backup/list.h"
+
+#include <inttypes.h>
+
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "proto/position.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/instant.h"
+
+enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info)
+{
+	if (err == RT_OK) {
+		return TR_DONE;
+	}
+	fprintf(stderr, "troupe: %s\n", info->text[0] != '\0' ? info->text : rt_err_text(err));
+	return err == RT_E_EXISTS ? TR_USAGE : tr_exit_of_store(err);
+}
+
+void tr_backup_add_position(struct pr_text *text, const uint64_t *offsets, uint32_t shard_count)
+{
+	char *position = RT_MUST(malloc(PR_POSITION_MAX(shard_count)));
+	pr_position_print(offsets, shard_count, position);
+	pr_text_json_string(text, rt_bytes_str(position));
+	free(position);
+}
+
+static void list_add_json(
+	struct pr_text *line, const struct ps_backup *backup, const struct ps_backup_part *part)
+{
+	uint32_t shards = backup->log_count - 1;
+	uint64_t *offsets = RT_MUST(calloc(shards, sizeof(*offsets)));
+	for (uint32_t i = 0; i < shards; i++) {
+		offsets[i] = part->ends[i].first_asked;
+	}
+	pr_text_printf(line,
+		"{\"backup\":%u,\"timeMs\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
+		",\"cluster\":\"%s\",\"shards\":%u,\"file\":",
+		part->number, part->time_ms, part->records, part->bytes, backup->cluster, shards);
+	pr_text_json_string(line, rt_bytes_str(part->path));
+	pr_text_str(line, ",\"position\":");
+	tr_backup_add_position(line, offsets, shards);
+	pr_text_str(line, "}");
+	free(offsets);
+}
+
+void tr_backup_print(
+	const struct tr_options *options, const struct ps_backup *backup, uint32_t index)
+{
+	const struct ps_backup_part *part = &backup->parts[index];
+	struct pr_text line = {0};
+	char time[RT_INSTANT_CHARS];
+	rt_instant_print(part->time_ms, time);
+	if (options->json) {
+		list_add_json(&line, backup, part);
+	} else {
+		pr_text_printf(&line, "backup %u  %s  %" PRIu64 " new records  %.1f MB  %s",
+			part->number, time, part->records, (double)part->bytes / 1e6, part->path);
+	}
+	(void)tr_print_line(&line);
+	pr_text_clear(&line);
+}
+
+static void list_say_unfinished(const struct ps_backup *backup)
+{
+	if (backup->unfinished) {
+		fprintf(stderr, "troupe: backup %u is not finished, and does not count\n",
+			backup->part_count + 1);
+	}
+}
+
+enum tr_exit tr_backup_list(const struct tr_options *options)
+{
+	struct ps_backup *backup = NULL;
+	struct rt_errinfo info = {0};
+	rt_err err = ps_backup_open(options->words[0], UINT32_MAX, &backup, &info);
+	if (err == RT_OK) {
+		for (uint32_t i = 0; i < backup->part_count; i++) {
+			tr_backup_print(options, backup, i);
+		}
+		list_say_unfinished(backup);
+	}
+	ps_backup_close(backup);
+	return tr_backup_end(err, &info);
+}
+
+enum tr_exit tr_backup_verify(const struct tr_options *options)
+{
+	struct ps_backup *backup = NULL;
+	struct rt_errinfo info = {0};
+	uint64_t records = 0;
+	uint32_t sound = 0;
+	rt_err err = ps_backup_open(options->words[0], UINT32_MAX, &backup, &info);
+	while (err == RT_OK && sound < backup->part_count &&
+		(err = ps_backup_verify(backup, sound, &info)) == RT_OK) {
+		records += backup->parts[sound++].records;
+	}
+	if (options->json && (err == RT_OK || err == RT_E_CORRUPT)) {
+		printf("{\"ok\":%s,\"backups\":%u,\"records\":%" PRIu64 "}\n",
+			err == RT_OK ? "true" : "false", sound, records);
+	} else if (err == RT_OK) {
+		printf("sound: %u backup%s, %" PRIu64 " records\n", sound, sound == 1 ? "" : "s",
+			records);
+	}
+	if (err == RT_OK) {
+		list_say_unfinished(backup);
+	}
+	ps_backup_close(backup);
+	enum tr_exit code = tr_backup_end(err, &info);
+	if (err == RT_E_CORRUPT && sound > 0) {
+		fprintf(stderr, "troupe: those before it are sound: restore takes --backup %u\n",
+			sound);
+	}
+	return code;
+}

@@ -1,0 +1,274 @@
+/* troupe restore: a cut of a backup becomes the data of the first node of a new cluster. The store
+ * is made beside its place, and is moved there when it is whole. */
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <inttypes.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "actors/entity/versions.h"
+#include "cmd/troupe/backup/copy.h"
+#include "cmd/troupe/backup/cut.h"
+#include "cmd/troupe/backup/list.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "persistence/files.h"
+#include "persistence/fill.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/instant.h"
+#include "sharding/node/node.h"
+#include "sharding/node/recover.h"
+#include "sharding/replica/mark.h"
+
+#define BESIDE    "restoring"
+#define SAY_EVERY (1u << 20) /* records */
+
+struct restoring {
+	const char *dir;
+	char *beside;
+	struct tr_cut cut;
+	struct ps_store *store;
+	struct ps_fill *fill;
+	struct ac_versions versions;
+	struct rt_arena arena;
+	uint64_t *terms; /* of each log's last record */
+	uint64_t records;
+	struct sh_recovered recovered;
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+static rt_err restoring_take(void *arg, const struct tr_stored *stored, struct rt_errinfo *info)
+{
+	struct restoring *restoring = arg;
+	restoring->terms[stored->shard] = stored->record.term;
+	if (++restoring->records % SAY_EVERY == 0 && isatty(STDERR_FILENO)) {
+		fprintf(stderr, "shard %u, %" PRIu64 " records so far\033[K\r", stored->shard,
+			restoring->records);
+	}
+	RT_TRY(ac_versions_store(&restoring->versions, restoring->store, &stored->record, info));
+	return ps_fill_add(restoring->fill, stored->shard, stored->bytes, info);
+}
+
+/* All of it, whatever the moment: a token that was revoked stays so, and the trail keeps what led to
+ * the restore. */
+static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct restoring *restoring = arg;
+	const struct tr_cut *cut = &restoring->cut;
+	uint32_t own = cut->backup->log_count - 1;
+	struct tr_stored stored = {.shard = own, .offset = offset, .bytes = bytes};
+	bool known = offset <= cut->backup->parts[cut->part].ends[own].first_asked;
+	restoring->err = tr_moment_decode(&stored, restoring->info);
+	if (restoring->err == RT_OK) {
+		restoring->terms[own] = stored.record.term;
+		bytes = tr_orders_set_back(known ? &cut->orders : NULL, &stored, &restoring->arena);
+		restoring->err = ps_fill_add(restoring->fill, own, bytes, restoring->info);
+		rt_arena_reset(&restoring->arena);
+	}
+	return restoring->err == RT_OK;
+}
+
+/* The log is committed and node 1's alone. Who held it in the past is not read again. */
+static rt_err restoring_mark(struct restoring *restoring, uint32_t log)
+{
+	uint64_t last = ps_store_last_offset(restoring->store, log);
+	const struct sh_mark mark = {.floor = last,
+		.floor_term = restoring->terms[log],
+		.mark = last,
+		.base = {.index = last, .members = {.node = {1}, .count = 1, .voters = 1}}};
+	uint8_t keys[2][SH_KEY_BYTES], hard[SH_HARD_BYTES];
+	struct ps_meta_row rows[] = {
+		{sh_mark_hard_key(log, keys[0]), rt_bytes_of(hard, sizeof(hard))},
+		{sh_mark_key(log, keys[1]), {0}}};
+	sh_mark_hard_encode(mark.floor_term, 0, hard);
+	RT_TRY(sh_mark_encode(&mark, &rows[1].value));
+	rt_err err = ps_store_append(restoring->store, NULL, 0, rows, 2, restoring->info);
+	rt_bytes_free(rows[1].value);
+	return err;
+}
+
+static rt_err restoring_fill(struct restoring *restoring)
+{
+	struct ps_backup *backup = restoring->cut.backup;
+	struct rt_errinfo *info = restoring->info;
+	const struct ps_backup_span own = {
+		.log = backup->log_count - 1, .last = backup->part_count - 1, .from = 1};
+	RT_TRY(tr_cut_make(&restoring->cut, info));
+	RT_TRY(ps_backup_read(backup, &own, restoring_take_own, restoring, info));
+	RT_TRY(restoring->err);
+	RT_TRY(ps_fill_flush(restoring->fill, info));
+	for (uint32_t log = 0; log < backup->log_count; log++) {
+		RT_TRY(restoring_mark(restoring, log));
+	}
+	return sh_recover(restoring->store, true, &restoring->recovered, info);
+}
+
+static rt_err restoring_make(struct restoring *restoring)
+{
+	struct ps_store_options options = {.dir = restoring->beside,
+		.create = true,
+		.shard_count = restoring->cut.backup->log_count - 1,
+		.leave_tail = true};
+	RT_TRY(ps_store_open(&options, &restoring->store, restoring->info));
+	restoring->fill = ps_fill_new(restoring->store);
+	rt_err err = restoring_fill(restoring);
+	ps_fill_free(restoring->fill);
+	ps_store_close(restoring->store);
+	RT_TRY(err);
+	options.leave_tail = false;
+	RT_TRY(ps_store_open(&options, &restoring->store, restoring->info));
+	ps_store_close(restoring->store);
+	char *from = ps_path(restoring->beside, "db");
+	char *to = ps_path(restoring->dir, "db");
+	err = ps_dir_rename(restoring->dir, from, to, restoring->info);
+	free(from);
+	free(to);
+	return err;
+}
+
+static int restoring_remove(const char *path, const struct stat *file, int kind, struct FTW *place)
+{
+	(void)file, (void)kind, (void)place;
+	return remove(path);
+}
+
+static rt_err restoring_clear(const struct restoring *restoring, struct rt_errinfo *info)
+{
+	/* NOLINTNEXTLINE(concurrency-mt-unsafe): only with FTW_CHDIR. */
+	int failed = nftw(restoring->beside, restoring_remove, 8, FTW_DEPTH | FTW_PHYS);
+	return failed == 0 || errno == ENOENT
+		       ? RT_OK
+		       : ps_file_failed(info, "remove", restoring->beside, -errno);
+}
+
+static rt_err restoring_run(struct restoring *restoring)
+{
+	struct rt_errinfo *info = restoring->info;
+	RT_TRY(ps_dir_make(restoring->dir, info));
+	int lock = open(restoring->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (lock < 0) {
+		return ps_file_failed(info, "open", restoring->dir, -errno);
+	}
+	rt_err err = RT_OK;
+	if (flock(lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+		err = rt_errinfo_set(
+			info, RT_E_FENCED, "%s: another restore is writing there", restoring->dir);
+	} else if (!sh_node_is_blank(restoring->dir)) {
+		err = rt_errinfo_set(info, RT_E_EXISTS,
+			"%s has the data of a node, which a restore never replaces: move it aside, "
+			"or "
+			"name a new folder",
+			restoring->dir);
+	} else if ((err = restoring_clear(restoring, info)) == RT_OK) {
+		err = restoring_make(restoring);
+		rt_err cleared = restoring_clear(restoring, err == RT_OK ? info : NULL);
+		err = err == RT_OK ? cleared : err;
+	}
+	(void)close(lock);
+	return err;
+}
+
+static void restoring_print(const struct tr_options *options, const struct restoring *restoring)
+{
+	const struct tr_cut *cut = &restoring->cut;
+	struct pr_text line = {0};
+	char time[RT_INSTANT_CHARS];
+	rt_instant_print(cut->moment->time_ms, time);
+	if (options->json) {
+		pr_text_printf(&line,
+			"{\"ok\":true,\"cluster\":\"%s\",\"shards\":%u,\"backup\":%u,\"records\":"
+			"%" PRIu64 ",\"causes\":%" PRIu64 ",\"position\":",
+			restoring->recovered.cluster, cut->backup->log_count - 1, cut->part + 1,
+			restoring->records, cut->causes);
+		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
+		pr_text_str(&line, "}");
+	} else {
+		pr_text_printf(&line, "%s has %" PRIu64 " records, as they were at %s",
+			restoring->dir, restoring->records,
+			cut->moment->time_ms != 0 ? time : "that position");
+		if (cut->causes > 0) {
+			pr_text_printf(&line,
+				"\n%" PRIu64 " of them are later: others rest on them",
+				cut->causes);
+		}
+		pr_text_printf(&line,
+			"\nIt is node 1 of the new cluster %s. Start trouped with this --data; "
+			"further "
+			"nodes join with empty folders.",
+			restoring->recovered.cluster);
+	}
+	(void)tr_print_line(&line);
+	pr_text_clear(&line);
+}
+
+static enum tr_exit restore_data(
+	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment)
+{
+	struct rt_errinfo info = {0};
+	struct restoring restoring = {.dir = options->reach.data,
+		.beside = ps_path(options->reach.data, BESIDE),
+		.cut = {.backup = backup,
+			.moment = moment,
+			.take = restoring_take,
+			.arg = &restoring},
+		.terms = RT_MUST(calloc(backup->log_count, sizeof(*restoring.terms))),
+		.info = &info};
+	rt_arena_init(&restoring.arena, 0, 0);
+	rt_err err = restoring_run(&restoring);
+	if (err == RT_OK) {
+		restoring_print(options, &restoring);
+	}
+	tr_cut_done(&restoring.cut);
+	ac_versions_done(&restoring.versions);
+	rt_arena_done(&restoring.arena);
+	free(restoring.recovered.missing);
+	free(restoring.terms);
+	free(restoring.beside);
+	return tr_backup_end(err, &info);
+}
+
+static rt_err restore_open(const struct tr_options *options, struct ps_backup **out_backup,
+	struct tr_moment *out_moment, struct rt_errinfo *info)
+{
+	uint64_t number = options->backup.number;
+	bool whole = options->backup.only == NULL;
+	if (whole && (options->reach.data == NULL || options->reach.data[0] == '\0' ||
+			     options->backup.as != NULL)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"restore needs --data DIR for a node, or --only TYPE/ID (and --as) for one "
+			"entity");
+	}
+	RT_TRY(ps_backup_open(options->words[0],
+		number > 0 && number < UINT32_MAX ? (uint32_t)number : UINT32_MAX, out_backup,
+		info));
+	if (number > (*out_backup)->part_count) {
+		return rt_errinfo_set(info, RT_E_INVAL, "--backup: %s has 1 to %u, found %" PRIu64,
+			options->words[0], (*out_backup)->part_count, number);
+	}
+	RT_TRY(tr_moment_read(*out_backup, options->backup.at, out_moment, info));
+	if (whole && out_moment->seq != 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--at: a number like %" PRIu64
+			" is an event of the entity of --only; a time is "
+			"written 2026-11-29T12:00:00Z, or in Unix milliseconds",
+			out_moment->seq);
+	}
+	return RT_OK;
+}
+
+enum tr_exit tr_restore(const struct tr_options *options)
+{
+	struct ps_backup *backup = NULL;
+	struct tr_moment moment = {0};
+	struct rt_errinfo info = {0};
+	enum tr_exit code = tr_backup_end(restore_open(options, &backup, &moment, &info), &info);
+	if (code == TR_DONE && backup != NULL) {
+		code = options->backup.only != NULL ? tr_copy_entity(options, backup, &moment)
+						    : restore_data(options, backup, &moment);
+	}
+	tr_moment_done(&moment);
+	ps_backup_close(backup);
+	return code;
+}

@@ -1,0 +1,154 @@
+#include "persistence/backup/layout.h"
+
+#include <zlib.h>
+
+#include "runtime/base/assert.h"
+
+#define FORMAT      1u
+#define LOGS_MAX    1025u
+#define END_BYTES   32u
+#define BLOCK_BYTES 20u
+#define CRC_AT      (PS_PART_HEAD - 4u)
+
+static const char magic[16] = "Troupe backup\r\n";
+
+uint32_t ps_part_crc(struct rt_bytes bytes)
+{
+	return (uint32_t)crc32_z(0, bytes.data, bytes.size);
+}
+
+static uint64_t layout_take(const uint8_t **at, unsigned size)
+{
+	*at += size;
+	return rt_get_le(*at - size, size);
+}
+
+void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
+{
+	memset(out, 0, PS_PART_HEAD);
+	memcpy(out, magic, sizeof(magic));
+	uint8_t *at = rt_put_le(out + sizeof(magic), FORMAT, 4);
+	at = rt_put_le(at, head->number, 4);
+	at = rt_put_le(at, head->log_count, 4);
+	at = rt_put_le(at, head->block_count, 4);
+	at = rt_put_le(at, head->table_crc, 4);
+	at = rt_put_le(at, head->before_crc, 4);
+	at = rt_put_le(at, head->size, 8);
+	at = rt_put_le(at, head->time_ms, 8);
+	memcpy(at, head->cluster, PS_BACKUP_CLUSTER);
+	head->crc = ps_part_crc(rt_bytes_of(out, CRC_AT));
+	rt_put_le(out + CRC_AT, head->crc, 4);
+}
+
+/* A flipped bit in the first bytes makes a damaged backup, not a file of somebody else. */
+static bool layout_has_magic(const uint8_t *bytes)
+{
+	uint32_t other = 0;
+	for (size_t i = 0; i < sizeof(magic); i++) {
+		other += bytes[i] != (uint8_t)magic[i];
+	}
+	return other <= 2;
+}
+
+rt_err ps_part_head_decode(
+	const uint8_t bytes[PS_PART_HEAD], struct ps_part_head *out, struct rt_errinfo *info)
+{
+	const uint8_t *at = bytes + sizeof(magic);
+	*out = (struct ps_part_head){.crc = (uint32_t)rt_get_le(bytes + CRC_AT, 4)};
+	if (!layout_has_magic(bytes)) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND, "it does not begin as a backup does");
+	}
+	if (out->crc != ps_part_crc(rt_bytes_of(bytes, CRC_AT))) {
+		return rt_errinfo_set(info, RT_E_CORRUPT, "its head fails its checksum");
+	}
+	uint32_t format = (uint32_t)layout_take(&at, 4);
+	if (format != FORMAT) {
+		return rt_errinfo_set(info, RT_E_VERSION,
+			"it has format %u, and this program reads format %u", format, FORMAT);
+	}
+	out->number = (uint32_t)layout_take(&at, 4);
+	out->log_count = (uint32_t)layout_take(&at, 4);
+	out->block_count = (uint32_t)layout_take(&at, 4);
+	out->table_crc = (uint32_t)layout_take(&at, 4);
+	out->before_crc = (uint32_t)layout_take(&at, 4);
+	out->size = layout_take(&at, 8);
+	out->time_ms = layout_take(&at, 8);
+	memcpy(out->cluster, at, PS_BACKUP_CLUSTER);
+	bool fits = out->size == 0 || (out->size % PS_PART_HEAD == 0 &&
+					      out->size >= PS_PART_HEAD + ps_part_table_size(out));
+	return fits && out->log_count >= 2 && out->log_count <= LOGS_MAX &&
+			       strspn(out->cluster, "0123456789abcdef") == strlen(out->cluster)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_CORRUPT, "its head contradicts itself");
+}
+
+uint64_t ps_part_table_size(const struct ps_part_head *head)
+{
+	return (uint64_t)head->log_count * END_BYTES + (uint64_t)head->block_count * BLOCK_BYTES +
+	       4;
+}
+
+/* The zeroes stand first, and how many they are last: so it is found from the part's end. */
+struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count)
+{
+	const struct ps_part_head head = {.log_count = log_count, .block_count = part->block_count};
+	uint64_t least = ps_part_table_size(&head);
+	uint64_t zeroes = (PS_PART_HEAD - (part->bytes + least) % PS_PART_HEAD) % PS_PART_HEAD;
+	uint8_t *table = RT_MUST(calloc(1, zeroes + least));
+	uint8_t *at = table + zeroes;
+	for (uint32_t i = 0; i < log_count; i++) {
+		const struct ps_backup_end *end = &part->ends[i];
+		at = rt_put_le(rt_put_le(at, end->first_asked, 8), end->second_asked, 8);
+		at = rt_put_le(rt_put_le(at, end->offset, 8), end->hash, 8);
+	}
+	for (uint32_t i = 0; i < part->block_count; i++) {
+		const struct ps_backup_block *block = &part->blocks[i];
+		at = rt_put_le(rt_put_le(at, block->log, 4), block->count, 4);
+		at = rt_put_le(rt_put_le(at, block->size, 4), block->plain_size, 4);
+		at = rt_put_le(at, block->crc, 4);
+	}
+	rt_put_le(at, zeroes, 4);
+	return rt_bytes_of(table, zeroes + least);
+}
+
+static bool layout_take_block(const uint8_t **at, uint32_t log_count, struct ps_backup_part *part)
+{
+	struct ps_backup_block *block = &part->blocks[part->block_count++];
+	block->log = (uint32_t)layout_take(at, 4);
+	block->count = (uint32_t)layout_take(at, 4);
+	block->size = (uint32_t)layout_take(at, 4);
+	block->plain_size = (uint32_t)layout_take(at, 4);
+	block->crc = (uint32_t)layout_take(at, 4);
+	if (block->log >= log_count || block->count == 0 || block->plain_size > PS_PART_PLAIN_MAX ||
+		block->size > ZSTD_COMPRESSBOUND(PS_PART_PLAIN_MAX)) {
+		return false;
+	}
+	block->at = part->at + part->bytes;
+	block->first = part->ends[block->log].offset + 1;
+	part->ends[block->log].offset += block->count;
+	part->bytes += block->size;
+	part->records += block->count;
+	return true;
+}
+
+bool ps_part_table_decode(
+	struct rt_bytes table, const struct ps_part_head *head, struct ps_backup_part *part)
+{
+	const uint8_t *ends = table.data + table.size - ps_part_table_size(head);
+	const uint8_t *at = ends + (size_t)head->log_count * END_BYTES;
+	bool good = true;
+	part->blocks = RT_MUST(calloc(head->block_count + 1ull, sizeof(*part->blocks)));
+	for (uint32_t i = 0; good && i < head->block_count; i++) {
+		good = layout_take_block(&at, head->log_count, part);
+	}
+	for (uint32_t i = 0; good && i < head->log_count; i++) {
+		struct ps_backup_end *end = &part->ends[i];
+		end->first_asked = layout_take(&ends, 8);
+		end->second_asked = layout_take(&ends, 8);
+		good = layout_take(&ends, 8) == end->offset &&
+		       end->first_asked <= end->second_asked && end->second_asked <= end->offset;
+		end->hash = layout_take(&ends, 8);
+	}
+	part->bytes += table.size;
+	return good && part->bytes == head->size;
+}

@@ -1,0 +1,58 @@
+#include "persistence/fill.h"
+
+#include "persistence/settle.h"
+#include "runtime/base/arena.h"
+#include "runtime/base/array.h"
+
+#define BATCH_BYTES (4u * 1024u * 1024u)
+
+struct ps_fill {
+	struct ps_store *store;
+	struct rt_arena records;
+	struct ps_log_row *rows; /* of one log */
+	size_t count, cap;
+};
+
+struct ps_fill *ps_fill_new(struct ps_store *store)
+{
+	struct ps_fill *fill = RT_MUST(calloc(1, sizeof(*fill)));
+	fill->store = store;
+	rt_arena_init(&fill->records, BATCH_BYTES / 4, 0);
+	return fill;
+}
+
+void ps_fill_free(struct ps_fill *fill)
+{
+	if (fill != NULL) {
+		rt_arena_done(&fill->records);
+		free(fill->rows);
+		free(fill);
+	}
+}
+
+rt_err ps_fill_flush(struct ps_fill *fill, struct rt_errinfo *info)
+{
+	RT_TRY(ps_store_append(fill->store, fill->rows, fill->count, NULL, 0, info));
+	fill->count = 0;
+	rt_arena_reset(&fill->records);
+	RT_TRY(ps_store_sync(fill->store, info));
+	return ps_settle_step(fill->store, false, NULL, info);
+}
+
+rt_err ps_fill_add(
+	struct ps_fill *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info)
+{
+	if (fill->count > 0 &&
+		(fill->rows[0].shard != log || fill->records.used_bytes >= BATCH_BYTES)) {
+		RT_TRY(ps_fill_flush(fill, info));
+	}
+	RT_ARRAY_GROW(fill->rows, fill->cap, fill->count + 1);
+	fill->rows[fill->count] = (struct ps_log_row){.shard = log,
+		.offset = ps_store_last_offset(fill->store, log) + fill->count + 1,
+		.record = rt_bytes_of(
+			RT_MUST(rt_arena_copy(&fill->records, record.data, record.size)),
+			record.size),
+		.committed = true};
+	fill->count++;
+	return RT_OK;
+}

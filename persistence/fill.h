@@ -1,0 +1,23 @@
+/*
+ * fill.h - makes a new store of committed records, without a node: as a restore does.
+ *
+ * Threads: one; the store has no writer.
+ * Memory:  some MiB of records at a time, however many there are.
+ */
+#ifndef PERSISTENCE_FILL_H
+#define PERSISTENCE_FILL_H
+
+#include "persistence/store.h"
+
+struct ps_fill;
+
+/* store: opened with leave_tail, and borrowed. Its next open without that indexes the records. */
+struct ps_fill *ps_fill_new(struct ps_store *store);
+void ps_fill_free(struct ps_fill *fill); /* NULL is a no-op */
+/* The next record of a log, copied. */
+RT_NODISCARD rt_err ps_fill_add(
+	struct ps_fill *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info);
+/* All that were added can be read, and are durable. */
+RT_NODISCARD rt_err ps_fill_flush(struct ps_fill *fill, struct rt_errinfo *info);
+
+#endif

@@ -1,0 +1,179 @@
+#include "sharding/region/log_calls.h"
+
+#include <inttypes.h>
+#include <sys/resource.h>
+
+#include "proto/guard.h"
+#include "proto/packed.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/cores.h"
+#include "sharding/region/log.pb-c.h"
+#include "sharding/region/region_core.h"
+
+#define PAGE_BYTES   (512u * 1024u)
+#define PAGE_RECORDS 1u /* fields of a Page */
+#define PAGE_BUSY    2u
+
+struct log_read {
+	struct ps_job job; /* first */
+	struct sh_region *region;
+	struct ac_call *call;
+	struct ps_span span;
+	struct pr_text page;
+	rt_err err;
+	struct rt_errinfo info;
+};
+
+uint32_t sh_log_of(struct rt_bytes id, uint32_t shard_count)
+{
+	uint32_t number = 0;
+	if (rt_bytes_equal(id, rt_bytes_str(SH_LOG_META))) {
+		return shard_count;
+	}
+	for (size_t i = 0; i < id.size && number < shard_count; i++) {
+		bool digit = id.data[i] >= '0' && id.data[i] <= '9';
+		number = digit ? number * 10 + (uint32_t)(id.data[i] - '0') : shard_count;
+	}
+	return number < shard_count ? number : shard_count + 1;
+}
+
+static uint64_t log_committed(const struct sh_group *group)
+{
+	return atomic_load_explicit(
+		&group->region->options.committed[group->shard.index], memory_order_relaxed);
+}
+
+static void log_answer_end(struct sh_group *group, struct ac_call *call)
+{
+	struct sh_region *region = group->region;
+	const struct sh_coordinator_options *coordinator = region->options.coordinator;
+	Troupe__Log__End end = TROUPE__LOG__END__INIT;
+	end.cluster = (char *)(uintptr_t)(coordinator != NULL ? coordinator->cluster : "");
+	end.shards = region->options.shard_count;
+	end.offset = group->shard.committed;
+	end.time_ms = ac_host_wall_ms(&region->host);
+	uint8_t *packed = RT_MUST(malloc(troupe__log__end__get_packed_size(&end)));
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(call, packed, troupe__log__end__pack(&end, packed));
+	ac_shard_answer(&group->shard, call);
+}
+
+/* ---- pages ---- */
+
+static bool log_add_record(void *arg, uint64_t offset, struct rt_bytes record)
+{
+	struct pr_text *page = arg;
+	(void)offset;
+	pr_text_bytes(page, PAGE_RECORDS, record);
+	return page->size < PAGE_BYTES && !page->failed;
+}
+
+static uint64_t log_cpu_us(int who)
+{
+	struct rusage used = {0};
+	(void)getrusage(who, &used);
+	return (uint64_t)((used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 +
+			  used.ru_utime.tv_usec + used.ru_stime.tv_usec);
+}
+
+static void log_read_page(struct ps_job *job, struct ps_store *store)
+{
+	static _Atomic uint64_t pages_us; /* of all so far */
+	static _Thread_local uint32_t cores;
+	struct log_read *read = (struct log_read *)job;
+	uint64_t began_us = log_cpu_us(RUSAGE_THREAD);
+	read->err =
+		ps_store_read_span(store, &read->span, log_add_record, &read->page, &read->info);
+	if (read->err == RT_OK && read->page.size == 0) {
+		read->err = RT_E_NOTFOUND; /* The replica was removed meanwhile. */
+	}
+	uint64_t own_us = (pages_us += log_cpu_us(RUSAGE_THREAD) - began_us);
+	uint64_t all_us = log_cpu_us(RUSAGE_SELF);
+	cores = cores != 0 ? cores : rt_cores();
+	pr_text_varint(&read->page, PAGE_BUSY, all_us > own_us ? (all_us - own_us) / cores : 0);
+	read->err = read->page.failed ? RT_E_NOMEM : read->err;
+}
+
+static void log_page_is_read(struct ps_job *job)
+{
+	struct log_read *read = (struct log_read *)job;
+	struct ac_call *call = read->call;
+	if (read->err == RT_OK) {
+		call->out.code = TROUPE__CODE__CODE_OK;
+		ac_call_payload_take(call, (uint8_t *)read->page.data, read->page.size);
+	} else {
+		pr_text_clear(&read->page);
+		call->out.retry_after_ms = SH_BUSY_MS;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"node %" PRIu64 " cannot read shard %u: %s", read->region->options.node,
+			read->span.shard,
+			read->info.text[0] != '\0' ? read->info.text : rt_err_text(read->err));
+	}
+	sh_calls_answer(read->region, call);
+	free(read);
+}
+
+static void log_read_span(
+	struct sh_region *region, struct ac_call *call, const struct ps_span *span)
+{
+	struct log_read *read = RT_MUST(malloc(sizeof(*read)));
+	*read = (struct log_read){
+		.job = {.work = log_read_page, .done = log_page_is_read, .patient = true},
+		.region = region,
+		.call = call,
+		.span = *span};
+	rt_err err = ac_host_read(&region->host, &read->job);
+	if (err != RT_OK) { /* Once the job is taken, read->err is the reader thread's. */
+		read->err = err;
+		log_page_is_read(&read->job);
+	}
+}
+
+/* ---- calls ---- */
+
+static bool log_span_of(const struct ac_call *call, struct ps_span *out)
+{
+	Troupe__Log__Read *read =
+		pr_guard_unpack(&troupe__log__read__descriptor, NULL, call->in.payload);
+	bool good = read != NULL && read->from > 0 && read->from <= read->upto;
+	if (good) {
+		*out = (struct ps_span){call->shard, read->from, read->upto, PAGE_BYTES};
+	}
+	troupe__log__read__free_unpacked(read, NULL);
+	return good;
+}
+
+bool sh_log_take(struct sh_group *group, struct ac_call *call)
+{
+	struct sh_region *region = group->region;
+	struct ps_span span = {0};
+	bool serves = group->serve.state == SH_SERVING && group->hand_over.to == 0;
+	bool ends = rt_bytes_equal(call->in.name, rt_bytes_str(SH_LOG_END));
+	bool reads = rt_bytes_equal(call->in.name, rt_bytes_str(SH_LOG_READ));
+	call->out.shard = call->shard;
+	if (call->in.kind != TROUPE__KIND__KIND_QUERY || call->in.json || call->in.stale ||
+		sh_log_of(call->in.id, region->options.shard_count) != call->shard ||
+		!(ends || (reads && log_span_of(call, &span)))) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			SH_LOG_TYPE " has the ids 0 to %u and " SH_LOG_META
+				    ", and the queries " SH_LOG_END " and " SH_LOG_READ
+				    " in protobuf",
+			region->options.shard_count - 1);
+		sh_calls_answer(region, call);
+	} else if (reads && sh_group_is_member(group) && span.upto <= log_committed(group)) {
+		log_read_span(region, call, &span);
+	} else if (!serves) {
+		return false;
+	} else if (ends) {
+		log_answer_end(group, call);
+	} else {
+		/* Or this node leads no more, and does not know it yet. */
+		call->out.retry_after_ms = SH_BUSY_MS;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"shard %u ends at offset %" PRIu64 " here, before %" PRIu64, call->shard,
+			log_committed(group), span.upto);
+		sh_calls_answer(region, call);
+	}
+	return true;
+}
