@@ -27,7 +27,7 @@ from troupe_worker import WORK, Counter  # noqa: E402
 
 call = wire._call
 VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "projection *", "process *", "status",
-         "cluster", "audit", "tokens", "gate")
+         "cluster", "audit", "tokens", "gate", "backup")
 
 
 class Door(NamedTuple):
@@ -78,6 +78,10 @@ DOORS = [
     Door(call(wire.COMMAND, *TOKENS, "Use", {}), "gate"),
     Door(call(wire.QUERY, *TOKENS, "List"), "tokens", ("gate",)),
     Door(call(wire.EVENTS, *TOKENS), "tokens", ("gate",)),
+    Door(call(wire.QUERY, "$log", "0", "End", json=False), "backup"),
+    Door(call(wire.QUERY, "$log", "meta", "Read", number(1, 1) + number(2, 1), json=False), "backup"),
+    Door(call(wire.QUERY, "$log", "1024", "End", json=False), "backup", code=wire.BAD_REQUEST),
+    Door(call(wire.COMMAND, "account", "ann", "$Copy", json=False), "admin", code=wire.BAD_REQUEST),
     Door(call(wire.EVENTS, *TRAIL), "audit"),
     Door(call(wire.COMMAND, *TRAIL, "Note", {}), "gate"),
 ]
