@@ -28,6 +28,7 @@ import troupe_client as wire  # noqa: E402
 
 SHARDS = 4
 SMALL = ["--shards", str(SHARDS)]
+VIEWS = ["--roles", "write,view"]
 
 
 def tearDownModule() -> None:
@@ -139,7 +140,7 @@ class Moments(Case):
         else:
             self.assertLessEqual({(e.shard, e.offset) for e in wanted}, {(e.shard, e.offset) for e in kept})
         balances = self.expected(kept)
-        with Node(data=data) as node, wire.RetryingClient(node.url) as client:
+        with Node(data=data, args=VIEWS) as node, wire.RetryingClient(node.url) as client:
             def count(manifest: str, events: list[Any]) -> int:
                 return sum(event.manifest == manifest for event in events)
             until(self, lambda: count("TransferCredited", all_events(client)) >= count("TransferDebited", kept))
@@ -188,11 +189,12 @@ class Moments(Case):
         self.open()
         ann, bob = self.accounts(2)
         self.do(bob, "Deposit", amount=1)
-        let_the_clock_move()
-        wrong = self.do(ann, "Transfer", to=bob, amount=900)
+        last = self.client.events("account", ann).events[-1]
+        self.node.restart()  # A leader's own record comes between, and has no time.
+        self.do(ann, "Transfer", to=bob, amount=900)
         until(self, lambda: self.balance(self.client, bob) == 1901)
         self.backup()
-        client, _ = self.restored("--at", f"\u00a0{wrong.shard}:{wrong.offset - 1} ")
+        client, _ = self.restored("--at", f"\u00a0{last.shard}:{last.offset} ")
         self.assertEqual((self.balance(client, ann), self.balance(client, bob)), (1000, 1001))
 
     def test_what_is_no_moment_of_it(self) -> None:
@@ -210,8 +212,8 @@ class Moments(Case):
         self.run_it("restore", self.place, code=USAGE, says="needs --data DIR")
         self.run_it("restore", self.place, "--data", self.node.data, code=USAGE, says="never replaces")
         self.run_it("restore", self.node.data, "--data", data, code=USAGE, says="has no backup")
-        client, said = self.restored("--at", "2001-01-01T00:00:00Z")
-        self.assertEqual((said["records"], all_events(client)), (0, []))
+        client, _ = self.restored("--at", "2001-01-01T00:00:00Z")
+        self.assertEqual(all_events(client), [])
         self.assertEqual(client.command("account", "new", "Open").code, wire.OK)
 
 
@@ -341,7 +343,7 @@ class Files(Case):
 
 class AnotherFuture(Case):
     def test_who_knows_the_old_one_notices(self) -> None:
-        self.open()
+        self.open(*SMALL, *VIEWS)
         ann, = self.accounts(1)
 
         def marked() -> str:
@@ -360,13 +362,13 @@ class AnotherFuture(Case):
         self.node.terminate()
 
         data, said = self.restore()
-        with Node(data=data, args=["--projection", "none"]) as node, wire.RetryingClient(node.url) as client:
+        with Node(data=data) as node, wire.RetryingClient(node.url) as client:
             self.assertEqual(client.status()["cluster"], said["cluster"])
             self.assertNotEqual(said["cluster"], old)
             for _ in range(5):
                 last = client.command("account", ann, "Deposit", {"amount": 100})
         shutil.copytree(self.node.data + "/views", data + "/views", dirs_exist_ok=True)
-        self.node = self.enterContext(Node(data=data))
+        self.node = self.enterContext(Node(data=data, args=VIEWS))
         with wire.RetryingClient(self.node.url) as client:
             totals, = client.view("bank_totals", "totals", position=f"{last.shard}:{last.offset}")
         self.assertEqual((totals["total"], totals["events"]), (1500, 7))

@@ -106,9 +106,10 @@ static bool moment_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 	uint64_t *time_ms = arg;
 	struct ps_record record;
 	(void)offset;
-	if (ps_record_decode(bytes, &record) == RT_OK && moment_time_of(&record) <= *time_ms) {
-		*time_ms = moment_time_of(&record) - (moment_time_of(&record) > 0);
+	if (ps_record_decode(bytes, &record) != RT_OK || moment_time_of(&record) == 0) {
+		return true; /* of a leader itself */
 	}
+	*time_ms = moment_time_of(&record) <= *time_ms ? moment_time_of(&record) - 1 : *time_ms;
 	return false;
 }
 
