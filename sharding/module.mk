@@ -87,6 +87,7 @@ sharding_SRCS := \
 	sharding/node/node_status.c \
 	sharding/node/node_work.c \
 	sharding/region/log_calls.c \
+	sharding/region/region_status.c \
 	sharding/region/tail.c \
 	sharding/transport/transport.c \
 	sharding/transport/transport_bytes.c \

@@ -62,8 +62,11 @@ const struct tr_command tr_commands[] = {
 		tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
 		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_describe},
-	{"status", "", "show the node's numbers", "One JSON object.\n", 0, 0, TR_FLAG_CLIENT,
-		tr_status},
+	{"status", "", "show the node's numbers",
+		"One JSON object. On a terminal, while somebody has to see to something, it is "
+		"said\ninstead what, and which command helps; --json prints the object there "
+		"too.\n",
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_status},
 	{"cluster status", "", "show the nodes of a cluster and where the shards are",
 		"With --shards also who leads each, who holds it, who should, and what is still to "
 		"do.\n"

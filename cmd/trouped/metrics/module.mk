@@ -7,4 +7,3 @@ cmd_SRCS += \
 	cmd/trouped/metrics/metrics.c \
 	cmd/trouped/metrics/tally.c \
 	cmd/trouped/metrics/usage.c
-sharding_SRCS += sharding/region/region_status.c
