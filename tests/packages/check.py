@@ -2,6 +2,7 @@
 """make test-packages: check.py [Lintian|Debian|Containers|Schemas[.CASE]]...
 
 Needs root, for debootstrap and namespaces, and Debian's mirror. Trees are kept in build/packages.
+PACKAGES_BUILT=1 makes the image of the package in build/deb, and leaves out the stage that compiles.
 """
 import os
 import signal
@@ -10,6 +11,7 @@ import unittest
 
 from containers import Containers, Schemas  # noqa: F401
 from installed import Debian, Lintian  # noqa: F401
+from tree import forget_unused
 
 
 def interrupted(number: int, _: object) -> None:
@@ -23,4 +25,7 @@ if __name__ == "__main__":
     os.umask(0o022)
     signal.signal(signal.SIGINT, interrupted)
     signal.signal(signal.SIGTERM, interrupted)
-    unittest.main(verbosity=2, failfast=True)
+    good = unittest.main(verbosity=2, failfast=True, exit=False).result.wasSuccessful()
+    if good and len(sys.argv) == 1:
+        forget_unused()
+    sys.exit(0 if good else 1)

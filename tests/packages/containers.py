@@ -18,14 +18,12 @@ from tree import KEPT, PATIENCE, ROOT, Box, children, run, until
 
 COMPOSE = os.path.join(os.path.dirname(FILE), "compose.yaml")
 MANIFEST = os.path.join(os.path.dirname(FILE), "kubernetes.yaml")
-# The file that troupe-member reads, and a command that needs a majority but no application.
-INVITE = "/run/troupe/invite"
+# It needs a majority, and no application.
 WRITE = "troupe token add %s --role admin --timeout 60"
 
 
 @functools.cache
 def image() -> Image:
-    """PACKAGES_BUILT=1 takes the package of build/deb, and leaves out the stage that compiles."""
     if not os.environ.get("PACKAGES_BUILT"):
         return build({})
     with tempfile.TemporaryDirectory() as folder:
@@ -42,6 +40,8 @@ class Played(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.folder)
         self.starts = 0
         self.addresses: dict[str, str] = {}
+        self.names_come_at_once = True
+        self.publish()
         self.hub = self.namespace("hub")
         self.ip(self.hub, "link add bridge0 type bridge", "address add 192.0.2.1/24 dev bridge0", "link set bridge0 up")
 
@@ -71,10 +71,14 @@ class Played(unittest.TestCase):
             self.ip(self.hub, "link add v%d type veth peer eth0 netns %s" % (self.starts, network),
                     "link set v%d master bridge0 up" % self.starts)
             self.ip(network, "address add %s/24 dev eth0" % self.addresses[host], "link set eth0 up")
+        if self.names_come_at_once:
+            self.publish()
+        return self.box(command, network, [*binds, self.folder + "/hosts:/etc/hosts:ro"], host.split(".")[0])
+
+    def publish(self) -> None:
+        """What stands for the DNS."""
         with open(self.folder + "/hosts", "w") as hosts:
             hosts.write("127.0.0.1 localhost\n" + "".join("%s %s\n" % (a, n) for n, a in self.addresses.items()))
-        os.chmod(self.folder + "/hosts", 0o644)
-        return self.box(command, network, [*binds, self.folder + "/hosts:/etc/hosts:ro"], host.split(".")[0])
 
     def box(self, command: Sequence[str], network: str, binds: Sequence[str], host: str) -> Box:
         box = Box(self.image.tree, tempfile.mkdtemp(dir=self.folder), command, network,
@@ -202,7 +206,7 @@ class Containers(Played):
         with open(self.folder + "/secret/new", "w") as file:
             file.write(line)
         os.chmod(file.name, pod_spec()["volumes"][0]["secret"]["defaultMode"])
-        os.rename(file.name, self.folder + "/secret/" + os.path.basename(INVITE))
+        os.rename(file.name, self.folder + "/secret/invite")
 
     def are_ready(self, *numbers: int) -> None:
         for number in numbers:
@@ -210,10 +214,13 @@ class Containers(Played):
 
     def test_the_manifest_makes_a_safe_cluster_and_its_probes_are_true(self) -> None:
         self.assertEqual("%(runAsUser)d:%(runAsGroup)d" % pod_spec()["securityContext"], self.image.user)
+        self.names_come_at_once = False
         pods = [self.pod(number) for number in range(3)]
         self.are_ready(0)
         until("the others wait", lambda: all("waits for an invitation" in pod.said() for pod in pods[1:]))
         self.secret(pods[0].sh("troupe cluster invite --nodes 2"))
+        until("they ask", lambda: all("join" in pod.said() for pod in pods[1:]))
+        self.publish()
         self.are_ready(1, 2)
         self.has_three(pods[0])
         self.assertEqual(self.get("troupe-1.troupe", 7480, "/v1/status", "--cacert",
@@ -224,12 +231,15 @@ class Containers(Played):
             self.assertEqual(pods[number].stop(signal.SIGTERM), 0)
             pods[number - 1].sh(WRITE % ("without-%d" % number))
             pods[number] = self.pod(number)
+            until("started", lambda: self.probe(number, "startup"))
+            self.publish()
             self.are_ready(number)
 
         # All are gone. One alone has done its part and must not be restarted, but wants no traffic.
         for pod in pods:
             pod.stop(signal.SIGKILL)
         self.addresses.clear()
+        self.names_come_at_once = True
         pods[0] = self.pod(0)
         until("started", lambda: self.probe(0, "startup"))
         self.assertEqual((self.probe(0, "liveness"), self.probe(0, "readiness")), (True, False))

@@ -1,4 +1,5 @@
 """Bare Debian 12 trees, made of layers that are kept in build/packages, and programs that run in them."""
+import glob
 import hashlib
 import os
 import shutil
@@ -16,6 +17,7 @@ PATIENCE = 180
 # Root in a tree has no business with the machine's clock, kernel or devices.
 NOT_FOR_ROOT = "-sys_time,-sys_module,-sys_rawio,-sys_boot,-syslog,-wake_alarm,-audit_control,-audit_read,-mac_admin"
 T = TypeVar("T")
+used: set[str] = set()  # layers
 
 
 def run(*words: str, cwd: str = ROOT, seconds: int = 3600) -> str:
@@ -46,6 +48,11 @@ def proxies() -> dict[str, str]:
     return {**found, "http_proxy": of_apt} if "://" in of_apt else found
 
 
+def forget_unused() -> None:
+    for path in set(glob.glob(os.path.join(KEPT, "[0-9a-f]" * 12))) - used:
+        shutil.rmtree(path)
+
+
 @dataclass(frozen=True)
 class Tree:
     layers: tuple[str, ...]  # the lowest last
@@ -71,6 +78,7 @@ class Tree:
             make(new)
             os.rename(new + "/upper", path)
             shutil.rmtree(new)
+        used.add(path)
         return Tree((path, *self.layers))
 
     def after(self, script: str, workdir: str = "/") -> "Tree":
