@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
+#include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/projection/ask.h"
 #include "cmd/troupe/watch.h"
@@ -106,9 +108,16 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 		pr_text_str(out, "Those in workers are not listed: see their logs, and troupe "
 				 "state process/NAME.\n");
 	}
+	/* A node of an earlier release has only the sentences. */
+	const json_t *troubles = json_object_get(rows.status, "troubles");
 	json_array_foreach(json_object_get(rows.status, "attention"), i, sentence)
 	{
-		pr_text_printf(out, "%s\n", json_string_value(sentence));
+		const char *kind = cmd_text_of(json_array_get(troubles, i), "kind");
+		if (json_is_string(sentence) &&
+			(troubles == NULL || strcmp(kind, "process_stopped") == 0)) {
+			tr_plain_add(out, rt_bytes_str(json_string_value(sentence)));
+			pr_text_str(out, "\n");
+		}
 	}
 	json_decref(rows.status);
 	return RT_OK;

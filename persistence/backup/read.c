@@ -38,7 +38,7 @@ static rt_err block_open_file(
 }
 
 /* out: borrowed until the next block is read; it has as many records as the table says. */
-static rt_err block_read(struct ps_backup *backup, const struct ps_backup_part *part,
+static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part *part,
 	const struct ps_backup_block *block, struct rt_bytes *out, struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
@@ -77,7 +77,7 @@ static rt_err reading_show(struct reading *reading, const struct ps_backup_part 
 	const struct ps_backup_block *block, struct rt_errinfo *info)
 {
 	struct rt_bytes rest, record;
-	RT_TRY(block_read(reading->backup, part, block, &rest, info));
+	RT_TRY(block_unpack(reading->backup, part, block, &rest, info));
 	for (uint64_t offset = block->first;
 		reading->more && pr_item_next(&rest, PS_PART_RECORD, &record) == 1; offset++) {
 		reading->more =
@@ -115,7 +115,7 @@ rt_err ps_backup_verify(struct ps_backup *backup, uint32_t index, struct rt_erri
 		const struct ps_backup_end *end = &part->ends[block->log];
 		struct rt_bytes rest, bytes;
 		struct ps_record record;
-		RT_TRY(block_read(backup, part, block, &rest, info));
+		RT_TRY(block_unpack(backup, part, block, &rest, info));
 		for (uint64_t at = block->first; pr_item_next(&rest, PS_PART_RECORD, &bytes) == 1;
 			at++) {
 			if (ps_record_decode(bytes, &record) != RT_OK ||

@@ -354,7 +354,8 @@ class AnotherFuture(Case):
         self.client.view("bank_totals", "totals", position=f"{lost.shard}:{lost.offset}")
         beyond, state = marked(), self.folder + "/sender"
         queue = ["queue", "--listen", "ipc://" + self.folder + "/push", "--from", "begin", "--state", state]
-        with subprocess.Popen([troupe(), *queue, "--url", self.node.url], stderr=subprocess.DEVNULL) as sender:
+        with subprocess.Popen([troupe(), *queue, "--url", self.node.url], stdout=subprocess.DEVNULL,
+                              stderr=subprocess.DEVNULL) as sender:
             try:
                 until(self, lambda: os.path.exists(state) and beyond in open_text(state))
             finally:

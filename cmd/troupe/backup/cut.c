@@ -26,7 +26,7 @@ static uint32_t cut_last_part(const struct tr_cut *cut)
 	return cut->backup->part_count - 1;
 }
 
-static bool walk_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
+static bool cut_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct walk *walk = arg;
 	struct tr_stored stored = {.shard = walk->shard, .offset = offset, .bytes = bytes};
@@ -38,7 +38,7 @@ static rt_err walk_run(struct walk *walk, uint32_t shard, uint64_t from, uint32_
 {
 	const struct ps_backup_span span = {shard, last, from, &walk->part};
 	walk->shard = shard;
-	RT_TRY(ps_backup_read(walk->cut->backup, &span, walk_visit, walk, walk->info));
+	RT_TRY(ps_backup_read(walk->cut->backup, &span, cut_visit, walk, walk->info));
 	return walk->err;
 }
 

@@ -12,9 +12,13 @@
 #include "runtime/base/text.h"
 #include "sharding/replica/history.h"
 
-/* A copy of an event has the time of the original, and came when it was copied. */
+/* A copy of an event has the time of the original, and came when it was copied. 0: a leader's own
+ * record, which goes by no calendar. */
 static uint64_t moment_time_of(const struct ps_record *record)
 {
+	if (record->kind != PS_KIND_COMMAND) {
+		return 0;
+	}
 	return ac_copy_is_by(record->by) && record->answer.size == AC_COPY_TIME_BYTES
 		       ? rt_get_le(record->answer.data, AC_COPY_TIME_BYTES)
 		       : record->time_ms;
@@ -107,7 +111,7 @@ static bool moment_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct ps_record record;
 	(void)offset;
 	if (ps_record_decode(bytes, &record) != RT_OK || moment_time_of(&record) == 0) {
-		return true; /* of a leader itself */
+		return true;
 	}
 	*time_ms = moment_time_of(&record) <= *time_ms ? moment_time_of(&record) - 1 : *time_ms;
 	return false;
