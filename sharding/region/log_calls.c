@@ -11,9 +11,10 @@
 #include "sharding/region/log.pb-c.h"
 #include "sharding/region/region_core.h"
 
-#define PAGE_BYTES   (512u * 1024u)
-#define PAGE_RECORDS 1u /* fields of a Page */
+#define PAGE_BYTES   (384u * 1024u) /* its buffer mostly stays below what malloc maps anew */
+#define PAGE_RECORDS 1u             /* fields of a Page */
 #define PAGE_BUSY    2u
+#define PAGE_PAGES   3u
 
 struct log_read {
 	struct ps_job job; /* first */
@@ -89,9 +90,9 @@ static void log_read_page(struct ps_job *job, struct ps_store *store)
 		read->err = RT_E_NOTFOUND; /* The replica was removed meanwhile. */
 	}
 	uint64_t own_us = (pages_us += log_cpu_us(RUSAGE_THREAD) - began_us);
-	uint64_t all_us = log_cpu_us(RUSAGE_SELF);
 	cores = cores != 0 ? cores : rt_cores();
-	pr_text_varint(&read->page, PAGE_BUSY, all_us > own_us ? (all_us - own_us) / cores : 0);
+	pr_text_varint(&read->page, PAGE_BUSY, log_cpu_us(RUSAGE_SELF) / cores);
+	pr_text_varint(&read->page, PAGE_PAGES, own_us / cores);
 	read->err = read->page.failed ? RT_E_NOMEM : read->err;
 }
 

@@ -311,6 +311,22 @@ class Files(Case):
         os.remove(made[1]["file"])
         self.run_it("backup", self.place, code=REFUSED, says="000002.backup is missing")
 
+    def test_one_of_format_1_is_restored(self) -> None:
+        """The file is never written again."""
+        self.open()
+        self.place = os.path.join(ROOT, "tests", "fixtures", "backups", "format-1.backup")
+        client, _ = self.restored("--backup", "1")
+        self.assertEqual(self.balance(client, "alice"), 500)
+        client, _ = self.restored()
+        self.assertEqual((self.balance(client, "alice"), self.balance(client, "bob")), (300, 200))
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root writes into the folders of others")
+    def test_root_is_told_whose_data_it_has_made(self) -> None:
+        self.open()
+        self.backup()
+        os.chown(self.folder, 1234, 5678)
+        self.run_it("restore", self.place, "--data", self.folder + "/new", says="chown -R 1234:5678 '.*/new'")
+
     def test_what_is_not_its_own_is_left_alone(self) -> None:
         self.open()
         ann, = self.accounts(1)

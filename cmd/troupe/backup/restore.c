@@ -203,6 +203,25 @@ static void restoring_print(const struct tr_options *options, const struct resto
 	pr_text_clear(&line);
 }
 
+/* As after sudo. To change it here would have root act in a folder that another user may alter. */
+static void restore_check_owner(const char *dir)
+{
+	char *parent = ps_path(dir, "..");
+	const char *const folders[] = {dir, parent};
+	struct stat folder;
+	for (size_t i = 0; i < 2 && geteuid() == 0; i++) {
+		if (stat(folders[i], &folder) == 0 && folder.st_uid != 0) {
+			fprintf(stderr,
+				"troupe: the data belongs to root. If the node runs as the owner "
+				"of the folder "
+				"around it: chown -R %u:%u '%s'\n",
+				(unsigned)folder.st_uid, (unsigned)folder.st_gid, dir);
+			break;
+		}
+	}
+	free(parent);
+}
+
 static enum tr_exit restore_data(
 	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment)
 {
@@ -219,6 +238,7 @@ static enum tr_exit restore_data(
 	rt_err err = restoring_run(&restoring);
 	if (err == RT_OK) {
 		restoring_print(options, &restoring);
+		restore_check_owner(restoring.dir);
 	}
 	tr_cut_done(&restoring.cut);
 	ac_versions_done(&restoring.versions);

@@ -21,13 +21,20 @@
 #define LOOK_MS     100u /* so long the node's CPU time is watched, at least */
 #define REST_MOST   7.0  /* times as long as it has worked, while the node is busy */
 #define BUSY_SHARE  0.2  /* of its cores, from which on a node is */
+#define SENT_COSTS  1.6  /* times what it costs the node to read a page */
 #define REST_MAX_MS 1000u
 #define PAGE_RECORD 1u /* fields of a Page */
 #define PAGE_BUSY   2u
+#define PAGE_PAGES  3u
+
+/* What a page says of its node. */
+struct look {
+	uint64_t node, busy_us, pages_us, at_ns;
+};
 
 struct pace {
-	uint64_t node, busy_us, looked_ns; /* at the last look */
-	double rest;                       /* for each second of work */
+	struct look last;
+	double rest; /* for each second of work */
 	double owed_ms;
 };
 
@@ -164,22 +171,20 @@ static enum tr_exit taking_ask_thrice(struct taking *taking, uint64_t *out_time_
 
 /* ---- the pace ---- */
 
-static void pace_look(struct pace *pace, uint64_t node, uint64_t busy_us)
+static void pace_look(struct pace *pace, const struct look *now)
 {
-	uint64_t now_ns = rt_clock_now_ns();
-	bool same = pace->looked_ns != 0 && node == pace->node && busy_us >= pace->busy_us;
-	if (same && now_ns - pace->looked_ns < LOOK_MS * RT_NS_PER_MS) {
+	const struct look *last = &pace->last;
+	bool same = last->at_ns != 0 && now->node == last->node && now->busy_us >= last->busy_us;
+	if (same && now->at_ns - last->at_ns < LOOK_MS * RT_NS_PER_MS) {
 		return;
 	}
 	if (same) {
-		double busy = (double)(busy_us - pace->busy_us) * 1e3 /
-			      (double)(now_ns - pace->looked_ns);
-		double share = busy / BUSY_SHARE;
-		pace->rest = REST_MOST * (share < 1 ? share * share : 1);
+		double others_us = (double)(now->busy_us - last->busy_us) -
+				   SENT_COSTS * ((double)now->pages_us - (double)last->pages_us);
+		double share = others_us * 1e3 / (double)(now->at_ns - last->at_ns) / BUSY_SHARE;
+		pace->rest = REST_MOST * (share < 0 ? 0 : share < 1 ? share * share : 1);
 	}
-	pace->node = node;
-	pace->busy_us = busy_us;
-	pace->looked_ns = now_ns;
+	pace->last = *now;
 }
 
 static void taking_rest(struct taking *taking, uint64_t began_ns)
@@ -216,6 +221,7 @@ static enum tr_exit taking_add_page(struct taking *taking, uint32_t log,
 	const uint8_t *begin = rest.data, *end = begin;
 	struct rt_errinfo info = {0};
 	struct pr_field field;
+	struct look look = {.node = answer->node, .at_ns = rt_clock_now_ns()};
 	uint64_t from = *at;
 	while (pr_field_next(&rest, &field) == 1) {
 		bool is_record = field.number == PAGE_RECORD && field.wire == PR_WIRE_BYTES;
@@ -224,9 +230,9 @@ static enum tr_exit taking_add_page(struct taking *taking, uint32_t log,
 				return taking_other_future(taking, log, *at);
 			}
 			begin = rest.data;
-		} else if (field.number == PAGE_BUSY) {
-			pace_look(&taking->pace, answer->node, field.value);
 		}
+		look.busy_us = field.number == PAGE_BUSY ? field.value : look.busy_us;
+		look.pages_us = field.number == PAGE_PAGES ? field.value : look.pages_us;
 		end = is_record ? rest.data : end;
 		taking->left -= is_record && *at != known->offset;
 		*at += is_record;
@@ -234,6 +240,7 @@ static enum tr_exit taking_add_page(struct taking *taking, uint32_t log,
 	if (rest.size > 0 || *at == from || *at > taking->ends[log].offset + 1) {
 		return taking_unreadable();
 	}
+	pace_look(&taking->pace, &look);
 	return tr_backup_end(ps_backup_add(taking->backup, log,
 				     rt_bytes_of(begin, (size_t)(end - begin)), &info),
 		&info);

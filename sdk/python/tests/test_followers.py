@@ -61,6 +61,21 @@ class Processes(Bed):
         await self.work(again)
         self.assertEqual((await self.added("again", 2), effect.depends_on), ([5, 7], str(cause.position)))
 
+    async def test_copied_events_order_nothing(self) -> None:
+        @process(self.source)
+        async def mirror(event: Stored[Added], send: Send) -> None:
+            await send("mirror", Tally.add(event.data.n))
+
+        await self.work(mirror)
+        await self.client.send("a", self.source.add(1))
+        await self.added("mirror", 1)
+        place, name = self.stack.enter_context(tempfile.TemporaryDirectory()), self._testMethodName[:32]
+        for words in (["backup", place], ["restore", place, "--only", name + "/a", "--as", name + "/b"]):
+            done = await asyncio.to_thread(run_troupe, *words, url=self.node.url)
+            self.assertEqual(done.code, 0, done.err)
+        await self.client.send("b", self.source.add(2))
+        self.assertEqual(await self.added("mirror", 2), [1, 2])
+
     async def test_one_of_two_steps_back_and_takes_over(self) -> None:
         ran: list[int] = []
 

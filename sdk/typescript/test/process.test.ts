@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { Client, processManager } from "troupe";
 import { Progress } from "../node_modules/troupe/dist/progress.js";
 import { all, counter, range, setting, until, working } from "./bed.js";
@@ -36,6 +37,22 @@ test("events are seen in order, and a second run doubles nothing and is refused 
     await until(async () => (await amounts("sink", "a")).includes(11));
     assert.deepEqual(await amounts("sink", "a"), range(12));
     assert.equal((await all(client.events(to, "a")))[0].dependsOn, `${first.shard}:${first.offset}`);
+  });
+});
+
+test("copied events order nothing", async () => {
+  const type = counter("original");
+  const seen: string[] = [];
+  const manager = processManager("mirror").on(type, { Added: ({ n }, { id }) => seen.push(`${id} ${n}`) });
+  const troupe = (line: string) => promisify(execFile)(setting("TROUPE"), line.split(" "));
+  await working([type, manager], async () => {
+    await client.send(type, "a", "Add", { n: 1 });
+    await until(() => seen.length > 0);
+    await troupe("backup saved");
+    await troupe("restore saved --only original/a --as original/b");
+    await client.send(type, "b", "Add", { n: 2 });
+    await until(() => seen.includes("b 2"));
+    assert.deepEqual([...new Set(seen)], ["a 1", "b 2"]);
   });
 });
 
