@@ -38,6 +38,7 @@ cmd_SRCS := \
 	cmd/trouped/local.c \
 	cmd/trouped/machine.c \
 	cmd/trouped/role.c \
+	cmd/trouped/room.c \
 	cmd/trouped/safety.c \
 	cmd/trouped/screen.c \
 	cmd/trouped/value.c \

@@ -5,9 +5,11 @@
 
 #include "persistence/older.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/memory.h"
+#include "runtime/base/budget.h"
 
-#define CACHE_BYTES  (64u * 1024u * 1024u)
+#define TABLES_MIB   110u /* one memtable of each family, at the sizes below */
+#define TABLES_LEAST 2u   /* of a family: one is written out while the next fills */
+#define TABLES_MAX   4u
 #define LOCK_TRIES   60
 #define LOCK_WAIT_MS 50u
 #define FILES_SHARE  16u /* of the descriptors that the process may have, for table files */
@@ -22,7 +24,7 @@ static const char *const family_names[PS_FAMILIES] = {
 	"max_total_wal_size=67108864;bytes_per_sync=1048576;max_background_jobs=2;"    \
 	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
 	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
-	"max_write_buffer_number=4;target_file_size_base=67108864;"                    \
+	"target_file_size_base=67108864;"                                              \
 	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
 	"compression=kLZ4Compression;bottommost_compression=kZSTD;compression_opts={level=1};"
 /* Whole shards lie in files of their own, so that a shard can be dropped by the file. */
@@ -188,6 +190,21 @@ static rocksdb_block_based_table_options_t *table_options(
 	return table;
 }
 
+/* Where memory is short there are fewer of them first, and then smaller ones. */
+static void fit_memtables(rocksdb_options_t *options)
+{
+	uint64_t budget_mib = rt_budget(RT_BUDGET_MEMTABLES) >> 20;
+	uint64_t count = budget_mib / TABLES_MIB;
+	if (count < TABLES_LEAST) {
+		count = TABLES_LEAST;
+		uint64_t usual = rocksdb_options_get_write_buffer_size(options);
+		rocksdb_options_set_write_buffer_size(
+			options, usual * budget_mib / (count * TABLES_MIB));
+	}
+	rocksdb_options_set_max_write_buffer_number(
+		options, (int)(count < TABLES_MAX ? count : TABLES_MAX));
+}
+
 static rocksdb_options_t *family_option(
 	struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
 {
@@ -201,8 +218,7 @@ static rocksdb_options_t *family_option(
 		rocksdb_options_destroy(options);
 		return NULL;
 	}
-	uint64_t buffer = rocksdb_options_get_write_buffer_size(options);
-	rocksdb_options_set_write_buffer_size(options, rt_memory_share(buffer));
+	fit_memtables(options);
 	rocksdb_block_based_table_options_t *table = table_options(store, family);
 	rocksdb_options_set_block_based_table_factory(options, table);
 	rocksdb_block_based_options_destroy(table);
@@ -261,7 +277,7 @@ static rt_err make_options(
 
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
-	store->rocks.cache = rocksdb_cache_create_lru(rt_memory_share(CACHE_BYTES));
+	store->rocks.cache = rocksdb_cache_create_lru(rt_budget(RT_BUDGET_BLOCKS));
 	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();

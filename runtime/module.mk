@@ -4,6 +4,7 @@ runtime_SRCS := \
 	runtime/base/arena.c \
 	runtime/base/array.c \
 	runtime/base/assert.c \
+	runtime/base/budget.c \
 	runtime/base/builds.c \
 	runtime/base/crash.c \
 	runtime/base/clock.c \

@@ -1,14 +1,16 @@
 #include "actors/entity/dedupe.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/hash.h"
 
 #define BLOCK_WORDS 8u /* one cache line */
-#define BLOCKS      (AC_FILTER_BYTES / 64u)
+#define BLOCK_BYTES 64u
 #define PROBES      5u
 #define AHEAD       12u /* entries whose slots are fetched while one is pruned */
 
@@ -38,6 +40,27 @@ static uint64_t dedupe_mix(const uint8_t key[AC_KEY_BYTES])
 	return rt_hash_mix(a ^ (b << 32 | b >> 32));
 }
 
+static _Atomic uint32_t filter_blocks; /* 0: not decided yet */
+
+uint32_t ac_filter_bytes(uint32_t shard_count)
+{
+	uint64_t fit = rt_budget(RT_BUDGET_IDS) / 2 / shard_count / BLOCK_BYTES * BLOCK_BYTES;
+	return fit < AC_FILTER_BYTES ? (uint32_t)fit : AC_FILTER_BYTES;
+}
+
+void ac_filter_fit(uint32_t shard_count)
+{
+	uint32_t none = 0;
+	(void)atomic_compare_exchange_strong(
+		&filter_blocks, &none, ac_filter_bytes(shard_count) / BLOCK_BYTES);
+}
+
+/* Relaxed: who has a filter with bits has called ac_filter_fit, or got it from somebody who has. */
+static uint64_t filter_block_count(void)
+{
+	return atomic_load_explicit(&filter_blocks, memory_order_relaxed);
+}
+
 /* Where its first cache line begins. aligned_alloc would need a memset, which takes all pages. */
 static uint64_t *filter_words(const struct ac_filter *filter)
 {
@@ -46,13 +69,14 @@ static uint64_t *filter_words(const struct ac_filter *filter)
 
 static uint64_t *filter_block(const struct ac_filter *filter, uint64_t mixed)
 {
-	return filter_words(filter) + (mixed >> 40) % BLOCKS * BLOCK_WORDS;
+	return filter_words(filter) + ((mixed >> 40) * filter_block_count() >> 24) * BLOCK_WORDS;
 }
 
 void ac_filter_add(struct ac_filter *filter, uint64_t hash)
 {
 	if (filter->bits == NULL) {
-		filter->bits = RT_MUST(calloc(BLOCKS + 1, BLOCK_WORDS * sizeof(uint64_t)));
+		ac_filter_fit(1);
+		filter->bits = RT_MUST(calloc(filter_block_count() + 1, BLOCK_BYTES));
 	}
 	uint64_t h = rt_hash_mix(hash);
 	uint64_t *block = filter_block(filter, h);
@@ -81,7 +105,7 @@ static bool filter_has(const struct ac_filter *filter, uint64_t hash)
 void ac_filter_merge(struct ac_filter *into, struct ac_filter *from)
 {
 	if (from->bits != NULL && into->bits != NULL) {
-		for (size_t i = 0; i < AC_FILTER_BYTES / sizeof(uint64_t); i++) {
+		for (size_t i = 0, words = filter_block_count() * BLOCK_WORDS; i < words; i++) {
 			filter_words(into)[i] |= filter_words(from)[i];
 		}
 		into->count += from->count;

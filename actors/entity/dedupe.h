@@ -21,7 +21,7 @@
 #include "runtime/base/bytes.h"
 
 #define AC_KEY_BYTES    16u
-#define AC_FILTER_BYTES (1024u * 1024u)
+#define AC_FILTER_BYTES (1024u * 1024u) /* of a generation, where memory is ample */
 
 /* An entity's id as the tables know it: 16 bytes that are the id itself when it fits, else two
  * hashes of it, mixed with the entity (rt_hash of its persistence id). Borrows the id. */
@@ -33,10 +33,15 @@ struct ac_key {
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
 
 struct ac_filter {      /* one generation; zeroes are an empty one */
-	uint64_t *bits; /* AC_FILTER_BYTES and a cache line, or NULL */
+	uint64_t *bits; /* ac_filter_bytes and a cache line, or NULL */
 	uint64_t count;
 	bool plain; /* some are of ids alone: earlier versions wrote them */
 };
+/* Of a generation, so that those of so many shards keep to their budget. A smaller one gives more
+ * false alarms, and so more reads. */
+uint32_t ac_filter_bytes(uint32_t shard_count);
+/* All filters of a process have one size: that of the first call, if it comes before any is used. */
+void ac_filter_fit(uint32_t shard_count);
 /* hash: ps_dedupe_hash. */
 void ac_filter_add(struct ac_filter *filter, uint64_t hash);
 void ac_filter_merge(struct ac_filter *into, struct ac_filter *from); /* empties from */

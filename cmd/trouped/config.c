@@ -15,6 +15,7 @@
 #include "cmd/trouped/value.h"
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/text.h"
 
@@ -51,7 +52,7 @@ static const struct setting settings[] = {
 		"clients of rpc at a time; one more is answered BUSY (0: what memory and "
 		"ulimit -n allow)"},
 	{"http-connections", NUMBER, false, AT(http_connections), 0, 10000000, "N",
-		"clients of HTTP at a time; one more is answered 503 (0: 10000)"},
+		"clients of HTTP at a time; one more is answered 503 (0: 10000, if memory allows)"},
 	{"module", LIST, false, AT(modules), 0, 0, "FILE",
 		"shared object with aggregates and projections, loaded at start; repeat for more"},
 	{"examples", YES_NO, false, AT(examples), 0, 0, "yes|no",
@@ -65,7 +66,8 @@ static const struct setting settings[] = {
 	{"shards", NUMBER, false, AT(node.shards), 0, 4096, "N",
 		"shards of a new cluster, fixed for its life (0: 64)"},
 	{"memory", BYTES, false, AT(node.memory_bytes), 1, UINT64_MAX, "BYTES",
-		"budget of all entities in memory, with K, M or G (256M)"},
+		"budget of all entities in memory, with K, M or G (256M; an eighth of less than "
+		"2G)"},
 	{"passivate", NUMBER, false, AT(node.passivate_s), 1, 4000000, "SECONDS",
 		"an entity idle that long leaves memory (120)"},
 	{"snapshot-every", NUMBER, false, AT(node.snapshot_every), 1, 1000000, "N",
@@ -433,7 +435,7 @@ static rt_err config_read(
 {
 	*out = (struct td_config){
 		.create = true, .examples = true, .general_routes = true, .log_level = RT_LOG_INFO};
-	out->node = (struct td_config_node){.memory_bytes = rt_memory_share(256u << 20),
+	out->node = (struct td_config_node){.memory_bytes = rt_budget(RT_BUDGET_ENTITIES),
 		.passivate_s = 120,
 		.snapshot_every = 50,
 		.journal_bytes = rt_memory_share(PS_SETTLE_BYTES),

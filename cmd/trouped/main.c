@@ -18,10 +18,12 @@
 #include "cmd/trouped/keys.h"
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/local.h"
+#include "cmd/trouped/room.h"
 #include "cmd/trouped/safety.h"
 #include "cmd/trouped/screen.h"
 #include "cmd/trouped/views/views.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/crash.h"
 #include "runtime/base/log.h"
@@ -40,6 +42,7 @@
 
 struct house {
 	struct td_config config;
+	struct td_room room;
 	struct ac_registry *registry;
 	struct sh_node *node;   /* NULL: without the write role */
 	struct td_views *views; /* NULL: without the view role */
@@ -86,6 +89,22 @@ static rt_err daemon_with_commas(
 	return RT_OK;
 }
 
+static bool house_answer(void *arg, struct ac_call *call)
+{
+	struct sh_node_desk keys = td_keys_desk(((struct house *)arg)->keys);
+	return keys.answer(keys.arg, call);
+}
+
+static void house_status(void *arg, struct pr_text *fields, struct pr_text *attention)
+{
+	struct house *house = arg;
+	struct sh_node_desk keys = td_keys_desk(house->keys);
+	if (keys.status != NULL) {
+		keys.status(keys.arg, fields, attention);
+	}
+	td_room_status(&house->room, fields);
+}
+
 /* The node opens its ports first. So a supervisor sees that it lives, and a port that is taken is
  * noticed before the node joins a cluster. */
 static rt_err make_node(struct house *house, struct rt_errinfo *info)
@@ -113,16 +132,38 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 			.left = td_ending_left,
 			.refused = td_ending_refused},
 		.keys = td_keys_of_node(house->keys),
-		.desk = td_keys_desk(house->keys),
+		.desk = {.answer = house_answer, .status = house_status, .arg = house},
 		.last_words = true,
 		.failed = td_ending_failed,
 	};
 	return sh_node_new(&options, house->registry, &house->node, info);
 }
 
-static void take_alone(void *views, struct ac_call *call)
+static void house_answered(struct ac_call *call)
 {
-	td_views_take(views, call);
+	(void)call;
+}
+
+/* Without a node the views answer STATUS, and do so at once. */
+static void take_alone(void *arg, struct ac_call *call)
+{
+	struct house *house = arg;
+	if (call->in.kind != TROUPE__KIND__KIND_STATUS) {
+		td_views_take(house->views, call);
+		return;
+	}
+	struct ac_call rest = {.in = call->in, .done = house_answered};
+	struct pr_text text = {0};
+	td_views_take(house->views, &rest);
+	pr_text_add(&text, (const char *)rest.out.payload.data, rest.out.payload.size - 1);
+	pr_text_str(&text, ",");
+	td_room_status(&house->room, &text);
+	text.data[text.size - 1] = '}';
+	call->heap = NULL;
+	call->out = (struct pr_answer){.call_id = call->in.call_id};
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+	ac_call_clear(&rest);
+	call->done(call);
 }
 
 /* Views answer only while the node serves, because they show its events. */
@@ -131,7 +172,7 @@ static void take_for_views(void *arg, struct ac_call *call)
 	struct house *house = arg;
 	char why[1024];
 	if (house->node == NULL) {
-		td_keys_take(house->keys, call, take_alone, house->views);
+		td_keys_take(house->keys, call, take_alone, house);
 		return;
 	}
 	if (!sh_node_shut(house->node, why, sizeof(why))) {
@@ -153,15 +194,6 @@ static bool have_views_settled(void *arg)
 {
 	uint64_t behind = 0;
 	return td_views_settled(((struct house *)arg)->views, &behind);
-}
-
-static uint32_t descriptors_of_http(const struct td_config *config)
-{
-	if (strcmp(config->http, "none") == 0) {
-		return 0;
-	}
-	return config->http_connections != 0 ? (uint32_t)config->http_connections
-					     : TD_CONNECTIONS_MAX;
 }
 
 static void ask_node(void *node, struct ac_call *call)
@@ -204,9 +236,13 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
 		.connections_max = (uint32_t)house->config.connections,
-		.descriptors_wanted = descriptors_of_http(&house->config),
+		.calls_max = (uint32_t)(rt_budget(RT_BUDGET_CALLS) / RT_BUDGET_CALL_BYTES),
+		.descriptors_wanted = td_room_http_connections(&house->config),
 	};
+	struct td_listener_stats stats;
 	RT_TRY(td_listener_open(&options, &house->listener, info));
+	td_listener_stats(house->listener, &stats);
+	atomic_store(&house->room.connections, stats.connections_max);
 	return td_local_open(&house->config, &options, house->listener, &house->local, info);
 }
 
@@ -242,7 +278,7 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.elsewhere = house->node == NULL ? house->feed : NULL,
 		.uploads = house->loads != NULL ? td_loads_routes(house->loads) : NULL,
 		.applications_only = !house->config.general_routes,
-		.connections_max = (uint32_t)house->config.http_connections,
+		.connections_max = td_room_http_connections(&house->config),
 	};
 	return td_gateway_open(&options, &house->gateway, info);
 }
@@ -334,6 +370,7 @@ static rt_err wait_for_certificate(struct house *house, struct rt_errinfo *info)
 static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_config *config = &house->config;
+	house->room.config = config;
 	RT_TRY(fill_registry(house, info));
 	RT_TRY(name_projections(house, info));
 	RT_TRY(td_keys_open(config, house->feed, &house->keys, info));
@@ -352,6 +389,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 			config, td_listener_url(house->listener, 0), url, sizeof(url));
 		sh_node_advertise(house->node, url);
 		RT_TRY(sh_node_start(house->node, info));
+		atomic_store(&house->room.shards, sh_node_shard_count(house->node));
 		td_listener_use(house->listener, sh_node_workers(house->node));
 		td_keys_use(house->keys, house->node);
 	} else if (!config->safety.lenient) {
@@ -451,10 +489,12 @@ static int daemon_serve(struct house *house)
 		.registry = house->registry,
 		.listener = house->listener,
 		.http = house->gateway != NULL ? td_gateway_url(house->gateway) : NULL,
+		.budget_bytes = td_room_sum(&house->room),
 		.feed = house->feed,
 		.projections = house->projections,
 		.keys = house->keys,
 		.node = house->node};
+	td_room_check(&house->room);
 	if (house->node != NULL) {
 		sh_node_identity(house->node, &screen.cluster, &screen.number, &screen.peer);
 		wait_until_led(house);

@@ -8,6 +8,7 @@
 
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/value.h"
+#include "runtime/base/memory.h"
 
 #define DEFAULT_URL  "tcp://127.0.0.1:7470"
 #define DEFAULT_DATA "./troupe-data"
@@ -54,6 +55,17 @@ static void print_store(const struct td_screen *screen, FILE *to)
 	free(path);
 	json_decref(status);
 	pr_text_clear(&text);
+}
+
+static void print_room(const struct td_screen *screen, FILE *to)
+{
+	fprintf(to, "  memory        budgets of %" PRIu64 " MiB in all, of %" PRIu64 " MiB",
+		screen->budget_bytes >> 20, rt_memory_limit() >> 20);
+	if (screen->node != NULL) {
+		uint32_t workers = rt_system_worker_count(sh_node_workers(screen->node));
+		fprintf(to, "; %u worker thread%s", workers, workers == 1 ? "" : "s");
+	}
+	fputc('\n', to);
 }
 
 static void print_projections(const struct td_screen *screen, FILE *to)
@@ -212,6 +224,7 @@ void td_screen_print(const struct td_screen *screen, FILE *to)
 	if (screen->node != NULL) {
 		print_store(screen, to);
 	}
+	print_room(screen, to);
 	if (screen->config->views) {
 		print_view(screen, to);
 	}

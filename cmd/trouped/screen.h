@@ -19,6 +19,7 @@ struct td_screen {
 	struct td_keys *keys;           /* NULL: no TLS */
 	const char *http;               /* URL; NULL: not served */
 	struct sh_node *node;           /* NULL: without the write role */
+	uint64_t budget_bytes;          /* the sum of all */
 	const char *feed;               /* URLs that projections read from */
 	const char *const *projections; /* that run, ends with NULL; empty: see the config */
 

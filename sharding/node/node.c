@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/last_words.h"
@@ -208,6 +209,22 @@ uint64_t sh_node_random(void)
 	return seed;
 }
 
+uint32_t sh_node_shard_count(const struct sh_node *node)
+{
+	return node->shard_count;
+}
+
+uint64_t sh_node_id_bytes(uint32_t shard_count)
+{
+	return (uint64_t)ac_filter_bytes(shard_count) * 2 * shard_count;
+}
+
+uint64_t sh_node_replica_bytes(uint32_t shard_count)
+{
+	uint64_t usual = (uint64_t)shard_count * MIB;
+	return usual < rt_budget(RT_BUDGET_REPLICAS) ? usual : rt_budget(RT_BUDGET_REPLICAS);
+}
+
 static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
@@ -215,6 +232,8 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	node->committed = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->committed)));
 	node->since = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->since)));
 	node->tails = sh_tails_new(node->shard_count);
+	ac_filter_fit(node->shard_count);
+	uint64_t cache_bytes = sh_node_replica_bytes(node->shard_count) / node->shard_count;
 	bool coordinates = ac_registry_find(node->registry, rt_bytes_str("cluster")) != NULL;
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		struct sh_region_options region = {
@@ -237,6 +256,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.calls = &node->calls,
 			.pace = &node->pace,
 			.free_space_low_bytes = SH_FREE_SPACE_LOW,
+			.cache_bytes = (uint32_t)cache_bytes,
 			.tails = node->tails,
 			.processes = node->processes[i],
 			.node = node->self.node,

@@ -83,6 +83,11 @@ RT_NODISCARD rt_err sh_node_new(const struct sh_node_options *options,
 RT_NODISCARD rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info);
 /* Its worker threads, from start to close. */
 struct rt_system *sh_node_workers(const struct sh_node *node);
+uint32_t sh_node_shard_count(const struct sh_node *node); /* likewise */
+/* The most that a node of so many shards takes for filters of command ids, and for the records that
+ * it keeps for followers. */
+uint64_t sh_node_id_bytes(uint32_t shard_count);
+uint64_t sh_node_replica_bytes(uint32_t shard_count);
 /* The node serves, or waits for other nodes. False: it opens its store, or an operator has to
  * decide something. Any thread. */
 bool sh_node_started(const struct sh_node *node);
