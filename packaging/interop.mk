@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk
+interop: sdk interop-metrics
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -16,6 +16,20 @@ interop: sdk
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
 	$(Q)python3 tests/interop/typescript.py
+
+# The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
+# are unpacked, not installed: that would start a server.
+METRICS := $(INTEROP)/metrics
+.PHONY: interop-metrics
+interop-metrics:
+	$(Q)$(MAKE) --no-print-directory V=release all
+	$(Q)mkdir -p $(METRICS)/npm
+	$(Q)cd $(METRICS) && { [ -f unpacked ] || { \
+	  apt-get -qq download prometheus python3-prometheus-client python3-decorator && \
+	  for deb in *.deb; do dpkg -x $$deb debian || exit 1; done && touch unpacked; }; }
+	$(Q)cd $(METRICS)/npm && echo '{}' > package.json && npm install --silent --no-audit --no-fund --ignore-scripts \
+	  @grafana/schema@13.2.3 typescript@5
+	$(Q)TOOLS=$(METRICS) $(PYTHON) tests/interop/prometheus.py
 
 # Clients made of /openapi.json for Python, TypeScript and Java. Not part of `make test` either.
 CLIENTS := $(INTEROP)/clients

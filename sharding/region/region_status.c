@@ -37,24 +37,24 @@ void sh_region_quarantined(struct sh_region *region, struct pr_text *out)
 struct followers {
 	uint32_t count;
 	struct follower {
-		uint64_t node, lag_records, silent_ms;
+		uint64_t node, silent_ms, lag_records;
+		uint64_t voter_lag_records; /* without groups in which it is still being filled */
 	} all[SH_UP_MAX];
 };
 
-static void region_status_add_follower(
-	struct followers *followers, uint64_t node, uint64_t lag_records, uint64_t silent_ms)
+static void region_status_add_follower(struct followers *followers, struct follower one)
 {
 	uint32_t at = 0;
-	while (at < followers->count && followers->all[at].node != node) {
+	while (at < followers->count && followers->all[at].node != one.node) {
 		at++;
 	}
 	if (at < SH_UP_MAX) {
-		struct follower *follower = &followers->all[at];
+		struct follower *sum = &followers->all[at];
 		followers->count += at == followers->count;
-		follower->node = node;
-		follower->lag_records += lag_records;
-		follower->silent_ms =
-			silent_ms > follower->silent_ms ? silent_ms : follower->silent_ms;
+		sum->node = one.node;
+		sum->silent_ms = one.silent_ms > sum->silent_ms ? one.silent_ms : sum->silent_ms;
+		sum->lag_records += one.lag_records;
+		sum->voter_lag_records += one.voter_lag_records;
 	}
 }
 
@@ -69,12 +69,13 @@ static uint32_t region_status_look(const struct sh_group *group, struct follower
 		const struct sh_raft_peer *peer = &raft->lead.peers[i];
 		bool self = members->node[i] == raft->settings.node;
 		uint64_t silent_ms = self || peer->heard_at > now_ms ? 0 : now_ms - peer->heard_at;
-		answering +=
-			(members->voters >> i & 1) != 0 && silent_ms <= raft->settings.election_ms;
+		uint64_t lag = raft->commit > peer->match ? raft->commit - peer->match : 0;
+		bool votes = (members->voters >> i & 1) != 0;
+		answering += votes && silent_ms <= raft->settings.election_ms;
 		if (!self) {
-			region_status_add_follower(followers, members->node[i],
-				raft->commit > peer->match ? raft->commit - peer->match : 0,
-				silent_ms);
+			region_status_add_follower(
+				followers, (struct follower){members->node[i], silent_ms, lag,
+						   votes ? lag : 0});
 		}
 	}
 	return answering;
@@ -117,10 +118,10 @@ void sh_region_status(const struct sh_region *region, struct pr_text *out)
 	for (uint32_t i = 0; i < followers.count; i++) {
 		const struct follower *follower = &followers.all[i];
 		pr_text_printf(out,
-			"%s{\"node\":%" PRIu64 ",\"lagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64
-			"}",
+			"%s{\"node\":%" PRIu64 ",\"lagRecords\":%" PRIu64
+			",\"voterLagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64 "}",
 			i == 0 ? "" : ",", follower->node, follower->lag_records,
-			follower->silent_ms);
+			follower->voter_lag_records, follower->silent_ms);
 	}
 	pr_text_str(out, "]");
 }

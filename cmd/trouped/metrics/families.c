@@ -45,6 +45,8 @@ static const struct family families[] = {
 	{FAMILY("serving", top, "serving", "1: the node takes calls for entities.")},
 	{FAMILY("worker_silence_seconds", top, "silentMs",
 		"How long the worker thread that is most overdue has not come round.")},
+	{FAMILY("workers_late", top, "late",
+		"1: not every worker thread has answered for this scrape; their numbers are old.")},
 	{FAMILY("requests_in_flight", top, "callsUnderWay",
 		"Calls under way in the node, those of other nodes too.")},
 	{FAMILY("requests_held", groups, "held", "Calls that wait for a shard to have a leader.")},

@@ -11,7 +11,6 @@
 #include "runtime/base/clock.h"
 
 #define PATIENCE_MS 500u /* with the workers */
-#define WHY_CHARS   1024u
 
 enum question {
 	QUESTION_NONE,
@@ -95,30 +94,32 @@ static json_t *metrics_glance(struct td_metrics *metrics)
 	sh_node_glance(metrics->options.node, &text);
 	json_t *status = metrics_parse(text.data, text.size);
 	pr_text_clear(&text);
-	if (status != NULL && metrics->last != NULL) {
-		(void)json_object_update_missing(status, metrics->last);
-	}
+	(void)json_object_update_missing(status, metrics->last);
+	(void)json_object_set_new(status, "late", json_true());
 	return status;
 }
 
 static json_t *metrics_status(struct td_metrics *metrics)
 {
 	struct sh_node *node = metrics->options.node;
-	char why[WHY_CHARS];
-	if (node != NULL && sh_node_shut(node, why, sizeof(why))) {
-		return json_pack("{s:b,s:o*}", "serving", false, "why", json_string(why));
-	}
+	char why[1];
 	json_t *status = metrics_ask_node(metrics);
 	if (json_object_get(status, "workers") != NULL) {
 		json_decref(metrics->last);
 		metrics->last =
 			json_pack("{s:O,s:O*}", "workers", json_object_get(status, "workers"),
 				"nodes", json_object_get(status, "nodes"));
+		(void)json_object_set_new(status, "late", json_false());
 		/* Our own question is none of its clients'. */
 		json_t *calls = json_object_get(status, "callsUnderWay");
 		(void)json_integer_set(calls, json_integer_value(calls) - 1);
 	}
-	return status == NULL && node != NULL ? metrics_glance(metrics) : status;
+	if (status != NULL || node == NULL) {
+		return status;
+	}
+	/* Calls wait while it opens its store. */
+	return sh_node_shut(node, why, sizeof(why)) ? json_pack("{s:b}", "serving", false)
+						    : metrics_glance(metrics);
 }
 
 /* Takes the status. */

@@ -1,0 +1,94 @@
+# Alerts for Prometheus. A job is one cluster, and its name begins with "troupe". The nodes judge for
+# themselves, and `troupe status` says which node it is and the command that helps. The rules add what
+# a node cannot say: that it is gone, and what its disk will do.
+groups:
+  - name: troupe
+    rules:
+      - alert: TroupeMajorityLost
+        expr: |
+          max by (job) (troupe_trouble{kind="majority_lost"}) == 1
+          or max by (job) (up{job=~"troupe.*"}) == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shards of {{ $labels.job }} have no majority: they serve nothing."
+          runbook: docs/operate.md#troupemajoritylost
+      - alert: TroupeDiskFull
+        expr: |
+          max by (job) (troupe_trouble{kind="disk_full"}) == 1
+          or count by (job) (
+              predict_linear(troupe_disk_free_bytes[6h], 4 * 3600) < troupe_disk_reserve_bytes
+              and time() - process_start_time_seconds > 3600)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A disk of {{ $labels.job }} is full, or will be within four hours."
+          runbook: docs/operate.md#troupediskfull
+      - alert: TroupeNodeDown
+        expr: |
+          max by (job) (troupe_trouble{kind="node_down"}) == 1
+          or min by (job) (up{job=~"troupe.*"}) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} does not answer."
+          runbook: docs/operate.md#troupenodedown
+      - alert: TroupeNodeSlow
+        expr: max by (job) (troupe_trouble{kind="node_slow"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} does not keep up."
+          runbook: docs/operate.md#troupenodeslow
+      - alert: TroupeOverloaded
+        expr: max by (job) (troupe_trouble{kind="overloaded"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} turns calls away, or is short of memory."
+          runbook: docs/operate.md#troupeoverloaded
+      - alert: TroupeProcessStopped
+        expr: max by (job) (troupe_trouble{kind="process_stopped"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A process manager of {{ $labels.job }} stands still."
+          runbook: docs/operate.md#troupeprocessstopped
+      - alert: TroupeProjectionStuck
+        expr: max by (job) (troupe_trouble{kind="projection_stuck"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A view of {{ $labels.job }} stands still or lacks events."
+          runbook: docs/operate.md#troupeprojectionstuck
+      - alert: TroupeQuarantined
+        expr: max by (job) (troupe_trouble{kind="quarantined"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has set an entity aside."
+          runbook: docs/operate.md#troupequarantined
+      - alert: TroupeCertificateEnding
+        expr: max by (job) (troupe_trouble{kind="certificate_ending"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate of {{ $labels.job }} ends soon, or has ended."
+          runbook: docs/operate.md#troupecertificateending
+      - alert: TroupeClockOff
+        expr: max by (job) (troupe_trouble{kind="clock_off"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clocks of {{ $labels.job }} disagree."
+          runbook: docs/operate.md#troupeclockoff

@@ -1,0 +1,191 @@
+# promtool test rules alerts_test.yml
+rule_files: [alerts.yml]
+evaluation_interval: 30s
+tests:
+  - name: each trouble is one alert for its cluster once it lasts, and ends with it
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="majority_lost"}
+        values: 0x1 1x7 0x100
+      - series: troupe_trouble{job="troupe",instance="b",kind="majority_lost"}
+        values: 0x1 1x7 0x100
+      - series: troupe_trouble{job="troupe",instance="a",kind="disk_full"}
+        values: 0x11 1x7 0x90
+      - series: troupe_trouble{job="troupe",instance="b",kind="disk_full"}
+        values: 0x11 1x7 0x90
+      - series: troupe_trouble{job="troupe",instance="a",kind="node_down"}
+        values: 0x21 1x7 0x80
+      - series: troupe_trouble{job="troupe",instance="b",kind="node_down"}
+        values: 0x21 1x7 0x80
+      - series: troupe_trouble{job="troupe",instance="a",kind="node_slow"}
+        values: 0x31 1x7 0x70
+      - series: troupe_trouble{job="troupe",instance="b",kind="node_slow"}
+        values: 0x31 1x7 0x70
+      - series: troupe_trouble{job="troupe",instance="a",kind="overloaded"}
+        values: 0x41 1x7 0x60
+      - series: troupe_trouble{job="troupe",instance="b",kind="overloaded"}
+        values: 0x41 1x7 0x60
+      - series: troupe_trouble{job="troupe",instance="a",kind="process_stopped"}
+        values: 0x51 1x7 0x50
+      - series: troupe_trouble{job="troupe",instance="b",kind="process_stopped"}
+        values: 0x51 1x7 0x50
+      - series: troupe_trouble{job="troupe",instance="a",kind="projection_stuck"}
+        values: 0x61 1x7 0x40
+      - series: troupe_trouble{job="troupe",instance="b",kind="projection_stuck"}
+        values: 0x61 1x7 0x40
+      - series: troupe_trouble{job="troupe",instance="a",kind="quarantined"}
+        values: 0x71 1x7 0x30
+      - series: troupe_trouble{job="troupe",instance="b",kind="quarantined"}
+        values: 0x71 1x7 0x30
+      - series: troupe_trouble{job="troupe",instance="a",kind="certificate_ending"}
+        values: 0x81 1x7 0x20
+      - series: troupe_trouble{job="troupe",instance="b",kind="certificate_ending"}
+        values: 0x81 1x7 0x20
+      - series: troupe_trouble{job="troupe",instance="a",kind="clock_off"}
+        values: 0x91 1x7 0x10
+      - series: troupe_trouble{job="troupe",instance="b",kind="clock_off"}
+        values: 0x91 1x7 0x10
+    alert_rule_test:
+      - {alertname: TroupeMajorityLost, eval_time: 2m}
+      - {alertname: TroupeMajorityLost, eval_time: 10m}
+      - alertname: TroupeMajorityLost
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "Shards of troupe have no majority: they serve nothing."
+              runbook: docs/operate.md#troupemajoritylost
+      - {alertname: TroupeDiskFull, eval_time: 12m}
+      - {alertname: TroupeDiskFull, eval_time: 20m}
+      - alertname: TroupeDiskFull
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "A disk of troupe is full, or will be within four hours."
+              runbook: docs/operate.md#troupediskfull
+      - {alertname: TroupeNodeDown, eval_time: 22m}
+      - {alertname: TroupeNodeDown, eval_time: 30m}
+      - alertname: TroupeNodeDown
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A node of troupe does not answer."
+              runbook: docs/operate.md#troupenodedown
+      - {alertname: TroupeNodeSlow, eval_time: 32m}
+      - {alertname: TroupeNodeSlow, eval_time: 40m}
+      - alertname: TroupeNodeSlow
+        eval_time: 37m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A node of troupe does not keep up."
+              runbook: docs/operate.md#troupenodeslow
+      - {alertname: TroupeOverloaded, eval_time: 42m}
+      - {alertname: TroupeOverloaded, eval_time: 50m}
+      - alertname: TroupeOverloaded
+        eval_time: 47m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "troupe turns calls away, or is short of memory."
+              runbook: docs/operate.md#troupeoverloaded
+      - {alertname: TroupeProcessStopped, eval_time: 52m}
+      - {alertname: TroupeProcessStopped, eval_time: 60m}
+      - alertname: TroupeProcessStopped
+        eval_time: 57m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "A process manager of troupe stands still."
+              runbook: docs/operate.md#troupeprocessstopped
+      - {alertname: TroupeProjectionStuck, eval_time: 62m}
+      - {alertname: TroupeProjectionStuck, eval_time: 70m}
+      - alertname: TroupeProjectionStuck
+        eval_time: 67m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "A view of troupe stands still or lacks events."
+              runbook: docs/operate.md#troupeprojectionstuck
+      - {alertname: TroupeQuarantined, eval_time: 72m}
+      - {alertname: TroupeQuarantined, eval_time: 80m}
+      - alertname: TroupeQuarantined
+        eval_time: 77m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "troupe has set an entity aside."
+              runbook: docs/operate.md#troupequarantined
+      - {alertname: TroupeCertificateEnding, eval_time: 82m}
+      - {alertname: TroupeCertificateEnding, eval_time: 90m}
+      - alertname: TroupeCertificateEnding
+        eval_time: 87m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A certificate of troupe ends soon, or has ended."
+              runbook: docs/operate.md#troupecertificateending
+      - {alertname: TroupeClockOff, eval_time: 92m}
+      - {alertname: TroupeClockOff, eval_time: 100m}
+      - alertname: TroupeClockOff
+        eval_time: 97m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "The clocks of troupe disagree."
+              runbook: docs/operate.md#troupeclockoff
+
+  - name: nodes that are gone say nothing themselves; a restart and other jobs are no alert
+    interval: 1m
+    input_series:
+      - series: up{job="troupe",instance="a"}
+        values: 1 0 1 1 1 0x15
+      - series: up{job="troupe",instance="b"}
+        values: 1x14 0x5
+      - series: up{job="other",instance="c"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: TroupeNodeDown, eval_time: 1m30s}
+      - {alertname: TroupeNodeDown, eval_time: 4m}
+      - {alertname: TroupeMajorityLost, eval_time: 10m}
+      - alertname: TroupeNodeDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A node of troupe does not answer."
+              runbook: docs/operate.md#troupenodedown
+      - alertname: TroupeMajorityLost
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "Shards of troupe have no majority: they serve nothing."
+              runbook: docs/operate.md#troupemajoritylost
+
+  - name: a disk that will be full in four hours; not one that has days, nor in the first hour
+    interval: 1m
+    input_series:
+      - series: troupe_disk_free_bytes{job="troupe",instance="a"}
+        values: 3000-10x120
+      - series: troupe_disk_reserve_bytes{job="troupe",instance="a"}
+        values: 256x120
+      - series: process_start_time_seconds{job="troupe",instance="a"}
+        values: 0x120
+      - series: troupe_disk_free_bytes{job="troupe-calm",instance="b"}
+        values: 30000-10x120
+      - series: troupe_disk_reserve_bytes{job="troupe-calm",instance="b"}
+        values: 256x120
+      - series: process_start_time_seconds{job="troupe-calm",instance="b"}
+        values: 0x120
+    alert_rule_test:
+      - {alertname: TroupeDiskFull, eval_time: 55m}
+      - alertname: TroupeDiskFull
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "A disk of troupe is full, or will be within four hours."
+              runbook: docs/operate.md#troupediskfull
