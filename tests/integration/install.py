@@ -142,6 +142,8 @@ class Install(unittest.TestCase):
                      "include/troupe/application.h", "include/troupe/model.h", "include/troupe/process.h",
                      "include/troupe/route.h", "include/troupe/troupe.pb-c.h",
                      "share/troupe/troupe.proto", "share/troupe/queue.proto", "share/man/man1/trouped.1",
+                     "share/man/man3/libtroupe.3", "share/troupe/grafana/troupe.json",
+                     "share/troupe/prometheus/alerts.yml", "share/troupe/trouped.conf",
                      "share/man/man1/troupe.1", "lib/systemd/system/trouped.service"):
             self.assertTrue(os.path.exists(self.path(name)), name)
         self.assertRegex(run(self.path("bin/troupe"), "--version"), r"\d+\.\d+\.\d+")

@@ -179,6 +179,7 @@ class Containers(Played):
         done = caller.attempt("env", "TROUPE_URL=" + urls, "TROUPE_TOKEN=" + token, "TROUPE_CA=" + authority,
                               *(WRITE % "second").split())
         self.assertEqual(done.returncode, 0, done.stderr)
+        boxes["n2"].sh("troupe backup /data/backup --timeout 60 && troupe backup verify /data/backup")
         self.assertEqual(self.get("n2", 7480, "/v1/status", "--cacert", self.folder + "/n1/tls/ca.pem"), "401")
 
     def pod(self, number: int) -> Box:

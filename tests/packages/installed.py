@@ -99,7 +99,7 @@ class Debian(unittest.TestCase):
         self.assertEqual(self.sh("stat -c '%U %G %a' " + SETTINGS), "root troupe 640")
         self.assertIn(SETTINGS, self.sh("dpkg-query -W -f '${Conffiles}' troupe"))
         self.sh("cd /usr/share; ls man/man1/troupe.1.gz man/man1/trouped.1.gz man/man3/libtroupe.3.gz "
-                "doc/troupe/install.md")
+                "doc/troupe/install.md troupe/grafana/troupe.json troupe/prometheus/alerts.yml")
         self.start()
         self.assertEqual(self.sh("stat -c %%U /proc/%s /var/lib/troupe/data" % self.unit("MainPID")), "troupe\ntroupe")
         self.assertNotIn("account", self.sh("troupe types"))
@@ -160,6 +160,17 @@ class Debian(unittest.TestCase):
         self.finds_the_data()
         self.assertEqual(self.sh("find /var/lib/troupe -printf '%u\\n' | sort -u"), "troupe")
         self.assertIn("old", self.sh("troupe cluster status").split())
+
+    def test_a_backup_is_taken_and_put_back_by_root(self) -> None:
+        self.install()
+        self.set("examples = yes")
+        self.start()
+        self.write()
+        self.sh("""troupe backup /var/backups/troupe; troupe send account/alice Deposit '{"amount": 1}'
+            systemctl stop trouped; mv /var/lib/troupe/data /var/lib/troupe/data.old
+            troupe restore /var/backups/troupe --data /var/lib/troupe/data
+            chown -R troupe: /var/lib/troupe; systemctl start trouped""")
+        self.finds_the_data()
 
     def test_a_module_is_built_tested_and_loaded(self) -> None:
         self.install()
