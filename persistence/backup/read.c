@@ -67,6 +67,7 @@ static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part
 
 struct reading {
 	struct ps_backup *backup;
+	uint32_t log;
 	uint64_t from;
 	ps_visit_fn *visit;
 	void *arg;
@@ -86,22 +87,29 @@ static rt_err reading_show(struct reading *reading, const struct ps_backup_part 
 	return RT_OK;
 }
 
+static rt_err reading_show_part(
+	struct reading *reading, const struct ps_backup_part *part, struct rt_errinfo *info)
+{
+	for (uint32_t i = 0; reading->more && i < part->block_count; i++) {
+		const struct ps_backup_block *block = &part->blocks[i];
+		if (block->log == reading->log && block->first + block->count > reading->from) {
+			RT_TRY(reading_show(reading, part, block, info));
+		}
+	}
+	return RT_OK;
+}
+
 rt_err ps_backup_read(struct ps_backup *backup, const struct ps_backup_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)
 {
-	struct reading reading = {backup, span->from, visit, arg, true};
+	struct reading reading = {backup, span->log, span->from, visit, arg, true};
 	RT_ASSERT(span->last < backup->part_count && span->log < backup->log_count);
 	for (uint32_t i = 0; reading.more && i <= span->last; i++) {
-		const struct ps_backup_part *part = &backup->parts[i];
-		uint32_t count = part->ends[span->log].offset < span->from ? 0 : part->block_count;
 		if (span->out_part != NULL) {
 			*span->out_part = i;
 		}
-		for (uint32_t k = 0; reading.more && k < count; k++) {
-			const struct ps_backup_block *block = &part->blocks[k];
-			if (block->log == span->log && block->first + block->count > span->from) {
-				RT_TRY(reading_show(&reading, part, block, info));
-			}
+		if (backup->parts[i].ends[span->log].offset >= span->from) {
+			RT_TRY(reading_show_part(&reading, &backup->parts[i], info));
 		}
 	}
 	return RT_OK;

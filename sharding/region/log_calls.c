@@ -89,7 +89,8 @@ static void log_read_page(struct ps_job *job, struct ps_store *store)
 	if (read->err == RT_OK && read->page.size == 0) {
 		read->err = RT_E_NOTFOUND; /* The replica was removed meanwhile. */
 	}
-	uint64_t own_us = (pages_us += log_cpu_us(RUSAGE_THREAD) - began_us);
+	uint64_t took_us = log_cpu_us(RUSAGE_THREAD) - began_us;
+	uint64_t own_us = atomic_fetch_add(&pages_us, took_us) + took_us;
 	cores = cores != 0 ? cores : rt_cores();
 	pr_text_varint(&read->page, PAGE_BUSY, log_cpu_us(RUSAGE_SELF) / cores);
 	pr_text_varint(&read->page, PAGE_PAGES, own_us / cores);

@@ -9,6 +9,7 @@ import json
 import os
 import random
 import shutil
+import struct
 import subprocess
 import sys
 import tempfile
@@ -24,7 +25,9 @@ from safe import TRAIL, SafeNode
 from work_module import BARE, BUILT, Worker
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
+sys.path.insert(0, os.path.join(ROOT, "sdk", "python"))
 import troupe_client as wire  # noqa: E402
+from troupe._process_runner import key_of  # noqa: E402
 
 SHARDS = 4
 SMALL = ["--shards", str(SHARDS)]
@@ -178,7 +181,8 @@ class Moments(Case):
         for n in range(int(os.environ.get("MOMENTS", 6))):
             if n % 2 == 0:
                 at_ms = dice.randint(first_ms, last_ms)
-                at = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(at_ms // 1000 + 3600)) + f".{at_ms % 1000:03}+01:00"
+                in_berlin = time.gmtime(at_ms // 1000 + 3600)
+                at = time.strftime("%Y-%m-%d %H:%M:%S", in_berlin) + f".{at_ms % 1000:03}+01:00"
                 wanted = [event for event in everything if event.time_ms <= at_ms]
             else:
                 at, count = dice.choice(positions)
@@ -247,6 +251,21 @@ class Causes(Case):
         until(self, lambda: self.balance(client, bob) != 1001)
         self.passed(client)
         self.assertEqual((self.balance(client, ann), self.balance(client, bob)), (989, 1011))
+
+    def test_a_process_manager_is_set_back_though_nothing_shows_that_the_shard_of_its_order_is_short(self) -> None:
+        self.open()
+        ann, bob = self.accounts(2)
+        cause = self.do(ann, "Deposit", amount=1)
+        ends = offsets(self.client.feed("end").position)
+        id = struct.pack(">IQHH", key_of("mine"), cause.shard << 48 | cause.offset, 0, 0)
+        self.client.command("account", bob, "Deposit", {"amount": 1}, id, depends_on=f"{cause.shard}:{cause.offset}")
+        for name in ("mine", "other"):
+            self.client.command("process", name, "Reach", {"shards": [cause.shard], "offsets": [cause.offset]})
+        self.backup()
+        for flags, back in ((("--at", position(ends)), 1), ((), 0)):
+            client, _ = self.restored(*flags)
+            places = [client.query("process", name, "Offsets").payload["offsets"] for name in ("mine", "other")]
+            self.assertEqual([place[cause.shard] for place in places], [cause.offset - back, cause.offset])
 
     def test_money_that_came_back_does_not_arrive_after_all(self) -> None:
         """Nothing names the refusal that the way back rests on."""
@@ -493,7 +512,8 @@ class OneEntity(Case):
         self.assertEqual(self.client.query("rough", "b", "Count").payload["count"], 1)
         self.copy("rough/a", "rough/b")
         self.assertEqual(self.history("rough", "b"), self.history("rough", "a"))
-        self.assertEqual(self.client.query("rough", "b", "Count").payload, self.client.query("rough", "a", "Count").payload)
+        self.assertEqual(*(self.client.query("rough", id, "Count").payload for id in "ab"))
+        self.copy("rough/a", "rough/heard", code=REFUSED, says="has 1 events")  # as many as the first command had
         self.client.command("rough", "b", "Do", {"to": "after"})
         until(self, lambda: self.history("rough", "after"))  # The events of an entity are seen to in order.
         self.assertEqual(len(self.history("rough", "heard")), 1)

@@ -92,15 +92,14 @@ static bool cut_lacks(const struct walk *walk)
 	return lacks;
 }
 
-static rt_err cut_grow(struct walk *walk, bool first)
+/* all: each shard is looked at, not only those of which more is wanted. */
+static rt_err cut_grow(struct walk *walk, bool all)
 {
 	const struct tr_cut *cut = walk->cut;
 	walk->see = walk_see_next;
-	for (; first || cut_lacks(walk); first = false) {
-		for (uint32_t i = 0; i < cut_shards(cut); i++) {
-			if (first || cut->ends[i] < walk->wanted[i]) {
-				RT_TRY(walk_run(walk, i, cut->ends[i] + 1, cut_last_part(cut)));
-			}
+	for (uint32_t i = 0; i < cut_shards(cut); i++) {
+		if (all || cut->ends[i] < walk->wanted[i]) {
+			RT_TRY(walk_run(walk, i, cut->ends[i] + 1, cut_last_part(cut)));
 		}
 	}
 	return RT_OK;
@@ -185,7 +184,7 @@ rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info)
 	cut->ends = RT_MUST(calloc(cut_shards(cut), sizeof(*cut->ends)));
 	for (bool first = true; err == RT_OK && (first || cut_lacks(&walk)); first = false) {
 		err = cut_grow(&walk, first);
-		err = err == RT_OK ? cut_see_orders(&walk) : err;
+		err = err == RT_OK && !cut_lacks(&walk) ? cut_see_orders(&walk) : err;
 	}
 	free(walk.wanted);
 	return err;

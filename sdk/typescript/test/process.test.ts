@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { execFile, execFileSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { test } from "node:test";
-import { promisify } from "node:util";
 import { Client, processManager } from "troupe";
 import { Progress } from "../node_modules/troupe/dist/progress.js";
 import { all, counter, range, setting, until, working } from "./bed.js";
@@ -44,12 +43,12 @@ test("copied events order nothing", async () => {
   const type = counter("original");
   const seen: string[] = [];
   const manager = processManager("mirror").on(type, { Added: ({ n }, { id }) => seen.push(`${id} ${n}`) });
-  const troupe = (line: string) => promisify(execFile)(setting("TROUPE"), line.split(" "));
+  const troupe = (line: string) => execFileSync(setting("TROUPE"), line.split(" "));
   await working([type, manager], async () => {
     await client.send(type, "a", "Add", { n: 1 });
     await until(() => seen.length > 0);
-    await troupe("backup saved");
-    await troupe("restore saved --only original/a --as original/b");
+    troupe("backup saved");
+    troupe("restore saved --only original/a --as original/b");
     await client.send(type, "b", "Add", { n: 2 });
     await until(() => seen.includes("b 2"));
     assert.deepEqual([...new Set(seen)], ["a 1", "b 2"]);
