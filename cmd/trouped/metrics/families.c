@@ -18,6 +18,7 @@ struct family {
 	const char *field;
 	const char *is; /* 1 where the field is this text */
 	bool most;      /* the greatest in place of the sum */
+	bool positive;  /* 0 stands for "not known" */
 };
 
 struct place {
@@ -134,7 +135,8 @@ static const struct family families[] = {
 	{FAMILY("memory_block_cache_bytes", store, "blockCacheBytes", "The cache of the store.")},
 
 	{FAMILY("certificate_expiry_timestamp_seconds", tls, "expiresMs",
-		"When the certificate of this node ends.")},
+		 "When the certificate of this node ends."),
+		.positive = true},
 };
 #define FAMILIES (sizeof(families) / sizeof(families[0]))
 
@@ -172,14 +174,15 @@ static void families_add(const struct family *family, const json_t *object, json
 	} else if (key != NULL) {
 		snprintf(number, sizeof(number), "%.0f", json_number_value(key));
 	}
+	if (isnan(value) || (family->positive && value <= 0)) {
+		return;
+	}
 	const json_t *before = json_object_get(values, label);
-	if (before != NULL && !isnan(value)) {
+	if (before != NULL) {
 		double had = json_real_value(before);
 		value = family->most ? fmax(had, value) : had + value;
 	}
-	if (!isnan(value)) {
-		(void)json_object_set_new(values, label, json_real(value));
-	}
+	(void)json_object_set_new(values, label, json_real(value));
 }
 
 /* The caller owns the result. */
