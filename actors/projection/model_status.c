@@ -66,7 +66,15 @@ uint64_t ac_model_brief(
 	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
 {
 	uv_mutex_lock(&model->lock);
-	uint64_t events = add_standing(model, head, shard_count, out);
+	const struct ac_model_standing *standing = &model->standing;
+	uint64_t events = add_standing(model, head, shard_count, out), offsets = 0;
+	for (uint32_t i = 0; standing->reached != NULL && i < standing->shard_count; i++) {
+		offsets += standing->reached[i];
+	}
+	pr_text_printf(out,
+		",\"applied\":%" PRIu64 ",\"parked\":0,\"offsets\":%" PRIu64 ",\"error\":",
+		standing->applied, offsets);
+	pr_text_json_string(out, rt_bytes_str(standing->error));
 	uv_mutex_unlock(&model->lock);
 	pr_text_str(out, "}");
 	return events;

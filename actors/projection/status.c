@@ -18,12 +18,14 @@ struct view_of {
 	uint64_t *at;
 	bool *mine;
 	uint32_t count;
+	bool rebuilding;
 };
 
 static void status_look(struct ac_projection_runner *runner, struct view_of *out)
 {
 	uv_mutex_lock(&runner->lock);
 	out->standing = runner->standing;
+	out->rebuilding = runner->rebuild.builder != NULL;
 	out->count = runner->published.offsets != NULL ? runner->standing.shard_count : 0;
 	out->at = RT_MUST(calloc(out->count + 1, sizeof(*out->at)));
 	out->mine = RT_MUST(calloc(out->count + 1, sizeof(*out->mine)));
@@ -45,6 +47,15 @@ static uint64_t status_behind(const struct view_of *view, const uint64_t *head)
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < view->count; i++) {
 		sum += view->mine[i] && head[i] > view->at[i] ? head[i] - view->at[i] : 0;
+	}
+	return sum;
+}
+
+static uint64_t status_offsets(const struct view_of *view)
+{
+	uint64_t sum = 0;
+	for (uint32_t i = 0; i < view->count; i++) {
+		sum += view->at[i];
 	}
 	return sum;
 }
@@ -154,10 +165,7 @@ static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner
 		return;
 	}
 	const struct ac_projection_standing *own = &view.standing;
-	uint64_t sum = 0;
-	for (uint32_t i = 0; i < view.count; i++) {
-		sum += view.at[i];
-	}
+	uint64_t sum = status_offsets(&view);
 	uint64_t *head = ac_projection_source_head(source, view.count, NULL);
 	uint64_t events = head != NULL ? status_behind(&view, head) : 0;
 	free(head);
@@ -202,7 +210,14 @@ uint64_t ac_projection_brief(struct ac_projection_runner *runner, const uint64_t
 	uint64_t since = events > 0 && now > standing->oldest_ms ? standing->oldest_ms : now;
 	bool dated = events == 0 || standing->oldest_ms != 0;
 	ac_projection_put_lag(out, known, events, dated ? now - since : UINT64_MAX);
-	pr_text_printf(out, ",\"caughtUp\":%s}", standing->caught_up ? "true" : "false");
+	pr_text_printf(out,
+		",\"caughtUp\":%s,\"applied\":%" PRIu64 ",\"parked\":%" PRIu64
+		",\"offsets\":%" PRIu64 ",\"heldShards\":%u,\"rebuilding\":%s",
+		standing->caught_up ? "true" : "false", standing->applied, standing->parked,
+		status_offsets(&view), standing->held_shards, view.rebuilding ? "true" : "false");
+	add_text(out, "error", standing->error);
+	add_text(out, "waits", standing->held);
+	pr_text_str(out, "}");
 	status_forget(&view);
 	return events;
 }

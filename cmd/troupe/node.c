@@ -1,5 +1,10 @@
 /* troupe types, describe and status: what a node is. */
 
+#include <jansson.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/guard.h"
@@ -108,12 +113,49 @@ enum tr_exit tr_describe(const struct tr_options *options)
 	return types_of(options, options->words[0]);
 }
 
+/* The command behind the last colon gets a line of its own, so that it can be pasted. */
+static void cli_node_add_sentence(struct pr_text *out, const char *sentence)
+{
+	const char *colon = NULL;
+	for (const char *at = sentence; (at = strstr(at, ": ")) != NULL; at++) {
+		colon = at;
+	}
+	size_t size = colon != NULL ? (size_t)(colon - sentence) + 1 : strlen(sentence);
+	tr_plain_add(out, rt_bytes_of(sentence, size));
+	if (colon != NULL) {
+		pr_text_str(out, "\n    ");
+		tr_plain_add(out, rt_bytes_str(colon + 2));
+	}
+	pr_text_str(out, "\n\n");
+}
+
+/* The numbers would push them off the screen. False: all is well. */
+static bool cli_node_print_attention(const struct troupe_answer *answer)
+{
+	json_t *status = json_loadb(answer->payload, answer->payload_size, JSON_ALLOW_NUL, NULL);
+	const json_t *attention = json_object_get(status, "attention");
+	struct pr_text text = {0};
+	for (size_t i = 0; i < json_array_size(attention); i++) {
+		const char *sentence = json_string_value(json_array_get(attention, i));
+		cli_node_add_sentence(&text, sentence != NULL ? sentence : "");
+	}
+	bool any = text.size > 0;
+	if (any) {
+		pr_text_str(&text, "The node's numbers: troupe status --json\n");
+		tr_print_text(&text);
+	}
+	pr_text_clear(&text);
+	json_decref(status);
+	return any;
+}
+
 enum tr_exit tr_status(const struct tr_options *options)
 {
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
-	if (code == TR_DONE) {
+	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
+	if (code == TR_DONE && !(terminal && cli_node_print_attention(&answer))) {
 		tr_print_payload(&answer);
 	}
 	troupe_answer_free(&answer);

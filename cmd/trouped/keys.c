@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "cmd/trouped/keys_core.h"
+#include "cmd/trouped/troubles/troubles.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -183,11 +184,23 @@ bool td_keys_warning(const struct td_keys *keys, char *out, size_t room)
 	char until[32];
 	uint64_t now_ms = rt_clock_wall_ms();
 	keys_when(keys->shown.until_ms, until);
-	snprintf(out, room, "the certificate of this node %s %s: %s",
+	if (keys->shown.ca == NULL || now_ms < keys->shown.warn_ms) {
+		return false;
+	}
+	struct td_word file = {"journalctl -u trouped -g module=tls"};
+	bool given = keys->config->safety.certificate != NULL;
+	if (given) {
+		td_word_of(keys->config->safety.certificate, &file);
+	}
+	snprintf(out, room, "the certificate of this node %s %s, and %s; %s%s",
 		now_ms < keys->shown.until_ms ? "ends at" : "has ended at", until,
-		keys->config->safety.certificate != NULL ? "replace its file; no restart is needed"
-							 : "it could not be renewed");
-	return keys->shown.ca != NULL && now_ms >= keys->shown.warn_ms;
+		now_ms < keys->shown.until_ms ? "then nobody can connect" : "nobody can connect",
+		given ? "replace its file, and that of its key if it is another; no restart is "
+			"needed: cp NEW.pem "
+		      : "it could not be renewed, which is tried again and again, and the log says "
+			"why: ",
+		file.text);
+	return true;
 }
 
 /* ---- the thread ---- */
@@ -195,7 +208,7 @@ bool td_keys_warning(const struct td_keys *keys, char *out, size_t room)
 /* Each day, and when the end has come. */
 static void keys_warn(struct td_keys *keys)
 {
-	char text[200];
+	char text[TD_KEYS_WARNING];
 	uint64_t now_ms = rt_clock_wall_ms();
 	uint64_t until_ms = keys->shown.until_ms;
 	bool ended = now_ms >= until_ms;

@@ -18,6 +18,8 @@
 #define TD_KEYS_CA        "ca.pem"
 #define TD_KEYS_NODE      "node.pem"
 
+#define TD_KEYS_WARNING 1024u /* bytes of the sentence about the end of a certificate */
+
 enum {
 	TD_KEYS_CHAIN,
 	TD_KEYS_KEY,

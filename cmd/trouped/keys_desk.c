@@ -120,7 +120,7 @@ static bool desk_answer(void *arg, struct ac_call *call)
 static void desk_status(void *arg, struct pr_text *fields, struct pr_text *attention)
 {
 	struct td_keys *keys = arg;
-	char warning[200];
+	char warning[TD_KEYS_WARNING];
 	uv_mutex_lock(&keys->lock);
 	pr_text_str(fields, "\"tls\":");
 	desk_describe(keys, fields);
@@ -156,18 +156,20 @@ void td_keys_take(struct td_keys *keys, struct ac_call *call,
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		struct ac_call rest = {.in = call->in, .done = desk_answered};
-		struct pr_text text = {0}, attention = {0};
+		struct pr_text text = {0}, fields = {0}, attention = {0};
 		take(arg, &rest);
 		pr_text_str(&text, "{");
-		desk_status(keys, &text, &attention);
+		desk_status(keys, &fields, &attention);
 		if (attention.size > 0) {
 			pr_text_printf(&text, "\"attention\":[%.*s],", (int)attention.size,
 				attention.data);
 		}
+		pr_text_add(&text, fields.data, fields.size);
 		RT_ASSERT(rest.out.payload.size > 1);
 		pr_text_add(
 			&text, (const char *)rest.out.payload.data + 1, rest.out.payload.size - 1);
 		desk_give(call, &text);
+		pr_text_clear(&fields);
 		pr_text_clear(&attention);
 		ac_call_clear(&rest);
 	} else if (!desk_answer(keys, call)) {

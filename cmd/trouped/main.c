@@ -48,6 +48,7 @@ struct house {
 	struct td_views *views; /* NULL: without the view role */
 	struct td_keys *keys;   /* NULL: nothing is encrypted */
 	struct td_guard *guard;
+	struct td_troubles *troubles;
 	struct td_listener *listener;
 	struct td_local *local;              /* NULL: an open node */
 	struct td_gateway *gateway;          /* NULL: no HTTP */
@@ -196,6 +197,13 @@ static bool have_views_settled(void *arg)
 	return td_views_settled(((struct house *)arg)->views, &behind);
 }
 
+static uint64_t count_busy(void *arg)
+{
+	const struct house *house = arg;
+	return td_tally_busy(td_listener_tally(house->listener)) +
+	       (house->gateway != NULL ? td_gateway_busy(house->gateway) : 0);
+}
+
 static void ask_node(void *node, struct ac_call *call)
 {
 	sh_node_submit(node, call);
@@ -233,6 +241,7 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 			.status = views_status,
 			.arg = house},
 		.guard = house->guard,
+		.troubles = house->troubles,
 		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
 		.connections_max = (uint32_t)house->config.connections,
@@ -270,6 +279,7 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 			.status = house->views != NULL ? views_status : NULL,
 			.arg = house},
 		.guard = house->guard,
+		.troubles = house->troubles,
 		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
 		.routes = house->config.routes.count > 0 ? house->routes : NULL,
@@ -380,13 +390,17 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	if (config->writes) {
 		RT_TRY(make_node(house, info));
 	}
+	house->troubles = td_troubles_new(&(struct td_troubles_options){.node = house->node,
+		.data = config->data,
+		.projections = config->views ? views_status : NULL,
+		.busy = count_busy,
+		.arg = house});
 	RT_TRY(open_guard(house, info));
 	RT_TRY(open_listener(house, info));
 	RT_TRY(open_gateway(house, info));
+	char url[URLS_MAX];
+	td_address_advertised(config, td_listener_url(house->listener, 0), url, sizeof(url));
 	if (config->writes) {
-		char url[URLS_MAX];
-		td_address_advertised(
-			config, td_listener_url(house->listener, 0), url, sizeof(url));
 		sh_node_advertise(house->node, url);
 		RT_TRY(sh_node_start(house->node, info));
 		atomic_store(&house->room.shards, sh_node_shard_count(house->node));
@@ -395,7 +409,8 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	} else if (!config->safety.lenient) {
 		RT_TRY(wait_for_certificate(house, info));
 	}
-	return config->views ? start_views(house, info) : RT_OK;
+	RT_TRY(config->views ? start_views(house, info) : RT_OK);
+	return td_troubles_start(house->troubles, url, info);
 }
 
 /* Before that the node cannot be used, so it says "ready" later. */
@@ -477,6 +492,7 @@ static void daemon_stop(struct house *house)
 		td_listener_close(house->listener);
 	}
 	td_loads_close(house->loads);
+	td_troubles_free(house->troubles);
 	td_views_free(house->views);
 	td_guard_free(house->guard);
 	td_keys_free(house->keys);
@@ -537,6 +553,7 @@ static int daemon_run(struct house *house)
 		code = daemon_serve(house);
 	}
 	td_ending_begin(code);
+	td_troubles_stop(house->troubles, code == EXIT_SUCCESS);
 	daemon_stop(house);
 	return td_ending_code(code);
 }

@@ -53,12 +53,12 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 
 /* ---- the door ---- */
 
-static void node_door_status(struct ac_call *call, const char *why)
+static void node_door_status(const struct sh_node *node, struct ac_call *call, const char *why)
 {
 	struct pr_text text = {0};
 	pr_text_printf(&text, "{\"version\":\"%s\",\"serving\":false,\"why\":", TROUPE_VERSION);
 	pr_text_json_string(&text, rt_bytes_str(why));
-	pr_text_str(&text, "}");
+	pr_text_str(&text, atomic_load(&node->door.stranded) ? ",\"stranded\":true}" : "}");
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
@@ -68,7 +68,7 @@ static void node_door_answer(struct sh_node *node, struct ac_call *call, const c
 	if (sh_node_is_presence(call)) {
 		sh_node_presence(node, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		node_door_status(call, why);
+		node_door_status(node, call, why);
 	} else {
 		call->out.retry_after_ms = RETRY_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);

@@ -28,6 +28,7 @@ struct known {
 	char url[TEXT_MAX];                   /* where it is dialled */
 	char told[TEXT_MAX];                  /* by the newest table */
 	bool left, up;
+	struct sh_bulletin bulletin; /* owns its text */
 };
 
 struct parcel;
@@ -60,6 +61,16 @@ struct sh_peers {
 	uint64_t refused_since_ms; /* 0: no node refuses this one, or one is connected */
 	bool refused_said;
 };
+
+static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
+{
+	for (uint32_t i = 0; i < peers->known_count; i++) {
+		if (peers->known[i].node == node) {
+			return &peers->known[i];
+		}
+	}
+	return NULL;
+}
 
 /* ---- to the workers ---- */
 
@@ -165,6 +176,16 @@ static void on_receive(void *arg, struct sh_frame *frame)
 		sh_frame_release(frame);
 		return;
 	}
+	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_BULLETIN) {
+		uv_mutex_lock(&peers->lock);
+		struct known *known = peers_find(peers, frame->from);
+		if (known != NULL) {
+			sh_bulletin_keep(&known->bulletin, frame->bytes);
+		}
+		uv_mutex_unlock(&peers->lock);
+		sh_frame_release(frame);
+		return;
+	}
 	uint64_t workers = sh_region_frame_workers(
 		frame->lane, frame->bytes, peers->options.shard_count, count);
 	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(workers));
@@ -199,16 +220,6 @@ static void peers_tell(struct rt_worker *worker, struct rt_post *post)
 		sh_region_link(rt_worker_data(worker), news->node, news->up);
 	}
 	free(news);
-}
-
-static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
-{
-	for (uint32_t i = 0; i < peers->known_count; i++) {
-		if (peers->known[i].node == node) {
-			return &peers->known[i];
-		}
-	}
-	return NULL;
 }
 
 static void on_changed(void *arg, uint64_t node, bool up)
@@ -397,9 +408,11 @@ static bool peers_take_node(
 	if (known == NULL) {
 		RT_ARRAY_GROW(peers->known, peers->known_cap, peers->known_count + 1);
 		known = &peers->known[peers->known_count++];
-		*known = (struct known){.node = member->node};
+		*known = (struct known){.node = member->node, .bulletin.node = member->node};
 	}
 	snprintf(known->key, sizeof(known->key), "%s", member->key);
+	snprintf(known->bulletin.name, sizeof(known->bulletin.name), "%s", member->name);
+	known->bulletin.dead = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_DEAD;
 	/* Both are for good, also if a table comes that is older, or of an earlier release. */
 	if (known->identity[0] == '\0') {
 		snprintf(known->identity, sizeof(known->identity), "%s", member->identity);
@@ -458,14 +471,32 @@ static bool wire_up(void *arg, uint64_t node)
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 {
 	uint32_t count = 0;
-	if (peers != NULL) {
+	for (uint32_t i = 0; peers != NULL; i++) {
+		/* Not under the lock, which the transport's thread needs. */
 		uv_mutex_lock(&peers->lock);
-		for (uint32_t i = 0; i < peers->known_count; i++) {
-			count += wire_send(peers, peers->known[i].node, SH_LANE_CALL, frame) ==
-				 RT_OK;
-		}
+		uint64_t node = i < peers->known_count ? peers->known[i].node : 0;
 		uv_mutex_unlock(&peers->lock);
+		if (node == 0) {
+			break;
+		}
+		count += wire_send(peers, node, SH_LANE_CALL, frame) == RT_OK;
 	}
+	return count;
+}
+
+uint32_t sh_peers_bulletins(struct sh_peers *peers, struct sh_bulletin *out, uint32_t room)
+{
+	uint32_t count = 0;
+	uv_mutex_lock(&peers->lock);
+	for (uint32_t i = 0; i < peers->known_count && count < room; i++) {
+		struct known *known = &peers->known[i];
+		if (!known->left) {
+			out[count] = known->bulletin;
+			out[count++].linked = known->up;
+			known->bulletin.text = (struct rt_bytes){0};
+		}
+	}
+	uv_mutex_unlock(&peers->lock);
 	return count;
 }
 
@@ -547,6 +578,9 @@ void sh_peers_free(struct sh_peers *peers)
 		for (uint32_t i = 0; i < peers->worker_count; i++) {
 			peers_empty(&peers->inboxes[i], NULL, false);
 			uv_mutex_destroy(&peers->inboxes[i].lock);
+		}
+		for (uint32_t i = 0; i < peers->known_count; i++) {
+			rt_bytes_free(peers->known[i].bulletin.text);
 		}
 		free(peers->inboxes);
 		uv_mutex_destroy(&peers->lock);

@@ -9,6 +9,7 @@
 
 #include "runtime/sched/worker.h"
 #include "sharding/cluster/cluster.pb-c.h"
+#include "sharding/node/bulletins.h"
 #include "sharding/node/self.h"
 #include "sharding/transport/transport.h"
 
@@ -54,6 +55,8 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_worker *worker);
 void sh_peers_recall(struct sh_peers *peers);
 /* On the CALL lane, to every node that is connected; returns to how many. NULL peers: 0. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
+/* See sh_bulletins_take. */
+uint32_t sh_peers_bulletins(struct sh_peers *peers, struct sh_bulletin *out, uint32_t room);
 /* NULL peers: NULL, and 0. */
 const struct sh_wire *sh_peers_wire(const struct sh_peers *peers);
 uint64_t sh_peers_instance(const struct sh_peers *peers);

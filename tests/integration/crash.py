@@ -26,6 +26,7 @@ from troupe_client import OK, QUARANTINED, Answer, RetryingClient, TroupeClient 
 
 BAD = {"bad": True}
 ENDS = {"pointer": "signal 11", "stack": "signal 11", "assert": "signal 6", "exit": r"exit\(\)"}
+LEARNED = 'module=crash msg="a defect has ended a node twice'  # Its status has what others know too.
 BUILDS = {"faulty": "-DVERSION=1 -DMENDED=0", "mended": "-DVERSION=1 -DMENDED=1",
           "newer": "-DVERSION=2 -DMENDED=0 -Wl,--build-id=none"}
 MODULES: dict[str, str] = {}
@@ -104,7 +105,8 @@ class Alone(unittest.TestCase):
         self.refused("decide", self.do, "decide of faulty/bad, Do, command id one")
         refusal = self.do(command_id="another")
         self.assertEqual(refusal.code, QUARANTINED)
-        self.assertEqual(run_troupe("status", url=self.node.url).answer["attention"], [refusal.error])
+        sentence, = run_troupe("status", url=self.node.url).answer["attention"]
+        self.assertTrue(sentence.startswith(refusal.error), sentence)
         self.assertTrue(self.do(command_id="earlier").repeated)
         self.assertEqual(self.do(bad=False, command_id="harmless").code, OK)
         self.start("decide", build="mended")
@@ -265,8 +267,7 @@ class Together(ClusterTest):
         self.assertEqual(self.do(self.url, {}, "harmless"), OK)
         self.assert_two_ended()
         for node in self.nodes:  # Each one, whatever it has missed.
-            with RetryingClient(node.url) as client:
-                until(self, lambda: "attention" in client.status())
+            until(self, lambda: LEARNED in node.log())
 
     def test_five_nodes_without_one(self) -> None:
         self.begin(5)
@@ -277,9 +278,9 @@ class Together(ClusterTest):
             if not node.running():
                 node.wait()
                 os.remove(os.path.join(node.data, "crashes"))
+                before = len(node.log())
                 node.start(wait=False)
-                with RetryingClient(node.url) as client:
-                    until(self, lambda: "attention" in client.status())
+                until(self, lambda: LEARNED in node.log()[before:])
 
 
 if __name__ == "__main__":

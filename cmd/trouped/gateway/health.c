@@ -2,7 +2,7 @@
  *
  * Whether a node can be of use is known by its workers. One that is kept busy for ever by a defect
  * of an aggregate does not answer: from the first question that nobody answered on the clock runs,
- * and no other one waits for it. */
+ * and no other one waits for it. It is noticed without any question too (troubles.h). */
 #include <jansson.h>
 #include <string.h>
 
@@ -20,7 +20,10 @@
 static uint64_t silent_ms(const struct td_gateway *gateway)
 {
 	uint64_t now = rt_clock_now_ms();
-	return gateway->asked_ms == 0 || now < gateway->asked_ms ? 0 : now - gateway->asked_ms;
+	uint64_t asked =
+		gateway->asked_ms == 0 || now < gateway->asked_ms ? 0 : now - gateway->asked_ms;
+	uint64_t seen = td_troubles_silent_ms(gateway->options.troubles);
+	return asked > seen ? asked : seen;
 }
 
 static void respond_not(struct td_request *request, const char *why)

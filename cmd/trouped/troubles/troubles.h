@@ -1,8 +1,12 @@
 /*
  * troubles.h - what somebody has to see to, each in one sentence with the command that helps.
  *
- * Threads:  any.
- * Blocking: never.
+ * Some troubles show in one STATUS (signs.h). For those that show only with time (spells.h), and
+ * those of the other nodes (neighbours.h), a thread looks at the node every second.
+ *
+ * Threads:  new, start, stop and free from one; tell from any.
+ * Order:    start after the node has started; stop before it hands over; free after it is closed.
+ * Blocking: only stop, for a moment.
  */
 #ifndef CMD_TROUPED_TROUBLES_TROUBLES_H
 #define CMD_TROUPED_TROUBLES_TROUBLES_H
@@ -26,10 +30,42 @@ enum td_trouble_kind {
 extern const char *const td_trouble_kinds[TD_TROUBLE_KINDS]; /* "majority_lost", ... */
 
 struct td_troubles;
+struct sh_node;
+
+struct td_troubles_options {
+	struct sh_node *node; /* NULL: without the write role */
+	const char *data;     /* its folder; borrowed until start */
+	/* Appends the "projections" of STATUS; NULL: without the view role. */
+	void (*projections)(void *arg, struct pr_text *out);
+	/* Calls that were turned away as BUSY for want of room, since the start. */
+	uint64_t (*busy)(void *arg);
+	void *arg;
+};
+
+struct td_troubles *td_troubles_new(const struct td_troubles_options *options);
+/* url: what clients call this node at; copied. RT_E_NOMEM: no thread. */
+RT_NODISCARD rt_err td_troubles_start(
+	struct td_troubles *troubles, const char *url, struct rt_errinfo *info);
+/* on_purpose: the other nodes are told, and give this one a minute to come back. NULL is a no-op for
+ * both. */
+void td_troubles_stop(struct td_troubles *troubles, bool on_purpose);
+void td_troubles_free(struct td_troubles *troubles);
 
 /* Appends the STATUS of a node to `out`, and in front of its fields "attention":[sentence,...] and
- * "troubles":[{"kind":,"text":},...]; neither if all is well. `status` has what the door adds; it
- * may lack "workers". troubles NULL: only what this one status shows. */
+ * "troubles":[{"kind":,"text":},...]; neither if all is well. Behind them, in a cluster,
+ * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...]. `status` may lack "workers" and
+ * "projections". troubles NULL: only what this one status shows. */
 void td_troubles_tell(struct td_troubles *troubles, struct rt_bytes status, struct pr_text *out);
+
+/* How long a worker thread had been silent at the last look. troubles NULL: 0. */
+uint64_t td_troubles_silent_ms(const struct td_troubles *troubles);
+
+#define TD_WORD_BYTES 4400u /* a path; an entity of which every byte has to be escaped */
+
+/* A text as a shell reads it back, without control characters. */
+struct td_word {
+	char text[TD_WORD_BYTES];
+};
+void td_word_of(const char *text, struct td_word *out);
 
 #endif

@@ -1,0 +1,137 @@
+#include "cmd/trouped/troubles/signs.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/text.h"
+
+static bool signs_begins(const char *text, const char *with)
+{
+	return strncmp(text, with, strlen(with)) == 0;
+}
+
+/* The parts of a node that speak for themselves. Process managers and crashes are the cluster's:
+ * their sentences name no node. */
+static void signs_said(
+	const json_t *attention, const struct td_subject *subject, struct td_findings *out)
+{
+	for (size_t i = 0; i < json_array_size(attention); i++) {
+		const char *text = json_string_value(json_array_get(attention, i));
+		if (text == NULL) {
+			continue;
+		}
+		if (signs_begins(text, "The process manager ")) {
+			td_findings_add(out, TD_PROCESS_STOPPED, "%s", text);
+		} else if (signs_begins(text, "the certificate ")) {
+			td_findings_add(out, TD_CERTIFICATE_ENDING, "%s%s", subject->on, text);
+		} else {
+			td_findings_add(out, TD_QUARANTINED,
+				"%s; put that in place, and on one node after the "
+				"other: " TD_RESTART,
+				text);
+		}
+	}
+}
+
+static void signs_disk(
+	const json_t *store, const struct td_subject *subject, struct td_findings *out)
+{
+	if (td_flag_of(store, "spaceLow")) {
+		td_findings_add(out, TD_DISK_FULL,
+			"%sThe disk is full, so this node takes no commands: %llu MiB are free and "
+			"%llu are needed; enlarge it or remove something else than the node's "
+			"data, "
+			"until there is room in: df -h %s",
+			subject->on, td_count_of(store, "freeBytes") >> 20,
+			td_count_of(store, "lowBytes") >> 20, subject->data.text);
+	}
+}
+
+static void signs_projection(
+	const json_t *view, const struct td_subject *subject, struct td_findings *out)
+{
+	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
+	const char *error = cmd_text_of(view, "error"), *waits = cmd_text_of(view, "waits");
+	unsigned long long parked = td_count_of(view, "parked");
+	bool stopped = strcmp(state, "stopped") == 0;
+	if (stopped && td_flag_of(view, "inMemory")) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe read model %s has stopped (%s); put a build in place that can go "
+			"on, "
+			"then: " TD_RESTART,
+			subject->on, name, error);
+	} else if (stopped) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s has stopped and answers with old data (%s); mend that and "
+			"resume it, or go on without that event: troupe projection skip %s%s",
+			subject->on, name, error, name, subject->url);
+	} else if (strcmp(state, "outdated") == 0 && !td_flag_of(view, "rebuilding")) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s is of another version of its projection and is not written "
+			"any more; build it anew: troupe projection rebuild %s%s",
+			subject->on, name, name, subject->url);
+	} else if (waits[0] != '\0' && strcmp(state, "running") == 0) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s stands still (%s); if those will never come, go on without "
+			"them: troupe projection skip %s%s",
+			subject->on, name, waits, name, subject->url);
+	} else if (parked > 0) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s lacks %llu event%s that it could not apply (troupe "
+			"projection "
+			"parked says why, and drop forgets them); when the reason is gone: troupe "
+			"projection redrive %s%s",
+			subject->on, name, parked, parked == 1 ? "" : "s", name, subject->url);
+	}
+}
+
+/* One sentence for all of them. Those that have ended nodes have theirs already. */
+static void signs_quarantined(
+	const json_t *workers, const struct td_subject *subject, struct td_findings *out)
+{
+	const json_t *first = NULL;
+	size_t count = 0;
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		const json_t *list = json_object_get(json_array_get(workers, i), "quarantined");
+		for (size_t k = 0; k < json_array_size(list); k++) {
+			const json_t *entity = json_array_get(list, k);
+			if (strstr(cmd_text_of(entity, "reason"), "has ended a node twice") ==
+				NULL) {
+				first = count++ == 0 ? entity : first;
+			}
+		}
+	}
+	if (count == 0) {
+		return;
+	}
+	char name[TD_WORD_BYTES / 4], more[48] = "";
+	struct td_word word;
+	snprintf(name, sizeof(name), "%s", cmd_text_of(first, "entity"));
+	char *bar = strchr(name, '|');
+	if (bar != NULL) {
+		*bar = '/';
+	}
+	td_word_of(name, &word);
+	if (count > 1) {
+		snprintf(more, sizeof(more), ", like %zu more,", count - 1);
+	}
+	td_findings_add(out, TD_QUARANTINED,
+		"%sThe entity %s is quarantined%s and takes no calls (%s); put a build in place "
+		"that "
+		"can read its events (troupe events %s), then: " TD_RESTART,
+		subject->on, word.text, more, cmd_text_of(first, "reason"), word.text);
+}
+
+void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out)
+{
+	const json_t *views = json_object_get(status, "projections");
+	if (td_flag_of(status, "stranded")) {
+		td_findings_add(out, TD_NODE_DOWN, "%s", cmd_text_of(status, "why"));
+	}
+	signs_said(json_object_get(status, "attention"), subject, out);
+	signs_disk(json_object_get(status, "store"), subject, out);
+	for (size_t i = 0; i < json_array_size(views); i++) {
+		signs_projection(json_array_get(views, i), subject, out);
+	}
+	signs_quarantined(json_object_get(status, "workers"), subject, out);
+}

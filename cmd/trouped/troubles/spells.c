@@ -1,0 +1,212 @@
+#include "cmd/trouped/troubles/spells.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/text.h"
+
+/* Looks until it is said. Each is as long as it can be if it is to be known at every node within ten
+ * seconds, so that elections, restarts and bursts pass unsaid. */
+#define CUT_OFF_LOOKS    4u
+#define LEADERLESS_LOOKS 7u
+#define STARTING_LOOKS   30u /* the nodes of a cluster do not start at the same moment */
+#define SLOW_LOOKS       4u
+#define SILENT_LOOKS     2u /* At the first the whole process may have been stopped. */
+#define BUSY_LOOKS       4u
+#define LARGE_LOOKS      5u
+#define STILL_LOOKS      6u
+#define PAUSED_LOOKS     600u
+/* Looks without a sign until it is over. */
+#define IDLE_LOOKS       30u
+#define CALM_LOOKS       3u
+
+#define SLOW_SYNC_MS 500u
+#define SILENT_MS    4000u
+
+/* ---- shards without a leader ---- */
+
+static void spells_leaders(struct td_spells *spells, const json_t *status,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	const json_t *workers = json_object_get(status, "workers");
+	unsigned long long shards = 0;
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		shards += td_count_of(json_array_get(workers, i), "leaderless");
+	}
+	spells->led = spells->led || (workers != NULL && shards == 0);
+	bool missing = subject->cut_off[0] != '\0';
+	uint32_t looks = !spells->led ? STARTING_LOOKS : missing ? CUT_OFF_LOOKS : LEADERLESS_LOOKS;
+	bool lost = td_spell_lasts(
+		&spells->leaderless, workers != NULL ? shards > 0 : spells->leaderless > 0, looks);
+	if (lost && missing) {
+		td_findings_add(out, TD_MAJORITY_LOST,
+			"%sShards have no majority and serve nothing, since %s cannot be reached; "
+			"nothing is lost (only if they are gone for good, stop this node and run "
+			"troupe cluster recover %s), so mend the network, or on their machines: "
+			"systemctl start trouped",
+			subject->on, subject->cut_off, subject->data.text);
+	} else if (lost) {
+		td_findings_add(out, TD_MAJORITY_LOST,
+			"%sShards have no leader and serve nothing, though all nodes can be "
+			"reached; "
+			"see to what else is said here, and to why in the log: journalctl -e -u "
+			"trouped",
+			subject->on);
+	}
+}
+
+/* ---- too slow ---- */
+
+/* A second without a sync says nothing of the disk. */
+static void spells_syncs(struct td_spells *spells, const json_t *store,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	unsigned long long syncs = td_count_of(store, "syncs"), ns = td_count_of(store, "syncNs");
+	unsigned long long ms = td_count_of(store, "syncingMs");
+	bool ended = syncs > spells->syncs && ns >= spells->sync_ns;
+	if (ended) {
+		unsigned long long mean_ms =
+			(ns - spells->sync_ns) / (syncs - spells->syncs) / 1000000;
+		ms = mean_ms > ms ? mean_ms : ms;
+	}
+	spells->syncs = syncs;
+	spells->sync_ns = ns;
+	bool slow = ms >= SLOW_SYNC_MS;
+	spells->sync_ms = slow ? ms : spells->sync_ms;
+	if (td_spell_lasts(&spells->idle, !ended && !slow, IDLE_LOOKS) || ended || slow) {
+		(void)td_spell_lasts(&spells->slow, slow, SLOW_LOOKS);
+	}
+	if (spells->slow < SLOW_LOOKS) {
+		return;
+	}
+	char cure[200] = "or move the data to a faster one; who uses it: pidstat -d 1";
+	if (subject->nodes > 1) {
+		snprintf(cure, sizeof(cure), TD_DRAIN "%s", subject->word);
+	}
+	td_findings_add(out, TD_NODE_SLOW,
+		"%sThe disk takes %llu ms for a sync, and commands wait for it; stop what else "
+		"uses "
+		"it, %s",
+		subject->on, spells->sync_ms, cure);
+}
+
+static void spells_workers(struct td_spells *spells, const json_t *status,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	unsigned long long ms = td_count_of(status, "silentMs");
+	if (td_spell_lasts(&spells->silent, ms >= SILENT_MS, SILENT_LOOKS)) {
+		td_findings_add(out, TD_NODE_SLOW,
+			"%sA worker thread has not answered for %llu s, most likely for an endless "
+			"loop in a module, and its shards get no service here; on that "
+			"machine: " TD_RESTART,
+			subject->on, ms / 1000);
+	}
+}
+
+/* ---- too much ---- */
+
+static void spells_busy(struct td_spells *spells, uint64_t busy, const struct td_subject *subject,
+	struct td_findings *out)
+{
+	bool more = busy > spells->turned_away;
+	spells->busy_rate = more ? busy - spells->turned_away : spells->busy_rate;
+	spells->turned_away = busy;
+	if (td_spell_lasts(&spells->calm, !more, CALM_LOOKS) || more || spells->busy < BUSY_LOOKS) {
+		(void)td_spell_lasts(&spells->busy, more, BUSY_LOOKS);
+	}
+	if (spells->busy >= BUSY_LOOKS) {
+		td_findings_add(out, TD_OVERLOADED,
+			"%sCalls are turned away as BUSY, %llu in a second, and their answers name "
+			"the limit; have the callers send "
+			"fewer at a time, or add a node; who leads how much: troupe cluster status",
+			subject->on, spells->busy_rate);
+	}
+}
+
+static void spells_memory(struct td_spells *spells, const json_t *memory,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	unsigned long long resident = td_count_of(memory, "residentBytes");
+	unsigned long long limit = td_count_of(memory, "limitBytes");
+	if (td_spell_lasts(&spells->large, limit > 0 && resident > limit / 10 * 9, LARGE_LOOKS)) {
+		td_findings_add(out, TD_OVERLOADED,
+			"%sThe node holds %llu MiB of memory, with a budget of %llu, and is ended "
+			"at "
+			"%llu; give it more, or a smaller --memory, then: " TD_RESTART,
+			subject->on, resident >> 20, td_count_of(memory, "budgetBytes") >> 20,
+			limit >> 20);
+	}
+}
+
+/* ---- views ---- */
+
+/* A database that hangs looks like a running view until a statement has timed out. */
+static void spells_view_waits(struct td_view_spell *spell, const json_t *view, bool served,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
+	unsigned long long lag = td_count_of(view, "lagEvents"),
+			   offsets = td_count_of(view, "offsets");
+	bool database = strcmp(state, "waiting for the database") == 0;
+	bool feed = served && strcmp(state, "waiting for the feed") == 0;
+	bool unmoved = served && lag > 0 && offsets == spell->offsets &&
+		       strcmp(state, "running") == 0 && td_count_of(view, "heldShards") == 0;
+	spell->offsets = offsets;
+	if (!td_spell_lasts(&spell->still, database || feed || unmoved, STILL_LOOKS)) {
+		return;
+	}
+	if (unmoved) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s does not get on and is %llu events behind, since its "
+			"database or "
+			"its own function does not come back; if it is not the "
+			"database: " TD_RESTART,
+			subject->on, name, lag);
+	} else {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s stands still, %s (%s); it goes on by itself when %s back, "
+			"which "
+			"this shows: troupe projection list%s",
+			subject->on, name, state, cmd_text_of(view, "error"),
+			database ? "the database is" : "the nodes with the events are",
+			subject->url);
+	}
+}
+
+static void spells_view(struct td_view_spell *spell, const json_t *view, bool served,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
+	unsigned long long lag = td_count_of(view, "lagEvents");
+	bool foreign = strcmp(state, "another history") == 0 && !td_flag_of(view, "rebuilding");
+	spells_view_waits(spell, view, served, subject, out);
+	if (td_spell_lasts(&spell->paused, lag > 0 && strcmp(state, "paused") == 0, PAUSED_LOOKS)) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s was paused and is %llu events behind; let it go on: troupe "
+			"projection resume %s%s",
+			subject->on, name, lag, name, subject->url);
+	}
+	if (td_spell_lasts(&spell->foreign, foreign, STILL_LOOKS)) {
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s is of another history than the store and answers nothing; "
+			"build "
+			"it anew: troupe projection rebuild %s%s",
+			subject->on, name, name, subject->url);
+	}
+}
+
+void td_spells_look(struct td_spells *spells, const json_t *status, uint64_t busy,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	const json_t *views = json_object_get(status, "projections");
+	spells_leaders(spells, status, subject, out);
+	spells_syncs(spells, json_object_get(status, "store"), subject, out);
+	spells_workers(spells, status, subject, out);
+	spells_busy(spells, busy, subject, out);
+	spells_memory(spells, json_object_get(status, "memory"), subject, out);
+	/* Without leaders no view gets events, and that has its own sentence. */
+	for (size_t i = 0; i < json_array_size(views) && i < TD_SPELL_VIEWS; i++) {
+		spells_view(&spells->views[i], json_array_get(views, i), spells->leaderless == 0,
+			subject, out);
+	}
+}

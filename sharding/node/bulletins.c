@@ -1,0 +1,42 @@
+#include "sharding/node/bulletins.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "sharding/node/node_core.h"
+#include "sharding/transport/outgoing.h"
+
+#define TIME_BYTES 6u /* of the wall clock in ms, little endian, behind the frame's kind */
+#define HEAD_BYTES (1u + TIME_BYTES)
+
+void sh_bulletin_post(struct sh_node *node, struct rt_bytes text)
+{
+	if (text.size == 0 || text.size > SH_BULLETIN_BYTES) {
+		return;
+	}
+	uint8_t *frame = RT_MUST(malloc(HEAD_BYTES + text.size));
+	frame[0] = SH_FRAME_BULLETIN;
+	memcpy(rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES), text.data, text.size);
+	(void)sh_peers_send_all(node->place.peers, rt_bytes_of(frame, HEAD_BYTES + text.size));
+	free(frame);
+}
+
+uint32_t sh_bulletins_take(struct sh_node *node, struct sh_bulletin *out, uint32_t room)
+{
+	return node->place.peers == NULL ? 0 : sh_peers_bulletins(node->place.peers, out, room);
+}
+
+void sh_bulletin_keep(struct sh_bulletin *kept, struct rt_bytes frame)
+{
+	if (frame.size <= HEAD_BYTES || frame.size - HEAD_BYTES > SH_BULLETIN_BYTES) {
+		return;
+	}
+	size_t size = frame.size - HEAD_BYTES;
+	rt_bytes_free(kept->text);
+	kept->text =
+		rt_bytes_of(memcpy(RT_MUST(malloc(size)), frame.data + HEAD_BYTES, size), size);
+	kept->ahead_ms =
+		(int64_t)rt_get_le(frame.data + 1, TIME_BYTES) - (int64_t)rt_clock_wall_ms();
+}

@@ -1,0 +1,347 @@
+/* What is said and what is not, look by look. tests/integration/runbook.py plays it on real nodes. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/trouped/troubles/neighbours.h"
+#include "cmd/trouped/troubles/spells.h"
+#include "tests/support/test.h"
+
+#define NEVER 700u /* looks */
+
+static struct td_findings found;
+static struct td_spells spells;
+static struct td_neighbours neighbours;
+static struct td_subject subject;
+
+static int begin(void **state)
+{
+	(void)state;
+	td_findings_clear(&found);
+	td_neighbours_done(&neighbours);
+	spells = (struct td_spells){0};
+	neighbours = (struct td_neighbours){0};
+	subject = (struct td_subject){.node = 1};
+	return 0;
+}
+
+/* Apostrophes stand for quotes. */
+static char *quoted(char *text)
+{
+	for (char *at = text; (at = strchr(at, '\'')) != NULL;) {
+		*at = '"';
+	}
+	return text;
+}
+
+static void expect(enum td_trouble_kind kind, const char *words)
+{
+	assert_int_equal(found.count, 1);
+	assert_int_equal(found.items[0].kind, kind);
+	if (strstr(found.items[0].text, words) == NULL) {
+		fail_msg("%s", found.items[0].text);
+	}
+}
+
+/* ---- one status ---- */
+
+static void expect_told(const char *status, const char *wanted)
+{
+	char *in = quoted(strdup(status)), *good = quoted(strdup(wanted));
+	struct pr_text out = {0};
+	td_troubles_tell(NULL, rt_bytes_str(in), &out);
+	pr_text_add(&out, "", 1);
+	assert_string_equal(out.data, good);
+	pr_text_clear(&out);
+	free(in);
+	free(good);
+}
+
+static void fields_stay_as_they_are_behind_the_sentences(void **state)
+{
+	(void)state;
+	expect_told("{'a':1.50,'b':[]}", "{'a':1.50,'b':[]}");
+	expect_told("{}", "{}");
+	expect_told("{'attention':['the certificate ]','The process manager \\'],'],'a':1.50}",
+		"{'attention':['The process manager \\'],','the certificate "
+		"]'],'troubles':[{'kind':"
+		"'process_stopped','text':'The process manager "
+		"\\'],'},{'kind':'certificate_ending',"
+		"'text':'the certificate ]'}],'a':1.50}");
+	expect_told("{'why':'Decide.','stranded':true}",
+		"{'attention':['Decide.'],'troubles':[{'kind':'node_down','text':'Decide.'}],"
+		"'why':'Decide.','stranded':true}");
+}
+
+static void a_shell_reads_every_word_back(void **state)
+{
+	const char *const cases[][2] = {{"/var/lib/troupe", "/var/lib/troupe"}, {"", "''"},
+		{"a b;$(c)", "'a b;$(c)'"}, {"it's", "'it'\\''s'"}, {"~", "'~'"},
+		{"a\n'\\\033", "$'a\\012\\047\\134\\033'"}};
+	static char large[2 * TD_WORD_BYTES];
+	struct td_word word;
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		td_word_of(cases[i][0], &word);
+		assert_string_equal(word.text, cases[i][1]);
+	}
+	memset(large, '\'', sizeof(large) - 1);
+	td_word_of(large, &word);
+	assert_true(strlen(word.text) < TD_WORD_BYTES);
+}
+
+/* ---- with time ---- */
+
+static uint32_t look_at(const char *status, uint64_t busy)
+{
+	char *text = quoted(strdup(status));
+	json_t *parsed = json_loads(text, 0, NULL);
+	assert_non_null(parsed);
+	td_findings_clear(&found);
+	td_spells_look(&spells, parsed, busy, &subject, &found);
+	json_decref(parsed);
+	free(text);
+	return found.count;
+}
+
+/* At which look something is said. */
+static uint32_t said_at(const char *status)
+{
+	uint32_t looks = 1;
+	while (looks < NEVER && look_at(status, 0) == 0) {
+		looks++;
+	}
+	return looks;
+}
+
+static void elections_and_starts_are_no_lost_majority(void **state)
+{
+	const char *none = "{'workers':[{'leaderless':0},{'leaderless':3}]}";
+	const char *all = "{'workers':[{'leaderless':0}]}";
+	(void)state;
+	assert_int_equal(said_at(none), 30);
+	assert_int_equal(look_at(all, 0), 0);
+	assert_int_equal(said_at(none), 7);
+	expect(TD_MAJORITY_LOST, "though all nodes can be reached");
+	assert_int_equal(look_at("{}", 0), 1); /* The workers have not said otherwise. */
+	assert_int_equal(look_at(all, 0), 0);
+	strcpy(subject.cut_off, "n2");
+	assert_int_equal(said_at(none), 4);
+	expect(TD_MAJORITY_LOST, "since n2 cannot be reached");
+}
+
+static uint32_t sync_for(unsigned long long count, unsigned long long ms)
+{
+	char status[128];
+	snprintf(status, sizeof(status), "{'store':{'syncs':%llu,'syncNs':%llu}}",
+		spells.syncs + count, spells.sync_ns + count * ms * 1000000);
+	return look_at(status, 0);
+}
+
+static void a_disk_is_slow_by_its_syncs_however_rare(void **state)
+{
+	(void)state;
+	for (uint32_t i = 0; i < 20; i++) {
+		assert_int_equal(sync_for(2, i % 4 == 3 ? 499 : 900), 0);
+	}
+	for (uint32_t i = 0; i < 4; i++) {
+		assert_int_equal(sync_for(0, 0), 0);
+		assert_int_equal(sync_for(1, 500), i == 3);
+	}
+	expect(TD_NODE_SLOW, "takes 500 ms");
+	for (uint32_t i = 1; i <= 30; i++) {
+		assert_int_equal(sync_for(0, 0), i < 30);
+	}
+	assert_int_equal(said_at("{'store':{'syncingMs':7000}}"), 4);
+	assert_int_equal(sync_for(1, 1), 0);
+}
+
+static void bursts_are_no_overload(void **state)
+{
+	uint64_t busy = 0;
+	(void)state;
+	for (uint32_t i = 0; i < 20; i++) {
+		assert_int_equal(look_at("{}", busy += i % 4 == 3 ? 0 : 1000), 0);
+	}
+	for (uint32_t i = 0; i < 4; i++) {
+		assert_int_equal(look_at("{}", busy += 7), i == 3);
+	}
+	expect(TD_OVERLOADED, "7 in a second");
+	for (uint32_t i = 1; i <= 3; i++) {
+		assert_int_equal(look_at("{}", busy), i < 3);
+	}
+}
+
+static void memory_is_short_near_its_limit(void **state)
+{
+	(void)state;
+	assert_int_equal(said_at("{'memory':{'residentBytes':9437184,'limitBytes':0}}"), NEVER);
+	assert_int_equal(
+		said_at("{'memory':{'residentBytes':9437184,'limitBytes':10485760}}"), NEVER);
+	assert_int_equal(said_at("{'memory':{'residentBytes':9437185,'limitBytes':10485760}}"), 5);
+	expect(TD_OVERLOADED, "holds 9 MiB");
+}
+
+static void a_view_stands_still_only_if_it_has_work_and_could_do_it(void **state)
+{
+	const struct {
+		const char *view;
+		uint32_t looks;
+	} cases[] = {{"'running','lagEvents':0", NEVER}, {"'running','lagEvents':5", 6},
+		{"'running','lagEvents':5,'heldShards':1", NEVER},
+		{"'waiting for the database'", 6}, {"'waiting for the feed'", 6},
+		{"'paused','lagEvents':0", NEVER}, {"'paused','lagEvents':1", 600},
+		{"'another history','rebuilding':true", NEVER}, {"'another history'", 6}};
+	char status[200];
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		begin(state);
+		snprintf(status, sizeof(status), "{'projections':[{'state':%s}]}", cases[i].view);
+		assert_int_equal(said_at(status), cases[i].looks);
+	}
+	for (uint32_t i = 0; i < 20; i++) {
+		snprintf(status, sizeof(status),
+			"{'projections':[{'state':'running','lagEvents':9,'offsets':%u}]}", i / 5);
+		assert_int_equal(look_at(status, 0), 0);
+	}
+}
+
+/* ---- other nodes ---- */
+
+struct news {
+	const char *text; /* NULL: it is not linked */
+	int64_t ahead_ms;
+};
+
+static uint32_t hear(struct news n2, struct news n3)
+{
+	const struct news news[] = {n2, n3};
+	struct sh_bulletin all[] = {
+		{.node = 2, .name = "n2"}, {.node = 3, .name = "n3"}, {.node = 1, .name = "n1"}};
+	for (size_t i = 0; i < 2; i++) {
+		all[i].linked = news[i].text != NULL;
+		all[i].text = rt_bytes_str(quoted(strdup(all[i].linked ? news[i].text : "")));
+		all[i].ahead_ms = news[i].ahead_ms;
+	}
+	td_findings_clear(&found);
+	td_neighbours_hear(&neighbours, all, 3, &subject);
+	td_neighbours_judge(&neighbours, &subject, &found);
+	rt_bytes_free(all[0].text);
+	rt_bytes_free(all[1].text);
+	return found.count;
+}
+
+static uint32_t heard_at(struct news n2, struct news n3)
+{
+	uint32_t looks = 1;
+	while (looks < NEVER && hear(n2, n3) == 0) {
+		looks++;
+	}
+	return looks;
+}
+
+static const struct news well = {"{'ahead':{'1':0}}", 0}, away = {NULL, 0};
+
+static void a_node_that_may_be_back_soon_has_a_minute(void **state)
+{
+	assert_int_equal(heard_at(well, away), 60); /* starting, or of an earlier release */
+	assert_int_equal(hear(well, well), 0);
+	assert_int_equal(heard_at(well, away), 5);
+	expect(TD_NODE_DOWN, "n3 cannot be reached from n1");
+	assert_int_equal(hear(well, (struct news){"{'leaving':true}", 0}), 0);
+	assert_int_equal(heard_at(well, away), 60);
+	begin(state);
+	assert_int_equal(hear((struct news){"{'down':[3]}", 0}, well), 0);
+	assert_int_equal(hear((struct news){"{'down':[3]}", 0}, away), 1);
+}
+
+/* A machine that has lost its disk comes back under its name, as another member. */
+static void a_command_cannot_be_taken_for_another_node(void **state)
+{
+	const struct sh_bulletin all[] = {{.node = 1, .name = "2"},
+		{.node = 2, .name = "db", .linked = true}, {.node = 3, .name = "db", .dead = true}};
+	(void)state;
+	td_neighbours_hear(&neighbours, all, 3, &subject);
+	td_neighbours_judge(&neighbours, &subject, &found);
+	expect(TD_NODE_DOWN, "troupe cluster remove 3");
+	assert_string_equal(subject.word, "1");
+}
+
+static void what_a_node_says_holds_while_it_is_heard(void **state)
+{
+	const struct news full = {"{'troubles':[{'kind':'new','text':'?'},7,{'kind':'disk_full'},"
+				  "{'kind':'disk_full','text':'Full.'}]}",
+		0};
+	(void)state;
+	assert_int_equal(hear(full, full), 1);
+	expect(TD_DISK_FULL, "Full.");
+	assert_int_equal(hear(away, well), 0);
+	assert_int_equal(hear(full, well), 1);
+	for (uint32_t i = 1; i <= 10; i++) {
+		assert_int_equal(hear((struct news){i % 2 ? "" : "{'trou", 0}, well), i < 10);
+	}
+}
+
+static void a_late_bulletin_is_no_wrong_clock(void **state)
+{
+	const struct news late = {"{'ahead':{'1':-9000}}", -9000};
+	const struct news ahead = {"{'ahead':{'1':-5100}}", 5000};
+	const struct news behind = {"{'ahead':{'1':5000}}", -5100};
+	(void)state;
+	assert_int_equal(heard_at(late, well), NEVER);
+	assert_int_equal(heard_at((struct news){"{'ahead':{'1':-2000}}", 1999}, well), NEVER);
+	assert_int_equal(heard_at(ahead, well), 3);
+	expect(TD_CLOCK_OFF, "n2 is 5 s ahead of");
+	assert_int_equal(heard_at(well, behind), 3);
+	expect(TD_CLOCK_OFF, "n3 is 5 s behind");
+	assert_int_equal(heard_at(ahead, ahead), 3);
+	expect(TD_CLOCK_OFF, "n1 is 5 s behind");
+	assert_int_equal(hear((struct news){"{'ahead':{'1':9223372036854775807}}", 0}, well), 0);
+}
+
+static uint32_t lags_by(struct news n2, int records)
+{
+	json_t *workers =
+		json_pack("[{s[{sisi}]}]", "followers", "node", 2, "voterLagRecords", records);
+	hear(n2, well);
+	td_findings_clear(&found);
+	td_neighbours_lagging(&neighbours, workers, &found);
+	json_decref(workers);
+	return found.count;
+}
+
+static void a_replica_that_catches_up_is_not_slow(void **state)
+{
+	(void)state;
+	for (int i = 1; i <= 20; i++) {
+		assert_int_equal(lags_by(away, i * 20000), 0);
+	}
+	for (int i = 20; i >= 0; i--) {
+		assert_int_equal(lags_by(well, i * 20000), 0);
+	}
+	for (int i = 1; i <= 6; i++) {
+		assert_int_equal(lags_by(well, i * 20000), i == 6);
+	}
+	expect(TD_NODE_SLOW, "troupe cluster drain n2");
+	assert_int_equal(lags_by(well, 119000), 1);
+	assert_int_equal(lags_by(well, 60000), 0);
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, begin, begin)
+	const struct CMUnitTest tests[] = {
+		CASE(fields_stay_as_they_are_behind_the_sentences),
+		CASE(a_shell_reads_every_word_back),
+		CASE(elections_and_starts_are_no_lost_majority),
+		CASE(a_disk_is_slow_by_its_syncs_however_rare),
+		CASE(bursts_are_no_overload),
+		CASE(memory_is_short_near_its_limit),
+		CASE(a_view_stands_still_only_if_it_has_work_and_could_do_it),
+		CASE(a_node_that_may_be_back_soon_has_a_minute),
+		CASE(a_command_cannot_be_taken_for_another_node),
+		CASE(what_a_node_says_holds_while_it_is_heard),
+		CASE(a_late_bulletin_is_no_wrong_clock),
+		CASE(a_replica_that_catches_up_is_not_slow),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
