@@ -16,8 +16,8 @@ static void gives_the_format_that_is_preferred(void **state)
 {
 	(void)state;
 	static const char *const open[] = {"application/openmetrics-text",
-		"application/openmetrics-text;version=1.0.0,application/openmetrics-text;"
-		"version=0.0.1;q=0.75,text/plain;version=0.0.4;q=0.5,*/*;q=0.1",
+		("application/openmetrics-text;version=1.0.0,application/openmetrics-text;"
+		 "version=0.0.1;q=0.75,text/plain;version=0.0.4;q=0.5,*/*;q=0.1"),
 		" text/plain ; Q=0.2 ,\tApplication/OpenMetrics-Text ; q=0.3",
 		"text/plain, application/openmetrics-text", "text/plain;q=0, */*"};
 	static const char *const text[] = {NULL, "", "*/*", ",;", "text/html,*/*;q=0.8",
