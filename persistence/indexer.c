@@ -5,6 +5,7 @@
 
 #include "persistence/chunk.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
@@ -15,7 +16,7 @@
 #define RETRY_MS         500u    /* on a full disk */
 #define FLUSH_RECORDS    524288u /* index rows of so many records may be lost in a crash */
 #define SNAPSHOTS_QUEUED 4096u
-#define SNAPSHOT_BYTES   (64u * 1024u * 1024u)
+#define SNAPSHOT_BYTES   rt_budget(RT_BUDGET_SNAPSHOTS)
 
 /* Staged records, end to end. The worker appends, the indexer reads what was published. */
 struct block {

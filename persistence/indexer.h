@@ -14,11 +14,12 @@
 
 #include "persistence/record.h"
 #include "persistence/store.h"
+#include "runtime/base/budget.h"
 #include "runtime/sched/worker.h"
 
-#define PS_CHUNK_RECORDS   131072u
+#define PS_CHUNK_RECORDS   (PS_BACKLOG_RECORDS / 4)
 #define PS_CHUNK_MS        1500u
-#define PS_BACKLOG_RECORDS 524288u
+#define PS_BACKLOG_RECORDS ((uint32_t)(rt_budget(RT_BUDGET_UNINDEXED) / 256)) /* 524,288 at most */
 
 struct ps_indexer;
 struct ps_stage; /* one per worker */

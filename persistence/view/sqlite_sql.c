@@ -8,6 +8,7 @@
 #include "persistence/files.h"
 #include "persistence/view/sqlite.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
@@ -434,6 +435,8 @@ static const uint32_t cache_bytes[] = {
 static rt_err size_cache(struct sqlite *sqlite, enum ps_sqlite_mode mode, struct rt_errinfo *info)
 {
 	char text[64];
+	/* Of all databases together: beyond it each uses its oldest pages again. */
+	(void)sqlite3_soft_heap_limit64((sqlite3_int64)rt_budget(RT_BUDGET_VIEWS));
 	snprintf(text, sizeof(text), "PRAGMA cache_size=-%llu",
 		(unsigned long long)rt_memory_share(cache_bytes[mode]) / 1024);
 	return cache_bytes[mode] == 0 ? RT_OK : ps_sql_script(&sqlite->sql, text, info);

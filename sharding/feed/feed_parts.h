@@ -14,10 +14,11 @@
 #ifndef SHARDING_FEED_FEED_PARTS_H
 #define SHARDING_FEED_FEED_PARTS_H
 
+#include "runtime/base/budget.h"
 #include "sharding/feed/feed_core.h"
 
 #define SH_PARTS_MAX   16384u
-#define SH_PARTS_BYTES (32u * 1024u * 1024u)
+#define SH_PARTS_BYTES rt_budget(RT_BUDGET_PAGES)
 
 static inline void sh_bits_drop(uint64_t *bits, uint32_t shard)
 {
