@@ -182,6 +182,7 @@ rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info)
 		.info = info};
 	rt_err err = RT_OK;
 	cut->ends = RT_MUST(calloc(cut_shards(cut), sizeof(*cut->ends)));
+	cut->orders = (struct tr_orders){.ends = cut->ends, .shard_count = cut_shards(cut)};
 	for (bool first = true; err == RT_OK && (first || cut_lacks(&walk)); first = false) {
 		err = cut_grow(&walk, first);
 		err = err == RT_OK && !cut_lacks(&walk) ? cut_see_orders(&walk) : err;

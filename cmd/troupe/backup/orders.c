@@ -82,9 +82,10 @@ static uint64_t orders_bound(const struct tr_orders *orders, uint32_t key, uint3
 {
 	const struct tr_order least = {.event = {.key = key, .shard = shard}};
 	const struct tr_order *first = tr_orders_first(orders, &least);
+	uint64_t end = shard < orders->shard_count ? orders->ends[shard] : 0;
 	return first != NULL && first->event.key == key && first->event.shard == shard
 		       ? first->event.offset - 1
-		       : UINT64_MAX;
+		       : end;
 }
 
 static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key,

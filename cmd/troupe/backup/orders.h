@@ -2,7 +2,8 @@
  * orders.h - orders of process managers that a restore leaves out, though it has their events.
  *
  * They have to be given again. So what the cluster's own log says of how far a process manager is
- * (actors/contract/progress.proto) is set back to before the first such event of each shard.
+ * (actors/contract/progress.proto) is set back to before the first such event of each shard, and to
+ * the end of the cut.
  */
 #ifndef CMD_TROUPE_BACKUP_ORDERS_H
 #define CMD_TROUPE_BACKUP_ORDERS_H
@@ -18,8 +19,9 @@ struct tr_order {
 	uint64_t offset, time_ms;
 };
 
-/* All zero is empty. */
 struct tr_orders {
+	const uint64_t *ends; /* of the cut; borrowed */
+	uint32_t shard_count;
 	struct tr_order *at;
 	size_t count, cap;
 };
