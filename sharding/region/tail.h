@@ -13,9 +13,10 @@
 #ifndef SHARDING_REGION_TAIL_H
 #define SHARDING_REGION_TAIL_H
 
+#include "runtime/base/budget.h"
 #include "sharding/replica/cache.h"
 
-#define SH_TAIL_BYTES (32u * 1024u * 1024u)
+#define SH_TAIL_BYTES ((uint32_t)rt_budget(RT_BUDGET_TAILS))
 #define SH_TAIL_VIEW  256u
 
 struct sh_tails;

@@ -165,13 +165,15 @@ void td_client_send(struct td_client *client, struct iovec *parts, size_t count)
 				parts[i].iov_len - gone);
 		}
 	}
-	gateway->unsent_bytes += client->out.size - before;
+	size_t newest = client->out.size - before; /* it may be over the limit by itself */
+	gateway->unsent_bytes += newest;
 	if (failed || client->out.failed) {
 		td_client_close(client);
 	} else if (joins && client->out.size > 0) {
 		(void)client_flush(client);
 	}
-	while (gateway->unsent_bytes > TD_HELD_MAX &&
+	while (gateway->unsent_bytes >
+			(newest > TD_HELD_MAX ? newest + TD_HELD_MAX : TD_HELD_MAX) &&
 		!TAILQ_EMPTY(&gateway->clients[TD_CLIENT_READING])) {
 		td_client_close(TAILQ_FIRST(&gateway->clients[TD_CLIENT_READING]));
 	}

@@ -18,6 +18,7 @@
 #define TD_CONNECTIONS_MAX 10000u /* and half as many streams besides */
 
 struct td_gateway;
+struct td_traces;
 struct td_upload_route; /* upload.h */
 
 struct td_gateway_options {
@@ -28,6 +29,7 @@ struct td_gateway_options {
 	const struct td_listener *listener; /* the other door, for /metrics; NULL: none */
 	struct td_listener_views views;
 	struct td_guard *guard;
+	struct td_traces *traces;     /* NULL: no spans are made */
 	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
 	struct rt_tls *tls;           /* NULL: plain HTTP */
 	bool lenient;                 /* plain HTTP beside TLS */
@@ -35,6 +37,7 @@ struct td_gateway_options {
 	bool (*settled)(void *arg);   /* have the views caught up? arg: of views; NULL: no views */
 	const char *elsewhere;        /* URLs of nodes that have the events, without a node here */
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
+	bool no_examples;         /* they do not run: their group is not served */
 	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
 	const char *spool_dir;    /* for files that are sent; NULL: /tmp */
 	uint32_t requests_max;    /* under way, besides streams; 0: as many as connections */

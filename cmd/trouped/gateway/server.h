@@ -16,10 +16,11 @@
 #include "cmd/trouped/gateway/keys.h"
 #include "cmd/trouped/gateway/request.h"
 #include "cmd/trouped/gateway/seats.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/random.h"
 
 /* Bytes of all bodies that are held, and of all responses that nobody reads. */
-#define TD_HELD_MAX (512u * 1024u * 1024u)
+#define TD_HELD_MAX (rt_budget(RT_BUDGET_HTTP) / 2)
 
 struct td_requests {
 	struct td_request *idle; /* kept to be used again */

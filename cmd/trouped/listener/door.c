@@ -9,17 +9,18 @@
 #include "proto/call_kinds.h"
 #include "proto/json.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 
 #define MIB               ((size_t)1 << 20)
-#define ANSWERS_MAX       (32 * MIB)  /* of one message */
-#define BYTES_MAX         (256 * MIB) /* of messages under way in all */
+#define ANSWERS_MAX       (32 * MIB)                                  /* of one message */
+#define BYTES_MAX         ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* of messages under way in all */
 #define PEER_BYTES_MAX    (32 * MIB)
 #define PEER_MESSAGES_MAX 256u
-#define WORKERS_CALLS     4096u       /* beyond the limit, */
-#define WORKERS_BYTES     (256 * MIB) /* likewise */
-#define DEADLINE_MS       30000u      /* of a call that names none */
+#define WORKERS_CALLS     4096u     /* beyond the limit, */
+#define WORKERS_BYTES     BYTES_MAX /* likewise */
+#define DEADLINE_MS       30000u    /* of a call that names none */
 #define DEADLINE_MAX_MS   (10u * 60u * 1000u)
 #define REST_MS           50u        /* of a connection that is over its token's limit, */
 #define REST_REFUSED_MS   10u        /* or has no right to what it asks */

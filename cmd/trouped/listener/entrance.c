@@ -9,20 +9,17 @@
 
 #include "cmd/trouped/listener/listener_core.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
-#include "runtime/base/memory.h"
 
-#define ACCEPTS              32u /* before those that are here have their turn */
-#define GUESTS_MAX           1024u
-#define GUEST_MS             100u /* in which a guest can ask and be told */
-#define OUSTED_MAX           4u   /* for one place; a guest that goes leaves none */
-#define PAUSE_MS             10u
-#define WARN_EVERY_MS        60000u
-#define DESCRIPTORS_MAX      (1u << 24)
-/* Of memory for each. An idle one takes 5 KB with the kernel, and 20 with TLS. */
-#define CONNECTION_BYTES     (32u * 1024u)
-#define TLS_CONNECTION_BYTES (128u * 1024u)
+#define ACCEPTS         32u /* before those that are here have their turn */
+#define GUESTS_MAX      1024u
+#define GUEST_MS        100u /* in which a guest can ask and be told */
+#define OUSTED_MAX      4u   /* for one place; a guest that goes leaves none */
+#define PAUSE_MS        10u
+#define WARN_EVERY_MS   60000u
+#define DESCRIPTORS_MAX (1u << 24)
 
 /* ---- how many ---- */
 
@@ -42,10 +39,11 @@ static void entrance_set_limits(struct td_listener *listener)
 	uint32_t most = all - all / 8 - entrance->guests_max;
 	entrance->descriptor_max = (int)most;
 	if (options->connections_max == 0) {
-		options->connections_max =
-			entrance_least(most - entrance_least(options->descriptors_wanted, all / 4),
-				rt_memory_limit() / (options->tls != NULL ? TLS_CONNECTION_BYTES
-									  : CONNECTION_BYTES));
+		options->connections_max = entrance_least(
+			most - entrance_least(options->descriptors_wanted, all / 4),
+			rt_budget(RT_BUDGET_CONNECTIONS) * 2 / 3 / /* the rest is for HTTP */
+				(options->tls != NULL ? RT_BUDGET_TLS_BYTES
+						      : RT_BUDGET_CONNECTION_BYTES));
 	} else if (options->connections_max > most) {
 		rt_log(RT_LOG_WARN, "listener",
 			"%u connections were asked for, but %u open files (ulimit -n) allow %u",

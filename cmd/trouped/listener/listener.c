@@ -6,13 +6,11 @@
 
 #include "cmd/trouped/listener/listener_core.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
-#include "runtime/base/memory.h"
 
-#define HELD_BYTES     ((size_t)512 << 20)
-#define HELD_BYTES_MIN ((size_t)64 << 20) /* the largest answers must fit */
-#define SEND_WITHIN_MS 250u               /* the last answers, at close */
+#define SEND_WITHIN_MS 250u /* the last answers, at close */
 #define LINGER_MS      20u
 
 /* ---- steps in a hall ---- */
@@ -57,13 +55,12 @@ static void listener_wait_for_none(const _Atomic uint32_t *count)
 
 static void listener_defaults(struct td_listener_options *options)
 {
-	size_t held = rt_memory_share(HELD_BYTES);
 #define OR(field, value) (options->field != 0 ? options->field : (value))
 	options->calls_max = OR(calls_max, 65536);
 	options->client_calls_max = OR(client_calls_max, 16384);
 	options->polls_max = OR(polls_max, 1536);
 	options->patience_ms = OR(patience_ms, 10000);
-	options->held_bytes_max = OR(held_bytes_max, held > HELD_BYTES_MIN ? held : HELD_BYTES_MIN);
+	options->held_bytes_max = OR(held_bytes_max, rt_budget(RT_BUDGET_HELD));
 #undef OR
 }
 
