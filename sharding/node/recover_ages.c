@@ -2,21 +2,29 @@
 
 #include <inttypes.h>
 
+#include "actors/contract/copy.h"
 #include "persistence/record.h"
 
 rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_ms,
 	struct rt_errinfo *info)
 {
-	struct rt_bytes bytes;
-	struct ps_record record = {0};
-	RT_TRY(ps_store_get(store, shard, offset, &bytes, info));
-	rt_err err = ps_record_peek(bytes, &record);
-	*out_ms = record.time_ms;
-	rt_bytes_free(bytes);
-	return err == RT_OK ? RT_OK
-			    : rt_errinfo_set(info, RT_E_CORRUPT,
-				      "shard %" PRIu32 ": the record at %" PRIu64 " is damaged",
-				      shard, offset);
+	uint64_t first = ps_store_first_offset(store, shard);
+	for (*out_ms = 0; *out_ms == 0 && offset >= first; offset--) {
+		struct rt_bytes bytes;
+		struct ps_record record;
+		RT_TRY(ps_store_get(store, shard, offset, &bytes, info));
+		rt_err err = ps_record_decode(bytes, &record);
+		if (err == RT_OK && record.kind == PS_KIND_COMMAND && !ac_copy_is_by(record.by)) {
+			*out_ms = record.time_ms;
+		}
+		rt_bytes_free(bytes);
+		if (err != RT_OK) {
+			return rt_errinfo_set(info, RT_E_CORRUPT,
+				"shard %" PRIu32 ": the record at %" PRIu64 " is damaged", shard,
+				offset);
+		}
+	}
+	return RT_OK;
 }
 
 /* *offset: in, the end of the log; out, the last record that is not younger than time_ms. */

@@ -9,6 +9,8 @@
 
 #include "persistence/store.h"
 
+/* Of the last command up to there: entries of leaders have no time, and copies of events an old one.
+ * 0: there is none. */
 RT_NODISCARD rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset,
 	uint64_t *out_ms, struct rt_errinfo *info);
 /* For each shard the offset behind which events are so young that every shard has the orders for

@@ -169,12 +169,11 @@ rt_err sh_places_read(struct ps_store *store, struct sh_places *places, struct r
 	struct reading reading = {.places = places};
 	places->shard_count = ps_store_shard_count(store);
 	RT_TRY(recover_places_pass(store, &reading, info));
-	uint64_t whole_ms = places->replicated ? reading.newest_ms : UINT64_MAX;
+	uint64_t whole_ms = reading.newest_ms;
 	RT_TRY(recover_places_end_at_logs(store, places, &whole_ms, info));
-	if (whole_ms == UINT64_MAX || places->count == 0) {
+	if (!places->replicated || places->count == 0) {
 		return RT_OK;
 	}
-	whole_ms = whole_ms < reading.newest_ms ? whole_ms : reading.newest_ms;
 	reading.doubt_ms = whole_ms > SH_PLACES_DOUBT_MS ? whole_ms - SH_PLACES_DOUBT_MS : 1;
 	RT_TRY(recover_places_pass(store, &reading, info));
 	uint64_t *remembered = RT_MUST(calloc(places->shard_count, sizeof(*remembered)));

@@ -8,6 +8,9 @@
  * What they order again is recognised where it is, and carried out where it is not. They go back no
  * further than shards remember command ids, nor behind an earlier recovery.
  *
+ * The only voter lacks nothing; nor does a restore, which lowers places itself to the orders it has.
+ * There a place is only kept from lying beyond the end of its log.
+ *
  * Memory: what is found is malloc'd.
  */
 #ifndef SHARDING_NODE_RECOVER_PLACES_H

@@ -200,7 +200,7 @@ static void append(struct ps_store *store, uint32_t log, uint64_t step, const ch
 	struct ps_log_row row = {.shard = log, .offset = ps_store_last_offset(store, log) + 1};
 	const struct ps_record record = {.term = 1,
 		.kind = PS_KIND_COMMAND,
-		.time_ms = step * STEP_MS,
+		.time_ms = log == 1 && step == 12 ? 0 : step * STEP_MS,
 		.pid = rt_bytes_str(pid),
 		.first_seq = row.offset,
 		.event_count = 1};
@@ -237,6 +237,28 @@ static struct ps_store *given_steps(void)
 	return store;
 }
 
+static void then_places_are(
+	struct ps_store *store, struct sh_places places, const uint64_t *expected)
+{
+	struct ps_record record;
+	struct ps_event event;
+	uint64_t offsets[SHARDS] = {0};
+	assert_err(sh_places_read(store, &places, NULL), RT_OK);
+	assert_int_equal(places.count, 1);
+	struct rt_bytes bytes = sh_places_record(&places, 0, 2);
+	assert_err(ps_record_decode(bytes, &record), RT_OK);
+	assert_true(ps_record_next_event(&record.events, &event));
+	Troupe__Process__Reached *reached =
+		troupe__process__reached__unpack(NULL, event.payload.size, event.payload.data);
+	for (size_t k = 0; k < reached->n_shards; k++) {
+		offsets[reached->shards[k]] = reached->offsets[k];
+	}
+	assert_memory_equal(offsets, expected, sizeof(offsets));
+	troupe__process__reached__free_unpacked(reached, NULL);
+	rt_bytes_free(bytes);
+	sh_places_done(&places);
+}
+
 static void they_go_back_to_where_all_logs_have_their_orders(void **state)
 {
 	(void)state;
@@ -247,9 +269,11 @@ static void they_go_back_to_where_all_logs_have_their_orders(void **state)
 	} cases[] = {
 		{{20, 20, 20, 20}, false, 100, {20, 20, 20, 20}},
 		{{20, 20, 20, 20}, true, 100, {18, 18, 18, 18}}, /* any may lag by a moment */
-		{{20, 10, 20, 15}, false, 100, {8, 8, 8, 8}},    /* the shortest counts */
-		{{20, 0, 20, 20}, false, 100, {20, 0, 20, 20}},  /* but not one that is missing */
-		{{20, 10, 20, 15}, true, 7, {13, 10, 13, 13}},   /* older orders would double */
+		{{20, 10, 20, 15}, false, 100, {20, 10, 20, 15}},
+		{{20, 12, 20, 15}, true, 100, {9, 9, 9, 9}},   /* 12 has no time */
+		{{20, 10, 20, 15}, true, 100, {8, 8, 8, 8}},   /* the shortest counts */
+		{{20, 0, 20, 20}, true, 100, {18, 0, 18, 18}}, /* but not one that is missing */
+		{{20, 10, 20, 15}, true, 7, {13, 10, 13, 13}}, /* older orders would double */
 		{{20, 20, 20, 20}, true, 1, {19, 19, 19, 19}},
 	};
 	struct ps_store *store = given_steps();
@@ -257,23 +281,7 @@ static void they_go_back_to_where_all_logs_have_their_orders(void **state)
 		struct sh_places places = {.last = cases[i].last,
 			.replicated = cases[i].replicated,
 			.window = cases[i].window};
-		struct ps_record record;
-		struct ps_event event;
-		uint64_t offsets[SHARDS] = {0};
-		assert_err(sh_places_read(store, &places, NULL), RT_OK);
-		assert_int_equal(places.count, 1);
-		struct rt_bytes bytes = sh_places_record(&places, 0, 2);
-		assert_err(ps_record_decode(bytes, &record), RT_OK);
-		assert_true(ps_record_next_event(&record.events, &event));
-		Troupe__Process__Reached *reached = troupe__process__reached__unpack(
-			NULL, event.payload.size, event.payload.data);
-		for (size_t k = 0; k < reached->n_shards; k++) {
-			offsets[reached->shards[k]] = reached->offsets[k];
-		}
-		assert_memory_equal(offsets, cases[i].expected, sizeof(offsets));
-		troupe__process__reached__free_unpacked(reached, NULL);
-		rt_bytes_free(bytes);
-		sh_places_done(&places);
+		then_places_are(store, places, cases[i].expected);
 	}
 	ps_store_close(store);
 	t_node_remove(&t);
@@ -286,8 +294,12 @@ static void they_go_back_no_further_than_the_last_recovery(void **state)
 	tell("process/ship", "Reach", "{\"shards\":[0],\"offsets\":[1]}");
 	when_recovered();
 	tell("process/ship", "Reach", "{\"shards\":[1,2],\"offsets\":[1,999]}");
-	when_recovered();
-	then_is_at("ship", "{\"offsets\":[1],");
+	t_node_close(&t);
+	struct ps_store *store = open_store();
+	const uint64_t last[SHARDS] = {1, 1, 1, 1};
+	then_places_are(store, (struct sh_places){.last = last, .replicated = true, .window = 100},
+		(const uint64_t[SHARDS]){1});
+	ps_store_close(store);
 	end(&(struct sh_recovered){0});
 }
 
