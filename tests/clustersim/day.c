@@ -133,7 +133,7 @@ static int64_t live_bytes(const struct cs *cs)
 		}
 	}
 	for (uint32_t id = 1; id <= cs->shape.nodes; id++) {
-		own += mem_disk_log_bytes(cs->nodes[id].disk);
+		own += mem_disk_bytes(cs->nodes[id].disk);
 	}
 	return (int64_t)(heap.uordblks + heap.hblkhd - own);
 }

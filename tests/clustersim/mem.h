@@ -80,7 +80,7 @@ struct rt_bytes mem_disk_written(const struct mem_disk *disk, uint32_t shard, ui
 
 /* What malloc counts for a block, or NULL. */
 size_t mem_block_bytes(const void *block);
-/* The same for all of its records and their lists, as written and as synced. */
-size_t mem_disk_log_bytes(const struct mem_disk *disk);
+/* The same for all of its records, rows and snapshots, as written and as synced. */
+size_t mem_disk_bytes(const struct mem_disk *disk);
 
 #endif

@@ -286,9 +286,22 @@ static size_t log_bytes(const struct mem_log *log, const struct mem_log *other)
 	return bytes;
 }
 
-size_t mem_disk_log_bytes(const struct mem_disk *disk)
+static size_t rows_bytes(const struct mem_rows *rows, const struct mem_snapshots *snapshots)
 {
 	size_t bytes = 0;
+	for (uint32_t i = 0; i < rows->count; i++) {
+		bytes += mem_block_bytes(rows->items[i].bytes);
+	}
+	for (uint32_t i = 0; i < snapshots->count; i++) {
+		bytes += mem_block_bytes(snapshots->items[i].bytes);
+	}
+	return bytes;
+}
+
+size_t mem_disk_bytes(const struct mem_disk *disk)
+{
+	size_t bytes = rows_bytes(&disk->image.meta, &disk->image.snapshots);
+	bytes += disk->store != NULL ? rows_bytes(&disk->store->meta, &disk->store->snapshots) : 0;
 	for (uint32_t i = 0; i < disk->log_count; i++) {
 		const struct mem_log *synced = &disk->image.logs[i];
 		bytes += log_bytes(synced, NULL);
