@@ -40,6 +40,7 @@ FULL = (
 	("growing and shrinking", ["grow.py"], 900),
 	("fail-over", ["failover.py"], 1800),
 	("cluster under faults", ["cluster.py"], CLUSTER_SECONDS + 900),
+	("backups under faults, restored into other sizes", ["backups.py"], 3600),
 	("nodes and workers under faults, 100 rounds", ["workers.py"], 3600),
 	("a simulated day", [CLUSTERSIM, "day", "1440", "-n", "1"], 3600),
 )
@@ -64,6 +65,8 @@ SHORT = (
 	("cluster under faults", ["cluster.py", "--short", "--seconds", "15", "--epoch", "10",
 	                          "--rate", "1500"], 600),
 	("nodes and workers under faults", ["workers.py", "--rounds", "1", "--faults", "kill,move"], 600),
+	("a backup under faults, restored into another size",
+	 ["backups.py", "--short", "--seconds", "3", "--rate", "800", "--nodes", "3", "--into", "1"], 600),
 	("a simulated hour and a half", [CLUSTERSIM, "day", "96", "-n", "1"], 600),
 )
 

@@ -211,6 +211,9 @@ class Round:
 		self.epochs, self.verified = [], collections.Counter()
 		self.unverified = collections.Counter()
 
+	def make_epoch(self, *words):
+		return Epoch(*words)
+
 	def run(self, seconds):
 		"""Epochs until the time is over; True when nothing was found."""
 		end = time.monotonic() + seconds
@@ -223,8 +226,8 @@ class Round:
 				viewer = views.ViewNode(self.scratch.path, self.cluster, self.rnd)
 			while True:
 				left = end - time.monotonic()
-				epoch = Epoch(self.scratch, self.cluster, self.rnd.randrange(1, 1_000_000), self.rnd,
-				              limit, self.got, viewer)
+				epoch = self.make_epoch(self.scratch, self.cluster, self.rnd.randrange(1, 1_000_000), self.rnd,
+				                        limit, self.got, viewer)
 				self.epochs.append(epoch)
 				try:
 					epoch.run(max(min(self.got.epoch, left), 3))

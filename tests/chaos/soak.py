@@ -16,6 +16,7 @@ import argparse
 import os
 import random
 import resource
+import signal
 import statistics
 import sys
 import time
@@ -88,6 +89,9 @@ def judge(minutes: list[Minute]) -> list[tuple[bool, str]]:
     claims = []
     for k in range(len(minutes[0].uses)):
         uses = [median_use([m.uses[k] for m in part]) for part in (first, middle, last)]
+        # Some threads start when they are first needed, which a node that was just restarted may not have come to.
+        uses = [use._replace(threads=max(m.uses[k].threads for m in minutes[:end]))
+                for use, end in zip(uses, (third, -third, None))]
         for name, (share, more) in FLAT.items():
             a, b, c = (getattr(use, name) for use in uses)
             claims.append((c <= b * (1 + share) + more, f"node {k + 1} {name} by thirds: {a:.0f}, {b:.0f}, {c:.0f}"))
@@ -300,6 +304,7 @@ def arguments() -> Any:
 
 def main() -> int:
     got = arguments()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the nodes and their network go too
     resource.setrlimit(resource.RLIMIT_NOFILE, (got.files, got.files))
     seed = rig.seed_of(got.seed)
     network = net.make(3, random.Random(seed))

@@ -34,6 +34,7 @@
 #define CALLERS     256u
 #define DEADLINE_MS 60000u
 #define TICK_NS     250000
+#define SAID_MAX    10u /* failures of a kind */
 #define STEPS       64u /* buckets of a doubling of latency */
 #define BUCKETS     (32u * STEPS)
 
@@ -56,7 +57,7 @@ static struct {
 	pthread_mutex_t lock;
 	const char *prefix;
 	uint32_t accounts, queries, under_way;
-	uint64_t per_second, slice_ns, wrong;
+	uint64_t per_second, slice_ns, failed, wrong;
 	uint64_t *events; /* that were acknowledged, by account */
 	struct slice *oldest, *newest;
 	struct rt_random random;
@@ -157,10 +158,10 @@ static void answered(void *arg, const struct troupe_answer *answer)
 	uint64_t now = rt_clock_now_ns();
 	uint64_t us = (now - call->due_ns) / 1000;
 	bool good = answer->code == TROUPE_OK;
-	if (!good) {
+	pthread_mutex_lock(&steady.lock);
+	if (!good && steady.failed++ < SAID_MAX) {
 		fprintf(stderr, "steady: %s: %s\n", troupe_code_name(answer->code), answer->error);
 	}
-	pthread_mutex_lock(&steady.lock);
 	struct slice *slice = call->slice;
 	slice->done += good;
 	slice->failed += !good;
@@ -213,11 +214,10 @@ static void compared(void *arg, const struct troupe_answer *answer)
 {
 	const uint64_t *events = arg;
 	pthread_mutex_lock(&steady.lock);
-	if (answer->code != TROUPE_OK || answer->seq != *events) {
+	if ((answer->code != TROUPE_OK || answer->seq != *events) && steady.wrong++ < SAID_MAX) {
 		fprintf(stderr, "steady: %s-%td: %s, %" PRIu64 " events, not %" PRIu64 "\n",
 			steady.prefix, events - steady.events, troupe_code_name(answer->code),
 			answer->seq, *events);
-		steady.wrong++;
 	}
 	steady.under_way--;
 	pthread_mutex_unlock(&steady.lock);

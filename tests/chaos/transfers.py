@@ -32,10 +32,10 @@ REST_SECONDS = 90  # for what is under way when the clients end
 class Bank:
 	"""accounts: open from the beginning; late: opened by a client, some time."""
 
-	def __init__(self, addresses, seed, accounts, seconds):
+	def __init__(self, addresses, seed, accounts, seconds, prefix=""):
 		self.addresses, self.seed, self.seconds = addresses, seed, seconds
-		self.accounts = [f"a{i}" for i in range(accounts)]
-		self.late = [f"late{i}" for i in range(max(2, accounts // 2))]
+		self.accounts = [f"{prefix}a{i}" for i in range(accounts)]
+		self.late = [f"{prefix}late{i}" for i in range(max(2, accounts // 2))]
 		self.accepted, self.refused, self.repeats, self.failures = {}, 0, 0, []
 		self.lock = threading.Lock()
 

@@ -123,7 +123,9 @@ def answers(data):
 # account.proto: command name, event manifest, and the field numbers of amount and balance.
 COMMANDS = {"open": "Open", "deposit": "Deposit", "check": "WriteCheck", "atm": "WithdrawAtm"}
 MANIFESTS = {"AccountOpened": ("open", 0, 0), "MoneyDeposited": ("deposit", 1, 2),
-             "CheckWritten": ("check", 2, 3), "AtmWithdrawn": ("atm", 1, 2)}
+             "CheckWritten": ("check", 2, 3), "AtmWithdrawn": ("atm", 1, 2),
+             "TransferDebited": ("debit", 3, 4), "TransferCredited": ("credit", 3, 4),
+             "TransferReverted": ("revert", 3, 4)}
 
 
 def command_payload(kind, amount, ref=""):
@@ -172,7 +174,7 @@ def stored_event(data):
 	else:
 		body = dict(fields(got.get(8, b"")))
 	return Stored(got[2].decode(), got.get(3, 0), got.get(4, 0), got.get(5, 0),
-	              got.get(10, b"").decode(), kind, signed(body.get(amount_field, 0)),
+	              got.get(10, b"").decode("latin-1"), kind, signed(body.get(amount_field, 0)),
 	              signed(body.get(balance_field, 0)))
 
 
