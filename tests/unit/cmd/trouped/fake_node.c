@@ -6,6 +6,7 @@
 
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "sharding/node/bulletins.h"
 
 struct sh_node {
 	pthread_mutex_t lock;
@@ -129,4 +130,22 @@ bool sh_node_started(const struct sh_node *node)
 {
 	(void)node;
 	return true;
+}
+
+/* Metrics and troubles are tested with real nodes. These keep the linker from taking one. */
+void sh_node_glance(struct sh_node *node, struct pr_text *out)
+{
+	(void)node;
+	*out = (struct pr_text){0};
+}
+
+void sh_bulletin_post(struct sh_node *node, struct rt_bytes text)
+{
+	(void)node, (void)text;
+}
+
+uint32_t sh_bulletins_take(struct sh_node *node, struct sh_bulletin *out, uint32_t room)
+{
+	(void)node, (void)out, (void)room;
+	return 0;
 }

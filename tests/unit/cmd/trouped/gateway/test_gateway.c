@@ -109,12 +109,15 @@ static const char *ask(const char *line, const char *headers, const char *body, 
 static int set_up(void **state)
 {
 	(void)state;
+	/* Without operations, whose metrics would call the node now and then. */
+	static const char *const routes[] = {"application", "examples", "v1", "pages", NULL};
 	node = fake_node_new();
 	registry = ac_registry_new();
 	assert_err(ac_registry_add_application(registry, &account_application, NULL), RT_OK);
 	const struct td_gateway_options options = {.address = "127.0.0.1:0",
 		.registry = registry,
 		.node = node,
+		.routes = routes,
 		.uploads = uploads,
 		.requests_max = 4,
 		.connections_max = 8};
