@@ -70,7 +70,7 @@ DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
 DOC_PAGES   := README.md ARCHITECTURE.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
-	-e 's,](\.\./\(actors/access\|packaging\)/,](../../troupe/,g' \
+	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(README\|ARCHITECTURE\),](\1,g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
@@ -89,7 +89,8 @@ install: deps-build
 	$(Q)$(INSTALL) -m 644 $(LIBRARIES) "$(DESTDIR)$(LIB_DIR)"
 	$(Q)ln -sf $(LIB_SO) "$(DESTDIR)$(LIB_DIR)/libtroupe.so"
 	$(Q)$(INSTALL) -m 644 proto/include/troupe/*.h $(GEN)/proto/troupe.pb-c.h "$(DESTDIR)$(INCLUDE_DIR)"
-	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto actors/access/access.proto "$(DESTDIR)$(DATA_DIR)"
+	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto actors/access/access.proto \
+	  persistence/record.proto "$(DESTDIR)$(DATA_DIR)"
 	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' proto/queue/queue.proto > \
 	  "$(DESTDIR)$(DATA_DIR)/queue.proto"
 	$(Q)$(foreach file,$(DATA_FILES),$(INSTALL) -D -m 644 packaging/$(file) "$(DESTDIR)$(DATA_DIR)/$(file)" &&) true
