@@ -15,6 +15,7 @@ persistence_SRCS := \
 	persistence/fill.c \
 	persistence/footer.c \
 	persistence/group.c \
+	persistence/ids.c \
 	persistence/indexer.c \
 	persistence/journal.c \
 	persistence/journal_open.c \

@@ -1,5 +1,5 @@
 # sharding: the Raft core and its replica, shard regions, feeds, the node that holds them together.
-sharding_PREFIX := sh|troupe__cluster|troupe__log
+sharding_PREFIX := sh|troupe__cluster|troupe__log|troupe__find
 sharding_SRCS := \
 	sharding/cluster/allocate.c \
 	sharding/region/ask.c \
@@ -23,6 +23,11 @@ sharding_SRCS := \
 	sharding/feed/feed_serve.c \
 	sharding/feed/feed_wait.c \
 	sharding/feed/filter.c \
+	sharding/find/find.c \
+	sharding/find/find_ids.c \
+	sharding/find/find_text.c \
+	sharding/find/words.c \
+	sharding/node/node_find.c \
 	sharding/transport/handshake.c \
 	sharding/node/node_hash.c \
 	sharding/replica/history.c \
@@ -97,4 +102,4 @@ sharding_SRCS := \
 	sharding/transport/transport_in.c \
 	sharding/transport/transport_intake.c \
 	sharding/transport/transport_out.c
-sharding_PROTOS := sharding/cluster/cluster.proto sharding/region/log.proto
+sharding_PROTOS := sharding/cluster/cluster.proto sharding/region/log.proto sharding/find/find.proto

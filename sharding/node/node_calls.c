@@ -7,6 +7,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/node_find.h"
 
 #define CALLS_MAX 65536u /* under way on the node */
 
@@ -133,6 +134,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_hash(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
+	} else if (sh_node_is_find(call)) {
+		sh_node_answer_find(node, call);
 	} else {
 		return false;
 	}

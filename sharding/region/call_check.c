@@ -6,6 +6,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/hash.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 #include "sharding/shard.h"
@@ -21,6 +22,11 @@ static bool check_is_cluster(const struct ac_call *call)
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_TRAIL_TYPE));
 }
 
+static bool check_names_shard(const struct ac_call *call)
+{
+	return sh_log_is_call(&call->in) || sh_find_is_call(&call->in);
+}
+
 void sh_region_address(struct ac_call *call, uint32_t shard_count)
 {
 	uint8_t at[PS_PID_MAX];
@@ -28,7 +34,7 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 	call->hash = rt_hash(pid.data, pid.size);
 	if (check_is_cluster(call)) {
 		call->shard = shard_count;
-	} else if (sh_log_is_call(&call->in)) {
+	} else if (check_names_shard(call)) {
 		uint32_t log = sh_log_of(call->in.id, shard_count);
 		call->shard = log < shard_count ? log : shard_count;
 	} else {
@@ -52,7 +58,7 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
-	if (!ac_type_name_is_good(call->in.type) && !sh_log_is_call(&call->in) &&
+	if (!ac_type_name_is_good(call->in.type) && !check_names_shard(call) &&
 		ac_registry_find(registry, call->in.type) == NULL) {
 		ac_call_no_type(call, true);
 	} else if (!ac_id_is_good(call->in.id)) {

@@ -12,6 +12,7 @@
  */
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
+#include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 
@@ -103,10 +104,25 @@ void sh_calls_link(struct sh_region *region, uint64_t node, bool up)
 }
 
 /* ---- the way ---- */
+static void calls_find(struct sh_group *group, struct ac_call *call)
+{
+	struct sh_region *region = group->region;
+	if (call->shard < region->options.shard_count) {
+		sh_find_shard(&region->host, group->serve.committed, call, ac_answer);
+	} else {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			SH_FIND_TYPE " has the ids 0 to %u and " SH_FIND_ALL,
+			region->options.shard_count - 1);
+		sh_calls_answer(region, call);
+	}
+}
+
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
 		sh_ask_call(group->region, call);
+	} else if (sh_find_is_call(&call->in)) {
+		calls_find(group, call);
 	} else {
 		ac_shard_call(&group->shard, call);
 	}
@@ -159,7 +175,7 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	} else if (sh_log_is_call(&call->in) && sh_log_take(group, call)) {
 		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
-		   group->serve.unread[0] == '\0') {
+		   group->serve.unread[0] == '\0' && !sh_find_is_call(&call->in)) {
 		ac_shard_read(&group->shard, call);
 	} else if (group->serve.state == SH_SERVING && group->hand_over.to == 0) {
 		calls_serve(group, call);

@@ -2,6 +2,7 @@
  * ago, so they are NOT_FOUND only after a read of the catalog that began when they were here. */
 #include "actors/contract/declared.h"
 #include "runtime/base/container.h"
+#include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 
@@ -10,7 +11,7 @@ static void strangers_ask(struct sh_region *region);
 static bool strangers_is_known(const struct sh_region *region, const struct ac_call *call)
 {
 	return ac_registry_known(region->host.codec.registry, call->in.type) != NULL ||
-	       sh_log_is_call(&call->in);
+	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in);
 }
 
 /* Those whose type was published meanwhile go on, in their order. */

@@ -11,10 +11,13 @@
 #include "proto/field.h"
 #include "proto/work.pb-c.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
 
 #define HELLO_TYPE 2u /* fields of work.proto */
 #define TYPE_NAME  1u
+
+#define SEARCH_SCOPE 1u /* of find.proto */
 
 #define need_is(bytes, word) rt_bytes_equal(bytes, rt_bytes_of(word, sizeof(word) - 1))
 
@@ -131,6 +134,26 @@ static bool need_of_tokens(const struct asking *asking, bool writes)
 							       : need_admin(asking);
 }
 
+/* A search looks at its scopes and no further. A * in one is covered by that of a right only. */
+static bool need_of_search(const struct asking *asking)
+{
+	struct rt_bytes search = asking->in->payload;
+	struct rt_bytes scope;
+	bool met = true;
+	int got = 0;
+	while (met && (got = pr_item_next(&search, SEARCH_SCOPE, &scope)) == 1) {
+		const uint8_t *slash = scope.size == 0 ? NULL : memchr(scope.data, '/', scope.size);
+		if (slash == NULL) {
+			return need_admin(asking);
+		}
+		size_t size = (size_t)(slash - scope.data);
+		const struct rt_bytes parts[] = {rt_bytes_of(scope.data, size),
+			rt_bytes_of(slash + 1, scope.size - size - 1)};
+		met = need_right(asking, AC_MAY_EVENTS, parts, 2);
+	}
+	return met && (got == 0 ? need_verb(asking, AC_MAY_EVENTS) : need_admin(asking));
+}
+
 static bool need_of_own_entity(const struct asking *asking)
 {
 	const struct pr_call *in = asking->in;
@@ -143,6 +166,9 @@ static bool need_of_own_entity(const struct asking *asking)
 	}
 	if (need_is(in->type, AC_PROGRESS_TYPE)) {
 		return need_of_process(asking, writes);
+	}
+	if (sh_find_is_call(in)) {
+		return need_of_search(asking);
 	}
 	if (need_is(in->type, AC_TOKENS_TYPE)) {
 		return need_of_tokens(asking, writes);

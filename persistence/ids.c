@@ -1,0 +1,79 @@
+#include "persistence/ids.h"
+
+#include <stdlib.h>
+
+#include "persistence/db.h"
+
+#define AROUND_PID (2u + 1u + 8u) /* bytes of a key: key.h */
+
+struct ps_ids {
+	struct ps_iter iter;
+	char *message;             /* why a row could not be read; a seek would forget it */
+	uint8_t key[PS_KEY_NAMED]; /* the shard, and the id that was returned last */
+	size_t pid_size;
+};
+
+struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
+{
+	struct ps_ids *ids = RT_MUST(calloc(1, sizeof(*ids)));
+	uint8_t end[PS_KEY_NAMED + 1];
+	*ps_put_u16(ids->key, shard) = 1; /* behind the watermark's rows */
+	const struct ps_range range = {
+		rt_bytes_of(ids->key, 3), ps_key_shard_end(end, shard), true, 0};
+	ps_iter_init(&ids->iter, store, PS_INDEX, &range);
+	return ids;
+}
+
+rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info)
+{
+	rt_err err = ps_iter_done(&ids->iter, info, "read index");
+	err = ids->message == NULL ? err : ps_db_error(ids->message, info, "read index");
+	free(ids);
+	return err;
+}
+
+static struct rt_bytes ids_here(struct ps_ids *ids)
+{
+	ids->pid_size = 0;
+	if (!ps_iter_valid(&ids->iter)) {
+		rocksdb_iter_get_error(ids->iter.it, &ids->message);
+		return (struct rt_bytes){0};
+	}
+	struct rt_bytes key = ps_iter_key(&ids->iter);
+	if (key.size > AROUND_PID && key.size <= PS_KEY_NAMED) {
+		ids->pid_size = key.size - AROUND_PID;
+		memcpy(ids->key + 2, key.data + 2, ids->pid_size);
+	}
+	return rt_bytes_of(ids->key + 2, ids->pid_size);
+}
+
+struct rt_bytes ps_ids_seek(struct ps_ids *ids, struct rt_bytes from)
+{
+	RT_ASSERT(from.size <= PS_PID_MAX);
+	if (ids->message != NULL) {
+		return (struct rt_bytes){0};
+	}
+	ids->key[2] = 1;
+	if (from.size > 0) {
+		memmove(ids->key + 2, from.data, from.size);
+	}
+	rocksdb_iter_seek(
+		ids->iter.it, (const char *)ids->key, 2 + (from.size > 0 ? from.size : 1));
+	return ids_here(ids);
+}
+
+struct rt_bytes ps_ids_next(struct ps_ids *ids)
+{
+	size_t size = 2 + ids->pid_size;
+	RT_ASSERT(ids->pid_size > 0);
+	rocksdb_iter_next(ids->iter.it);
+	if (ps_iter_valid(&ids->iter)) {
+		struct rt_bytes key = ps_iter_key(&ids->iter);
+		if (key.size == ids->pid_size + AROUND_PID &&
+			memcmp(key.data, ids->key, size) == 0) {
+			ids->key[size] = 1; /* behind all rows of this entity */
+			rocksdb_iter_seek(ids->iter.it, (const char *)ids->key, size + 1);
+		}
+	}
+	return ids_here(ids);
+}

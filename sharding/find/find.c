@@ -1,0 +1,188 @@
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/progress.h"
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "sharding/cluster/cluster.h"
+#include "sharding/find/find_core.h"
+#include "sharding/find/words.h"
+
+#define HITS_USUAL 20u
+
+/* ---- payloads ---- */
+static bool find_check(struct ac_call *call, const Troupe__Find__Search *search)
+{
+	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
+	struct rt_errinfo info = {0};
+	struct sh_words *words = NULL;
+	if (search->limit > SH_FIND_HITS) {
+		ac_call_fail(call, bad, "field limit: is %u, and %u at most", search->limit,
+			SH_FIND_HITS);
+	} else if (search->id[0] != '\0' && !ac_id_is_good(rt_bytes_str(search->id))) {
+		ac_call_fail(call, bad, AC_ID_NEEDS, PR_ID_MAX);
+	} else if (search->text[0] != '\0' && sh_words_new(search->text, &words, &info) != RT_OK) {
+		ac_call_fail(call, bad, "field text: %s", info.text);
+	} else if (search->text[0] == '\0' && search->after[0] != '\0' &&
+		   (strchr(search->after, '/') == NULL ||
+			   !ac_id_is_good(rt_bytes_str(strchr(search->after, '/') + 1)))) {
+		ac_call_fail(call, bad, "field after: expected `next` of this search");
+	} else {
+		sh_words_free(words);
+		return true;
+	}
+	return false;
+}
+
+Troupe__Find__Search *sh_find_read(struct ac_call *call)
+{
+	Troupe__Find__Search *search =
+		pr_guard_unpack(&troupe__find__search__descriptor, NULL, call->in.payload);
+	if (search == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field payload: is no search");
+		return NULL;
+	}
+	if (!find_check(call, search)) {
+		troupe__find__search__free_unpacked(search, NULL);
+		return NULL;
+	}
+	search->limit = search->limit == 0 ? HITS_USUAL : search->limit;
+	return search;
+}
+
+void sh_find_answer(struct ac_call *call, const Troupe__Find__Found *found)
+{
+	uint8_t *packed = RT_MUST(malloc(troupe__find__found__get_packed_size(found) + 1));
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(call, packed, troupe__find__found__pack(found, packed));
+}
+
+int sh_find_compare(const Troupe__Find__Hit *a, const Troupe__Find__Hit *b)
+{
+	int order = strcmp(a->id, b->id);
+	return order != 0 ? order : strcmp(a->type, b->type);
+}
+
+Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4])
+{
+	size_t size = texts[0].size + texts[1].size + texts[2].size + texts[3].size + 4;
+	Troupe__Find__Hit *hit = RT_MUST(calloc(1, sizeof(*hit) + size));
+	troupe__find__hit__init(hit);
+	char **fields[] = {&hit->type, &hit->id, &hit->event, &hit->excerpt};
+	char *at = (char *)(hit + 1);
+	for (size_t i = 0; i < 4; i++) {
+		if (texts[i].size > 0) {
+			memcpy(at, texts[i].data, texts[i].size);
+		}
+		*fields[i] = at;
+		at += texts[i].size + 1;
+	}
+	return hit;
+}
+
+/* ---- scopes ---- */
+static struct ac_pattern find_pattern(const char *text, size_t size)
+{
+	bool open = size > 0 && text[size - 1] == '*';
+	return (struct ac_pattern){rt_bytes_of(text, size - open), open};
+}
+
+static void find_read_scopes(struct sh_finding *finding)
+{
+	const Troupe__Find__Search *search = finding->search;
+	const struct ac_pattern asked = {rt_bytes_str(search->id), true};
+	finding->scopes = RT_MUST(calloc(search->n_scopes + 1, sizeof(*finding->scopes)));
+	for (size_t i = 0; i < search->n_scopes; i++) {
+		const char *text = search->scopes[i];
+		const char *slash = strchr(text, '/');
+		if (slash == NULL) {
+			continue;
+		}
+		struct sh_find_scope scope = {find_pattern(text, (size_t)(slash - text)),
+			find_pattern(slash + 1, strlen(slash + 1))};
+		if (scope.id.open && ac_pattern_covers(&scope.id, asked.text)) {
+			scope.id = asked;
+		}
+		if (ac_pattern_covers(&asked, scope.id.text) && scope.id.text.size <= PR_ID_MAX) {
+			finding->scopes[finding->scope_count++] = scope;
+		}
+	}
+}
+
+/* No * of a right stands for these. */
+bool sh_find_is_own(struct rt_bytes type)
+{
+	return type.size == 0 || type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL ||
+	       rt_bytes_equal(type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
+	       rt_bytes_equal(type, rt_bytes_str(AC_PROGRESS_TYPE));
+}
+
+bool sh_find_covers(const struct sh_finding *finding, struct rt_bytes type, struct rt_bytes id)
+{
+	for (size_t i = 0; i < finding->scope_count; i++) {
+		const struct sh_find_scope *scope = &finding->scopes[i];
+		if (ac_pattern_covers(&scope->id, id) && ac_pattern_covers(&scope->type, type)) {
+			return !sh_find_is_own(type);
+		}
+	}
+	return false;
+}
+
+/* ---- the job ---- */
+static void find_work(struct ps_job *job, struct ps_store *store)
+{
+	struct sh_finding *finding = (struct sh_finding *)job;
+	if (finding->scope_count > 0) {
+		finding->err = finding->search->text[0] == '\0' ? sh_find_ids(finding, store)
+								: sh_find_text(finding, store);
+	}
+}
+
+static void find_done(struct ps_job *job)
+{
+	struct sh_finding *finding = (struct sh_finding *)job;
+	if (finding->err == RT_OK) {
+		sh_find_answer(finding->call, &finding->found);
+	} else {
+		ac_call_fail(finding->call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+			finding->info.text[0] != '\0' ? finding->info.text
+						      : rt_err_text(finding->err));
+	}
+	for (size_t i = 0; i < finding->found.n_hits; i++) {
+		free(finding->hits[i]);
+	}
+	troupe__find__search__free_unpacked(finding->search, NULL);
+	free(finding->scopes);
+	finding->done(finding->host, finding->call);
+	free(finding);
+}
+
+void sh_find_shard(struct ac_host *host, uint64_t committed, struct ac_call *call,
+	void (*done)(struct ac_host *host, struct ac_call *call))
+{
+	Troupe__Find__Search *search = sh_find_read(call);
+	if (search == NULL) {
+		done(host, call);
+		return;
+	}
+	struct sh_finding *finding = RT_MUST(malloc(sizeof(*finding)));
+	*finding =
+		(struct sh_finding){.job = {.work = find_work, .done = find_done, .patient = true},
+			.host = host,
+			.call = call,
+			.done = done,
+			.registry = host->codec.registry,
+			.shard = call->shard,
+			.committed = committed,
+			.search = search,
+			.found = TROUPE__FIND__FOUND__INIT};
+	finding->found.hits = finding->hits;
+	find_read_scopes(finding);
+	/* Once the job is taken, finding->err is the reader thread's. */
+	rt_err err = ac_host_read(host, &finding->job);
+	if (err != RT_OK) {
+		finding->err = err;
+		find_done(&finding->job);
+	}
+}

@@ -1,0 +1,136 @@
+/* The index is sorted by type and then by id, so it is entered once for each type and scope. What it
+ * has not got yet is read from the log. One hit more than the limit says that there are more. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "persistence/ids.h"
+#include "sharding/find/find_core.h"
+
+static int ids_order(struct rt_bytes a, struct rt_bytes b)
+{
+	size_t size = a.size < b.size ? a.size : b.size;
+	int order = size == 0 ? 0 : memcmp(a.data, b.data, size);
+	return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+/* That of sh_find_compare. */
+static int ids_compare(struct rt_bytes type, struct rt_bytes id, const Troupe__Find__Hit *hit)
+{
+	int order = ids_order(id, rt_bytes_str(hit->id));
+	return order != 0 ? order : ids_order(type, rt_bytes_str(hit->type));
+}
+
+struct listing {
+	struct sh_finding *finding;
+	Troupe__Find__Hit *after;
+};
+
+/* False: there are enough that come before it. */
+static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_bytes id)
+{
+	struct sh_finding *finding = listing->finding;
+	size_t most = finding->search->limit + 1;
+	size_t at = finding->found.n_hits;
+	int order = 1;
+	if (ids_compare(type, id, listing->after) <= 0) {
+		return true;
+	}
+	while (at > 0 && (order = ids_compare(type, id, finding->hits[at - 1])) < 0) {
+		at--;
+	}
+	if (order == 0 || at == most) {
+		return order == 0;
+	}
+	if (finding->found.n_hits == most) {
+		free(finding->hits[--finding->found.n_hits]);
+	}
+	for (size_t i = finding->found.n_hits++; i > at; i--) {
+		finding->hits[i] = finding->hits[i - 1];
+	}
+	finding->hits[at] = sh_find_hit_new((const struct rt_bytes[4]){type, id});
+	return true;
+}
+
+/* ---- the index ---- */
+/* pid: begins with the type and its bar, and has room for an id. */
+static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
+	const struct sh_find_scope *scope, uint8_t *pid, size_t type_size)
+{
+	struct rt_bytes after = rt_bytes_str(listing->after->id);
+	struct rt_bytes from = ids_order(after, scope->id.text) > 0 ? after : scope->id.text;
+	struct rt_bytes type, id;
+	if (from.size > 0) {
+		memcpy(pid + type_size + 1, from.data, from.size);
+	}
+	for (struct rt_bytes at = ps_ids_seek(ids, rt_bytes_of(pid, type_size + 1 + from.size));
+		at.size > 0; at = ps_ids_next(ids)) {
+		ac_pid_split(at, &type, &id);
+		if (!rt_bytes_equal(type, rt_bytes_of(pid, type_size)) ||
+			!ac_pattern_covers(&scope->id, id) || !ids_add(listing, type, id)) {
+			return;
+		}
+	}
+}
+
+static rt_err ids_of_index(struct listing *listing, struct ps_store *store)
+{
+	struct sh_finding *finding = listing->finding;
+	struct ps_ids *ids = ps_ids_open(store, finding->shard);
+	uint8_t pid[PS_PID_MAX];
+	struct rt_bytes type, id;
+	for (struct rt_bytes at = ps_ids_seek(ids, (struct rt_bytes){0}); at.size > 0;) {
+		ac_pid_split(at, &type, &id);
+		if (type.size == at.size || type.size + 1 + PR_ID_MAX > PS_PID_MAX) {
+			at = ps_ids_next(ids); /* no call can name it */
+			continue;
+		}
+		memcpy(pid, at.data, type.size + 1);
+		type.data = pid;
+		for (size_t i = 0; i < finding->scope_count && !sh_find_is_own(type); i++) {
+			if (ac_pattern_covers(&finding->scopes[i].type, type)) {
+				ids_of_scope(listing, ids, &finding->scopes[i], pid, type.size);
+			}
+		}
+		pid[type.size] = '|' + 1;
+		at = ps_ids_seek(ids, rt_bytes_of(pid, type.size + 1));
+	}
+	return ps_ids_close(ids, &finding->info);
+}
+
+/* ---- the log ---- */
+static bool ids_of_record(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct listing *listing = arg;
+	struct ps_record record;
+	struct ps_event event;
+	struct rt_bytes type, id;
+	(void)offset;
+	if (ps_record_peek(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND) {
+		ac_pid_split(record.pid, &type, &id);
+		/* A refusal that was kept makes no entity. */
+		if (sh_find_covers(listing->finding, type, id) &&
+			ps_record_begin(bytes, &record) == RT_OK &&
+			ps_record_step(&record.events, &event) == 1) {
+			(void)ids_add(listing, type, id);
+		}
+	}
+	return true;
+}
+
+rt_err sh_find_ids(struct sh_finding *finding, struct ps_store *store)
+{
+	const char *after = finding->search->after;
+	size_t type_size = strcspn(after, "/");
+	struct listing listing = {
+		finding, sh_find_hit_new((const struct rt_bytes[4]){rt_bytes_of(after, type_size),
+				 rt_bytes_str(after + type_size + (after[type_size] == '/'))})};
+	/* Before the index is opened, which then has at least so much. */
+	uint64_t indexed = ps_store_index_watermark(store, finding->shard);
+	rt_err err = ids_of_index(&listing, store);
+	if (err == RT_OK && indexed < finding->committed) {
+		err = ps_store_read(store, finding->shard, indexed + 1, finding->committed,
+			ids_of_record, &listing, &finding->info);
+	}
+	free(listing.after);
+	return err;
+}

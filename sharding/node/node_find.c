@@ -1,0 +1,300 @@
+#include "sharding/node/node_find.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/guard.h"
+#include "proto/position.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+#include "sharding/find/find.h"
+#include "sharding/node/node_core.h"
+
+#define STEP_LOOKS  262144u /* records of all shards */
+#define LEAST_LOOKS 64u     /* of one */
+#define READS_MAX   2u      /* here at a time: loads of entities share the readers */
+#define PATIENCE_MS 3000u   /* with other nodes */
+#define FROM_END    UINT64_MAX
+
+struct part {
+	struct ac_call call; /* first */
+	struct rt_post back;
+	struct step *step;
+	uint64_t committed; /* here; 0: another node is asked */
+	char id[12];
+	uint8_t *payload; /* NULL: nothing is left of the shard */
+	Troupe__Find__Found *found;
+	Troupe__Find__Missed missed;
+	size_t taken; /* of its hits */
+};
+
+struct step {
+	struct rt_post begin;
+	struct sh_node *node;
+	struct ac_call *call;
+	Troupe__Find__Search *search;
+	bool by_text;
+	uint64_t *upto; /* of each shard: from there back nothing has been looked at */
+	struct part *parts;
+	uint32_t begun, reads, under_way;
+};
+
+bool sh_node_is_find(const struct ac_call *call)
+{
+	return sh_find_is_call(&call->in) && rt_bytes_equal(call->in.id, rt_bytes_str(SH_FIND_ALL));
+}
+
+/* ---- the answer ---- */
+static Troupe__Find__Hit *part_head(const struct part *part)
+{
+	return part->found != NULL && part->taken < part->found->n_hits
+		       ? part->found->hits[part->taken]
+		       : NULL;
+}
+
+/* NULL: no hit is left. */
+static struct part *step_first(const struct step *step)
+{
+	struct part *first = NULL;
+	for (uint32_t i = 0; i < step->node->shard_count; i++) {
+		const Troupe__Find__Hit *hit = part_head(&step->parts[i]);
+		const Troupe__Find__Hit *best = first == NULL ? NULL : part_head(first);
+		if (hit != NULL &&
+			(best == NULL || (step->by_text ? hit->time_ms > best->time_ms
+							: sh_find_compare(hit, best) < 0))) {
+			first = &step->parts[i];
+		}
+	}
+	return first;
+}
+
+/* The time back to which all shards have been read. Older hits wait for a later step, since a newer
+ * one may still be found. */
+static uint64_t step_horizon(const struct step *step)
+{
+	uint64_t horizon_ms = 0;
+	for (uint32_t i = 0; i < step->node->shard_count; i++) {
+		const Troupe__Find__Found *found = step->parts[i].found;
+		if (found != NULL && found->left > 0 && found->back_to_ms > horizon_ms) {
+			horizon_ms = found->back_to_ms;
+		}
+	}
+	return horizon_ms;
+}
+
+static void step_move_back(struct step *step, Troupe__Find__Found *all)
+{
+	for (uint32_t i = 0; i < step->node->shard_count; i++) {
+		const Troupe__Find__Found *found = step->parts[i].found;
+		const Troupe__Find__Hit *waits = part_head(&step->parts[i]);
+		step->upto[i] = waits != NULL ? waits->offset : found != NULL ? found->left : 0;
+		all->left += step->upto[i];
+		all->looked += found != NULL ? found->left + found->looked - step->upto[i] : 0;
+		if (waits != NULL && waits->time_ms > all->back_to_ms) {
+			all->back_to_ms = waits->time_ms;
+		}
+	}
+	all->back_to_ms = all->back_to_ms == UINT64_MAX ? 0 : all->back_to_ms;
+	all->more = all->left > 0;
+}
+
+static void step_answer(struct step *step)
+{
+	uint32_t shards = step->node->shard_count;
+	size_t room = PR_POSITION_MAX(shards) + PS_PID_MAX;
+	Troupe__Find__Hit *hits[SH_FIND_HITS];
+	Troupe__Find__Missed *missed[SH_SHARDS_MAX];
+	Troupe__Find__Found all = TROUPE__FIND__FOUND__INIT;
+	struct part *first;
+	all.hits = hits;
+	all.missed = missed;
+	all.next = RT_MUST(calloc(1, room));
+	all.back_to_ms = step_horizon(step);
+	while ((first = step_first(step)) != NULL && all.n_hits < step->search->limit &&
+		part_head(first)->time_ms >= all.back_to_ms) {
+		hits[all.n_hits++] = first->found->hits[first->taken++];
+	}
+	for (uint32_t i = 0; i < shards; i++) {
+		if (step->parts[i].payload != NULL && step->parts[i].found == NULL) {
+			missed[all.n_missed++] = &step->parts[i].missed;
+		}
+	}
+	if (step->by_text) {
+		step_move_back(step, &all);
+		if (all.more) {
+			pr_position_print(step->upto, shards, all.next);
+		}
+	} else if (first != NULL && all.n_hits > 0) {
+		all.more = true;
+		(void)snprintf(all.next, room, "%s/%s", hits[all.n_hits - 1]->type,
+			hits[all.n_hits - 1]->id);
+	}
+	sh_find_answer(step->call, &all);
+	free(all.next);
+}
+
+static void step_end(struct step *step)
+{
+	for (uint32_t i = 0; step->parts != NULL && i < step->node->shard_count; i++) {
+		troupe__find__found__free_unpacked(step->parts[i].found, NULL);
+		free(step->parts[i].missed.why);
+		free(step->parts[i].payload);
+	}
+	troupe__find__search__free_unpacked(step->search, NULL);
+	free(step->parts);
+	free(step->upto);
+	sh_node_answered(step->node, step->call);
+	free(step);
+}
+
+/* ---- the shards ---- */
+static void step_go_on(struct step *step);
+
+static void part_take_answer(struct rt_worker *worker, struct rt_post *post)
+{
+	struct part *part = RT_CONTAINER(post, struct part, back);
+	const struct pr_answer *out = &part->call.out;
+	(void)worker;
+	if (out->code == TROUPE__CODE__CODE_OK) {
+		part->found = pr_guard_unpack(&troupe__find__found__descriptor, NULL, out->payload);
+	}
+	if (part->found == NULL) {
+		struct rt_bytes why = out->code == TROUPE__CODE__CODE_NOT_FOUND
+					      ? rt_bytes_str("its leader is of an older release")
+				      : out->error.size == 0
+					      ? rt_bytes_str("the answer cannot be read")
+					      : out->error;
+		part->missed.why = RT_MUST(strndup((const char *)why.data, why.size));
+	}
+	ac_call_clear(&part->call);
+	part->step->under_way--;
+	part->step->reads -= part->committed > 0 ? 1 : 0;
+	step_go_on(part->step);
+}
+
+/* Any thread. */
+static void part_answered(struct ac_call *call)
+{
+	struct part *part = (struct part *)call;
+	part->back = (struct rt_post){.run = part_take_answer};
+	rt_worker_post_always(rt_system_worker(part->step->node->system, 0), &part->back);
+}
+
+static void part_was_read(struct ac_host *host, struct ac_call *call)
+{
+	(void)host;
+	part_answered(call);
+}
+
+static void step_go_on(struct step *step)
+{
+	struct sh_node *node = step->node;
+	while (step->begun < node->shard_count && step->reads < READS_MAX) {
+		struct part *part = &step->parts[step->begun++];
+		if (part->payload != NULL && part->committed > 0) {
+			step->reads++;
+			sh_find_shard(sh_region_host(node->regions[0]), part->committed,
+				&part->call, part_was_read);
+		}
+	}
+	if (step->under_way == 0) {
+		step_answer(step);
+		step_end(step);
+	}
+}
+
+static void part_begin(struct step *step, uint32_t shard, uint64_t now_ms)
+{
+	struct part *part = &step->parts[shard];
+	Troupe__Find__Search *search = step->search;
+	part->step = step;
+	part->payload = RT_MUST(malloc(troupe__find__search__get_packed_size(search) + 1));
+	troupe__find__missed__init(&part->missed);
+	part->missed.shard = shard;
+	part->missed.why = NULL;
+	(void)snprintf(part->id, sizeof(part->id), "%u", shard);
+	part->call = (struct ac_call){
+		.in = {.kind = TROUPE__KIND__KIND_QUERY,
+			.type = rt_bytes_str(SH_FIND_TYPE),
+			.id = rt_bytes_str(part->id),
+			.payload = rt_bytes_of(
+				part->payload, troupe__find__search__pack(search, part->payload))},
+		.deadline_ms = now_ms + PATIENCE_MS,
+		.done = part_answered,
+		.shard = shard};
+	step->under_way++;
+	if (part->committed == 0) {
+		sh_node_submit(step->node, &part->call);
+	}
+}
+
+/* Each shard gives the same share of what is left of it, so they go back in time together. */
+static void step_divide(struct step *step, uint64_t now_ms)
+{
+	struct sh_node *node = step->node;
+	uint64_t *upto = step->upto;
+	double left = 0;
+	for (uint32_t i = 0; i < node->shard_count; i++) {
+		/* Pairs with the release store of the region: records up to here can be read. */
+		uint64_t here = atomic_load_explicit(&node->committed[i], memory_order_acquire);
+		upto[i] = upto[i] == FROM_END && here > 0 ? here : upto[i];
+		step->parts[i].committed = upto[i] <= here ? here : 0;
+		left += upto[i] == FROM_END ? 0 : (double)upto[i];
+	}
+	for (uint32_t i = 0; i < node->shard_count; i++) {
+		if (upto[i] > 0) {
+			double share = upto[i] == FROM_END ? 1.0 / node->shard_count
+							   : (double)upto[i] / left;
+			step->search->upto = upto[i];
+			step->search->looks = LEAST_LOOKS + (uint32_t)(share * STEP_LOOKS);
+			part_begin(step, i, now_ms);
+		}
+	}
+}
+
+/* False: the call has failed. */
+static bool step_read(struct step *step)
+{
+	uint32_t shards = step->node->shard_count;
+	step->search = sh_find_read(step->call);
+	if (step->search == NULL) {
+		return false;
+	}
+	step->by_text = step->search->text[0] != '\0';
+	step->upto = RT_MUST(calloc(shards, sizeof(*step->upto)));
+	for (uint32_t i = 0; i < shards; i++) {
+		step->upto[i] = FROM_END;
+	}
+	if (!step->by_text || step->search->after[0] == '\0') {
+		return true;
+	}
+	if (!pr_position_parse(step->search->after, step->upto, shards)) {
+		ac_call_fail(step->call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field after: expected `next` of this search");
+		return false;
+	}
+	step->search->after[0] = '\0';
+	return true;
+}
+
+static void step_begin(struct rt_worker *worker, struct rt_post *post)
+{
+	struct step *step = RT_CONTAINER(post, struct step, begin);
+	if (!step_read(step)) {
+		step_end(step);
+		return;
+	}
+	size_t size = step->node->shard_count * sizeof(*step->parts);
+	step->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
+	step_divide(step, rt_worker_now_ms(worker));
+	step_go_on(step);
+}
+
+void sh_node_answer_find(struct sh_node *node, struct ac_call *call)
+{
+	struct step *step = RT_MUST(malloc(sizeof(*step)));
+	*step = (struct step){.begin.run = step_begin, .node = node, .call = call};
+	rt_worker_post_always(rt_system_worker(node->system, 0), &step->begin);
+}
