@@ -54,6 +54,7 @@ bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
 	const struct pr_call *in = &call->in;
 	if (client == NULL ||
 		(in->kind != TROUPE__KIND__KIND_QUERY && in->kind != TROUPE__KIND__KIND_EVENTS &&
+			in->kind != TROUPE__KIND__KIND_STATE &&
 			in->kind != TROUPE__KIND__KIND_FEED)) {
 		return false;
 	}

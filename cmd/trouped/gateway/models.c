@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/position.h"
@@ -11,20 +12,22 @@
 #include "runtime/base/assert.h"
 #include "sharding/shard.h"
 
-/* A verb of projections.h; name NULL: of none in particular. */
-static void models_order(struct td_request *request, const char *verb, const char *name)
+/* A verb of projections.h. Takes its fields. */
+static void models_order_with(struct td_request *request, const char *verb, json_t *fields)
 {
+	char *text = RT_MUST(json_dumps(fields, JSON_COMPACT));
 	troupe_http_query(&request->http, "", "", verb, NULL);
 	request->kind = TROUPE__KIND__KIND_PROJECTION;
-	if (name != NULL) {
-		struct pr_text text = {0};
-		pr_text_str(&text, "{\"projection\":");
-		pr_text_json_string(&text, rt_bytes_str(name));
-		pr_text_str(&text, "}");
-		request->http.payload = rt_bytes_of(
-			rt_arena_copy(&request->arena, text.data, text.size), text.size);
-		pr_text_clear(&text);
-	}
+	request->http.payload =
+		rt_bytes_of(rt_arena_copy(&request->arena, text, strlen(text)), strlen(text));
+	free(text);
+	json_decref(fields);
+}
+
+/* name NULL: of none in particular. */
+static void models_order(struct td_request *request, const char *verb, const char *name)
+{
+	models_order_with(request, verb, json_pack("{s:s*}", "projection", name));
 }
 
 /* What the last order was answered with; NULL: it was refused, and the response says so. */
@@ -171,5 +174,102 @@ void td_models_rebuild_all(struct td_request *request)
 		models_order(request, "rebuild", ac_registry_projection_at(registry, step)->name);
 	} else {
 		models_respond(request, 202, json_pack("{s:i}", "rebuilding", (int)*count));
+	}
+}
+
+/* ---- verbs as they are ---- */
+/* True: the verb has been answered, and that is the response. */
+static bool models_pass_answer(struct td_request *request)
+{
+	json_t *answer = request->in.step == 0 ? NULL : models_take_answer(request);
+	if (answer != NULL) {
+		models_respond(request, 200, answer);
+	}
+	return request->in.step > 0;
+}
+
+static void models_order_by_path(struct td_request *request, json_t *fields)
+{
+	json_object_set_new(fields, "projection", json_string(request->in.path[0]));
+	models_order_with(request, strrchr(request->routed.route->route->path, '/') + 1, fields);
+}
+
+void td_models_standings(struct td_request *request)
+{
+	if (!models_pass_answer(request)) {
+		models_order(request, "list", NULL);
+	}
+}
+
+void td_models_order(struct td_request *request)
+{
+	if (!models_pass_answer(request)) {
+		models_order_by_path(request, json_object());
+	}
+}
+
+void td_models_parked(struct td_request *request)
+{
+	uint64_t limit = 0;
+	if (!models_pass_answer(request) && td_v1_number(request, "limit", INT32_MAX, &limit)) {
+		models_order_by_path(request,
+			limit > 0 ? json_pack("{s:i}", "limit", (int)limit) : json_object());
+	}
+}
+
+void td_models_reset(struct td_request *request)
+{
+	const char *to = troupe_http_parameter(&request->http, "to");
+	const char *clear = troupe_http_parameter(&request->http, "clear");
+	uint64_t time_ms = 0;
+	if (models_pass_answer(request) || !td_v1_time(request, "time", &time_ms)) {
+		return;
+	}
+	if ((to == NULL) == (time_ms == 0)) {
+		troupe_http_invalid(&request->http, "to",
+			"give either to (beginning, end or a position) or time, in the URL");
+	} else if (clear != NULL && strcmp(clear, "true") != 0 && strcmp(clear, "false") != 0) {
+		troupe_http_invalid(&request->http, "clear", "expected true or false");
+	} else {
+		models_order_by_path(request,
+			json_pack("{s:s*, s:o*, s:o*}", "to", to, "time_ms",
+				time_ms > 0 ? json_integer((json_int_t)time_ms) : NULL, "clear",
+				clear != NULL ? json_boolean(clear[0] == 't') : NULL));
+	}
+}
+
+/* NULL: it names none. */
+static json_t *models_read_event(const char *text)
+{
+	static const char *const names[] = {"shard", "offset", "index"};
+	if (strcmp(text, "all") == 0) {
+		return json_pack("{s:b}", "all", 1);
+	}
+	json_t *fields = json_object();
+	for (size_t i = 0; i < 3; i++) {
+		size_t digits = strspn(text, "0123456789");
+		if (digits == 0 || digits > (i == 1 ? 18 : 9) ||
+			text[digits] != (i < 2 ? ':' : '\0')) {
+			json_decref(fields);
+			return NULL;
+		}
+		json_object_set_new(fields, names[i], json_integer(strtoll(text, NULL, 10)));
+		text += digits + 1;
+	}
+	return fields;
+}
+
+void td_models_order_parked(struct td_request *request)
+{
+	if (models_pass_answer(request)) {
+		return;
+	}
+	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
+	json_t *fields = models_read_event(event);
+	if (fields == NULL) {
+		troupe_http_invalid(&request->http, "event",
+			"expected SHARD:OFFSET:INDEX or all in the URL, found \"%s\"", event);
+	} else {
+		models_order_by_path(request, fields);
 	}
 }

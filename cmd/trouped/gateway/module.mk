@@ -5,6 +5,8 @@ cmd_SRCS += \
 	cmd/trouped/gateway/caller.c \
 	cmd/trouped/gateway/client.c \
 	cmd/trouped/gateway/elsewhere.c \
+	cmd/trouped/gateway/entities.c \
+	cmd/trouped/gateway/figures.c \
 	cmd/trouped/gateway/form.c \
 	cmd/trouped/gateway/front.c \
 	cmd/trouped/gateway/gateway.c \

@@ -21,6 +21,34 @@ static const struct troupe_http_field feed_parameters[] = {
 		"of a stream: \"true\" for the event caught-up when all that there was is told"},
 	{0},
 };
+static const struct troupe_http_field state_parameters[] = {
+	{"at", "after the event with this sequence number"},
+	{"time", "after the last event of this time or before, such as 2024-05-17T09:30:00Z"},
+	{0},
+};
+static const struct troupe_http_field find_parameters[] = {
+	{"id", "the beginning of an id"},
+	{"text", "words that one event says; then events are found, the newest first"},
+	{"type", "of one aggregate only"},
+	{"limit", "hits at most, up to 100; 20 when it is not given"},
+	{"after", "where to go on: `next` of the last answer"},
+	{0},
+};
+static const struct troupe_http_field parked_parameters[] = {
+	{"limit", "events at most; 100 when it is not given"},
+	{0},
+};
+static const struct troupe_http_field reset_parameters[] = {
+	{"to", "\"beginning\", \"end\" or a position"},
+	{"time", "instead: the first event of this time or later, such as 2024-05-17T09:30:00Z"},
+	{"clear",
+		"whether the tables are emptied first; \"true\" for the beginning, else \"false\""},
+	{0},
+};
+static const struct troupe_http_field which_parameters[] = {
+	{"event", "SHARD:OFFSET:INDEX of one, or \"all\""},
+	{0},
+};
 
 #define ROUTE(verb, where, what) \
 	.route.method = (verb), .route.path = (where), .route.about = (what)
@@ -52,6 +80,10 @@ const struct td_native td_natives[] = {
 		.handle = td_v1_query, V1, .any_parameters = true},
 	{ROUTE("GET", "/v1/{type}/{id}/events", "The events of an entity."), .handle = td_v1_events,
 		V1, .gives = "Events", .route.parameters = events_parameters},
+	{ROUTE("GET", "/v1/{type}/{id}", "The state of an entity, now or as it was."),
+		.handle = td_v1_state, V1, .yields = true, .route.parameters = state_parameters},
+	{ROUTE("GET", "/v1/find", "Entities by their ids, or by what their events say."),
+		.handle = td_v1_find, V1, .yields = true, .route.parameters = find_parameters},
 	{ROUTE("GET", "/v1/feed", "The events of all entities; as server-sent events too."),
 		.handle = td_v1_feed, V1, .gives = "Events", .route.parameters = feed_parameters},
 	{ROUTE("GET", "/v1/views/{view}/{query}",
@@ -74,6 +106,28 @@ const struct td_native td_natives[] = {
 	{ROUTE("POST", "/models/{name}/rebuild",
 		 "Builds it anew beside the one that answers, which it replaces then."),
 		.handle = td_models_rebuild, OPERATIONS},
+	{ROUTE("POST", "/models/{name}/abort", "Ends a rebuild; the view stays as it is."),
+		.handle = td_models_order, OPERATIONS, .yields = true},
+	{ROUTE("POST", "/models/{name}/swap-back",
+		 "Puts the view from before the last rebuild in place."),
+		.handle = td_models_order, OPERATIONS, .yields = true},
+	{ROUTE("POST", "/models/{name}/skip",
+		 "Parks the event that it has stopped at, and goes on."),
+		.handle = td_models_order, OPERATIONS, .yields = true},
+	{ROUTE("POST", "/models/{name}/reset", "Lets it go on from elsewhere."),
+		.handle = td_models_reset, OPERATIONS, .yields = true,
+		.route.parameters = reset_parameters},
+	{ROUTE("GET", "/models/{name}/parked", "Events that could not be applied."),
+		.handle = td_models_parked, OPERATIONS, .yields = true,
+		.route.parameters = parked_parameters},
+	{ROUTE("POST", "/models/{name}/redrive", "Applies parked events now."),
+		.handle = td_models_order_parked, OPERATIONS, .yields = true,
+		.route.parameters = which_parameters},
+	{ROUTE("POST", "/models/{name}/drop", "Forgets parked events."),
+		.handle = td_models_order_parked, OPERATIONS, .yields = true,
+		.route.parameters = which_parameters},
+	{ROUTE("GET", "/v1/projections", "All about the projections of this node."),
+		.handle = td_models_standings, OPERATIONS, .yields = true},
 	{ROUTE("GET", "/admin/consumers", "How much of the log each view has read."),
 		.handle = td_models_consumers, OPERATIONS},
 	{ROUTE("POST", "/admin/views/{name}/rebuild", "The same as for a model of that name."),

@@ -12,6 +12,11 @@
 /* First in a handle that needs what workers have declared of a type, maybe at another node ("": of
  * all; NULL: enough is known). True: the cluster is asked, and the handle runs again from step 0. */
 bool td_v1_learns(struct td_request *request, const char *type);
+/* A misspelt type would be one without events. NULL and "" are all; other nodes may know more. */
+bool td_v1_is_type(struct td_request *request, const char *type);
+/* A parameter; 0: it is not given. False: it is something else, and the response says so. */
+bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out);
+bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms);
 void td_v1_command(struct td_request *request);
 void td_v1_query(struct td_request *request);
 void td_v1_events(struct td_request *request);
@@ -22,6 +27,10 @@ void td_v1_view(struct td_request *request);
 void td_v1_cluster(struct td_request *request);
 void td_v1_status(struct td_request *request);
 
+/* ---- entities.c ---- */
+void td_v1_state(struct td_request *request);
+void td_v1_find(struct td_request *request);
+
 /* ---- models.c ---- */
 void td_models_list(struct td_request *request);
 void td_models_consumers(struct td_request *request);
@@ -29,6 +38,12 @@ void td_models_pause(struct td_request *request);
 void td_models_resume(struct td_request *request);
 void td_models_rebuild(struct td_request *request);
 void td_models_rebuild_all(struct td_request *request);
+/* These answer as the verbs of projections.h do. An order's verb is the end of its path. */
+void td_models_standings(struct td_request *request);
+void td_models_parked(struct td_request *request);
+void td_models_order(struct td_request *request);
+void td_models_reset(struct td_request *request);
+void td_models_order_parked(struct td_request *request);
 
 /* ---- health.c ---- */
 void td_health_started(struct td_request *request);

@@ -4,6 +4,7 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "cmd/trouped/gateway/figures.h"
 #include "cmd/trouped/gateway/groups.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/schemas.h"
@@ -250,6 +251,9 @@ static void add_responses(struct document *document, const struct td_route *at)
 		pr_text_str(out, "}}");
 	} else if (at->native != NULL && at->native->gives != NULL) {
 		pr_text_printf(out, "," CONTENT(REF("%s")), at->native->gives);
+	} else if (at->native != NULL && at->native->handle == td_figures_metrics) {
+		pr_text_str(
+			out, ",\"content\":{\"text/plain\":{\"schema\":{\"type\":\"string\"}}}");
 	} else if (openapi_reads(at->route)) {
 		pr_text_str(out, "," CONTENT("{}"));
 	}

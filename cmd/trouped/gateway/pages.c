@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cmd/applications.h"
 #include "cmd/trouped/gateway/groups.h"
 #include "cmd/trouped/gateway/server.h"
 #include "runtime/base/hash.h"
@@ -47,6 +48,27 @@ static const char *pages_type_of(const char *name)
 	return "application/octet-stream";
 }
 
+bool td_pages_have_examples(const struct td_gateway *gateway)
+{
+	const struct ac_registry *registry = gateway->options.registry;
+	bool have = false;
+	for (uint32_t i = 0; !have && i < ac_registry_application_count(registry); i++) {
+		have = cmd_applications_is_example(ac_registry_application_at(registry, i));
+	}
+	return have;
+}
+
+static bool pages_is_of_example(const struct page *page)
+{
+	static const char *const beginnings[] = {
+		"bank.", "calculator.", "example", "gantt.", "notes.", "schedule."};
+	bool is = false;
+	for (size_t i = 0; !is && i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
+		is = strncmp(page->name, beginnings[i], strlen(beginnings[i])) == 0;
+	}
+	return is;
+}
+
 static const struct page *pages_find(const char *path)
 {
 	const char *name = path + 1; /* behind the slash */
@@ -66,7 +88,8 @@ bool td_pages_show(struct td_request *request, const char *path)
 	struct troupe_http *http = &request->http;
 	const struct page *page =
 		(request->gateway->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
-	if (page == NULL) {
+	if (page == NULL ||
+		(pages_is_of_example(page) && !td_pages_have_examples(request->gateway))) {
 		return false;
 	}
 	char tag[24];

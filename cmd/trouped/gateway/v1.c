@@ -10,6 +10,7 @@
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/instant.h"
 
 #define WAIT_MAX_MS 25000u
 
@@ -216,13 +217,24 @@ void td_v1_query(struct td_request *request)
 
 /* ---- events ---- */
 
-/* False: not a number, and said so. */
-static bool v1_number_of(struct td_request *request, const char *name, uint64_t most, uint64_t *out)
+bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out)
 {
 	const char *text = troupe_http_parameter(&request->http, name);
 	*out = 0;
 	if (text != NULL && (!cmd_text_number(text, out) || *out > most)) {
 		troupe_http_invalid(&request->http, name, "expected a number up to %" PRIu64, most);
+		return false;
+	}
+	return true;
+}
+
+bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms)
+{
+	const char *text = troupe_http_parameter(&request->http, name);
+	*out_ms = 0;
+	if (text != NULL && (!rt_instant_parse(text, out_ms) || *out_ms == 0)) {
+		troupe_http_invalid(&request->http, name,
+			"expected a time such as 2024-05-17T09:30:00Z, found \"%s\"", text);
 		return false;
 	}
 	return true;
@@ -281,9 +293,9 @@ void td_v1_events(struct td_request *request)
 		td_v1_page(request);
 		return;
 	}
-	if (v1_number_of(request, "from", UINT64_MAX / 2, &from) &&
-		v1_number_of(request, "limit", UINT32_MAX, &limit) &&
-		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms) &&
+	if (td_v1_number(request, "from", UINT64_MAX / 2, &from) &&
+		td_v1_number(request, "limit", UINT32_MAX, &limit) &&
+		td_v1_number(request, "wait", WAIT_MAX_MS, &wait_ms) &&
 		(wait_ms == 0 || td_request_wait(request, false))) {
 		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 		read.from_seq = from;
@@ -303,8 +315,7 @@ static void v1_follow(struct td_request *request)
 	troupe_http_stream(&request->http, &feed);
 }
 
-/* A misspelt type would be a feed that stays silent. Other nodes may know more types. */
-static bool is_type(struct td_request *request, const char *type)
+bool td_v1_is_type(struct td_request *request, const char *type)
 {
 	return type == NULL || type[0] == '\0' || request->gateway->elsewhere != NULL ||
 	       ac_registry_has_events(request->gateway->options.registry, rt_bytes_str(type));
@@ -326,14 +337,14 @@ void td_v1_feed(struct td_request *request)
 	uint64_t limit = 0, wait_ms = 0;
 	const char *accept = td_request_header(request, "Accept");
 	const char *type = troupe_http_parameter(&request->http, "type");
-	if (td_v1_learns(request, is_type(request, type) ? NULL : type)) {
+	if (td_v1_learns(request, td_v1_is_type(request, type) ? NULL : type)) {
 		return;
 	}
 	if (request->in.step > 0) {
 		td_v1_page(request);
 		return;
 	}
-	if (!is_type(request, type)) {
+	if (!td_v1_is_type(request, type)) {
 		troupe_http_invalid(
 			&request->http, "type", "there is no aggregate \"%s\" here", type);
 		return;
@@ -345,8 +356,8 @@ void td_v1_feed(struct td_request *request)
 		v1_follow(request);
 		return;
 	}
-	if (v1_number_of(request, "limit", UINT32_MAX, &limit) &&
-		v1_number_of(request, "wait", WAIT_MAX_MS, &wait_ms) &&
+	if (td_v1_number(request, "limit", UINT32_MAX, &limit) &&
+		td_v1_number(request, "wait", WAIT_MAX_MS, &wait_ms) &&
 		(wait_ms == 0 || td_request_wait(request, false))) {
 		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 		read.marked = true;

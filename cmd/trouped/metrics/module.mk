@@ -1,6 +1,5 @@
 # cmd/trouped/metrics: what a node counts, for scrapers and for the charts of the console.
 cmd_SRCS += \
-	cmd/trouped/gateway/figures.c \
 	cmd/trouped/metrics/charts.c \
 	cmd/trouped/metrics/exposition.c \
 	cmd/trouped/metrics/families.c \
