@@ -121,6 +121,20 @@ class Browser:
     def press(self, selector, keys):
         self._ask("POST", "/element/%s/value" % self._element(selector), {"text": keys})
 
+    def keys(self, keys: str) -> None:
+        """To whatever has the focus."""
+        actions = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
+        self._ask("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
+
+    def emulate(self, width: int, height: int, dark: bool = False) -> None:
+        """Another screen for the same browser; a narrow one is a phone's."""
+        for name, parameters in (
+                ("setDeviceMetricsOverride",
+                 {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}),
+                ("setEmulatedMedia",
+                 {"features": [{"name": "prefers-color-scheme", "value": "dark" if dark else "light"}]})):
+            self._ask("POST", "/goog/cdp/execute", {"cmd": "Emulation." + name, "params": parameters})
+
     def errors(self):
         return [entry["message"] for entry in self._ask("POST", "/se/log", {"type": "browser"})
                 if entry["level"] in ("SEVERE", "WARNING")]

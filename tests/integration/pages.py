@@ -13,7 +13,7 @@ from browser import Browser  # noqa: E402
 from node import Node  # noqa: E402
 from web import Web  # noqa: E402
 
-PAGES = ["", "schedule.html", "notes.html", "bank.html", "calculator.html", "routes.html"]
+PAGES = ["", "console.html", "schedule.html", "notes.html", "bank.html", "calculator.html", "routes.html"]
 LEG = {"carrier": "ZZ", "flightNumber": 42, "departureAirport": "HNL", "arrivalAirport": "OGG",
        "dayOfOrigin": "2015-01-03", "departure": "2015-01-03T12:00:00Z", "arrival": "2015-01-03T12:40:00Z"}
 # Scrolls through all rotations for some frames; how long those took, sorted, in ms.
@@ -80,7 +80,7 @@ class PagesTest(unittest.TestCase):
                 self.assertTrue(link.startswith(home))
                 with urllib.request.urlopen(link, timeout=60) as answer:  # a stream's header, and no more
                     self.assertEqual(answer.status, 200)
-                if "#" in link:
+                if "#" in link and "console" not in link:
                     self.browser.open(link)
                     self.browser.until("return document.getElementById(arguments[0]) !== null", link.split("#")[1])
 
@@ -90,6 +90,12 @@ class PagesTest(unittest.TestCase):
                 self.browser.open("http://%s:%d/%s" % (*node.http, page))
                 self.browser.until("return document.querySelectorAll('a[href=\"/notes.html\"]').length === 0")
                 self.assertEqual(self.browser.errors(), [])
+            self.browser.open("http://%s:%d/console" % node.http)
+            self.browser.until_text("#nodes", "up")
+            self.assertEqual(self.browser.text("header nav").split(), ["Troupe", "Console", "API"])
+            self.assertEqual(self.browser.errors(), [])
+            with Web(node) as web:
+                self.assertEqual({web.get(path).status for path in ("/bank", "/notes.html", "/gantt.js")}, {404})
         self.open("")
         self.browser.until_text("#applications", "Notes")
 

@@ -120,7 +120,7 @@ class SignedIn(unittest.TestCase):
     def test_an_operator_sees_the_nodes_and_no_business(self) -> None:
         self.sign_in("operator", "operate")
         self.browser.until_text("#nodes", "up")
-        self.assertEqual((self.shown("nav a"), self.shown("#applications a")), (["Troupe", "API"], []))
+        self.assertEqual((self.shown("nav a"), self.shown("#applications a")), (["Troupe", "Console", "API"], []))
         self.open("routes.html")
         self.browser.until_text("#routes", "/v1/status")
         statuses = self.browser.run("""return Promise.all([...document.querySelectorAll("#routes a")]
@@ -132,7 +132,7 @@ class SignedIn(unittest.TestCase):
 
     def test_narrow_rights_show_their_part_and_need_no_feed(self) -> None:
         self.sign_in("tidy", "view notes", "command notebook/notes Delete*")
-        self.assertEqual(self.shown("nav a"), ["Troupe", "Notes", "API"])
+        self.assertEqual(self.shown("nav a"), ["Troupe", "Console", "Notes", "API"])
         self.assertEqual(self.offered("notes.html"), {"Delete"})
         made = self.web.post("/notes", {"subject": "bread"})
         self.browser.until_text("#notes", "bread")

@@ -109,6 +109,8 @@ export function time(ms) {
 // All pages, and of some the application that they are for, one of its routes, and what they read.
 const PAGES = [
 	{page: "/", title: "Troupe"},
+	{page: "/console.html", title: "Console", some: [["operations", "status"], ["operations", "projection ?"],
+		["v1", "events ?/?"], ["v1", "command ?/? ?"], ["v1", "query ?/? ?"]]},
 	{page: "/schedule.html", title: "Schedule", name: "flight", route: "/rotations", groups: ["examples"],
 		rights: ["view schedule/*"]},
 	{page: "/notes.html", title: "Notes", name: "notes", route: "/notes", groups: ["examples"],
@@ -120,8 +122,11 @@ const PAGES = [
 	{page: "/routes.html", title: "API"},
 ];
 
-// Why a page cannot be used; nothing: it can.
-function hindrance({groups = [], rights = []}) {
+// Why a page cannot be used; nothing: it can. Of `some` groups with a right, one is enough.
+function hindrance({groups = [], rights = [], some}) {
+	if (some && !some.some(([group, right]) => serves(group) && may(right))) {
+		return hindrance({groups: [some[0][0]], rights: [some[0][1]]});
+	}
 	const group = groups.find((one) => !serves(one));
 	const right = rights.find((one) => !may(one));
 	return group ? `This node does not serve the routes of the group “${group}”.`

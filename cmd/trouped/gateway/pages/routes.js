@@ -13,7 +13,8 @@ function fieldsOf(body) {
 function answers(path, application) {
 	return application !== "troupe" ? mayRead(application)
 		: path === "/v1/feed" ? may("feed ?/?")
-		: !/^\/(v1|models|admin)\b/.test(path) || may("status");
+		: path === "/v1/find" ? may("events ?/?")
+		: !/^\/(v1|models|admin|metrics)\b/.test(path) || may("status");
 }
 
 function row(path, method, route) {

@@ -1,0 +1,186 @@
+// Controls for the values of a schema of /openapi.json. Each is {element, read}; read gives JSON text, so that
+// no digit is lost, or nothing where the value is left out. What is typed wrong is thrown, with its `control`.
+import {el} from "/common.js";
+import {EXACT, button, field, isObject, options} from "/console-parts.js";
+
+const DEPTH_OPEN = 4; // messages may contain themselves
+
+export class Misfit extends Error {}
+
+function wrong(control, path, expected) {
+	const found = control.value.trim();
+	return Object.assign(new Error(`${path}: expected ${expected}${found ? `, found “${found}”` : ""}.`), {control});
+}
+
+function fits(good, path) {
+	if (!good) {
+		throw new Misfit(`${path || "The JSON"} does not fit the fields.`);
+	}
+}
+
+// ---- plain values ----
+const READ = {
+	integer(typed) {
+		const [, sign, digits] = /^(?:\+|([-−]))?0*(\d+)$/.exec(typed) ?? [];
+		return digits && (sign ? "-" : "") + digits;
+	},
+	number(typed) {
+		const plain = typed.replace("−", "-");
+		return /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(plain) && Number.isFinite(Number(plain)) && String(Number(plain));
+	},
+	any(typed) {
+		try {
+			return JSON.parse(typed) !== undefined && typed;
+		} catch {
+			return false;
+		}
+	},
+};
+const EXPECTED = {integer: "a whole number, digits only", number: "a number such as 1.5", any: "JSON"};
+const HINTS = {integer: "whole number", number: "number", any: "JSON"};
+
+function textControl(schema, {path, required, value}) {
+	fits(value === undefined || typeof value === "string", path);
+	const control = el("textarea", {name: path, rows: 1, placeholder: schema.format === "byte" ? "base64" : "text", ...EXACT}, value);
+	return {control, read: () => control.value || required || value === "" ? JSON.stringify(control.value) : undefined};
+}
+
+function typedControl(kind, {path, required, value}) {
+	const shown = value === undefined ? "" : typeof value === "string" && kind !== "any" ? value : JSON.stringify(value);
+	const control = el(kind === "any" ? "textarea" : "input", {name: path, placeholder: HINTS[kind], ...EXACT});
+	control.value = shown;
+	return {control, read() {
+		const typed = control.value.trim();
+		const text = typed && READ[kind](typed);
+		if (!text && (typed || required)) {
+			throw wrong(control, path, EXPECTED[kind]);
+		}
+		return text || undefined;
+	}};
+}
+
+function choiceControl(values, {path, required, value}) {
+	fits(value === undefined || values.includes(value), path);
+	const control = el("select", {name: path},
+		...options([["", required ? "choose" : "not set"], ...values.map((one) => [JSON.stringify(one), String(one)])], JSON.stringify(value)));
+	return {control, read() {
+		if (required && !control.value) {
+			throw wrong(control, path, "a choice");
+		}
+		return control.value || undefined;
+	}};
+}
+
+function plain(schema, spot) {
+	const {control, read} = schema.enum ? choiceControl(schema.enum.filter((one) => one !== null), spot)
+		: schema.type === "boolean" ? choiceControl([true, false], spot)
+			: schema.type === "string" ? textControl(schema, spot)
+				: typedControl(schema.type in READ ? schema.type : "any", spot);
+	return {element: field(spot.label, control, "line"), read};
+}
+
+// ---- values with parts ----
+const group = (label, ...children) => el("fieldset", null, el("legend", null, label), ...children);
+const focusIn = (element) => element.querySelector("input, select, textarea, button")?.focus();
+const objectText = (entries) => `{${entries.map(([name, text]) => `${JSON.stringify(name)}:${text}`).join(",")}}`;
+
+// Parts that a person adds and removes: make(number, given) is the control of one.
+function several(spot, givens, make, most = Infinity) {
+	const parts = new Set();
+	let made = 0;
+	const more = button("Add", () => focusIn(add()), {"aria-label": `Add to ${spot.path}`});
+	function add(given) {
+		const part = make(made++, given);
+		const remove = () => {
+			parts.delete(part);
+			row.remove();
+			more.hidden = false;
+			more.focus();
+		};
+		const row = el("div", {class: "part"}, part.element, button("Remove", remove, {"aria-label": `Remove from ${spot.path}`}));
+		parts.add(part);
+		more.before(row);
+		more.hidden = parts.size >= most;
+		return row;
+	}
+	const element = group(spot.label, more);
+	givens.forEach((given) => add(given));
+	return {element, readAll: () => [...parts].map((part) => part.read())};
+}
+
+const within = (spot, step, label, value, required = true) =>
+	({...spot, path: (spot.path + step).replace(/^\./, ""), label, value, required, depth: spot.depth + 1});
+
+function list(schema, spot) {
+	fits(spot.value === undefined || Array.isArray(spot.value), spot.path);
+	const {element, readAll} = several(spot, spot.value ?? [],
+		(i, value) => control(schema.items, within(spot, `[${i}]`, `${spot.name} ${i + 1}`, value)));
+	return {element, read() {
+		const texts = readAll();
+		return texts.length > 0 || spot.required || spot.value ? `[${texts.join(",")}]` : undefined;
+	}};
+}
+
+function map(schema, spot) {
+	const {element, readAll} = several(spot, Object.entries(spot.value ?? {}), (i, [name, value] = []) => {
+		const key = el("input", {name: `${spot.path}[${i}].key`, value: name, ...EXACT});
+		const part = control(schema.additionalProperties, within(spot, `[${i}]`, "value", value));
+		return {element: el("div", null, field("key", key, "line"), part.element), read: () => [key.value, part.read(), key]};
+	});
+	return {element, read() {
+		const entries = readAll();
+		const twice = entries.find(([name], i) => entries.findIndex(([other]) => other === name) < i);
+		if (twice) {
+			throw wrong(twice[2], spot.path, "each key once");
+		}
+		return entries.length > 0 || spot.required || spot.value ? objectText(entries) : undefined;
+	}};
+}
+
+function members(schema, spot) {
+	const given = new Map(Object.entries(spot.value ?? {}));
+	fits([...given.keys()].every((name) => Object.hasOwn(schema.properties, name)), spot.path);
+	const parts = Object.entries(schema.properties).map(([name, inner]) => {
+		const required = schema.required?.includes(name) ?? false;
+		return [name, control(inner, {...within(spot, `.${name}`, required ? `${name} (needed)` : name, given.get(name), required), name})];
+	});
+	return {element: el("div", {class: "members"}, ...parts.map(([, part]) => part.element)),
+		read: () => objectText(parts.map(([name, part]) => [name, part.read()]).filter(([, text]) => text !== undefined))};
+}
+
+function message(schema, spot) {
+	if (spot.required && spot.depth < DEPTH_OPEN) {
+		const {element, read} = members(schema, spot);
+		return {element: group(spot.label, element), read};
+	}
+	const {element, readAll} = several(spot, spot.value === undefined ? [] : [spot.value],
+		(i, value) => members(schema, {...spot, value}), 1);
+	return {element, read: () => readAll()[0] ?? (spot.required ? "{}" : undefined)};
+}
+
+// ---- any value ----
+const resolve = (schema, schemas) => schema.$ref ? schemas[schema.$ref.split("/").pop()] : schema;
+
+function orNull(schema, spot) {
+	const part = control({...schema, nullable: false}, {...spot, value: spot.value ?? undefined});
+	const box = el("input", {type: "checkbox", name: `${spot.path} is null`, checked: spot.value === null});
+	return {element: el("div", null, part.element, el("label", {class: "check"}, box, `${spot.name} is null`)),
+		read: () => box.checked ? "null" : part.read()};
+}
+
+function control(given, spot) {
+	const schema = resolve(given, spot.schemas);
+	const parts = schema.additionalProperties ? map : schema.properties && message;
+	if (schema.nullable) {
+		return orNull(schema, spot);
+	}
+	fits(!parts || spot.value === undefined || (isObject(spot.value) && !Array.isArray(spot.value)), spot.path);
+	return (schema.type === "array" ? list : parts || plain)(schema, spot);
+}
+
+// The fields of a whole message, filled with a value. Misfit: they are not described, or cannot show that value.
+export function fieldsOf(given, schemas, value) {
+	const schema = resolve(given, schemas);
+	fits(schema.properties && isObject(value) && !Array.isArray(value), "");
+	return members(schema, {schemas, path: "", depth: 0, value});
+}

@@ -1,0 +1,117 @@
+// How things stand: this node, all nodes, the last hour, the shards.
+import {count, el} from "/common.js";
+import {chart} from "/console-chart.js";
+import {badge, bytes, every, facts, get, lasting, onStatus, plural, redraw} from "/console-parts.js";
+
+const SHARDS_LISTED = 8;
+const sum = (list, name) => list?.reduce((all, one) => all + (one[name] ?? 0), 0);
+
+function figures({store, memory, workers, projections, uptimeMs}) {
+	const lagMs = Math.max(0, ...(projections ?? []).map((one) => one.lagMs ?? 0));
+	return facts([
+		["Up for", uptimeMs !== undefined && lasting(uptimeMs)],
+		["Disk free", store && bytes(store.freeBytes), store?.spaceLow],
+		["Store", store && bytes(store.diskBytes), store?.failed],
+		[`Memory, of ${bytes(memory?.limitBytes || memory?.budgetBytes || 0)}`, memory && bytes(memory.residentBytes)],
+		["Entities awake", workers && count(sum(workers, "entities"))],
+		["Views behind", projections?.length > 0 && `${plural(sum(projections, "lagEvents"), "event")}, ${lasting(lagMs)}`],
+	]);
+}
+
+const isHeard = (nodes, number) => nodes.some((one) => one.node === number && one.reachable);
+const nameOf = (nodes, number) => nodes.find((one) => one.node === number)?.name || `node ${number}`;
+
+// Without a majority there is only what this node knows by itself: no counts, and `linked`.
+function nodeCard(one, groups, self) {
+	const heard = one.node === self || (one.reachable ?? one.linked);
+	const lag = groups && Math.max(0, ...groups.flatMap((group) => group.replicas)
+		.filter((replica) => replica.node === one.node).map((replica) => replica.lag ?? 0));
+	return el("li", {class: "card"},
+		el("div", {class: "title"}, el("strong", null, one.name || `node ${one.node}`,
+			one.node === self ? el("span", {class: "quiet"}, " this one") : null),
+		badge(!heard ? "silent" : one.spaceLow ? "disk full" : one.state, heard && one.state === "up" && !one.spaceLow)),
+		groups ? facts([["Leads", count(one.leaders)], ["Holds", count(one.replicas)],
+			["Behind", plural(lag, "record")], ["Silent for", !heard && one.heardMs > 0 && lasting(one.heardMs), true]]) : null);
+}
+
+// What is the matter with a shard; nothing: it is well.
+function ailment(group, {nodes, replication}) {
+	const copies = group.replicas.filter((replica) => replica.voter && isHeard(nodes, replica.node)).length;
+	const wanted = Math.min(replication, nodes.filter((one) => one.state === "up").length);
+	return !isHeard(nodes, group.leader) ? {kind: "lost", text: "without a leader"}
+		: group.moving ? {kind: "weak", text: "moving"}
+			: copies < wanted && {kind: "weak", text: `with ${copies} of ${wanted} copies`};
+}
+
+function shardRow(group, {nodes}) {
+	const name = (number, more = "") => el("span", {class: isHeard(nodes, number) ? "node" : "node bad"},
+		number ? nameOf(nodes, number) + (isHeard(nodes, number) ? more : " silent") : "none");
+	return el("tr", null, el("td", null, group.name), el("td", null, name(group.leader)),
+		el("td", null, ...group.replicas.flatMap(({node, lag}) => [name(node, lag ? ` −${count(lag)}` : ""), " "])),
+		el("td", {class: "number"}, count(group.commit ?? 0)));
+}
+
+const shardTable = (groups, cluster) => el("table", null,
+	el("thead", null, el("tr", null, ...["Shard", "Leader", "Copies, behind"].map((title) => el("th", null, title)),
+		el("th", {class: "number"}, "Records"))),
+	el("tbody", null, ...groups.map((group) => shardRow(group, cluster))));
+
+function shardMap(cluster) {
+	const ills = cluster.groups.map((group) => ailment(group, cluster));
+	const texts = ills.filter(Boolean).map(({text}) => text);
+	const lost = cluster.groups.filter((group, i) => ills[i].kind === "lost");
+	return [el("p", null, texts.length === 0 ? `All ${count(cluster.shards)} have a leader and their copies.`
+		: `${[...new Set(texts)].map((text) => `${count(texts.filter((one) => one === text).length)} ${text}`).join(", ")}` +
+			`, of ${count(cluster.shards)} and the cluster's own.`),
+	el("div", {class: "shards", "aria-hidden": "true"}, ...ills.map((ill, i) => el("i", {class: ill.kind, title: cluster.groups[i].name}))),
+	lost.length > 0 && shardTable(lost.slice(0, SHARDS_LISTED), cluster)];
+}
+
+function followCharts(place, signal) {
+	const charts = new Map();
+	const wrong = el("p", {class: "bad", hidden: true});
+	place.before(wrong);
+	every(5000, async () => {
+		try {
+			const history = await get("/v1/history");
+			for (const series of history.series.filter(({values}) => values.some((value) => value !== null))) {
+				if (!charts.has(series.name)) {
+					charts.set(series.name, place.appendChild(chart()));
+				}
+				charts.get(series.name).draw(series, history);
+			}
+			wrong.textContent = "";
+		} catch (error) {
+			wrong.textContent = error.message;
+		}
+		wrong.hidden = !wrong.textContent;
+	}, signal);
+}
+
+export function showNow(place, parameters, signal) {
+	const own = el("div", {id: "figures", class: "card"});
+	const nodes = el("ul", {id: "nodes", class: "cards"});
+	const shards = el("div", {id: "shards"});
+	const table = el("div");
+	const all = el("details", {hidden: true, toggle: () => draw()}, el("summary", null, "Every shard"), table);
+	const charts = el("div", {id: "charts", class: "charts"});
+	let status, cluster, why;
+	function draw() {
+		redraw(own, status && figures(status));
+		redraw(nodes, ...((cluster ?? status)?.nodes ?? []).map((one) => nodeCard(one, cluster?.groups, status?.node)));
+		redraw(shards, ...cluster ? shardMap(cluster) : [why && el("p", {class: "bad"}, `The cluster cannot be asked: ${why}`)]);
+		redraw(table, cluster && all.open && shardTable(cluster.groups, cluster));
+		all.hidden = !cluster;
+	}
+	place.append(el("h1", {class: "unseen"}, "Now"), own, el("h2", null, "Nodes"), nodes,
+		el("h2", null, "Shards"), shards, all, el("h2", null, "The last hour of this node"), charts);
+	onStatus((heard) => {
+		status = heard;
+		draw();
+	}, signal);
+	every(2000, async () => {
+		cluster = await get("/v1/cluster").catch((error) => void (why = error.message));
+		draw();
+	}, signal);
+	followCharts(charts, signal);
+}

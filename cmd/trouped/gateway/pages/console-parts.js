@@ -1,0 +1,190 @@
+// What the views of the console share: asking the node, URLs, figures, and asking before a deed.
+import {Refusal, count, el} from "/common.js";
+import {may, recheck, serves} from "/session.js";
+
+// ---- the node ----
+// Has `status` as it was heard last, and an event of that name.
+export const node = new EventTarget();
+export const mayLook = () => serves("operations") && may("status");
+
+export function onStatus(show, signal) {
+	node.addEventListener("status", () => show(node.status), {signal});
+	if (node.status) {
+		show(node.status);
+	}
+}
+
+// Whole numbers beyond 2^53 keep their digits, where the browser can do that.
+export const parse = (text) => JSON.parse(text, (key, value, {source} = {}) =>
+	typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? JSON.rawJSON(source) : value);
+export const isObject = (value) => typeof value === "object" && value !== null && !JSON.isRawJSON?.(value);
+
+export async function call(method, path, {headers, body, patience = 35000} = {}) {
+	let response, text;
+	try {
+		response = await fetch(path, {method, headers, body, signal: AbortSignal.timeout(patience)});
+		text = await response.text();
+	} catch {
+		throw new Error("The node does not answer.");
+	}
+	if (response.status === 401) {
+		recheck();
+	}
+	const answer = response.headers.get("Content-Type")?.includes("json") && text ? parse(text) : null;
+	if (!response.ok) {
+		throw new Refusal(response.status, answer);
+	}
+	return answer;
+}
+
+const query = (parameters = {}) => {
+	const given = Object.entries(parameters).filter(([, value]) => value !== undefined && value !== "");
+	return given.length > 0 ? `?${new URLSearchParams(given)}` : "";
+};
+export const get = (path, parameters) => call("GET", path + query(parameters), {patience: 8000});
+export const post = (path, parameters) => call("POST", path + query(parameters));
+
+export function pathOf(...parts) {
+	if (parts.some((part) => part === "." || part === "..")) {
+		throw new Error("A browser cannot name “.” or “..” in a path: use troupe in a terminal.");
+	}
+	return parts.map((part) => `/${encodeURIComponent(part)}`).join("");
+}
+
+// Now, and again so long after each time, while somebody looks and until the signal.
+export async function every(pause, action, signal) {
+	for (let first = true; !signal?.aborted; first = false) {
+		if (first || !document.hidden) {
+			await action();
+		}
+		await new Promise((done) => setTimeout(done, pause));
+	}
+}
+
+// The aggregates of applications and workers: {schemas, types: Map of name to [{name, command, operation}]}.
+export async function describe() {
+	const {paths, components: {schemas}} = await get("/openapi.json");
+	const types = new Map();
+	for (const operation of Object.values(paths).flatMap(Object.values)) {
+		const [, verb, type, name] = /^(send|query)\.([^.]+)\.(.*)$/.exec(operation.operationId) ?? [];
+		if (verb && type !== "cluster" && type !== "process") {
+			types.set(type, [...types.get(type) ?? [], {name, command: verb === "send", operation}]);
+		}
+	}
+	return {schemas, types: new Map([...types].sort(([a], [b]) => a.localeCompare(b)))};
+}
+
+// ---- URLs ----
+export const link = (view, parameters) => `#${view}${query(parameters).replaceAll("%2F", "/")}`;
+
+// Also to the view that is shown, which is then read again.
+export function go(href) {
+	if (location.hash === href) {
+		dispatchEvent(new Event("hashchange"));
+	} else {
+		location.hash = href;
+	}
+}
+
+// "order/17" or "order|17"; nothing: it is neither.
+export function entityOf(text) {
+	const [, type, id] = /^([^/|\s]+)\s*[/|]\s*(\S+)$/.exec(text?.trim() ?? "") ?? [];
+	return type && {type, id, name: `${type}/${id}`};
+}
+
+// ---- figures ----
+export const plural = (number, word) => `${count(number)} ${word}${number === 1 ? "" : "s"}`;
+
+function scaled(value, steps, digits = 3) {
+	const [size, unit] = steps.findLast(([least]) => Math.abs(value) >= least) ?? steps[0];
+	return (value / size).toLocaleString("en", {maximumSignificantDigits: digits}) + unit;
+}
+export const bytes = (value) => scaled(value, [" B", " KiB", " MiB", " GiB", " TiB"].map((unit, i) => [1024 ** i, unit]));
+export const lasting = (ms) => scaled(ms, [[1, " ms"], [1e3, " s"], [6e4, " min"], [36e5, " h"], [864e5, " days"]], 2);
+export const roughly = (value) => scaled(value, [[1, ""], [1e3, "k"], [1e6, "M"], [1e9, "G"]]);
+
+export function moment(ms) {
+	const then = new Date(ms);
+	return el("time", {datetime: then.toJSON(), title: then.toJSON()},
+		then.toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "medium"}));
+}
+
+// ---- elements ----
+// Names, ids and JSON: a phone is not to improve them.
+export const EXACT = {autocapitalize: "off", autocomplete: "off", autocorrect: "off", spellcheck: "false"};
+export const field = (label, control, kind = "grow") => el("label", {class: kind}, label, control);
+export const button = (label, click, more) => el("button", {type: "button", click, ...more}, label);
+export const options = (values, chosen) => values.map((value) => {
+	const [key, label] = Array.isArray(value) ? value : [value, value];
+	return el("option", {value: key, selected: key === chosen}, label);
+});
+
+export function form(attributes, submitted, ...children) {
+	const submit = (event) => {
+		event.preventDefault();
+		submitted();
+	};
+	return el("form", {...attributes, submit}, ...children);
+}
+
+// Pairs of a name and a value, and a third item that says it is bad. Those without a value are left out.
+export const facts = (pairs) => el("dl", {class: "facts"}, ...pairs
+	.filter(([, value]) => value !== undefined && value !== null && value !== false)
+	.map(([name, value, bad]) => el("div", null, el("dt", null, name), el("dd", {class: bad ? "bad" : null}, value))));
+
+export const badge = (text, good) => el("span", {class: `badge ${good ? "good" : "bad"}`}, text);
+export const code = (value) => el("pre", {class: "data"}, JSON.stringify(value, null, 2));
+
+// Replaces children only if they differ, so that text which somebody selects stays selected.
+export function redraw(parent, ...children) {
+	const next = parent.cloneNode(false);
+	next.append(...children.filter(Boolean));
+	if (!next.isEqualNode(parent)) {
+		parent.replaceChildren(...next.childNodes);
+	}
+}
+
+// Whether the person says yes. The focus begins on no.
+export function confirmed(question, yes, ...details) {
+	return new Promise((done) => {
+		const left = () => dialog.close();
+		const close = () => {
+			removeEventListener("hashchange", left);
+			dialog.remove();
+			done(dialog.returnValue === "yes");
+		};
+		const dialog = el("dialog", {"aria-labelledby": "question", close},
+			el("h2", {id: "question"}, question), ...details,
+			el("div", {class: "buttons"},
+				button("Cancel", left, {id: "no", autofocus: true}),
+				button(yes, () => dialog.close("yes"), {id: "yes", class: "first"})));
+		addEventListener("hashchange", left);
+		document.body.append(dialog);
+		dialog.showModal();
+	});
+}
+
+// A place that says what became of deeds. run(action): the action returns a sentence, or nothing.
+export function outcome() {
+	const element = el("p", {role: "status", class: "outcome"});
+	let busy = false;
+	element.run = async (action) => {
+		if (busy) {
+			return;
+		}
+		busy = true;
+		element.textContent = "";
+		try {
+			element.textContent = await action() ?? "";
+			element.className = "outcome good";
+		} catch (error) {
+			element.textContent = error.message;
+			element.className = "outcome bad";
+		}
+		busy = false;
+		if (element.textContent) {
+			element.scrollIntoView({block: "nearest"});
+		}
+	};
+	return element;
+}

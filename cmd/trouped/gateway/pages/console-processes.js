@@ -1,0 +1,77 @@
+// The process managers of this node, and leaving out an event that one has stopped at.
+import {count, el, showList} from "/common.js";
+import {may, serves} from "/session.js";
+import {EXACT, badge, button, call, confirmed, facts, field, form, get, lasting, onStatus, outcome, pathOf,
+	redraw} from "/console-parts.js";
+
+const maySkip = (name) => serves("v1") && may(`process ${name}`);
+
+// A node tells them for each of its threads.
+function processesOf(status) {
+	const all = new Map();
+	for (const part of (status.workers ?? []).flatMap((worker) => worker.processes ?? [])) {
+		const sum = all.get(part.name);
+		all.set(part.name, !sum ? part : {...sum,
+			...Object.fromEntries(["shards", "events", "orders", "refused", "underWay"].map((key) => [key, sum[key] + part[key]])),
+			behindMs: Math.max(sum.behindMs, part.behindMs), haltedAt: [...sum.haltedAt, ...part.haltedAt],
+			halted: sum.halted || part.halted, triesAgain: sum.triesAgain || part.triesAgain});
+	}
+	return [...all.values()].sort((a, b) => b.haltedAt.length - a.haltedAt.length || a.name.localeCompare(b.name));
+}
+
+const standing = (one) => [
+	el("div", {class: "title"}, el("strong", null, one.name), badge(one.haltedAt.length > 0 ? "stopped" : "running", one.haltedAt.length === 0)),
+	one.halted && el("p", {class: "bad"}, one.halted),
+	one.triesAgain && el("p", {class: "bad"}, `Tries again and again: ${one.triesAgain}`),
+	facts([["Events", count(one.events)], ["Orders", count(one.orders)], ["Refused", count(one.refused)],
+		["Under way", count(one.underWay)], ["Behind", lasting(one.behindMs)], ["Shards", count(one.shards)]])];
+
+// A Skip for a name that nobody has would be taken, and do nothing. Workers may have any name.
+async function checkName(name, status) {
+	if (!processesOf(status).some((one) => one.name === name) && !(status.sessions?.length > 0)) {
+		await get(pathOf("v1", "process", name, "Offsets")).catch((error) => {
+			throw error.status === 404 ? new Error(`There is no process manager “${name}”.`) : error;
+		});
+	}
+}
+
+export function showProcesses(place, parameters, signal) {
+	const list = el("ul", {id: "processes", class: "cards"});
+	const none = el("p", {hidden: true}, "This node runs none.");
+	const said = outcome();
+	let status = {};
+	const skip = (name, event) => said.run(async () => {
+		const [, shard, offset] = /^(\d{1,4})\s*:\s*(\d{1,18})(?::\d+)?$/.exec(event) ?? [];
+		if (!shard) {
+			throw new Error(`Event: expected SHARD:OFFSET, found “${event}”.`);
+		}
+		await checkName(name, status);
+		if (!await confirmed(`${name}: skip the event ${event}?`, "Skip", el("p", null,
+			"What the event would have ordered is never done. If it can be read after all, it is not left out."))) {
+			return "";
+		}
+		await call("POST", pathOf("v1", "process", name, "Skip"),
+			{headers: {"Content-Type": "application/json"}, body: JSON.stringify({shard: Number(shard), offset})});
+		return `${name} is told to skip ${event}.`;
+	});
+	const name = el("input", {id: "process", required: true, value: parameters.name, ...EXACT});
+	const event = el("input", {id: "event", required: true, value: parameters.event, placeholder: "12:345", ...EXACT});
+	const other = el("details", {id: "skip", hidden: !maySkip("?"), open: Boolean(parameters.event)},
+		el("summary", null, "Skip an event by its place"),
+		el("p", {class: "quiet"}, "For one that has stopped on another node, or in a worker."),
+		form(null, () => skip(name.value.trim(), event.value.trim()), field("Process manager", name, "half"),
+			field("Event", event, "half"), el("button", null, "Skip…")));
+	place.append(el("h1", null, "Process managers"), el("p", {class: "quiet"}, "In the shards that this node leads, since its start."),
+		...parameters.event ? [other, said, list] : [said, list, other], none);
+	onStatus((heard) => {
+		status = heard;
+		const all = processesOf(status);
+		none.hidden = all.length > 0;
+		showList(list, all.map((one) => one.name), () => el("li", {class: "card"}, el("div"), el("div", {class: "buttons"})));
+		all.forEach((one, i) => {
+			redraw(list.children[i].firstChild, ...standing(one));
+			showList(list.children[i].lastChild, maySkip(one.name) ? one.haltedAt : [],
+				(at) => button(`Skip ${at}…`, () => skip(one.name, at)));
+		});
+	}, signal);
+}

@@ -1,0 +1,165 @@
+// The projections of this node, and one of them with its orders and its parked events.
+import {count, el, showList} from "/common.js";
+import {may} from "/session.js";
+import {EXACT, badge, button, code, confirmed, every, facts, field, form, get, lasting, link, moment, options, outcome,
+	pathOf, plural, post, redraw, roughly} from "/console-parts.js";
+
+const PARKED_SHOWN = 50;
+const isWell = (one) => ["running", "starting"].includes(one.state) && !one.error;
+const isRebuilt = (one) => typeof one.rebuild === "object" && one.rebuild !== null;
+const hasTables = (one) => one.generation !== undefined;
+const lagOf = ({lagEvents, lagMs}) => lagEvents === null ? "not known"
+	: plural(lagEvents, "event") + (lagEvents > 0 && lagMs ? `, ${lasting(lagMs)}` : "");
+
+// `asks`: what a person is told before it is done.
+const ORDERS = [
+	{verb: "pause", label: "Pause", when: (one) => one.state !== "paused", done: "It is paused."},
+	{verb: "resume", label: "Resume", when: (one) => ["paused", "stopped"].includes(one.state), done: "It goes on."},
+	{verb: "skip", label: "Skip…", when: (one) => one.state === "stopped" || one.heldShards > 0, done: "It goes on.",
+		asks: "The event that it has stopped at is parked, or events go on without the causes that they wait for."},
+	{verb: "rebuild", label: "Rebuild…", when: (one) => !isRebuilt(one), done: "The rebuild has begun.",
+		asks: "A new view is filled from all events. The old one answers until the new one has caught up."},
+	{verb: "abort", label: "Abort the rebuild…", when: isRebuilt, done: "The rebuild is ended.",
+		asks: "What has been rebuilt so far is thrown away. The view stays as it is."},
+	{verb: "swap-back", label: "Swap back…", when: (one) => hasTables(one) && !isRebuilt(one), done: "The old view is in place.",
+		asks: "The view from before the last rebuild answers again, and catches up."},
+];
+
+// Shows them now and every other second; returns a function that does it at once.
+function follow(place, show, signal) {
+	const wrong = place.appendChild(el("p", {role: "alert"}));
+	let asked = 0;
+	async function refresh() {
+		const turn = ++asked;
+		try {
+			const {projections} = await get("/v1/projections");
+			if (turn === asked) {
+				await show(projections);
+				wrong.textContent = "";
+			}
+		} catch (error) {
+			wrong.textContent = error.message;
+		}
+	}
+	every(2000, refresh, signal);
+	return refresh;
+}
+
+export function showProjections(place, parameters, signal) {
+	const list = el("ul", {id: "projections", class: "cards"});
+	const none = el("p", {hidden: true}, "This node runs none.");
+	place.append(el("h1", null, "Projections"));
+	follow(place, (all) => {
+		const needs = (one) => Number(!isWell(one) || one.parked > 0);
+		all.sort((a, b) => needs(b) - needs(a) || a.name.localeCompare(b.name));
+		none.hidden = all.length > 0;
+		showList(list, all.map(({name}) => name), (name) => el("li", null, el("a", {class: "card", href: link("projection", {name})})));
+		all.forEach((one, i) => redraw(list.children[i].firstChild,
+			el("div", {class: "title"}, el("strong", null, one.name), badge(one.state, isWell(one))),
+			facts([["Behind", lagOf(one)], ["Parked", one.parked > 0 && count(one.parked), true],
+				["Rebuild", isRebuilt(one) && "under way"]])));
+	}, signal);
+	place.append(list, none);
+}
+
+// ---- one of them ----
+function rebuildOf({rebuild}) {
+	return !isRebuilt({rebuild}) ? rebuild || null
+		: `${plural(rebuild.done ?? 0, "event")} done${rebuild.leftMs ? `, about ${lasting(rebuild.leftMs)} to go` : ""}`;
+}
+
+const standing = (one) => [one.error && el("p", {class: "trouble"}, one.error), facts([
+	["State", badge(one.state, isWell(one))],
+	["Behind", lagOf(one)],
+	["Applied", one.applied !== undefined && count(one.applied)],
+	["Rate", one.eventsPerSecond !== undefined && `${roughly(one.eventsPerSecond)}/s`],
+	["Parked", hasTables(one) && count(one.parked), one.parked > 0],
+	["Waits for causes", one.heldShards > 0 && plural(one.heldShards, "shard"), true],
+	["Version", one.version],
+	["Generation", one.generation],
+	["Shards here", one.instances > 1 && `${one.shards} of ${one.shardCount}`],
+	["Rebuild", rebuildOf(one)]])];
+
+function resetForm(name, order) {
+	const time = el("input", {id: "reset-time", type: "datetime-local", step: 1});
+	const position = el("input", {id: "reset-position", ...EXACT});
+	const clear = el("input", {id: "reset-clear", type: "checkbox"});
+	const to = el("select", {id: "reset-to", change: () => choose()},
+		...options([["beginning", "the beginning"], ["end", "the end"], ["time", "a time"], ["position", "a position"]]));
+	const fields = {time: field("Your local time", time), position: field("Position", position)};
+	function choose() {
+		for (const [kind, label] of Object.entries(fields)) {
+			label.hidden = !(label.lastChild.required = to.value === kind);
+		}
+		clear.checked = to.value === "beginning";
+	}
+	function submit() {
+		const where = to.value === "time" ? {time: new Date(time.value).toJSON()}
+			: {to: to.value === "position" ? position.value.trim() : to.value};
+		order({verb: "reset", label: "Reset", done: "It goes on from there.", asks: `${name} goes on from ${
+			where.time ?? (to.value === "position" ? where.to : `the ${where.to}`)}. ${clear.checked ? "Its tables are emptied first."
+			: "Its rows stay: events that are passed over are never applied, and those gone through again count twice."}`},
+		{...where, clear: clear.checked});
+	}
+	choose();
+	return el("details", {id: "reset", hidden: true}, el("summary", null, "Go on from elsewhere"),
+		form(null, submit, field("From", to), fields.time, fields.position,
+			el("label", {class: "check"}, clear, "Empty its tables first"), el("button", null, "Reset…")));
+}
+
+function parkedButtons(event, order) {
+	const which = event === "all" ? "All parked events" : `The event ${event}`;
+	const all = event === "all" ? " all" : "";
+	return el("div", {class: "buttons"},
+		button(`Apply${all}…`, () => order({verb: "redrive", label: "Apply", asks: `${which} will be applied now, after events that came later.`,
+			done: ({applied, failed}) => `${count(applied)} applied, ${count(failed)} failed again.`}, {event}), {"data-verb": "redrive"}),
+		button(`Drop${all}…`, () => order({verb: "drop", label: "Drop", asks: `${which} will be missing in the view until it is rebuilt.`,
+			done: ({dropped}) => `${count(dropped)} dropped.`}, {event}), {"data-verb": "drop"}));
+}
+
+function parkedCard({shard, offset, index, type, id, seq, event, timeMs, error, payload}, order) {
+	const name = `${type}/${id} #${seq}`;
+	return el("li", {class: "card"},
+		may(`events ${type}/${id}`) ? el("a", {href: link("entity", {of: `${type}/${id}`, at: seq})}, name) : name,
+		el("div", {class: "when"}, `${event} · `, moment(timeMs)), el("p", {class: "bad"}, error),
+		el("details", null, el("summary", null, "Its data"), code(payload)),
+		parkedButtons(`${shard}:${offset}:${index}`, order));
+}
+
+export function showProjection(place, {name = ""}, signal) {
+	const allowed = may(`projection ${name}`);
+	const about = el("div", {id: "standing", class: "card"});
+	const buttons = el("div", {id: "orders", class: "buttons"});
+	const said = outcome();
+	const order = ({verb, label, asks, done}, parameters) => said.run(async () => {
+		const word = label.replace("…", "");
+		if (asks && !await confirmed(`${name}: ${word.toLowerCase()}?`, word, el("p", null, asks))) {
+			return "";
+		}
+		const answer = await post(pathOf("models", name, verb), parameters);
+		await refresh();
+		return typeof done === "function" ? done(answer) : done;
+	});
+	const reset = resetForm(name, order);
+	const heading = el("h2");
+	const events = el("ul", {id: "parked", class: "cards"});
+	const parked = el("section", {hidden: true}, heading, parkedButtons("all", order), events);
+	place.append(el("h1", null, name));
+	const refresh = follow(place, async (all) => {
+		const one = all.find((each) => each.name === name);
+		if (!one) {
+			throw new Error(`This node runs no projection “${name}”.`);
+		}
+		const page = allowed && one.parked > 0 ? await get(pathOf("models", name, "parked"), {limit: PARKED_SHOWN}) : {parked: []};
+		redraw(about, ...standing(one));
+		showList(buttons, ORDERS.filter(({when}) => allowed && when(one)).map(({verb}) => verb), (verb) => {
+			const given = ORDERS.find((each) => each.verb === verb);
+			return button(given.label, () => order(given), {"data-verb": verb});
+		});
+		reset.hidden = !allowed || !hasTables(one);
+		parked.hidden = page.parked.length === 0;
+		heading.textContent = page.count > page.parked.length ? `Parked: the first ${page.parked.length} of ${count(page.count)}` : "Parked";
+		showList(events, page.parked, (event) => parkedCard(event, order));
+	}, signal);
+	place.append(about, buttons, said, reset, parked);
+}

@@ -1,0 +1,126 @@
+// The console: which view a URL stands for, and above each of them what needs attention.
+import {at, el, showList, time} from "/common.js";
+import {may, serves} from "/session.js";
+import {every, get, link, mayLook, node, plural} from "/console-parts.js";
+import {showEntity} from "/console-entity.js";
+import {showFind} from "/console-find.js";
+import {showNow} from "/console-now.js";
+import {showProcesses} from "/console-processes.js";
+import {showProjection, showProjections} from "/console-projections.js";
+import {showSend} from "/console-send.js";
+
+// Each is shown by show(place, parameters, signal); the signal says that it has been left.
+const VIEWS = [
+	{name: "now", title: "Now", show: showNow, group: "operations", rights: ["status"]},
+	{name: "find", title: "Find", show: showFind, group: "v1", rights: ["events ?/?"]},
+	{name: "entity", tab: "find", show: showEntity, group: "v1", rights: ["events ?/?"]},
+	{name: "send", title: "Send", show: showSend, group: "v1", rights: ["command ?/? ?", "query ?/? ?"]},
+	{name: "projections", title: "Projections", show: showProjections, group: "operations",
+		rights: ["status", "projection ?"]},
+	{name: "projection", tab: "projections", show: showProjection, group: "operations",
+		rights: ["status", "projection ?"]},
+	{name: "processes", title: "Processes", show: showProcesses, group: "operations", rights: ["status"]},
+];
+const isOffered = ({group, rights}) => serves(group) && rights.some(may);
+
+// ---- attention ----
+// Where the console has the buttons for a command. A view may ail on another node only.
+function helpFor(command) {
+	const [, process, event] = /^troupe process skip (\S+) (\d+:\d+)/.exec(command) ?? [];
+	const [, name] = /^troupe projection \S+ (\S+)/.exec(command) ?? [];
+	const view = node.status.projections?.find((one) => one.name === name);
+	return process ? el("a", {href: link("processes", {name: process, event})}, `See to ${process}`)
+		: view && (view.state !== "running" || view.parked > 0 || view.error)
+			? el("a", {href: link("projection", {name})}, `See to ${name}`) : null;
+}
+
+// A sentence ends with the command that helps.
+function trouble(text) {
+	const [, said, command] = /^(.*: )((?:troupe|systemctl) .*)$/s.exec(text) ?? [null, text];
+	return el("p", {class: "trouble"}, said, ...command ? [el("code", null, command), helpFor(command)] : []);
+}
+
+let here;
+let heardMs = 0;
+let silence = "";
+
+function showAttention() {
+	const sentences = node.status?.attention ?? [];
+	const items = silence ? [{silence}] : [];
+	if (here?.name === "now") {
+		items.push(...sentences.map((text) => ({text, helped: trouble(text).children.length})));
+	} else if (sentences.length > 0) {
+		items.push({brief: sentences.length});
+	}
+	if (here?.name === "now" && node.status && items.length === 0) {
+		items.push({});
+	}
+	showList(at("attention"), items, (item) =>
+		item.silence ? el("p", {class: "trouble"}, item.silence)
+			: item.text ? trouble(item.text)
+				: item.brief ? el("a", {class: "trouble", href: link("now")},
+					`${plural(item.brief, "thing")} ${item.brief === 1 ? "needs" : "need"} attention`)
+					: el("p", {class: "calm"}, "Nothing needs attention."));
+}
+
+async function listen() {
+	try {
+		node.status = await get("/v1/status");
+		heardMs = Date.now();
+		silence = "";
+		node.dispatchEvent(new Event("status"));
+	} catch (error) {
+		silence = error.message + (heardMs ? ` What is shown is of ${time(heardMs)}.` : "");
+	}
+	at("live").className = silence ? "off" : "on";
+	at("live").textContent = silence ? "not connected" : "live";
+	showAttention();
+}
+
+// ---- views ----
+let leave;
+
+async function show(event) {
+	const [hash, name, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash);
+	const before = here;
+	const place = el("div");
+	here = name === "" ? VIEWS.find(isOffered) ?? VIEWS[0] : VIEWS.find((view) => view.name === name);
+	leave?.abort();
+	const {signal} = leave = new AbortController();
+	for (const tab of at("tabs").children) {
+		tab.ariaCurrent = tab.hash === link(here?.tab ?? here?.name) ? "page" : null;
+	}
+	at("view").replaceChildren(place);
+	showAttention();
+	try {
+		if (!here || !isOffered(here)) {
+			throw new Error(!here ? `The console has no view “${name}”.`
+				: serves(here.group) ? `This token lacks the right “${here.rights[0].split(" ")[0]}”.`
+					: `This node does not serve the routes of the group “${here.group}”.`);
+		}
+		await here.show(place, Object.fromEntries(new URLSearchParams(query)), signal);
+	} catch (error) {
+		place.append(el("p", {role: "alert"}, error.message));
+	}
+	if (signal.aborted) {
+		return;
+	}
+	const heading = place.querySelector("h1");
+	document.title = `${heading?.textContent ?? "Console"} · Troupe`;
+	place.dataset.shown = hash;
+	if (event && heading && !place.contains(document.activeElement)) {
+		// What had the focus is gone. Who steps through a view stays on the same control.
+		const same = before === here && event.used && place.querySelector(`.step#${event.used}`);
+		heading.tabIndex = -1;
+		scrollTo(0, 0);
+		(same || heading).focus({preventScroll: !same});
+	}
+}
+
+at("tabs").append(...VIEWS.filter((view) => view.title && isOffered(view))
+	.map(({name, title}) => el("a", {href: link(name)}, title)));
+addEventListener("hashchange", () => show({used: document.activeElement.id}));
+if (mayLook()) {
+	every(2000, listen);
+}
+show();
