@@ -5,6 +5,7 @@
 
 #include "actors/projection/runner.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
@@ -19,7 +20,7 @@
 #define LIVE_AGE_MS  100u
 #define BUILD_EVENTS 262144u
 #define BUILD_AGE_MS 2000u
-#define BATCH_BYTES  (32u << 20) /* of payloads */
+#define BATCH_BYTES  (rt_budget(RT_BUDGET_BATCHES) / 4) /* of payloads; four write at a time */
 
 static void runner_view_allocate(struct ac_projection_runner *runner)
 {

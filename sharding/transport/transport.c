@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
@@ -22,7 +23,7 @@
 #include "sharding/transport/transport_parts.h"
 
 #define SILENCE_MS       2000u
-#define QUEUE_BYTES      (64u * 1024u * 1024u)
+#define QUEUE_BYTES      (rt_budget(RT_BUDGET_PEERS) / 6) /* two peers, three lanes */
 #define UNRELEASED_BYTES (32u * 1024u * 1024u)
 #define ACCEPT_AGAIN_MS  100u /* after a failure, most likely of descriptors */
 #define NEVER            UINT64_MAX
