@@ -117,7 +117,8 @@ class Scraped(cluster.ClusterTest):
         nodes = self.start(3, "--roles", "write,view")
         self.prometheus(nodes)
         load = subprocess.Popen([troupe(), "bench", "--url", self.url, "--rate", "200", "--entities", "100",
-                                 "--seconds", "2m", "--keep-going"], stdout=subprocess.DEVNULL)
+                                 "--seconds", "2m", "--keep-going"], stdout=subprocess.DEVNULL,
+                                stderr=subprocess.DEVNULL)
         self.addCleanup(load.wait)
         self.addCleanup(load.terminate)
         queries = [target["expr"].replace("$job", "troupe").replace("$instance", ".*").replace("$__rate_interval", "9s")
@@ -154,7 +155,8 @@ class Scraped(cluster.ClusterTest):
         node = self.add("n1", args=["--roles", "write"])
 
         def lines_after(entities: int) -> set[Any]:
-            run(self, troupe(), "bench", "--url", node.url, "--entities", str(entities), "--seconds", "100ms")
+            run(self, troupe(), "bench", "--url", node.url, "--entities", str(entities), "--seconds", "100ms",
+                "--prefix", "of-%d-" % entities)
             scrape(node)
             return set(scrape(node).samples)
         few = lines_after(10)
