@@ -58,5 +58,9 @@ void cmd_event_add(struct pr_text *line, const struct pr_event *event)
 		pr_text_str(line, ",\"by\":");
 		pr_text_json_string(line, event->by);
 	}
+	if (event->traceparent.size > 0) {
+		pr_text_str(line, ",\"traceparent\":");
+		pr_text_json_string(line, event->traceparent);
+	}
 	pr_text_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
 }

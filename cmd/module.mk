@@ -44,9 +44,9 @@ cmd_SRCS := \
 	cmd/trouped/value.c \
 	cmd/trouped/views/desk.c \
 	cmd/trouped/views/views.c
-cmd_LIBS := -lunistring
+cmd_LIBS := -lunistring -lcurl
 cmd_LISTS := $(addprefix cmd/,troupe/module.mk trouped/gateway/module.mk trouped/guard/module.mk trouped/listener/module.mk \
-	trouped/metrics/module.mk trouped/troubles/module.mk)
+	trouped/metrics/module.mk trouped/traces/module.mk trouped/troubles/module.mk)
 include $(cmd_LISTS)
 
 PROGRAMS += cmd/trouped/trouped

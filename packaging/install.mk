@@ -8,7 +8,7 @@ LIB_BASE    := proto/client/url.c proto/token.c runtime/base/assert.c runtime/ba
 LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/credentials.c \
 	proto/client/flights.c proto/client/nodes.c proto/client/pending.c proto/event_page.c \
 	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/lost.c proto/queue/receiver.c \
-	proto/queue/sequence.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
+	proto/queue/sequence.c proto/trace.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
 # What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its
 # table (proto/client/lines.h). Programs that are linked without it have no tls+tcp.
 LIB_TLS     := proto/client/lines.c proto/client/link.c runtime/base/date.c runtime/base/instant.c \

@@ -17,6 +17,7 @@ enum {
 	REC_REFUSAL,
 	REC_CONTENT,
 	REC_BY,
+	REC_TRACE,
 };
 enum {
 	EV_MANIFEST = 1,
@@ -184,6 +185,9 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_BY:
 		record->by = f->bytes;
 		return record_is_text(f, PS_BY_MAX);
+	case REC_TRACE:
+		record->traceparent = f->bytes;
+		return record_is_text(f, PS_TRACE_MAX);
 	case REC_REFUSAL:
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
@@ -268,11 +272,13 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
-	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_BY) {
+	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_TRACE) {
 		if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
 			record->depends_on = f.bytes;
 		} else if (f.number == REC_BY && record_is_text(&f, PS_BY_MAX)) {
 			record->by = f.bytes;
+		} else if (f.number == REC_TRACE && record_is_text(&f, PS_TRACE_MAX)) {
+			record->traceparent = f.bytes;
 		}
 	}
 }
@@ -369,7 +375,7 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_number_size(head->first_seq) + pr_bytes_size(head->command_id) +
 		      pr_bytes_size(head->answer) + pr_bytes_size(head->depends_on) +
 		      pr_bytes_size(head->refusal) + (head->content == 0 ? 0 : 5) +
-		      pr_bytes_size(head->by);
+		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -417,6 +423,7 @@ uint8_t *ps_record_encode(
 	at = pr_bytes_put(at, REC_REFUSAL, head->refusal);
 	at = put_content(at, head->content);
 	at = pr_bytes_put(at, REC_BY, head->by);
+	at = pr_bytes_put(at, REC_TRACE, head->traceparent);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

@@ -33,6 +33,7 @@ enum ps_kind {
 #define PS_TAGS_MAX       64u  /* per event */
 #define PS_DEPENDS_MAX    1024u
 #define PS_BY_MAX         64u
+#define PS_TRACE_MAX      128u
 #define PS_REFUSAL_MAX    1024u
 #define PS_SEQ_MAX        (UINT64_C(1) << 62)
 
@@ -56,6 +57,7 @@ struct ps_record {
 	struct rt_bytes refusal;    /* why the command was refused; size 0: it was accepted */
 	struct rt_bytes depends_on; /* text; places in other shards' logs that the events rest on */
 	struct rt_bytes by;         /* the name of the token that caused it; size 0: none */
+	struct rt_bytes traceparent; /* text; size 0: the command was in no trace */
 	uint32_t content; /* stands for what the command said; 0: of a record that has none */
 };
 

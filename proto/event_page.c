@@ -20,6 +20,7 @@ enum {
 	EV_DEPENDS_ON,
 	EV_INDEX,
 	EV_BY,
+	EV_TRACEPARENT,
 };
 enum {
 	PAGE_EVENT = 1,
@@ -73,6 +74,8 @@ static bool event_page_field(
 		return pr_field_u32(field, &out->index);
 	case EV_BY:
 		return pr_field_text(field, &out->by);
+	case EV_TRACEPARENT:
+		return pr_field_text(field, &out->traceparent);
 	default:
 		return true;
 	}
@@ -191,7 +194,7 @@ size_t pr_event_body_size(const struct pr_event *event)
 	       pr_bytes_size(event->payload) + pr_number_size(event->time_ms) +
 	       pr_bytes_size(event->command_id) + event->tags.size +
 	       pr_bytes_size(event->depends_on) + pr_number_size(event->index) +
-	       pr_bytes_size(event->by);
+	       pr_bytes_size(event->by) + pr_bytes_size(event->traceparent);
 }
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
@@ -210,7 +213,8 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 	at = tags_put(at, event->tags);
 	at = pr_bytes_put(at, EV_DEPENDS_ON, event->depends_on);
 	at = pr_number_put(at, EV_INDEX, event->index);
-	return pr_bytes_put(at, EV_BY, event->by);
+	at = pr_bytes_put(at, EV_BY, event->by);
+	return pr_bytes_put(at, EV_TRACEPARENT, event->traceparent);
 }
 
 size_t pr_page_rest_size(const struct pr_page *page)

@@ -18,7 +18,7 @@
 #include "runtime/base/err.h"
 
 struct pr_event {
-	struct rt_bytes type, id, manifest, payload, command_id, depends_on, by;
+	struct rt_bytes type, id, manifest, payload, command_id, depends_on, by, traceparent;
 	struct rt_bytes tags; /* as they are packed: walk with pr_event_next_tag */
 	uint64_t seq, offset, time_ms;
 	uint32_t shard, version, index;

@@ -35,6 +35,7 @@ proto_SRCS := \
 	proto/queue/sequence.c \
 	proto/token.c \
 	proto/token_hash.c \
+	proto/trace.c \
 	proto/utf8.c \
 	proto/wire.c
 proto_PROTOS := proto/queue/queue.proto proto/troupe.proto proto/work.proto

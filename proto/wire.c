@@ -6,6 +6,17 @@
 #define ITEM        1u
 #define BATCH_TOKEN 2u
 #define CALL_BY     18u
+#define CALL_TRACE  19u
+
+static bool call_trace(const struct pr_field *field, struct pr_trace *out)
+{
+	struct rt_bytes text;
+	if (!pr_field_text(field, &text)) {
+		return false;
+	}
+	(void)pr_trace_read(text, out);
+	return true;
+}
 
 static bool call_field(const struct pr_field *field, struct pr_call *out)
 {
@@ -46,6 +57,8 @@ static bool call_field(const struct pr_field *field, struct pr_call *out)
 		return pr_field_bool(field, &out->made);
 	case CALL_BY:
 		return pr_field_text(field, &out->by);
+	case CALL_TRACE:
+		return call_trace(field, &out->trace);
 	default:
 		return true;
 	}
@@ -171,7 +184,7 @@ size_t pr_call_body_size(const struct pr_call *call)
 	       pr_number_size(call->after) + pr_bytes_size(call->depends_on) +
 	       pr_bytes_size(call->position) + pr_number_size(call->settled) +
 	       long_size(call->content) + long_size(call->made) + long_size(call->by.size) +
-	       call->by.size;
+	       call->by.size + (call->trace.given ? 3 + PR_TRACE_CHARS : 0);
 }
 
 static size_t wire_answer_size(const struct pr_answer *answer)
@@ -220,8 +233,14 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 		at = pr_varint_put(at, CALL_BY << 3 | PR_WIRE_BYTES);
 		at = pr_varint_put(at, call->by.size);
 		memcpy(at, call->by.data, call->by.size);
+		at += call->by.size;
 	}
-	return at + call->by.size;
+	if (call->trace.given) {
+		at = pr_varint_put(at, CALL_TRACE << 3 | PR_WIRE_BYTES);
+		at = pr_varint_put(at, PR_TRACE_CHARS);
+		at += pr_trace_print(&call->trace, at).size;
+	}
+	return at;
 }
 
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)

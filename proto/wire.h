@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/trace.h"
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
@@ -35,6 +36,7 @@ struct pr_call {
 	bool settled; /* commands: what is decided is kept, be it a refusal */
 	bool made; /* the command id, for this call: it is sent again only until it is answered */
 	uint32_t content; /* commands: what a repeat is known by; 0: name and payload */
+	struct pr_trace trace;
 };
 
 struct pr_answer {

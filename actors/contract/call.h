@@ -45,6 +45,8 @@ struct ac_call {
 		bool limited; /* for the door: BUSY is that of such a limit */
 	} guarded;
 
+	void *span; /* the daemon's, while the call has one */
+
 	/* Private to actors/ and sharding/. */
 	uint64_t hash;
 	uint64_t held_until_ms; /* waits for a leader until then; 0: has not waited yet */

@@ -98,6 +98,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	struct ac_shard *shard = entity->shard;
 	struct ac_host *host = shard->host;
 	char places[PR_PLACES_BYTES];
+	uint8_t trace[PR_TRACE_CHARS];
 	struct ps_record head = {.term = shard->term,
 		.kind = PS_KIND_COMMAND,
 		.time_ms = decision->time_ms,
@@ -109,6 +110,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.refusal = rt_bytes_str(decision->refusal != NULL ? decision->refusal : ""),
 		.content = decision->content,
 		.by = call->in.by,
+		.traceparent = pr_trace_print(&call->in.trace, trace),
 		.depends_on = depends_on(call, places)};
 	if (ps_record_size(&head, decision->events) > PS_RECORD_MAX) {
 		return "the record of one command is over 1 MiB";

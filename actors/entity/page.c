@@ -79,7 +79,8 @@ static struct pr_event page_common(const struct ac_page_row *row)
 		.time_ms = row->record->time_ms,
 		.command_id = row->record->command_id,
 		.depends_on = row->record->depends_on,
-		.by = row->record->by};
+		.by = row->record->by,
+		.traceparent = row->record->traceparent};
 	ac_pid_split(row->record->pid, &event.type, &event.id);
 	return event;
 }

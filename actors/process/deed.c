@@ -79,6 +79,11 @@ struct ac_deed *ac_deed_new(const struct ac_projection_event *event)
 	deed->event.manifest = put_text(&at, event->manifest);
 	deed->event.depends_on = "";
 	deed->event.by = put_text(&at, by);
+	deed->event.traceparent = "";
+	deed->trace.maker = PR_TRACE_PROCESS;
+	if (event->traceparent != NULL && event->traceparent[0] != '\0') {
+		(void)pr_trace_read(rt_bytes_str(event->traceparent), &deed->trace);
+	}
 	deed->event.payload = deed_put_bytes(&at, event->payload);
 	deed->event.command_id = deed_put_bytes(&at, event->command_id);
 	for (size_t i = 0; i < event->tag_count; i++) {
@@ -187,6 +192,7 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 		.command_id = rt_bytes_of(order->id, sizeof(order->id)),
 		.depends_on = rt_bytes_of((const uint8_t *)order->cause, (size_t)cause),
 		.by = rt_bytes_str(deed->event.by),
+		.trace = deed->trace,
 		.settled = true,
 		.content = AC_CONTENT_GIVEN}; /* An upgrade may fill the command in another way. */
 	order->call.done = orders->deeds->answered;

@@ -44,6 +44,7 @@ struct ac_order {
 struct ac_deed {
 	struct ac_projection_event event;
 	struct ac_order *orders, **orders_end; /* whose outcome was not told yet */
+	struct pr_trace trace;                 /* of the event, for its orders */
 	uint32_t count;                        /* of all so far */
 	uint32_t told;                         /* outcomes */
 

@@ -14,8 +14,9 @@
 
 struct ac_projection_event {
 	const char *type, *id, *manifest;
-	const char *depends_on; /* "": nothing */
-	const char *by;         /* "" or NULL: no token */
+	const char *depends_on;  /* "": nothing */
+	const char *by;          /* "" or NULL: no token */
+	const char *traceparent; /* "" or NULL: none */
 	const char *const *tags;
 	size_t tag_count;
 	struct rt_bytes payload, command_id;

@@ -12,6 +12,7 @@
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/role.h"
 #include "cmd/trouped/safety.h"
+#include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/value.h"
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
@@ -104,6 +105,10 @@ static const struct setting settings[] = {
 		"nodes that projections read events from (this one)"},
 	{"log-level", LEVEL, false, AT(log_level), 0, 0, "LEVEL",
 		"debug, info, warn, error or off (info)"},
+	{"otlp", TEXT, false, AT(otlp), 0, 0, "URL",
+		"send spans of traces to this collector, by OTLP over HTTP: http://HOST:4318"},
+	{"otlp-sample", NUMBER, false, AT(otlp_sample), 0, 1000000000, "N",
+		"one in so many requests without a traceparent begins a trace (0: none)"},
 	{"tls", TEXT, false, AT(safety.tls), 0, 0, "auto",
 		"encrypt, with certificates that the cluster makes and renews itself"},
 	{"tls-name", WORDS, false, AT(safety.names), 0, 0, "HOST,...",
@@ -408,9 +413,19 @@ static rt_err config_check_name(const char *name, struct rt_errinfo *info)
 	return RT_OK;
 }
 
+static rt_err config_check_traces(const struct td_config *config, struct rt_errinfo *info)
+{
+	if (config->otlp == NULL && config->otlp_sample != 0) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "otlp-sample: say with --otlp where the spans go");
+	}
+	return config->otlp != NULL ? td_traces_check(config->otlp, info) : RT_OK;
+}
+
 static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 {
 	RT_TRY(check_timing(config, info));
+	RT_TRY(config_check_traces(config, info));
 	RT_TRY(config_check_name(config->name, info));
 	RT_TRY(td_role_check(config, info));
 	return td_address_check(config, info);

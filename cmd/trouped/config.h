@@ -59,6 +59,8 @@ struct td_config {
 	bool listen_anywhere;
 	struct td_config_safety safety;
 	enum rt_log_level log_level;
+	char *otlp; /* where spans go; NULL: none are made */
+	uint64_t otlp_sample;
 
 	char *cluster; /* where other nodes call: given, or the host of the first tcp rpc URL and
 			  its port + 1 (0 stays 0) */

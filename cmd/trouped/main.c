@@ -21,6 +21,7 @@
 #include "cmd/trouped/room.h"
 #include "cmd/trouped/safety.h"
 #include "cmd/trouped/screen.h"
+#include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/views.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/budget.h"
@@ -44,9 +45,10 @@ struct house {
 	struct td_config config;
 	struct td_room room;
 	struct ac_registry *registry;
-	struct sh_node *node;   /* NULL: without the write role */
-	struct td_views *views; /* NULL: without the view role */
-	struct td_keys *keys;   /* NULL: nothing is encrypted */
+	struct sh_node *node;     /* NULL: without the write role */
+	struct td_views *views;   /* NULL: without the view role */
+	struct td_keys *keys;     /* NULL: nothing is encrypted */
+	struct td_traces *traces; /* NULL: no spans are made */
 	struct td_guard *guard;
 	struct td_troubles *troubles;
 	struct td_listener *listener;
@@ -103,7 +105,13 @@ static void house_status(void *arg, struct pr_text *fields, struct pr_text *atte
 	if (keys.status != NULL) {
 		keys.status(keys.arg, fields, attention);
 	}
+	td_traces_status(house->traces, fields);
 	td_room_status(&house->room, fields);
+}
+
+static void house_follow(void *arg, struct ac_call *call)
+{
+	td_traces_follow(((struct house *)arg)->traces, call);
 }
 
 /* The node opens its ports first. So a supervisor sees that it lives, and a port that is taken is
@@ -133,7 +141,10 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 			.left = td_ending_left,
 			.refused = td_ending_refused},
 		.keys = td_keys_of_node(house->keys),
-		.desk = {.answer = house_answer, .status = house_status, .arg = house},
+		.desk = {.answer = house_answer,
+			.status = house_status,
+			.follow = house->traces != NULL ? house_follow : NULL,
+			.arg = house},
 		.last_words = true,
 		.failed = td_ending_failed,
 	};
@@ -158,6 +169,7 @@ static void take_alone(void *arg, struct ac_call *call)
 	td_views_take(house->views, &rest);
 	pr_text_add(&text, (const char *)rest.out.payload.data, rest.out.payload.size - 1);
 	pr_text_str(&text, ",");
+	td_traces_status(house->traces, &text);
 	td_room_status(&house->room, &text);
 	text.data[text.size - 1] = '}';
 	call->heap = NULL;
@@ -172,6 +184,9 @@ static void take_for_views(void *arg, struct ac_call *call)
 {
 	struct house *house = arg;
 	char why[1024];
+	if (house->traces != NULL) {
+		td_traces_follow(house->traces, call);
+	}
 	if (house->node == NULL) {
 		td_keys_take(house->keys, call, take_alone, house);
 		return;
@@ -206,6 +221,7 @@ static uint64_t count_busy(void *arg)
 
 static void ask_node(void *node, struct ac_call *call)
 {
+	call->in.trace.maker = PR_TRACE_NODE;
 	sh_node_submit(node, call);
 }
 
@@ -287,6 +303,8 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.spool_dir = house->config.data,
 		.elsewhere = house->node == NULL ? house->feed : NULL,
 		.uploads = house->loads != NULL ? td_loads_routes(house->loads) : NULL,
+		.traces = house->traces,
+		.no_examples = !house->config.examples,
 		.applications_only = !house->config.general_routes,
 		.connections_max = td_room_http_connections(&house->config),
 	};
@@ -353,7 +371,6 @@ static rt_err make_views(struct house *house, struct rt_errinfo *info)
 		.names = house->config.projections.count > 0 ? house->projections : NULL,
 		.instance = house->instance,
 		.elsewhere = house->config.writes ? NULL : house->feed};
-	name_instance(house);
 	return td_views_new(&options, &house->views, info);
 }
 
@@ -377,12 +394,22 @@ static rt_err wait_for_certificate(struct house *house, struct rt_errinfo *info)
 	return err;
 }
 
+static rt_err open_traces(struct house *house, struct rt_errinfo *info)
+{
+	const struct td_traces_options options = {.url = house->config.otlp,
+		.instance = house->instance,
+		.sample = (uint32_t)house->config.otlp_sample};
+	return options.url != NULL ? td_traces_open(&options, &house->traces, info) : RT_OK;
+}
+
 static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_config *config = &house->config;
 	house->room.config = config;
 	RT_TRY(fill_registry(house, info));
 	RT_TRY(name_projections(house, info));
+	name_instance(house);
+	RT_TRY(open_traces(house, info));
 	RT_TRY(td_keys_open(config, house->feed, &house->keys, info));
 	if (config->views) {
 		RT_TRY(make_views(house, info));
@@ -496,6 +523,7 @@ static void daemon_stop(struct house *house)
 	td_views_free(house->views);
 	td_guard_free(house->guard);
 	td_keys_free(house->keys);
+	td_traces_close(house->traces);
 	ac_registry_free(house->registry);
 }
 

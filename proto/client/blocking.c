@@ -84,10 +84,16 @@ static void blocking_refuse(const struct troupe_call *call, int code, struct tro
 int troupe_client_call(
 	struct troupe_client *client, const struct troupe_call *call, struct troupe_answer *out)
 {
+	return troupe_client_call_traced(client, call, NULL, out);
+}
+
+int troupe_client_call_traced(struct troupe_client *client, const struct troupe_call *call,
+	const char *traceparent, struct troupe_answer *out)
+{
 	*out = (struct troupe_answer){.error = no_text};
 	struct waiter waiter = {
 		PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, .done = false, .out = out};
-	int code = troupe_client_submit(client, call, blocking_wake, &waiter);
+	int code = troupe_client_submit_traced(client, call, traceparent, blocking_wake, &waiter);
 	if (code != TROUPE_OK) {
 		blocking_refuse(call, code, out);
 		return code;

@@ -298,16 +298,30 @@ static int client_accept(struct troupe_client *client, struct pr_pending *pendin
 	return TROUPE_OK;
 }
 
+bool troupe_client_trace(struct troupe_client *client, const char *traceparent)
+{
+	return pr_trace_read(rt_bytes_str(traceparent != NULL ? traceparent : ""), &client->trace);
+}
+
 int troupe_client_submit(struct troupe_client *client, const struct troupe_call *call,
 	troupe_answer_fn *done, void *arg)
 {
+	return troupe_client_submit_traced(client, call, NULL, done, arg);
+}
+
+int troupe_client_submit_traced(struct troupe_client *client, const struct troupe_call *call,
+	const char *traceparent, troupe_answer_fn *done, void *arg)
+{
+	struct pr_trace own = {0};
+	bool named = traceparent != NULL && pr_trace_read(rt_bytes_str(traceparent), &own);
 	uint64_t id[2];
 	int code = pr_pending_check(call);
 	if (code != TROUPE_OK) {
 		return code;
 	}
 	client_make_id(client, id);
-	return client_accept(client, pr_pending_new(call, id), call->timeout_ms, done, arg);
+	return client_accept(client, pr_pending_new(call, named ? &own : &client->trace, id),
+		call->timeout_ms, done, arg);
 }
 
 void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,

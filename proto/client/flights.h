@@ -61,6 +61,7 @@ struct troupe_client {
 	uint32_t queue_max, timeout_ms, flight_count;
 	uint64_t id_salt[2];
 	char token[PR_SHOWN_TOKEN_MAX]; /* "": none */
+	struct pr_trace trace;          /* of calls that name none */
 	nng_aio *kick;
 	pthread_t clock;
 	bool clock_started;

@@ -40,7 +40,8 @@ static bool is_slow(const struct pr_call *call)
 	       (call->kind == TROUPE_VIEW && call->position.size > 0);
 }
 
-struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t id_number[2])
+struct pr_pending *pr_pending_new(
+	const struct troupe_call *call, const struct pr_trace *trace, const uint64_t id_number[2])
 {
 	struct pr_call body = {.type = text_or_empty(call->type),
 		.id = text_or_empty(call->id),
@@ -53,7 +54,8 @@ struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t
 		.stale = call->stale,
 		.after = call->after,
 		.depends_on = text_or_empty(call->depends_on),
-		.position = text_or_empty(call->position)};
+		.position = text_or_empty(call->position),
+		.trace = *trace};
 	return pr_pending_of(body, id_number);
 }
 

@@ -56,7 +56,8 @@ struct pr_wheel {
 
 /* The encoded copy of a call. id_number makes command ids: two random words and a count. NULL: out
  * of memory. The sizes were checked. */
-struct pr_pending *pr_pending_new(const struct troupe_call *call, const uint64_t id_number[2]);
+struct pr_pending *pr_pending_new(
+	const struct troupe_call *call, const struct pr_trace *trace, const uint64_t id_number[2]);
 struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2]);
 
 /* TROUPE_OK, TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE. */

@@ -50,11 +50,13 @@ struct sh_node_keys {
 	void *arg;
 };
 
-/* What the daemon says in the node's place. Either may be NULL; any thread. */
+/* What the daemon says in the node's place. Each may be NULL; any thread. */
 struct sh_node_desk {
 	bool (*answer)(void *arg, struct ac_call *call); /* a CLUSTER call; false: not this one */
 	/* Appends fields, each with a comma behind it, and complaints as strings of a list. */
 	void (*status)(void *arg, struct pr_text *fields, struct pr_text *attention);
+	/* Is shown each call that enters the node here, and may put itself in front of its done. */
+	void (*follow)(void *arg, struct ac_call *call);
 	void *arg;
 };
 

@@ -158,6 +158,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		sh_node_door_take(node, chain);
 		return;
 	}
+	const struct sh_node_desk *desk = &node->options.desk;
 	uint32_t feeds = count_feeds(chain);
 	struct ac_call *first[SH_WORKERS_MAX] = {0}, *last[SH_WORKERS_MAX];
 	for (struct ac_call *call = chain, *next; call != NULL; call = next) {
@@ -165,6 +166,9 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		call->next = NULL;
 		call->heap = NULL;
 		call->out = (struct pr_answer){0};
+		if (desk->follow != NULL) {
+			desk->follow(desk->arg, call);
+		}
 		if (answer_at_once(node, call) || !node_calls_admit(node, call)) {
 			sh_node_return(call);
 			continue;

@@ -92,6 +92,7 @@ static bool check_parameter(struct td_request *request, const char *name, const 
 void td_request_end(struct td_request *request)
 {
 	struct td_client *client = request->client;
+	td_span_end(request);
 	request->gateway->streams -= request->waits ? 1 : 0;
 	if (client != NULL) {
 		client->request = NULL;
@@ -203,7 +204,8 @@ static void request_call(struct td_request *request, uint32_t kind)
 		.id = rt_bytes_str(http->id),
 		.name = rt_bytes_str(http->name),
 		.payload = http->payload,
-		.json = request->json};
+		.json = request->json,
+		.trace = request->traced.trace};
 	if (kind == TROUPE__KIND__KIND_COMMAND) {
 		in->expected = request->terms.asked ? 0 : td_terms_expected(&request->terms);
 		request->terms.asked = true;
@@ -564,6 +566,7 @@ void td_request_begin(struct td_client *client, const char *data, size_t size)
 	struct td_front *front = &request->front;
 	td_front_read(front, &request->arena, data, size);
 	request->path = front->wrong == NULL ? path_of(front->path) : "";
+	td_span_begin(request);
 	request->heads = strcmp(front->method, "HEAD") == 0;
 	if (options->tls != NULL && client->tls == NULL && !options->lenient) {
 		td_request_fail(request, 400, "this port speaks TLS: use https://");

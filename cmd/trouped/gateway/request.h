@@ -17,6 +17,7 @@
 #include "cmd/trouped/gateway/front.h"
 #include "cmd/trouped/gateway/position.h"
 #include "cmd/trouped/gateway/router.h"
+#include "cmd/trouped/gateway/span.h"
 #include "cmd/trouped/gateway/terms.h"
 
 #define TD_BODY_MAX    (512u * 1024u)       /* JSON */
@@ -97,6 +98,7 @@ struct td_request {
 	struct td_stream *stream; /* the response follows the feed; NULL: it does not */
 
 	struct td_places places;
+	struct td_traced traced;
 };
 
 /* A header has come, as td_front_size found it. */

@@ -162,6 +162,17 @@ int troupe_client_call(
 	struct troupe_client *client, const struct troupe_call *call, struct troupe_answer *out);
 void troupe_answer_free(struct troupe_answer *answer);
 
+/* The same two for a call that belongs to a trace. traceparent: of W3C Trace Context, as
+ * "00-TRACE-PARENT-01"; it is kept with the events of a command, and goes on to what they order.
+ * NULL, or one that is not valid: the client's. */
+int troupe_client_submit_traced(struct troupe_client *client, const struct troupe_call *call,
+	const char *traceparent, troupe_answer_fn *done, void *arg);
+int troupe_client_call_traced(struct troupe_client *client, const struct troupe_call *call,
+	const char *traceparent, struct troupe_answer *out);
+/* The trace of all later calls that name none; not while another thread calls. False: it is NULL or
+ * not valid, and they have none. */
+bool troupe_client_trace(struct troupe_client *client, const char *traceparent);
+
 #ifdef __cplusplus
 }
 #endif

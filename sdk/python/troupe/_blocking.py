@@ -74,23 +74,26 @@ class Client:
 
     def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
              expected: int | None = None, depends_on: Positions = "", settled: bool = False,
-             timeout: float | None = None) -> Sent[T]:
+             timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns when its events are durable. Raises `Refused`.
 
         A `command_id` takes effect once, however often it is sent; with `settled` a refusal is final for it too.
         `expected` is the sequence number that the entity must be at (0: new), else `Conflict`. Projections apply
-        what `depends_on` names before this command's events.
+        what `depends_on` names before this command's events. A `traceparent` is kept with them, and goes on to
+        the commands that they cause.
         """
         return self._wait(lambda client: client.send(id, command, command_id=command_id, expected=expected,
-                                                     depends_on=depends_on, settled=settled, timeout=timeout))
+                                                     depends_on=depends_on, settled=settled, timeout=timeout,
+                                                     traceparent=traceparent))
 
     def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
-              timeout: float | None = None) -> T:
+              timeout: float | None = None, traceparent: str | None = None) -> T:
         """Asks the entity `id`. The reply includes every command that was answered before.
 
         With `stale` a node may answer from its own copy, once that has the entity's command at `after`.
         """
-        return self._wait(lambda client: client.query(id, query, stale=stale, after=after, timeout=timeout))
+        return self._wait(lambda client: client.query(id, query, stale=stale, after=after, timeout=timeout,
+                                                      traceparent=traceparent))
 
     @overload
     def state(self, type: type[A], id: str, *, at: int | datetime | None = None, stale: bool = False,

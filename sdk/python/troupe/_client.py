@@ -50,6 +50,11 @@ def _call(type: str, id: str = "", name: str = "", payload: bytes = b"") -> byte
     return wire.text(2, type) + wire.text(3, id) + wire.text(4, name) + wire.blob(5, payload)
 
 
+def _traced(traceparent: str | None) -> bytes:
+    """The node ignores one that is not valid; what could fail a whole message is not sent."""
+    return wire.text(19, traceparent) if traceparent and traceparent.isascii() and len(traceparent) <= 512 else b""
+
+
 def _reading(stale: bool, after: Position | str) -> bytes:
     offsets = offsets_of(after)
     if len(offsets) > 1:
@@ -100,29 +105,30 @@ class AsyncClient:
 
     async def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
                    expected: int | None = None, depends_on: Positions = "", settled: bool = False,
-                   timeout: float | None = None) -> Sent[T]:
+                   timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns when its events are durable. Raises `Refused`.
 
         A `command_id` takes effect once, however often it is sent; with `settled` a refusal is final for it too.
         `expected` is the sequence number that the entity must be at (0: new), else `Conflict`. Projections apply
-        what `depends_on` names before this command's events.
+        what `depends_on` names before this command's events. A `traceparent` is kept with them, and goes on to
+        the commands that they cause.
         """
         if command_id is not None and not command_id:
             raise ValueError("command_id: expected 1 to 64 bytes, found none")
         if expected is not None and expected < 0:
             raise ValueError(f"expected: a sequence number is 0 or more, found {expected}")
         options = (wire.number(7, 0 if expected is None else expected + 1) + wire.text(13, text_of(depends_on))
-                   + wire.number(15, settled) + wire.number(17, command_id is None))
+                   + wire.number(15, settled) + wire.number(17, command_id is None) + _traced(traceparent))
         chosen = command_id.encode() if isinstance(command_id, str) else command_id or os.urandom(16)
         return await self._send(id, command, chosen, options, timeout)
 
     async def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
-                    timeout: float | None = None) -> T:
+                    timeout: float | None = None, traceparent: str | None = None) -> T:
         """Asks the entity `id`. The reply includes every command that was answered before.
 
         With `stale` a node may answer from its own copy, once that has the entity's command at `after`.
         """
-        reply: T = reply_to(query, (await self._query(id, query, stale, after, timeout)).payload)
+        reply: T = reply_to(query, (await self._query(id, query, stale, after, timeout, traceparent)).payload)
         return reply
 
     @overload
@@ -205,10 +211,10 @@ class AsyncClient:
                     Position(answer.shard, answer.offset), command_id, bool(answer.repeated))
 
     async def _query(self, id: str, query: Query[Any], stale: bool = False, after: Position | str = "",
-                     timeout: float | None = None) -> wire.Answer:
+                     timeout: float | None = None, traceparent: str | None = None) -> wire.Answer:
         if not isinstance(query, Query):
             raise TypeError(f"expected a query such as Account.balance(), found {query!r:.80}")
-        body = _call(query.type, id, query.name, query.payload) + _reading(stale, after)
+        body = _call(query.type, id, query.name, query.payload) + _reading(stale, after) + _traced(traceparent)
         return _checked(await self._ask(wire.QUERY, body, timeout, bool(after)), query)
 
     async def _read(self, kind: int, body: bytes, wait: float, insist: bool) -> Page:

@@ -167,6 +167,7 @@ class _Term:
         chosen = command_id(self._key, event, number, self._progress.partings)
         # Settled, and with a fixed content: an upgrade may fill the command in another way.
         options = wire.text(13, str(event.position)) + wire.number(15, 1) + wire.number(16, 1)
+        options += wire.text(19, event.traceparent)
         tries = 0
         while True:
             try:

@@ -64,6 +64,8 @@ class Stored(Generic[T]):
     """In a feed, the position to store once this event is dealt with. From there none is lost; some may come twice."""
     by: str = ""
     """The name of the token that caused it; empty if there was none."""
+    traceparent: str = ""
+    """Of W3C Trace Context: its command in a trace; empty if that was in none."""
 
     @property
     def time(self) -> datetime:

@@ -25,6 +25,8 @@ export interface CallOptions {
   timeoutMs?: number | undefined;
   /** Rejects the call with the signal's reason. A command may take effect all the same. */
   signal?: AbortSignal | undefined;
+  /** Of W3C Trace Context. That of a command is kept with its events, and goes on to the commands that they cause. */
+  traceparent?: string | undefined;
 }
 
 export interface SendOptions extends CallOptions {
@@ -334,11 +336,13 @@ export class Client {
   /** @internal The answer, if it is OK. */
   async call(
     call: Call,
-    { timeoutMs = this.#timeoutMs, signal }: CallOptions,
+    { timeoutMs = this.#timeoutMs, signal, traceparent }: CallOptions,
     waitMs = 0,
     reply?: Schema,
   ): Promise<Answer> {
     checkCall(call);
+    // The node ignores one that is not valid; what could fail a whole batch is not sent.
+    if (traceparent && /^[\t -~]{1,512}$/.test(traceparent)) call = { ...call, traceparent };
     const isSlow = waitMs > 0 || call.after || call.kind === Kind.events || call.kind === Kind.feed;
     const lane = isSlow ? (this.#apart.find(({ isFull }) => !isFull) ?? this.#apart[0]) : this.#batched;
     const answer = await lane.call(call, timeoutOf(timeoutMs), waitMs, signal);

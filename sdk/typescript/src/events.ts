@@ -22,6 +22,8 @@ export interface Envelope extends Context {
   readonly dependsOn: string;
   /** The name of the token that caused it, if there was one. */
   readonly by?: string;
+  /** Of W3C Trace Context: its command in a trace, if that was in one. */
+  readonly traceparent?: string;
 }
 
 /** Any event of an aggregate. A test of `name` tells the compiler what `data` is. */
@@ -63,7 +65,7 @@ export function blankEnvelope() {
 }
 
 function readEvent(from: Reader): RawEvent {
-  const envelope: ReturnType<typeof blankEnvelope> & { by?: string } = blankEnvelope();
+  const envelope: ReturnType<typeof blankEnvelope> & { by?: string; traceparent?: string } = blankEnvelope();
   let payload = "{}";
   while (from.next()) {
     if (from.field === 1) envelope.type = from.text();
@@ -80,6 +82,7 @@ function readEvent(from: Reader): RawEvent {
     else if (from.field === 12) envelope.dependsOn = from.text();
     else if (from.field === 13) envelope.index = from.number;
     else if (from.field === 14) envelope.by = from.text();
+    else if (from.field === 15) envelope.traceparent = from.text();
   }
   return { envelope, payload };
 }

@@ -161,9 +161,10 @@ class Shift {
     const dependsOn = `${cause.shard}:${cause.offset}`;
     // With `content` a repeat is known even if a newer program words it otherwise.
     const call = { ...order, kind: Kind.command, commandId, dependsOn, settled: true, content: 1 };
+    const options = { signal: this.#signal, traceparent: cause.traceparent };
     for (let failures = 0; ; failures++) {
       try {
-        return (await this.client.command(call, commandId.toString("hex"), { signal: this.#signal }, reply)).reply;
+        return (await this.client.command(call, commandId.toString("hex"), options, reply)).reply;
       } catch (error) {
         if (error instanceof BadRequest || error instanceof TooLarge)
           throw new Refused(error.message, { cause: error });

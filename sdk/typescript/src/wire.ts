@@ -69,6 +69,7 @@ export interface Call {
   settled?: boolean;
   content?: number;
   made?: boolean;
+  traceparent?: string | undefined;
 }
 
 export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs = 0): Writer {
@@ -77,7 +78,7 @@ export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs =
   batch.bytes(5, call.payload).bytes(6, call.commandId).number(7, call.expected);
   batch.number(8, call.kind).number(9, !call.binary).number(10, timeoutMs);
   batch.number(11, call.stale).number(12, call.after).bytes(13, call.dependsOn).bytes(14, call.position);
-  batch.number(15, call.settled).number(16, call.content).number(17, call.made);
+  batch.number(15, call.settled).number(16, call.content).number(17, call.made).bytes(19, call.traceparent);
   return batch.end(start);
 }
 

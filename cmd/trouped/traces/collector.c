@@ -1,0 +1,319 @@
+#include "cmd/trouped/traces/collector.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cmd/trouped/traces/otlp.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/text.h"
+
+#define PATH    "/v1/traces"
+#define POST_MS 10000L /* as OpenTelemetry's own exporters */
+#define LOOK_MS 100
+#define TOKEN   "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+/* ---- the URL ---- */
+
+/* NULL: it has none. Give it to curl_free. */
+static char *collector_part(CURLU *url, CURLUPart which)
+{
+	char *part = NULL;
+	return curl_url_get(url, which, &part, 0) == CURLUE_OK ? part : NULL;
+}
+
+static void collector_add_path(CURLU *url)
+{
+	char *path = RT_MUST(collector_part(url, CURLUPART_PATH));
+	size_t size = strlen(path);
+	while (size > 0 && path[size - 1] == '/') {
+		path[--size] = '\0';
+	}
+	bool has = size >= strlen(PATH) && strcmp(path + size - strlen(PATH), PATH) == 0;
+	char *whole = RT_MUST(malloc(size + sizeof(PATH)));
+	snprintf(whole, size + sizeof(PATH), "%s%s", path, has ? "" : PATH);
+	(void)curl_url_set(url, CURLUPART_PATH, whole, 0);
+	free(whole);
+	curl_free(path);
+}
+
+static rt_err collector_read_url(CURLU *url, const char *text, struct rt_errinfo *info)
+{
+	CURLUcode code = curl_url_set(url, CURLUPART_URL, text, 0);
+	char *scheme = collector_part(url, CURLUPART_SCHEME);
+	char *user = collector_part(url, CURLUPART_USER);
+	rt_err err = RT_OK;
+	if (user != NULL || (code != CURLUE_OK && strchr(text, '@') != NULL)) {
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"otlp: a name or password stands in the URL, where other users can read "
+			"it; "
+			"put Authorization into OTEL_EXPORTER_OTLP_HEADERS");
+	} else if (code != CURLUE_OK || scheme == NULL ||
+		   (strcmp(scheme, "http") != 0 && strcmp(scheme, "https") != 0)) {
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"otlp: expected http://HOST:4318 or https://..., found \"%.*s\"",
+			(int)strnlen(text, strcspn(text, "?") < 200 ? strcspn(text, "?") : 200),
+			text);
+	} else {
+		collector_add_path(url);
+	}
+	curl_free(scheme);
+	curl_free(user);
+	return err;
+}
+
+rt_err td_traces_check(const char *url, struct rt_errinfo *info)
+{
+	CURLU *parts = RT_MUST(curl_url());
+	rt_err err = collector_read_url(parts, url, info);
+	curl_url_cleanup(parts);
+	return err;
+}
+
+static rt_err collector_aim(
+	struct td_collector *collector, const char *text, struct rt_errinfo *info)
+{
+	CURLU *url = RT_MUST(curl_url());
+	rt_err err = collector_read_url(url, text, info);
+	if (err == RT_OK) {
+		collector->shown = RT_MUST(collector_part(url, CURLUPART_URL));
+		curl_easy_setopt(collector->easy, CURLOPT_URL, collector->shown); /* copies */
+		collector->shown[strcspn(collector->shown, "?")] = '\0';
+	}
+	curl_url_cleanup(url);
+	return err;
+}
+
+/* ---- the environment ---- */
+
+static char *collector_trimmed(const char *text, size_t size)
+{
+	struct rt_bytes rest = rt_text_trim(rt_bytes_of(text, size));
+	return RT_MUST(strndup(rest.size > 0 ? (const char *)rest.data : "", rest.size));
+}
+
+/* Without blanks around it, to be freed. One that is not set is empty. */
+static char *collector_variable(const char *name)
+{
+	const char *text = getenv(name); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
+	return text == NULL ? RT_MUST(strdup("")) : collector_trimmed(text, strlen(text));
+}
+
+/* The name of the variable for traces if that is set, else of the one for all signals. */
+static const char *collector_either(const char *of_traces, const char *of_all)
+{
+	char *text = collector_variable(of_traces);
+	bool set = text[0] != '\0';
+	free(text);
+	return set ? of_traces : of_all;
+}
+
+typedef void collector_take_fn(struct td_collector *collector, const char *key, const char *value);
+
+/* NULL: it is taken. Else what is wrong, without the value, which may be a secret. */
+static const char *collector_pair(
+	struct td_collector *collector, const char *pair, collector_take_fn *take)
+{
+	const char *equals = strchr(pair, '=');
+	if (equals == NULL) {
+		return "it has no =";
+	}
+	char *key = collector_trimmed(pair, (size_t)(equals - pair));
+	char *escaped = collector_trimmed(equals + 1, strlen(equals + 1));
+	int size = 0;
+	char *value = RT_MUST(curl_easy_unescape(collector->easy, escaped, 0, &size));
+	const char *wrong = key[0] == '\0' || key[strspn(key, TOKEN)] != '\0'
+				    ? "its name is empty, or has a blank, a quote or the like"
+				    : NULL;
+	for (int i = 0; i < size; i++) {
+		if ((unsigned char)value[i] < ' ' || value[i] == 0x7f) {
+			wrong = "its value has a control character";
+		}
+	}
+	if (wrong == NULL) {
+		take(collector, key, value);
+	}
+	curl_free(value);
+	free(escaped);
+	free(key);
+	return wrong;
+}
+
+static rt_err collector_pairs(struct td_collector *collector, const char *name,
+	collector_take_fn *take, struct rt_errinfo *info)
+{
+	char *all = collector_variable(name);
+	const char *wrong = NULL;
+	unsigned number = 0;
+	for (char *rest = all, *pair; wrong == NULL && (pair = strsep(&rest, ",")) != NULL;) {
+		number++;
+		if (rt_text_trim(rt_bytes_str(pair)).size > 0) {
+			wrong = collector_pair(collector, pair, take);
+		}
+	}
+	free(all);
+	return wrong == NULL ? RT_OK
+			     : rt_errinfo_set(info, RT_E_INVAL,
+				       "%s: expected name=value,name=value, but of item %u %s",
+				       name, number, wrong);
+}
+
+static void collector_header(struct td_collector *collector, const char *key, const char *value)
+{
+	size_t size = strlen(key) + strlen(value) + 3;
+	char *line = RT_MUST(malloc(size));
+	snprintf(line, size, "%s: %s", key, value);
+	collector->headers = RT_MUST(curl_slist_append(collector->headers, line));
+	free(line);
+}
+
+/* Each key stands once: the first to be said counts. */
+static void collector_resource(struct td_collector *collector, const char *key, const char *value)
+{
+	struct pr_text *resource = &collector->resource;
+	char field[TD_OTLP_KEY + 4];
+	int size = snprintf(field, sizeof(field), "\n%c%.*s\x12", (int)strnlen(key, TD_OTLP_KEY),
+		(int)TD_OTLP_KEY, key);
+	if (resource->size == 0 ||
+		memmem(resource->data, resource->size, field, (size_t)size) == NULL) {
+		td_otlp_resource_add(
+			resource, &(struct td_attribute){.key = key, .text = rt_bytes_str(value)});
+	}
+}
+
+static rt_err collector_describe(
+	struct td_collector *collector, const char *instance, struct rt_errinfo *info)
+{
+	char *service = collector_variable("OTEL_SERVICE_NAME");
+	collector_resource(collector, "service.name", service);
+	free(service);
+	RT_TRY(collector_pairs(collector, "OTEL_RESOURCE_ATTRIBUTES", collector_resource, info));
+	collector_resource(collector, "service.name", "troupe");
+	collector_resource(collector, "service.version", TROUPE_VERSION);
+	collector_resource(collector, "service.instance.id", instance);
+	return RT_OK;
+}
+
+static rt_err collector_trust(struct td_collector *collector, struct rt_errinfo *info)
+{
+	const char *name = collector_either(
+		"OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE", "OTEL_EXPORTER_OTLP_CERTIFICATE");
+	char *file = collector_variable(name);
+	rt_err err = RT_OK;
+	if (file[0] != '\0' && access(file, R_OK) != 0) {
+		err = rt_errinfo_set(info, RT_E_INVAL, "%s: cannot read \"%.200s\"", name, file);
+	} else if (file[0] != '\0') {
+		curl_easy_setopt(collector->easy, CURLOPT_CAINFO, file);
+		curl_easy_setopt(collector->easy, CURLOPT_CAPATH, NULL);
+	}
+	free(file);
+	return err;
+}
+
+/* ---- life ---- */
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
+static size_t collector_discard(char *data, size_t size, size_t count, void *arg)
+{
+	(void)data;
+	(void)arg;
+	return size * count;
+}
+
+rt_err td_collector_init(struct td_collector *collector, const struct td_traces_options *options,
+	struct rt_errinfo *info)
+{
+	CURLcode code = curl_global_init(CURL_GLOBAL_DEFAULT);
+	if (code != CURLE_OK) {
+		return rt_errinfo_set(info, RT_E_IO, "otlp: %s", curl_easy_strerror(code));
+	}
+	CURL *easy = collector->easy = RT_MUST(curl_easy_init());
+	collector->multi = RT_MUST(curl_multi_init());
+	collector_header(collector, "Content-Type", "application/x-protobuf");
+	collector->headers = RT_MUST(curl_slist_append(collector->headers, "Expect:"));
+	RT_TRY(collector_aim(collector, options->url, info));
+	RT_TRY(collector_pairs(collector,
+		collector_either("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "OTEL_EXPORTER_OTLP_HEADERS"),
+		collector_header, info));
+	RT_TRY(collector_describe(collector, options->instance, info));
+	curl_easy_setopt(easy, CURLOPT_HTTPHEADER, collector->headers);
+	curl_easy_setopt(easy, CURLOPT_USERAGENT, "troupe/" TROUPE_VERSION);
+	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, collector_discard);
+	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, collector->why);
+	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, POST_MS);
+	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* waits for no name to be looked up */
+	return collector_trust(collector, info);
+}
+
+void td_collector_done(struct td_collector *collector)
+{
+	if (collector->easy != NULL) {
+		curl_easy_cleanup(collector->easy);
+		curl_multi_cleanup(collector->multi);
+		curl_slist_free_all(collector->headers);
+		curl_free(collector->shown);
+		curl_global_cleanup();
+	}
+	pr_text_clear(&collector->resource);
+	pr_text_clear(&collector->request);
+}
+
+/* ---- sending ---- */
+
+static CURLcode collector_transfer(struct td_collector *collector)
+{
+	int running = 1;
+	int left = 0;
+	curl_multi_add_handle(collector->multi, collector->easy);
+	while (curl_multi_perform(collector->multi, &running) == CURLM_OK && running > 0) {
+		uint64_t give_up_ms = atomic_load(&collector->give_up_ms);
+		if (give_up_ms != 0 && rt_clock_now_ms() >= give_up_ms) {
+			break;
+		}
+		td_collector_wait(collector, LOOK_MS);
+	}
+	const CURLMsg *message = curl_multi_info_read(collector->multi, &left);
+	CURLcode code = message != NULL ? message->data.result : CURLE_OPERATION_TIMEDOUT;
+	curl_multi_remove_handle(collector->multi, collector->easy);
+	return code;
+}
+
+rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans)
+{
+	struct pr_text *request = &collector->request;
+	long status = 0;
+	request->size = 0;
+	request->failed = false;
+	collector->why[0] = '\0';
+	td_otlp_request(
+		request, rt_bytes_of(collector->resource.data, collector->resource.size), spans);
+	curl_easy_setopt(collector->easy, CURLOPT_POSTFIELDSIZE, (long)request->size);
+	curl_easy_setopt(collector->easy, CURLOPT_POSTFIELDS, request->data);
+	CURLcode code = request->failed ? CURLE_OUT_OF_MEMORY : collector_transfer(collector);
+	if (code != CURLE_OK) {
+		if (collector->why[0] == '\0') {
+			snprintf(collector->why, sizeof(collector->why), "%s",
+				curl_easy_strerror(code));
+		}
+		return RT_E_AGAIN;
+	}
+	curl_easy_getinfo(collector->easy, CURLINFO_RESPONSE_CODE, &status);
+	snprintf(collector->why, sizeof(collector->why), "it answers with HTTP status %ld", status);
+	if (status >= 200 && status < 300) {
+		return RT_OK;
+	}
+	/* No others may be repeated, says OTLP. */
+	return status == 429 || (status >= 502 && status <= 504) ? RT_E_AGAIN : RT_E_PROTO;
+}
+
+void td_collector_wait(struct td_collector *collector, uint32_t ms)
+{
+	curl_multi_poll(collector->multi, NULL, 0, (int)ms, NULL);
+}
+
+void td_collector_wake(struct td_collector *collector)
+{
+	curl_multi_wakeup(collector->multi);
+}

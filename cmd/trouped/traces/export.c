@@ -1,0 +1,170 @@
+#include "cmd/trouped/traces/export.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+#define EVERY_MS     500u
+#define PAUSE_MAX_MS 8000u
+#define CLOSE_MS     1000u
+#define DUE_BYTES    (TD_TRACES_BYTES / 4) /* go without waiting for their time */
+
+void td_export_add(struct td_traces *traces, struct rt_bytes span)
+{
+	struct td_batch *waiting = &traces->waiting;
+	bool due = false;
+	uv_mutex_lock(&traces->lock);
+	if (waiting->size + span.size > TD_TRACES_BYTES) {
+		traces->dropped++;
+	} else {
+		memcpy(waiting->bytes + waiting->size, span.data, span.size);
+		due = waiting->size < DUE_BYTES && waiting->size + span.size >= DUE_BYTES;
+		waiting->size += (uint32_t)span.size;
+		waiting->count++;
+	}
+	uv_mutex_unlock(&traces->lock);
+	if (due) {
+		td_collector_wake(&traces->collector);
+	}
+}
+
+/* Each change is said once. */
+static void export_note(struct td_traces *traces, rt_err err)
+{
+	const struct td_collector *collector = &traces->collector;
+	uv_mutex_lock(&traces->lock);
+	bool failed_before = traces->failing;
+	traces->failing = err != RT_OK;
+	if (err != RT_E_AGAIN) {
+		*(err == RT_OK ? &traces->sent : &traces->dropped) += traces->sending.count;
+		traces->sending.size = traces->sending.count = 0;
+	}
+	uint64_t dropped = traces->dropped;
+	uv_mutex_unlock(&traces->lock);
+	if (err != RT_OK && !failed_before) {
+		rt_log(RT_LOG_WARN, "traces",
+			"cannot send spans to %s: %s. Calls go on; spans may be lost until it "
+			"takes "
+			"them",
+			collector->shown, collector->why);
+	} else if (err == RT_OK && failed_before) {
+		rt_log(RT_LOG_INFO, "traces", "%s takes spans again; %" PRIu64 " are lost so far",
+			collector->shown, dropped);
+	} else if (err == RT_OK && dropped > 0 && !traces->said_full) {
+		rt_log(RT_LOG_WARN, "traces",
+			"spans come faster than %s takes them, and some are dropped: sample fewer",
+			collector->shown);
+	}
+	traces->said_full = traces->said_full || dropped > 0;
+}
+
+/* What could not be sent before goes first. */
+static rt_err export_once(struct td_traces *traces)
+{
+	struct td_batch *sending = &traces->sending;
+	if (sending->count == 0) {
+		struct td_batch empty = *sending;
+		uv_mutex_lock(&traces->lock);
+		*sending = traces->waiting;
+		traces->waiting = empty;
+		uv_mutex_unlock(&traces->lock);
+	}
+	if (sending->count == 0) {
+		return RT_OK;
+	}
+	rt_err err =
+		td_collector_post(&traces->collector, rt_bytes_of(sending->bytes, sending->size));
+	export_note(traces, err);
+	return err;
+}
+
+static bool export_closes(struct td_traces *traces)
+{
+	return atomic_load(&traces->collector.give_up_ms) != 0;
+}
+
+static bool export_is_due(struct td_traces *traces)
+{
+	uv_mutex_lock(&traces->lock);
+	bool due = !traces->failing && traces->waiting.size >= DUE_BYTES;
+	uv_mutex_unlock(&traces->lock);
+	return due || export_closes(traces);
+}
+
+static void export_run(void *arg)
+{
+	struct td_traces *traces = arg;
+	uint32_t pause_ms = EVERY_MS;
+	(void)prctl(PR_SET_NAME, "traces");
+	while (!export_closes(traces)) {
+		uint64_t end_ms = rt_clock_now_ms() + pause_ms;
+		for (uint64_t now_ms;
+			!export_is_due(traces) && (now_ms = rt_clock_now_ms()) < end_ms;) {
+			td_collector_wait(&traces->collector, (uint32_t)(end_ms - now_ms));
+		}
+		if (export_once(traces) == RT_OK) {
+			pause_ms = EVERY_MS;
+		} else if (pause_ms < PAUSE_MAX_MS) {
+			pause_ms *= 2;
+		}
+	}
+	if (traces->sending.count == 0) {
+		(void)export_once(traces); /* what ended during the last post */
+	}
+}
+
+rt_err td_traces_open(
+	const struct td_traces_options *options, struct td_traces **out, struct rt_errinfo *info)
+{
+	struct td_traces *traces = RT_MUST(calloc(1, sizeof(*traces)));
+	int failed = uv_mutex_init(&traces->lock);
+	RT_ASSERT(failed == 0);
+	traces->sample = options->sample;
+	traces->waiting.bytes = RT_MUST(malloc(TD_TRACES_BYTES));
+	traces->sending.bytes = RT_MUST(malloc(TD_TRACES_BYTES));
+	rt_err err = td_collector_init(&traces->collector, options, info);
+	if (err == RT_OK && uv_thread_create(&traces->thread, export_run, traces) != 0) {
+		err = rt_errinfo_set(info, RT_E_NOMEM, "otlp: cannot start a thread");
+	}
+	if (err != RT_OK) {
+		td_traces_close(traces);
+		return err;
+	}
+	traces->started = true;
+	*out = traces;
+	return RT_OK;
+}
+
+void td_traces_close(struct td_traces *traces)
+{
+	if (traces == NULL) {
+		return;
+	}
+	if (traces->started) {
+		atomic_store(&traces->collector.give_up_ms, rt_clock_now_ms() + CLOSE_MS);
+		td_collector_wake(&traces->collector);
+		uv_thread_join(&traces->thread);
+	}
+	td_collector_done(&traces->collector);
+	uv_mutex_destroy(&traces->lock);
+	free(traces->waiting.bytes);
+	free(traces->sending.bytes);
+	free(traces);
+}
+
+void td_traces_status(struct td_traces *traces, struct pr_text *fields)
+{
+	if (traces == NULL) {
+		return;
+	}
+	uv_mutex_lock(&traces->lock);
+	pr_text_printf(fields,
+		"\"traces\":{\"sent\":%" PRIu64 ",\"dropped\":%" PRIu64 ",\"failing\":%s},",
+		traces->sent, traces->dropped, traces->failing ? "true" : "false");
+	uv_mutex_unlock(&traces->lock);
+}

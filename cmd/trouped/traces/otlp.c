@@ -1,0 +1,137 @@
+#include "cmd/trouped/traces/otlp.h"
+
+#include <string.h>
+
+#include "proto/field.h"
+#include "proto/utf8.h"
+#include "runtime/base/clock.h"
+
+#define HEAD_BYTES   11u /* of a tag and a length */
+#define STATUS_ERROR 2u
+
+/* Field numbers of opentelemetry/proto/{trace,common,resource}/v1. */
+enum {
+	REQUEST_RESOURCE_SPANS = 1,
+	RESOURCE_SPANS_RESOURCE = 1,
+	RESOURCE_SPANS_SCOPE_SPANS = 2,
+	RESOURCE_ATTRIBUTE = 1,
+	SCOPE_SPANS_SCOPE = 1,
+	SCOPE_SPANS_SPAN = 2,
+	SCOPE_NAME = 1,
+	SCOPE_VERSION = 2,
+	PAIR_KEY = 1,
+	PAIR_VALUE = 2,
+	VALUE_STRING = 1,
+	VALUE_INT = 3,
+	STATUS_MESSAGE = 2,
+	STATUS_CODE = 3,
+};
+enum {
+	SPAN_TRACE = 1,
+	SPAN_ID = 2,
+	SPAN_PARENT = 4,
+	SPAN_NAME,
+	SPAN_KIND,
+	SPAN_START,
+	SPAN_END,
+	SPAN_ATTRIBUTE,
+	SPAN_STATUS = 15,
+};
+
+static uint8_t *otlp_text(uint8_t *at, unsigned number, struct rt_bytes text, size_t most)
+{
+	text.size = text.size < most ? text.size : most;
+	uint8_t *end = pr_bytes_put(at, number, text);
+	if (!pr_utf8_valid(text)) {
+		for (uint8_t *each = end - text.size; each < end; each++) {
+			*each = *each >= 0x80 || *each == 0 ? '?' : *each;
+		}
+	}
+	return end;
+}
+
+/* What was written from at + HEAD_BYTES up to end becomes a field at `at`. */
+static uint8_t *otlp_close(uint8_t *at, unsigned number, const uint8_t *end)
+{
+	size_t size = (size_t)(end - at) - HEAD_BYTES;
+	uint8_t *body = pr_item_begin(at, number, size);
+	memmove(body, at + HEAD_BYTES, size);
+	return body + size;
+}
+
+static uint8_t *otlp_attribute(uint8_t *at, unsigned number, const struct td_attribute *attribute)
+{
+	if (attribute->text.size == 0 && attribute->number == 0 && !attribute->always) {
+		return at;
+	}
+	uint8_t *value =
+		otlp_text(at + HEAD_BYTES, PAIR_KEY, rt_bytes_str(attribute->key), TD_OTLP_KEY);
+	uint8_t *end = value + HEAD_BYTES;
+	if (attribute->text.size > 0) {
+		end = otlp_text(end, VALUE_STRING, attribute->text, TD_OTLP_TEXT);
+	} else {
+		*end = VALUE_INT << 3 | PR_WIRE_VARINT;
+		end = pr_varint_put(end + 1, attribute->number);
+	}
+	return otlp_close(at, number, otlp_close(value, PAIR_VALUE, end));
+}
+
+static uint8_t *otlp_time(uint8_t *at, unsigned number, uint64_t unix_ns)
+{
+	*at = (uint8_t)(number << 3 | PR_WIRE_64);
+	return rt_put_le(at + 1, unix_ns, 8);
+}
+
+struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t room[TD_OTLP_SPAN])
+{
+	const struct td_span *own = span->span;
+	const struct pr_trace *trace = &own->trace;
+	uint8_t *at = room + HEAD_BYTES;
+	at = pr_bytes_put(at, SPAN_TRACE, rt_bytes_of(trace->id, sizeof(trace->id)));
+	at = pr_bytes_put(at, SPAN_ID, rt_bytes_of(own->id, sizeof(own->id)));
+	if (rt_get_le(trace->parent, sizeof(trace->parent)) != 0) {
+		at = pr_bytes_put(
+			at, SPAN_PARENT, rt_bytes_of(trace->parent, sizeof(trace->parent)));
+	}
+	at = otlp_text(at, SPAN_NAME, span->name, TD_OTLP_TEXT);
+	at = pr_number_put(at, SPAN_KIND, span->kind);
+	at = otlp_time(at, SPAN_START, own->unix_ns);
+	at = otlp_time(at, SPAN_END, own->unix_ns + (rt_clock_now_ns() - own->began_ns));
+	for (const struct td_attribute *each = span->attributes; each->key != NULL; each++) {
+		at = otlp_attribute(at, SPAN_ATTRIBUTE, each);
+	}
+	if (span->failed) {
+		uint8_t *end = otlp_text(at + HEAD_BYTES, STATUS_MESSAGE, span->why, TD_OTLP_TEXT);
+		at = otlp_close(at, SPAN_STATUS, pr_number_put(end, STATUS_CODE, STATUS_ERROR));
+	}
+	return rt_bytes_of(room, (size_t)(otlp_close(room, SCOPE_SPANS_SPAN, at) - room));
+}
+
+void td_otlp_resource_add(struct pr_text *resource, const struct td_attribute *attribute)
+{
+	uint8_t room[TD_OTLP_KEY + TD_OTLP_TEXT + 4 * HEAD_BYTES];
+	uint8_t *end = otlp_attribute(room, RESOURCE_ATTRIBUTE, attribute);
+	pr_text_add(resource, (const char *)room, (size_t)(end - room));
+}
+
+static void otlp_begin(struct pr_text *out, unsigned number, size_t size)
+{
+	uint8_t head[HEAD_BYTES];
+	pr_text_add(out, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
+}
+
+void td_otlp_request(struct pr_text *out, struct rt_bytes resource, struct rt_bytes spans)
+{
+	uint8_t scope[64 + sizeof(TROUPE_VERSION)];
+	uint8_t *end = pr_bytes_put(scope + HEAD_BYTES, SCOPE_NAME, rt_bytes_str("troupe"));
+	end = pr_bytes_put(end, SCOPE_VERSION, rt_bytes_str(TROUPE_VERSION));
+	size_t scope_size = (size_t)(otlp_close(scope, SCOPE_SPANS_SCOPE, end) - scope);
+	size_t size = scope_size + spans.size;
+	otlp_begin(out, REQUEST_RESOURCE_SPANS,
+		pr_bytes_size(resource) + 1 + pr_varint_size(size) + size);
+	otlp_begin(out, RESOURCE_SPANS_RESOURCE, resource.size);
+	pr_text_add(out, (const char *)resource.data, resource.size);
+	otlp_begin(out, RESOURCE_SPANS_SCOPE_SPANS, size);
+	pr_text_add(out, (const char *)scope, scope_size);
+	pr_text_add(out, (const char *)spans.data, spans.size);
+}
