@@ -29,6 +29,7 @@ static void encode_again(const struct ps_record *record, const struct ps_event_o
 	same(again.answer, record->answer);
 	same(again.depends_on, record->depends_on);
 	same(again.by, record->by);
+	same(again.traceparent, record->traceparent);
 	same(again.refusal, record->refusal);
 	free(bytes);
 }

@@ -4,6 +4,7 @@
 #include <time.h>
 #include <troupe/client.h>
 
+#include "actors/contract/progress.h"
 #include "cmd/trouped/traces/export.h"
 #include "cmd/trouped/traces/otlp.h"
 #include "proto/troupe.pb-c.h"
@@ -149,11 +150,13 @@ static void spans_call_done(struct ac_call *call)
 	call->done(call);
 }
 
-/* A request has had its chance, an order follows its event, and other reads are mostly polls. */
+/* A request has had its chance, an order follows its event, reads of events are mostly polls,
+ * and the catalog and the progress of process managers are nobody's request. */
 static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&
-	       in->type.size > 0 && in->type.data[0] != '$';
+	       in->type.size > 0 && in->type.data[0] != '$' &&
+	       !rt_bytes_equal(in->type, rt_bytes_str(AC_PROGRESS_TYPE));
 }
 
 void td_traces_follow(struct td_traces *traces, struct ac_call *call)

@@ -132,10 +132,11 @@ class Safe(Bed):
                    for parts in ([source], [copy], [names])]
         await self.logged("serving source")
         await self.work(Tally)
-        sent = await self.client.send("a", source.add())
+        trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+        sent = await self.client.send("a", source.add(), traceparent=trace)
         effect, = await take(self.client.events(Tally, "a", follow=True), 1)
         await names.reached(sent.position, 60)
-        self.assertEqual((effect.by, seen), ("worker", ["admin"]))
+        self.assertEqual((effect.by, effect.traceparent, seen), ("worker", trace, ["admin"]))
         self.node.revoke("worker")
         ends = await asyncio.wait_for(asyncio.gather(*workers, return_exceptions=True), 60)
         self.assertEqual(list(map(type, ends)), [Unauthenticated] * 3)

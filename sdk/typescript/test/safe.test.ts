@@ -97,8 +97,10 @@ test("a worker serves with its token, and ends when that is revoked", async () =
   const token = tokenOf("worker", "work *", "feed source", "command sink", "status");
   const client = new Client();
   const served = async () => {
-    await client.send(from, "a", "Add", { n: 1 });
+    const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    await client.send(from, "a", "Add", { n: 1 }, { traceparent });
     await until(async () => (await all(client.events(to, "a")).catch(() => [])).at(0)?.by === "worker");
+    assert.equal((await all(client.events(to, "a")))[0].traceparent, traceparent);
   };
   await working([from, to, copy], served, { token, ca: digits });
   await assert.rejects(work([from], { token: tokenOf("other", "work sink"), log: silent }), Forbidden);

@@ -39,6 +39,7 @@ static struct ps_record sample_head(void)
 		.answer = text("fine"),
 		.depends_on = text("3:17,8:2"),
 		.by = text("shop"),
+		.traceparent = text("00-4bf9-00f0-01"),
 		.content = 0x01020380};
 }
 
@@ -74,6 +75,7 @@ static void what_is_encoded_is_decoded(void **state)
 	assert_true(rt_bytes_equal(got.answer, head.answer));
 	assert_true(rt_bytes_equal(got.depends_on, head.depends_on));
 	assert_true(rt_bytes_equal(got.by, head.by));
+	assert_true(rt_bytes_equal(got.traceparent, head.traceparent));
 	assert_int_equal(got.content, 0x01020380);
 	assert_int_equal(got.event_count, 2);
 	struct ps_event event;
@@ -155,6 +157,9 @@ static void compare_with_protobuf(
 	char *depends_on = strndup((const char *)head->depends_on.data, head->depends_on.size);
 	pb.depends_on = depends_on;
 	pb.by = strndup(head->by.size > 0 ? (const char *)head->by.data : "", head->by.size);
+	pb.traceparent =
+		strndup(head->traceparent.size > 0 ? (const char *)head->traceparent.data : "",
+			head->traceparent.size);
 	char *refusal = head->refusal.size > 0
 				? strndup((const char *)head->refusal.data, head->refusal.size)
 				: strdup("");
@@ -174,6 +179,7 @@ static void compare_with_protobuf(
 	free(pid);
 	free(depends_on);
 	free(pb.by);
+	free(pb.traceparent);
 	free(refusal);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		pb_event_free(list[i]);
@@ -213,6 +219,7 @@ static void encodes_as_protobuf_does(void **state)
 		head.depends_on = random_text(depends_on, sizeof(depends_on));
 		head.depends_on.size = rnd() % 2 == 0 ? 0 : head.depends_on.size;
 		head.by = rnd() % 2 == 0 ? random_text(by, sizeof(by)) : text("");
+		head.traceparent = text(rnd() % 2 == 0 ? "00-4bf9-00f0-01" : "");
 		head.content = rnd() % 2 == 0 ? 0 : (uint32_t)rnd();
 		head.event_count = (uint32_t)(rnd() % 16);
 		head.refusal = random_text(refusal, sizeof(refusal));

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "runtime/base/budget.h"
 #include "runtime/base/cores.h"
 #include "runtime/base/memory.h"
 #include "tests/support/test.h"
@@ -115,6 +116,21 @@ static void buffers_shrink_with_the_limit(void **state)
 	assert_true(rt_memory_limit() > 0);
 }
 
+static void budgets_add_up_to_less_than_the_limit(void **state)
+{
+	(void)state;
+	for (uint64_t limit = 384 << 20; limit < UINT64_C(1) << 42; limit += limit / 50) {
+		uint64_t sum = 0;
+		for (enum rt_budget budget = 0; budget < RT_BUDGETS; budget++) {
+			assert_true(rt_budget_under(budget, limit) > 0);
+			sum += rt_budget_under(budget, limit);
+		}
+		assert_in_range(sum, 0, limit);
+	}
+	assert_int_equal(rt_budget_under(RT_BUDGET_ENTITIES, 512 << 20), 64 << 20);
+	assert_int_equal(rt_budget_under(RT_BUDGET_ENTITIES, UINT64_MAX), 256 << 20);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -124,6 +140,7 @@ int main(void)
 		cmocka_unit_test(no_group_is_no_limit),
 		cmocka_unit_test(processor_time_counts_in_whole_cores),
 		cmocka_unit_test(buffers_shrink_with_the_limit),
+		cmocka_unit_test(budgets_add_up_to_less_than_the_limit),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
