@@ -103,6 +103,8 @@ void pr_nodes_leave(struct pr_nodes *nodes, struct pr_node *node, struct pr_erra
 	for (uint32_t i = 1; i < nodes->count; i++) {
 		struct pr_node *other = &nodes->all[(nodes->current + i) % nodes->count];
 		if (nodes_usable(other)) {
+			/* That one may be of no more use, so one more joins the round. */
+			(void)dial_next(nodes, errands);
 			nodes->current = other->index;
 			return;
 		}

@@ -598,6 +598,23 @@ static void a_node_is_left_for_one_that_is_there_or_may_be(void **state)
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), first);
 }
 
+/* A minority that is cut off, or nodes that wait to join. */
+static void two_nodes_that_serve_nothing_do_not_hide_a_third(void **state)
+{
+	(void)state;
+	struct pr_nodes nodes;
+	struct pr_errands errands = {0};
+	bench_init(&nodes, 3);
+	connect_node(&nodes, 0);
+	connect_node(&nodes, 1);
+	pr_nodes_leave(&nodes, &nodes.all[0], &errands);
+	assert_ptr_equal(errands.dial, &nodes.all[2]);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[1]);
+	connect_node(&nodes, 2);
+	pr_nodes_leave(&nodes, &nodes.all[1], &errands);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[2]);
+}
+
 static void with_one_url_nothing_is_held_against_a_node(void **state)
 {
 	(void)state;
@@ -641,6 +658,7 @@ int main(void)
 		cmocka_unit_test(nodes_are_dialled_one_after_the_other_and_once),
 		cmocka_unit_test(the_next_node_is_dialled_at_once_when_a_connection_breaks),
 		cmocka_unit_test(a_node_is_left_for_one_that_is_there_or_may_be),
+		cmocka_unit_test(two_nodes_that_serve_nothing_do_not_hide_a_third),
 		cmocka_unit_test(with_one_url_nothing_is_held_against_a_node),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
