@@ -5,7 +5,7 @@
     bench/backup.py [--events 100000000] [--rounds 8] [--seconds 5] [--nodes 1] [--only load|times]
 
 times  A store of so many generated events, ten times that of the restarts of idle.py, is backed up; then again and
-       again, after more and more new commands. Some 15 GB in BENCH_DIR, and minutes.
+       again, after more and more new commands. It takes minutes, and some GB in BENCH_DIR.
 load   256 callers deposit for the whole time. Stretches without a backup and with one take turns, in changing order. In
        the latter a first backup runs all the time. A pause is the longest that any one call waited.
 """

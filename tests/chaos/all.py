@@ -66,7 +66,8 @@ SHORT = (
 	                          "--rate", "1500"], 600),
 	("nodes and workers under faults", ["workers.py", "--rounds", "1", "--faults", "kill,move"], 600),
 	("a backup under faults, restored into another size",
-	 ["backups.py", "--short", "--seconds", "3", "--rate", "800", "--nodes", "3", "--into", "1"], 600),
+	 ["backups.py", "--short", "--seconds", "3", "--rate", "600", "--nodes", "3", "--into", "1",
+	  "--faults", "kill,move,one_way"], 600),
 	("a simulated hour and a half", [CLUSTERSIM, "day", "96", "-n", "1"], 600),
 )
 

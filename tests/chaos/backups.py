@@ -51,6 +51,7 @@ def troupe(*words: str) -> Any:
 
 
 class Epoch(storm.Epoch):
+    plants = False  # Those of a restore are planted below, also in a short history.
     place: str
 
     def begin(self) -> None:
@@ -122,7 +123,7 @@ def check_streams(verdict: rig.Verdict, taken: Taken, streams: Any, feed: Any = 
 def plant(verdict: rig.Verdict, taken: Taken, streams: Any) -> list[str]:
     """The last event that was answered before the backup is lost; one is there that the old cluster never had."""
     last = max((op for op in verdict.ops if op.outcome == h.OK and op.kind in h.WRITES and op.t1 < taken.began_ns),
-               key=lambda op: op.t1)
+               key=lambda op: int(op.t1))
     stream = streams[last.entity]
     copies = {"LOST": stream[:last.seq - 1], "NEVER-HAPPENED": [*stream[:-1], stream[-1]._replace(offset=1 << 40)]}
     return [f"CHECKER missed {kind}" for kind, copy in copies.items()

@@ -47,6 +47,7 @@ def percentile(values, share):
 
 class Epoch:
 	"""Load and faults for a while, then the judgement."""
+	plants = True  # faults into a copy of its history, which has to be long enough for all kinds
 
 	def __init__(self, scratch, cluster, seed, rnd, limit, got, viewer):
 		self.cluster, self.seed, self.rnd, self.viewer = cluster, seed, rnd, viewer
@@ -113,7 +114,7 @@ class Epoch:
 		self.equal_after, complaints = nodes.wait_equal(self.cluster, HEAL_SECONDS, healed, self.rnd)
 		self.complaints = complaints
 		# Faults are planted in one of the two histories.
-		planted = self.seed % len(self.runs)
+		planted = self.seed % len(self.runs) if self.plants else None
 		self.verdicts = [rig.Verdict(run, self.any_node().rpc, self.seed, i == planted, self.position, 3)
 		                 for i, run in enumerate(self.runs)]
 		self.check_copies()
