@@ -37,6 +37,7 @@ cmd_SRCS := \
 	cmd/trouped/lines.c \
 	cmd/trouped/local.c \
 	cmd/trouped/machine.c \
+	cmd/trouped/porter.c \
 	cmd/trouped/role.c \
 	cmd/trouped/room.c \
 	cmd/trouped/safety.c \

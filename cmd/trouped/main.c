@@ -18,6 +18,7 @@
 #include "cmd/trouped/keys.h"
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/local.h"
+#include "cmd/trouped/porter.h"
 #include "cmd/trouped/room.h"
 #include "cmd/trouped/safety.h"
 #include "cmd/trouped/screen.h"
@@ -44,6 +45,7 @@
 struct house {
 	struct td_config config;
 	struct td_room room;
+	struct td_porter porter;
 	struct ac_registry *registry;
 	struct sh_node *node;     /* NULL: without the write role */
 	struct td_views *views;   /* NULL: without the view role */
@@ -92,28 +94,6 @@ static rt_err daemon_with_commas(
 	return RT_OK;
 }
 
-static bool house_answer(void *arg, struct ac_call *call)
-{
-	struct sh_node_desk keys = td_keys_desk(((struct house *)arg)->keys);
-	return keys.answer(keys.arg, call);
-}
-
-static void house_status(void *arg, struct pr_text *fields, struct pr_text *attention)
-{
-	struct house *house = arg;
-	struct sh_node_desk keys = td_keys_desk(house->keys);
-	if (keys.status != NULL) {
-		keys.status(keys.arg, fields, attention);
-	}
-	td_traces_status(house->traces, fields);
-	td_room_status(&house->room, fields);
-}
-
-static void house_follow(void *arg, struct ac_call *call)
-{
-	td_traces_follow(((struct house *)arg)->traces, call);
-}
-
 /* The node opens its ports first. So a supervisor sees that it lives, and a port that is taken is
  * noticed before the node joins a cluster. */
 static rt_err make_node(struct house *house, struct rt_errinfo *info)
@@ -141,42 +121,11 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 			.left = td_ending_left,
 			.refused = td_ending_refused},
 		.keys = td_keys_of_node(house->keys),
-		.desk = {.answer = house_answer,
-			.status = house_status,
-			.follow = house->traces != NULL ? house_follow : NULL,
-			.arg = house},
+		.desk = td_porter_desk(&house->porter),
 		.last_words = true,
 		.failed = td_ending_failed,
 	};
 	return sh_node_new(&options, house->registry, &house->node, info);
-}
-
-static void house_answered(struct ac_call *call)
-{
-	(void)call;
-}
-
-/* Without a node the views answer STATUS, and do so at once. */
-static void take_alone(void *arg, struct ac_call *call)
-{
-	struct house *house = arg;
-	if (call->in.kind != TROUPE__KIND__KIND_STATUS) {
-		td_views_take(house->views, call);
-		return;
-	}
-	struct ac_call rest = {.in = call->in, .done = house_answered};
-	struct pr_text text = {0};
-	td_views_take(house->views, &rest);
-	pr_text_add(&text, (const char *)rest.out.payload.data, rest.out.payload.size - 1);
-	pr_text_str(&text, ",");
-	td_traces_status(house->traces, &text);
-	td_room_status(&house->room, &text);
-	text.data[text.size - 1] = '}';
-	call->heap = NULL;
-	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	ac_call_clear(&rest);
-	call->done(call);
 }
 
 /* Views answer only while the node serves, because they show its events. */
@@ -188,7 +137,7 @@ static void take_for_views(void *arg, struct ac_call *call)
 		td_traces_follow(house->traces, call);
 	}
 	if (house->node == NULL) {
-		td_keys_take(house->keys, call, take_alone, house);
+		td_porter_take(&house->porter, call);
 		return;
 	}
 	if (!sh_node_shut(house->node, why, sizeof(why))) {
@@ -414,6 +363,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	if (config->views) {
 		RT_TRY(make_views(house, info));
 	}
+	house->porter = (struct td_porter){house->keys, house->traces, house->views, &house->room};
 	if (config->writes) {
 		RT_TRY(make_node(house, info));
 	}

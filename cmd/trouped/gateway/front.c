@@ -299,3 +299,13 @@ const char *td_front_value(const struct td_field *fields, const char *name)
 	}
 	return NULL;
 }
+
+const char *td_front_path(const struct td_front *front)
+{
+	const char *url = front->path;
+	if (strncasecmp(url, "http://", 7) != 0 && strncasecmp(url, "https://", 8) != 0) {
+		return url;
+	}
+	const char *path = strchr(strchr(url, '/') + 2, '/');
+	return path == NULL ? "/" : path;
+}

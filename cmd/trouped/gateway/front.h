@@ -55,6 +55,8 @@ void td_front_read(struct td_front *front, struct rt_arena *arena, const char *b
  * of them that are content. */
 size_t td_front_body(
 	struct td_front *front, const char *bytes, size_t size, struct rt_bytes *out_piece);
+/* Without scheme and host: proxies may send the whole URL where others send the path. */
+const char *td_front_path(const struct td_front *front);
 /* Of the first of that name, in any letter case; NULL: there is none. */
 const char *td_front_value(const struct td_field *fields, const char *name);
 

@@ -375,16 +375,6 @@ void td_request_fail(struct td_request *request, int status, const char *text)
 	}
 }
 
-/* Proxies may send the whole URL where others send the path. */
-static const char *path_of(const char *url)
-{
-	if (strncasecmp(url, "http://", 7) != 0 && strncasecmp(url, "https://", 8) != 0) {
-		return url;
-	}
-	const char *path = strchr(strchr(url, '/') + 2, '/');
-	return path == NULL ? "/" : path;
-}
-
 static bool has_a_slash_too_many(struct td_request *request, const char *path)
 {
 	size_t size = strlen(path);
@@ -565,7 +555,7 @@ void td_request_begin(struct td_client *client, const char *data, size_t size)
 	struct td_request *request = request_new(client);
 	struct td_front *front = &request->front;
 	td_front_read(front, &request->arena, data, size);
-	request->path = front->wrong == NULL ? path_of(front->path) : "";
+	request->path = front->wrong == NULL ? td_front_path(front) : "";
 	td_span_begin(request);
 	request->heads = strcmp(front->method, "HEAD") == 0;
 	if (options->tls != NULL && client->tls == NULL && !options->lenient) {

@@ -1,0 +1,25 @@
+/*
+ * porter.h - what the daemon says and notes in its node's place: keys, spans and memory.
+ *
+ * Threads: any. All that it points to is borrowed.
+ */
+#ifndef CMD_TROUPED_PORTER_H
+#define CMD_TROUPED_PORTER_H
+
+#include "cmd/trouped/keys.h"
+#include "cmd/trouped/room.h"
+#include "cmd/trouped/traces/traces.h"
+#include "cmd/trouped/views/views.h"
+
+struct td_porter {
+	struct td_keys *keys;     /* NULL: nothing is encrypted */
+	struct td_traces *traces; /* NULL: no spans are made */
+	struct td_views *views;   /* NULL: without the view role */
+	const struct td_room *room;
+};
+
+struct sh_node_desk td_porter_desk(struct td_porter *porter);
+/* Any call, where there are views and no node. */
+void td_porter_take(struct td_porter *porter, struct ac_call *call);
+
+#endif
