@@ -262,7 +262,7 @@ static void refuses_every_shortened_record(void **state)
 		free(copy);
 	}
 	/* A cut between the fields after first_seq leaves a smaller record that is well formed. */
-	assert_true(refused >= size - 7);
+	assert_true(refused >= size - 8);
 }
 
 static void survives_every_flipped_bit(void **state)
@@ -318,7 +318,7 @@ static void refuses_what_no_encoder_writes(void **state)
 static void skips_fields_of_a_newer_build(void **state)
 {
 	(void)state;
-	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x68\x05\x72\x02yz";
+	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x70\x05\x7a\x02yz";
 	struct ps_record got;
 	assert_err(ps_record_decode(rt_bytes_of(bytes, sizeof(bytes) - 1), &got), RT_OK);
 	assert_int_equal(got.first_seq, 1);

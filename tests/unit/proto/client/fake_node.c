@@ -32,6 +32,7 @@ static void note_call(struct server *server, const struct pr_call *call)
 	server->calls++;
 	server->timeout_ms = call->timeout_ms;
 	server->settled = call->settled;
+	server->trace = call->trace.given ? call->trace.id[0] : 0;
 	if (call->command_id.size == 16 && server->seen < SEEN_MAX) {
 		memcpy(server->ids[server->seen++], call->command_id.data, 16);
 	}

@@ -51,6 +51,7 @@ struct server {
 	bool settled;        /* likewise */
 	char token[80];      /* of the last message */
 	unsigned seen;
+	_Atomic unsigned trace;    /* the first byte of the last call's; 0: none */
 	uint8_t ids[SEEN_MAX][16]; /* command ids in the order of arrival */
 };
 

@@ -42,6 +42,32 @@ static void a_call_comes_back_with_its_answer(void **state)
 	server_stop(server);
 }
 
+static unsigned trace_seen(struct server *server, struct troupe_client *client, const char *trace)
+{
+	struct troupe_call call = command("x", 1);
+	struct troupe_answer answer;
+	assert_int_equal(troupe_client_call_traced(client, &call, trace, &answer), TROUPE_OK);
+	troupe_answer_free(&answer);
+	return server->trace;
+}
+
+static void a_call_is_in_its_own_trace_or_else_in_the_clients(void **state)
+{
+	(void)state;
+	static const char own[] = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+	static const char all[] = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+	struct server *server = server_start(ECHO, 0, NULL);
+	struct troupe_client *client = client_open(server->url);
+	assert_int_equal(trace_seen(server, client, "\xff"), 0);
+	assert_true(troupe_client_trace(client, all));
+	assert_int_equal(trace_seen(server, client, own), 0x4b);
+	assert_int_equal(trace_seen(server, client, NULL), 0x0a);
+	assert_false(troupe_client_trace(client, NULL));
+	assert_int_equal(trace_seen(server, client, NULL), 0);
+	troupe_client_close(client);
+	server_stop(server);
+}
+
 static void made_ids_are_found_in_the_answer(void **state)
 {
 	(void)state;
@@ -655,6 +681,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_call_comes_back_with_its_answer),
+		cmocka_unit_test(a_call_is_in_its_own_trace_or_else_in_the_clients),
 		cmocka_unit_test(made_ids_are_found_in_the_answer),
 		cmocka_unit_test(what_queues_meanwhile_goes_into_the_next_message),
 		cmocka_unit_test(a_repeat_carries_the_same_id),
