@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "persistence/ids.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/mem_inside.h"
 
@@ -348,4 +349,58 @@ rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take
 		RT_TRY(take(arg, picks->offsets[i], rt_bytes_of(record->bytes, record->size)));
 	}
 	return RT_OK;
+}
+
+/* ---- ids ---- */
+struct ps_ids {
+	struct ps_store *store;
+	uint32_t shard;
+	struct rt_bytes last; /* in its record */
+};
+
+struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
+{
+	struct ps_ids *ids = RT_MUST(malloc(sizeof(*ids)));
+	*ids = (struct ps_ids){.store = store, .shard = shard};
+	return ids;
+}
+
+rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info)
+{
+	(void)info;
+	free(ids);
+	return RT_OK;
+}
+
+static bool is_before(struct rt_bytes a, struct rt_bytes b)
+{
+	size_t size = a.size < b.size ? a.size : b.size;
+	int order = size > 0 ? memcmp(a.data, b.data, size) : 0;
+	return order != 0 ? order < 0 : a.size < b.size;
+}
+
+static struct rt_bytes least_id(struct ps_ids *ids, struct rt_bytes from, bool beyond)
+{
+	const struct mem_record *record;
+	ids->last = (struct rt_bytes){0};
+	for (uint64_t at = shard_of(ids->store, ids->shard)->first;
+		(record = indexed(ids->store, ids->shard, at)) != NULL; at++) {
+		struct rt_bytes pid = record->head.pid;
+		if (record->head.event_count > 0 &&
+			(beyond ? is_before(from, pid) : !is_before(pid, from)) &&
+			(ids->last.size == 0 || is_before(pid, ids->last))) {
+			ids->last = pid;
+		}
+	}
+	return ids->last;
+}
+
+struct rt_bytes ps_ids_seek(struct ps_ids *ids, struct rt_bytes from)
+{
+	return least_id(ids, from, false);
+}
+
+struct rt_bytes ps_ids_next(struct ps_ids *ids)
+{
+	return least_id(ids, ids->last, true);
 }
