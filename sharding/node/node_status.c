@@ -8,6 +8,8 @@
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"
 
+#define STUCK_MS 4000u /* of silence: then a status does not wait for the workers, and lacks them */
+
 struct status_walk {
 	struct rt_post post; /* first */
 	struct sh_node *node;
@@ -205,7 +207,12 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call)
 	struct status_walk *walk = RT_MUST(calloc(1, sizeof(*walk)));
 	walk->node = node;
 	walk->call = call;
-	status_begin(walk);
+	if (status_silent_ms(node) < STUCK_MS) {
+		status_begin(walk);
+		return;
+	}
+	sh_node_glance(node, &walk->text);
+	status_end(walk);
 }
 
 void sh_node_status(struct sh_node *node, struct pr_text *out)

@@ -87,39 +87,41 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 		       : NULL;
 }
 
-/* All that is known without the workers, and what they said last. */
-static json_t *metrics_glance(struct td_metrics *metrics)
+/* All that is known without the workers. Calls wait while the node opens its store. */
+static json_t *metrics_glance(struct sh_node *node)
 {
 	struct pr_text text = {0};
-	sh_node_glance(metrics->options.node, &text);
+	char why[1];
+	if (sh_node_shut(node, why, sizeof(why))) {
+		return json_pack("{s:b}", "serving", false);
+	}
+	sh_node_glance(node, &text);
 	json_t *status = metrics_parse(text.data, text.size);
 	pr_text_clear(&text);
-	(void)json_object_update_missing(status, metrics->last);
-	(void)json_object_set_new(status, "late", json_true());
 	return status;
 }
 
+/* Where the workers are missing in that of a node that has some, it gets what they said last. */
 static json_t *metrics_status(struct td_metrics *metrics)
 {
-	struct sh_node *node = metrics->options.node;
-	char why[1];
 	json_t *status = metrics_ask_node(metrics);
-	if (json_object_get(status, "workers") != NULL) {
+	if (status == NULL && metrics->options.node != NULL) {
+		status = metrics_glance(metrics->options.node);
+	}
+	json_t *workers = json_object_get(status, "workers");
+	if (workers != NULL) {
 		json_decref(metrics->last);
-		metrics->last =
-			json_pack("{s:O,s:O*}", "workers", json_object_get(status, "workers"),
-				"nodes", json_object_get(status, "nodes"));
+		metrics->last = json_pack("{s:O,s:O*}", "workers", workers, "nodes",
+			json_object_get(status, "nodes"));
 		(void)json_object_set_new(status, "late", json_false());
 		/* Our own question is none of its clients'. */
 		json_t *calls = json_object_get(status, "callsUnderWay");
 		(void)json_integer_set(calls, json_integer_value(calls) - 1);
+	} else if (json_object_get(status, "store") != NULL) {
+		(void)json_object_update_missing(status, metrics->last);
+		(void)json_object_set_new(status, "late", json_true());
 	}
-	if (status != NULL || node == NULL) {
-		return status;
-	}
-	/* Calls wait while it opens its store. */
-	return sh_node_shut(node, why, sizeof(why)) ? json_pack("{s:b}", "serving", false)
-						    : metrics_glance(metrics);
+	return status;
 }
 
 /* Takes the status. */
