@@ -190,7 +190,9 @@ static rt_err collector_describe(
 	free(service);
 	RT_TRY(collector_pairs(collector, "OTEL_RESOURCE_ATTRIBUTES", collector_resource, info));
 	collector_resource(collector, "service.name", "troupe");
-	collector_resource(collector, "service.version", TROUPE_VERSION);
+	char version[32];
+	snprintf(version, sizeof(version), "%s", TROUPE_VERSION);
+	collector_resource(collector, "service.version", version);
 	collector_resource(collector, "service.instance.id", instance);
 	return RT_OK;
 }
@@ -238,7 +240,7 @@ rt_err td_collector_init(struct td_collector *collector, const struct td_traces_
 		collector_header, info));
 	RT_TRY(collector_describe(collector, options->instance, info));
 	curl_easy_setopt(easy, CURLOPT_HTTPHEADER, collector->headers);
-	curl_easy_setopt(easy, CURLOPT_USERAGENT, "troupe/" TROUPE_VERSION);
+	curl_easy_setopt(easy, CURLOPT_USERAGENT, "troupe");
 	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, collector_discard);
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, collector->why);
 	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, POST_MS);

@@ -18,7 +18,6 @@ enum {
 	SCOPE_SPANS_SCOPE = 1,
 	SCOPE_SPANS_SPAN = 2,
 	SCOPE_NAME = 1,
-	SCOPE_VERSION = 2,
 	PAIR_KEY = 1,
 	PAIR_VALUE = 2,
 	VALUE_STRING = 1,
@@ -122,9 +121,8 @@ static void otlp_begin(struct pr_text *out, unsigned number, size_t size)
 
 void td_otlp_request(struct pr_text *out, struct rt_bytes resource, struct rt_bytes spans)
 {
-	uint8_t scope[64 + sizeof(TROUPE_VERSION)];
+	uint8_t scope[32];
 	uint8_t *end = pr_bytes_put(scope + HEAD_BYTES, SCOPE_NAME, rt_bytes_str("troupe"));
-	end = pr_bytes_put(end, SCOPE_VERSION, rt_bytes_str(TROUPE_VERSION));
 	size_t scope_size = (size_t)(otlp_close(scope, SCOPE_SPANS_SCOPE, end) - scope);
 	size_t size = scope_size + spans.size;
 	otlp_begin(out, REQUEST_RESOURCE_SPANS,
