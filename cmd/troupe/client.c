@@ -24,6 +24,9 @@ struct troupe_client *tr_client_open(const struct tr_options *options)
 			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): read only */
 		fprintf(stderr, "troupe: %s: %s\n", options->url == set ? "TROUPE_URL" : "--url",
 			error);
+	} else {
+		/* NOLINTNEXTLINE(concurrency-mt-unsafe): read only */
+		(void)troupe_client_trace(client, getenv("TRACEPARENT"));
 	}
 	return client;
 }
