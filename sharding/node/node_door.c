@@ -28,14 +28,11 @@ void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
 	out[SH_ID_CHARS] = '\0';
 }
 
-/* A node without data has no number. */
-void sh_node_presence(struct sh_node *node, struct ac_call *call)
+/* Under the node's mutex. A node without data has no number. */
+static void node_door_presence(struct sh_node *node, struct ac_call *call)
 {
-	char founder[SH_ID_CHARS + 1], alias[SH_ID_CHARS + 1];
+	char alias[SH_ID_CHARS + 1];
 	Troupe__Cluster__Presence presence = TROUPE__CLUSTER__PRESENCE__INIT;
-	uv_mutex_lock(&node->mutex);
-	memcpy(founder, node->place.founder, sizeof(founder));
-	uv_mutex_unlock(&node->mutex);
 	if (node->self.node != 0) {
 		presence.cluster = node->self.cluster;
 		presence.node = node->self.node;
@@ -43,12 +40,19 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 	} else {
 		sh_node_alias(node, alias);
 		presence.key = alias;
-		presence.founder = founder;
+		presence.founder = node->place.founder;
 	}
 	uint8_t *packed =
 		RT_MUST(malloc(troupe__cluster__presence__get_packed_size(&presence) + 1));
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, packed, troupe__cluster__presence__pack(&presence, packed));
+}
+
+void sh_node_presence(struct sh_node *node, struct ac_call *call)
+{
+	uv_mutex_lock(&node->mutex);
+	node_door_presence(node, call);
+	uv_mutex_unlock(&node->mutex);
 }
 
 /* ---- the door ---- */
@@ -133,8 +137,15 @@ static bool node_door_take(struct sh_node *node, struct ac_call *call)
 		*door->waiting_end = call;
 		door->waiting_end = &call->next;
 	}
+	/* Once the mutex is free, a newcomer may open its store, and learn who it is. */
+	bool told = state == SH_DOOR_SHUT && sh_node_is_presence(call);
+	if (told) {
+		node_door_presence(node, call);
+	}
 	uv_mutex_unlock(&node->mutex);
-	if (state == SH_DOOR_SHUT) {
+	if (told) {
+		sh_node_return(call);
+	} else if (state == SH_DOOR_SHUT) {
 		node_door_answer(node, call, why);
 	}
 	return state != SH_DOOR_OPEN;
