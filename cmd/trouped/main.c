@@ -161,6 +161,11 @@ static bool have_views_settled(void *arg)
 	return td_views_settled(((struct house *)arg)->views, &behind);
 }
 
+static void memory_status(void *arg, struct pr_text *fields)
+{
+	td_room_status(&((struct house *)arg)->room, fields);
+}
+
 static uint64_t count_busy(void *arg)
 {
 	const struct house *house = arg;
@@ -370,6 +375,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	house->troubles = td_troubles_new(&(struct td_troubles_options){.node = house->node,
 		.data = config->data,
 		.projections = config->views ? views_status : NULL,
+		.memory = memory_status,
 		.busy = count_busy,
 		.arg = house});
 	RT_TRY(open_guard(house, info));

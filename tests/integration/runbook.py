@@ -76,8 +76,9 @@ class Machine(Node):
             file.write(struct.pack("3q", ahead_s, older_s, free_bytes))
 
     def command(self) -> list[str]:
-        return [trouped(), "--data", self.data, "--name", self.name, "--rpc", self.url, "--workers", "1", "--cluster",
-                "tcp://%s:%d" % (self.host, PEER), "--http", "%s:%d" % (self.host, HTTP), "--journal", "1M", *self.args]
+        writer = ["--workers", "1", "--cluster", "tcp://%s:%d" % (self.host, PEER), "--journal", "1M"]
+        return [trouped(), "--data", self.data, "--name", self.name, "--rpc", self.url, "--http",
+                "%s:%d" % (self.host, HTTP), *([] if "--feed" in self.args else writer), *self.args]
 
     def get(self, path: str) -> tuple[int, str]:
         """0: no answer."""
@@ -365,6 +366,7 @@ def a_worker_that_never_comes_back(stage: Stage) -> None:
     stage.until("n3 answers it itself", lambda: "hangs" in n3.log() or not link.send(ask))
     sentence = stage.seen("node_slow", "^On n3: A worker thread has not answered", [n1, n2])
     stage.assertIn("node_slow", n3.alerts() or ())
+    stage.assertIn("A worker thread has not answered", n3.get("/v1/status")[1])
     n3.change(older_s=30)
     stage.until("n3 is to be restarted", lambda: n3.get("/health/live")[0] == 503)
     stage.assertEqual(n3.get("/health/ready")[0], 503)
@@ -447,6 +449,21 @@ def a_view_whose_database_is_away(stage: Stage) -> None:
         stage.send("account/late")
         stage.seen("projection_stuck", "^The view bank_totals .*database")
     stage.ends()
+
+
+@incident
+def a_node_of_views_that_has_lost_its_feed(stage: Stage) -> None:
+    n1, n2 = stage.machines(2)
+    n1.args, n2.args = ["--shards", "2"], ["--roles", "view", "--feed", n1.url, "--projection", "bank_totals"]
+    n1.start()
+    n2.start()
+    stage.until("it knows its lag", lambda: '"lagEvents":0' in stage.shell("troupe status", n2.url))
+    stage.cause()
+    n1.kill9()
+    sentence = stage.seen("projection_stuck", "^The view bank_totals stands still, waiting for the feed")
+    n1.start()
+    stage.ends()
+    stage.assertIn("bank_totals", stage.obey(sentence))
 
 
 @incident

@@ -171,7 +171,10 @@ static void health_look(struct td_request *request, bool writes, bool views)
 	const struct td_gateway_options *options = &request->gateway->options;
 	const struct troupe_http_answer *answer = &request->in.answer;
 	json_t *status = json_loadb(answer->json, answer->json_size, 0, NULL);
-	if (say_leaderless(request, status)) {
+	if (json_integer_value(json_object_get(status, "silentMs")) > SILENT_MS &&
+		json_object_get(status, "workers") == NULL) {
+		respond_not(request, "a worker does not answer");
+	} else if (say_leaderless(request, status)) {
 		/* Nothing else counts then. */
 	} else if (views && options->settled != NULL && !options->settled(options->views.arg)) {
 		respond_not(request, "the views have not caught up");

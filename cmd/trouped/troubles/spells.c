@@ -15,6 +15,7 @@
 #define BUSY_LOOKS       4u
 #define LARGE_LOOKS      5u
 #define STILL_LOOKS      6u
+#define BLIND_LOOKS      2u
 #define PAUSED_LOOKS     600u
 /* Looks without a sign until it is over. */
 #define IDLE_LOOKS       30u
@@ -152,9 +153,16 @@ static void spells_view_waits(struct td_view_spell *spell, const json_t *view, b
 	bool unmoved = served && lag > 0 && offsets == spell->offsets &&
 		       strcmp(state, "running") == 0 && td_count_of(view, "heldShards") == 0;
 	spell->offsets = offsets;
-	if (!td_spell_lasts(&spell->still, database || feed || unmoved, STILL_LOOKS)) {
+	/* The end of the feed is unknown after five seconds without an answer; a view that waits for
+	 * events notices it after ten. */
+	bool blind = subject->node == 0 && json_is_null(json_object_get(view, "lagEvents")) &&
+		     (feed || strcmp(state, "running") == 0);
+	blind = td_spell_lasts(&spell->blind, blind && spell->sighted, BLIND_LOOKS);
+	spell->sighted = spell->sighted || json_is_integer(json_object_get(view, "lagEvents"));
+	if (!td_spell_lasts(&spell->still, database || feed || unmoved, STILL_LOOKS) && !blind) {
 		return;
 	}
+	const char *error = cmd_text_of(view, "error");
 	if (unmoved) {
 		td_findings_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s does not get on and is %llu events behind, since its "
@@ -164,10 +172,12 @@ static void spells_view_waits(struct td_view_spell *spell, const json_t *view, b
 			subject->on, name, lag);
 	} else {
 		td_findings_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s stands still, %s (%s); it goes on by itself when %s back, "
+			"%sThe view %s stands still, waiting for the %s (%s); it goes on by itself "
+			"when %s back, "
 			"which "
 			"this shows: troupe projection list%s",
-			subject->on, name, state, cmd_text_of(view, "error"),
+			subject->on, name, database ? "database" : "feed",
+			error[0] != '\0' ? error : "no answer",
 			database ? "the database is" : "the nodes with the events are",
 			subject->url);
 	}

@@ -14,8 +14,9 @@
 
 /* All are looks in a row, but what the last one saw. */
 struct td_view_spell {
-	uint32_t still, paused, foreign;
+	uint32_t still, blind, paused, foreign;
 	unsigned long long offsets;
+	bool sighted; /* its lag has been known */
 };
 
 /* All zero: nothing was seen yet. */

@@ -173,6 +173,17 @@ static bool troubles_turn(
 	return turns;
 }
 
+static json_t *troubles_status_alone(const struct td_troubles_options *options)
+{
+	struct pr_text text = {0};
+	pr_text_str(&text, "{");
+	options->memory(options->arg, &text);
+	pr_text_str(&text, "\"roles\":[\"view\"]}");
+	json_t *status = troubles_parse(text.data, text.size);
+	pr_text_clear(&text);
+	return status;
+}
+
 /* A worker that is stuck must not silence the node: then it is the status without the workers. */
 static json_t *troubles_status(struct td_troubles *troubles)
 {
@@ -180,7 +191,7 @@ static json_t *troubles_status(struct td_troubles *troubles)
 	struct ac_call *call = &troubles->call;
 	json_t *status = NULL;
 	if (node == NULL) {
-		return json_object();
+		return troubles_status_alone(&troubles->options);
 	}
 	if (troubles_turn(troubles, QUESTION_ANSWERED, QUESTION_NONE)) {
 		ac_call_clear(call); /* It came late. */

@@ -37,6 +37,8 @@ struct td_troubles_options {
 	const char *data;     /* its folder; borrowed until start */
 	/* Appends the "projections" of STATUS; NULL: without the view role. */
 	void (*projections)(void *arg, struct pr_text *out);
+	/* Without a node: appends the "memory" of STATUS and a comma. */
+	void (*memory)(void *arg, struct pr_text *fields);
 	/* Calls that were turned away as BUSY for want of room, since the start. */
 	uint64_t (*busy)(void *arg);
 	void *arg;

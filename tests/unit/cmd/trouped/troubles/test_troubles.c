@@ -205,6 +205,20 @@ static void a_view_stands_still_only_if_it_has_work_and_could_do_it(void **state
 	}
 }
 
+static void a_node_of_views_alone_misses_its_feed_soon(void **state)
+{
+	const char *blind = "{'projections':[{'state':'running','lagEvents':null}]}";
+	const char *well = "{'projections':[{'state':'running','lagEvents':0}]}";
+	(void)state;
+	subject.node = 0;
+	assert_int_equal(said_at(blind), NEVER); /* starting */
+	assert_int_equal(look_at(well, 0), 0);
+	assert_int_equal(said_at(blind), 2);
+	expect(TD_PROJECTION_STUCK, "waiting for the feed (no answer)");
+	subject.node = 1;
+	assert_int_equal(said_at(blind), NEVER);
+}
+
 /* ---- other nodes ---- */
 
 struct news {
@@ -337,6 +351,7 @@ int main(void)
 		CASE(bursts_are_no_overload),
 		CASE(memory_is_short_near_its_limit),
 		CASE(a_view_stands_still_only_if_it_has_work_and_could_do_it),
+		CASE(a_node_of_views_alone_misses_its_feed_soon),
 		CASE(a_node_that_may_be_back_soon_has_a_minute),
 		CASE(a_command_cannot_be_taken_for_another_node),
 		CASE(what_a_node_says_holds_while_it_is_heard),
