@@ -258,7 +258,6 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.elsewhere = house->node == NULL ? house->feed : NULL,
 		.uploads = house->loads != NULL ? td_loads_routes(house->loads) : NULL,
 		.traces = house->traces,
-		.no_examples = !house->config.examples,
 		.applications_only = !house->config.general_routes,
 		.connections_max = td_room_http_connections(&house->config),
 	};

@@ -285,9 +285,6 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 	if (gateway->options.applications_only) {
 		gateway->groups &= TD_GROUP_APPLICATION | TD_GROUP_EXAMPLES;
 	}
-	if (gateway->options.no_examples) {
-		gateway->groups &= ~(uint32_t)TD_GROUP_EXAMPLES;
-	}
 	RT_TRY(add_applications(gateway, info));
 	for (const struct td_native *native = td_natives; native->route.method != NULL; native++) {
 		const struct td_route given = {.route = &native->route, .native = native};

@@ -37,7 +37,6 @@ struct td_gateway_options {
 	bool (*settled)(void *arg);   /* have the views caught up? arg: of views; NULL: no views */
 	const char *elsewhere;        /* URLs of nodes that have the events, without a node here */
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
-	bool no_examples;         /* they do not run: their group is not served */
 	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
 	const char *spool_dir;    /* for files that are sent; NULL: /tmp */
 	uint32_t requests_max;    /* under way, besides streams; 0: as many as connections */
