@@ -88,7 +88,7 @@ sharding_SRCS := \
 	sharding/region/space.c \
 	sharding/region/strangers.c \
 	sharding/node/node_stand.c \
-	$(wildcard sharding/node/bulletins.c) \
+	sharding/node/bulletins.c \
 	sharding/node/node_status.c \
 	sharding/node/node_work.c \
 	sharding/region/log_calls.c \
