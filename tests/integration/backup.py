@@ -206,7 +206,8 @@ class Moments(Case):
         self.accounts(1)
         made = self.backup()
         for at, says in ((str(made["timeMs"] + 1), "is after backup 1 of 20"), ("0:999", "0:999 is after backup 1"),
-                         ("f1.1.1.1.1.1", "position of these 4 shards, found \"f1.1.1.1.1.1\""), ("9:1", "found \"9:1\""),
+                         ("f1.1.1.1.1.1", "position of these 4 shards, found \"f1.1.1.1.1.1\""),
+                         ("9:1", "found \"9:1\""),
                          ("2026-11-29 12:00", "with its zone"), ("17", "an event of the entity of --only"),
                          ("f2.1-123456...", "of another history .* 0:1"), ("", "found \"\"")):
             data = self.folder + "/none"

@@ -25,6 +25,7 @@ cmd_SRCS += \
 	cmd/trouped/gateway/router.c \
 	cmd/trouped/gateway/schemas.c \
 	cmd/trouped/gateway/seats.c \
+	cmd/trouped/gateway/span.c \
 	cmd/trouped/gateway/stream.c \
 	cmd/trouped/gateway/terms.c \
 	cmd/trouped/gateway/typed.c \

@@ -1,6 +1,5 @@
-# Spans, and their way to a collector.
+# cmd/trouped/traces: spans, and their way to a collector.
 cmd_SRCS += \
-	cmd/trouped/gateway/span.c \
 	cmd/trouped/traces/collector.c \
 	cmd/trouped/traces/export.c \
 	cmd/trouped/traces/otlp.c \
