@@ -31,8 +31,8 @@ def cpu_seconds(node: Node) -> float:
         return sum(map(int, file.read().rsplit(")", 1)[1].split()[11:13])) / os.sysconf("SC_CLK_TCK")
 
 
-def by_id(web: Web, entities: int, when: str) -> None:
-    took = []
+def by_id(node: Node, web: Web, entities: int, when: str) -> None:
+    took, cpu = [], cpu_seconds(node)
     for i in range(100):
         wanted = "bench-%d" % random.randrange(entities)
         wanted = wanted if i % 2 else wanted[:9]
@@ -40,8 +40,8 @@ def by_id(web: Web, entities: int, when: str) -> None:
         found = step(web, id=wanted)["found"]
         took.append((time.monotonic() - began) * 1000)
         assert found[0]["id"] == wanted, (wanted, found)
-    print("%s, by id: first %.1f ms, median %.1f ms, longest %.1f ms" % (
-        when, took[0], statistics.median(took), max(took)))
+    print("%s, by id: first %.1f ms, median %.1f ms, longest %.1f ms, %.1f ms of CPU each" % (
+        when, took[0], statistics.median(took), max(took), (cpu_seconds(node) - cpu) * 1000 / len(took)))
 
 
 def by_text(node: Node, web: Web, text: str, when: str) -> None:
@@ -67,7 +67,7 @@ def main() -> None:
                        check=True, stdout=subprocess.DEVNULL)
         for when in ("just written", "restarted"):
             with Web(node) as web:
-                by_id(web, args.entities, when)
+                by_id(node, web, args.entities, when)
                 for text in ("invoice", "bench-%d." % (args.entities // 2), "54321", "nowhere"):
                     by_text(node, web, text, when)
             node.terminate()

@@ -14,7 +14,7 @@
 
 #define STEP_LOOKS  262144u /* records of all shards */
 #define LEAST_LOOKS 64u     /* of one */
-#define READS_MAX   2u      /* here at a time: loads of entities share the readers */
+#define READS_MAX   4u      /* by text, here at a time: feeds wait in the same line */
 #define PATIENCE_MS 3000u   /* with other nodes */
 #define FROM_END    UINT64_MAX
 
@@ -191,7 +191,7 @@ static void part_was_read(struct ac_host *host, struct ac_call *call)
 static void step_go_on(struct step *step)
 {
 	struct sh_node *node = step->node;
-	while (step->begun < node->shard_count && step->reads < READS_MAX) {
+	while (step->begun < node->shard_count && (!step->by_text || step->reads < READS_MAX)) {
 		struct part *part = &step->parts[step->begun++];
 		if (part->payload != NULL && part->committed > 0) {
 			step->reads++;

@@ -114,8 +114,9 @@ class OneNode(unittest.TestCase):
                 for word in words)]
             hits = found(self.web, text=" ".join("“%s”" % word if " " in word else word for word in words),
                          limit=dice.choice([7, 100]))
-            self.assertEqual(*(sorted((one["type"], one["id"], one["seq"], one["event"]) for one in some)
-                               for some in (hits, wanted)), (words, SEED))
+            got, right = (sorted((one["type"], one["id"], one["seq"], one["event"]) for one in some)
+                          for some in (hits, wanted))
+            self.assertEqual(got, right, (words, SEED))
             self.assertEqual([hit["timeMs"] for hit in hits], sorted((hit["timeMs"] for hit in hits), reverse=True))
 
     def test_finds_what_a_search_of_all_events_finds_in_the_index_and_behind_it(self) -> None:
