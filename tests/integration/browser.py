@@ -91,12 +91,13 @@ class Browser:
 
     def until(self, script, *args, seconds=30):
         """Runs the script until it returns something true; that is returned."""
-        end = time.monotonic() + seconds
+        end, pause = time.monotonic() + seconds, .02
         while time.monotonic() < end:
             value = self.run(script, *args)
             if value:
                 return value
-            time.sleep(.02)
+            time.sleep(pause)
+            pause = min(pause * 1.5, .25)
         raise AssertionError("not within %g s: %s %s\n%s" % (seconds, script, args, self.text()))
 
     def text(self, selector="body"):

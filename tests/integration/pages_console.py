@@ -28,14 +28,14 @@ MARKUP = "<img/src=x/onerror=alert(1)>&#?%"
 # Opens all that is folded, and numbers what a person could use. How often Tab has to be pressed for all of it.
 NUMBER = """
 document.querySelectorAll("details").forEach((one) => one.open = true);
-const shown = [...document.querySelectorAll("body *")].filter((one) => one.checkVisibility());
+const shown = [...document.querySelectorAll(arguments[0] + " *")].filter((one) => one.checkVisibility());
 window.wanted = new Set(shown.filter((one) => one.matches("a, button, input, select, textarea, summary, [role=slider]")
     || (getComputedStyle(one).cursor === "pointer" && !one.closest("a, button, summary, label"))));
 window.nameless = [...wanted].filter((one) => !(one.labels?.length || one.ariaLabel || one.innerText.trim()));
 onfocusin = ({target}) => getComputedStyle(target).outlineStyle !== "none" || target.type === "datetime-local"
     ? wanted.delete(target) : 0;
 document.addEventListener("focusin", onfocusin);
-document.querySelector("a").focus({focusVisible: true});
+[...wanted][0].focus({focusVisible: true});
 wanted.delete(document.activeElement);
 return wanted.size + 8 * document.querySelectorAll("[type=datetime-local]").length"""
 LEFT_OVER = """return [[...wanted].filter((one) => one.isConnected), nameless,
@@ -140,8 +140,8 @@ class Console(unittest.TestCase):
         complaint, = until(self, self.browser.errors)
         self.assertIn("status of %d" % status, complaint)
 
-    def check_view(self, width: int) -> None:
-        self.browser.keys(TAB * self.browser.run(NUMBER))
+    def check_view(self, width: int, part: str = "#view") -> None:
+        self.browser.keys(TAB * self.browser.run(NUMBER, part))
         self.assertEqual(self.browser.run(LEFT_OVER, width), [])
         self.assertLessEqual(self.browser.run("return document.documentElement.scrollWidth"), width)
 
@@ -160,7 +160,7 @@ class Console(unittest.TestCase):
                 with self.subTest(view=view, size=size):
                     self.go(view, **parameters)
                     self.browser.until("return document.querySelector(arguments[0]) !== null", last)
-                    self.check_view(size[0])
+                    self.check_view(size[0], "body" if view == "now" else "#view")
             ground = self.browser.run("return getComputedStyle(document.body).backgroundColor")
             self.assertEqual(int(ground[4:].split(",")[0]) < 128, size == PHONE)
 

@@ -11,7 +11,5 @@
 
 /* True: there is one at the path, and it is the response. */
 bool td_pages_show(struct td_request *request, const char *path);
-/* False: no built-in application runs, and their pages are not there. */
-bool td_pages_have_examples(const struct td_gateway *gateway);
 
 #endif
