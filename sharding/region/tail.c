@@ -15,8 +15,8 @@ struct tail {
 	_Alignas(RT_CACHELINE) uv_mutex_t lock;
 	struct sh_shared *slots; /* ring, power of two */
 	const struct sh_chunk *newest;
-	uint64_t first; /* offset of the oldest; meaningless when count is 0 */
-	uint64_t bytes;
+	uint64_t first;       /* offset of the oldest; meaningless when count is 0 */
+	uint64_t bytes, held; /* of the records, and of their chunks */
 	uint32_t mask, head, count;
 };
 
@@ -42,6 +42,7 @@ static void tail_drop_oldest(struct tail *tail)
 	struct sh_shared *slot = tail_slot_at(tail, 0);
 	tail->bytes -= slot->bytes.size;
 	if (tail->count == 1 || tail_slot_at(tail, 1)->chunk != slot->chunk) {
+		tail->held -= sh_chunk_size(slot->chunk);
 		sh_chunk_drop(slot->chunk);
 	}
 	tail->head = (tail->head + 1) & tail->mask;
@@ -92,14 +93,23 @@ static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared
 	if (tail->count == 0 || tail->newest != record->chunk) {
 		sh_chunk_hold(record->chunk);
 		tail->newest = record->chunk;
+		tail->held += sh_chunk_size(record->chunk);
 	}
 	*tail_slot_at(tail, tail->count++) = *record;
 	tail->bytes += record->bytes.size;
 }
 
+/* In a quiet shard each record has a chunk to itself, which is ten times its size. Those at the ends
+ * count by their records only: one chunk may be larger than the share of a shard. */
 static uint64_t tail_memory(const struct tail *tail)
 {
-	return tail->bytes + tail->count * sizeof(*tail->slots);
+	uint64_t bytes = tail->bytes;
+	if (tail->count > 0 && tail->held > 2 * bytes) {
+		uint64_t ends =
+			sh_chunk_size(tail->newest) + sh_chunk_size(tail_slot_at(tail, 0)->chunk);
+		bytes = tail->held > ends + bytes ? tail->held - ends : bytes;
+	}
+	return bytes + tail->count * sizeof(*tail->slots);
 }
 
 void sh_tails_push(

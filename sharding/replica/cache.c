@@ -83,6 +83,11 @@ void sh_chunk_hold(struct sh_chunk *chunk)
 	atomic_fetch_add_explicit(&chunk->holders, 1, memory_order_relaxed);
 }
 
+size_t sh_chunk_size(const struct sh_chunk *chunk)
+{
+	return sizeof(*chunk) + chunk->cap;
+}
+
 void sh_chunk_drop(struct sh_chunk *chunk)
 {
 	/* Release: this holder has read all it wanted. Acquire: the last holder frees after them

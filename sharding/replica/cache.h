@@ -45,8 +45,9 @@ struct sh_shared {
 	struct rt_bytes bytes;
 };
 bool sh_cache_share(const struct sh_cache *cache, uint64_t index, struct sh_shared *out);
-void sh_chunk_hold(struct sh_chunk *chunk); /* the caller borrows or holds it already */
-void sh_chunk_drop(struct sh_chunk *chunk); /* any thread */
+void sh_chunk_hold(struct sh_chunk *chunk);         /* the caller borrows or holds it already */
+size_t sh_chunk_size(const struct sh_chunk *chunk); /* the memory that holding it keeps */
+void sh_chunk_drop(struct sh_chunk *chunk);         /* any thread */
 /* Takes back everything from index on. */
 void sh_cache_cut(struct sh_cache *cache, uint64_t index);
 /* The oldest record goes. There is one. */

@@ -19,7 +19,7 @@
 #define FAULT_AT   CS_S(10) /* in its minute */
 #define MENDED_AT  CS_S(18) /* at the latest */
 #define CALM_AT    CS_S(30)
-#define GROWTH_MAX (128 * 1024) /* bytes: queues and caches are not always equally full */
+#define GROWTH_MAX (64 * 1024) /* bytes: queues and caches are not always equally full */
 
 void cs_day_shape(struct cs *cs)
 {

@@ -194,12 +194,30 @@ static void sharing_costs_no_chunk_each(void **state)
 	end();
 }
 
+/* A replica clears its cache when nothing comes for a while, so each record gets a chunk. */
+static void a_quiet_shard_keeps_to_its_bytes_too(void **state)
+{
+	uint64_t kept = 0;
+	(void)state;
+	begin();
+	for (uint64_t i = 1; i <= 5000; i++) {
+		commit(i);
+		sh_cache_clear(&cache);
+	}
+	while (sh_tails_has(tails, 1, 5000 - kept)) {
+		kept++;
+	}
+	assert_in_range(kept, 900, 1024); /* a MiB of chunks of a KiB */
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(has_what_was_committed),
 		cmocka_unit_test(what_is_taken_stays),
 		cmocka_unit_test(keeps_to_its_bytes),
+		cmocka_unit_test(a_quiet_shard_keeps_to_its_bytes_too),
 		cmocka_unit_test(a_gap_makes_it_begin_anew),
 		cmocka_unit_test(a_cut_spares_what_is_shared),
 		cmocka_unit_test(sharing_costs_no_chunk_each),
