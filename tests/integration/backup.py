@@ -104,8 +104,8 @@ class Case(unittest.TestCase):
         return int(client.query("account", id, "Balance").payload["balance"])
 
     def passed(self, client: Any) -> None:
-        """The process manager has saved that it is past all there is."""
-        last = {event.shard: event.offset for event in all_events(client)}
+        """The process manager has saved that it is past all transfers. Other events do not make it save."""
+        last = {event.shard: event.offset for event in all_events(client) if event.manifest == "TransferDebited"}
 
         def past() -> bool:
             answer = client.query("process", "transfers", "Offsets")
@@ -177,6 +177,7 @@ class Moments(Case):
             stop.set()
             for thread in loads:
                 thread.join()
+        self.backup()  # What was accepted just before the last one may not have been committed then.
         everything = all_events(self.client)
         for n in range(int(os.environ.get("MOMENTS", 6))):
             if n % 2 == 0:
@@ -469,6 +470,7 @@ class OneEntity(Case):
         self.do(ann, "Transfer", to=bob, amount=300)
         until(self, lambda: self.balance(self.client, bob) == 1300)
         let_the_clock_move()
+        let_the_clock_move()  # A node reads it once a millisecond.
         self.client.send_batch([wire.command("account", ann, "Deposit", {"amount": 1}) for _ in range(300)])
         self.backup()
         history = self.history("account", ann)
