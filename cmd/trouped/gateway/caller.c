@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "cmd/trouped/gateway/groups.h"
+#include "cmd/trouped/gateway/pages.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -283,7 +284,8 @@ void td_session_show(struct td_request *request)
 		pr_text_json_string(&text, rt_bytes_str(request->who.refusal));
 	}
 	pr_text_str(&text, ",\"routes\":");
-	td_groups_print(request->gateway->groups, &text);
+	uint32_t absent = td_pages_have_examples(request->gateway) ? 0 : TD_GROUP_EXAMPLES;
+	td_groups_print(request->gateway->groups & ~absent, &text);
 	pr_text_str(&text, "}");
 	troupe_http_header(&request->http, "Cache-Control", "no-store");
 	troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);

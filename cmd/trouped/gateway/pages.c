@@ -49,7 +49,7 @@ static const char *pages_type_of(const char *name)
 }
 
 /* With --routes alone their pages stay, and say why they cannot be used. */
-static bool pages_have_examples(const struct td_gateway *gateway)
+bool td_pages_have_examples(const struct td_gateway *gateway)
 {
 	const struct ac_registry *registry = gateway->options.registry;
 	bool have = false;
@@ -89,7 +89,8 @@ bool td_pages_show(struct td_request *request, const char *path)
 	struct troupe_http *http = &request->http;
 	const struct page *page =
 		(request->gateway->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
-	if (page == NULL || (pages_is_of_example(page) && !pages_have_examples(request->gateway))) {
+	if (page == NULL ||
+		(pages_is_of_example(page) && !td_pages_have_examples(request->gateway))) {
 		return false;
 	}
 	char tag[24];
