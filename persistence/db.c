@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
+#include "persistence/background.h"
 #include "persistence/older.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
@@ -236,17 +237,6 @@ static rocksdb_options_t *family_option(
 	return options;
 }
 
-/* Compactions take what commands leave of the CPU: at the same priority they halve the rate of
- * commands for as long as they run. When they fall behind, RocksDB holds up the indexer. Flushes are
- * small, and indexer and settler wait for them. */
-static void lower_background_priority(rocksdb_options_t *options)
-{
-	rocksdb_env_t *env = rocksdb_create_default_env();
-	rocksdb_env_lower_thread_pool_cpu_priority(env);
-	rocksdb_options_set_env(options, env);
-	rocksdb_env_destroy(env); /* only the handle: the default environment stays */
-}
-
 /* A large store has more files than the process may have open, and clients need descriptors too. */
 static int files_allowed(void)
 {
@@ -264,7 +254,6 @@ static rt_err make_options(
 			return RT_E_INVAL;
 		}
 	}
-	lower_background_priority(store->rocks.options[PS_DEFAULT]);
 	rocksdb_options_set_max_open_files(store->rocks.options[PS_DEFAULT], files_allowed());
 	rocksdb_options_set_wal_recovery_mode(store->rocks.options[PS_DEFAULT],
 		ps_older_is(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
@@ -277,6 +266,7 @@ static rt_err make_options(
 
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
+	ps_background_compactions(); /* not flushes: they are small, and others wait for them */
 	store->rocks.cache = rocksdb_cache_create_lru(rt_budget(RT_BUDGET_BLOCKS));
 	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();

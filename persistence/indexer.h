@@ -1,6 +1,6 @@
 /*
- * indexer.h - the low-priority thread that turns committed records into index, dedupe and tag rows,
- * in sorted chunks, and writes snapshots.
+ * indexer.h - the thread that turns committed records into index, dedupe and tag rows, in
+ * sorted chunks, and writes snapshots.
  *
  * Threads: stage and flush on the worker that owns the shard, in offset order per shard.
  * Memory:  stage copies what it needs. Staged bytes travel to the thread in blocks.

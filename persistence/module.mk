@@ -1,6 +1,7 @@
 # persistence: the event store. Records, the journal, the RocksDB store, group commit, the index, reads.
 persistence_PREFIX := ps|troupe
 persistence_SRCS := \
+	persistence/background.c \
 	persistence/backup/layout.c \
 	persistence/backup/open.c \
 	persistence/backup/read.c \

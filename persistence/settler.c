@@ -1,8 +1,7 @@
 /* The thread that takes the steps of settle.h, and when the writer wakes it or waits for it. */
 #include <sys/prctl.h>
-#include <sys/resource.h>
-#include <unistd.h>
 
+#include "persistence/background.h"
 #include "persistence/settle.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -10,9 +9,6 @@
 #define RETRY_MS    500u /* on a full disk */
 #define ROOM_SHARE  8u   /* of the room on the disk for a pass: the journal has up to three */
 #define LEAST_BYTES (1024u * 1024u)
-/* Commands go first, but on busy cores it keeps a quarter of one. With less, the journal would fill
- * and the writer stand still for a whole pass. */
-#define NICENESS    5
 
 struct ps_settler {
 	struct ps_store *store;
@@ -78,8 +74,7 @@ static void settler_run(void *arg)
 	struct ps_store *store = settler->store;
 	prctl(PR_SET_NAME, "ps-settler");
 	rocksdb_set_perf_level(rocksdb_disable);
-	id_t self = (id_t)gettid();
-	(void)setpriority(PRIO_PROCESS, self, getpriority(PRIO_PROCESS, self) + NICENESS);
+	ps_background_enter();
 	while (!settler->stopping) {
 		struct rt_errinfo info = {0};
 		atomic_store(&store->settling.asked, false);
