@@ -5,8 +5,7 @@ seen red without the product, and green.
     fake_cluster.py --data DIR --rpc URL [--join URL] [--name NAME]     CHAOS_FAKE=FAULT
 
 Faults: none; early-answer, stale-read (as fake_node.py); diverge (every node's copy is another
-one); leave (a node ends by itself after some seconds); stuck (nothing is answered any more after some
-seconds).
+one); leave (a node ends by itself after some events); stuck (after as many, accounts answer no more).
 """
 import argparse
 import fcntl
@@ -24,6 +23,7 @@ import wire as w
 
 SHARDS = 4
 REBALANCE_SECONDS = .6
+HEALTHY_EVENTS = 500  # more than it takes to open the accounts
 
 
 class Shared:
@@ -37,8 +37,7 @@ class Shared:
 			with open(self.path, encoding="ascii") as f:
 				return json.load(f)
 		except FileNotFoundError:
-			return {"next": 1, "members": {}, "view": [], "term": 0, "moves": {}, "busy": 0,
-			        "founded": time.monotonic()}
+			return {"next": 1, "members": {}, "view": [], "term": 0, "moves": {}, "busy": 0}
 
 	def save(self, state):
 		with open(self.path + ".new", "w", encoding="ascii") as f:
@@ -75,7 +74,6 @@ class Member(fake_node.Node):
 			old = state["members"].get(self.number, {"state": "up"})
 			state["members"][self.number] = {**old, "rpc": got.rpc, "pid": os.getpid()}
 			state["term"] += 1
-			self.founded = state["founded"]
 			self.shared.save(state)
 		threading.Thread(target=self.chat, daemon=True).start()
 		if fault == "early-answer":
@@ -177,11 +175,12 @@ class Member(fake_node.Node):
 		return super().one(f)
 
 	def batch(self, message):
-		with self.lock:
-			while self.fault == "stuck" and time.monotonic() > self.founded + 5:
-				time.sleep(1)
-			if self.fault == "leave" and time.monotonic() > self.founded + 5:
+		if len(self.log) > HEALTHY_EVENTS:
+			if self.fault == "leave":
 				os._exit(3)
+			if self.fault == "stuck" and any(f.get(2) == b"account" for f in w.calls(message)):
+				threading.Event().wait()
+		with self.lock:
 			with self.locked():
 				self.refresh()
 				self.pending = []

@@ -8,6 +8,8 @@ import tempfile
 import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+# The run ends with its finding. No node is killed meanwhile: another check might then be the first to see it.
+UNTIL_FOUND = (60, "--faults", "move")
 
 
 def fake_run(program, fault, *words):
@@ -29,10 +31,10 @@ def kill_run(fault, rounds):
 	                "--longest", ".4")
 
 
-def cluster_run(fault, seconds=4):
+def cluster_run(fault, seconds=4, *more):
 	return fake_run("fake_cluster.py", fault, "cluster.py", "--short", "--no-library", "--no-views", "--nodes", "3",
 	                "--seconds", str(seconds), "--epoch", str(seconds - 1), "--rate", "800",
-	                "--patience", "6")  # more than the longest pause of a node, 5 s
+	                "--patience", "6", *more)  # more than the longest pause of a node, 5 s
 
 
 class Harness(unittest.TestCase):
@@ -60,8 +62,8 @@ class Harness(unittest.TestCase):
 
 
 class ClusterHarness(unittest.TestCase):
-	def red(self, fault, text, seconds=4):
-		code, said = cluster_run(fault, seconds)
+	def red(self, fault, text, *how):
+		code, said = cluster_run(fault, *how)
 		self.assertEqual(code, 1, said)
 		self.assertRegex(said, text)
 
@@ -85,10 +87,10 @@ class ClusterHarness(unittest.TestCase):
 		self.red("diverge", "REPLICAS DIFFER")
 
 	def test_a_node_that_ends_by_itself_is_found(self):
-		self.red("leave", "ended by itself with 3", 10)
+		self.red("leave", "ended by itself with 3", *UNTIL_FOUND)
 
 	def test_a_cluster_that_stops_answering_is_found(self):
-		self.red("stuck", "no command was answered", 14)
+		self.red("stuck", "no command was answered", *UNTIL_FOUND)
 
 
 if __name__ == "__main__":
