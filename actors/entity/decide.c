@@ -271,6 +271,7 @@ static bool decision_take_repeat(
 		if (looked) { /* The disk was asked and does not have it. */
 			return false;
 		}
+		ac_count(&shard->host->count.id_lookups, 1);
 		ac_repeat_lookup(entity, call, 0);
 		return true;
 	}
@@ -305,7 +306,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		decision_query(entity, call);
 	} else {
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
-		ac_count(&host->count.commands, 1);
+		/* One that is back from a lookup on disk has been counted. */
+		ac_count(&host->count.commands, !call->out.repeated);
 		if (decision_take_repeat(entity, call, &key)) {
 			/* The call was taken. */
 		} else if (host->read_only) {

@@ -37,6 +37,7 @@ LIST_HEAD(ac_waiters, ac_waiter);
 /* Written by the worker, read by any thread (relaxed). */
 struct ac_counters {
 	_Atomic uint64_t commands, queries, refused, repeated, events;
+	_Atomic uint64_t id_lookups; /* the disk was asked whether it knows a command id */
 	_Atomic uint64_t recoveries, taken_over; /* taken_over: of them with host->known */
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };

@@ -88,7 +88,7 @@ static void add_worker(
 		{"commands", &c->commands}, {"queries", &c->queries}, {"refused", &c->refused},
 		{"repeated", &c->repeated}, {"events", &c->events}, {"recoveries", &c->recoveries},
 		{"takenOver", &c->taken_over}, {"passivated", &c->passivated},
-		{"snapshots", &c->snapshots}};
+		{"snapshots", &c->snapshots}, {"idLookups", &c->id_lookups}};
 	pr_text_str(text, "{");
 	for (size_t i = 0; i < sizeof(counters) / sizeof(counters[0]); i++) {
 		pr_text_printf(text, "\"%s\":%" PRIu64 ",", counters[i].name,

@@ -170,6 +170,7 @@ static void region_started_one(struct sh_region *region)
 {
 	if (--region->starting == 0) {
 		region_goes_on(region, SH_RUNNING);
+		sh_fills_next(region); /* of the groups that began to serve before */
 		region->started(region->started_arg);
 	}
 }

@@ -441,6 +441,28 @@ class AnotherFuture(Case):
         with again.client(fired) as client:
             self.assertEqual(client.command("account", "bob", "Open").code, wire.UNAUTHENTICATED)
 
+    def test_new_command_ids_are_soon_not_looked_up_on_disk_and_old_ones_are_known(self) -> None:
+        self.open(*SMALL)
+        ids = self.accounts(SHARDS)
+        old = wire.command("account", ids[0], "Deposit", {"amount": 1}, command_id="old")
+        self.client.send_batch([old])
+        self.backup()
+        client, _ = self.restored()
+
+        def counted() -> list[int]:
+            workers = client.status()["workers"]
+            return [sum(worker[name] for worker in workers) for name in ("commands", "idLookups")]
+
+        def without_lookups() -> bool:
+            commands, lookups = counted()
+            answers = client.send_batch([wire.command("account", id, "Deposit", {"amount": 1}) for id in ids])
+            self.assertEqual({answer.code for answer in answers}, {wire.OK})
+            return counted() == [commands + len(ids), lookups]
+        until(self, without_lookups)
+        lookups = counted()[1]
+        self.assertTrue(client.send_batch([old])[0].repeated)
+        self.assertGreater(counted()[1], lookups)
+
     def test_a_program_that_cannot_read_its_events_says_so(self) -> None:
         self.open()
         self.accounts(1)
