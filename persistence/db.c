@@ -14,6 +14,7 @@
 #define LOCK_TRIES   60
 #define LOCK_WAIT_MS 50u
 #define FILES_SHARE  16u /* of the descriptors that the process may have, for table files */
+#define CACHE_BITS   1   /* two parts, each with a lock */
 #define FILES_MAX    65536u
 
 static const char *const family_names[PS_FAMILIES] = {
@@ -188,6 +189,13 @@ static rocksdb_block_based_table_options_t *table_options(
 			table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
 		rocksdb_block_based_options_set_whole_key_filtering(table, 0);
 	}
+	/* The filters of all command ids do not fit the cache, so a lookup must not read them whole.
+	 * Not for the named families: with such parts SeekForPrev misses rows before RocksDB 9.5. */
+	if (family == PS_DEDUPE) {
+		rocksdb_block_based_options_set_index_type(
+			table, rocksdb_block_based_table_index_type_two_level_index_search);
+		rocksdb_block_based_options_set_partition_filters(table, 1);
+	}
 	return table;
 }
 
@@ -264,10 +272,22 @@ static rt_err make_options(
 	return RT_OK;
 }
 
+/* A block that is larger than its part of the cache is read again for each use. RocksDB would make
+ * parts of a megabyte, which the filter of a million entities exceeds. */
+static rocksdb_cache_t *make_cache(void)
+{
+	rocksdb_lru_cache_options_t *options = rocksdb_lru_cache_options_create();
+	rocksdb_lru_cache_options_set_capacity(options, rt_budget(RT_BUDGET_BLOCKS));
+	rocksdb_lru_cache_options_set_num_shard_bits(options, CACHE_BITS);
+	rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(options);
+	rocksdb_lru_cache_options_destroy(options);
+	return cache;
+}
+
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
 	ps_background_compactions(); /* not flushes: they are small, and others wait for them */
-	store->rocks.cache = rocksdb_cache_create_lru(rt_budget(RT_BUDGET_BLOCKS));
+	store->rocks.cache = make_cache();
 	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();

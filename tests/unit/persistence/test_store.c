@@ -318,6 +318,31 @@ static void a_command_id_is_found_once_indexed(void **state)
 	ps_lookup_clear(&lookup);
 }
 
+/* A lookup reads one part of a file's filter; ids at the borders of the parts are found too. */
+static void command_ids_are_found_in_every_part_of_a_filter(void **state)
+{
+	const uint32_t count = 12000;
+	struct world *world = *state;
+	world_open(world);
+	assert_err(world_append(world, 1, count), RT_OK);
+	assert_err(ps_store_sync(world->store, NULL), RT_OK);
+	world_commit(world, 1, count);
+	reopen(world);
+	char *said = rocksdb_property_value_cf(world->store->rocks.db,
+		world->store->rocks.family[PS_DEDUPE], "rocksdb.aggregated-table-properties");
+	const char *parts = strstr(said, "# index partitions=");
+	assert_non_null(parts);
+	assert_in_range(strtoul(strchr(parts, '=') + 1, NULL, 10), 3, count);
+	rocksdb_free(said);
+	for (uint32_t i = 1; i <= count; i++) {
+		char id[32];
+		uint64_t offset = 0;
+		snprintf(id, sizeof(id), "s1-o%u", i);
+		assert_err(world_find_id(world->store, 1, id, &offset), RT_OK);
+		assert_int_equal(offset, i);
+	}
+}
+
 static bool visit_id(void *arg, uint64_t hash, uint64_t offset)
 {
 	uint64_t *sum = arg;
@@ -770,6 +795,7 @@ int main(void)
 		TEST(a_crash_leaves_a_snapshot_that_is_not_old),
 		TEST(a_damaged_snapshot_costs_time_only),
 		TEST(a_command_id_is_found_once_indexed),
+		TEST(command_ids_are_found_in_every_part_of_a_filter),
 		TEST(known_ids_can_be_scanned),
 		TEST(rows_of_earlier_versions_are_found),
 		TEST(an_id_older_than_the_window_is_forgotten),
