@@ -383,6 +383,7 @@ def stage_sim(driver):
 
 
 def stage_fuzz(driver):
+    """From a fixed seed; `make fuzz` takes new ones."""
     programs = fuzzers()
     driver.make("V=asan", *binaries("asan", programs), log="build-fuzz")
     seconds = driver.args.seconds_per_fuzzer
@@ -393,7 +394,7 @@ def stage_fuzz(driver):
         binary = "build/asan/" + program
         if not os.path.exists(os.path.join(ROOT, binary)):
             return None
-        return driver.execute([binary, "-max_total_time=%d" % seconds, "-rss_limit_mb=2048",
+        return driver.execute([binary, "-seed=1", "-max_total_time=%d" % seconds, "-rss_limit_mb=2048",
                                "-artifact_prefix=" + os.path.join("build", "test-logs", ""), corpus],
                               program, seconds + 60)
 

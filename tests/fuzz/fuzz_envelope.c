@@ -51,8 +51,11 @@ static void places_agree(struct rt_bytes text)
 	if (pr_places_parse(text, 64, &places) == NULL && places.count > 0) {
 		size_t size = pr_places_print(&places, out);
 		RT_ASSERT(pr_places_parse(rt_bytes_of(out, size), 64, &again) == NULL);
-		RT_ASSERT(again.count == places.count &&
-			  memcmp(again.at, places.at, places.count * sizeof(places.at[0])) == 0);
+		RT_ASSERT(again.count == places.count);
+		for (uint32_t i = 0; i < places.count; i++) {
+			RT_ASSERT(again.at[i].shard == places.at[i].shard &&
+				  again.at[i].offset == places.at[i].offset);
+		}
 	}
 }
 
