@@ -19,7 +19,7 @@ static void start_pool(void *arg)
 	(void)arg;
 	ps_background_enter();
 	rocksdb_env_t *env = rocksdb_create_default_env();
-	rocksdb_env_set_background_threads(env, 1);
+	rocksdb_env_set_background_threads(env, PS_COMPACTIONS);
 	rocksdb_env_destroy(env); /* only the handle: the default environment stays */
 }
 

@@ -12,10 +12,14 @@
 #define PERSISTENCE_BACKGROUND_H
 
 #define PS_BACKGROUND_NICENESS 5
+/* A merge of all command ids can take minutes. RocksDB uses the second thread when new files pile up
+ * meanwhile, and would stop all writes without it. */
+#define PS_COMPACTIONS         2
+#define PS_COMPACTIONS_TEXT    "2"
 
 /* Lowers the priority of the calling thread, for good. */
 void ps_background_enter(void);
-/* Starts the thread that runs the compactions of all stores of the process, unless it runs. */
+/* Starts the threads that run the compactions of all stores of the process, unless they run. */
 void ps_background_compactions(void);
 
 #endif

@@ -23,7 +23,8 @@ static const char *const family_names[PS_FAMILIES] = {
 /* What holds for the database and is repeated for each family. The info log only speaks when it is
  * fatal: this library is built with assertions and one of them is a full disk under its log. */
 #define COMMON                                                                         \
-	"max_total_wal_size=67108864;bytes_per_sync=1048576;max_background_jobs=2;"    \
+	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                          \
+	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
 	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
 	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
 	"target_file_size_base=67108864;"                                              \

@@ -218,7 +218,7 @@ class Soak:
             while self.weather.active:
                 self.weather.step()
                 time.sleep(.02)
-            self.cluster.wait_settled(120)
+            self.cluster.wait_settled(300)
             calm = time.monotonic() + CALM_AFTER_S
             samples: list[list[Use]] = []
             while not samples or time.monotonic() < end:

@@ -768,13 +768,13 @@ static int threads_named(const char *name, int *out_niceness)
 	return count;
 }
 
-/* At the lowest priority they starved on busy cores, until RocksDB took no more files. */
+/* At the lowest priority, or behind one long merge, they starve until RocksDB takes no more files. */
 static void compactions_give_way_but_keep_a_share(void **state)
 {
 	world_open(*state);
 	int own = getpriority(PRIO_PROCESS, 0);
 	int niceness = 0;
-	assert_int_equal(threads_named("rocksdb:low", &niceness), 1);
+	assert_int_equal(threads_named("rocksdb:low", &niceness), 2);
 	assert_int_equal(niceness, own + 5 < 19 ? own + 5 : 19);
 	assert_int_equal(threads_named("rocksdb:high", &niceness), 1);
 	assert_int_equal(niceness, own);
