@@ -65,6 +65,42 @@ bool troupe_refuse(struct troupe_out *out, const char *format, ...)
 /* Adds a tag to the event being tagged (tags function only). */
 void troupe_tag(struct troupe_out *out, const char *tag);
 
+/* ---- timers and effects: in decide only; stored with its events, all or none, 1,000 at most ---- */
+#define TROUPE_SECONDS(n) (UINT64_C(1000) * (n))
+#define TROUPE_MINUTES(n) TROUPE_SECONDS(UINT64_C(60) * (n))
+#define TROUPE_HOURS(n)   TROUPE_MINUTES(UINT64_C(60) * (n))
+#define TROUPE_DAYS(n)    TROUPE_HOURS(UINT64_C(24) * (n))
+
+/* This entity gets the command once, never before that time (Unix milliseconds) or so long after
+ * this command. A timer of the same name is replaced. message NULL: all fields are defaults. */
+void troupe_timer_at(struct troupe_out *out, const char *name, uint64_t time_ms,
+	const char *command, const ProtobufCMessage *message);
+void troupe_timer_after(struct troupe_out *out, const char *name, uint64_t after_ms,
+	const char *command, const ProtobufCMessage *message);
+/* There need not be one of that name. */
+void troupe_timer_clear(struct troupe_out *out, const char *name);
+
+/* An HTTP request that is made after the commit, at least once: docs/effects.md. */
+struct troupe_effect {
+	const char *method; /* NULL: POST */
+	const char *url;
+	const char *const *headers;   /* "Name: value", ends with NULL; NULL: none */
+	const ProtobufCMessage *json; /* the body is this as JSON, with its Content-Type; else: */
+	const void *body;
+	size_t body_size;
+	const uint32_t *done; /* statuses that count as done, ends with 0; NULL: 200 to 299 */
+	uint32_t tries;       /* at most; 0: as many as there is time for */
+	uint32_t timeout_ms;  /* of one try; 0: 15 s */
+	uint64_t within_ms;   /* no try begins later; 0: a day */
+	/* The outcome comes back as this command; NULL: not at all. The node fills in those of the
+	 * fields ok, status, body, error, tries and key that its message has. */
+	const char *command;
+	const ProtobufCMessage *message; /* its other fields; NULL: defaults */
+};
+void troupe_effect(struct troupe_out *out, const struct troupe_effect *effect);
+/* TROUPE_EFFECT(out, .url = "https://mail.example.com/send", .json = mail) */
+#define TROUPE_EFFECT(out, ...) troupe_effect((out), &(const struct troupe_effect){__VA_ARGS__})
+
 /* Memory of the state, counted per entity. Never NULL: the node stops rather than lie. */
 void *troupe_alloc(size_t size);
 void *troupe_realloc(void *block, size_t size);

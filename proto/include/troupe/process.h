@@ -26,11 +26,17 @@ extern "C" {
 #endif
 
 struct troupe_view_event; /* projection.h */
+struct troupe_effect;     /* aggregate.h */
 struct troupe_orders;
 
 /* At most 1,000 for each event, those of outcome included. tag is for outcome to know it again. */
 void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message);
+
+/* An order too: that entity has this effect, as if its decide had asked for it. `outcome` is told that
+ * it is stored; what became of the request comes to the entity as the effect's command. */
+void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char *type,
+	const char *id, const struct troupe_effect *effect);
 
 struct troupe_outcome {
 	uint32_t tag;
