@@ -1,0 +1,23 @@
+/*
+ * timer_calls.h - the names of calls about timers, schedules and effects: proto/timers.proto.
+ */
+#ifndef ACTORS_CONTRACT_TIMER_CALLS_H
+#define ACTORS_CONTRACT_TIMER_CALLS_H
+
+#include "proto/wire.h"
+
+#define AC_TIMERS_TYPE    "$timers"
+#define AC_TIMERS_ALL     "all"     /* the id for operators; others are numbers of shards */
+#define AC_EFFECT_COMMAND "$Effect" /* of every entity; the payload is an Effect of work.proto */
+
+static inline bool ac_timers_is_call(const struct pr_call *in)
+{
+	return rt_bytes_equal(in->type, rt_bytes_of(AC_TIMERS_TYPE, sizeof(AC_TIMERS_TYPE) - 1));
+}
+
+static inline bool ac_effect_is_command(struct rt_bytes name)
+{
+	return rt_bytes_equal(name, rt_bytes_of(AC_EFFECT_COMMAND, sizeof(AC_EFFECT_COMMAND) - 1));
+}
+
+#endif
