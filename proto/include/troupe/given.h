@@ -92,6 +92,42 @@ const ProtobufCMessage *troupe_test_event(struct troupe_test *test, size_t index
 /* Bytes that the state has from troupe_alloc. */
 size_t troupe_test_memory(struct troupe_test *test);
 
+/* ---- timers and effects ----
+ * They are the entity's, and wait for the test. in_ms counts from the time of the test; a message
+ * that is NULL has the defaults. */
+
+/* A timer that a command of the past has set. */
+void troupe_given_timer(struct troupe_test *test, const char *name, uint64_t in_ms,
+	const char *command, const ProtobufCMessage *message);
+/* The timers of all entities that come due fire, the earliest first, each with its own time as that
+ * of the command; so do those that they set, 100,000 at most. For the entity's `then` the events of
+ * all its timers count, and the reply or refusal of the last. troupe_given_time fires none. */
+void troupe_when_time_passes(struct troupe_test *test, uint64_t ms);
+/* It is set, whichever step did that. in_ms of one that is overdue is 0. */
+void troupe_then_timer(struct troupe_test *test, const char *name, uint64_t in_ms,
+	const char *command, const ProtobufCMessage *message);
+/* name NULL: of any name. */
+void troupe_then_no_timer(struct troupe_test *test, const char *name);
+
+/* The oldest effect that waits; it goes on waiting. body: by value if it is JSON; NULL: any. */
+void troupe_then_effect(
+	struct troupe_test *test, const char *method, const char *url, const char *body);
+void troupe_then_no_effects(struct troupe_test *test);
+/* For assertions of your own: one that waits, the oldest first, with the node's defaults filled in.
+ * What was `json` is `body`, and ends with NUL. NULL: there are not so many. */
+const struct troupe_effect *troupe_test_effect(struct troupe_test *test, size_t index);
+
+/* The last try of an effect. It is done if its `done` has the status, else parked. */
+struct troupe_effect_end {
+	uint32_t status;   /* 0: there was no answer */
+	const char *body;  /* of the answer; NULL: none */
+	const char *error; /* of one that is parked; NULL: the status in words */
+	uint32_t tries;    /* 0: one */
+};
+/* The oldest effect ends so, and the entity gets its command if it names one. NULL: it is done, with
+ * the first status that counts so. The keys of a test's effects are "k-1", "k-2"... */
+void troupe_when_effect_ends(struct troupe_test *test, const struct troupe_effect_end *end);
+
 /* ---- process managers ----
  * They see the events of every `when`, one after the other. Their orders wait for the test. */
 
@@ -100,10 +136,14 @@ void troupe_when_event(struct troupe_test *test, const ProtobufCMessage *event);
 /* The first order that waits; it goes on waiting. */
 void troupe_then_ordered(struct troupe_test *test, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message);
+/* The same for troupe_order_effect; the rest is as for troupe_then_effect. */
+void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
+	const char *method, const char *url, const char *body);
 void troupe_then_no_orders(struct troupe_test *test);
 /* That order ends so, without reaching its entity. The tag is filled in. NULL: accepted. */
 void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *outcome);
-/* The application's aggregates decide on the orders until none waits; 10,000 at most. */
+/* The application's aggregates decide on the orders until none waits; 10,000 at most. An effect that
+ * was ordered is its entity's from then on. */
 void troupe_when_delivered(struct troupe_test *test);
 
 /* ---- projections and read models ----
@@ -136,42 +176,51 @@ void troupe_then_header(struct troupe_test *test, const char *name, const char *
 /* ---- steps know where they are written ---- */
 void troupe_test_at(const char *file, int line);
 #ifndef TROUPE_GIVEN_NO_PLACES
-#define TROUPE_AT(call)              (troupe_test_at(__FILE__, __LINE__), call)
-#define troupe_test_aggregate(...)   TROUPE_AT(troupe_test_aggregate(__VA_ARGS__))
-#define troupe_test_application(...) TROUPE_AT(troupe_test_application(__VA_ARGS__))
-#define troupe_test_entity(...)      TROUPE_AT(troupe_test_entity(__VA_ARGS__))
-#define troupe_test_free(...)        TROUPE_AT(troupe_test_free(__VA_ARGS__))
-#define troupe_test_json(...)        TROUPE_AT(troupe_test_json(__VA_ARGS__))
-#define troupe_given(...)            TROUPE_AT(troupe_given(__VA_ARGS__))
-#define troupe_given_version(...)    TROUPE_AT(troupe_given_version(__VA_ARGS__))
-#define troupe_given_state(...)      TROUPE_AT(troupe_given_state(__VA_ARGS__))
-#define troupe_when(...)             TROUPE_AT(troupe_when(__VA_ARGS__))
-#define troupe_when_named(...)       TROUPE_AT(troupe_when_named(__VA_ARGS__))
-#define troupe_when_version(...)     TROUPE_AT(troupe_when_version(__VA_ARGS__))
-#define troupe_when_replayed(...)    TROUPE_AT(troupe_when_replayed(__VA_ARGS__))
-#define troupe_when_restored(...)    TROUPE_AT(troupe_when_restored(__VA_ARGS__))
-#define troupe_then_events(...)      TROUPE_AT(troupe_then_events(__VA_ARGS__))
-#define troupe_then_accepted(...)    TROUPE_AT(troupe_then_accepted(__VA_ARGS__))
-#define troupe_then_refused(...)     TROUPE_AT(troupe_then_refused(__VA_ARGS__))
-#define troupe_then_reply(...)       TROUPE_AT(troupe_then_reply(__VA_ARGS__))
-#define troupe_then_state(...)       TROUPE_AT(troupe_then_state(__VA_ARGS__))
-#define troupe_then_tags(...)        TROUPE_AT(troupe_then_tags(__VA_ARGS__))
-#define troupe_then_contradicts(...) TROUPE_AT(troupe_then_contradicts(__VA_ARGS__))
-#define troupe_test_refusal(...)     TROUPE_AT(troupe_test_refusal(__VA_ARGS__))
-#define troupe_test_event(...)       TROUPE_AT(troupe_test_event(__VA_ARGS__))
-#define troupe_test_memory(...)      TROUPE_AT(troupe_test_memory(__VA_ARGS__))
-#define troupe_when_event(...)       TROUPE_AT(troupe_when_event(__VA_ARGS__))
-#define troupe_then_ordered(...)     TROUPE_AT(troupe_then_ordered(__VA_ARGS__))
-#define troupe_then_no_orders(...)   TROUPE_AT(troupe_then_no_orders(__VA_ARGS__))
-#define troupe_when_outcome(...)     TROUPE_AT(troupe_when_outcome(__VA_ARGS__))
-#define troupe_when_delivered(...)   TROUPE_AT(troupe_when_delivered(__VA_ARGS__))
-#define troupe_then_view(...)        TROUPE_AT(troupe_then_view(__VA_ARGS__))
-#define troupe_then_rows(...)        TROUPE_AT(troupe_then_rows(__VA_ARGS__))
-#define troupe_given_header(...)     TROUPE_AT(troupe_given_header(__VA_ARGS__))
-#define troupe_given_caller(...)     TROUPE_AT(troupe_given_caller(__VA_ARGS__))
-#define troupe_when_request(...)     TROUPE_AT(troupe_when_request(__VA_ARGS__))
-#define troupe_then_response(...)    TROUPE_AT(troupe_then_response(__VA_ARGS__))
-#define troupe_then_header(...)      TROUPE_AT(troupe_then_header(__VA_ARGS__))
+#define TROUPE_AT(call)                 (troupe_test_at(__FILE__, __LINE__), call)
+#define troupe_test_aggregate(...)      TROUPE_AT(troupe_test_aggregate(__VA_ARGS__))
+#define troupe_test_application(...)    TROUPE_AT(troupe_test_application(__VA_ARGS__))
+#define troupe_test_entity(...)         TROUPE_AT(troupe_test_entity(__VA_ARGS__))
+#define troupe_test_free(...)           TROUPE_AT(troupe_test_free(__VA_ARGS__))
+#define troupe_test_json(...)           TROUPE_AT(troupe_test_json(__VA_ARGS__))
+#define troupe_given(...)               TROUPE_AT(troupe_given(__VA_ARGS__))
+#define troupe_given_version(...)       TROUPE_AT(troupe_given_version(__VA_ARGS__))
+#define troupe_given_state(...)         TROUPE_AT(troupe_given_state(__VA_ARGS__))
+#define troupe_when(...)                TROUPE_AT(troupe_when(__VA_ARGS__))
+#define troupe_when_named(...)          TROUPE_AT(troupe_when_named(__VA_ARGS__))
+#define troupe_when_version(...)        TROUPE_AT(troupe_when_version(__VA_ARGS__))
+#define troupe_when_replayed(...)       TROUPE_AT(troupe_when_replayed(__VA_ARGS__))
+#define troupe_when_restored(...)       TROUPE_AT(troupe_when_restored(__VA_ARGS__))
+#define troupe_then_events(...)         TROUPE_AT(troupe_then_events(__VA_ARGS__))
+#define troupe_then_accepted(...)       TROUPE_AT(troupe_then_accepted(__VA_ARGS__))
+#define troupe_then_refused(...)        TROUPE_AT(troupe_then_refused(__VA_ARGS__))
+#define troupe_then_reply(...)          TROUPE_AT(troupe_then_reply(__VA_ARGS__))
+#define troupe_then_state(...)          TROUPE_AT(troupe_then_state(__VA_ARGS__))
+#define troupe_then_tags(...)           TROUPE_AT(troupe_then_tags(__VA_ARGS__))
+#define troupe_then_contradicts(...)    TROUPE_AT(troupe_then_contradicts(__VA_ARGS__))
+#define troupe_test_refusal(...)        TROUPE_AT(troupe_test_refusal(__VA_ARGS__))
+#define troupe_test_event(...)          TROUPE_AT(troupe_test_event(__VA_ARGS__))
+#define troupe_test_memory(...)         TROUPE_AT(troupe_test_memory(__VA_ARGS__))
+#define troupe_given_timer(...)         TROUPE_AT(troupe_given_timer(__VA_ARGS__))
+#define troupe_when_time_passes(...)    TROUPE_AT(troupe_when_time_passes(__VA_ARGS__))
+#define troupe_then_timer(...)          TROUPE_AT(troupe_then_timer(__VA_ARGS__))
+#define troupe_then_no_timer(...)       TROUPE_AT(troupe_then_no_timer(__VA_ARGS__))
+#define troupe_then_effect(...)         TROUPE_AT(troupe_then_effect(__VA_ARGS__))
+#define troupe_then_no_effects(...)     TROUPE_AT(troupe_then_no_effects(__VA_ARGS__))
+#define troupe_when_effect_ends(...)    TROUPE_AT(troupe_when_effect_ends(__VA_ARGS__))
+#define troupe_test_effect(...)         TROUPE_AT(troupe_test_effect(__VA_ARGS__))
+#define troupe_when_event(...)          TROUPE_AT(troupe_when_event(__VA_ARGS__))
+#define troupe_then_ordered(...)        TROUPE_AT(troupe_then_ordered(__VA_ARGS__))
+#define troupe_then_ordered_effect(...) TROUPE_AT(troupe_then_ordered_effect(__VA_ARGS__))
+#define troupe_then_no_orders(...)      TROUPE_AT(troupe_then_no_orders(__VA_ARGS__))
+#define troupe_when_outcome(...)        TROUPE_AT(troupe_when_outcome(__VA_ARGS__))
+#define troupe_when_delivered(...)      TROUPE_AT(troupe_when_delivered(__VA_ARGS__))
+#define troupe_then_view(...)           TROUPE_AT(troupe_then_view(__VA_ARGS__))
+#define troupe_then_rows(...)           TROUPE_AT(troupe_then_rows(__VA_ARGS__))
+#define troupe_given_header(...)        TROUPE_AT(troupe_given_header(__VA_ARGS__))
+#define troupe_given_caller(...)        TROUPE_AT(troupe_given_caller(__VA_ARGS__))
+#define troupe_when_request(...)        TROUPE_AT(troupe_when_request(__VA_ARGS__))
+#define troupe_then_response(...)       TROUPE_AT(troupe_then_response(__VA_ARGS__))
+#define troupe_then_header(...)         TROUPE_AT(troupe_then_header(__VA_ARGS__))
 #endif
 
 #ifdef __cplusplus
