@@ -16,7 +16,9 @@ runtime_SRCS := \
 	runtime/base/instant.c \
 	runtime/base/log.c \
 	runtime/base/memory.c \
+	runtime/base/span.c \
 	runtime/base/text.c \
+	runtime/base/words.c \
 	runtime/sched/actor.c \
 	runtime/sched/ask.c \
 	runtime/sched/lane.c \

@@ -107,8 +107,11 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 	if (tr_span_read_day(options->from, &ms)) {
 		return audit_find(options, ms, out_seq);
 	}
-	if (tr_span_read(options->from, &ms, &info) != RT_OK) {
-		fprintf(stderr, "troupe: --from: %s; or an entry's number, or end\n", info.text);
+	if (rt_span_read(options->from, &ms, &info) != RT_OK) {
+		fprintf(stderr,
+			"troupe: --from: %s; or a date such as 2027-01-31, an entry's "
+			"number, or end\n",
+			info.text);
 		return TR_USAGE;
 	}
 	const uint64_t now_ms = rt_clock_wall_ms();

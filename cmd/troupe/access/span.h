@@ -1,14 +1,12 @@
 /*
- * span.h - long times and days as people type and read them. Times are Unix milliseconds.
+ * span.h - days and times as people type and read them. Times are Unix milliseconds.
  */
 #ifndef CMD_TROUPE_ACCESS_SPAN_H
 #define CMD_TROUPE_ACCESS_SPAN_H
 
-#include "runtime/base/err.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/span.h"
 
-/* 90d, 12 hours, 1h30m, 2w, 6 months (of 30 days), 1.5y (of 365); 100 years at most. */
-RT_NODISCARD rt_err tr_span_read(const char *text, uint64_t *out_ms, struct rt_errinfo *info);
 /* 2027-01-31, which begins in UTC, or a time of RFC 3339. False: it is neither. */
 bool tr_span_read_day(const char *text, uint64_t *out_ms);
 /* 2027-01-31T12:00:00Z; "never" for 0. Returns out. */

@@ -96,11 +96,11 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 	double number = 0;
 	rt_err err = tr_amount_number(&rest, &number, &info);
 	if (err == RT_OK && strcmp(flag, "rate") == 0) {
-		(void)tr_amount_skip(&rest, "/s");
+		(void)rt_words_skip(&rest, "/s");
 	}
 	if (err == RT_OK && (rest.size > 0 || number < 1 || number > UINT32_MAX ||
 				    number != (double)(uint32_t)number)) {
-		err = tr_amount_expected("a whole number from 1", rt_bytes_str(text), &info);
+		err = rt_words_expected("a whole number from 1", rt_bytes_str(text), &info);
 	}
 	if (err != RT_OK) {
 		fprintf(stderr, "troupe: --%s: %s\n", flag, info.text);
@@ -161,20 +161,20 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 	struct rt_bytes word = pr_url_bare(rt_bytes_str(text));
 	const uint64_t now_ms = rt_clock_wall_ms();
 	uint64_t at_ms = 0;
-	if (tr_amount_skip(&word, "never") && word.size == 0) {
+	if (rt_words_skip(&word, "never") && word.size == 0) {
 		return true;
 	}
-	if (!tr_span_read_day(text, &at_ms)) {
-		(void)!tr_span_read(text, out_ms, &info);
-	} else if (at_ms > now_ms) {
+	if (tr_span_read_day(text, &at_ms)) {
+		if (at_ms <= now_ms) {
+			fprintf(stderr, "troupe: --expires: %s is over\n", text);
+			return false;
+		}
 		*out_ms = at_ms - now_ms;
-	} else {
-		rt_errinfo_set(&info, RT_E_INVAL, "%s is over", text);
+	} else if (rt_span_read(text, out_ms, &info) != RT_OK) {
+		fprintf(stderr, "troupe: --expires: %s; or a date such as 2027-01-31\n", info.text);
+		return false;
 	}
-	if (info.code != RT_OK) {
-		fprintf(stderr, "troupe: --expires: %s\n", info.text);
-	}
-	return info.code == RT_OK;
+	return true;
 }
 
 static void token_put_rights(const struct tr_options *options, struct pr_text *out)

@@ -1,47 +1,17 @@
 #include "cmd/troupe/bench/amount.h"
 
 #include <ctype.h>
-#include <strings.h>
-
-#include "runtime/base/text.h"
 
 #define DIGITS_MAX 18u
-#define FOUND_MAX  60u
-
-rt_err tr_amount_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info)
-{
-	size_t size = text.size < FOUND_MAX ? text.size : FOUND_MAX;
-	while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80) {
-		size--;
-	}
-	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.*s\"", what, (int)size,
-		(const char *)text.data);
-}
 
 rt_err tr_amount_end(struct rt_bytes text, struct rt_errinfo *info)
 {
-	return text.size == 0 ? RT_OK : tr_amount_expected("nothing more", text, info);
-}
-
-struct rt_bytes tr_amount_behind(struct rt_bytes text, size_t size)
-{
-	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
+	return text.size == 0 ? RT_OK : rt_words_expected("nothing more", text, info);
 }
 
 static int amount_at(struct rt_bytes text, size_t at)
 {
 	return at < text.size ? text.data[at] : 0;
-}
-
-bool tr_amount_skip(struct rt_bytes *text, const char *word)
-{
-	size_t size = strlen(word);
-	if (size > text->size || strncasecmp((const char *)text->data, word, size) != 0 ||
-		(isalpha((uint8_t)word[size - 1]) && isalpha(amount_at(*text, size)))) {
-		return false;
-	}
-	*text = tr_amount_behind(*text, size);
-	return true;
 }
 
 static size_t amount_digits(struct rt_bytes text, size_t from)
@@ -85,20 +55,20 @@ rt_err tr_amount_number(struct rt_bytes *text, double *out, struct rt_errinfo *i
 	const struct rt_bytes all = *text;
 	size_t size = amount_decimal(all, true, out), whole = amount_digits(all, 0);
 	if (size == 0) {
-		return tr_amount_expected("a number", all, info);
+		return rt_words_expected("a number", all, info);
 	}
 	int power = 0;
-	*text = tr_amount_behind(all, size);
+	*text = rt_words_behind(all, size);
 	if (tolower(amount_at(all, size)) == 'e' && amount_digits(all, size + 1) == 1) {
 		power = all.data[size + 1] - '0';
-		*text = tr_amount_behind(all, size + 2);
-	} else if (tr_amount_skip(text, "k")) {
+		*text = rt_words_behind(all, size + 2);
+	} else if (rt_words_skip(text, "k")) {
 		power = 3;
-	} else if (amount_at(*text, 0) == 'M' && tr_amount_skip(text, "M")) {
+	} else if (amount_at(*text, 0) == 'M' && rt_words_skip(text, "M")) {
 		power = 6;
 	} else if (whole > 0 && whole <= 3 && size == whole + 4 && all.data[whole] == '.' &&
 		   all.data[0] != '0') {
-		return tr_amount_expected(
+		return rt_words_expected(
 			"thousands without a point, or other than three decimals", all, info);
 	}
 	for (; power > 0; power--) {
@@ -121,7 +91,7 @@ static uint64_t amount_unit(struct rt_bytes *text)
 	};
 	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
 		for (const char *const *name = units[i].names; *name != NULL; name++) {
-			if (tr_amount_skip(text, *name)) {
+			if (rt_words_skip(text, *name)) {
 				return units[i].ms * (TR_NS_PER_S / 1000);
 			}
 		}
@@ -136,16 +106,16 @@ rt_err tr_amount_duration(struct rt_bytes *text, uint64_t *out_ns, struct rt_err
 	uint64_t larger = UINT64_MAX;
 	do {
 		size_t size = amount_decimal(*text, false, &number);
-		*text = tr_amount_behind(*text, size);
+		*text = rt_words_behind(*text, size);
 		uint64_t unit = amount_unit(text);
 		if (size == 0 || unit >= larger || (unit == 0 && larger != UINT64_MAX)) {
-			return tr_amount_expected("a time such as 30, 500ms or 1m30s", all, info);
+			return rt_words_expected("a time such as 30, 500ms or 1m30s", all, info);
 		}
 		sum += number * (double)(unit > 0 ? unit : TR_NS_PER_S);
 		larger = unit;
 	} while (isdigit(amount_at(*text, 0)));
 	if (sum > (double)TR_DURATION_MAX_NS) {
-		return tr_amount_expected("at most 24 hours", all, info);
+		return rt_words_expected("at most 24 hours", all, info);
 	}
 	*out_ns = (uint64_t)(sum + 0.5);
 	return RT_OK;

@@ -9,6 +9,7 @@
 
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
+#include "runtime/base/words.h"
 
 #define TR_NS_PER_S        UINT64_C(1000000000)
 #define TR_DURATION_MAX_NS (86400 * TR_NS_PER_S)
@@ -18,13 +19,7 @@ RT_NODISCARD rt_err tr_amount_number(struct rt_bytes *text, double *out, struct 
 /* 90, 90s, 1.5 min, 1m30s, 250ms, 1h; a day at most. */
 RT_NODISCARD rt_err tr_amount_duration(
 	struct rt_bytes *text, uint64_t *out_ns, struct rt_errinfo *info);
-/* Takes the word if it stands first, in either letter case. */
-bool tr_amount_skip(struct rt_bytes *text, const char *word);
 /* Nothing may be left. */
 RT_NODISCARD rt_err tr_amount_end(struct rt_bytes text, struct rt_errinfo *info);
-/* The error: expected `what`, found "text". */
-rt_err tr_amount_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info);
-/* Without its first `size` bytes, and without blanks at both ends. */
-struct rt_bytes tr_amount_behind(struct rt_bytes text, size_t size);
 
 #endif

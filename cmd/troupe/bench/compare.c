@@ -42,7 +42,7 @@ static rt_err compare_take(struct rt_bytes *text, json_t *results, struct rt_err
 {
 	if (text->size > 8 && memcmp(text->data, "troupe: ", 8) == 0) {
 		const uint8_t *end = memchr(text->data, '\n', text->size);
-		*text = tr_amount_behind(
+		*text = rt_words_behind(
 			*text, end != NULL ? (size_t)(end - text->data) : text->size);
 		return RT_OK;
 	}
@@ -62,11 +62,10 @@ static rt_err compare_take(struct rt_bytes *text, json_t *results, struct rt_err
 	json_decref(value);
 	for (size_t i = first; i < json_array_size(results); i++) {
 		if (!compare_is_result(json_array_get(results, i))) {
-			return tr_amount_expected(
-				"a result, with perSecond and p50Us", *text, info);
+			return rt_words_expected("a result, with perSecond and p50Us", *text, info);
 		}
 	}
-	*text = tr_amount_behind(*text, used);
+	*text = rt_words_behind(*text, used);
 	return RT_OK;
 }
 

@@ -69,7 +69,7 @@ static rt_err plan_whole(
 		char what[80];
 		snprintf(what, sizeof(what), "a whole number, %.0f to %.0f", (double)least,
 			(double)most);
-		return tr_amount_expected(what, text, info);
+		return rt_words_expected(what, text, info);
 	}
 	*out = (uint64_t)round(number);
 	return RT_OK;
@@ -81,11 +81,11 @@ static rt_err plan_time(
 	struct rt_bytes rest = text;
 	RT_TRY(tr_amount_duration(&rest, out_ns, info));
 	if (rest.size > 0) {
-		return tr_amount_expected("a time such as 30, 0.5, 500ms or 1m30s", text, info);
+		return rt_words_expected("a time such as 30, 0.5, 500ms or 1m30s", text, info);
 	}
 	return may_be_none || *out_ns >= TIME_MIN_NS
 		       ? RT_OK
-		       : tr_amount_expected("at least 10 ms", text, info);
+		       : rt_words_expected("at least 10 ms", text, info);
 }
 
 /* Callers, or calls in a second, minute or hour: then *out_is_rate is set. */
@@ -94,17 +94,17 @@ static rt_err plan_level(
 {
 	const struct rt_bytes all = *text;
 	RT_TRY(tr_amount_number(text, out, info));
-	if (tr_amount_skip(text, "/")) {
+	if (rt_words_skip(text, "/")) {
 		*out_is_rate = true;
-		if (tr_amount_skip(text, "m") || tr_amount_skip(text, "min")) {
+		if (rt_words_skip(text, "m") || rt_words_skip(text, "min")) {
 			*out /= 60;
-		} else if (tr_amount_skip(text, "h")) {
+		} else if (rt_words_skip(text, "h")) {
 			*out /= 3600;
-		} else if (!tr_amount_skip(text, "s") && !tr_amount_skip(text, "sec")) {
-			return tr_amount_expected("a rate in /s, /min or /h", all, info);
+		} else if (!rt_words_skip(text, "s") && !rt_words_skip(text, "sec")) {
+			return rt_words_expected("a rate in /s, /min or /h", all, info);
 		}
 	}
-	return *out <= RATE_MAX ? RT_OK : tr_amount_expected("at most 10000000/s", all, info);
+	return *out <= RATE_MAX ? RT_OK : rt_words_expected("at most 10000000/s", all, info);
 }
 
 static rt_err plan_rate(struct draft *draft, struct rt_bytes text, struct rt_errinfo *info)
@@ -114,7 +114,7 @@ static rt_err plan_rate(struct draft *draft, struct rt_bytes text, struct rt_err
 	RT_TRY(plan_level(&rest, &draft->rate, &is_rate, info));
 	return rest.size == 0
 		       ? RT_OK
-		       : tr_amount_expected("a rate such as 2500, 2.5k or 90/min", text, info);
+		       : rt_words_expected("a rate such as 2500, 2.5k or 90/min", text, info);
 }
 
 static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_errinfo *info)
@@ -130,26 +130,26 @@ static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_e
 				info, RT_E_INVAL, "at most %u of them", TR_STAGES_MAX);
 		}
 		RT_TRY(tr_amount_duration(&text, &duration_ns, info));
-		if (!tr_amount_skip(&text, ":")) {
-			return tr_amount_expected("TIME:CALLERS or TIME:RATE/s", stage, info);
+		if (!rt_words_skip(&text, ":")) {
+			return rt_words_expected("TIME:CALLERS or TIME:RATE/s", stage, info);
 		}
 		RT_TRY(plan_level(&text, &level, &draft->stages_of_rates, info));
 		tr_stages_add(&draft->stages, duration_ns, 0, level);
-	} while ((tr_amount_skip(&text, ",") || tr_amount_skip(&text, ";")) && text.size > 0);
-	return text.size == 0 ? RT_OK : tr_amount_expected("a comma between stages", text, info);
+	} while ((rt_words_skip(&text, ",") || rt_words_skip(&text, ";")) && text.size > 0);
+	return text.size == 0 ? RT_OK : rt_words_expected("a comma between stages", text, info);
 }
 
 static rt_err plan_either(
 	struct rt_bytes text, const char *no, const char *yes, bool *out, struct rt_errinfo *info)
 {
 	struct rt_bytes rest = text;
-	*out = tr_amount_skip(&rest, yes);
-	if ((*out || tr_amount_skip(&rest, no)) && rest.size == 0) {
+	*out = rt_words_skip(&rest, yes);
+	if ((*out || rt_words_skip(&rest, no)) && rest.size == 0) {
 		return RT_OK;
 	}
 	char what[40];
 	snprintf(what, sizeof(what), "%s or %s", no, yes);
-	return tr_amount_expected(what, text, info);
+	return rt_words_expected(what, text, info);
 }
 
 static rt_err plan_text(struct rt_bytes text, char *out, size_t room, struct rt_errinfo *info)
@@ -176,7 +176,7 @@ static rt_err plan_operation(
 		operations, setting == SET_QUERY ? TROUPE_QUERY : TROUPE_COMMAND, text, info));
 	return !setup || operations->at[operations->count - 1].weight == 1
 		       ? RT_OK
-		       : tr_amount_expected("no weight: it goes to each entity once", text, info);
+		       : rt_words_expected("no weight: it goes to each entity once", text, info);
 }
 
 static rt_err plan_value(

@@ -1,0 +1,35 @@
+#include "runtime/base/words.h"
+
+#include <ctype.h>
+#include <strings.h>
+
+#include "runtime/base/text.h"
+
+#define FOUND_MAX 60u
+
+struct rt_bytes rt_words_behind(struct rt_bytes text, size_t size)
+{
+	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
+}
+
+bool rt_words_skip(struct rt_bytes *text, const char *word)
+{
+	size_t size = strlen(word);
+	if (size > text->size || strncasecmp((const char *)text->data, word, size) != 0 ||
+		(isalpha((uint8_t)word[size - 1]) && size < text->size &&
+			isalpha(text->data[size]))) {
+		return false;
+	}
+	*text = rt_words_behind(*text, size);
+	return true;
+}
+
+rt_err rt_words_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info)
+{
+	size_t size = text.size < FOUND_MAX ? text.size : FOUND_MAX;
+	while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80) {
+		size--;
+	}
+	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.*s\"", what, (int)size,
+		(const char *)text.data);
+}
