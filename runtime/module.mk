@@ -1,4 +1,4 @@
-# runtime: errors, bytes, memory, loops, the actor scheduler, TLS. Uses nothing else of ours.
+# runtime: errors, bytes, memory, loops, the actor scheduler, the calendar, TLS. Uses nothing else of ours.
 runtime_PREFIX := rt
 runtime_SRCS := \
 	runtime/base/arena.c \
@@ -19,6 +19,13 @@ runtime_SRCS := \
 	runtime/base/span.c \
 	runtime/base/text.c \
 	runtime/base/words.c \
+	runtime/calendar/column.c \
+	runtime/calendar/pattern.c \
+	runtime/calendar/phrase.c \
+	runtime/calendar/rule.c \
+	runtime/calendar/seasons.c \
+	runtime/calendar/tzif.c \
+	runtime/calendar/zone.c \
 	runtime/sched/actor.c \
 	runtime/sched/ask.c \
 	runtime/sched/lane.c \

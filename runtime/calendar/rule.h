@@ -18,7 +18,8 @@
 struct rt_rule;
 
 /* RT_E_INVAL: info names the place, what was expected and what was found; also of a rule that never
- * fires. RT_E_NOTFOUND: the system has no such zone. */
+ * fires. RT_E_NOTFOUND: the system has no such zone. RT_E_CORRUPT, RT_E_VERSION, RT_E_IO: the
+ * zone's file is of no use, and info says why. */
 RT_NODISCARD rt_err rt_rule_parse(const char *text, struct rt_rule **out, struct rt_errinfo *info);
 void rt_rule_free(struct rt_rule *rule); /* NULL is a no-op */
 /* The one spelling that is stored; it is read as the same rule. Lasts as long as the rule. */

@@ -1,0 +1,22 @@
+/*
+ * phrase.h - what the words of a rule say. Pure: the zone is only a name here.
+ */
+#ifndef RUNTIME_CALENDAR_PHRASE_H
+#define RUNTIME_CALENDAR_PHRASE_H
+
+#include "runtime/calendar/pattern.h"
+#include "runtime/calendar/rule.h"
+
+struct rt_phrase {
+	uint64_t every_ms; /* 0: pattern and zone count */
+	struct rt_pattern pattern;
+	bool any_hour; /* the hour of a cron rule begins with a star */
+	char zone[RT_RULE_MAX + 1];
+	char text[RT_RULE_MAX + 16]; /* in the one spelling, without the zone */
+};
+
+/* RT_E_INVAL: info names the place, what was expected and what was found. */
+RT_NODISCARD rt_err rt_phrase_read(
+	const char *text, struct rt_phrase *out, struct rt_errinfo *info);
+
+#endif

@@ -1,0 +1,150 @@
+#include "runtime/calendar/zone.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "runtime/base/words.h"
+
+#define FOLDER   "/usr/share/zoneinfo"
+#define FILE_MAX (1 << 20) /* real ones have 4 KB at most */
+#define LETTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+
+/* Without a point, and without a slash in front, no name leads out of the folder. */
+static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
+{
+	const struct rt_bytes all = rt_bytes_str(name);
+	if (strspn(name, LETTERS) == 0 || strspn(name, LETTERS "0123456789/_+-") != all.size ||
+		all.size > RT_ZONE_NAME_MAX || strstr(name, "//") != NULL ||
+		name[all.size - 1] == '/') {
+		return rt_words_expected("a name such as Europe/Berlin or UTC", all, info);
+	}
+	if (strncasecmp(name, "right/", strlen("right/")) == 0) {
+		return rt_words_expected(
+			"a name without right/, where leap seconds are counted", all, info);
+	}
+	if (strcasecmp(name, "localtime") == 0 || strcasecmp(name, "posixrules") == 0) {
+		return rt_words_expected(
+			"a name that means the same on all nodes, such as Europe/Berlin", all,
+			info);
+	}
+	return RT_OK;
+}
+
+/* Gives `part` the letter case of the folder's entry, if there is one. */
+static void zone_spell(int folder, char *part)
+{
+	struct dirent **entries = NULL;
+	const int count = scandirat(folder, ".", &entries, NULL, alphasort);
+	for (int i = 0; i < count; i++) {
+		if (strcasecmp(entries[i]->d_name, part) == 0) {
+			memcpy(part, entries[i]->d_name, strlen(part));
+		}
+		free(entries[i]);
+	}
+	free(entries);
+}
+
+/* Closes the folder. Below 0: minus errno. */
+static int zone_descend(int folder, char *part)
+{
+	const int flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
+	int fd = openat(folder, part, flags);
+	if (fd < 0 && errno == ENOENT) {
+		zone_spell(folder, part);
+		fd = openat(folder, part, flags);
+	}
+	fd = fd < 0 ? -errno : fd;
+	close(folder);
+	return fd;
+}
+
+/* Below 0: minus errno. */
+static int zone_find(const char *folder, char *name)
+{
+	int fd = open(folder, O_RDONLY | O_CLOEXEC | O_DIRECTORY);
+	fd = fd < 0 ? -errno : fd;
+	for (char *part = name; fd >= 0 && part != NULL;) {
+		char *slash = strchr(part, '/');
+		if (slash == NULL) {
+			return zone_descend(fd, part);
+		}
+		*slash = '\0';
+		fd = zone_descend(fd, part);
+		*slash = '/';
+		part = slash + 1;
+	}
+	return fd;
+}
+
+static rt_err zone_failed(int error, struct rt_errinfo *info)
+{
+	char text[128];
+	if (error == ENOENT || error == ENOTDIR || error == EISDIR) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"no such zone; names are like Europe/Berlin, and come with the package "
+			"tzdata");
+	}
+	return rt_errinfo_set(info, RT_E_IO, "%s", strerror_r(error, text, sizeof(text)));
+}
+
+static rt_err zone_load(struct rt_zone *zone, int fd, struct rt_errinfo *info)
+{
+	struct stat status;
+	if (fstat(fd, &status) != 0) {
+		return zone_failed(errno, info);
+	}
+	if (!S_ISREG(status.st_mode)) {
+		return zone_failed(EISDIR, info);
+	}
+	if (status.st_size > FILE_MAX) {
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"the file has %lld bytes, the limit is %d", (long long)status.st_size,
+			FILE_MAX);
+	}
+	const size_t size = (size_t)status.st_size;
+	zone->file = malloc(size + 1);
+	if (zone->file == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	}
+	size_t have = 0;
+	for (ssize_t got = 1; got != 0 && have<size; have += got> 0 ? (size_t)got : 0) {
+		got = read(fd, zone->file + have, size - have);
+		if (got < 0 && errno != EINTR) {
+			return zone_failed(errno, info);
+		}
+	}
+	return rt_tzif_read(rt_bytes_of(zone->file, have), &zone->tzif, info);
+}
+
+rt_err rt_zone_init(struct rt_zone *zone, const char *name, struct rt_errinfo *info)
+{
+	*zone = (struct rt_zone){.name = "UTC"};
+	if (strcasecmp(name, "UTC") == 0) {
+		return RT_OK;
+	}
+	RT_TRY(zone_check_name(name, info));
+	snprintf(zone->name, sizeof(zone->name), "%s", name);
+	const char *folder = getenv("TZDIR");
+	folder = folder != NULL && folder[0] != '\0' ? folder : FOLDER;
+	const int fd = zone_find(folder, zone->name);
+	const rt_err err = fd < 0 ? zone_failed(-fd, info) : zone_load(zone, fd, info);
+	if (fd >= 0) {
+		close(fd);
+	}
+	if (err != RT_OK) {
+		rt_zone_done(zone);
+		return rt_errinfo_wrap(info, err, "\"%s\" in %s", name, folder);
+	}
+	return RT_OK;
+}
+
+void rt_zone_done(struct rt_zone *zone)
+{
+	free(zone->file);
+	zone->file = NULL;
+}
