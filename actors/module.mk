@@ -68,7 +68,11 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/entity.c \
 	actors/contract/exchange.c \
 	actors/contract/heap.c \
+	actors/contract/effect.c \
 	actors/contract/out.c \
+	actors/contract/out_plans.c \
+	actors/contract/outcome.c \
+	actors/contract/plans.c \
 	actors/contract/rules.c \
 	actors/entity/page.c \
 	actors/process/agenda.c \

@@ -37,6 +37,7 @@ persistence_SRCS := \
 	persistence/store.c \
 	persistence/synced.c \
 	persistence/table.c \
+	persistence/timer.c \
 	persistence/torn.c \
 	persistence/verify.c \
 	persistence/view/declare.c \

@@ -1,5 +1,6 @@
 #include "persistence/record.h"
 
+#include "persistence/timer.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 
@@ -18,6 +19,7 @@ enum {
 	REC_CONTENT,
 	REC_BY,
 	REC_TRACE,
+	REC_TIMERS,
 };
 enum {
 	EV_MANIFEST = 1,
@@ -188,6 +190,9 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_TRACE:
 		record->traceparent = f->bytes;
 		return record_is_text(f, PS_TRACE_MAX);
+	case REC_TIMERS:
+		record->timers = f->bytes;
+		return f->wire == PR_WIRE_BYTES && ps_timers_check(f->bytes);
 	case REC_REFUSAL:
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
@@ -212,7 +217,7 @@ static bool record_makes_sense(const struct ps_record *record)
 		return false;
 	}
 	if (record->kind != PS_KIND_COMMAND) {
-		return true;
+		return record->timers.size == 0;
 	}
 	return record->pid.size > 0 && record->first_seq > 0 &&
 	       record->first_seq <= PS_SEQ_MAX - record->event_count;
@@ -375,7 +380,8 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_number_size(head->first_seq) + pr_bytes_size(head->command_id) +
 		      pr_bytes_size(head->answer) + pr_bytes_size(head->depends_on) +
 		      pr_bytes_size(head->refusal) + (head->content == 0 ? 0 : 5) +
-		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent);
+		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent) +
+		      pr_bytes_size(head->timers);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -424,6 +430,7 @@ uint8_t *ps_record_encode(
 	at = put_content(at, head->content);
 	at = pr_bytes_put(at, REC_BY, head->by);
 	at = pr_bytes_put(at, REC_TRACE, head->traceparent);
+	at = pr_bytes_put(at, REC_TIMERS, head->timers);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

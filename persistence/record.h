@@ -58,6 +58,7 @@ struct ps_record {
 	struct rt_bytes depends_on; /* text; places in other shards' logs that the events rest on */
 	struct rt_bytes by;         /* the name of the token that caused it; size 0: none */
 	struct rt_bytes traceparent; /* text; size 0: the command was in no trace */
+	struct rt_bytes timers;      /* encoded: timer.h */
 	uint32_t content; /* stands for what the command said; 0: of a record that has none */
 };
 
@@ -66,7 +67,7 @@ RT_NODISCARD rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *ou
 /* Term, kind, time_ms, pid and first_seq only, for filters: nothing behind them is looked at. */
 RT_NODISCARD rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
 
-/* All but the answer, for one pass over a record: its events are not checked yet, walk them with
+/* All but the answer and the timers, for one pass over a record: its events are not checked yet, walk them with
  * ps_record_step. */
 RT_NODISCARD rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
 /* *cursor starts as record->events, checked or not. 1: an event; 0: the end; -1: malformed. */

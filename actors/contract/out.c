@@ -17,6 +17,7 @@ void ac_out_begin(struct troupe_out *out, const struct troupe_aggregate *aggrega
 	out->limit = AC_OUT_BYTES;
 	out->event_count = 0;
 	out->tag_count = 0;
+	out->plans_size = 0;
 	out->has_reply = false;
 	out->refused = false;
 	out->refusal[0] = '\0';
@@ -33,6 +34,7 @@ void ac_out_done(struct troupe_out *out)
 {
 	free(out->bytes);
 	free(out->events);
+	free(out->plans);
 	*out = (struct troupe_out){0};
 }
 
@@ -41,7 +43,7 @@ struct rt_bytes ac_out_piece(const struct troupe_out *out, const struct ac_piece
 	return rt_bytes_of(out->bytes + piece->pos, piece->size);
 }
 
-static void out_set_defect(struct troupe_out *out, const char *what, const char *name)
+void ac_out_defect(struct troupe_out *out, const char *what, const char *name)
 {
 	if (out->defect[0] == '\0') {
 		snprintf(out->defect, sizeof(out->defect), "%s: %s", what, name);
@@ -52,7 +54,7 @@ static void out_set_defect(struct troupe_out *out, const char *what, const char 
 static bool out_reserve(struct troupe_out *out, size_t size, const char *name)
 {
 	if (out->size + size > out->limit) {
-		out_set_defect(out, "more output than a record may hold", name);
+		ac_out_defect(out, "more output than a record may hold", name);
 		return false;
 	}
 	RT_ARRAY_GROW(out->bytes, out->cap, out->size + size);
@@ -65,7 +67,7 @@ static bool out_pack(
 	size_t size = protobuf_c_message_get_packed_size(message);
 	const char *name = message->descriptor->name;
 	if (size > out->message_limit) {
-		out_set_defect(out, "message too large", name);
+		ac_out_defect(out, "message too large", name);
 		return false;
 	}
 	if (!out_reserve(out, size, name)) {
@@ -94,20 +96,20 @@ void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 	int index = 0;
 	if (out->only != NULL) {
 		if (out->only != event->descriptor) {
-			out_set_defect(
+			ac_out_defect(
 				out, "upcaster emits another message", event->descriptor->name);
 			return;
 		}
 	} else {
 		index = event_index(out->aggregate, event->descriptor);
 		if (index < 0) {
-			out_set_defect(
+			ac_out_defect(
 				out, "not an event of this aggregate", event->descriptor->name);
 			return;
 		}
 	}
 	if (out->event_count == AC_EMIT_MAX) {
-		out_set_defect(out, "more than 1000 events of one command",
+		ac_out_defect(out, "more than 1000 events of one command",
 			out->only != NULL ? out->only->name : out->aggregate->name);
 		return;
 	}
@@ -139,7 +141,7 @@ void troupe_tag(struct troupe_out *out, const char *tag)
 {
 	size_t size = strlen(tag);
 	if (size == 0 || size > AC_TAG_MAX || out->tag_count == AC_TAGS_MAX) {
-		out_set_defect(out, "tag empty, longer than 64 bytes or over 16", tag);
+		ac_out_defect(out, "tag empty, longer than 64 bytes or over 16", tag);
 		return;
 	}
 	if (out_reserve(out, size, "tag")) {

@@ -42,6 +42,8 @@ struct troupe_out {
 	bool has_reply, refused;
 	struct ac_piece tags[AC_TAGS_MAX];
 	uint32_t tag_count;
+	uint8_t *plans; /* timers and effects, packed as fields of an Outcome: plans.h */
+	size_t plans_size, plans_cap;
 	char refusal[AC_REFUSAL_TEXT];
 	char defect[AC_REFUSAL_TEXT]; /* "" : none */
 };
@@ -50,6 +52,8 @@ void ac_out_begin(struct troupe_out *out, const struct troupe_aggregate *aggrega
 /* The same for `save`: a state may be larger than what one command makes. */
 void ac_out_begin_state(struct troupe_out *out, const struct troupe_aggregate *aggregate);
 void ac_out_done(struct troupe_out *out);
+/* The first one counts. */
+void ac_out_defect(struct troupe_out *out, const char *what, const char *name);
 struct rt_bytes ac_out_piece(const struct troupe_out *out, const struct ac_piece *piece);
 
 /* troupe_alloc and troupe_free on this thread count in *bytes from here on; NULL: nowhere. Returns

@@ -8,7 +8,9 @@
 #include "actors/contract/blame.h"
 #include "actors/contract/content.h"
 #include "actors/contract/copy.h"
+#include "actors/contract/plans.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/timer_calls.h"
 #include "persistence/key.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
@@ -150,7 +152,7 @@ bool ac_order_is(const struct ps_record *record, struct ac_process_step *out)
 }
 
 static const char *deed_check(const struct troupe_orders *orders, const char *type, const char *id,
-	const char *command, const ProtobufCMessage *message)
+	const char *command, const void *message)
 {
 	if (type == NULL || id == NULL || command == NULL || message == NULL) {
 		return "an order needs type, id, command and message";
@@ -160,20 +162,14 @@ static const char *deed_check(const struct troupe_orders *orders, const char *ty
 		       : NULL;
 }
 
-/* NOLINTNEXTLINE(readability-function-size): the contract's shape */
-void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
-	const char *command, const ProtobufCMessage *message)
+/* Returns the room for its payload of so many bytes. */
+static uint8_t *deed_order(struct troupe_orders *orders, uint32_t tag, const char *type,
+	const char *id, const char *command, size_t payload)
 {
-	const char *wrong = deed_check(orders, type, id, command, message);
-	if (wrong != NULL) {
-		orders->defect = wrong;
-		return;
-	}
 	if (orders->deed == NULL) {
 		orders->deed = ac_deed_new(orders->event);
 	}
 	struct ac_deed *deed = orders->deed;
-	size_t payload = protobuf_c_message_get_packed_size(message);
 	size_t names = strlen(type) + strlen(id) + strlen(command);
 	struct ac_order *order = RT_MUST(calloc(1, sizeof(*order) + names + payload));
 	uint8_t *at = order->bytes;
@@ -188,7 +184,7 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 		.type = deed_put_bytes(&at, rt_bytes_str(type)),
 		.id = deed_put_bytes(&at, rt_bytes_str(id)),
 		.name = deed_put_bytes(&at, rt_bytes_str(command)),
-		.payload = rt_bytes_of(at, protobuf_c_message_pack(message, at)),
+		.payload = rt_bytes_of(order->bytes + names, payload),
 		.command_id = rt_bytes_of(order->id, sizeof(order->id)),
 		.depends_on = rt_bytes_of((const uint8_t *)order->cause, (size_t)cause),
 		.by = rt_bytes_str(deed->event.by),
@@ -199,6 +195,34 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 	deed->count++;
 	*deed->orders_end = order;
 	deed->orders_end = &order->next;
+	return order->bytes + names;
+}
+
+/* NOLINTNEXTLINE(readability-function-size): the contract's shape */
+void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
+	const char *command, const ProtobufCMessage *message)
+{
+	const char *wrong = deed_check(orders, type, id, command, message);
+	if (wrong != NULL) {
+		orders->defect = wrong;
+		return;
+	}
+	size_t size = protobuf_c_message_get_packed_size(message);
+	protobuf_c_message_pack(message, deed_order(orders, tag, type, id, command, size));
+}
+
+void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char *type,
+	const char *id, const struct troupe_effect *effect)
+{
+	const char *wrong = deed_check(orders, type, id, AC_EFFECT_COMMAND, effect);
+	if (wrong != NULL) {
+		orders->defect = wrong;
+		return;
+	}
+	struct rt_bytes packed = ac_effect_pack(effect);
+	memcpy(deed_order(orders, tag, type, id, AC_EFFECT_COMMAND, packed.size), packed.data,
+		packed.size);
+	rt_bytes_free(packed);
 }
 
 /* ---- the author's functions ---- */

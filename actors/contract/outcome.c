@@ -1,0 +1,173 @@
+/* What became of an effect, put into the fields of its command that have these names and types. */
+#include "actors/contract/declared.h"
+#include "actors/contract/plans.h"
+#include "proto/field.h"
+#include "runtime/base/assert.h"
+
+#define FILLS       6u
+#define VARINT_SIZE 10u
+
+enum fill_kind {
+	FILL_NONE,
+	FILL_BOOL,
+	FILL_NUMBER,
+	FILL_TEXT
+};
+
+struct fill {
+	const char *name;
+	enum fill_kind kind; /* FILL_NONE: the command has no place for it */
+	uint64_t number;
+	struct rt_bytes text;
+};
+
+static enum fill_kind outcome_kind_of(int type)
+{
+	switch (type) {
+	case PROTOBUF_C_TYPE_BOOL:
+		return FILL_BOOL;
+	case PROTOBUF_C_TYPE_INT32:
+	case PROTOBUF_C_TYPE_UINT32:
+	case PROTOBUF_C_TYPE_INT64:
+	case PROTOBUF_C_TYPE_UINT64:
+		return FILL_NUMBER;
+	case PROTOBUF_C_TYPE_STRING:
+		return FILL_TEXT;
+	default:
+		return FILL_NONE;
+	}
+}
+
+/* ---- protobuf: of a field that stands twice the later counts ---- */
+static void outcome_add_varint(struct pr_text *out, uint64_t value)
+{
+	uint8_t bytes[VARINT_SIZE];
+	pr_text_add(out, (const char *)bytes, (size_t)(pr_varint_put(bytes, value) - bytes));
+}
+
+static void outcome_as_protobuf(const ProtobufCMessageDescriptor *message, struct rt_bytes given,
+	const struct fill *fills, struct pr_text *out)
+{
+	pr_text_add(out, (const char *)given.data, given.size);
+	for (const struct fill *fill = fills; fill < fills + FILLS; fill++) {
+		const ProtobufCFieldDescriptor *field = NULL;
+		for (unsigned i = 0; i < message->n_fields; i++) {
+			field = strcmp(message->fields[i].name, fill->name) == 0
+					? &message->fields[i]
+					: field;
+		}
+		if (field == NULL || field->label == PROTOBUF_C_LABEL_REPEATED ||
+			outcome_kind_of((int)field->type) != fill->kind) {
+			continue;
+		}
+		bool text = fill->kind == FILL_TEXT;
+		outcome_add_varint(
+			out, (uint64_t)field->id << 3 | (text ? PR_WIRE_BYTES : PR_WIRE_VARINT));
+		outcome_add_varint(out, text ? fill->text.size : fill->number);
+		pr_text_add(out, (const char *)fill->text.data, fill->text.size);
+	}
+}
+
+/* ---- JSON: no member may stand twice ---- */
+static bool outcome_fits(const Troupe__Work__Shape *shape, const struct fill *fill)
+{
+	for (size_t i = 0; i < shape->n_fields; i++) {
+		const Troupe__Work__Field *field = shape->fields[i];
+		if (strcmp(field->name, fill->name) == 0 && !field->repeated && !field->map) {
+			int type = ac_declared_scalar(field->type);
+			return outcome_kind_of(type) == fill->kind ||
+			       strcmp(field->type, "any") == 0 ||
+			       (type == PROTOBUF_C_TYPE_DOUBLE && fill->kind == FILL_NUMBER);
+		}
+	}
+	return false;
+}
+
+/* The next member of an object that was checked, from the quote of its name on; size 0: none. */
+static struct rt_bytes outcome_next_member(struct rt_bytes *rest)
+{
+	const uint8_t *end = rest->data + rest->size;
+	const uint8_t *first = rest->size == 0 ? NULL : memchr(rest->data, '"', rest->size);
+	const uint8_t *at = first;
+	if (first == NULL) {
+		return (struct rt_bytes){0};
+	}
+	bool quoted = false;
+	for (int depth = 0; at < end && (quoted || depth > 0 || (*at != ',' && *at != '}')); at++) {
+		quoted ^= *at == '"';
+		depth += quoted ? 0 : (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
+		at += quoted && *at == '\\' && at + 1 < end;
+	}
+	*rest = rt_bytes_of(at, (size_t)(end - at));
+	return rt_bytes_of(first, (size_t)(at - first));
+}
+
+static bool outcome_is_filled(struct rt_bytes member, const struct fill *fills)
+{
+	for (const struct fill *fill = fills; fill < fills + FILLS; fill++) {
+		size_t size = strlen(fill->name);
+		if (fill->kind != FILL_NONE && member.size > size + 1 &&
+			memcmp(member.data + 1, fill->name, size) == 0 &&
+			member.data[size + 1] == '"') {
+			return true;
+		}
+	}
+	return false;
+}
+
+static void outcome_as_json(const Troupe__Work__Shape *shape, struct rt_bytes given,
+	struct fill *fills, struct pr_text *out)
+{
+	pr_text_str(out, "{");
+	for (struct fill *fill = fills; fill < fills + FILLS; fill++) {
+		if (shape != NULL && !outcome_fits(shape, fill)) {
+			fill->kind = FILL_NONE;
+			continue;
+		}
+		pr_text_printf(out, "%s\"%s\":", out->size > 1 ? "," : "", fill->name);
+		if (fill->kind == FILL_TEXT) {
+			pr_text_json_string(out, fill->text);
+		} else if (fill->kind == FILL_NUMBER) {
+			pr_text_number(out, fill->number);
+		} else {
+			pr_text_str(out, fill->number != 0 ? "true" : "false");
+		}
+	}
+	for (struct rt_bytes member; (member = outcome_next_member(&given)).size > 0;) {
+		if (!outcome_is_filled(member, fills)) {
+			pr_text_str(out, out->size > 1 ? "," : "");
+			pr_text_add(out, (const char *)member.data, member.size);
+		}
+	}
+	pr_text_str(out, "}");
+}
+
+struct rt_bytes ac_outcome_payload(const struct ac_type *type, const struct ps_timer *effect,
+	const struct ac_outcome *outcome, struct rt_arena *arena)
+{
+	struct fill fills[FILLS] = {{"ok", FILL_BOOL, .number = outcome->ok},
+		{"status", FILL_NUMBER, .number = outcome->status},
+		{"body", FILL_TEXT, .text = outcome->body},
+		{"error", FILL_TEXT, .text = outcome->error},
+		{"tries", FILL_NUMBER, .number = outcome->tries},
+		{"key", FILL_TEXT, .text = effect->name}};
+	int index = type == NULL ? -1 : ac_type_command(type, effect->command);
+	const ProtobufCMessageDescriptor *message =
+		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].message;
+	if (index < 0 || effect->json != (message == NULL)) {
+		return effect->payload;
+	}
+	struct pr_text text = {0};
+	if (message != NULL) {
+		outcome_as_protobuf(message, effect->payload, fills, &text);
+	} else {
+		const Troupe__Work__Type *declared = ac_type_declaration(type);
+		int shape = ac_declared_shape(declared, declared->commands[index]->message);
+		outcome_as_json(shape < 0 ? NULL : declared->messages[shape], effect->payload,
+			fills, &text);
+	}
+	struct rt_bytes payload =
+		rt_bytes_of(RT_MUST(rt_arena_copy(arena, text.data, text.size)), text.size);
+	pr_text_clear(&text);
+	return payload;
+}
