@@ -29,6 +29,8 @@ static const struct verb {
 	[AC_MAY_TOKENS] = {"tokens", 0, false, "tokens"},
 	[AC_MAY_GATE] = {"gate", 0, false, "gate"},
 	[AC_MAY_BACKUP] = {"backup", 0, false, "backup"},
+	[AC_MAY_TIMERS] = {"timers", 0, false, "timers"},
+	[AC_MAY_EFFECTS] = {"effects", 0, false, "effects"},
 	[AC_MAY_JOIN] = {"join", 0, false, NULL},
 };
 
@@ -38,8 +40,10 @@ static const struct role {
 } roles[] = {
 	{"read", READS},
 	{"write", READS | BIT(COMMAND)},
-	{"operate", BIT(STATUS) | BIT(PROJECTION) | BIT(PROCESS) | BIT(CLUSTER) | BIT(AUDIT)},
+	{"operate", BIT(STATUS) | BIT(PROJECTION) | BIT(PROCESS) | BIT(CLUSTER) | BIT(AUDIT) |
+			    BIT(TIMERS)},
 	{"view-node", READS | BIT(STATUS) | BIT(GATE)},
+	{"effects", BIT(EFFECTS) | BIT(GATE)}, /* The right is given by this role only. */
 	{"admin", (1u << AC_VERBS) - 1},
 };
 
@@ -113,6 +117,10 @@ static const char *rights_check_part(
 	}
 	if (part->text.size > (type ? 32 : id ? 128 : 64)) {
 		return "a type has 32 bytes at most, an id 128 and a name 64";
+	}
+	if (verb == &verbs[AC_MAY_COMMAND] && index == 2 &&
+		rt_bytes_equal(part->text, rt_bytes_str("$Effect"))) {
+		return NULL;
 	}
 	for (size_t i = 0; i < part->text.size; i++) {
 		uint8_t sign = part->text.data[i];
@@ -210,10 +218,9 @@ rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_erri
 	if (right.verb >= AC_MAY_JOIN) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"no such right or role; rights begin with command, query, events, feed, "
-			"view, "
-			"work, projection, process, status, cluster, audit, tokens or gate, and "
-			"roles are read, "
-			"write, operate, admin and view-node");
+			"view, work, projection, process, status, cluster, timers, audit, tokens, "
+			"backup or gate, and roles are read, write, operate, admin, view-node and "
+			"effects");
 	}
 	if (wrong != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s; it is written like %s", wrong,

@@ -30,6 +30,8 @@ enum ac_verb {
 	AC_MAY_TOKENS,
 	AC_MAY_GATE,
 	AC_MAY_BACKUP,
+	AC_MAY_TIMERS,
+	AC_MAY_EFFECTS,
 	AC_MAY_JOIN, /* of invitations; nobody can be given it */
 	AC_VERBS
 };

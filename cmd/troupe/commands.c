@@ -125,7 +125,7 @@ const struct tr_command tr_commands[] = {
 		"TYPE/ID,\n"
 		"view PROJECTION/QUERY, work TYPE, status, projection NAME, process NAME, "
 		"cluster,\n"
-		"audit, tokens, backup. A * at the end of a part stands for any rest.\n"
+		"timers, audit, tokens, backup. A * at the end of a part stands for any rest.\n"
 		"  troupe token add admin --role admin --data ./troupe-data\n"
 		"  troupe token add shop --may 'command order/*' --may 'feed order' --expires "
 		"90d\n",

@@ -143,7 +143,7 @@ const struct tr_flag tr_flags[] = {
 	{"may", TR_TEXTS, AT(token.rights), TR_FLAG_TOKEN, "RIGHT",
 		"a right, in quotes: 'command order/*'; repeat for more"},
 	{"role", TR_TEXTS, AT(token.roles), TR_FLAG_TOKEN, "ROLE,...",
-		"read, write, operate, admin or view-node"},
+		"read, write, operate, admin, view-node or effects"},
 	{"expires", TR_TEXT, AT(token.expires), TR_FLAG_TOKEN, "WHEN",
 		"after 90d, 12h, 1y, or at a date or time (never)"},
 	{"rate", TR_TEXT, AT(token.rate), TR_FLAG_TOKEN, "N", "calls a second, on each node (any)"},

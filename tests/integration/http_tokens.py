@@ -29,7 +29,7 @@ SESSION = "/.troupe/session"
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 UUID = "00000000-0000-4000-8000-000000000001"
 VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "projection *", "process *", "status",
-         "cluster", "audit", "tokens", "gate")
+         "cluster", "audit", "tokens", "gate", "timers", "effects")
 FOLDER = tempfile.TemporaryDirectory(prefix="troupe-test-")
 MODULE = os.path.join(FOLDER.name, "stars", "stars.so")
 

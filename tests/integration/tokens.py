@@ -26,8 +26,9 @@ from troupe_client import BUSY, FORBIDDEN, OK, UNAUTHENTICATED, chunk, number  #
 from troupe_worker import WORK, Counter  # noqa: E402
 
 call = wire._call
+TIMERS = ("$timers", "all")
 VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "projection *", "process *", "status",
-         "cluster", "audit", "tokens", "gate", "backup")
+         "cluster", "audit", "tokens", "gate", "backup", "timers", "effects")
 
 
 class Door(NamedTuple):
@@ -145,6 +146,7 @@ class Table(unittest.TestCase):
                         self.assertTrue(open_to_all or not answer.payload)
                     if door.right not in (ANY, NONE):
                         lets_in = {door.right.split()[0], *door.also}
+                        lets_in |= {"effects"} if "gate" in lets_in else set()  # The role has it.
                         others = having(*(verb for verb in VERBS if verb.split()[0] not in lets_in))
                         for token in [others] + [invitation] * (door.call.name != "enter"):
                             said.append(ask(node, token, door.call))
@@ -201,6 +203,40 @@ class OneNode(unittest.TestCase):
                             "projection bank_totals")]:
             answer = client.send_batch([one])[0]
             self.assertEqual((answer.code, answer.error), (FORBIDDEN, 'the token narrow lacks the right "%s"' % lacks))
+
+    def test_no_schedule_and_no_effect_goes_beyond_the_rights_of_its_maker(self) -> None:
+        def add(entity: str, command: str) -> wire.Call:
+            return call(wire.COMMAND, *TIMERS, "Add", {"name": "s", "rule": "?", "entity": entity, "command": command})
+
+        def effect(type_: str, id_: str) -> wire.Call:
+            return call(wire.COMMAND, type_, id_, "$Effect", {})
+
+        last_counts = call(wire.COMMAND, *TIMERS, "Add", json=False,
+                           payload=chunk(1, "account/eu-1") + chunk(12, "Open") + chunk(1, "account/us-1"))
+        for i, (rights, calls) in enumerate({
+            ("timers", "command account/eu-* Open"): [
+                (add("account/eu-1", "Open"), None), (add("account/us-1", "Open"), "command account/us-1 Open"),
+                (add("account/eu-1", "Deposit"), "command account/eu-1 Deposit"),
+                (last_counts, "command account/us-1 Open")],
+            ("operate", "write"): [
+                (add("account/1", "$Effect"), "work *"), (effect("account", "1"), "work *"),
+                (add("account/1", " $Effect"), "admin"), (add("account/1", "$Copy"), "admin"),
+                (add("cluster/cluster", "Drain"), "admin"), (add(" cluster/cluster", "Drain"), "admin"),
+                (add("Cluster/cluster", "Drain"), "admin"), (add("troupe.access/tokens", "Add"), "admin"),
+                (add("$timers/0", "Report"), "admin")],
+            ("work order", "command account/1 $Effect"): [
+                (effect("account", "1"), None), (effect("account", "2"), "command account/2 $Effect"),
+                (add("account/1", "$Effect"), "timers")],
+            ("work *", "write", "effects"): [(effect("process", "mine"), "admin"), (effect(*TRAIL), "admin")],
+            ("events */eu-*",): [
+                (call(wire.QUERY, *TIMERS, "Timers", {"entity": entity}), lacks) for entity, lacks in [
+                    ("account/eu-1", None), ("account/us-1", "events account/us-1"), ("", "timers"),
+                    ("process/eu-1", "timers")]],
+        }.items()):
+            client = self.client("maker-%d" % i, *rights)
+            for one, lacks in calls:
+                answer = client.send_batch([one])[0]
+                self.assertEqual(answer.error.split('"')[1] if answer.code == FORBIDDEN else None, lacks, one)
 
     def test_one_refused_call_leaves_the_others_of_its_message_alone(self) -> None:
         answers = self.client("mixed", "command account/mixed-*").send_batch(

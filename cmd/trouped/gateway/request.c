@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "actors/contract/content.h"
+#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/gateway/body.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/pages.h"
@@ -229,6 +230,19 @@ static void request_call(struct td_request *request, uint32_t kind)
 	}
 }
 
+/* A route of an application may take names from its path, on a node that asks for no token. */
+static void request_keep_to_business(struct troupe_http *http)
+{
+	bool calls = http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY;
+	if (calls && (strcmp(http->type, AC_TIMERS_TYPE) == 0 ||
+			     strcmp(http->name, AC_EFFECT_COMMAND) == 0)) {
+		ac_exchange_begin(http);
+		troupe_http_fail(http, 404,
+			"a route of an application calls neither " AC_TIMERS_TYPE
+			" nor " AC_EFFECT_COMMAND);
+	}
+}
+
 static void request_step(struct td_request *request)
 {
 	const struct td_route *route = request->routed.route;
@@ -244,6 +258,7 @@ static void request_step(struct td_request *request)
 		route->native->handle(request);
 	} else {
 		ac_exchange_step(http, &request->in);
+		request_keep_to_business(http);
 	}
 	if (http->want == AC_EXCHANGE_COMMAND && http->payload.size > PR_PAYLOAD_MAX) {
 		size_t size = http->payload.size;

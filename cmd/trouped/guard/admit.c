@@ -1,6 +1,7 @@
 /* Most calls go on as they are. One that may wait long, or that the trail is to tell of, is replaced
  * by an escort, a copy that comes back here first. The caller of a waiting read can then be answered
  * when its token ends, wherever in the cluster the copy waits; that is thrown away when it comes. */
+#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
@@ -255,7 +256,9 @@ static void admit_refuse(
 static bool admit_may_wait(const struct pr_call *in)
 {
 	return admit_reads_events(in) ||
-	       (in->kind == TROUPE__KIND__KIND_VIEW && in->position.size > 0);
+	       (in->kind == TROUPE__KIND__KIND_VIEW && in->position.size > 0) ||
+	       (in->kind == TROUPE__KIND__KIND_QUERY && ac_timers_is_call(in) &&
+		       rt_bytes_equal(in->name, rt_bytes_str("Take")));
 }
 
 struct ac_call *td_guard_admit(

@@ -6,10 +6,15 @@
 #include "actors/contract/catalog.h"
 #include "actors/contract/copy.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
 #include "proto/field.h"
+#include "proto/guard.h"
+#include "proto/timers.pb-c.h"
 #include "proto/work.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
@@ -154,6 +159,108 @@ static bool need_of_search(const struct asking *asking)
 	return met && (got == 0 ? need_verb(asking, AC_MAY_EVENTS) : need_admin(asking));
 }
 
+/* Of an application's entity. Who may have it make a request decides where the cluster's data and
+ * secrets go, as a worker does. */
+static bool need_of_business(const struct asking *asking, const struct pr_call *in)
+{
+	const struct rt_bytes parts[] = {in->type, in->id, in->name};
+	enum ac_verb verb = need_verb_of(in);
+	if (ac_copy_is_command(in->name)) {
+		return need_admin(asking);
+	}
+	return need_right(asking, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3) &&
+	       (verb != AC_MAY_COMMAND || !ac_effect_is_command(in->name) ||
+		       need_verb(asking, AC_MAY_WORK));
+}
+
+/* ---- timers, schedules and effects ---- */
+
+/* As the node reads it; NULL: the node refuses it too. */
+static Troupe__Timers__Ask *need_read_ask(const struct pr_call *in)
+{
+	const ProtobufCMessageDescriptor *message = &troupe__timers__ask__descriptor;
+	struct rt_bytes parsed = {0};
+	struct rt_errinfo info = {0};
+	rt_err err = in->json ? pr_json_parse(message, in->payload, &parsed, &info) : RT_OK;
+	struct rt_bytes packed = in->json ? parsed : in->payload;
+	RT_ASSERT(err != RT_E_NOMEM);
+	Troupe__Timers__Ask *ask = err == RT_OK && pr_guard_check(message, packed, NULL) == RT_OK
+					   ? RT_MUST(pr_guard_unpack(message, NULL, packed))
+					   : NULL;
+	rt_bytes_free(parsed);
+	return ask;
+}
+
+static bool need_is_bare(struct rt_bytes word)
+{
+	return rt_text_trim(word).size == word.size;
+}
+
+/* The entity and command that it names. False: none of an application, or one that is spelled so
+ * that the node might take it for another. */
+static bool need_read_target(const Troupe__Timers__Ask *ask, struct pr_call *out)
+{
+	size_t size = strspn(ask->entity, "abcdefghijklmnopqrstuvwxyz0123456789_-");
+	if (ask->entity[size] != '/') {
+		return false;
+	}
+	out->type = rt_bytes_of(ask->entity, size);
+	out->id = rt_bytes_str(ask->entity + size + 1);
+	out->name = rt_bytes_str(ask->command);
+	return size > 0 && out->id.size > 0 && !need_is_own_type(out->type) &&
+	       need_is_bare(out->id) && need_is_bare(out->name);
+}
+
+static bool need_of_own_timers(const struct asking *asking)
+{
+	struct pr_call target = {.kind = TROUPE__KIND__KIND_EVENTS};
+	Troupe__Timers__Ask *ask = need_read_ask(asking->in);
+	bool met = ask != NULL && need_read_target(ask, &target) ? need_of_business(asking, &target)
+								 : need_verb(asking, AC_MAY_TIMERS);
+	troupe__timers__ask__free_unpacked(ask, NULL);
+	return met;
+}
+
+/* A schedule sends nothing that its maker may not send. */
+static bool need_of_new_schedule(const struct asking *asking)
+{
+	struct pr_call target = {.kind = TROUPE__KIND__KIND_COMMAND};
+	Troupe__Timers__Ask *ask = need_read_ask(asking->in);
+	bool met =
+		ask == NULL || (need_read_target(ask, &target) ? need_of_business(asking, &target)
+							       : need_admin(asking));
+	troupe__timers__ask__free_unpacked(ask, NULL);
+	return met;
+}
+
+static bool need_of_timers(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	struct rt_bytes name = in->name;
+	bool asks = in->kind == TROUPE__KIND__KIND_QUERY;
+	bool orders = in->kind == TROUPE__KIND__KIND_COMMAND;
+	if (!need_is(in->id, AC_TIMERS_ALL)) {
+		return (asks && need_is(name, "Take")) || (orders && need_is(name, "Report"))
+			       ? need_verb(asking, AC_MAY_EFFECTS)
+			       : need_admin(asking);
+	}
+	if (asks && need_is(name, "Timers")) {
+		return td_holder_has(asking->holder->some, AC_MAY_TIMERS) ||
+		       need_of_own_timers(asking);
+	}
+	if (orders && need_is(name, "Add")) {
+		return need_verb(asking, AC_MAY_TIMERS) && need_of_new_schedule(asking);
+	}
+	bool known = asks ? need_is(name, "Effects") || need_is(name, "Schedules")
+			  : orders && (need_is(name, "Clear") || need_is(name, "Retry") ||
+					      need_is(name, "Drop") || need_is(name, "Pause") ||
+					      need_is(name, "Resume") || need_is(name, "Run") ||
+					      need_is(name, "Remove"));
+	return known ? need_verb(asking, AC_MAY_TIMERS) : need_admin(asking);
+}
+
+/* ---- any entity ---- */
+
 static bool need_of_own_entity(const struct asking *asking)
 {
 	const struct pr_call *in = asking->in;
@@ -166,6 +273,9 @@ static bool need_of_own_entity(const struct asking *asking)
 	}
 	if (need_is(in->type, AC_PROGRESS_TYPE)) {
 		return need_of_process(asking, writes);
+	}
+	if (ac_timers_is_call(in)) {
+		return need_of_timers(asking);
 	}
 	if (sh_find_is_call(in)) {
 		return need_of_search(asking);
@@ -186,15 +296,12 @@ static bool need_of_own_entity(const struct asking *asking)
 static bool need_of_entity(const struct asking *asking)
 {
 	const struct pr_call *in = asking->in;
-	if (ac_copy_is_command(in->name)) {
-		return need_admin(asking);
+	if (!need_is_own_type(in->type)) {
+		return need_of_business(asking, in);
 	}
-	if (need_is_own_type(in->type)) {
-		return need_of_own_entity(asking);
-	}
-	const struct rt_bytes parts[] = {in->type, in->id, in->name};
-	enum ac_verb verb = need_verb_of(in);
-	return need_right(asking, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3);
+	return ac_copy_is_command(in->name) || ac_effect_is_command(in->name)
+		       ? need_admin(asking)
+		       : need_of_own_entity(asking);
 }
 
 /* ---- other kinds ---- */
@@ -310,6 +417,7 @@ bool td_need_is_audited(const struct pr_call *in)
 	switch (in->kind) {
 	case TROUPE__KIND__KIND_COMMAND:
 		return need_is(in->type, SH_CLUSTER_TYPE) ||
+		       (ac_timers_is_call(in) && !need_is(in->name, "Report")) ||
 		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
 		       (need_is(in->type, AC_PROGRESS_TYPE) && need_is(in->name, "Skip")) ||
 		       (need_is(in->type, AC_TOKENS_TYPE) && !need_is(in->name, "Use"));

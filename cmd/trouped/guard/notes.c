@@ -7,7 +7,9 @@
 #include <strings.h>
 
 #include "actors/contract/progress.h"
+#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
+#include "proto/timers.pb-c.h"
 #include "proto/utf8.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
@@ -98,7 +100,7 @@ static const ProtobufCMessageDescriptor *notes_message_of(const struct pr_call *
 			}
 		}
 	}
-	return NULL;
+	return ac_timers_is_call(in) ? &troupe__timers__ask__descriptor : NULL;
 }
 
 /* What an operator said. Not of a node that joins, which says its key; of a new token what was made of

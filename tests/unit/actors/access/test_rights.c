@@ -12,6 +12,7 @@ static void a_right_has_one_spelling(void **unused)
 		 "Cancel \r\n",
 			"command order/Eu-* Cancel"},
 		{"query order/a/b Total", "query order/a/b Total"},
+		{"command order $Effect", "command order/* $Effect"},
 		{"feed *", "feed */*"},
 		{"view Sales", "view Sales/*"},
 		{"work Order", "work order"},
@@ -45,6 +46,7 @@ static void what_is_no_right_is_told_why(void **unused)
 		{"command order/*-eu", "at the end of a part only"},
 		{"command order/a|b", "an id has no |"},
 		{"command troupe.access/tokens", "letters, digits"},
+		{"command order $Copy", "letters, digits"},
 		{"work order/17", "letters, digits"},
 		{"work abcdefghijklmnopqrstuvwxyz0123456", "32 bytes at most"},
 	};
@@ -75,7 +77,8 @@ static void roles_are_what_the_manual_says(void **unused)
 	(void)unused;
 	assert_role("read", "query events feed view");
 	assert_role("write", "command query events feed view");
-	assert_role("operate", "projection process status cluster audit");
+	assert_role("operate", "projection process status cluster audit timers");
+	assert_role("effects", "gate effects");
 	assert_role("view-node", "query events feed view status gate");
 	assert_role("effect of-a-later-release", "");
 }
