@@ -179,7 +179,12 @@ class Aggregates(Case):
     def test_offers_modules_all_functions_that_the_node_does(self) -> None:
         def offered(program: str) -> set[str]:
             return set(re.findall(r" T (troupe_[a-z]\w+)", subprocess.check_output(["nm", "-D", program], text=True)))
-        self.assertIn("troupe_emit", offered(trouped()))
+        declared: set[str] = set()
+        for name in ("aggregate", "process", "projection", "model", "route", "rules"):
+            with open("%s/proto/include/troupe/%s.h" % (ROOT, name)) as header:
+                declared.update(re.findall(r"(?m)^(?!static|typedef)\w[^(;]*\b(troupe_\w+)\(", header.read()))
+        self.assertIn("troupe_emit", declared)
+        self.assertEqual(declared - offered(trouped()), set())
         self.assertEqual(offered(trouped()) - offered(troupe()), set())
 
 
