@@ -50,7 +50,8 @@ struct session {
 	uint32_t request; /* the last one */
 	uint64_t due_ms;  /* CLOSED: of the next try; else of an answer */
 	uint32_t pause_ms;
-	bool rejected; /* for its types or its token, since the last welcome */
+	bool rejected;     /* for its types or its token, since the last welcome */
+	bool keeps_timers; /* the node, as its welcome says */
 	struct session_poll polls[POLLS];
 	struct session_poll *sending; /* has the link until its last piece is sent */
 };
@@ -225,6 +226,7 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	}
 	session->rejected = false;
 	session->number = welcome->session;
+	session->keeps_timers = welcome->timers;
 	session->all->addresses->at[session->index].node = welcome->node;
 	if (session_has_twin(session)) {
 		session_say_bye(session, NULL);
@@ -249,6 +251,7 @@ static void session_take_turns(
 		return; /* After the bye the node gives them to another worker. */
 	}
 	(void)tr_buffer_room(&poll->results, PIECE_BYTES); /* After a fault malloc may fail too. */
+	all->turns.drops_timers = !session->keeps_timers;
 	bool good = tr_turns_take(&all->turns, session->index, turns, &poll->results, &batch);
 	poll->batch = batch.number;
 	if (tr_fault_text() != NULL) {

@@ -12,6 +12,9 @@
 
 /* With results of this size each further turn answers its first ask only. */
 #define ENOUGH_BYTES (4u * 1024u * 1024u)
+#define TOO_OLD                                                                                   \
+	"this command has timers or effects, and the node that leads its entity is of a release " \
+	"that would lose them: upgrade the node"
 
 /* The numbers of fields in proto/work.proto, a message a line. */
 /* clang-format off */
@@ -228,6 +231,7 @@ static const char *turn_reply(struct turn *turn, bool accepted)
 	struct troupe_out *out = &turn->turns->out;
 	if (!accepted || out->refused) {
 		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
+		out->plans_size = 0;
 		turn_fail(turn, TROUPE_REFUSED, out->refusal[0] != '\0' ? out->refusal : "refused");
 	}
 	if (out->has_reply) {
@@ -297,8 +301,16 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 	bool accepted = turn->aggregate->decide(turn->state->data, &command, out);
 	rt_crash_done();
 	const char *defect = turn_reply(turn, accepted);
+	if (defect == NULL && out->plans_size > 0 && turn->turns->drops_timers) {
+		turn_fail(turn, TROUPE_INTERNAL, TOO_OLD);
+		return NULL;
+	}
 	for (uint32_t i = 0; defect == NULL && i < out->event_count; i++) {
 		defect = turn_apply(turn, &out->events[i], name);
+	}
+	if (defect == NULL && out->plans_size > 0) { /* The node checks them. */
+		memcpy(tr_buffer_room(turn->results, out->plans_size), out->plans, out->plans_size);
+		turn->results->size += out->plans_size;
 	}
 	return defect;
 }
@@ -494,6 +506,7 @@ bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes mes
 void tr_turns_init(struct tr_turns *turns, const struct ac_registry *registry, size_t budget_bytes)
 {
 	turns->out = (struct troupe_out){0};
+	turns->drops_timers = false;
 	tr_states_init(&turns->states, budget_bytes);
 	ac_codec_init(&turns->codec, registry);
 }

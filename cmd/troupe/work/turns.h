@@ -16,6 +16,7 @@ struct tr_turns {
 	struct tr_states states;
 	struct ac_codec codec;
 	struct troupe_out out;
+	bool drops_timers; /* the node whose turns are taken next is too old for them */
 };
 
 /* What a message of turns says besides. */

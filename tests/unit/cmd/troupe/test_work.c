@@ -1,6 +1,7 @@
 /* The parts of `troupe work` that read what a node sends: turns, addresses, the link. */
 #include <stdio.h>
 #include <sys/socket.h>
+#include <troupe/client.h>
 #include <unistd.h>
 
 #include "actors/apps/account/account.h"
@@ -143,6 +144,42 @@ static void damaged_turns_are_refused_or_have_readable_results(void **state)
 	assert_in_range(refused, 1000, 19000);
 }
 
+static bool decide_with_plans(
+	const void *state, const struct troupe_command *command, struct troupe_out *out)
+{
+	troupe_timer_after(out, "again", 5, "Deposit", command->message);
+	TROUPE_EFFECT(out, .url = "http://a/");
+	return account_aggregate.decide(state, command, out);
+}
+
+static void gives_timers_and_effects_only_to_a_node_that_keeps_them(void **state)
+{
+	static struct troupe_aggregate planning;
+	assert_int_equal(end(state), 0);
+	planning = account_aggregate;
+	planning.decide = decide_with_plans;
+	registry = ac_registry_new();
+	tr_turns_init(&turns, registry, BUDGET_BYTES);
+	assert_err(ac_registry_add(registry, &planning, NULL), RT_OK);
+	const Troupe__Work__Outcome *outcome = result_of(0, 7, 0, 2)->outcomes[1];
+	assert_true(outcome->n_events == 1 && outcome->n_timers == 1 && outcome->n_effects == 1);
+	assert_string_equal(outcome->timers[0]->name, "again");
+	assert_string_equal(outcome->effects[0]->url, "http://a/");
+
+	turns.drops_timers = true;
+	outcome = result_of(0, 7, 3, 1)->outcomes[0];
+	assert_int_equal(outcome->code, TROUPE_INTERNAL);
+	assert_non_null(strstr(outcome->error, "upgrade the node"));
+	assert_int_equal(outcome->n_events + outcome->n_timers + outcome->n_effects, 0);
+	assert_false(result_of(0, 7, 3, 0)->missing);
+
+	add_turn(8, 0, 1);
+	message.data[message.size - 3] = 0; /* the amount, which is refused */
+	assert_true(take(0));
+	assert_int_equal(results->results[0]->outcomes[0]->code, TROUPE_REFUSED);
+	assert_int_equal(results->results[0]->outcomes[0]->n_timers, 0);
+}
+
 static bool learn(struct tr_addresses *addresses, const char *const *urls)
 {
 	message.size = 0;
@@ -218,6 +255,7 @@ int main(void)
 		CASE(drops_the_oldest_states_but_none_that_is_loading),
 		CASE(finds_all_states_when_they_are_many),
 		CASE(damaged_turns_are_refused_or_have_readable_results),
+		CASE(gives_timers_and_effects_only_to_a_node_that_keeps_them),
 		CASE(follows_the_nodes_and_keeps_the_address_that_was_given),
 		CASE(reads_answers_however_they_are_cut_and_no_damaged_ones),
 	};
