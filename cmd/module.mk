@@ -18,12 +18,15 @@ cmd_SRCS := \
 	cmd/flight/search.c \
 	cmd/flight/source.c \
 	cmd/flight/table.c \
+	cmd/given/effects.c \
 	cmd/given/entity.c \
+	cmd/given/plans.c \
 	cmd/given/processes.c \
 	cmd/given/routes.c \
 	cmd/given/state.c \
 	cmd/given/test.c \
 	cmd/given/then.c \
+	cmd/given/timers.c \
 	cmd/given/views.c \
 	cmd/nearest.c \
 	cmd/trouped/address.c \

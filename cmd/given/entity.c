@@ -23,7 +23,10 @@ struct tk_entity *tk_entity_of(struct troupe_test *test, const char *type, const
 			.type = known,
 			.aggregate = ac_type_aggregate(known),
 			.id = tk_copy(test, rt_bytes_str(id)),
-			.first = test->log_count};
+			.first = test->log_count,
+			.answer = {.found = true, .error = ""}};
+		TAILQ_INIT(&entity->timers);
+		TAILQ_INIT(&entity->effects);
 		entity->state = tk_state_new(entity);
 		test->entities = entity;
 	}
@@ -33,6 +36,9 @@ struct tk_entity *tk_entity_of(struct troupe_test *test, const char *type, const
 void troupe_test_entity(struct troupe_test *test, const char *type, const char *id)
 {
 	test->entity = tk_entity_of(test, type, id);
+	if (test->time_has_passed) {
+		test->answer = test->entity->answer;
+	}
 }
 
 struct tk_entity *tk_entity_chosen(struct troupe_test *test)
@@ -41,13 +47,6 @@ struct tk_entity *tk_entity_chosen(struct troupe_test *test)
 		tk_fail("this step needs an entity: call troupe_test_entity first");
 	}
 	return test->entity;
-}
-
-static void entity_check_out(const struct troupe_out *out)
-{
-	if (out->defect[0] != '\0') {
-		tk_fail("%s: %s", out->aggregate->name, out->defect);
-	}
 }
 
 /* ---- events ---- */
@@ -97,7 +96,7 @@ static struct ac_projection_event entity_event_of(
 	struct troupe_out *out = &entity->test->out;
 	ac_out_begin(out, entity->aggregate);
 	troupe_emit(out, message);
-	entity_check_out(out);
+	tk_out_check(out);
 	return entity_emitted(entity, 0);
 }
 
@@ -107,7 +106,7 @@ static void entity_tag_event(struct tk_entity *entity, struct ac_projection_even
 	struct troupe_event read = tk_event_read(entity, event);
 	ac_out_begin(out, entity->aggregate);
 	entity->aggregate->tags(&read, out);
-	entity_check_out(out);
+	tk_out_check(out);
 	const char **tags = tk_alloc(entity->test, (out->tag_count + 1) * sizeof(*tags));
 	for (uint32_t i = 0; i < out->tag_count; i++) {
 		tags[i] = tk_copy(entity->test, ac_out_piece(out, &out->tags[i]));
@@ -245,7 +244,7 @@ static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state
 				? aggregate->answer(data, ask->index, command.message, out)
 				: aggregate->decide(data, &command, out);
 	tk_state_leave();
-	entity_check_out(out);
+	tk_out_check(out);
 	if (accepted == out->refused) {
 		tk_fail("%s returns %s troupe_refuse", ask->call->name,
 			accepted ? "true after" : "false without");
@@ -253,12 +252,23 @@ static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state
 	if (ask->call->is_query && out->event_count > 0) {
 		tk_fail("the query %s emits an event", ask->call->name);
 	}
+	if (ask->call->is_query && out->plans_size > 0) {
+		tk_fail("the query %s has a timer or an effect", ask->call->name);
+	}
 	if (out->has_reply && !entity_reply_fits(out->reply_type, ask->gives)) {
 		tk_fail("%s replies %s, and is declared to reply %s", ask->call->name,
 			out->reply_type->name, ask->gives == NULL ? "nothing" : ask->gives->name);
 	}
 	out->has_reply = out->has_reply && ask->gives != NULL;
 	out->event_count = accepted ? out->event_count : 0;
+	out->plans_size = accepted ? out->plans_size : 0;
+}
+
+static struct rt_bytes entity_ask_plans(const struct entity_ask *ask)
+{
+	const struct troupe_out *out = &ask->entity->test->out;
+	return tk_plans_read(
+		ask->entity, ask->call->name, rt_bytes_of(out->plans, out->plans_size));
 }
 
 static const char *entity_ask_shown(const struct entity_ask *ask, struct tk_state *state)
@@ -276,6 +286,7 @@ static const char *entity_ask_shown(const struct entity_ask *ask, struct tk_stat
 		pr_text_str(&text, is_reply ? ", reply " : ", ");
 		pr_text_str(&text, tk_show(test, tk_unpack(test, type, ac_out_piece(out, piece))));
 	}
+	tk_plans_show(ask->entity, entity_ask_plans(ask), &text);
 	return tk_take(test, &text);
 }
 
@@ -323,7 +334,8 @@ static struct entity_ask entity_ask_of(struct troupe_test *test, const struct tk
 	}
 	ask.takes = entity->aggregate->commands[index].message;
 	ask.gives = entity->aggregate->commands[index].reply;
-	ask.command_id = test->command_id.size > 0
+	ask.command_id = call->command_id != NULL ? rt_bytes_str(call->command_id)
+			 : test->command_id.size > 0
 				 ? test->command_id
 				 : rt_bytes_str(tk_format(test, "c-%" PRIu64, ++test->commands));
 	return ask;
@@ -354,7 +366,8 @@ rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 		event.command_id = ask.command_id;
 		entity_add_event(entity, event, false);
 	}
-	test->records += made->event_count > 0;
+	tk_plans_keep(entity, entity_ask_plans(&ask));
+	test->records += made->event_count > 0 || made->plans_size > 0;
 	*out = (struct troupe_http_answer){.refused = made->refused,
 		.found = true,
 		.error = tk_copy(test, rt_bytes_str(made->refusal)),

@@ -1,7 +1,11 @@
 /* Process managers in a test. Each event is seen to twice, as after a crash, and both runs must
  * order the same. */
+#include "actors/contract/call.h"
+#include "actors/contract/plans.h"
+#include "actors/contract/timer_calls.h"
 #include "actors/process/deed.h"
 #include "cmd/given/test.h"
+#include "proto/field.h"
 #include "proto/troupe.pb-c.h"
 
 #define RUNS          2
@@ -37,12 +41,40 @@ static struct tk_call order_as_call(struct troupe_test *test, const struct ac_ca
 		.payload = order->in.payload};
 }
 
+/* A node would refuse one that is wrong, and only `outcome` would hear of it. */
+static struct ps_timer order_as_effect(struct troupe_test *test, const struct ac_call *order)
+{
+	struct rt_errinfo info = {0};
+	struct ps_timer effect = {0};
+	if (ac_effect_read(order->in.payload, &test->arena, &effect, &info) != RT_OK) {
+		tk_fail("an effect that is ordered for %s/%s: %s", tk_copy(test, order->in.type),
+			tk_copy(test, order->in.id), info.text);
+	}
+	return effect;
+}
+
+static const char *order_show_effect(struct troupe_test *test, const struct ac_call *order)
+{
+	const struct ps_timer effect = order_as_effect(test, order);
+	struct pr_text text = {0};
+	pr_text_printf(&text, "%s/%s effect %s", tk_copy(test, order->in.type),
+		tk_copy(test, order->in.id), tk_effect_show(test, effect.what));
+	if (effect.command.size > 0) {
+		pr_text_printf(&text, " for %s: ", tk_copy(test, effect.command));
+		pr_text_json_base64(&text, effect.payload);
+	}
+	return tk_take(test, &text);
+}
+
 /* Its message is shown as the aggregate would read it, if the test has that. */
 static const char *order_show(
 	struct troupe_test *test, const struct ac_call *order, const ProtobufCMessage *expected)
 {
 	if (order == NULL) {
 		return "no order";
+	}
+	if (ac_effect_is_command(order->in.name)) {
+		return order_show_effect(test, order);
 	}
 	const struct tk_call call = order_as_call(test, order);
 	const struct ac_type *type = ac_registry_find(test->registry, order->in.type);
@@ -146,6 +178,22 @@ void troupe_then_ordered(struct troupe_test *test, const char *type, const char 
 		order_show(test, orders_first(test), message));
 }
 
+/* NOLINTNEXTLINE(readability-function-size): the contract's shape */
+void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
+	const char *method, const char *url, const char *body)
+{
+	const struct tk_request expected = {tk_format(test, "%s/%s effect ", type, id),
+		method != NULL ? method : "POST", url, body};
+	const struct ac_call *order = orders_first(test);
+	if (order == NULL || !ac_effect_is_command(order->in.name)) {
+		tk_effect_expect(test, &expected, order_show(test, order, NULL), rt_bytes_str(""));
+		return;
+	}
+	const struct tk_call call = order_as_call(test, order);
+	tk_effect_expect(test, &expected, tk_format(test, "%s/%s effect ", call.type, call.id),
+		order_as_effect(test, order).what);
+}
+
 void troupe_then_no_orders(struct troupe_test *test)
 {
 	tk_expect("an order waits", "no order", order_show(test, orders_first(test), NULL));
@@ -166,6 +214,23 @@ void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *
 	orders_end_first(test, outcome != NULL ? outcome : &(struct troupe_outcome){0});
 }
 
+static rt_err order_deliver_effect(struct troupe_test *test, const struct tk_call *call,
+	struct troupe_http_answer *out, struct rt_errinfo *info)
+{
+	if (!ac_id_is_good(rt_bytes_str(call->id))) {
+		return rt_errinfo_set(info, RT_E_INVAL, AC_ID_NEEDS, PR_ID_MAX);
+	}
+	struct tk_entity *entity = tk_entity_of(test, call->type, call->id);
+	const char *who = tk_format(test, "an order for %s/%s", call->type, call->id);
+	size_t size = pr_bytes_size(call->payload);
+	uint8_t *outcome = tk_alloc(test, size);
+	pr_bytes_put(outcome, AC_OUTCOME_EFFECT, call->payload);
+	tk_plans_keep(entity, tk_plans_read(entity, who, rt_bytes_of(outcome, size)));
+	test->records++;
+	*out = (struct troupe_http_answer){.found = true, .error = "", .seq = entity->seq};
+	return RT_OK;
+}
+
 void troupe_when_delivered(struct troupe_test *test)
 {
 	const struct ac_call *order;
@@ -178,7 +243,8 @@ void troupe_when_delivered(struct troupe_test *test)
 			tk_fail("no end after %u orders; the next is %s", count,
 				order_show(test, order, NULL));
 		}
-		if (tk_entity_call(test, &call, &answer, &info) != RT_OK) {
+		if ((ac_effect_is_command(order->in.name) ? order_deliver_effect : tk_entity_call)(
+			    test, &call, &answer, &info) != RT_OK) {
 			answer = (struct troupe_http_answer){.refused = true, .error = info.text};
 		}
 		orders_end_first(test, &(struct troupe_outcome){.refused = answer.refused,

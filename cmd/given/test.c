@@ -129,6 +129,13 @@ const ProtobufCMessage *tk_unpack(struct troupe_test *test,
 	return message;
 }
 
+void tk_out_check(const struct troupe_out *out)
+{
+	if (out->defect[0] != '\0') {
+		tk_fail("%s: %s", out->aggregate->name, out->defect);
+	}
+}
+
 const char *tk_show(struct troupe_test *test, const ProtobufCMessage *message)
 {
 	struct pr_text text = {0};
@@ -160,6 +167,7 @@ struct troupe_test *troupe_test_application(const struct troupe_application *app
 	test->application.name = application->name != NULL ? application->name : "under test";
 	test->registry = ac_registry_new();
 	test->time_ms = test->random = 1;
+	TAILQ_INIT(&test->timers);
 	rt_arena_init(&test->arena, 0, 0);
 	ac_codec_init(&test->codec, test->registry);
 	tk_must(ac_registry_add_application(test->registry, &test->application, &info), &info);
@@ -198,6 +206,7 @@ void troupe_test_free(struct troupe_test *test)
 void tk_begin_when(struct troupe_test *test)
 {
 	test->has_run = true;
+	test->time_has_passed = false;
 	test->before = test->log_count;
 	test->answer = (struct troupe_http_answer){.found = true, .error = ""};
 }

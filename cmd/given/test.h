@@ -10,10 +10,22 @@
 #define CMD_GIVEN_TEST_H
 
 #define TROUPE_GIVEN_NO_PLACES
+#include <sys/queue.h>
 #include <troupe/given.h>
 
 #include "actors/contract/exchange.h"
 #include "actors/projection/event.h"
+#include "persistence/timer.h"
+
+/* A timer or an effect that waits. */
+struct tk_plan {
+	TAILQ_ENTRY(tk_plan) of_entity;
+	TAILQ_ENTRY(tk_plan) by_time; /* timers only */
+	struct tk_entity *entity;
+	struct ps_timer timer;
+	const char *command_id;
+};
+TAILQ_HEAD(tk_plans, tk_plan);
 
 struct tk_entity {
 	struct tk_entity *next;
@@ -23,9 +35,11 @@ struct tk_entity {
 	const char *id;
 	uint64_t seq;
 	struct tk_state *state;
-	const ProtobufCMessage *origin; /* the snapshot that it began with; NULL: none */
-	size_t first, end;              /* its events stand in this part of the log */
-	size_t steps, credit_bytes;     /* for tk_state_is_due */
+	const ProtobufCMessage *origin;   /* the snapshot that it began with; NULL: none */
+	size_t first, end;                /* its events stand in this part of the log */
+	size_t steps, credit_bytes;       /* for tk_state_is_due */
+	struct tk_plans timers, effects;  /* the oldest first */
+	struct troupe_http_answer answer; /* of its timers, when time passed last */
 };
 
 struct tk_event {
@@ -38,6 +52,7 @@ struct tk_event {
 struct tk_call {
 	const char *type, *id, *name;
 	struct rt_bytes payload;
+	const char *command_id; /* NULL: the test's */
 	bool is_query;
 	bool wants_defaults; /* of a reply that is declared and not given */
 };
@@ -51,15 +66,17 @@ struct troupe_test {
 	struct tk_entity *entities, *entity;
 	struct tk_event *log;
 	size_t log_count, log_cap;
+	struct tk_plans timers; /* of all entities, the earliest first */
 
-	uint64_t time_ms, random, commands, records;
+	uint64_t time_ms, random, commands, records, effects;
 	struct rt_bytes command_id; /* empty: they are counted */
 
 	const char *caller; /* NULL: nobody */
 
 	/* The last `when`. */
 	bool has_run;
-	size_t before; /* log_count */
+	bool time_has_passed; /* so each entity has an answer of its own */
+	size_t before;        /* log_count */
 	struct troupe_http_answer answer;
 
 	struct tk_processes *processes; /* NULL: not used yet */
@@ -80,6 +97,7 @@ const char *tk_format(struct troupe_test *test, const char *format, ...) RT_PRIN
 struct rt_bytes tk_pack(struct troupe_test *test, const ProtobufCMessage *message);
 const ProtobufCMessage *tk_unpack(struct troupe_test *test,
 	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes);
+void tk_out_check(const struct troupe_out *out); /* for a defect */
 /* Its name and its JSON; of NULL "nothing". */
 const char *tk_show(struct troupe_test *test, const ProtobufCMessage *message);
 
@@ -110,6 +128,32 @@ struct troupe_event tk_event_read(
 /* An error: what a node calls a bad request. */
 RT_NODISCARD rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	struct troupe_http_answer *out, struct rt_errinfo *info);
+
+/* plans.c. Plans are timers and effects, as a record has them. */
+/* From those of an Outcome, by the node's checks. who: is blamed. */
+struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct rt_bytes outcome);
+void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_text *out);
+const char *tk_plan_show_command(struct tk_entity *entity, const struct ps_timer *plan);
+/* As those of the next record. */
+void tk_plans_keep(struct tk_entity *entity, struct rt_bytes plans);
+/* Its entity gets its command, from whoever caused it. */
+void tk_plan_fire(
+	const struct tk_plan *plan, struct rt_bytes payload, struct troupe_http_answer *out);
+
+/* timers.c */
+/* In the place of the one of its name; due at 0, it only clears that. */
+void tk_timer_set(struct tk_plan *plan);
+const char *tk_timer_show(struct tk_entity *entity, const struct ps_timer *timer);
+
+/* effects.c. what: a packed Effect. */
+struct tk_request {
+	const char *whose, *method, *url;
+	const char *body; /* NULL: any */
+};
+const char *tk_effect_show(struct troupe_test *test, struct rt_bytes what);
+/* what empty: there is none, and `whose` says what there is instead. */
+void tk_effect_expect(struct troupe_test *test, const struct tk_request *expected,
+	const char *whose, struct rt_bytes what);
 
 /* views.c */
 struct troupe_view_event tk_view_event(

@@ -100,8 +100,9 @@ size_t troupe_test_memory(struct troupe_test *test);
 void troupe_given_timer(struct troupe_test *test, const char *name, uint64_t in_ms,
 	const char *command, const ProtobufCMessage *message);
 /* The timers of all entities that come due fire, the earliest first, each with its own time as that
- * of the command; so do those that they set, 100,000 at most. For the entity's `then` the events of
- * all its timers count, and the reply or refusal of the last. troupe_given_time fires none. */
+ * of the command; so do those that they set, 100,000 at most. troupe_given_time fires none.
+ * An entity's `then` sees the events of all its timers and the reply of the last; a refusal only if
+ * none of them gave it an event. */
 void troupe_when_time_passes(struct troupe_test *test, uint64_t ms);
 /* It is set, whichever step did that. in_ms of one that is overdue is 0. */
 void troupe_then_timer(struct troupe_test *test, const char *name, uint64_t in_ms,
@@ -109,7 +110,8 @@ void troupe_then_timer(struct troupe_test *test, const char *name, uint64_t in_m
 /* name NULL: of any name. */
 void troupe_then_no_timer(struct troupe_test *test, const char *name);
 
-/* The oldest effect that waits; it goes on waiting. body: by value if it is JSON; NULL: any. */
+/* The oldest effect that waits; it goes on waiting. method NULL: POST. body: by value if it is JSON;
+ * NULL: any. */
 void troupe_then_effect(
 	struct troupe_test *test, const char *method, const char *url, const char *body);
 void troupe_then_no_effects(struct troupe_test *test);

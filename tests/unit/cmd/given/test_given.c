@@ -1,13 +1,11 @@
 /* A small application passes the kit; with any one fault planted, or one claim wrong, it does not.
  * Threads: one. What is to fail runs in a child. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include "tests/support/given.h"
 #include "tests/unit/actors/contract/basket.pb-c.h"
+#include "tests/unit/cmd/given/fails.h"
 
 #define CHANGE(n)  TROUPE_MESSAGE(basket__change, .number = (n))
 #define CHANGED(n) TROUPE_MESSAGE(basket__changed, .number = (n))
@@ -263,32 +261,7 @@ static const struct troupe_application application = {.name = "sums",
 	.models = (const struct troupe_model *[]){&tally, NULL},
 	.routes = routes};
 
-/* ---- failing ---- */
-static const char *awaited;
-
-static void end_child(const char *file, int line, const char *text)
-{
-	bool good = strstr(text, awaited) != NULL && strcmp(file, __FILE__) == 0;
-	if (!good) {
-		fprintf(stderr, "%s:%d: %s\n", file, line, text);
-	}
-	_exit(good ? 0 : 1);
-}
-
-#define assert_fails(step, text)                           \
-	do {                                               \
-		int status = -1;                           \
-		pid_t child = fork();                      \
-		if (child == 0) {                          \
-			awaited = (text);                  \
-			troupe_test_on_failure(end_child); \
-			step;                              \
-			_exit(2);                          \
-		}                                          \
-		waitpid(child, &status, 0);                \
-		assert_int_equal(status, 0);               \
-	} while (0)
-
+/* ---- tests ---- */
 static void begin(void)
 {
 	t = troupe_test_application(&application);
