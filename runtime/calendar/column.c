@@ -69,7 +69,7 @@ static int column_value(const struct column_kind *kind, struct rt_bytes text)
 	return number >= kind->low && number <= kind->high ? number : -1;
 }
 
-/* A step that is longer than its column would not mean what it says: it begins anew each hour. */
+/* A longer step would not mean what it says: 90 minutes would begin anew each hour. */
 static rt_err column_read_step(
 	const struct column_kind *kind, struct rt_bytes text, int *out, struct rt_errinfo *info)
 {
@@ -89,18 +89,12 @@ static rt_err column_read_range(const struct column_kind *kind, const struct rt_
 	struct rt_bytes first = item, last, step;
 	*out = (struct column_range){kind->low, kind->low + kind->count - 1, 1};
 	const bool steps = column_split(&first, '/', &step);
-	if (steps) {
-		RT_TRY(column_read_step(kind, step, &out->step, info));
-	}
-	if (column_is(first, "*")) {
-		return RT_OK;
-	}
-	const bool ends = column_split(&first, '-', &last);
-	out->first = column_value(kind, first);
-	if (ends) {
+	if (column_split(&first, '-', &last)) {
+		out->first = column_value(kind, first);
 		out->last = column_value(kind, last);
-	} else if (!steps) {
-		out->last = out->first;
+	} else if (!column_is(first, "*")) {
+		out->first = column_value(kind, first);
+		out->last = steps ? out->last : out->first;
 	}
 	if (out->first < 0 || out->last < 0) {
 		return rt_words_expected(kind->expected, item, info);
@@ -109,7 +103,7 @@ static rt_err column_read_range(const struct column_kind *kind, const struct rt_
 		return rt_words_expected("a range from low to high", item, info);
 	}
 	out->last += out->last < out->first ? kind->count : 0; /* fri-mon, nov-feb */
-	return RT_OK;
+	return steps ? column_read_step(kind, step, &out->step, info) : RT_OK;
 }
 
 static rt_err column_add(

@@ -207,7 +207,9 @@ static rt_err phrase_read_cron(const char *first, struct phrase_line *line,
 		words[i] = phrase_take(line);
 	}
 	/* Other crons have seconds in front or a year behind: the five would mean something else. */
-	if (*line->rest != '\0' && strchr("0123456789*?", *line->rest) != NULL) {
+	uint64_t set;
+	if (isdigit((uint8_t)*line->rest) || *line->rest == '?' || *line->rest == '*' ||
+		rt_column_read(RT_COLUMN_WEEKDAY, line->rest, &set, NULL) == RT_OK) {
 		return phrase_expected("cron",
 			"a zone behind five fields (there is none for seconds or years)",
 			line->rest, info);
