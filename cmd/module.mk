@@ -28,6 +28,7 @@ cmd_SRCS := \
 	cmd/given/then.c \
 	cmd/given/timers.c \
 	cmd/given/views.c \
+	cmd/listing.c \
 	cmd/nearest.c \
 	cmd/trouped/address.c \
 	cmd/trouped/assertion.c \

@@ -38,6 +38,9 @@ enum tr_exit tr_exit_of_store(rt_err err); /* of a stopped node */
  * nothing. */
 enum tr_exit tr_check_after(const struct tr_options *options, const struct troupe_answer *answer);
 
+/* The JSON argument: a word, "-" for standard input, or nothing. Its data is malloc'd; NULL: said
+ * why not. */
+struct rt_bytes tr_read_json(const char *word);
 /* Sends a command with a random command id, and prints what became of it. */
 enum tr_exit tr_send_command(const struct tr_options *options, const char *type, const char *id,
 	const char *name, struct rt_bytes json);

@@ -200,6 +200,43 @@ const struct tr_command tr_commands[] = {
 		"not done; others go on. An event that can be seen to is not left out.\n"
 		"  troupe process skip transfers 12:345\n",
 		2, 2, TR_FLAG_CLIENT, tr_process_skip},
+	{"timers", "[TYPE/ID]", "show the timers of an entity, or of all",
+		"Those of all entities come the soonest first. Times are UTC.\n"
+		"  troupe timers order/17\n"
+		"  troupe timers --due 1h\n"
+		"  troupe timers order/17 --clear remind\n",
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON, tr_timers},
+	{"schedule add", "NAME RULE TYPE/ID COMMAND [JSON]", "send a command again and again",
+		"RULE stands in quotes: 'every 15m', 'daily 02:30 ZONE', 'weekly mon-fri 09:00 "
+		"ZONE',\n"
+		"'monthly 1,last 06:00 ZONE' or 'cron 30 2 * * 1-5 ZONE'; without a zone it is "
+		"UTC.\n"
+		"JSON as for send. A schedule of that name is replaced.\n"
+		"  troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n",
+		4, 5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_schedule_add},
+	{"schedule list", "", "show the schedules, and when each fires next", "Times are UTC.\n", 0,
+		0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_list},
+	{"schedule next", "NAME", "show the next times of a schedule", "Times are UTC.\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_schedule_next},
+	{"schedule pause", "NAME", "let a schedule send nothing until it is resumed", "", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},
+	{"schedule resume", "NAME", "let a schedule go on with its first time from now", "", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},
+	{"schedule run", "NAME", "send the command of a schedule now",
+		"Also of one that is paused. Its next time stays as it is.\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},
+	{"schedule remove", "NAME", "end a schedule", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_schedule_order},
+	{"effects list", "[TYPE/ID]", "show the HTTP requests that wait or are parked",
+		"The oldest first, each with why its last try failed. Times are UTC.\n"
+		"  troupe effects list --parked --to api.mail.example:443\n",
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_effects_list},
+	{"effects retry", "[KEY]", "send parked effects again: one, --to or --all",
+		"Each keeps its key, and gets its tries and its time anew.\n", 0, 1,
+		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_order},
+	{"effects drop", "[KEY]", "forget parked effects: one, --to or --all",
+		"By its KEY also one that waits.\n", 0, 1,
+		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_order},
 	{"load ssim", "FILE", "load an airline's schedule",
 		"FILE is a schedule of IATA's SSIM, chapter 7; it and the others may be compressed "
 		"with gzip.\nWhat is wrong with it is said line by line, and then nothing is "

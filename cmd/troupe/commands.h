@@ -48,6 +48,15 @@ enum tr_exit tr_cluster_check(const struct tr_options *options);
 enum tr_exit tr_cluster_recover(const struct tr_options *options);
 enum tr_exit tr_cluster_up(const struct tr_options *options);
 
+/* ---- timers/ ---- */
+enum tr_exit tr_timers(const struct tr_options *options);
+enum tr_exit tr_schedule_add(const struct tr_options *options);
+enum tr_exit tr_schedule_list(const struct tr_options *options);
+enum tr_exit tr_schedule_next(const struct tr_options *options);
+enum tr_exit tr_schedule_order(const struct tr_options *options); /* pause, resume, run, remove */
+enum tr_exit tr_effects_list(const struct tr_options *options);
+enum tr_exit tr_effects_order(const struct tr_options *options); /* retry, drop */
+
 /* ---- projection/ ---- */
 enum tr_exit tr_projection_list(const struct tr_options *options);
 enum tr_exit tr_projection_status(const struct tr_options *options);

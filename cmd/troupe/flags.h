@@ -29,7 +29,7 @@ struct tr_flag {
 	const char *name;
 	enum tr_flag_kind kind;
 	size_t at;
-	uint32_t of; /* TR_FLAG_ bit of the commands that have it; 0: all */
+	uint64_t of; /* TR_FLAG_ bit of the commands that have it; 0: all */
 	const char *value, *help;
 };
 

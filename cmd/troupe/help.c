@@ -5,8 +5,12 @@
 
 static void options_print_summary(const struct tr_command *command, FILE *to)
 {
-	char left[48];
+	char left[64];
 	snprintf(left, sizeof(left), "%s %s", command->name, command->words);
+	if (strlen(left) > 36) {
+		fprintf(to, "  %s\n", left);
+		left[0] = '\0';
+	}
 	fprintf(to, "  %-36s %s\n", left, command->summary);
 }
 

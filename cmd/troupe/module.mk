@@ -52,6 +52,9 @@ cmd_SRCS += \
 	cmd/troupe/queue.c \
 	cmd/troupe/read.c \
 	cmd/troupe/send.c \
+	cmd/troupe/timers/ask.c \
+	cmd/troupe/timers/commands.c \
+	cmd/troupe/timers/table.c \
 	cmd/troupe/values.c \
 	cmd/troupe/verify.c \
 	cmd/troupe/view.c \

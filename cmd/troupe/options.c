@@ -9,7 +9,7 @@
 #include "proto/token.h"
 
 #define DEFAULT_TIMEOUT_MS 10000u
-#define NAMES_MAX          32u
+#define NAMES_MAX          48u
 #define NAME_ROOM          32u
 
 const struct tr_command *tr_command_find(const char *name)

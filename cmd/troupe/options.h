@@ -80,7 +80,7 @@ struct tr_options {
 	const char *command_id; /* NULL: one is made */
 	int64_t expect;         /* -1: any */
 	const char *depends_on; /* NULL: nothing */
-	const char *from, *type, *tag, *id;
+	const char *from, *type, *tag, *id, *to;
 	uint64_t limit; /* 0: not given */
 	struct tr_at at;
 	struct tr_part part;
@@ -88,7 +88,7 @@ struct tr_options {
 	bool follow;
 	bool stale;
 	struct tr_after after;
-	bool watch, json, wait;
+	bool watch, json, wait, all;
 
 	/* Of some commands alone. What was not given is NULL or 0. */
 	struct {
@@ -111,9 +111,13 @@ struct tr_options {
 		uint64_t rest_count;
 	} up;
 	struct {
-		const char *to, *position;
-		bool clear, keep, all;
+		const char *position;
+		bool clear, keep;
 	} projection;
+	struct {
+		const char *due, *clear, *missed;
+		bool parked;
+	} timers;
 	struct {
 		const char *assign, *airports, *airplanes, *horizon, *resume;
 		bool lenient, dry_run;
@@ -140,7 +144,7 @@ struct tr_command {
 	const char *words, *summary;
 	const char *about; /* the longer help */
 	uint64_t words_min, words_max;
-	uint32_t flags; /* TR_FLAG_ bits */
+	uint64_t flags; /* TR_FLAG_ bits */
 	enum tr_exit (*run)(const struct tr_options *options);
 };
 
@@ -163,16 +167,21 @@ struct tr_command {
 #define TR_FLAG_RESET     0x10000u /* --to --clear --keep */
 #define TR_FLAG_ALL       0x20000u
 #define TR_FLAG_POSITION  0x40000u
-#define TR_FLAG_QUEUE     0x80000u    /* --push --listen --name --state --heads */
-#define TR_FLAG_NARROW    0x100000u   /* --id --shard --part */
-#define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
-#define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
-#define TR_FLAG_WORK      0x800000u   /* --url --module --memory --patience --name */
-#define TR_FLAG_TOKEN     0x1000000u  /* --may --role --expires --rate --calls --readers */
-#define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
-#define TR_FLAG_AUDIT     0x4000000u  /* --from */
-#define TR_FLAG_BACKUP    0x8000000u  /* --hurry */
-#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as */
+#define TR_FLAG_QUEUE     0x80000u             /* --push --listen --name --state --heads */
+#define TR_FLAG_NARROW    0x100000u            /* --id --shard --part */
+#define TR_FLAG_LOAD      0x200000u            /* files, --lenient --horizon --resume --dry-run */
+#define TR_FLAG_RECOVER   0x400000u            /* --accept-loss */
+#define TR_FLAG_WORK      0x800000u            /* --url --module --memory --patience --name */
+#define TR_FLAG_TOKEN     0x1000000u           /* --may --role --expires --rate --calls --readers */
+#define TR_FLAG_INVITE    0x2000000u           /* --nodes --expires --loopback */
+#define TR_FLAG_AUDIT     0x4000000u           /* --from */
+#define TR_FLAG_BACKUP    0x8000000u           /* --hurry */
+#define TR_FLAG_RESTORE   0x10000000u          /* --data --at --backup --only --as */
+#define TR_FLAG_TIMERS    UINT64_C(0x20000000) /* --due --clear --limit */
+#define TR_FLAG_SCHEDULE  UINT64_C(0x40000000) /* --missed */
+#define TR_FLAG_TIMES     UINT64_C(0x80000000) /* --limit */
+#define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
+#define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];

@@ -12,9 +12,7 @@
 
 #define MADE_ID_BYTES 33u
 
-/* The JSON argument: a word, "-" for standard input, or nothing. Its data is malloc'd; NULL: said
- * why not. */
-static struct rt_bytes read_json(const char *word)
+struct rt_bytes tr_read_json(const char *word)
 {
 	if (word == NULL || strcmp(word, "-") != 0) {
 		return rt_bytes_str(RT_MUST(strdup(word != NULL ? word : "{}")));
@@ -184,7 +182,7 @@ static enum tr_exit send_words(const struct tr_options *options,
 	if (!tr_entity_of(options->words[0], &type, &id)) {
 		return TR_USAGE;
 	}
-	struct rt_bytes json = read_json(options->words[2]);
+	struct rt_bytes json = tr_read_json(options->words[2]);
 	enum tr_exit code =
 		json.data != NULL ? send(options, type, id, options->words[1], json) : TR_USAGE;
 	rt_bytes_free(json);

@@ -188,7 +188,7 @@ static enum tr_exit reach_settle_trust(const struct tr_options *options)
 
 static bool reach_calls_a_node(const struct tr_options *options)
 {
-	const uint32_t flags = options->command->flags;
+	const uint64_t flags = options->command->flags;
 	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
 	bool makes_data = (flags & TR_FLAG_RESTORE) != 0 && options->backup.only == NULL;
 	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares && !makes_data &&

@@ -57,17 +57,15 @@ enum tr_exit tr_projection_order(const struct tr_options *options)
 
 enum tr_exit tr_projection_reset(const struct tr_options *options)
 {
-	if (options->projection.to == NULL ||
-		(options->projection.clear && options->projection.keep)) {
+	if (options->to == NULL || (options->projection.clear && options->projection.keep)) {
 		fprintf(stderr, "troupe: projection reset: %s\n",
-			options->projection.to == NULL
-				? "where to? Say --to beginning, end, a position or a "
-				  "time"
-				: "--clear or --keep, not both");
+			options->to == NULL ? "where to? Say --to beginning, end, a position or a "
+					      "time"
+					    : "--clear or --keep, not both");
 		return TR_USAGE;
 	}
 	json_t *args = tr_order_args(options);
-	if (!tr_order_to(options->projection.to, args)) {
+	if (!tr_order_to(options->to, args)) {
 		json_decref(args);
 		return TR_USAGE;
 	}
@@ -120,7 +118,7 @@ static enum tr_exit order_events(
 	const struct tr_options *options, const char *verb, bool need_choice)
 {
 	bool one = options->word_count > 1;
-	if (one == options->projection.all && (need_choice || one)) {
+	if (one == options->all && (need_choice || one)) {
 		fprintf(stderr,
 			"troupe: projection %s: an event as SHARD:OFFSET[:INDEX], or --all%s\n",
 			verb, one ? ", not both" : "");
@@ -131,7 +129,7 @@ static enum tr_exit order_events(
 		json_decref(args);
 		return TR_USAGE;
 	}
-	if (options->projection.all) {
+	if (options->all) {
 		json_object_set_new(args, "all", json_true());
 	}
 	return cli_orders_show(options, verb, args, add_counts);

@@ -1,0 +1,282 @@
+/* troupe timers, troupe schedule and troupe effects. */
+#include "cmd/troupe/commands.h"
+
+#include <inttypes.h>
+
+#include "cmd/text.h"
+#include "cmd/troupe/timers/ask.h"
+#include "cmd/troupe/timers/table.h"
+#include "proto/json_load.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/span.h"
+#include "runtime/base/text.h"
+
+#define PAGE_ITEMS  1000u /* the most of timers.proto */
+#define TIMES_MAX   100u
+#define TIMES_SHOWN 5u
+
+/* All pages, up to --limit. */
+static enum tr_exit timers_list(struct tr_asking *asking, enum cmd_listed sort)
+{
+	static const char *const queries[] = {"Timers", "Schedules", "Effects"};
+	const struct tr_options *options = asking->options;
+	struct tr_timetable table = {.sort = sort, .json = options->json};
+	Troupe__Timers__Listing *last = NULL;
+	uint64_t left = options->limit > 0 ? options->limit : UINT64_MAX;
+	enum tr_exit code = TR_DONE;
+	for (bool more = true; more;) {
+		Troupe__Timers__Listing *page = NULL;
+		asking->fields.limit = left < PAGE_ITEMS ? (uint32_t)left : PAGE_ITEMS;
+		asking->fields.after = cmd_text_field(last != NULL ? last->next : NULL);
+		code = tr_asking_call(asking, TROUPE_QUERY, queries[sort], &page);
+		troupe__timers__listing__free_unpacked(last, NULL);
+		last = page;
+		more = page != NULL && tr_timetable_print(&table, page) && page->more;
+		if (more && page->n_items >= left) {
+			fprintf(stderr, "troupe: there are more than these\n");
+			more = false;
+		}
+		left -= more ? page->n_items : 0;
+	}
+	troupe__timers__listing__free_unpacked(last, NULL);
+	if (code == TR_DONE && !options->json && !table.headed && !asking->incomplete) {
+		fprintf(stderr, "troupe: there are none\n");
+	}
+	return code;
+}
+
+/* Prints the schedule as it is afterwards, or how many have changed. Those effects that are parked
+ * while it goes on stay: they may be the very ones that it has sent again. */
+static enum tr_exit timers_order(struct tr_asking *asking, const char *name, const char *done)
+{
+	struct tr_timetable table = {.sort = CMD_SCHEDULES, .json = asking->options->json};
+	enum tr_exit code = TR_DONE;
+	uint64_t changed = 0;
+	for (bool more = true; more;) {
+		Troupe__Timers__Listing *answer = NULL;
+		code = tr_asking_call(asking, TROUPE_COMMAND, name, &answer);
+		more = answer != NULL && answer->more;
+		if (answer != NULL) {
+			changed += answer->changed;
+			if (asking->fields.until_ms == 0) {
+				asking->fields.until_ms = answer->now_ms;
+			}
+			if (done == NULL) {
+				(void)tr_timetable_print(&table, answer);
+			}
+		}
+		troupe__timers__listing__free_unpacked(answer, NULL);
+	}
+	if (done != NULL && (code == TR_DONE || changed > 0)) {
+		if (table.json) {
+			printf("{\"changed\":%" PRIu64 "}\n", changed);
+		} else {
+			printf("%" PRIu64 " %s\n", changed, done);
+		}
+	}
+	return code;
+}
+
+/* ---- timers ---- */
+
+static enum tr_exit timers_run(struct tr_asking *asking)
+{
+	const struct tr_options *options = asking->options;
+	const char *due = options->timers.due, *clear = options->timers.clear;
+	struct rt_errinfo info = {0};
+	if (!tr_asking_entity(asking, options->words[0]) ||
+		!tr_asking_word(asking, "--clear", clear, &asking->fields.name)) {
+		return TR_USAGE;
+	}
+	if (clear != NULL && (options->word_count == 0 || due != NULL)) {
+		fprintf(stderr, "troupe: --clear needs TYPE/ID, and takes no --due\n");
+		return TR_USAGE;
+	}
+	if (due != NULL && rt_span_read(due, &asking->fields.within_ms, &info) != RT_OK) {
+		fprintf(stderr, "troupe: --due: %s\n", info.text);
+		return TR_USAGE;
+	}
+	return clear != NULL ? timers_order(asking, "Clear", "cleared")
+			     : timers_list(asking, CMD_TIMERS);
+}
+
+static enum tr_exit timers_with(
+	const struct tr_options *options, enum tr_exit (*run)(struct tr_asking *asking))
+{
+	struct tr_asking asking;
+	tr_asking_init(&asking, options);
+	return tr_asking_done(&asking, run(&asking));
+}
+
+enum tr_exit tr_timers(const struct tr_options *options)
+{
+	return timers_with(options, timers_run);
+}
+
+/* The call that a subcommand makes is named like its second word. */
+static const char *timers_call_of(struct tr_asking *asking)
+{
+	const char *verb = strchr(asking->options->command->name, ' ') + 1;
+	char *name = RT_MUST(rt_arena_copy(&asking->words, verb, strlen(verb)));
+	name[0] = (char)(name[0] - 'a' + 'A');
+	return name;
+}
+
+/* ---- schedules ---- */
+
+/* As UTF-8 without marks, which a string of protobuf can hold. False: said why not. */
+static bool schedule_read_payload(struct tr_asking *asking, const char *word)
+{
+	struct rt_bytes read = tr_read_json(word), text = read;
+	if (read.data == NULL) {
+		return false;
+	}
+	char *room = RT_MUST(malloc(PR_JSON_ROOM(read)));
+	if (rt_text_order(read) != RT_TEXT_BYTES) {
+		text = pr_json_from_utf16(read, room);
+	}
+	text = rt_text_trim(rt_text_body(text));
+	asking->fields.payload = RT_MUST(rt_arena_copy(&asking->words, text.data, text.size));
+	size_t size = strlen(asking->fields.payload);
+	if (size < text.size) {
+		fprintf(stderr, "troupe: standard input: not JSON: a NUL at byte %zu\n", size + 1);
+	}
+	free(room);
+	rt_bytes_free(read);
+	return size == text.size;
+}
+
+static enum tr_exit schedule_add(struct tr_asking *asking)
+{
+	const struct tr_options *options = asking->options;
+	Troupe__Timers__Ask *fields = &asking->fields;
+	if (!tr_asking_word(asking, "NAME", options->words[0], &fields->name) ||
+		!tr_asking_word(asking, "RULE", options->words[1], &fields->rule) ||
+		!tr_asking_word(asking, "COMMAND", options->words[3], &fields->command) ||
+		!tr_asking_word(asking, "--missed", options->timers.missed, &fields->missed)) {
+		return TR_USAGE;
+	}
+	if (!tr_asking_entity(asking, options->words[2])) {
+		fprintf(stderr, "troupe: a rule of several words stands in quotes: 'every 15m'\n");
+		return TR_USAGE;
+	}
+	for (char *at = fields->missed; *at != '\0'; at++) {
+		*at = (char)(*at >= 'A' && *at <= 'Z' ? *at | 0x20 : *at);
+	}
+	return schedule_read_payload(asking, options->words[4]) ? timers_order(asking, "Add", NULL)
+								: TR_USAGE;
+}
+
+enum tr_exit tr_schedule_add(const struct tr_options *options)
+{
+	return timers_with(options, schedule_add);
+}
+
+static enum tr_exit schedule_list(struct tr_asking *asking)
+{
+	return timers_list(asking, CMD_SCHEDULES);
+}
+
+enum tr_exit tr_schedule_list(const struct tr_options *options)
+{
+	return timers_with(options, schedule_list);
+}
+
+static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_ms)
+{
+	struct pr_text line = {0};
+	if (strcmp(item->state, "paused") == 0) {
+		fprintf(stderr, "troupe: it is paused; these would be its times\n");
+	}
+	for (size_t i = 0; i < item->n_next_ms; i++) {
+		tr_timetable_add_moment(&line, item->next_ms[i], now_ms);
+		(void)tr_print_line(&line);
+	}
+	pr_text_clear(&line);
+}
+
+static enum tr_exit schedule_next(struct tr_asking *asking)
+{
+	const struct tr_options *options = asking->options;
+	struct tr_timetable table = {.sort = CMD_SCHEDULES, .json = true};
+	Troupe__Timers__Listing *answer = NULL;
+	if (options->limit > TIMES_MAX) {
+		fprintf(stderr, "troupe: --limit: %u at most, found %" PRIu64 "\n", TIMES_MAX,
+			options->limit);
+		return TR_USAGE;
+	}
+	if (!tr_asking_word(asking, "NAME", options->words[0], &asking->fields.name)) {
+		return TR_USAGE;
+	}
+	asking->fields.times = options->limit > 0 ? (uint32_t)options->limit : TIMES_SHOWN;
+	enum tr_exit code = tr_asking_call(asking, TROUPE_QUERY, "Schedules", &answer);
+	if (answer != NULL && answer->n_items > 0 && options->json) {
+		(void)tr_timetable_print(&table, answer);
+	} else if (answer != NULL && answer->n_items > 0) {
+		schedule_print_times(answer->items[0], answer->now_ms);
+	} else if (answer != NULL && !asking->incomplete) {
+		fprintf(stderr, "troupe: there is no such schedule; see troupe schedule list\n");
+		code = TR_USAGE;
+	}
+	troupe__timers__listing__free_unpacked(answer, NULL);
+	return code;
+}
+
+enum tr_exit tr_schedule_next(const struct tr_options *options)
+{
+	return timers_with(options, schedule_next);
+}
+
+static enum tr_exit schedule_order(struct tr_asking *asking)
+{
+	const char *name = timers_call_of(asking);
+	return tr_asking_word(asking, "NAME", asking->options->words[0], &asking->fields.name)
+		       ? timers_order(asking, name, strcmp(name, "Remove") == 0 ? "removed" : NULL)
+		       : TR_USAGE;
+}
+
+enum tr_exit tr_schedule_order(const struct tr_options *options)
+{
+	return timers_with(options, schedule_order);
+}
+
+/* ---- effects ---- */
+
+static enum tr_exit effects_list(struct tr_asking *asking)
+{
+	const struct tr_options *options = asking->options;
+	asking->fields.state = cmd_text_field(options->timers.parked ? "parked" : NULL);
+	return tr_asking_entity(asking, options->words[0]) &&
+			       tr_asking_word(
+				       asking, "--to", options->to, &asking->fields.destination)
+		       ? timers_list(asking, CMD_EFFECTS)
+		       : TR_USAGE;
+}
+
+enum tr_exit tr_effects_list(const struct tr_options *options)
+{
+	return timers_with(options, effects_list);
+}
+
+static enum tr_exit effects_order(struct tr_asking *asking)
+{
+	const struct tr_options *options = asking->options;
+	const char *name = timers_call_of(asking);
+	if ((options->word_count > 0) + (options->to != NULL) + options->all != 1) {
+		fprintf(stderr, "troupe: %s needs one of KEY, --to HOST:PORT and --all\n",
+			options->command->name);
+		return TR_USAGE;
+	}
+	asking->fields.all = options->all;
+	if (!tr_asking_word(asking, "KEY", options->words[0], &asking->fields.key) ||
+		!tr_asking_word(asking, "--to", options->to, &asking->fields.destination)) {
+		return TR_USAGE;
+	}
+	return timers_order(
+		asking, name, strcmp(name, "Drop") == 0 ? "dropped" : "to be sent again");
+}
+
+enum tr_exit tr_effects_order(const struct tr_options *options)
+{
+	return timers_with(options, effects_order);
+}

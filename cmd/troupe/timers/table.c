@@ -1,0 +1,181 @@
+#include "cmd/troupe/timers/table.h"
+
+#include <inttypes.h>
+
+#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/span.h"
+#include "cmd/troupe/client.h"
+
+#define PAYLOAD_SHOWN 60u /* bytes */
+
+static const char *const heads[][TR_COLUMNS_MAX + 1] = {
+	[CMD_TIMERS] = {"DUE", "ENTITY", "NAME", "STATE", "COMMAND"},
+	[CMD_SCHEDULES] = {"NAME", "STATE", "NEXT", "LAST", "RULE", "MISSED", "ENTITY", "COMMAND"},
+	[CMD_EFFECTS] = {"KEY", "STATE", "NEXT TRY, OR PARKED", "TRIES", "ENTITY", "REQUEST"},
+};
+
+/* ---- cells ---- */
+
+/* Rounded, in the largest unit of which it has two. */
+static void timetable_add_distance(struct pr_text *out, uint64_t ms, uint64_t now_ms)
+{
+	static const struct {
+		const char *name;
+		uint64_t ms;
+	} units[] = {{"d", 86400000}, {"h", 3600000}, {"min", 60000}, {"s", 1000}};
+	uint64_t apart_ms = ms > now_ms ? ms - now_ms : now_ms - ms;
+	size_t i = 0;
+	while (i + 1 < sizeof(units) / sizeof(units[0]) &&
+		apart_ms < 2 * units[i].ms - units[i + 1].ms / 2) {
+		i++;
+	}
+	uint64_t count = apart_ms / units[i].ms + (apart_ms % units[i].ms >= units[i].ms / 2);
+	if (count == 0) {
+		pr_text_str(out, "now");
+	} else {
+		pr_text_printf(out, "%s%" PRIu64 " %s%s", ms > now_ms ? "in " : "", count,
+			units[i].name, ms > now_ms ? "" : " ago");
+	}
+}
+
+void tr_timetable_add_moment(struct pr_text *out, uint64_t ms, uint64_t now_ms)
+{
+	char time[RT_INSTANT_CHARS];
+	if (ms == 0) {
+		pr_text_str(out, "-");
+		return;
+	}
+	pr_text_printf(out, "%s  ", tr_span_print_time(ms, time));
+	timetable_add_distance(out, ms, now_ms);
+}
+
+static void timetable_add_plain(struct pr_text *out, const char *text)
+{
+	tr_plain_add(out, rt_bytes_str(text));
+}
+
+static void timetable_add_command(struct pr_text *out, const Troupe__Timers__Item *item)
+{
+	size_t size = strnlen(item->payload, PAYLOAD_SHOWN);
+	while (size > 0 && (item->payload[size] & 0xc0) == 0x80) {
+		size--;
+	}
+	timetable_add_plain(out, item->command);
+	if (size > 0 && strcmp(item->payload, "{}") != 0) {
+		pr_text_str(out, " ");
+		tr_plain_add(out, rt_bytes_of(item->payload, size));
+		pr_text_str(out, item->payload[size] != '\0' ? "..." : "");
+	}
+}
+
+static void timetable_fill_timer(
+	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
+{
+	tr_timetable_add_moment(cell++, item->due_ms, now_ms);
+	timetable_add_plain(cell++, item->entity);
+	timetable_add_plain(cell++, item->name);
+	timetable_add_plain(cell++, item->state);
+	timetable_add_command(cell, item);
+}
+
+static void timetable_fill_schedule(
+	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
+{
+	timetable_add_plain(cell++, item->name);
+	timetable_add_plain(cell++, item->state);
+	tr_timetable_add_moment(cell++, item->due_ms, now_ms);
+	if (item->last_ms == 0) {
+		pr_text_str(cell++, "never");
+	} else {
+		timetable_add_distance(cell++, item->last_ms, now_ms);
+	}
+	timetable_add_plain(cell++, item->rule);
+	timetable_add_plain(cell++, item->missed);
+	timetable_add_plain(cell++, item->entity);
+	timetable_add_command(cell, item);
+}
+
+static void timetable_fill_effect(
+	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
+{
+	timetable_add_plain(cell++, item->name);
+	timetable_add_plain(cell++, item->state);
+	tr_timetable_add_moment(cell++, item->due_ms, now_ms);
+	pr_text_number(cell++, item->tries);
+	timetable_add_plain(cell++, item->entity);
+	timetable_add_plain(cell, item->method);
+	pr_text_str(cell, " ");
+	timetable_add_plain(cell, item->url);
+}
+
+/* ---- lines ---- */
+
+static size_t timetable_width_of(const struct pr_text *cell)
+{
+	size_t width = 0;
+	for (size_t i = 0; i < cell->size; i++) {
+		width += (cell->data[i] & 0xc0) != 0x80;
+	}
+	return width;
+}
+
+/* item NULL: the heads. out NULL: it is only measured. */
+static void timetable_add_row(struct tr_timetable *table, const Troupe__Timers__Item *item,
+	uint64_t now_ms, struct pr_text *out)
+{
+	static void (*const fill[])(struct pr_text *, const Troupe__Timers__Item *, uint64_t) = {
+		timetable_fill_timer, timetable_fill_schedule, timetable_fill_effect};
+	const char *const *head = heads[table->sort];
+	struct pr_text cells[TR_COLUMNS_MAX] = {{0}};
+	if (item != NULL) {
+		fill[table->sort](cells, item, now_ms);
+	}
+	for (size_t i = 0; head[i] != NULL; i++) {
+		pr_text_str(&cells[i], item == NULL ? head[i] : "");
+		size_t width = timetable_width_of(&cells[i]);
+		table->widths[i] = width > table->widths[i] ? width : table->widths[i];
+		if (out != NULL) {
+			pr_text_add(out, cells[i].data, cells[i].size);
+			pr_text_printf(out, "%*s",
+				head[i + 1] != NULL ? (int)(table->widths[i] - width + 2) : 0, "");
+		}
+		pr_text_clear(&cells[i]);
+	}
+	if (out != NULL && item != NULL && item->error[0] != '\0') {
+		pr_text_str(out, "\n  ");
+		timetable_add_plain(out, item->error);
+	}
+}
+
+static void timetable_add_json(
+	enum cmd_listed sort, const Troupe__Timers__Item *item, struct pr_text *out)
+{
+	struct pr_text json = {0};
+	cmd_listing_add(&json, sort, item);
+	tr_plain_add(out, rt_bytes_of(json.data, json.size));
+	pr_text_clear(&json);
+}
+
+bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listing *listing)
+{
+	struct pr_text line = {0};
+	bool read = true;
+	for (size_t i = 0; !table->json && i < listing->n_items; i++) {
+		timetable_add_row(table, listing->items[i], listing->now_ms, NULL);
+	}
+	if (!table->json && !table->headed && listing->n_items > 0) {
+		timetable_add_row(table, NULL, 0, &line);
+		table->headed = true;
+		read = tr_print_line(&line);
+	}
+	for (size_t i = 0; read && i < listing->n_items; i++) {
+		if (table->json) {
+			timetable_add_json(table->sort, listing->items[i], &line);
+		} else {
+			timetable_add_row(table, listing->items[i], listing->now_ms, &line);
+		}
+		read = tr_print_line(&line);
+	}
+	pr_text_clear(&line);
+	return read;
+}
