@@ -43,6 +43,7 @@ runtime_SRCS := \
 	runtime/tls/certificate.c \
 	runtime/tls/crowd.c \
 	runtime/tls/fingerprint.c \
+	runtime/tls/hmac.c \
 	runtime/tls/identity.c \
 	runtime/tls/pem.c \
 	runtime/tls/stream.c \

@@ -95,14 +95,24 @@ static const struct setting settings[] = {
 	{"dead-after", NUMBER, false, AT(node.dead_after_s), 1, 86400, "SECONDS",
 		"a node of a new cluster unheard so long is replaced (60)"},
 	{"roles", WORDS, false, AT(roles), 0, 0, "ROLE,...",
-		"write: serve commands; view: run projections (write; with --view, "
-		"--projection or --feed both)"},
+		"write: serve commands; view: run projections; effects: make HTTP requests (write; "
+		"view with --view, --projection or --feed; effects with --effects-allow)"},
 	{"view", TEXT, false, AT(view), 0, 0, "URL",
 		"where views are kept: sqlite:DIR or postgresql://... (sqlite:DATA/views)"},
 	{"projection", WORDS, false, AT(projections), 0, 0, "NAME",
 		"run this one only, or none; repeat for more (all)"},
 	{"feed", COMMAS, false, AT(feed), 0, 0, "URL,...",
-		"nodes that projections read events from (this one)"},
+		"nodes that projections read events from, and that a node without the write role "
+		"takes effects from (this one)"},
+	{"effects-allow", LIST, false, AT(effects.allow), 0, 0, "HOST[:PORT],...",
+		"where effects may go: names, *.DOMAIN, addresses, networks; without a port 80 and "
+		"443 (nowhere)"},
+	{"effects-secrets", TEXT, false, AT(effects.secrets), 0, 0, "FILE",
+		"headers and signing keys for the destinations of effects"},
+	{"effects-ca", TEXT, false, AT(effects.authorities), 0, 0, "FILE",
+		"authorities that destinations of effects are trusted by (PEM; the system's)"},
+	{"effects-limit", NUMBER, false, AT(effects.limit), 1, 256, "N",
+		"requests that this node has under way to one destination (16)"},
 	{"log-level", LEVEL, false, AT(log_level), 0, 0, "LEVEL",
 		"debug, info, warn, error or off (info)"},
 	{"otlp", TEXT, false, AT(otlp), 0, 0, "URL",
@@ -457,6 +467,7 @@ static rt_err config_read(
 		.replication = 3,
 		.election_ms = 1000,
 		.dead_after_s = 60};
+	out->effects.limit = 16;
 	out->safety.lifetime_s = UINT64_C(90) * 86400;
 	RT_TRY(find_file(argc, argv, out, info));
 	if (out->file != NULL) {

@@ -74,7 +74,14 @@ struct td_config {
 	char *view;           /* where views are kept: given, or files below data */
 	struct td_list projections; /* by name; none: all that are registered */
 	bool no_projections;        /* "none" was said */
-	struct td_list feed;        /* URLs to read events from; none: this node */
+	struct td_list feed;        /* URLs to read events or take effects from; none: this node */
+
+	struct td_config_effects {
+		bool on;                     /* it has the role */
+		struct td_list allow;        /* each with commas, as it was given */
+		char *secrets, *authorities; /* files; NULL: not given */
+		uint64_t limit;
+	} effects;
 
 	/* From flags only. */
 	char *file;

@@ -13,6 +13,7 @@
 #include "cmd/nearest.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/config.h"
+#include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/ending.h"
 #include "cmd/trouped/gateway/gateway.h"
 #include "cmd/trouped/keys.h"
@@ -47,10 +48,11 @@ struct house {
 	struct td_room room;
 	struct td_porter porter;
 	struct ac_registry *registry;
-	struct sh_node *node;     /* NULL: without the write role */
-	struct td_views *views;   /* NULL: without the view role */
-	struct td_keys *keys;     /* NULL: nothing is encrypted */
-	struct td_traces *traces; /* NULL: no spans are made */
+	struct sh_node *node;       /* NULL: without the write role */
+	struct td_views *views;     /* NULL: without the view role */
+	struct td_effects *effects; /* NULL: without that role */
+	struct td_keys *keys;       /* NULL: nothing is encrypted */
+	struct td_traces *traces;   /* NULL: no spans are made */
 	struct td_guard *guard;
 	struct td_troubles *troubles;
 	struct td_listener *listener;
@@ -152,7 +154,21 @@ static void take_for_views(void *arg, struct ac_call *call)
 
 static void views_status(void *arg, struct pr_text *out)
 {
-	td_views_status(((struct house *)arg)->views, out);
+	const struct house *house = arg;
+	if (house->views != NULL) {
+		td_views_status(house->views, out);
+	} else {
+		pr_text_str(out, "[]");
+	}
+}
+
+/* Without a node all calls go that way. */
+static struct td_listener_views views_door(struct house *house)
+{
+	return (struct td_listener_views){
+		.take = house->views != NULL || house->node == NULL ? take_for_views : NULL,
+		.status = views_status,
+		.arg = house};
 }
 
 static bool have_views_settled(void *arg)
@@ -207,9 +223,7 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 		.url_count = house->config.rpc.count,
 		.node = house->node,
 		.registry = house->registry,
-		.views = {.take = house->views != NULL ? take_for_views : NULL,
-			.status = views_status,
-			.arg = house},
+		.views = views_door(house),
 		.guard = house->guard,
 		.troubles = house->troubles,
 		.tls = td_keys_tls(house->keys),
@@ -245,7 +259,7 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.registry = house->registry,
 		.node = house->node,
 		.listener = house->listener,
-		.views = {.take = house->views != NULL ? take_for_views : NULL,
+		.views = {.take = views_door(house).take,
 			.status = house->views != NULL ? views_status : NULL,
 			.arg = house},
 		.guard = house->guard,
@@ -335,7 +349,33 @@ static rt_err start_views(struct house *house, struct rt_errinfo *info)
 	return td_views_start(house->views, house->feed, info);
 }
 
-/* Without one nobody can call a node of the view role alone. */
+static void ask_for_effects(void *arg, struct ac_call *call)
+{
+	ask_node(((struct house *)arg)->node, call);
+}
+
+static rt_err make_effects(struct house *house, struct rt_errinfo *info)
+{
+	const struct td_config_effects *config = &house->config.effects;
+	const struct td_effects_options options = {
+		.allow = (const char *const *)config->allow.items,
+		.allow_count = config->allow.count,
+		.secrets = config->secrets,
+		.authorities = config->authorities,
+		.limit = (uint32_t)config->limit,
+		.submit = house->config.writes ? ask_for_effects : NULL,
+		.arg = house,
+		.elsewhere = house->feed};
+	return config->on ? td_effects_new(&options, &house->effects, info) : RT_OK;
+}
+
+static rt_err start_effects(struct house *house, struct rt_errinfo *info)
+{
+	uint32_t shards = house->node != NULL ? sh_node_shard_count(house->node) : 0;
+	return house->effects != NULL ? td_effects_start(house->effects, shards, info) : RT_OK;
+}
+
+/* Without one nobody can call a node that has not the write role. */
 static rt_err wait_for_certificate(struct house *house, struct rt_errinfo *info)
 {
 	rt_err err = RT_E_AGAIN;
@@ -363,11 +403,13 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	RT_TRY(name_projections(house, info));
 	name_instance(house);
 	RT_TRY(open_traces(house, info));
+	RT_TRY(make_effects(house, info));
 	RT_TRY(td_keys_open(config, house->feed, &house->keys, info));
 	if (config->views) {
 		RT_TRY(make_views(house, info));
 	}
-	house->porter = (struct td_porter){house->keys, house->traces, house->views, &house->room};
+	house->porter = (struct td_porter){house->keys, house->traces, house->views, &house->room,
+		house->effects, house->instance, house->feed};
 	if (config->writes) {
 		RT_TRY(make_node(house, info));
 	}
@@ -392,6 +434,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 		RT_TRY(wait_for_certificate(house, info));
 	}
 	RT_TRY(config->views ? start_views(house, info) : RT_OK);
+	RT_TRY(start_effects(house, info));
 	return td_troubles_start(house->troubles, url, info);
 }
 
@@ -441,6 +484,7 @@ static void wait_until_caught_up(struct house *house)
 static void daemon_stop(struct house *house)
 {
 	td_loads_stop(house->loads);
+	td_effects_stop(house->effects);
 	td_keys_stop(house->keys);
 	if (td_ending_has_left()) {
 		td_keys_leave(house->keys);
@@ -476,6 +520,7 @@ static void daemon_stop(struct house *house)
 	td_loads_close(house->loads);
 	td_troubles_free(house->troubles);
 	td_views_free(house->views);
+	td_effects_free(house->effects);
 	td_guard_free(house->guard);
 	td_keys_free(house->keys);
 	td_traces_close(house->traces);
@@ -498,7 +543,7 @@ static int daemon_serve(struct house *house)
 		sh_node_identity(house->node, &screen.cluster, &screen.number, &screen.peer);
 		wait_until_led(house);
 		wait_until_settled(house);
-	} else {
+	} else if (house->views != NULL) {
 		wait_until_caught_up(house);
 	}
 	td_screen_print(&screen, stdout);

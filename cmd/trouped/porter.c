@@ -1,6 +1,10 @@
 #include "cmd/trouped/porter.h"
 
-#include "proto/troupe.pb-c.h"
+#include <string.h>
+
+#include "proto/call_kinds.h"
+
+#define RETRY_MS 100u
 
 static bool porter_answer(void *arg, struct ac_call *call)
 {
@@ -16,6 +20,7 @@ static void porter_status(void *arg, struct pr_text *fields, struct pr_text *att
 		keys.status(keys.arg, fields, attention);
 	}
 	td_traces_status(porter->traces, fields);
+	td_effects_status(porter->effects, fields);
 	td_room_status(porter->room, fields);
 }
 
@@ -24,31 +29,49 @@ static void porter_follow(void *arg, struct ac_call *call)
 	td_traces_follow(((struct td_porter *)arg)->traces, call);
 }
 
-static void porter_answered(struct ac_call *call)
+static void porter_tell_status(struct td_porter *porter, struct ac_call *call)
 {
-	(void)call;
+	struct pr_text text = {0};
+	uint64_t behind = 0;
+	bool views = porter->views != NULL, effects = porter->effects != NULL;
+	pr_text_printf(&text,
+		"{\"version\":\"%s\",\"roles\":[%s%s%s],\"instance\":", TROUPE_VERSION,
+		views ? "\"view\"" : "", views && effects ? "," : "", effects ? "\"effects\"" : "");
+	pr_text_json_string(&text, rt_bytes_str(porter->instance));
+	pr_text_str(&text, ",\"commandsAt\":");
+	pr_text_json_string(&text, rt_bytes_str(porter->elsewhere));
+	pr_text_printf(&text, ",\"ready\":%s,",
+		!views || td_views_settled(porter->views, &behind) ? "true" : "false");
+	td_traces_status(porter->traces, &text);
+	td_effects_status(porter->effects, &text);
+	td_room_status(porter->room, &text);
+	text.data[text.size - 1] = '}';
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
-/* Without a node the views answer STATUS, and do so at once. */
 static void porter_take_alone(void *arg, struct ac_call *call)
 {
 	struct td_porter *porter = arg;
-	if (call->in.kind != TROUPE__KIND__KIND_STATUS) {
+	bool views = porter->views != NULL;
+	if (views && (pr_kind_of(call->in.kind)->by == PR_BY_VIEWS ||
+			     call->in.kind == TROUPE__KIND__KIND_TYPES)) {
 		td_views_take(porter->views, call);
 		return;
 	}
-	struct ac_call rest = {.in = call->in, .done = porter_answered};
-	struct pr_text text = {0};
-	td_views_take(porter->views, &rest);
-	pr_text_add(&text, (const char *)rest.out.payload.data, rest.out.payload.size - 1);
-	pr_text_str(&text, ",");
-	td_traces_status(porter->traces, &text);
-	td_room_status(porter->room, &text);
-	text.data[text.size - 1] = '}';
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	ac_call_clear(&rest);
+	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
+		porter_tell_status(porter, call);
+	} else {
+		call->out.retry_after_ms = RETRY_MS;
+		call->out.lasting = true;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"this node has the %s only; ask %s%.300s",
+			!views                    ? "role effects"
+			: porter->effects != NULL ? "roles view and effects"
+						  : "view role",
+			strchr(porter->elsewhere, ',') != NULL ? "one of " : "", porter->elsewhere);
+	}
 	call->done(call);
 }
 

@@ -1,11 +1,12 @@
 /*
- * porter.h - what the daemon says and notes in its node's place: keys, spans and memory.
+ * porter.h - what the daemon says and notes in its node's place: keys, spans, effects and memory.
  *
  * Threads: any. All that it points to is borrowed.
  */
 #ifndef CMD_TROUPED_PORTER_H
 #define CMD_TROUPED_PORTER_H
 
+#include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/keys.h"
 #include "cmd/trouped/room.h"
 #include "cmd/trouped/traces/traces.h"
@@ -16,10 +17,13 @@ struct td_porter {
 	struct td_traces *traces; /* NULL: no spans are made */
 	struct td_views *views;   /* NULL: without the view role */
 	const struct td_room *room;
+	struct td_effects *effects; /* NULL: without that role */
+	const char *instance,
+		*elsewhere; /* of a process without a node: its name, and whom it asks */
 };
 
 struct sh_node_desk td_porter_desk(struct td_porter *porter);
-/* Any call, where there are views and no node. */
+/* Any call, where there is no node. */
 void td_porter_take(struct td_porter *porter, struct ac_call *call);
 
 #endif

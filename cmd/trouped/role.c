@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/value.h"
 #include "runtime/base/assert.h"
@@ -14,15 +15,18 @@ static rt_err take_roles(struct td_config *config, struct rt_errinfo *info)
 	config->writes = derive;
 	config->views = derive && (config->view != NULL || config->feed.count > 0 ||
 					  config->projections.count > 0);
+	config->effects.on = derive && config->effects.allow.count > 0;
 	for (size_t i = 0; i < config->roles.count; i++) {
 		const char *role = config->roles.items[i];
 		if (strcmp(role, "write") == 0) {
 			config->writes = true;
 		} else if (strcmp(role, "view") == 0) {
 			config->views = true;
+		} else if (strcmp(role, "effects") == 0) {
+			config->effects.on = true;
 		} else {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"roles: expected write, view or both, found \"%.60s\"", role);
+				"roles: expected write, view or effects, found \"%.60s\"", role);
 		}
 	}
 	return RT_OK;
@@ -50,6 +54,12 @@ static rt_err check_view_only(const struct td_config *config, struct rt_errinfo 
 			     : config->no_projections    ? "projection none"
 			     : config->advertise_cluster ? "advertise-cluster"
 							 : NULL;
+	if (!config->views && (beside != NULL || config->feed.count == 0)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: a node with the role effects only is in no cluster, and takes effects "
+			"from the nodes of --feed URL,...",
+			beside != NULL ? beside : "feed");
+	}
 	if (beside != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s: makes no sense with the view role only: such a node is in no cluster "
@@ -84,10 +94,33 @@ static rt_err check_view(const struct td_config *config, struct rt_errinfo *info
 		shown);
 }
 
+static rt_err check_effects(const struct td_config_effects *effects, struct rt_errinfo *info)
+{
+	const char *said = effects->allow.count > 0       ? "effects-allow"
+			   : effects->secrets != NULL     ? "effects-secrets"
+			   : effects->authorities != NULL ? "effects-ca"
+							  : NULL;
+	if (effects->allow.count == 0 && (effects->on || said != NULL)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: no effect is sent without --effects-allow HOST[:PORT],..., which says "
+			"where they may go",
+			effects->on ? "roles" : said);
+	}
+	if (!effects->on && said != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: this node has not the role effects; add that to --roles", said);
+	}
+	for (size_t i = 0; i < effects->allow.count; i++) {
+		RT_TRY(td_effects_check(effects->allow.items[i], info));
+	}
+	return RT_OK;
+}
+
 rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info)
 {
 	bool loopback = false;
 	RT_TRY(check_view(config, info));
+	RT_TRY(check_effects(&config->effects, info));
 	for (size_t i = 0; i < config->feed.count; i++) {
 		rt_err err = td_url_check(config->feed.items[i], &loopback, info);
 		if (err != RT_OK) {
@@ -101,10 +134,11 @@ rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info)
 	if (!config->writes) {
 		RT_TRY(check_view_only(config, info));
 	}
-	if (!config->views && (config->projections.count > 0 || config->feed.count > 0)) {
+	bool feed = config->writes && config->feed.count > 0;
+	if (!config->views && (config->projections.count > 0 || feed)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s: says something about projections, and this node has not the view role",
-			config->feed.count > 0 ? "feed" : "projection");
+			feed ? "feed" : "projection");
 	}
 	return RT_OK;
 }

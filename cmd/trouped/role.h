@@ -1,9 +1,9 @@
 /*
- * role.h - what a node is there for: commands ("write"), projections and their views ("view"), or
- * both.
+ * role.h - what a node is there for: commands ("write"), projections and their views ("view"), the
+ * requests of effects ("effects"), or several of these.
  *
- * A node of the view role alone keeps no events: it reads them from the nodes of --feed, and its
- * views are all that is in its data directory.
+ * A node without the write role keeps no events: it reads them, and takes effects, from the nodes of
+ * --feed, and its views are all that is in its data directory.
  *
  * Threads: one.
  */
@@ -12,7 +12,7 @@
 
 #include "cmd/trouped/config.h"
 
-/* Fills writes, views, no_projections, and view unless it was given. RT_E_INVAL: no such role. */
+/* Fills writes, views, effects.on, no_projections, and view unless it was given. RT_E_INVAL: no such role. */
 RT_NODISCARD rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info);
 
 /* RT_E_INVAL: settings that contradict the roles, a view or feed that is no URL. */

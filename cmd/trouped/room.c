@@ -4,6 +4,7 @@
 #include <string.h>
 #include <uv.h>
 
+#include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/gateway/gateway.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/log.h"
@@ -22,11 +23,12 @@ enum {
 	ROOM_CALLS,
 	ROOM_HTTP,
 	ROOM_CONNECTIONS,
+	ROOM_EFFECTS,
 	ROOM_PARTS
 };
 
 static const char *const names[ROOM_PARTS] = {"program", "entities", "store", "commandIds",
-	"replication", "feeds", "views", "calls", "http", "connections"};
+	"replication", "feeds", "views", "calls", "http", "connections", "effects"};
 
 static uint64_t room_of_connection(const struct td_config *config)
 {
@@ -66,6 +68,7 @@ static void room_divide(const struct td_room *room, uint64_t parts[ROOM_PARTS])
 	if (config->views) {
 		parts[ROOM_VIEWS] = rt_budget(RT_BUDGET_VIEWS) + rt_budget(RT_BUDGET_BATCHES);
 	}
+	parts[ROOM_EFFECTS] = config->effects.on ? TD_EFFECTS_BYTES : 0;
 	parts[ROOM_CALLS] = rt_budget(RT_BUDGET_CALLS) + rt_budget(RT_BUDGET_MESSAGES) +
 			    rt_budget(RT_BUDGET_HELD);
 	parts[ROOM_HTTP] = http > 0 ? rt_budget(RT_BUDGET_HTTP) : 0;

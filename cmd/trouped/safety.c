@@ -160,7 +160,8 @@ void td_safety_hide(const struct td_config *config, int argc, char **argv)
 	bool token =
 		config->feed.count > 0 && (safety_variable("TROUPE_TOKEN") != NULL ||
 						  safety_variable("TROUPE_TOKEN_FILE") != NULL);
-	if (config->safety.encrypts || config->safety.required || password || token) {
+	if (config->safety.encrypts || config->safety.required || password || token ||
+		config->effects.secrets != NULL) {
 		/* The limit alone does not hold where core files go to a program: core(5). */
 		(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});
 		(void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);

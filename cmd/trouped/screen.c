@@ -95,6 +95,20 @@ static void print_view(const struct td_screen *screen, FILE *to)
 	print_projections(screen, to);
 }
 
+static void print_effects(const struct td_screen *screen, FILE *to)
+{
+	const struct td_config_effects *effects = &screen->config->effects;
+	struct names names = {.to = to, .column = LABEL};
+	fprintf(to, "  effects to   ");
+	for (size_t i = 0; i < effects->allow.count; i++) {
+		names_add(&names, effects->allow.items[i]);
+	}
+	fputc('\n', to);
+	if (screen->node == NULL) {
+		fprintf(to, "  effects from  %s\n", screen->feed);
+	}
+}
+
 static void print_cluster(const struct td_screen *screen, FILE *to)
 {
 	if (screen->number == 0) {
@@ -201,7 +215,8 @@ static void print_try(const struct td_screen *screen, FILE *to)
 		fprintf(to, "Try it in another terminal:\n");
 	}
 	if (screen->node == NULL) {
-		fprintf(to, "  troupe %sprojection list\n", option);
+		fprintf(to, "  troupe %s%s\n", option,
+			screen->config->views ? "projection list" : "status");
 		return;
 	}
 	if (first != NULL) {
@@ -227,6 +242,9 @@ void td_screen_print(const struct td_screen *screen, FILE *to)
 	print_room(screen, to);
 	if (screen->config->views) {
 		print_view(screen, to);
+	}
+	if (screen->config->effects.on) {
+		print_effects(screen, to);
 	}
 	for (size_t i = 0; i < screen->config->rpc.count; i++) {
 		fprintf(to, "  %-12s  %s\n", i == 0 ? "serves" : "",

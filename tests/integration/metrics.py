@@ -296,7 +296,7 @@ class Cluster(cluster.ClusterTest):
         until(self, lambda: scrape(rest[0]).one("troupe_shards_led") == 0)
 
     def test_every_name_that_is_used_exists_and_is_explained(self) -> None:
-        self.add("n1", args=["--roles", "write,view"])
+        self.add("n1", args=["--roles", "write,view,effects", "--effects-allow", "localhost"])
         self.add("n2", args=["--roles", "write"])
         with SafeNode(args=["--roles", "write", "--shards", "1"]) as safe, Web(safe) as web:
             web.get("/v1/status")

@@ -388,7 +388,7 @@ class Options(unittest.TestCase):
     def test_what_contradicts_itself_is_refused(self):
         with tempfile.TemporaryDirectory() as directory:
             for words, text in (
-                    (["--roles", "reader"], "roles: expected write, view or both"),
+                    (["--roles", "reader"], "roles: expected write, view or effects"),
                     (["--roles", "view"], "with --feed"),
                     (["--roles", "view", "--feed", "tcp://127.0.0.1:1", "--projection", "none"], "makes no sense"),
                     (["--roles", "view", "--feed", "nonsense"], "feed: \"nonsense\" is not a URL"),

@@ -38,6 +38,8 @@ static const struct place groups = {{"workers", "groups"}, NULL, NULL};
 static const struct place followers = {{"workers", "followers"}, "peer", "node"};
 static const struct place processes = {{"workers", "processes"}, "process", "name"};
 static const struct place projections = {{"projections"}, "projection", "name"};
+static const struct place effects = {{"effects"}, NULL, NULL};
+static const struct place tries = {{"effects", "tries"}, "verdict", "verdict"};
 
 #define FAMILY(called, at, what, about) \
 	.name = "troupe_" called, .place = &(at), .field = (what), .help = (about)
@@ -114,6 +116,12 @@ static const struct family families[] = {
 		.most = true},
 	{FAMILY("process_manager_halted_shards", processes, "haltedAt",
 		"Shards in which it stands still.")},
+
+	{FAMILY("effect_tries_total", tries, "count", "Tries of effects that have ended here.")},
+	{FAMILY("effect_requests_in_flight", effects, "underWay",
+		"Requests of effects that this node has under way.")},
+	{FAMILY("effect_breakers_open", effects, "breakersOpen",
+		"Destinations that this node only probes.")},
 
 	{FAMILY("syncs_total", store, "syncs", "Syncs of the journal.")},
 	{FAMILY("sync_pending_seconds", store, "syncingMs",

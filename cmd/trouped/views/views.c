@@ -196,49 +196,10 @@ static void on_moved(void *arg)
 	td_desk_look_again(views->questions);
 }
 
-/* ---- a node without commands ---- */
-static void add_own_status(struct td_views *views, struct ac_call *call)
-{
-	struct pr_text text = {0};
-	uint64_t behind = 0;
-	pr_text_printf(
-		&text, "{\"version\":\"%s\",\"roles\":[\"view\"],\"instance\":", TROUPE_VERSION);
-	pr_text_json_string(&text, rt_bytes_str(views->options.instance));
-	pr_text_str(&text, ",\"commandsAt\":");
-	pr_text_json_string(&text, rt_bytes_str(views->options.elsewhere));
-	pr_text_printf(
-		&text, ",\"ready\":%s}", td_views_settled(views, &behind) ? "true" : "false");
-	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-}
-
-static void answer_alone(struct td_views *views, struct ac_call *call)
-{
-	call->heap = NULL;
-	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		add_own_status(views, call);
-	} else {
-		call->out.retry_after_ms = RETRY_MS;
-		call->out.lasting = true;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"this node has the view role only; ask %s%.300s",
-			strchr(views->options.elsewhere, ',') != NULL ? "one of " : "",
-			views->options.elsewhere);
-	}
-	call->done(call);
-}
-
 void td_views_take(struct td_views *views, struct ac_call *call)
 {
-	if (call->in.kind == TROUPE__KIND__KIND_VIEW) {
-		td_desk_take(views->questions, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION ||
-		   call->in.kind == TROUPE__KIND__KIND_TYPES) {
-		td_desk_take(views->orders, call);
-	} else {
-		RT_ASSERT(views->options.elsewhere != NULL);
-		answer_alone(views, call);
-	}
+	td_desk_take(
+		call->in.kind == TROUPE__KIND__KIND_VIEW ? views->questions : views->orders, call);
 }
 
 /* ---- how they stand ---- */

@@ -1,6 +1,6 @@
 /*
  * views.h - the projections of a node, and the calls about them: KIND_PROJECTION, KIND_VIEW, and on
- * a node without commands everything but PING.
+ * a node without commands KIND_TYPES.
  *
  * Two desks serve them, so that a projection that takes long to pause holds up no question, and
  * questions that take long hold up no pause.

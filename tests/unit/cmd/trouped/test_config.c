@@ -418,7 +418,7 @@ static void a_node_has_views_when_something_is_said_of_them(void **state)
 	assert_true(config.writes && config.views);
 	assert_string_equal(config.view, "postgresql://db/x");
 	assert_err(READ("--roles", "views"), RT_E_INVAL);
-	assert_says("roles: expected write, view or both, found \"views\"");
+	assert_says("roles: expected write, view or effects, found \"views\"");
 	assert_err(READ("--view", "mysql://x"), RT_E_INVAL);
 	assert_says("view: expected sqlite:DIR or postgresql://");
 	assert_err(READ("--view", "sqlite:"), RT_E_INVAL);

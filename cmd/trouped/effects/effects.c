@@ -1,0 +1,189 @@
+#include "cmd/trouped/effects/effects.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+
+#include "cmd/trouped/effects/takes.h"
+#include "runtime/base/assert.h"
+
+#define FINISH_MS 2000u
+#define LEAVE_MS  500u
+#define LOOK_MS   2u
+
+struct td_effects {
+	uv_loop_t loop;
+	struct td_tries tries;
+	struct td_board board;
+	struct td_takes takes;
+	uint32_t shard_count;
+
+	uv_thread_t thread;
+	bool runs;
+	uv_async_t bell; /* it is to end */
+	uv_timer_t ending;
+	uint64_t patience_ms; /* with the step of the end that it is at */
+};
+
+/* ---- on their thread ---- */
+
+static void effects_close(struct td_effects *effects)
+{
+	td_transfers_close(&effects->tries.transfers);
+	if (effects->takes.way != NULL) {
+		effects->takes.way->close(effects->takes.way);
+	}
+	uv_close((uv_handle_t *)&effects->bell, NULL);
+	uv_close((uv_handle_t *)&effects->ending, NULL);
+}
+
+static void effects_on_ending(uv_timer_t *timer)
+{
+	struct td_effects *effects = timer->data;
+	if (!td_takes_rest(&effects->takes) && uv_now(&effects->loop) < effects->patience_ms) {
+		return;
+	}
+	if (!effects->takes.leaving) {
+		td_takes_leave(&effects->takes);
+		effects->patience_ms = uv_now(&effects->loop) + LEAVE_MS;
+		return;
+	}
+	td_takes_close(&effects->takes);
+	effects_close(effects);
+}
+
+static void effects_on_bell(uv_async_t *bell)
+{
+	struct td_effects *effects = bell->data;
+	td_takes_stop(&effects->takes);
+	effects->patience_ms = uv_now(&effects->loop) + FINISH_MS;
+	(void)uv_timer_start(&effects->ending, effects_on_ending, 0, LOOK_MS);
+}
+
+static void effects_run(void *arg)
+{
+	struct td_effects *effects = arg;
+	(void)prctl(PR_SET_NAME, "effects");
+	uv_update_time(&effects->loop);
+	td_takes_open(&effects->takes, effects->shard_count);
+	(void)uv_run(&effects->loop, UV_RUN_DEFAULT);
+}
+
+/* ---- life ---- */
+
+rt_err td_effects_check(const char *allow, struct rt_errinfo *info)
+{
+	struct td_allow list = {0};
+	rt_err err = td_allow_add(&list, allow, info);
+	td_allow_done(&list);
+	return err;
+}
+
+/* libcurl reads it only when it is needed. */
+static rt_err effects_check_authorities(const char *path, struct rt_errinfo *info)
+{
+	char line[256];
+	bool found = false;
+	FILE *file = fopen(path, "re");
+	if (file == NULL) {
+		return rt_errinfo_set(info, RT_E_IO, "effects-ca: %s: %m", path);
+	}
+	while (!found && fgets(line, sizeof(line), file) != NULL) {
+		found = strstr(line, "-----BEGIN ") != NULL && strstr(line, "CERTIFICATE-") != NULL;
+	}
+	(void)fclose(file);
+	return found ? RT_OK
+		     : rt_errinfo_set(info, RT_E_INVAL,
+			       "effects-ca: %s has no certificate (PEM, in ASCII or UTF-8)", path);
+}
+
+static rt_err effects_settle(struct td_effects *effects, const struct td_effects_options *options,
+	struct rt_errinfo *info)
+{
+	for (size_t i = 0; i < options->allow_count; i++) {
+		RT_TRY(td_allow_add(&effects->tries.allow, options->allow[i], info));
+	}
+	RT_TRY(td_secrets_file_init(&effects->tries.secrets, options->secrets, info));
+	effects->tries.authorities = options->authorities;
+	if (options->authorities != NULL) {
+		RT_TRY(effects_check_authorities(options->authorities, info));
+	}
+	effects->takes.destinations = (struct td_destinations){.loop = &effects->loop,
+		.tries = &effects->tries,
+		.board = &effects->board,
+		.limit = options->limit};
+	if (options->submit == NULL) {
+		return td_way_far(&effects->loop, options->elsewhere, &effects->takes.way, info);
+	}
+	effects->takes.way = td_way_near(&effects->loop, options->submit, options->arg);
+	return RT_OK;
+}
+
+rt_err td_effects_new(
+	const struct td_effects_options *options, struct td_effects **out, struct rt_errinfo *info)
+{
+	CURLcode code = curl_global_init(CURL_GLOBAL_DEFAULT);
+	if (code != CURLE_OK) {
+		return rt_errinfo_set(info, RT_E_IO, "effects: %s", curl_easy_strerror(code));
+	}
+	struct td_effects *effects = RT_MUST(calloc(1, sizeof(*effects)));
+	bool made = uv_loop_init(&effects->loop) == 0 &&
+		    uv_async_init(&effects->loop, &effects->bell, effects_on_bell) == 0 &&
+		    uv_timer_init(&effects->loop, &effects->ending) == 0;
+	RT_ASSERT(made);
+	effects->bell.data = effects->ending.data = effects;
+	td_board_init(&effects->board);
+	td_transfers_open(&effects->tries.transfers, &effects->loop);
+	rt_err err = effects_settle(effects, options, info);
+	if (err != RT_OK) {
+		td_effects_free(effects);
+		return err;
+	}
+	*out = effects;
+	return RT_OK;
+}
+
+rt_err td_effects_start(struct td_effects *effects, uint32_t shard_count, struct rt_errinfo *info)
+{
+	effects->shard_count = shard_count;
+	effects->runs = uv_thread_create(&effects->thread, effects_run, effects) == 0;
+	return effects->runs ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "no thread for effects");
+}
+
+void td_effects_stop(struct td_effects *effects)
+{
+	if (effects != NULL && effects->runs) {
+		(void)uv_async_send(&effects->bell);
+		uv_thread_join(&effects->thread);
+		effects->runs = false;
+	}
+}
+
+void td_effects_free(struct td_effects *effects)
+{
+	if (effects == NULL) {
+		return;
+	}
+	td_effects_stop(effects);
+	if (!uv_is_closing((uv_handle_t *)&effects->bell)) { /* it has never run */
+		effects_close(effects);
+		(void)uv_run(&effects->loop, UV_RUN_DEFAULT);
+	}
+	if (effects->takes.way != NULL) {
+		effects->takes.way->free(effects->takes.way);
+	}
+	int busy = uv_loop_close(&effects->loop);
+	RT_ASSERT(busy == 0);
+	td_secrets_file_done(&effects->tries.secrets);
+	td_allow_done(&effects->tries.allow);
+	td_board_done(&effects->board);
+	free(effects);
+	curl_global_cleanup();
+}
+
+void td_effects_status(struct td_effects *effects, struct pr_text *fields)
+{
+	if (effects != NULL) {
+		td_board_print(&effects->board, fields);
+	}
+}

@@ -1,0 +1,340 @@
+#include "cmd/trouped/effects/secrets.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/lines.h"
+#include "runtime/base/array.h"
+#include "runtime/base/log.h"
+#include "runtime/base/text.h"
+
+#define KEY_PREFIX     "whsec_"
+#define KEY_BYTES_MIN  24u /* as Standard Webhooks has it */
+#define ITEMS_MAX      16u
+#define HEADER_MAX     8192u
+#define WORD_CHARS_MIN 8u /* a shorter one in front of another is a scheme or a name */
+#define BETWEEN_WORDS  " \t,;=:\""
+
+/* ---- reading ---- */
+
+/* Base64, with or without padding. False: it is none, or too long. */
+static bool secrets_decode(const char *text, struct td_secret *out)
+{
+	static const char digits[] =
+		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+	size_t size = strspn(text, digits), padding = strspn(text + size, "=");
+	if (text[size + padding] != '\0' || size % 4 == 1 || size * 3 / 4 > sizeof(out->key) ||
+		(padding > 0 && (size + padding) % 4 != 0)) {
+		return false;
+	}
+	uint32_t bits = 0, count = 0;
+	for (size_t i = 0; i < size; i++) {
+		bits = (bits << 6 | (uint32_t)(strchr(digits, text[i]) - digits)) & 0xffff;
+		count += 6;
+		if (count >= 8) {
+			count -= 8;
+			out->key[out->key_size++] = (uint8_t)(bits >> count);
+		}
+	}
+	return true;
+}
+
+static const char *secrets_read_key(const char *text, struct td_secret *out)
+{
+	if (strncmp(text, KEY_PREFIX, strlen(KEY_PREFIX)) != 0 ||
+		!secrets_decode(text + strlen(KEY_PREFIX), out) || out->key_size < KEY_BYTES_MIN) {
+		return "a key is " KEY_PREFIX " and 24 to 64 bytes in base64";
+	}
+	out->text = RT_MUST(strdup(text));
+	return NULL;
+}
+
+static const char *secrets_read_header(const char *text, struct td_secret *out)
+{
+	const char *wrong = td_header_check(text);
+	if (wrong != NULL) {
+		return wrong;
+	}
+	int name = (int)strcspn(text, ":");
+	struct rt_bytes value = rt_text_trim(rt_bytes_str(text + name + 1));
+	if (value.size == 0 || value.size > HEADER_MAX) {
+		return "the value of a header has 1 to 8,192 bytes";
+	}
+	int size = asprintf(
+		&out->text, "%.*s: %.*s", name, text, (int)value.size, (const char *)value.data);
+	RT_ASSERT(size > 0);
+	return NULL;
+}
+
+static const char *secrets_read_item(struct td_secrets *secrets, const struct td_line *line)
+{
+	bool key = strcasecmp(line->name, "key") == 0;
+	if (!key && strcasecmp(line->name, "header") != 0) {
+		return "a line begins with to =, header = or key =";
+	}
+	if (secrets == NULL || secrets->count == ITEMS_MAX) {
+		return secrets == NULL ? "say first whom it is for: to = HOST[:PORT]"
+				       : "a destination has 16 headers and keys at most";
+	}
+	for (uint32_t i = 0; !key && i < secrets->count; i++) {
+		if (td_header_is(secrets->items[i].text, line->value)) {
+			return "this destination has a header of that name already";
+		}
+	}
+	RT_ARRAY_GROW(secrets->items, secrets->cap, secrets->count + 1);
+	struct td_secret *item = &secrets->items[secrets->count];
+	*item = (struct td_secret){0};
+	const char *wrong =
+		key ? secrets_read_key(line->value, item) : secrets_read_header(line->value, item);
+	secrets->count += wrong == NULL;
+	return wrong;
+}
+
+static bool secrets_overlap(const struct td_target *one, const struct td_target *other)
+{
+	return td_target_covers(one, other) || td_target_covers(other, one) ||
+	       (one->port == other->port && strcmp(one->name, other->name) == 0 &&
+		       memcmp(&one->ip, &other->ip, sizeof(one->ip)) == 0);
+}
+
+static rt_err secrets_read_to(
+	struct td_secrets **first, const struct td_line *line, struct rt_errinfo *info)
+{
+	struct td_secrets *secrets = RT_MUST(calloc(1, sizeof(*secrets)));
+	*secrets = (struct td_secrets){.next = *first, .users = 1, .line = line->number};
+	*first = secrets;
+	const char *wrong = td_target_read(rt_bytes_str(line->value), &secrets->to);
+	if (wrong == NULL && !td_target_is_one_host(&secrets->to)) {
+		wrong = "secrets are for one host, not for a pattern or a network";
+	}
+	if (wrong != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL, "expected to = HOST[:PORT]: %s", wrong);
+	}
+	for (const struct td_secrets *at = secrets->next; at != NULL; at = at->next) {
+		if (secrets_overlap(&at->to, &secrets->to)) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"line %u names this destination already", at->line);
+		}
+	}
+	return RT_OK;
+}
+
+/* line->name NULL: that was the last. What lines.h says of a mistake would show the line. */
+static rt_err secrets_read_line(struct td_lines *lines, struct td_line *line,
+	struct td_secrets **first, struct rt_errinfo *info)
+{
+	if (td_lines_next(lines, line, NULL) != RT_OK) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"expected name = value, and a quote in front of a value behind it too");
+	}
+	if (line->name == NULL) {
+		return RT_OK;
+	}
+	if (strcasecmp(line->name, "to") == 0) {
+		return secrets_read_to(first, line, info);
+	}
+	const char *wrong = secrets_read_item(*first, line);
+	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "%s", wrong);
+}
+
+static rt_err secrets_read(const char *path, struct td_secrets **first, struct rt_errinfo *info)
+{
+	struct td_lines lines;
+	struct td_line line = {.name = ""};
+	rt_err err = td_lines_open(path, &lines, info);
+	while (err == RT_OK && line.name != NULL) {
+		err = secrets_read_line(&lines, &line, first, info);
+		if (err != RT_OK) {
+			err = rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
+		}
+	}
+	td_lines_done(&lines);
+	for (const struct td_secrets *at = *first; err == RT_OK && at != NULL; at = at->next) {
+		if (at->count == 0) {
+			err = rt_errinfo_set(info, RT_E_INVAL,
+				"%s:%u: no header or key follows; each destination has its own",
+				path, at->line);
+		}
+	}
+	return err;
+}
+
+/* ---- the file ---- */
+
+static void secrets_release_all(struct td_secrets *first)
+{
+	for (struct td_secrets *next; first != NULL; first = next) {
+		next = first->next;
+		td_secrets_release(first);
+	}
+}
+
+static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info)
+{
+	if (stat(file->path, &file->seen) != 0) {
+		file->seen = (struct stat){0};
+		return rt_errinfo_set(info, RT_E_IO, "%s: %m", file->path);
+	}
+	if (!S_ISREG(file->seen.st_mode)) {
+		return rt_errinfo_set(info, RT_E_IO, "%s is not a plain file", file->path);
+	}
+	if ((file->seen.st_mode & (S_IROTH | S_IWOTH)) != 0) {
+		return rt_errinfo_set(info, RT_E_IO,
+			"%s is open to all users (mode %03o): chmod o-rw it", file->path,
+			file->seen.st_mode & 0777u);
+	}
+	struct td_secrets *first = NULL;
+	rt_err err = secrets_read(file->path, &first, info);
+	/* So it is for a moment while it is saved. */
+	if (err == RT_OK && file->seen.st_size == 0 && file->first != NULL) {
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"%s is empty; to have no secrets, leave a comment in it", file->path);
+	}
+	secrets_release_all(err == RT_OK ? file->first : first);
+	file->first = err == RT_OK ? first : file->first;
+	return err;
+}
+
+rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path, struct rt_errinfo *info)
+{
+	*file = (struct td_secrets_file){.path = path};
+	rt_err err = path != NULL ? secrets_load(file, info) : RT_OK;
+	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "effects-secrets");
+}
+
+void td_secrets_file_done(struct td_secrets_file *file)
+{
+	secrets_release_all(file->first);
+	*file = (struct td_secrets_file){0};
+}
+
+static bool secrets_have_changed(const struct td_secrets_file *file)
+{
+	struct stat now;
+	if (stat(file->path, &now) != 0) {
+		return file->seen.st_mode != 0;
+	}
+	return now.st_ino != file->seen.st_ino || now.st_size != file->seen.st_size ||
+	       now.st_mode != file->seen.st_mode ||
+	       now.st_ctim.tv_sec != file->seen.st_ctim.tv_sec ||
+	       now.st_ctim.tv_nsec != file->seen.st_ctim.tv_nsec;
+}
+
+void td_secrets_file_refresh(struct td_secrets_file *file)
+{
+	if (file->path == NULL || !secrets_have_changed(file)) {
+		return;
+	}
+	file->wrong = (struct rt_errinfo){0};
+	if (secrets_load(file, &file->wrong) == RT_OK) {
+		rt_log(RT_LOG_INFO, "effects", "%s was read again", file->path);
+	} else {
+		rt_log(RT_LOG_WARN, "effects", "%s. The secrets stay as they were",
+			file->wrong.text);
+	}
+}
+
+/* ---- those of a destination ---- */
+
+struct td_secrets *td_secrets_acquire(
+	const struct td_secrets_file *file, const struct td_target *target)
+{
+	struct td_secrets *secrets = file->first;
+	/* An address in another form, of NAT64 or 6to4, leads over other machines. */
+	while (secrets != NULL &&
+		!(td_target_covers(&secrets->to, target) &&
+			memcmp(&secrets->to.ip, &target->ip, sizeof(target->ip)) == 0)) {
+		secrets = secrets->next;
+	}
+	if (secrets != NULL) {
+		secrets->users++;
+	}
+	return secrets;
+}
+
+void td_secrets_release(struct td_secrets *secrets)
+{
+	if (secrets == NULL || --secrets->users > 0) {
+		return;
+	}
+	for (uint32_t i = 0; i < secrets->count; i++) {
+		free(secrets->items[i].text);
+	}
+	free(secrets->items);
+	free(secrets);
+}
+
+/* How many bytes at the beginning of the text stand for this character. 0: they do not. */
+static size_t secrets_match_char(const char *text, size_t size, unsigned char wanted)
+{
+	char forms[3][8];
+	if (text[0] != '%' && text[0] != '\\') {
+		return tolower((unsigned char)text[0]) == tolower(wanted);
+	}
+	snprintf(forms[0], sizeof(forms[0]), "%%%02x", wanted);
+	snprintf(forms[1], sizeof(forms[1]), "\\u%04x", wanted);
+	snprintf(forms[2], sizeof(forms[2]), "\\%c", wanted);
+	for (size_t i = 0; i < 3; i++) {
+		size_t length = strnlen(forms[i], size);
+		if (strncasecmp(text, forms[i], length) == 0) {
+			return length;
+		}
+	}
+	return (unsigned char)text[0] == wanted;
+}
+
+/* Likewise for a word. */
+static size_t secrets_match(const char *text, size_t size, struct rt_bytes word, bool cut)
+{
+	size_t at = 0, matched = 0;
+	if (size >= word.size && memcmp(text, word.data, word.size) == 0) {
+		return word.size;
+	}
+	for (size_t step; matched < word.size && at < size &&
+			  (step = secrets_match_char(text + at, size - at, word.data[matched])) > 0;
+		matched++) {
+		at += step;
+	}
+	return matched == word.size || (cut && at == size) ? at : 0;
+}
+
+static bool secrets_blot_word(struct rt_bytes word, char *text, size_t size, bool cut)
+{
+	bool found = false;
+	for (size_t at = 0; at < size; at++) {
+		size_t length = secrets_match(text + at, size - at, word, cut);
+		memset(text + at, '*', length);
+		found = found || length > 0;
+	}
+	return found;
+}
+
+/* A receiver may give back the token without its scheme, or one cookie of several. */
+static bool secrets_blot_value(const char *value, char *text, size_t size, bool cut)
+{
+	bool found = secrets_blot_word(rt_bytes_str(value), text, size, cut);
+	for (const char *at = value + strspn(value, BETWEEN_WORDS); *at != '\0';) {
+		struct rt_bytes word = rt_bytes_of(at, strcspn(at, BETWEEN_WORDS));
+		at += word.size + strspn(at + word.size, BETWEEN_WORDS);
+		if (word.size >= (*at == '\0' ? WORD_CHARS_MIN / 2 : WORD_CHARS_MIN)) {
+			found = secrets_blot_word(word, text, size, cut) || found;
+		}
+	}
+	return found;
+}
+
+bool td_secrets_blot(const struct td_secrets *secrets, char *text, size_t size, bool cut)
+{
+	bool found = false;
+	for (uint32_t i = 0; secrets != NULL && i < secrets->count; i++) {
+		const struct td_secret *item = &secrets->items[i];
+		size_t head =
+			item->key_size > 0 ? strlen(KEY_PREFIX) : strcspn(item->text, ":") + 2;
+		found = secrets_blot_value(item->text + head, text, size, cut) || found;
+	}
+	return found;
+}

@@ -1,0 +1,44 @@
+/*
+ * takes.h - the talk with the leader of each shard: one Take at a time, which brings tasks and keeps
+ * them this node's, and one Report at a time of those that have ended (proto/timers.proto).
+ *
+ * A shard gives few tasks of one destination, so that a dead one holds little here however many
+ * shards there are. It is asked for more while that is too few to keep a destination busy.
+ *
+ * Threads: the loop's.
+ * Limits:  TD_EFFECTS_BYTES and 16,384 tasks in all. A task that has waited for 10 s is given back,
+ *          since only its leader knows whether it was dropped meanwhile.
+ */
+#ifndef CMD_TROUPED_EFFECTS_TAKES_H
+#define CMD_TROUPED_EFFECTS_TAKES_H
+
+#include "cmd/trouped/effects/destinations.h"
+#include "cmd/trouped/effects/way.h"
+
+struct td_takes {
+	/* Set by the owner. */
+	struct td_way *way;
+	struct td_destinations destinations; /* but for `ended` */
+
+	uint64_t taker;
+	struct td_taken_shard **shards;
+	uint32_t shard_count, shard_cap;
+	bool counted; /* that is all of them */
+	uint64_t bytes;
+	uint32_t tasks;
+	bool starved; /* a shard is not asked for lack of room */
+	bool leaving;
+	uint32_t failing; /* shards */
+};
+
+/* shard_count 0: shard 0 is asked for it. */
+void td_takes_open(struct td_takes *takes, uint32_t shard_count);
+/* Three steps to the end. stop: nothing is taken or begun any more. leave: all that is left is given
+ * back. close: the loop has to run once more. */
+void td_takes_stop(struct td_takes *takes);
+void td_takes_leave(struct td_takes *takes);
+void td_takes_close(struct td_takes *takes);
+/* After stop: what was begun has been reported. After leave: the leaders have answered. */
+bool td_takes_rest(const struct td_takes *takes);
+
+#endif

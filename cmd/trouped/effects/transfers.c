@@ -1,0 +1,139 @@
+#include "cmd/trouped/effects/transfers.h"
+
+#include <stdlib.h>
+
+#include "runtime/base/assert.h"
+
+#define KEPT_CONNECTIONS 256L
+
+struct td_socket {
+	uv_poll_t poll;
+	struct td_socket *next, **link;
+	struct td_transfers *transfers;
+	curl_socket_t fd;
+};
+
+static void transfers_act(struct td_transfers *transfers, curl_socket_t fd, int events)
+{
+	int count = 0;
+	(void)curl_multi_socket_action(transfers->multi, fd, events, &count);
+	for (CURLMsg *message;
+		(message = curl_multi_info_read(transfers->multi, &count)) != NULL;) {
+		void *own = NULL;
+		CURLcode code = message->data.result;
+		curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &own);
+		struct td_transfer *transfer = own;
+		td_transfer_stop(transfers, transfer);
+		transfer->done(transfer, code);
+	}
+}
+
+static void transfers_on_time(uv_timer_t *timer)
+{
+	transfers_act(timer->data, CURL_SOCKET_TIMEOUT, 0);
+}
+
+/* After an error libuv watches no more. libcurl learns what it is by reading or writing. */
+static void transfers_on_socket(uv_poll_t *poll, int status, int events)
+{
+	const struct td_socket *socket = poll->data;
+	transfers_act(socket->transfers, socket->fd,
+		(status < 0 || (events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
+			(status < 0 || (events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0));
+}
+
+static int transfers_set_time(CURLM *multi, long ms, void *arg)
+{
+	struct td_transfers *transfers = arg;
+	(void)multi;
+	return ms < 0 ? uv_timer_stop(&transfers->timer)
+		      : uv_timer_start(&transfers->timer, transfers_on_time, (uint64_t)ms, 0);
+}
+
+static void transfers_free_socket(uv_handle_t *handle)
+{
+	free(handle->data);
+}
+
+static void transfers_forget(struct td_socket *socket)
+{
+	*socket->link = socket->next;
+	if (socket->next != NULL) {
+		socket->next->link = socket->link;
+	}
+	uv_close((uv_handle_t *)&socket->poll, transfers_free_socket);
+}
+
+/* NULL: it cannot be watched, and its transfer runs out of time. */
+static struct td_socket *transfers_add_socket(struct td_transfers *transfers, curl_socket_t fd)
+{
+	struct td_socket *socket = RT_MUST(malloc(sizeof(*socket)));
+	*socket = (struct td_socket){.next = transfers->sockets,
+		.link = &transfers->sockets,
+		.transfers = transfers,
+		.fd = fd};
+	if (uv_poll_init_socket(transfers->timer.loop, &socket->poll, fd) != 0) {
+		free(socket);
+		return NULL;
+	}
+	socket->poll.data = socket;
+	if (socket->next != NULL) {
+		socket->next->link = &socket->next;
+	}
+	transfers->sockets = socket;
+	curl_multi_assign(transfers->multi, fd, socket);
+	return socket;
+}
+
+static int transfers_watch(CURL *easy, curl_socket_t fd, int what, void *arg, void *known)
+{
+	struct td_socket *socket = known;
+	(void)easy;
+	if (what == CURL_POLL_REMOVE) {
+		if (socket != NULL) {
+			transfers_forget(socket);
+		}
+		return 0;
+	}
+	socket = socket != NULL ? socket : transfers_add_socket(arg, fd);
+	if (socket != NULL) {
+		(void)uv_poll_start(&socket->poll,
+			((what & CURL_POLL_IN) != 0 ? UV_READABLE : 0) |
+				((what & CURL_POLL_OUT) != 0 ? UV_WRITABLE : 0),
+			transfers_on_socket);
+	}
+	return 0;
+}
+
+void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop)
+{
+	*transfers = (struct td_transfers){.multi = RT_MUST(curl_multi_init())};
+	(void)uv_timer_init(loop, &transfers->timer);
+	transfers->timer.data = transfers;
+	curl_multi_setopt(transfers->multi, CURLMOPT_SOCKETFUNCTION, transfers_watch);
+	curl_multi_setopt(transfers->multi, CURLMOPT_SOCKETDATA, transfers);
+	curl_multi_setopt(transfers->multi, CURLMOPT_TIMERFUNCTION, transfers_set_time);
+	curl_multi_setopt(transfers->multi, CURLMOPT_TIMERDATA, transfers);
+	curl_multi_setopt(transfers->multi, CURLMOPT_MAXCONNECTS, KEPT_CONNECTIONS);
+}
+
+void td_transfers_close(struct td_transfers *transfers)
+{
+	curl_multi_cleanup(transfers->multi);
+	while (transfers->sockets != NULL) {
+		transfers_forget(transfers->sockets);
+	}
+	uv_close((uv_handle_t *)&transfers->timer, NULL);
+}
+
+void td_transfer_start(struct td_transfers *transfers, struct td_transfer *transfer)
+{
+	curl_easy_setopt(transfer->easy, CURLOPT_PRIVATE, transfer);
+	CURLMcode code = curl_multi_add_handle(transfers->multi, transfer->easy);
+	RT_ASSERT(code == CURLM_OK);
+}
+
+void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transfer)
+{
+	(void)curl_multi_remove_handle(transfers->multi, transfer->easy);
+}

@@ -1,0 +1,33 @@
+/*
+ * transfers.h - libcurl's multi interface on a loop of libuv.
+ *
+ * Threads:  the loop's.
+ * Blocking: never; libcurl looks names up in threads of its own.
+ */
+#ifndef CMD_TROUPED_EFFECTS_TRANSFERS_H
+#define CMD_TROUPED_EFFECTS_TRANSFERS_H
+
+#include <curl/curl.h>
+#include <uv.h>
+
+struct td_transfers {
+	CURLM *multi;
+	uv_timer_t timer;
+	struct td_socket *sockets;
+};
+
+struct td_transfer {
+	CURL *easy;
+	/* Once for each start, never from inside it. It may start the transfer again, or free it. */
+	void (*done)(struct td_transfer *transfer, CURLcode code);
+};
+
+void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop);
+/* None is under way. The loop has to run once more. */
+void td_transfers_close(struct td_transfers *transfers);
+
+void td_transfer_start(struct td_transfers *transfers, struct td_transfer *transfer);
+/* Its done does not run. Harmless if it is not under way. */
+void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transfer);
+
+#endif

@@ -1,0 +1,468 @@
+#include "cmd/trouped/effects/try.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/trouped/effects/headers.h"
+#include "proto/json.h"
+#include "proto/utf8.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+
+#define REDIRECTS_MAX   5u
+#define BODY_KEPT       16384u
+#define BODY_READ       (1u << 20) /* a longer one is not worth its connection */
+#define HEAD_READ       (128u << 10)
+#define RETRY_AFTER_MAX (INT64_C(30) * 86400)
+
+#define DONE    TROUPE__TIMERS__VERDICT__VERDICT_DONE
+#define AGAIN   TROUPE__TIMERS__VERDICT__VERDICT_AGAIN
+#define FAILED  TROUPE__TIMERS__VERDICT__VERDICT_FAILED
+#define UNTRIED TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED
+
+/* One request of a try. */
+struct hop {
+	CURLU *url; /* libcurl goes by the very parts that were checked */
+	struct td_target target;
+	bool tls;
+	struct curl_slist *headers;
+	bool dialled, connected;
+	bool barred; /* an address was, and that is it: */
+	struct td_ip barred_ip;
+	bool exposed; /* secrets would have crossed the internet in the clear */
+	size_t head_bytes, body_bytes;
+	struct pr_text body;
+	char why[CURL_ERROR_SIZE];
+};
+
+struct td_try {
+	struct td_transfer transfer;
+	struct td_tries *tries;
+	const Troupe__Timers__Task *task;
+	struct td_secrets *secrets; /* of the task's destination */
+	struct td_tried *tried;
+	void (*done)(void *arg);
+	void *arg;
+	uint64_t end_ms;
+	uint32_t redirects;
+	bool elsewhere, bodiless; /* as in headers.h; neither is taken back */
+	struct hop hop;
+};
+
+/* ---- texts ---- */
+
+static void try_make_text(char *text, size_t size)
+{
+	for (size_t at = 0; at < size;) {
+		size_t length = pr_utf8_length(rt_bytes_of(text + at, size - at));
+		if (length == 0) {
+			text[at] = '?';
+		}
+		at += length == 0 ? 1 : length;
+	}
+}
+
+void td_tried_say(struct td_tried *tried, Troupe__Timers__Verdict verdict, const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	vsnprintf(tried->error, sizeof(tried->error), format, args);
+	va_end(args);
+	try_make_text(tried->error, strlen(tried->error));
+	tried->verdict = verdict;
+}
+
+/* ---- URLs ---- */
+
+static bool try_url_has(CURLU *url, CURLUPart which)
+{
+	char *part = NULL;
+	bool has = curl_url_get(url, which, &part, 0) == CURLUE_OK;
+	curl_free(part);
+	return has;
+}
+
+/* False: it is no URL of http or https with one host, or it has a user. */
+static bool try_aim(struct hop *hop, const char *text)
+{
+	char *scheme = NULL, *host = NULL, *port = NULL, both[TD_TARGET_TEXT + 1];
+	CURLU *url = hop->url = RT_MUST(curl_url());
+	bool good = curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK &&
+		    curl_url_get(url, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
+		    curl_url_get(url, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+		    curl_url_get(url, CURLUPART_PORT, &port, CURLU_DEFAULT_PORT) == CURLUE_OK &&
+		    !try_url_has(url, CURLUPART_USER) && !try_url_has(url, CURLUPART_PASSWORD) &&
+		    !try_url_has(url, CURLUPART_ZONEID);
+	if (good) {
+		snprintf(both, sizeof(both), "%s:%s", host, port);
+		hop->tls = strcmp(scheme, "https") == 0;
+		good = (hop->tls || strcmp(scheme, "http") == 0) &&
+		       td_target_read(rt_bytes_str(both), &hop->target) == NULL &&
+		       td_target_is_one_host(&hop->target);
+	}
+	curl_free(scheme);
+	curl_free(host);
+	curl_free(port);
+	return good;
+}
+
+static bool try_is_same(const struct td_target *one, const struct td_target *other)
+{
+	return one->port == other->port && strcmp(one->name, other->name) == 0 &&
+	       memcmp(&one->ip, &other->ip, sizeof(one->ip)) == 0;
+}
+
+static void try_hop_done(struct hop *hop)
+{
+	curl_url_cleanup(hop->url);
+	curl_slist_free_all(hop->headers);
+	pr_text_clear(&hop->body);
+}
+
+bool td_try_may(
+	const struct td_allow *allow, const Troupe__Timers__Task *task, struct td_tried *out)
+{
+	struct hop hop = {0};
+	struct td_target said;
+	const char *wrong = NULL;
+	for (size_t i = 0; wrong == NULL && i < task->effect->n_headers; i++) {
+		wrong = td_header_check(task->effect->headers[i]);
+	}
+	if (!try_aim(&hop, task->effect->url) ||
+		td_target_read(rt_bytes_str(task->destination), &said) != NULL ||
+		!try_is_same(&hop.target, &said)) {
+		td_tried_say(out, UNTRIED, "the URL is malformed, or does not plainly lead to %s",
+			task->destination);
+	} else if (!td_allow_has(allow, &hop.target)) {
+		td_tried_say(out, UNTRIED, "%s is not in --effects-allow", task->destination);
+	} else if (wrong != NULL) {
+		td_tried_say(out, UNTRIED, "%s", wrong);
+	}
+	try_hop_done(&hop);
+	return out->verdict != UNTRIED;
+}
+
+/* ---- what libcurl asks and tells ---- */
+
+static curl_socket_t try_open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+{
+	struct td_try *attempt = arg;
+	struct hop *hop = &attempt->hop;
+	struct td_ip ip = {0};
+	(void)purpose;
+	if (!td_ip_of_socket(&address->addr, &ip) ||
+		!td_allow_has_address(&attempt->tries->allow, &hop->target, &ip)) {
+		hop->barred_ip = hop->barred ? hop->barred_ip : ip;
+		hop->barred = true;
+		return CURL_SOCKET_BAD;
+	}
+	hop->dialled = true;
+	return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+}
+
+static bool try_has_secret_headers(const struct td_try *attempt)
+{
+	const struct td_secrets *secrets = attempt->elsewhere ? NULL : attempt->secrets;
+	for (uint32_t i = 0; secrets != NULL && i < secrets->count; i++) {
+		if (secrets->items[i].key_size == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Also of a connection that was kept, before a byte of the request leaves. */
+/* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
+static int try_connected(void *arg, char *address, char *own_address, int port, int own_port)
+{
+	struct td_try *attempt = arg;
+	struct hop *hop = &attempt->hop;
+	struct td_ip ip;
+	(void)own_address;
+	(void)port;
+	(void)own_port;
+	hop->connected = true;
+	hop->exposed = !hop->tls && try_has_secret_headers(attempt) &&
+		       (!td_ip_read(address, &ip) || td_ip_is_public(&ip));
+	return hop->exposed ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
+static size_t try_take_head(char *data, size_t one, size_t size, void *arg)
+{
+	struct hop *hop = arg;
+	(void)data;
+	hop->head_bytes += one * size;
+	return hop->head_bytes <= HEAD_READ ? size : 0;
+}
+
+static size_t try_take_body(char *data, size_t one, size_t size, void *arg)
+{
+	struct hop *hop = arg;
+	size_t room = BODY_KEPT - hop->body.size;
+	pr_text_add(&hop->body, data, size < room ? size : room);
+	hop->body_bytes += one * size;
+	return hop->body_bytes <= BODY_READ ? size : 0;
+}
+
+/* ---- sending ---- */
+
+static void try_set_bounds(struct td_try *attempt)
+{
+	CURL *easy = attempt->transfer.easy;
+	uint64_t now_ms = rt_clock_now_ms();
+	curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
+	curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* whatever the environment says */
+	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, try_open_socket);
+	curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, attempt);
+	curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, try_connected);
+	curl_easy_setopt(easy, CURLOPT_PREREQDATA, attempt);
+	curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, try_take_head);
+	curl_easy_setopt(easy, CURLOPT_HEADERDATA, &attempt->hop);
+	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, try_take_body);
+	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &attempt->hop);
+	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
+	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS,
+		attempt->end_ms > now_ms ? (long)(attempt->end_ms - now_ms) : 1L);
+	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+	/* Else the whole loop waits for a name that is still being looked up when time is over. */
+	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
+	/* A connection for each request, so that one which hangs holds up no other. */
+	curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+	curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+	if (attempt->tries->authorities != NULL) {
+		curl_easy_setopt(easy, CURLOPT_CAINFO, attempt->tries->authorities);
+		curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
+	}
+}
+
+/* Returns the body that is sent. */
+static struct rt_bytes try_set_method(const struct td_try *attempt)
+{
+	CURL *easy = attempt->transfer.easy;
+	const Troupe__Work__Effect *effect = attempt->task->effect;
+	const char *method = effect->method;
+	if (strcmp(method, "HEAD") == 0 || attempt->bodiless) {
+		curl_easy_setopt(easy, CURLOPT_NOBODY, (long)(strcmp(method, "HEAD") == 0));
+		return rt_bytes_str("");
+	}
+	struct rt_bytes body = effect->body.len > 0
+				       ? rt_bytes_of(effect->body.data, effect->body.len)
+				       : rt_bytes_str("");
+	if (body.size > 0 || strcmp(method, "POST") == 0 || strcmp(method, "PUT") == 0 ||
+		strcmp(method, "PATCH") == 0) {
+		curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE, (long)body.size);
+		curl_easy_setopt(easy, CURLOPT_POSTFIELDS, body.data);
+	}
+	curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, method);
+	return body;
+}
+
+static void try_send(struct td_try *attempt)
+{
+	CURL *easy = attempt->transfer.easy = RT_MUST(curl_easy_init());
+	try_set_bounds(attempt);
+	attempt->hop.headers = td_headers_new(&(struct td_headers){.task = attempt->task,
+		.secrets = attempt->elsewhere ? NULL : attempt->secrets,
+		.body = try_set_method(attempt),
+		.now_s = rt_clock_wall_ms() / 1000,
+		.elsewhere = attempt->elsewhere,
+		.bodiless = attempt->bodiless});
+	curl_easy_setopt(easy, CURLOPT_CURLU, attempt->hop.url);
+	curl_easy_setopt(easy, CURLOPT_HTTPHEADER, attempt->hop.headers);
+	curl_easy_setopt(easy, CURLOPT_USERAGENT, "troupe");
+	td_transfer_start(&attempt->tries->transfers, &attempt->transfer);
+}
+
+/* ---- verdicts ---- */
+
+static void try_judge_silence(struct td_try *attempt, CURLcode code)
+{
+	const struct hop *hop = &attempt->hop;
+	struct td_tried *tried = attempt->tried;
+	bool first = attempt->redirects == 0;
+	const char *after = first ? "" : "after a redirect: ";
+	char target[TD_TARGET_TEXT], ip[TD_IP_TEXT];
+	td_target_print(&hop->target, target);
+	td_ip_print(&hop->barred_ip, ip);
+	if (hop->exposed) {
+		td_tried_say(tried, first ? UNTRIED : FAILED,
+			"%s%s has a public address, and its headers of --effects-secrets go there "
+			"only by https",
+			after, target);
+	} else if (hop->barred && !hop->dialled) {
+		td_tried_say(tried, first ? UNTRIED : FAILED,
+			"%s%s has an address that is not public, and %s:%u is not in "
+			"--effects-allow",
+			after, target, ip, hop->target.port);
+	} else {
+		tried->sign = first && !hop->connected ? TD_SIGN_UNREACHED : TD_SIGN_UNWELL;
+		td_tried_say(tried, AGAIN, "%sno answer from %s: %s", after, target,
+			hop->head_bytes > HEAD_READ ? "its headers are over 128 KiB"
+			: hop->why[0] != '\0'       ? hop->why
+						    : curl_easy_strerror(code));
+	}
+}
+
+static bool try_is_done(const Troupe__Work__Effect *effect, uint32_t status)
+{
+	for (size_t i = 0; i < effect->n_done; i++) {
+		if (effect->done[i] == status) {
+			return true;
+		}
+	}
+	return effect->n_done == 0 && status / 100 == 2;
+}
+
+static void try_judge_status(struct td_try *attempt, uint32_t status)
+{
+	struct td_tried *tried = attempt->tried;
+	curl_off_t after_s = 0;
+	bool again = status == 408 || status == 425 || status == 429 || status / 100 == 5;
+	if (status == 429 || (status >= 502 && status <= 504)) {
+		tried->sign = TD_SIGN_UNWELL;
+	}
+	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RETRY_AFTER, &after_s);
+	if (again && after_s > 0) {
+		tried->retry_after_ms =
+			(uint64_t)(after_s < RETRY_AFTER_MAX ? after_s : RETRY_AFTER_MAX) * 1000;
+	}
+	td_tried_say(tried, again ? AGAIN : FAILED, "the answer has the status %u", status);
+}
+
+/* NULL: it is followed. Else why not. location: is spoilt. */
+static const char *try_check_redirect(
+	const struct td_try *attempt, uint32_t status, char *location, const struct hop *next)
+{
+	const char *method = attempt->task->effect->method;
+	bool reads = attempt->bodiless || strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
+	if (!td_allow_has(&attempt->tries->allow, &next->target)) {
+		return "that is not in --effects-allow";
+	}
+	if (attempt->hop.tls && !next->tls) {
+		return "it leads from https to http";
+	}
+	if (!try_is_same(&attempt->hop.target, &next->target) &&
+		td_secrets_blot(attempt->secrets, location, strlen(location), false)) {
+		return "its URL has a secret in it";
+	}
+	if (status < 303 && !reads) {
+		return "only 307 and 308 ask for the same request there";
+	}
+	return attempt->redirects == REDIRECTS_MAX ? "there were 5 before it" : NULL;
+}
+
+/* False: it is not followed, and the verdict says why. */
+static bool try_redirect(struct td_try *attempt, uint32_t status, const char *location)
+{
+	struct hop next = {0};
+	char target[TD_TARGET_TEXT] = "a URL";
+	char *copy = RT_MUST(strdup(location));
+	const char *wrong = "it is not plain http or https";
+	if (try_aim(&next, location)) {
+		td_target_print(&next.target, target);
+		wrong = try_check_redirect(attempt, status, copy, &next);
+	}
+	free(copy);
+	if (wrong != NULL) {
+		td_tried_say(attempt->tried, FAILED, "a redirect (%u) to %s is not followed: %s",
+			status, target, wrong);
+		try_hop_done(&next);
+		return false;
+	}
+	attempt->redirects++;
+	attempt->elsewhere = attempt->elsewhere || !try_is_same(&attempt->hop.target, &next.target);
+	attempt->bodiless = attempt->bodiless || status == 303;
+	curl_easy_cleanup(attempt->transfer.easy);
+	try_hop_done(&attempt->hop);
+	attempt->hop = next;
+	try_send(attempt);
+	return true;
+}
+
+/* False: it goes on. */
+static bool try_judge_answer(struct td_try *attempt)
+{
+	long number = 0;
+	const char *location = NULL;
+	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RESPONSE_CODE, &number);
+	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_REDIRECT_URL, &location);
+	uint32_t status = attempt->tried->status = (uint32_t)number;
+	attempt->tried->sign = TD_SIGN_WELL;
+	if (try_is_done(attempt->task->effect, status)) {
+		attempt->tried->verdict = DONE;
+	} else if (location != NULL &&
+		   ((status >= 301 && status <= 303) || status == 307 || status == 308)) {
+		return !try_redirect(attempt, status, location);
+	} else {
+		try_judge_status(attempt, status);
+	}
+	return true;
+}
+
+static void try_keep_body(struct td_try *attempt)
+{
+	const struct pr_text *body = &attempt->hop.body;
+	if (body->size > 0) {
+		char *text = attempt->tried->body = RT_MUST(calloc(1, body->size + 1));
+		memcpy(text, body->data, body->size);
+		(void)td_secrets_blot(
+			attempt->secrets, text, body->size, attempt->hop.body_bytes > body->size);
+		try_make_text(text, body->size);
+	}
+}
+
+static void try_free(struct td_try *attempt)
+{
+	curl_easy_cleanup(attempt->transfer.easy);
+	try_hop_done(&attempt->hop);
+	td_secrets_release(attempt->secrets);
+	free(attempt);
+}
+
+static void try_transferred(struct td_transfer *transfer, CURLcode code)
+{
+	struct td_try *attempt = RT_CONTAINER(transfer, struct td_try, transfer);
+	char *error = attempt->tried->error;
+	if (code != CURLE_OK && attempt->hop.body_bytes <= BODY_READ) {
+		try_judge_silence(attempt, code);
+	} else if (try_judge_answer(attempt)) {
+		try_keep_body(attempt);
+	} else {
+		return;
+	}
+	(void)td_secrets_blot(
+		attempt->secrets, error, strlen(error), strlen(error) == TD_TRIED_ERROR - 1);
+	try_make_text(error, strlen(error));
+	void (*done)(void *arg) = attempt->done;
+	void *arg = attempt->arg;
+	try_free(attempt);
+	done(arg);
+}
+
+struct td_try *td_try_start(struct td_tries *tries, const Troupe__Timers__Task *task,
+	struct td_tried *out, void (*done)(void *arg), void *arg)
+{
+	struct td_try *attempt = RT_MUST(malloc(sizeof(*attempt)));
+	*attempt = (struct td_try){.transfer.done = try_transferred,
+		.tries = tries,
+		.task = task,
+		.tried = out,
+		.done = done,
+		.arg = arg,
+		.end_ms = rt_clock_now_ms() + task->effect->timeout_ms};
+	bool aimed = try_aim(&attempt->hop, task->effect->url);
+	RT_ASSERT(aimed);
+	td_secrets_file_refresh(&tries->secrets);
+	attempt->secrets = td_secrets_acquire(&tries->secrets, &attempt->hop.target);
+	try_send(attempt);
+	return attempt;
+}
+
+void td_try_cancel(struct td_try *attempt)
+{
+	td_transfer_stop(&attempt->tries->transfers, &attempt->transfer);
+	try_free(attempt);
+}

@@ -1,0 +1,40 @@
+/*
+ * way.h - how calls of the type "$timers" get to the leader of a shard, and their answers back.
+ *
+ * The client library is not used: it has no room for a long poll with each shard, and keeps a clock
+ * running while one waits.
+ *
+ * Threads: the loop's, but for free.
+ * Memory:  a question is copied; an answer is borrowed for the callback.
+ */
+#ifndef CMD_TROUPED_EFFECTS_WAY_H
+#define CMD_TROUPED_EFFECTS_WAY_H
+
+#include <uv.h>
+
+#include "actors/contract/call.h"
+
+struct td_question {
+	uint32_t shard;
+	struct pr_call call; /* with timeout_ms */
+	/* Once and later, unless the way is closed before. */
+	void (*answered)(void *arg, const struct pr_answer *answer);
+	void *arg;
+};
+
+struct td_way {
+	void (*ask)(struct td_way *way, const struct td_question *question);
+	void (*close)(struct td_way *way);
+	/* When the loop has ended, and a node of this process has answered all its calls. */
+	void (*free)(struct td_way *way);
+};
+
+/* To the node of this process, past its doors. submit: the call is done on any thread. */
+struct td_way *td_way_near(
+	uv_loop_t *loop, void (*submit)(void *arg, struct ac_call *call), void *arg);
+/* To any one of these nodes (URLs with commas), with the token and the authority of the environment.
+ * RT_E_INVAL: one of the three is wrong. */
+RT_NODISCARD rt_err td_way_far(
+	uv_loop_t *loop, const char *urls, struct td_way **out, struct rt_errinfo *info);
+
+#endif

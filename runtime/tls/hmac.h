@@ -1,0 +1,18 @@
+/*
+ * hmac.h - HMAC-SHA256 (RFC 2104).
+ *
+ * Threads: any.
+ * Memory:  out of memory stops the process.
+ */
+#ifndef RUNTIME_TLS_HMAC_H
+#define RUNTIME_TLS_HMAC_H
+
+#include "runtime/base/bytes.h"
+
+#define RT_HMAC_BYTES 32u
+
+/* Of the parts, one behind the other. The key is not empty. */
+void rt_hmac(struct rt_bytes key, const struct rt_bytes *parts, size_t count,
+	uint8_t out[RT_HMAC_BYTES]);
+
+#endif
