@@ -238,7 +238,7 @@ void troupe_when_delivered(struct troupe_test *test)
 	for (uint32_t count = 0; (order = orders_first(test)) != NULL; count++) {
 		const struct tk_call call = order_as_call(test, order);
 		struct rt_errinfo info = {0};
-		struct troupe_http_answer answer;
+		struct troupe_http_answer answer = {0};
 		if (count == DELIVERED_MAX) {
 			tk_fail("no end after %u orders; the next is %s", count,
 				order_show(test, order, NULL));
