@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "persistence/table.h"
+#include "persistence/timer_write.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
@@ -46,14 +47,15 @@ size_t ps_staged_size(const struct ps_record *record)
 {
 	size_t size = sizeof(struct ps_staged);
 	if (record->kind == PS_KIND_COMMAND) {
-		size += record->pid.size + tags_size(record);
+		size += record->pid.size + tags_size(record) + record->timers.size;
 	}
 	return (size + 7) & ~(size_t)7;
 }
 
 size_t ps_staged_bytes(const struct ps_staged *staged)
 {
-	return (sizeof(*staged) + staged->pid_size + staged->tags_size + 7) & ~(size_t)7;
+	return (sizeof(*staged) + staged->pid_size + staged->tags_size + staged->timers_size + 7) &
+	       ~(size_t)7;
 }
 
 void ps_staged_put(
@@ -84,6 +86,10 @@ void ps_staged_put(
 		}
 	}
 	at->tags_size = (uint32_t)(end - (at->bytes + record->pid.size));
+	at->timers_size = (uint32_t)record->timers.size;
+	if (at->timers_size > 0) {
+		memcpy(end, record->timers.data, record->timers.size);
+	}
 }
 
 struct ps_chunk *ps_chunk_new(struct ps_store *store)
@@ -416,6 +422,7 @@ static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 	}
 	RT_TRY(write_dedupe(chunk, info));
 	RT_TRY(write_tags(chunk, info));
+	RT_TRY(ps_timers_write(chunk->store, chunk->items, chunk->count, info));
 	RT_TRY(write_open(chunk, info));
 	sort_by_shard(chunk); /* by offset again */
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
@@ -460,6 +467,7 @@ static rt_err save_watermarks(struct ps_store *store, struct rt_errinfo *info)
 {
 	RT_TRY(ps_db_flush(store, PS_DEDUPE, info));
 	RT_TRY(ps_db_flush(store, PS_TAGS, info));
+	RT_TRY(ps_db_flush(store, PS_TIMERS, info));
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	for (uint32_t shard = 0; shard < store->log_count; shard++) {
 		uint8_t key[PS_KEY_MARK + 1];

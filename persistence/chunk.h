@@ -1,5 +1,5 @@
 /*
- * chunk.h - many committed records sorted into index, dedupe and tag rows at once. Private to this
+ * chunk.h - many committed records sorted into index, dedupe, tag and timer rows at once. Private to this
  * module: the indexer fills chunks from workers, open fills one from the log.
  *
  * Order:   rows are written and the watermarks in memory follow. Those on disk move only when all
@@ -21,16 +21,23 @@ struct ps_staged {
 	uint64_t entity; /* hash of the pid */
 	uint32_t events;
 	uint32_t tags_size; /* after the pid: size u8 and bytes of each */
+	uint32_t timers_size;
 	uint16_t shard;
 	uint16_t pid_size; /* 0: only moves the watermark */
 	uint16_t wipes;    /* of its shard when it was staged, the lower half */
 	bool has_id;
-	uint8_t bytes[]; /* pid, tags */
+	uint8_t bytes[]; /* pid, tags, timers */
 };
 
 /* Bytes to reserve, a multiple of 8, and the copy into 8-aligned memory of that size. */
 size_t ps_staged_size(const struct ps_record *record);
 size_t ps_staged_bytes(const struct ps_staged *staged);
+/* For how many records it counts in chunks and the backlog, which bound memory: until it is indexed
+ * the shard's leader holds its timers too. */
+static inline uint32_t ps_staged_weight(const struct ps_staged *staged)
+{
+	return 1 + staged->timers_size / 32;
+}
 void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record);
 

@@ -8,7 +8,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
-#define TABLES_MIB   110u /* one memtable of each family, at the sizes below */
+#define TABLES_MIB   117u /* one memtable of each family, at the sizes below */
 #define TABLES_LEAST 2u   /* of a family: one is written out while the next fills */
 #define TABLES_MAX   4u
 #define LOCK_TRIES   60
@@ -38,7 +38,8 @@ static const char *const family_names[PS_FAMILIES] = {
 	"level0_stop_writes_trigger=96;"
 
 static const char *const family_options[PS_FAMILIES] = {
-	[PS_DEFAULT] = COMMON "write_buffer_size=1048576",
+	[PS_TIMERS] = COMMON "write_buffer_size=8388608;memtable_whole_key_filtering=true;"
+			     "memtable_prefix_bloom_size_ratio=0.02",
 	/* Files are moved in at the last level and stay there (settle.h). Only what an older format
 	 * left, or an erasure of that, stands above it, and is merged down at once: into files of one
 	 * shard each. Level 1 of ZSTD keeps a twentieth more bytes than the usual 3 and takes less
@@ -179,20 +180,21 @@ static rocksdb_block_based_table_options_t *table_options(
 {
 	rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
 	rocksdb_block_based_options_set_block_cache(table, store->rocks.cache);
-	bool few_rows = family == PS_DEFAULT || family == PS_META;
+	bool few_rows = family == PS_META;
 	rocksdb_block_based_options_set_block_size(table, few_rows ? 4096 : 8192);
 	rocksdb_block_based_options_set_format_version(table, 5);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(table, 1);
-	if (family == PS_INDEX || family == PS_SNAPSHOTS || family == PS_DEDUPE) {
+	if (family == PS_INDEX || family == PS_SNAPSHOTS || family == PS_DEDUPE ||
+		family == PS_TIMERS) {
 		rocksdb_block_based_options_set_filter_policy(
 			table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
-		rocksdb_block_based_options_set_whole_key_filtering(table, 0);
+		rocksdb_block_based_options_set_whole_key_filtering(table, family == PS_TIMERS);
 	}
-	/* The filters of all command ids do not fit the cache, so a lookup must not read them whole.
+	/* The filters of all command ids or timers do not fit the cache, so a lookup must not read them whole.
 	 * Not for the named families: with such parts SeekForPrev misses rows before RocksDB 9.5. */
-	if (family == PS_DEDUPE) {
+	if (family == PS_DEDUPE || family == PS_TIMERS) {
 		rocksdb_block_based_options_set_index_type(
 			table, rocksdb_block_based_table_index_type_two_level_index_search);
 		rocksdb_block_based_options_set_partition_filters(table, 1);
@@ -263,13 +265,12 @@ static rt_err make_options(
 			return RT_E_INVAL;
 		}
 	}
-	rocksdb_options_set_max_open_files(store->rocks.options[PS_DEFAULT], files_allowed());
-	rocksdb_options_set_wal_recovery_mode(store->rocks.options[PS_DEFAULT],
+	rocksdb_options_set_max_open_files(store->rocks.options[PS_TIMERS], files_allowed());
+	rocksdb_options_set_wal_recovery_mode(store->rocks.options[PS_TIMERS],
 		ps_older_is(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
 				 : rocksdb_skip_any_corrupted_records_recovery);
-	rocksdb_options_set_create_if_missing(store->rocks.options[PS_DEFAULT], create);
-	rocksdb_options_set_create_missing_column_families(
-		store->rocks.options[PS_DEFAULT], create);
+	rocksdb_options_set_create_if_missing(store->rocks.options[PS_TIMERS], create);
+	rocksdb_options_set_create_missing_column_families(store->rocks.options[PS_TIMERS], create);
 	return RT_OK;
 }
 
@@ -298,8 +299,8 @@ rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct r
 	for (int tries = 0; tries < LOCK_TRIES; tries++) {
 		rocksdb_free(message);
 		message = NULL;
-		store->rocks.db = rocksdb_open_column_families(store->rocks.options[PS_DEFAULT],
-			dir, PS_FAMILIES, family_names,
+		store->rocks.db = rocksdb_open_column_families(store->rocks.options[PS_TIMERS], dir,
+			PS_FAMILIES, family_names,
 			(const rocksdb_options_t *const *)store->rocks.options, store->rocks.family,
 			&message);
 		if (message == NULL || strstr(message, "LOCK: Resource temporarily") == NULL) {

@@ -23,7 +23,7 @@
 #include "persistence/tail.h"
 
 enum ps_family {
-	PS_DEFAULT,
+	PS_TIMERS, /* RocksDB's "default", which every store has; its options are the database's */
 	PS_LOG,
 	PS_INDEX,
 	PS_DEDUPE,

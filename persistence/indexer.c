@@ -143,7 +143,7 @@ void ps_stage_record(
 	staged->wipes = (uint16_t)stage->indexer->store->shards[shard].wipes_done;
 	ps_shard_stage(&stage->indexer->store->shards[shard], offset);
 	block->used += size;
-	stage->unflushed++;
+	stage->unflushed += ps_staged_weight(staged);
 }
 
 void ps_stage_flush(struct ps_stage *stage)
@@ -294,9 +294,10 @@ static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 				indexer_fail(indexer, "out of memory");
 			}
 			block->taken += ps_staged_bytes(staged);
-			if (indexer->pending++ == 0) {
+			if (indexer->pending == 0) {
 				indexer->since_ms = rt_clock_now_ms();
 			}
+			indexer->pending += ps_staged_weight(staged);
 		}
 		/* next was read before published: all of a block with a successor is seen. */
 		if (block->taken < end || next == NULL) {

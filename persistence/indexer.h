@@ -1,5 +1,5 @@
 /*
- * indexer.h - the thread that turns committed records into index, dedupe and tag rows, in
+ * indexer.h - the thread that turns committed records into index, dedupe, tag and timer rows, in
  * sorted chunks, and writes snapshots.
  *
  * Threads: stage and flush on the worker that owns the shard, in offset order per shard.

@@ -8,6 +8,7 @@
  *                                                   none: the hash is of the id alone
  *   tags       shard u16, tag, 0, offset u64
  *   snapshots  shard u16, pid, 0, ~seq u64          newest first
+ *   timers     timer_key.h
  *
  * Pids and tags hold no NUL (record.h), so no key is another's prefix.
  */

@@ -53,7 +53,8 @@ rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint
 
 rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
-	static const enum ps_family derived[] = {PS_INDEX, PS_DEDUPE, PS_TAGS, PS_SNAPSHOTS};
+	static const enum ps_family derived[] = {
+		PS_INDEX, PS_DEDUPE, PS_TAGS, PS_SNAPSHOTS, PS_TIMERS};
 	uint8_t low[2];
 	uint8_t high[PS_KEY_NAMED + 1];
 	ps_put_u16(low, shard);

@@ -38,6 +38,8 @@ persistence_SRCS := \
 	persistence/synced.c \
 	persistence/table.c \
 	persistence/timer.c \
+	persistence/timer_rows.c \
+	persistence/timer_write.c \
 	persistence/torn.c \
 	persistence/verify.c \
 	persistence/view/declare.c \

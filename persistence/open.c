@@ -9,14 +9,16 @@
 #include "persistence/older.h"
 #include "persistence/replay.h"
 #include "persistence/settle.h"
+#include "persistence/timer_write.h"
 #include "persistence/torn.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
-/* Format 3: the newest records are in a journal, of which an older build knows nothing. */
-#define FORMAT_VERSION  3u
+#define FORMAT_JOURNAL  3u /* the newest records are in one, of which an older build knows nothing */
+#define FORMAT_TIMERS   4u /* have rows; an older build would index records without making them */
+#define FORMAT_VERSION  FORMAT_TIMERS
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
 #define FREE_LOW_BYTES  (256u * 1024u * 1024u)
 #define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */
@@ -80,10 +82,11 @@ static uint32_t shards_wanted(const struct ps_store_options *options)
 }
 
 /* Durably, with the other meta rows that were put. */
-static rt_err write_format(struct ps_store *store, uint32_t shards, struct rt_errinfo *info)
+static rt_err write_format(
+	struct ps_store *store, uint32_t version, uint32_t shards, struct rt_errinfo *info)
 {
 	uint8_t row[STORE_ROW_BYTES];
-	ps_put_u32(row, FORMAT_VERSION);
+	ps_put_u32(row, version);
 	ps_put_u32(row + 4, shards);
 	memcpy(row + 8, store->id, 32);
 	ps_meta_put(
@@ -110,7 +113,7 @@ static rt_err write_identity(
 	if (options->first_row != NULL) {
 		ps_meta_put(store, options->first_row);
 	}
-	return write_format(store, shards_wanted(options), info);
+	return write_format(store, FORMAT_VERSION, shards_wanted(options), info);
 }
 
 static rt_err fill_new(struct ps_store *store, const char *dir,
@@ -149,7 +152,7 @@ static rt_err opening_create(const struct ps_store_options *options, struct rt_e
 /* ---- an existing one ---- */
 
 static rt_err read_identity(struct ps_store *store, const struct ps_store_options *options,
-	bool *older, struct rt_errinfo *info)
+	uint32_t *out_version, struct rt_errinfo *info)
 {
 	struct rt_bytes row;
 	RT_TRY(ps_meta_load(store, info));
@@ -162,7 +165,7 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 	}
 	RT_TRY(err);
 	uint32_t version = row.size >= 4 ? ps_get_u32(row.data) : 0;
-	*older = version < FORMAT_VERSION;
+	*out_version = version;
 	if (version >= 1 && version <= FORMAT_VERSION && row.size == STORE_ROW_BYTES) {
 		store->shard_count = ps_get_u32(row.data + 4);
 		memcpy(store->id, row.data + 8, 32);
@@ -223,10 +226,10 @@ static bool reindex_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		job->err = rt_errinfo_set(job->info, RT_E_NOMEM, "out of memory");
 		return false;
 	}
-	job->count++;
 	ps_staged_put(staged, job->shard, offset, &record);
+	job->count += ps_staged_weight(staged);
 	job->err = ps_chunk_add(job->chunk, staged);
-	if (job->err == RT_OK && job->count == REINDEX_CHUNK) {
+	if (job->err == RT_OK && job->count >= REINDEX_CHUNK) {
 		job->err = reindex_write(job);
 	}
 	return job->err == RT_OK;
@@ -332,19 +335,20 @@ static rt_err open_older(struct ps_store *store, const struct ps_store_options *
 		return RT_OK;
 	}
 	RT_TRY(ps_older_make_journal(store, info));
-	return write_format(store, store->shard_count, info);
+	return write_format(store, FORMAT_JOURNAL, store->shard_count, info);
 }
 
 static rt_err open_existing(
 	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
 	char wal_names[200]; /* before the open replaces them */
-	bool older = false;
+	uint32_t version = 0;
 	ps_file_names(store->db_dir, ".log", wal_names, sizeof(wal_names));
 	RT_TRY(open_database(store, wal_names, info));
 	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* left by a crash; ours now */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
-	RT_TRY(read_identity(store, options, &older, info));
+	RT_TRY(read_identity(store, options, &version, info));
+	bool older = version < FORMAT_JOURNAL;
 	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
 	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
 	if (older) {
@@ -353,6 +357,10 @@ static rt_err open_existing(
 	if (!older || !options->look_only) {
 		RT_TRY(ps_older_forget(store, info));
 		RT_TRY(ps_replay(store, info));
+	}
+	if (version < FORMAT_TIMERS && !options->look_only) {
+		RT_TRY(ps_timers_find(store, info));
+		RT_TRY(write_format(store, FORMAT_TIMERS, store->shard_count, info));
 	}
 	/* Release: pairs with the compaction filter of dedupe. */
 	atomic_store_explicit(&store->loaded, true, memory_order_release);

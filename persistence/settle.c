@@ -319,7 +319,7 @@ static rt_err settle_save_from(
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	bool erased = false;
 	rt_err err = settle_gather(store, start, batch, &erased, info);
-	for (int family = PS_LOG; erased && err == RT_OK && family < PS_META; family++) {
+	for (int family = 0; erased && err == RT_OK && family < PS_META; family++) {
 		err = ps_db_flush(store, (enum ps_family)family, info);
 	}
 	err = err == RT_OK ? ps_db_write(store, batch, info) : err;

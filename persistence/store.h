@@ -1,6 +1,6 @@
 /*
  * store.h - what one node stores: a journal, and behind it a RocksDB database with the families
- * log, index, dedupe, tags, snapshots, meta.
+ * log, index, dedupe, tags, timers, snapshots, meta.
  *
  * A shard's log is the replicated log, the event store and the feed at once: records (record.h) at
  * offsets. The newest are in the journal, the others in RocksDB (settle.h); a reader sees no
@@ -72,7 +72,7 @@ uint64_t ps_store_durable_offset(const struct ps_store *store, uint32_t shard);
 /* True below free_space_low_bytes, looked at about once a second: refuse new commands. Any thread,
  * cheap. */
 bool ps_store_space_low(const struct ps_store *store);
-/* Every record at or below it has its index, dedupe and tag rows on disk. Any thread. */
+/* Every record at or below it has its index, dedupe, tag and timer rows on disk. Any thread. */
 uint64_t ps_store_index_watermark(const struct ps_store *store, uint32_t shard);
 
 /* ---- the log ---- */

@@ -242,6 +242,7 @@ static rt_err check_shard(struct verify *verify, struct rt_errinfo *info)
 	RT_TRY(check_index(verify, info));
 	RT_TRY(check_family(verify, PS_DEDUPE, &rows, info));
 	RT_TRY(check_family(verify, PS_TAGS, &rows, info));
+	RT_TRY(check_family(verify, PS_TIMERS, &rows, info));
 	return check_family(verify, PS_SNAPSHOTS, &verify->report.snapshots, info);
 }
 

@@ -1,0 +1,49 @@
+/*
+ * timer_key.h - the two rows of each timer. Private to this module.
+ *
+ *   shard u16, 'd', queue, 0, due u64, ticket u64     size of the pid u8, pid, the timer
+ *   shard u16, 'n', pid, 0, name                      the key of that row
+ *
+ * Both are written and deleted in one batch of one family, so a crash never parts them.
+ */
+#ifndef PERSISTENCE_TIMER_KEY_H
+#define PERSISTENCE_TIMER_KEY_H
+
+#include "persistence/key.h"
+#include "persistence/timer_rows.h"
+
+#define PS_TIMER_DUE   'd'
+#define PS_TIMER_NAMED 'n'
+#define PS_KEY_TIMER   (4u + PS_PID_MAX + PS_TIMER_NAME_MAX) /* the longest of both */
+
+/* What all keys of a queue or a pid begin with. Returns the end. */
+static inline uint8_t *ps_key_timers(
+	uint8_t out[PS_KEY_TIMER], uint32_t shard, uint8_t kind, struct rt_bytes name)
+{
+	uint8_t *at = ps_put_u16(out, shard);
+	*at++ = kind;
+	if (name.size > 0) {
+		memcpy(at, name.data, name.size);
+	}
+	at[name.size] = 0;
+	return at + name.size + 1;
+}
+
+static inline struct rt_bytes ps_key_timer_due(
+	uint8_t out[PS_KEY_TIMER], uint32_t shard, struct rt_bytes queue, struct ps_due due)
+{
+	uint8_t *at = ps_key_timers(out, shard, PS_TIMER_DUE, queue);
+	return rt_bytes_of(out, (size_t)(ps_put_u64(ps_put_u64(at, due.ms), due.ticket) - out));
+}
+
+static inline struct rt_bytes ps_key_timer_named(
+	uint8_t out[PS_KEY_TIMER], uint32_t shard, struct rt_bytes pid, struct rt_bytes name)
+{
+	uint8_t *at = ps_key_timers(out, shard, PS_TIMER_NAMED, pid);
+	if (name.size > 0) {
+		memcpy(at, name.data, name.size);
+	}
+	return rt_bytes_of(out, (size_t)(at - out) + name.size);
+}
+
+#endif

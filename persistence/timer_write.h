@@ -1,0 +1,20 @@
+/*
+ * timer_write.h - turns the timers of committed records into rows. Private to this module.
+ *
+ * Order:   records of a shard in the order of their offsets. Done again from any earlier record on,
+ *          as after a crash, it ends in the same rows.
+ * Threads: one at a time for a store.
+ */
+#ifndef PERSISTENCE_TIMER_WRITE_H
+#define PERSISTENCE_TIMER_WRITE_H
+
+#include "persistence/chunk.h"
+
+/* Of those records that have timers. A failure fails the store. */
+RT_NODISCARD rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *records,
+	size_t count, struct rt_errinfo *info);
+/* For a store of an earlier format: makes the rows of all records up to the index watermarks, and
+ * flushes them. Its node may have followed a leader that knew timers. */
+RT_NODISCARD rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info);
+
+#endif
