@@ -49,6 +49,8 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/access/trail.c \
 	actors/entity/after.c \
 	actors/entity/ahead.c \
+	actors/entity/ask_effect.c \
+	actors/entity/clocks.c \
 	actors/apps/browser/application.c \
 	actors/apps/browser/browser.c \
 	actors/contract/blame.c \
@@ -110,6 +112,16 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/proxy.c \
 	actors/entity/proxy_result.c \
 	actors/entity/proxy_turn.c \
+	actors/timers/ask.c \
+	actors/timers/desk.c \
+	actors/timers/edits.c \
+	actors/timers/fire.c \
+	actors/timers/held.c \
+	actors/timers/listing.c \
+	actors/timers/looks.c \
+	actors/timers/schedule.c \
+	actors/timers/schedule_edits.c \
+	actors/timers/timers.c \
 	actors/work/batches.c \
 	actors/work/sessions.c \
 	actors/entity/read.c \

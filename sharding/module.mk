@@ -71,6 +71,7 @@ sharding_SRCS := \
 	sharding/region/hand_over.c \
 	sharding/region/leader.c \
 	sharding/region/notices.c \
+	sharding/region/region_time.c \
 	sharding/region/remote.c \
 	sharding/region/renew.c \
 	sharding/region/rounds.c \
@@ -90,6 +91,7 @@ sharding_SRCS := \
 	sharding/node/node_stand.c \
 	sharding/node/bulletins.c \
 	sharding/node/node_status.c \
+	sharding/node/node_timers.c \
 	sharding/node/node_work.c \
 	sharding/region/log_calls.c \
 	sharding/region/region_status.c \

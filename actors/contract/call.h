@@ -25,6 +25,12 @@ struct ac_calls {
 	uint32_t count;
 };
 
+/* Of a command that a timer sends. It never leaves the shard's leader. */
+struct ac_firing {
+	struct rt_bytes name;
+	bool over; /* the timer was cleared or replaced since, or another node leads */
+};
+
 struct ac_call {
 	struct ac_call *next; /* a chain at submit, then that of struct ac_calls */
 	struct rt_post post;  /* the runtime's */
@@ -49,9 +55,10 @@ struct ac_call {
 
 	/* Private to actors/ and sharding/. */
 	uint64_t hash;
-	uint64_t held_until_ms; /* waits for a leader until then; 0: has not waited yet */
-	bool forwarded;         /* by another node: goes no further */
-	uint8_t moves;          /* how often the node it was forwarded to named another one */
+	struct ac_firing *firing; /* NULL: of no timer */
+	uint64_t held_until_ms;   /* waits for a leader until then; 0: has not waited yet */
+	bool forwarded;           /* by another node: goes no further */
+	uint8_t moves;            /* how often the node it was forwarded to named another one */
 	uint32_t shard;
 	uint32_t feed_reads; /* of a feed read: how many its message has; they share a limit */
 	uint32_t content;    /* of a command, once its payload was checked: content.h */

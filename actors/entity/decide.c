@@ -3,6 +3,8 @@
 #include "actors/contract/blame.h"
 #include "actors/contract/content.h"
 #include "actors/contract/copy.h"
+#include "actors/contract/plans.h"
+#include "actors/contract/timer_calls.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/places.h"
@@ -92,6 +94,51 @@ static struct rt_bytes depends_on(const struct ac_call *call, char text[PR_PLACE
 	return rt_bytes_of(text, pr_places_print(&places, text));
 }
 
+rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, struct rt_bytes plans,
+	struct ac_decision *decision, struct rt_errinfo *info)
+{
+	struct ac_host *host = entity->shard->host;
+	const struct ac_time *time = ac_host_time(host);
+	uint8_t trace[PR_TRACE_CHARS];
+	const struct ac_planning planning = {.type = entity->type,
+		.pid = ac_entity_pid(entity),
+		.command_id = call->in.command_id,
+		.by = call->in.by,
+		.traceparent = pr_trace_print(&call->in.trace, trace),
+		/* A process manager's order is the same whenever it arrives. */
+		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
+		.time_ms = decision->time_ms,
+		.after_ms = decision->time_ms + (time->latest_ms - time->wall_ms)};
+	return ac_plans_read(&planning, plans, &host->codec.arena, &decision->timers, info);
+}
+
+bool ac_decision_is_outdated(struct ac_call *call)
+{
+	if (call->firing == NULL || !call->firing->over) {
+		return false;
+	}
+	ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT, "the timer is no more");
+	return true;
+}
+
+/* The timer that has sent the command ends before the decision sets any. NULL: no memory. */
+static const uint8_t *decision_end_timer(
+	struct ac_host *host, const struct ac_call *call, struct rt_bytes *timers)
+{
+	const struct ps_timer none = {.name = call->firing->name};
+	size_t size = ps_timer_size(&none);
+	uint8_t *all = rt_arena_alloc(&host->codec.arena, size + timers->size);
+	RT_ASSERT(!call->firing->over);
+	if (all != NULL) {
+		ps_timer_put(all, &none);
+		if (timers->size > 0) {
+			memcpy(all + size, timers->data, timers->size);
+		}
+		*timers = rt_bytes_of(all, size + timers->size);
+	}
+	return all;
+}
+
 const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ac_decision *decision)
 {
@@ -111,7 +158,11 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.content = decision->content,
 		.by = call->in.by,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
-		.depends_on = depends_on(call, places)};
+		.depends_on = depends_on(call, places),
+		.timers = decision->timers};
+	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
+		return "no memory for the record";
+	}
 	if (ps_record_size(&head, decision->events) > PS_RECORD_MAX) {
 		return "the record of one command is over 1 MiB";
 	}
@@ -139,7 +190,8 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision)
 {
 	return call->in.settled ||
-	       (decision->refusal == NULL && (decision->event_count > 0 || !call->in.made));
+	       (decision->refusal == NULL &&
+		       (decision->event_count > 0 || decision->timers.size > 0 || !call->in.made));
 }
 
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq)
@@ -187,6 +239,7 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	struct ac_host *host = entity->shard->host;
 	struct troupe_out *out = &host->out;
 	struct ac_decision decision = {.size = out->size, .time_ms = command->time_ms};
+	struct rt_errinfo info;
 	if (!accepted || out->refused) {
 		decision.refusal = out->refusal[0] != '\0' ? out->refusal : "refused";
 		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
@@ -199,6 +252,10 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	}
 	if (out->defect[0] != '\0') {
 		decision_defect(entity, call, out->defect);
+	} else if (out->plans_size > 0 && decision.refusal == NULL &&
+		   ac_decision_plan(entity, call, rt_bytes_of(out->plans, out->plans_size),
+			   &decision, &info) != RT_OK) {
+		decision_defect(entity, call, info.text);
 	} else if (ac_decision_is_kept(call, &decision)) {
 		decision.content = ac_content_of(&host->codec.arena, &call->in, command->message);
 		decision_apply(entity, call, key, &decision);
@@ -208,11 +265,22 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	}
 }
 
+bool ac_entity_is_own_command(const struct ac_call *call)
+{
+	return call->in.kind == TROUPE__KIND__KIND_COMMAND &&
+	       (ac_copy_is_command(call->in.name) || ac_effect_is_command(call->in.name));
+}
+
+void ac_entity_take_own(struct ac_entity *entity, struct ac_call *call)
+{
+	(ac_copy_is_command(call->in.name) ? ac_copy_take : ac_ask_effect_take)(entity, call);
+}
+
 static void decision_make(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
 {
 	struct ac_host *host = entity->shard->host;
 	int index = ac_type_command(entity->type, call->in.name);
-	if (index < 0 && !ac_copy_is_command(call->in.name)) {
+	if (index < 0 && !ac_entity_is_own_command(call)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no command \"%.*s\"",
 			entity->aggregate->name, (int)call->in.name.size,
 			(const char *)call->in.name.data);
@@ -225,7 +293,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		return;
 	}
 	if (index < 0) {
-		ac_copy_take(entity, call);
+		ac_entity_take_own(entity, call);
 		return;
 	}
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];
@@ -308,8 +376,10 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
 		/* One that is back from a lookup on disk has been counted. */
 		ac_count(&host->count.commands, !call->out.repeated);
-		if (decision_take_repeat(entity, call, &key)) {
-			/* The call was taken. */
+		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
+			/* The call was taken. That of a timer is no repeat while the timer is there. */
+		} else if (ac_decision_is_outdated(call)) {
+			ac_answer(host, call);
 		} else if (host->read_only) {
 			call->out.retry_after_ms = 1000;
 			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,

@@ -104,9 +104,15 @@ struct ac_decision {
 	struct rt_bytes reply;
 	const ProtobufCMessageDescriptor *reply_type; /* NULL: no reply, or it goes as it is */
 	size_t size;                                  /* of events and reply */
+	struct rt_bytes timers;                       /* of the record */
 	uint64_t time_ms;
 	uint32_t content;
 };
+/* Fills in its timers from the plans (actors/contract/plans.h) of an accepted command. */
+RT_NODISCARD rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call,
+	struct rt_bytes plans, struct ac_decision *decision, struct rt_errinfo *info);
+/* True: the call has failed, since the timer that sent it is no more. */
+bool ac_decision_is_outdated(struct ac_call *call);
 /* False: the call has failed with CONFLICT. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
 uint64_t ac_decision_random(const struct ac_call *call);
@@ -119,9 +125,14 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 /* Sends an answer that rests on the state: at once, or when the entity's records are committed. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
+/* A command that every entity takes, and that the node carries out by itself: these two. */
+bool ac_entity_is_own_command(const struct ac_call *call);
+void ac_entity_take_own(struct ac_entity *entity, struct ac_call *call);
 /* copy.c: writes the events of a command AC_COPY_COMMAND, or answers why not. Its id is new, and the
  * entity is where the call expects it. */
 void ac_copy_take(struct ac_entity *entity, struct ac_call *call);
+/* ask_effect.c: the same for a command AC_EFFECT_COMMAND. */
+void ac_ask_effect_take(struct ac_entity *entity, struct ac_call *call);
 
 /* stream.c: reads of an entity's stream that go to the store; on a shard that does not lead, of its
  * state too. */

@@ -203,17 +203,12 @@ bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call)
 	call->out.seq = proxy->seq;
 	switch (call->in.kind) {
 	case TROUPE__KIND__KIND_COMMAND:
-		return ac_decision_is_expected(call, proxy->seq);
+		return !ac_decision_is_outdated(call) && ac_decision_is_expected(call, proxy->seq);
 	case TROUPE__KIND__KIND_QUERY:
 		return ac_query_has_events(call, proxy->seq);
 	default:
 		return ac_stream_has_state(call, proxy->seq, proxy->upto_seq);
 	}
-}
-
-bool ac_proxy_is_copy(const struct ac_call *call)
-{
-	return call->in.kind == TROUPE__KIND__KIND_COMMAND && ac_copy_is_command(call->in.name);
 }
 
 bool ac_proxy_signature(
@@ -230,7 +225,7 @@ bool ac_proxy_signature(
 		out->message = index < 0 ? NULL : aggregate->queries[index].message;
 		out->reply = index < 0 ? NULL : aggregate->queries[index].reply;
 	}
-	return index >= 0 || ac_proxy_is_copy(call);
+	return index >= 0 || ac_entity_is_own_command(call);
 }
 
 /* The events count too: a snapshot must not hide one from a program that does not know it. */
@@ -340,11 +335,11 @@ static bool proxy_take_seat(struct ac_proxy *proxy)
 }
 
 /* ---- what comes next ---- */
-static void proxy_copy(struct ac_proxy *proxy)
+static void proxy_take_own(struct ac_proxy *proxy)
 {
 	proxy->full = false;
-	proxy->outrun = true;
-	ac_copy_take(proxy->entity, ac_calls_take(&proxy->calls));
+	proxy->outrun = proxy->outrun || ac_copy_is_command(proxy->calls.first->in.name);
+	ac_entity_take_own(proxy->entity, ac_calls_take(&proxy->calls));
 	proxy->seq = proxy->entity->seq;
 }
 
@@ -364,11 +359,11 @@ static void proxy_step(struct ac_proxy *proxy)
 	if (proxy->calls.count < count) {
 		return; /* Another call may be the first. */
 	}
-	bool copies = ac_proxy_is_copy(proxy->calls.first);
-	if (proxy->outrun && !copies) {
+	bool own = ac_entity_is_own_command(proxy->calls.first);
+	if (proxy->outrun && !own) {
 		ac_proxy_reseat(proxy);
 	} else if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {
-		(copies ? proxy_copy : ac_proxy_ask)(proxy);
+		(own ? proxy_take_own : ac_proxy_ask)(proxy);
 	} else if (proxy->whole) {
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);
 	} else if (proxy_is_committed(proxy)) {

@@ -110,8 +110,6 @@ void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool rests);
 void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why);
 /* False: the call has failed on the sequence number alone, and is to be answered. */
 bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call);
-/* The node carries it out, and no worker: actors/contract/copy.h. */
-bool ac_proxy_is_copy(const struct ac_call *call);
 /* Of the call's command or query. False: the type has none of that name. */
 bool ac_proxy_signature(
 	const struct ac_type *type, const struct ac_call *call, struct troupe_command_type *out);

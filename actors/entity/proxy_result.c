@@ -1,6 +1,7 @@
 /* A Result of work.proto becomes records and answers. Nothing in it is trusted. */
 #include <stdio.h>
 
+#include "actors/contract/plans.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/field.h"
@@ -29,6 +30,7 @@ enum {
 struct fields {
 	struct pr_field at[5];
 	uint32_t count[5];
+	bool plans; /* it is an Outcome with timers or effects */
 };
 
 /* number: the field that is one; the others are bytes. */
@@ -39,6 +41,7 @@ static bool result_read_fields(struct rt_bytes packed, uint32_t number, struct f
 	*out = (struct fields){0};
 	while ((got = pr_field_next(&packed, &field)) == 1) {
 		if (field.number > 4) {
+			out->plans |= field.number <= AC_OUTCOME_EFFECT;
 			continue;
 		}
 		if (field.wire != (field.number == number ? PR_WIRE_VARINT : PR_WIRE_BYTES)) {
@@ -206,9 +209,10 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 		.content = call->content};
 	result_text(fields.at[OUTCOME_ERROR].bytes, why, sizeof(why));
 	call->out.seq = proxy->seq;
-	if (decision.event_count > 0 &&
+	if ((decision.event_count > 0 || fields.plans) &&
 		(code != TROUPE__CODE__CODE_OK || call->in.kind != TROUPE__KIND__KIND_COMMAND)) {
-		return rt_errinfo_set(info, RT_E_PROTO, "only an accepted command has events");
+		return rt_errinfo_set(
+			info, RT_E_PROTO, "only an accepted command has events, timers or effects");
 	}
 	if (code == TROUPE__CODE__CODE_BAD_REQUEST || code == TROUPE__CODE__CODE_INTERNAL) {
 		ac_call_fail(call, (uint32_t)code, "%s", why);
@@ -222,6 +226,9 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	}
 	RT_TRY(result_read_reply(proxy, call, &decision, info));
 	RT_TRY(result_read_events(proxy, packed, &decision, info));
+	if (fields.plans) {
+		RT_TRY(ac_decision_plan(proxy->entity, call, packed, &decision, info));
+	}
 	return result_carry_out(proxy, call, &decision, info);
 }
 
@@ -246,7 +253,11 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 		struct ac_call *call = ac_calls_take(&proxy->asked);
 		proxy->losses = 0;
 		proxy->full = false;
-		if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {
+		if (ac_decision_is_outdated(call)) {
+			/* The worker has applied what it decided, so its state is of no use. */
+			ac_proxy_unseat(proxy);
+			ac_proxy_answer(proxy, call, false);
+		} else if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {
 			ac_calls_add_first(&proxy->asked, call);
 			result_defect(proxy, info.text);
 		}

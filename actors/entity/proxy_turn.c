@@ -101,7 +101,8 @@ static void turn_put_ask(struct pr_text *text, const struct ac_call *call, struc
 static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
-		return !ac_proxy_is_copy(call) &&
+		return !ac_entity_is_own_command(call) &&
+		       (call->firing == NULL || !call->firing->over) &&
 		       (call->in.expected == 0 || (!moving && call->in.expected - 1 == proxy->seq));
 	}
 	return proxy->seq > 0 && (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);

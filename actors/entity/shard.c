@@ -25,17 +25,16 @@ rt_err ac_host_read(struct ac_host *host, struct ps_job *job)
 				    : ps_reader_submit(host->reader, host->worker, job);
 }
 
-uint64_t ac_host_wall_ms(struct ac_host *host)
+const struct ac_time *ac_host_time(struct ac_host *host)
 {
-	if (host->wall_clock_ms != NULL) {
-		return host->wall_clock_ms();
-	}
 	uint64_t now_ms = rt_worker_now_ms(host->worker);
-	if (host->wall_ms == 0 || host->wall_asked_ms != now_ms) {
-		host->wall_asked_ms = now_ms;
-		host->wall_ms = rt_clock_wall_ms();
+	if (host->wall_clock_ms != NULL) {
+		host->time = ac_clocks_time(&host->clocks, host->wall_clock_ms(), now_ms);
+	} else if (host->time.wall_ms == 0 || host->time_asked_ms != now_ms) {
+		host->time_asked_ms = now_ms;
+		host->time = ac_clocks_time(&host->clocks, rt_clock_wall_ms(), now_ms);
 	}
-	return host->wall_ms;
+	return &host->time;
 }
 
 void ac_host_done(struct ac_host *host)
@@ -246,6 +245,12 @@ uint64_t ac_shard_append(
 		round->entries[shard->last_entry].next = entry;
 	}
 	shard->last_entry = entry;
+	if (head->timers.size > 0) {
+		shard->timers_offset = shard->tail;
+		if (host->planned != NULL) {
+			host->planned(shard, shard->tail, head);
+		}
+	}
 	return shard->tail;
 }
 
@@ -269,7 +274,9 @@ void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t o
 	if (shard->pending == NULL || shard->pending_count > shard->pending_mask) {
 		grow_pending(shard);
 	}
-	entity->pending++;
+	if (entity != NULL) {
+		entity->pending++;
+	}
 	shard->pending[(shard->pending_head + shard->pending_count++) & shard->pending_mask] =
 		(struct ac_pending){.offset = offset, .call = call, .entity = entity, .kind = kind};
 }
@@ -299,7 +306,8 @@ static void note_committed(struct ac_shard *shard)
 		if (item->offset > shard->committed) {
 			return;
 		}
-		if (item->kind == AC_PENDING_RECORD && item->offset > shard->noted) {
+		if (item->kind == AC_PENDING_RECORD && item->entity != NULL &&
+			item->offset > shard->noted) {
 			ac_unindexed_add(&shard->unindexed, item->offset, item->entity->hash);
 			shard->noted = item->offset;
 		}
@@ -314,6 +322,10 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 	while (shard->pending_count > 0 && shard->pending[shard->pending_head].offset <= upto) {
 		struct ac_pending item = take_pending(shard);
 		struct ac_entity *entity = item.entity;
+		if (entity == NULL) {
+			ac_answer(shard->host, item.call);
+			continue;
+		}
 		switch (item.kind) {
 		case AC_PENDING_RECORD:
 			if (!LIST_EMPTY(&shard->waiters)) {
@@ -341,7 +353,9 @@ static void drop_pending(struct ac_shard *shard, struct ac_calls *dropped, uint6
 {
 	while (shard->pending_count > 0) {
 		struct ac_pending item = take_pending(shard);
-		item.entity->pending--;
+		if (item.entity != NULL) {
+			item.entity->pending--;
+		}
 		if (item.kind == AC_PENDING_RECORD && item.offset <= kept_upto) {
 			ac_calls_drop(unknown, item.call, TROUPE__CODE__CODE_UNKNOWN);
 		} else { /* The first command of a repeat may have been written. */
@@ -408,6 +422,9 @@ void ac_shard_follow_record(struct ac_shard *shard, uint64_t offset, const struc
 	}
 	uint64_t entity = rt_hash(record->pid.data, record->pid.size);
 	ac_unindexed_add(&shard->unindexed, offset, entity);
+	if (record->timers.size > 0 && offset > shard->timers_offset) {
+		shard->timers_offset = offset;
+	}
 	if (record->command_id.size > 0) {
 		struct ac_key key = ac_key_of(entity, record->command_id);
 		ac_dedupe_add(&shard->dedupe, &key, offset);
@@ -433,5 +450,6 @@ void ac_shard_reset(struct ac_shard *shard)
 	shard->resets++;
 	shard->committed = 0;
 	shard->tail = 0;
+	shard->timers_offset = 0;
 	hand_back_all(shard, &dropped, "the shard's log was replaced here");
 }

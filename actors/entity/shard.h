@@ -18,6 +18,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/codec.h"
+#include "actors/entity/clocks.h"
 #include "actors/entity/dedupe.h"
 #include "actors/entity/unindexed.h"
 #include "actors/entity/versions.h"
@@ -28,6 +29,7 @@
 
 struct ac_entity;
 struct ac_shard;
+struct ac_timers;
 
 TAILQ_HEAD(ac_afters, ac_after);
 TAILQ_HEAD(ac_uses, ac_entity);
@@ -83,6 +85,8 @@ struct ac_host {
 	 * this returns to the worker. NULL, or returns NULL: there is none. */
 	const struct ps_snapshot *(*known)(
 		struct ac_host *host, const struct ac_shard *shard, struct rt_bytes pid);
+	/* A record with timers, borrowed, is in the open round. NULL: none fire. */
+	void (*planned)(struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
 	uint64_t (*wall_clock_ms)(void); /* of records; NULL: the system's */
 	void *owner;
 
@@ -96,11 +100,13 @@ struct ac_host {
 
 	struct ac_uses uses; /* every entity in memory, the one that was used last first */
 	struct ac_entities quarantined;
-	uint64_t memory;                 /* bytes */
-	uint64_t wall_ms, wall_asked_ms; /* the clock of records, and when it was read */
-	bool read_only;                  /* disk space is low */
-	char space[64];                  /* then: what is free and what commands need */
-	bool failed;                     /* a write failed: nothing is served any more */
+	uint64_t memory; /* bytes */
+	struct ac_clocks clocks;
+	struct ac_time time; /* wall_ms 0: to be worked out anew */
+	uint64_t time_asked_ms;
+	bool read_only; /* disk space is low */
+	char space[64]; /* then: what is free and what commands need */
+	bool failed;    /* a write failed: nothing is served any more */
 
 	struct ac_proxies proxies;
 	struct ac_counters count;
@@ -115,7 +121,7 @@ enum ac_pending_kind {
 struct ac_pending {
 	uint64_t offset;
 	struct ac_call *call;
-	struct ac_entity *entity;
+	struct ac_entity *entity; /* NULL: the record is the shard's own */
 	enum ac_pending_kind kind;
 };
 
@@ -124,10 +130,12 @@ struct ac_shard {
 	uint32_t index;
 	bool leading; /* serves; otherwise every call but a stale read is UNAVAILABLE */
 	uint64_t term;
-	uint32_t resets;    /* how often its log was replaced */
-	uint64_t tail;      /* last offset given to a record, while it leads */
-	uint64_t committed; /* last committed one, as far as it was told */
-	uint64_t noted;     /* while it leads: last record that `unindexed` was told of */
+	uint32_t resets;          /* how often its log was replaced */
+	uint64_t tail;            /* last offset given to a record, while it leads */
+	uint64_t committed;       /* last committed one, as far as it was told */
+	uint64_t noted;           /* while it leads: last record that `unindexed` was told of */
+	uint64_t timers_offset;   /* no later record that it wrote or followed has timers */
+	struct ac_timers *timers; /* for host->planned */
 
 	/* Records of the open round. */
 	struct ac_shard *touched_next;
@@ -149,7 +157,11 @@ struct ac_shard {
 RT_NODISCARD rt_err ac_host_read(struct ac_host *host, struct ps_job *job);
 void ac_host_init(struct ac_host *host);
 void ac_host_done(struct ac_host *host);
-uint64_t ac_host_wall_ms(struct ac_host *host); /* asked of the system once a millisecond */
+const struct ac_time *ac_host_time(struct ac_host *host); /* worked out once a millisecond */
+static inline uint64_t ac_host_wall_ms(struct ac_host *host)
+{
+	return ac_host_time(host)->wall_ms;
+}
 /* These calls (ac_call.next), with their hash and shard, come next: has the processor fetch what
  * they will touch. */
 void ac_host_expect(const struct ac_host *host, const struct ac_call *chain);

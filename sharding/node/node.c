@@ -274,6 +274,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.feed = i == 0 ? feed_frame : NULL,
 			.drain = node->place.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
+			.submit = node_submit,
 			.catalog = sh_catalog_refresh,
 			.arg = node};
 		RT_TRY(sh_region_open(&region, &node->regions[i], info));

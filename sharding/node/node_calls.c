@@ -136,6 +136,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_enter(node, call);
 	} else if (sh_node_is_find(call)) {
 		sh_node_answer_find(node, call);
+	} else if (sh_node_is_timers(call)) {
+		sh_node_answer_timers(node, call);
 	} else {
 		return false;
 	}

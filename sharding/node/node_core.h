@@ -164,6 +164,11 @@ void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterSt
 /* Answers the call with what sh_node_status says. */
 void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
 
+/* ---- node_timers.c ---- */
+bool sh_node_is_timers(const struct ac_call *call);
+/* Answers an admitted one, for AC_TIMERS_ALL. */
+void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
+
 /* ---- node_hash.c ---- */
 /* Answers with a number for the content of each replica, so that copies can be compared. Payload: a
  * HashRequest as JSON. Nothing beyond what is committed here is read. The answer is

@@ -98,6 +98,8 @@ static void add_worker(
 	sh_region_status(region, text);
 	pr_text_str(text, ",\"quarantined\":");
 	sh_region_quarantined(region, text);
+	pr_text_str(text, ",\"timers\":");
+	sh_region_timers(region, text);
 	pr_text_str(text, ",\"processes\":");
 	ac_processes_status(processes, text);
 	pr_text_str(text, "}");

@@ -31,6 +31,7 @@ static void greeting_welcome(const struct greeting *greeting)
 		.types = greeting->types,
 		.type_count = hello->n_types};
 	Troupe__Work__Welcome welcome = TROUPE__WORK__WELCOME__INIT;
+	welcome.timers = true;
 	welcome.session = options.id;
 	welcome.node = greeting->node->self.node;
 	rt_err err = ac_sessions_add(greeting->node->sessions, &options);

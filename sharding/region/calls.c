@@ -117,12 +117,26 @@ static void calls_find(struct sh_group *group, struct ac_call *call)
 	}
 }
 
+static void calls_timers(struct sh_group *group, struct ac_call *call)
+{
+	if (group->shard.timers != NULL) {
+		ac_timers_call(group->shard.timers, call);
+	} else {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			AC_TIMERS_TYPE " has the ids 0 to %u and " AC_TIMERS_ALL,
+			group->region->options.shard_count - 1);
+		sh_calls_answer(group->region, call);
+	}
+}
+
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
 		sh_ask_call(group->region, call);
 	} else if (sh_find_is_call(&call->in)) {
 		calls_find(group, call);
+	} else if (ac_timers_is_call(&call->in)) {
+		calls_timers(group, call);
 	} else {
 		ac_shard_call(&group->shard, call);
 	}
@@ -175,7 +189,8 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	} else if (sh_log_is_call(&call->in) && sh_log_take(group, call)) {
 		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
-		   group->serve.unread[0] == '\0' && !sh_find_is_call(&call->in)) {
+		   group->serve.unread[0] == '\0' && !sh_find_is_call(&call->in) &&
+		   !ac_timers_is_call(&call->in)) {
 		ac_shard_read(&group->shard, call);
 	} else if (group->serve.state == SH_SERVING && group->hand_over.to == 0) {
 		calls_serve(group, call);
@@ -196,6 +211,7 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 void sh_region_call(struct sh_region *region, struct ac_call *call)
 {
 	call->forwarded = false;
+	call->firing = NULL;
 	call->held_until_ms = 0;
 	sh_strangers_admit(region, call);
 }

@@ -94,6 +94,10 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	}
 	RT_TRY(sh_replica_open(&replica, &group->replica, info));
 	region->count++;
+	if (!sh_region_is_meta(region, shard)) {
+		group->shard.timers =
+			ac_timers_open(&group->shard, options->shard_count, &sh_time_port);
+	}
 	sh_replica_behind(
 		group->replica, group->serve.staged < sh_replica_raft(group->replica)->last);
 	if (sh_replica_removed(group->replica)) {
@@ -149,6 +153,7 @@ void sh_region_free(struct sh_region *region)
 	for (uint32_t i = 0; i < region->count; i++) {
 		sh_replica_close(region->groups[i].replica);
 		sh_snapshots_drop(&region->groups[i]);
+		ac_timers_free(region->groups[i].shard.timers);
 	}
 	sh_rounds_done(&region->rounds);
 	sh_outgoing_done(&region->outgoing);
@@ -211,7 +216,11 @@ void sh_region_cut_waits(struct sh_region *region)
 	region->host.proxies.closing = true;
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_stream_cut(&region->groups[i].shard, "the node is shutting down");
+		if (region->groups[i].shard.timers != NULL) {
+			ac_timers_close(region->groups[i].shard.timers);
+		}
 	}
+	sh_forwards_cut_waits(region);
 }
 
 void sh_region_drop(struct sh_region *region, const char *why)

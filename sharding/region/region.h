@@ -69,6 +69,8 @@ struct sh_region_options {
 	/* A newer table has come: packed and unpacked, borrowed. Only the region of worker 0 says
 	 * so. */
 	void (*table)(void *arg, const void *table, struct rt_bytes packed);
+	/* A call of a schedule, for any entity; its done runs once, on any thread. */
+	void (*submit)(void *arg, struct ac_call *call);
 	/* Reads the catalog; done runs once, on any thread. NULL: workers declare no types. */
 	void (*catalog)(void *arg, void (*done)(void *arg, bool sure), void *done_arg);
 	void *arg;
@@ -120,6 +122,8 @@ void sh_region_stop(struct sh_region *region);
 struct ac_host *sh_region_host(struct sh_region *region); /* counters: any thread */
 /* Entities that were quarantined, as a JSON array. */
 void sh_region_quarantined(struct sh_region *region, struct pr_text *out);
+/* How the timers of the shards that it leads stand, as a JSON object. */
+void sh_region_timers(const struct sh_region *region, struct pr_text *out);
 /* For status pages and the simulator's checks; NULL: not of this worker. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);

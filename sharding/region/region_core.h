@@ -12,6 +12,7 @@
 #include <sys/queue.h>
 
 #include "actors/entity/shard.h"
+#include "actors/timers/timers.h"
 #include "persistence/catchup.h"
 #include "persistence/reader.h"
 #include "proto/call_kinds.h"
@@ -89,6 +90,8 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
 /* The node can no longer be reached. */
 void sh_forwards_broken(struct sh_region *region, uint64_t node);
 void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms);
+/* The node stops, and does not wait for long polls for effects. */
+void sh_forwards_cut_waits(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);
 
@@ -199,6 +202,12 @@ void sh_serve_drop(struct sh_group *group, const char *why);
 void sh_serve_cannot_read(struct sh_group *group, const char *why);
 /* At the end of each turn: feeds hear of new commits. */
 void sh_serve_turn(struct sh_region *region);
+
+/* ---- region_time.c: the clocks of other nodes, and timers ---- */
+extern const struct ac_timers_port sh_time_port;
+void sh_time_link(struct sh_region *region, uint64_t node); /* it can be reached */
+void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body);
+void sh_time_tick(struct sh_region *region); /* once a second */
 
 /* ---- fills.c: known command ids, read for one shard after the other ---- */
 struct sh_fills {
@@ -375,7 +384,7 @@ void sh_ask_done(struct sh_region *region);
 
 /* One group of a worker: a shard, or the cluster's own. */
 struct sh_group {
-	struct ac_shard shard;
+	struct ac_shard shard; /* first */
 	struct sh_replica *replica;
 	struct sh_region *region;
 	bool starts_node;     /* region.c: the node waits until it has a leader */

@@ -65,6 +65,9 @@ void sh_region_frame(
 	case SH_FRAME_SNAPSHOTS:
 		sh_snapshots_frame(region, body);
 		return;
+	case SH_FRAME_CLOCK:
+		sh_time_frame(region, from, body);
+		return;
 	case SH_FRAME_FEED:
 	case SH_FRAME_PAGES:
 		if (region->options.feed != NULL) {
@@ -171,6 +174,7 @@ void sh_region_link(struct sh_region *region, uint64_t node, bool up)
 			region->options.feed(region->options.arg, node, (struct rt_bytes){0});
 		}
 		if (up) {
+			sh_time_link(region, node);
 			sh_outgoing_hurry(&region->outgoing);
 		}
 	}

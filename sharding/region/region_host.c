@@ -29,12 +29,21 @@ static void host_moved(struct ac_host *host, struct ac_call *call)
 {
 	/* Else a command that is accepted elsewhere might be answered with why it was not here. */
 	RT_ASSERT(call->out.code == 0 && call->out.error.size == 0 && call->out.payload.size == 0);
+	if (call->firing != NULL) { /* The next leader has the timer. */
+		call->out.code = TROUPE__CODE__CODE_UNAVAILABLE;
+		call->done(call);
+		return;
+	}
 	sh_calls_again((struct sh_region *)(void *)host, call);
 }
 
 static void host_answered(struct ac_host *host, struct ac_call *call)
 {
 	struct sh_region *region = (struct sh_region *)(void *)host;
+	if (call->firing != NULL) {
+		call->done(call);
+		return;
+	}
 	if (region->report.several && call->out.node == 0) {
 		call->out.node = region->options.node;
 	}
@@ -70,6 +79,7 @@ void sh_region_host_init(struct sh_region *region)
 	const struct sh_region_options *options = &region->options;
 	region->host = options->host;
 	region->host.answered = host_answered;
+	region->host.planned = ac_timers_note;
 	region->host.moved = host_moved;
 	region->host.confirm = host_confirm;
 	region->host.snapshot = options->wire == NULL ? NULL : sh_snapshots_send;

@@ -155,6 +155,8 @@ static void serve_begin(struct sh_group *group)
 	sh_report_soon(region);
 	if (sh_region_is_meta(region, group->shard.index)) {
 		sh_ask_lead(group);
+	} else {
+		ac_timers_lead(group->shard.timers);
 	}
 	if (serve_processes(group) != NULL) {
 		ac_processes_lead(serve_processes(group), group->shard.index, group->serve.staged);
@@ -191,12 +193,21 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 	sh_serve_prepare(group);
 }
 
+/* The timers go first: what entities answer as they leave finds none of them. */
+static void serve_drop_shard(struct ac_shard *shard, const char *why, uint64_t kept_upto)
+{
+	if (shard->timers != NULL) {
+		ac_timers_leave(shard->timers, why);
+	}
+	ac_shard_drop(shard, why, kept_upto);
+}
+
 static void serve_stop(struct sh_group *group, const char *why)
 {
 	struct ac_shard *shard = &group->shard;
 	if (group->serve.state == SH_SERVING) {
 		/* What was proposed may be committed yet; what waits in the open round will not. */
-		ac_shard_drop(shard, why, ac_shard_proposed(shard));
+		serve_drop_shard(shard, why, ac_shard_proposed(shard));
 		if (sh_region_is_meta(group->region, shard->index)) {
 			sh_ask_follow(group);
 		}
@@ -260,6 +271,9 @@ void sh_serve_committed(struct sh_group *group, uint64_t upto)
 		if (serve_processes(group) != NULL) {
 			ac_processes_committed(serve_processes(group), group->shard.index, upto);
 		}
+		if (group->shard.timers != NULL) {
+			ac_timers_committed(group->shard.timers, upto);
+		}
 		ac_shard_commit(&group->shard, upto);
 	} else {
 		ac_shard_committed(&group->shard, group->serve.staged);
@@ -302,7 +316,7 @@ void sh_serve_installed(struct sh_group *group, uint64_t last)
 void sh_serve_drop(struct sh_group *group, const char *why)
 {
 	group->serve.catchup.stopped = true;
-	ac_shard_drop(&group->shard, why, UINT64_MAX);
+	serve_drop_shard(&group->shard, why, UINT64_MAX);
 	group->serve.state = SH_ASLEEP;
 }
 

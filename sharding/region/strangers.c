@@ -11,7 +11,8 @@ static void strangers_ask(struct sh_region *region);
 static bool strangers_is_known(const struct sh_region *region, const struct ac_call *call)
 {
 	return ac_registry_known(region->host.codec.registry, call->in.type) != NULL ||
-	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in);
+	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
+	       ac_timers_is_call(&call->in);
 }
 
 /* Those whose type was published meanwhile go on, in their order. */

@@ -32,7 +32,8 @@ enum sh_frame_kind {
 	SH_FRAME_FEED,      /* troupe.Batch of ReadFeeds, for what the node has itself */
 	SH_FRAME_PAGES,     /* troupe.Answers to them */
 	SH_FRAME_CRASHES,   /* notes of crashes: last_words.h */
-	SH_FRAME_BULLETIN   /* how a node is: bulletins.h */
+	SH_FRAME_BULLETIN,  /* how a node is: bulletins.h */
+	SH_FRAME_CLOCK      /* its time: region_time.c */
 };
 
 #define SH_ANSWERS_KEPT 65536u

@@ -1,0 +1,189 @@
+/* What an operator asks (proto/timers.proto): read, brought into one spelling, and checked. */
+#include <ctype.h>
+#include <stdio.h>
+
+#include "actors/timers/timers_core.h"
+#include "proto/guard.h"
+#include "runtime/base/assert.h"
+
+#define LIMIT_USUAL 100u
+#define LIMIT_MAX   1000u
+#define TIMES_MAX   100u
+#define SHOWN       80u
+
+static const char *const verbs[AC_ASK_VERBS] = {"Timers", "Effects", "Schedules", "Clear", "Retry",
+	"Drop", "Add", "Pause", "Resume", "Run", "Remove"};
+
+enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in)
+{
+	for (int verb = 0; verb < AC_ASK_VERBS; verb++) {
+		uint32_t kind =
+			verb < AC_ASK_CLEAR ? TROUPE__KIND__KIND_QUERY : TROUPE__KIND__KIND_COMMAND;
+		if (in->kind == kind && rt_bytes_equal(in->name, rt_bytes_str(verbs[verb]))) {
+			return (enum ac_ask_verb)verb;
+		}
+	}
+	return AC_ASK_VERBS;
+}
+
+void *ac_ask_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
+{
+	struct rt_errinfo info = {0};
+	struct rt_bytes packed = {0};
+	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
+				   : pr_guard_check(descriptor, call->in.payload, &info);
+	void *message = err != RT_OK ? NULL
+				     : pr_guard_unpack(descriptor, NULL,
+					       call->in.json ? packed : call->in.payload);
+	rt_bytes_free(packed);
+	if (message == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
+			err != RT_OK ? info.text : "the payload cannot be read");
+	}
+	return message;
+}
+
+struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX])
+{
+	size_t size = strlen(ask->entity);
+	memcpy(at, ask->entity, size);
+	at[strcspn(ask->entity, "/")] = '|';
+	return rt_bytes_of(at, size);
+}
+
+bool ac_ask_covers(
+	const Troupe__Timers__Ask *ask, const struct ps_timer *effect, struct rt_arena *arena)
+{
+	uint8_t pid[PS_PID_MAX];
+	struct ps_timer read = *effect;
+	size_t size = strlen(ask->destination);
+	if (ask->entity[0] != '\0' && !rt_bytes_equal(effect->to, ac_ask_pid(ask, pid))) {
+		return false;
+	}
+	if (size > 0 && ac_queue_kind_of(effect->queue) != AC_OF_EFFECTS &&
+		ac_effect_read(effect->what, arena, &read, &(struct rt_errinfo){0}) != RT_OK) {
+		return false;
+	}
+	/* A host alone stands for all its ports. */
+	return size == 0 ||
+	       (read.queue.size >= size && memcmp(read.queue.data, ask->destination, size) == 0 &&
+		       (read.queue.size == size || read.queue.data[size] == ':'));
+}
+
+/* ---- checks ---- */
+/* In place. An empty text is protobuf-c's constant. */
+static void ask_tidy(char *text)
+{
+	size_t from = strspn(text, " \t\r\n"), size = strlen(text + from);
+	while (size > 0 && strchr(" \t\r\n", text[from + size - 1]) != NULL) {
+		size--;
+	}
+	for (size_t i = 0; text[i] != '\0' && i <= size; i++) {
+		text[i] = (char)(i < size ? tolower((uint8_t)text[from + i]) : 0);
+	}
+}
+
+static bool ask_refuse(
+	struct ac_call *call, const char *field, const char *expected, const char *found)
+{
+	struct rt_bytes shown = ac_timers_cut(rt_bytes_str(found), SHOWN);
+	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field %s: expected %s, found \"%.*s\"",
+		field, expected, (int)shown.size, found);
+	return false;
+}
+
+static bool ask_is_one_of(const char *text, const char *one, const char *other)
+{
+	return text[0] == '\0' || strcmp(text, one) == 0 || strcmp(text, other) == 0;
+}
+
+static bool ask_is_entity(const char *text)
+{
+	size_t size = strcspn(text, "/");
+	return text[size] == '/' && ac_type_name_is_good(rt_bytes_of(text, size)) &&
+	       ac_id_is_good(rt_bytes_str(text + size + 1));
+}
+
+/* The timers of outcomes have names of the node's. */
+static bool ask_is_name(enum ac_ask_verb verb, const char *name)
+{
+	return verb == AC_ASK_CLEAR && name[0] == '$' ? strlen(name) <= PS_TIMER_NAME_MAX
+						      : ac_timer_name_is_good(rt_bytes_str(name));
+}
+
+static bool ask_check_texts(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timers__Ask *ask)
+{
+	bool needs_entity = verb == AC_ASK_CLEAR || verb == AC_ASK_ADD;
+	bool needs_name = verb == AC_ASK_CLEAR || verb >= AC_ASK_ADD;
+	if ((needs_entity || ask->entity[0] != '\0') && !ask_is_entity(ask->entity)) {
+		return ask_refuse(call, "entity", "TYPE/ID", ask->entity);
+	}
+	if ((needs_name || ask->name[0] != '\0') && !ask_is_name(verb, ask->name)) {
+		return ask_refuse(call, "name", AC_TIMER_NAME_NEEDS, ask->name);
+	}
+	if (ask->key[0] != '\0' && (strlen(ask->key) != AC_EFFECT_KEY ||
+					   strspn(ask->key, "0123456789abcdef") != AC_EFFECT_KEY)) {
+		return ask_refuse(call, "key", "32 hex digits", ask->key);
+	}
+	if (strlen(ask->destination) > PS_QUEUE_MAX || strpbrk(ask->destination, "/ ") != NULL) {
+		return ask_refuse(call, "destination", "HOST or HOST:PORT", ask->destination);
+	}
+	if (strlen(ask->after) > PS_TIMER_NAME_MAX) {
+		return ask_refuse(call, "after", "`next` of this listing", ask->after);
+	}
+	if (!ask_is_one_of(ask->state, "waiting", "parked")) {
+		return ask_refuse(call, "state", "waiting or parked", ask->state);
+	}
+	return ask_is_one_of(ask->missed, "once", "skip") ||
+	       ask_refuse(call, "missed", "once or skip", ask->missed);
+}
+
+static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timers__Ask *ask)
+{
+	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
+	int which = (ask->key[0] != '\0') + (ask->destination[0] != '\0') + (ask->all != 0);
+	if (ask->limit > LIMIT_MAX) {
+		ac_call_fail(
+			call, bad, "field limit: is %u, and %u at most", ask->limit, LIMIT_MAX);
+	} else if (ask->times > TIMES_MAX) {
+		ac_call_fail(
+			call, bad, "field times: is %u, and %u at most", ask->times, TIMES_MAX);
+	} else if ((verb == AC_ASK_RETRY || verb == AC_ASK_DROP) && which != 1) {
+		ac_call_fail(call, bad, "needs one of the fields key, destination and all");
+	} else {
+		return ask_check_texts(call, verb, ask);
+	}
+	return false;
+}
+
+Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_reach *out_reach)
+{
+	enum ac_ask_verb verb = ac_ask_verb_of(&call->in);
+	if (verb == AC_ASK_VERBS) {
+		struct rt_bytes name = ac_timers_cut(call->in.name, SHOWN);
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			AC_TIMERS_TYPE " has no %s \"%.*s\"",
+			call->in.kind == TROUPE__KIND__KIND_COMMAND ? "command" : "query",
+			(int)name.size, name.size > 0 ? (const char *)name.data : "");
+		return NULL;
+	}
+	Troupe__Timers__Ask *ask = ac_ask_unpack(call, &troupe__timers__ask__descriptor);
+	if (ask == NULL) {
+		return NULL;
+	}
+	char *const words[] = {ask->key, ask->destination, ask->state, ask->missed};
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+		ask_tidy(words[i]);
+	}
+	if (!ask_check(call, verb, ask)) {
+		troupe__timers__ask__free_unpacked(ask, NULL);
+		return NULL;
+	}
+	ask->limit = ask->limit != 0 ? ask->limit : LIMIT_USUAL;
+	ask->times = ask->times != 0 ? ask->times : 1;
+	bool of_entity = verb == AC_ASK_CLEAR || (verb <= AC_ASK_EFFECTS && ask->entity[0] != '\0');
+	*out_reach = verb == AC_ASK_SCHEDULES || verb >= AC_ASK_ADD ? AC_REACH_SCHEDULES
+		     : of_entity                                    ? AC_REACH_ENTITY
+								    : AC_REACH_ALL;
+	return ask;
+}

@@ -1,0 +1,357 @@
+/* Effects that are due are lent to nodes that make requests, and what these report is written. Who
+ * has which is in memory only: a new leader hands all out again. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/declared.h"
+#include "actors/entity/reply.h"
+#include "actors/timers/timers_core.h"
+#include "proto/field.h"
+#include "proto/guard.h"
+#include "proto/packed.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+
+#define WAIT_MAX_MS  30000u
+#define LENT_MS      10000u
+#define SERVED_MS    5000u /* between two polls of a taker */
+#define TAKERS_MAX   256u
+#define TASKS_MAX    256u
+#define TASKS_BYTES  (256u * 1024u)
+#define TRIES_MAX    256u  /* of a report */
+#define PAUSE_MS     1000u /* doubles */
+#define PAUSE_MAX_MS 600000u
+
+enum {
+	TASKS_TASK = 1,
+	TASKS_SHARDS
+};
+enum {
+	TASK_TICKET = 1,
+	TASK_KEY,
+	TASK_ENTITY,
+	TASK_DESTINATION,
+	TASK_EFFECT,
+	TASK_TRIES,
+	TASK_LEFT,
+	TASK_TRACE
+};
+
+/* A Take that waits. */
+struct ac_taker {
+	LIST_ENTRY(ac_taker) place;
+	struct ac_call *call;
+	uint64_t id, until_ms;
+	uint32_t most;
+};
+
+Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_arena *arena)
+{
+	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, arena};
+	return pr_guard_unpack(&troupe__work__effect__descriptor, &allocator, effect->what);
+}
+
+bool ac_desk_is_served(const struct ac_timers *timers)
+{
+	return !LIST_EMPTY(&timers->takers) ||
+	       (timers->taken_ms != 0 && ac_timers_now_ms(timers) < timers->taken_ms + SERVED_MS);
+}
+
+/* ---- out ---- */
+static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer, uint64_t time_ms,
+	struct pr_text *out)
+{
+	struct rt_arena *arena = &ac_timers_host(timers)->codec.arena;
+	const struct ps_timer effect = ac_timer_open(timer);
+	const Troupe__Work__Effect *request = ac_desk_request(&effect, arena);
+	uint64_t end_ms = effect.since_ms + (request != NULL ? request->within_ms : 0);
+	uint64_t left_ms = end_ms > time_ms ? end_ms - time_ms : 0;
+	struct rt_bytes entity = rt_bytes_str(ac_timers_entity(effect.to, arena));
+	pr_text_item(out, TASKS_TASK,
+		pr_number_size(timer->due.ticket) + pr_bytes_size(effect.name) +
+			pr_bytes_size(entity) + pr_bytes_size(effect.queue) +
+			pr_bytes_size(effect.what) + pr_number_size(effect.tries) +
+			pr_number_size(left_ms) + pr_bytes_size(effect.traceparent));
+	pr_text_varint(out, TASK_TICKET, timer->due.ticket);
+	pr_text_bytes(out, TASK_KEY, effect.name);
+	pr_text_bytes(out, TASK_ENTITY, entity);
+	pr_text_bytes(out, TASK_DESTINATION, effect.queue);
+	pr_text_bytes(out, TASK_EFFECT, effect.what);
+	pr_text_varint(out, TASK_TRIES, effect.tries);
+	pr_text_varint(out, TASK_LEFT, left_ms);
+	pr_text_bytes(out, TASK_TRACE, effect.traceparent);
+	rt_arena_reset(arena);
+}
+
+/* One of each destination in turn. */
+static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, uint64_t time_ms,
+	struct pr_text *out)
+{
+	uint32_t count = 0;
+	for (uint32_t before = UINT32_MAX; before != count;) {
+		struct ac_queue *queue;
+		before = count;
+		TAILQ_FOREACH (queue, &timers->held.queues, place) {
+			if (queue->kind != AC_OF_EFFECTS || queue->count == 0 ||
+				queue->away >= taker->most ||
+				ac_queue_first(queue)->at_ms > time_ms) {
+				continue;
+			}
+			if (count++ == TASKS_MAX || out->size >= TASKS_BYTES) {
+				return;
+			}
+			struct ac_timer *timer = ac_held_take(&timers->held, queue);
+			timer->taker = taker->id;
+			timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
+			desk_put_task(timers, timer, time_ms, out);
+		}
+	}
+}
+
+/* Clears the text. */
+static void desk_end_poll(struct ac_timers *timers, struct ac_taker *taker, struct pr_text *tasks)
+{
+	struct ac_call *call = taker->call;
+	LIST_REMOVE(taker, place);
+	free(taker);
+	timers->taken_ms = ac_timers_now_ms(timers);
+	pr_text_varint(tasks, TASKS_SHARDS, timers->shard_count);
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_reply_put(call, &troupe__timers__tasks__descriptor,
+		rt_bytes_of(tasks->data, tasks->size), NULL);
+	pr_text_clear(tasks);
+	ac_answer(ac_timers_host(timers), call);
+}
+
+uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms)
+{
+	uint64_t now_ms = ac_timers_now_ms(timers), next_ms = UINT64_MAX;
+	for (struct ac_timer *timer = LIST_FIRST(&timers->held.lent), *next; timer != NULL;
+		timer = next) {
+		next = LIST_NEXT(timer, lent);
+		if (timer->at_ms <= now_ms) {
+			ac_held_return(timer, timer->due.ms);
+		}
+	}
+	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
+		taker = next) {
+		struct pr_text tasks = {0};
+		next = LIST_NEXT(taker, place);
+		desk_lend(timers, taker, time_ms, &tasks);
+		if (tasks.size > 0 || taker->until_ms <= now_ms) {
+			desk_end_poll(timers, taker, &tasks);
+		} else if (taker->until_ms < next_ms) {
+			next_ms = taker->until_ms;
+		}
+	}
+	const struct ac_timer *timer;
+	LIST_FOREACH (timer, &timers->held.lent, lent) {
+		next_ms = timer->at_ms < next_ms ? timer->at_ms : next_ms;
+	}
+	return next_ms == UINT64_MAX ? next_ms : next_ms - now_ms;
+}
+
+static int desk_compare_tickets(const void *left, const void *right)
+{
+	const uint64_t *a = left, *b = right;
+	return (*a > *b) - (*a < *b);
+}
+
+/* What the taker does not name was lent in an answer that it never got. */
+static void desk_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
+{
+	if (take->n_holds > 1) {
+		qsort(take->holds, take->n_holds, sizeof(*take->holds), desk_compare_tickets);
+	}
+	for (struct ac_timer *timer = LIST_FIRST(&timers->held.lent), *next; timer != NULL;
+		timer = next) {
+		next = LIST_NEXT(timer, lent);
+		if (timer->taker != take->taker) {
+			continue;
+		}
+		timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
+		if (take->n_holds == 0 ||
+			bsearch(&timer->due.ticket, take->holds, take->n_holds,
+				sizeof(*take->holds), desk_compare_tickets) == NULL) {
+			ac_held_return(timer, timer->due.ms);
+		}
+	}
+}
+
+/* False: the call has failed. */
+static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Take *take)
+{
+	uint64_t now_ms = ac_timers_now_ms(timers);
+	uint32_t others = 0;
+	if (take->taker == 0 || take->wait_ms > WAIT_MAX_MS) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"a Take needs a taker, and waits %u ms at most", WAIT_MAX_MS);
+		return false;
+	}
+	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
+		taker = next) {
+		next = LIST_NEXT(taker, place);
+		others += taker->id != take->taker;
+		if (taker->id == take->taker) {
+			desk_end_poll(timers, taker, &(struct pr_text){0});
+		}
+	}
+	if (timers->closing || others >= TAKERS_MAX) {
+		call->out.retry_after_ms = 1000;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+			timers->closing ? "the node is shutting down" : "too many takers wait");
+		return false;
+	}
+	desk_renew(timers, take);
+	struct ac_taker *taker = RT_MUST(malloc(sizeof(*taker)));
+	*taker = (struct ac_taker){.call = call,
+		.id = take->taker,
+		.until_ms = now_ms + take->wait_ms,
+		.most = take->most};
+	if (call->deadline_ms != 0 && call->deadline_ms < taker->until_ms) {
+		taker->until_ms = call->deadline_ms;
+	}
+	LIST_INSERT_HEAD(&timers->takers, taker, place);
+	ac_timers_soon(timers);
+	return true;
+}
+
+void ac_desk_take(struct ac_timers *timers, struct ac_call *call)
+{
+	struct ac_host *host = ac_timers_host(timers);
+	void *take = ac_payload_read(&host->codec, call, &troupe__timers__take__descriptor);
+	bool waits = take != NULL && desk_admit(timers, call, take);
+	rt_arena_reset(&host->codec.arena);
+	if (!waits) {
+		ac_answer(host, call);
+	}
+}
+
+void ac_desk_end(struct ac_timers *timers, const char *why)
+{
+	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
+		taker = next) {
+		next = LIST_NEXT(taker, place);
+		if (why == NULL) {
+			desk_end_poll(timers, taker, &(struct pr_text){0});
+			continue;
+		}
+		LIST_REMOVE(taker, place);
+		ac_hand_back(
+			ac_timers_host(timers), taker->call, TROUPE__CODE__CODE_UNAVAILABLE, why);
+		free(taker);
+	}
+}
+
+/* ---- back ---- */
+void ac_desk_conclude(struct ac_timers *timers, const struct ps_timer *effect,
+	const struct ps_timer *becomes, const struct ac_outcome *outcome)
+{
+	struct ac_host *host = ac_timers_host(timers);
+	struct ps_timer list[2] = {*becomes};
+	struct rt_bytes type, id;
+	char name[PS_TIMER_NAME_MAX + 1];
+	if (effect->command.size > 0) {
+		ac_pid_split(effect->to, &type, &id);
+		/* An effect that is sent again may have its second outcome before the first is told. */
+		snprintf(name, sizeof(name), "$%.*s.%" PRIu64, (int)effect->name.size,
+			(const char *)effect->name.data, timers->shard->tail + 1);
+		list[1] = (struct ps_timer){.name = rt_bytes_str(name),
+			.pid = effect->to,
+			.due_ms = ac_timers_due_now(timers),
+			.command = effect->command,
+			.payload = ac_outcome_payload(ac_registry_known(host->codec.registry, type),
+				effect, outcome, &host->codec.arena),
+			.json = effect->json,
+			.by = effect->by};
+	}
+	ac_timers_write(timers, list, 1 + (effect->command.size > 0));
+}
+
+/* Chance keeps effects that failed together from coming back together. */
+static uint64_t desk_pause_ms(const struct ps_timer *effect, uint64_t asked_ms)
+{
+	uint64_t pause_ms = (uint64_t)PAUSE_MS << (effect->tries <= 10 ? effect->tries - 1 : 10);
+	pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
+	pause_ms -= rt_hash_mix(rt_hash(effect->name.data, effect->name.size) + effect->tries) %
+		    (pause_ms / 4);
+	return pause_ms > asked_ms         ? pause_ms
+	       : asked_ms < AC_TIME_MAX_MS ? asked_ms
+					   : AC_TIME_MAX_MS;
+}
+
+/* True: it is to be tried again, and has the time of that. */
+static bool desk_goes_on(
+	struct ac_timers *timers, struct ps_timer *effect, const Troupe__Timers__Try *try)
+{
+	struct ac_host *host = ac_timers_host(timers);
+	const Troupe__Work__Effect *request = ac_desk_request(effect, &host->codec.arena);
+	if (try->verdict != TROUPE__TIMERS__VERDICT__VERDICT_AGAIN || request == NULL ||
+		(request->tries != 0 && effect->tries >= request->tries)) {
+		return false;
+	}
+	effect->due_ms = ac_host_wall_ms(host) + desk_pause_ms(effect, try->retry_after_ms);
+	return effect->due_ms <= effect->since_ms + request->within_ms;
+}
+
+static void desk_write_try(
+	struct ac_timers *timers, const struct ac_timer *timer, const Troupe__Timers__Try *try)
+{
+	const struct ps_timer effect = ac_timer_open(timer);
+	struct ps_timer becomes = effect;
+	bool untried = try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED;
+	struct rt_bytes said = ac_timers_cut(rt_bytes_str(try->error), AC_SAID_MAX);
+	struct rt_bytes before = ac_timers_cut(effect.error, untried ? AC_SAID_MAX : 0);
+	char error[2 * AC_SAID_MAX + 16];
+	snprintf(error, sizeof(error), "%.*s%s%.*s", (int)said.size, (const char *)said.data,
+		before.size > 0 ? "; before that: " : "", (int)before.size,
+		before.size > 0 ? (const char *)before.data : "");
+	becomes.tries += !untried;
+	becomes.error = rt_bytes_str(error);
+	const struct ac_outcome outcome = {
+		.ok = try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_DONE,
+		.status = try->status,
+		.tries = becomes.tries,
+		.body = ac_timers_cut(rt_bytes_str(try->body), AC_ANSWER_BODY_MAX),
+		.error = becomes.error};
+	if (desk_goes_on(timers, &becomes, try)) {
+		ac_timers_write(timers, &becomes, 1);
+		return;
+	}
+	becomes.queue = rt_bytes_str(AC_QUEUE_PARKED);
+	becomes.due_ms = ac_host_wall_ms(ac_timers_host(timers));
+	if (outcome.ok) {
+		becomes = (struct ps_timer){.name = effect.name, .pid = effect.pid};
+	}
+	ac_desk_conclude(timers, &effect, &becomes, &outcome);
+}
+
+static void desk_take_report(struct ac_timers *timers, const Troupe__Timers__Report *report)
+{
+	for (size_t i = 0; i < report->n_tries; i++) {
+		const struct ac_timer *timer = LIST_FIRST(&timers->held.lent);
+		while (timer != NULL && timer->due.ticket != report->tries[i]->ticket) {
+			timer = LIST_NEXT(timer, lent);
+		}
+		if (timer != NULL) {
+			desk_write_try(timers, timer, report->tries[i]);
+		}
+	}
+}
+
+void ac_desk_report(struct ac_timers *timers, struct ac_call *call)
+{
+	Troupe__Timers__Report *report = ac_ask_unpack(call, &troupe__timers__report__descriptor);
+	if (report != NULL && report->n_tries > TRIES_MAX) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "field tries: has %zu, at most %u",
+			report->n_tries, TRIES_MAX);
+	} else if (report != NULL && ac_timers_may_write(timers, call)) {
+		desk_take_report(timers, report);
+		troupe__timers__report__free_unpacked(report, NULL);
+		call->out.code = TROUPE__CODE__CODE_OK;
+		ac_timers_answer_later(timers, call);
+		return;
+	}
+	troupe__timers__report__free_unpacked(report, NULL);
+	ac_answer(ac_timers_host(timers), call);
+}

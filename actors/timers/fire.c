@@ -1,0 +1,166 @@
+/* A timer that is due becomes a command of its entity. The entity writes the end of the timer with
+ * its decision, or sees that the timer is over (decide.c): so nothing here has to be done only once. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/declared.h"
+#include "actors/timers/timers_core.h"
+#include "actors/work/sessions.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/log.h"
+
+#define AGAIN_MS      50u /* doubles */
+#define AGAIN_MAX_MS  10000u
+#define FAILING_MAX   256u /* of a shard in memory */
+#define FAILURES_SAID 6u   /* about 3 s */
+#define CALL_MS       30000u
+
+struct firing {
+	struct ac_call call; /* first */
+	struct ac_firing firing;
+	struct ac_timers *timers;
+	struct ac_timer *timer;
+	char id[PR_COMMAND_ID_MAX];
+};
+
+/* Too many fail to keep them all: this one is read again after a while, with all behind it. */
+static void fire_put_off(struct ac_timers *timers, struct ac_timer *timer, uint64_t time_ms)
+{
+	struct ac_queue *queue = timer->queue;
+	if (queue->again.ms == UINT64_MAX) {
+		uint32_t rest_ms =
+			time_ms > queue->again_ms + AGAIN_MAX_MS ? 0 : 2 * queue->rest_ms;
+		queue->rest_ms = rest_ms == 0             ? AGAIN_MS
+				 : rest_ms < AGAIN_MAX_MS ? rest_ms
+							  : AGAIN_MAX_MS;
+		queue->again_ms = time_ms + queue->rest_ms;
+	}
+	queue->again = ps_due_before(timer->due, queue->again) ? timer->due : queue->again;
+	ac_held_remove(&timers->held, timer);
+}
+
+static void fire_say_why(
+	struct ac_timers *timers, const struct ac_timer *timer, struct rt_bytes why)
+{
+	struct rt_bytes type, id;
+	char text[PS_PID_MAX + PS_TIMER_NAME_MAX + AC_SAID_MAX + 16];
+	ac_pid_split(timer->pid, &type, &id);
+	if (timer->queue->kind == AC_OF_SCHEDULES) {
+		snprintf(text, sizeof(text), "schedule %.*s: %.*s", (int)timer->name.size,
+			(const char *)timer->name.data, (int)why.size, (const char *)why.data);
+	} else {
+		snprintf(text, sizeof(text), "%.*s/%.*s %.*s: %.*s", (int)type.size,
+			(const char *)type.data, (int)id.size, (const char *)id.data,
+			(int)timer->name.size, (const char *)timer->name.data, (int)why.size,
+			(const char *)why.data);
+	}
+	size_t size = ac_timers_cut(rt_bytes_str(text), AC_SAID_MAX).size;
+	memcpy(timers->error, text, size);
+	timers->error[size] = '\0';
+	if (timer->failures == FAILURES_SAID && ac_timers_may_warn(timers)) {
+		rt_log(RT_LOG_WARN, "timers", "tried again and again: %s", timers->error);
+	}
+}
+
+void ac_fire_failed(struct ac_timers *timers, struct ac_timer *timer, struct rt_bytes why)
+{
+	uint64_t time_ms = ac_host_time(ac_timers_host(timers))->earliest_ms;
+	if (timer->error == NULL && timers->held.failing >= FAILING_MAX && !timer->young) {
+		fire_put_off(timers, timer, time_ms);
+		return;
+	}
+	why = why.size > 0 ? ac_timers_cut(why, AC_SAID_MAX) : rt_bytes_str("no reason is given");
+	timers->held.failing += timer->error == NULL;
+	free(timer->error);
+	timer->error = RT_MUST(strndup((const char *)why.data, why.size));
+	uint32_t wait_ms = AGAIN_MS << (timer->failures < 8 ? timer->failures : 8);
+	timer->failures++;
+	fire_say_why(timers, timer, why);
+	if (timers->held.failing > FAILING_MAX && !timer->young) {
+		fire_put_off(timers, timer, time_ms);
+		return;
+	}
+	time_ms += wait_ms < AGAIN_MAX_MS ? wait_ms : AGAIN_MAX_MS;
+	ac_held_return(timer, time_ms > timer->due.ms ? time_ms : timer->due.ms);
+}
+
+bool ac_fire_is_back(struct ac_timers *timers, struct ac_timer *timer)
+{
+	ac_timers_soon(timers);
+	timer->firing = NULL;
+	if (timer->state != AC_TIMER_REPLACED) {
+		return true;
+	}
+	free(timer);
+	return false;
+}
+
+static void fire_answered(struct ac_call *call)
+{
+	struct firing *firing = (struct firing *)call;
+	struct ac_timers *timers = firing->timers;
+	timers->firings--;
+	timers->fired += call->out.code == TROUPE__CODE__CODE_OK ||
+			 call->out.code == TROUPE__CODE__CODE_REFUSED;
+	if (ac_fire_is_back(timers, firing->timer)) {
+		ac_fire_failed(timers, firing->timer, call->out.error);
+	}
+	ac_call_clear(call);
+	free(firing);
+}
+
+static bool fire_saw_worker(void *arg, const struct ac_type *type)
+{
+	(void)type;
+	*(bool *)arg = true;
+	return false;
+}
+
+/* A call would wait seconds for a worker, and keep the timers of other types waiting. */
+static bool fire_is_served(const struct ac_host *host, struct rt_bytes name)
+{
+	const struct ac_type *type = ac_registry_known(host->codec.registry, name);
+	bool served = type != NULL && ac_type_declaration(type) == NULL;
+	if (type != NULL && !served) {
+		(void)ac_sessions_choose(host->proxies.sessions, name, fire_saw_worker, &served);
+	}
+	return served;
+}
+
+void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer)
+{
+	const struct ps_timer set = ac_timer_open(timer);
+	struct rt_bytes type, id;
+	ac_pid_split(timer->pid, &type, &id);
+	if (!fire_is_served(ac_timers_host(timers), type)) {
+		char why[PS_PID_MAX + 40];
+		snprintf(why, sizeof(why), "no module or worker serves %.*s", (int)type.size,
+			(const char *)type.data);
+		ac_fire_failed(timers, timer, rt_bytes_str(why));
+		return;
+	}
+	struct firing *firing = RT_MUST(malloc(sizeof(*firing)));
+	*firing = (struct firing){.firing.name = timer->name, .timers = timers, .timer = timer};
+	int size = snprintf(firing->id, sizeof(firing->id),
+		"timer:%" PRIu32 ":%" PRIu64 ":%" PRIu64, timers->shard->index,
+		ps_ticket_offset(timer->due.ticket), timer->due.ticket % PS_TIMERS_MAX);
+	firing->call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_COMMAND,
+						.type = type,
+						.id = id,
+						.name = set.command,
+						.payload = set.payload,
+						.json = set.json,
+						.command_id = rt_bytes_of(firing->id, (size_t)size),
+						.by = set.by,
+						.settled = true,
+						.trace.maker = PR_TRACE_NODE},
+		.deadline_ms = ac_timers_now_ms(timers) + CALL_MS,
+		.done = fire_answered,
+		.firing = &firing->firing,
+		.hash = rt_hash(timer->pid.data, timer->pid.size),
+		.shard = timers->shard->index};
+	timer->firing = &firing->firing;
+	timers->firings++;
+	ac_shard_call(timers->shard, &firing->call);
+}

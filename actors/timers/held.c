@@ -1,0 +1,318 @@
+#include "actors/timers/held.h"
+
+#include "runtime/base/array.h"
+#include "runtime/base/hash.h"
+
+#define BUCKETS_LEAST 16u
+
+enum ac_queue_kind ac_queue_kind_of(struct rt_bytes name)
+{
+	return name.size == 0                                           ? AC_OF_TIMERS
+	       : name.data[0] != '$'                                    ? AC_OF_EFFECTS
+	       : rt_bytes_equal(name, rt_bytes_str(AC_QUEUE_SCHEDULES)) ? AC_OF_SCHEDULES
+									: AC_OF_RESTING;
+}
+
+static uint64_t held_hash(struct rt_bytes pid, struct rt_bytes name)
+{
+	return rt_hash_mix(rt_hash(pid.data, pid.size)) + rt_hash(name.data, name.size);
+}
+
+struct ac_timer *ac_timer_new(const struct ps_timer_row *row)
+{
+	const struct rt_bytes pid = row->timer.pid, name = row->timer.name;
+	struct ac_timer *timer = RT_MUST(malloc(sizeof(*timer) + pid.size + row->packed.size));
+	uint8_t *packed = timer->bytes + pid.size;
+	*timer = (struct ac_timer){.due = {row->timer.due_ms, row->ticket},
+		.hash = held_hash(pid, name),
+		.at_ms = row->timer.due_ms,
+		.pid = rt_bytes_of(timer->bytes, pid.size),
+		.name = rt_bytes_of(packed + (name.data - row->packed.data), name.size),
+		.packed = rt_bytes_of(packed, row->packed.size)};
+	memcpy(timer->bytes, pid.data, pid.size);
+	memcpy(packed, row->packed.data, row->packed.size);
+	return timer;
+}
+
+struct ps_timer ac_timer_open(const struct ac_timer *timer)
+{
+	struct ps_timer open;
+	bool good = ps_timer_decode(timer->packed, &open);
+	RT_ASSERT(good);
+	open.pid = timer->pid;
+	return open;
+}
+
+/* ---- a queue's heap ---- */
+static bool heap_before(const struct ac_timer *a, const struct ac_timer *b)
+{
+	return ps_due_before(
+		(struct ps_due){a->at_ms, a->due.ticket}, (struct ps_due){b->at_ms, b->due.ticket});
+}
+
+/* Puts the timer where it belongs, from a free place. */
+static void heap_settle(struct ac_queue *queue, uint32_t at, struct ac_timer *timer)
+{
+	struct ac_timer **heap = queue->heap;
+	for (; at > 0 && heap_before(timer, heap[(at - 1) / 2]); at = (at - 1) / 2) {
+		heap[at] = heap[(at - 1) / 2];
+		heap[at]->index = at;
+	}
+	for (uint32_t child; (child = 2 * at + 1) < queue->count; at = child) {
+		child += child + 1 < queue->count && heap_before(heap[child + 1], heap[child]);
+		if (!heap_before(heap[child], timer)) {
+			break;
+		}
+		heap[at] = heap[child];
+		heap[at]->index = at;
+	}
+	heap[at] = timer;
+	timer->index = at;
+}
+
+static void heap_add(struct ac_queue *queue, struct ac_timer *timer)
+{
+	RT_ARRAY_GROW(queue->heap, queue->cap, queue->count + 1);
+	timer->queue = queue;
+	timer->state = AC_TIMER_WAITS;
+	heap_settle(queue, queue->count++, timer);
+}
+
+static void heap_remove(struct ac_queue *queue, const struct ac_timer *timer)
+{
+	RT_ASSERT(queue->heap[timer->index] == timer);
+	if (timer->index < --queue->count) {
+		heap_settle(queue, timer->index, queue->heap[queue->count]);
+	}
+}
+
+struct ac_timer *ac_held_take(struct ac_held *held, struct ac_queue *queue)
+{
+	struct ac_timer *timer = queue->heap[0];
+	heap_remove(queue, timer);
+	timer->state = AC_TIMER_AWAY;
+	queue->away++;
+	if (queue->kind == AC_OF_EFFECTS) {
+		LIST_INSERT_HEAD(&held->lent, timer, lent);
+	}
+	return timer;
+}
+
+static void held_end_away(struct ac_timer *timer)
+{
+	timer->queue->away--;
+	if (timer->queue->kind == AC_OF_EFFECTS) {
+		LIST_REMOVE(timer, lent);
+	}
+}
+
+void ac_held_return(struct ac_timer *timer, uint64_t at_ms)
+{
+	RT_ASSERT(timer->state == AC_TIMER_AWAY && timer->firing == NULL);
+	held_end_away(timer);
+	timer->at_ms = at_ms;
+	heap_add(timer->queue, timer);
+}
+
+/* ---- queues ---- */
+struct ac_queue *ac_held_queue(struct ac_held *held, struct rt_bytes name)
+{
+	struct ac_queue *queue;
+	TAILQ_FOREACH (queue, &held->queues, place) {
+		if (rt_bytes_equal(queue->name, name)) {
+			return queue;
+		}
+	}
+	queue = RT_MUST(malloc(sizeof(*queue) + name.size));
+	*queue = (struct ac_queue){.kind = ac_queue_kind_of(name),
+		.front = AC_NOWHERE,
+		.again = AC_NOWHERE,
+		.name = rt_bytes_of(queue->bytes, name.size)};
+	if (name.size > 0) {
+		memcpy(queue->bytes, name.data, name.size);
+	}
+	TAILQ_INSERT_TAIL(&held->queues, queue, place);
+	return queue;
+}
+
+void ac_held_tidy(struct ac_held *held, struct ac_queue *queue)
+{
+	if (queue->count > 0) {
+		return;
+	}
+	free(queue->heap);
+	queue->heap = NULL;
+	queue->cap = 0;
+	if (queue->away == 0 && queue->front.ms == UINT64_MAX && queue->again.ms == UINT64_MAX) {
+		TAILQ_REMOVE(&held->queues, queue, place);
+		free(queue);
+	}
+}
+
+/* ---- by name ---- */
+static void held_resize(struct ac_held *held, uint32_t size)
+{
+	struct ac_timer **buckets = RT_MUST(calloc(size, sizeof(struct ac_timer *)));
+	for (uint32_t i = 0; held->buckets != NULL && i <= held->mask; i++) {
+		for (struct ac_timer *timer = held->buckets[i], *next; timer != NULL;
+			timer = next) {
+			next = timer->next;
+			timer->next = buckets[timer->hash & (size - 1)];
+			buckets[timer->hash & (size - 1)] = timer;
+		}
+	}
+	free(held->buckets);
+	held->buckets = buckets;
+	held->mask = size - 1;
+}
+
+static struct ac_timer *held_lookup(
+	const struct ac_held *held, uint64_t hash, struct rt_bytes pid, struct rt_bytes name)
+{
+	struct ac_timer *timer = held->buckets == NULL ? NULL : held->buckets[hash & held->mask];
+	while (timer != NULL && (timer->hash != hash || !rt_bytes_equal(timer->name, name) ||
+					!rt_bytes_equal(timer->pid, pid))) {
+		timer = timer->next;
+	}
+	return timer;
+}
+
+struct ac_timer *ac_held_find(const struct ac_held *held, struct rt_bytes pid, struct rt_bytes name)
+{
+	return held_lookup(held, held_hash(pid, name), pid, name);
+}
+
+static void held_link(struct ac_held *held, struct ac_timer *timer)
+{
+	if (held->buckets == NULL || held->count > held->mask) {
+		held_resize(held, held->buckets == NULL ? BUCKETS_LEAST : 2 * (held->mask + 1));
+	}
+	timer->next = held->buckets[timer->hash & held->mask];
+	held->buckets[timer->hash & held->mask] = timer;
+	held->count++;
+}
+
+static void held_end_youth(struct ac_held *held, struct ac_timer *timer)
+{
+	held->open = held->open == timer ? TAILQ_NEXT(timer, age) : held->open;
+	TAILQ_REMOVE(&held->young, timer, age);
+	timer->young = false;
+}
+
+void ac_held_remove(struct ac_held *held, struct ac_timer *timer)
+{
+	struct ac_timer **link = &held->buckets[timer->hash & held->mask];
+	while (*link != timer) {
+		link = &(*link)->next;
+	}
+	*link = timer->next;
+	held->count--;
+	held->failing -= timer->error != NULL;
+	free(timer->error);
+	timer->error = NULL;
+	if (timer->young) {
+		held_end_youth(held, timer);
+	}
+	if (timer->state == AC_TIMER_WAITS) {
+		heap_remove(timer->queue, timer);
+	} else if (timer->state == AC_TIMER_AWAY) {
+		held_end_away(timer);
+	}
+	if (timer->firing == NULL) {
+		free(timer);
+		return;
+	}
+	timer->firing->over = true;
+	timer->state = AC_TIMER_REPLACED;
+	timer->queue = NULL;
+}
+
+void ac_held_put(struct ac_held *held, struct ac_timer *timer)
+{
+	struct ac_timer *before = held_lookup(held, timer->hash, timer->pid, timer->name);
+	if (before != NULL) {
+		ac_held_remove(held, before);
+	}
+	held_link(held, timer);
+	timer->state = AC_TIMER_OPEN;
+	timer->young = true;
+	TAILQ_INSERT_TAIL(&held->young, timer, age);
+	held->open = held->open != NULL ? held->open : timer;
+}
+
+void ac_held_load(struct ac_held *held, struct ac_queue *queue, struct ac_timer *timer)
+{
+	if (held_lookup(held, timer->hash, timer->pid, timer->name) != NULL) {
+		free(timer);
+		return;
+	}
+	held_link(held, timer);
+	heap_add(queue, timer);
+}
+
+/* ---- by age ---- */
+void ac_held_commit(struct ac_held *held, uint64_t upto)
+{
+	for (; held->open != NULL && ps_ticket_offset(held->open->due.ticket) <= upto;
+		held->open = TAILQ_NEXT(held->open, age)) {
+		struct ac_timer *timer = held->open;
+		timer->state = AC_TIMER_RESTS;
+		if (timer->due.ms == 0) {
+			continue;
+		}
+		struct rt_bytes queue = ac_timer_open(timer).queue;
+		if (ac_queue_kind_of(queue) != AC_OF_RESTING) {
+			heap_add(ac_held_queue(held, queue), timer);
+		}
+	}
+}
+
+void ac_held_age(struct ac_held *held, uint64_t watermark, uint64_t keep_ms, uint32_t most)
+{
+	for (struct ac_timer *timer = TAILQ_FIRST(&held->young), *next;
+		timer != NULL && timer != held->open &&
+		ps_ticket_offset(timer->due.ticket) <= watermark;
+		timer = next) {
+		struct ac_queue *queue = timer->queue;
+		next = TAILQ_NEXT(timer, age);
+		held_end_youth(held, timer);
+		if (timer->state == AC_TIMER_RESTS) {
+			ac_held_remove(held, timer);
+		} else if (timer->state == AC_TIMER_WAITS && timer->error == NULL &&
+			   (timer->due.ms > keep_ms || queue->count > most)) {
+			queue->front =
+				ps_due_before(timer->due, queue->front) ? timer->due : queue->front;
+			ac_held_remove(held, timer);
+		}
+	}
+	if (held->count == 0) {
+		free(held->buckets);
+		held->buckets = NULL;
+	}
+}
+
+void ac_held_init(struct ac_held *held)
+{
+	*held = (struct ac_held){0};
+	TAILQ_INIT(&held->young);
+	TAILQ_INIT(&held->queues);
+}
+
+void ac_held_clear(struct ac_held *held)
+{
+	for (uint32_t i = 0; held->buckets != NULL && i <= held->mask; i++) {
+		for (struct ac_timer *timer = held->buckets[i], *next; timer != NULL;
+			timer = next) {
+			next = timer->next;
+			ac_held_remove(held, timer);
+		}
+	}
+	for (struct ac_queue *queue = TAILQ_FIRST(&held->queues), *next; queue != NULL;
+		queue = next) {
+		next = TAILQ_NEXT(queue, place);
+		free(queue->heap);
+		free(queue);
+	}
+	free(held->buckets);
+	ac_held_init(held);
+}

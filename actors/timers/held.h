@@ -1,0 +1,116 @@
+/*
+ * held.h - the timers of a shard that are in memory: by name, by age, and in their queues by time.
+ *
+ * Every timer that is set is here, or on disk at or behind the `front` or `again` of its queue. One
+ * that is here is never older than its row, so a row counts only if its name is not here. To keep
+ * that true a young one, whose record may lack its rows, stays even if it only clears a name; and
+ * none grows old while the disk is read.
+ *
+ *   OPEN --committed--> WAITS <--> AWAY        REPLACED: away, and no longer here
+ *       \--committed--> RESTS: cleared, paused or parked; here while it is young
+ *
+ * Threads: one.
+ */
+#ifndef ACTORS_TIMERS_HELD_H
+#define ACTORS_TIMERS_HELD_H
+
+#include <sys/queue.h>
+
+#include "actors/contract/call.h"
+#include "persistence/timer_rows.h"
+
+#define AC_NOWHERE ((struct ps_due){UINT64_MAX, UINT64_MAX})
+
+/* Queues that are no destination; that of entities' timers has no name. */
+#define AC_QUEUE_SCHEDULES "$schedule"
+#define AC_QUEUE_PAUSED    "$paused"
+#define AC_QUEUE_PARKED    "$parked"
+
+enum ac_queue_kind {
+	AC_OF_TIMERS,
+	AC_OF_SCHEDULES,
+	AC_OF_EFFECTS,
+	AC_OF_RESTING /* nothing comes of their times; so is a queue of a later release */
+};
+enum ac_queue_kind ac_queue_kind_of(struct rt_bytes name);
+
+struct ac_queue {
+	TAILQ_ENTRY(ac_queue) place;
+	enum ac_queue_kind kind;
+	struct ac_timer **heap; /* those that wait, by at_ms */
+	uint32_t count, cap;
+	uint32_t away;
+	struct ps_due front; /* no row before it is unread */
+	struct ps_due again; /* none before it has failed and left memory, */
+	uint64_t again_ms;   /* and from then on they are read again */
+	uint32_t rest_ms;    /* for so long they were left alone the last time */
+	struct rt_bytes name;
+	uint8_t bytes[];
+};
+
+enum ac_timer_state {
+	AC_TIMER_OPEN,
+	AC_TIMER_WAITS,
+	AC_TIMER_AWAY,
+	AC_TIMER_RESTS,
+	AC_TIMER_REPLACED
+};
+
+struct ac_timer {
+	struct ac_timer *next;       /* of its bucket, or of rows that were read */
+	TAILQ_ENTRY(ac_timer) age;   /* while it is young */
+	LIST_ENTRY(ac_timer) lent;   /* an effect that is away */
+	struct ac_queue *queue;      /* WAITS, AWAY */
+	struct ac_firing *firing;    /* away, and no effect: whose it is once it is replaced */
+	char *error;                 /* why its command failed; NULL: it has not */
+	struct ps_due due;           /* ms 0: it clears the name */
+	uint64_t hash, at_ms, taker; /* at_ms: when it is tried, or its taker's time is over */
+	uint32_t index, failures;    /* index: in the heap */
+	enum ac_timer_state state;
+	bool young;
+	struct rt_bytes pid, name, packed;
+	uint8_t bytes[];
+};
+
+struct ac_held {
+	struct ac_timer **buckets;
+	uint32_t mask, count, failing;
+	TAILQ_HEAD(, ac_timer) young; /* by ticket */
+	struct ac_timer *open;        /* the first of them that is not committed */
+	TAILQ_HEAD(, ac_queue) queues;
+	LIST_HEAD(, ac_timer) lent;
+};
+
+/* A copy of the row, in nothing yet; for free(). Any thread. */
+struct ac_timer *ac_timer_new(const struct ps_timer_row *row);
+/* With its pid. Borrows the timer. */
+struct ps_timer ac_timer_open(const struct ac_timer *timer);
+
+void ac_held_init(struct ac_held *held);
+void ac_held_clear(struct ac_held *held);
+struct ac_timer *ac_held_find(
+	const struct ac_held *held, struct rt_bytes pid, struct rt_bytes name);
+struct ac_queue *ac_held_queue(struct ac_held *held, struct rt_bytes name); /* made if need be */
+/* Frees the queue if nothing is left of it. */
+void ac_held_tidy(struct ac_held *held, struct ac_queue *queue);
+
+/* Both take the timer. put: of the newest record; load: of a row that was just read. */
+void ac_held_put(struct ac_held *held, struct ac_timer *timer);
+void ac_held_load(struct ac_held *held, struct ac_queue *queue, struct ac_timer *timer);
+void ac_held_commit(struct ac_held *held, uint64_t upto);
+/* Those with rows grow old. Of them stay what is due by keep_ms while its queue has no more than
+ * `most`, and what is away or has failed. */
+void ac_held_age(struct ac_held *held, uint64_t watermark, uint64_t keep_ms, uint32_t most);
+/* Out of memory; it is freed, unless a firing has it. */
+void ac_held_remove(struct ac_held *held, struct ac_timer *timer);
+
+static inline struct ac_timer *ac_queue_first(const struct ac_queue *queue)
+{
+	return queue->count > 0 ? queue->heap[0] : NULL;
+}
+/* The first one is away from now on. */
+struct ac_timer *ac_held_take(struct ac_held *held, struct ac_queue *queue);
+/* One that was away waits again. */
+void ac_held_return(struct ac_timer *timer, uint64_t at_ms);
+
+#endif

@@ -1,0 +1,346 @@
+/* The queries Timers, Effects and Schedules of one shard. Items are made of rows on the reader's
+ * thread, and told on the worker what only memory knows. Their places sort as text, over all shards. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/declared.h"
+#include "actors/entity/reply.h"
+#include "actors/timers/timers_core.h"
+#include "runtime/base/assert.h"
+#include "runtime/calendar/rule.h"
+
+#define PAYLOAD_SHOWN 4096u
+#define ANSWER_BYTES  (512u * 1024u)
+#define ANSWER_FIELDS 30000u /* what the guard of a reader lets pass */
+#define ITEM_FIELDS   20u
+#define PLACE_CHARS   36u /* due, ticket and shard in hex */
+#define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
+
+struct gathering {
+	struct ac_look *look;
+	const struct ps_timer_walk *walk;
+	Troupe__Timers__Item **items; /* room for twice the limit, and two */
+	uint32_t count;
+	const char *beyond; /* no item at or behind this place is needed; NULL: any may be */
+	struct ps_due from;
+	uint32_t of_queue; /* items so far */
+	struct rt_arena scratch;
+	rt_err err;
+};
+
+static char *listing_text(struct ac_look *look, struct rt_bytes text)
+{
+	text = ac_timers_cut(text, PAYLOAD_SHOWN);
+	return RT_MUST(rt_arena_copy(&look->arena, text.data, text.size));
+}
+
+static char *listing_word(struct ac_look *look, const char *word)
+{
+	return listing_text(look, rt_bytes_str(word));
+}
+
+/* ---- an item ---- */
+static char *listing_payload(
+	struct ac_look *look, const struct ps_timer *timer, struct rt_bytes pid)
+{
+	struct rt_bytes name, id;
+	struct pr_text text = {0};
+	if (timer->json) {
+		return timer->payload.size > 0 ? listing_text(look, timer->payload)
+					       : listing_word(look, "{}");
+	}
+	ac_pid_split(pid, &name, &id);
+	const struct ac_type *type = ac_registry_known(look->registry, name);
+	int index = type == NULL ? -1 : ac_type_command(type, timer->command);
+	const ProtobufCMessageDescriptor *message =
+		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].message;
+	bool good = message != NULL && pr_json_print(message, timer->payload, &text, NULL) == RT_OK;
+	char *shown = listing_text(look, rt_bytes_of(text.data, good ? text.size : 0));
+	pr_text_clear(&text);
+	return shown;
+}
+
+static void listing_fill_effect(
+	struct ac_look *look, const struct ps_timer *effect, Troupe__Timers__Item *item)
+{
+	struct rt_arena arena;
+	struct ps_timer read = {0};
+	rt_arena_init(&arena, 0, 0);
+	const Troupe__Work__Effect *request = ac_desk_request(effect, &arena);
+	if (request != NULL &&
+		ac_effect_read(effect->what, &arena, &read, &(struct rt_errinfo){0}) == RT_OK) {
+		item->method = listing_word(look, request->method);
+		item->url = listing_word(look, request->url);
+		item->destination = listing_text(look, read.queue);
+	}
+	rt_arena_done(&arena);
+	item->asked_ms = effect->since_ms;
+	if (ac_queue_kind_of(effect->queue) == AC_OF_RESTING) {
+		item->state = listing_word(look, "parked");
+	}
+}
+
+static void listing_fill_schedule(
+	struct ac_look *look, const struct ps_timer *schedule, Troupe__Timers__Item *item)
+{
+	struct rt_errinfo info = {0};
+	struct rt_rule *rule = NULL;
+	item->rule = listing_text(look, schedule->what);
+	item->missed = listing_word(look, schedule->skips ? "skip" : "once");
+	item->last_ms = schedule->since_ms;
+	if (ac_schedule_rule(schedule, &rule, &info) != RT_OK) {
+		item->error = listing_word(look, info.text);
+		return;
+	}
+	bool paused = ac_queue_kind_of(schedule->queue) == AC_OF_RESTING;
+	uint64_t next_ms = paused ? rt_rule_next(rule, look->now_ms) : schedule->due_ms;
+	item->next_ms = RT_MUST(rt_arena_alloc(&look->arena, look->ask->times * sizeof(next_ms)));
+	while (next_ms != 0 && item->n_next_ms < look->ask->times) {
+		item->next_ms[item->n_next_ms++] = next_ms;
+		next_ms = rt_rule_next(rule, next_ms > look->now_ms ? next_ms : look->now_ms);
+	}
+	rt_rule_free(rule);
+}
+
+void ac_listing_pause(struct ac_look *look, Troupe__Timers__Item *item)
+{
+	item->state = listing_word(look, "paused");
+	item->due_ms = 0;
+}
+
+Troupe__Timers__Item *ac_listing_item(struct ac_look *look, const struct ps_timer *timer)
+{
+	Troupe__Timers__Item *item = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*item)));
+	struct rt_bytes pid = timer->to.size > 0 ? timer->to : timer->pid;
+	troupe__timers__item__init(item);
+	item->entity = ac_timers_entity(pid, &look->arena);
+	item->place = item->name = listing_text(look, timer->name);
+	item->due_ms = timer->due_ms;
+	item->state = listing_word(look, "waiting");
+	item->command = listing_text(look, timer->command);
+	item->tries = timer->tries;
+	item->error = listing_text(look, timer->error);
+	item->by = listing_text(look, timer->by);
+	if (rt_bytes_equal(timer->pid, rt_bytes_str(AC_EFFECTS_PID))) {
+		listing_fill_effect(look, timer, item);
+		return item;
+	}
+	item->payload = listing_payload(look, timer, pid);
+	if (timer->to.size > 0) {
+		listing_fill_schedule(look, timer, item);
+	}
+	if (ac_queue_kind_of(timer->queue) == AC_OF_RESTING) {
+		ac_listing_pause(look, item);
+	}
+	return item;
+}
+
+/* ---- on the reader's thread ---- */
+static int listing_compare(const void *left, const void *right)
+{
+	const Troupe__Timers__Item *const *a = left, *const *b = right;
+	return strcmp((*a)->place, (*b)->place);
+}
+
+/* One more than the limit shows that there are more. */
+static void gathering_trim(struct gathering *gathering)
+{
+	uint32_t most = gathering->look->ask->limit + 1;
+	qsort(gathering->items, gathering->count, sizeof(Troupe__Timers__Item *), listing_compare);
+	if (gathering->count >= most) {
+		gathering->count = most;
+		gathering->beyond = gathering->items[most - 1]->place;
+	}
+}
+
+static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
+{
+	struct gathering *gathering = arg;
+	struct ac_look *look = gathering->look;
+	const Troupe__Timers__Ask *ask = look->ask;
+	struct rt_bytes name = row->timer.name;
+	const char *only = ask->key[0] != '\0' ? ask->key : ask->name;
+	if (only[0] != '\0' && !rt_bytes_equal(name, rt_bytes_str(only))) {
+		return false;
+	}
+	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) &&
+		memchr(name.data, AC_RUN_SUFFIX[0], name.size) == NULL &&
+		(ask->within_ms == 0 || row->timer.due_ms <= look->now_ms ||
+			row->timer.due_ms - look->now_ms <= ask->within_ms)) {
+		gathering->items[gathering->count++] = ac_listing_item(look, &row->timer);
+	}
+	return gathering->count <= ask->limit;
+}
+
+static bool gathering_visit_due(void *arg, const struct ps_timer_row *row)
+{
+	struct gathering *gathering = arg;
+	struct ac_look *look = gathering->look;
+	const Troupe__Timers__Ask *ask = look->ask;
+	uint64_t due_ms = row->timer.due_ms;
+	char place[PLACE_CHARS + 1];
+	snprintf(place, sizeof(place), "%016" PRIx64 "%016" PRIx64 "%04x", due_ms, row->ticket,
+		(uint16_t)look->shard);
+	if ((gathering->beyond != NULL && strcmp(place, gathering->beyond) >= 0) ||
+		(ask->within_ms != 0 && due_ms > look->now_ms &&
+			due_ms - look->now_ms > ask->within_ms)) {
+		return false;
+	}
+	rt_arena_reset(&gathering->scratch);
+	if (strcmp(place, ask->after) <= 0 ||
+		(row->timer.to.size > 0 && !ac_ask_covers(ask, &row->timer, &gathering->scratch))) {
+		return true;
+	}
+	if (gathering->count == 2 * ask->limit + 2) {
+		gathering_trim(gathering);
+	}
+	Troupe__Timers__Item *item = ac_listing_item(look, &row->timer);
+	item->place = listing_word(look, place);
+	gathering->items[gathering->count++] = item;
+	return ++gathering->of_queue <= ask->limit;
+}
+
+static bool gathering_visit_front(void *arg, const struct ps_timer_row *row)
+{
+	struct gathering *gathering = arg;
+	const Troupe__Timers__Ask *ask = gathering->look->ask;
+	struct rt_bytes queue = row->timer.queue;
+	Troupe__Timers__Ask destination = TROUPE__TIMERS__ASK__INIT;
+	destination.destination = ask->destination;
+	bool wanted =
+		rt_bytes_equal(queue, rt_bytes_str(AC_QUEUE_PARKED))
+			? strcmp(ask->state, "waiting") != 0
+			: ac_queue_kind_of(queue) == AC_OF_EFFECTS &&
+				  strcmp(ask->state, "parked") != 0 &&
+				  ac_ask_covers(&destination, &row->timer, &gathering->scratch);
+	if (wanted) {
+		struct ps_timer_walk walk = *gathering->walk;
+		walk.visit = gathering_visit_due;
+		gathering->of_queue = 0;
+		gathering->err = ps_timers_due(&walk, queue, gathering->from);
+	}
+	return gathering->err == RT_OK;
+}
+
+static rt_err gathering_read_from(struct gathering *gathering)
+{
+	const char *after = gathering->look->ask->after;
+	char digits[17] = "";
+	if (after[0] == '\0') {
+		return RT_OK;
+	}
+	if (strlen(after) != PLACE_CHARS || strspn(after, "0123456789abcdef") != PLACE_CHARS) {
+		return rt_errinfo_set(&gathering->look->info, RT_E_INVAL,
+			"field after: expected `next` of this listing");
+	}
+	gathering->from.ms = strtoull(memcpy(digits, after, 16), NULL, 16);
+	gathering->from.ticket = strtoull(memcpy(digits, after + 16, 16), NULL, 16);
+	return RT_OK;
+}
+
+static rt_err gathering_walk(struct gathering *gathering, struct ps_timer_walk *walk)
+{
+	const Troupe__Timers__Ask *ask = gathering->look->ask;
+	enum ac_ask_verb verb = ac_ask_verb_of(&gathering->look->call->in);
+	struct rt_bytes from = rt_bytes_str(ask->name[0] != '\0' ? ask->name : ask->after);
+	uint8_t pid[PS_PID_MAX];
+	walk->visit = gathering_visit_named;
+	if (verb == AC_ASK_SCHEDULES) {
+		return ps_timers_named(walk, rt_bytes_str(AC_SCHEDULES_PID), from);
+	}
+	if (verb == AC_ASK_TIMERS && ask->entity[0] != '\0') {
+		return ps_timers_named(walk, ac_ask_pid(ask, pid), from);
+	}
+	if (verb == AC_ASK_EFFECTS && ask->key[0] != '\0') {
+		return ps_timers_named(walk, rt_bytes_str(AC_EFFECTS_PID), rt_bytes_str(ask->key));
+	}
+	RT_TRY(gathering_read_from(gathering));
+	if (verb == AC_ASK_TIMERS) {
+		walk->visit = gathering_visit_due;
+		return ps_timers_due(walk, (struct rt_bytes){0}, gathering->from);
+	}
+	walk->visit = gathering_visit_front;
+	RT_TRY(ps_timers_fronts(walk));
+	return gathering->err;
+}
+
+static rt_err listing_read(struct ac_look *look, struct ps_timer_walk *walk)
+{
+	size_t room = (2 * (size_t)look->ask->limit + 2) * sizeof(Troupe__Timers__Item *);
+	struct gathering gathering = {
+		.look = look, .walk = walk, .items = RT_MUST(rt_arena_alloc(&look->arena, room))};
+	rt_arena_init(&gathering.scratch, 0, 0);
+	walk->arg = &gathering;
+	rt_err err = gathering_walk(&gathering, walk);
+	walk->arg = look;
+	rt_arena_done(&gathering.scratch);
+	gathering_trim(&gathering);
+	look->result = gathering.items;
+	look->count = gathering.count;
+	return err;
+}
+
+/* ---- on the worker ---- */
+static void listing_tell_state(struct ac_look *look, Troupe__Timers__Item *item)
+{
+	uint8_t at[PS_PID_MAX];
+	Troupe__Timers__Ask of = {.entity = item->entity};
+	enum ac_ask_verb verb = ac_ask_verb_of(&look->call->in);
+	struct rt_bytes pid = verb == AC_ASK_TIMERS    ? ac_ask_pid(&of, at)
+			      : verb == AC_ASK_EFFECTS ? rt_bytes_str(AC_EFFECTS_PID)
+						       : rt_bytes_str(AC_SCHEDULES_PID);
+	const struct ac_timer *timer =
+		ac_held_find(&look->timers->held, pid, rt_bytes_str(item->name));
+	if (timer != NULL && timer->error != NULL) {
+		item->state = listing_word(look, "failing");
+		item->error = listing_word(look, timer->error);
+		item->tries = timer->failures;
+	} else if (verb != AC_ASK_EFFECTS || strcmp(item->state, "waiting") != 0) {
+		return;
+	} else if (timer != NULL && timer->state == AC_TIMER_AWAY) {
+		item->state = listing_word(look, "sending");
+	} else if (!ac_desk_is_served(look->timers)) {
+		item->error = listing_word(look, NOBODY_SENDS);
+	}
+}
+
+void ac_timers_answer(struct ac_call *call, Troupe__Timers__Listing *listing, uint32_t limit)
+{
+	size_t count = 0, size = 0, fields = 3 * listing->n_missed;
+	for (; count < listing->n_items && count < limit; count++) {
+		size += troupe__timers__item__get_packed_size(listing->items[count]);
+		fields += ITEM_FIELDS + listing->items[count]->n_next_ms;
+		if (size > ANSWER_BYTES || fields > ANSWER_FIELDS) {
+			break;
+		}
+	}
+	listing->more = listing->more || count < listing->n_items;
+	listing->n_items = count;
+	if (listing->more && count > 0) {
+		listing->next = listing->items[count - 1]->place;
+	}
+	uint8_t *packed = RT_MUST(malloc(troupe__timers__listing__get_packed_size(listing) + 1));
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_reply_put(call, &troupe__timers__listing__descriptor,
+		rt_bytes_of(packed, troupe__timers__listing__pack(listing, packed)), NULL);
+	free(packed);
+}
+
+static void listing_done(struct ac_look *look)
+{
+	Troupe__Timers__Listing listing = TROUPE__TIMERS__LISTING__INIT;
+	listing.items = look->result;
+	listing.n_items = look->count;
+	listing.now_ms = look->now_ms;
+	for (size_t i = 0; i < listing.n_items; i++) {
+		listing_tell_state(look, listing.items[i]);
+	}
+	ac_timers_answer(look->call, &listing, look->ask->limit);
+	ac_shard_answer(look->timers->shard, look->call);
+}
+
+void ac_listing_begin(struct ac_look *look)
+{
+	look->read = listing_read;
+	look->done = listing_done;
+}

@@ -1,0 +1,158 @@
+/* A schedule that is due: its rule is read, its command sent, and its next time written. The command
+ * id follows from the time that was due, so what is repeated after a crash has its effect once. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/content.h"
+#include "actors/timers/timers_core.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+#include "runtime/base/hash.h"
+#include "runtime/calendar/rule.h"
+
+#define MISSED_MS 60000u
+#define CALL_MS   10000u
+
+struct sending {
+	struct ac_call call; /* first */
+	struct ps_job job;
+	struct rt_post back;
+	struct ac_firing firing;
+	struct ac_timers *timers;
+	struct rt_worker *worker;
+	struct ac_timer *timer;
+	struct ps_timer set;
+	uint64_t time_ms;
+	uint64_t following_ms, next_ms; /* of the rule: after the one that is due; after time_ms */
+	rt_err err;
+	struct rt_errinfo info;
+	char id[PR_COMMAND_ID_MAX];
+};
+
+/* why: size 0: it went well, and the schedule becomes `set`. */
+static void sending_end(struct sending *sending, struct rt_bytes why)
+{
+	struct ac_timers *timers = sending->timers;
+	timers->sendings--;
+	if (why.size == 0 && !ac_timers_may_write(timers, NULL)) {
+		why = rt_bytes_str("disk space is low");
+	}
+	if (!ac_fire_is_back(timers, sending->timer)) {
+		/* An operator has changed it, or another node leads. */
+	} else if (why.size > 0) {
+		ac_fire_failed(timers, sending->timer, why);
+	} else if (sending->set.due_ms != 0) {
+		ac_timers_write(timers, &sending->set, 1);
+	} else {
+		ac_timers_write(timers,
+			&(struct ps_timer){.name = sending->set.name, .pid = sending->set.pid}, 1);
+	}
+	ac_call_clear(&sending->call);
+	free(sending);
+}
+
+static void sending_take_answer(struct rt_worker *worker, struct rt_post *post)
+{
+	struct sending *sending = RT_CONTAINER(post, struct sending, back);
+	const struct pr_answer *out = &sending->call.out;
+	(void)worker;
+	if (out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_REFUSED) {
+		sending_end(sending, out->error.size > 0 ? out->error : rt_bytes_str("no answer"));
+		return;
+	}
+	sending->timers->fired += !out->repeated;
+	sending->set.error = ac_timers_cut(out->error, AC_SAID_MAX);
+	sending->set.since_ms = out->repeated ? sending->set.due_ms : sending->time_ms;
+	/* A repeat was sent before the outage, and does not stand for what was missed since. */
+	sending->set.due_ms = out->repeated ? sending->following_ms : sending->next_ms;
+	sending_end(sending, (struct rt_bytes){0});
+}
+
+/* Any thread. */
+static void sending_answered(struct ac_call *call)
+{
+	struct sending *sending = (struct sending *)call;
+	sending->back = (struct rt_post){.run = sending_take_answer};
+	rt_worker_post_always(sending->worker, &sending->back);
+}
+
+static void sending_send(struct sending *sending)
+{
+	struct ac_timers *timers = sending->timers;
+	const struct ps_timer *set = &sending->set;
+	struct ac_call *call = &sending->call;
+	int size = snprintf(sending->id, sizeof(sending->id), "schedule:%016" PRIx64 ":%" PRIu64,
+		rt_hash(set->name.data, set->name.size) +
+			(set->what.size == 0 ? sending->timer->due.ticket : 0),
+		set->due_ms);
+	call->in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
+		.name = set->command,
+		.payload = set->payload,
+		.json = set->json,
+		.command_id = rt_bytes_of(sending->id, (size_t)size),
+		.by = set->by,
+		.settled = true,
+		.content =
+			AC_CONTENT_GIVEN, /* It may have been added anew, with another payload. */
+		.trace.maker = PR_TRACE_NODE};
+	ac_pid_split(set->to, &call->in.type, &call->in.id);
+	call->deadline_ms = ac_timers_now_ms(timers) + CALL_MS;
+	call->done = sending_answered;
+	timers->port->submit(timers->shard, call);
+}
+
+static void sending_read_rule(struct ps_job *job, struct ps_store *store)
+{
+	struct sending *sending = RT_CONTAINER(job, struct sending, job);
+	struct rt_rule *rule = NULL;
+	(void)store;
+	sending->err = ac_schedule_rule(&sending->set, &rule, &sending->info);
+	if (sending->err == RT_OK) {
+		sending->following_ms = rt_rule_next(rule, sending->set.due_ms);
+		sending->next_ms = rt_rule_next(rule, sending->time_ms);
+	}
+	rt_rule_free(rule);
+}
+
+static void sending_has_rule(struct ps_job *job)
+{
+	struct sending *sending = RT_CONTAINER(job, struct sending, job);
+	bool missed = sending->time_ms > sending->set.due_ms + MISSED_MS ||
+		      sending->following_ms != sending->next_ms;
+	if (sending->err != RT_OK) {
+		sending_end(sending, rt_bytes_str(sending->info.text));
+	} else if (sending->firing.over || (missed && sending->set.skips)) {
+		sending->set.due_ms = sending->next_ms;
+		sending_end(sending, (struct rt_bytes){0});
+	} else {
+		sending_send(sending);
+	}
+}
+
+rt_err ac_schedule_rule(
+	const struct ps_timer *schedule, struct rt_rule **out, struct rt_errinfo *info)
+{
+	char text[RT_RULE_MAX + 1];
+	snprintf(text, sizeof(text), "%.*s", (int)schedule->what.size,
+		(const char *)schedule->what.data);
+	return rt_rule_parse(text, out, info);
+}
+
+void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer)
+{
+	struct ac_host *host = ac_timers_host(timers);
+	struct sending *sending = RT_MUST(malloc(sizeof(*sending)));
+	*sending = (struct sending){.job = {.work = sending_read_rule, .done = sending_has_rule},
+		.timers = timers,
+		.worker = host->worker,
+		.timer = timer,
+		.set = ac_timer_open(timer),
+		.time_ms = ac_host_time(host)->earliest_ms};
+	timer->firing = &sending->firing;
+	timers->sendings++;
+	if (sending->set.what.size == 0) {
+		sending_send(sending);
+	} else if (ac_host_read(host, &sending->job) != RT_OK) {
+		sending_end(sending, rt_bytes_str("too many reads wait"));
+	}
+}

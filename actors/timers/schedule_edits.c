@@ -1,0 +1,179 @@
+/* The commands Add, Pause, Resume, Run and Remove. */
+#include <stdio.h>
+
+#include "actors/contract/declared.h"
+#include "actors/contract/progress.h"
+#include "actors/entity/reply.h"
+#include "actors/timers/timers_core.h"
+#include "runtime/base/assert.h"
+#include "runtime/calendar/rule.h"
+
+/* What the reader's thread has worked out. */
+struct redraft {
+	struct ps_timer schedule; /* as it is to be, but for a pause */
+	Troupe__Timers__Item *item;
+	uint64_t ticket; /* of the row that it was made of */
+	uint8_t to[PS_PID_MAX];
+};
+
+static rt_err redraft_add(struct ac_look *look, struct redraft *redraft)
+{
+	const Troupe__Timers__Ask *ask = look->ask;
+	struct rt_rule *rule = NULL;
+	rt_err err = rt_rule_parse(ask->rule, &rule, &look->info);
+	if (err != RT_OK) {
+		return rt_errinfo_wrap(&look->info, RT_E_INVAL, "field rule");
+	}
+	const char *text = rt_rule_text(rule);
+	struct ps_timer *schedule = &redraft->schedule;
+	schedule->queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
+	schedule->due_ms = rt_rule_next(rule, look->now_ms);
+	schedule->what = rt_bytes_str(RT_MUST(rt_arena_copy(&look->arena, text, strlen(text))));
+	schedule->to = ac_ask_pid(ask, redraft->to);
+	schedule->command = rt_bytes_str(ask->command);
+	schedule->json = true;
+	schedule->by = look->call->in.by;
+	schedule->skips = strcmp(ask->missed, "skip") == 0;
+	rt_rule_free(rule);
+	return schedule->due_ms != 0
+		       ? RT_OK
+		       : rt_errinfo_set(&look->info, RT_E_INVAL, "field rule: has no next time");
+}
+
+static rt_err redraft_resume(struct ac_look *look, struct ps_timer *schedule)
+{
+	struct rt_rule *rule = NULL;
+	RT_TRY(ac_schedule_rule(schedule, &rule, &look->info));
+	schedule->queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
+	schedule->due_ms = rt_rule_next(rule, look->now_ms);
+	rt_rule_free(rule);
+	return schedule->due_ms != 0
+		       ? RT_OK
+		       : rt_errinfo_set(&look->info, RT_E_INVAL, "its rule has no next time");
+}
+
+static rt_err redraft_read(struct ac_look *look, struct ps_timer_walk *walk)
+{
+	struct redraft *redraft = look->result;
+	struct ps_timer *schedule = &redraft->schedule;
+	enum ac_ask_verb verb = ac_ask_verb_of(&look->call->in);
+	if (verb == AC_ASK_ADD) {
+		RT_TRY(redraft_add(look, redraft));
+	} else {
+		RT_TRY(ac_edits_read(walk, schedule->pid, schedule->name));
+		if (look->rows == NULL || !rt_bytes_equal(look->rows->name, schedule->name)) {
+			return RT_OK;
+		}
+		*schedule = ac_timer_open(look->rows);
+		redraft->ticket = look->rows->due.ticket;
+	}
+	if (verb == AC_ASK_RESUME && ac_queue_kind_of(schedule->queue) == AC_OF_RESTING) {
+		RT_TRY(redraft_resume(look, schedule));
+	}
+	redraft->item = ac_listing_item(look, schedule);
+	return RT_OK;
+}
+
+static void redraft_write(struct ac_look *look, struct redraft *redraft)
+{
+	struct ps_timer list[2] = {redraft->schedule};
+	char run[PS_TIMER_NAME_MAX + 1];
+	uint32_t count = 1;
+	snprintf(run, sizeof(run), "%s" AC_RUN_SUFFIX, look->ask->name);
+	switch (ac_ask_verb_of(&look->call->in)) {
+	case AC_ASK_PAUSE:
+		list[0].queue = rt_bytes_str(AC_QUEUE_PAUSED);
+		ac_listing_pause(look, redraft->item);
+		break;
+	case AC_ASK_RUN:
+		list[0].name = rt_bytes_str(run);
+		list[0].queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
+		list[0].due_ms = ac_timers_due_now(look->timers);
+		list[0].what.size = 0;
+		break;
+	case AC_ASK_REMOVE:
+		list[0] = (struct ps_timer){.pid = list[0].pid, .name = list[0].name};
+		list[count++] = (struct ps_timer){.pid = list[0].pid, .name = rt_bytes_str(run)};
+		redraft->item = NULL;
+		break;
+	default:
+		break;
+	}
+	ac_timers_write(look->timers, list, count);
+	ac_edits_answer(look, 1, redraft->item);
+}
+
+static void redraft_done(struct ac_look *look)
+{
+	struct redraft *redraft = look->result;
+	const struct ps_timer *schedule = &redraft->schedule;
+	const struct ac_timer *now = ac_edits_current(look, schedule->pid, schedule->name);
+	enum ac_ask_verb verb = ac_ask_verb_of(&look->call->in);
+	if (verb != AC_ASK_ADD && now == NULL) {
+		ac_call_fail(look->call, TROUPE__CODE__CODE_NOT_FOUND,
+			"there is no schedule \"%s\"", look->ask->name);
+	} else if (verb != AC_ASK_ADD && now->due.ticket != redraft->ticket) {
+		/* It has fired, or was changed, since its row was written. */
+		ac_timers_call(look->timers, look->call);
+		return;
+	} else if (ac_timers_may_write(look->timers, look->call)) {
+		redraft_write(look, redraft);
+		return;
+	}
+	ac_timers_answer_later(look->timers, look->call);
+}
+
+/* The schedule keeps JSON, which outlives changes of the message. */
+static bool redraft_check_command(struct ac_look *look, struct rt_bytes *out_payload)
+{
+	struct ac_codec *codec = &ac_timers_host(look->timers)->codec;
+	const Troupe__Timers__Ask *ask = look->ask;
+	struct rt_bytes name = rt_bytes_of(ask->entity, strcspn(ask->entity, "/"));
+	const struct ac_type *type = ac_registry_known(codec->registry, name);
+	if (type == NULL || rt_bytes_equal(name, rt_bytes_str("cluster")) ||
+		ac_type_aggregate(type) == &ac_progress_aggregate) {
+		ac_call_fail(look->call, TROUPE__CODE__CODE_NOT_FOUND,
+			"field entity: no application has the type \"%.*s\"", (int)name.size,
+			ask->entity);
+		return false;
+	}
+	int index = ac_type_command(type, rt_bytes_str(ask->command));
+	if (index < 0) {
+		ac_call_fail(look->call, TROUPE__CODE__CODE_NOT_FOUND,
+			"%.*s has no command \"%.*s\"", (int)name.size, ask->entity,
+			(int)ac_timers_cut(rt_bytes_str(ask->command), PR_NAME_MAX).size,
+			ask->command);
+		return false;
+	}
+	*out_payload = rt_bytes_str(ask->payload);
+	if (out_payload->size > AC_TIMER_BYTES) {
+		ac_call_fail(look->call, TROUPE__CODE__CODE_TOO_LARGE,
+			"field payload: has %zu bytes, at most %u", out_payload->size,
+			AC_TIMER_BYTES);
+		return false;
+	}
+	struct ac_call probe = {.in = {.json = true, .payload = *out_payload}};
+	struct rt_bytes checked;
+	bool good = ac_payload_check(
+		codec, &probe, ac_type_aggregate(type)->commands[index].message, &checked);
+	rt_arena_reset(&codec->arena);
+	if (!good) {
+		ac_call_fail(look->call, probe.out.code, "payload: %.*s", (int)probe.out.error.size,
+			(const char *)probe.out.error.data);
+	}
+	ac_call_clear(&probe);
+	return good;
+}
+
+bool ac_schedule_edits_begin(struct ac_look *look)
+{
+	struct redraft *redraft = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*redraft)));
+	*redraft = (struct redraft){.schedule = {.pid = rt_bytes_str(AC_SCHEDULES_PID),
+					    .name = rt_bytes_str(look->ask->name)}};
+	look->result = redraft;
+	look->offset = look->timers->shard->timers_offset;
+	look->read = redraft_read;
+	look->done = redraft_done;
+	return ac_ask_verb_of(&look->call->in) != AC_ASK_ADD ||
+	       redraft_check_command(look, &redraft->schedule.payload);
+}

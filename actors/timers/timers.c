@@ -1,0 +1,391 @@
+#include "actors/timers/timers_core.h"
+#include "proto/utf8.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+
+#define RECORD_PID    AC_TIMERS_TYPE "|" AC_TIMERS_ALL
+#define FIRINGS       4096u /* of all shards together */
+#define FIRINGS_LEAST 32u
+#define FIRINGS_MOST  512u /* of one: they may all be for one entity's mailbox */
+#define SENDINGS_MOST 64u
+#define STEPS         256u /* timers of one run: others have their turn too */
+#define KEPT          256u /* of a queue, once they have rows */
+#define FEW           64u  /* timers in a queue: the next page is read */
+#define FEW_EFFECTS   8u
+#define PAUSE_MS      20u /* while leadership moves, or the time is not known */
+#define STEP_MS       100 /* of the clock: it was set */
+#define UNSERVED_MS   30000u
+#define WARN_MS       60000u
+
+/* ---- what is to be done next ---- */
+struct timers_turn {
+	struct ac_timers *timers;
+	uint64_t time_ms;  /* the earliest that it can be */
+	uint64_t after_ms; /* the next one */
+};
+
+static void timers_wake_at(struct timers_turn *turn, uint64_t time_ms)
+{
+	if (time_ms > turn->time_ms && time_ms - turn->time_ms < turn->after_ms) {
+		turn->after_ms = time_ms - turn->time_ms;
+	}
+}
+
+static void timers_fire_due(struct timers_turn *turn, struct ac_queue *queue)
+{
+	struct ac_timers *timers = turn->timers;
+	bool schedules = queue->kind == AC_OF_SCHEDULES;
+	for (uint32_t step = 0; queue->count > 0 && ac_queue_first(queue)->at_ms <= turn->time_ms;
+		step++) {
+		if (schedules ? timers->sendings >= SENDINGS_MOST
+			      : timers->firings >= timers->firings_most) {
+			return;
+		}
+		if (step == STEPS) {
+			ac_timers_soon(timers);
+			return;
+		}
+		(schedules ? ac_schedule_fire : ac_fire_timer)(
+			timers, ac_held_take(&timers->held, queue));
+	}
+}
+
+/* Those that failed are read again when all others that are due have been. */
+static void timers_read_ahead(struct timers_turn *turn, struct ac_queue *queue)
+{
+	struct ac_timers *timers = turn->timers;
+	const struct ac_timer *first = ac_queue_first(queue);
+	bool effects = queue->kind == AC_OF_EFFECTS;
+	if (queue->again.ms != UINT64_MAX && !timers->looks.pages &&
+		queue->front.ms > turn->time_ms && queue->again_ms <= turn->time_ms) {
+		queue->front = queue->again;
+		queue->again = AC_NOWHERE;
+	}
+	if (queue->again.ms != UINT64_MAX) {
+		timers_wake_at(turn, queue->again_ms);
+	}
+	if (queue->front.ms == UINT64_MAX || (effects && !ac_desk_is_served(timers))) {
+		return;
+	}
+	if (queue->front.ms > turn->time_ms + AC_AHEAD_MS / 2) {
+		timers_wake_at(turn, queue->front.ms - AC_AHEAD_MS / 2);
+	} else if (!timers->looks.pages && (queue->count < (effects ? FEW_EFFECTS : FEW) ||
+						   queue->front.ms < first->at_ms)) {
+		ac_looks_page(timers, queue, turn->time_ms + AC_AHEAD_MS);
+	}
+}
+
+static void timers_age(struct ac_timers *timers)
+{
+	struct ac_host *host = ac_timers_host(timers);
+	if (!timers->looks.reading) {
+		ac_held_age(&timers->held,
+			ps_store_index_watermark(host->store, timers->shard->index),
+			ac_host_time(host)->earliest_ms + AC_AHEAD_MS, KEPT);
+	}
+}
+
+/* What is due and cannot go on waits for something that calls ac_timers_soon. */
+static void timers_turn_queues(struct timers_turn *turn)
+{
+	struct ac_timers *timers = turn->timers;
+	uint64_t desk_ms = ac_desk_run(timers, turn->time_ms);
+	turn->after_ms = desk_ms < turn->after_ms ? desk_ms : turn->after_ms;
+	for (struct ac_queue *queue = TAILQ_FIRST(&timers->held.queues), *next; queue != NULL;
+		queue = next) {
+		next = TAILQ_NEXT(queue, place);
+		if (queue->kind != AC_OF_EFFECTS) {
+			timers_fire_due(turn, queue);
+		}
+		timers_read_ahead(turn, queue);
+		if (queue->count > 0) {
+			timers_wake_at(turn, ac_queue_first(queue)->at_ms);
+		}
+		ac_held_tidy(&timers->held, queue);
+	}
+}
+
+static int64_t timers_lead_ms(const struct ac_timers *timers)
+{
+	return (int64_t)ac_host_time(ac_timers_host(timers))->earliest_ms -
+	       (int64_t)ac_timers_now_ms(timers);
+}
+
+static void timers_turn_take(struct rt_worker *worker, struct rt_timer *wake)
+{
+	struct ac_timers *timers = RT_CONTAINER(wake, struct ac_timers, wake);
+	struct timers_turn turn = {
+		timers, ac_host_time(ac_timers_host(timers))->earliest_ms, UINT64_MAX};
+	timers->soon = false;
+	timers->lead_ms = timers_lead_ms(timers);
+	timers_age(timers);
+	if (turn.time_ms == 0 || !timers->port->is_open(timers->shard)) {
+		turn.after_ms = PAUSE_MS;
+	} else if (!timers->closing) {
+		timers_turn_queues(&turn);
+	}
+	ac_looks_run(timers);
+	if (timers->looks.rests_until_ms > ac_timers_now_ms(timers)) {
+		timers_wake_at(&turn,
+			turn.time_ms + timers->looks.rests_until_ms - ac_timers_now_ms(timers));
+	}
+	if (!timers->soon && turn.after_ms != UINT64_MAX) {
+		rt_timer_start(worker, wake, turn.after_ms);
+	}
+}
+
+void ac_timers_soon(struct ac_timers *timers)
+{
+	if (timers->leading && !timers->soon) {
+		timers->soon = true;
+		rt_timer_start(ac_timers_host(timers)->worker, &timers->wake, 0);
+	}
+}
+
+void ac_timers_tick(struct ac_timers *timers)
+{
+	if (!timers->leading) {
+		return;
+	}
+	ac_looks_end(timers, NULL);
+	if (!TAILQ_EMPTY(&timers->held.young) ||
+		(!TAILQ_EMPTY(&timers->held.queues) &&
+			llabs(timers_lead_ms(timers) - timers->lead_ms) > STEP_MS)) {
+		ac_timers_soon(timers);
+	}
+}
+
+/* ---- records ---- */
+void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_record *record)
+{
+	struct ac_timers *timers = shard->timers;
+	struct rt_bytes rest = record->timers;
+	struct ps_timer_row row;
+	for (uint32_t i = 0;
+		timers != NULL && timers->leading && ps_timers_next(&rest, &row.packed, &row.timer);
+		i++) {
+		row.ticket = ps_ticket(offset, i);
+		row.timer.pid = row.timer.pid.size > 0 ? row.timer.pid : record->pid;
+		ac_held_put(&timers->held, ac_timer_new(&row));
+		if (rt_bytes_equal(row.timer.queue, rt_bytes_str(AC_QUEUE_PARKED))) {
+			timers->parked = offset;
+		}
+	}
+}
+
+void ac_timers_committed(struct ac_timers *timers, uint64_t upto)
+{
+	uint64_t last = timers->shard->timers_offset;
+	if (timers->committed < last) {
+		timers->committed = upto < last ? upto : last;
+		ac_held_commit(&timers->held, upto);
+		ac_timers_soon(timers);
+	}
+	if (timers->recounts && timers->committed == last) {
+		timers->recounts = false;
+		ac_looks_recount(timers);
+	}
+}
+
+bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call)
+{
+	const struct ac_host *host = ac_timers_host(timers);
+	if (host->read_only && call != NULL) {
+		call->out.retry_after_ms = 1000;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"disk space is low%s: the node only reads; nothing was written",
+			host->space);
+	}
+	return !host->read_only;
+}
+
+void ac_timers_write(struct ac_timers *timers, const struct ps_timer *list, uint32_t count)
+{
+	struct ac_host *host = ac_timers_host(timers);
+	size_t size = 0;
+	RT_ASSERT(timers->leading && timers->shard->leading);
+	for (uint32_t i = 0; i < count; i++) {
+		size += ps_timer_size(&list[i]);
+	}
+	uint8_t *at = RT_MUST(rt_arena_alloc(&host->codec.arena, size));
+	const struct ps_record record = {.term = timers->shard->term,
+		.kind = PS_KIND_COMMAND,
+		.time_ms = ac_host_wall_ms(host),
+		.pid = rt_bytes_str(RECORD_PID),
+		.first_seq = 1,
+		.timers = rt_bytes_of(at, size)};
+	for (uint32_t i = 0; i < count; i++) {
+		at = ps_timer_put(at, &list[i]);
+	}
+	uint64_t offset = ac_shard_append(timers->shard, &record, NULL);
+	RT_ASSERT(offset != 0);
+	rt_arena_reset(&host->codec.arena);
+}
+
+void ac_timers_answer_later(struct ac_timers *timers, struct ac_call *call)
+{
+	struct ac_shard *shard = timers->shard;
+	if (shard->timers_offset <= shard->committed) {
+		ac_shard_answer(shard, call);
+	} else {
+		ac_shard_hold(shard, AC_PENDING_RECORD, shard->timers_offset, NULL, call);
+	}
+}
+
+uint64_t ac_timers_due_now(const struct ac_timers *timers)
+{
+	const struct ac_time *time = ac_host_time(ac_timers_host(timers));
+	return time->earliest_ms != 0 ? time->earliest_ms : time->wall_ms;
+}
+
+bool ac_timers_may_warn(struct ac_timers *timers)
+{
+	uint64_t now_ms = ac_timers_now_ms(timers);
+	bool may = timers->warned_ms == 0 || now_ms >= timers->warned_ms + WARN_MS;
+	timers->warned_ms = may ? now_ms : timers->warned_ms;
+	return may;
+}
+
+char *ac_timers_entity(struct rt_bytes pid, struct rt_arena *arena)
+{
+	char *entity = RT_MUST(rt_arena_copy(arena, pid.data, pid.size));
+	char *bar = strchr(entity, '|');
+	if (bar != NULL) {
+		*bar = '/';
+	}
+	return entity;
+}
+
+struct rt_bytes ac_timers_cut(struct rt_bytes text, size_t most)
+{
+	size_t size = 0;
+	for (size_t length; size < text.size; size += length) {
+		length = pr_utf8_length(rt_bytes_of(text.data + size, text.size - size));
+		if (length == 0 || size + length > most) {
+			break;
+		}
+	}
+	return rt_bytes_of(text.data, size);
+}
+
+/* ---- calls ---- */
+static bool timers_is(const struct ac_call *call, uint32_t kind, const char *name)
+{
+	return call->in.kind == kind && rt_bytes_equal(call->in.name, rt_bytes_str(name));
+}
+
+/* False: the call has failed. */
+static bool timers_take_ask(struct ac_timers *timers, struct ac_call *call)
+{
+	enum ac_timers_reach reach;
+	Troupe__Timers__Ask *ask = ac_timers_read_ask(call, &reach);
+	if (ask == NULL) {
+		return false;
+	}
+	struct ac_look *look = ac_look_new(timers, call, ask);
+	if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
+		ac_listing_begin(look);
+	} else if (reach != AC_REACH_SCHEDULES) {
+		ac_edits_begin(look);
+	} else if (!ac_schedule_edits_begin(look)) {
+		ac_look_free(look);
+		return false;
+	}
+	ac_looks_add(look);
+	return true;
+}
+
+void ac_timers_call(struct ac_timers *timers, struct ac_call *call)
+{
+	call->out.shard = timers->shard->index;
+	if (timers_is(call, TROUPE__KIND__KIND_QUERY, "Take")) {
+		ac_desk_take(timers, call);
+	} else if (timers_is(call, TROUPE__KIND__KIND_COMMAND, "Report")) {
+		ac_desk_report(timers, call);
+	} else if (!timers_take_ask(timers, call)) {
+		ac_answer(ac_timers_host(timers), call);
+	}
+}
+
+void ac_timers_status(struct ac_timers *timers, struct ac_timers_status *sum)
+{
+	uint64_t time_ms = ac_host_time(ac_timers_host(timers))->earliest_ms;
+	bool unsent = false;
+	const struct ac_queue *queue;
+	sum->fired += timers->fired;
+	sum->failing += timers->held.failing;
+	sum->in_memory += timers->held.count;
+	sum->parked += timers->parked != 0;
+	sum->error = timers->held.failing > 0 ? timers->error : sum->error;
+	TAILQ_FOREACH (queue, &timers->held.queues, place) {
+		const struct ac_timer *first = ac_queue_first(queue);
+		uint64_t due_ms = first != NULL && first->at_ms < queue->front.ms ? first->at_ms
+										  : queue->front.ms;
+		uint64_t late_ms = due_ms < time_ms ? time_ms - due_ms : 0;
+		if (queue->kind == AC_OF_EFFECTS) {
+			unsent |= due_ms <= time_ms;
+		} else if (late_ms > sum->late_ms && timers->held.failing == 0) {
+			sum->late_ms = late_ms;
+		}
+	}
+	sum->unsent += unsent && !ac_desk_is_served(timers) &&
+		       ac_timers_now_ms(timers) >= timers->led_ms + UNSERVED_MS;
+}
+
+/* ---- life ---- */
+struct ac_timers *ac_timers_open(
+	struct ac_shard *shard, uint32_t shard_count, const struct ac_timers_port *port)
+{
+	struct ac_timers *timers = RT_MUST(malloc(sizeof(*timers)));
+	uint32_t share = FIRINGS / shard_count;
+	*timers = (struct ac_timers){.shard = shard,
+		.port = port,
+		.shard_count = shard_count,
+		.firings_most = share < FIRINGS_LEAST  ? FIRINGS_LEAST
+				: share > FIRINGS_MOST ? FIRINGS_MOST
+						       : share};
+	ac_held_init(&timers->held);
+	STAILQ_INIT(&timers->looks.waiting);
+	rt_timer_init(&timers->wake, timers_turn_take);
+	return timers;
+}
+
+void ac_timers_free(struct ac_timers *timers)
+{
+	RT_ASSERT(timers == NULL || !timers->leading);
+	free(timers);
+}
+
+void ac_timers_lead(struct ac_timers *timers)
+{
+	struct ac_shard *shard = timers->shard;
+	RT_ASSERT(!timers->leading && shard->leading);
+	timers->leading = true;
+	timers->led_ms = ac_timers_now_ms(timers);
+	timers->taken_ms = 0;
+	/* What it wrote as a leader before may have been cut off. */
+	shard->timers_offset =
+		shard->timers_offset < shard->tail ? shard->timers_offset : shard->tail;
+	timers->inherited = timers->committed = shard->timers_offset;
+	ac_looks_survey(timers);
+}
+
+void ac_timers_leave(struct ac_timers *timers, const char *why)
+{
+	if (!timers->leading) {
+		return;
+	}
+	timers->leading = timers->soon = timers->recounts = false;
+	timers->term++;
+	timers->parked = 0;
+	rt_timer_stop(ac_timers_host(timers)->worker, &timers->wake);
+	ac_held_clear(&timers->held);
+	ac_looks_end(timers, why);
+	ac_desk_end(timers, why);
+}
+
+void ac_timers_close(struct ac_timers *timers)
+{
+	timers->closing = true;
+	ac_desk_end(timers, NULL);
+}

@@ -1,0 +1,200 @@
+/* An operator's call about timers, schedules or effects goes to the shards that it concerns, and
+ * their answers are put together. The last one to answer does that, on its thread. */
+#include <stdio.h>
+
+#include "actors/timers/timers.h"
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "sharding/node/node_core.h"
+
+#define PATIENCE_MS 6000u
+
+struct share {
+	struct ac_call call; /* first */
+	struct canvass *canvass;
+	Troupe__Timers__Listing *listing; /* NULL: the shard has none to give */
+	Troupe__Timers__Missed missed;
+	size_t taken; /* of its items */
+	char id[12];
+};
+
+struct canvass {
+	struct sh_node *node;
+	struct ac_call *call;
+	Troupe__Timers__Ask *ask;
+	uint8_t *payload;
+	struct share *shares;
+	uint32_t count;
+	_Atomic uint32_t left;
+};
+
+bool sh_node_is_timers(const struct ac_call *call)
+{
+	return ac_timers_is_call(&call->in) &&
+	       rt_bytes_equal(call->in.id, rt_bytes_str(AC_TIMERS_ALL));
+}
+
+static void share_read(struct share *share)
+{
+	const struct pr_answer *out = &share->call.out;
+	const size_t size = sizeof(AC_NO_TYPE) - 1;
+	if (out->code == TROUPE__CODE__CODE_OK) {
+		share->listing =
+			pr_guard_unpack(&troupe__timers__listing__descriptor, NULL, out->payload);
+	}
+	if (share->listing != NULL) {
+		return;
+	}
+	if (out->error.size == 0) {
+		ac_call_fail(
+			&share->call, TROUPE__CODE__CODE_INTERNAL, "the answer cannot be read");
+	} else if (out->error.size >= size && memcmp(out->error.data, AC_NO_TYPE, size) == 0) {
+		ac_call_fail(&share->call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"the leader of shard %u is of an older release", share->missed.shard);
+	}
+	share->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
+}
+
+/* The share whose next item is the first. NULL: none, or a shard may have an earlier one than it
+ * gave. */
+static struct share *canvass_first(const struct canvass *canvass)
+{
+	struct share *first = NULL;
+	for (struct share *share = canvass->shares; share < canvass->shares + canvass->count;
+		share++) {
+		const Troupe__Timers__Listing *listing = share->listing;
+		if (listing != NULL && share->taken == listing->n_items && listing->more) {
+			return NULL;
+		}
+		if (listing != NULL && share->taken < listing->n_items &&
+			(first == NULL ||
+				strcmp(listing->items[share->taken]->place,
+					first->listing->items[first->taken]->place) < 0)) {
+			first = share;
+		}
+	}
+	return first;
+}
+
+static void canvass_add_up(const struct canvass *canvass, Troupe__Timers__Listing *all)
+{
+	for (struct share *first;
+		all->n_items < canvass->ask->limit && (first = canvass_first(canvass)) != NULL;) {
+		all->items[all->n_items++] = first->listing->items[first->taken++];
+	}
+	for (struct share *share = canvass->shares; share < canvass->shares + canvass->count;
+		share++) {
+		const Troupe__Timers__Listing *listing = share->listing;
+		if (listing == NULL) {
+			all->missed[all->n_missed++] = &share->missed;
+			continue;
+		}
+		all->more = all->more || listing->more || share->taken < listing->n_items;
+		all->changed += listing->changed;
+		all->now_ms = listing->now_ms > all->now_ms ? listing->now_ms : all->now_ms;
+	}
+}
+
+static void canvass_answer(const struct canvass *canvass)
+{
+	struct ac_call *call = canvass->call;
+	Troupe__Timers__Missed *missed[SH_SHARDS_MAX];
+	Troupe__Timers__Listing all = TROUPE__TIMERS__LISTING__INIT;
+	all.items = RT_MUST(calloc(canvass->ask->limit, sizeof(Troupe__Timers__Item *)));
+	all.missed = missed;
+	canvass_add_up(canvass, &all);
+	if (all.n_missed == canvass->count) {
+		call->out.retry_after_ms = canvass->shares[0].call.out.retry_after_ms;
+		ac_call_fail(call, canvass->shares[0].call.out.code, "%s",
+			canvass->shares[0].missed.why);
+	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && canvass->ask->key[0] != '\0' &&
+		   all.changed + all.n_missed == 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"there is no %seffect with the key %s",
+			rt_bytes_equal(call->in.name, rt_bytes_str("Retry")) ? "parked " : "",
+			canvass->ask->key);
+	} else {
+		ac_timers_answer(call, &all, canvass->ask->limit);
+	}
+	free(all.items);
+}
+
+static void share_answered(struct ac_call *call)
+{
+	struct canvass *canvass = ((struct share *)call)->canvass;
+	/* The last one sees the answers of all others. */
+	if (atomic_fetch_sub_explicit(&canvass->left, 1, memory_order_acq_rel) > 1) {
+		return;
+	}
+	for (uint32_t i = 0; i < canvass->count; i++) {
+		share_read(&canvass->shares[i]);
+	}
+	canvass_answer(canvass);
+	for (uint32_t i = 0; i < canvass->count; i++) {
+		troupe__timers__listing__free_unpacked(canvass->shares[i].listing, NULL);
+		free(canvass->shares[i].missed.why);
+		ac_call_clear(&canvass->shares[i].call);
+	}
+	troupe__timers__ask__free_unpacked(canvass->ask, NULL);
+	free(canvass->payload);
+	free(canvass->shares);
+	sh_node_answered(canvass->node, canvass->call);
+	free(canvass);
+}
+
+static uint32_t canvass_shard_of(const struct sh_node *node, const char *entity)
+{
+	size_t size = strcspn(entity, "/");
+	struct ac_call call = {
+		.in = {.type = rt_bytes_of(entity, size), .id = rt_bytes_str(entity + size + 1)}};
+	sh_region_address(&call, node->shard_count);
+	return call.shard % node->shard_count; /* The cluster's own entities have no timers. */
+}
+
+static void canvass_send(struct canvass *canvass, uint32_t first)
+{
+	const struct pr_call *in = &canvass->call->in;
+	size_t size = canvass->count * sizeof(*canvass->shares);
+	canvass->shares = memset(RT_MUST(aligned_alloc(_Alignof(struct share), size)), 0, size);
+	canvass->payload = RT_MUST(malloc(troupe__timers__ask__get_packed_size(canvass->ask) + 1));
+	size = troupe__timers__ask__pack(canvass->ask, canvass->payload);
+	for (uint32_t i = 0; i < canvass->count; i++) {
+		struct share *share = &canvass->shares[i];
+		share->canvass = canvass;
+		troupe__timers__missed__init(&share->missed);
+		share->missed.shard = first + i;
+		share->missed.why = NULL;
+		(void)snprintf(share->id, sizeof(share->id), "%u", first + i);
+		share->call =
+			(struct ac_call){.next = i + 1 < canvass->count ? &share[1].call : NULL,
+				.in = {.kind = in->kind,
+					.type = in->type,
+					.id = rt_bytes_str(share->id),
+					.name = in->name,
+					.payload = rt_bytes_of(canvass->payload, size),
+					.by = in->by,
+					.trace.maker = PR_TRACE_NODE},
+				.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,
+				.done = share_answered};
+	}
+	sh_node_submit(canvass->node, &canvass->shares[0].call);
+}
+
+void sh_node_answer_timers(struct sh_node *node, struct ac_call *call)
+{
+	enum ac_timers_reach reach;
+	Troupe__Timers__Ask *ask = ac_timers_read_ask(call, &reach);
+	if (ask == NULL) {
+		sh_node_answered(node, call);
+		return;
+	}
+	uint32_t count = reach == AC_REACH_ALL ? node->shard_count : 1;
+	struct canvass *canvass = RT_MUST(malloc(sizeof(*canvass)));
+	*canvass = (struct canvass){
+		.node = node, .call = call, .ask = ask, .count = count, .left = count};
+	canvass_send(canvass, reach == AC_REACH_ENTITY      ? canvass_shard_of(node, ask->entity)
+			      : reach == AC_REACH_SCHEDULES ? AC_SCHEDULES_SHARD
+							    : 0);
+}

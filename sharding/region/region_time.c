@@ -1,0 +1,85 @@
+/* Time in a region: nodes tell each other theirs (actors/entity/clocks.h), and each shard has its
+ * timers (actors/timers/timers.h). */
+#include <inttypes.h>
+
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+#include "sharding/region/region_core.h"
+
+#define TIME_BYTES 6u /* Unix milliseconds, little endian, behind the frame's kind */
+
+static const struct sh_group *time_group_of(const struct ac_shard *shard)
+{
+	return (const struct sh_group *)(const void *)shard; /* It stands first. */
+}
+
+static bool time_is_open(const struct ac_shard *shard)
+{
+	return time_group_of(shard)->hand_over.to == 0;
+}
+
+static void time_submit(const struct ac_shard *shard, struct ac_call *call)
+{
+	const struct sh_region_options *options = &time_group_of(shard)->region->options;
+	options->submit(options->arg, call);
+}
+
+const struct ac_timers_port sh_time_port = {.is_open = time_is_open, .submit = time_submit};
+
+/* Every worker of the other node hears it, so one here says it. */
+static void time_tell(const struct sh_region *region, uint64_t node)
+{
+	const struct sh_wire *wire = region->options.wire;
+	uint8_t frame[1 + TIME_BYTES] = {SH_FRAME_CLOCK};
+	if (wire != NULL && rt_worker_index(region->host.worker) == 0) {
+		rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES);
+		/* Or the next one. */
+		(void)wire->send(wire->arg, node, SH_LANE_CALL, rt_bytes_of(frame, sizeof(frame)));
+	}
+}
+
+void sh_time_link(struct sh_region *region, uint64_t node)
+{
+	ac_clocks_expect(&region->host.clocks, sh_region_now_ms(region));
+	region->host.time.wall_ms = 0;
+	time_tell(region, node);
+}
+
+void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body)
+{
+	if (body.size >= TIME_BYTES) {
+		ac_clocks_heard(&region->host.clocks, from, rt_get_le(body.data, TIME_BYTES),
+			rt_worker_clock_ms(region->host.worker));
+		region->host.time.wall_ms = 0;
+	}
+}
+
+void sh_time_tick(struct sh_region *region)
+{
+	ac_clocks_forget(&region->host.clocks, sh_region_now_ms(region));
+	for (uint32_t i = 0; i < region->report.up_count; i++) {
+		time_tell(region, region->report.up[i]);
+	}
+	for (uint32_t i = 0; i < region->count; i++) {
+		if (region->groups[i].shard.timers != NULL) {
+			ac_timers_tick(region->groups[i].shard.timers);
+		}
+	}
+}
+
+void sh_region_timers(const struct sh_region *region, struct pr_text *out)
+{
+	struct ac_timers_status sum = {0};
+	for (uint32_t i = 0; i < region->count; i++) {
+		if (region->groups[i].shard.timers != NULL) {
+			ac_timers_status(region->groups[i].shard.timers, &sum);
+		}
+	}
+	pr_text_printf(out,
+		"{\"fired\":%" PRIu64 ",\"failing\":%" PRIu64 ",\"lateMs\":%" PRIu64
+		",\"inMemory\":%" PRIu64 ",\"parked\":%" PRIu32 ",\"unsent\":%" PRIu32
+		",\"error\":",
+		sum.fired, sum.failing, sum.late_ms, sum.in_memory, sum.parked, sum.unsent);
+	pr_text_json_string(out, rt_bytes_str(sum.error != NULL ? sum.error : ""));
+	pr_text_str(out, "}");
+}
