@@ -131,8 +131,9 @@ static struct ac_outcome effect_outcome_of(struct troupe_test *test,
 	}
 	const char *error = ok                   ? ""
 			    : end->error != NULL ? end->error
-			    : end->status == 0   ? "no answer"
-						 : tk_format(test, "status %u", end->status);
+			    : end->status == 0
+				    ? "no answer"
+				    : tk_format(test, "the answer has the status %u", end->status);
 	return (struct ac_outcome){.ok = ok,
 		.status = end->status,
 		.tries = end->tries != 0 ? end->tries : 1,

@@ -320,8 +320,8 @@ static void gives_an_effect_its_outcome(void **unused)
 	troupe_when_effect_ends(t, NULL);
 	troupe_then(t, ANSWERED(.mark = 1, .ok = true, .status = 200, .tries = 1, .key = "k-1"));
 	ENDS(.status = 503, .body = "later", .tries = 4);
-	troupe_then(t, ANSWERED(.mark = 2, .status = 503, .body = "later", .error = "status 503",
-			       .tries = 4, .key = "k-2"));
+	troupe_then(t, ANSWERED(.mark = 2, .status = 503, .body = "later",
+			       .error = "the answer has the status 503", .tries = 4, .key = "k-2"));
 	ENDS(.error = "refused");
 	troupe_then(t, ANSWERED(.mark = 3, .error = "refused", .tries = 1, .key = "k-3"));
 	memset(body, 'x', sizeof(body) - 1);
