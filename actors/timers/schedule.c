@@ -10,8 +10,9 @@
 #include "runtime/base/hash.h"
 #include "runtime/calendar/rule.h"
 
-#define MISSED_MS 60000u
-#define CALL_MS   10000u
+#define MISSED_MS   60000u
+#define CALL_MS     10000u
+#define CAUSE_CHARS 32u
 
 struct sending {
 	struct ac_call call; /* first */
@@ -29,6 +30,20 @@ struct sending {
 	char id[PR_COMMAND_ID_MAX];
 };
 
+/* The record names that of the command, which stands in another log: a restore that had only this one
+ * would never send it. */
+static void sending_write(struct sending *sending)
+{
+	const struct pr_answer *out = &sending->call.out;
+	const struct ps_timer none = {.name = sending->set.name, .pid = sending->set.pid};
+	char cause[CAUSE_CHARS] = "";
+	if (out->offset != 0) {
+		snprintf(cause, sizeof(cause), "%" PRIu32 ":%" PRIu64, out->shard, out->offset);
+	}
+	ac_timers_write_after(sending->timers, sending->set.due_ms != 0 ? &sending->set : &none, 1,
+		rt_bytes_str(cause));
+}
+
 /* why: size 0: it went well, and the schedule becomes `set`. */
 static void sending_end(struct sending *sending, struct rt_bytes why)
 {
@@ -41,11 +56,8 @@ static void sending_end(struct sending *sending, struct rt_bytes why)
 		/* An operator has changed it, or another node leads. */
 	} else if (why.size > 0) {
 		ac_fire_failed(timers, sending->timer, why);
-	} else if (sending->set.due_ms != 0) {
-		ac_timers_write(timers, &sending->set, 1);
 	} else {
-		ac_timers_write(timers,
-			&(struct ps_timer){.name = sending->set.name, .pid = sending->set.pid}, 1);
+		sending_write(sending);
 	}
 	ac_call_clear(&sending->call);
 	free(sending);

@@ -201,6 +201,12 @@ bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call)
 
 void ac_timers_write(struct ac_timers *timers, const struct ps_timer *list, uint32_t count)
 {
+	ac_timers_write_after(timers, list, count, (struct rt_bytes){0});
+}
+
+void ac_timers_write_after(struct ac_timers *timers, const struct ps_timer *list, uint32_t count,
+	struct rt_bytes cause)
+{
 	struct ac_host *host = ac_timers_host(timers);
 	size_t size = 0;
 	RT_ASSERT(timers->leading && timers->shard->leading);
@@ -213,6 +219,7 @@ void ac_timers_write(struct ac_timers *timers, const struct ps_timer *list, uint
 		.time_ms = ac_host_wall_ms(host),
 		.pid = rt_bytes_str(RECORD_PID),
 		.first_seq = 1,
+		.depends_on = cause,
 		.timers = rt_bytes_of(at, size)};
 	for (uint32_t i = 0; i < count; i++) {
 		at = ps_timer_put(at, &list[i]);

@@ -112,6 +112,9 @@ void ac_timers_soon(struct ac_timers *timers);
 bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call);
 /* A record of no entity. Timers that it replaces are freed, and the arena is reset. */
 void ac_timers_write(struct ac_timers *timers, const struct ps_timer *list, uint32_t count);
+/* The same; no restore has it without the record SHARD:OFFSET. */
+void ac_timers_write_after(struct ac_timers *timers, const struct ps_timer *list, uint32_t count,
+	struct rt_bytes cause);
 /* The answer leaves when what was written so far is committed. */
 void ac_timers_answer_later(struct ac_timers *timers, struct ac_call *call);
 /* The time of what is due at once. */
