@@ -35,7 +35,6 @@ runtime_SRCS := \
 	runtime/sched/sim.c \
 	runtime/sched/slice.c \
 	runtime/sched/stats.c \
-	runtime/sched/supervise.c \
 	runtime/sched/system.c \
 	runtime/sched/timer.c \
 	runtime/sched/wake.c \

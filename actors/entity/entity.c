@@ -23,7 +23,6 @@ static const struct rt_behaviour behaviour = {
 	.started = entity_started,
 	.state_size = sizeof(struct ac_entity *),
 	.mailbox_cap = AC_WAITING_MAX,
-	.supervision = {.policy = RT_POLICY_RESUME},
 };
 
 static rt_err entity_started(struct rt_actor *self, void *arg)

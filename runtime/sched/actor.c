@@ -75,20 +75,16 @@ struct rt_more *rt_more_of(struct rt_actor *actor)
 {
 	if (actor->more == NULL) {
 		actor->more = RT_MUST(calloc(1, sizeof(*actor->more)));
-		actor->more->actor = actor;
 		actor->more->alarms = RT_NO_INDEX;
 	}
 	return actor->more;
 }
 
-static void actor_make_state(struct rt_actor *actor, void *arg)
+static void actor_make_state(struct rt_actor *actor)
 {
 	const struct rt_behaviour *behaviour = actor->behaviour;
 	if (is_outside(actor)) {
 		actor->data.outside = RT_MUST(calloc(1, behaviour->state_size));
-	}
-	if (behaviour->supervision.policy == RT_POLICY_RESTART && arg != NULL) {
-		rt_more_of(actor)->arg = arg;
 	}
 }
 
@@ -112,7 +108,7 @@ rt_err rt_spawn(struct rt_worker *worker, const struct rt_behaviour *behaviour, 
 		return RT_E_NOMEM;
 	}
 	cell_fill(worker, actor, behaviour);
-	actor_make_state(actor, arg);
+	actor_make_state(actor);
 	rt_err err = behaviour->started != NULL ? call_started(worker, actor, arg) : RT_OK;
 	if (err != RT_OK) {
 		actor->flags |= RT_ACTOR_UNSTARTED;
@@ -157,7 +153,6 @@ void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor)
 		free(actor->data.outside);
 	}
 	if (actor->more != NULL) {
-		rt_timer_stop(worker, &actor->more->backoff);
 		rt_alarms_end_all(worker, actor->more);
 		free(actor->more);
 		actor->more = NULL;

@@ -25,21 +25,7 @@ enum rt_turn {
 	 * only one direction of a conversation wait, or give it a window. */
 	RT_AGAIN,
 	RT_STOP, /* handled, and the actor stops */
-	RT_FAIL  /* the actor failed; what happens next is its supervision */
-};
-
-enum rt_policy {
-	RT_POLICY_STOP,
-	RT_POLICY_RESUME,
-	RT_POLICY_RESTART /* stopped, zeroed state, started(arg); the mailbox stays */
-};
-
-struct rt_supervision {
-	enum rt_policy policy;
-	uint32_t backoff_min_ms; /* 0: the first restart is at once; doubles with every restart */
-	uint32_t backoff_max_ms; /* 0: 30,000 */
-	uint32_t restarts_max;   /* within window_ms, then it stops; 0: no limit */
-	uint32_t window_ms;      /* 0: 60,000 */
+	RT_FAIL  /* the message failed, which an asker is told; the actor goes on as it is */
 };
 
 struct rt_behaviour {
@@ -50,12 +36,10 @@ struct rt_behaviour {
 	void (*stopped)(struct rt_actor *self); /* releases what the state holds */
 	uint32_t state_size;                    /* bytes; up to 64 lie in the actor's cell */
 	uint32_t mailbox_cap;                   /* 0: the system's default */
-	struct rt_supervision supervision;
 };
 
 /* A new actor on this worker, on that worker or before the system is started. arg is handed to
- * started; it must outlive the actor if the actor can be restarted. RT_E_NOMEM: 16 M actors are there; or
- * what started returned; then nothing exists. */
+ * started. RT_E_NOMEM: 16 M actors are there; or what started returned; then nothing exists. */
 RT_NODISCARD rt_err rt_spawn(struct rt_worker *worker, const struct rt_behaviour *behaviour,
 	void *arg, struct rt_ref *out);
 /* Stops an actor of this worker: at once, or after its turn if it is running. What is in its mailbox

@@ -15,7 +15,7 @@
 #define RT_PENDING_MAX (1u << 20)
 
 /* Runs as a turn of the asking actor; env is the answer, like the envelope of a turn. Never called
- * when the asker has stopped or restarted since. */
+ * when the asker has stopped since. */
 typedef enum rt_turn rt_ask_fn(struct rt_actor *self, struct rt_envelope *env, void *arg);
 
 /* Sends env (type and body set) to an actor and calls then with what comes back. timeout_ms 0:
@@ -34,7 +34,7 @@ struct rt_alarm {
 };
 
 /* Tells self this type with words[0] = word after so many milliseconds, once. An alarm is never
- * refused; it ends with its actor and with a restart. */
+ * refused; it ends with its actor. */
 RT_NODISCARD rt_err rt_alarm_start(struct rt_actor *self, uint64_t after_ms, uint32_t type,
 	uint64_t word, struct rt_alarm *out);
 /* After this the message does not come, even if it waits in the mailbox. True: it was still to

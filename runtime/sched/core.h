@@ -49,7 +49,6 @@ enum rt_actor_state {
 	RT_ACTOR_RUNNABLE, /* in the run queue */
 	RT_ACTOR_RUNNING,  /* in its turn, in no list */
 	RT_ACTOR_STALLED,  /* in the stalled list: its last send was refused */
-	RT_ACTOR_WAITING,  /* backs off before a restart */
 	RT_ACTOR_DEAD      /* free, or still in the run queue or stalled list */
 };
 
@@ -58,14 +57,9 @@ enum {
 	RT_ACTOR_UNSTARTED = 2   /* started has failed: nothing for stopped to release */
 };
 
-/* What few actors need: alarms and restarts. */
+/* What few actors need: alarms. */
 struct rt_more {
-	struct rt_actor *actor;
-	void *arg;       /* for `started` of a restart */
 	uint32_t alarms; /* first slot, RT_NO_INDEX: none */
-	uint32_t restarts;
-	uint64_t window_start_ms;
-	struct rt_timer backoff;
 };
 
 /* Header and state: two cache lines, one prefetch pair. */
@@ -242,9 +236,6 @@ void rt_actor_release(struct rt_worker *worker, struct rt_actor *actor);
 
 /* The actor's, made on first use. */
 struct rt_more *rt_more_of(struct rt_actor *actor);
-
-/* supervise.c: a turn or start of actor has failed, it is in no turn any more. */
-void rt_actor_failed(struct rt_worker *worker, struct rt_actor *actor);
 
 /* ask.c. A turn for an envelope of the answers' class. */
 enum rt_turn rt_answer_turn(

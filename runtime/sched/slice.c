@@ -133,7 +133,8 @@ static void run_actor(struct rt_worker *worker, struct rt_actor *actor)
 	if (turn == RT_STOP) {
 		rt_actor_bury(worker, actor);
 	} else {
-		rt_actor_failed(worker, actor);
+		worker->stats.failures++;
+		rt_actor_ready(worker, actor);
 	}
 }
 

@@ -21,7 +21,7 @@ struct rt_worker_stats {
 	uint64_t parks, wakes;        /* times it blocked; times it woke another worker */
 	uint64_t bounced;             /* requests from other workers sent back as refused or busy */
 	uint64_t timeouts;            /* of asks */
-	uint64_t failures, restarts;  /* of actors */
+	uint64_t failures;            /* of messages */
 	uint64_t dead[RT_DEAD_KINDS]; /* dead letters by kind */
 	uint32_t actors, queued;      /* now: living actors, messages in mailboxes */
 	uint32_t pending;             /* now: asks and alarms */

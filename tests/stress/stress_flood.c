@@ -55,7 +55,14 @@ static void account(_Atomic uint64_t *counter)
 static enum rt_turn slow_turn(struct rt_actor *self, struct rt_envelope *env)
 {
 	if (env->type == SLOW) {
-		return RT_FAIL; /* backs off, and its mailbox fills up */
+		/* For a while it waits for room in its own mailbox, which fills up. */
+		uint64_t *until_ms = rt_actor_state(self);
+		uint64_t now_ms = rt_worker_now_ms(rt_actor_worker(self));
+		*until_ms = *until_ms == 0 ? now_ms + 20 : *until_ms;
+		bool waits = now_ms < *until_ms;
+		while (waits && rt_tell(self, rt_actor_ref(self), SLOW, NULL, 0) == RT_OK) {
+		}
+		return waits ? RT_AGAIN : RT_DONE;
 	}
 	if (env->type == QUESTION) {
 		rt_reply(self, env, ANSWER, NULL, 0);
@@ -67,10 +74,8 @@ static enum rt_turn slow_turn(struct rt_actor *self, struct rt_envelope *env)
 	return fails ? RT_FAIL : RT_DONE;
 }
 
-static const struct rt_behaviour slow_one = {.name = "slow",
-	.turn = slow_turn,
-	.mailbox_cap = 16,
-	.supervision = {.policy = RT_POLICY_RESTART, .backoff_min_ms = 5, .backoff_max_ms = 5}};
+static const struct rt_behaviour slow_one = {
+	.name = "slow", .turn = slow_turn, .state_size = sizeof(uint64_t), .mailbox_cap = 16};
 
 /* ---- senders of tells ---- */
 
@@ -129,10 +134,8 @@ static enum rt_turn mortal_turn(struct rt_actor *self, struct rt_envelope *env)
 	return *count == 333 ? RT_STOP : RT_DONE;
 }
 
-static const struct rt_behaviour mortal_one = {.name = "mortal",
-	.turn = mortal_turn,
-	.state_size = sizeof(uint64_t),
-	.supervision = {.policy = RT_POLICY_RESUME}};
+static const struct rt_behaviour mortal_one = {
+	.name = "mortal", .turn = mortal_turn, .state_size = sizeof(uint64_t)};
 
 static enum rt_turn on_answer(struct rt_actor *self, struct rt_envelope *env, void *arg)
 {

@@ -53,7 +53,6 @@ struct rt_worker_stats bed_stats(void)
 		sum.queued += one.queued;
 		sum.pending += one.pending;
 		sum.failures += one.failures;
-		sum.restarts += one.restarts;
 		sum.timeouts += one.timeouts;
 	}
 	return sum;

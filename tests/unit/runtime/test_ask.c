@@ -7,11 +7,6 @@
 
 /* ---- asks ---- */
 
-static const struct rt_behaviour resuming = {.name = "resuming",
-	.turn = bed_serve,
-	.state_size = sizeof(struct bed_server),
-	.supervision = {.policy = RT_POLICY_RESUME}};
-
 static void every_ask_is_answered(void **state)
 {
 	(void)state;
@@ -129,7 +124,7 @@ static void asker_learns_of_a_failure_and_others_go_on(void **state)
 	FOR_SEEDS(seed)
 	{
 		bed_begin(seed, 0);
-		struct rt_ref s = bed_spawn(0, &resuming, NULL);
+		struct rt_ref s = bed_spawn(0, &bed_server, NULL);
 		bed_ask(1, s, BOOM, 4);
 		bed_ask(2, s, ADD, 4);
 		bed_run();
@@ -149,19 +144,20 @@ struct flood {
 
 static enum rt_turn slow(struct rt_actor *self, struct rt_envelope *env)
 {
-	(void)self;
-	if (env->type == BOOM) {
-		return RT_FAIL;
+	if (env->type == QUIET && (uint64_t)bed.answers[8] < env->body.words[0]) {
+		while (rt_tell(self, rt_actor_ref(self), NOTHING, NULL, 0) == RT_OK) {
+		}
+		return RT_AGAIN;
 	}
-	bed.value += env->body.words[0];
-	bed.count++;
+	if (env->type == ADD) {
+		bed.value += env->body.words[0];
+		bed.count++;
+	}
 	return RT_DONE;
 }
 
-/* Backs off for a while, so that its mailbox fills up to its end. */
-static const struct rt_behaviour sink = {.name = "sink",
-	.turn = slow,
-	.supervision = {.policy = RT_POLICY_RESTART, .backoff_min_ms = 20}};
+/* QUIET makes it wait for room in its own mailbox, until so many messages were refused. */
+static const struct rt_behaviour sink = {.name = "sink", .turn = slow};
 
 static enum rt_turn flood_turn(struct rt_actor *self, struct rt_envelope *env)
 {
@@ -203,7 +199,7 @@ static void handled_and_refused_is_sent(void **state)
 	for (uint64_t seed = 1; seed <= 5; seed++) {
 		bed_begin(seed, 4);
 		bed.ref = bed_spawn(0, &sink, NULL);
-		bed_tell(bed.ref, BOOM, 0);
+		bed_tell(bed.ref, QUIET, 1);
 		for (uint32_t i = 0; i < 4; i++) {
 			bed_tell(bed_spawn(i % 3, &flooder, NULL), GO, 0);
 		}
@@ -217,17 +213,13 @@ static void handled_and_refused_is_sent(void **state)
 	assert_true(refused > 0);
 }
 
-static const struct rt_behaviour sleepy = {.name = "sleepy",
-	.turn = slow,
-	.supervision = {.policy = RT_POLICY_RESTART, .backoff_min_ms = 5000}};
-
 static void ask_to_a_full_mailbox_is_answered_busy(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 1; seed <= 5; seed++) {
 		bed_begin(seed, 4);
-		bed.ref = bed_spawn(0, &sleepy, NULL);
-		bed_tell(bed.ref, BOOM, 0);
+		bed.ref = bed_spawn(0, &sink, NULL);
+		bed_tell(bed.ref, QUIET, UINT64_MAX);
 		bed_tell(bed_spawn(1, &flooder, NULL), GO, 0);
 		while (bed.answers[8] == 0) {
 			assert_true(rt_sim_step(bed.sim));
