@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "actors/contract/declared.h"
+#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/annot.h"
@@ -182,11 +183,21 @@ void td_sheet_refusal(struct td_sheet *sheet, const struct pr_call *in, uint32_t
 	tally_error(cell, code, false);
 }
 
+/* Takes wait long by design, and would pass for slow queries. */
+static bool tally_is_of_sender(const struct pr_call *in)
+{
+	return ac_timers_is_call(in) && !rt_bytes_equal(in->id, rt_bytes_str(AC_TIMERS_ALL));
+}
+
 void td_sheet_calls(
 	struct td_sheet *sheet, const struct ac_call *calls, uint32_t count, uint64_t ns)
 {
 	for (uint32_t first = 0, end = 0; first < count; first = end) {
 		const struct pr_call *in = &calls[first].in;
+		if (tally_is_of_sender(in)) {
+			end++;
+			continue;
+		}
 		struct cell *cell = tally_cell(sheet, tally_place_of(sheet, in));
 		do {
 			const struct ac_call *call = &calls[end++];
