@@ -83,6 +83,16 @@ DOORS = [
     Door(call(wire.QUERY, "$log", "meta", "Read", number(1, 1) + number(2, 1), json=False), "backup"),
     Door(call(wire.QUERY, "$log", "1024", "End", json=False), "backup", code=wire.BAD_REQUEST),
     Door(call(wire.COMMAND, "account", "ann", "$Copy", json=False), "admin", code=wire.BAD_REQUEST),
+    Door(call(wire.QUERY, *TIMERS, "Timers", {"entity": "account/ann"}), "events account/ann", ("timers",)),
+    *(Door(call(wire.QUERY, *TIMERS, name, {}), "timers") for name in ("Timers", "Schedules", "Effects")),
+    Door(call(wire.COMMAND, *TIMERS, "Add", b"\xff", json=False), "timers", code=wire.BAD_REQUEST),
+    Door(call(wire.COMMAND, *TIMERS, "Clear", {"entity": "account/ann", "name": "x"}), "timers", code=wire.NOT_FOUND),
+    *(Door(call(wire.COMMAND, *TIMERS, name, {"name": "x"}), "timers", code=wire.NOT_FOUND)
+      for name in ("Pause", "Resume", "Run", "Remove")),
+    *(Door(call(wire.COMMAND, *TIMERS, name, {"all": True}), "timers") for name in ("Retry", "Drop")),
+    Door(call(wire.QUERY, "$timers", "0", "Take", {"taker": 1}), "effects"),
+    Door(call(wire.COMMAND, "$timers", "0", "Report", {}), "effects"),
+    Door(call(wire.QUERY, "$timers", "0", "Timers", b"\xff", json=False), "admin", code=wire.BAD_REQUEST),
     Door(call(wire.EVENTS, *TRAIL), "audit"),
     Door(call(wire.COMMAND, *TRAIL, "Note", {}), "gate"),
 ]
@@ -220,10 +230,8 @@ class OneNode(unittest.TestCase):
                 (last_counts, "command account/us-1 Open")],
             ("operate", "write"): [
                 (add("account/1", "$Effect"), "work *"), (effect("account", "1"), "work *"),
-                (add("account/1", " $Effect"), "admin"), (add("account/1", "$Copy"), "admin"),
-                (add("cluster/cluster", "Drain"), "admin"), (add(" cluster/cluster", "Drain"), "admin"),
-                (add("Cluster/cluster", "Drain"), "admin"), (add("troupe.access/tokens", "Add"), "admin"),
-                (add("$timers/0", "Report"), "admin")],
+                (add("account/1", "$Copy"), "admin"), (add("cluster/cluster", "Drain"), "admin"),
+                (add("troupe.access/tokens", "Add"), "admin"), (add("$timers/0", "Report"), "admin")],
             ("work order", "command account/1 $Effect"): [
                 (effect("account", "1"), None), (effect("account", "2"), "command account/2 $Effect"),
                 (add("account/1", "$Effect"), "timers")],
@@ -237,6 +245,12 @@ class OneNode(unittest.TestCase):
             for one, lacks in calls:
                 answer = client.send_batch([one])[0]
                 self.assertEqual(answer.error.split('"')[1] if answer.code == FORBIDDEN else None, lacks, one)
+        # The guard tidies no spelling, so the node must not either.
+        client = self.client("speller", "timers", "write")
+        for entity, command in ((" cluster/cluster", "Drain"), ("Cluster/cluster", "Drain"), ("account|1", "Open"),
+                                ("account/1", " $Effect")):
+            answer = client.send_batch([add(entity, command)])[0]
+            self.assertRegex(answer.error, "^field entity: expected|has no command", entity)
 
     def test_one_refused_call_leaves_the_others_of_its_message_alone(self) -> None:
         answers = self.client("mixed", "command account/mixed-*").send_batch(

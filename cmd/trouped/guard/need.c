@@ -14,7 +14,6 @@
 #include "proto/timers.pb-c.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/text.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
@@ -191,44 +190,37 @@ static Troupe__Timers__Ask *need_read_ask(const struct pr_call *in)
 	return ask;
 }
 
-static bool need_is_bare(struct rt_bytes word)
-{
-	return rt_text_trim(word).size == word.size;
-}
-
-/* The entity and command that it names. False: none of an application, or one that is spelled so
- * that the node might take it for another. */
+/* The entity and command that it names, letter by letter as the node takes them. False: none. */
 static bool need_read_target(const Troupe__Timers__Ask *ask, struct pr_call *out)
 {
-	size_t size = strspn(ask->entity, "abcdefghijklmnopqrstuvwxyz0123456789_-");
-	if (ask->entity[size] != '/') {
-		return false;
+	const char *slash = ask != NULL ? strchr(ask->entity, '/') : NULL;
+	if (slash != NULL) {
+		out->type = rt_bytes_of(ask->entity, (size_t)(slash - ask->entity));
+		out->id = rt_bytes_str(slash + 1);
+		out->name = rt_bytes_str(ask->command);
 	}
-	out->type = rt_bytes_of(ask->entity, size);
-	out->id = rt_bytes_str(ask->entity + size + 1);
-	out->name = rt_bytes_str(ask->command);
-	return size > 0 && out->id.size > 0 && !need_is_own_type(out->type) &&
-	       need_is_bare(out->id) && need_is_bare(out->name);
+	return slash != NULL;
 }
 
 static bool need_of_own_timers(const struct asking *asking)
 {
 	struct pr_call target = {.kind = TROUPE__KIND__KIND_EVENTS};
 	Troupe__Timers__Ask *ask = need_read_ask(asking->in);
-	bool met = ask != NULL && need_read_target(ask, &target) ? need_of_business(asking, &target)
-								 : need_verb(asking, AC_MAY_TIMERS);
+	bool met = need_read_target(ask, &target) && !need_is_own_type(target.type)
+			   ? need_of_business(asking, &target)
+			   : need_verb(asking, AC_MAY_TIMERS);
 	troupe__timers__ask__free_unpacked(ask, NULL);
 	return met;
 }
 
-/* A schedule sends nothing that its maker may not send. */
+/* A schedule sends nothing that its maker may not send. One without an entity the node refuses. */
 static bool need_of_new_schedule(const struct asking *asking)
 {
 	struct pr_call target = {.kind = TROUPE__KIND__KIND_COMMAND};
 	Troupe__Timers__Ask *ask = need_read_ask(asking->in);
-	bool met =
-		ask == NULL || (need_read_target(ask, &target) ? need_of_business(asking, &target)
-							       : need_admin(asking));
+	bool met = !need_read_target(ask, &target) ||
+		   (need_is_own_type(target.type) ? need_admin(asking)
+						  : need_of_business(asking, &target));
 	troupe__timers__ask__free_unpacked(ask, NULL);
 	return met;
 }

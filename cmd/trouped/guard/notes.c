@@ -3,6 +3,7 @@
  * entries a second at most in the long run. Strangers have a budget of their own, and cannot drown what
  * holders of tokens were refused. */
 #include <ctype.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -103,6 +104,28 @@ static const ProtobufCMessageDescriptor *notes_message_of(const struct pr_call *
 	return ac_timers_is_call(in) ? &troupe__timers__ask__descriptor : NULL;
 }
 
+/* An order about timers has few of the fields of its message. */
+static void notes_drop_defaults(struct pr_text *text)
+{
+	json_t *fields = json_loadb(text->data, text->size, 0, NULL), *value;
+	const char *name;
+	void *next;
+	json_object_foreach_safe(fields, next, name, value)
+	{
+		if (!json_is_true(value) && json_string_length(value) == 0 &&
+			json_integer_value(value) == 0) {
+			(void)json_object_del(fields, name);
+		}
+	}
+	char *shorter = json_dumps(fields, JSON_COMPACT);
+	if (shorter != NULL) {
+		text->size = 0;
+		pr_text_str(text, shorter);
+	}
+	free(shorter);
+	json_decref(fields);
+}
+
 /* What an operator said. Not of a node that joins, which says its key; of a new token what was made of
  * it, which is without the hash. */
 static void notes_detail(const struct ac_call *call, char out[DETAIL_TEXT])
@@ -121,6 +144,9 @@ static void notes_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	} else if (message != NULL && !in->json && said.size > 0) {
 		bool printed = pr_json_print(adds ? &troupe__access__token__descriptor : message,
 				       said, &text, &info) == RT_OK;
+		if (printed && ac_timers_is_call(in)) {
+			notes_drop_defaults(&text);
+		}
 		said = rt_bytes_of(text.data, printed ? text.size : 0);
 	}
 	td_notes_text(said, out, DETAIL_TEXT);
