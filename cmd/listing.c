@@ -14,10 +14,10 @@ static void listing_add_number(struct pr_text *text, const char *name, uint64_t 
 	pr_text_printf(text, ",\"%s\":%" PRIu64, name, value);
 }
 
-/* It is not printed anew, so that its numbers keep their digits. One that the node has cut is text. */
+/* It is not printed anew, so that its numbers keep their digits. One that the node has cut, or
+ * cannot read, is text. */
 static void listing_add_payload(struct pr_text *text, const char *payload)
 {
-	payload = payload[0] != '\0' ? payload : "{}";
 	json_t *whole = json_loads(payload, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
 	if (whole == NULL) {
 		listing_add_text(text, "payloadText", payload);

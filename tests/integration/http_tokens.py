@@ -154,6 +154,12 @@ class Table(unittest.TestCase):
     def own_door(self, method: str, path: str, load: str) -> Door:
         """KeyError: the manual lacks a route."""
         row = self.rows["%s %s" % (method, path)]
+        if re.match("/v1/(timers|schedules|effects)", path):
+            asks = {"clear": "?entity=account/ann&name=x", "retry": "?all=true", "drop": "?all=true", "add": ""}.get(
+                path.split("/")[-1], "?name=x" if method == "POST" else "")
+            new = b'{"name":"x","rule":"every 1d","entity":"account/bob","command":"Open"}'
+            return Door(method, path + asks, row, ("timers", "command account/bob Open")[:len(row.rights)],
+                        new if path.endswith("add") else None)
         name = "account_list" if "/v1/" not in path else "Deposit" if method == "POST" else "Balance"
         words = {"type": "account", "id": load if "/loads" in path else "ann", "name": name, "view": "account_list",
                  "query": "accounts"}

@@ -160,9 +160,6 @@ static enum tr_exit schedule_add(struct tr_asking *asking)
 		fprintf(stderr, "troupe: a rule of several words stands in quotes: 'every 15m'\n");
 		return TR_USAGE;
 	}
-	for (char *at = fields->missed; *at != '\0'; at++) {
-		*at = (char)(*at >= 'A' && *at <= 'Z' ? *at | 0x20 : *at);
-	}
 	return schedule_read_payload(asking, options->words[4]) ? timers_order(asking, "Add", NULL)
 								: TR_USAGE;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/gateway/request.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
@@ -182,14 +183,16 @@ void td_answer_take(struct td_request *request)
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW) {
 		request->parked = parked_in(out->payload);
 	}
-	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json) {
+	/* A Listing is read by its route, and has no position. */
+	bool lists = ac_timers_is_call(&request->call.in);
+	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {
 		answer->json = rt_arena_copy(&request->arena, out->payload.data, out->payload.size);
 		answer->json_size = out->payload.size;
 	} else if (answer->found) {
 		answer_take_message(request, answer);
 	}
 	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
-		out->code == TROUPE__CODE__CODE_OK) {
+		out->code == TROUPE__CODE__CODE_OK && !lists) {
 		request->terms.done++;
 		request->terms.repeated += out->repeated ? 1 : 0;
 		td_position_write(

@@ -28,6 +28,7 @@ cmd_SRCS += \
 	cmd/trouped/gateway/span.c \
 	cmd/trouped/gateway/stream.c \
 	cmd/trouped/gateway/terms.c \
+	cmd/trouped/gateway/timers.c \
 	cmd/trouped/gateway/typed.c \
 	cmd/trouped/gateway/upload.c \
 	cmd/trouped/gateway/v1.c

@@ -49,6 +49,47 @@ static const struct troupe_http_field which_parameters[] = {
 	{"event", "SHARD:OFFSET:INDEX of one, or \"all\""},
 	{0},
 };
+#define PAGING                                                            \
+	{"limit", "items at most, up to 1000; 100 when it is not given"}, \
+	{                                                                 \
+		"after", "where to go on: `next` of the last answer"      \
+	}
+static const struct troupe_http_field timers_parameters[] = {
+	{"entity", "TYPE/ID: of this one only"},
+	{"due", "only those that are due so soon, such as 90s or 1h, or overdue"},
+	PAGING,
+	{0},
+};
+static const struct troupe_http_field timer_parameters[] = {
+	{"entity", "TYPE/ID"},
+	{"name", "of its timer"},
+	{0},
+};
+static const struct troupe_http_field schedules_parameters[] = {
+	{"name", "this one only"},
+	{"times", "how many next times of each, up to 100; 1 when it is not given"},
+	PAGING,
+	{0},
+};
+static const struct troupe_http_field schedule_parameters[] = {
+	{"name", "of the schedule"},
+	{0},
+};
+static const struct troupe_http_field effects_parameters[] = {
+	{"state", "\"waiting\" or \"parked\"; both when it is not given"},
+	{"destination", "HOST:PORT: for this one only"},
+	{"entity", "TYPE/ID: of this one only"},
+	{"key", "this one only"},
+	PAGING,
+	{0},
+};
+static const struct troupe_http_field effect_parameters[] = {
+	{"key", "of one effect"},
+	{"destination", "instead: all that are parked for this HOST:PORT"},
+	{"all", "instead: \"true\" for all that are parked"},
+	{"until", "while there is `more`: `nowMs` of the first answer"},
+	{0},
+};
 
 #define ROUTE(verb, where, what) \
 	.route.method = (verb), .route.path = (where), .route.about = (what)
@@ -56,6 +97,8 @@ static const struct troupe_http_field which_parameters[] = {
 #define SESSION    .group = TD_GROUP_PAGES, .open = true
 #define V1         .group = TD_GROUP_V1
 #define OPERATIONS .group = TD_GROUP_OPERATIONS
+#define TIMERS(serve, list) \
+	.handle = (serve), OPERATIONS, .yields = true, .route.parameters = (list)
 
 const struct td_native td_natives[] = {
 	{ROUTE("GET", "/openapi.json", "All routes, for programs."), .handle = td_openapi_show,
@@ -128,6 +171,29 @@ const struct td_native td_natives[] = {
 		.route.parameters = which_parameters},
 	{ROUTE("GET", "/v1/projections", "All about the projections of this node."),
 		.handle = td_models_standings, OPERATIONS, .yields = true},
+	{ROUTE("GET", "/v1/timers", "The timers of an entity, or of all, the soonest first."),
+		TIMERS(td_timers_serve, timers_parameters)},
+	{ROUTE("POST", "/v1/timers/clear", "Ends a timer."),
+		TIMERS(td_timers_serve, timer_parameters)},
+	{ROUTE("GET", "/v1/schedules", "The schedules, with their next times."),
+		TIMERS(td_timers_serve_schedules, schedules_parameters)},
+	{ROUTE("POST", "/v1/schedules/add", "Adds a schedule, or replaces the one of that name."),
+		TIMERS(td_timers_add_schedule, NULL), .takes = "NewSchedule"},
+	{ROUTE("POST", "/v1/schedules/pause", "Lets a schedule send nothing."),
+		TIMERS(td_timers_serve_schedules, schedule_parameters)},
+	{ROUTE("POST", "/v1/schedules/resume", "Lets it go on with its first time from now."),
+		TIMERS(td_timers_serve_schedules, schedule_parameters)},
+	{ROUTE("POST", "/v1/schedules/run", "Sends its command now."),
+		TIMERS(td_timers_serve_schedules, schedule_parameters)},
+	{ROUTE("POST", "/v1/schedules/remove", "Ends a schedule."),
+		TIMERS(td_timers_serve_schedules, schedule_parameters)},
+	{ROUTE("GET", "/v1/effects", "The effects that wait or are parked, the oldest first."),
+		TIMERS(td_timers_serve_effects, effects_parameters)},
+	{ROUTE("POST", "/v1/effects/retry", "Sends parked effects again."),
+		TIMERS(td_timers_serve_effects, effect_parameters)},
+	{ROUTE("POST", "/v1/effects/drop",
+		 "Forgets parked effects; by its key also one that waits."),
+		TIMERS(td_timers_serve_effects, effect_parameters)},
 	{ROUTE("GET", "/admin/consumers", "How much of the log each view has read."),
 		.handle = td_models_consumers, OPERATIONS},
 	{ROUTE("POST", "/admin/views/{name}/rebuild", "The same as for a model of that name."),

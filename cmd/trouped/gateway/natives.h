@@ -45,6 +45,13 @@ void td_models_order(struct td_request *request);
 void td_models_reset(struct td_request *request);
 void td_models_order_parked(struct td_request *request);
 
+/* ---- timers.c ---- */
+/* Lists and orders: the call of timers.proto is named like the end of the path. */
+void td_timers_serve(struct td_request *request);
+void td_timers_serve_schedules(struct td_request *request);
+void td_timers_serve_effects(struct td_request *request);
+void td_timers_add_schedule(struct td_request *request);
+
 /* ---- health.c ---- */
 void td_health_started(struct td_request *request);
 void td_health_live(struct td_request *request);

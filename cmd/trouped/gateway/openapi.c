@@ -67,6 +67,13 @@ static const char schemas_of_all[] =
 						  "\"type\":\"object\"}},"
 						  "\"position\":{\"type\":\"string\"}}}";
 
+static const char schema_of_schedules[] =
+	"\"NewSchedule\":{\"type\":\"object\",\"required\":[\"name\",\"rule\",\"entity\","
+	"\"command\"],\"properties\":{\"name\":{\"type\":\"string\"},\"rule\":{\"type\":\"string\"}"
+	","
+	"\"entity\":{\"type\":\"string\"},\"command\":{\"type\":\"string\"},"
+	"\"payload\":{\"type\":\"object\"},\"missed\":{\"type\":\"string\"}}},\n";
+
 /* ---- one route ---- */
 struct document {
 	struct rt_arena *arena;
@@ -137,7 +144,7 @@ static void add_parameters(struct pr_text *out, const struct td_route *at, const
 			"\"string\"}}},");
 	}
 	bool orders = at->native != NULL && !openapi_reads(route) && !at->native->takes_fields;
-	if (orders) { /* to read models, which are carried out each time */
+	if (orders) { /* of operators, which are carried out each time */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
 		pr_text_str(out, "]");
 		return;
@@ -223,12 +230,15 @@ static void add_body(struct document *document, const struct td_route *at)
 	struct pr_text *out = &document->text;
 	bool files = at->upload != NULL && at->upload->bytes_max > 0;
 	bool any = at->native != NULL && at->native->takes_fields;
-	if (at->route->body == NULL && !files && !any) {
+	const char *takes = at->native != NULL ? at->native->takes : NULL;
+	if (at->route->body == NULL && !files && !any && takes == NULL) {
 		return;
 	}
 	pr_text_str(out, ",\"requestBody\":{\"required\":true,");
 	if (files) {
 		add_files(out, at->upload->parts);
+	} else if (takes != NULL) {
+		pr_text_printf(out, CONTENT(REF("%s")), takes);
 	} else if (any) {
 		pr_text_str(out, CONTENT("{\"type\":\"object\"}"));
 	} else {
@@ -339,6 +349,7 @@ void td_openapi_show(struct td_request *request)
 	pr_text_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
 		document.guarded ? guarded : "");
 	td_schemas_print(&document.schemas, text);
+	pr_text_str(text, schema_of_schedules);
 	pr_text_str(text, schemas_of_all);
 	pr_text_add(text, typed.data, typed.size);
 	pr_text_str(text, "}}}\n");

@@ -26,6 +26,7 @@ struct td_native {
 	/* As a route's handle: once with step 0, and again after each call. */
 	void (*handle)(struct td_request *request);
 	const char *gives;   /* its answer's schema, in openapi.c; NULL: anything */
+	const char *takes;   /* likewise of its body; NULL: none, or takes_fields */
 	bool any_parameters; /* the aggregate or view checks them, or they are ignored */
 	bool takes_fields;   /* of a command, as JSON */
 	uint8_t group;       /* enum td_group */
