@@ -88,6 +88,9 @@ class Console(unittest.TestCase):
             cls.web.post("/v1/account/%s/Open" % urllib.parse.quote(id_, safe=""), {})
         for i in range(1, 50):
             cls.web.post("/v1/account/ann/Deposit", {"amount": i, "ref": MARKUP if i == 7 else "rent %d" % i})
+        cls.web.post("/v1/account/tenant/Open", {})
+        cls.web.post("/v1/schedules/add", {"name": "rent", "rule": "every 10000d", "entity": "account/tenant",
+                                           "command": "Deposit", "payload": {"amount": 9, "ref": "<b>rent"}})
 
     def setUp(self) -> None:
         self.browser.emulate(*PHONE, dark=True)
@@ -153,7 +156,7 @@ class Console(unittest.TestCase):
             ("entity", {"of": "account/ann", "at": 8, "with": "account/" + MARKUP}, "#state"),
             ("send", {"type": "rotation", "id": "x", "name": "AddLegToRotation"}, "#fields"),
             ("projections", {}, "#projections a"), ("projection", {"name": "picky"}, "#parked li"),
-            ("processes", {}, "#processes li")]
+            ("processes", {}, "#processes li"), ("timers", {"show": "schedules"}, "#schedules li")]
         for size in (DESKTOP, PHONE):
             self.browser.emulate(*size, dark=size == PHONE)
             for view, parameters, last in views:
@@ -344,6 +347,25 @@ class Console(unittest.TestCase):
         self.browser.until_text("#attention", "The node does not answer. What is shown is of")
         self.browser.open("about:blank")
         self.assertEqual([one for one in self.browser.errors() if "net::ERR" not in one], [])
+
+    def test_schedules_and_effects_take_their_orders(self) -> None:
+        self.enter()
+        self.go("timers", show="schedules")
+        self.browser.until_text("#schedules", '"ref":"<b>rent"')
+        self.use("[data-verb=pause]")
+        self.browser.until("return document.activeElement.dataset.verb === 'resume'")
+        self.assertEqual(self.web.get("/v1/schedules")["schedules"][0]["state"], "paused")
+        self.use("[data-verb=run]")
+        self.use("#yes")
+        until(self, lambda: self.web.get("/v1/account/tenant/Balance")["balance"] == 9)
+        url = "http://%s:%d/<b>" % self.node.http  # No node has the role that sends it.
+        self.assertEqual(self.web.post("/v1/account/tenant/$Effect", {"url": url}).status, 200)
+        self.go("entity", of="account/tenant")
+        self.browser.until_text("#pending", url)
+        self.use("#effects [data-verb=drop]")
+        self.use("#yes")
+        self.browser.until_text("#pending", "1 dropped.")
+        self.assertEqual(self.web.get("/v1/effects")["effects"], [])
 
     def test_what_a_token_may_not_do_is_not_offered(self) -> None:
         self.enter(self.node.token("watcher", "status"))

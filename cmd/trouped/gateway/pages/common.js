@@ -110,7 +110,7 @@ export function time(ms) {
 const PAGES = [
 	{page: "/", title: "Troupe"},
 	{page: "/console.html", title: "Console", some: [["operations", "status"], ["operations", "projection ?"],
-		["v1", "events ?/?"], ["v1", "command ?/? ?"], ["v1", "query ?/? ?"]]},
+		["operations", "timers"], ["v1", "events ?/?"], ["v1", "command ?/? ?"], ["v1", "query ?/? ?"]]},
 	{page: "/schedule.html", title: "Schedule", name: "flight", route: "/rotations", groups: ["examples"],
 		rights: ["view schedule/*"]},
 	{page: "/notes.html", title: "Notes", name: "notes", route: "/notes", groups: ["examples"],

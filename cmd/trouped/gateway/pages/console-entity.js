@@ -4,6 +4,7 @@ import {count, el} from "/common.js";
 import {may} from "/session.js";
 import {stateTable} from "/console-compare.js";
 import {EXACT, code, entityOf, every, field, form, get, go, link, moment, pathOf, plural} from "/console-parts.js";
+import {timersOf} from "/console-timers.js";
 
 const PAGE = 20;
 const SHORT_DATA = 300; // signs
@@ -138,6 +139,7 @@ export async function showEntity(place, parameters, signal) {
 	place.append(el("div", {class: "title"}, el("h1", null, entity.name),
 		sends ? step("send", "Send", link("send", {type: entity.type, id: entity.id})) : null));
 	if ((await eventsOf(entity, 1, 1)).length === 0) {
+		place.append(timersOf(entity, signal));
 		throw new Error("It has no events.");
 	}
 	const asked = eventNumber(parameters.at, "Event");
@@ -154,5 +156,6 @@ export async function showEntity(place, parameters, signal) {
 	const [events] = await Promise.all([pageOf(entity, upto), briefly(filled)]);
 	place.append(el("p", {class: "quiet"}, `${plural(last, "event")}, in shard ${count(events[0].shard)}. `,
 		watchForMore(entity, last, signal)),
+	timersOf(entity, signal),
 	el("div", {class: "two"}, stateSection(table, parameters, point, to), timeline(events, point, to)));
 }

@@ -8,6 +8,7 @@ import {showNow} from "/console-now.js";
 import {showProcesses} from "/console-processes.js";
 import {showProjection, showProjections} from "/console-projections.js";
 import {showSend} from "/console-send.js";
+import {showTimers} from "/console-timers.js";
 
 // Each is shown by show(place, parameters, signal); the signal says that it has been left.
 const VIEWS = [
@@ -20,6 +21,7 @@ const VIEWS = [
 	{name: "projection", tab: "projections", show: showProjection, group: "operations",
 		rights: ["status", "projection ?"]},
 	{name: "processes", title: "Processes", show: showProcesses, group: "operations", rights: ["status"]},
+	{name: "timers", title: "Timers", show: showTimers, group: "operations", rights: ["timers"]},
 ];
 const isOffered = ({group, rights}) => serves(group) && rights.some(may);
 
@@ -28,6 +30,11 @@ const isOffered = ({group, rights}) => serves(group) && rights.some(may);
 function helpFor(command) {
 	const [, process, event] = /^troupe process skip (\S+) (\d+:\d+)/.exec(command) ?? [];
 	const [, name] = /^troupe projection \S+ (\S+)/.exec(command) ?? [];
+	const [, list] = /^troupe (timers|effects) /.exec(command) ?? [];
+	if (list) {
+		return may("timers") ? el("a", {href: link("timers", {show: list === "timers" ? "due" : command.includes("retry") ? "parked" : "waiting"})},
+			`See to the ${list}`) : null;
+	}
 	const view = node.status.projections?.find((one) => one.name === name);
 	return process ? el("a", {href: link("processes", {name: process, event})}, `See to ${process}`)
 		: view && (view.state !== "running" || view.parked > 0 || view.error)
