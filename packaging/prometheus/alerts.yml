@@ -76,6 +76,30 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has set an entity aside."
           runbook: docs/operate.md#troupequarantined
+      - alert: TroupeTimersStuck
+        expr: max by (job) (troupe_trouble{kind="timers_stuck"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Timers of {{ $labels.job }} fail or are late."
+          runbook: docs/operate.md#troupetimersstuck
+      - alert: TroupeEffectsUnsent
+        expr: max by (job) (troupe_trouble{kind="effects_unsent"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of {{ $labels.job }} sends its effects."
+          runbook: docs/operate.md#troupeeffectsunsent
+      - alert: TroupeEffectsParked
+        expr: max by (job) (troupe_trouble{kind="effects_parked"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Effects of {{ $labels.job }} have failed for good."
+          runbook: docs/operate.md#troupeeffectsparked
       - alert: TroupeCertificateEnding
         expr: max by (job) (troupe_trouble{kind="certificate_ending"}) == 1
         for: 1m

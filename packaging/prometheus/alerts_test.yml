@@ -45,7 +45,40 @@ tests:
         values: 0x91 1x7 0x10
       - series: troupe_trouble{job="troupe",instance="b",kind="clock_off"}
         values: 0x91 1x7 0x10
+      - series: troupe_trouble{job="troupe",instance="a",kind="timers_stuck"}
+        values: 0x1 1x7 0x100
+      - series: troupe_trouble{job="troupe",instance="a",kind="effects_unsent"}
+        values: 0x11 1x7 0x90
+      - series: troupe_trouble{job="troupe",instance="a",kind="effects_parked"}
+        values: 0x21 1x7 0x80
     alert_rule_test:
+      - {alertname: TroupeTimersStuck, eval_time: 2m}
+      - {alertname: TroupeTimersStuck, eval_time: 10m}
+      - alertname: TroupeTimersStuck
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "Timers of troupe fail or are late."
+              runbook: docs/operate.md#troupetimersstuck
+      - {alertname: TroupeEffectsUnsent, eval_time: 12m}
+      - {alertname: TroupeEffectsUnsent, eval_time: 20m}
+      - alertname: TroupeEffectsUnsent
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "No node of troupe sends its effects."
+              runbook: docs/operate.md#troupeeffectsunsent
+      - {alertname: TroupeEffectsParked, eval_time: 22m}
+      - {alertname: TroupeEffectsParked, eval_time: 30m}
+      - alertname: TroupeEffectsParked
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "Effects of troupe have failed for good."
+              runbook: docs/operate.md#troupeeffectsparked
       - {alertname: TroupeMajorityLost, eval_time: 2m}
       - {alertname: TroupeMajorityLost, eval_time: 10m}
       - alertname: TroupeMajorityLost

@@ -503,6 +503,47 @@ def an_entity_that_contradicts_its_aggregate(stage: Stage) -> None:
 
 
 @incident
+def a_schedule_whose_type_is_gone(stage: Stage) -> None:
+    n1, = stage.start(1, "--module", BUILT["mended"])
+    stage.shell("troupe schedule add tick 'every 1s' faulty/one Do")
+    n1.kill9()
+    usual, n1.args = n1.args, ["--shards", "2"]
+    n1.start()
+    stage.cause()
+    sentence = stage.seen("timers_stuck", "^Timers or schedules .* 1 of them .*faulty")
+    stage.assertRegex(stage.obey(sentence), "tick +failing")
+    stage.assertEqual(n1.get("/health/ready")[0], 200)
+    n1.kill9()
+    n1.args = usual
+    n1.start()
+    stage.until("it has fired", lambda: n1.figure("troupe_timers_fired_total") > [0])
+    stage.ends()
+
+
+@incident
+def an_effect_that_nobody_sends_and_that_is_not_allowed(stage: Stage) -> None:
+    """Its receiver is the node itself."""
+    n1, = stage.start(1, "--roles", "write")
+    receiver = "%s:%d" % (n1.host, HTTP)
+
+    def allow(destination: str) -> None:
+        n1.terminate()
+        n1.args = ["--shards", "2", "--roles", "write,effects", "--effects-allow", destination]
+        n1.start()
+
+    stage.cause()
+    stage.send("account/one", "$Effect", {"method": "GET", "url": "http://%s/health/live" % receiver})
+    stage.assertIn(receiver, stage.obey(stage.seen("effects_unsent", "--effects-allow")))
+    allow("%s:%d" % (n1.host, RPC))
+    stage.cause()
+    sentence = stage.seen("effects_parked", "^Effects have failed for good")
+    allow(receiver)
+    stage.obey(sentence)
+    stage.until("it is sent", lambda: stage.shell("troupe effects list --json") == "")
+    stage.ends()
+
+
+@incident
 def a_certificate_that_ends(stage: Stage) -> None:
     lenient = ["--insecure-listen-anywhere", "--tokens", "optional"]
     n1, = stage.machines(1)

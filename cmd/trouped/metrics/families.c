@@ -37,6 +37,7 @@ static const struct place workers = {{"workers"}, NULL, NULL};
 static const struct place groups = {{"workers", "groups"}, NULL, NULL};
 static const struct place followers = {{"workers", "followers"}, "peer", "node"};
 static const struct place processes = {{"workers", "processes"}, "process", "name"};
+static const struct place timers = {{"workers", "timers"}, NULL, NULL};
 static const struct place projections = {{"projections"}, "projection", "name"};
 static const struct place effects = {{"effects"}, NULL, NULL};
 static const struct place tries = {{"effects", "tries"}, "verdict", "verdict"};
@@ -122,6 +123,17 @@ static const struct family families[] = {
 		"Requests of effects that this node has under way.")},
 	{FAMILY("effect_breakers_open", effects, "breakersOpen",
 		"Destinations that this node only probes.")},
+
+	{FAMILY("timers_fired_total", timers, "fired", "Timers that have fired here.")},
+	{FAMILY("timers_failing", timers, "failing", "Timers whose commands do not get through.")},
+	{FAMILY("timers_late_seconds", timers, "lateMs",
+		 "How overdue the oldest timer is that has not been sent."),
+		.most = true},
+	{FAMILY("timers_in_memory", timers, "inMemory",
+		"Timers that are due soon, and in memory.")},
+	{FAMILY("effects_parked_shards", timers, "parked", "Shards that have parked effects.")},
+	{FAMILY("effects_unsent_shards", timers, "unsent",
+		"Shards with due effects for which no node has asked.")},
 
 	{FAMILY("syncs_total", store, "syncs", "Syncs of the journal.")},
 	{FAMILY("sync_pending_seconds", store, "syncingMs",

@@ -11,7 +11,7 @@
 
 const char *const td_trouble_kinds[TD_TROUBLE_KINDS] = {"majority_lost", "disk_full", "node_down",
 	"node_slow", "overloaded", "process_stopped", "projection_stuck", "quarantined",
-	"certificate_ending", "clock_off"};
+	"timers_stuck", "effects_unsent", "effects_parked", "certificate_ending", "clock_off"};
 
 #define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
 

@@ -15,6 +15,7 @@
 #define BUSY_LOOKS       4u
 #define LARGE_LOOKS      5u
 #define STILL_LOOKS      6u
+#define TIMER_LOOKS      6u
 #define BLIND_LOOKS      2u
 #define PAUSED_LOOKS     600u
 /* Looks without a sign until it is over. */
@@ -23,6 +24,7 @@
 
 #define SLOW_SYNC_MS 500u
 #define SILENT_MS    4000u
+#define LATE_MS      60000u
 
 /* ---- shards without a leader ---- */
 
@@ -205,6 +207,69 @@ static void spells_view(struct td_view_spell *spell, const json_t *view, bool se
 	}
 }
 
+/* ---- timers and effects ---- */
+
+static struct td_timer_signs spells_timer_signs(const json_t *workers)
+{
+	struct td_timer_signs signs = {0};
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		const json_t *timers = json_object_get(json_array_get(workers, i), "timers");
+		unsigned long long late_ms = td_count_of(timers, "lateMs");
+		const char *error = cmd_text_of(timers, "error");
+		size_t size = strnlen(error, sizeof(signs.error) - 1);
+		signs.failing += td_count_of(timers, "failing");
+		signs.parked += td_count_of(timers, "parked");
+		signs.unsent += td_count_of(timers, "unsent");
+		signs.late_ms = late_ms > signs.late_ms ? late_ms : signs.late_ms;
+		while (size > 0 && (error[size] & 0xc0) == 0x80) {
+			size--;
+		}
+		if (signs.error[0] == '\0') {
+			memcpy(signs.error, error, size);
+		}
+	}
+	return signs;
+}
+
+static void spells_timers(
+	struct td_spells *spells, const struct td_subject *subject, struct td_findings *out)
+{
+	const struct td_timer_signs *signs = &spells->timers;
+	bool late = td_spell_lasts(&spells->late, signs->late_ms >= LATE_MS, TIMER_LOOKS);
+	if (td_spell_lasts(&spells->failing, signs->failing > 0, TIMER_LOOKS)) {
+		td_findings_add(out, TD_TIMERS_STUCK,
+			"%sTimers or schedules cannot get their commands through, %llu of them "
+			"(%s); none is lost, and they go on when the reason is gone; which they "
+			"are: troupe timers --due 1s; troupe schedule list",
+			subject->on, signs->failing, signs->error);
+	} else if (late) {
+		td_findings_add(out, TD_TIMERS_STUCK,
+			"%sTimers fire %llu s late; they catch up by themselves unless more fall "
+			"due "
+			"than the node can take, and then another node helps; which wait: troupe "
+			"timers --due 1s --limit 20",
+			subject->on, signs->late_ms / 1000);
+	}
+}
+
+/* What helps is the same at every node, so they name none, and are said once for the cluster. */
+static void spells_effects(const struct td_timer_signs *signs, struct td_findings *out)
+{
+	if (signs->unsent > 0) {
+		td_findings_add(out, TD_EFFECTS_UNSENT,
+			"Effects are due, and no node sends them; start one with the role effects "
+			"and --effects-allow HOST,... for the hosts that this shows: troupe "
+			"effects "
+			"list");
+	}
+	if (signs->parked > 0) {
+		td_findings_add(out, TD_EFFECTS_PARKED,
+			"Effects have failed for good and are parked (troupe effects list --parked "
+			"says why, and drop forgets them); when the reason is gone: troupe effects "
+			"retry --all");
+	}
+}
+
 void td_spells_look(struct td_spells *spells, const json_t *status, uint64_t busy,
 	const struct td_subject *subject, struct td_findings *out)
 {
@@ -214,6 +279,11 @@ void td_spells_look(struct td_spells *spells, const json_t *status, uint64_t bus
 	spells_workers(spells, status, subject, out);
 	spells_busy(spells, busy, subject, out);
 	spells_memory(spells, json_object_get(status, "memory"), subject, out);
+	if (json_object_get(status, "workers") != NULL) {
+		spells->timers = spells_timer_signs(json_object_get(status, "workers"));
+	}
+	spells_timers(spells, subject, out);
+	spells_effects(&spells->timers, out);
 	/* Without leaders no view gets events, and that has its own sentence. */
 	for (size_t i = 0; i < json_array_size(views) && i < TD_SPELL_VIEWS; i++) {
 		spells_view(&spells->views[i], json_array_get(views, i), spells->leaderless == 0,

@@ -11,6 +11,7 @@
 #include "cmd/trouped/troubles/findings.h"
 
 #define TD_SPELL_VIEWS 256u
+#define TD_SPELL_ERROR 512u
 
 /* All are looks in a row, but what the last one saw. */
 struct td_view_spell {
@@ -19,10 +20,17 @@ struct td_view_spell {
 	bool sighted; /* its lag has been known */
 };
 
+/* Of all workers, when they have last answered. */
+struct td_timer_signs {
+	unsigned long long failing, late_ms, parked, unsent;
+	char error[TD_SPELL_ERROR];
+};
+
 /* All zero: nothing was seen yet. */
 struct td_spells {
 	bool led; /* every shard has had a leader since the start */
-	uint32_t leaderless, slow, idle, silent, busy, calm, large;
+	uint32_t leaderless, slow, idle, silent, busy, calm, large, failing, late;
+	struct td_timer_signs timers;
 	unsigned long long syncs, sync_ns, sync_ms, turned_away, busy_rate;
 	struct td_view_spell views[TD_SPELL_VIEWS];
 };

@@ -340,6 +340,27 @@ static void a_replica_that_catches_up_is_not_slow(void **state)
 	assert_int_equal(lags_by(well, 60000), 0);
 }
 
+static void timers_are_stuck_if_it_lasts_and_effects_at_once(void **state)
+{
+	const char *calm = "{'workers':[{'timers':{'fired':9,'lateMs':59999,'inMemory':5}}]}";
+	(void)state;
+	assert_int_equal(said_at(calm), NEVER);
+	assert_int_equal(
+		said_at("{'workers':[{'timers':{'failing':2,'lateMs':70000,'error':'gone'}},"
+			"{'timers':{'failing':1,'error':'x'}},{'timers':{'error':''}}]}"),
+		6);
+	expect(TD_TIMERS_STUCK, "3 of them (gone)");
+	assert_int_equal(look_at("{}", 0), 1); /* The workers have not said otherwise. */
+	assert_int_equal(look_at(calm, 0), 0);
+	assert_int_equal(
+		said_at("{'workers':[{'timers':{'lateMs':61000}},{'timers':{'lateMs':5}}]}"), 6);
+	expect(TD_TIMERS_STUCK, "fire 61 s late");
+	assert_int_equal(look_at("{'workers':[{'timers':{'unsent':1}},{'timers':{}}]}", 0), 1);
+	expect(TD_EFFECTS_UNSENT, "--effects-allow");
+	assert_int_equal(look_at("{'workers':[{'timers':{'parked':2}},{'timers':{}}]}", 0), 1);
+	expect(TD_EFFECTS_PARKED, ": troupe effects retry --all");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, begin)
@@ -352,6 +373,7 @@ int main(void)
 		CASE(memory_is_short_near_its_limit),
 		CASE(a_view_stands_still_only_if_it_has_work_and_could_do_it),
 		CASE(a_node_of_views_alone_misses_its_feed_soon),
+		CASE(timers_are_stuck_if_it_lasts_and_effects_at_once),
 		CASE(a_node_that_may_be_back_soon_has_a_minute),
 		CASE(a_command_cannot_be_taken_for_another_node),
 		CASE(what_a_node_says_holds_while_it_is_heard),
