@@ -40,6 +40,7 @@ class Installed(unittest.TestCase):
                     reader.wait(Staying.has_shown)
                 else:
                     reader.do(command)
+        reader.do(Command(None, "mypy --strict trial.py && python trial.py"))
         reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()

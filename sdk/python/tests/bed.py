@@ -17,10 +17,11 @@ async def take(events: AsyncIterator[Stored[Any]], count: int) -> list[Stored[An
 
 class Bed(unittest.IsolatedAsyncioTestCase):
     node: Node
+    options = ["--roles", "write,view"]
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.node = Node(args=["--shards", "4", "--workers", "1", "--roles", "write,view"])
+        cls.node = Node(args=["--shards", "4", "--workers", "1", *cls.options])
         cls.addClassCleanup(cls.node.close)
 
     async def asyncSetUp(self) -> None:

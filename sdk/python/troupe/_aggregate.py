@@ -7,6 +7,7 @@ import functools
 import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
+from inspect import Signature
 from random import Random
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, overload
 from uuid import UUID
@@ -155,11 +156,18 @@ class _Marked:
 
         @functools.wraps(self.function)
         def message(*args: Any, **kwargs: Any) -> _Message:
-            model = model_of(owner)
-            handler = model.by_function[self.function]
-            payload = handler.arguments.write(handler.signature.bind(*args, **kwargs).arguments).encode()
-            return (Query if self.troupe_kind else Command)(model.name, handler.name, payload, handler)
+            return self._message(owner, Signature.bind, args, kwargs)
+
+        # For the outcome of an effect, of which the node gives the rest.
+        setattr(message, "troupe_incomplete",
+                lambda *args, **kwargs: self._message(owner, Signature.bind_partial, args, kwargs))
         return message
+
+    def _message(self, owner: type, bind: Any, args: Any, kwargs: Any) -> _Message:
+        model = model_of(owner)
+        handler = model.by_function[self.function]
+        payload = handler.arguments.write(bind(handler.signature, *args, **kwargs).arguments).encode()
+        return (Query if self.troupe_kind else Command)(model.name, handler.name, payload, handler)
 
 
 if TYPE_CHECKING:
@@ -191,7 +199,7 @@ def command(method: Any) -> Any:
     """Marks a method as a command: `add_line` is `AddLine` on the wire, and its parameters are the fields.
 
     It changes nothing. It returns an event, several (in a list, or by `yield`), None or a `Reply`, or raises
-    `Refused`. Events are data classes, declared by the return hint.
+    `Refused`. Events are data classes, declared by the return hint. A `Timer` or an `Effect` is returned like one.
     """
     return _Marked(wire.COMMAND, method)
 

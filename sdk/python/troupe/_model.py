@@ -80,13 +80,15 @@ class EventType:
 
 
 def _event_classes(hint: Any, where: str) -> Iterator[Any]:
+    from ._effects import Effect
+    from ._timers import Timer
     for one in hints.choices(hint):
         if get_origin(one):
             for inner in get_args(one):
                 yield from _event_classes(inner, where)
         elif dataclasses.is_dataclass(one):
             yield one
-        elif one not in (type(None), ..., Any, object):
+        elif one not in (type(None), ..., Any, object, Timer, Effect):
             raise TypeError(f"{where}: {one} is no event: events need @dataclass, and a value for the caller "
                             "is returned as Reply[Value, Event]")
 

@@ -21,7 +21,7 @@ _COMMANDS_MAX = 1000
 
 
 class Send:
-    """How a process manager sends commands: `await send(id, Stock.reserve(2))`."""
+    """How a process manager sends commands: `await send(id, Stock.reserve(2))`, or an `Effect(url).of(Order)`."""
 
     def __init__(self, deliver: Deliver) -> None:
         self._deliver = deliver

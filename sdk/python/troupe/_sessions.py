@@ -88,10 +88,10 @@ class Sessions:
             try:
                 if self._named.get(to, node) not in self._open:  # Else the node is served under another address.
                     with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
-                        node, session = await self._greet(link)
+                        node, session, timers = await self._greet(link)
                         tries, said, self._welcomed = 0, "", True
                         self._shut.discard(to)
-                        await self._serve(link, to, node, session)
+                        await self._serve(link, to, node, session, timers)
             except (OSError, Unauthenticated, Forbidden) as error:
                 if isinstance(error, Error):
                     self._shut_out(to, error)
@@ -115,11 +115,11 @@ class Sessions:
         if self._shut.issuperset(self._seeds) and not self._failure.done():
             self._failure.set_exception(error)
 
-    async def _greet(self, link: Link) -> tuple[int, bytes]:
+    async def _greet(self, link: Link) -> tuple[int, bytes, bool]:
         welcome = json.loads(await link.converse(_call(self._hello, (BadRequest.code, TooLarge.code)), _SECONDS))
-        return int(welcome.get("node", 0)), wire.number(1, int(welcome["session"]))
+        return int(welcome.get("node", 0)), wire.number(1, int(welcome["session"])), welcome.get("timers", False)
 
-    async def _serve(self, link: Link, to: Address, node: int, session: bytes) -> None:
+    async def _serve(self, link: Link, to: Address, node: int, session: bytes, timers: bool) -> None:
         if node in self._open:
             await link.request(_message(_BYE, session), 1)
             return
@@ -127,7 +127,7 @@ class Sessions:
         log.info("serving %s at %s", self._types, to.url)
         self._ready()
         number = next(self._count)
-        polls = [link.converse(self._poll(session, number), _SECONDS) for _ in range(2)]
+        polls = [link.converse(self._poll(session, number, timers), _SECONDS) for _ in range(2)]
         try:
             await asyncio.gather(*polls)
         except asyncio.CancelledError:
@@ -139,13 +139,13 @@ class Sessions:
             self._open.remove(node)
             self._states.end(number)
 
-    def _poll(self, session: bytes, number: int) -> Talk:
+    def _poll(self, session: bytes, number: int, timers: bool) -> Talk:
         work = session
         while True:
             batch, turns, forget, nodes = _parse_turns((yield from _call(_message(_WORK, work))))
             if nodes:
                 self._learn(nodes)
-            results = self._states.take(number, turns, forget)
+            results = self._states.take(number, turns, forget, timers)
             head, at = session + wire.number(2, batch), 0
             while len(results) - at > _PIECE:
                 piece = wire.blob(3, results[at:(at := at + _PIECE)])

@@ -8,9 +8,11 @@ from sys import getsizeof
 from typing import Any
 
 from ._aggregate import Aggregate, Context, Reply
+from ._effects import Effect
 from ._errors import BadRequest, Internal, Invalid, Refused
 from ._model import MODELS, Handler, Model, packed_tags
 from ._scalars import dumps
+from ._timers import Timer
 from ._wire import FIXED64, MANY, STATE, blob, number, parser, varint
 
 log = logging.getLogger("troupe")
@@ -21,6 +23,8 @@ _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
 _ENTRY_BYTES = 700  # of a kept state besides its fields: context, id, key, and a table that is rebuilt now and then
 _KEY_BITS = 53
+_PLANS = frozenset([Timer, Effect])
+_PLANS_MAX = 1000
 
 
 def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
@@ -55,6 +59,13 @@ def record(model: Model, event: object) -> tuple[bytes, object]:
     return packed, kind.copy(event) if kind.copy else kind.codec.decode(payload)
 
 
+def pack_plans(model: Model, plans: Sequence[Timer | Effect]) -> bytes:
+    """The timers and effects of an Outcome of work.proto."""
+    if len(plans) > _PLANS_MAX:
+        raise ValueError(f"a command has {len(plans)} timers and effects, and the limit is {_PLANS_MAX}")
+    return b"".join([plan._packed(model) for plan in plans])
+
+
 def _text(field: int, text: str) -> bytes:
     return blob(field, text[:2000].encode(errors="backslashreplace"))
 
@@ -66,7 +77,7 @@ def _check_unchanged(before: dict[str, Any], state: Aggregate) -> None:
             raise RuntimeError(f"field {name} was assigned to; only evolve may change the state")
 
 
-def _outcome(model: Model, state: Aggregate, ask: list[Any]) -> bytes:
+def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> bytes:
     if ask[0] == STATE:
         return blob(3, model.state.write(state).encode())
     handler, before = model.handlers[ask[0]][ask[1]], state.__dict__.copy()
@@ -84,11 +95,19 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any]) -> bytes:
         return number(1, Refused.code) + reply + _text(4, str(refusal) or "refused")
     out = [b"\x1a", varint(len(reply)), reply] if reply else []
     context, copies = state.context, []
+    plans: list[Any] = []
     for event in events:  # All are written before the first is applied, since they may share parts with the state.
+        if type(event) in _PLANS:
+            plans.append(event)
+            continue
         packed, copy = record(model, event)
         copies.append(copy)
         out += b"\x12", varint(len(packed)), packed
         context._grown += len(packed)
+    if plans:
+        if not timers:
+            raise RuntimeError("this node is of a release without timers and effects, and would lose them: upgrade it")
+        out.append(pack_plans(model, plans))
     for copy in copies:
         context.seq += 1
         state.evolve(copy)
@@ -122,14 +141,17 @@ class States:
         self._room = budget
         self._unsaved: set[Model] = set()
 
-    def take(self, session: int, turns: Iterable[bytes], forget: Iterable[int] = ()) -> bytes:
-        """The packed Results. `session` is a number that no other session of this worker has had."""
+    def take(self, session: int, turns: Iterable[bytes], forget: Iterable[int] = (), timers: bool = False) -> bytes:
+        """The packed Results. `session` is a number that no other session of this worker has had.
+
+        `timers`: its node keeps timers and effects.
+        """
         base = session << _KEY_BITS
         for key in forget:
             self._drop(base | key)
         out: list[bytes] = []
         for turn in turns:
-            result = self._turn(base, turn)
+            result = self._turn(base, turn, timers)
             out += b"\x0a", varint(len(result)), result
         return b"".join(out)
 
@@ -141,7 +163,7 @@ class States:
         if key in self._kept:
             self._room += self._kept.pop(key).context._size
 
-    def _turn(self, base: int, turn: bytes) -> bytes:
+    def _turn(self, base: int, turn: bytes, timers: bool) -> bytes:
         key, type_name, id, seq, snapshot, events, asks, time_ms, save_at = _parse_turn(turn)
         key |= base
         if type_name:
@@ -167,7 +189,7 @@ class States:
         for packed in asks:
             ask = _parse_ask(packed)
             try:
-                outcome = _outcome(model, state, ask)
+                outcome = _outcome(model, state, ask, timers)
             except Exception as error:
                 log.exception("%s/%s: %s failed", model.name, context.id, ask[1].decode() or "showing the state")
                 self._drop(key)

@@ -1,6 +1,7 @@
 """Tests without a node, for any test runner. Failures are AssertionErrors.
 
     given(Order, Placed("ann", lines, 500)).when(Order.confirm()).then(Confirmed())
+    given(Order, placed).when(Order.confirm()).when_passed(days=3).then_fired(Order.remind())
 
 Every step also checks that a command or query changes nothing and decides the same twice, that events survive
 their encoding, and that the state from a snapshot is the state from the events.
@@ -18,6 +19,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Query
 from ._client import reply_to
+from ._effects import Answer, Effect, EffectCommand
 from ._errors import Invalid, Refused
 from ._feed import Interest
 from ._model import Model, model_of
@@ -25,13 +27,15 @@ from ._process import Process
 from ._projection import Projection, Tables
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
-from ._turns import decide, parse_event, record, reply_of
+from ._timers import Timer, meaning, milliseconds, unix_ms
+from ._turns import decide, pack_plans, parse_event, record, reply_of
 
 __all__ = ["Raw", "Scenario", "given", "project", "react"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
 A = TypeVar("A", bound=Aggregate)
 C = TypeVar("C")
 _TIME = datetime(2030, 1, 1, tzinfo=timezone.utc)
+_AT_ONCE_MAX = 1000
 
 
 class Raw(NamedTuple):
@@ -48,6 +52,7 @@ class _Outcome(NamedTuple):
     events: list[object]
     reply: Any
     refusal: str | None
+    plans: Sequence[Timer | Effect] = ()
 
 
 def _same(found: object, expected: object, what: str) -> None:
@@ -57,6 +62,13 @@ def _same(found: object, expected: object, what: str) -> None:
 
 def _ms(time: datetime) -> int:
     return (time - EPOCH) // timedelta(milliseconds=1)
+
+
+def _split(returned: Iterable[object]) -> tuple[list[object], list[Timer | Effect]]:
+    """Events, and what is stored with them."""
+    items = list(returned)
+    return ([one for one in items if not isinstance(one, (Timer, Effect))],
+            [one for one in items if isinstance(one, (Timer, Effect))])
 
 
 def _encoded(model: Model | None, event: object) -> list[Any]:
@@ -80,14 +92,22 @@ class Scenario(Generic[A]):
         self._outcome: _Outcome | None = None
         self._unseen = False
         self._steps = 0
+        self._fired: list[Command[Any]] = []
+        self._timers: dict[str, Timer] = {}  # in the order in which they were set
+        self._effects: list[tuple[str, Effect]] = []  # with their keys
+        self._keys = 0
         self.state: A = aggregate()
         """The state after all events so far."""
         self.state.context = Context(id)
         self.state.context.time_ms = _ms(time)
+        events, plans = _split(events)
         self._apply(events)
+        for plan in plans:
+            plan._packed(self._model)
+        self._plan(plans)
 
     def when(self, message: Command[Any] | Query[Any], *, time: datetime | None = None) -> Scenario[A]:
-        """Runs a command or query and applies its events. `time` sets the clock first."""
+        """Runs a command or query and applies its events. `time` sets the clock first, and fires no timer."""
         if self._unseen:
             self._accepted()
         _same(message.type, self._model.name, "the message is for another aggregate")
@@ -95,13 +115,55 @@ class Scenario(Generic[A]):
             raise AssertionError("a node answers NotFound to a query of an entity without events")
         if time:
             self.state.context.time_ms = _ms(time)
-        self._steps += 1
-        self._outcome, self._unseen = self._decide(self.state, message), True
-        _same(self._decide(self.state, message), self._outcome,
-              f"{message.name} decides differently the second time; take time and random numbers from self.context")
-        _same(self._decide(self._restored(), message), self._outcome,
-              f"{message.name} decides differently after a snapshot")
-        self._apply(self._outcome.events)
+        self._begin()
+        self._outcome = self._run(message)
+        return self
+
+    def when_passed(self, span: timedelta | None = None, *, days: float = 0, hours: float = 0, minutes: float = 0,
+                    seconds: float = 0, until: datetime | None = None) -> Scenario[A]:
+        """Moves the clock by so much, or `until` a time. Timers fire in the order of their times, each at its own.
+
+        What follows is about all their commands: their events, their effects, the first refusal and the last reply.
+        """
+        context = self.state.context
+        end = context.time_ms + milliseconds("when_passed", span, days=days, hours=hours, minutes=minutes,
+                                             seconds=seconds)
+        if until is not None:
+            if end > context.time_ms or unix_ms("until", until) < end:
+                raise ValueError(f"until: expected no duration beside it, and {context.time} or later, found {until}")
+            end = _ms(until)
+        self._begin()
+        outcomes: list[_Outcome] = []
+        before = dict(self._timers)
+        at_once: Counter[int] = Counter()  # of those that are set meanwhile
+        while due := [timer for timer in self.timers if timer.at and _ms(timer.at) <= end]:
+            timer = self._timers.pop(due[0].name)
+            assert timer.at and timer.command
+            context.time_ms = max(context.time_ms, _ms(timer.at))
+            at_once[context.time_ms] += before.get(timer.name) is not timer
+            if at_once[context.time_ms] > _AT_ONCE_MAX:
+                raise AssertionError(f"timer {timer.name} fires again and again while no time passes")
+            self._fired.append(timer.command)
+            outcomes.append(self._run(timer.command))
+        context.time_ms = end
+        self._outcome = _Outcome([event for one in outcomes for event in one.events],
+                                 outcomes[-1].reply if outcomes else None,
+                                 next((one.refusal for one in outcomes if one.refusal is not None), None),
+                                 [plan for one in outcomes for plan in one.plans])
+        return self
+
+    def when_answered(self, status: int = 200, body: str = "", *, error: str = "", tries: int = 1,
+                      effect: Effect | None = None) -> Scenario[A]:
+        """The oldest effect that waits, or that one, ends with this status (0: no answer). Runs its outcome."""
+        self._begin()
+        index = next((at for at, one in enumerate(self.effects) if effect in (None, one)), None)
+        if index is None:
+            raise AssertionError(f"{effect!r} is not among {self.effects!r}" if effect else "no effect waits")
+        key, effect = self._effects.pop(index)
+        ok = status in (effect.done or range(200, 300))
+        error = error or ("" if ok else f"the answer has the status {status}" if status else "no answer")
+        outcome = effect._answered(self._model, Answer(ok, status, body, error, tries, key))
+        self._outcome = self._run(outcome) if outcome else _Outcome([], None, None)
         return self
 
     def then(self, *events: object) -> Scenario[A]:
@@ -128,10 +190,76 @@ class Scenario(Generic[A]):
         _same({name: getattr(self.state, name) for name in fields}, fields, "another state")
         return self
 
+    def then_fired(self, *commands: Command[Any]) -> Scenario[A]:
+        """In the last step timers sent exactly these commands, in this order."""
+        self._last()
+        if list(map(meaning, self._fired)) != list(map(meaning, commands)):
+            _same(self._fired, list(commands), "other timers fired")
+        return self
+
+    def then_timers(self, *timers: Timer) -> Scenario[A]:
+        """Exactly these timers are set. A duration counts from the test's clock."""
+        if self._unseen:
+            self._accepted()
+        found, expected = (sorted(map(self._dated, some), key=lambda one: one.name) for some in (self.timers, timers))
+        _same(found, expected, "other timers")
+        return self
+
+    def then_effects(self, *effects: Effect) -> Scenario[A]:
+        """The last step asked for exactly these effects."""
+        plans = (self._accepted() if self._unseen else self._last()).plans
+        _same([one for one in plans if isinstance(one, Effect)], list(effects), "other effects")
+        return self
+
+    @property
+    def timers(self) -> list[Timer]:
+        """Those that are set, each with its `at`; the soonest first."""
+        return sorted(self._timers.values(), key=lambda timer: timer.at or EPOCH)
+
+    @property
+    def effects(self) -> list[Effect]:
+        """All that wait for their answer, the oldest first."""
+        return [effect for _, effect in self._effects]
+
     @property
     def events(self) -> list[object]:
         """Those of the last command, which must have been accepted."""
         return self._accepted().events
+
+    def _begin(self) -> None:
+        if self._unseen:
+            self._accepted()
+        self._outcome, self._unseen, self._fired = _Outcome([], None, None), True, []
+
+    def _run(self, message: Command[Any] | Query[Any]) -> _Outcome:
+        if isinstance(message, EffectCommand):
+            outcome = _Outcome([], None, None, [message.effect])
+        else:
+            self._steps += 1
+            outcome = self._decide(self.state, message)
+            _same(self._decide(self.state, message), outcome, f"{message.name} decides differently the second time; "
+                  "take time and random numbers from self.context")
+            _same(self._decide(self._restored(), message), outcome,
+                  f"{message.name} decides differently after a snapshot")
+        pack_plans(self._model, outcome.plans)
+        self._apply(outcome.events)
+        self._plan(outcome.plans)
+        return outcome
+
+    def _dated(self, timer: Timer) -> Timer:
+        if timer.command is None or timer.after is None:
+            return timer
+        return Timer(timer.name, timer.command, at=self.state.context.time + timer.after)
+
+    def _plan(self, plans: Iterable[Timer | Effect]) -> None:
+        for plan in plans:
+            if isinstance(plan, Effect):
+                self._keys += 1
+                self._effects.append((f"effect-{self._keys}", plan))
+                continue
+            self._timers.pop(plan.name, None)
+            if plan.command:
+                self._timers[plan.name] = self._dated(plan)
 
     def _last(self) -> _Outcome:
         if self._outcome is None:
@@ -148,8 +276,9 @@ class Scenario(Generic[A]):
         handler, before = self._model.handlers[kind][message.name.encode()], copy.deepcopy(vars(state))
         try:
             arguments = handler.arguments.decode(message.payload)
-            events, reply = decide(self._model, state, handler, [kind, b"", b"", id, id], arguments)
-            outcome = _Outcome(copy.deepcopy(list(events)), reply_to(message, reply), None)
+            returned, reply = decide(self._model, state, handler, [kind, b"", b"", id, id], arguments)
+            events, plans = _split(returned)
+            outcome = _Outcome(copy.deepcopy(events), reply_to(message, reply), None, plans)
         except Refused as refusal:
             reply = b"" if refusal.reply is None else reply_of(handler, refusal.reply)
             outcome = _Outcome([], reply_to(message, reply), str(refusal))
@@ -179,7 +308,7 @@ class Scenario(Generic[A]):
 
 
 def given(aggregate: type[A], *events: object, id: str = "test", time: datetime = _TIME) -> Scenario[A]:
-    """Begins the test of an entity that has these events."""
+    """Begins the test of an entity that has these events, and any `Timer` or `Effect` that is among them."""
     return Scenario(aggregate, events, id, time)
 
 
