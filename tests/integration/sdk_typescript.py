@@ -33,7 +33,8 @@ def run_file(path: str, program: str = "node", **settings: str) -> None:
 
 def run_with_node(path: str, program: str = "node", **settings: str) -> None:
     with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
-        with Node(args=["--shards", "4", "--roles", "write,view", "--rpc", f"ipc://{folder}/node"]) as node:
+        with Node(args=["--shards", "4", "--roles", "write,view,effects", "--effects-allow", "127.0.0.1:*",
+                        "--rpc", f"ipc://{folder}/node"]) as node:
             run_file(path, program, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node", **settings)
 
 
@@ -45,13 +46,16 @@ class TypeScript(cluster.ClusterTest):
         """These mostly wait, so they do it side by side."""
         pool = cls.enterClassContext(ThreadPoolExecutor())
         cls.runs = {name: pool.submit(run_with_node, f"{BUILT}/test/{name}.test.js")
-                    for name in ("client", "worker", "process", "projection")}
+                    for name in ("client", "worker", "process", "projection", "timers")}
 
     def test_codecs(self) -> None:
         run_file(f"{BUILT}/test/codecs.test.js")
 
     def test_kit(self) -> None:
         run_file(f"{BUILT}/test/kit.test.js")
+
+    def test_kit_with_timers_and_effects(self) -> None:
+        run_file(f"{BUILT}/test/time-kit.test.js")
 
     def test_own_tests_of_the_shop(self) -> None:
         run_file(f"{BUILT}/shop/shop.test.js")
@@ -67,6 +71,9 @@ class TypeScript(cluster.ClusterTest):
 
     def test_projections(self) -> None:
         self.runs["projection"].result()
+
+    def test_timers_and_effects(self) -> None:
+        self.runs["timers"].result()
 
     def test_tokens_and_tls(self) -> None:
         with SafeNode(args=["--shards", "4"]) as node, Node(args=["--shards", "4"]) as plain:

@@ -78,7 +78,8 @@ class Installed(unittest.TestCase):
         for _, content, name in Page("docs/typescript.md").blocks:
             if name:
                 (self.home / name).write_text(content)
-        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "show.test.ts")
+        do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "show.test.ts", "trial.ts")
+        do(self.home, "node", "trial.js")
         run_file(f"{self.home}/show.test.js")
 
     def test_the_shop_in_a_clean_clone(self) -> None:
@@ -87,7 +88,7 @@ class Installed(unittest.TestCase):
         shop = self.home / "docs/shop/typescript"
         do(shop, *INSTALL, "--ignore-scripts")
         compile_driver(shop)
-        self.assertIn("pass 3", do(shop, "npm", "test"))
+        self.assertIn("pass 4", do(shop, "npm", "test"))
         self.assertEqual(do(self.home, "git", "status", "--short"), "")
 
 

@@ -7,7 +7,7 @@ interface Buffer extends Uint8Array {
   readUInt32BE(at: number): number;
   subarray(start?: number, end?: number): Buffer;
   swap16(): Buffer;
-  toString(encoding?: "hex" | "base64url" | "utf16le", start?: number, end?: number): string;
+  toString(encoding?: "hex" | "base64" | "base64url" | "utf16le", start?: number, end?: number): string;
   write(text: string, at: number): number;
   writeUInt32BE(value: number, at: number): number;
   writeUIntBE(value: number, at: number, size: number): number;
@@ -79,6 +79,21 @@ declare module "node:crypto" {
 declare module "node:fs" {
   export function readFileSync(path: string): Buffer;
   export function writeFileSync(path: string, data: Uint8Array | string): void;
+}
+declare module "node:http" {
+  interface Request extends AsyncIterable<Buffer> {
+    method?: string;
+    url?: string;
+    headers: Record<string, string | undefined>;
+  }
+  interface Server {
+    address(): unknown;
+    listen(port: number, host: string, listening: () => void): this;
+    close(): this;
+    closeAllConnections(): void;
+  }
+  type Response = { writeHead(status: number): { end(body: string): unknown } };
+  export function createServer(answer: (request: Request, response: Response) => void): Server;
 }
 declare module "node:net" {
   export interface Socket {

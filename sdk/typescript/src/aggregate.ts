@@ -1,8 +1,10 @@
 // What a user writes an aggregate with.
+import type { Effect } from "./effects.js";
 import { Refused } from "./errors.js";
 import type { Json } from "./json.js";
 import { Rules } from "./rules.js";
 import type { Fields, Infer, Input } from "./schema.js";
+import type { Duration } from "./timers.js";
 import type { Versions } from "./versions.js";
 
 /** The static types of an aggregate, as in `typeof order.types.state`. As it stands: of one known by name only. */
@@ -49,7 +51,7 @@ export interface Context {
   readonly timeMs: number;
 }
 
-/** The third argument of `decide`. */
+/** What a command knows, and how it emits events. */
 export interface CommandContext<Events = Types["emitted"]> extends Context {
   /** As it was sent, or in hexadecimal if it is no text. */
   readonly commandId: string;
@@ -59,12 +61,34 @@ export interface CommandContext<Events = Types["emitted"]> extends Context {
   readonly emit: <K extends Name<Events>>(event: K, ...args: Args<Events[K], { tags?: readonly string[] }>) => void;
 }
 
+/** The third argument of `decide`, with timers and effects. They are stored with the events: all or nothing. */
+export interface DecideContext<Events = Types["emitted"], Commands = Types["commands"]> extends CommandContext<Events> {
+  /**
+   * This entity gets the command once, never before that time or so long after this command. A timer of the
+   * same name is replaced. Like the next two it returns the context, so that calls can be chained.
+   *
+   * @example timer("remind", { days: 3 }, "Remind").emit("Confirmed")
+   */
+  readonly timer: <K extends Name<Commands>>(
+    name: string,
+    when: Date | Duration,
+    command: K,
+    ...args: Args<Commands[K]>
+  ) => DecideContext<Events, Commands>;
+  /** Ends the timer of that name. There need not be one. */
+  readonly clearTimer: (name: string) => DecideContext<Events, Commands>;
+  /** Asks for an HTTP request. */
+  readonly effect: (effect: Effect<Commands>) => DecideContext<Events, Commands>;
+}
+
 type Messages = Record<string, Fields>;
 type None = Record<never, never>;
 type Inputs<M> = { [K in keyof M]: Input<M[K]> };
 type Reply<R, K, Else> = K extends keyof R ? Input<R[K]> : Else;
 /** A bare `void` would let a function return anything, such as an event or a promise. */
 type Nothing = undefined | void;
+/** What `timer` and `effect` return in passing. */
+type Chained = { readonly clearTimer: unknown };
 /** What `(state) => (state.paid = true)` returns in passing; never a new state. */
 type Assigned = Nothing | null | string | number | bigint | boolean;
 
@@ -85,8 +109,8 @@ export interface Definition<S, C, E, Q, R> {
     [K in Name<C>]: (
       state: Frozen<Infer<S>>,
       command: Infer<C[K]>,
-      context: CommandContext<Inputs<E>>,
-    ) => Reply<R, K, Nothing>;
+      context: DecideContext<Inputs<E>, Inputs<C>>,
+    ) => Reply<R, K, Nothing | Chained>;
   };
   /** For each event: change the state in place. */
   evolve: { [K in Name<E>]: (state: Infer<S>, event: Infer<E[K]>, context: Context) => Assigned };

@@ -1,5 +1,14 @@
 export { aggregate, refuse } from "./aggregate.js";
-export type { Aggregate, CommandContext, Context, Definition, Frozen, Target, Types } from "./aggregate.js";
+export type {
+  Aggregate,
+  CommandContext,
+  Context,
+  DecideContext,
+  Definition,
+  Frozen,
+  Target,
+  Types,
+} from "./aggregate.js";
 export { Client } from "./client.js";
 export type {
   CallOptions,
@@ -16,6 +25,7 @@ export type {
 export type { CredentialOptions } from "./credentials.js";
 export { postgres, sqlite } from "./database.js";
 export type { Database, Row, Sql, Transaction } from "./database.js";
+export type { Effect, EffectAnswer, EffectRequest } from "./effects.js";
 export * from "./errors.js";
 export type { Envelope, StoredEvent } from "./events.js";
 export type { Json } from "./json.js";
@@ -28,6 +38,7 @@ export type { Projection, ProjectionOptions, ProjectionTools } from "./projectio
 export { Mismatch, t } from "./schema.js";
 export type { Fields, Infer, Input, Schema } from "./schema.js";
 export type { Handlers } from "./subscriber.js";
+export type { Duration } from "./timers.js";
 export { versions } from "./versions.js";
 export type { Versions } from "./versions.js";
 export type { View } from "./view.js";

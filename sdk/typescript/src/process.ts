@@ -1,9 +1,11 @@
 import { setImmediate } from "node:timers/promises";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { payloadOf, rulesOf } from "./client.js";
+import { type Asked, EFFECT, type Effect, effectOf, printEffect } from "./effects.js";
 import { Refused } from "./errors.js";
 import type { RawEvent } from "./events.js";
 import { checkName } from "./options.js";
+import { about } from "./rules.js";
 import type { Schema } from "./schema.js";
 import { Subscriber } from "./subscriber.js";
 
@@ -19,6 +21,11 @@ export interface ProcessTools {
     command: K,
     ...args: Args<T["commands"][K]>
   ) => Promise<T["replies"][K]>;
+  /**
+   * A command too: that entity has this effect, as if its `decide` had asked for it. Resolves when the effect
+   * is stored; what becomes of the request comes to the entity as its `outcome`.
+   */
+  readonly effect: <T extends Types>(aggregate: Target<T>, id: string, effect: Effect<T["commands"]>) => Promise<void>;
 }
 
 /** @internal A command of a process manager. */
@@ -30,7 +37,15 @@ export interface Order {
   name: string;
   payload: string;
   reply: Schema | undefined;
+  /** What the payload says, if it is one. */
+  effect?: Asked;
 }
+
+/** @internal */
+export const effectFor = (target: Target, effect: unknown): Asked =>
+  about("effect", () => effectOf(rulesOf(target), effect));
+
+type Wording = Pick<Order, "name" | "payload" | "reply" | "effect">;
 
 const ORDERS_MAX = 1000;
 
@@ -53,14 +68,12 @@ export class ProcessManager extends Subscriber<ProcessTools> {
 
     // After anything but a decision no more is sent, even if the function catches it: what it
     // does then would use up the command ids of what it does on the next run.
-    const start = async (target: Target, id: string, name: string, data: unknown): Promise<unknown> => {
+    const start = async (target: Target, id: string, word: () => Wording): Promise<unknown> => {
       try {
         if (defects.length > 0) throw defects[0];
         if (isOver) throw new Error(`${this.name}: send after the function has ended; is an await missing?`);
         if (count === ORDERS_MAX) throw new RangeError(`more than ${ORDERS_MAX} commands for one event`);
-        const signature = rulesOf(target)?.commands.find(name);
-        const payload = payloadOf(signature?.schema, data);
-        return await carry({ number: count++, type: nameOf(target), id, name, payload, reply: signature?.reply });
+        return await carry({ ...word(), number: count++, type: nameOf(target), id });
       } catch (error) {
         if (!(error instanceof Refused)) defects.push(error);
         throw error;
@@ -68,16 +81,26 @@ export class ProcessManager extends Subscriber<ProcessTools> {
     };
     // Outcomes are told in the order of the commands, each in a turn of the event loop of its own:
     // so concurrent branches number their commands the same on every run.
-    const send = (target: Target, id: string, name: string, data?: unknown): Promise<unknown> => {
-      const outcome = start(target, id, name, data);
+    const order = (target: Target, id: string, word: () => Wording): Promise<unknown> => {
+      const outcome = start(target, id, word);
       const telling = Promise.allSettled([told, outcome])
         .then(() => setImmediate())
         .then(() => outcome);
       told = telling.catch(() => undefined);
       return telling;
     };
+    const send = (target: Target, id: string, name: string, data?: unknown): Promise<unknown> =>
+      order(target, id, () => {
+        const signature = rulesOf(target)?.commands.find(name);
+        return { name, payload: payloadOf(signature?.schema, data), reply: signature?.reply };
+      });
+    const effect = (target: Target, id: string, request: unknown): Promise<unknown> =>
+      order(target, id, () => {
+        const asked = effectFor(target, request);
+        return { name: EFFECT, payload: printEffect(asked), reply: undefined, effect: asked };
+      });
 
-    const handling = async (): Promise<unknown> => await this.handle(event, { send: send as never });
+    const handling = async (): Promise<unknown> => await this.handle(event, { send, effect } as ProcessTools);
     const [handled] = await Promise.allSettled([handling()]);
     for (let awaited; count > 0 && awaited !== told; await setImmediate()) await (awaited = told);
     isOver = true;

@@ -1,8 +1,10 @@
 // An aggregate's definition, checked and ready to run: the worker and the test kit both go through here.
-import type { CommandContext, Context } from "./aggregate.js";
+import type { CommandContext, Context, DecideContext } from "./aggregate.js";
+import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { textOf } from "./log.js";
-import { type Fields, type Schema, objectOf, t } from "./schema.js";
+import { type Fields, type Schema, objectOf, show, t } from "./schema.js";
+import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
 
 type Handler = (state: unknown, data: unknown, context: Context) => unknown;
@@ -22,6 +24,7 @@ interface Definition {
 /** A command or a query. */
 export interface Signature {
   name: string;
+  fields: Fields;
   schema: Schema;
   reply: Schema | undefined;
   handler: Handler;
@@ -47,8 +50,15 @@ export interface Emitted {
   tags: readonly string[];
 }
 
+/** What a command asks for beside its events. */
+export interface Plans {
+  timers: Timer[];
+  effects: Asked[];
+}
+
 export interface Decision {
   events: Emitted[];
+  plans: Plans | undefined;
   /** JSON text; empty: none. */
   reply: string;
   refusal: string | undefined;
@@ -77,16 +87,29 @@ export class Table<T> extends Map<string, T> {
 }
 
 const NO_TAGS: readonly string[] = [];
+const PLANS_MAX = 1000;
 const TAGS = t.array(t.string);
 
-/** The command id and the random number are worked out only for those who look. */
-class Deciding implements CommandContext {
+/** Puts `what` before the words of what is thrown. */
+export function about<T>(what: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    throw new TypeError(`${what}: ${textOf(error)}`, { cause: error });
+  }
+}
+
+/** The command id, the random number and the functions for timers and effects are made only for those who look. */
+class Deciding implements DecideContext {
+  plans: Plans | undefined;
+
   constructor(
     readonly id: string,
     readonly seq: number,
     readonly timeMs: number,
     readonly emit: CommandContext["emit"],
     private readonly ask: Ask,
+    private readonly rules: Rules,
   ) {}
 
   get commandId(): string {
@@ -95,6 +118,29 @@ class Deciding implements CommandContext {
 
   get random(): number {
     return this.ask.random;
+  }
+
+  get timer(): DecideContext["timer"] {
+    return (name, when, command, data) => this.add("timers", this.rules.timer(name, when, command, data));
+  }
+
+  get clearTimer(): DecideContext["clearTimer"] {
+    return (name) => {
+      const timer = about(`timer ${show(name)}`, () => cleared(name));
+      return this.add("timers", timer);
+    };
+  }
+
+  get effect(): DecideContext["effect"] {
+    return (effect) => this.add("effects", this.rules.effect(effect));
+  }
+
+  private add<K extends keyof Plans>(kind: K, plan: Plans[K][number]): this {
+    const plans = (this.plans ??= { timers: [], effects: [] });
+    if (plans.timers.length + plans.effects.length === PLANS_MAX)
+      throw new RangeError(`more than ${PLANS_MAX} timers and effects in one command`);
+    plans[kind].push(plan as never);
+    return this;
   }
 }
 
@@ -133,7 +179,7 @@ export class Rules {
     if (!/^[a-z][a-z0-9_-]{0,31}$/.test(name)) this.#wrong("its name must match [a-z][a-z0-9_-]{0,31}");
     const signature = (otherwise?: Schema) => (name: string, fields: Fields, handler: Handler) => {
       const reply = replies[name];
-      return { name, schema: objectOf(fields), reply: reply ? objectOf(reply) : otherwise, handler };
+      return { name, fields, schema: objectOf(fields), reply: reply ? objectOf(reply) : otherwise, handler };
     };
     this.state = objectOf(state);
     this.commands = this.#table("command", commands, decide, signature());
@@ -188,6 +234,16 @@ export class Rules {
     return { type, data, text: schema.write(data), tags: tags ? TAGS.read(tags) : NO_TAGS };
   }
 
+  timer(name: string, when: Date | Duration, command: string, data: unknown = {}): Timer {
+    return about(`timer ${show(name)}`, () =>
+      timerOf(name, when, command, this.commands.find(command).schema.stringify(data)),
+    );
+  }
+
+  effect(effect: unknown): Asked {
+    return about("effect", () => effectOf(this, effect));
+  }
+
   evolve(entity: Entity, { name, handler }: EventType, data: unknown, timeMs: number): void {
     const result = handler(entity.state, data, { id: entity.id, seq: entity.seq + 1, timeMs });
     if (typeof result === "object" && synchronous(result, name) !== null) {
@@ -211,12 +267,14 @@ export class Rules {
       events.push(this.encode(event, fields, options?.tags));
     };
     try {
-      const result = handler(state, data, ask.isQuery ? { id, seq, timeMs } : new Deciding(id, seq, timeMs, emit, ask));
-      return { events, reply: printReply(reply, synchronous(result, name), name), refusal: undefined };
+      const context = ask.isQuery ? undefined : new Deciding(id, seq, timeMs, emit, ask, this);
+      const result = synchronous(handler(state, data, context ?? { id, seq, timeMs }), name);
+      const text = printReply(reply, result === context ? undefined : result, name);
+      return { events, plans: context?.plans, reply: text, refusal: undefined };
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
       const text = error.reply === undefined ? "" : printReply(reply ?? t.json, error.reply, name);
-      return { events: [], reply: text, refusal: error.message || "refused" };
+      return { events: [], plans: undefined, reply: text, refusal: error.message || "refused" };
     }
   }
 }

@@ -102,7 +102,8 @@ export type Input<S> = S extends { types: { input: infer T } }
 const cut = (text: string): string => (text.length > 60 ? `${text.slice(0, 60)}...` : text);
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 
-function show(value: unknown): string {
+/** @internal */
+export function show(value: unknown): string {
   if (value === undefined) return "nothing";
   if (value instanceof Numeral) return cut(value.text);
   if (typeof value === "string") return JSON.stringify(cut(value));

@@ -35,8 +35,10 @@ export class Session {
     const welcome = JSON.parse((await this.#call("hello", declaration)).toString()) as {
       session: number;
       node?: number;
+      timers?: boolean;
     };
     this.#number = welcome.session;
+    this.taker.hasTimers = welcome.timers === true;
     return welcome.node ?? 0;
   }
 

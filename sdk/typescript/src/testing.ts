@@ -4,17 +4,64 @@ import { inspect, isDeepStrictEqual } from "node:util";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { payloadOf, rulesOf } from "./client.js";
 import type { Database } from "./database.js";
+import { type Asked, EFFECT, type Effect, answered } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
-import type { Order, ProcessManager } from "./process.js";
+import { Pending } from "./pending.js";
+import { type Order, type ProcessManager, effectFor } from "./process.js";
 import type { Projection } from "./projection.js";
-import type { Entity, Rules } from "./rules.js";
+import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
+import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
 import type { View } from "./view.js";
 
 /** An event under its name: `{ Paid: { amount: 5 } }`. */
 export type Event<T extends Types> = { [K in Name<T["emitted"]>]?: T["emitted"][K] };
+
+/** A command under its name: `{ Remind: {} }`. */
+export type Command<T extends Types> = { [K in Name<T["commands"]>]?: T["commands"][K] };
+
+/** The arguments of `timer` after the name: `[{ days: 3 }, "Remind"]`. */
+export type TimerArgs<T extends Types> = {
+  [K in Name<T["commands"]>]: [when: Date | Duration, command: K, ...data: Args<T["commands"][K]>];
+}[Name<T["commands"]>];
+
+/** A timer that is set. */
+export interface SetTimer {
+  name: string;
+  at: Date;
+  command: string;
+  data: unknown;
+}
+
+/** An effect as it was stored. 0 is a default. */
+export interface Requested {
+  method: string;
+  url: string;
+  /** By their names in small letters. */
+  headers: Record<string, string>;
+  /** Its value if it is JSON, else text if it is UTF-8, else bytes. */
+  body: unknown;
+  done: number[];
+  tries: number;
+  withinMs: number;
+  timeoutMs: number;
+  outcome: string | undefined;
+  data: unknown;
+}
+
+/** How an effect ends. */
+export interface Ending<T extends Types> {
+  /** Default: 200. 0: there was no answer. */
+  status?: number;
+  body?: string;
+  error?: string;
+  /** Default: 1. */
+  tries?: number;
+  /** Which one. Default: the oldest that waits. */
+  effect?: Effect<T["commands"]>;
+}
 
 /** What a scenario's functions find in their context. */
 export interface Setting {
@@ -37,6 +84,8 @@ interface Stored {
 }
 
 const SETTING: Setting = { id: "test", timeMs: Date.UTC(2030, 0), commandId: "test-command", random: 0.5 };
+const AT_ONCE_MAX = 1000;
+const NOTHING: Result = { events: [], fired: [], effects: [], reply: undefined, refusal: undefined };
 
 /** A copy without what JSON does not keep either: prototypes, undefined fields, the sign of 0. */
 function plain(value: unknown): unknown {
@@ -62,10 +111,40 @@ function store(target: Target, events: object[], timeMs: number): Stored[] {
     });
 }
 
+function bodyOf(body: Buffer, type: string | undefined): unknown {
+  const text = body.toString();
+  if (!Buffer.from(text).equals(body)) return Uint8Array.from(body);
+  try {
+    return type === "application/json" ? t.json.parse(text) : text;
+  } catch {
+    return text;
+  }
+}
+
+function requested({ headers: lines, body, done, command, payload, ...rest }: Asked): Requested {
+  const headers = Object.fromEntries(
+    lines.map((line) => [line.slice(0, line.indexOf(":")).toLowerCase(), line.slice(line.indexOf(":") + 2)]),
+  );
+  return {
+    ...rest,
+    headers,
+    body: bodyOf(body, headers["content-type"]),
+    done: [...done].sort(),
+    outcome: command || undefined,
+    data: command ? t.json.parse(payload) : undefined,
+  };
+}
+
+/** Where `replay` begins. */
+interface Snapshot {
+  seq: number;
+  text: string;
+}
+
 /** The entity after its events. A twin goes through a snapshot after each, and must not differ. */
-function replay(rules: Rules, id: string, history: readonly Stored[]): Entity {
-  const [entity, twin] = [0, 1].map(() => ({ id, seq: 0, state: rules.state.read({}) }));
-  for (const { name, version, text, timeMs } of history) {
+function replay(rules: Rules, id: string, history: readonly Stored[], from: Snapshot = { seq: 0, text: "{}" }): Entity {
+  const [entity, twin] = [0, 1].map(() => ({ id, seq: from.seq, state: rules.state.parse(from.text) }));
+  for (const { name, version, text, timeMs } of history.slice(from.seq)) {
     for (const one of [entity, twin])
       rules.evolve(one, rules.events.find(name), rules.upcast(name, version, text), timeMs);
     try {
@@ -95,12 +174,14 @@ export class Scenario<T extends Types> {
   protected readonly target: Target;
   readonly #history: readonly Stored[];
   readonly #setting: Setting;
+  readonly #pending: Pending;
 
   /** @internal */
-  constructor(target: Target, history: readonly Stored[], setting: Setting) {
+  constructor(target: Target, history: readonly Stored[], setting: Setting, pending: Pending) {
     this.target = target;
     this.#history = history;
     this.#setting = setting;
+    this.#pending = pending;
   }
 
   /** @internal */
@@ -113,9 +194,19 @@ export class Scenario<T extends Types> {
     return replay(this.rules, this.#setting.id, this.#history).state;
   }
 
-  /** Sets the entity's id, or the time, command id or random number of what follows. */
+  /** The timers that are set, the soonest first. */
+  get timers(): SetTimer[] {
+    return this.#show(this.#pending);
+  }
+
+  /** All effects that wait for their answer, the oldest first. */
+  get effects(): Requested[] {
+    return this.#pending.effects.map(({ effect }) => requested(effect));
+  }
+
+  /** Sets the entity's id, or the time, command id or random number of what follows. No timer fires. */
   with(setting: Partial<Setting>): Scenario<T> {
-    return new Scenario(this.target, this.#history, { ...this.#setting, ...setting });
+    return new Scenario(this.target, this.#history, { ...this.#setting, ...setting }, this.#pending);
   }
 
   /** Adds events. */
@@ -124,13 +215,24 @@ export class Scenario<T extends Types> {
       this.target,
       [...this.#history, ...store(this.target, events, this.#setting.timeMs)],
       this.#setting,
+      this.#pending,
     );
   }
 
   /** Adds an event as it is stored: of an older version, or with tags. */
   andStored(name: Name<T["events"]>, data: object, { version = 1, tags = [] as readonly string[] } = {}): Scenario<T> {
     const event = { name, version, text: t.json.stringify(data), tags, timeMs: this.#setting.timeMs };
-    return new Scenario(this.target, [...this.#history, event], this.#setting);
+    return new Scenario(this.target, [...this.#history, event], this.#setting, this.#pending);
+  }
+
+  /** Adds a timer, as if a command had set it now. */
+  andTimer(name: string, ...args: TimerArgs<T>): Scenario<T> {
+    return this.#planning({ timers: [this.#timer(name, args)] });
+  }
+
+  /** Adds an effect, as if a command or a process manager had asked for it. */
+  andEffect(effect: Effect<T["commands"]>): Scenario<T> {
+    return this.#planning({ effects: [this.rules.effect(effect)] });
   }
 
   /** Runs a command. It must leave the state alone and decide the same twice. */
@@ -144,6 +246,67 @@ export class Scenario<T extends Types> {
     return this.#run(true, query, data);
   }
 
+  /**
+   * Moves the clock by so much, or to that time. Timers fire in the order of their times, each at its own.
+   * The outcome is of all their commands: their events, their effects, the first refusal and the last reply.
+   */
+  after(when: Date | Duration): Outcome<T, unknown> {
+    const { id, timeMs } = this.#setting;
+    const endMs = isDate(when) ? when.getTime() : timeMs + millisecondsOf(when);
+    if (!(endMs >= timeMs))
+      throw new RangeError(`expected ${inspect(new Date(timeMs))} or later, found ${inspect(when)}`);
+    const all: Result = { ...NOTHING, events: [], fired: [], effects: [] };
+    const before = new Set(this.#pending.timers);
+    let atOnce = 0; // Of those that are set meanwhile.
+    let now = this.with({});
+    let from: Snapshot | undefined; // Else a timer that repeats would cost the square of its events.
+    for (let timer; (timer = now.#pending.timers.at(0)) && timer.atMs <= endMs;) {
+      const setting = {
+        ...this.#setting,
+        timeMs: Math.max(timer.atMs, now.#setting.timeMs),
+        commandId: `timer:${all.fired.length + 1}:${timer.atMs}`,
+      };
+      atOnce = setting.timeMs > now.#setting.timeMs ? 0 : atOnce + Number(!before.has(timer));
+      if (atOnce > AT_ONCE_MAX) assert.fail(`timer ${timer.name} fires again and again while no time passes`);
+      const due = new Scenario<T>(this.target, now.#history, setting, now.#pending.without(timer));
+      const { result, history, pending } = due.#decide(false, timer.command, timer.payload, from);
+      now = new Scenario(this.target, history, setting, pending);
+      from = { seq: history.length, text: this.rules.state.stringify(replay(this.rules, id, history, from).state) };
+      all.fired.push(timer);
+      all.events.push(...result.events);
+      all.effects.push(...result.effects);
+      all.reply = result.reply;
+      all.refusal ??= result.refusal;
+    }
+    return this.#outcome({ result: all, history: now.#history, pending: now.#pending }, endMs);
+  }
+
+  /** An effect that waits ends so, and its outcome runs. `ok` follows from the status. */
+  answered({ status = 200, body = "", error, tries = 1, effect }: Ending<T> = {}): Outcome<T, unknown> {
+    const wanted = effect && plain(requested(this.rules.effect(effect)));
+    const waiting =
+      this.#pending.effects.find((one) => !wanted || isDeepStrictEqual(plain(requested(one.effect)), wanted)) ??
+      assert.fail(effect ? `that effect is not among ${inspect(this.effects, { depth: 8 })}` : "no effect waits");
+    const { done, command } = waiting.effect;
+    const pending = this.#pending.without(waiting);
+    if (!command) return this.#outcome({ result: NOTHING, history: this.#history, pending });
+    const ok = done.length > 0 ? done.includes(status) : status >= 200 && status < 300;
+    error ??= ok ? "" : status ? `the answer has the status ${status}` : "no answer";
+    const payload = answered(this.rules, waiting.effect, { ok, status, body, error, tries, key: waiting.key });
+    const ended = new Scenario<T>(this.target, this.#history, this.#setting, pending);
+    return this.#outcome(ended.#decide(false, command, payload));
+  }
+
+  /** Asserts that exactly these timers are set: `{ remind: [{ days: 3 }, "Remind"] }`, counted from the clock. */
+  hasTimers(expected: Record<string, TimerArgs<T>>): this {
+    const timers = Object.entries(expected).map(([name, args]) => this.#timer(name, args));
+    const [found, wanted] = [this.#pending, new Pending().with({ timers }, this.#setting.timeMs)].map((pending) =>
+      Object.fromEntries(this.#show(pending).map(({ name, ...timer }) => [name, timer])),
+    );
+    same(found, wanted, "other timers");
+    return this;
+  }
+
   /** Asserts these fields of the state. */
   hasState(expected: Partial<T["state"]>): this {
     const state = this.state as object;
@@ -151,13 +314,33 @@ export class Scenario<T extends Types> {
     return this;
   }
 
+  #timer(name: string, args: unknown): Timer {
+    const [when, command, data] = args as [Date | Duration, string, unknown];
+    return this.rules.timer(name, when, command, data);
+  }
+
+  #planning(plans: Partial<Plans>): Scenario<T> {
+    return new Scenario(this.target, this.#history, this.#setting, this.#pending.with(plans, this.#setting.timeMs));
+  }
+
+  #show({ timers }: Pending): SetTimer[] {
+    return timers.map(({ name, atMs, command, payload }) => {
+      return { name, at: new Date(atMs), command, data: this.rules.commands.find(command).schema.parse(payload) };
+    });
+  }
+
   #run<Reply>(isQuery: boolean, name: string, data: unknown): Outcome<T, Reply> {
+    const { schema } = (isQuery ? this.rules.queries : this.rules.commands).find(name);
+    return this.#outcome(this.#decide(isQuery, name, payloadOf(schema, data)));
+  }
+
+  #decide(isQuery: boolean, name: string, payload: string, from?: Snapshot): Step {
     const { rules } = this;
     const { id, timeMs } = this.#setting;
     const signature = (isQuery ? rules.queries : rules.commands).find(name);
-    const ask = { ...this.#setting, isQuery, name, payload: payloadOf(signature.schema, data) };
-    const decide = (): Result => {
-      const entity = replay(rules, id, this.#history);
+    const ask = { ...this.#setting, isQuery, name, payload };
+    const decide = (): Result & Plans => {
+      const entity = replay(rules, id, this.#history, from);
       const before = plain(entity.state);
       const decision = rules.decide(entity, ask, timeMs);
       if (decision instanceof BadRequest) throw decision;
@@ -168,6 +351,8 @@ export class Scenario<T extends Types> {
       });
       return {
         events,
+        fired: [],
+        ...(decision.plans ?? { timers: [], effects: [] }),
         refusal: decision.refusal,
         reply: decision.reply ? (signature.reply ?? t.json).parse(decision.reply) : undefined,
       };
@@ -178,7 +363,11 @@ export class Scenario<T extends Types> {
       result,
       `${name} decides otherwise the second time; take timeMs and random from the context`,
     );
-    const outcome = new Outcome<T, Reply>(this.target, [...this.#history, ...result.events], this.#setting, result);
+    return { result, history: [...this.#history, ...result.events], pending: this.#pending.with(result, timeMs) };
+  }
+
+  #outcome<Reply>({ result, history, pending }: Step, timeMs = this.#setting.timeMs): Outcome<T, Reply> {
+    const outcome = new Outcome<T, Reply>(this.target, history, { ...this.#setting, timeMs }, pending, result);
     same(
       tomorrow(() => outcome.state),
       outcome.state,
@@ -199,8 +388,16 @@ export class Scenario<T extends Types> {
 
 interface Result {
   events: Stored[];
+  fired: Timer[];
+  effects: Asked[];
   reply: unknown;
   refusal: string | undefined;
+}
+
+interface Step {
+  result: Result;
+  history: readonly Stored[];
+  pending: Pending;
 }
 
 /** What a command or query came to. The scenario goes on from there. */
@@ -208,8 +405,8 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   readonly #result: Result;
 
   /** @internal */
-  constructor(target: Target, history: readonly Stored[], setting: Setting, result: Result) {
-    super(target, history, setting);
+  constructor(target: Target, history: readonly Stored[], setting: Setting, pending: Pending, result: Result) {
+    super(target, history, setting, pending);
     this.#result = result;
   }
 
@@ -225,6 +422,24 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   /** Asserts that it was accepted, with exactly these events. */
   emits(...events: Event<T>[]): this {
     same(this.#show(this.#accepted().events), this.#show(store(this.target, events, 0)), "other events");
+    return this;
+  }
+
+  /** Asserts that it was accepted, and asked for exactly these effects. */
+  requests(...effects: Effect<T["commands"]>[]): this {
+    const expected = effects.map((effect) => requested(this.rules.effect(effect)));
+    same(this.#accepted().effects.map(requested), expected, "other effects");
+    return this;
+  }
+
+  /** Asserts that timers sent exactly these commands, in this order, whether or not they were refused. */
+  fires(...commands: Command<T>[]): this {
+    const schemaOf = (name: string) => this.rules.commands.find(name).schema;
+    same(
+      this.#result.fired.map(({ command, payload }) => ({ [command]: schemaOf(command).parse(payload) })),
+      commands.flatMap(Object.entries).map(([name, data]) => ({ [name]: schemaOf(name).read(data) })),
+      "other timers fired",
+    );
     return this;
   }
 
@@ -251,7 +466,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
  * @example given(stock, { Added: { quantity: 1 } }).when("Reserve", { quantity: 2 }).refuses("only 1 left")
  */
 export function given<T extends Types>(aggregate: Target<T>, ...events: Event<T>[]): Scenario<T> {
-  return new Scenario<T>(aggregate, [], SETTING).and(...events);
+  return new Scenario<T>(aggregate, [], SETTING, new Pending()).and(...events);
 }
 
 /** The events of a scenario, whatever its aggregate. */
@@ -279,6 +494,17 @@ export function sends<T extends Types, K extends Name<T["commands"]>>(
   return { command: { type: nameOf(aggregate), id, name, data: t.json.parse(payload) }, ...answer };
 }
 
+/** For `reacts`: an effect of that entity, and whether it is refused. */
+export function requests<T extends Types>(
+  aggregate: Target<T>,
+  id: string,
+  effect: Effect<T["commands"]>,
+  answer: { refused?: string } = {},
+): Expected {
+  const data = requested(effectFor(aggregate, effect));
+  return { command: { type: nameOf(aggregate), id, name: EFFECT, data }, ...answer };
+}
+
 /**
  * Asserts that a process manager sends exactly these commands for a scenario's events, and again
  * when it sees them a second time. A refusal that it does not catch rejects.
@@ -288,9 +514,9 @@ export function sends<T extends Types, K extends Name<T["commands"]>>(
 export async function reacts(manager: ProcessManager, scenario: History, expected: readonly Expected[]): Promise<void> {
   for (const problem of ["other commands", "other commands the second time"]) {
     const sent: Expected["command"][] = [];
-    const carry = ({ type, id, name, payload }: Order): Promise<unknown> => {
+    const carry = ({ type, id, name, payload, effect }: Order): Promise<unknown> => {
       const { refused, reply }: Partial<Expected> = expected.at(sent.length) ?? {};
-      sent.push({ type, id, name, data: t.json.parse(payload) });
+      sent.push({ type, id, name, data: effect ? requested(effect) : t.json.parse(payload) });
       return refused === undefined
         ? Promise.resolve(reply)
         : Promise.reject(Object.assign(new Refused(refused), { reply }));

@@ -1,9 +1,11 @@
 // Turns in, Results out (work.proto): the hot path of a worker.
+import { writeEffect } from "./effects.js";
 import { BadRequest } from "./errors.js";
 import { type Logger, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
-import type { Ask, Rules } from "./rules.js";
+import type { Ask, Plans, Rules } from "./rules.js";
 import { type Budget, Kept } from "./states.js";
+import { writeTimer } from "./timers.js";
 import { Code, Kind, showCommandId } from "./wire.js";
 
 const SNAPSHOT_MAX = 12 << 20;
@@ -104,13 +106,29 @@ function replay(kept: Kept, from: Reader): void {
   kept.grown += EVENT_BYTES + payload.length;
 }
 
+function writePlans(out: Writer, { timers, effects }: Plans): void {
+  for (const timer of timers) {
+    const start = out.begin(5);
+    writeTimer(out, timer).end(start);
+  }
+  for (const effect of effects) {
+    const start = out.begin(6);
+    writeEffect(out, effect).end(start);
+  }
+}
+
 /** Writes the fields of an Outcome. */
-function answer(kept: Kept, ask: WireAsk, timeMs: number, out: Writer): Writer {
+function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, out: Writer): Writer {
   const { rules } = kept;
   if (ask.kind === Kind.state) return out.bytes(3, rules.state.stringify(kept.state));
   const decision = rules.decide(kept, ask, timeMs);
   if (decision instanceof BadRequest) return out.number(1, Code.badRequest).bytes(4, decision.message);
   if (decision.refusal !== undefined) out.number(1, Code.refused).bytes(4, decision.refusal.slice(0, ERROR_MAX));
+  if (decision.plans) {
+    if (!hasTimers)
+      throw new Error("this node is of a release without timers and effects, and would lose them: upgrade it");
+    writePlans(out, decision.plans);
+  }
   for (const { type, data, text, tags } of decision.events) {
     rules.evolve(kept, type, data, timeMs);
     kept.grown += EVENT_BYTES + text.length;
@@ -124,6 +142,8 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, out: Writer): Writer {
 
 /** Takes the turns of one session, and has its states. */
 export class Taker {
+  /** The node has said that it keeps timers and effects. */
+  hasTimers = false;
   readonly #states = new Map<number, Kept>();
   #out = new Writer();
 
@@ -174,7 +194,7 @@ export class Taker {
     for (const ask of turn.asks) {
       const outcome = out.begin(1);
       try {
-        answer(kept, ask, turn.timeMs, out).end(outcome);
+        answer(kept, ask, turn.timeMs, this.hasTimers, out).end(outcome);
       } catch (error) {
         out.size = outcome;
         return out

@@ -1,0 +1,212 @@
+// Effects as decide and process managers ask for them (docs/effects.md): checked, and packed for the node.
+import { textOf } from "./log.js";
+import { Writer } from "./protobuf.js";
+import type { Rules } from "./rules.js";
+import { Mismatch, Schema, objectOf, show, t } from "./schema.js";
+import { type Duration, millisecondsOf } from "./timers.js";
+
+/** An HTTP request that is made after the commit, at least once. It stands in the log, so it must hold no secret. */
+export interface EffectRequest {
+  /** http or https, in ASCII. */
+  url: string;
+  /** Default: POST. */
+  method?: string;
+  headers?: Readonly<Record<string, string>>;
+  /** The body is this as JSON, with its Content-Type. */
+  json?: unknown;
+  /** In place of `json`. */
+  body?: string | Uint8Array;
+  /** Statuses that count as done. Default: 200 to 299. */
+  done?: readonly number[];
+  /** At most. Default: as many as there is time for. */
+  tries?: number;
+  /** No try begins later. Default: a day. */
+  within?: Duration;
+  /** Of one try. Default: 15 s. */
+  timeout?: Duration;
+}
+
+/** What the node fills in, as far as the command of an outcome has these fields. */
+export interface EffectAnswer {
+  ok: boolean;
+  /** Of the last answer; 0: there was none. */
+  status: number;
+  body: string;
+  error: string;
+  tries: number;
+  /** The Idempotency-Key. */
+  key: string;
+}
+
+type Rest<Data> = unknown extends Data
+  ? { data?: object }
+  : keyof Omit<Data, keyof EffectAnswer> extends never
+    ? { data?: Record<string, never> }
+    : Record<never, never> extends Omit<Data, keyof EffectAnswer>
+      ? { data?: Omit<Data, keyof EffectAnswer> }
+      : { data: Omit<Data, keyof EffectAnswer> };
+
+/** A request and, as `outcome`, the command that the entity gets in the end; `data` has what the node does not give. */
+export type Effect<Commands = Record<string, unknown>> = EffectRequest &
+  (
+    | { outcome?: undefined; data?: undefined }
+    | { [K in keyof Commands & string]: { outcome: K } & Rest<Commands[K]> }[keyof Commands & string]
+  );
+
+/** @internal An Effect of work.proto. */
+export interface Asked {
+  method: string;
+  url: string;
+  headers: string[];
+  body: Buffer;
+  done: number[];
+  tries: number;
+  withinMs: number;
+  timeoutMs: number;
+  command: string;
+  payload: string;
+}
+
+/** @internal The command by which any entity has an effect. */
+export const EFFECT = "$Effect";
+/** @internal */
+export const DONE: EffectAnswer = { ok: true, status: 200, body: "", error: "", tries: 1, key: "" };
+
+const SIZE_MAX = 128 << 10;
+const ADDRESS = /^https?:\/\/(?:\[[0-9a-f:.]+\]|[a-z0-9._-]{1,253})(?::(\d{1,5}))?(?:[/?#].*)?$/i;
+const OWN_HEADER = /^(?:host|content-length|transfer-encoding|connection|idempotency-key|webhook-.*)$/i;
+
+function wrong(problem: string): never {
+  throw new TypeError(problem);
+}
+
+/** A field that is checked by a function; `objectOf` adds its name to what that throws. */
+function field<T>(read: (value: unknown) => T): Schema<T | undefined> {
+  return new Schema<T>({ kind: "any" }, (value) => {
+    try {
+      return read(value);
+    } catch (error) {
+      throw error instanceof Mismatch ? error : new Mismatch((error as Error).message);
+    }
+  }).optional();
+}
+
+/** No message quotes it, or the value of a header: a mistake may have put a secret there. */
+function readUrl(url: string): string {
+  if (/^[^/?#]*\/\/[^/?#]*@/.test(url)) wrong("url: it has a user or password, which would stand in the log");
+  if (url.length > 2048) wrong(`url: it has ${url.length} characters, and the limit is 2048`);
+  const odd = /[^!-~]|\\/u.exec(url);
+  if (odd) wrong(`url: character ${odd.index + 1}, ${show(odd[0])}, needs encodeURIComponent`);
+  const match = ADDRESS.exec(url);
+  const port = match ? Number(match.at(1) ?? 1) : 0;
+  if (port > 0 && port < 65_536) return url;
+  return wrong("url: expected http:// or https://, a host, and perhaps a port from 1 to 65535");
+}
+
+function readHeaders(given: Record<string, string>, isJson: boolean): string[] {
+  const headers = Object.entries(given);
+  if (isJson && !headers.some(([name]) => name.toLowerCase() === "content-type"))
+    headers.push(["Content-Type", "application/json"]);
+  if (headers.length > 64) wrong(`it has ${headers.length} headers, and the limit is 64`);
+  return headers.map(([name, value]) => {
+    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) wrong(`headers: expected the name of a header, found ${show(name)}`);
+    if (OWN_HEADER.test(name)) wrong(`header ${name}: the node sets that one`);
+    const odd = /(?!\t)[\p{Cc}\p{Cs}]/u.exec(value);
+    if (odd) wrong(`header ${name}: expected one line of text, found ${show(odd[0])} in it`);
+    return `${name}: ${value.replace(/^[ \t]+|[ \t]+$/g, "")}`;
+  });
+}
+
+function readBody(body: unknown): Buffer {
+  if (Object.prototype.toString.call(body) === "[object Uint8Array]") return Buffer.from(body as Uint8Array);
+  if (typeof body === "string" && !/\p{Cs}/u.test(body)) return Buffer.from(body);
+  return wrong(`expected bytes, or text without lone surrogates, found ${show(body)}`);
+}
+
+const whole = (least: number, most: number) => (value: unknown) =>
+  Number.isInteger(value) && (value as number) >= least && (value as number) <= most
+    ? (value as number)
+    : wrong(`expected a whole number from ${least} to ${most}, found ${show(value)}`);
+
+const limited = (most: Duration) => (value: unknown) => {
+  const ms = millisecondsOf(value);
+  if (ms > 0 && ms <= millisecondsOf(most)) return ms;
+  return wrong(`expected 1 to ${millisecondsOf(most)} ms, found ${ms}`);
+};
+
+const REQUEST = t.object({
+  url: t.string,
+  method: t.string.default("POST"),
+  headers: t.record(t.string).default({}),
+  json: t.json.optional(),
+  body: field(readBody),
+  done: t.array(field(whole(200, 599))).optional(),
+  tries: field(whole(1, 2 ** 31 - 1)),
+  within: field(limited({ days: 30 })),
+  timeout: field(limited({ minutes: 5 })),
+  outcome: t.string.optional(),
+  data: field((value) => value),
+});
+
+/** @internal The payload of an outcome as the node sends it. */
+export function answered(rules: Rules, { command, payload }: Asked, answer: EffectAnswer): string {
+  const { fields } = rules.commands.find(command);
+  const filled = Object.entries(answer).filter(([name]) => Object.hasOwn(fields, name));
+  return t.json.stringify({ ...(t.json.parse(payload) as object), ...Object.fromEntries(filled) });
+}
+
+function readOutcome(rules: Rules | undefined, command: string, data: unknown = {}): string {
+  const given = Object.keys(data ?? {}).find((name) => Object.hasOwn(DONE, name));
+  if (given) wrong(`outcome ${command}: the node fills in ${given}, so leave it out`);
+  const fields = rules && Object.entries(rules.commands.find(command).fields);
+  try {
+    if (!fields) return t.record(t.json).stringify(data as never);
+    for (const [name, schema] of fields.filter(([name]) => Object.hasOwn(DONE, name)))
+      objectOf({ [name]: schema }).read({ [name]: DONE[name as keyof EffectAnswer] });
+    return objectOf(Object.fromEntries(fields.filter(([name]) => !Object.hasOwn(DONE, name)))).stringify(data);
+  } catch (error) {
+    const filled = "the node fills in ok (boolean), status and tries (int), body, error and key (string)";
+    return wrong(`outcome ${command}: ${textOf(error)}; ${filled}`);
+  }
+}
+
+/** @internal `rules` are those of the entity whose effect it is, if this program has them. */
+export function effectOf(rules: Rules | undefined, effect: unknown): Asked {
+  const { url, method, headers, json, body, done, tries, within, timeout, outcome, data } = REQUEST.read(effect);
+  if (!/^(?!CONNECT$)[A-Z]{1,16}$/.test(method))
+    wrong(`method: expected capital letters, and not CONNECT, found ${show(method)}`);
+  if (json !== undefined && body) wrong("expected json or body, found both");
+  if (done?.length === 0) wrong("done: expected statuses, found none");
+  if (outcome === undefined && data !== undefined) wrong("data is for an outcome, and there is none");
+  if (outcome === "") wrong('outcome: expected the name of a command, found ""');
+  const asked = {
+    method,
+    url: readUrl(url),
+    headers: readHeaders(headers, json !== undefined),
+    body: body ?? Buffer.from(json === undefined ? "" : t.json.write(json)),
+    done: (done ?? []) as number[],
+    tries: tries ?? 0,
+    withinMs: within ?? 0,
+    timeoutMs: timeout ?? 0,
+    command: outcome ?? "",
+    payload: outcome ? readOutcome(rules, outcome, data) : "",
+  };
+  const { size } = writeEffect(new Writer(), asked);
+  return size <= SIZE_MAX ? asked : wrong(`it has ${size} bytes, and the limit is ${SIZE_MAX}`);
+}
+
+/** @internal */
+export function writeEffect(out: Writer, effect: Asked): Writer {
+  out.bytes(1, effect.method).bytes(2, effect.url);
+  for (const header of effect.headers) out.bytes(3, header);
+  out.bytes(4, effect.body);
+  for (const status of effect.done) out.number(5, status);
+  out.number(6, effect.tries).number(7, effect.withinMs).number(8, effect.timeoutMs);
+  return out.bytes(9, effect.command).bytes(10, effect.payload);
+}
+
+/** @internal The payload of the command `$Effect`. */
+export function printEffect({ body, payload, withinMs, timeoutMs, ...rest }: Asked): string {
+  const bytes = { body: body.toString("base64"), payload: Buffer.from(payload).toString("base64") };
+  return JSON.stringify({ ...rest, ...bytes, within_ms: withinMs, timeout_ms: timeoutMs });
+}

@@ -1,0 +1,40 @@
+// The timers and effects that wait in a scenario of the test kit. It never changes, like the scenario.
+import type { Asked } from "./effects.js";
+import type { Plans } from "./rules.js";
+import type { Timer } from "./timers.js";
+
+/** @internal */
+export interface Waiting {
+  readonly key: string;
+  readonly effect: Asked;
+}
+
+/** @internal */
+export class Pending {
+  constructor(
+    /** Each with its `atMs`; the soonest first, and of two with one time the one that was set first. */
+    readonly timers: readonly Timer[] = [],
+    /** The oldest first. */
+    readonly effects: readonly Waiting[] = [],
+    private readonly keys = 0,
+  ) {}
+
+  /** After a command at that time. */
+  with({ timers = [], effects = [] }: Partial<Plans>, timeMs: number): Pending {
+    const named = new Map(this.timers.map((timer) => [timer.name, timer]));
+    for (const timer of timers) {
+      named.delete(timer.name);
+      if (timer.command) named.set(timer.name, { ...timer, atMs: timer.atMs || timeMs + timer.afterMs, afterMs: 0 });
+    }
+    return new Pending(
+      [...named.values()].sort((one, other) => one.atMs - other.atMs),
+      [...this.effects, ...effects.map((effect, i) => ({ key: `effect-${this.keys + i + 1}`, effect }))],
+      this.keys + effects.length,
+    );
+  }
+
+  without(ended: Timer | Waiting): Pending {
+    const isLeft = (one: Timer | Waiting): boolean => one !== ended;
+    return new Pending(this.timers.filter(isLeft), this.effects.filter(isLeft), this.keys);
+  }
+}

@@ -1,0 +1,75 @@
+// Timers as decide sets them (docs/timers.md): checked, and packed for the node.
+import type { Writer } from "./protobuf.js";
+import { show } from "./schema.js";
+
+/** A length of time; its parts add up: `{ days: 1, hours: 12 }`. */
+export interface Duration {
+  days?: number;
+  hours?: number;
+  minutes?: number;
+  seconds?: number;
+  ms?: number;
+}
+
+/** @internal A Timer of work.proto. */
+export interface Timer {
+  name: string;
+  /** 0: `afterMs` counts. */
+  atMs: number;
+  afterMs: number;
+  /** Empty: it is cleared. */
+  command: string;
+  payload: string;
+}
+
+const UNITS = new Map(Object.entries({ days: 86_400_000, hours: 3_600_000, minutes: 60_000, seconds: 1000, ms: 1 }));
+const DAYS_MAX = 365_000;
+const AT_MAX = Date.UTC(9999, 0);
+const PAYLOAD_MAX = 64 << 10;
+const NAME = /^(?!\$)[^\s\p{Cc}\p{Cs}]+$/u;
+
+/** @internal Rounded up. */
+export function millisecondsOf(duration: unknown): number {
+  const parts = Object.entries(typeof duration === "object" ? (duration ?? {}) : {});
+  let total = 0;
+  if (parts.every(([, count]) => count === undefined))
+    throw new TypeError(`expected a duration such as { days: 3 }, found ${show(duration)}`);
+  for (const [unit, count = 0] of parts as [string, unknown][]) {
+    const size = UNITS.get(unit);
+    if (!size) throw new TypeError(`${show(unit)} is no unit; there are ${[...UNITS.keys()].join(", ")}`);
+    if (typeof count !== "number" || !Number.isFinite(count) || count < 0)
+      throw new RangeError(`${unit}: expected a finite number from 0 on, found ${show(count)}`);
+    total += count * size;
+  }
+  if (total > DAYS_MAX * 86_400_000)
+    throw new RangeError(`expected ${DAYS_MAX} days at most, found ${total / 86_400_000}`);
+  // Not 1101 for 1.1 seconds, which a double holds a little too high.
+  return Math.ceil(Number(total.toFixed(3)));
+}
+
+/** @internal */
+export const isDate = (when: unknown): when is Date => Object.prototype.toString.call(when) === "[object Date]";
+
+/** @internal */
+export function cleared(name: string): Timer {
+  if (typeof name !== "string" || !NAME.test(name) || Buffer.byteLength(name) > 64)
+    throw new TypeError("a name has 1 to 64 bytes without blanks or control characters, and no $ first");
+  return { name, atMs: 0, afterMs: 0, command: "", payload: "" };
+}
+
+/** @internal */
+export function timerOf(name: string, when: Date | Duration, command: string, payload: string): Timer {
+  const timer = { ...cleared(name), command, payload };
+  const size = Buffer.byteLength(payload);
+  if (size > PAYLOAD_MAX) throw new RangeError(`its command has ${size} bytes, and the limit is ${PAYLOAD_MAX}`);
+  if (!isDate(when)) return { ...timer, afterMs: millisecondsOf(when) };
+  if (!(when.getTime() <= AT_MAX))
+    throw new RangeError(`expected a time before the year 9999, found ${when.toUTCString()}`);
+  // On the wire 0 is no time at all, and any time in the past is as good as another.
+  return { ...timer, atMs: Math.max(1, when.getTime()) };
+}
+
+/** @internal */
+export function writeTimer(out: Writer, { name, atMs, afterMs, command, payload }: Timer): Writer {
+  return out.bytes(1, name).number(2, atMs).number(3, afterMs).bytes(4, command).bytes(5, payload);
+}
