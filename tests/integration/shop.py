@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
@@ -20,10 +20,15 @@ from browser import Browser
 from cli import run_troupe
 from manual import Page, Reader, commands
 from node import ROOT, Node, troupe, until
+from receiver import Receiver
 
 PAGE, SHOP = Path(ROOT, "docs/shop.md"), Path(ROOT, "docs/shop")
 BLOCK = re.compile(r"(\]\(shop/([\w./]+)\):\n\n```\w+\n).*?^```$", re.M | re.S)
 MARKUP = "<b>o'neil</b>"
+QUOTED = 'o3",\\<é>'
+MAIL = "https://mail.example/send"
+# Without the reminder and shipping, as the orders in Axon and Restate are: the files of commit f380cc7e.
+PLAIN_ORDER = {"python": "45 (63)", "typescript": "38 (40)", "c": "53 (58)"}
 
 
 def sources(folder: str, pattern: str = "*") -> list[Path]:
@@ -40,8 +45,10 @@ def count(folder: str, pattern: str = "*") -> tuple[int, int]:
 def refreshed() -> str:
     def row(found: re.Match[str]) -> str:
         folder = found[1].lower()
-        whole = "" if folder in ("axon", "restate") else "%d (%d) " % count(folder)
-        return "| %s | %d (%d) | %s|" % (found[1], *count(folder, "[Oo]rder.*"), whole)
+        order = "%d (%d)" % count(folder, "[Oo]rder.*")
+        if folder not in PLAIN_ORDER:
+            return f"| {found[1]} | {order} | | |"
+        return f"| {found[1]} | {PLAIN_ORDER[folder]} | {order} | %d (%d) |" % count(folder)
 
     text = BLOCK.sub(lambda found: found[1] + (SHOP / found[2]).read_text() + "```", PAGE.read_text())
     return re.sub(r"^\| (Python|TypeScript|C|Axon|Restate) \|.*", row, text, flags=re.M)
@@ -55,9 +62,10 @@ class Text(unittest.TestCase):
         self.assertLessEqual({*sources("python"), *sources("typescript"), *sources("c")}, set(shown))
 
     def test_the_shops_are_short(self) -> None:
-        for folder, most in (("python", 120), ("typescript", 130)):
-            self.assertLessEqual(count(folder)[0], most)
-            self.assertLessEqual(count(folder, "order.*")[0], 45)
+        """Without its tests, each has ten lines at most more than it would have without the reminder and shipping."""
+        for folder, tests, without in (("python", "test_*", 92), ("typescript", "*.test.ts", 90)):
+            self.assertLessEqual(count(folder)[0] - count(folder, tests)[0], without + 10)
+            self.assertLessEqual(count(folder, "order.*")[0], 45 + 10)
 
 
 class Story(unittest.TestCase):
@@ -72,6 +80,12 @@ class Story(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
         self.env = dict(os.environ, PYTHONPATH=f"{ROOT}/sdk/python", MAKEFLAGS="")
+        self.receiver = self.enterContext(Receiver())
+
+    def copy(self, paths: Iterable[Path]) -> None:
+        """The copies mail to the receiver."""
+        for path in paths:
+            Path(self.folder, path.name).write_text(path.read_text().replace(MAIL, self.receiver.url("/send")))
 
     def start(self, *words: Any, **options: Any) -> subprocess.Popen[str]:
         process = self.enterContext(subprocess.Popen(words, cwd=self.folder, env=self.env, text=True, **options))
@@ -83,7 +97,7 @@ class Story(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def start_node(self, *args: str) -> None:
-        self.node = self.enterContext(Node(args=["--shards", "4", *args]))
+        self.node = self.enterContext(Node(args=["--shards", "4", "--effects-allow", self.receiver.destination, *args]))
         self.env["TROUPE_URL"] = self.node.url
 
     def call(self, *words: str) -> Any:
@@ -114,34 +128,48 @@ class Story(unittest.TestCase):
                                "lines": [{"sku": "tea", "quantity": n, "price": 1} for n in quantities]})
 
         for words in [("order/o1", "Place", cart(1)), ("order/o3", "Place", cart()), ("order/o3", "Place", cart(1, 0)),
-                      ("order/o1", "Cancel", '{"reason": "late"}'), ("order/o2", "Confirm"),
+                      ("order/o1", "Cancel", '{"reason": "late"}'), ("order/o2", "Confirm"), ("order/o1", "Ship"),
                       ("order/o2", "Pay", '{"amount": 1200}'), ("stock/tea", "Reserve", '{"quantity": 4}')]:
             self.assertIn("refused", self.call("send", *words).answer, words)
-        self.call("send", "order/o3", "Place", cart(3))
+        self.call("send", "order/" + QUOTED, "Place", cart(3))
 
-        until(self, lambda: view() == [("o1", "ann", 600, "paid"), ("o2", "bob", 1200, "cancelled"),
-                                       ("o3", MARKUP, 3, "confirmed")])
-        for row in ("o1\tann\t600\tpaid", "o2\tbob\t1200\tcancelled: only 0 left", f"o3\t{MARKUP}\t3\tconfirmed"):
+        until(self, lambda: view() == [("o1", "ann", 600, "shipped"), ("o2", "bob", 1200, "cancelled"),
+                                       (QUOTED, MARKUP, 3, "confirmed")])
+        for row in ("o1\tann\t600\tshipped", "o2\tbob\t1200\tcancelled: only 0 left",
+                    f"{QUOTED}\t{MARKUP}\t3\tconfirmed"):
             self.browser.until_text("tbody", row)
         self.assertEqual(self.browser.errors(), [])
+
+        self.assertEqual(json.loads(self.receiver.wait(1)[-1].body), {"order": "o1", "kind": "shipped"})
+        timer, = self.call("timers", "--due", "4d", "--json").lines  # That of o1 was cleared.
+        confirmed = self.call("events", "order/" + QUOTED).lines[-1]
+        self.assertEqual((timer["entity"], timer["command"]), ("order/" + QUOTED, "Remind"))
+        self.assertEqual(round((int(timer["dueMs"]) - confirmed["timeMs"]) / 3_600_000), 72)
+        self.call("send", "order/" + QUOTED, "Remind")
+        self.assertEqual(json.loads(self.receiver.wait(2)[-1].body), {"order": QUOTED, "kind": "reminder"})
 
     def test_python(self) -> None:
         self.do(sys.executable, "-m", "unittest", "discover", "-s", SHOP / "python")
         self.start_node()
-        self.start(sys.executable, SHOP / "python/shop.py")
+        self.copy(sources("python"))
+        self.start(sys.executable, "shop.py")
         self.story(self.table)
 
     def test_typescript(self) -> None:
         self.do("make", "-C", ROOT, "typescript")
         self.start_node()
-        self.start("node", f"{ROOT}/build/typescript/shop/main.js")
+        built = Path(ROOT, "build/typescript")
+        self.copy([*built.glob("shop/*.js"), built / "package.json"])
+        os.symlink(built / "node_modules", self.folder + "/node_modules")
+        self.start("node", "main.js")
         self.story(self.table)
 
     def test_c(self) -> None:
-        self.do("protoc-c", f"-I{SHOP}/c", "--c_out=.", "shop.proto")
+        self.copy(sources("c"))
+        self.do("protoc-c", "--c_out=.", "shop.proto")
         self.do("cc", "-shared", "-fPIC", "-I.", f"-I{ROOT}/proto/include", "-o", "shop.so", "shop.pb-c.c",
-                *sources("c", "[!t]*.c"))
-        self.start_node("--module", self.folder + "/shop.so", "--roles", "write,view")
+                *(path.name for path in sources("c", "[!t]*.c")))
+        self.start_node("--module", self.folder + "/shop.so", "--roles", "write,view,effects")
         self.story(lambda: [tuple(row.values()) for row in self.call("view", "orders", "all").lines])
 
 

@@ -23,16 +23,26 @@ static bool decide(const void *state, const struct troupe_command *command, stru
 	const Shop__Place *place = TROUPE_AS(shop__place, command->message);
 	const Shop__Pay *pay = TROUPE_AS(shop__pay, command->message);
 	const Shop__Cancel *cancel = TROUPE_AS(shop__cancel, command->message);
+	bool remind = TROUPE_AS(shop__remind, command->message);
+	bool ship = TROUPE_AS(shop__ship, command->message);
 	if (place)
 		return *now->status ? troupe_refuse(out, "placed already") : place_order(place, out);
-	if (strcmp(now->status, pay ? "confirmed" : "placed") != 0)
+	if (!remind && strcmp(now->status, ship ? "paid" : pay ? "confirmed" : "placed") != 0)
 		return troupe_refuse(out, "the order is %s", *now->status ? now->status : "new");
 	if (pay && pay->amount != now->total)
 		return troupe_refuse(out, "the total is %lld", (long long)now->total);
-	if (pay)
+	if (pay) {
+		troupe_timer_clear(out, "remind");
 		return TROUPE_EMIT(out, shop__paid, .amount = pay->amount);
+	}
+	if (remind || ship) {
+		TROUPE_EFFECT(out, .url = "https://mail.example/send", .json = TROUPE_MESSAGE(shop__mail,
+			.order = (char *)command->entity_id, .kind = ship ? "shipped" : "reminder"));
+		return remind || TROUPE_EMIT(out, shop__shipped);
+	}
 	if (cancel)
 		return TROUPE_EMIT(out, shop__cancelled, .reason = cancel->reason);
+	troupe_timer_after(out, "remind", TROUPE_DAYS(3), "Remind", NULL);
 	return TROUPE_EMIT(out, shop__confirmed);
 }
 
@@ -40,6 +50,7 @@ char *status_after(const ProtobufCMessage *event)
 {
 	return TROUPE_AS(shop__placed, event)      ? "placed"
 	       : TROUPE_AS(shop__confirmed, event) ? "confirmed"
+	       : TROUPE_AS(shop__shipped, event)   ? "shipped"
 	       : TROUPE_AS(shop__paid, event)      ? "paid" : "cancelled";
 }
 

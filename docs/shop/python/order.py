@@ -1,6 +1,6 @@
 from dataclasses import dataclass
 
-from troupe import Aggregate, command, require
+from troupe import Aggregate, Effect, Timer, command, require
 
 
 @dataclass
@@ -28,6 +28,11 @@ class Paid:
 
 
 @dataclass
+class Shipped:
+    pass
+
+
+@dataclass
 class Cancelled:
     reason: str
 
@@ -43,15 +48,24 @@ class Order(Aggregate):
         return Placed(customer, lines, sum(line.quantity * line.price for line in lines))
 
     @command
-    def confirm(self) -> Confirmed:
+    def confirm(self) -> tuple[Confirmed, Timer]:
         require(self.status == "placed", f"the order is {self.status}")
-        return Confirmed()
+        return Confirmed(), Timer("remind", Order.remind(), days=3)
 
     @command
-    def pay(self, amount: int) -> Paid:
+    def remind(self) -> Effect:
+        return Effect("https://mail.example/send", json={"order": self.context.id, "kind": "reminder"})
+
+    @command
+    def pay(self, amount: int) -> tuple[Paid, Timer]:
         require(self.status == "confirmed", f"the order is {self.status}")
         require(amount == self.total, f"the total is {self.total}")
-        return Paid(amount)
+        return Paid(amount), Timer.clear("remind")
+
+    @command
+    def ship(self) -> tuple[Shipped, Effect]:
+        require(self.status == "paid", f"the order is {self.status}")
+        return Shipped(), Effect("https://mail.example/send", json={"order": self.context.id, "kind": "shipped"})
 
     @command
     def cancel(self, reason: str) -> Cancelled:
@@ -59,5 +73,5 @@ class Order(Aggregate):
         return Cancelled(reason)
 
     def evolve(self, event: object) -> None:
-        self.status = {Placed: "placed", Confirmed: "confirmed", Paid: "paid", Cancelled: "cancelled"}[type(event)]
+        self.status = type(event).__name__.lower()
         self.total = event.total if isinstance(event, Placed) else self.total

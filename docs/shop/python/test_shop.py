@@ -1,13 +1,14 @@
 import sqlite3
 import unittest
 
-from order import Confirmed, Line, Order, Paid, Placed
+from order import Confirmed, Line, Order, Paid, Placed, Shipped
 from shop import fulfilment, orders
 from stock import Added, Stock
-from troupe import Refused
+from troupe import Effect, Refused
 from troupe.testing import given, project, react
 
 PLACED = Placed("ann", [Line("tea", 2, 300), Line("pot", 1, 900)], 1500)
+MAIL = "https://mail.example/send"
 
 
 class Shop(unittest.TestCase):
@@ -15,6 +16,15 @@ class Shop(unittest.TestCase):
         given(Order).when(Order.place("ann", PLACED.lines)).then(PLACED)
         given(Order, PLACED).when(Order.pay(1500)).then_refused("the order is placed")
         given(Order, PLACED, Confirmed()).when(Order.pay(1500)).then(Paid(1500))
+
+    def test_only_an_unpaid_order_is_reminded(self) -> None:
+        unpaid = given(Order, PLACED, id="o1").when(Order.confirm()).when_passed(hours=71).then_fired()
+        unpaid.when_passed(hours=1).then_effects(Effect(MAIL, json={"order": "o1", "kind": "reminder"}))
+        given(Order, PLACED).when(Order.confirm()).when(Order.pay(1500)).when_passed(days=3).then_fired()
+
+    def test_shipping_is_mailed(self) -> None:
+        shipped = given(Order, PLACED, Confirmed(), Paid(1500), id="o1").when(Order.ship()).then(Shipped())
+        shipped.then_effects(Effect(MAIL, json={"order": "o1", "kind": "shipped"}))
 
     def test_stock_is_not_oversold(self) -> None:
         given(Stock, Added(1)).when(Stock.reserve(2)).then_refused("only 1 left")

@@ -2,14 +2,17 @@ import { aggregate, refuse, t } from "troupe";
 
 const line = t.object({ sku: t.string, quantity: t.int, price: t.int });
 const cart = { customer: t.string, lines: t.array(line) };
+const stage = t.enum("new", "placed", "confirmed", "paid", "shipped", "cancelled");
+const mail = (order: string, kind: string) => ({ url: "https://mail.example/send", json: { order, kind } });
 
 export const order = aggregate("order", {
-  state: { status: t.enum("new", "placed", "confirmed", "paid", "cancelled").default("new"), total: t.int.default(0) },
-  commands: { Place: cart, Confirm: {}, Pay: { amount: t.int }, Cancel: { reason: t.string } },
+  state: { status: stage.default("new"), total: t.int.default(0) },
+  commands: { Place: cart, Confirm: {}, Remind: {}, Pay: { amount: t.int }, Ship: {}, Cancel: { reason: t.string } },
   events: {
     Placed: { ...cart, total: t.int },
     Confirmed: {},
     Paid: { amount: t.int },
+    Shipped: {},
     Cancelled: { reason: t.string },
   },
   decide: {
@@ -19,12 +22,16 @@ export const order = aggregate("order", {
       if (lines.some((line) => line.quantity <= 0)) refuse("the quantity must be above 0");
       emit("Placed", { customer, lines, total: lines.reduce((sum, line) => sum + line.quantity * line.price, 0) });
     },
-    Confirm: ({ status }, _, { emit }) => (status === "placed" ? emit("Confirmed") : refuse(`the order is ${status}`)),
-    Pay({ status, total }, { amount }, { emit }) {
+    Confirm: ({ status }, _, { timer }) =>
+      status === "placed" ? timer("remind", { days: 3 }, "Remind").emit("Confirmed") : refuse(`the order is ${status}`),
+    Remind: (_, __, { id, effect }) => effect(mail(id, "reminder")),
+    Pay({ status, total }, { amount }, { clearTimer }) {
       if (status !== "confirmed") refuse(`the order is ${status}`);
       if (amount !== total) refuse(`the total is ${total}`);
-      emit("Paid", { amount });
+      clearTimer("remind").emit("Paid", { amount });
     },
+    Ship: ({ status }, _, { id, effect }) =>
+      status === "paid" ? effect(mail(id, "shipped")).emit("Shipped") : refuse(`the order is ${status}`),
     Cancel: ({ status }, why, { emit }) =>
       status === "placed" ? emit("Cancelled", why) : refuse(`the order is ${status}`),
   },
@@ -35,6 +42,7 @@ export const order = aggregate("order", {
     },
     Confirmed: (state) => (state.status = "confirmed"),
     Paid: (state) => (state.status = "paid"),
+    Shipped: (state) => (state.status = "shipped"),
     Cancelled: (state) => (state.status = "cancelled"),
   },
 });

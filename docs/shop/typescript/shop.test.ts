@@ -16,6 +16,14 @@ test("an order is paid in full, once it is confirmed", () => {
   confirmed.when("Pay", { amount: 1200 }).emits({ Paid: { amount: 1200 } });
 });
 
+test("only an unpaid order is reminded, and shipping is mailed", () => {
+  const mail = (kind: string) => ({ url: "https://mail.example/send", json: { order: "o1", kind } });
+  const unpaid = placed.when("Confirm").after({ hours: 71 }).fires();
+  unpaid.after({ hours: 1 }).fires({ Remind: {} }).requests(mail("reminder"));
+  const paid = unpaid.when("Pay", { amount: 1200 }).after({ days: 3 }).fires();
+  paid.when("Ship").emits({ Shipped: {} }).requests(mail("shipped"));
+});
+
 test("what was reserved goes back when a line is short", async () => {
   await reacts(fulfilment, placed, [
     sends(stock, "tea", "Reserve", { quantity: 2 }),

@@ -46,5 +46,6 @@ export const orders = projection("orders", {
   Placed: ({ customer, total }, { id, sql }) => sql`INSERT INTO orders VALUES (${id}, ${customer}, ${total}, 'placed')`,
   Confirmed: (_, { id, sql }) => sql`UPDATE orders SET status = 'confirmed' WHERE id = ${id}`,
   Paid: (_, { id, sql }) => sql`UPDATE orders SET status = 'paid' WHERE id = ${id}`,
+  Shipped: (_, { id, sql }) => sql`UPDATE orders SET status = 'shipped' WHERE id = ${id}`,
   Cancelled: (_, { id, sql }) => sql`UPDATE orders SET status = 'cancelled' WHERE id = ${id}`,
 });

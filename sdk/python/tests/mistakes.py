@@ -4,7 +4,7 @@ It is never run.
 """
 from account import Account
 from order import Line, Order, Placed
-from troupe import Aggregate, AsyncClient, Client, Send, Stored, command, process
+from troupe import Aggregate, AsyncClient, Client, Effect, Send, Stored, Timer, command, process
 from troupe.testing import given
 
 
@@ -34,3 +34,15 @@ async def calls(client: Client, other: AsyncClient) -> None:
     print((await other.query("a", Account.balance_())).balanse)  # type: ignore[attr-defined]
     print(client.state(Order, "o").statos)  # type: ignore[attr-defined]
     print(given(Order).when(Order.confirm()).state.statos)  # type: ignore[attr-defined]
+
+
+def plans(order: Order) -> None:
+    Timer("t", Order.remnd(), days=3)  # type: ignore[attr-defined]
+    Timer("t", Order.pay(), days=3)  # type: ignore[call-arg]
+    Timer("t", order.remind(), days=3)  # type: ignore[arg-type]
+    Timer("t", Account.balance_(), days=3)  # type: ignore[arg-type]
+    Timer("t", Order.remind(), after=3)  # type: ignore[arg-type]
+    Effect("https://mail.example/", outcome=Order.pay)
+    Effect("https://mail.example/", outcome="Pay")  # type: ignore[arg-type]
+    Effect("https://mail.example/", outcome=order.pay)  # type: ignore[arg-type]
+    Effect("https://mail.example/", outcome=Account.balance_)  # type: ignore[arg-type]

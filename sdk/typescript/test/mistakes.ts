@@ -58,6 +58,39 @@ given(order).hasState({ status: "payed" });
 // @ts-expect-error: a field of an expected command
 sends(stock, "", "Add", { quantiyt: 1 });
 
+aggregate("timed", {
+  state: {},
+  commands: { Begin: {}, Ring: { word: t.string }, Hear: { to: t.string, ok: t.boolean }, Done: { ok: t.boolean } },
+  events: {},
+  decide: {
+    Begin(_, __, { timer, effect }) {
+      // @ts-expect-error: the command of a timer
+      timer("t", { days: 3 }, "Rign", { word: "" });
+      // @ts-expect-error: its fields
+      timer("t", { days: 3 }, "Ring");
+      // @ts-expect-error: a number without a unit
+      timer("t", 3, "Begin");
+      // @ts-expect-error: an event after it
+      timer("t", new Date(0), "Begin").emit("Begun");
+      effect({ url: "", outcome: "Done" }).effect({ url: "", outcome: "Hear", data: { to: "" } });
+      // @ts-expect-error: the command of an outcome
+      effect({ url: "", outcome: "Dnoe" });
+      // @ts-expect-error: a field that the node does not fill in
+      effect({ url: "", outcome: "Hear" });
+      // @ts-expect-error: one that it does
+      effect({ url: "", outcome: "Done", data: { ok: true } });
+    },
+    Ring: () => undefined,
+    Hear: () => undefined,
+    Done: () => undefined,
+  },
+  evolve: {},
+});
+// @ts-expect-error: the outcome of a process manager's effect
+processManager("p").on(order, { Paid: (_, { effect }) => effect(stock, "", { url: "", outcome: "Remind" }) });
+// @ts-expect-error: the command of an expected timer
+given(order).hasTimers({ remind: [{ days: 3 }, "Remnid"] });
+
 export async function calls(client: Client, use: (value: number) => void): Promise<void> {
   // @ts-expect-error: a command
   await client.send(order, "", "Pya", { amount: 1 });
