@@ -55,11 +55,8 @@ static void account(_Atomic uint64_t *counter)
 static enum rt_turn slow_turn(struct rt_actor *self, struct rt_envelope *env)
 {
 	if (env->type == SLOW) {
-		/* For a while it waits for room in its own mailbox, which fills up. */
-		uint64_t *until_ms = rt_actor_state(self);
-		uint64_t now_ms = rt_worker_now_ms(rt_actor_worker(self));
-		*until_ms = *until_ms == 0 ? now_ms + 20 : *until_ms;
-		bool waits = now_ms < *until_ms;
+		/* It waits for room in its own mailbox, which the other workers fill up. */
+		bool waits = atomic_load(&refused) == 0;
 		while (waits && rt_tell(self, rt_actor_ref(self), SLOW, NULL, 0) == RT_OK) {
 		}
 		return waits ? RT_AGAIN : RT_DONE;
@@ -74,8 +71,7 @@ static enum rt_turn slow_turn(struct rt_actor *self, struct rt_envelope *env)
 	return fails ? RT_FAIL : RT_DONE;
 }
 
-static const struct rt_behaviour slow_one = {
-	.name = "slow", .turn = slow_turn, .state_size = sizeof(uint64_t), .mailbox_cap = 16};
+static const struct rt_behaviour slow_one = {.name = "slow", .turn = slow_turn, .mailbox_cap = 16};
 
 /* ---- senders of tells ---- */
 
@@ -186,8 +182,8 @@ int main(int argc, char **argv)
 		struct rt_worker *worker = rt_system_worker(system, i);
 		check(rt_spawn(worker, &slow_one, NULL, &slow[i]) == RT_OK, "spawn");
 		check(rt_spawn(worker, &mortal_one, NULL, &mortal[i]) == RT_OK, "spawn");
-		check(rt_worker_tell(worker, slow[i], SLOW, NULL, 0) == RT_OK, "tell");
 	}
+	check(rt_worker_tell(rt_system_worker(system, 0), slow[0], SLOW, NULL, 0) == RT_OK, "tell");
 	for (uint32_t i = 0; i < SENDERS * 2; i++) {
 		uint64_t number = i;
 		struct rt_worker *worker = rt_system_worker(system, i % WORKERS);
