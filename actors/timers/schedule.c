@@ -129,12 +129,16 @@ static void sending_read_rule(struct ps_job *job, struct ps_store *store)
 static void sending_has_rule(struct ps_job *job)
 {
 	struct sending *sending = RT_CONTAINER(job, struct sending, job);
-	bool missed = sending->time_ms > sending->set.due_ms + MISSED_MS ||
-		      sending->following_ms != sending->next_ms;
+	bool late = sending->time_ms > sending->set.due_ms + MISSED_MS;
+	bool several = sending->following_ms != sending->next_ms;
 	if (sending->err != RT_OK) {
 		sending_end(sending, rt_bytes_str(sending->info.text));
-	} else if (sending->firing.over || (missed && sending->set.skips)) {
+	} else if (sending->firing.over || ((late || several) && sending->set.skips)) {
 		sending->set.due_ms = sending->next_ms;
+		sending_end(sending, (struct rt_bytes){0});
+	} else if (late && several) {
+		/* They become one time first, so that the next leader too knows what a command is for. */
+		sending->set.due_ms = sending->time_ms;
 		sending_end(sending, (struct rt_bytes){0});
 	} else {
 		sending_send(sending);
