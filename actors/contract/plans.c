@@ -173,7 +173,8 @@ static rt_err plans_read_effect(
 	timer->to = planning->pid;
 	timer->by = planning->by;
 	timer->traceparent = planning->traceparent;
-	timer->due_ms = timer->since_ms = planning->time_ms + (planning->time_ms == 0);
+	timer->due_ms = planning->time_ms + (planning->time_ms == 0);
+	timer->since_ms = planning->after_ms;
 	return timer->name.data == NULL ? plans_no_room(reading) : RT_OK;
 }
 

@@ -36,7 +36,7 @@ struct ac_planning {
 	struct rt_bytes pid, command_id, by, traceparent;
 	uint64_t seq;      /* of the entity before it; goes into keys */
 	uint64_t time_ms;  /* effects are due then */
-	uint64_t after_ms; /* `after` counts from here */
+	uint64_t after_ms; /* `after` and `within` count from here */
 };
 /* Other fields of the Outcome are passed over. An error says what the aggregate must not do. */
 RT_NODISCARD rt_err ac_plans_read(const struct ac_planning *planning, struct rt_bytes outcome,

@@ -107,7 +107,10 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 		.traceparent = pr_trace_print(&call->in.trace, trace),
 		/* A process manager's order is the same whenever it arrives. */
 		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
-		.time_ms = decision->time_ms,
+		/* A clock that is ahead does not put an effect off. */
+		.time_ms = time->earliest_ms != 0 && time->earliest_ms < decision->time_ms
+				   ? time->earliest_ms
+				   : decision->time_ms,
 		.after_ms = decision->time_ms + (time->latest_ms - time->wall_ms)};
 	return ac_plans_read(&planning, plans, &host->codec.arena, &decision->timers, info);
 }

@@ -290,8 +290,11 @@ static bool desk_goes_on(
 		(request->tries != 0 && effect->tries >= request->tries)) {
 		return false;
 	}
-	effect->due_ms = ac_host_wall_ms(host) + desk_pause_ms(effect, try->retry_after_ms);
-	return effect->due_ms <= effect->since_ms + request->within_ms;
+	/* Where clocks differ it is neither tried too soon nor given up too soon. */
+	const struct ac_time *time = ac_host_time(host);
+	uint64_t pause_ms = desk_pause_ms(effect, try->retry_after_ms);
+	effect->due_ms = time->latest_ms + pause_ms;
+	return ac_timers_due_now(timers) + pause_ms <= effect->since_ms + request->within_ms;
 }
 
 static void desk_write_try(

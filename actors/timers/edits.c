@@ -91,7 +91,7 @@ static bool edits_retry(struct ac_timers *timers, struct ps_timer *effect)
 	}
 	effect->queue = read.queue;
 	effect->due_ms = ac_timers_due_now(timers);
-	effect->since_ms = ac_host_wall_ms(ac_timers_host(timers));
+	effect->since_ms = ac_host_time(ac_timers_host(timers))->latest_ms;
 	effect->tries = 0;
 	effect->error.size = 0;
 	ac_timers_write(timers, effect, 1);
