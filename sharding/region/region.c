@@ -122,6 +122,7 @@ rt_err sh_region_open(
 {
 	struct sh_region *region = RT_MUST(calloc(1, sizeof(*region)));
 	region->options = *options;
+	region->had_peers = options->wire != NULL && sh_time_has_peers(options->host.store);
 	sh_region_host_init(region);
 	region->outgoing =
 		(struct sh_outgoing){.wire = options->wire, .lost = sh_region_lost, .arg = region};
@@ -194,6 +195,7 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
 	region->started = done;
 	region->started_arg = arg;
 	sh_upkeep_start(region);
+	sh_time_start(region);
 	region->starting = 1; /* this function */
 	for (uint32_t i = 0; i < region->count; i++) {
 		region->groups[i].starts_node = sh_replica_alone(region->groups[i].replica);

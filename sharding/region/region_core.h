@@ -205,6 +205,8 @@ void sh_serve_turn(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;
+bool sh_time_has_peers(struct ps_store *store); /* by the table that it keeps; blocks */
+void sh_time_start(struct sh_region *region);
 void sh_time_link(struct sh_region *region, uint64_t node); /* it can be reached */
 void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body);
 void sh_time_tick(struct sh_region *region); /* once a second */
@@ -420,6 +422,7 @@ struct sh_region {
 	uint32_t starting; /* groups that must be led before the node serves */
 	void (*started)(void *arg);
 	void *started_arg;
+	bool had_peers; /* when it was opened */
 
 	/* ---- of every turn ---- */
 	struct sh_out_queue outs; /* of all replicas */

@@ -2,8 +2,10 @@
  * timers (actors/timers/timers.h). */
 #include <inttypes.h>
 
+#include "proto/guard.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
+#include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
 #define TIME_BYTES 6u /* Unix milliseconds, little endian, behind the frame's kind */
@@ -35,6 +37,33 @@ static void time_tell(const struct sh_region *region, uint64_t node)
 		rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES);
 		/* Or the next one. */
 		(void)wire->send(wire->arg, node, SH_LANE_CALL, rt_bytes_of(frame, sizeof(frame)));
+	}
+}
+
+bool sh_time_has_peers(struct ps_store *store)
+{
+	struct rt_bytes row = {0};
+	uint32_t living = 0;
+	if (ps_store_meta_get(store, rt_bytes_str("table"), &row, NULL) != RT_OK) {
+		return false;
+	}
+	Troupe__Cluster__ClusterTable *table =
+		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+	for (size_t i = 0; table != NULL && table->state != NULL && i < table->state->n_members;
+		i++) {
+		living += table->state->members[i]->state != SH_NODE_LEFT;
+	}
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
+	rt_bytes_free(row);
+	return living > 1;
+}
+
+/* The only replica of a shard leads it at once, before any other node has told its time. */
+void sh_time_start(struct sh_region *region)
+{
+	if (region->had_peers) {
+		ac_clocks_expect(&region->host.clocks, sh_region_now_ms(region));
+		region->host.time.wall_ms = 0;
 	}
 }
 
