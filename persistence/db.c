@@ -8,7 +8,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
-#define TABLES_MIB   117u /* one memtable of each family, at the sizes below */
+#define TABLES_MIB   110u /* one memtable of each family, at the sizes below */
 #define TABLES_LEAST 2u   /* of a family: one is written out while the next fills */
 #define TABLES_MAX   4u
 #define LOCK_TRIES   60
@@ -38,7 +38,7 @@ static const char *const family_names[PS_FAMILIES] = {
 	"level0_stop_writes_trigger=96;"
 
 static const char *const family_options[PS_FAMILIES] = {
-	[PS_TIMERS] = COMMON "write_buffer_size=8388608;memtable_whole_key_filtering=true;"
+	[PS_TIMERS] = COMMON "write_buffer_size=4194304;memtable_whole_key_filtering=true;"
 			     "memtable_prefix_bloom_size_ratio=0.02",
 	/* Files are moved in at the last level and stay there (settle.h). Only what an older format
 	 * left, or an erasure of that, stands above it, and is merged down at once: into files of one
@@ -57,7 +57,7 @@ static const char *const family_options[PS_FAMILIES] = {
 	[PS_SNAPSHOTS] = COMMON BY_SHARD
 	"write_buffer_size=33554432;enable_blob_files=true;min_blob_size=4096;"
 	"blob_compression_type=kLZ4Compression;enable_blob_garbage_collection=true",
-	[PS_META] = COMMON "write_buffer_size=4194304",
+	[PS_META] = COMMON "write_buffer_size=1048576",
 };
 
 /* The prefix of a key with a name inside is all but its number. */
