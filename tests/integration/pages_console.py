@@ -361,10 +361,11 @@ class Console(unittest.TestCase):
         url = "http://%s:%d/<b>" % self.node.http  # No node has the role that sends it.
         self.assertEqual(self.web.post("/v1/account/tenant/$Effect", {"url": url}).status, 200)
         self.go("entity", of="account/tenant")
+        self.use("#pending > :last-child summary")
         self.browser.until_text("#pending", url)
         self.use("#effects [data-verb=drop]")
         self.use("#yes")
-        self.browser.until_text("#pending", "1 dropped.")
+        self.browser.until("return document.activeElement.innerText === '1 dropped.'")
         self.assertEqual(self.web.get("/v1/effects")["effects"], [])
 
     def test_what_a_token_may_not_do_is_not_offered(self) -> None:

@@ -18,8 +18,8 @@ function when(label, ms, nowMs) {
 }
 
 const entityLink = (entity) => serves("v1") && may(`events ${entity}`) ? el("a", {href: link("entity", {of: entity})}, entity) : entity;
-const title = (name, {state}) =>
-	el("div", {class: "title"}, el("strong", null, name), badge(state, ["waiting", "sending"].includes(state)));
+const isWell = ({state}) => ["waiting", "sending"].includes(state);
+const title = (name, one) => el("div", {class: "title"}, el("strong", null, name), badge(one.state, isWell(one)));
 const failure = ({error, tries}) =>
 	error && el("p", {class: "bad"}, tries > 0 ? `${plural(tries, "failure")}: ${error}` : error);
 
@@ -106,7 +106,13 @@ function listing(name, parameters, {own, seen}, signal) {
 	const said = outcome();
 	const list = el("ul", {id: name, class: "cards timed"});
 	let asked = 0;
-	const give = (order) => said.run(() => carryOut(order).finally(refresh));
+	async function give(order) {
+		await said.run(() => carryOut(order).finally(refresh));
+		if (document.activeElement === document.body) { // Its button is gone.
+			said.tabIndex = -1;
+			said.focus();
+		}
+	}
 	const card = ({entity}) => el("li", {class: "card"}, el("div"), el("div", null, own ? null : entityLink(entity)), el("div"),
 		el("div", null, sort.times ? el("details", null, el("summary", null, "Its next times"), el("ol")) : null),
 		el("div", {class: "buttons"}));
@@ -137,18 +143,20 @@ function listing(name, parameters, {own, seen}, signal) {
 }
 
 // ---- of one entity ----
-// A section is there from when it has something to say.
+// Each list is there from when it has something to say, and folded: the state is not to be far down.
 export function timersOf({name: entity, type}, signal) {
 	const ofApplication = !/^(cluster|process)$|^\$|\./.test(type);
-	const sections = [["timers", "Timers", ofApplication], ["effects", "Effects", ofApplication && may("timers")]];
-	return el("div", {id: "pending"}, ...sections.filter(([, , offered]) => offered && serves("operations")).map(([name, heading]) => {
-		const more = el("p", {class: "quiet"});
-		const section = el("section", {hidden: true}, el("h2", null, heading));
+	const sections = [["timers", "timer", ofApplication], ["effects", "effect", ofApplication && may("timers")]];
+	return el("div", {id: "pending"}, ...sections.filter(([, , offered]) => offered && serves("operations")).map(([name, word]) => {
+		const summary = el("summary");
+		const section = el("details", {hidden: true}, summary);
 		const seen = (answer) => {
 			section.hidden &&= answer?.[name].length === 0 && answer.missed.length === 0;
-			redraw(more, answer?.more ? `These are the first ${answer[name].length}.` : answer?.[name].length === 0 && "None.");
+			const bad = answer?.[name].find((one) => !isWell(one));
+			redraw(summary, answer ? `${answer.more ? "The first " : ""}${plural(answer[name].length, word)} ` : `Its ${name} are not known`,
+				bad && badge(bad.state, false));
 		};
-		section.append(...listing(name, {entity}, {own: true, seen}, signal).parts, more);
+		section.append(...listing(name, {entity}, {own: true, seen}, signal).parts);
 		return section;
 	}));
 }
@@ -195,8 +203,8 @@ export function showTimers(place, parameters, signal) {
 		}
 	};
 	const {give, parts} = listing(name, {...given, after}, {seen}, signal);
-	place.append(el("h1", null, "Timers, schedules and effects"),
-		el("div", {class: "steps"}, ...Object.entries(LISTS).map(([key, list]) =>
+	place.append(el("h1", null, "Timers and effects"),
+		el("div", {id: "lists", class: "steps"}, ...Object.entries(LISTS).map(([key, list]) =>
 			el("a", {id: `show-${key}`, class: "step", href: link("timers", {show: key}), "aria-current": key === show && "true"}, list.title))),
 		...narrowing(show, {due, to}), all, ...parts, empty, pages);
 }
