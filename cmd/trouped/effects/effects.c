@@ -104,7 +104,9 @@ static rt_err effects_settle(struct td_effects *effects, const struct td_effects
 		RT_TRY(td_allow_add(&effects->tries.allow, options->allow[i], info));
 	}
 	RT_TRY(td_secrets_file_init(&effects->tries.secrets, options->secrets, info));
-	effects->tries.authorities = options->authorities;
+	effects->tries.authorities = options->authorities != NULL
+					     ? options->authorities
+					     : curl_version_info(CURLVERSION_NOW)->cainfo;
 	if (options->authorities != NULL) {
 		RT_TRY(effects_check_authorities(options->authorities, info));
 	}

@@ -232,6 +232,7 @@ static void try_set_bounds(struct td_try *attempt)
 	/* A connection for each request, so that one which hangs holds up no other. */
 	curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+	/* With a folder beside the file, libcurl reads all authorities anew for each connection. */
 	if (attempt->tries->authorities != NULL) {
 		curl_easy_setopt(easy, CURLOPT_CAINFO, attempt->tries->authorities);
 		curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);

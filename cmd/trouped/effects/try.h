@@ -21,7 +21,7 @@ struct td_tries {
 	struct td_transfers transfers;
 	struct td_allow allow;
 	struct td_secrets_file secrets;
-	const char *authorities; /* a file; NULL: those of the system */
+	const char *authorities; /* a file; NULL: libcurl knows of none */
 };
 
 /* Texts are UTF-8, and without secrets. */
