@@ -4,6 +4,8 @@
 How long each took to be seen is printed.
 
     python3 tests/integration/runbook.py [Incidents.test_NAME]...
+
+With RUNBOOK_ALL=1 it also waits the 30 s after which effects count as unsent.
 """
 import contextlib
 import functools
@@ -533,7 +535,8 @@ def an_effect_that_nobody_sends_and_that_is_not_allowed(stage: Stage) -> None:
 
     stage.cause()
     stage.send("account/one", "$Effect", {"method": "GET", "url": "http://%s/health/live" % receiver})
-    stage.assertIn(receiver, stage.obey(stage.seen("effects_unsent", "--effects-allow")))
+    if os.environ.get("RUNBOOK_ALL"):
+        stage.assertIn(receiver, stage.obey(stage.seen("effects_unsent", "--effects-allow")))
     allow("%s:%d" % (n1.host, RPC))
     stage.cause()
     sentence = stage.seen("effects_parked", "^Effects have failed for good")
