@@ -59,7 +59,7 @@ cmd/trouped/trouped_SRCS := cmd/trouped/main.c
 cmd/trouped/trouped_LIBS := $(cmd_LIBS)
 # Modules find troupe_* in the program that loads them, and protobuf_c_* in its shared library. Nothing
 # else is shown: a module's own names would be taken for ours. What only modules call has to be asked for.
-cmd/trouped/trouped_LDFLAGS := -Wl,--export-dynamic-symbol='troupe_*',--require-defined=troupe_effect
+cmd/trouped/trouped_LDFLAGS := -Wl,--export-dynamic-symbol='troupe_*',--undefined=troupe_effect
 
 PROGRAMS += cmd/troupe/troupe
 cmd/troupe/troupe_SRCS := cmd/troupe/main.c
