@@ -9,7 +9,9 @@ static bool edits_visit_one(void *arg, const struct ps_timer_row *row)
 	return false;
 }
 
-rt_err ac_edits_read(struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes name)
+/* The row of that name, if there is one; else maybe another. */
+static rt_err edits_read_named(
+	struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes name)
 {
 	walk->visit = edits_visit_one;
 	return ps_timers_named(walk, pid, name);
@@ -41,7 +43,7 @@ void ac_edits_answer(struct ac_look *look, uint64_t changed, Troupe__Timers__Ite
 static rt_err edits_read_timer(struct ac_look *look, struct ps_timer_walk *walk)
 {
 	uint8_t pid[PS_PID_MAX];
-	return ac_edits_read(walk, ac_ask_pid(look->ask, pid), rt_bytes_str(look->ask->name));
+	return edits_read_named(walk, ac_ask_pid(look->ask, pid), rt_bytes_str(look->ask->name));
 }
 
 static void edits_clear(struct ac_look *look)
@@ -74,7 +76,7 @@ static bool edits_visit_parked(void *arg, const struct ps_timer_row *row)
 static rt_err edits_read_effects(struct ac_look *look, struct ps_timer_walk *walk)
 {
 	if (look->ask->key[0] != '\0') {
-		return ac_edits_read(
+		return edits_read_named(
 			walk, rt_bytes_str(AC_EFFECTS_PID), rt_bytes_str(look->ask->key));
 	}
 	look->most = EDITS_MAX;

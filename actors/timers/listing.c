@@ -164,7 +164,7 @@ static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 		return false;
 	}
 	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) &&
-		memchr(name.data, AC_RUN_SUFFIX[0], name.size) == NULL &&
+		memchr(name.data, AC_RUN_MARK, name.size) == NULL &&
 		(ask->within_ms == 0 || row->timer.due_ms <= look->now_ms ||
 			row->timer.due_ms - look->now_ms <= ask->within_ms)) {
 		gathering->items[gathering->count++] = ac_listing_item(look, &row->timer);

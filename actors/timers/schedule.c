@@ -94,9 +94,7 @@ static void sending_send(struct sending *sending)
 	const struct ps_timer *set = &sending->set;
 	struct ac_call *call = &sending->call;
 	int size = snprintf(sending->id, sizeof(sending->id), "schedule:%016" PRIx64 ":%" PRIu64,
-		rt_hash(set->name.data, set->name.size) +
-			(set->what.size == 0 ? sending->timer->due.ticket : 0),
-		set->due_ms);
+		rt_hash(set->name.data, set->name.size), set->what.size == 0 ? 0 : set->due_ms);
 	call->in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
 		.name = set->command,
 		.payload = set->payload,

@@ -1,4 +1,5 @@
 /* The commands Add, Pause, Resume, Run and Remove. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "actors/contract/declared.h"
@@ -6,6 +7,7 @@
 #include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
 #include "runtime/calendar/rule.h"
 
 /* What the reader's thread has worked out. */
@@ -52,6 +54,16 @@ static rt_err redraft_resume(struct ac_look *look, struct ps_timer *schedule)
 		       : rt_errinfo_set(&look->info, RT_E_INVAL, "its rule has no next time");
 }
 
+/* A schedule and its runs, whose names follow its own. */
+static bool redraft_visit(void *arg, const struct ps_timer_row *row)
+{
+	struct ac_look *look = arg;
+	struct rt_bytes name = row->timer.name;
+	size_t size = strlen(look->ask->name);
+	return name.size >= size && memcmp(name.data, look->ask->name, size) == 0 &&
+	       (name.size == size || name.data[size] == AC_RUN_MARK) && ac_look_keep(look, row);
+}
+
 static rt_err redraft_read(struct ac_look *look, struct ps_timer_walk *walk)
 {
 	struct redraft *redraft = look->result;
@@ -60,7 +72,9 @@ static rt_err redraft_read(struct ac_look *look, struct ps_timer_walk *walk)
 	if (verb == AC_ASK_ADD) {
 		RT_TRY(redraft_add(look, redraft));
 	} else {
-		RT_TRY(ac_edits_read(walk, schedule->pid, schedule->name));
+		walk->visit = redraft_visit;
+		RT_TRY(ps_timers_named(walk, schedule->pid, schedule->name));
+		look->more = false;
 		if (look->rows == NULL || !rt_bytes_equal(look->rows->name, schedule->name)) {
 			return RT_OK;
 		}
@@ -76,30 +90,34 @@ static rt_err redraft_read(struct ac_look *look, struct ps_timer_walk *walk)
 
 static void redraft_write(struct ac_look *look, struct redraft *redraft)
 {
-	struct ps_timer list[2] = {redraft->schedule};
+	const struct rt_bytes id = look->call->in.command_id;
+	struct ps_timer schedule = redraft->schedule;
 	char run[PS_TIMER_NAME_MAX + 1];
-	uint32_t count = 1;
-	snprintf(run, sizeof(run), "%s" AC_RUN_SUFFIX, look->ask->name);
 	switch (ac_ask_verb_of(&look->call->in)) {
 	case AC_ASK_PAUSE:
-		list[0].queue = rt_bytes_str(AC_QUEUE_PAUSED);
+		schedule.queue = rt_bytes_str(AC_QUEUE_PAUSED);
 		ac_listing_pause(look, redraft->item);
 		break;
-	case AC_ASK_RUN:
-		list[0].name = rt_bytes_str(run);
-		list[0].queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
-		list[0].due_ms = ac_timers_due_now(look->timers);
-		list[0].what.size = 0;
+	case AC_ASK_RUN: /* A repeat has the same name, and so has its command the same id. */
+		snprintf(run, sizeof(run), "%s%c%016" PRIx64, look->ask->name, AC_RUN_MARK,
+			rt_hash(id.data, id.size));
+		schedule.name = rt_bytes_str(run);
+		schedule.queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
+		schedule.due_ms = ac_timers_due_now(look->timers);
+		schedule.what.size = 0;
 		break;
 	case AC_ASK_REMOVE:
-		list[0] = (struct ps_timer){.pid = list[0].pid, .name = list[0].name};
-		list[count++] = (struct ps_timer){.pid = list[0].pid, .name = rt_bytes_str(run)};
+		for (const struct ac_timer *row = look->rows->next; row != NULL; row = row->next) {
+			ac_timers_write(look->timers,
+				&(struct ps_timer){.pid = row->pid, .name = row->name}, 1);
+		}
+		schedule = (struct ps_timer){.pid = schedule.pid, .name = schedule.name};
 		redraft->item = NULL;
 		break;
 	default:
 		break;
 	}
-	ac_timers_write(look->timers, list, count);
+	ac_timers_write(look->timers, &schedule, 1);
 	ac_edits_answer(look, 1, redraft->item);
 }
 

@@ -16,9 +16,9 @@
 #include "proto/work.pb-c.h"
 
 #define AC_SCHEDULES_PID "$timers|schedules"
-#define AC_RUN_SUFFIX    " now" /* of the name of a schedule's extra run, which has no rule */
-#define AC_AHEAD_MS      2000u  /* so long before its time a timer is read */
-#define AC_SAID_MAX      400u   /* bytes of an error that is kept */
+#define AC_RUN_MARK      ' '   /* behind a schedule's name: an extra run of it, which has no rule */
+#define AC_AHEAD_MS      2000u /* so long before its time a timer is read */
+#define AC_SAID_MAX      400u  /* bytes of an error that is kept */
 
 /* ---- looks.c ---- */
 struct ac_look {
@@ -183,8 +183,6 @@ void ac_listing_begin(struct ac_look *look);
 Troupe__Timers__Item *ac_listing_item(struct ac_look *look, const struct ps_timer *timer);
 void ac_listing_pause(struct ac_look *look, Troupe__Timers__Item *item);
 void ac_edits_begin(struct ac_look *look);
-/* Reads the row of that name, if there is one. */
-rt_err ac_edits_read(struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes name);
 /* What the name stands for by now, of which the look may have a row; NULL: nothing. */
 const struct ac_timer *ac_edits_current(
 	const struct ac_look *look, struct rt_bytes pid, struct rt_bytes name);

@@ -174,6 +174,7 @@ static void canvass_send(struct canvass *canvass, uint32_t first)
 					.id = rt_bytes_str(share->id),
 					.name = in->name,
 					.payload = rt_bytes_of(canvass->payload, size),
+					.command_id = in->command_id,
 					.by = in->by,
 					.trace.maker = PR_TRACE_NODE},
 				.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,

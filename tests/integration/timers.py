@@ -226,6 +226,14 @@ class Schedules(Clocked):
         until(self, lambda: {one["due_ms"] for one in self.listed("Schedules")} == {due_ms + 6 * HOUR * 1000})
         self.assertEqual([len(self.events(id_, "Cleared")) for id_ in ("once", "skip", "paused")], [2, 1, 1])
 
+    def test_a_run_that_is_repeated_fires_once(self) -> None:
+        self.add("s")
+        self.order("Pause", name="s")
+        for command_id in "a", "a", "b", "a":
+            self.done(self.client.command("$timers", "all", "Run", {"name": "s"}, command_id))
+        until(self, lambda: self.status("inMemory") == 0)
+        self.assertEqual(len(self.events("s", "Cleared")), 2)
+
 
 class Effects(Clocked):
     """The test is the node that makes requests."""
