@@ -302,8 +302,7 @@ class Starts(Case):
         secrets, = [content for language, content, _ in page.blocks if language == "ini"]
         token, key = re.findall(r"(Bearer \w+|whsec_\S+)", secrets)
         files = certificate(folder, "mail")
-        mail = self.receiver(lambda request: (200, b'{"id":"m1"}') if request.headers["Authorization"] == token else 401,
-                             tls=files)
+        mail = self.receiver(lambda r: (200, b'{"id":"m1"}') if r.headers["Authorization"] == token else 401, tls=files)
         program = self.enterContext(subprocess.Popen(
             [sys.executable, os.path.join(ROOT, "docs/examples/webhook/receiver.py"), "0", folder + "/db"],
             env=dict(os.environ, WEBHOOK_KEY=key), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
