@@ -262,7 +262,8 @@ class OneNode(Case):
 
     def test_one_shard_keeps_a_destination_busy(self) -> None:
         silent = self.receiver(lambda _: HANG)
-        self.client.send_batch([t.command("alarm", "busy", "Call", {"url": silent.url(), "tries": 1}) for _ in range(8)])
+        for _ in range(8):
+            self.client.command("alarm", "busy", "Call", {"url": silent.url(), "tries": 1})
         silent.wait(8, 10)
 
 
