@@ -30,6 +30,7 @@ struct held {
 	TAILQ_ENTRY(held) list;
 	struct td_taken_shard *shard;
 	size_t bytes;
+	bool spare;    /* it is about to be given back */
 	bool reported; /* with its ticket of now, in the Report that is under way */
 };
 
@@ -94,6 +95,7 @@ static void takes_drop(struct held *held)
 	shard->ended -= held->task.state == TD_TASK_ENDED;
 	td_destinations_remove(&held->task);
 	TAILQ_REMOVE(&shard->held, held, list);
+	RT_ASSERT(TAILQ_FIRST(&shard->held) != held);
 	takes->bytes -= held->bytes;
 	takes->tasks--;
 	protobuf_c_message_free_unpacked(&held->task.given->base, NULL);
@@ -223,19 +225,22 @@ static void takes_take_in(struct td_taken_shard *shard, Troupe__Timers__Tasks *t
 static void takes_give_back(struct td_taken_shard *shard)
 {
 	const struct td_takes *takes = shard->takes;
-	for (struct held *held = TAILQ_FIRST(&shard->held), *next; held != NULL; held = next) {
+	struct held *held, *next;
+	TAILQ_FOREACH (held, &shard->held, list) {
 		struct td_destination *destination = held->task.destination;
-		next = TAILQ_NEXT(held, list);
 		bool surplus = destination->counted >= takes_most(shard) &&
 			       destination->held > 4 * takes->destinations.limit;
-		if (held->task.state == TD_TASK_WAITS &&
-			(surplus || takes_now_ms(takes) - held->task.came_ms >= STALE_MS)) {
-			takes_drop(held);
-		} else {
-			destination->counted++;
-		}
+		held->spare = held->task.state == TD_TASK_WAITS &&
+			      (surplus || takes_now_ms(takes) - held->task.came_ms >= STALE_MS);
+		destination->counted += !held->spare;
 	}
 	takes_clear_counts(shard);
+	for (held = TAILQ_FIRST(&shard->held); held != NULL; held = next) {
+		next = TAILQ_NEXT(held, list);
+		if (held->spare) {
+			takes_drop(held);
+		}
+	}
 }
 
 /* ---- calls ---- */
