@@ -95,7 +95,6 @@ static void takes_drop(struct held *held)
 	shard->ended -= held->task.state == TD_TASK_ENDED;
 	td_destinations_remove(&held->task);
 	TAILQ_REMOVE(&shard->held, held, list);
-	RT_ASSERT(TAILQ_FIRST(&shard->held) != held);
 	takes->bytes -= held->bytes;
 	takes->tasks--;
 	protobuf_c_message_free_unpacked(&held->task.given->base, NULL);
@@ -115,6 +114,7 @@ static void takes_drop_all(struct td_taken_shard *shard)
 		next = TAILQ_NEXT(held, list);
 		takes_drop(held);
 	}
+	RT_ASSERT(TAILQ_EMPTY(&shard->held));
 }
 
 static void takes_ended(struct td_task *task)
