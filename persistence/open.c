@@ -18,7 +18,7 @@
 
 #define FORMAT_JOURNAL  3u /* the newest records are in one, of which an older build knows nothing */
 #define FORMAT_TIMERS   4u /* have rows; an older build would index records without making them */
-#define FORMAT_VERSION  FORMAT_TIMERS
+#define FORMAT_VERSION  4u
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
 #define FREE_LOW_BYTES  (256u * 1024u * 1024u)
 #define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */

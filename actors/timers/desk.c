@@ -87,20 +87,28 @@ static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer
 static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, uint64_t time_ms,
 	struct pr_text *out)
 {
+	struct ac_queue *queue;
+	struct ac_timer *timer;
 	uint32_t count = 0;
+	TAILQ_FOREACH (queue, &timers->held.queues, place) {
+		queue->of_taker = 0;
+	}
+	LIST_FOREACH (timer, &timers->held.lent, lent) {
+		timer->queue->of_taker += timer->taker == taker->id;
+	}
 	for (uint32_t before = UINT32_MAX; before != count;) {
-		struct ac_queue *queue;
 		before = count;
 		TAILQ_FOREACH (queue, &timers->held.queues, place) {
 			if (queue->kind != AC_OF_EFFECTS || queue->count == 0 ||
-				queue->away >= taker->most ||
+				queue->of_taker >= taker->most ||
 				ac_queue_first(queue)->at_ms > time_ms) {
 				continue;
 			}
 			if (count++ == TASKS_MAX || out->size >= TASKS_BYTES) {
 				return;
 			}
-			struct ac_timer *timer = ac_held_take(&timers->held, queue);
+			timer = ac_held_take(&timers->held, queue);
+			queue->of_taker++;
 			timer->taker = taker->id;
 			timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
 			desk_put_task(timers, timer, time_ms, out);

@@ -39,11 +39,11 @@ struct ac_queue {
 	enum ac_queue_kind kind;
 	struct ac_timer **heap; /* those that wait, by at_ms */
 	uint32_t count, cap;
-	uint32_t away;
-	struct ps_due front; /* no row before it is unread */
-	struct ps_due again; /* none before it has failed and left memory, */
-	uint64_t again_ms;   /* and from then on they are read again */
-	uint32_t rest_ms;    /* for so long they were left alone the last time */
+	uint32_t away, of_taker; /* of_taker: desk.c counts there */
+	struct ps_due front;     /* no row before it is unread */
+	struct ps_due again;     /* none before it has failed and left memory, */
+	uint64_t again_ms;       /* and from then on they are read again */
+	uint32_t rest_ms;        /* for so long they were left alone the last time */
 	struct rt_bytes name;
 	uint8_t bytes[];
 };

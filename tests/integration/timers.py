@@ -285,6 +285,7 @@ class Effects(Clocked):
             held += self.take(holds=[task["ticket"] for task in held], wait_ms=30000)
         self.assertEqual(collections.Counter(task["destination"] for task in held),
                          {"dead.example:80": 4, "live.example:8080": 1})
+        self.assertEqual([task["destination"] for task in self.take(2, most=3)], ["dead.example:80"] * 3)
         self.assertLess(self.status("inMemory"), 100)
         self.assertEqual(len({one["name"] for one in self.listed("Effects", limit=400)}), 901)
 
