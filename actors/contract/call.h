@@ -28,6 +28,7 @@ struct ac_calls {
 /* Of a command that a timer sends. It never leaves the shard's leader. */
 struct ac_firing {
 	struct rt_bytes name;
+	uint64_t due_ms;
 	bool over; /* the timer was cleared or replaced since, or another node leads */
 };
 
@@ -93,6 +94,14 @@ static inline struct ac_call *ac_calls_take(struct ac_calls *calls)
 		call->next = NULL;
 	}
 	return call;
+}
+
+/* The time of a command that is decided now. That of a timer is not before its own, although the
+ * clock may have gone back a little since it fired. */
+static inline uint64_t ac_call_time_ms(const struct ac_call *call, uint64_t now_ms)
+{
+	return call->firing != NULL && call->firing->due_ms > now_ms ? call->firing->due_ms
+								     : now_ms;
 }
 
 /* The persistence id "type|id" of whom the call is for, in `at`: PS_PID_MAX bytes. */

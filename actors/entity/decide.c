@@ -310,7 +310,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		.entity_id = ac_entity_id(entity),
 		.command_id = call->in.command_id.data,
 		.command_id_size = call->in.command_id.size,
-		.time_ms = ac_host_wall_ms(host),
+		.time_ms = ac_call_time_ms(call, ac_host_wall_ms(host)),
 		.random = ac_decision_random(call)};
 	ac_out_begin(&host->out, entity->aggregate);
 	ac_blame_call("decide", entity->aggregate, &call->in, entity->seq);

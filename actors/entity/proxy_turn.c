@@ -54,6 +54,10 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 	struct ac_host *host = proxy->shard->host;
 	if (proxy->asked.count > 0) {
 		proxy->time_ms = ac_host_wall_ms(host);
+		for (const struct ac_call *call = proxy->asked.first; call != NULL;
+			call = call->next) {
+			proxy->time_ms = ac_call_time_ms(call, proxy->time_ms);
+		}
 		pr_text_varint(text, TURN_TIME, proxy->time_ms);
 	}
 	if (proxy->whole && proxy->entity != NULL &&

@@ -141,7 +141,9 @@ void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer)
 		return;
 	}
 	struct firing *firing = RT_MUST(malloc(sizeof(*firing)));
-	*firing = (struct firing){.firing.name = timer->name, .timers = timers, .timer = timer};
+	*firing = (struct firing){.firing = {.name = timer->name, .due_ms = timer->due.ms},
+		.timers = timers,
+		.timer = timer};
 	int size = snprintf(firing->id, sizeof(firing->id),
 		"timer:%" PRIu32 ":%" PRIu64 ":%" PRIu64, timers->shard->index,
 		ps_ticket_offset(timer->due.ticket), timer->due.ticket % PS_TIMERS_MAX);
