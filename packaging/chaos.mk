@@ -5,8 +5,8 @@ CHAOS_RUNS := kill powercut damage upgrade calc_cluster grow failover cluster wo
 CHAOS_PY   := PYTHONDONTWRITEBYTECODE=1 python3 tests/chaos
 .PHONY: chaos $(CHAOS_RUNS:%=chaos-%)
 chaos:
-	$(Q)$(MAKE) --no-print-directory V=release all typescript $(TEST_TOOLS:%=build/release/%)
+	$(Q)$(MAKE) --no-print-directory V=release tools typescript
 	$(Q)$(CHAOS_PY)/all.py
 $(CHAOS_RUNS:%=chaos-%): chaos-%:
-	$(Q)$(MAKE) --no-print-directory V=release all typescript $(TEST_TOOLS:%=build/release/%)
+	$(Q)$(MAKE) --no-print-directory V=release tools typescript
 	$(Q)$(CHAOS_PY)/$*.py $(CHAOS_ROUNDS)

@@ -64,10 +64,11 @@ SHORT = (
 	 600),
 	("cluster under faults", ["cluster.py", "--short", "--seconds", "15", "--epoch", "10",
 	                          "--rate", "1500"], 600),
-	("nodes and workers under faults", ["workers.py", "--rounds", "1", "--faults", "kill,move"], 600),
+	("nodes and workers under faults", ["workers.py", "--rounds", "1", "--faults", "kill,move", "--no-alarms"],
+	 600),
 	("a backup under faults, restored into another size",
 	 ["backups.py", "--short", "--seconds", "3", "--rate", "600", "--nodes", "3", "--into", "1",
-	  "--faults", "kill,move,one_way"], 600),
+	  "--faults", "kill,move,one_way", "--no-alarms"], 600),
 	("a simulated hour and a half", [CLUSTERSIM, "day", "96", "-n", "1"], 600),
 )
 

@@ -6,8 +6,8 @@
 Beside the usual load, clients make transfers, which the process manager carries out. Backups follow each other while
 the faults go on, all into one folder or file; some are killed. When a round is over, each restored cluster must have
 all that was answered before its backup began, and nothing but the beginnings of the streams that the old cluster came
-to. Every transfer has its debit, and comes to one end there, so that no cent is made or lost. Every third restore names
-the time at which its backup began, and not its number.
+to. Every transfer has its debit, and comes to one end there, so that no cent is made or lost. Its timers ring there,
+once. Every third restore names the time at which its backup began, and not its number.
 """
 import argparse
 import collections
@@ -22,6 +22,7 @@ import threading
 import time
 from typing import Any, NamedTuple
 
+import alarms
 import cluster as storm
 import history as h
 import net
@@ -161,13 +162,15 @@ class Round(storm.Round):
                 wrong.append("the streams of an earlier epoch differ")
         for earlier in self.epochs[:index]:
             wrong += check_bank(earlier.bank, taken._replace(transfers=set(earlier.bank.accepted)), restored)
+        wrong += epoch.alarms.check_restored(restored) if epoch.alarms else []
         return wrong + check_bank(epoch.bank, taken, restored)
 
     def restore(self, index: int, network: Any, size: int, by_time: bool) -> None:
         epoch = self.epochs[index]
         taken = self.rnd.choice(epoch.taken)
         which = ["--at", str(taken.began_ms)] if by_time else ["--backup", str(taken.number)]
-        restored = nodes.Cluster(os.path.join(self.scratch.path, f"restored.{index}"), network, size, storm.TIMING)
+        options = [*storm.TIMING, *(alarms.RESTORED if epoch.alarms else [])]
+        restored = nodes.Cluster(os.path.join(self.scratch.path, f"restored.{index}"), network, size, options)
         said = troupe("restore", self.place, "--data", restored[1].data, *which)
         try:
             restored.begin(size)
@@ -207,6 +210,7 @@ def main() -> int:
     args.add_argument("--rate", type=int, default=1500, help="operations per second, all clients")
     args.add_argument("--faults", metavar="KIND,KIND", help="only these of cluster.py")
     args.add_argument("--short", action="store_true", help="few shards and entities")
+    args.add_argument("--no-alarms", action="store_true", help="no timers and effects")
     args.add_argument("--seed", type=int)
     args.set_defaults(replication=0, patience=20, no_library=False, no_views=True)
     got = args.parse_args()

@@ -8,7 +8,8 @@ of shards and random settings. In every epoch of a round Python clients and the 
 seed (faults.py), then everything is healed. Within 15 seconds all replicas must be equal by content
 hash; every command has its answer; the streams and the feed of any node explain the histories (history.py);
 subscribers that followed meanwhile saw every event once and in order (subscribers.py); a view node beside
-the cluster, killed now and then, shows what the streams have (views.py); no daemon ended that was not told to. Every node is in a network namespace
+the cluster, killed now and then, shows what the streams have (views.py); timers and effects
+have kept their word (alarms.py); no daemon ended that was not told to. Every node is in a network namespace
 of its own when this machine allows it, else on loopback, where the network cannot be cut.
 """
 import argparse
@@ -22,6 +23,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import alarms
 import faults
 import history as h
 import net
@@ -49,7 +51,7 @@ class Epoch:
 	"""Load and faults for a while, then the judgement."""
 	plants = True  # faults into a copy of its history, which has to be long enough for all kinds
 
-	def __init__(self, scratch, cluster, seed, rnd, limit, got, viewer):
+	def __init__(self, scratch, cluster, seed, rnd, limit, got, viewer, receiver=None):
 		self.cluster, self.seed, self.rnd, self.viewer = cluster, seed, rnd, viewer
 		self.runs, self.subscribers = [], []
 		self.folder = os.path.join(scratch.path, f"epoch.{seed}.0")
@@ -60,8 +62,9 @@ class Epoch:
 			run = rig.make_load(rig.Part(folder), cluster.addresses(), seed * 2 + i, library=library,
 			                    rate=rate, clients=6, shared=12 if got.short else 24, timeout=2.0)
 			self.runs.append(run)
+		self.alarms = receiver and alarms.Alarms(cluster, receiver, seed)
 		self.storm = faults.Storm(cluster, rnd, limit, self.runs, got.patience,
-		                          got.faults and got.faults.split(","))
+		                          got.faults and got.faults.split(","), self.alarms)
 
 	def begin(self):
 		self.position = self.end_of_feed()
@@ -70,6 +73,8 @@ class Epoch:
 			self.cluster.addresses(), self.position, entities, self.rnd, self.folder)
 		for run in self.runs:
 			run.start()
+		if self.alarms:
+			self.alarms.start(self.position)
 		if self.viewer and self.rnd.random() < .7:
 			self.viewer.kill()
 
@@ -93,7 +98,7 @@ class Epoch:
 			except Exception as error:
 				errors.append(error)
 
-		threads = [threading.Thread(target=finish, args=(run,)) for run in self.runs]
+		threads = [threading.Thread(target=finish, args=(run,)) for run in [*self.runs, self.alarms] if run]
 		for t in threads:
 			t.start()
 		while any(t.is_alive() for t in threads):
@@ -120,8 +125,10 @@ class Epoch:
 		self.check_copies()
 		self.check_subscribers()
 		self.check_views()
+		checked = time.monotonic()
+		self.complaints += self.alarms.check() if self.alarms else []
 		self.took = {"storm_s": healed - begin, "last_answers_s": answered - healed,
-		             "check_s": time.monotonic() - answered}
+		             "check_s": checked - answered, "alarms_s": time.monotonic() - checked}
 
 	def check_copies(self, entities=6):
 		"""Streams of some entities as each node's own replica has them."""
@@ -158,6 +165,8 @@ class Epoch:
 			self.complaints += self.viewer.check(streams, self.end_of_feed())
 
 	def abandon(self):
+		if self.alarms:
+			self.alarms.abandon()
 		for s in self.subscribers:
 			s.abandon()
 		for run in self.runs:
@@ -209,6 +218,7 @@ class Round:
 		self.cluster = nodes.Cluster(
 			os.path.join(self.scratch.path, "cluster"), self.network, self.size + 1, TIMING,
 			["--shards", str(shards), "--replication", str(self.replication)])
+		self.receiver = None if got.no_alarms else alarms.equip(self.cluster, rnd.getrandbits(32))
 		self.epochs, self.verified = [], collections.Counter()
 		self.unverified = collections.Counter()
 
@@ -228,7 +238,7 @@ class Round:
 			while True:
 				left = end - time.monotonic()
 				epoch = self.make_epoch(self.scratch, self.cluster, self.rnd.randrange(1, 1_000_000), self.rnd,
-				                        limit, self.got, viewer)
+				                        limit, self.got, viewer, self.receiver)
 				self.epochs.append(epoch)
 				try:
 					epoch.run(max(min(self.got.epoch, left), 3))
@@ -253,6 +263,8 @@ class Round:
 			if viewer:
 				viewer.abandon()
 			self.cluster.kill()
+			if self.receiver:
+				self.receiver.close()
 			self.network.close()
 
 	def report(self, epoch):
@@ -279,6 +291,7 @@ class Total:
 		self.verified, self.unverified = collections.Counter(), collections.Counter()
 		self.figures, self.gaps, self.equal = collections.Counter(), [], []
 		self.changes, self.slowest, self.longest = 0, 0.0, 0.0
+		self.alarms, self.late_ms = collections.Counter(), []
 
 	def add(self, round_):
 		for epoch in round_.epochs:
@@ -289,6 +302,9 @@ class Total:
 			for verdict in getattr(epoch, "verdicts", ()):
 				self.figures.update(verdict.figures())
 				self.longest = max(self.longest, *((op.t1 - op.t0) / 1e9 for op in verdict.ops))
+			if epoch.alarms:
+				self.alarms.update(epoch.alarms.figures)
+				self.late_ms += epoch.alarms.late_ms
 			if hasattr(epoch, "shown"):
 				self.figures.update({"shown": epoch.shown, "subscribers_moved": epoch.moved})
 			if hasattr(epoch, "verdicts"):
@@ -308,6 +324,9 @@ class Total:
 			print(f"  from the kill of its leader to an entity's next answer, ms: "
 			      f"p50 {percentile(self.gaps, .5):.0f} p99 {percentile(self.gaps, .99):.0f} "
 			      f"max {max(self.gaps):.0f} of {len(self.gaps)}")
+		if self.late_ms:
+			rig.show("timers", {**self.alarms, "late_ms_p50": percentile(self.late_ms, .5),
+			                    "late_ms_p99": percentile(self.late_ms, .99), "late_ms_max": max(self.late_ms)})
 		rig.show("cluster", {
 			"seconds": round(took), "faults_verified": sum(self.verified.values()),
 			"leaders_changed_by_kills": self.changes, **self.figures,
@@ -332,6 +351,7 @@ def main():
 	args.add_argument("--faults", metavar="KIND,KIND", help="only these: " + ", ".join(faults.Storm.KINDS))
 	args.add_argument("--no-library", action="store_true", help="Python clients only")
 	args.add_argument("--no-views", action="store_true", help="no view node beside the cluster")
+	args.add_argument("--no-alarms", action="store_true", help="no timers and effects")
 	args.add_argument("--keep", action="store_true", help="keep data and histories")
 	got = args.parse_args()
 	seed = rig.seed_of(got.seed)

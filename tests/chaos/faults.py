@@ -24,9 +24,10 @@ class Active:
 
 
 class Storm:
-	def __init__(self, cluster, rnd, limit, loads=(), patience=20, only=None):
+	def __init__(self, cluster, rnd, limit, loads=(), patience=20, only=None, alarms=None):
 		self.kinds = {k: self.KINDS[k] for k in only or self.KINDS}
 		self.cluster, self.rnd, self.limit, self.loads = cluster, rnd, limit, list(loads)
+		self.alarms, self.wrong_clock = alarms, None
 		self.patience = patience  # seconds in which at least one command must be answered
 		self.verified, self.unverified = collections.Counter(), collections.Counter()
 		self.active, self.kills = [], []  # kills: (time ns, shards that were led by the victim)
@@ -105,7 +106,7 @@ class Storm:
 	# ---- what to do next ----
 	KINDS = {"kill": 14, "stutter": 4, "kill_leader": 10, "kill_coordinator": 4, "pause": 14, "pause_two": 4,
 	         "disk": 5, "restart": 4, "rolling": 1.5, "all": 1.2, "isolate": 9, "halves": 4,
-	         "one_way": 9, "pair": 5, "flap": 5, "move": 16, "members": 2}
+	         "one_way": 9, "pair": 5, "flap": 5, "move": 16, "members": 2, "clock": 10, "kill_at_due": 8}
 
 	def choose(self):
 		"""Starts a random fault that may be now; True when it did."""
@@ -257,6 +258,20 @@ class Storm:
 		self.add("members", self.join_and_drain(self.rnd.choice(unused)))
 		return True
 
+	def try_clock(self):
+		"""Nodes keep the last reading of one that is silent: so in one storm it is always the same."""
+		if not self.alarms or any(a.name == "clock" for a in self.active):
+			return False
+		self.wrong_clock = self.wrong_clock or self.rnd.choice(self.cluster.members())
+		self.add("clock", self.clock(self.wrong_clock))
+		return True
+
+	def try_kill_at_due(self):
+		order = self.leaders() if self.alarms and self.fits(1) else None
+		if order:
+			self.add("kill when timers are due", self.kill_at_due(order[0]), [order[0]])
+		return bool(order)
+
 	# ---- the faults themselves ----
 	def others(self, n):
 		return [o.k for o in self.cluster.members() if o is not n]
@@ -308,6 +323,32 @@ class Storm:
 			terms = {g["shard"]: (g["leader"], g["term"]) for g in before.groups}
 			self.changes += sum((g["leader"], g["term"]) != terms[g["shard"]] for g in after.groups
 			                    if g["shard"] in led and g["leader"])
+
+	def kill_at_due(self, n):
+		"""In the middle of a burst. It is shown if the node leads a shard in which that is set."""
+		at_ms = time.time_ns() // 1_000_000 + 800
+		shards = self.alarms.burst(at_ms)
+		yield .6
+		status = self.snapshot()
+		led = status.leads().get(n.k, []) if status else []
+		due = [entity for entity, shard in dict(shards).items() if shard in led]
+		time.sleep(max(0, at_ms / 1000 + self.rnd.random() * .1 - time.time()))
+		now_ms = time.time_ns() // 1_000_000
+		self.count("leader killed when timers are due", n.kill9() and bool(due) and now_ms < at_ms + 100)
+		self.alarms.kills.append((now_ms, due))
+		yield self.rnd.random() ** 2 * 2
+		yield from self.start(n)
+
+	def clock(self, n):
+		"""An hour forward or back, at times from one to the other."""
+		self.alarms.clocks_set = True
+		ahead_s = self.rnd.choice((3600, -3600))
+		for ahead_s in (ahead_s, -ahead_s)[:self.rnd.choice((1, 1, 2))]:
+			self.tell(f"sets the clock of {n.name} by {ahead_s} s")
+			n.set_clock(ahead_s)
+			yield .5 + self.rnd.random() * 3
+			self.count("clock set " + ("forward" if ahead_s > 0 else "back"), n.reads_clock())
+		n.set_clock(0)
 
 	def stutter(self, n):
 		"""It is killed again and again, each time when it has just begun to serve."""

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import struct
 import subprocess
 import time
 
@@ -31,6 +32,7 @@ class Node:
 		self.log = os.path.join(cluster.folder, f"log.{k}")
 		self.rpc = cluster.network.rpc(k)
 		self.trigger = os.path.join(cluster.folder, f"fail.{k}")
+		self.clock = os.path.join(cluster.folder, f"clock.{k}")
 
 	@property
 	def data(self):
@@ -58,7 +60,26 @@ class Node:
 			words += ["--join", ",".join(others[:4])]
 		return [*words, *more]
 
+	def set_clock(self, ahead_s):
+		"""Its wall clock, at once and for later starts. The file is mapped, so it is never cut."""
+		with open(os.open(self.clock, os.O_RDWR | os.O_CREAT), "r+b") as file:
+			file.write(struct.pack("3q", ahead_s, 0, 0))
+
+	def reads_clock(self):
+		"""It runs, and has that file mapped."""
+		if not self.running():
+			return False
+		with open(f"/proc/{self.process.pid}/maps", encoding="utf-8", errors="replace") as f:
+			return self.clock + "\n" in f.read()
+
+	def with_clock(self, env):
+		if not os.path.exists(self.clock):
+			self.set_clock(0)
+		return {**env, "WEATHER": self.clock, "ASAN_OPTIONS": "verify_asan_link_order=0",
+		        "LD_PRELOAD": f"{self.cluster.weather} {env.get('LD_PRELOAD', '')}".strip()}
+
 	def start(self, env=None, more=()):
+		env = self.with_clock(env or {}) if self.cluster.weather else env
 		with open(self.log, "ab") as out:
 			self.begun = out.tell()
 			self.process = subprocess.Popen(self.command(more), stdout=out, stderr=out,
@@ -145,6 +166,7 @@ class Cluster:
 	def __init__(self, folder, network, slots, options=(), founding=(), founder=1):
 		self.folder, self.network, self.founder = folder, network, founder
 		self.options, self.founding, self.founded = list(options), list(founding), False
+		self.weather = None  # the preloaded library with which clocks can be set
 		os.makedirs(folder, exist_ok=True)
 		self.nodes = [Node(self, k) for k in range(1, slots + 1)]
 

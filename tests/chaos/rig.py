@@ -22,11 +22,11 @@ def program(name):
 	return os.environ.get(name.upper()) or os.path.join(ROOT, "build", "release", "cmd", name, name)
 
 
-def shim():
-	"""The preloaded library that makes file system calls fail (tests/support/fsfault.c), built when
+def shim(name="support/fsfault.c"):
+	"""A preloaded library of tests/, by default the one that makes file system calls fail; built when
 	it is missing or old."""
-	source = os.path.join(ROOT, "tests", "support", "fsfault.c")
-	library = os.path.join(ROOT, "build", "chaos", "fsfault.so")
+	source = os.path.join(ROOT, "tests", name)
+	library = os.path.join(ROOT, "build", "chaos", os.path.basename(name)[:-1] + "so")
 	if not os.path.exists(library) or os.path.getmtime(library) < os.path.getmtime(source):
 		os.makedirs(os.path.dirname(library), exist_ok=True)
 		made = f"{library}.{os.getpid()}"

@@ -151,12 +151,16 @@ def balance_of(payload, field=1):
 Stored = collections.namedtuple("Stored", "entity seq shard offset command_id kind amount balance")
 
 
+ALARM = chunk(1, "alarm")  # how the events begin that alarms.py looks after
+
+
 def event_page(data):
-	"""EventPage: (events, position, next_seq, more)."""
+	"""EventPage: (events of accounts, position, next_seq, more)."""
 	events, position, next_seq, more = [], "", 0, 0
 	for n, value in fields(data):
 		if n == 1:
-			events.append(stored_event(value))
+			if not value.startswith(ALARM):
+				events.append(stored_event(value))
 		elif n == 2:
 			position = value.decode()
 		elif n == 3:

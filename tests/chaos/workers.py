@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import alarms  # noqa: E402
 import cluster  # noqa: E402
 import faults  # noqa: E402
 import net  # noqa: E402
@@ -96,6 +97,7 @@ class Stage:
                                      ["--shards", "8"])
         self.workers = [Worker(self.cluster, SLOTS + i, program, rnd)
                         for i, program in enumerate((PYTHON, TYPESCRIPT) * 2, 1)]
+        self.receiver = None if got.no_alarms else alarms.equip(self.cluster, rnd.getrandbits(32))
         self.epochs: list[cluster.Epoch] = []
 
     def begin(self) -> None:
@@ -114,11 +116,13 @@ class Stage:
 
     def new_epoch(self) -> cluster.Epoch:
         self.await_workers()
-        return cluster.Epoch(self.scratch, self.cluster, self.rnd.randrange(1, 1_000_000), self.rnd, 1, self.got, None)
+        return cluster.Epoch(self.scratch, self.cluster, self.rnd.randrange(1, 1_000_000), self.rnd, 1, self.got, None,
+                             self.receiver)
 
     def play(self) -> None:
         epoch = self.new_epoch()
-        epoch.storm = Storm(self.cluster, self.rnd, 1, epoch.runs, only=self.got.faults and self.got.faults.split(","))
+        epoch.storm = Storm(self.cluster, self.rnd, 1, epoch.runs, only=self.got.faults and self.got.faults.split(","),
+                            alarms=epoch.alarms)
         epoch.storm.workers = self.workers
         self.epochs.append(epoch)
         try:
@@ -149,6 +153,8 @@ class Stage:
             if worker.running():
                 worker.kill9()
         self.cluster.kill()
+        if self.receiver:
+            self.receiver.close()
         self.network.close()
 
 
@@ -158,6 +164,7 @@ def main() -> int:
     args.add_argument("--seconds", type=float, default=3, help="of a round, in which faults begin")
     args.add_argument("--rate", type=int, default=3000, help="operations per second")
     args.add_argument("--faults", metavar="KIND,KIND", help="only these of the nodes, as in cluster.py")
+    args.add_argument("--no-alarms", action="store_true", help="no timers and effects")
     args.add_argument("--seed", type=int)
     got = args.parse_args(namespace=argparse.Namespace(no_library=True, short=True, patience=20))
     seed = rig.seed_of(got.seed)

@@ -81,16 +81,16 @@ class Receiver:
     """See above. `answer` may be replaced at any time. tls: the files of a certificate and its key."""
 
     def __init__(self, answer: Callable[[Request], Any] = lambda _: 200, start: bool = True,
-                 tls: tuple[str, str] | None = None):
+                 tls: tuple[str, str] | None = None, host: str = "127.0.0.1"):
         self.answer = answer
         self.requests: list[Request] = []
         self._changed = threading.Condition()
         self._released = threading.Event()
-        self._server = _Server(("127.0.0.1", 0), _Handler, bind_and_activate=False)
+        self._server = _Server((host, 0), _Handler, bind_and_activate=False)
         self._server.receiver = self
-        self._server.socket.bind(("127.0.0.1", 0))
+        self._server.socket.bind((host, 0))
         self.port: int = self._server.socket.getsockname()[1]
-        self.destination = f"127.0.0.1:{self.port}"
+        self.destination = f"{host}:{self.port}"
         self._scheme = "https" if tls else "http"
         self._thread = threading.Thread(target=self._accept, daemon=True)
         if tls:
