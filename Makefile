@@ -209,6 +209,7 @@ JOBS  ?= 2
 sim: $(B)/tests/sim/sim $(B)/tests/clustersim/clustersim
 	$(Q)$(B)/tests/sim/sim -s $(SEED) -n $(SEEDS) -j $(JOBS) $(SIM_FLAGS)
 	$(Q)$(B)/tests/clustersim/clustersim -s $(SEED) -n $(CLUSTER_SEEDS) -j $(JOBS) $(SIM_FLAGS)
+	$(Q)$(B)/tests/clustersim/clustersim nights -s $(SEED) -n 100 -j $(JOBS) $(SIM_FLAGS)
 
 coverage:
 	$(Q)$(MAKE) --no-print-directory V=cov check

@@ -348,7 +348,8 @@ def stage_compat(driver):
 
 
 # What: program, folder of its kept seeds, new seeds, seconds that they may take.
-SIMULATORS = {"groups": ("tests/sim/sim", 2000, 600), "clusters": ("tests/clustersim/clustersim", 2000, 1200)}
+SIMULATORS = {"groups": ("tests/sim/sim", 2000, 600), "clusters": ("tests/clustersim/clustersim", 1300, 1200)}
+NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
 def simulate(driver, what, program, seeds, seconds):
@@ -365,6 +366,9 @@ def simulate(driver, what, program, seeds, seconds):
     runs = {"sim of %s: seeds that failed once" % what: driver.execute([binary, jobs, "-f", kept], log + "kept", 120),
             "sim of %s: %d seeds" % (what, seeds): driver.execute([binary, jobs, "-n", str(seeds)], log + "new",
                                                                   seconds)}
+    if what == "clusters":
+        nights = [binary, "nights", jobs, "-n", str(NIGHTS)]
+        runs["sim of clusters: nights when clocks change"] = driver.execute(nights, log + "nights", 300)
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
     if not same:
         driver.say("  FAILED sim of %s: two runs of 20 seeds differ: %sdigest-1.log, -2.log" % (what, log))

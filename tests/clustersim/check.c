@@ -50,6 +50,7 @@ static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes byte
 	cs->stats->commits++;
 	CS_TRACE(cs, "n%u g%u commits %" PRIu64 " of term %" PRIu64 " %.*s", node->id, group,
 		truth->count, head.term, (int)head.pid.size, (const char *)head.pid.data);
+	cs_timed_record(cs, truth->count, &head);
 }
 
 static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uint64_t offset)
@@ -123,6 +124,9 @@ static void check_leader(struct cs_node *node, uint32_t group, const struct sh_r
 	struct cs *cs = node->cs;
 	struct cs_truth *truth = &cs->truth[group];
 	bool alone = sh_members_voter_count(&sh_raft_members(raft)->members) == 1;
+	if (alone) {
+		cs_wall_leads_alone(node, group);
+	}
 	/* Who votes for itself only leads before that vote is durable. Nothing leaves before it is,
 	 * and a crash until then makes it as if it had never led. */
 	if (raft->term == node->seen[group].led_term || (alone && raft->stored < raft->lead.noop)) {

@@ -208,7 +208,7 @@ static void begin(struct cs *cs, struct cs_client *client)
 static void begin_admin(struct cs *cs, struct cs_client *client)
 {
 	if (!cs_admin_next(cs)) {
-		wait_until(cs, client, cs->now + CS_MS(20));
+		wait_until(cs, client, cs->now + (cs->night ? CS_S(5) : CS_MS(20)));
 		return;
 	}
 	struct cs_op *op = op_new(cs, client);

@@ -6,8 +6,6 @@
 
 #include "tests/clustersim/clustersim.h"
 
-#define WALL_MS UINT64_C(1700000000000)
-
 const struct cs_node *cs_clock_node;
 
 uint64_t uv_hrtime(void)
@@ -22,10 +20,9 @@ uint64_t rt_clock_now_ns(void)
 
 int uv_gettimeofday(uv_timeval64_t *out)
 {
-	uint64_t ms = WALL_MS;
+	uint64_t ms = 0;
 	if (cs_clock_node != NULL) {
-		ms += cs_clock_node->cs->now / 1000;
-		ms += (uint64_t)cs_clock_node->wall_offset_ms;
+		ms = cs_true_ms(cs_clock_node->cs) + (uint64_t)cs_clock_node->wall_offset_ms;
 	}
 	out->tv_sec = (int64_t)(ms / 1000);
 	out->tv_usec = (int32_t)(ms % 1000 * 1000);

@@ -35,6 +35,7 @@
 #define CS_CLIENTS  8u
 #define CS_READERS  2u
 #define CS_ENTITIES 12u
+#define CS_ALARMS   4u
 #define CS_ATTEMPTS 64u
 #define CS_NEVER    UINT64_MAX
 
@@ -42,41 +43,54 @@
 #define CS_S(n)  ((uint64_t)(n)*UINT64_C(1000000))
 
 /* ---- what is counted ---- */
-#define CS_STATS(X)   \
-	X(seeds)      \
-	X(virtual_ms) \
-	X(events)     \
-	X(slices)     \
-	X(frames)     \
-	X(lost)       \
-	X(breaks)     \
-	X(partitions) \
-	X(crashes)    \
-	X(restarts)   \
-	X(leaves)     \
-	X(pauses)     \
-	X(jumps)      \
-	X(joins)      \
-	X(drains)     \
-	X(removes)    \
-	X(moves)      \
-	X(installs)   \
-	X(elections)  \
-	X(commits)    \
-	X(calls)      \
-	X(answers)    \
-	X(commands)   \
-	X(refusals)   \
-	X(conflicts)  \
-	X(repeats)    \
-	X(reads)      \
-	X(stale)      \
-	X(pages)      \
-	X(shown)      \
-	X(retries)    \
-	X(unknown)    \
-	X(busy)       \
-	X(given_up)
+#define CS_STATS(X)    \
+	X(seeds)       \
+	X(virtual_ms)  \
+	X(events)      \
+	X(slices)      \
+	X(frames)      \
+	X(lost)        \
+	X(breaks)      \
+	X(partitions)  \
+	X(crashes)     \
+	X(restarts)    \
+	X(leaves)      \
+	X(pauses)      \
+	X(jumps)       \
+	X(joins)       \
+	X(drains)      \
+	X(removes)     \
+	X(moves)       \
+	X(installs)    \
+	X(elections)   \
+	X(commits)     \
+	X(calls)       \
+	X(answers)     \
+	X(commands)    \
+	X(refusals)    \
+	X(conflicts)   \
+	X(repeats)     \
+	X(reads)       \
+	X(stale)       \
+	X(pages)       \
+	X(shown)       \
+	X(retries)     \
+	X(unknown)     \
+	X(busy)        \
+	X(given_up)    \
+	X(leaps)       \
+	X(timers)      \
+	X(replaced)    \
+	X(cleared)     \
+	X(cleared_due) \
+	X(rings)       \
+	X(effects)     \
+	X(tasks)       \
+	X(parked)      \
+	X(retried)     \
+	X(dropped)     \
+	X(takers_died) \
+	X(scheduled)
 struct cs_stats {
 #define X(name) uint64_t name;
 	CS_STATS(X)
@@ -85,9 +99,11 @@ struct cs_stats {
 
 struct cs;
 struct cs_node;
+struct ps_record;
 
 /* ---- events ---- */
 enum cs_event_kind {
+	CS_EV_RUN,    /* the event says what */
 	CS_EV_FRAME,  /* reaches a node */
 	CS_EV_CONN,   /* a connection stands again, or is found broken */
 	CS_EV_CALL,   /* of a client reaches a node */
@@ -127,6 +143,7 @@ struct cs_event {
 	uint32_t node; /* or client */
 	uint32_t boot; /* of the node; or number of the client's wait */
 	void *data;    /* owned by the event, freed with free */
+	void (*run)(struct cs *cs, struct cs_event *event);
 };
 
 /* ---- network ---- */
@@ -182,7 +199,7 @@ struct cs_node {
 	uint32_t looked; /* at which shard of them last */
 	struct sh_wire wire;
 	struct sh_coordinator_options coordinator;
-	uint64_t paused_until, wake_at;
+	uint64_t started, paused_until, wake_at;
 	struct cs_conn out[CS_NODES + 1];
 	struct cs_seen seen[CS_GROUPS];
 	struct rt_post *garbage;
@@ -279,7 +296,7 @@ struct cs_truth {                  /* What is known for good of one group. */
 struct cs_shape { /* The character of a seed. Times in microseconds, shares in percent or ppm. */
 	const char *name;
 	bool calm; /* nothing breaks: no call may fail, whatever moves */
-	uint32_t nodes, replication, shards, workers, clients, entities;
+	uint32_t nodes, replication, shards, workers, clients, entities, readers;
 	uint64_t every[CS_EV_KINDS];
 	uint32_t election_ms, heartbeat_ms, mark_every, cache_bytes, dead_after_ms;
 	uint32_t snapshot_every, passivate_ms, mailbox;
@@ -296,6 +313,14 @@ struct cs_shape { /* The character of a seed. Times in microseconds, shares in p
 	/* clients */
 	uint32_t client_loss, think_max, timeout_min, timeout_max, double_send, reads, stale_reads,
 		repeats, expecting, deadlines, gives_up;
+	/* timers, effects and schedules */
+	uint32_t alarms;                          /* entities; 0: there is none of all this */
+	uint32_t alarm_think_max, taker_life_max; /* 0: takers do not die */
+	uint32_t bursts, burst; /* how many, and of how many timers for each alarm */
+	uint32_t outages;    /* percent of the failures of all power that last for hours or days */
+	uint32_t crash_ring; /* percent of rings that its leader does not outlive */
+	bool effects, schedules;
+	bool any_clocks; /* go wrong, not only one */
 };
 
 #define CS_DAY_PARTS 24u
@@ -304,15 +329,28 @@ struct cs_day {
 	int64_t live_bytes[CS_DAY_PARTS];
 };
 
+struct cs_wall {
+	uint64_t begin_ms, leapt_ms; /* Unix time of the start; what has passed beside `now` */
+	uint32_t leaps;
+	uint32_t victim; /* the first node whose clock went wrong; 0: none has */
+	bool doubted;    /* more than a minority did */
+	bool ended;      /* the days at the end have passed */
+};
+
 struct cs {
 	uint64_t seed;
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
+	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
+	bool night;
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;
+	struct cs_wall wall;
+	struct cs_timed *timed;
 	struct ac_registry *registry;
 	bool faults, healed, quiet;
+	bool stores_failed;                       /* of any node, ever */
 	bool losing;                              /* a node is gone, and not removed yet */
 	bool cut[CS_NODES + 1][CS_NODES + 1];     /* from, to */
 	struct cs_node nodes[CS_NODES + 1];       /* by id */
@@ -359,6 +397,10 @@ struct cs_node *cs_any_node(struct cs *cs);
 struct cs_node *cs_victim(struct cs *cs);
 /* Not before all faults are over: a crash within that time, by chance. */
 void cs_kill_by(struct cs *cs, struct cs_node *node, uint32_t percent, uint64_t within);
+/* A crash now, and a start a while later. */
+void cs_node_kill(struct cs_node *node);
+/* Of all nodes, while that much time passes. */
+void cs_outage(struct cs *cs, uint64_t ms);
 
 /* ---- shape.c ---- */
 void cs_shape(struct cs *cs);
@@ -367,6 +409,32 @@ void cs_shape(struct cs *cs);
 void cs_day_shape(struct cs *cs);
 void cs_day_due(struct cs *cs);
 void cs_day_check(struct cs *cs); /* in the end: nothing grew or got slower */
+
+/* ---- nights.c ---- */
+void cs_nights_shape(struct cs *cs);
+
+/* ---- wall.c ---- */
+uint64_t cs_true_ms(const struct cs *cs); /* Unix time */
+/* How far from that the cluster's time may be, unless it is doubted. */
+uint64_t cs_wall_slack_ms(const struct cs *cs);
+uint64_t cs_wall_late_ms(const struct cs *cs); /* and the times of commands after it */
+void cs_wall_jump(struct cs *cs, struct cs_node *node);
+void cs_wall_leads_alone(struct cs_node *node, uint32_t group); /* after each such turn */
+void cs_wall_heal(struct cs *cs);
+/* The true time goes forward, and every wall clock with it. */
+void cs_wall_leap(struct cs *cs, uint64_t ms);
+
+/* ---- timed.c: timers, effects and schedules (timed.h) ---- */
+void cs_timed_start(struct cs *cs);
+void cs_timed_record(
+	struct cs *cs, uint64_t offset, const struct ps_record *record); /* is the truth */
+/* NULL: all that is due by now has happened. Else what has not. */
+const char *cs_timed_lacks(const struct cs *cs);
+/* Makes the rest due. False: there is none. */
+bool cs_timed_pass_days(struct cs *cs);
+size_t cs_timed_bytes(const struct cs *cs); /* that grow with the length of a life */
+void cs_timed_check(struct cs *cs);         /* in the end */
+void cs_timed_done(struct cs *cs);
 
 /* ---- node.c ---- */
 void cs_node_make(struct cs *cs, uint32_t id, const char *key);

@@ -83,7 +83,7 @@ static void add_record(struct run *run, struct ps_round *round, uint32_t shard)
 {
 	struct log *log = &run->logs[shard];
 	char pid[32], id[32];
-	uint8_t payload[300];
+	uint8_t payload[300], timers[CONFORM_TIMERS_BYTES];
 	struct rt_bytes tags[2] = {rt_bytes_str("red"), rt_bytes_str("blue")};
 	struct entry entry = {
 		.pid = below(run, PIDS), .id = below(run, IDS), .events = below(run, 4)};
@@ -109,6 +109,7 @@ static void add_record(struct run *run, struct ps_round *round, uint32_t shard)
 		head.command_id = chance(run, 90) ? id_of(entry.id, id) : (struct rt_bytes){0};
 		head.event_count = entry.events;
 		head.answer = rt_bytes_of(payload, size / 2);
+		head.timers = conform_timers_make(&run->random, timers);
 	}
 	uint32_t at;
 	uint8_t *room = ps_round_add(round, shard, ps_record_size(&head, events), &at);
@@ -522,6 +523,11 @@ static void do_rows(struct run *run)
 		ps_store_log_count(run->bed->store));
 }
 
+static void do_timers(struct run *run)
+{
+	conform_timers_read(run->bed->store, &run->random, run->out);
+}
+
 /* ---- open and close ---- */
 static void do_reopen(struct run *run, bool leave_tail)
 {
@@ -538,7 +544,7 @@ static void do_reopen(struct run *run, bool leave_tail)
 static void step(struct run *run)
 {
 	static void (*const reads[])(struct run *) = {do_load, do_load, do_load, do_lookup,
-		do_lookup, do_scan, do_scan, do_read, do_rows};
+		do_lookup, do_scan, do_scan, do_read, do_rows, do_timers, do_timers};
 	uint32_t what = below(run, 100);
 	if (what < 25 && !run->failed) {
 		do_rounds(run);

@@ -15,8 +15,10 @@
 #include "persistence/indexer.h"
 #include "persistence/reader.h"
 #include "persistence/writer.h"
+#include "runtime/base/random.h"
 
-#define CONFORM_SHARDS 3u
+#define CONFORM_SHARDS       3u
+#define CONFORM_TIMERS_BYTES 256u
 
 struct conform_bed {
 	struct ps_store *store;
@@ -35,6 +37,10 @@ void conform_bed_open(struct conform_bed *bed, bool leave_tail);
 void conform_bed_close(struct conform_bed *bed); /* in order */
 /* Until a completion has set it. */
 void conform_bed_wait(struct conform_bed *bed, _Atomic bool *done);
+
+/* Up to three timers of a record, set or cleared; and one line of what some walk over rows shows. */
+struct rt_bytes conform_timers_make(struct rt_random *random, uint8_t room[CONFORM_TIMERS_BYTES]);
+void conform_timers_read(struct ps_store *store, struct rt_random *random, FILE *out);
 
 /* Writes one line per answer. */
 void conform_run(struct conform_bed *bed, uint64_t seed, uint32_t steps, FILE *out);

@@ -30,6 +30,7 @@ void cs_day_shape(struct cs *cs)
 		.workers = 2,
 		.clients = CS_CLIENTS,
 		.entities = CS_ENTITIES,
+		.readers = CS_READERS,
 		.election_ms = 1000,
 		.heartbeat_ms = 200,
 		.cache_bytes = 16384,
@@ -55,7 +56,13 @@ void cs_day_shape(struct cs *cs)
 		.stale_reads = 30,
 		.repeats = 1,
 		.expecting = 10,
-		.deadlines = 50};
+		.deadlines = 50,
+		.alarms = CS_ALARMS,
+		.alarm_think_max = 30000000,
+		.taker_life_max = 600000000,
+		.effects = true,
+		.schedules = true};
+	cs->lasts = cs->day.minutes * MINUTE;
 }
 
 /* ---- faults ---- */
@@ -100,8 +107,7 @@ static void begin_fault(struct cs *cs, enum fault fault)
 		mem_disk_break(mortal->disk, cs_chance(cs, 50) ? MEM_BREAK_WRITE : MEM_BREAK_SYNC);
 		break;
 	default:
-		cs->stats->jumps++;
-		anyone->wall_offset_ms = (int64_t)cs_below(cs, 7200000) - 3600000;
+		cs_wall_jump(cs, anyone);
 	}
 }
 
@@ -124,7 +130,7 @@ static int64_t live_bytes(const struct cs *cs)
 {
 	fill_cache_of_malloc();
 	struct mallinfo2 heap = mallinfo2();
-	size_t own = mem_block_bytes(cs->ops);
+	size_t own = mem_block_bytes(cs->ops) + cs_timed_bytes(cs);
 	for (uint32_t group = 0; group < cs_groups(cs); group++) {
 		const struct cs_truth *truth = &cs->truth[group];
 		own += mem_block_bytes(truth->records) + mem_block_bytes(truth->leader_of);

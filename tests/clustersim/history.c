@@ -141,7 +141,11 @@ static void build(struct history *history)
 			rt_err err =
 				ps_record_decode(rt_bytes_of(stored->bytes, stored->size), &record);
 			RT_ASSERT(err == RT_OK);
-			if (record.kind == PS_KIND_COMMAND) {
+			struct rt_bytes type, id;
+			ac_pid_split(record.pid, &type, &id);
+			bool timed = rt_bytes_equal(type, rt_bytes_str("alarm")) ||
+				     (type.size > 0 && type.data[0] == '$');
+			if (record.kind == PS_KIND_COMMAND && !timed) {
 				add_record(history, shard, at, &record);
 			}
 		}

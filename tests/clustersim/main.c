@@ -1,5 +1,5 @@
 /* clustersim: its command line is that of tests/support/seeds.h. With `day MINUTES` in front, each
- * seed is one long life (day.c). */
+ * seed is one long life (day.c); with `nights`, one night of the table of nights.c, by turns. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,6 +8,7 @@
 #include "tests/clustersim/clustersim.h"
 
 static uint32_t minutes;
+static bool nights;
 
 static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_trace *trace)
 {
@@ -16,6 +17,7 @@ static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_t
 	cs->seed = seed;
 	cs->leaning = leaning;
 	cs->day.minutes = minutes;
+	cs->night = nights;
 	cs->stats = (struct cs_stats *)(void *)stats;
 	cs->trace = trace;
 	rt_log_set_level(trace->on ? RT_LOG_INFO : RT_LOG_OFF);
@@ -40,6 +42,11 @@ int main(int argc, char **argv)
 		}
 		argv[2] = argv[0];
 		return seeds_main(argc - 2, argv + 2, &program);
+	}
+	if (argc > 1 && strcmp(argv[1], "nights") == 0) {
+		nights = true;
+		argv[1] = argv[0];
+		return seeds_main(argc - 1, argv + 1, &program);
 	}
 	return seeds_main(argc, argv, &program);
 }

@@ -31,6 +31,7 @@ struct mem_shape {
 	uint32_t late_news, late_max;  /* completions that reach the worker late */
 	uint32_t survives;             /* of what was written and not synced, in a crash */
 	uint32_t read_min, read_max, slow_reads, slow_read_max;
+	uint32_t early_reads;           /* that see the store as it is when they are asked for */
 	uint32_t full_reads, bad_reads; /* refused as RT_E_FULL; failing */
 	uint32_t chunk_us;              /* staged rows wait so long; 0: as the indexer does */
 	bool keeps_rows;                /* a crash takes no derived rows back */

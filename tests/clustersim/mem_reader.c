@@ -1,4 +1,5 @@
-/* Readers in virtual time: a job's work is done at once, some time after it was asked for. */
+/* Readers in virtual time: a job is done some time after it was asked for. Its work is done at once,
+ * at the end of that time or at its beginning: then what it has read may be old. */
 #include <stdlib.h>
 
 #include "tests/clustersim/mem_inside.h"
@@ -14,11 +15,18 @@ static void run_done(struct rt_worker *worker, struct rt_post *post)
 	job->done(job);
 }
 
+static void run_done_late(struct rt_worker *worker, struct rt_post *post)
+{
+	run_done(worker, post);
+}
+
 void mem_reader_run(struct ps_reader *reader, struct ps_job *job)
 {
 	struct mem_store *store = reader->store;
 	store->reads--;
-	job->work(job, &store->base);
+	if (job->post.run == run_done) {
+		job->work(job, &store->base);
+	}
 	rt_worker_post_always(job->worker, &job->post);
 }
 
@@ -39,6 +47,10 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_worker *worker, stru
 	uint64_t at = mem_now_us(disk) + mem_between(disk, shape->read_min, shape->read_max);
 	if (mem_chance(disk, shape->slow_reads)) {
 		at += mem_below(disk, shape->slow_read_max + 1);
+	}
+	if (mem_chance(disk, shape->early_reads)) {
+		job->post.run = run_done_late;
+		job->work(job, &store->base);
 	}
 	store->reads++;
 	mem_at(store, at, MEM_EV_READ, job);

@@ -167,7 +167,7 @@ static void failed(void *arg, rt_err err)
 	}
 	CS_CHECK(node->cs, mem_disk_failed(node->disk), "n%u gives up with %s, its disk is well",
 		node->id, rt_err_name(err));
-	node->failing = true;
+	node->failing = node->cs->stores_failed = true;
 	cs_at(node->cs, node->cs->now + cs_below(node->cs, CS_MS(50)),
 		(struct cs_event){.kind = CS_EV_KILL, .node = node->id, .boot = node->boot});
 }
@@ -230,6 +230,11 @@ static void take_table(void *arg, const void *table, struct rt_bytes packed)
 	dial_members(arg, unpacked->state);
 }
 
+static void submit(void *arg, struct ac_call *call)
+{
+	cs_node_call(arg, call);
+}
+
 static void addresses(void *arg, const char **rpc, const char **peer)
 {
 	struct cs_node *node = arg;
@@ -287,6 +292,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.to_worker = to_worker,
 		.feed = i == 0 ? feed_frame : NULL,
 		.table = take_table,
+		.submit = submit,
 		.arg = node};
 	struct rt_errinfo info = {0};
 	rt_err err = sh_region_open(&options, &node->regions[i], &info);
@@ -397,7 +403,7 @@ void cs_node_start(struct cs_node *node)
 	node->muted = node->failing = node->leaving = false;
 	node->clock_offset_ns = UINT64_C(1000000000) * (1 + cs_below(cs, 1000000));
 	node->paused_until = 0;
-	node->wake_at = cs->now;
+	node->started = node->wake_at = cs->now;
 	node->calls = 0;
 	node->instance = rt_random_next(&cs->random);
 	cs->stats->restarts += node->boot > 1;

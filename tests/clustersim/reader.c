@@ -44,7 +44,7 @@ static void wait_until(struct cs *cs, struct cs_reader *reader, uint64_t at)
 
 void cs_reader_start(struct cs *cs)
 {
-	for (uint32_t i = 0; i < CS_READERS; i++) {
+	for (uint32_t i = 0; i < cs->shape.readers; i++) {
 		cs->readers[i] = (struct cs_reader){.id = i, .node = 1, .wanders = i > 0};
 		wait_until(cs, &cs->readers[i], CS_MS(100) + cs_below(cs, CS_MS(1000)));
 	}
@@ -215,7 +215,7 @@ void cs_reader_page(struct cs *cs, const struct cs_event *event)
 const char *cs_reader_lacks(const struct cs *cs)
 {
 	static char text[100];
-	for (uint32_t i = 0; i < CS_READERS; i++) {
+	for (uint32_t i = 0; i < cs->shape.readers; i++) {
 		const struct cs_reader *reader = &cs->readers[i];
 		for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
 			uint64_t next = next_events(cs, shard, reader->seen[shard]);
@@ -237,7 +237,7 @@ void cs_reader_check(struct cs *cs)
 		for (uint64_t at = 0; at < cs->truth[shard].count; at++) {
 			events += has_events(&cs->truth[shard].records[at]);
 		}
-		for (uint32_t i = 0; i < CS_READERS; i++) {
+		for (uint32_t i = 0; i < cs->shape.readers; i++) {
 			CS_CHECK(cs, cs->readers[i].taken[shard] == events,
 				"reader %u WAS SHOWN %" PRIu64
 				" events of shard %u, there are %" PRIu64,

@@ -19,6 +19,7 @@ static void any_cluster(struct cs *cs, struct cs_shape *shape)
 	shape->workers = PICK(1, 1, 2, 3);
 	shape->clients = PICK(2, 4, 8);
 	shape->entities = PICK(1, 2, 4, 8, 12);
+	shape->readers = CS_READERS;
 	shape->election_ms = PICK(150, 300);
 	shape->heartbeat_ms = shape->election_ms / 6;
 	shape->mark_every = PICK(1, 5, 20, 100, 0);
@@ -56,6 +57,7 @@ static void any_disk(struct cs *cs, struct cs_shape *shape)
 		.read_max = PICK(100, 1000, 10000),
 		.slow_reads = PICK(0, 2),
 		.slow_read_max = 50000,
+		.early_reads = 50,
 		.full_reads = PICK(0, 0, 3),
 		.chunk_us = PICK(2000, 50000, 0)};
 }
@@ -98,6 +100,20 @@ static void any_load(struct cs *cs, struct cs_shape *shape)
 	shape->gives_up = PICK(0, 20, 50);
 }
 
+static void any_timers(struct cs *cs, struct cs_shape *shape)
+{
+	shape->alarms = PICK(0, 1, 2, 4);
+	shape->alarm_think_max = PICK(100000, 400000);
+	shape->taker_life_max = PICK(0, 0, 10000000);
+	shape->bursts = PICK(0, 0, 2);
+	shape->burst = PICK(10, 60);
+	shape->outages = PICK(0, 50);
+	shape->crash_ring = PICK(0, 0, 2);
+	shape->effects = cs_chance(cs, 70);
+	shape->schedules = cs_chance(cs, 50);
+	shape->any_clocks = cs_chance(cs, 25);
+}
+
 /* ---- leanings, by seed number ---- */
 static void calm(struct cs *cs, struct cs_shape *shape)
 {
@@ -107,6 +123,7 @@ static void calm(struct cs *cs, struct cs_shape *shape)
 	}
 	shape->break_ppm = shape->drop = shape->twice = shape->late = 0;
 	shape->crash_lead = shape->crash_install = shape->client_loss = 0;
+	shape->taker_life_max = shape->crash_ring = 0;
 	shape->calm = true;
 	shape->nodes = PICK(3, 4, 5);
 	shape->every[CS_EV_MOVE] = PICK(0, 150000, 500000);
@@ -215,17 +232,56 @@ static void small_rooms(struct cs *cs, struct cs_shape *shape)
 	shape->every[CS_EV_SPACE] = 2000000;
 }
 
+static void wrong_clock(struct cs *cs, struct cs_shape *shape)
+{
+	calm(cs, shape);
+	shape->name = "nothing happens but that one clock is wrong";
+	shape->alarms = PICK(2, 4);
+	shape->think_max = 200000;
+	shape->any_clocks = false;
+	shape->every[CS_EV_JUMP] = PICK(20000, 500000, 2000000);
+}
+
+static void two_clocks(struct cs *cs, struct cs_shape *shape)
+{
+	shape->name = "two nodes whose clocks differ";
+	shape->nodes = shape->replication = 2;
+	shape->alarms = PICK(2, 4);
+	shape->effects = true;
+	shape->schedules = shape->any_clocks = false;
+	shape->think_max = 200000;
+	shape->every[CS_EV_JUMP] = PICK(20000, 500000, 2000000);
+	shape->every[CS_EV_JOIN] = 0;
+}
+
+static void many_timers(struct cs *cs, struct cs_shape *shape)
+{
+	shape->name = "many timers are due at once";
+	shape->shards = PICK(1, 1, 2);
+	shape->alarms = CS_ALARMS;
+	shape->alarm_think_max = 100000;
+	shape->bursts = 3;
+	shape->crash_ring = 0;
+	shape->disk.chunk_us = PICK(2000, 50000);
+	shape->disk.slow_reads = PICK(2, 30);
+	shape->burst = PICK(100, 300);
+	shape->think_max = 200000;
+	shape->every[CS_EV_CRASH] = PICK(500000, 2000000);
+	shape->every[CS_EV_MOVE] = PICK(0, 500000);
+}
+
 void cs_shape(struct cs *cs)
 {
 	static void (*const leanings[])(struct cs *, struct cs_shape *) = {calm, cut_off_leaders,
 		power_cuts, quick_restarts, members_come_and_go, hand_overs, bad_network,
-		small_rooms};
+		small_rooms, wrong_clock, many_timers, two_clocks};
 	struct cs_shape *shape = &cs->shape;
 	any_cluster(cs, shape);
 	any_network(cs, shape);
 	any_disk(cs, shape);
 	any_faults(cs, shape);
 	any_load(cs, shape);
+	any_timers(cs, shape);
 	uint32_t count = sizeof(leanings) / sizeof(leanings[0]);
 	if (cs->leaning != 0) {
 		leanings[(cs->leaning - 1) % count](cs, shape);

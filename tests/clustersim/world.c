@@ -13,6 +13,10 @@
 #define BOUND       CS_S(60) /* from quiet to all agree */
 #define POLL_EVERY  CS_MS(250)
 #define EVENTS_MAX  3000000u /* and as many again in 100 minutes of a day */
+#define WALL_MS     UINT64_C(1700000000000)
+#define OUTAGE_MS   (2u * 24u * 3600000u)
+
+extern const struct troupe_application troupe_application; /* tests/fixtures/alarm/ */
 
 /* ---- events: a binary heap ---- */
 static bool before(const struct cs_event *a, const struct cs_event *b)
@@ -85,8 +89,9 @@ void cs_kill_by(struct cs *cs, struct cs_node *node, uint32_t percent, uint64_t 
 	}
 }
 
-static void crash(struct cs *cs, struct cs_node *node)
+void cs_node_kill(struct cs_node *node)
 {
+	struct cs *cs = node->cs;
 	uint64_t down = CS_MS(1) + cs_below(cs, cs->healed ? CS_MS(20) : cs->shape.down_max);
 	cs_node_crash(node);
 	if (!node->gone) {
@@ -96,13 +101,16 @@ static void crash(struct cs *cs, struct cs_node *node)
 	}
 }
 
-static void crash_all(struct cs *cs)
+void cs_outage(struct cs *cs, uint64_t ms)
 {
 	CS_TRACE(cs, "the power fails");
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		if (cs->nodes[id].up) {
-			crash(cs, &cs->nodes[id]);
+			cs_node_kill(&cs->nodes[id]);
 		}
+	}
+	if (ms > 0) {
+		cs_wall_leap(cs, ms);
 	}
 }
 
@@ -118,13 +126,6 @@ static void pause_node(struct cs *cs, struct cs_node *node)
 	}
 	node->paused_until = cs->now + cs_below(cs, most);
 	CS_TRACE(cs, "n%u pauses until %.6f", node->id, (double)node->paused_until / 1e6);
-}
-
-static void jump(struct cs *cs, struct cs_node *node)
-{
-	node->wall_offset_ms += (int64_t)cs_below(cs, 7200000) - 3600000;
-	cs->stats->jumps++;
-	CS_TRACE(cs, "n%u its wall clock jumps", node->id);
 }
 
 static void stall(struct cs *cs, struct cs_node *node)
@@ -151,7 +152,7 @@ static void fill_disk(struct cs *cs, struct cs_node *node)
 /* ---- phases ---- */
 static uint64_t heal_at(const struct cs *cs)
 {
-	return CS_S(60) * cs->day.minutes + HEAL_AFTER;
+	return cs->lasts + HEAL_AFTER;
 }
 
 static void heal(struct cs *cs)
@@ -159,6 +160,7 @@ static void heal(struct cs *cs)
 	CS_TRACE(cs, "all faults end");
 	cs->healed = true;
 	cs_net_heal(cs);
+	cs_wall_heal(cs);
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		struct cs_node *node = &cs->nodes[id];
 		if (!node->exists || node->gone) {
@@ -181,10 +183,11 @@ static bool poll(struct cs *cs)
 {
 	const char *why = cs_client_idle(cs) ? cs_check_converged(cs) : "calls are under way";
 	why = why == NULL ? cs_reader_lacks(cs) : why;
-	if (why == NULL) {
+	why = why == NULL ? cs_timed_lacks(cs) : why;
+	if (why == NULL && !cs_timed_pass_days(cs)) {
 		return true;
 	}
-	if (cs->now > heal_at(cs) + QUIET_AFTER + BOUND) {
+	if (why != NULL && cs->now > heal_at(cs) + QUIET_AFTER + BOUND) {
 		cs_fail(cs, "no agreement %d s after the last fault: %s",
 			(int)((cs->now - heal_at(cs)) / CS_S(1)), why);
 	}
@@ -219,7 +222,7 @@ static void happen_to_any(struct cs *cs, enum cs_event_kind kind)
 	}
 	switch (kind) {
 	case CS_EV_CRASH:
-		crash(cs, node);
+		cs_node_kill(node);
 		break;
 	case CS_EV_LEAVE:
 		cs_node_leave(node);
@@ -234,7 +237,7 @@ static void happen_to_any(struct cs *cs, enum cs_event_kind kind)
 		break_disk(cs, node);
 		break;
 	case CS_EV_JUMP:
-		jump(cs, node);
+		cs_wall_jump(cs, node);
 		break;
 	case CS_EV_SPACE:
 		fill_disk(cs, node);
@@ -251,7 +254,7 @@ static void happen_to_all(struct cs *cs, enum cs_event_kind kind)
 	}
 	switch (kind) {
 	case CS_EV_CRASH_ALL:
-		crash_all(cs);
+		cs_outage(cs, cs_chance(cs, cs->shape.outages) ? cs_below(cs, OUTAGE_MS) : 0);
 		break;
 	case CS_EV_LINKS:
 		cs_net_links(cs);
@@ -283,13 +286,16 @@ static void happen_to_node(struct cs *cs, const struct cs_event *event)
 	if (event->kind == CS_EV_START && !node->up) {
 		cs_node_start(node);
 	} else if (event->kind == CS_EV_KILL && node->up && (!cs->healed || node->failing)) {
-		crash(cs, node);
+		cs_node_kill(node);
 	}
 }
 
 static void happen(struct cs *cs, struct cs_event *event)
 {
 	switch ((enum cs_event_kind)event->kind) {
+	case CS_EV_RUN:
+		event->run(cs, event);
+		break;
 	case CS_EV_FRAME:
 		cs_net_frame(cs, event);
 		break;
@@ -340,7 +346,10 @@ static void happen(struct cs *cs, struct cs_event *event)
 static void begin(struct cs *cs)
 {
 	rt_random_seed(&cs->random, cs->seed);
-	if (cs->day.minutes > 0) {
+	cs->wall.begin_ms = WALL_MS;
+	if (cs->night) {
+		cs_nights_shape(cs);
+	} else if (cs->day.minutes > 0) {
 		cs_day_shape(cs);
 		cs_day_due(cs);
 	} else {
@@ -354,6 +363,9 @@ static void begin(struct cs *cs)
 	RT_ASSERT(err == RT_OK);
 	err = ac_registry_add(cs->registry, &sh_cluster_aggregate, NULL);
 	RT_ASSERT(err == RT_OK);
+	err = ac_registry_add(cs->registry, troupe_application.aggregates[0], NULL);
+	RT_ASSERT(err == RT_OK);
+	cs_timed_start(cs);
 	snprintf(cs->cluster, sizeof(cs->cluster), "%032" PRIx64, cs->seed);
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		cs->nodes[id].cs = cs;
@@ -378,6 +390,7 @@ static void end(struct cs *cs)
 	cs_check_done(cs);
 	cs_reader_check(cs);
 	cs_history_check(cs);
+	cs_timed_check(cs);
 	if (cs->day.minutes > 0) {
 		cs_day_check(cs);
 	}
@@ -400,6 +413,7 @@ static void end(struct cs *cs)
 		free(cs->truth[g].leader_of);
 	}
 	free(cs->ops);
+	cs_timed_done(cs);
 	ac_registry_free(cs->registry);
 }
 

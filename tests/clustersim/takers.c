@@ -1,0 +1,186 @@
+/*
+ * Nodes that carry out effects, as proto/timers.proto has them: each polls every shard that has an
+ * alarm, is a while about a task, and reports a verdict by chance. Their calls and answers get lost
+ * like any, and they die with what they hold.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/troupe.pb-c.h"
+#include "tests/clustersim/timed.h"
+
+static void takers_take(struct cs *cs, uint32_t who, uint32_t shard);
+
+static void takers_reported(
+	struct cs *cs, const struct cs_errand *errand, const struct cs_answer *answer)
+{
+	CS_CHECK(cs, answer->code == TROUPE__CODE__CODE_OK, "a report is answered code %u: %s",
+		answer->code, answer->error);
+	cs->timed->takers[errand->who].holds[errand->what].ticket = 0;
+}
+
+static void takers_judge(struct cs *cs, const struct cs_hold *hold, Troupe__Timers__Try *out)
+{
+	uint32_t how = cs->healed ? 0 : cs_below(cs, 100);
+	if (hold->timed_out || how >= 96) {
+		out->verdict = TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED;
+		out->error = CS_TEXT("not tried");
+	} else if (how >= 88) {
+		out->verdict = TROUPE__TIMERS__VERDICT__VERDICT_FAILED;
+		out->status = 404;
+		out->error = CS_TEXT("status 404");
+	} else if (how >= 50 && hold->tries < 3) {
+		out->verdict = TROUPE__TIMERS__VERDICT__VERDICT_AGAIN;
+		out->status = 503;
+		out->error = CS_TEXT("status 503");
+		out->retry_after_ms = cs_chance(cs, 20) ? cs_below(cs, 3000) : 0;
+	} else {
+		out->status = 200;
+		out->body = CS_TEXT("thanks");
+	}
+}
+
+/* Of these events `node` is the taker and its hold, `boot` a part of the taker's id. */
+static void takers_report(struct cs *cs, struct cs_event *event)
+{
+	uint32_t who = event->node / CS_HOLDS;
+	const struct cs_taker *taker = &cs->timed->takers[who];
+	const struct cs_hold *hold = &taker->holds[event->node % CS_HOLDS];
+	if ((uint32_t)taker->id != event->boot) {
+		return;
+	}
+	char id[12];
+	Troupe__Timers__Try try = TROUPE__TIMERS__TRY__INIT;
+	try.ticket = hold->ticket;
+	takers_judge(cs, hold, &try);
+	cs_effects_reported(cs, hold, try.verdict, try.retry_after_ms);
+	snprintf(id, sizeof(id), "%u", hold->shard);
+	cs_errand_send(cs, &(struct cs_errand){.type = "$timers",
+				   .id = id,
+				   .name = "Report",
+				   .message = TROUPE_MESSAGE(troupe__timers__report, .n_tries = 1,
+					   .tries = (Troupe__Timers__Try *[]){&try}),
+				   .answered = takers_reported,
+				   .who = who,
+				   .what = event->node % CS_HOLDS});
+}
+
+static void takers_hold(
+	struct cs *cs, const struct cs_errand *errand, const Troupe__Timers__Task *task)
+{
+	struct cs_taker *taker = &cs->timed->takers[errand->who];
+	uint32_t place = 0;
+	while (place < CS_HOLDS && taker->holds[place].ticket != 0) {
+		place++;
+	}
+	if (place == CS_HOLDS) {
+		return; /* As if the answer were lost. */
+	}
+	cs_effects_handed(cs, task, errand->sent_ms, &taker->holds[place]);
+	taker->holds[place].shard = errand->what;
+	cs_at(cs, cs->now + cs_below(cs, cs_chance(cs, 90) ? CS_MS(30) : CS_MS(1500)),
+		(struct cs_event){.run = takers_report,
+			.node = errand->who * CS_HOLDS + place,
+			.boot = (uint32_t)taker->id});
+}
+
+static void takers_check_most(
+	struct cs *cs, const struct cs_taker *taker, const Troupe__Timers__Tasks *tasks)
+{
+	for (size_t i = 0; i < tasks->n_tasks; i++) {
+		uint32_t same = 0;
+		for (size_t k = 0; k < tasks->n_tasks; k++) {
+			same += strcmp(tasks->tasks[i]->destination,
+					tasks->tasks[k]->destination) == 0;
+		}
+		CS_CHECK(cs, same <= taker->most, "a taker of %u tasks is given %u for %s",
+			taker->most, same, tasks->tasks[i]->destination);
+	}
+}
+
+static void takers_taken(
+	struct cs *cs, const struct cs_errand *errand, const struct cs_answer *answer)
+{
+	if (answer->code != TROUPE__CODE__CODE_TIMEOUT) {
+		CS_CHECK(cs, answer->code == TROUPE__CODE__CODE_OK,
+			"a take is answered code %u: %s", answer->code, answer->error);
+		Troupe__Timers__Tasks *tasks = CS_UNPACK(
+			cs, troupe__timers__tasks, rt_bytes_of(answer->payload, answer->size));
+		takers_check_most(cs, &cs->timed->takers[errand->who], tasks);
+		for (size_t i = 0; i < tasks->n_tasks; i++) {
+			takers_hold(cs, errand, tasks->tasks[i]);
+		}
+		CS_FREE(tasks);
+	}
+	takers_take(cs, errand->who, errand->what);
+}
+
+static void takers_take(struct cs *cs, uint32_t who, uint32_t shard)
+{
+	const struct cs_taker *taker = &cs->timed->takers[who];
+	uint64_t holds[CS_HOLDS];
+	size_t count = 0;
+	for (uint32_t i = 0; i < CS_HOLDS; i++) {
+		if (taker->holds[i].ticket != 0 && taker->holds[i].shard == shard) {
+			holds[count++] = taker->holds[i].ticket;
+		}
+	}
+	char id[12];
+	snprintf(id, sizeof(id), "%u", shard);
+	uint32_t wait_ms = 200 + cs_below(cs, 3000);
+	cs_errand_send(cs, &(struct cs_errand){.type = "$timers",
+				   .id = id,
+				   .name = "Take",
+				   .message = TROUPE_MESSAGE(troupe__timers__take,
+					   .taker = taker->id, .n_holds = count, .holds = holds,
+					   .wait_ms = wait_ms, .most = taker->most),
+				   .query = true,
+				   .once = true,
+				   .wait_ms = wait_ms,
+				   .answered = takers_taken,
+				   .who = who,
+				   .what = shard});
+}
+
+static void takers_begin(struct cs *cs, struct cs_event *event);
+
+static void takers_die(struct cs *cs, struct cs_event *event)
+{
+	if (cs->healed) {
+		return;
+	}
+	CS_TRACE(cs, "taker %u dies", event->node);
+	cs->stats->takers_died++;
+	cs->timed->takers[event->node] = (struct cs_taker){0};
+	cs_errand_forget(cs, takers_taken, event->node);
+	cs_errand_forget(cs, takers_reported, event->node);
+	cs_at(cs, cs->now + cs_below(cs, CS_S(2)),
+		(struct cs_event){.run = takers_begin, .node = event->node});
+}
+
+static void takers_begin(struct cs *cs, struct cs_event *event)
+{
+	struct cs_taker *taker = &cs->timed->takers[event->node];
+	uint32_t polled = 0;
+	taker->id = rt_random_next(&cs->random) | 1;
+	taker->most = 1 + cs_below(cs, 4);
+	for (uint32_t alarm = 0; alarm < cs->shape.alarms; alarm++) {
+		uint32_t shard = cs->timed->shard[alarm];
+		if ((polled >> shard & 1) == 0) {
+			takers_take(cs, event->node, shard);
+		}
+		polled |= 1u << shard;
+	}
+	if (cs->shape.taker_life_max > 0) {
+		cs_at(cs, cs->now + cs_below(cs, cs->shape.taker_life_max),
+			(struct cs_event){.run = takers_die, .node = event->node});
+	}
+}
+
+void cs_takers_start(struct cs *cs)
+{
+	for (uint32_t who = 0; who < CS_TAKERS; who++) {
+		cs_at(cs, CS_MS(100) + cs_below(cs, CS_S(2)),
+			(struct cs_event){.run = takers_begin, .node = who});
+	}
+}
