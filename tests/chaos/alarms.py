@@ -27,6 +27,7 @@ CLIENTS, ENTITIES, NAMES = 3, 8, 4
 BURST, BURST_MS = 250, 100  # timers of one entity, and the time over which they are due
 FAR_MS = 30 * 60_000  # rings only if a clock that is an hour ahead is believed
 BELIEVED_MS = 500  # docs/timers.md: a clock that is wrong by less counts
+TURN_MS = 50  # the time of a command is that of its worker's turn, which may have begun before it was sent
 REST_SECONDS = 90
 
 Streams = dict[str, list[tc.Event]]
@@ -311,7 +312,8 @@ class Alarms:
             by_ms = now_ms() + 60_000
             self.read_on(client, streams)
             keys = {body: list(keys) for body, keys in list(self.receiver.keys.items()) if body.split()[0] in streams}
-            verdict = Verdict(Evidence(self.orders, streams, self.seen_ms, keys, BELIEVED_MS if self.clocks_set else 0))
+            slack_ms = BELIEVED_MS if self.clocks_set else TURN_MS
+            verdict = Verdict(Evidence(self.orders, streams, self.seen_ms, keys, slack_ms))
             if self.clocks_set:
                 self.allow_for_clocks(client, verdict)
             if not (verdict.open or verdict.due(by_ms)) or verdict.wrong or time.monotonic() > end:

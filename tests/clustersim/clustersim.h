@@ -199,7 +199,8 @@ struct cs_node {
 	uint32_t looked; /* at which shard of them last */
 	struct sh_wire wire;
 	struct sh_coordinator_options coordinator;
-	uint64_t started, paused_until, wake_at;
+	uint64_t paused_until, wake_at;
+	uint64_t waits_until; /* for the clocks of the nodes that it knew of at its start */
 	struct cs_conn out[CS_NODES + 1];
 	struct cs_seen seen[CS_GROUPS];
 	struct rt_post *garbage;

@@ -10,6 +10,7 @@
 #define SETTLE_MAX 100000u
 #define BURST_MAX  40u /* slices in a row before the world goes on */
 #define LEAVE_MS   1500u
+#define CLOCKS_US  CS_MS(1800) /* 2 s by a clock that drifts */
 
 /* ---- clocks ---- */
 uint64_t cs_node_clock_ns(const struct cs_node *node)
@@ -358,6 +359,10 @@ static void dial_known(struct cs_node *node)
 			troupe__cluster__cluster_table__unpack(NULL, row.size, row.data);
 		CS_CHECK(node->cs, table != NULL, "n%u has kept a table that is none", node->id);
 		dial_members(node, table->state);
+		for (uint32_t id = 1; id <= CS_NODES; id++) {
+			node->waits_until = node->out[id].wanted ? node->cs->now + CLOCKS_US
+								 : node->waits_until;
+		}
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);
 		rt_bytes_free(row);
 	}
@@ -403,7 +408,8 @@ void cs_node_start(struct cs_node *node)
 	node->muted = node->failing = node->leaving = false;
 	node->clock_offset_ns = UINT64_C(1000000000) * (1 + cs_below(cs, 1000000));
 	node->paused_until = 0;
-	node->started = node->wake_at = cs->now;
+	node->waits_until = 0;
+	node->wake_at = cs->now;
 	node->calls = 0;
 	node->instance = rt_random_next(&cs->random);
 	cs->stats->restarts += node->boot > 1;

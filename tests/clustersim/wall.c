@@ -61,7 +61,7 @@ void cs_wall_leads_alone(struct cs_node *node, uint32_t group)
 {
 	struct cs *cs = node->cs;
 	const struct ac_host *host = sh_region_host(node->regions[group % node->worker_count]);
-	bool waits = node->wall_offset_ms > 0 && cs->now < node->started + CS_MS(1800);
+	bool waits = node->wall_offset_ms > 0 && cs->now < node->waits_until;
 	cs->wall.doubted |= node->wall_offset_ms != 0 && host->clocks.count == 0 && !waits;
 }
 
