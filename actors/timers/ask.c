@@ -78,7 +78,7 @@ static void ask_tidy(char *text)
 	while (size > 0 && strchr(" \t\r\n", text[from + size - 1]) != NULL) {
 		size--;
 	}
-	for (size_t i = 0; text[i] != '\0' && i <= size; i++) {
+	for (size_t i = 0; i <= size && text[i] != '\0'; i++) {
 		text[i] = (char)(i < size ? tolower((uint8_t)text[from + i]) : 0);
 	}
 }

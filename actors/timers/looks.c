@@ -66,7 +66,7 @@ bool ac_look_keep(void *arg, const struct ps_timer_row *row)
 
 void ac_looks_add(struct ac_look *look)
 {
-	STAILQ_INSERT_TAIL(&look->timers->looks.waiting, look, place);
+	TAILQ_INSERT_TAIL(&look->timers->looks.waiting, look, place);
 	ac_timers_soon(look->timers);
 }
 
@@ -139,7 +139,7 @@ static struct ac_look *looks_first_ready(struct ac_timers *timers)
 	struct ac_host *host = ac_timers_host(timers);
 	uint64_t watermark = ps_store_index_watermark(host->store, timers->shard->index);
 	struct ac_look *look;
-	STAILQ_FOREACH (look, &looks->waiting, place) {
+	TAILQ_FOREACH (look, &looks->waiting, place) {
 		if (look->offset <= watermark) {
 			return look;
 		}
@@ -171,7 +171,7 @@ void ac_looks_run(struct ac_timers *timers)
 		look->begin(look);
 	}
 	if (ac_host_read(ac_timers_host(timers), &look->job) == RT_OK) {
-		STAILQ_REMOVE(&looks->waiting, look, ac_look, place);
+		TAILQ_REMOVE(&looks->waiting, look, place);
 		looks->reading = true;
 	} else {
 		looks->rests_until_ms = ac_timers_now_ms(timers) + REST_MS;
@@ -181,11 +181,11 @@ void ac_looks_run(struct ac_timers *timers)
 void ac_looks_end(struct ac_timers *timers, const char *why)
 {
 	struct ac_looks *looks = &timers->looks;
-	struct ac_look *look = STAILQ_FIRST(&looks->waiting);
-	STAILQ_INIT(&looks->waiting);
+	struct ac_look *look = TAILQ_FIRST(&looks->waiting);
+	TAILQ_INIT(&looks->waiting);
 	looks->pages = looks->pages && why == NULL;
 	for (struct ac_look *next; look != NULL; look = next) {
-		next = STAILQ_NEXT(look, place);
+		next = TAILQ_NEXT(look, place);
 		if (why != NULL) {
 			look_hand_back(look, why);
 		} else if (look->call != NULL && look->call->deadline_ms != 0 &&
@@ -194,7 +194,7 @@ void ac_looks_end(struct ac_timers *timers, const char *why)
 				"the index did not catch up in time; nothing was written");
 			look_fail(look);
 		} else {
-			STAILQ_INSERT_TAIL(&looks->waiting, look, place);
+			TAILQ_INSERT_TAIL(&looks->waiting, look, place);
 		}
 	}
 }
@@ -319,5 +319,5 @@ void ac_looks_page(struct ac_timers *timers, const struct ac_queue *queue, uint6
 	look->read = looks_read_page;
 	look->done = looks_take_page;
 	timers->looks.pages = true;
-	STAILQ_INSERT_TAIL(&timers->looks.waiting, look, place);
+	TAILQ_INSERT_TAIL(&timers->looks.waiting, look, place);
 }

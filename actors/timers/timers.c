@@ -352,7 +352,7 @@ struct ac_timers *ac_timers_open(
 				: share > FIRINGS_MOST ? FIRINGS_MOST
 						       : share};
 	ac_held_init(&timers->held);
-	STAILQ_INIT(&timers->looks.waiting);
+	TAILQ_INIT(&timers->looks.waiting);
 	rt_timer_init(&timers->wake, timers_turn_take);
 	return timers;
 }

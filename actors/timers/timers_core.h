@@ -24,7 +24,7 @@
 struct ac_look {
 	struct ps_job job; /* first */
 	struct ac_timers *timers;
-	STAILQ_ENTRY(ac_look) place;
+	TAILQ_ENTRY(ac_look) place;
 	uint64_t offset; /* the rows it reads are of the log up to here at least */
 	uint64_t now_ms; /* wall */
 	uint32_t term;   /* timers->term when it began */
@@ -49,7 +49,7 @@ struct ac_look {
 	void *result; /* in the arena */
 };
 struct ac_looks {
-	STAILQ_HEAD(, ac_look) waiting;
+	TAILQ_HEAD(, ac_look) waiting;
 	struct ps_barrier barrier;
 	bool reading, barred;    /* a job, and the barrier, are under way */
 	bool pages;              /* a look for a page waits or is under way */
