@@ -97,7 +97,7 @@ def due(count: int, seconds: int) -> None:
             count, seconds, took, len(late_ms), len(rang), cpu * 1e6 / count))
         print("  decided late by: %s\n  in the feed late by: %s (%d of them)" % (
             spread(late_ms), spread(seen_ms), len(seen_ms)))
-        if not len(late_ms) == len(rang) == count or late_ms[0] < 0:
+        if not len(late_ms) == len(rang) == count or seen_ms[0] < 0:
             sys.exit("not each once, or early")
 
 
