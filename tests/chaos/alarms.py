@@ -69,6 +69,7 @@ class Timer(NamedTuple):
     round: int
     due_ms: int  # as its event says
     earliest_ms: int  # by the true clock
+    set_ms: int  # the time of the command that set it
 
 
 class Order(NamedTuple):
@@ -108,12 +109,12 @@ class Verdict:
 
     def on_WasSet(self, event: tc.Event, said: Any) -> None:
         earliest_ms = self.evidence.orders[said["mark"]].earliest_ms
-        self.put(event.id, said["name"], Timer(said["mark"], 0, said["due_ms"], earliest_ms))
+        self.put(event.id, said["name"], Timer(said["mark"], 0, said["due_ms"], earliest_ms, said["time_ms"]))
 
     def on_WasSetMany(self, event: tc.Event, said: Any) -> None:
         for i in range(said["count"]):
             due_ms = self.evidence.orders[said["mark"]].earliest_ms + i * said["spread_ms"] // said["count"]
-            self.put(event.id, f"n{i}", Timer(said["mark"], 0, due_ms, due_ms))
+            self.put(event.id, f"n{i}", Timer(said["mark"], 0, due_ms, due_ms, said["time_ms"]))
 
     def on_Cleared(self, event: tc.Event, said: Any) -> None:
         self.counts["cleared"] += self.set.pop((event.id, said["name"]), None) is not None
@@ -130,10 +131,11 @@ class Verdict:
         if said["time_ms"] < timer.due_ms or true_ms + self.evidence.slack_ms < timer.earliest_ms:
             self.wrong.append(("EARLY", f"{event.id} {event.seq} rings at {true_ms} for {timer}: {event.payload}"))
         self.counts["rang"] += 1
-        self.late_ms.append(said["time_ms"] - timer.due_ms)
+        self.late_ms.append(said["time_ms"] - max(timer.due_ms, timer.set_ms))
         if said["next_ms"]:
             earliest_ms = timer.earliest_ms + self.evidence.orders[timer.mark].every_ms
-            self.put(event.id, said["name"], Timer(timer.mark, timer.round + 1, said["next_ms"], earliest_ms))
+            self.put(event.id, said["name"],
+                     Timer(timer.mark, timer.round + 1, said["next_ms"], earliest_ms, said["time_ms"]))
 
     def on_Asked(self, event: tc.Event, said: Any) -> None:
         self.asked.add(said["sent"])

@@ -89,6 +89,9 @@ class Storm:
 		"""Starts faults for a while, then lets all that runs come to its end."""
 		self.last_progress = self.looked = time.monotonic()
 		end, after = time.monotonic() + seconds, time.monotonic()
+		for name in ("kill_at_due", "clock"):  # in every storm
+			if name in self.kinds:
+				getattr(self, "try_" + name)()
 		while time.monotonic() < end or self.active:
 			self.step()
 			self.progress()
@@ -262,8 +265,9 @@ class Storm:
 		"""Nodes keep the last reading of one that is silent: so in one storm it is always the same."""
 		if not self.alarms or any(a.name == "clock" for a in self.active):
 			return False
+		first = self.wrong_clock is None
 		self.wrong_clock = self.wrong_clock or self.rnd.choice(self.cluster.members())
-		self.add("clock", self.clock(self.wrong_clock))
+		self.add("clock", self.clock(self.wrong_clock, 2 if first else 0))
 		return True
 
 	def try_kill_at_due(self):
@@ -339,8 +343,10 @@ class Storm:
 		yield self.rnd.random() ** 2 * 2
 		yield from self.start(n)
 
-	def clock(self, n):
-		"""An hour forward or back, at times from one to the other."""
+	def clock(self, n, after):
+		"""An hour forward or back, at times from one to the other. after: seconds in which the nodes
+		still hear that the wrong clock of the storm before was put right."""
+		yield after
 		self.alarms.clocks_set = True
 		ahead_s = self.rnd.choice((3600, -3600))
 		for ahead_s in (ahead_s, -ahead_s)[:self.rnd.choice((1, 1, 2))]:
