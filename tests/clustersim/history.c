@@ -128,6 +128,15 @@ static void add_record(
 	account__standing__free_unpacked(standing, NULL);
 }
 
+/* Those have their own checks: timed.h. */
+static bool is_timed(struct rt_bytes pid)
+{
+	struct rt_bytes type, id;
+	ac_pid_split(pid, &type, &id);
+	return rt_bytes_equal(type, rt_bytes_str("alarm")) ||
+	       rt_bytes_equal(type, rt_bytes_str("$timers"));
+}
+
 static void build(struct history *history)
 {
 	struct cs *cs = history->cs;
@@ -141,11 +150,7 @@ static void build(struct history *history)
 			rt_err err =
 				ps_record_decode(rt_bytes_of(stored->bytes, stored->size), &record);
 			RT_ASSERT(err == RT_OK);
-			struct rt_bytes type, id;
-			ac_pid_split(record.pid, &type, &id);
-			bool timed = rt_bytes_equal(type, rt_bytes_str("alarm")) ||
-				     (type.size > 0 && type.data[0] == '$');
-			if (record.kind == PS_KIND_COMMAND && !timed) {
+			if (record.kind == PS_KIND_COMMAND && !is_timed(record.pid)) {
 				add_record(history, shard, at, &record);
 			}
 		}

@@ -57,8 +57,11 @@ void cs_timed_record(struct cs *cs, uint64_t offset, const struct ps_record *rec
 {
 	struct rt_bytes type;
 	struct rt_bytes id;
+	if (record->kind != PS_KIND_COMMAND) {
+		return;
+	}
 	ac_pid_split(record->pid, &type, &id);
-	if (record->kind != PS_KIND_COMMAND || !rt_bytes_equal(type, rt_bytes_str("alarm"))) {
+	if (!rt_bytes_equal(type, rt_bytes_str("alarm"))) {
 		return;
 	}
 	struct rt_bytes events = record->events;
