@@ -83,6 +83,8 @@ static void schedules_check(
 	if (every_ms < CS_HOUR_MS) {
 		return;
 	}
+	/* The entity's leader may be another node, and not know yet that days have passed. */
+	time_ms = time_ms > due_ms ? time_ms : due_ms;
 	/* Only an outage makes it so late. */
 	CS_CHECK(cs, !schedule->skips || time_ms < due_ms / every_ms * every_ms + 2 * MISSED_MS,
 		"'%s' is to skip what it missed, and RINGS LATE", schedule->rule);
