@@ -32,8 +32,8 @@ def kill_run(fault, rounds):
 
 
 def cluster_run(fault, seconds=4, *more):
-	return fake_run("fake_cluster.py", fault, "cluster.py", "--short", "--no-library", "--no-views", "--nodes", "3",
-	                "--seconds", str(seconds), "--epoch", str(seconds - 1), "--rate", "800",
+	return fake_run("fake_cluster.py", fault, "cluster.py", "--short", "--no-library", "--no-views", "--no-alarms",
+	                "--nodes", "3", "--seconds", str(seconds), "--epoch", str(seconds - 1), "--rate", "800",
 	                "--patience", "6", *more)  # more than the longest pause of a node, 5 s
 
 
