@@ -6,6 +6,7 @@ CHAOS_PY   := PYTHONDONTWRITEBYTECODE=1 python3 tests/chaos
 .PHONY: chaos $(CHAOS_RUNS:%=chaos-%)
 chaos:
 	$(Q)$(MAKE) --no-print-directory V=release tools typescript
+	$(Q)EFFECTS_LONG=1 python3 tests/integration/effects.py
 	$(Q)$(CHAOS_PY)/all.py
 $(CHAOS_RUNS:%=chaos-%): chaos-%:
 	$(Q)$(MAKE) --no-print-directory V=release tools typescript

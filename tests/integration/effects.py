@@ -2,7 +2,7 @@
 """Effects from real nodes to receivers on loopback: what docs/effects.md says of those who send them.
 
     python3 tests/integration/effects.py        TROUPED and TROUPE name the programs, else build/release
-    EFFECTS_LONG=1 ...                          also what has to wait for a lease to end
+    EFFECTS_LONG=1 ...                          also what has to wait for a lease to end: `make chaos`
 """
 import base64
 import contextlib
