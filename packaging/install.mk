@@ -93,6 +93,7 @@ install: deps-build
 	  persistence/record.proto "$(DESTDIR)$(DATA_DIR)"
 	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' proto/queue/queue.proto > \
 	  "$(DESTDIR)$(DATA_DIR)/queue.proto"
+	$(Q)sed 's|"proto/work.proto"|"work.proto"|' proto/timers.proto > "$(DESTDIR)$(DATA_DIR)/timers.proto"
 	$(Q)$(foreach file,$(DATA_FILES),$(INSTALL) -D -m 644 packaging/$(file) "$(DESTDIR)$(DATA_DIR)/$(file)" &&) true
 	$(Q)$(foreach page,$(MAN_PAGES),$(INSTALL) -D -m 644 $(page) "$(DESTDIR)$(call man_path,$(page))" &&) true
 	$(Q)$(foreach page,$(DOC_PAGES),$(DOC_LINKS) $(page) > "$(DESTDIR)$(DOC_DIR)/$(notdir $(page))" &&) true

@@ -206,7 +206,8 @@ class InWorkers(Clocked):
             fired += len(self.next_asks())
         self.post("1", n=2)
         self.assertEqual(self.next_asks(), [{"n": 2}])
-        self.assertEqual((len(self.events("1", "Added", "counter")), self.listed()), (1001, []))
+        until(self, lambda: not self.listed())
+        self.assertEqual(len(self.events("1", "Added", "counter")), 1001)
 
 
 class Schedules(Clocked):

@@ -68,7 +68,7 @@ static rt_err open_as_a_node(struct world *world, struct rt_errinfo *info)
 static void then_it_is_renewed(struct world *world)
 {
 	assert_err(open_as_a_node(world, NULL), RT_OK);
-	assert_int_equal(version(world), 3);
+	assert_int_equal(version(world), 4);
 	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 		assert_int_equal(world_readable(world, shard), RECORDS);
 		assert_int_equal(world_rows(world, PS_LOG, shard), INDEXED);

@@ -311,14 +311,15 @@ static void refuses_what_no_encoder_writes(void **state)
 	refuses("\x10\x01\x22\x01x\x2b\x2c", 7);              /* group */
 	refuses("\x10\x02\x42\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", 13);
 	refuses("\x10\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f", 11);
-	refuses("\x10\x02\x00\x00", 4); /* field number 0 */
-	refuses("\x10\x02\x58\x01", 4); /* content that is no 32 bits */
+	refuses("\x10\x01\x22\x01x\x28\x01\x72\x02\x0a\x00", 11); /* timer without a name */
+	refuses("\x10\x02\x00\x00", 4);                           /* field number 0 */
+	refuses("\x10\x02\x58\x01", 4);                           /* content that is no 32 bits */
 }
 
 static void skips_fields_of_a_newer_build(void **state)
 {
 	(void)state;
-	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x70\x05\x7a\x02yz";
+	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x78\x05\x82\x01\x02yz";
 	struct ps_record got;
 	assert_err(ps_record_decode(rt_bytes_of(bytes, sizeof(bytes) - 1), &got), RT_OK);
 	assert_int_equal(got.first_seq, 1);
