@@ -296,8 +296,12 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 		.names = views->options.names,
 		.moved = on_moved,
 		.arg = views};
-	RT_TRY(ac_projections_open(&options, &views->projections, info));
-	atomic_store(&views->serving, views->projections);
+	struct ac_projections *projections = NULL;
+	RT_TRY(ac_projections_open(&options, &projections, info));
+	pthread_mutex_lock(&views->lock); /* A status may be asked for already. */
+	views->projections = projections;
+	pthread_mutex_unlock(&views->lock);
+	atomic_store(&views->serving, projections);
 	td_desk_look_again(views->questions);
 	td_desk_look_again(views->orders);
 	views->learns = pthread_create(&views->learner, NULL, views_learn, views) == 0;
