@@ -3,7 +3,7 @@
 
     python3 bench/timers.py [--due 1000000] [--seconds 60] [--waiting 10000000]        0 leaves a part out
 
-Each timer has an entity of its own, which is asleep: the node is started anew before the first is due.
+Each timer that is due has an entity of its own, which is asleep: the node is started anew before the first is due.
 """
 import argparse
 import glob
@@ -20,7 +20,8 @@ from node import Node, program, troupe  # noqa: E402
 from troupe_client import TroupeClient  # noqa: E402
 
 SETS_A_SECOND = 25000  # at least, so that all are set in time
-IDLE_SECONDS = 10
+IDLE_SECONDS = 5
+EACH = 20  # timers of an entity, of those that wait
 
 
 def start() -> Node:
@@ -32,7 +33,7 @@ def to_each(node: Node, entities: int, command: str) -> float:
     began = time.monotonic()
     subprocess.run([troupe(), "bench", "--url", node.url, "--type", "alarm", "--entities", str(entities), "--callers",
                     "2048", "--setup", command, "--query", "Count", "--seconds", "10ms"],
-                   check=True, stdout=subprocess.DEVNULL)
+                   check=True, capture_output=True)
     return time.monotonic() - began
 
 
@@ -109,11 +110,11 @@ def await_rest(node: Node) -> None:
 
 
 def waiting(count: int) -> None:
-    """Beside a store with as many entities and commands, which have set no timer."""
-    for name, command in ("without timers", 'Clear {"name": "t"}'), (
-            "with timers", 'Set {"name": "t", "after_ms": {{86400000..2592000000}}}'):
+    """Beside a store with the same commands, in which a hundredth of the entities set theirs again and again."""
+    command = 'SetMany {"count": %d, "after_ms": {{86400000..2592000000}}, "spread_ms": 86400000}' % EACH
+    for times in 100, 1:
         with start() as node:
-            took = to_each(node, count, command)
+            took = sum(to_each(node, count // EACH // times, command) for _ in range(times))
             await_rest(node)
             node.terminate(300)
             node.start()
@@ -122,8 +123,8 @@ def waiting(count: int) -> None:
             woken = status_sum(threads, "voluntary_ctxt_switches")
             time.sleep(IDLE_SECONDS)
             woken = status_sum(threads, "voluntary_ctxt_switches") - woken
-            print("%d entities %s (%.0f s): start %.2f s, %.1f MB resident, %.1f wake-ups a second" % (
-                count, name, took, node.started_in, status_sum(["/proc/%d/status" % node.pid], "VmRSS") / 1000,
+            print("%d timers wait (%.0f s): start %.2f s, %.1f MB resident, %.1f wake-ups a second" % (
+                count // times, took, node.started_in, status_sum(["/proc/%d/status" % node.pid], "VmRSS") / 1000,
                 woken / IDLE_SECONDS), flush=True)
 
 

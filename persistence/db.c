@@ -15,6 +15,7 @@
 #define LOCK_WAIT_MS 50u
 #define FILES_SHARE  16u /* of the descriptors that the process may have, for table files */
 #define CACHE_BITS   1   /* two parts, each with a lock */
+#define TIMERS_CACHE (2u << 20)
 #define FILES_MAX    65536u
 
 static const char *const family_names[PS_FAMILIES] = {
@@ -175,6 +176,28 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 	return RT_E_CLOSED;
 }
 
+/* A block that is larger than its part of the cache is read again for each use. RocksDB would make
+ * parts of a megabyte, which the filter of a million entities exceeds. */
+static rocksdb_cache_t *make_cache(size_t bytes)
+{
+	rocksdb_lru_cache_options_t *options = rocksdb_lru_cache_options_create();
+	rocksdb_lru_cache_options_set_capacity(options, bytes);
+	rocksdb_lru_cache_options_set_num_shard_bits(options, CACHE_BITS);
+	rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(options);
+	rocksdb_lru_cache_options_destroy(options);
+	return cache;
+}
+
+/* RocksDB reads all filters and indexes of a file into the cache when it opens that. In a small one
+ * of their own, timers that are not due take no memory from anybody, however many they are. */
+static void cache_timers_apart(rocksdb_block_based_table_options_t *table)
+{
+	rocksdb_cache_t *cache = make_cache(TIMERS_CACHE);
+	rocksdb_block_based_options_set_block_cache(table, cache);
+	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 0);
+	rocksdb_cache_destroy(cache); /* The options share it. */
+}
+
 static rocksdb_block_based_table_options_t *table_options(
 	struct ps_store *store, enum ps_family family)
 {
@@ -198,6 +221,9 @@ static rocksdb_block_based_table_options_t *table_options(
 		rocksdb_block_based_options_set_index_type(
 			table, rocksdb_block_based_table_index_type_two_level_index_search);
 		rocksdb_block_based_options_set_partition_filters(table, 1);
+	}
+	if (family == PS_TIMERS) {
+		cache_timers_apart(table);
 	}
 	return table;
 }
@@ -274,22 +300,10 @@ static rt_err make_options(
 	return RT_OK;
 }
 
-/* A block that is larger than its part of the cache is read again for each use. RocksDB would make
- * parts of a megabyte, which the filter of a million entities exceeds. */
-static rocksdb_cache_t *make_cache(void)
-{
-	rocksdb_lru_cache_options_t *options = rocksdb_lru_cache_options_create();
-	rocksdb_lru_cache_options_set_capacity(options, rt_budget(RT_BUDGET_BLOCKS));
-	rocksdb_lru_cache_options_set_num_shard_bits(options, CACHE_BITS);
-	rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(options);
-	rocksdb_lru_cache_options_destroy(options);
-	return cache;
-}
-
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
 	ps_background_compactions(); /* not flushes: they are small, and others wait for them */
-	store->rocks.cache = make_cache();
+	store->rocks.cache = make_cache(rt_budget(RT_BUDGET_BLOCKS));
 	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
 	store->rocks.no_wal = rocksdb_writeoptions_create();
