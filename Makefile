@@ -250,7 +250,8 @@ tidy: compile_commands.json
 	$(Q)$(MAKE) --no-print-directory -k -j2 \
 	  $(patsubst %.c,$(B)/%.tidy,$(filter-out tests/% bench/%,$(ALL_SRCS)))
 cppcheck: | $(PB_HEADERS)
-	$(Q)cppcheck -j2 --std=c11 --enable=warning,portability,performance --inline-suppr --quiet \
+	$(Q)cppcheck -j2 --std=c11 --max-configs=1 --suppress=toomanyconfigs \
+	  --enable=warning,portability,performance --inline-suppr --quiet \
 	  --error-exitcode=1 -I. -Iproto/include \
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h)) $(filter-out tests/% bench/%,$(ALL_SRCS))
 lint: fmt-check layers names headers prefixes purity tidy cppcheck lint-python

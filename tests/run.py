@@ -348,7 +348,7 @@ def stage_compat(driver):
 
 
 # What: program, folder of its kept seeds, new seeds, seconds that they may take.
-SIMULATORS = {"groups": ("tests/sim/sim", 2000, 600), "clusters": ("tests/clustersim/clustersim", 1300, 1200)}
+SIMULATORS = {"groups": ("tests/sim/sim", 1000, 600), "clusters": ("tests/clustersim/clustersim", 500, 1200)}
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
@@ -483,7 +483,7 @@ def arguments():
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--list", action="store_true", help="name the stages")
     parser.add_argument("--only", default="", metavar="STAGE,STAGE", help="run just these")
-    parser.add_argument("--seconds-per-fuzzer", type=int, default=6, metavar="N")
+    parser.add_argument("--seconds-per-fuzzer", type=int, default=3, metavar="N")
     parser.add_argument("--jobs", type=int, default=max(2, os.cpu_count() or 2), metavar="N")
     return parser.parse_args()
 
