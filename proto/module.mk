@@ -38,4 +38,4 @@ proto_SRCS := \
 	proto/trace.c \
 	proto/utf8.c \
 	proto/wire.c
-proto_PROTOS := proto/queue/queue.proto proto/timers.proto proto/troupe.proto proto/work.proto
+proto_PROTOS := proto/consumers.proto proto/queue/queue.proto proto/timers.proto proto/troupe.proto proto/work.proto
