@@ -1,0 +1,216 @@
+"""A worker's session with "$consumers" (proto/consumers.proto), for process managers and projections."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+from collections.abc import Callable, Coroutine
+from datetime import datetime, timedelta
+from typing import Any, Literal, NamedTuple, Union
+
+from . import _wire as wire
+from ._aggregate import EPOCH
+from ._client import AsyncClient, _call, _checked
+from ._errors import BadRequest, Error, Forbidden, NotFound, Unauthenticated
+from ._feed import read_page
+from ._link import cancel, pause
+from ._results import Stored
+
+log = logging.getLogger("troupe")
+Start = Union[Literal["beginning", "now"], datetime]
+DONE, FAILED, RETRYING, STALE = range(4)
+DRAIN_SECONDS = 5.0
+_POLL_MS = 1000
+_RESULTS_MAX = 128  # in one Report, which stays below the limit of a payload
+
+
+class Delivery(NamedTuple):
+    ticket: int
+    events: list[Stored[bytes]]
+    shards: list[int]
+    from_: str
+    to: str
+    park: list[tuple[int, str, int]]  # index of the event, error, attempts
+
+
+class Order(NamedTuple):
+    ticket: int
+    verb: str
+    arguments: str
+
+
+def start_fields(start: Start) -> bytes:
+    """The fields of Join that say where a new consumer begins."""
+    if isinstance(start, datetime) and start.utcoffset() is not None:
+        return wire.number(10, max(1, (start - EPOCH) // timedelta(milliseconds=1)))
+    if start not in ("beginning", "now"):
+        raise ValueError(f'start: expected "beginning", "now" or a datetime with its zone, found {start!r:.80}')
+    return wire.number(9, start == "now")
+
+
+def _delivery(packed: bytes) -> Delivery:
+    ticket, events, shards, from_, to, park = wire.parse(packed, [0, b"", wire.MANY, b"", b"", wire.MANY])
+    parks = [(event, error.decode(errors="replace"), attempts)
+             for event, error, attempts in (wire.parse(one, [0, b"", 0]) for one in park)]
+    return Delivery(ticket, read_page(events).events, list(shards), from_.decode(), to.decode(), parks)
+
+
+class Consumer:
+    """Joins, polls and reports until it is cancelled. A subclass says what it is, and does the work."""
+
+    def __init__(self, name: str, client: AsyncClient, worker: str = "", lease: float = 3) -> None:
+        self.name, self.client = name, client
+        self.session = 0
+        self._identity = (wire.text(7, worker) + wire.number(8, round(lease * 1000))
+                          + wire.text(11, os.environ.get("TROUPE_RELEASE", "")) + wire.number(22, 1))
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._results: list[bytes] = []
+        self._reporting: asyncio.Task[None] | None = None
+        self._rejoining = self._draining = False
+
+    async def describe(self) -> bytes:
+        """Fields of Join, but for worker, lease_ms, label, replaces and json. Called before each Join."""
+        raise NotImplementedError
+
+    async def deliver(self, delivery: Delivery) -> None:
+        """Runs as a task, which is cancelled when the session ends. It calls `report`; an exception is FAILED."""
+        raise NotImplementedError
+
+    async def order(self, order: Order) -> None:
+        """Like `deliver`."""
+        raise NotImplementedError
+
+    async def polled(self, caught_up: bool, gone: str) -> None:
+        """Called with those fields of each Work, so about once a second. The lease is not renewed meanwhile."""
+
+    def rejoin(self) -> None:
+        """Ends the session after the current Poll, and joins with a new `describe`."""
+        self._rejoining = True
+
+    def report(self, ticket: int, status: int = DONE, error: str = "", more: bytes = b"") -> None:
+        """Queues a Result; `more` are its fields from 4 on."""
+        text = error.encode(errors="replace")[:1000].decode(errors="ignore").replace("\0", " ")
+        self._results.append(wire.blob(2, wire.number(1, ticket) + wire.number(2, status) + wire.text(3, text) + more))
+        if self._reporting is None or self._reporting.done():
+            self._reporting = asyncio.create_task(self._send_results())
+
+    async def call(self, name: str, payload: bytes, timeout: float = 10, wait: float = 0) -> bytes:
+        """A query to the consumer; with `wait` it may be held at the node."""
+        body = _call("$consumers", self.name, name, payload)
+        return _checked(await self.client._calls.call(wire.QUERY, body, timeout, wait=wait, json=False)).payload
+
+    async def run(self) -> None:
+        """Raises if the node rejects the consumer or the token. When cancelled, it finishes what is in flight."""
+        serving = asyncio.create_task(self._serve())
+        try:
+            await asyncio.shield(serving)
+        except asyncio.CancelledError:
+            self._draining = True
+            if self._tasks:  # Polls go on, to keep the lease.
+                await asyncio.wait(self._tasks, timeout=DRAIN_SECONDS)
+            raise
+        finally:
+            await cancel(serving)
+            await self._leave()
+
+    async def _serve(self) -> None:
+        failures, said = 0, ""
+        while not self._draining:
+            try:
+                await self._join()
+                failures, said = 0, ""
+                await self._poll()
+            except (BadRequest, Unauthenticated, Forbidden):
+                raise
+            except Error as error:
+                if str(error) != said:
+                    log.warning("%s: %s; trying again", self.name, said := str(error))
+                failures += 1
+                await asyncio.sleep(pause(failures, 1))
+
+    async def _join(self) -> None:
+        self._rejoining = False
+        join = await self.describe() + self._identity + wire.number(12, self.session)
+        try:
+            self.session = wire.parse(await self.call("Join", join), [0])[0]
+        except (NotFound, BadRequest) as error:
+            if "aggregate type" not in str(error) and "field type" not in str(error):
+                raise
+            self.client._calls.leave(self.client._calls._current)
+            raise Error("the node is too old for the process managers and projections of this package; "
+                        "upgrade the nodes first") from None
+
+    async def _poll(self) -> None:
+        received, failures = 0, 0
+        while not self._rejoining:
+            poll = wire.number(1, self.session) + wire.number(2, received) + wire.number(3, _POLL_MS)
+            try:
+                work = await self.call("Poll", poll, 2, _POLL_MS / 1000)
+            except NotFound:
+                log.warning("%s: the session has ended; joining again", self.name)
+                break
+            except (BadRequest, Unauthenticated, Forbidden):
+                raise
+            except Error as error:
+                if failures == 1:
+                    log.warning("%s: %s; trying again", self.name, error)
+                failures += 1
+                await asyncio.sleep(pause(failures))
+                continue
+            number, deliveries, orders, caught_up, gone = wire.parse(work, [0, wire.MANY, wire.MANY, 0, b""])
+            if number > received and not self._draining:
+                for delivery in map(_delivery, deliveries):
+                    self._start(delivery.ticket, self.deliver(delivery))
+                for ticket, verb, arguments in (wire.parse(one, [0, b"", b""]) for one in orders):
+                    self._start(ticket, self.order(Order(ticket, verb.decode(), arguments.decode())))
+            received, failures = max(received, number), 0
+            await self.polled(bool(caught_up), gone.decode(errors="replace"))
+        await self._stop_tasks()
+        if self._rejoining:
+            await self._flush()
+        await cancel(*filter(None, [self._reporting]))
+        self._results.clear()
+
+    def _start(self, ticket: int, work: Coroutine[Any, Any, None]) -> None:
+        def ended(task: asyncio.Task[None]) -> None:
+            if task in self._tasks:  # Otherwise its session has ended.
+                self._tasks.remove(task)
+                if task.cancelled() or task.exception():
+                    self.report(ticket, FAILED, "it was cancelled" if task.cancelled() else repr(task.exception()))
+
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(ended)
+
+    async def _stop_tasks(self) -> None:
+        tasks, self._tasks = self._tasks, set()
+        await cancel(*tasks)
+
+    async def _send_results(self) -> None:
+        failures = 0
+        while self._results:
+            batch = self._results[:_RESULTS_MAX]
+            try:
+                await self.call("Report", wire.number(1, self.session) + b"".join(batch))
+            except NotFound:
+                pass  # The Poll finds that out too.
+            except Error as error:
+                if failures == 3:
+                    log.warning("%s cannot report its results: %s; trying again", self.name, error)
+                failures += 1
+                await asyncio.sleep(pause(failures))
+                continue
+            del self._results[:len(batch)]
+
+    async def _flush(self) -> None:
+        if self._reporting:
+            await asyncio.wait([self._reporting], timeout=1)
+
+    async def _leave(self) -> None:
+        await self._stop_tasks()
+        await self._flush()
+        await cancel(*filter(None, [self._reporting]))
+        if self.session:
+            with contextlib.suppress(Error):
+                await self.call("Report", wire.number(1, self.session) + wire.number(3, 1), 1)

@@ -1,0 +1,287 @@
+// A worker's session with "$consumers" (proto/consumers.proto), for process managers and projections.
+import { setMaxListeners } from "node:events";
+import type { Client } from "./client.js";
+import { BadRequest, NotFound, TroupeError } from "./errors.js";
+import { type RawEvent, readPage } from "./events.js";
+import { type Logger, textOf } from "./log.js";
+import { Reader, Writer } from "./protobuf.js";
+import { backoffMs, pause } from "./wait.js";
+import { Kind, isDenial } from "./wire.js";
+
+/** Where a new process manager or projection begins. */
+export type Start = "beginning" | "now" | Date;
+
+/** @internal */
+export const Status = { done: 0, failed: 1, retrying: 2, stale: 3 };
+
+/** @internal */
+export interface Delivery {
+  ticket: number;
+  events: RawEvent[];
+  shards: number[];
+  from: string;
+  to: string;
+  park: { event: number; error: string; attempts: number }[];
+}
+
+/** @internal */
+export interface Order {
+  ticket: number;
+  verb: string;
+  arguments: string;
+}
+
+/** @internal */
+export interface Result {
+  ticket: number;
+  status?: number;
+  error?: string;
+  event?: number;
+  position?: string;
+  reply?: string;
+  parked?: number;
+}
+
+/** @internal What all consumers of a worker share. */
+export interface Member {
+  log: Logger;
+  /** The worker's name. */
+  worker: string;
+  leaseMs: number;
+}
+
+const POLL_MS = 1000;
+const DRAIN_MS = 5000;
+/** In one Report, which stays below the limit of a payload. */
+const RESULTS_MAX = 128;
+
+/** @internal Adds the fields of Join that say where a new consumer begins. */
+export function writeStart(join: Writer, start: Start = "beginning"): Writer {
+  if (start instanceof Date && !Number.isNaN(start.getTime())) return join.number(10, Math.max(1, start.getTime()));
+  if (start === "beginning" || start === "now") return join.number(9, start === "now");
+  throw new TypeError(`start: expected "beginning", "now" or a Date, found ${textOf(start)}`);
+}
+
+function readDelivery(from: Reader): Delivery {
+  const delivery: Delivery = { ticket: 0, events: [], shards: [], from: "", to: "", park: [] };
+  while (from.next()) {
+    if (from.field === 1) delivery.ticket = from.number;
+    else if (from.field === 2) delivery.events = readPage(from.bytes()).events;
+    else if (from.field === 3) delivery.shards.push(from.number);
+    else if (from.field === 4) delivery.from = from.text();
+    else if (from.field === 5) delivery.to = from.text();
+    else if (from.field === 6) {
+      const park = { event: 0, error: "", attempts: 0 };
+      for (const inner = from.message(); inner.next();) {
+        if (inner.field === 1) park.event = inner.number;
+        else if (inner.field === 2) park.error = inner.text();
+        else if (inner.field === 3) park.attempts = inner.number;
+      }
+      delivery.park.push(park);
+    }
+  }
+  return delivery;
+}
+
+function readOrder(from: Reader): Order {
+  const order = { ticket: 0, verb: "", arguments: "" };
+  while (from.next()) {
+    if (from.field === 1) order.ticket = from.number;
+    else if (from.field === 2) order.verb = from.text();
+    else if (from.field === 3) order.arguments = from.text();
+  }
+  return order;
+}
+
+function readWork(from: Reader) {
+  const work = { number: 0, deliveries: [] as Delivery[], orders: [] as Order[], caughtUp: false, gone: "" };
+  while (from.next()) {
+    if (from.field === 1) work.number = from.number;
+    else if (from.field === 2) work.deliveries.push(readDelivery(from.message()));
+    else if (from.field === 3) work.orders.push(readOrder(from.message()));
+    else if (from.field === 4) work.caughtUp = from.number !== 0;
+    else if (from.field === 5) work.gone = from.text();
+  }
+  return work;
+}
+
+/** Resolves with the promise, or after `ms`. */
+async function within(ms: number, promise: Promise<unknown> | undefined): Promise<void> {
+  const over = new AbortController();
+  await Promise.race([promise, pause(ms, over.signal)]);
+  over.abort();
+}
+
+/** @internal One session, from Join until the node or the worker ends it. */
+export class Session {
+  readonly #ending = new AbortController();
+  /** Aborted when the session has ended: nothing more may be done for its deliveries. */
+  readonly signal = this.#ending.signal;
+  readonly #tasks = new Set<Promise<void>>();
+  readonly #results: Result[] = [];
+  #reporting: Promise<void> | undefined;
+
+  constructor(
+    private readonly consumer: Consumer,
+    readonly id: number,
+  ) {
+    setMaxListeners(0, this.signal);
+  }
+
+  /** Queues a result. */
+  report(result: Result): void {
+    if (this.signal.aborted) return;
+    this.#results.push(result);
+    this.#reporting ??= this.#sendResults();
+  }
+
+  start(ticket: number, work: Promise<void>): void {
+    const task: Promise<void> = work
+      .catch((error: unknown) => this.report({ ticket, status: Status.failed, error: textOf(error) }))
+      .finally(() => this.#tasks.delete(task));
+    this.#tasks.add(task);
+  }
+
+  /** Waits up to `ms` for the work in flight, and briefly for its results to be sent. */
+  async drain(ms: number): Promise<void> {
+    await within(ms, Promise.all(this.#tasks));
+    await within(1000, this.#reporting);
+  }
+
+  end(): void {
+    this.#ending.abort(new Error("the session has ended"));
+  }
+
+  async #sendResults(): Promise<void> {
+    await new Promise(setImmediate);
+    for (let failures = 0; this.#results.length > 0 && !this.signal.aborted;) {
+      const batch = this.#results.slice(0, RESULTS_MAX);
+      const report = new Writer().number(1, this.id);
+      for (const { ticket, status, error = "", event, position, reply, parked } of batch) {
+        const start = report.begin(2);
+        // Through a buffer, which replaces half a character.
+        const text = error && Buffer.from(error.replaceAll("\0", " ")).toString(undefined, 0, 996);
+        report.number(1, ticket).number(2, status).bytes(3, text).number(4, event);
+        report.bytes(5, position).bytes(6, reply).number(7, parked).end(start);
+      }
+      try {
+        await this.consumer.call("Report", report, this.signal);
+        this.#results.splice(0, batch.length);
+      } catch (error) {
+        if (++failures === 4) this.consumer.warn(`cannot report its results: ${textOf(error)}; trying again`);
+        await pause(backoffMs(failures), this.signal);
+      }
+    }
+    this.#reporting = undefined;
+  }
+}
+
+/** @internal Joins, polls and reports. A subclass says what it is, and does the work. */
+export abstract class Consumer {
+  #session: Session | undefined;
+  #isRejoining = false;
+
+  constructor(
+    readonly name: string,
+    protected readonly client: Client,
+    protected readonly member: Member,
+  ) {}
+
+  /** Fields of Join, but for worker, lease_ms, label, replaces and json. Called before each Join. */
+  protected abstract describe(): Writer | Promise<Writer>;
+
+  /** Calls `session.report`; a rejection is reported as failed. */
+  protected abstract deliver(delivery: Delivery, session: Session): Promise<void>;
+
+  /** Like `deliver`. */
+  protected order?(order: Order, session: Session): Promise<void>;
+
+  /** Called with those fields of each Work, so about once a second. The lease is not renewed meanwhile. */
+  protected polled?(caughtUp: boolean, gone: string): void | Promise<void>;
+
+  /** Ends the session after the current Poll, and joins with a new `describe`. */
+  rejoin(): void {
+    this.#isRejoining = true;
+  }
+
+  warn(message: string): void {
+    this.member.log.warn(`${this.name}: ${message}`);
+  }
+
+  /** A query to the consumer; with `waitMs` it may be held at the node. */
+  async call(name: string, payload: Writer, signal?: AbortSignal, timeoutMs = 10_000, waitMs = 0): Promise<Buffer> {
+    const call = { kind: Kind.query, type: "$consumers", id: this.name, name, payload: payload.done(), binary: true };
+    return (await this.client.call(call, { timeoutMs: timeoutMs + waitMs, signal }, waitMs)).payload;
+  }
+
+  /** Rejects if the node refuses the consumer or the token. At the signal it finishes what is in flight. */
+  async run(signal: AbortSignal): Promise<void> {
+    let said = "";
+    for (let failures = 0; !signal.aborted;) {
+      try {
+        const session = await this.#join(signal);
+        [failures, said] = [0, ""];
+        await this.#serve(session, signal);
+      } catch (error) {
+        if (signal.aborted) break;
+        if (!(error instanceof TroupeError) || isDenial(error)) throw error;
+        const isOld = /aggregate type|field type/.test(error.message);
+        if (error instanceof BadRequest && !isOld) throw error;
+        const text = isOld
+          ? "the node is too old for the process managers and projections of this package; upgrade the nodes first"
+          : error.message;
+        if (text !== said) this.warn(`${(said = text)}; trying again`);
+        await pause(backoffMs(++failures, 1000), signal);
+      }
+    }
+    if (this.#session)
+      await this.call("Report", new Writer().number(1, this.#session.id).number(3, true), undefined, 1000).catch(
+        () => undefined,
+      );
+  }
+
+  async #join(signal: AbortSignal): Promise<Session> {
+    this.#isRejoining = false;
+    const join = (await this.describe()).bytes(7, this.member.worker).number(8, this.member.leaseMs);
+    join.bytes(11, process.env.TROUPE_RELEASE).number(12, this.#session?.id).number(22, true);
+    const joined = new Reader(await this.call("Join", join, signal));
+    while (joined.next() && joined.field !== 1);
+    return (this.#session = new Session(this, joined.number));
+  }
+
+  async #serve(session: Session, signal: AbortSignal): Promise<void> {
+    // Polls go on while the session drains, to keep the lease.
+    const drain = (): void => void session.drain(DRAIN_MS).then(() => session.end());
+    if (signal.aborted) return;
+    signal.addEventListener("abort", drain);
+    try {
+      await this.#poll(session, signal);
+      if (this.#isRejoining) await session.drain(0);
+    } finally {
+      signal.removeEventListener("abort", drain);
+      session.end();
+    }
+  }
+
+  async #poll(session: Session, signal: AbortSignal): Promise<void> {
+    for (let received = 0, failures = 0; !this.#isRejoining && !session.signal.aborted;) {
+      const poll = new Writer().number(1, session.id).number(2, received).number(3, POLL_MS);
+      let work;
+      try {
+        work = readWork(new Reader(await this.call("Poll", poll, session.signal, 2000, POLL_MS)));
+      } catch (error) {
+        if (error instanceof NotFound) return this.warn("the session has ended; joining again");
+        if (!(error instanceof TroupeError) || error instanceof BadRequest || isDenial(error)) throw error;
+        if (++failures === 2) this.warn(`${error.message}; trying again`);
+        await pause(backoffMs(failures), session.signal);
+        continue;
+      }
+      if (work.number > received && !signal.aborted) {
+        for (const delivery of work.deliveries) session.start(delivery.ticket, this.deliver(delivery, session));
+        for (const order of work.orders) if (this.order) session.start(order.ticket, this.order(order, session));
+      }
+      [received, failures] = [Math.max(received, work.number), 0];
+      await this.polled?.(work.caughtUp, work.gone);
+    }
+  }
+}
