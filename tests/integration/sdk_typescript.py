@@ -51,6 +51,9 @@ class TypeScript(cluster.ClusterTest):
     def test_codecs(self) -> None:
         run_file(f"{BUILT}/test/codecs.test.js")
 
+    def test_digests(self) -> None:
+        run_file(f"{BUILT}/test/digest.test.js")
+
     def test_kit(self) -> None:
         run_file(f"{BUILT}/test/kit.test.js")
 

@@ -45,6 +45,8 @@ interface ErrorConstructor {
 }
 declare const performance: { now(): number };
 declare const process: {
+  argv: string[];
+  execPath: string;
   env: Record<string, string | undefined>;
   pid: number;
   stderr: { write(text: string): boolean };
@@ -66,17 +68,25 @@ declare module "node:assert/strict" {
   export default assert;
 }
 declare module "node:child_process" {
-  export function execFileSync(program: string, words: string[]): Buffer;
+  export function execFileSync(program: string, words: string[], options?: object): Buffer;
 }
 declare module "node:crypto" {
   export class X509Certificate {
     constructor(der: Buffer);
     toString(): string;
   }
-  export function createHash(kind: "sha256"): { update(data: Buffer): { digest(encoding: "hex"): string } };
+  interface Hash {
+    update(data: Uint8Array | string): Hash;
+    digest(encoding: "hex"): string;
+  }
+  export function createHash(kind: "sha256"): Hash;
   export function randomBytes(size: number): Buffer;
 }
 declare module "node:fs" {
+  export function existsSync(path: string): boolean;
+  export function mkdirSync(path: string, options: { recursive: true }): unknown;
+  export function readdirSync(path: string): string[];
+  export function statSync(path: string, options: { throwIfNoEntry: boolean }): { isDirectory(): boolean } | undefined;
   export function readFileSync(path: string): Buffer;
   export function writeFileSync(path: string, data: Uint8Array | string): void;
 }
@@ -94,6 +104,9 @@ declare module "node:http" {
   }
   type Response = { writeHead(status: number): { end(body: string): unknown } };
   export function createServer(answer: (request: Request, response: Response) => void): Server;
+}
+declare module "node:module" {
+  export function createRequire(path: string): (name: string) => unknown;
 }
 declare module "node:net" {
   export interface Socket {
@@ -118,6 +131,11 @@ declare module "node:net" {
 declare module "node:os" {
   export function hostname(): string;
 }
+declare module "node:path" {
+  export function dirname(path: string): string;
+  export function join(...parts: string[]): string;
+  export function resolve(path: string): string;
+}
 declare module "node:test" {
   export function test(name: string, run: () => unknown): Promise<void>;
 }
@@ -140,6 +158,9 @@ declare module "node:tls" {
   }
   export function connect(options: { host: string; port: number; rejectUnauthorized: boolean }): TLSSocket;
   export function createSecureContext(options: { ca?: string[]; minVersion: "TLSv1.2" }): SecureContext;
+}
+declare module "node:vm" {
+  export function runInThisContext(code: string): unknown;
 }
 declare module "node:util" {
   export function inspect(value: unknown, options?: { depth: number }): string;

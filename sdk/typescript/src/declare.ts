@@ -1,58 +1,114 @@
 // What a worker tells the nodes of an aggregate: a Type of work.proto, as JSON.
+import { Code } from "./digest.js";
 import { hash32 } from "./hash.js";
-import type { Rules, Signature } from "./rules.js";
-import type { Form } from "./schema.js";
+import type { EventType, Rules, Signature } from "./rules.js";
+import { type Form, UNION_TAG } from "./schema.js";
 
-export function declare(rules: Rules): object {
-  const messages: object[] = [];
-  const enums: object[] = [];
-  const names = new Set(["string", "int64", "double", "bool", "any"]);
+const FORMATS: Record<string, string | undefined> = { date: "date-time", bigint: "bigint" };
 
-  function unique(wish: string): string {
-    const stem = wish.replace(/\W/g, "_").slice(0, 58);
-    let name = stem;
-    for (let n = 2; names.has(name); n++) name = `${stem}${n}`;
-    names.add(name);
-    return name;
-  }
+/** The messages and enums of one type. Without `detailed` they have only what nodes without releases take. */
+class Shapes {
+  readonly messages: object[] = [];
+  readonly enums: object[] = [];
+  readonly #names = new Set(["string", "int64", "double", "bool", "any"]);
 
-  function typeOf(form: Form, wish: string): string {
+  constructor(private readonly detailed: boolean) {}
+
+  /** `constant` is the field that tells this variant of a union from the others, and its value. */
+  typeOf(form: Form, wish: string, constant?: [field: string, value: string]): string {
     if (form.kind === "array" || form.kind === "record") return "any"; // A Field has one level of these.
     if (form.kind !== "enum" && form.kind !== "object") return form.kind;
-    const name = unique(wish);
-    if (form.kind === "enum") enums.push({ name, values: form.values });
+    const name = this.#unique(wish);
+    if (form.kind === "enum") this.enums.push({ name, values: form.values });
     if (form.kind === "object") {
-      const fields = Object.entries(form.fields).map(([key, inner]) => field(name, key, inner));
-      messages.push({ name, fields });
+      const fields = Object.entries(form.fields).map(([key, inner]) =>
+        key === constant?.[0]
+          ? { name: key, type: "string", constants: [JSON.stringify(constant[1])] }
+          : { name: key, ...this.#field(inner, name + capital(key)) },
+      );
+      this.messages.push({ name, fields });
     }
     return name;
   }
 
-  function field(owner: string, name: string, form: Form): object {
-    const { kind, optional, nullable } = form;
-    const wish = owner + name.charAt(0).toUpperCase() + name.slice(1);
-    const type = "item" in form ? (form.item.nullable ? "any" : typeOf(form.item, wish)) : typeOf(form, wish);
-    return { name, type, repeated: kind === "array", map: kind === "record", optional, nullable };
+  #unique(wish: string): string {
+    const stem = wish.replace(/\W/g, "_").slice(0, 58);
+    let name = stem;
+    for (let n = 2; this.#names.has(name); n++) name = `${stem}${n}`;
+    this.#names.add(name);
+    return name;
   }
 
+  #field(form: Form, wish: string): object {
+    const { kind, optional, nullable, initial } = form;
+    const inner = "item" in form ? form.item : form;
+    const type = inner !== form && inner.nullable ? "any" : this.typeOf(inner, wish);
+    const field = { type, repeated: kind === "array", map: kind === "record", optional, nullable };
+    if (!this.detailed) return field;
+    const union = inner[UNION_TAG];
+    const detail = "detail" in inner ? inner.detail : undefined;
+    if (inner !== form && type === "any") {
+      const item = inner.kind === "any" && !union ? undefined : { ...inner, optional: undefined, initial: undefined };
+      return { ...field, default_json: initial, item: item && this.#field(item, wish) };
+    }
+    const choices = union?.values.map((value, i) => ({
+      type: this.typeOf((detail as Form[])[i], wish + capital(value), [union.field, value]),
+    }));
+    return { ...field, default_json: initial, format: typeof detail === "string" ? FORMATS[detail] : undefined, choices };
+  }
+}
+
+const capital = (name: string): string => name.charAt(0).toUpperCase() + name.slice(1);
+const number = (digest: string): number => parseInt(digest.slice(0, 8), 16) || 1;
+
+/** A further value of an enum does not change what a stored event is read as. */
+const meaningOf = (form: Form): string =>
+  JSON.stringify(form, (key, value: unknown) => (key === "values" && Array.isArray(value) ? undefined : value));
+
+/** The digests of an aggregate's code, and the variables outside of it in which that code keeps state. */
+export function inspectCode(rules: Rules) {
+  const calls = [...rules.commands.values(), ...rules.queries.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const events = [...rules.events.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const functions = [...calls, ...events].map(({ handler }) => handler);
+  const roots = [...functions, ...events.flatMap(({ versions }) => versions.upcasters)];
+  return Code.of(roots, (code) => {
+    const digestsOf = ({ handler, versions: { schemas, upcasters } }: EventType) => ({
+      evolve_code: number(code.digest(handler, ...upcasters, ...schemas.map(({ form }) => meaningOf(form)))),
+      upcast_code: upcasters.length > 0 ? number(code.digest(...upcasters)) : undefined,
+    });
+    return {
+      all: code.digest(...roots),
+      events: new Map(events.map((event) => [event.name, digestsOf(event)])),
+      sharedVariables: code.sharedVariables,
+    };
+  });
+}
+
+/** Without `release` the declaration has only the fields that nodes without releases know. */
+export function declare(rules: Rules, release?: { label: string; code: ReturnType<typeof inspectCode> }): object {
+  const shapes = new Shapes(release !== undefined);
   const signature = ({ name, schema, reply }: Signature): object => ({
     name,
-    message: typeOf(schema.form, name),
-    reply: reply?.form.kind === "object" ? typeOf(reply.form, `${name}Reply`) : "",
+    message: shapes.typeOf(schema.form, name),
+    reply: reply?.form.kind === "object" ? shapes.typeOf(reply.form, `${name}Reply`) : "",
   });
-
+  const event = ({ name, versions: { newest, oldest, schema, schemas } }: EventType): object => ({
+    name,
+    version: newest,
+    oldest,
+    message: shapes.typeOf(schema.form, name),
+    older: release && schemas.slice(0, -1).map(({ form }, i) => shapes.typeOf(form, `${name}V${oldest + i}`)),
+    ...release?.code.events.get(name),
+  });
   return {
     name: rules.name,
     snapshot_version: hash32(JSON.stringify([rules.snapshotVersion, rules.state.form])) || 1,
     commands: [...rules.commands.values()].map(signature),
     queries: [...rules.queries.values()].map(signature),
-    events: [...rules.events.values()].map(({ name, versions }) => ({
-      name,
-      version: versions.newest,
-      oldest: versions.oldest,
-      message: typeOf(versions.schema.form, name),
-    })),
-    messages,
-    enums,
+    events: [...rules.events.values()].map(event),
+    messages: shapes.messages,
+    enums: shapes.enums,
+    code: release?.code.all,
+    label: release?.label,
   };
 }

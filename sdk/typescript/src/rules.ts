@@ -1,5 +1,6 @@
 // An aggregate's definition, checked and ready to run: the worker and the test kit both go through here.
 import type { CommandContext, Context, DecideContext } from "./aggregate.js";
+import { DIGESTED } from "./digest.js";
 import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { textOf } from "./log.js";
@@ -195,6 +196,11 @@ export class Rules {
       if (!this.commands.has(reply) && !this.queries.has(reply))
         this.#wrong(`reply ${reply} is of no command or query`);
     }
+  }
+
+  /** Code that names an aggregate does not depend on its functions. */
+  get [DIGESTED](): unknown {
+    return this.name;
   }
 
   #wrong(problem: string): never {

@@ -1,4 +1,5 @@
 // One description of a message gives its static type, its validation and its declaration.
+import { DIGESTED } from "./digest.js";
 import { type Json, Numeral, parseJson, printJson } from "./json.js";
 
 /** A value does not fit its schema. */
@@ -23,8 +24,15 @@ export type Layout =
   | { kind: "enum"; values: readonly string[] }
   | { kind: "array" | "record"; item: Form }
   | { kind: "object"; fields: Record<string, Form> };
+/** @internal A symbol, because the JSON text of a state's form is part of its snapshot version. */
+export const UNION_TAG = Symbol.for("troupe.unionTag");
 /** @internal What a schema says, as data. */
-export type Form = Layout & { optional?: boolean; nullable?: boolean; initial?: string };
+export type Form = Layout & {
+  optional?: boolean | undefined;
+  nullable?: boolean;
+  initial?: string | undefined;
+  [UNION_TAG]?: { field: string; values: string[] };
+};
 
 type Read<T> = (value: unknown, lenient?: boolean) => T;
 type Write = (value: unknown) => string;
@@ -48,6 +56,11 @@ export class Schema<T = unknown, In = T> {
     this.write = write;
   }
 
+  /** @internal */
+  get [DIGESTED](): unknown {
+    return this.form;
+  }
+
   /** The value of a JSON text. Throws a `Mismatch` with the path of the field that does not fit. */
   parse(text: string): T {
     return this.read(parseJson(text));
@@ -61,7 +74,7 @@ export class Schema<T = unknown, In = T> {
   /** The field may be left out, and is undefined then. */
   optional(): Schema<T | undefined, In | undefined> {
     const read: Read<T | undefined> = (value, lenient) => (value === undefined ? value : this.read(value, lenient));
-    return new Schema({ ...this.form, optional: true }, read, this.write);
+    return new Schema({ ...this.form, optional: true, initial: undefined }, read, this.write);
   }
 
   /** The value may be null. */
@@ -73,8 +86,11 @@ export class Schema<T = unknown, In = T> {
 
   /** The field may be left out, and is a copy of `initial` then. */
   default(initial: In): Schema<T, In | undefined> {
-    const read: Read<T> = (value, lenient) => this.read(value === undefined ? initial : value, lenient);
-    return new Schema({ ...this.form, optional: true, initial: this.stringify(initial) }, read, this.write);
+    // A copy, so that a later change of the caller's object does not change the default.
+    const copy = this.read(initial);
+    const read: Read<T> = (value, lenient) => this.read(value === undefined ? copy : value, lenient);
+    const text = copy === undefined ? undefined : this.write(copy);
+    return new Schema({ ...this.form, optional: true, initial: text }, read, this.write);
   }
 }
 
@@ -314,7 +330,8 @@ export const t = {
       Object.entries(variants).map(([name, fields]) => [name, objectOf({ ...head, ...fields })]),
     );
     const choose = (value: unknown): Schema => options[(tagged.read(value, true) as Record<Tag, string>)[tag]];
-    const form: Form = { kind: "any", detail: Object.values(options).map((option) => option.form) };
+    const detail = Object.values(options).map((option) => option.form);
+    const form: Form = { kind: "any", detail, [UNION_TAG]: { field: tag, values: Object.keys(options) } };
     const write: Write = (value) => choose(value).write(value);
     return new Schema<never>(form, (value, lenient) => choose(value).read(value, lenient) as never, write);
   },

@@ -1,6 +1,8 @@
 // A worker's session with one node: hello, work, bye.
 import { Connection } from "./connection.js";
 import type { Credentials } from "./credentials.js";
+import { BadRequest } from "./errors.js";
+import type { Hello } from "./hello.js";
 import type { Address } from "./options.js";
 import { EMPTY, Writer } from "./protobuf.js";
 import type { Member, Taker } from "./turns.js";
@@ -31,8 +33,13 @@ export class Session {
   }
 
   /** Returns the number of the node. */
-  async hello(declaration: string): Promise<number> {
-    const welcome = JSON.parse((await this.#call("hello", declaration)).toString()) as {
+  async hello({ text, legacy }: Hello): Promise<number> {
+    const answer = await this.#call("hello", text).catch((error: unknown) => {
+      if (error instanceof BadRequest && /\b(?:Hello|Type|EventType|Field) has no such field$/.test(error.message))
+        return this.#call("hello", legacy);
+      throw error;
+    });
+    const welcome = JSON.parse(answer.toString()) as {
       session: number;
       node?: number;
       timers?: boolean;

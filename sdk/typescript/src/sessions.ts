@@ -1,6 +1,7 @@
 // Keeps one session with every node of the cluster.
 import type { Credentials } from "./credentials.js";
 import { BadRequest, TooLarge, TroupeError, Unavailable } from "./errors.js";
+import type { Hello } from "./hello.js";
 import { type Logger, textOf } from "./log.js";
 import type { Address } from "./options.js";
 import { Session } from "./session.js";
@@ -12,7 +13,9 @@ interface Setup {
   /** The addresses that the user gave. */
   seeds: Address[];
   credentials: Credentials;
-  hello: string;
+  hello: Hello;
+  /** False: it connects to the seeds only. */
+  discovers: boolean;
   /** The types, for the log. */
   served: string;
   newTaker: () => Taker;
@@ -54,6 +57,7 @@ export class Sessions {
   }
 
   #meet(members: Member[]): void {
+    if (!this.setup.discovers) return;
     this.#members = [];
     for (const { node, url } of members) {
       try {

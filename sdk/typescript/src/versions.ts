@@ -23,6 +23,16 @@ export class Versions<T = unknown, In = unknown> {
     this.#steps = steps;
   }
 
+  /** @internal Of each version, the oldest first. */
+  get schemas(): Schema[] {
+    return this.#steps.map(({ schema }) => schema);
+  }
+
+  /** @internal */
+  get upcasters(): unknown[] {
+    return this.#steps.slice(1).map(({ upcast }) => upcast);
+  }
+
   /** Adds a version: its fields, and how to make it from the one before. */
   next<F extends Fields>(fields: F, upcast: (older: T) => Input<F>): Versions<Infer<F>, Input<F>> {
     return new Versions(this.oldest, [...this.#steps, { schema: objectOf(fields), upcast }]);

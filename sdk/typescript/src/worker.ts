@@ -1,11 +1,9 @@
-import { hostname } from "node:os";
 import type { Aggregate } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
 import { Credentials } from "./credentials.js";
-import { declare } from "./declare.js";
-import { TooLarge } from "./errors.js";
+import { helloOf } from "./hello.js";
 import { type Logger, standardError } from "./log.js";
-import { INT32_MAX, addressesOf, whole } from "./options.js";
+import { INT32_MAX, addressOf, addressesOf, bare } from "./options.js";
 import { ProcessManager } from "./process.js";
 import { runProcess } from "./process-runner.js";
 import { Sessions } from "./sessions.js";
@@ -17,7 +15,7 @@ import { onAbort } from "./wait.js";
 export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca"> {
   /** What `troupe status` calls it. Default: AGGREGATE@HOST:PID. */
   name?: string | undefined;
-  /** How long a node waits for results before it gives the turns to another worker. Default: 3,000. */
+  /** How long a node waits for results before it gives the turns to another worker. Default: 3,000; TROUPE_PATIENCE overrides it. */
   patienceMs?: number | undefined;
   /** For states, in MiB by estimate; beyond it those not used lately are dropped. Default: 256. */
   memoryMb?: number | undefined;
@@ -30,7 +28,7 @@ export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca
 /** What a worker can run. */
 export type Part = Aggregate | ProcessManager | View;
 
-const HELLO_MAX = 1000 << 10;
+const rehearsalUrl = (): string => bare(process.env.TROUPE_REHEARSAL ?? "");
 
 function checkParts(parts: readonly Part[]): void {
   const seen = new Set<string>();
@@ -53,23 +51,18 @@ async function serve(
   fail: (error: unknown) => void,
 ): Promise<void> {
   if (aggregates.length === 0) return;
-  const { name = `${aggregates[0].name}@${hostname()}:${process.pid}`, patienceMs = 3000, memoryMb = 256 } = options;
+  const { memoryMb = 256 } = options;
   const types = new Map(aggregates.map(({ name, rules }) => [name, rules]));
   if (!Number.isFinite(memoryMb) || memoryMb <= 0)
     throw new RangeError(`memoryMb: expected a number above 0, found ${typeof memoryMb} ${memoryMb}`);
   const budget = new Budget(memoryMb * 2 ** 20);
-  const hello = JSON.stringify({
-    name,
-    patience_ms: whole("patienceMs", patienceMs, 100, 3_600_000),
-    types: [...types.values()].map(declare),
-  });
-  const size = Buffer.byteLength(hello);
-  if (size > HELLO_MAX) throw new TooLarge(`the declarations take ${size} bytes; the limit is ${HELLO_MAX}`);
+  const hello = helloOf([...types.values()], options);
   const newTaker = (): Taker => new Taker(types, budget, log);
   const served = [...types.keys()].join(", ");
-  const seeds = addressesOf(options.nodes);
-  const credentials = new Credentials(seeds, options);
-  await new Sessions({ seeds, credentials, hello, served, newTaker, log, signal, fail }).run();
+  const rehearsal = rehearsalUrl();
+  const seeds = rehearsal ? [addressOf(rehearsal, "TROUPE_REHEARSAL")] : addressesOf(options.nodes);
+  const credentials = new Credentials(seeds, rehearsal ? { token: "", ca: "none" } : options);
+  await new Sessions({ seeds, credentials, hello, discovers: !rehearsal, served, newTaker, log, signal, fail }).run();
 }
 
 /**
@@ -91,7 +84,7 @@ export async function work(parts: readonly Part[], options: WorkOptions = {}): P
   };
   // Each has a client of its own, so that commands which wait hold up no other.
   const follow = async (part: Part): Promise<void> => {
-    if ("rules" in part) return;
+    if ("rules" in part || rehearsalUrl()) return;
     const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
     const running =
       part instanceof View ? part.run(client, log, ending.signal) : runProcess(part, client, log, ending.signal);

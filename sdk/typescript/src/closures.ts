@@ -1,0 +1,120 @@
+// Looks into functions and objects through the inspector of this process. No port is opened.
+import { createRequire } from "node:module";
+import { runInThisContext } from "node:vm";
+
+interface Remote {
+  objectId?: string;
+  value?: { scriptId?: string };
+}
+interface Property {
+  name: string;
+  value?: Remote;
+}
+interface Reply {
+  result: Remote;
+  internalProperties?: Property[];
+  privateProperties?: Property[];
+  scriptSource: string;
+}
+interface Session {
+  connect(): void;
+  disconnect(): void;
+  on(event: string, listener: (message: { params: { scriptId: string; url: string } }) => void): void;
+  post(method: string, parameters: object, done: (error: unknown, reply?: Reply) => void): void;
+}
+
+/** What the language does not show of a function or an object. */
+export interface Hidden {
+  /** The URL of the file that defines a function; undefined if it is native or bound. */
+  url: string | undefined;
+  /** The outer variables of a function, the innermost first, without the global ones. */
+  scopes: Record<string, unknown>[];
+  /** Private fields, and the target and arguments of a bound function or a proxy. */
+  values: unknown[];
+}
+
+const SLOT = "__troupeInspected";
+const TARGETS = ["[[TargetFunction]]", "[[BoundThis]]", "[[BoundArgs]]", "[[Target]]", "[[Handler]]"];
+
+export class Closures {
+  /** By the id of the script. */
+  readonly #urls = new Map<string, string>();
+  /** Values pass through this object, which both sides can name. */
+  readonly #slot: { value?: unknown } = {};
+  readonly #slotId: string | undefined;
+
+  private constructor(private readonly session: Session) {
+    // Test runners such as Jest give the program another global object than the one that the inspector sees.
+    const global = runInThisContext("globalThis") as Record<string, unknown>;
+    global[SLOT] = this.#slot;
+    try {
+      this.#slotId = this.#post("Runtime.evaluate", { expression: SLOT }).result.objectId;
+    } finally {
+      Reflect.deleteProperty(global, SLOT);
+    }
+    session.on("Debugger.scriptParsed", ({ params }) => this.#urls.set(params.scriptId, params.url));
+    this.#post("Debugger.enable", {});
+  }
+
+  /** Undefined where the runtime has no inspector that shows closures. */
+  static open(): Closures | undefined {
+    let session: Session | undefined;
+    try {
+      const inspector = createRequire(process.execPath)("node:inspector") as { Session: new () => Session };
+      session = new inspector.Session();
+      session.connect();
+      const closures = new Closures(session);
+      const { url, scopes } = closures.hidden(() => closures);
+      if (url !== undefined && Object.values(scopes[0]).includes(closures)) return closures;
+    } catch {
+      // The caller does without.
+    }
+    session?.disconnect();
+    return undefined;
+  }
+
+  close(): void {
+    this.session.disconnect();
+  }
+
+  hidden(value: object): Hidden {
+    this.#slot.value = value;
+    const { objectId } = this.#call("function () { return this.value; }");
+    const reply = this.#post("Runtime.getProperties", { objectId, ownProperties: true });
+    const internal = (name: string) => reply.internalProperties?.find((one) => one.name === name)?.value;
+    const scopes = (this.#fetch(internal("[[Scopes]]")) ?? []) as { description: string; object: never }[];
+    const values = [...TARGETS.map(internal), ...(reply.privateProperties ?? []).map((one) => one.value)];
+    return {
+      url: this.#urls.get(internal("[[FunctionLocation]]")?.value?.scriptId ?? ""),
+      scopes: Array.from(scopes)
+        .filter(({ description }) => description !== "Global")
+        .map(({ object }) => object),
+      values: values.filter(Boolean).map((remote) => this.#fetch(remote)),
+    };
+  }
+
+  /** The texts of the loaded files whose URLs pass the test. */
+  sources(test: (url: string) => boolean): string[] {
+    const wanted = [...this.#urls].filter(([, url]) => url && test(url));
+    return wanted.map(([scriptId]) => this.#post("Debugger.getScriptSource", { scriptId }).scriptSource);
+  }
+
+  #fetch(remote: Remote | undefined): unknown {
+    if (!remote) return undefined;
+    this.#call("function (value) { this.value = value; }", remote);
+    return this.#slot.value;
+  }
+
+  #call(functionDeclaration: string, ...values: Remote[]): Remote {
+    return this.#post("Runtime.callFunctionOn", { objectId: this.#slotId, functionDeclaration, arguments: values })
+      .result;
+  }
+
+  /** A session on the same thread answers before `post` returns. */
+  #post(method: string, parameters: object): Reply {
+    const outcome: { error?: unknown; reply?: Reply | undefined } = {};
+    this.session.post(method, parameters, (error, reply) => Object.assign(outcome, { error, reply }));
+    if (!outcome.reply) throw new Error(`the inspector did not answer ${method}`, { cause: outcome.error });
+    return outcome.reply;
+  }
+}

@@ -1,0 +1,104 @@
+// Slips that cannot be told from intent: a running program warns once, and the test kit fails.
+import { type Logger, standardError } from "./log.js";
+
+const REMEMBERED_MAX = 1000;
+const warned = new Set<string>();
+let collected: string[] | undefined;
+
+/** Reports a slip: to whoever collects them, or else to the log, once for each message. */
+export function slip(message: string, log: Logger = standardError): void {
+  if (collected) collected.push(message);
+  else if (!warned.has(message) && warned.size < REMEMBERED_MAX) {
+    warned.add(message);
+    log.warn(message);
+  }
+}
+
+/** Runs a synchronous function, and adds the slips that it reports to `slips` instead of logging them. */
+export function collecting<T>(slips: string[], run: () => T): T {
+  const outer = collected;
+  collected = slips;
+  try {
+    return run();
+  } finally {
+    collected = outer;
+  }
+}
+
+/** For the test kit: runs a synchronous function, and throws if it reports a slip. */
+export function strictly<T>(run: () => T): T {
+  const slips: string[] = [];
+  const result = collecting(slips, run);
+  if (slips.length > 0) throw new TypeError([...new Set(slips)].join("\n"));
+  return result;
+}
+
+/** What other libraries call our options, in small letters. */
+const SYNONYMS: Record<string, string> = {
+  commandId: "idempotencykey idempotencyid idempotenttoken idempotency requestid messageid dedupid dedupekey key",
+  expected: "version revision ifmatch etag ifseq seq streamversion",
+  nodes: "url urls host hosts address addresses endpoint endpoints server servers port",
+  token: "apikey auth authorization bearer accesstoken",
+  signal: "abort abortsignal",
+  timeoutMs: "deadline deadlinems",
+  from: "start since after offset cursor position begin",
+  start: "from since begin",
+  follow: "live tail subscribe watch",
+  id: "ids entity entityid aggregateid stream streamid",
+  atSeq: "at seq version revision asof",
+  atTime: "time date timestamp",
+  create: "setup init",
+  drop: "reset teardown",
+  log: "logger",
+  evolve: "apply reduce reducer reducers on",
+  decide: "handle handlers execute",
+  state: "initial initialstate",
+};
+
+/** The number of letters to add, drop, replace or swap. */
+function distance(one: string, other: string): number {
+  const rows = [Array.from({ length: other.length + 1 }, (_, j) => j)];
+  for (let i = 1; i <= one.length; i++) {
+    const row = (rows[i] = [i]);
+    for (let j = 1; j <= other.length; j++) {
+      row[j] = Math.min(rows[i - 1][j] + 1, row[j - 1] + 1, rows[i - 1][j - 1] + Number(one[i - 1] !== other[j - 1]));
+      if (i > 1 && j > 1 && one[i - 1] === other[j - 2] && one[i - 2] === other[j - 1])
+        row[j] = Math.min(row[j], rows[i - 2][j - 2] + 1);
+    }
+  }
+  return rows[one.length][other.length];
+}
+
+function isNear(key: string, option: string): boolean {
+  const [typed, real] = [key, option].map((name) => name.toLowerCase().replace(/[_-]/g, ""));
+  if (Object.hasOwn(SYNONYMS, option) && SYNONYMS[option].split(" ").includes(typed)) return true;
+  const shorter = Math.min(typed.length, real.length);
+  if (shorter >= 4 && (typed.startsWith(real) || real.startsWith(typed))) return true;
+  return distance(typed.slice(0, 40), real) <= (shorter < 3 ? 0 : shorter < 7 ? 1 : 2);
+}
+
+/**
+ * Checks an object of options. Throws a TypeError if it is no object, if a key is a near miss of an option that is
+ * not given (`expectedVersion`, `idempotencyKey`), or if a key is among `misleading`. Any other unknown key is a slip.
+ */
+export function checkOptions(
+  place: string,
+  options: unknown,
+  known: readonly string[],
+  misleading: readonly string[] = [],
+): void {
+  if (options === undefined) return;
+  const there = (): string => `there are ${known.join(", ")}`;
+  if (typeof options !== "object" || options === null || Array.isArray(options)) {
+    const found = options === null ? "null" : Array.isArray(options) ? "a list" : `a ${typeof options}`;
+    throw new TypeError(`${place}: expected an object of options, found ${found}; ${there()}`);
+  }
+  const given = options as Record<string, unknown>;
+  for (const key in given) {
+    if (known.includes(key) || given[key] === undefined) continue;
+    const meant = known.find((option) => given[option] === undefined && isNear(key, option));
+    if (meant) throw new TypeError(`${place}: no option "${key}"; did you mean "${meant}"? (${there()})`);
+    if (misleading.includes(key)) throw new TypeError(`${place}: no option "${key}"; ${there()}`);
+    slip(`${place}: no option "${key}", so it has no effect; ${there()}`);
+  }
+}
