@@ -146,6 +146,8 @@ class Query(_Message, Generic[R]):
 class _Marked:
     """On an instance it is the method; on the class it makes the message."""
 
+    troupe_handler = True
+
     def __init__(self, kind: int, function: Any) -> None:
         self.troupe_kind = kind
         self.function = function

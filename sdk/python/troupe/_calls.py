@@ -130,7 +130,8 @@ class Calls:
                 self.nodes = list(dict.fromkeys([*seeds, self._current, *(found if len(found) > 1 else [])]))
             await asyncio.sleep(5)
 
-    async def call(self, kind: int, body: bytes, timeout: float, *, apart: bool = False, wait: float = 0) -> Answer:
+    async def call(self, kind: int, body: bytes, timeout: float, *, apart: bool = False, wait: float = 0,
+                   json: bool = True) -> Answer:
         """The last answer. Calls that may wait at the node go `apart`; a long poll has `wait` seconds more."""
         loop = asyncio.get_running_loop()
         self._loop = self._loop or loop
@@ -138,7 +139,7 @@ class Calls:
             raise RuntimeError("the client is closed" if self.closed else "the client belongs to another event loop")
         if len(body) > _CALL_MAX:
             return Answer(code=TooLarge.code, error=b"a call of %d bytes; a payload has 262144 at most" % len(body))
-        body += wire.number(8, kind) + b"\x48\x01"  # json
+        body += wire.number(8, kind) + wire.number(9, json)
         deadline, tries, doubt = loop.time() + timeout + wait, 0, False
         answer, never = Answer(), set[Address]()  # nodes that will not serve it, however long it waits
         while True:

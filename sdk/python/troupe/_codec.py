@@ -1,16 +1,20 @@
 """From type hints to functions that read and write JSON, and to the shapes that nodes are told. Made once."""
 from __future__ import annotations
 
+import contextlib
+import copy
 import dataclasses
 import enum
+import inspect
 import re
 from collections import abc
 from itertools import repeat
 from typing import Any, Literal, NamedTuple, get_args, get_origin
 
 from . import _hints as hints
+from ._digest import VOLATILE
 from ._errors import Invalid
-from ._scalars import SCALARS, Read, Write, dumps, expected, loads, quote
+from ._scalars import FORMATS, SCALARS, Read, Write, dumps, expected, loads, quote
 
 _LISTS = {list: list, abc.Sequence: list, tuple: tuple, set: set, frozenset: frozenset}
 _INLINE = {
@@ -37,6 +41,27 @@ class Member(NamedTuple):
     name: str
     hint: Any
     optional: bool
+    default: Any = dataclasses.MISSING  # MISSING also where it is no constant
+
+
+def _constant_default(field: dataclasses.Field[Any]) -> Any:
+    factory: Any = field.default_factory
+    if factory is dataclasses.MISSING:
+        return field.default
+    if dataclasses.is_dataclass(factory):
+        if any(_constant_default(one) is dataclasses.MISSING for one in dataclasses.fields(factory)):
+            return dataclasses.MISSING
+    elif not isinstance(factory, type) and getattr(factory, "func", None) is not copy.deepcopy:
+        # A function is not even called unless all that it names is data or a class: it may count, or read the clock.
+        code = getattr(factory, "__code__", None)
+        if not code or code.co_freevars or any(
+                name in VOLATILE or name == "next" or inspect.isroutine(found := factory.__globals__.get(name))
+                or inspect.ismodule(found) for name in code.co_names):
+            return dataclasses.MISSING
+    try:
+        return value if (value := factory()) == factory() else dataclasses.MISSING
+    except Exception:
+        return dataclasses.MISSING
 
 
 def _each(functions: abc.Iterable[Read], items: abc.Iterable[tuple[Any, Any]]) -> list[Any]:
@@ -51,8 +76,10 @@ def _each(functions: abc.Iterable[Read], items: abc.Iterable[tuple[Any, Any]]) -
 
 
 def _holding(item: Codec, how: str) -> dict[str, Any]:
-    """A Field cannot say "list of lists", or that items may be null."""
-    return {"type": item.field["type"] if len(item.field) == 1 else "any", how: True}
+    """The Field of a list or map. Items that have parts of their own, or may be null, are described by `item`."""
+    if item.field.keys() <= {"type", "format", "constants"}:
+        return {**item.field, how: True}
+    return {"type": "any", how: True, "item": item.field}
 
 
 def _nullable(inner: Codec) -> Codec:
@@ -79,7 +106,8 @@ def _list(cls: Any, items: list[Codec], fixed: bool) -> Codec:
         texts = _each(writes, enumerate(value))
         return f"[{','.join(sorted(texts) if unordered else texts)}]"
 
-    return Codec(read, write, {"type": "any", "repeated": True} if fixed else _holding(items[0], "repeated"),
+    field = {"type": "any", "repeated": True, "tuple": [item.field for item in items]}
+    return Codec(read, write, field if fixed else _holding(items[0], "repeated"),
                  f"{cls.__name__}[{','.join(item.layout for item in items)}]")
 
 
@@ -98,13 +126,14 @@ def _dict(key: Codec, item: Codec) -> Codec:
         pairs = zip(map(key.write, value), _each(repeat(item.write), value.items()))
         return "{%s}" % ",".join([f"{name}:{text}" if name[0] == '"' else f'"{name}":{text}' for name, text in pairs])
 
-    return Codec(read, write, _holding(item, "map"), f"dict[{key.layout},{item.layout}]")
+    keys = {} if key.field == {"type": "string"} else {"key": key.field}
+    return Codec(read, write, {**_holding(item, "map"), **keys}, f"dict[{key.layout},{item.layout}]")
 
 
 def _inlined(cls: type, members: list[Member], write: Write) -> Write:
     """`write` as one expression, for ordinary values in a class of scalars. Most events and replies are that."""
     tests, texts = ["type(v) is cls"], []
-    for name, hint, _ in members:
+    for name, hint, *_ in members:
         test, text = (code.replace("$", "v." + name) for code in _INLINE[hint])
         tests.append(test)
         texts.append(f'"{name}":{text}')
@@ -139,17 +168,23 @@ class Schema:
         codec = self._single(some[0], where)
         return _nullable(codec) if len(choices) > 1 else codec
 
+    def classes(self) -> list[type]:
+        """The data classes and enums that have a codec."""
+        return [cls for cls in self._made if cls]
+
     def _single(self, hint: Any, where: str) -> Codec:
         origin, args = get_origin(hint) or hint, get_args(hint)
         if hint in SCALARS:
             name, read, write = SCALARS[hint]
-            return Codec(read, write, {"type": name}, name if name == "any" else hint.__name__)
+            format = {"format": FORMATS[hint]} if hint in FORMATS else {}
+            return Codec(read, write, {"type": name, **format}, name if name == "any" else hint.__name__)
         if origin in _LISTS:
             items = [self.codec(arg, where) for arg in args or [Any] if arg is not ...]
             return _list(_LISTS[origin], items, origin is tuple and len(items) == len(args))
         if origin in (dict, abc.Mapping):
             key, item = (self.codec(arg, where) for arg in args or (str, Any))
-            if len(key.field) > 1 or key.layout != "int" and key.field["type"] not in ("string", "bytes", *self.enums):
+            if (key.field.keys() - {"type", "format"}
+                    or key.layout != "int" and key.field["type"] not in ("string", "bytes", *self.enums)):
                 raise TypeError(f"{where}: {args[0]} cannot be a key in JSON")
             return _dict(key, item)
         if hint in self._made:
@@ -163,7 +198,7 @@ class Schema:
             if not field.init:
                 raise TypeError(f"{origin.__name__}.{field.name}: a field with init=False cannot be read back")
             optional = any(one is not dataclasses.MISSING for one in (field.default, field.default_factory))
-            members.append(Member(field.name, hints.of_field(origin, field.name), optional))
+            members.append(Member(field.name, hints.of_field(origin, field.name), optional, _constant_default(field)))
         return self.record(origin.__name__, members, origin)
 
     def _name(self, wish: str) -> str:
@@ -193,6 +228,8 @@ class Schema:
         if kinds == {str}:
             field["type"] = self._name(name)
             self.enums[field["type"]] = [one for one in spelt if one is not None]
+        else:
+            field["constants"] = [dumps(one) for one in spelt if one is not None]
         if None in spelt:
             field["nullable"] = True
         return Codec(by(spelt, values), by(values, list(map(dumps, spelt))), field, what)
@@ -249,6 +286,9 @@ class Schema:
             reads[member.name] = inner.read
             writes.append((member.name, f",{quote(member.name)}:", inner.write))
             self.shapes[shape].append({"name": member.name, "optional": member.optional, **inner.field})
+            if member.default is not dataclasses.MISSING:
+                with contextlib.suppress(Invalid):  # It does not fit its hint, as in `name: str = None`.
+                    self.shapes[shape][-1]["default_json"] = inner.write(member.default)
             self.layouts.append(f"{codec.layout}.{member.name}:{inner.layout}")
         if cls and members and all(member.hint in _INLINE for member in members):
             codec = self._made[cls] = codec._replace(write=_inlined(cls, members, write))

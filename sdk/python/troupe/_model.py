@@ -3,7 +3,9 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+import os
 import re
+import sys
 import zlib
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, get_args, get_origin
@@ -11,6 +13,7 @@ from typing import Any, NamedTuple, get_args, get_origin
 from . import _hints as hints
 from . import _wire as wire
 from ._codec import Codec, Member, Schema
+from ._digest import digest, digest_of_evolve
 from ._errors import Invalid, Unreadable
 from ._scalars import Read, loads, plain
 
@@ -47,6 +50,11 @@ def _has_only(cls: Any, *types: type) -> bool:
     return all(hints.of_field(cls, field.name) in types for field in dataclasses.fields(cls))
 
 
+def _short(digest: bytes) -> int:
+    """On the wire 0 stands for "not known"."""
+    return int.from_bytes(digest[:4], "big") or 1
+
+
 class EventType:
     def __init__(self, cls: Any, codec: Codec) -> None:
         options: EventOptions = vars(cls).get("_troupe_event", EventOptions())
@@ -56,6 +64,7 @@ class EventType:
         self.version = options.version
         self.oldest = options.version - len(options.upcast)
         self.upcast = options.upcast
+        self.tags = options.tags
         self.tags_of = options.tags if callable(options.tags) else None
         # An Event of work.proto, up to the length of its payload.
         self.head = (wire.text(1, self.name) + wire.number(2, self.version)
@@ -139,7 +148,8 @@ class Model:
         if any(one.kind not in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in parameters):
             raise TypeError(f"{where}: every parameter must be one that can be passed by name")
         arguments = self._declared.record(name, [
-            Member(one.name, hints.of_function(function, one.name, self.cls), one.default is not one.empty)
+            Member(one.name, hints.of_function(function, one.name, self.cls), one.default is not one.empty,
+                   dataclasses.MISSING if one.default is one.empty else one.default)
             for one in parameters])
         returned = hints.of_function(function, "return", self.cls)
         reply = self._output(returned, where) if kind == wire.QUERY else None
@@ -185,10 +195,16 @@ class Model:
                               for one in handlers.values()] for handlers in self.handlers)
         return {
             "name": self.name, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
-            "events": [{"name": one.name, "version": one.version, "oldest": one.oldest, "message": shape(one.codec)}
+            "events": [{"name": one.name, "version": one.version, "oldest": one.oldest, "message": shape(one.codec),
+                        "evolve_code": _short(digest_of_evolve(self.cls, one.cls, one.upcast)),
+                        "upcast_code": _short(digest(*one.upcast.values())) if one.upcast else 0}
                        for one in self.events.values()],
             "messages": [{"name": name, "fields": fields} for name, fields in self._declared.shapes.items()],
             "enums": [{"name": name, "values": values} for name, values in self._declared.enums.items()],
+            "code": digest(self.cls, *self._declared.classes(), *[(one.upcast, one.tags) for one in self.events.values()],
+                           every_member=True).hex()[:16],
+            "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),
+            "source": os.path.basename(getattr(sys.modules.get(self.cls.__module__), "__file__", None) or ""),
         }
 
 

@@ -167,6 +167,7 @@ def _as_text(cls: type, what: str, pattern: str, parse: Read, show: Write) -> tu
     return "bytes" if cls is bytes else "string", read, write
 
 
+FORMATS = {Decimal: "decimal", UUID: "uuid", date: "date", datetime: "date-time"}
 # The name by which nodes know a type, and how it is read and written.
 SCALARS: dict[Any, tuple[str, Read, Write]] = {
     str: ("string", read_str, _write_str),

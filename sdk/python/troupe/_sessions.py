@@ -22,6 +22,15 @@ _SECONDS = 5
 _parse_turns = wire.parser([0, wire.MANY, wire.MANY, wire.MANY])
 _CALL_ID = wire.number(1, 1)
 _HELLO, _WORK, _BYE = (wire.number(8, wire.WORK) + wire.text(4, name) for name in ("hello", "work", "bye"))
+_OF_RELEASES = frozenset("language defined code label source evolve_code upcast_code default_json format item key "
+                         "choices tuple constants".split())
+
+
+def _without_releases(part: Any) -> Any:
+    """The Hello for a node that knows no releases, and rejects their fields."""
+    if isinstance(part, dict):
+        return {name: _without_releases(value) for name, value in part.items() if name not in _OF_RELEASES}
+    return list(map(_without_releases, part)) if isinstance(part, list) else part
 
 
 def _message(head: bytes, payload: bytes) -> bytes:
@@ -47,7 +56,9 @@ class Sessions:
         self._seeds, self._credentials = seeds, credentials
         self._shut: set[Address] = set()  # that have refused the token since their last welcome
         self._welcomed = False
-        self._hello = _message(_HELLO + wire.number(9, 1), json.dumps(hello, separators=(",", ":")).encode())
+        self._hello, self._old_hello = (
+            _message(_HELLO + wire.number(9, 1), json.dumps(one, separators=(",", ":")).encode())
+            for one in (hello, _without_releases(hello)))
         if len(self._hello) > _HELLO_MAX:
             raise TooLarge(f"the types are described in {len(self._hello)} bytes, and the limit is {_HELLO_MAX}")
         self._types = ", ".join(one["name"] for one in hello["types"])
@@ -116,7 +127,14 @@ class Sessions:
             self._failure.set_exception(error)
 
     async def _greet(self, link: Link) -> tuple[int, bytes, bool]:
-        welcome = json.loads(await link.converse(_call(self._hello, (BadRequest.code, TooLarge.code)), _SECONDS))
+        hopeless = BadRequest.code, TooLarge.code
+        try:
+            answer = await link.converse(_call(self._hello, hopeless), _SECONDS)
+        except BadRequest as error:
+            if " has no such field" not in str(error):
+                raise
+            answer = await link.converse(_call(self._old_hello, hopeless), _SECONDS)
+        welcome = json.loads(answer)
         return int(welcome.get("node", 0)), wire.number(1, int(welcome["session"])), welcome.get("timers", False)
 
     async def _serve(self, link: Link, to: Address, node: int, session: bytes, timers: bool) -> None:

@@ -26,13 +26,36 @@ from ._sessions import Sessions
 from ._turns import States
 
 
+def _patience(given: float | None) -> float:
+    source, found = "patience", str(given)
+    if given is None:
+        source, found = "TROUPE_PATIENCE", os.environ.get("TROUPE_PATIENCE", "").strip() or "3"
+    with contextlib.suppress(ValueError):
+        if .1 <= (seconds := float(found.removesuffix("s"))) <= 3600:
+            return seconds
+    raise ValueError(f"{source}: expected 0.1 to 3600 seconds, found {found}")
+
+
+def _defined(base: type[Aggregate]) -> set[str]:
+    """The names of all aggregates of this program, served or not."""
+    return {name for cls in base.__subclasses__() for name in (cls._troupe_name, *_defined(cls))}
+
+
 class Worker:
     """A worker within an asyncio program of your own; `run` has the meaning of the arguments."""
 
     def __init__(self, *parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
-                 patience: float = 3, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
-        if not .1 <= patience <= 3600:
-            raise ValueError(f"patience: expected 0.1 to 3600 seconds, found {patience}")
+                 patience: float | None = None, memory_mb: float = 256, token: str | None = None,
+                 ca: Authority = None) -> None:
+        patience = _patience(patience)
+        for part in parts:
+            if isinstance(part, (list, tuple, set)):
+                raise TypeError(f"expected each part as an argument, found a {type(part).__name__}: write run(*parts)")
+        if rehearsal := os.environ.get("TROUPE_REHEARSAL", "").strip():
+            nodes, token, ca = rehearsal, "", ""
+            parts = tuple(part for part in parts if not isinstance(part, (Process, Projection)))
+            if not parts:
+                raise SystemExit("troupe: this program serves no aggregate, so there is nothing to rehearse")
         if not 0 < memory_mb < math.inf:
             raise ValueError(f"memory_mb: expected a number above 0, found {memory_mb}")
         self._nodes = addresses(nodes)
@@ -46,7 +69,8 @@ class Worker:
         for follower in self._followers:
             follower._interest.check()
         self._hello = {"name": name or f"{Path(sys.argv[0]).stem:.16}@{socket.gethostname():.48}:{os.getpid()}",
-                       "patience_ms": round(patience * 1000), "types": [model.describe() for model in self._models]}
+                       "patience_ms": round(patience * 1000), "types": [model.describe() for model in self._models],
+                       "language": "python", "defined": sorted(_defined(Aggregate))}
 
     async def serve(self, ready: Callable[[], None] = lambda: None) -> None:
         """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not."""
@@ -106,12 +130,13 @@ async def _until_signal(worker: Worker) -> None:
 
 
 def run(*parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
-        patience: float = 3, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
+        patience: float | None = None, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
     """Serves aggregates, process managers and projections until SIGINT or SIGTERM.
 
     `nodes`: any of the cluster; default TROUPE_URL, else tcp://127.0.0.1:7470. `name` is shown by `troupe status`.
-    After `patience` seconds without a result a node turns to another worker. Beyond `memory_mb` of states the least
-    recently used are dropped. `token` and `ca` are as for a `Client`; a worker whose token is refused ends.
+    After `patience` seconds without a result (default TROUPE_PATIENCE, else 3) a node turns to another worker. Beyond
+    `memory_mb` of states the least recently used are dropped. `token` and `ca` are as for a `Client`. A worker ends
+    if its token is refused, or if a node rejects its types.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb, token=token, ca=ca)

@@ -1,0 +1,168 @@
+"""Digests follow what the code does, and nothing else."""
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Any
+
+import troupe
+
+PRICING = '''
+import os, time
+from decimal import Decimal
+STARTED = time.time(), os.getpid()
+RATES = {"EUR": Decimal("1.1"), "USD": Decimal("1.2")}
+FREE = {"tea", "gin", "rum", "ale"}
+CACHE = {}
+def fee(currency):
+    if currency not in CACHE:
+        CACHE[currency] = RATES[currency] * 3
+    return 0 if currency in FREE else int(CACHE[currency])
+def unused():
+    return "unused"
+'''
+LATE = "def bonus():\n    return 17\n"
+APP = '''
+import enum, functools, json, logging, os
+from dataclasses import dataclass, field
+import pricing
+from pricing import STARTED
+from troupe import Aggregate, command, event, query
+from troupe._model import model_of
+log = logging.getLogger(__name__)
+pricing.CACHE[os.getpid()] = 1
+class Size(enum.Enum):
+    SMALL = 21
+def scaled(factor):
+    return lambda n: n * factor
+double = scaled(22)
+@functools.lru_cache
+def tax(n, rate=23):
+    return n * rate
+def rename(old):
+    return {"n": old["amount"]}
+@dataclass
+class Line:
+    n: int
+    notes: list[str] = field(default_factory=lambda: ["none"])
+    def worth(self):
+        return self.n * 24
+@event(version=2, upcast={1: rename})
+@dataclass
+class Added:
+    n: int = 25
+    size: Size = Size.SMALL
+    def __post_init__(self):
+        self.n = min(self.n, 26)
+    @property
+    def gross(self):
+        return self.n + 27
+@dataclass
+class Paid:
+    currency: str
+@dataclass
+class Closed:
+    pass
+class Base(Aggregate):
+    LIMIT = 28
+    def capped(self, n):
+        return min(n, self.LIMIT)
+class Cart(Base):
+    total: int = 0
+    lines: list[Line] = []
+    seen: set[int] = set()
+    @command
+    def add(self, n: int) -> Added:
+        return Added(n + 29)
+    @query
+    def worth_(self) -> int:
+        return 30
+    def evolve(self, event: "Added | Paid | Closed") -> None:
+        """Applies."""
+        if isinstance(event, Added):  # the first
+            self.total += self.capped(double(tax(event.gross))) + event.size.value
+            self.seen.add(event.n)
+        elif type(event) is Paid:
+            from late import bonus
+            log.debug("%s", STARTED)
+            self.total -= pricing.fee(event.currency) + bonus() + sum(line.worth() for line in self.lines)
+        else:
+            self.total = 31
+def show():
+    described = model_of(Cart).describe()
+    print(json.dumps({"code": described["code"], "upcast": described["events"][0]["upcast_code"],
+                      **{one["name"]: one["evolve_code"] for one in described["events"]}}))
+if __name__ == "__main__":
+    show()
+'''
+BRANCHES = APP[APP.index("        if isinstance(event, Added)"):APP.index("def show")]
+NEW_EVENT = {"@dataclass\nclass Closed": "@dataclass\nclass Lost:\n    pass\n@dataclass\nclass Closed",
+             '| Closed"': '| Closed | Lost"'}
+
+
+def digests(edits: dict[str, str] = {}, *arguments: str, seed: int = 1) -> dict[str, Any]:
+    files = {"app.py": APP, "pricing.py": PRICING, "late.py": LATE}
+    for old, new in edits.items():
+        name, = (name for name in files if files[name].count(old) == 1)
+        files[name] = files[name].replace(old, new)
+    with tempfile.TemporaryDirectory() as directory:
+        for name, text in files.items():
+            Path(directory, name).write_text(text)
+        environment = {**os.environ, "PYTHONPATH": str(Path(troupe.__file__).parents[1]), "PYTHONHASHSEED": str(seed)}
+        return dict(json.loads(subprocess.check_output([sys.executable, "-S", *(arguments or ["app.py"])],
+                                                       cwd=directory, env=environment)))
+
+
+def changed(before: dict[str, Any], after: dict[str, Any]) -> str:
+    return " ".join(sorted(name for name in before if before[name] != after[name]))
+
+
+class Digests(unittest.TestCase):
+    def test_they_ignore_process_path_seed_comments_and_layout(self) -> None:
+        first = digests()
+        self.assertEqual(digests({}, "-c", "import app; app.show()", seed=2), first)
+        self.assertEqual(digests({'"""Applies."""': "# Nothing.\n", "  # the first": "", "def fee": "\n\ndef fee",
+                                  "min(n, self.LIMIT)": "min(\n n,\n self.LIMIT)"}, seed=3), first)
+
+    def test_an_edit_changes_the_events_that_reach_it(self) -> None:
+        first = digests()
+        for old, new, expected in [
+            ('"1.1"', '"1.3"', "Paid code"), ('"gin"', '"pop"', "Paid code"), ("* 3", "* 4", "Paid code"),
+            ("17", "0", "Paid code"), ("= 21", "= 0", "Added code"), ("22", "0", "Added code"),
+            ("23", "0", "Added code"), ("24", "0", "Paid code"), ("25", "0", "Added code"), ("26", "0", "Added code"),
+            ("27", "0", "Added code"), ("28", "0", "Added code"), ("29", "0", "code"), ("30", "0", "code"),
+            ("31", "0", "Closed code"), ('"amount"', '"cents"', "Added code upcast"),
+            ('"none"', '"some"', "Added Closed Paid code"),
+        ]:
+            with self.subTest(old):
+                self.assertEqual(changed(first, digests({old: new})), expected)
+
+    def test_a_branch_for_a_new_event_leaves_the_others_alone(self) -> None:
+        styles = [("if isinstance(event, ({}, int)):\n self.total = {}\n return\n", ""),
+                  ("if kind == '{}':\n self.total = {}\n", "kind = type(event).__name__\n")]
+        if sys.version_info >= (3, 10):
+            styles.append((" case {}():\n  self.total = {}\n", "match event:\n"))
+        for branch, head in styles:
+            def evolve(**values: int) -> dict[str, str]:
+                lines = head + "".join(branch.format(*pair) for pair in values.items())
+                return {BRANCHES: "        self.apply(event)\n    def apply(self, event):\n"
+                                  + "".join(" " * 8 + line for line in lines.splitlines(True))}
+
+            with self.subTest(branch):
+                first = digests(evolve(Added=1, Paid=2))
+                self.assertEqual(changed(first, digests({**evolve(Lost=3, Added=1, Paid=4), **NEW_EVENT})), "Paid code")
+
+    def test_dispatch_by_name_or_table_is_followed(self) -> None:
+        for body in ['getattr(self, "on_" + type(event).__name__)(event)', "TABLE[type(event)](self, event)"]:
+            first, second = (digests({BRANCHES: f"        {body}\n    def on_Paid(self, event):\n        self.total = {n}\n"
+                                                "TABLE = {}\nTABLE[Paid] = Cart.on_Paid\n"}) for n in (1, 2))
+            self.assertIn("Paid", changed(first, second))
+
+    def test_code_without_source_counts_too(self) -> None:
+        run = "-c", "exec(open('app.py').read())"
+        first = digests({}, *run)
+        self.assertEqual(digests({"  # the first": "\n"}, *run, seed=2), first)
+        self.assertIn("Added", changed(first, digests({"27": "0"}, *run)))

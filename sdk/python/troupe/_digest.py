@@ -1,0 +1,316 @@
+"""Digests of functions with all that they reach in the user's own code.
+
+A digest stays the same across processes, hash seeds and paths, and when comments, docstrings, hints of functions or
+line numbers change. Installed libraries count by name only. Attributes are followed by name: `line.total()` reaches
+every `total` of the classes, modules and objects that the code can see. So a digest may change without need, and
+that costs a replay; a change that it missed would leave wrong snapshots in use.
+"""
+from __future__ import annotations
+
+import ast
+import collections
+import dataclasses
+import dis
+import enum
+import functools
+import hashlib
+import importlib
+import importlib.util
+import inspect
+import os
+import re
+import sys
+import sysconfig
+import types
+from collections.abc import Iterable
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, get_args, get_origin
+
+from . import _hints as hints
+from ._source import Slice, cells_of, codes_in, dump, file_of, parameters_of, tree_of
+
+# What is computed with one of these differs from one process to the next.
+VOLATILE = frozenset("time time_ns monotonic perf_counter now utcnow today getpid uuid1 uuid4 random randint urandom "
+                     "token_hex token_bytes token_urlsafe gethostname getcwd mkdtemp __file__ __name__".split())
+_MUTATORS = frozenset("append appendleft add extend insert update setdefault pop popitem remove discard clear".split())
+_REFLECTION = frozenset("getattr vars dir globals eval exec getmembers methodcaller attrgetter __dict__ "
+                        "__getattribute__".split())
+_GENERATED = frozenset("__init__ __repr__ __eq__ __lt__ __le__ __gt__ __ge__ __hash__ __setattr__ __delattr__".split())
+_SHOWN_BY_REPR = ("decimal", "datetime", "uuid", "fractions", "zoneinfo", "operator", "ipaddress")
+_LIBRARIES = (os.path.join(sysconfig.get_path("stdlib"), ""), "<frozen ")
+_CONTAINERS = (list, dict, set, collections.deque, bytearray)
+
+
+def digest(*roots: object, every_member: bool = False) -> bytes:
+    """32 bytes for these functions, classes and values. `every_member`: also methods that no code names."""
+    return _digest(roots, None, every_member)
+
+
+def digest_of_evolve(aggregate: Any, event: type, *roots: object) -> bytes:
+    """Of what `aggregate.evolve` runs for an event of that class, and of `roots`."""
+    return _digest((aggregate, event, *roots), (aggregate, event), False)
+
+
+def _digest(roots: tuple[object, ...], evolve: tuple[type, type] | None, every_member: bool) -> bytes:
+    mutated: set[str] = set()
+    while True:  # A variable may turn out to be a cache after its value has been read.
+        walk = _Walk(roots, mutated, every_member)
+        text = walk.run(evolve)
+        if walk.mutated == mutated:
+            return hashlib.sha256(text.encode(errors="backslashreplace")).digest()
+        mutated = walk.mutated
+
+
+def _package(value: object) -> str:
+    return str(getattr(value, "__module__", "")).partition(".")[0]
+
+
+def _mentions(nodes: Iterable[ast.AST]) -> set[str]:
+    return {getattr(node, "id", "") or getattr(node, "attr", "") for one in nodes for node in ast.walk(one)}
+
+
+class _Walk:
+    def __init__(self, roots: tuple[object, ...], mutated: set[str], every_member: bool) -> None:
+        self._roots = roots
+        self._packages = set(map(_package, roots)) - {"builtins", "functools", "troupe"}  # own, even if installed
+        self.mutated = set(mutated)  # variables that the code itself changes: caches and counters
+        self._every_member = self._every_handler = every_member
+        self._attributes: set[str] = set()
+        self._called: set[str] = set()  # attributes that may be commands or queries of an aggregate
+        self._seen: dict[int, tuple[int, object]] = {}
+        self._sliced: set[tuple[FunctionType, int]] = set()
+        self._spaces: list[tuple[dict[str, Any], set[str]]] = []  # members of what was reached, and those written
+
+    def run(self, evolve: tuple[type, type] | None) -> str:
+        lines = [self._value(root) for root in self._roots]
+        if evolve:
+            method = inspect.getattr_static(evolve[0], "evolve")
+            if isinstance(method, functools.singledispatchmethod):
+                method = method.dispatcher.dispatch(evolve[1])
+            lines.append(self._slice(method, 1, *evolve))
+        count = 0
+        while count < len(lines):
+            count = len(lines)
+            for number, (members, written) in enumerate(self._spaces):
+                for name in sorted(members.keys() - written):
+                    if self._is_reached(name, members[name]):
+                        written.add(name)
+                        lines.append(f"{number}.{name}={self._variable(name, members)}")
+        return "\n".join(lines)
+
+    def _is_reached(self, name: str, member: object) -> bool:
+        if hasattr(type(member), "troupe_handler"):
+            return self._every_handler or name in self._called
+        if name.startswith("__") and name.endswith("__"):
+            return isinstance(member, FunctionType) and self._is_own(member) and "__annotate" not in name
+        return self._every_member or name in self._attributes or "__" + name.partition("__")[2] in self._attributes
+
+    def _is_own(self, value: Any) -> bool:
+        if isinstance(value, FunctionType):
+            name, path = value.__globals__.get("__name__", ""), value.__code__.co_filename
+        else:
+            name = value.__name__ if isinstance(value, ModuleType) else value.__module__
+            if name not in sys.modules:
+                return True
+            path = getattr(sys.modules[name], "__file__", None) or next(iter(getattr(sys.modules[name], "__path__", ())), "")
+        return self._is_own_file(name, path)
+
+    def _is_own_file(self, module: str, path: str) -> bool:
+        package = module.partition(".")[0]
+        if package == "troupe" or path.startswith(_LIBRARIES) and "-packages" not in path:
+            return False
+        return package in self._packages or bool(path) and not re.search(r"[/\\](site|dist)-packages[/\\]", path)
+
+    def _variable(self, name: str, names: dict[str, Any]) -> str:
+        """A variable whose value is a matter of this process counts by the expressions that are assigned to it."""
+        value = names[name]
+        if "__name__" in names and not callable(value) and not isinstance(value, ModuleType):
+            homes = [names] + [vars(module) for _, module in sorted(sys.modules.copy().items())
+                               if type(module) is ModuleType and vars(module).get(name, names) is value
+                               and self._is_own(module)]
+            files = (file_of(home.get("__file__") or "", home) for home in homes)
+            assigned = next((file.assignments[name] for file in files if name in file.assignments), [])
+            if name in self.mutated or name in VOLATILE and name[0] == "_" or VOLATILE & _mentions(assigned) - {
+                    "time" if _package(type(value)) == "datetime" else ""}:
+                return "runtime" + dump(assigned)
+        return self._value(value)
+
+    def _value(self, value: Any) -> str:
+        cls = type(value)
+        if cls in (type(None), bool, int, float, complex, str, bytes, range, type(...)):
+            return ascii(value)
+        if isinstance(value, enum.Enum):
+            return f"{self._value(cls)}.{value.name or value.value}"
+        if cls in (tuple, frozenset):  # Whether two equal ones are one object is up to the compiler.
+            return self._object(value)
+        if id(value) in self._seen:
+            return f"@{self._seen[id(value)][0]}"
+        self._seen[id(value)] = len(self._seen), value
+        return self._object(value)
+
+    def _values(self, values: Iterable[object]) -> str:
+        return "(%s)" % ",".join(map(self._value, values))
+
+    def _object(self, value: Any) -> str:
+        cls = type(value)
+        if cls is FunctionType:
+            inner = self._values(vars(value).get(name) for name in ("__wrapped__", "registry"))
+            return (self._function(value) if self._is_own(value) else value.__qualname__) + inner
+        if cls is CodeType:
+            return self._bytecode(value)
+        if get_origin(value):
+            return self._values([get_origin(value), *get_args(value)])
+        if issubclass(cls, type):
+            return self._class(value) if self._is_own(value) else value.__qualname__
+        if issubclass(cls, ModuleType):
+            if not self._is_own(value):
+                return str(value.__name__)
+            self._spaces.append((vars(value), set()))
+            return "module"
+        text = self._value(cls)
+        if issubclass(cls, (set, frozenset)):
+            text += self._values(sorted(value, key=lambda one: _Walk((), set(), True)._value(one) + _fields(one)))
+        elif issubclass(cls, (dict, types.MappingProxyType, collections.ChainMap)):
+            text += self._values([*value.items(), getattr(value, "default_factory", None)])
+        elif issubclass(cls, (list, tuple, collections.deque, bytearray)):
+            text += self._values(value)
+        elif issubclass(cls, (str, int, float, bytes)):
+            text += next(base for base in (str, int, float, bytes) if issubclass(cls, base)).__repr__(value)
+        elif _package(cls) in _SHOWN_BY_REPR:
+            text += repr(value)
+        elif cls is types.BuiltinFunctionType:
+            text += value.__qualname__ + ("" if isinstance(value.__self__, ModuleType) else self._value(value.__self__))
+        if hasattr(cls, "troupe_handler"):
+            return self._value(value.function)
+        if dataclasses.is_dataclass(cls):
+            return text + self._values(getattr(value, field.name, None) for field in dataclasses.fields(cls))
+        if self._is_own(cls) or cls.__name__ in ("SimpleNamespace", "Namespace"):
+            slots = {name: getattr(value, name, None) for base in cls.__mro__ for name, member in vars(base).items()
+                     if isinstance(member, types.MemberDescriptorType) and name[:2] != "__"}
+            self._spaces.append(({**slots, **getattr(value, "__dict__", {})}, set()))
+            return text
+        # Wrappers of the standard library: methods, properties, partials, caches, patterns and templates.
+        if _package(cls) in ("builtins", "functools", "re", "string", "struct", "typing"):
+            text += self._values(part for name in ("__func__", "__wrapped__", "fget", "fset", "func", "args", "keywords",
+                                                   "pattern", "flags", "template", "format", "__supertype__")
+                                 if not inspect.isbuiltin(part := getattr(value, name, None)) or name == "func")
+            if cls is types.MethodType:
+                text += self._value(value.__self__)
+            elif cls is functools.singledispatchmethod:
+                text += self._value(value.dispatcher.registry)
+        return text
+
+    def _class(self, cls: Any) -> str:
+        members = dict(vars(cls))
+        text = ("" if "_troupe_name" in members else cls.__name__) + self._values(cls.__bases__)
+        if issubclass(cls, enum.Enum):
+            text += self._values((name, member.value) for name, member in cls.__members__.items())
+        if "__dataclass_fields__" in members:
+            for field in dataclasses.fields(cls):
+                try:
+                    hint = hints.choices(hints.of_field(cls, field.name))
+                except TypeError:
+                    hint = [str(field.type)]
+                defaults = [one for one in (field.default, field.default_factory) if one is not dataclasses.MISSING]
+                text += self._values([field.name, field.compare, *hint, *defaults])
+                members.pop(field.name, None)
+            text += self._values(getattr(cls.__dataclass_params__, name) for name in ("eq", "order", "frozen"))
+            for name in _GENERATED & members.keys():
+                if getattr(getattr(inspect.unwrap(members[name]), "__code__", None), "co_filename", "") == "<string>":
+                    del members[name]
+        self._spaces.append(({name: member for name, member in members.items()
+                              if not name.startswith(("_troupe_", "_abc_", "_value2", "_member_"))}, set()))
+        return str(text)
+
+    def _slice(self, function: Any, position: int, aggregate: type, event: type) -> str:
+        tree = tree_of(function) if isinstance(function, FunctionType) and self._is_own(function) else None
+        if not isinstance(tree, ast.FunctionDef) or position >= len(parameters_of(tree)) or vars(function):
+            return self._value(function)
+        if (function, position) in self._sliced:
+            return function.__name__ + str(position)
+        self._sliced.add((function, position))
+        part = Slice(function, tree, position, event, aggregate)
+        return self._function(function, part.body) + "".join(self._slice(*call, aggregate, event) for call in part.calls)
+
+    def _function(self, function: FunctionType, body: list[Any] | None = None) -> str:
+        code, cells, tree = function.__code__, cells_of(function), tree_of(function)
+        names = {name for one in codes_in(code) for name in one.co_names} | cells.keys()
+        if tree is None:
+            text = self._bytecode(code)
+            self._attributes |= names
+            self._called |= names
+            self._every_member |= bool(names & _REFLECTION)
+            text += "".join(self._import(function, name, 0) for one in codes_in(code) for name in
+                            (op.argval for op in dis.get_instructions(one) if op.opname == "IMPORT_NAME"))
+        else:
+            body = (tree.body if isinstance(tree.body, list) else [ast.Return(tree.body)]) if body is None else body
+            nodes = [node for statement in body for node in ast.walk(statement)]
+            names &= {node.id for node in nodes if isinstance(node, ast.Name)}
+            text = dump(tree.args) + dump(body) + "".join(self._note(function, node, names) for node in nodes)
+        text += self._values([function.__defaults__, function.__kwdefaults__])
+        for name in sorted(names):
+            if name in cells:
+                text += f" {name}=" + ("runtime" if name in self.mutated else self._value(cells[name]))
+            elif name in function.__globals__:
+                text += f" {name}={self._variable(name, function.__globals__)}"
+        return text
+
+    def _note(self, function: FunctionType, node: Any, outer: set[str]) -> str:
+        """Records the attributes that a node reads and the variables that it changes. `outer` are those not local."""
+        changed = None
+        if isinstance(node, ast.Attribute):
+            self._attributes.add(node.attr)
+            self._every_member |= node.attr in _REFLECTION
+            if getattr(node.value, "id", "") == "self":
+                self._called.add(node.attr)
+            if node.attr in _MUTATORS:
+                changed = node.value
+        elif isinstance(node, ast.Call):
+            if isinstance(node.func, ast.Attribute) and not isinstance(node.func.value, (ast.Attribute, ast.Subscript)):
+                self._called.add(node.func.attr)
+            name = getattr(node.func, "id", "")
+            if name == "getattr" and len(node.args) > 1 and isinstance(node.args[1], ast.Constant):
+                self._attributes.add(str(node.args[1].value))
+            else:
+                self._every_member |= name in _REFLECTION
+        elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+            self._attributes.update(re.findall(r"\{[^{}]*\.(\w+)", node.value))  # str.format reads attributes
+        elif isinstance(node, ast.Subscript) and not isinstance(node.ctx, ast.Load):
+            changed = node.value
+        elif isinstance(node, (ast.Global, ast.Nonlocal)):
+            self.mutated.update(set(node.names) & outer)
+        elif isinstance(node, ast.Import):
+            return "".join(self._import(function, name, 0) for one in node.names
+                           for name in self._parts(one.name.split(".")))
+        elif isinstance(node, ast.ImportFrom):
+            self._attributes.update(one.name for one in node.names)
+            module = node.module or ""
+            return "".join(self._import(function, name, node.level) for name in
+                           [module, *(f"{module}.{one.name}".lstrip(".") for one in node.names)])
+        self._attributes.update(getattr(node, "kwd_attrs", ()))  # of a class pattern
+        if isinstance(changed, ast.Name) and changed.id in outer:
+            if isinstance({**function.__globals__, **cells_of(function)}.get(changed.id), _CONTAINERS):
+                self.mutated.add(changed.id)
+        return ""
+
+    def _parts(self, names: list[str]) -> list[str]:
+        self._attributes.update(names[1:])
+        return [".".join(names[:count + 1]) for count in range(len(names))]
+
+    def _import(self, function: FunctionType, name: str, level: int) -> str:
+        """A module of the user's that a function imports when it runs is imported now."""
+        try:
+            name = importlib.util.resolve_name("." * level + name, function.__globals__.get("__package__"))
+            top = importlib.util.find_spec(name.partition(".")[0])
+            path = top and (top.origin if top.has_location else next(iter(top.submodule_search_locations or ()), ""))
+            return self._value(importlib.import_module(name)) if self._is_own_file(name, path or "") else ""
+        except Exception:  # It is no module, or the function will fail in the same way.
+            return ""
+
+    def _bytecode(self, code: CodeType) -> str:
+        return self._values([code.co_varnames, *((op.opname, op.argval) for op in dis.get_instructions(code))])
+
+
+def _fields(value: object) -> str:
+    """To put objects of one class into an order that does not depend on their addresses."""
+    return re.sub(r" at 0x\w+", "", repr(getattr(value, "__dict__", "")) if not isinstance(value, type) else "")
