@@ -51,7 +51,7 @@ cmd_SRCS := \
 	cmd/trouped/views/views.c
 cmd_LIBS := -lunistring -lcurl
 cmd_LISTS := $(addprefix cmd/,troupe/module.mk trouped/gateway/module.mk trouped/guard/module.mk trouped/listener/module.mk \
-	trouped/effects/module.mk trouped/metrics/module.mk trouped/traces/module.mk trouped/troubles/module.mk)
+	trouped/consumers/module.mk trouped/effects/module.mk trouped/metrics/module.mk trouped/traces/module.mk trouped/troubles/module.mk)
 include $(cmd_LISTS)
 
 PROGRAMS += cmd/trouped/trouped

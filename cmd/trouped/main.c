@@ -13,6 +13,7 @@
 #include "cmd/nearest.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/config.h"
+#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/ending.h"
 #include "cmd/trouped/gateway/gateway.h"
@@ -53,6 +54,7 @@ struct house {
 	struct td_effects *effects; /* NULL: without that role */
 	struct td_keys *keys;       /* NULL: nothing is encrypted */
 	struct td_traces *traces;   /* NULL: no spans are made */
+	struct td_consumers *consumers;
 	struct td_guard *guard;
 	struct td_troubles *troubles;
 	struct td_listener *listener;
@@ -138,18 +140,22 @@ static void take_for_views(void *arg, struct ac_call *call)
 	if (house->traces != NULL) {
 		td_traces_follow(house->traces, call);
 	}
-	if (house->node == NULL) {
-		td_porter_take(&house->porter, call);
-		return;
-	}
-	if (!sh_node_shut(house->node, why, sizeof(why))) {
-		td_views_take(house->views, call);
-		return;
-	}
 	call->out.call_id = call->in.call_id;
-	call->out.retry_after_ms = SEEK_MS;
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
-	call->done(call);
+	if (house->node != NULL && sh_node_shut(house->node, why, sizeof(why))) {
+		call->out.retry_after_ms = SEEK_MS;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
+		call->done(call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION &&
+		   (house->node != NULL || house->views != NULL)) {
+		td_consumers_take(house->consumers, call);
+	} else if (house->node == NULL) {
+		td_porter_take(&house->porter, call);
+	} else if (house->views != NULL) {
+		td_views_take(house->views, call);
+	} else {
+		td_consumers_fail_without_views(call);
+		call->done(call);
+	}
 }
 
 static void views_status(void *arg, struct pr_text *out)
@@ -165,9 +171,8 @@ static void views_status(void *arg, struct pr_text *out)
 /* Without a node all calls go that way. */
 static struct td_listener_views views_door(struct house *house)
 {
-	return (struct td_listener_views){
-		.take = house->views != NULL || house->node == NULL ? take_for_views : NULL,
-		.status = views_status,
+	return (struct td_listener_views){.take = take_for_views,
+		.status = house->views != NULL || house->node == NULL ? views_status : NULL,
 		.arg = house};
 }
 
@@ -193,6 +198,16 @@ static void ask_node(void *node, struct ac_call *call)
 {
 	call->in.trace.maker = PR_TRACE_NODE;
 	sh_node_submit(node, call);
+}
+
+static rt_err open_consumers(struct house *house, struct rt_errinfo *info)
+{
+	const struct td_consumers_options options = {.registry = house->registry,
+		.views = house->views,
+		.submit = house->node != NULL ? ask_node : NULL,
+		.node = house->node,
+		.elsewhere = house->feed};
+	return td_consumers_open(&options, &house->consumers, info);
 }
 
 static rt_err open_guard(struct house *house, struct rt_errinfo *info)
@@ -413,8 +428,10 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 	if (config->writes) {
 		RT_TRY(make_node(house, info));
 	}
+	RT_TRY(open_consumers(house, info));
 	house->troubles = td_troubles_new(&(struct td_troubles_options){.node = house->node,
 		.data = config->data,
+		.consumers = house->consumers,
 		.projections = config->views ? views_status : NULL,
 		.memory = memory_status,
 		.busy = count_busy,
@@ -492,6 +509,7 @@ static void daemon_stop(struct house *house)
 	if (house->node != NULL) {
 		sh_node_hand_over(house->node);
 	}
+	td_consumers_stop(house->consumers);
 	if (house->views != NULL) {
 		td_views_stop(house->views); /* they read events through the listener */
 	}
@@ -519,6 +537,7 @@ static void daemon_stop(struct house *house)
 	}
 	td_loads_close(house->loads);
 	td_troubles_free(house->troubles);
+	td_consumers_free(house->consumers);
 	td_views_free(house->views);
 	td_effects_free(house->effects);
 	td_guard_free(house->guard);

@@ -193,12 +193,8 @@ static void gateway_pass_on(struct td_gateway *gateway, struct ac_call *call)
 		gateway->chain_end = &call->next;
 	} else if (td_elsewhere_take(gateway->elsewhere, call)) {
 		return;
-	} else if (options->views.take != NULL) {
-		options->views.take(options->views.arg, call);
 	} else {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"this node has the write role only; ask one that runs projections");
-		call->done(call);
+		options->views.take(options->views.arg, call);
 	}
 }
 

@@ -307,7 +307,7 @@ static void door_add_stats(struct td_listener *listener, struct ac_call *call)
 		(unsigned long long)stats.malformed, (unsigned long long)stats.busy,
 		(unsigned long long)stats.refused_connections,
 		(unsigned long long)stats.send_failures);
-	if (listener->options.views.take != NULL) {
+	if (listener->options.views.status != NULL) {
 		pr_text_str(&text, ",\"projections\":");
 		listener->options.views.status(listener->options.views.arg, &text);
 	}

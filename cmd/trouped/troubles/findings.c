@@ -10,8 +10,9 @@
 #include "runtime/base/assert.h"
 
 const char *const td_trouble_kinds[TD_TROUBLE_KINDS] = {"majority_lost", "disk_full", "node_down",
-	"node_slow", "overloaded", "process_stopped", "projection_stuck", "quarantined",
-	"timers_stuck", "effects_unsent", "effects_parked", "certificate_ending", "clock_off"};
+	"node_slow", "overloaded", "worker_missing", "calls_unserved", "process_stopped",
+	"projection_stuck", "quarantined", "timers_stuck", "effects_unsent", "effects_parked",
+	"certificate_ending", "clock_off"};
 
 #define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
 
@@ -24,8 +25,10 @@ void td_findings_add(
 	int size = vasprintf(&text, format, args);
 	va_end(args);
 	RT_ASSERT(size >= 0);
+	/* Each node has another example of an unserved call, in parentheses. */
+	size_t compared = kind == TD_CALLS_UNSERVED ? strcspn(text, "(") : (size_t)size + 1;
 	for (uint32_t i = 0; i < findings->count && i < ALIKE_WITHIN; i++) {
-		if (strcmp(findings->items[i].text, text) == 0) {
+		if (strncmp(findings->items[i].text, text, compared) == 0) {
 			free(text);
 			return;
 		}

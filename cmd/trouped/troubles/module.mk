@@ -4,4 +4,5 @@ cmd_SRCS += \
 	cmd/trouped/troubles/neighbours.c \
 	cmd/trouped/troubles/signs.c \
 	cmd/trouped/troubles/spells.c \
-	cmd/trouped/troubles/troubles.c
+	cmd/trouped/troubles/troubles.c \
+	cmd/trouped/troubles/workers.c

@@ -7,9 +7,11 @@
 #include <sys/prctl.h>
 #include <uv.h>
 
+#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/troubles/neighbours.h"
 #include "cmd/trouped/troubles/signs.h"
 #include "cmd/trouped/troubles/spells.h"
+#include "cmd/trouped/troubles/workers.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -34,6 +36,7 @@ struct td_troubles {
 
 	/* The thread's. */
 	struct td_spells spells;
+	struct td_worker_types types;
 	struct td_neighbours neighbours;
 	struct td_findings own; /* what its last bulletin said */
 	uint32_t logged;        /* a bit for each kind */
@@ -85,8 +88,22 @@ static struct rt_bytes troubles_fields(struct rt_bytes status)
 	return rt_bytes_of(status.data + at, status.size - at);
 }
 
+/* Appends "consumers":[...] and a comma. */
+static void troubles_tell_consumers(struct td_consumers *consumers, const json_t *status,
+	struct td_findings *all, struct pr_text *fields)
+{
+	json_t *list = td_consumers_list(consumers, status);
+	char *text = RT_MUST(json_dumps(list, JSON_COMPACT));
+	td_workers_look_at_consumers(list, all);
+	pr_text_str(fields, "\"consumers\":");
+	pr_text_str(fields, text);
+	pr_text_str(fields, ",");
+	free(text);
+	json_decref(list);
+}
+
 static void troubles_gather(struct td_troubles *troubles, json_t *status, struct td_findings *all,
-	struct pr_text *peers)
+	struct pr_text *fields)
 {
 	troubles_add_projections(troubles, status);
 	uv_mutex_lock(&troubles->lock);
@@ -97,15 +114,18 @@ static void troubles_gather(struct td_troubles *troubles, json_t *status, struct
 		td_signs_find(status, &troubles->subject, all);
 	}
 	td_findings_add_all(all, &troubles->lasting);
-	pr_text_add(peers, troubles->peers.data, troubles->peers.size);
+	pr_text_add(fields, troubles->peers.data, troubles->peers.size);
 	uv_mutex_unlock(&troubles->lock);
+	if (troubles->options.consumers != NULL) {
+		troubles_tell_consumers(troubles->options.consumers, status, all, fields);
+	}
 }
 
 void td_troubles_tell(struct td_troubles *troubles, struct rt_bytes status, struct pr_text *out)
 {
 	static const struct td_subject nobody = {.data = {"."}};
 	struct td_findings all = {0};
-	struct pr_text peers = {0};
+	struct pr_text added = {0};
 	json_t *parsed = troubles_parse(status.data, status.size);
 	if (json_object_size(parsed) == 0) {
 		pr_text_add(out, (const char *)status.data, status.size);
@@ -113,7 +133,7 @@ void td_troubles_tell(struct td_troubles *troubles, struct rt_bytes status, stru
 		return;
 	}
 	if (troubles != NULL) {
-		troubles_gather(troubles, parsed, &all, &peers);
+		troubles_gather(troubles, parsed, &all, &added);
 	} else {
 		td_signs_find(parsed, &nobody, &all);
 	}
@@ -125,9 +145,9 @@ void td_troubles_tell(struct td_troubles *troubles, struct rt_bytes status, stru
 		pr_text_str(out, ",");
 	}
 	struct rt_bytes fields = troubles_fields(status);
-	pr_text_add(out, peers.data, peers.size);
+	pr_text_add(out, added.data, added.size);
 	pr_text_add(out, (const char *)fields.data, fields.size);
-	pr_text_clear(&peers);
+	pr_text_clear(&added);
 	td_findings_clear(&all);
 	json_decref(parsed);
 }
@@ -276,10 +296,28 @@ static void troubles_publish(
 	uv_mutex_unlock(&troubles->lock);
 }
 
+/* Every node judges consumers by the same list when it is asked, so their sentences are only logged
+ * here, and are in no bulletin. */
+static void troubles_log_all(struct td_troubles *troubles, const struct td_findings *lasting)
+{
+	struct td_findings all = {0};
+	td_findings_add_all(&all, lasting);
+	if (troubles->options.consumers != NULL) {
+		json_t *list = td_consumers_list(troubles->options.consumers, NULL);
+		td_workers_look_at_consumers(list, &all);
+		json_decref(list);
+	}
+	troubles_log(troubles, &all);
+	td_findings_clear(&all);
+}
+
 static void troubles_look(struct td_troubles *troubles)
 {
 	const struct td_troubles_options *options = &troubles->options;
 	struct td_findings signs = {0}, lasting = {0};
+	if (options->consumers != NULL) {
+		td_consumers_refresh(options->consumers);
+	}
 	json_t *status = troubles_status(troubles);
 	atomic_store(&troubles->silent_ms, td_count_of(status, "silentMs"));
 	troubles_add_projections(troubles, status);
@@ -295,13 +333,15 @@ static void troubles_look(struct td_troubles *troubles)
 	}
 	td_spells_look(&troubles->spells, status, options->busy(options->arg), &troubles->subject,
 		&lasting);
+	td_workers_look_at_types(
+		&troubles->types, json_object_get(status, "workerTypes"), &lasting);
 	td_neighbours_lagging(&troubles->neighbours, json_object_get(status, "workers"), &lasting);
 	td_findings_clear(&troubles->own);
 	td_findings_add_all(&troubles->own, &signs);
 	td_findings_add_all(&troubles->own, &lasting);
 	td_neighbours_judge(&troubles->neighbours, &troubles->subject, &lasting);
 	troubles_post(troubles, false);
-	troubles_log(troubles, &lasting);
+	troubles_log_all(troubles, &lasting);
 	troubles_publish(troubles, signs, lasting);
 	json_decref(status);
 }

@@ -1,8 +1,8 @@
 /*
  * troubles.h - what somebody has to see to, each in one sentence with the command that helps.
  *
- * Some troubles show in one STATUS (signs.h). For those that show only with time (spells.h), and
- * those of the other nodes (neighbours.h), a thread looks at the node every second.
+ * Some troubles show in one STATUS (signs.h). For those that show only with time (spells.h), those
+ * of users' programs (workers.h) and those of the other nodes (neighbours.h), a thread looks at the node every second.
  *
  * Threads:  new, start, stop and free from one; tell from any.
  * Order:    start after the node has started; stop before it hands over; free after it is closed.
@@ -20,6 +20,8 @@ enum td_trouble_kind {
 	TD_NODE_DOWN,
 	TD_NODE_SLOW,
 	TD_OVERLOADED,
+	TD_WORKER_MISSING,
+	TD_CALLS_UNSERVED,
 	TD_PROCESS_STOPPED,
 	TD_PROJECTION_STUCK,
 	TD_QUARANTINED,
@@ -32,12 +34,14 @@ enum td_trouble_kind {
 };
 extern const char *const td_trouble_kinds[TD_TROUBLE_KINDS]; /* "majority_lost", ... */
 
+struct td_consumers;
 struct td_troubles;
 struct sh_node;
 
 struct td_troubles_options {
-	struct sh_node *node; /* NULL: without the write role */
-	const char *data;     /* its folder; borrowed until start */
+	struct sh_node *node;           /* NULL: without the write role */
+	const char *data;               /* its folder; borrowed until start */
+	struct td_consumers *consumers; /* refreshed at each look; NULL: none */
 	/* Appends the "projections" of STATUS; NULL: without the view role. */
 	void (*projections)(void *arg, struct pr_text *out);
 	/* Without a node: appends the "memory" of STATUS and a comma. */
@@ -58,7 +62,7 @@ void td_troubles_free(struct td_troubles *troubles);
 
 /* Appends the STATUS of a node to `out`, and in front of its fields "attention":[sentence,...] and
  * "troubles":[{"kind":,"text":},...]; neither if all is well. Behind them, in a cluster,
- * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...]. `status` may lack "workers" and
+ * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...], and "consumers":[...] (consumers.h). `status` may lack "workers" and
  * "projections". troubles NULL: only what this one status shows. */
 void td_troubles_tell(struct td_troubles *troubles, struct rt_bytes status, struct pr_text *out);
 

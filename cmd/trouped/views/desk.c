@@ -104,7 +104,7 @@ static enum td_served desk_serve(struct td_desk *desk, struct ac_call *call)
 {
 	bool late = call->deadline_ms != 0 && rt_clock_now_ms() >= call->deadline_ms;
 	enum td_served served = desk->options.serve(desk->options.arg, call, late);
-	RT_ASSERT(served == TD_SERVED || !late);
+	RT_ASSERT(served != TD_LATER || !late);
 	if (served == TD_SERVED) {
 		call->done(call);
 	}

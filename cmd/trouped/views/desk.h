@@ -24,7 +24,8 @@ struct td_desk;
 
 enum td_served {
 	TD_SERVED,
-	TD_LATER
+	TD_LATER,
+	TD_PASSED_ON /* somebody else answers it and runs its done */
 };
 
 struct td_desk_options {

@@ -1,0 +1,289 @@
+#include <stdlib.h>
+#include <string.h>
+#include <troupe/client.h>
+
+#include "cmd/trouped/consumers/consumers_core.h"
+#include "proto/client/now.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+
+#define VERB_THREADS 3u
+#define REFRESH_MS   1000u  /* the deadline of a refresh */
+#define STALE_MS     10000u /* longer than an election, so that one changes nothing */
+#define RETRY_MS     100u
+
+/* A call that owns its texts, because it may outlive the thread that waits for it. */
+struct request {
+	struct ac_call call; /* first */
+	struct td_consumers *consumers;
+	uint64_t asked_ms;
+	char *id, *name, *json;
+	bool refreshes, awaited, answered; /* guarded by the lock */
+};
+
+static void request_free(struct request *request)
+{
+	ac_call_clear(&request->call);
+	free(request->id);
+	free(request->name);
+	free(request->json);
+	free(request);
+}
+
+/* With the lock. NOT_FOUND comes from a leader of an earlier release, which feeds no consumers. */
+static void request_keep_listing(const struct request *request)
+{
+	struct td_consumers *consumers = request->consumers;
+	const struct pr_answer *out = &request->call.out;
+	if (strcmp(request->name, "List") != 0 || strcmp(request->id, "all") != 0 ||
+		request->asked_ms < consumers->asked_ms ||
+		(out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_NOT_FOUND)) {
+		return;
+	}
+	uint8_t *copy = RT_MUST(malloc(out->payload.size + 1));
+	if (out->payload.size > 0) {
+		memcpy(copy, out->payload.data, out->payload.size);
+	}
+	rt_bytes_free(consumers->listing);
+	consumers->listing = rt_bytes_of(copy, out->payload.size);
+	consumers->asked_ms = request->asked_ms;
+	consumers->fed_by = out->node;
+}
+
+/* Runs on any thread, that of a shard too, so it only copies. */
+static void request_done(struct ac_call *call)
+{
+	struct request *request = (struct request *)call;
+	struct td_consumers *consumers = request->consumers;
+	pthread_mutex_lock(&consumers->lock);
+	request_keep_listing(request);
+	consumers->refreshing = consumers->refreshing && !request->refreshes;
+	request->answered = true;
+	bool awaited = request->awaited;
+	if (awaited) {
+		pthread_cond_broadcast(&consumers->answered);
+	}
+	pthread_mutex_unlock(&consumers->lock);
+	if (!awaited) {
+		request_free(request);
+	}
+}
+
+static struct request *request_new(struct td_consumers *consumers, const char *id, const char *name,
+	const char *json, uint64_t deadline_ms)
+{
+	struct request *request = RT_MUST(calloc(1, sizeof(*request)));
+	request->consumers = consumers;
+	request->asked_ms = rt_clock_now_ms();
+	request->id = RT_MUST(strdup(id));
+	request->name = RT_MUST(strdup(name));
+	request->json = RT_MUST(strdup(json));
+	request->call.in =
+		(struct pr_call){.kind = strcmp(name, "List") == 0 ? TROUPE__KIND__KIND_QUERY
+								   : TROUPE__KIND__KIND_COMMAND,
+			.type = rt_bytes_str(TD_CONSUMERS_TYPE),
+			.id = rt_bytes_str(request->id),
+			.name = rt_bytes_str(request->name),
+			.payload = rt_bytes_str(request->json),
+			.json = true};
+	request->call.deadline_ms = deadline_ms;
+	request->call.done = request_done;
+	return request;
+}
+
+static void request_returned(void *arg, const struct troupe_answer *answer)
+{
+	struct ac_call *call = arg;
+	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
+		/* The caller's token is good: it is this process's own that lacks the right. */
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"this node's own token may not do that (%s); ask a node with the write "
+			"role",
+			answer->error);
+		call->out.lasting = true;
+	} else {
+		ac_call_refuse(call,
+			answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
+							 : (uint32_t)answer->code,
+			answer->error, rt_bytes_of(answer->payload, answer->payload_size));
+	}
+	call->out.node = answer->node;
+	request_done(call);
+}
+
+static void request_send(struct request *request)
+{
+	const struct td_consumers *consumers = request->consumers;
+	struct ac_call *call = &request->call;
+	if (consumers->client == NULL) {
+		consumers->options.submit(consumers->options.node, call);
+		return;
+	}
+	const struct troupe_call passed = {.kind = (enum troupe_kind)call->in.kind,
+		.type = TD_CONSUMERS_TYPE,
+		.id = request->id,
+		.name = request->name,
+		.payload = request->json,
+		.payload_size = strlen(request->json),
+		.json = true,
+		.expected = -1,
+		.timeout_ms = call->deadline_ms > request->asked_ms
+				      ? (uint32_t)(call->deadline_ms - request->asked_ms)
+				      : 1};
+	int code = troupe_client_submit(consumers->client, &passed, request_returned, call);
+	if (code != 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", troupe_code_name(code));
+		request_done(call);
+	}
+}
+
+/* Moves the answer into `out`. A request that is given up frees itself when its answer comes. */
+static void request_await(struct request *request, uint64_t deadline_ms, struct ac_call *out)
+{
+	struct td_consumers *consumers = request->consumers;
+	uint64_t now_ms = 0, call_id = out->out.call_id;
+	pthread_mutex_lock(&consumers->lock);
+	while (!request->answered && !consumers->stopping &&
+		(now_ms = rt_clock_now_ms()) < deadline_ms) {
+		const struct timespec until = pr_wait_until((uint32_t)(deadline_ms - now_ms));
+		(void)pthread_cond_timedwait(&consumers->answered, &consumers->lock, &until);
+	}
+	bool answered = request->answered;
+	bool changes = request->call.in.kind == TROUPE__KIND__KIND_COMMAND;
+	request->awaited = answered;
+	pthread_mutex_unlock(&consumers->lock);
+	if (answered) {
+		request->call.out.command_id = (struct rt_bytes){0};
+		ac_call_move_answer(out, &request->call);
+		out->out.call_id = call_id;
+		request_free(request);
+	} else {
+		ac_call_fail(out, TROUPE__CODE__CODE_TIMEOUT, "no answer in time%s",
+			changes ? "; troupe projection list shows whether it took effect" : "");
+	}
+}
+
+void td_consumers_call(struct td_consumers *consumers, const char *id, const char *name,
+	const char *json, uint64_t deadline_ms, struct ac_call *out)
+{
+	struct request *request = request_new(consumers, id, name, json, deadline_ms);
+	request->awaited = true;
+	request_send(request);
+	request_await(request, deadline_ms, out);
+}
+
+void td_consumers_call_views(
+	struct td_consumers *consumers, uint64_t deadline_ms, struct ac_call *out)
+{
+	struct request *request = request_new(consumers, "", "list", "{}", deadline_ms);
+	request->awaited = true;
+	request->call.in.kind = TROUPE__KIND__KIND_PROJECTION;
+	td_views_take(consumers->options.views, &request->call);
+	request_await(request, deadline_ms, out);
+}
+
+/* ---- the copy ---- */
+
+void td_consumers_refresh(struct td_consumers *consumers)
+{
+	pthread_mutex_lock(&consumers->lock);
+	bool asks = !consumers->refreshing && !consumers->stopping;
+	consumers->refreshing = consumers->refreshing || asks;
+	pthread_mutex_unlock(&consumers->lock);
+	if (asks) {
+		struct request *request =
+			request_new(consumers, "all", "List", "{}", rt_clock_now_ms() + REFRESH_MS);
+		request->refreshes = true;
+		request_send(request);
+	}
+}
+
+json_t *td_consumers_of_workers(struct td_consumers *consumers)
+{
+	struct pr_text listing = {0};
+	pthread_mutex_lock(&consumers->lock);
+	pr_text_add(&listing, (const char *)consumers->listing.data, consumers->listing.size);
+	bool stale = rt_clock_now_ms() - consumers->asked_ms > STALE_MS;
+	uint64_t fed_by = consumers->fed_by;
+	pthread_mutex_unlock(&consumers->lock);
+	json_t *list = td_consumers_read(rt_bytes_of(listing.data, listing.size), fed_by, stale);
+	pr_text_clear(&listing);
+	return list;
+}
+
+json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status)
+{
+	json_t *list = td_consumers_of_workers(consumers);
+	td_consumers_add_own(consumers->options.registry, status, list);
+	return list;
+}
+
+/* ---- verbs ---- */
+
+void td_consumers_take(struct td_consumers *consumers, struct ac_call *call)
+{
+	td_desk_take(consumers->desk, call);
+}
+
+void td_consumers_fail_without_views(struct ac_call *call)
+{
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		"this node has the write role only; ask one that runs projections");
+	call->out.retry_after_ms = RETRY_MS;
+	call->out.lasting = true;
+}
+
+/* ---- life ---- */
+
+rt_err td_consumers_open(const struct td_consumers_options *options, struct td_consumers **out,
+	struct rt_errinfo *info)
+{
+	struct td_consumers *consumers = RT_MUST(calloc(1, sizeof(*consumers)));
+	consumers->options = *options;
+	pr_wait_init(&consumers->lock, &consumers->answered);
+	const struct td_desk_options desk = {
+		.threads = VERB_THREADS, .serve = td_consumers_serve, .arg = consumers};
+	rt_err err = td_desk_open(&desk, &consumers->desk, info);
+	if (err == RT_OK && options->submit == NULL) {
+		const struct troupe_client_options client = {.url = options->elsewhere};
+		char why[200] = "";
+		consumers->client = troupe_client_open(&client, why, sizeof(why));
+		err = consumers->client != NULL ? RT_OK
+						: rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
+	}
+	if (err != RT_OK) {
+		td_consumers_free(consumers);
+		return err;
+	}
+	*out = consumers;
+	return RT_OK;
+}
+
+void td_consumers_stop(struct td_consumers *consumers)
+{
+	if (consumers == NULL || consumers->desk == NULL) {
+		return;
+	}
+	pthread_mutex_lock(&consumers->lock);
+	consumers->stopping = true;
+	pthread_cond_broadcast(&consumers->answered);
+	pthread_mutex_unlock(&consumers->lock);
+	td_desk_stop(consumers->desk);
+}
+
+void td_consumers_free(struct td_consumers *consumers)
+{
+	if (consumers == NULL) {
+		return;
+	}
+	td_consumers_stop(consumers);
+	td_desk_close(consumers->desk);
+	if (consumers->client != NULL) {
+		troupe_client_close(consumers->client);
+	}
+	rt_bytes_free(consumers->listing);
+	pthread_cond_destroy(&consumers->answered);
+	pthread_mutex_destroy(&consumers->lock);
+	free(consumers);
+}

@@ -1,0 +1,299 @@
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+#include <troupe/application.h>
+
+#include "cmd/text.h"
+#include "cmd/trouped/consumers/consumers_core.h"
+#include "runtime/base/assert.h"
+
+static json_int_t listing_number(const json_t *object, const char *name)
+{
+	return json_integer_value(json_object_get(object, name));
+}
+
+static bool listing_is(const json_t *object, const char *name, const char *text)
+{
+	return strcmp(cmd_text_of(object, name), text) == 0;
+}
+
+static void listing_set(json_t *object, const char *name, json_t *value)
+{
+	(void)json_object_set_new(object, name, value);
+}
+
+/* Copies a member that may be missing. */
+static void listing_copy(json_t *to, const char *to_name, const json_t *from, const char *name)
+{
+	(void)json_object_set(to, to_name, json_object_get(from, name));
+}
+
+/* Every consumer has these members. null: not known. */
+static json_t *listing_consumer_new(const char *name, const char *kind, const char *runs_in)
+{
+	return RT_MUST(json_pack("{s:s,s:s,s:s,s:[],s:s,s:i,s:s,s:n,s:[],s:n,s:n,s:n,s:i,s:i,s:s,"
+				 "s:s,s:i,s:b}",
+		"name", name, "kind", kind, "runsIn", runs_in, "types", "tag", "", "version", 1,
+		"state", "running", "stateMs", "owners", "position", "lagEvents", "lagMs", "done",
+		0, "inFlight", 0, "error", "", "stoppedAt", "", "parked", 0, "rebuilding", false));
+}
+
+/* ---- of workers ---- */
+
+/* Sets the members of `from` under their names in lowerCamelCase, as the rest of STATUS has them. */
+static json_t *listing_set_camel(json_t *to, json_t *from)
+{
+	const char *key;
+	json_t *value;
+	json_object_foreach(from, key, value)
+	{
+		char name[64];
+		size_t size = 0;
+		for (const char *at = key; *at != '\0' && size + 1 < sizeof(name); at++) {
+			bool joins = at[0] == '_' && at[1] != '\0';
+			at += joins;
+			name[size++] = (char)(joins ? toupper((unsigned char)*at) : *at);
+		}
+		name[size] = '\0';
+		(void)json_object_set(to, name, value);
+	}
+	return to;
+}
+
+static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
+{
+	json_t *one = listing_set_camel(listing_consumer_new("", "", "worker"), given);
+	json_t *owners = RT_MUST(json_array()), *owner;
+	size_t i;
+	json_array_foreach(json_object_get(given, "owners"), i, owner)
+	{
+		(void)json_array_append_new(owners, listing_set_camel(json_object(), owner));
+	}
+	listing_set(one, "owners", owners);
+	listing_set(one, "fedBy", json_integer((json_int_t)fed_by));
+	if (stale) {
+		listing_set(one, "state", json_string("unknown"));
+		listing_set(one, "stateMs", json_null());
+		listing_set(one, "lagEvents", json_null());
+		listing_set(one, "lagMs", json_null());
+	}
+	return one;
+}
+
+json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale)
+{
+	json_t *list = RT_MUST(json_array()), *given;
+	json_t *parsed = listing.size == 0 ? NULL
+					   : json_loadb((const char *)listing.data, listing.size,
+						     JSON_ALLOW_NUL, NULL);
+	size_t i;
+	json_array_foreach(json_object_get(parsed, "consumers"), i, given)
+	{
+		(void)json_array_append_new(list, listing_of_worker(given, fed_by, stale));
+	}
+	json_decref(parsed);
+	return list;
+}
+
+/* ---- in the node ---- */
+
+static void listing_follows(json_t *one, const char *const *types, const char *tag)
+{
+	for (; types != NULL && *types != NULL; types++) {
+		(void)json_array_append_new(json_object_get(one, "types"), json_string(*types));
+	}
+	listing_set(one, "tag", json_string(tag != NULL ? tag : ""));
+}
+
+/* Adds what the registry knows of a consumer in the node. */
+static void listing_describe(const struct ac_registry *registry, json_t *one)
+{
+	const char *name = cmd_text_of(one, "name");
+	bool process = listing_is(one, "kind", "process");
+	const struct troupe_projection *view =
+		process ? NULL : ac_registry_projection(registry, name);
+	if (view != NULL) {
+		listing_follows(one, view->types, view->tag);
+		listing_set(one, "version", json_integer(view->version));
+		return;
+	}
+	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
+		const struct troupe_application *app = ac_registry_application_at(registry, i);
+		for (size_t k = 0; process && app->processes != NULL && app->processes[k] != NULL;
+			k++) {
+			if (strcmp(app->processes[k]->name, name) == 0) {
+				listing_follows(
+					one, app->processes[k]->types, app->processes[k]->tag);
+			}
+		}
+		for (size_t k = 0; !process && app->models != NULL && app->models[k] != NULL; k++) {
+			if (strcmp(app->models[k]->name, name) == 0) {
+				listing_follows(one, app->models[k]->types, NULL);
+			}
+		}
+	}
+}
+
+static void listing_sum(json_t *one, const char *name, const json_t *part, const char *part_name)
+{
+	listing_set(one, name,
+		json_integer(listing_number(one, name) + listing_number(part, part_name)));
+}
+
+/* Each thread of a node has a part of each process manager. */
+static void listing_add_part(json_t *one, const json_t *part)
+{
+	const json_t *halted = json_object_get(part, "haltedAt");
+	listing_sum(one, "done", part, "events");
+	listing_sum(one, "commands", part, "orders");
+	listing_sum(one, "inFlight", part, "underWay");
+	if (listing_number(part, "behindMs") >= listing_number(one, "lagMs")) {
+		listing_copy(one, "lagMs", part, "behindMs");
+	}
+	if (json_array_size(halted) > 0 && !listing_is(one, "state", "stopped")) {
+		listing_set(one, "state", json_string("stopped"));
+		listing_copy(one, "error", part, "halted");
+		(void)json_object_set(one, "stoppedAt", json_array_get(halted, 0));
+	} else if (!listing_is(part, "triesAgain", "") && listing_is(one, "state", "running")) {
+		listing_set(one, "state", json_string("stalled"));
+		listing_copy(one, "error", part, "triesAgain");
+	}
+}
+
+static void listing_add_processes(const json_t *workers, json_t *list)
+{
+	json_t *by_name = RT_MUST(json_object()), *worker, *part;
+	size_t i, k;
+	json_array_foreach(workers, i, worker)
+	{
+		json_array_foreach(json_object_get(worker, "processes"), k, part)
+		{
+			const char *name = cmd_text_of(part, "name");
+			json_t *one = json_object_get(by_name, name);
+			if (one == NULL) {
+				one = listing_consumer_new(name, "process", "node");
+				listing_set(by_name, name, one);
+				(void)json_array_append(list, one);
+			}
+			listing_add_part(one, part);
+		}
+	}
+	json_decref(by_name);
+}
+
+static json_t *listing_of_view(const json_t *view)
+{
+	static const char *const same[] = {
+		"state", "lagEvents", "lagMs", "parked", "rebuilding", "error"};
+	const char *state = cmd_text_of(view, "state");
+	json_t *one = listing_consumer_new(cmd_text_of(view, "name"), "projection", "node");
+	for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
+		listing_copy(one, same[i], view, same[i]);
+	}
+	listing_copy(one, "done", view, "applied");
+	if (strncmp(state, "waiting for ", strlen("waiting for ")) == 0) {
+		listing_set(one, "state", json_string("stalled"));
+		listing_copy(one, "error", view, listing_is(view, "error", "") ? "state" : "error");
+	} else if (!listing_is(view, "waits", "") && listing_is(view, "state", "running")) {
+		listing_set(one, "state", json_string("stalled"));
+		listing_copy(one, "error", view, "waits");
+	}
+	return one;
+}
+
+void td_consumers_add_own(const struct ac_registry *registry, const json_t *status, json_t *list)
+{
+	size_t first = json_array_size(list), i;
+	json_t *view;
+	listing_add_processes(json_object_get(status, "workers"), list);
+	json_array_foreach(json_object_get(status, "projections"), i, view)
+	{
+		(void)json_array_append_new(list, listing_of_view(view));
+	}
+	for (i = first; i < json_array_size(list); i++) {
+		listing_describe(registry, json_array_get(list, i));
+	}
+}
+
+/* ---- as `troupe projection` shows them ---- */
+
+/* Of the generations of one database, the one that counts: with workers before without, then the
+ * newest. NULL: there is none that is being rebuilt, or none that is not. */
+static json_t *listing_generation(const json_t *list, const json_t *like, bool rebuilding)
+{
+	json_t *best = NULL, *one;
+	json_int_t best_rank = -1;
+	size_t i;
+	json_array_foreach(list, i, one)
+	{
+		bool writes = json_array_size(json_object_get(one, "owners")) > 0 &&
+			      !listing_is(one, "state", "outdated");
+		json_int_t rank =
+			listing_number(one, "generation") + (writes ? INT64_C(1) << 32 : 0);
+		if (listing_is(one, "name", cmd_text_of(like, "name")) &&
+			listing_is(one, "database", cmd_text_of(like, "database")) &&
+			json_is_true(json_object_get(one, "rebuilding")) == rebuilding &&
+			rank > best_rank) {
+			best = one;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
+static json_t *listing_rebuild(const json_t *builder)
+{
+	json_t *rebuild = RT_MUST(json_object());
+	listing_copy(rebuild, "generation", builder, "generation");
+	listing_copy(rebuild, "state", builder, "state");
+	listing_copy(rebuild, "done", builder, "done");
+	listing_copy(rebuild, "left", builder, "lagEvents");
+	listing_copy(rebuild, "applied", builder, "done");
+	listing_copy(rebuild, "error", builder, "error");
+	return rebuild;
+}
+
+/* live NULL: the first tables are being built, or the workers of the old ones have gone. */
+static json_t *listing_projection(json_t *live, json_t *builder)
+{
+	json_t *one = RT_MUST(json_copy(live != NULL ? live : builder)), *owner;
+	const json_t *owners = json_object_get(one, "owners");
+	json_int_t shards = 0;
+	size_t i;
+	json_array_foreach(owners, i, owner)
+	{
+		shards += listing_number(owner, "shards");
+	}
+	listing_set(one, "instance", json_string(cmd_text_of(json_array_get(owners, 0), "worker")));
+	listing_set(one, "instances", json_integer((json_int_t)json_array_size(owners)));
+	listing_set(one, "shards", json_integer(shards));
+	listing_copy(one, "applied", one, "done");
+	listing_set(one, "caughtUp",
+		json_boolean(live != NULL && json_is_integer(json_object_get(one, "lagEvents")) &&
+			     listing_number(one, "lagEvents") == 0));
+	listing_set(one, "rebuilding", json_boolean(builder != NULL));
+	listing_set(one, "rebuild", builder != NULL ? listing_rebuild(builder) : json_string(""));
+	if (live == NULL) {
+		listing_set(one, "generation", json_integer(0));
+	}
+	return one;
+}
+
+json_t *td_consumers_projections(const json_t *list, const char *name)
+{
+	json_t *projections = RT_MUST(json_array()), *one;
+	size_t i;
+	json_array_foreach(list, i, one)
+	{
+		if (!listing_is(one, "kind", "projection") ||
+			(name != NULL && !listing_is(one, "name", name))) {
+			continue;
+		}
+		json_t *live = listing_generation(list, one, false);
+		json_t *builder = listing_generation(list, one, true);
+		if (one == (live != NULL ? live : builder)) {
+			(void)json_array_append_new(projections, listing_projection(live, builder));
+		}
+	}
+	return projections;
+}

@@ -1,0 +1,221 @@
+/* The verbs of `troupe projection` (projections.h), for the projections of workers and those of this
+ * node alike. A worker's projection hides one in the node that has the same name. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/text.h"
+#include "cmd/trouped/consumers/consumers_core.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+
+#define LIST_MS 1000u  /* then the copy serves, so that views can be operated without a majority */
+#define VERB_MS 60000u /* of a call without a deadline */
+
+static const struct verb {
+	const char *name;
+	const char *command; /* of $consumers; NULL: none */
+	bool replies;        /* the answer is the worker's, not how the projection stands */
+} verbs[] = {{"status", NULL, false}, {"pause", "Pause", false}, {"resume", "Resume", false},
+	{"skip", "Skip", false}, {"remove", "Remove", false}, {"rebuild", "Order", false},
+	{"abort", "Order", false}, {"parked", "Order", true}, {"redrive", "Order", true},
+	{"drop", "Order", true}};
+
+static bool verbs_is(const struct ac_call *call, const char *name)
+{
+	return rt_bytes_equal(call->in.name, rt_bytes_str(name));
+}
+
+static uint64_t verbs_deadline_ms(const struct ac_call *call)
+{
+	return call->deadline_ms != 0 ? call->deadline_ms : rt_clock_now_ms() + VERB_MS;
+}
+
+static json_t *verbs_parse(struct rt_bytes text, size_t flags)
+{
+	return text.size == 0 ? NULL : json_loadb((const char *)text.data, text.size, flags, NULL);
+}
+
+/* Takes the value. */
+static void verbs_answer(struct ac_call *call, json_t *value)
+{
+	char *text = RT_MUST(json_dumps(value, JSON_COMPACT));
+	ac_call_clear(call);
+	call->out = (struct pr_answer){.call_id = call->in.call_id};
+	ac_call_payload_take(call, (uint8_t *)text, strlen(text));
+	json_decref(value);
+}
+
+/* The projections of workers with this name, or all; the caller owns them. */
+static json_t *verbs_projections(struct td_consumers *consumers, const char *name, bool fresh)
+{
+	if (fresh) {
+		struct ac_call ignored = {0};
+		td_consumers_call(
+			consumers, "all", "List", "{}", rt_clock_now_ms() + LIST_MS, &ignored);
+		ac_call_clear(&ignored);
+	}
+	json_t *list = td_consumers_of_workers(consumers);
+	json_t *projections = td_consumers_projections(list, name);
+	json_decref(list);
+	return projections;
+}
+
+static void verbs_list(struct td_consumers *consumers, struct ac_call *call)
+{
+	json_t *all = verbs_projections(consumers, NULL, true);
+	if (consumers->options.views != NULL) {
+		td_consumers_call_views(consumers, verbs_deadline_ms(call), call);
+	} else if (json_array_size(all) == 0) {
+		td_consumers_fail_without_views(call);
+	}
+	if (call->out.code == TROUPE__CODE__CODE_OK && json_array_size(all) > 0) {
+		json_t *own = verbs_parse(call->out.payload, JSON_ALLOW_NUL);
+		(void)json_array_extend(all, json_object_get(own, "projections"));
+		json_decref(own);
+		verbs_answer(call, json_pack("{s:O}", "projections", all));
+	}
+	json_decref(all);
+}
+
+/* With several databases it is the first that does not simply run. */
+static void verbs_answer_status(
+	struct td_consumers *consumers, const char *name, struct ac_call *call)
+{
+	json_t *all = verbs_projections(consumers, name, true), *shown = json_array_get(all, 0);
+	for (size_t i = json_array_size(all); i > 0; i--) {
+		json_t *one = json_array_get(all, i - 1);
+		shown = strcmp(cmd_text_of(one, "state"), "running") != 0 ? one : shown;
+	}
+	if (shown != NULL) {
+		verbs_answer(call, json_incref(shown));
+	} else {
+		ac_call_clear(call);
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"the projection %s has been removed", name);
+	}
+	json_decref(all);
+}
+
+static void verbs_answer_reply(struct ac_call *call)
+{
+	json_t *listing = verbs_parse(call->out.payload, JSON_ALLOW_NUL);
+	json_t *reply = verbs_parse(rt_bytes_str(cmd_text_of(listing, "reply")), JSON_ALLOW_NUL);
+	if (json_is_object(reply)) {
+		verbs_answer(call, json_incref(reply));
+	} else {
+		ac_call_clear(call);
+		ac_call_fail(
+			call, TROUPE__CODE__CODE_INTERNAL, "the worker's answer is no JSON object");
+	}
+	json_decref(reply);
+	json_decref(listing);
+}
+
+static void verbs_command(struct td_consumers *consumers, const struct verb *verb, const char *name,
+	const json_t *args, struct ac_call *call)
+{
+	char *arguments = RT_MUST(json_dumps(args, JSON_COMPACT));
+	json_t *ask = strcmp(verb->command, "Order") == 0
+			      ? json_pack("{s:s,s:s}", "verb", verb->name, "arguments", arguments)
+			      : json_object();
+	char *text = RT_MUST(json_dumps(ask, JSON_COMPACT));
+	td_consumers_call(consumers, name, verb->command, text, verbs_deadline_ms(call), call);
+	free(text);
+	json_decref(ask);
+	free(arguments);
+}
+
+static void verbs_for_workers(
+	struct td_consumers *consumers, const char *name, const json_t *args, struct ac_call *call)
+{
+	const struct verb *verb = verbs, *end = verbs + sizeof(verbs) / sizeof(verbs[0]);
+	while (verb < end && !verbs_is(call, verb->name)) {
+		verb++;
+	}
+	if (verb == end) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"the projection %s runs in workers, where this verb does not apply; there "
+			"are "
+			"status, pause, resume, skip, rebuild, abort, parked, redrive, drop and "
+			"remove",
+			name);
+		return;
+	}
+	if (verb->command != NULL) {
+		verbs_command(consumers, verb, name, args, call);
+	}
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		return;
+	}
+	if (verb->replies) {
+		verbs_answer_reply(call);
+	} else if (verbs_is(call, "remove")) {
+		json_decref(
+			verbs_projections(consumers, name, true)); /* Status is to lack it now. */
+		verbs_answer(call, json_pack("{s:s}", "removed", name));
+	} else {
+		verbs_answer_status(consumers, name, call);
+	}
+}
+
+static bool verbs_workers_have(struct td_consumers *consumers, const char *name, bool fresh)
+{
+	json_t *all = verbs_projections(consumers, name, fresh);
+	bool have = json_array_size(all) > 0;
+	json_decref(all);
+	return have;
+}
+
+static bool verbs_views_have(const struct td_consumers *consumers, const char *name)
+{
+	struct pr_text text = {0};
+	bool have = false;
+	if (consumers->options.views != NULL) {
+		td_views_status(consumers->options.views, &text);
+	}
+	json_t *views = verbs_parse(rt_bytes_of(text.data, text.size), JSON_ALLOW_NUL);
+	for (size_t i = 0; i < json_array_size(views); i++) {
+		have = have || strcmp(cmd_text_of(json_array_get(views, i), "name"), name) == 0;
+	}
+	json_decref(views);
+	pr_text_clear(&text);
+	return have;
+}
+
+/* A name that neither has may be of a worker that has joined since the copy was made. */
+static bool verbs_is_for_workers(struct td_consumers *consumers, const char *name)
+{
+	return name != NULL && (verbs_workers_have(consumers, name, false) ||
+				       (!verbs_views_have(consumers, name) &&
+					       verbs_workers_have(consumers, name, true)));
+}
+
+enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
+{
+	struct td_consumers *consumers = arg;
+	enum td_served served = TD_SERVED;
+	/* The name is read as the guard has read it. */
+	json_t *args = verbs_parse(call->in.payload, JSON_REJECT_DUPLICATES);
+	const char *name = json_string_value(json_object_get(args, "projection"));
+	if (late) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT, "other projections take too long");
+	} else if (verbs_is(call, "list")) {
+		verbs_list(consumers, call);
+	} else if (verbs_is_for_workers(consumers, name)) {
+		verbs_for_workers(consumers, name, args, call);
+	} else if (consumers->options.views == NULL) {
+		td_consumers_fail_without_views(call);
+	} else if (verbs_is(call, "remove") && name != NULL && verbs_views_have(consumers, name)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"the projection %s runs in this node, and only one of workers can be "
+			"removed; "
+			"start the node with a --projection that does not name it",
+			name);
+	} else {
+		td_views_take(consumers->options.views, call);
+		served = TD_PASSED_ON;
+	}
+	json_decref(args);
+	return served;
+}

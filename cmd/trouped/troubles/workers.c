@@ -1,0 +1,242 @@
+#include "cmd/trouped/troubles/workers.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/text.h"
+#include "cmd/trouped/troubles/spells.h"
+#include "runtime/base/hash.h"
+
+#define ABSENT_MS     5000u /* a restart of a worker, or a new leader, passes unsaid */
+#define PAUSED_MS     600000u
+#define UNSERVED_MS   8000u /* since the last call that failed; longer than a call waits */
+#define WAITING_LOOKS 3u
+#define EXCERPT_BYTES 400u
+
+/* The beginning of a user's text, on one line. */
+struct excerpt {
+	char text[EXCERPT_BYTES + sizeof("...")];
+};
+
+static struct excerpt workers_excerpt(const json_t *object, const char *name, const char *otherwise)
+{
+	struct excerpt out;
+	const char *text =
+		cmd_text_of(object, name)[0] != '\0' ? cmd_text_of(object, name) : otherwise;
+	size_t size = strnlen(text, EXCERPT_BYTES);
+	while (size > 0 && (text[size] & 0xc0) == 0x80) {
+		size--;
+	}
+	for (size_t i = 0; i < size; i++) {
+		out.text[i] =
+			(char)((unsigned char)text[i] < ' ' || text[i] == 0x7f ? ' ' : text[i]);
+	}
+	snprintf(out.text + size, sizeof(out.text) - size, "%s", text[size] != '\0' ? "..." : "");
+	return out;
+}
+
+static bool workers_is(const json_t *object, const char *name, const char *text)
+{
+	return strcmp(cmd_text_of(object, name), text) == 0;
+}
+
+/* ---- types ---- */
+
+static void workers_look_at_type(
+	struct td_worker_type *seen, const json_t *type, struct td_findings *out)
+{
+	const char *name = cmd_text_of(type, "name");
+	unsigned long long unserved = td_count_of(type, "unservedCalls");
+	uint64_t hash = rt_hash(name, strlen(name));
+	bool has_workers = td_count_of(type, "workers") > 0;
+	if (seen->name_hash != hash) {
+		*seen = (struct td_worker_type){.name_hash = hash};
+	}
+	seen->excused = has_workers && seen->had_workers ? seen->excused : unserved;
+	seen->had_workers = has_workers;
+	bool wait = td_spell_lasts(&seen->waiting,
+		has_workers && td_count_of(type, "waitingCalls") > 0, WAITING_LOOKS);
+	bool fail =
+		unserved > seen->excused && td_count_of(type, "lastUnservedAgoMs") < UNSERVED_MS;
+	struct td_word word;
+	td_word_of(name, &word);
+	if (!has_workers && td_count_of(type, "withoutWorkerMs") >= ABSENT_MS) {
+		td_findings_add(out, TD_WORKER_MISSING,
+			"The type %s has no worker, or none that reaches every node, so its calls "
+			"fail; start one, or if the type is not used any more: troupe release drop "
+			"%s",
+			word.text, word.text);
+	} else if (wait || fail) {
+		td_findings_add(out, TD_CALLS_UNSERVED,
+			"Calls to the type %s wait or fail, since no connected worker can read "
+			"them "
+			"(%s); start a worker of a release that can; which there are: troupe "
+			"release "
+			"list",
+			word.text,
+			workers_excerpt(type, fail ? "lastUnserved" : "", "none has failed yet")
+				.text);
+	}
+}
+
+void td_workers_look_at_types(
+	struct td_worker_types *types, const json_t *list, struct td_findings *out)
+{
+	for (size_t i = 0; i < json_array_size(list) && i < AC_TYPES_MAX; i++) {
+		workers_look_at_type(&types->all[i], json_array_get(list, i), out);
+	}
+}
+
+/* ---- consumers ---- */
+
+/* What the sentences about one consumer are made of. */
+struct wording {
+	enum td_trouble_kind kind;
+	const char *verb; /* "process" or "projection", as in the commands */
+	char who[400], at[EXCERPT_BYTES + 16];
+	struct td_word name;
+	struct excerpt error;
+};
+
+static void workers_word(const json_t *one, struct wording *out)
+{
+	bool process = workers_is(one, "kind", "process");
+	out->kind = process ? TD_PROCESS_STOPPED : TD_PROJECTION_STUCK;
+	out->verb = process ? "process" : "projection";
+	td_word_of(cmd_text_of(one, "name"), &out->name);
+	snprintf(out->who, sizeof(out->who), "The %s %.300s",
+		process                         ? "process manager"
+		: td_flag_of(one, "rebuilding") ? "rebuild of the projection"
+						: "projection",
+		out->name.text);
+	snprintf(out->at, sizeof(out->at), "%s%s",
+		workers_is(one, "stoppedEvent", "") ? "" : " at ",
+		workers_excerpt(one, "stoppedEvent", "").text);
+	out->error = workers_excerpt(one, "error", "no error is known");
+}
+
+static void workers_say_stopped(const json_t *one, const struct wording *w, struct td_findings *out)
+{
+	const char *place = cmd_text_of(one, "stoppedAt");
+	if (td_flag_of(one, "differs")) {
+		td_findings_add(out, w->kind,
+			"%s has stopped%s, because it does not do what it did in an earlier run "
+			"(%s); start the release that began this event, or leave the rest out with "
+			"troupe process skip, or send the new commands as well: troupe process "
+			"continue %s %s",
+			w->who, w->at, w->error.text, w->name.text, place);
+	} else if (w->kind == TD_PROCESS_STOPPED) {
+		td_findings_add(out, w->kind,
+			"%s has stopped%s (%s); it goes on when a worker can handle that event, or "
+			"leave the event out: troupe process skip %s %s",
+			w->who, w->at, w->error.text, w->name.text, place);
+	} else {
+		td_findings_add(out, w->kind,
+			"%s has stopped%s, and its tables fall behind (%s); it goes on when a "
+			"worker "
+			"can apply that event, or park the event: troupe projection skip %s",
+			w->who, w->at, w->error.text, w->name.text);
+	}
+}
+
+static void workers_say_stalled(const json_t *one, const struct wording *w, struct td_findings *out)
+{
+	const char *place = cmd_text_of(one, "stoppedAt");
+	const struct excerpt why = workers_excerpt(one, "error", "its function has not returned");
+	if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
+		td_findings_add(out, w->kind,
+			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
+			"restart "
+			"its worker, or leave the event out: troupe process skip %s %s",
+			w->who, w->at, why.text, w->name.text, place);
+	} else {
+		td_findings_add(out, w->kind,
+			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
+			"restart "
+			"its worker, which this names: troupe %s %s%s",
+			w->who, w->at, why.text, w->verb,
+			w->kind == TD_PROCESS_STOPPED ? "list" : "status ",
+			w->kind == TD_PROCESS_STOPPED ? "" : w->name.text);
+	}
+}
+
+/* Do other workers write the same database, in another generation or version? */
+static bool workers_is_replaced(const json_t *list, const json_t *one)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const json_t *other = json_array_get(list, i);
+		if (other != one && workers_is(other, "runsIn", "worker") &&
+			workers_is(other, "name", cmd_text_of(one, "name")) &&
+			workers_is(other, "database", cmd_text_of(one, "database")) &&
+			json_array_size(json_object_get(other, "owners")) > 0 &&
+			!workers_is(other, "state", "outdated") &&
+			!workers_is(other, "state", "another history")) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* False: its state is no trouble. */
+static bool workers_say_unwritten(
+	const json_t *one, const struct wording *w, struct td_findings *out)
+{
+	bool lasts = td_count_of(one, "stateMs") >= ABSENT_MS;
+	if (workers_is(one, "state", "no worker") && lasts) {
+		td_findings_add(out, w->kind,
+			"%s has no worker, so its events wait; start one, or if it is not used any "
+			"more: troupe %s remove %s",
+			w->who, w->verb, w->name.text);
+	} else if (workers_is(one, "state", "outdated") && lasts) {
+		td_findings_add(out, w->kind,
+			"%s is not written, since its tables are of a higher version than its "
+			"workers; start a worker of that version, or build the tables anew with "
+			"these: troupe projection rebuild %s",
+			w->who, w->name.text);
+	} else if (workers_is(one, "state", "another history")) {
+		td_findings_add(out, w->kind,
+			"%s has rows of another history than the cluster's, and is not written "
+			"(%s); "
+			"build it anew: troupe projection rebuild %s",
+			w->who, w->error.text, w->name.text);
+	} else {
+		return false;
+	}
+	return true;
+}
+
+static void workers_look_at_consumer(const json_t *list, const json_t *one, struct td_findings *out)
+{
+	unsigned long long parked = td_count_of(one, "parked");
+	struct wording w;
+	workers_word(one, &w);
+	if (workers_is(one, "state", "stopped")) {
+		workers_say_stopped(one, &w, out);
+	} else if (workers_is(one, "state", "stalled")) {
+		workers_say_stalled(one, &w, out);
+	} else if (workers_is_replaced(list, one) || workers_say_unwritten(one, &w, out)) {
+		return;
+	} else if (workers_is(one, "state", "paused") && td_count_of(one, "stateMs") >= PAUSED_MS) {
+		td_findings_add(out, w.kind,
+			"%s has been paused for over ten minutes; let it go on: troupe %s resume "
+			"%s",
+			w.who, w.verb, w.name.text);
+	} else if (parked > 0) {
+		td_findings_add(out, w.kind,
+			"%s lacks %llu event%s that it could not apply (troupe projection parked "
+			"says "
+			"why, and drop forgets them); when the cause is gone: troupe projection "
+			"redrive %s",
+			w.who, parked, parked == 1 ? "" : "s", w.name.text);
+	}
+}
+
+void td_workers_look_at_consumers(const json_t *list, struct td_findings *out)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const json_t *one = json_array_get(list, i);
+		if (workers_is(one, "runsIn", "worker") && !workers_is(one, "state", "unknown")) {
+			workers_look_at_consumer(list, one, out);
+		}
+	}
+}

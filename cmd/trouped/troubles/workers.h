@@ -1,0 +1,30 @@
+/*
+ * workers.h - the troubles of users' programs: their consumers, and the types that they run.
+ *
+ * The sentences name no node, because what helps is the same at each.
+ *
+ * Threads: one. Time is counted in looks, as in spells.h.
+ */
+#ifndef CMD_TROUPED_TROUBLES_WORKERS_H
+#define CMD_TROUPED_TROUBLES_WORKERS_H
+
+#include "actors/contract/registry.h"
+#include "cmd/trouped/troubles/findings.h"
+
+/* All zero: nothing was seen yet. */
+struct td_worker_types {
+	struct td_worker_type {
+		uint64_t name_hash;
+		uint32_t waiting; /* looks in a row */
+		bool had_workers;
+		unsigned long long excused; /* unserved calls from when it had no worker at all */
+	} all[AC_TYPES_MAX];
+};
+
+/* list: "workerTypes" of STATUS. */
+void td_workers_look_at_types(
+	struct td_worker_types *types, const json_t *list, struct td_findings *out);
+/* list: "consumers" of STATUS. Those in the node have their sentences from signs.h and spells.h. */
+void td_workers_look_at_consumers(const json_t *list, struct td_findings *out);
+
+#endif
