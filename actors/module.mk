@@ -76,6 +76,11 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/outcome.c \
 	actors/contract/plans.c \
 	actors/contract/rules.c \
+	actors/contract/schema.c \
+	actors/contract/schema_advice.c \
+	actors/contract/schema_covers.c \
+	actors/contract/schema_json.c \
+	actors/contract/schema_protobuf.c \
 	actors/entity/page.c \
 	actors/process/agenda.c \
 	actors/process/committed.c \

@@ -104,6 +104,14 @@ static inline uint64_t ac_call_time_ms(const struct ac_call *call, uint64_t now_
 								     : now_ms;
 }
 
+/* Is it a command of a process manager? Such a caller takes BAD_REQUEST for a refusal. */
+static inline bool ac_call_is_of_process(const struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	return in->settled && in->content == 1 && in->command_id.size == 16 &&
+	       in->depends_on.size > 0;
+}
+
 /* The persistence id "type|id" of whom the call is for, in `at`: PS_PID_MAX bytes. */
 struct rt_bytes ac_call_pid(const struct ac_call *call, void *at);
 /* Can an entity have this id? The text takes PR_ID_MAX. */

@@ -5,6 +5,7 @@
 #define FIELDS_MAX 512u
 #define VALUES_MAX 2048u
 #define LABEL_MAX  255u
+#define NOTE_MAX   64u
 #define NUMBER_MAX ((1u << 29) - 1)
 
 static int declared_shape_order(const void *a, const void *b)
@@ -88,11 +89,10 @@ static rt_err declared_check_protobuf_field(
 	return RT_OK;
 }
 
-static rt_err declared_check_field(const Troupe__Work__Type *type, const Troupe__Work__Shape *shape,
-	size_t index, struct rt_errinfo *info)
+/* The guard has limited how deep Fields are nested. */
+static rt_err declared_check_form(
+	const Troupe__Work__Type *type, const Troupe__Work__Field *field, struct rt_errinfo *info)
 {
-	const Troupe__Work__Field *field = shape->fields[index];
-	RT_TRY(declared_check_label(field->name, info));
 	if (ac_declared_scalar(field->type) < 0 && strcmp(field->type, "any") != 0 &&
 		ac_declared_shape(type, field->type) < 0 &&
 		ac_declared_enum(type, field->type) < 0) {
@@ -101,6 +101,27 @@ static rt_err declared_check_field(const Troupe__Work__Type *type, const Troupe_
 			"not among the messages or enums",
 			field->type);
 	}
+	size_t nested = field->n_choices + field->n_tuple;
+	if (type->protobuf && nested + field->n_constants > 0) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "choices, tuple and constants are for JSON only");
+	}
+	for (size_t i = 0; i < nested; i++) {
+		RT_TRY(declared_check_form(type,
+			i < field->n_choices ? field->choices[i]
+					     : field->tuple[i - field->n_choices],
+			info));
+	}
+	RT_TRY(field->item != NULL ? declared_check_form(type, field->item, info) : RT_OK);
+	return field->key != NULL ? declared_check_form(type, field->key, info) : RT_OK;
+}
+
+static rt_err declared_check_field(const Troupe__Work__Type *type, const Troupe__Work__Shape *shape,
+	size_t index, struct rt_errinfo *info)
+{
+	const Troupe__Work__Field *field = shape->fields[index];
+	RT_TRY(declared_check_label(field->name, info));
+	RT_TRY(declared_check_form(type, field, info));
 	for (size_t i = 0; i < index; i++) {
 		if (strcmp(shape->fields[i]->name, field->name) == 0) {
 			return rt_errinfo_set(info, RT_E_INVAL, "its name stands twice");
@@ -211,7 +232,8 @@ static rt_err declared_check_event(
 		return rt_errinfo_set(info, RT_E_INVAL, "oldest is %u, above its version %u",
 			event->oldest, event->version);
 	}
-	if (type->protobuf && event->n_older != event->version - event->oldest) {
+	if ((type->protobuf || event->n_older > 0) &&
+		event->n_older != event->version - event->oldest) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"older needs a message for each version from %u on and below %u, found %zu",
 			event->oldest, event->version, event->n_older);
@@ -245,8 +267,22 @@ static rt_err declared_check_messages(Troupe__Work__Type *type, struct rt_errinf
 	return RT_OK;
 }
 
+static rt_err declared_check_note(
+	const char *field, const char *text, uint32_t most, struct rt_errinfo *info)
+{
+	return text[0] == '\0' ||
+			       (strlen(text) <= most && declared_check_label(text, NULL) == RT_OK)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "%s: needs %u bytes at most, without control characters", field,
+				 most);
+}
+
 rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info)
 {
+	RT_TRY(declared_check_note("code", type->code, NOTE_MAX, info));
+	RT_TRY(declared_check_note("label (TROUPE_RELEASE)", type->label, NOTE_MAX, info));
+	RT_TRY(declared_check_note("source", type->source, LABEL_MAX, info));
 	RT_TRY(declared_check_count(type->n_commands, TABLE_MAX, "commands", info));
 	RT_TRY(declared_check_count(type->n_queries, TABLE_MAX, "queries", info));
 	RT_TRY(declared_check_count(type->n_events, TABLE_MAX, "events", info));

@@ -1,0 +1,82 @@
+/* Walks a protobuf payload along the reader's declaration, and along the writer's beside it. A field
+ * with its default is not on the wire, so every number that the reader lacks is a loss. */
+#include "actors/contract/schema_core.h"
+#include "proto/field.h"
+#include "proto/guard.h"
+
+static uint32_t walk_wire_of(struct ac_form form)
+{
+	if (form.kind != AC_FORM_SCALAR) {
+		return form.kind == AC_FORM_ENUM ? PR_WIRE_VARINT : PR_WIRE_BYTES;
+	}
+	switch (form.index) {
+	case PROTOBUF_C_TYPE_SFIXED32:
+	case PROTOBUF_C_TYPE_FIXED32:
+	case PROTOBUF_C_TYPE_FLOAT:
+		return PR_WIRE_32;
+	case PROTOBUF_C_TYPE_SFIXED64:
+	case PROTOBUF_C_TYPE_FIXED64:
+	case PROTOBUF_C_TYPE_DOUBLE:
+		return PR_WIRE_64;
+	case PROTOBUF_C_TYPE_STRING:
+	case PROTOBUF_C_TYPE_BYTES:
+		return PR_WIRE_BYTES;
+	default:
+		return PR_WIRE_VARINT;
+	}
+}
+
+/* The field holds one varint, or many that are packed. */
+static bool walk_knows_values(const Troupe__Work__Enum *known, struct rt_bytes varints)
+{
+	const uint8_t *at = varints.data, *end = at + varints.size;
+	bool found = true;
+	while (found && at < end) {
+		uint64_t value = 0;
+		at = pr_varint_get(at, end, &value);
+		found = false;
+		for (size_t i = 0; at != NULL && !found && i < known->n_numbers; i++) {
+			found = known->numbers[i] == (int32_t)value;
+		}
+	}
+	return found;
+}
+
+static bool walk_field(struct ac_walk *walk, const Troupe__Work__Shape *shape,
+	struct ac_form reader, struct ac_form writer, const struct pr_field *field)
+{
+	bool packed = reader.field->repeated && field->wire == PR_WIRE_BYTES;
+	if ((field->wire != walk_wire_of(reader) && !packed) ||
+		(writer.field != NULL && !ac_field_is_alike(reader, shape, writer))) {
+		return ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);
+	}
+	if (reader.kind == AC_FORM_ENUM) {
+		return walk_knows_values(reader.type->enums[reader.index], field->bytes) ||
+		       ac_walk_fail(walk, AC_MISREAD_VALUE, NULL);
+	}
+	return reader.kind != AC_FORM_SHAPE ||
+	       ac_walk_protobuf(walk, reader.type->messages[reader.index],
+		       writer.field != NULL ? writer.type->messages[writer.index] : NULL,
+		       field->bytes);
+}
+
+bool ac_walk_protobuf(struct ac_walk *walk, const Troupe__Work__Shape *reader,
+	const Troupe__Work__Shape *writer, struct rt_bytes packed)
+{
+	struct pr_field field;
+	int got = 0;
+	bool good = ++walk->steps <= PR_DEPTH_MAX || ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);
+	while (good && (got = pr_field_next(&packed, &field)) == 1) {
+		const Troupe__Work__Field *read = ac_shape_field_at(reader, field.number),
+					  *written = ac_shape_field_at(writer, field.number);
+		if (read == NULL) {
+			good = ac_walk_fail(
+				walk, AC_MISREAD_UNKNOWN, written != NULL ? written->name : "?");
+		} else if (!walk_field(walk, reader, ac_form_of(walk->reader, read),
+				   ac_form_of(walk->writer, written), &field)) {
+			good = ac_walk_within(walk, written != NULL ? written->name : read->name);
+		}
+	}
+	walk->steps--; /* Here they count the depth. */
+	return good && (got == 0 || ac_walk_fail(walk, AC_MISREAD_TYPE, NULL));
+}
