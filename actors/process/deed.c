@@ -123,24 +123,38 @@ static uint32_t history_of(const struct ac_deeds *deeds, const struct ac_project
 	return count;
 }
 
-/* The command id, the same for the same order for ever: key, shard, offset, index, ten bits of
- * number and six of history. */
-static void deed_make_id(const struct ac_deeds *deeds, const struct ac_deed *deed, uint8_t *out)
+void ac_order_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
+	uint8_t out[AC_ORDER_ID])
 {
 	uint8_t offset[8];
-	ps_put_u64(offset, deed->event.offset);
-	ps_put_u16(ps_put_u32(out, deeds->key), deed->event.shard);
+	ps_put_u64(offset, event->offset);
+	ps_put_u16(ps_put_u32(out, event->key), event->shard);
 	memcpy(out + 6, offset + 2, 6);
-	ps_put_u16(out + 12, deed->event.index);
-	out[14] = (uint8_t)deed->count;
-	out[15] = (uint8_t)(deed->count >> 8 | history_of(deeds, &deed->event) << 2);
+	ps_put_u16(out + 12, event->index);
+	out[14] = (uint8_t)number;
+	out[15] = (uint8_t)(number >> 8 | history << 2);
 }
 
-bool ac_order_is(const struct ps_record *record, struct ac_process_step *out)
+uint32_t ac_order_number(struct rt_bytes command_id)
 {
-	const uint8_t *id = record->command_id.data;
+	return command_id.data[14] | (command_id.data[15] & 3u) << 8;
+}
+
+static void deed_make_id(const struct ac_deeds *deeds, const struct ac_deed *deed, uint8_t *out)
+{
+	const struct ac_process_step event = {.offset = deed->event.offset,
+		.shard = deed->event.shard,
+		.index = deed->event.index,
+		.key = deeds->key};
+	ac_order_id(&event, deed->count, history_of(deeds, &deed->event), out);
+}
+
+bool ac_order_is(
+	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out)
+{
+	const uint8_t *id = command_id.data;
 	char cause[AC_ORDER_CAUSE];
-	if (record->command_id.size != AC_ORDER_ID || record->depends_on.size == 0) {
+	if (command_id.size != AC_ORDER_ID || depends_on.size == 0) {
 		return false;
 	}
 	*out = (struct ac_process_step){.offset = ps_get_u64(id + 4) & ((UINT64_C(1) << 48) - 1),
@@ -148,7 +162,7 @@ bool ac_order_is(const struct ps_record *record, struct ac_process_step *out)
 		.index = ps_get_u16(id + 12),
 		.key = ps_get_u32(id)};
 	snprintf(cause, sizeof(cause), "%" PRIu32 ":%" PRIu64, out->shard, out->offset);
-	return rt_bytes_equal(record->depends_on, rt_bytes_str(cause));
+	return rt_bytes_equal(depends_on, rt_bytes_str(cause));
 }
 
 static const char *deed_check(const struct troupe_orders *orders, const char *type, const char *id,

@@ -81,8 +81,14 @@ void ac_deeds_done(struct ac_deeds *deeds);
 struct ac_deed *ac_deed_new(const struct ac_projection_event *event); /* copies */
 void ac_deed_free(struct ac_deed *deed); /* with orders; none of them is away */
 
-/* Is it the record of an order? out: of which process manager, and for which event. */
-bool ac_order_is(const struct ps_record *record, struct ac_process_step *out);
+/* The command id, the same for the same order for ever: key, shard, offset, index, ten bits of
+ * number and six of history. */
+void ac_order_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
+	uint8_t out[AC_ORDER_ID]);
+/* Are these of an order? out: of which process manager, and for which event. */
+bool ac_order_is(
+	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
+uint32_t ac_order_number(struct rt_bytes command_id); /* of an order */
 
 /* Runs react. *deed: NULL, or made before; made now when something was ordered. An error: the event
  * cannot be read, or react did what it must not; nothing is ordered then. */

@@ -1,5 +1,6 @@
 #include "cmd/troupe/backup/orders.h"
 
+#include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
 #include "actors/process/deed.h"
@@ -7,19 +8,19 @@
 #include "proto/guard.h"
 #include "runtime/base/array.h"
 
-#define NUMBER_AT   14u /* in an order's command id */
-#define NUMBER_MASK 0x3ffu
-
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 {
 	*out = (struct tr_order){.shard = stored->shard,
 		.offset = stored->offset,
 		.time_ms = stored->record.time_ms};
-	if (!ac_order_is(&stored->record, &out->event)) {
+	if (!ac_order_is(stored->record.command_id, stored->record.depends_on, &out->event)) {
 		return false;
 	}
-	out->number =
-		(uint32_t)rt_get_le(stored->record.command_id.data + NUMBER_AT, 2) & NUMBER_MASK;
+	/* The journal's entry for a command has the same id, and comes just before the command. */
+	struct rt_bytes type, id;
+	ac_pid_split(stored->record.pid, &type, &id);
+	out->number = 2 * ac_order_number(stored->record.command_id) +
+		      !rt_bytes_equal(type, rt_bytes_str(AC_JOURNAL_TYPE));
 	return true;
 }
 

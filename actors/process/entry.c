@@ -1,0 +1,283 @@
+#include "actors/process/entry.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/field.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+
+#define FIELDS_MAX 64u
+#define PATH_CHARS 64u
+#define DEPTH_MAX  8u
+/* Hashes below it stand for null, false, 0, "", [] and {}. */
+#define BLANKS 8u
+
+struct fields {
+	struct {
+		char path[PATH_CHARS];
+		uint64_t hash;
+	} at[FIELDS_MAX];
+	size_t count;
+};
+
+/* ---- the values of a payload ---- */
+/* False: there are too many. */
+static bool fields_add(struct fields *fields, const char *path, uint64_t hash)
+{
+	if (fields->count == FIELDS_MAX) {
+		return false;
+	}
+	snprintf(fields->at[fields->count].path, PATH_CHARS, "%s", path);
+	fields->at[fields->count++].hash = hash;
+	return true;
+}
+
+static uint64_t entry_hash_number(const json_t *value)
+{
+	double real = json_number_value(value);
+	if (json_is_real(value) && !(real > -9e18 && real < 9e18 && real == (double)(int64_t)real)) {
+		return rt_hash(&real, sizeof(real));
+	}
+	int64_t whole = json_is_real(value) ? (int64_t)real : json_integer_value(value);
+	return whole == 0 ? 3 : rt_hash_mix((uint64_t)whole) + 'n';
+}
+
+/* The same however the value is written. */
+/* NOLINTNEXTLINE(misc-no-recursion): jansson limits the depth */
+static uint64_t entry_hash_json(json_t *value)
+{
+	uint64_t hash = 0;
+	if (json_is_object(value)) {
+		for (void *at = json_object_iter(value); at != NULL;
+			at = json_object_iter_next(value, at)) {
+			const char *key = json_object_iter_key(at);
+			hash += rt_hash_mix(rt_hash(key, strlen(key)) * 31 +
+					    entry_hash_json(json_object_iter_value(at)));
+		}
+		return hash + 6;
+	}
+	if (json_is_array(value)) {
+		for (size_t i = 0; i < json_array_size(value); i++) {
+			hash = rt_hash_mix(hash * 31 + entry_hash_json(json_array_get(value, i)));
+		}
+		return hash + 5;
+	}
+	if (json_is_string(value)) {
+		size_t size = json_string_length(value);
+		return size == 0 ? 4 : rt_hash(json_string_value(value), size);
+	}
+	if (json_is_number(value)) {
+		return entry_hash_number(value);
+	}
+	return json_is_null(value) ? 1 : json_is_false(value) ? 2 : BLANKS;
+}
+
+/* Adds the values down to `depth`. False: there are too many, or a path is too long. */
+/* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX */
+static bool fields_add_json(struct fields *fields, const char *path, json_t *value, uint32_t depth)
+{
+	char inner[PATH_CHARS];
+	bool good = true;
+	if (depth > 0 && json_is_object(value) && (json_object_size(value) > 0 || *path == '\0')) {
+		for (void *at = json_object_iter(value); good && at != NULL;
+			at = json_object_iter_next(value, at)) {
+			good = snprintf(inner, sizeof(inner), "%s%s%s", path, *path ? "." : "",
+				       json_object_iter_key(at)) < (int)sizeof(inner) &&
+			       fields_add_json(fields, inner, json_object_iter_value(at), depth - 1);
+		}
+		return good;
+	}
+	if (depth > 0 && json_is_object(json_array_get(value, 0))) {
+		good = fields_add(fields, path, BLANKS + json_array_size(value));
+		for (size_t i = 0; good && i < json_array_size(value); i++) {
+			good = snprintf(inner, sizeof(inner), "%s[%zu]", path, i) <
+				       (int)sizeof(inner) &&
+			       fields_add_json(fields, inner, json_array_get(value, i), depth - 1);
+		}
+		return good;
+	}
+	return fields_add(fields, path, entry_hash_json(value));
+}
+
+/* As fine-grained as fits. False: it is no JSON. */
+static bool fields_read_json(struct fields *fields, struct rt_bytes payload)
+{
+	static const uint32_t depths[] = {DEPTH_MAX, 1, 0};
+	json_t *value = json_loadb((const char *)payload.data, payload.size, JSON_ALLOW_NUL, NULL);
+	bool good = false;
+	for (size_t i = 0; value != NULL && !good && i < sizeof(depths) / sizeof(depths[0]); i++) {
+		fields->count = 0;
+		good = fields_add_json(fields, "", value, depths[i]);
+	}
+	json_decref(value);
+	return good;
+}
+
+/* False: it is malformed, or has too many fields. */
+static bool fields_read_protobuf(struct fields *fields, struct rt_bytes rest)
+{
+	struct pr_field field = {0};
+	uint32_t last = 0;
+	int got;
+	for (const uint8_t *at = rest.data; (got = pr_field_next(&rest, &field)) == 1;
+		at = rest.data) {
+		char path[16];
+		uint64_t hash = rt_hash(at, (size_t)(rest.data - at));
+		snprintf(path, sizeof(path), "%" PRIu32, field.number);
+		if (fields->count > 0 && field.number == last) {
+			uint64_t *list = &fields->at[fields->count - 1].hash;
+			*list = rt_hash_mix(*list * 31 + hash);
+		} else if (!fields_add(fields, path, hash)) {
+			return false;
+		}
+		last = field.number;
+	}
+	return got == 0;
+}
+
+/* ---- entries ---- */
+static ProtobufCBinaryData entry_copy(struct rt_bytes bytes, size_t most)
+{
+	size_t size = bytes.size < most ? bytes.size : most;
+	return (ProtobufCBinaryData){
+		size, size == 0 ? NULL : memcpy(RT_MUST(malloc(size)), bytes.data, size)};
+}
+
+Troupe__Journal__Entry *ac_entry_new(const struct pr_call *command)
+{
+	struct rt_bytes payload = command->payload;
+	struct fields fields;
+	fields.count = 0;
+	if (payload.size > 0 &&
+		!(command->json ? fields_read_json : fields_read_protobuf)(&fields, payload)) {
+		fields.count = 0;
+		(void)fields_add(&fields, "", rt_hash(payload.data, payload.size));
+	}
+	Troupe__Journal__Entry *entry = RT_MUST(malloc(sizeof(*entry)));
+	troupe__journal__entry__init(entry);
+	entry->type = entry_copy(command->type, PR_TYPE_MAX + 1);
+	entry->id = entry_copy(command->id, PR_ID_MAX + 1);
+	entry->name = entry_copy(command->name, PR_ID_MAX);
+	entry->json = command->json;
+	entry->fields = RT_MUST(calloc(fields.count + 1, sizeof(Troupe__Journal__Field *)));
+	for (; entry->n_fields < fields.count; entry->n_fields++) {
+		Troupe__Journal__Field *field = RT_MUST(malloc(sizeof(*field)));
+		troupe__journal__field__init(field);
+		field->path = entry_copy(rt_bytes_str(fields.at[entry->n_fields].path), PATH_CHARS);
+		field->hash = fields.at[entry->n_fields].hash;
+		entry->fields[entry->n_fields] = field;
+	}
+	return entry;
+}
+
+void ac_entry_free(Troupe__Journal__Entry *entry)
+{
+	troupe__journal__entry__free_unpacked(entry, NULL);
+}
+
+static bool entry_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+	return rt_bytes_equal(rt_bytes_of(a.data, a.len), rt_bytes_of(b.data, b.len));
+}
+
+/* The first value of `entry` that `other` lacks, or NULL. */
+static const Troupe__Journal__Field *entry_find_extra(
+	const Troupe__Journal__Entry *entry, const Troupe__Journal__Entry *other)
+{
+	for (size_t i = 0; i < entry->n_fields; i++) {
+		const Troupe__Journal__Field *field = entry->fields[i];
+		bool found = false;
+		for (size_t k = 0; !found && k < other->n_fields; k++) {
+			found = other->fields[k]->hash == field->hash &&
+				entry_equal(other->fields[k]->path, field->path);
+		}
+		if (!found) {
+			return field;
+		}
+	}
+	return NULL;
+}
+
+static bool entry_is_blank(const Troupe__Journal__Entry *entry)
+{
+	bool blank = true;
+	for (size_t i = 0; blank && i < entry->n_fields; i++) {
+		blank = entry->fields[i]->hash < BLANKS;
+	}
+	return blank;
+}
+
+static bool entry_is_namesake(const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b)
+{
+	return entry_equal(a->id, b->id) && entry_equal(a->name, b->name) &&
+	       entry_equal(a->type, b->type);
+}
+
+enum ac_likeness ac_entry_compare(const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b)
+{
+	if (!entry_is_namesake(a, b)) {
+		return AC_ENTRY_OTHER;
+	}
+	if (a->json != b->json) {
+		return AC_ENTRY_SIMILAR;
+	}
+	const Troupe__Journal__Entry *less = a->n_fields < b->n_fields ? a : b;
+	const Troupe__Journal__Entry *more = less == a ? b : a;
+	/* Payloads without a value in common are alike only if neither says anything. */
+	if (less->n_fields == 0 ? !entry_is_blank(more) : entry_find_extra(less, more) != NULL) {
+		return AC_ENTRY_OTHER;
+	}
+	return a->n_fields == b->n_fields ? AC_ENTRY_SAME : AC_ENTRY_SIMILAR;
+}
+
+bool ac_entry_is_related(const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b)
+{
+	return entry_equal(a->type, b->type) &&
+	       (entry_equal(a->id, b->id) || entry_equal(a->name, b->name));
+}
+
+/* Appends at most `most` bytes, without a part of a character or a control character. */
+static void entry_append(char out[AC_ENTRY_TEXT], ProtobufCBinaryData text, size_t most)
+{
+	size_t size = text.len < most ? text.len : most, at = strlen(out);
+	while (size > 0 && size < text.len && (text.data[size] & 0xc0) == 0x80) {
+		size--;
+	}
+	for (size_t i = 0; i < size && at + 1 < AC_ENTRY_TEXT; i++) {
+		out[at++] = (char)(text.data[i] < ' ' ? '?' : text.data[i]);
+	}
+	out[at] = '\0';
+}
+
+static void entry_append_words(char out[AC_ENTRY_TEXT], const char *words)
+{
+	size_t at = strlen(out);
+	snprintf(out + at, AC_ENTRY_TEXT - at, "%s", words);
+}
+
+void ac_entry_describe(const Troupe__Journal__Entry *entry, const Troupe__Journal__Entry *other,
+	char out[AC_ENTRY_TEXT])
+{
+	bool is_step = entry->type.len == 0;
+	snprintf(out, AC_ENTRY_TEXT, "%s", is_step ? "the step \"" : "");
+	entry_append(out, entry->name, is_step ? 100 : 32);
+	entry_append_words(out, is_step ? "\"" : " to ");
+	entry_append(out, entry->type, 32);
+	entry_append_words(out, is_step ? "" : "/");
+	entry_append(out, entry->id, 40);
+	if (other == NULL || !entry_is_namesake(entry, other)) {
+		return;
+	}
+	const Troupe__Journal__Field *field = entry_find_extra(entry, other);
+	field = field != NULL ? field : entry_find_extra(other, entry);
+	if (field != NULL && field->path.len == 0) {
+		entry_append_words(out, " with another payload");
+	} else if (field != NULL && strlen(out) < AC_ENTRY_TEXT - 36) {
+		entry_append_words(out, " with another value of field ");
+		entry_append(out, field->path, AC_ENTRY_TEXT - 1 - strlen(out));
+	}
+}
