@@ -151,7 +151,7 @@ const struct tr_command tr_commands[] = {
 	{"projection list", "", "show how projections stand",
 		"How far behind each is, in events and in milliseconds; events per second; parked "
 		"events; what\n"
-		"is wrong. Of the node that is asked.\n"
+		"is wrong. Those of all workers, and those in the node that is asked.\n"
 		"  troupe projection list --watch\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection_list},
 	{"projection status", "NAME", "show all about a projection", "", 1, 1,
@@ -191,15 +191,34 @@ const struct tr_command tr_commands[] = {
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_order},
 	{"projection swap-back", "NAME", "put the view from before the last rebuild in place", "",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_order},
+	{"projection remove", "NAME", "forget a projection whose workers have gone for good",
+		"Its tables stay in their database. A worker that has it makes it known again.\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_remove},
 	{"process list", "", "show how process managers stand",
-		"Of the node that is asked: each sees to the events of the shards that it leads.\n",
+		"Those of all workers, and those in the node that is asked, for the shards that it "
+		"leads.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_list},
+	{"process pause", "NAME", "give a process manager of workers no events for now",
+		"It stays paused when workers and nodes start again.\n", 1, 1, TR_FLAG_CLIENT,
+		tr_process_order},
+	{"process resume", "NAME", "let a paused process manager go on", "", 1, 1, TR_FLAG_CLIENT,
+		tr_process_order},
 	{"process skip", "NAME EVENT", "leave out the event that a process manager stands still at",
 		"EVENT is SHARD:OFFSET, as process list and the log say it. What the event would "
 		"have ordered is\n"
 		"not done; others go on. An event that can be seen to is not left out.\n"
 		"  troupe process skip transfers 12:345\n",
-		2, 2, TR_FLAG_CLIENT, tr_process_skip},
+		2, 2, TR_FLAG_CLIENT, tr_process_order},
+	{"process continue", "NAME EVENT",
+		"go on with an event whose run differs from an earlier one",
+		"The commands that were sent for EVENT stay, and the new ones are sent as well. "
+		"Check first\n"
+		"that none of them does again what an earlier one did.\n"
+		"  troupe process continue fulfil 12:345\n",
+		2, 2, TR_FLAG_CLIENT, tr_process_order},
+	{"process remove", "NAME", "forget a process manager whose workers have gone for good",
+		"Its progress stays, so a worker that has it again goes on from there.\n", 1, 1,
+		TR_FLAG_CLIENT, tr_process_order},
 	{"timers", "[TYPE/ID]", "show the timers of an entity, or of all",
 		"Those of all entities come the soonest first. Times are UTC.\n"
 		"  troupe timers order/17\n"

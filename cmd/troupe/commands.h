@@ -20,7 +20,8 @@ enum tr_exit tr_verify(const struct tr_options *options);
 enum tr_exit tr_work(const struct tr_options *options);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
-enum tr_exit tr_process_skip(const struct tr_options *options);
+/* pause, resume, skip, continue, remove: the verb is the command's second word. */
+enum tr_exit tr_process_order(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);
 
 /* ---- access/ ---- */
@@ -65,6 +66,7 @@ enum tr_exit tr_projection_rebuild(const struct tr_options *options);
 /* pause, resume, skip, abort, swap-back: the verb is the command's second word. */
 enum tr_exit tr_projection_order(const struct tr_options *options);
 enum tr_exit tr_projection_reset(const struct tr_options *options);
+enum tr_exit tr_projection_remove(const struct tr_options *options);
 
 enum tr_exit tr_projection_parked(const struct tr_options *options);
 enum tr_exit tr_projection_redrive(const struct tr_options *options);

@@ -1,4 +1,5 @@
-/* troupe process: how process managers stand, and an event that one of them is to leave out. */
+/* troupe process: how process managers stand, in the nodes and in workers, and orders to them. */
+#include <ctype.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,9 +8,12 @@
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/projection/ask.h"
+#include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/watch.h"
 
 #define PROCESSES_MAX 64u
+#define CONSUMERS     "$consumers"
+#define LINE          "%-16s %-9s %10s %10s %8s %10s %10s %7s\n"
 
 /* One process manager of a node, over its workers. */
 struct row {
@@ -69,7 +73,8 @@ static bool cli_process_read_rows(struct rt_bytes json, struct rows *out)
 	size_t j;
 	json_t *worker;
 	json_t *process;
-	*out = (struct rows){.status = json_loadb((const char *)json.data, json.size, 0, NULL)};
+	*out = (struct rows){
+		.status = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL)};
 	json_array_foreach(json_object_get(out->status, "workers"), i, worker)
 	{
 		json_array_foreach(json_object_get(worker, "processes"), j, process)
@@ -78,6 +83,57 @@ static bool cli_process_read_rows(struct rt_bytes json, struct rows *out)
 		}
 	}
 	return json_is_object(out->status);
+}
+
+struct cell {
+	char text[24];
+};
+
+/* "?": it is not known. */
+static struct cell cli_process_cell(const json_t *object, const char *name)
+{
+	struct cell cell = {"?"};
+	if (json_is_integer(json_object_get(object, name))) {
+		snprintf(cell.text, sizeof(cell.text), "%" JSON_INTEGER_FORMAT,
+			cli_process_number(object, name));
+	}
+	return cell;
+}
+
+static void cli_process_add_line(const char *label, const char *text, struct pr_text *out)
+{
+	if (text[0] != '\0') {
+		pr_text_str(out, label);
+		tr_plain_add(out, rt_bytes_str(text));
+		pr_text_str(out, "\n");
+	}
+}
+
+static bool cli_process_is_in_workers(const json_t *consumer)
+{
+	return strcmp(cmd_text_of(consumer, "kind"), "process") == 0 &&
+	       strcmp(cmd_text_of(consumer, "runsIn"), "worker") == 0;
+}
+
+/* The error of one that does not run is in its sentence below the table. */
+static void cli_process_add_workers(const json_t *consumers, struct pr_text *out)
+{
+	for (size_t i = 0; i < json_array_size(consumers); i++) {
+		const json_t *one = json_array_get(consumers, i);
+		const char *state = cmd_text_of(one, "state");
+		if (!cli_process_is_in_workers(one)) {
+			continue;
+		}
+		pr_text_printf(out, LINE, cmd_text_of(one, "name"), state,
+			cli_process_cell(one, "done").text, cli_process_cell(one, "commands").text,
+			"-", cli_process_cell(one, "inFlight").text,
+			cli_process_cell(one, "lagMs").text,
+			cli_process_cell(one, "shardCount").text);
+		tr_owners_add(json_object_get(one, "owners"), "  in worker ", out);
+		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0) {
+			cli_process_add_line("  last error: ", cmd_text_of(one, "error"), out);
+		}
+	}
 }
 
 static rt_err cli_process_add_table(const struct tr_options *options, struct rt_bytes json,
@@ -90,21 +146,21 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	if (!cli_process_read_rows(json, &rows)) {
 		return rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
 	}
-	pr_text_printf(out, "%-16s %-8s %10s %10s %8s %10s %10s %7s\n", "PROCESS", "STATE",
-		"EVENTS", "ORDERS", "REFUSED", "UNDER WAY", "BEHIND MS", "SHARDS");
+	pr_text_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "ORDERS", "REFUSED", "UNDER WAY",
+		"BEHIND MS", "SHARDS");
+	cli_process_add_workers(json_object_get(rows.status, "consumers"), out);
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
 		pr_text_printf(out,
-			"%-16s %-8s %10" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
+			"%-16s %-9s %10" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
 			" %8" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
 			" %10" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "\n",
 			row->name, row->halted > 0 ? "stopped" : "running", row->events,
 			row->orders, row->refused, row->under_way, row->behind_ms, row->shards);
-		if (row->again[0] != '\0') {
-			pr_text_printf(out, "  tries again and again: %s\n", row->again);
-		}
+		cli_process_add_line("  tries again and again: ", row->again, out);
 	}
-	if (json_array_size(json_object_get(rows.status, "sessions")) > 0) {
+	if (json_object_get(rows.status, "consumers") == NULL &&
+		json_array_size(json_object_get(rows.status, "sessions")) > 0) {
 		pr_text_str(out, "Those in workers are not listed: see their logs, and troupe "
 				 "state process/NAME.\n");
 	}
@@ -131,9 +187,9 @@ enum tr_exit tr_process_list(const struct tr_options *options)
 	return tr_watch(options, &watch);
 }
 
-/* ---- skip ---- */
+/* ---- in the nodes ---- */
 
-/* A node does not know which process managers workers have, only the progress that they saved. */
+/* Of workers with an earlier package the cluster knows only the progress that they saved. */
 static bool cli_process_may_be_in_worker(
 	const struct tr_options *options, const char *name, const json_t *status)
 {
@@ -160,8 +216,28 @@ static bool cli_process_may_be_in_worker(
 	return saved || workers;
 }
 
+static void cli_process_say_unknown(const char *name, const struct rows *rows)
+{
+	const json_t *consumers = json_object_get(rows->status, "consumers");
+	const char *before = "; there are ";
+	fprintf(stderr, "troupe: no process manager \"%s\" runs there", name);
+	for (size_t i = 0; i < json_array_size(consumers); i++) {
+		if (cli_process_is_in_workers(json_array_get(consumers, i))) {
+			fprintf(stderr, "%s%s", before,
+				cmd_text_of(json_array_get(consumers, i), "name"));
+			before = ", ";
+		}
+	}
+	for (size_t i = 0; i < rows->count; i++) {
+		fprintf(stderr, "%s%s", before, rows->at[i].name);
+		before = ", ";
+	}
+	fprintf(stderr, "\n");
+}
+
 /* A Skip for a process manager that does not exist would have no effect. */
-static enum tr_exit cli_process_check_name(const struct tr_options *options, const char *name)
+static enum tr_exit cli_process_check_name(
+	const struct tr_options *options, const char *name, bool skips)
 {
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
@@ -173,14 +249,17 @@ static enum tr_exit cli_process_check_name(const struct tr_options *options, con
 		for (size_t i = 0; i < rows.count; i++) {
 			known = known || strcmp(rows.at[i].name, name) == 0;
 		}
-		if (!known && !cli_process_may_be_in_worker(options, name, rows.status)) {
+		if (known && !skips) {
 			code = TR_USAGE;
-			fprintf(stderr, "troupe: no process manager \"%s\" runs there", name);
-			for (size_t i = 0; i < rows.count; i++) {
-				fprintf(stderr, "%s%s", i == 0 ? "; there are " : ", ",
-					rows.at[i].name);
-			}
-			fprintf(stderr, "\n");
+			fprintf(stderr,
+				"troupe: %s does not apply to \"%s\", which runs in the nodes; "
+				"only "
+				"process skip does\n",
+				options->command->name, name);
+		} else if (!known &&
+			   !(skips && cli_process_may_be_in_worker(options, name, rows.status))) {
+			code = TR_USAGE;
+			cli_process_say_unknown(name, &rows);
 		}
 		json_decref(rows.status);
 	}
@@ -188,22 +267,101 @@ static enum tr_exit cli_process_check_name(const struct tr_options *options, con
 	return code;
 }
 
-enum tr_exit tr_process_skip(const struct tr_options *options)
+/* ---- orders ---- */
+
+/* NOT_FOUND is no failure: it also comes from nodes of a release without consumers. */
+static enum tr_exit cli_process_find(
+	const struct tr_options *options, const char *name, bool *out_in_workers)
 {
-	const char *name = options->words[0];
-	json_t *args = json_object();
-	if (!tr_order_event(options->words[1], args)) {
-		json_decref(args);
+	const struct troupe_call call = {.kind = TROUPE_QUERY,
+		.type = CONSUMERS,
+		.id = name,
+		.name = "List",
+		.json = true,
+		.expected = -1};
+	struct troupe_answer answer = {0};
+	struct troupe_client *client = tr_client_open(options);
+	if (client == NULL) {
 		return TR_USAGE;
 	}
-	(void)json_object_del(args, "index"); /* a record's events are seen to together */
-	enum tr_exit code = cli_process_check_name(options, name);
-	char *json = code == TR_DONE ? json_dumps(args, JSON_COMPACT) : NULL;
-	json_decref(args);
-	if (json == NULL) {
-		return code;
+	int answered = troupe_client_call(client, &call, &answer);
+	bool unknown = answered == TROUPE_NOT_FOUND || answered == TROUPE_BAD_REQUEST;
+	enum tr_exit code = unknown ? TR_DONE : tr_client_told(options, client, &call, &answer);
+	json_t *listing = answered == TROUPE_OK ? json_loadb(answer.payload, answer.payload_size,
+							  JSON_ALLOW_NUL, NULL)
+						: NULL;
+	const json_t *first = json_array_get(json_object_get(listing, "consumers"), 0);
+	*out_in_workers = strcmp(cmd_text_of(first, "kind"), "process") == 0 &&
+			  strcmp(cmd_text_of(first, "name"), name) == 0;
+	json_decref(listing);
+	troupe_answer_free(&answer);
+	troupe_client_close(client);
+	return code;
+}
+
+static enum tr_exit cli_process_order_workers(
+	const struct tr_options *options, const char *verb, const json_t *event)
+{
+	char command[16], json[80] = "{}";
+	snprintf(command, sizeof(command), "%c%s", toupper((unsigned char)verb[0]), verb + 1);
+	if (json_object_size(event) > 0) {
+		snprintf(json, sizeof(json),
+			"{\"position\":\"%" JSON_INTEGER_FORMAT ":%" JSON_INTEGER_FORMAT "\"}",
+			cli_process_number(event, "shard"), cli_process_number(event, "offset"));
 	}
-	code = tr_send_command(options, "process", name, "Skip", rt_bytes_str(json));
+	const struct troupe_call call = {.kind = TROUPE_COMMAND,
+		.type = CONSUMERS,
+		.id = options->words[0],
+		.name = command,
+		.payload = json,
+		.payload_size = strlen(json),
+		.json = true,
+		.expected = -1};
+	struct troupe_answer answer;
+	struct pr_text text = {0};
+	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	if (code == TR_DONE) {
+		/* As for a process manager in the nodes, the answer is a line of JSON. */
+		pr_text_str(&text, "{\"process\":");
+		pr_text_json_string(&text, rt_bytes_str(options->words[0]));
+		pr_text_printf(&text, ",\"done\":\"%s\"}", verb);
+		tr_print_line(&text);
+	} else if (code == TR_REFUSED) {
+		tr_plain_add(&text, rt_bytes_str(answer.error));
+		fprintf(stderr, "troupe: refused: %.*s\n", (int)text.size,
+			text.size > 0 ? text.data : "");
+	}
+	pr_text_clear(&text);
+	troupe_answer_free(&answer);
+	return code;
+}
+
+static enum tr_exit cli_process_order_nodes(
+	const struct tr_options *options, const char *verb, const json_t *event)
+{
+	const char *name = options->words[0];
+	enum tr_exit code = cli_process_check_name(options, name, strcmp(verb, "skip") == 0);
+	char *json = code == TR_DONE ? json_dumps(event, JSON_COMPACT) : NULL;
+	if (json != NULL) {
+		code = tr_send_command(options, "process", name, "Skip", rt_bytes_str(json));
+	}
 	free(json);
+	return code;
+}
+
+enum tr_exit tr_process_order(const struct tr_options *options)
+{
+	const char *verb = strchr(options->command->name, ' ') + 1;
+	bool in_workers = false;
+	json_t *event = json_object();
+	enum tr_exit code = options->word_count < 2 || tr_order_event(options->words[1], event)
+				    ? cli_process_find(options, options->words[0], &in_workers)
+				    : TR_USAGE;
+	(void)json_object_del(event, "index"); /* a record's events are seen to together */
+	if (code == TR_DONE) {
+		code = in_workers ? cli_process_order_workers(options, verb, event)
+				  : cli_process_order_nodes(options, verb, event);
+	}
+	json_decref(event);
 	return code;
 }

@@ -1,6 +1,6 @@
 # Alerts for Prometheus. A job is one cluster, and its name begins with "troupe". The nodes judge for
 # themselves, and `troupe status` says which node it is and the command that helps. The rules add what
-# a node cannot say: that it is gone, and what its disk will do.
+# a node cannot say: that it is gone, what its disk will do, and how many calls fail.
 groups:
   - name: troupe
     rules:
@@ -52,6 +52,36 @@ groups:
         annotations:
           summary: "{{ $labels.job }} turns calls away, or is short of memory."
           runbook: docs/operate.md#troupeoverloaded
+      - alert: TroupeRequestsFailing
+        expr: |
+          sum by (job) (rate(troupe_request_failures_total[5m]))
+            > 0.05 * sum by (job) (rate(troupe_requests_total{kind=~"command|query|view"}[5m]))
+          and sum by (job) (increase(troupe_request_failures_total[5m])) >= 10
+          and sum by (job) (increase(troupe_request_failures_total[1m])) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "More than 5 % of the calls to {{ $labels.job }} fail, and not by the callers' fault."
+          runbook: docs/operate.md#trouperequestsfailing
+      - alert: TroupeWorkerMissing
+        expr: max by (job) (troupe_trouble{kind="worker_missing"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A type of {{ $labels.job }} has no worker."
+          runbook: docs/operate.md#troupeworkermissing
+      - alert: TroupeCallsUnserved
+        expr: |
+          max by (job) (troupe_trouble{kind="calls_unserved"}) == 1
+          or sum by (job) (increase(troupe_type_unserved_calls_total[45s])) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Calls to {{ $labels.job }} wait in vain for a worker that can read them."
+          runbook: docs/operate.md#troupecallsunserved
       - alert: TroupeProcessStopped
         expr: max by (job) (troupe_trouble{kind="process_stopped"}) == 1
         for: 1m

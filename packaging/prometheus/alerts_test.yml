@@ -222,3 +222,82 @@ tests:
             exp_annotations:
               summary: "A disk of troupe is full, or will be within four hours."
               runbook: docs/operate.md#troupediskfull
+
+  - name: a type without a worker, and calls that no connected worker can read
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="worker_missing"}
+        values: 0x1 1x7 0x20
+      - series: troupe_trouble{job="troupe",instance="b",kind="worker_missing"}
+        values: 0x1 1x7 0x20
+      - series: troupe_trouble{job="troupe",instance="a",kind="calls_unserved"}
+        values: 0x11 1x7 0x10
+    alert_rule_test:
+      - {alertname: TroupeWorkerMissing, eval_time: 2m}
+      - {alertname: TroupeWorkerMissing, eval_time: 10m}
+      - alertname: TroupeWorkerMissing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A type of troupe has no worker."
+              runbook: docs/operate.md#troupeworkermissing
+      - {alertname: TroupeCallsUnserved, eval_time: 7m}
+      - {alertname: TroupeCallsUnserved, eval_time: 20m}
+      - alertname: TroupeCallsUnserved
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "Calls to troupe wait in vain for a worker that can read them."
+              runbook: docs/operate.md#troupecallsunserved
+
+  - name: calls that keep waiting in vain for a worker; not those of one deploy
+    interval: 10s
+    input_series:
+      - series: troupe_type_unserved_calls_total{job="troupe",instance="a",type="order"}
+        values: 0x5 2+2x29 60x30
+      - series: troupe_type_unserved_calls_total{job="troupe-deploy",instance="b",type="order"}
+        values: 0x5 40x60
+    alert_rule_test:
+      - {alertname: TroupeCallsUnserved, eval_time: 1m30s}
+      - {alertname: TroupeCallsUnserved, eval_time: 7m}
+      - alertname: TroupeCallsUnserved
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "Calls to troupe wait in vain for a worker that can read them."
+              runbook: docs/operate.md#troupecallsunserved
+
+  - name: a tenth of the calls fails; not a hundredth, a few on an idle cluster, or one burst
+    interval: 10s
+    input_series:
+      - series: troupe_requests_total{job="troupe",instance="a",kind="command"}
+        values: 0+100x120
+      - series: troupe_requests_total{job="troupe",instance="a",kind="feed"}
+        values: 0+10000x120
+      - series: troupe_request_failures_total{job="troupe",instance="a",door="rpc"}
+        values: 0+10x60 600x60
+      - series: troupe_requests_total{job="troupe-calm",instance="b",kind="command"}
+        values: 0+100x120
+      - series: troupe_request_failures_total{job="troupe-calm",instance="b",door="rpc"}
+        values: 0+1x120
+      - series: troupe_requests_total{job="troupe-idle",instance="c",kind="command"}
+        values: 0+0.2x120
+      - series: troupe_request_failures_total{job="troupe-idle",instance="c",door="rpc"}
+        values: 0+0.2x120
+      - series: troupe_requests_total{job="troupe-burst",instance="d",kind="command"}
+        values: 0+100x120
+      - series: troupe_request_failures_total{job="troupe-burst",instance="d",door="rpc"}
+        values: 0x24 500x96
+    alert_rule_test:
+      - {alertname: TroupeRequestsFailing, eval_time: 1m}
+      - {alertname: TroupeRequestsFailing, eval_time: 12m}
+      - alertname: TroupeRequestsFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "More than 5 % of the calls to troupe fail, and not by the callers' fault."
+              runbook: docs/operate.md#trouperequestsfailing

@@ -55,6 +55,21 @@ enum tr_exit tr_projection_order(const struct tr_options *options)
 	return cli_orders_show(options, verb, tr_order_args(options), cli_orders_add_standings);
 }
 
+static rt_err cli_orders_add_removed(const struct tr_options *options, struct rt_bytes json,
+	struct pr_text *out, struct rt_errinfo *info)
+{
+	(void)json;
+	(void)info;
+	pr_text_printf(
+		out, "%s is removed; its tables stay in their database\n", options->words[0]);
+	return RT_OK;
+}
+
+enum tr_exit tr_projection_remove(const struct tr_options *options)
+{
+	return cli_orders_show(options, "remove", tr_order_args(options), cli_orders_add_removed);
+}
+
 enum tr_exit tr_projection_reset(const struct tr_options *options)
 {
 	if (options->to == NULL || (options->projection.clear && options->projection.keep)) {

@@ -29,7 +29,8 @@ static struct tr_rebuild read_rebuild(const json_t *json)
 		.done = standing_number(json, "done"),
 		.left = standing_number(json, "left"),
 		.left_ms = standing_number(json, "leftMs"),
-		.rate = json_number_value(json_object_get(json, "eventsPerSecond"))};
+		.rate = json_number_value(json_object_get(json, "eventsPerSecond")),
+		.rate_known = json_object_get(json, "eventsPerSecond") != NULL};
 }
 
 /* A node of another version may say more or less: what is missing is empty. */
@@ -52,13 +53,17 @@ static struct tr_standing read_standing(const json_t *json)
 		.rate = json_number_value(json_object_get(json, "eventsPerSecond")),
 		.lag_known = json_is_integer(json_object_get(json, "lagEvents")),
 		.caught_up = json_is_true(json_object_get(json, "caughtUp")),
+		.in_workers = strcmp(cmd_text_of(json, "runsIn"), "worker") == 0,
+		.database = cmd_text_of(json, "database"),
+		.stopped_event = cmd_text_of(json, "stoppedEvent"),
+		.owners = json_object_get(json, "owners"),
 		.rebuild = read_rebuild(json_object_get(json, "rebuild"))};
 }
 
 rt_err tr_standings_read(struct rt_bytes json, struct tr_standings *out, struct rt_errinfo *info)
 {
 	*out = (struct tr_standings){
-		.root = json_loadb((const char *)json.data, json.size, 0, NULL)};
+		.root = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL)};
 	const json_t *list = json_object_get(out->root, "projections");
 	bool one = json_is_string(json_object_get(out->root, "name"));
 	if (!one && !json_is_array(list)) {

@@ -18,6 +18,7 @@ struct tr_rebuild {
 	const char *last; /* how the last one ended; "" there was none */
 	uint64_t generation, done, left, left_ms;
 	double rate;
+	bool rate_known;
 };
 
 struct tr_standing {
@@ -27,6 +28,9 @@ struct tr_standing {
 	double rate;
 	bool lag_known, caught_up;
 	struct tr_rebuild rebuild;
+	bool in_workers; /* else what follows is empty */
+	const char *database, *stopped_event;
+	const json_t *owners;
 };
 
 struct tr_standings {

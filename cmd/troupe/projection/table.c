@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "cmd/troupe/access/plain.h"
 #include "runtime/base/instant.h"
 
 #define NAME_WIDTH_MAX 32
@@ -66,7 +67,7 @@ static void add_wrapped(const char *label, const char *words, struct pr_text *ou
 			pr_text_str(out, " ");
 			column++;
 		}
-		pr_text_add(out, words, size);
+		tr_plain_add(out, rt_bytes_of(words, size));
 		column += size;
 		words += size + strspn(words + size, " \n");
 	}
@@ -82,10 +83,13 @@ static double projection_table_percent(const struct tr_rebuild *rebuild)
 
 void tr_projection_progress(const struct tr_rebuild *rebuild, struct pr_text *out)
 {
-	pr_text_printf(out, "%.1f %%, %s of %s events, %s/s", projection_table_percent(rebuild),
+	pr_text_printf(out, "%.1f %%, %s of %s events", projection_table_percent(rebuild),
 		projection_table_with_commas(rebuild->done).text,
-		projection_table_with_commas(rebuild->done + rebuild->left).text,
-		projection_table_with_commas(projection_table_whole(rebuild->rate)).text);
+		projection_table_with_commas(rebuild->done + rebuild->left).text);
+	if (rebuild->rate_known) {
+		pr_text_printf(out, ", %s/s",
+			projection_table_with_commas(projection_table_whole(rebuild->rate)).text);
+	}
 	if (rebuild->left > 0 && rebuild->left_ms > 0) {
 		pr_text_printf(out, ", %s left", projection_table_span(rebuild->left_ms).text);
 	}
@@ -106,8 +110,17 @@ void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct 
 static void add_below(const struct tr_standing *standing, struct pr_text *out)
 {
 	const struct tr_rebuild *rebuild = &standing->rebuild;
+	if (standing->database[0] != '\0') {
+		add_wrapped("  in workers, for ", standing->database, out);
+	}
+	if (standing->stopped_event[0] != '\0') {
+		add_wrapped("  at: ", standing->stopped_event, out);
+	}
 	if (standing->error[0] != '\0') {
-		add_wrapped("  error: ", standing->error, out);
+		add_wrapped(standing->in_workers && strcmp(standing->state, "running") == 0
+				    ? "  last error: "
+				    : "  error: ",
+			standing->error, out);
 	}
 	if (rebuild->runs) {
 		pr_text_printf(out, "  rebuild: generation %" PRIu64 " %s, ", rebuild->generation,
@@ -133,7 +146,9 @@ static void projection_table_add_line(
 		standing->name, state, standing->state,
 		standing->lag_known ? projection_table_with_commas(standing->lag_events).text : "?",
 		standing->lag_known ? projection_table_with_commas(standing->lag_ms).text : "?",
-		projection_table_with_commas(projection_table_whole(standing->rate)).text,
+		standing->in_workers
+			? "-"
+			: projection_table_with_commas(projection_table_whole(standing->rate)).text,
 		projection_table_with_commas(standing->parked).text, shards, standing->generation);
 	add_below(standing, out);
 }
@@ -163,6 +178,45 @@ void tr_projection_table(const struct tr_standings *standings, struct pr_text *o
 	}
 }
 
+static void projection_table_add_own(const struct tr_standing *standing, struct pr_text *out)
+{
+	pr_text_printf(out,
+		"  rate        %s events/s; %s since the process began\n"
+		"  parked      %s\n"
+		"  generation  %" PRIu64 "\n"
+		"  shards      %" PRIu64 " of %" PRIu64 ", instance %s of %" PRIu64 "\n",
+		projection_table_with_commas(projection_table_whole(standing->rate)).text,
+		projection_table_with_commas(standing->applied).text,
+		projection_table_with_commas(standing->parked).text, standing->generation,
+		standing->shards, standing->shard_count, standing->instance, standing->instances);
+}
+
+static void projection_table_add_workers(const struct tr_standing *standing, struct pr_text *out)
+{
+	pr_text_printf(out, "  applied     %s\n  parked      %s\n  generation  %" PRIu64 "\n",
+		projection_table_with_commas(standing->applied).text,
+		projection_table_with_commas(standing->parked).text, standing->generation);
+	tr_owners_add(standing->owners, "  worker      ", out);
+}
+
+void tr_owners_add(const json_t *owners, const char *label, struct pr_text *out)
+{
+	for (size_t i = 0; i < json_array_size(owners); i++) {
+		const json_t *owner = json_array_get(owners, i);
+		json_int_t shards = json_integer_value(json_object_get(owner, "shards"));
+		pr_text_str(out, label);
+		tr_plain_add(out, rt_bytes_str(cmd_text_of(owner, "worker")));
+		pr_text_str(out, cmd_text_of(owner, "label")[0] != '\0' ? ", release " : "");
+		tr_plain_add(out, rt_bytes_str(cmd_text_of(owner, "label")));
+		if (shards > 0) {
+			pr_text_printf(out, ", %" JSON_INTEGER_FORMAT " shard%s\n", shards,
+				shards == 1 ? "" : "s");
+		} else {
+			pr_text_str(out, ", stands by\n");
+		}
+	}
+}
+
 void tr_projection_details(const struct tr_standing *standing, struct pr_text *out)
 {
 	pr_text_printf(out, "%s, version %" PRIu64 "\n  state       %s%s\n  lag         ",
@@ -175,15 +229,11 @@ void tr_projection_details(const struct tr_standing *standing, struct pr_text *o
 	} else {
 		pr_text_str(out, "unknown\n");
 	}
-	pr_text_printf(out,
-		"  rate        %s events/s; %s since the process began\n"
-		"  parked      %s\n"
-		"  generation  %" PRIu64 "\n"
-		"  shards      %" PRIu64 " of %" PRIu64 ", instance %s of %" PRIu64 "\n",
-		projection_table_with_commas(projection_table_whole(standing->rate)).text,
-		projection_table_with_commas(standing->applied).text,
-		projection_table_with_commas(standing->parked).text, standing->generation,
-		standing->shards, standing->shard_count, standing->instance, standing->instances);
+	if (standing->in_workers) {
+		projection_table_add_workers(standing, out);
+	} else {
+		projection_table_add_own(standing, out);
+	}
 	if (standing->rebuild.last[0] != '\0') {
 		pr_text_printf(out, "  rebuilt     %.200s\n", standing->rebuild.last);
 	}
@@ -202,25 +252,29 @@ static void projection_table_add_parked(const json_t *event, struct pr_text *out
 	char time[RT_INSTANT_CHARS];
 	uint64_t attempts = projection_table_number(event, "attempts");
 	rt_instant_print(projection_table_number(event, "timeMs"), time);
-	pr_text_printf(out, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s\n",
+	struct pr_text line = {0};
+	pr_text_printf(&line, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s",
 		projection_table_number(event, "shard"), projection_table_number(event, "offset"),
 		projection_table_number(event, "index"), cmd_text_of(event, "type"),
 		cmd_text_of(event, "id"), projection_table_number(event, "seq"),
 		cmd_text_of(event, "event"), time);
-	pr_text_printf(out, "  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
+	tr_plain_add(out, rt_bytes_of(line.data, line.size));
+	pr_text_clear(&line);
+	pr_text_printf(out, "\n  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
 	add_wrapped("", cmd_text_of(event, "error"), out);
 	char *payload =
 		json_dumps(json_object_get(event, "payload"), JSON_COMPACT | JSON_ENCODE_ANY);
 	if (payload != NULL) {
-		pr_text_printf(out, "  %.*s%s\n", (int)TR_TABLE_COLUMNS - 6, payload,
-			strlen(payload) > TR_TABLE_COLUMNS - 6 ? "..." : "");
+		pr_text_str(out, "  ");
+		tr_plain_add(out, rt_bytes_of(payload, strnlen(payload, TR_TABLE_COLUMNS - 6)));
+		pr_text_str(out, strlen(payload) > TR_TABLE_COLUMNS - 6 ? "...\n" : "\n");
 	}
 	free(payload);
 }
 
 rt_err tr_parked_table(struct rt_bytes json, struct pr_text *out, struct rt_errinfo *info)
 {
-	json_t *root = json_loadb((const char *)json.data, json.size, 0, NULL);
+	json_t *root = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL);
 	const json_t *list = json_object_get(root, "parked");
 	if (!json_is_array(list)) {
 		json_decref(root);

@@ -23,5 +23,7 @@ void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct 
 /* {"count":n,"parked":[...]}. RT_E_PROTO: it is not. */
 RT_NODISCARD rt_err tr_parked_table(
 	struct rt_bytes json, struct pr_text *out, struct rt_errinfo *info);
+/* A line for each of the "owners" of a consumer, behind the label. */
+void tr_owners_add(const json_t *owners, const char *label, struct pr_text *out);
 
 #endif

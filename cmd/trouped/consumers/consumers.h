@@ -40,6 +40,9 @@ void td_consumers_refresh(struct td_consumers *consumers);
 /* Returns the "consumers" of STATUS (docs/operate.md), which the caller owns: those of workers from
  * the copy, then those that `status` has in "workers" and "projections". */
 json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status);
+/* Returns the projections of workers in such a list, as the verb "status" shows them: one for each
+ * name and database, with the generation that is being built as its "rebuild". name NULL: all. */
+json_t *td_consumers_projections(const json_t *list, const char *name);
 
 /* Answers a call of KIND_PROJECTION, now or later on another thread. What is not about a projection
  * of workers goes to the views. */

@@ -42,9 +42,6 @@ json_t *td_consumers_of_workers(struct td_consumers *consumers);
 json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale);
 /* Appends the process managers, views and read models of a STATUS to `list`. */
 void td_consumers_add_own(const struct ac_registry *registry, const json_t *status, json_t *list);
-/* The projections among the consumers of workers, as the verb "status" answers: one for each name
- * and database, with the generation that is being built as its "rebuild". name NULL: all. */
-json_t *td_consumers_projections(const json_t *list, const char *name);
 
 /* ---- verbs.c ---- */
 enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late);

@@ -20,6 +20,7 @@ cmd_SRCS += \
 	cmd/trouped/gateway/openapi.c \
 	cmd/trouped/gateway/pages.c \
 	cmd/trouped/gateway/position.c \
+	cmd/trouped/gateway/processes.c \
 	cmd/trouped/gateway/request.c \
 	cmd/trouped/gateway/response.c \
 	cmd/trouped/gateway/router.c \

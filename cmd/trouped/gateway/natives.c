@@ -49,6 +49,10 @@ static const struct troupe_http_field which_parameters[] = {
 	{"event", "SHARD:OFFSET:INDEX of one, or \"all\""},
 	{0},
 };
+static const struct troupe_http_field place_parameters[] = {
+	{"event", "SHARD:OFFSET of the event"},
+	{0},
+};
 #define PAGING                                                            \
 	{"limit", "items at most, up to 1000; 100 when it is not given"}, \
 	{                                                                 \
@@ -99,6 +103,8 @@ static const struct troupe_http_field effect_parameters[] = {
 #define OPERATIONS .group = TD_GROUP_OPERATIONS
 #define TIMERS(serve, list) \
 	.handle = (serve), OPERATIONS, .yields = true, .route.parameters = (list)
+#define PROCESSES(list) \
+	.handle = td_processes_order, OPERATIONS, .yields = true, .route.parameters = (list)
 
 const struct td_native td_natives[] = {
 	{ROUTE("GET", "/openapi.json", "All routes, for programs."), .handle = td_openapi_show,
@@ -169,7 +175,20 @@ const struct td_native td_natives[] = {
 	{ROUTE("POST", "/models/{name}/drop", "Forgets parked events."),
 		.handle = td_models_order_parked, OPERATIONS, .yields = true,
 		.route.parameters = which_parameters},
-	{ROUTE("GET", "/v1/projections", "All about the projections of this node."),
+	{ROUTE("POST", "/models/{name}/remove", "Forgets a projection whose workers have gone."),
+		.handle = td_models_order, OPERATIONS, .yields = true},
+	{ROUTE("POST", "/processes/{name}/pause", "Gives a process manager of workers no events."),
+		PROCESSES(NULL)},
+	{ROUTE("POST", "/processes/{name}/resume", "Lets it go on."), PROCESSES(NULL)},
+	{ROUTE("POST", "/processes/{name}/skip", "Leaves out the event that it has stopped at."),
+		PROCESSES(place_parameters)},
+	{ROUTE("POST", "/processes/{name}/continue",
+		 "Lets a run that differs from an earlier one send its new commands."),
+		PROCESSES(place_parameters)},
+	{ROUTE("POST", "/processes/{name}/remove",
+		 "Forgets a process manager whose workers have gone."),
+		PROCESSES(NULL)},
+	{ROUTE("GET", "/v1/projections", "All about the projections of workers and of this node."),
 		.handle = td_models_standings, OPERATIONS, .yields = true},
 	{ROUTE("GET", "/v1/timers", "The timers of an entity, or of all, the soonest first."),
 		TIMERS(td_timers_serve, timers_parameters)},

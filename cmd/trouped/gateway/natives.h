@@ -45,6 +45,9 @@ void td_models_order(struct td_request *request);
 void td_models_reset(struct td_request *request);
 void td_models_order_parked(struct td_request *request);
 
+/* ---- processes.c ---- */
+void td_processes_order(struct td_request *request);
+
 /* ---- timers.c ---- */
 /* Lists and orders: the call of timers.proto is named like the end of the path. */
 void td_timers_serve(struct td_request *request);

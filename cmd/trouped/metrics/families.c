@@ -16,8 +16,11 @@ struct family {
 	const char *name, *help;
 	const struct place *place;
 	const char *field;
+	const struct place *also; /* a second place with the same label; NULL: none */
+	const char *also_field;
 	const char *is; /* 1 where the field is this text */
 	bool most;      /* the greatest in place of the sum */
+	bool least;     /* likewise */
 	bool positive;  /* 0 stands for "not known" */
 };
 
@@ -39,11 +42,18 @@ static const struct place followers = {{"workers", "followers"}, "peer", "node"}
 static const struct place processes = {{"workers", "processes"}, "process", "name"};
 static const struct place timers = {{"workers", "timers"}, NULL, NULL};
 static const struct place projections = {{"projections"}, "projection", "name"};
+static const struct place types = {{"workerTypes"}, "type", "name"};
+/* metrics.c makes these of "consumers". */
+static const struct place all_processes = {{"allProcesses"}, "process", "name"};
+static const struct place worker_processes = {{"workerProcesses"}, "process", "name"};
+static const struct place fed_processes = {{"fedProcesses"}, "process", "name"};
+static const struct place worker_projections = {{"workerProjections"}, "projection", "name"};
 static const struct place effects = {{"effects"}, NULL, NULL};
 static const struct place tries = {{"effects", "tries"}, "verdict", "verdict"};
 
 #define FAMILY(called, at, what, about) \
 	.name = "troupe_" called, .place = &(at), .field = (what), .help = (about)
+#define ALSO(at, what) .also = &(at), .also_field = (what)
 
 static const struct family families[] = {
 	{FAMILY("serving", top, "serving", "1: the node takes calls for entities.")},
@@ -56,6 +66,16 @@ static const struct family families[] = {
 	{FAMILY("requests_held", groups, "held", "Calls that wait for a shard to have a leader.")},
 	{FAMILY("feed_readers_waiting", feeds, "waiting", "Reads that wait for the next event.")},
 	{FAMILY("sessions", top, "sessions", "Programs that run aggregates for this node.")},
+
+	{FAMILY("type_workers", types, "workers", "Workers of the type that are connected here.")},
+	{FAMILY("type_releases", types, "releases",
+		"Releases of the type that the cluster knows.")},
+	{FAMILY("type_waiting_calls", types, "waitingCalls",
+		"Calls that wait here for a worker that can read them.")},
+	{FAMILY("type_unserved_calls_total", types, "unservedCalls",
+		"Calls that have failed here for want of such a worker.")},
+	{FAMILY("type_defects_total", types, "defects",
+		"Calls that have met a defect in a worker.")},
 
 	{FAMILY("entities", workers, "entities", "Entities in memory.")},
 	{FAMILY("entities_quarantined", workers, "quarantined",
@@ -94,29 +114,45 @@ static const struct family families[] = {
 		"How far the clock of the peer is ahead.")},
 
 	{FAMILY("projection_running", projections, "state", "1: the projection takes events."),
-		.is = "running"},
+		ALSO(worker_projections, "state"), .is = "running", .least = true},
 	{FAMILY("projection_paused", projections, "state", "1: somebody has paused it."),
-		.is = "paused"},
+		ALSO(worker_projections, "state"), .is = "paused", .most = true},
 	{FAMILY("projection_lag_records", projections, "lagEvents",
-		"Records of the log that the projection has not seen.")},
+		 "Records of the log that the projection has not seen."),
+		ALSO(worker_projections, "lagEvents"), .most = true},
 	{FAMILY("projection_lag_seconds", projections, "lagMs",
-		"The age of the oldest event that it has not seen.")},
+		 "The age of the oldest event that it has not seen."),
+		ALSO(worker_projections, "lagMs"), .most = true},
 	{FAMILY("projection_parked_events", projections, "parked",
-		"Events that it could not take and has put aside.")},
+		 "Events that it could not take and has put aside."),
+		ALSO(worker_projections, "parked")},
+	{FAMILY("projection_workers", worker_projections, "owners", "Workers that run it.")},
 
+	{FAMILY("process_manager_running", all_processes, "state",
+		 "1: the process manager takes events."),
+		.is = "running", .least = true},
+	{FAMILY("process_manager_paused", all_processes, "state", "1: somebody has paused it."),
+		.is = "paused", .most = true},
+	{FAMILY("process_manager_workers", worker_processes, "owners", "Workers that run it.")},
+	{FAMILY("process_manager_lag_events", worker_processes, "lagEvents",
+		"Events that are known to wait for its workers.")},
 	{FAMILY("process_manager_events_total", processes, "events",
-		"Events that the process manager has looked at here.")},
+		 "Events that the process manager has looked at here."),
+		ALSO(fed_processes, "done")},
 	{FAMILY("process_manager_commands_total", processes, "orders",
-		"Commands that it has ordered.")},
+		 "Commands that it has ordered."),
+		ALSO(fed_processes, "commands")},
 	{FAMILY("process_manager_refusals_total", processes, "refused",
 		"Those of them that were refused.")},
 	{FAMILY("process_manager_commands_in_flight", processes, "underWay",
-		"Those of them that are under way.")},
+		 "Those of them that are under way."),
+		ALSO(fed_processes, "inFlight")},
 	{FAMILY("process_manager_lag_seconds", processes, "behindMs",
 		 "The age of the oldest event whose commands are not done."),
-		.most = true},
+		ALSO(worker_processes, "lagMs"), .most = true},
 	{FAMILY("process_manager_halted_shards", processes, "haltedAt",
-		"Shards in which it stands still.")},
+		 "Shards in which it stands still."),
+		ALSO(worker_processes, "state"), .is = "stopped"},
 
 	{FAMILY("effect_tries_total", tries, "count", "Tries of effects that have ended here.")},
 	{FAMILY("effect_requests_in_flight", effects, "underWay",
@@ -166,15 +202,15 @@ static bool families_end_with(const char *text, const char *end)
 	return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
 }
 
-static double families_number(const struct family *family, const json_t *value)
+static double families_number(const struct family *family, const char *field, const json_t *object)
 {
+	const json_t *value = json_object_get(object, field);
 	if (json_is_string(value)) {
 		const char *text = json_string_value(value);
 		return family->is != NULL ? strcmp(text, family->is) == 0 : text[0] != '\0';
 	}
 	if (json_is_number(value)) {
-		return json_number_value(value) /
-		       (families_end_with(family->field, "Ms") ? 1000 : 1);
+		return json_number_value(value) / (families_end_with(field, "Ms") ? 1000 : 1);
 	}
 	return json_is_array(value)     ? (double)json_array_size(value)
 	       : json_is_boolean(value) ? json_is_true(value)
@@ -182,11 +218,12 @@ static double families_number(const struct family *family, const json_t *value)
 }
 
 /* values: by the value of their label. */
-static void families_add(const struct family *family, const json_t *object, json_t *values)
+static void families_add(
+	const struct family *family, const char *field, const json_t *object, json_t *values)
 {
 	char number[LABEL_CHARS] = "";
 	const char *label = number;
-	double value = families_number(family, json_object_get(object, family->field));
+	double value = families_number(family, field, object);
 	const json_t *key =
 		family->place->key == NULL ? NULL : json_object_get(object, family->place->key);
 	if (json_is_string(key)) {
@@ -200,17 +237,19 @@ static void families_add(const struct family *family, const json_t *object, json
 	const json_t *before = json_object_get(values, label);
 	if (before != NULL) {
 		double had = json_real_value(before);
-		value = family->most ? fmax(had, value) : had + value;
+		value = family->most    ? fmax(had, value)
+			: family->least ? fmin(had, value)
+					: had + value;
 	}
 	(void)json_object_set_new(values, label, json_real(value));
 }
 
-/* The caller owns the result. */
-static json_t *families_values(const struct family *family, json_t *status)
+static void families_add_place(const struct family *family, const struct place *place,
+	const char *field, json_t *status, json_t *values)
 {
-	json_t *values = RT_MUST(json_object()), *level = RT_MUST(json_pack("[O]", status)), *each;
+	json_t *level = RT_MUST(json_pack("[O]", status)), *each;
 	size_t i;
-	for (const char *const *member = family->place->path; *member != NULL; member++) {
+	for (const char *const *member = place->path; *member != NULL; member++) {
 		json_t *next = RT_MUST(json_array());
 		json_array_foreach(level, i, each)
 		{
@@ -223,9 +262,19 @@ static json_t *families_values(const struct family *family, json_t *status)
 	}
 	json_array_foreach(level, i, each)
 	{
-		families_add(family, each, values);
+		families_add(family, field, each, values);
 	}
 	json_decref(level);
+}
+
+/* The caller owns the result. */
+static json_t *families_values(const struct family *family, json_t *status)
+{
+	json_t *values = RT_MUST(json_object());
+	families_add_place(family, family->place, family->field, status, values);
+	if (family->also != NULL) {
+		families_add_place(family, family->also, family->also_field, status, values);
+	}
 	return values;
 }
 

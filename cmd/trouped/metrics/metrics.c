@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
+#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/client/now.h"
 #include "proto/troupe.pb-c.h"
@@ -137,6 +139,41 @@ static json_t *metrics_add_troubles(struct td_troubles *troubles, json_t *status
 	return with != NULL ? with : status;
 }
 
+/* Sorts the consumers into the lists that families.c reads. Every node knows those of workers, so
+ * only the node that feeds them has their counters, and a sum over the nodes is right. */
+static void metrics_add_consumers(json_t *status)
+{
+	json_t *known = RT_MUST(json_array()), *processes = RT_MUST(json_array());
+	json_t *of_workers = RT_MUST(json_array()), *fed = RT_MUST(json_array()), *one;
+	const json_t *node = json_object_get(status, "node");
+	size_t i;
+	json_array_foreach(json_object_get(status, "consumers"), i, one)
+	{
+		const json_t *fed_by = json_object_get(one, "fedBy");
+		if (strcmp(cmd_text_of(one, "state"), "unknown") == 0) {
+			continue;
+		}
+		(void)json_array_append(known, one);
+		if (strcmp(cmd_text_of(one, "kind"), "process") != 0) {
+			continue;
+		}
+		(void)json_array_append(processes, one);
+		if (fed_by != NULL) {
+			(void)json_array_append(of_workers, one);
+		}
+		if (fed_by != NULL && node != NULL &&
+			(json_integer_value(fed_by) == 0 || json_equal(fed_by, node))) {
+			(void)json_array_append(fed, one);
+		}
+	}
+	(void)json_object_set_new(status, "allProcesses", processes);
+	(void)json_object_set_new(status, "workerProcesses", of_workers);
+	(void)json_object_set_new(status, "fedProcesses", fed);
+	(void)json_object_set_new(
+		status, "workerProjections", td_consumers_projections(known, NULL));
+	json_decref(known);
+}
+
 static struct td_reading metrics_read(struct td_metrics *metrics)
 {
 	const struct td_metrics_options *options = &metrics->options;
@@ -149,6 +186,7 @@ static struct td_reading metrics_read(struct td_metrics *metrics)
 		reading.status, "projections", metrics_parse(views.data, views.size));
 	pr_text_clear(&views);
 	reading.status = metrics_add_troubles(options->troubles, reading.status);
+	metrics_add_consumers(reading.status);
 	options->doors(options->arg, &reading.doors);
 	reading.usage = td_usage_read(&metrics->files);
 	reading.at_ms = rt_clock_now_ms();

@@ -7,6 +7,7 @@
 
 #include "actors/contract/declared.h"
 #include "actors/contract/timer_calls.h"
+#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/annot.h"
@@ -183,10 +184,13 @@ void td_sheet_refusal(struct td_sheet *sheet, const struct pr_call *in, uint32_t
 	tally_error(cell, code, false);
 }
 
-/* Takes wait long by design, and would pass for slow queries. */
-static bool tally_is_of_sender(const struct pr_call *in)
+/* The polls for effects and for consumers' events wait long by design, and would pass for slow
+ * queries. */
+static bool tally_is_uncounted(const struct pr_call *in)
 {
-	return ac_timers_is_call(in) && !rt_bytes_equal(in->id, rt_bytes_str(AC_TIMERS_ALL));
+	return in->type.size > 0 && in->type.data[0] == '$' &&
+	       ((ac_timers_is_call(in) && !rt_bytes_equal(in->id, rt_bytes_str(AC_TIMERS_ALL))) ||
+		       rt_bytes_equal(in->type, rt_bytes_str(TD_CONSUMERS_TYPE)));
 }
 
 void td_sheet_calls(
@@ -194,7 +198,7 @@ void td_sheet_calls(
 {
 	for (uint32_t first = 0, end = 0; first < count; first = end) {
 		const struct pr_call *in = &calls[first].in;
-		if (tally_is_of_sender(in)) {
+		if (tally_is_uncounted(in)) {
 			end++;
 			continue;
 		}
