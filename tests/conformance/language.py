@@ -1,0 +1,95 @@
+"""A language's directory: its application, the releases that changes.txt makes of it, and their processes."""
+import fnmatch
+import json
+import os
+import re
+import signal
+import subprocess
+from pathlib import Path
+
+
+class Failure(Exception):
+    """A row cannot go on. The first argument is for the table, the second explains it."""
+
+
+class Language:
+    def __init__(self, directory: Path) -> None:
+        manifest = json.loads((directory / "language.json").read_text())
+        self.name = directory.name
+        self.build, self.start = manifest["build"], manifest["start"]
+        self.protobuf = manifest.get("protobuf", False)
+        self._sources = {name: (directory / name).read_text() for name in manifest["sources"]}
+        _, *parts = re.split(r"^== (.*)\n", (directory / "changes.txt").read_text(), flags=re.M)
+        self._sections = dict(zip(parts[::2], parts[1::2]))
+
+    def has(self, change: str, release: str = "*") -> bool:
+        return bool(fnmatch.filter(self._sections, f"{change} {release}"))
+
+    def skips(self, change: str) -> bool:
+        return any(text.startswith("skip ") and fnmatch.fnmatch(change, name) for name, text in self._sections.items())
+
+    def sources(self, change: str, release: str) -> dict[str, str]:
+        sources = dict(self._sources)
+        if self.has(change, release):
+            self._edit(sources, f"{change} {release}")
+        return sources
+
+    def _edit(self, sources: dict[str, str], section: str) -> None:
+        def text(lines: str) -> str:
+            return "\n".join(line[2:] for line in lines.splitlines())
+
+        for used, old, new in re.findall(r"^use (.*)\n|^((?:-.*\n)+)((?:\+.*\n)+)", self._sections[section], re.M):
+            if used:
+                self._edit(sources, used)
+            elif not any(text(old) in source for source in sources.values()):
+                raise Failure("bad edit", f"{self.name}/changes.txt, {section}: no source has {text(old)!r}")
+            else:
+                sources.update({name: source.replace(text(old), text(new)) for name, source in sources.items()})
+
+
+class Release:
+    """The sources of one release in a directory of their own, built."""
+
+    def __init__(self, language: Language, change: str, name: str, scratch: Path, env: dict[str, str]) -> None:
+        self.language, self.name, self.directory = language, name, scratch / name
+        self.env = {**env, "RELEASE": name}
+        self.directory.mkdir()
+        for file, source in language.sources(change, name).items():
+            (self.directory / file).write_text(source)
+        built = subprocess.run(language.build, shell=True, cwd=self.directory, env=self.env, text=True,
+                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        if built.returncode != 0:
+            raise Failure("does not build", built.stdout)
+
+
+class Worker:
+    """A process of a release, in a process group of its own."""
+
+    def __init__(self, release: Release, name: str, serve: str) -> None:
+        self.release, self.name, self.serve = release, name, serve
+        self._log = release.directory / f"{name}.log"
+        with self._log.open("w") as log:
+            self._process = subprocess.Popen(
+                release.language.start, shell=True, cwd=release.directory, stdin=subprocess.DEVNULL, stdout=log,
+                stderr=log, env={**release.env, "WORKER": name, "SERVE": serve}, process_group=0)
+
+    def ended(self) -> bool:
+        return self._process.poll() is not None
+
+    def failed(self) -> bool:
+        return bool(self._process.poll())
+
+    def log(self) -> str:
+        return self._log.read_text(errors="replace")
+
+    def kill(self) -> None:
+        if not self.ended():
+            os.killpg(self._process.pid, signal.SIGKILL)
+            self._process.wait()
+
+    def terminate(self, seconds: float) -> None:
+        self._process.terminate()
+        try:
+            self._process.wait(seconds)
+        except subprocess.TimeoutExpired:
+            raise Failure("ignores SIGTERM", self.log()) from None

@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""The deploy matrix: every kind of change as rolling deploy and as rollback, under load, with workers killed.
+
+    run.py                                   all rows in all languages
+    run.py --language python 'field-*' -v    some rows, with their messages
+    run.py --language ~/troupe-go/shop       a language of your own: README.md
+"""
+import argparse
+import collections
+import fnmatch
+import os
+import random
+import shutil
+import sys
+import tempfile
+import textwrap
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+sys.path += [str(HERE.parent / "client"), str(HERE.parent / "integration")]
+from changes import CHANGES, PLANTED, Change  # noqa: E402
+from deploy import Cell, Deploy, Setup  # noqa: E402
+from language import Language  # noqa: E402
+
+PLANTED_SECONDS = 6  # What a planted fault loses never comes, so a slow machine changes nothing.
+WIDTH = 22
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW", help="names or patterns (default: all)")
+    parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: all here)")
+    parser.add_argument("--release", type=Path, default=HERE.parents[1], metavar="TREE",
+                        help="a built checkout whose node and packages are tested (default: this one)")
+    parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at a time (default: 6 a core)")
+    parser.add_argument("--seconds", type=float, default=60, help="to wait for anything (default: 60)")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts")
+    parser.add_argument("--keep", action="store_true", help="keep sources, logs and data of rows that fail")
+    parser.add_argument("-v", "--verbose", action="store_true", help="print the message of every outcome")
+    return parser.parse_args()
+
+
+def environment(tree: Path, scratch: Path) -> dict[str, str]:
+    programs = {"TROUPED": tree / "build/release/cmd/trouped/trouped", "TROUPE": tree / "build/release/cmd/troupe/troupe"}
+    for program in programs.values():
+        if not program.exists():
+            sys.exit(f"{program} is missing: run make all typescript in {tree}")
+    os.environ["TROUPED"] = str(programs["TROUPED"])
+    env = {name: value for name, value in os.environ.items()
+           if not name.startswith("TROUPE") and name != "PYTHONDONTWRITEBYTECODE"}
+    return {**env, "TROUPE": str(programs["TROUPE"]), "TROUPE_TREE": str(tree),
+            "PYTHONPYCACHEPREFIX": str(scratch / "pycache")}
+
+
+def passed(change: Change, deploy: Deploy) -> bool:
+    if change.finds:
+        return deploy.counts[change.finds] > 0
+    return len(deploy.cells) == 2 and all(cell.passed for cell in deploy.cells)
+
+
+def shown(change: Change, deploy: Deploy) -> str:
+    if change.finds:
+        return f"found {deploy.counts[change.finds]} {change.finds}" if passed(change, deploy) else "NOT FOUND"
+    return " / ".join(cell.outcome if cell.passed else cell.outcome.upper() for cell in deploy.cells)
+
+
+def explain(title: str, cells: list[Cell]) -> None:
+    print(title)
+    for phase, cell in zip(("deploy", "rollback"), cells):
+        print(f"  {phase}: {cell.outcome}")
+        if cell.message:
+            print(textwrap.indent("\n".join(cell.message.strip().splitlines()[-12:]), "    "))
+
+
+def main() -> int:
+    args = arguments()
+    directories = [HERE / name for name in args.language or []] or [
+        manifest.parent for manifest in sorted(HERE.glob("*/language.json"), key=lambda path: path.parent.name == "c")]
+    for directory in directories:
+        if not (directory / "language.json").exists():
+            sys.exit(f"{directory} has no language.json; give a name from {HERE}, or an absolute path")
+    languages = [Language(directory) for directory in directories]
+    changes = [change for change in CHANGES + PLANTED if any(fnmatch.fnmatch(change.name, row) for row in args.rows)]
+    if not changes:
+        sys.exit(f"no row is called {' or '.join(args.rows)}; the rows are in {HERE / 'changes.py'}")
+    pairs = [(change, language) for change in changes for language in languages
+             if not language.skips(change.name) and (not change.finds or language.has(change.name))]
+    for change, language in pairs:
+        if not language.has(change.name):
+            sys.exit(f'{language.name}/changes.txt lacks "== {change.name} after"; write it, or "skip" and a reason')
+    scratch = Path(tempfile.mkdtemp(prefix="troupe-conformance-"))
+    setup = Setup(environment(args.release.resolve(), scratch), args.seconds, args.seed)
+
+    def play(change: Change, language: Language) -> Deploy:
+        directory = scratch / f"{language.name}-{change.name}"
+        directory.mkdir()
+        deploy = Deploy(language, change, directory, setup, PLANTED_SECONDS if change.finds == "lost" else args.seconds)
+        deploy.run()
+        if passed(change, deploy):
+            shutil.rmtree(directory)
+        return deploy
+
+    print(f"seed {args.seed}; each cell is deploy / rollback, and capitals fail")
+    print((f"{'':27}" + " ".join(f"{language.name:{WIDTH}}" for language in languages)).rstrip(), flush=True)
+    pool = ThreadPoolExecutor(args.jobs)
+    try:
+        # The last rows wait the longest, for timers and leases, so they begin first.
+        runs = {pair: pool.submit(play, *pair) for pair in reversed(pairs)}
+        for change in changes:
+            cells = [shown(change, runs[change, language].result()) if (change, language) in runs else "-"
+                     for language in languages]
+            print(f"{change.name:27}" + " ".join(f"{cell:{WIDTH}}" for cell in cells).rstrip(), flush=True)
+    finally:
+        pool.shutdown(cancel_futures=True)
+        if not args.keep:
+            shutil.rmtree(scratch)
+    total: collections.Counter[str] = collections.Counter()
+    failed = 0
+    for change, language in pairs:
+        deploy = runs[change, language].result()
+        good = passed(change, deploy)
+        failed += not good
+        total += collections.Counter() if change.finds else deploy.counts
+        if not good or args.verbose:
+            explain(f"{'ok' if good else 'FAIL'}: {change.name} in {language.name}", deploy.cells)
+    if args.keep:
+        print(f"the rows that failed are in {scratch}")
+    print(f"{total['commands']} commands: {total['lost']} lost, {total['doubled']} doubled, "
+          f"{total['wrong']} silently wrong")
+    print(f"{len(pairs) - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
