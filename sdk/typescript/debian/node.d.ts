@@ -24,6 +24,7 @@ interface AbortSignal {
   readonly aborted: boolean;
   readonly reason: unknown;
   addEventListener(event: "abort", listener: () => void): void;
+  removeEventListener(event: "abort", listener: () => void): void;
   throwIfAborted(): void;
 }
 declare class AbortController {
@@ -36,7 +37,7 @@ interface Timer {
 }
 declare function setTimeout(run: () => void, ms: number): Timer;
 declare function setInterval(run: () => void, ms: number): Timer;
-declare function setImmediate(run: () => void): Timer;
+declare function setImmediate(run: (value: void) => void): Timer;
 declare function clearTimeout(timer: Timer): void;
 declare function clearInterval(timer: Timer): void;
 
@@ -51,7 +52,11 @@ declare const process: {
   pid: number;
   stderr: { write(text: string): boolean };
   kill(pid: number, signal: string): true;
-  off(signal: string, listener: () => void): typeof process;
+  getActiveResourcesInfo(): string[];
+  listenerCount(signal: string): number;
+  listeners(signal: string): unknown[];
+  off(signal: string, listener: (signal: string) => void): typeof process;
+  prependListener(signal: string, listener: (signal: string) => void): typeof process;
   once(signal: string, listener: () => void): typeof process;
 };
 
@@ -81,6 +86,9 @@ declare module "node:crypto" {
   }
   export function createHash(kind: "sha256"): Hash;
   export function randomBytes(size: number): Buffer;
+}
+declare module "node:events" {
+  export function setMaxListeners(count: number, ...targets: AbortSignal[]): void;
 }
 declare module "node:fs" {
   export function existsSync(path: string): boolean;

@@ -1,9 +1,9 @@
 // What a user writes an aggregate with.
 import type { Effect } from "./effects.js";
-import { Refused } from "./errors.js";
+import { BadRequest, Refused } from "./errors.js";
 import type { Json } from "./json.js";
 import { Rules } from "./rules.js";
-import type { Fields, Infer, Input } from "./schema.js";
+import { type Fields, type Infer, type Input, show } from "./schema.js";
 import type { Duration } from "./timers.js";
 import type { Versions } from "./versions.js";
 
@@ -55,8 +55,13 @@ export interface Context {
 export interface CommandContext<Events = Types["emitted"]> extends Context {
   /** As it was sent, or in hexadecimal if it is no text. */
   readonly commandId: string;
-  /** From 0 to below 1, the same on every run of this command. Use it instead of `Math.random`. */
+  /**
+   * From 0 to below 1, the same on every run of this command. Use it instead of `Math.random`. It is not secret: it
+   * follows from the entity and the command id. Make passwords and tokens in the caller, and send them in the command.
+   */
   readonly random: number;
+  /** A new UUID at each call, and the same ones on every run of this command. Like `random`, it is not secret. */
+  readonly uuid: () => string;
   /** Adds an event. All are written together once `decide` has returned; feeds can filter by `tags`. */
   readonly emit: <K extends Name<Events>>(event: K, ...args: Args<Events[K], { tags?: readonly string[] }>) => void;
 }
@@ -89,8 +94,9 @@ type Reply<R, K, Else> = K extends keyof R ? Input<R[K]> : Else;
 type Nothing = undefined | void;
 /** What `timer` and `effect` return in passing. */
 type Chained = { readonly clearTimer: unknown };
-/** What `(state) => (state.paid = true)` returns in passing; never a new state. */
-type Assigned = Nothing | null | string | number | bigint | boolean;
+/** What `(state) => (state.paid = true)` or `(state) => state.lines.pop()` returns in passing; never a promise. */
+type Assigned =
+  Nothing | null | string | number | bigint | boolean | (object & { then?: never }) | { [key: string]: unknown };
 
 /** The messages and rules of an aggregate. All its functions are synchronous and do no I/O. */
 export interface Definition<S, C, E, Q, R> {
@@ -104,7 +110,7 @@ export interface Definition<S, C, E, Q, R> {
   queries?: Q;
   /** The fields of what commands and queries return. Without them a command returns nothing, a query any JSON. */
   replies?: R;
-  /** For each command: `emit` events or `refuse`, and return the reply. It must not change the state. */
+  /** For each command: `emit` events or `refuse`, and return the reply. It gets a copy of the state. */
   decide: {
     [K in Name<C>]: (
       state: Frozen<Infer<S>>,
@@ -112,11 +118,11 @@ export interface Definition<S, C, E, Q, R> {
       context: DecideContext<Inputs<E>, Inputs<C>>,
     ) => Reply<R, K, Nothing | Chained>;
   };
-  /** For each event: change the state in place. */
-  evolve: { [K in Name<E>]: (state: Infer<S>, event: Infer<E[K]>, context: Context) => Assigned };
+  /** For each event: change the state in place, or return the whole new state. */
+  evolve: { [K in Name<E>]: (state: Infer<S>, event: Infer<E[K]>, context: Context) => Infer<S> | Assigned };
   /** For each query: return the reply, or `refuse`. */
   answer?: { [K in Name<Q>]: (state: Frozen<Infer<S>>, query: Infer<Q[K]>, context: Context) => Reply<R, K, unknown> };
-  /** Raise it when `evolve` changes its meaning, so that old snapshots are left alone. Changed fields are noticed. */
+  /** Raise it when a library or a file changes the result of `evolve`. Changes of your own code are noticed. */
   snapshotVersion?: number;
 }
 
@@ -167,5 +173,7 @@ export function refuse(reason: string, reply?: unknown): never {
 
 /** @internal */
 export function nameOf(target: Target): string {
-  return typeof target === "string" ? target : target.name;
+  if (typeof target === "string") return target;
+  if ((target as Aggregate | undefined)?.rules) return target.name;
+  throw new BadRequest(`expected an aggregate or its name, found ${show(target)}`);
 }

@@ -5,12 +5,14 @@ import { BadRequest, Forbidden, Refused, TooLarge, TroupeError } from "./errors.
 import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
 import { Lane } from "./lane.js";
+import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
 import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
-import { type Schema, t } from "./schema.js";
-import { pause } from "./wait.js";
+import { type Schema, show, t } from "./schema.js";
+import { checkOptions } from "./slips.js";
+import { atMost, pause } from "./wait.js";
 import { type Answer, type Call, Code, Kind } from "./wire.js";
 
 export interface ClientOptions extends CredentialOptions {
@@ -106,6 +108,27 @@ export type FeedEvent<A extends Target = string> = StoredEvent<A extends Aggrega
 type JsonObject = Record<string, Json>;
 
 const POLL_MS = 10_000;
+/** The longest that a call waits for a worker of this process to start, or for a feed to find its end. */
+const HOLD_MS = 5000;
+const CALL = ["timeoutMs", "signal", "traceparent"];
+const READ = [...CALL, "stale", "after"];
+const OPTIONS = {
+  "new Client": ["nodes", "timeoutMs", "token", "ca"],
+  send: [...CALL, "commandId", "expected", "dependsOn", "settled"],
+  query: READ,
+  state: [...READ, "atSeq", "atTime"],
+  events: [...READ, "from", "follow"],
+  feed: [...CALL, "from", "follow", "id", "tag", "shards", "part", "parts"],
+  view: [...CALL, "position"],
+  types: CALL,
+  status: CALL,
+  cluster: CALL,
+};
+/** A read that passed over one of these would give other events or another state than its caller means. */
+const NARROWING = (
+  "id tag tags type types name names event events aggregate aggregates filter where limit count to toSeq until " +
+  "before reverse backwards direction atSeq atTime"
+).split(" ");
 const LIMITS = [
   ["type", 32],
   ["id", 128],
@@ -132,6 +155,30 @@ function checkCall(call: Call): void {
   }
 }
 
+function check(method: keyof typeof OPTIONS, options: unknown): void {
+  try {
+    checkOptions(method, options, OPTIONS[method], /^(?:query|state|events|feed)$/.test(method) ? NARROWING : []);
+  } catch (error) {
+    throw new BadRequest(textOf(error));
+  }
+}
+
+/** On the wire an empty filter is none, and the feed would have the events of all. */
+function checkFilters(aggregates: unknown, { id, tag, shards, part, parts, from }: FeedOptions): void {
+  const wrong = (name: string, what: string, value: unknown): never => {
+    throw new BadRequest(`feed: ${name}: expected ${what}, found ${show(value)}`);
+  };
+  const isText = (value: unknown): boolean => typeof value === "string" && value !== "" && !/\p{Cs}/u.test(value);
+  if (!Array.isArray(aggregates)) wrong("aggregates", "a list, as in feed([order], options)", aggregates);
+  if ((aggregates as Target[]).some((target) => !nameOf(target))) wrong("aggregates", "names", "");
+  if (id !== undefined && !isText(id)) wrong("id", "text that is not empty", id);
+  if (tag !== undefined && !isText(tag)) wrong("tag", "text that is not empty", tag);
+  if (shards !== undefined && !(Array.isArray(shards) && shards.length > 0 && shards.every(Number.isInteger)))
+    wrong("shards", "a list of at least one number", shards);
+  if (part !== undefined && !parts) wrong("parts", "a number from 1 beside part", parts);
+  if (typeof (from ?? "") !== "string") wrong("from", 'the position of an event, or "end"', from);
+}
+
 /** @internal */
 export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
   try {
@@ -143,11 +190,11 @@ export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
 
 /** A newer worker may reply with fields that this program does not know. */
 function replyOf({ payload }: Answer, schema: Schema = t.json): unknown {
-  return payload.length > 0 ? schema.read(parseJson(payload.toString()), true) : undefined;
+  return payload.length > 0 ? schema.read(parseJson(payload.toString()), "lenient") : undefined;
 }
 
 /** @internal */
-export const rulesOf = (target: Target) => (typeof target === "string" ? undefined : target.rules);
+export const rulesOf = (target: Target) => (nameOf(target) === target ? undefined : (target as Aggregate).rules);
 
 function readOf(kind: number, target: Target, id: string, { stale, after }: ReadOptions): Call {
   return { kind, type: nameOf(target), id, stale, after: whole("after.offset", after && (after.offset ?? NaN)) };
@@ -167,14 +214,13 @@ export class Client {
   readonly #timeoutMs: number;
   readonly #idPrefix = randomBytes(12).toString("base64url");
   #idCount = 0;
+  /** While a feed looks for the end at which it begins. Commands wait for that, or it might miss their events. */
+  #findingEnd: Promise<unknown> | undefined;
 
   constructor(options: ClientOptions | string | string[] = {}) {
-    const {
-      nodes,
-      timeoutMs = 30_000,
-      token,
-      ca,
-    }: ClientOptions = typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
+    const given: ClientOptions = typeof options === "string" || Array.isArray(options) ? { nodes: options } : options;
+    check("new Client", given);
+    const { nodes, timeoutMs = 30_000, token, ca } = given;
     const addresses = (this.#addresses = addressesOf(nodes));
     const credentials = (this.#credentials = new Credentials(addresses, { token, ca }));
     const first = Math.floor(Math.random() * addresses.length);
@@ -197,6 +243,7 @@ export class Client {
     ...args: Args<T["commands"][K], SendOptions>
   ): Promise<Sent<T["replies"][K]>>;
   async send(target: Target, id: string, name: string, data?: unknown, options: SendOptions = {}): Promise<Sent> {
+    check("send", options);
     const { commandId = this.#idPrefix + (this.#idCount++).toString(36), expected } = options;
     if (!commandId) throw new BadRequest("commandId: it is empty");
     const signature = rulesOf(target)?.commands.find(name);
@@ -223,6 +270,7 @@ export class Client {
     ...args: Args<T["queries"][K], ReadOptions>
   ): Promise<T["replies"][K]>;
   async query(target: Target, id: string, name: string, data?: unknown, options: ReadOptions = {}): Promise<unknown> {
+    check("query", options);
     const signature = rulesOf(target)?.queries.find(name);
     const call = { ...readOf(Kind.query, target, id, options), name, payload: payloadOf(signature?.schema, data) };
     return replyOf(await this.call(call, options, 0, signature?.reply), signature?.reply);
@@ -234,12 +282,13 @@ export class Client {
     id: string,
     options: StateOptions = {},
   ): Promise<{ state: T["state"]; seq: number }> {
+    check("state", options);
     const read = new Writer();
     if (options.atSeq !== undefined) read.number(1, whole("atSeq", options.atSeq, 1));
     if (options.atTime !== undefined) read.number(2, whole("atTime", options.atTime.valueOf(), 1));
     const answer = await this.call({ ...readOf(Kind.state, aggregate, id, options), payload: read.done() }, options);
     const { state } = parseJson(answer.payload.toString()) as { state: unknown };
-    return { state: (rulesOf(aggregate)?.state ?? t.json).read(state, true), seq: answer.seq };
+    return { state: (rulesOf(aggregate)?.state ?? t.json).read(state, "lenient"), seq: answer.seq };
   }
 
   /** The events of one entity, in order: `for await (const event of client.events(order, "o1"))`. */
@@ -248,6 +297,7 @@ export class Client {
     id: string,
     options: EventsOptions = {},
   ): AsyncGenerator<StoredEvent<T>, void> {
+    check("events", options);
     if (options.follow && options.stale)
       throw new BadRequest("a stale read does not wait for events: it cannot follow");
     const waitMs = options.follow ? POLL_MS : 0;
@@ -269,11 +319,34 @@ export class Client {
    */
   feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<FeedEvent, void>;
   feed<A extends Target>(aggregates: readonly A[], options?: FeedOptions): AsyncGenerator<FeedEvent<A>, void>;
-  async *feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<FeedEvent, void> {
+  feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<FeedEvent, void> {
+    if (String(options.from).trim() !== "end") return this.#feed(aggregates, options);
+    // "end" is the end at this call, not at the first `next()`.
+    const first = this.#firstPage(aggregates, options);
+    const finding = Promise.allSettled([this.#findingEnd, first]).then(() => {
+      setImmediate(() => {
+        if (this.#findingEnd === finding) this.#findingEnd = undefined;
+      });
+    });
+    this.#findingEnd = finding;
+    return this.#feed(aggregates, options, first);
+  }
+
+  /** It does not wait for events: "end" becomes a position before a break could move it. */
+  async #firstPage(aggregates: readonly Target[], options: FeedOptions): Promise<Page> {
+    checkFilters(aggregates, options);
+    check("feed", options);
+    return this.page([...new Set(aggregates.map(nameOf))], { ...options, from: options.from?.trim() }, 0);
+  }
+
+  async *#feed(
+    aggregates: readonly Target[],
+    options: FeedOptions,
+    first?: Promise<Page>,
+  ): AsyncGenerator<FeedEvent, void> {
+    let page = await (first ?? this.#firstPage(aggregates, options));
     const targets = new Map(aggregates.map((target) => [nameOf(target), target]));
-    // The first read does not wait: "end" becomes a position before a break could move it.
-    for (let from = options.from?.trim() ?? "", waitMs = 0; ; waitMs = options.follow ? POLL_MS : 0) {
-      const page = await this.page([...targets.keys()], { ...options, from }, waitMs);
+    for (let from = options.from?.trim() ?? ""; ;) {
       for (const event of page.events) {
         options.signal?.throwIfAborted();
         const position = event === page.events.at(-1) ? page.position : from;
@@ -281,6 +354,7 @@ export class Client {
       }
       if (!page.more && !options.follow) return;
       from = page.position;
+      page = await this.page([...targets.keys()], { ...options, from }, options.follow ? POLL_MS : 0);
     }
   }
 
@@ -291,6 +365,7 @@ export class Client {
     parameters: object = {},
     options: ViewOptions = {},
   ): Promise<{ rows: Row[]; position: string }> {
+    check("view", options);
     const position = printPosition(options.position);
     const call = { kind: Kind.view, type: projection, name: query, payload: payloadOf(t.json, parameters), position };
     return replyOf(await this.call(call, options, position ? Infinity : 0)) as { rows: Row[]; position: string };
@@ -298,17 +373,20 @@ export class Client {
 
   /** The aggregates that the cluster knows, or one of them with the fields of its messages. */
   async types(aggregate: Target = "", options: CallOptions = {}): Promise<JsonObject[]> {
+    check("types", options);
     return (replyOf(await this.call({ kind: Kind.types, type: nameOf(aggregate) }, options)) as { types: JsonObject[] })
       .types;
   }
 
   /** The numbers of one node, as `troupe status` prints them. */
   async status(options: CallOptions = {}): Promise<JsonObject> {
+    check("status", options);
     return replyOf(await this.call({ kind: Kind.status }, options)) as JsonObject;
   }
 
   /** The nodes and shards of the cluster, as `troupe cluster status --json` prints them. */
   async cluster(options: CallOptions = {}): Promise<JsonObject> {
+    check("cluster", options);
     return replyOf(await this.call({ kind: Kind.cluster, name: "status" }, options)) as JsonObject;
   }
 
@@ -343,6 +421,12 @@ export class Client {
     checkCall(call);
     // The node ignores one that is not valid; what could fail a whole batch is not sent.
     if (traceparent && /^[\t -~]{1,512}$/.test(traceparent)) call = { ...call, traceparent };
+    const holds = [call.type && startOf(call.type), call.kind === Kind.command && this.#findingEnd];
+    if (holds[0] || holds[1]) {
+      const begun = performance.now();
+      await atMost(Promise.all(holds), Math.min(HOLD_MS, timeoutOf(timeoutMs) / 2), signal);
+      timeoutMs = Math.max(1, Math.ceil(timeoutMs - (performance.now() - begun)));
+    }
     const isSlow = waitMs > 0 || call.after || call.kind === Kind.events || call.kind === Kind.feed;
     const lane = isSlow ? (this.#apart.find(({ isFull }) => !isFull) ?? this.#apart[0]) : this.#batched;
     const answer = await lane.call(call, timeoutOf(timeoutMs), waitMs, signal);
@@ -365,8 +449,10 @@ export class Client {
   }
 
   /** @internal One page of a feed, with a marked position. */
-  page(types: readonly string[], options: FeedOptions, waitMs: number): Promise<Page> {
+  async page(types: readonly string[], options: FeedOptions, waitMs: number): Promise<Page> {
     const { from, tag, shards = [], id, part, parts } = options;
+    const starts = types.flatMap((type) => startOf(type) ?? []);
+    if (starts.length > 0) await atMost(Promise.all(starts), HOLD_MS, options.signal);
     const read = new Writer().bytes(1, from).bytes(3, tag).number(5, waitMs).bytes(7, id).number(12, true);
     read.packed(
       6,

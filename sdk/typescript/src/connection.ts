@@ -51,6 +51,7 @@ export class Connection {
     silenceMs: number,
     pings: boolean,
   ) {
+    credentials.reload();
     this.#credentials = credentials;
     this.#head = "path" in address.socket ? 9 : 8;
     this.opened = new Promise((resolve) => (this.#greeted = resolve));

@@ -32,16 +32,20 @@ function load(path: string, place: string): string {
   return bare((wide ? wide.toString("utf16le") : data.toString()).replaceAll("\x1a", ""));
 }
 
-function tokenOf(given: unknown): string {
+/** `path` is the file that it was read from, if any. */
+function findToken(given: unknown): { token: string; path: string } {
   if (given !== undefined && typeof given !== "string")
     throw new TypeError(`token: expected text, found ${typeof given}`);
-  let place = given === undefined ? "TROUPE_TOKEN" : "token";
-  let text = bare(given ?? process.env.TROUPE_TOKEN ?? "");
-  if (!text) {
-    const path = given === undefined ? bare(process.env.TROUPE_TOKEN_FILE ?? "") : "";
-    if (!path) return "";
-    text = load(path, (place = "TROUPE_TOKEN_FILE"));
-  }
+  const text = bare(given ?? process.env.TROUPE_TOKEN ?? "");
+  if (text) return { token: tokenOf(text, given === undefined ? "TROUPE_TOKEN" : "token"), path: "" };
+  const path = given === undefined ? bare(process.env.TROUPE_TOKEN_FILE ?? "") : "";
+  return { token: path && readToken(path), path };
+}
+
+const readToken = (path: string): string => tokenOf(load(path, "TROUPE_TOKEN_FILE"), "TROUPE_TOKEN_FILE");
+const fieldOf = (token: string): Buffer => Buffer.from(new Writer().bytes(2, token).done());
+
+function tokenOf(text: string, place: string): string {
   text = bare(text.replace(/^bearer\s/i, ""));
   if (/^(troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64})$/i.test(text)) return text.toLowerCase();
   const found = `${text.length} characters${/^troupe_/i.test(text) ? "" : " that begin otherwise"}`;
@@ -74,19 +78,25 @@ function isLocal({ socket }: Address): boolean {
 
 /** Neither an inspection nor an error shows the token. */
 export class Credentials {
+  /** Grows whenever the token's file has another token. */
+  tokenVersion = 0;
   /** The token as a field of Batch. */
-  readonly #field: Buffer;
+  #field: Buffer;
+  readonly #tokenPath: string;
   readonly #inTheClear: boolean;
   /** A node that was given has TLS. */
   readonly #tls: boolean;
-  /** Until a node with TLS is met, and it is read. */
-  #authority: { text: string; source: string } | undefined;
+  readonly #authority: { text: string; source: string } | undefined;
+  /** The text of the authority; undefined until a node with TLS is met. */
+  #trusted: string | undefined;
   #fingerprint = "";
   #context: SecureContext | undefined;
 
   constructor(nodes: Address[], { token, ca }: CredentialOptions) {
     const text = bare(ca ?? process.env.TROUPE_CA ?? "");
-    this.#field = Buffer.from(new Writer().bytes(2, tokenOf(token)).done());
+    const found = findToken(token);
+    this.#field = fieldOf(found.token);
+    this.#tokenPath = found.path;
     this.#inTheClear = text.toLowerCase() === "none";
     this.#tls = nodes.some(isTls);
     if (text && !this.#inTheClear) this.#authority = { text, source: ca === undefined ? "TROUPE_CA" : "ca" };
@@ -97,6 +107,26 @@ export class Credentials {
   get context(): SecureContext | undefined {
     if (!this.#fingerprint) this.#context ??= createSecureContext({ minVersion: "TLSv1.2" });
     return this.#context;
+  }
+
+  /**
+   * Reads the files of the token and the authority again, and returns `tokenVersion`. A file that is missing or
+   * damaged may be half written, so what it had before stays.
+   */
+  reload(): number {
+    try {
+      if (this.#authority && this.#trusted !== undefined) this.#trust(this.#authority.text, this.#authority.source);
+    } catch {
+      // See above.
+    }
+    try {
+      const field = this.#tokenPath ? fieldOf(readToken(this.#tokenPath)) : this.#field;
+      if (!field.equals(this.#field)) this.tokenVersion++;
+      this.#field = field;
+    } catch {
+      // See above.
+    }
+    return this.tokenVersion;
   }
 
   /** A frame with room for `head` bytes, and behind them the batch with the token. */
@@ -132,22 +162,27 @@ export class Credentials {
     const isFile = !given.includes("-----BEGIN") && !fingerprintOf(given, source);
     const text = isFile ? load(given, source) : given;
     const place = isFile ? `${source}: ${given}` : source;
-    if ((this.#fingerprint = fingerprintOf(text, place))) return;
+    if (text === this.#trusted) return;
+    const fingerprint = fingerprintOf(text, place);
+    this.#context = fingerprint ? undefined : this.#contextOf(text, place);
+    this.#fingerprint = fingerprint;
+    this.#trusted = text;
+  }
+
+  #contextOf(text: string, place: string): SecureContext {
     const found = [...text.matchAll(PEM)].map(([, body]) => Buffer.from(body, "base64"));
     const expected = `${place}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found`;
     if (found.length === 0) throw new TypeError(`${expected} none`);
     try {
-      this.#context = contextOf(found);
+      return contextOf(found);
     } catch {
       throw new TypeError(`${expected} a damaged one`);
     }
   }
 
   #check(node: Address): void {
-    if (isTls(node) && this.#authority) {
+    if (isTls(node) && this.#authority && this.#trusted === undefined)
       this.#trust(this.#authority.text, this.#authority.source);
-      this.#authority = undefined;
-    }
     if (this.#field.length === 0 || isTls(node) || isLocal(node) || this.#inTheClear) return;
     throw new TypeError(
       `${node.url}: the token would cross the network unencrypted; ` +

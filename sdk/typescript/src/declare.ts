@@ -54,7 +54,12 @@ class Shapes {
     const choices = union?.values.map((value, i) => ({
       type: this.typeOf((detail as Form[])[i], wish + capital(value), [union.field, value]),
     }));
-    return { ...field, default_json: initial, format: typeof detail === "string" ? FORMATS[detail] : undefined, choices };
+    return {
+      ...field,
+      default_json: initial,
+      format: typeof detail === "string" ? FORMATS[detail] : undefined,
+      choices,
+    };
   }
 }
 
@@ -65,7 +70,10 @@ const number = (digest: string): number => parseInt(digest.slice(0, 8), 16) || 1
 const meaningOf = (form: Form): string =>
   JSON.stringify(form, (key, value: unknown) => (key === "values" && Array.isArray(value) ? undefined : value));
 
-/** The digests of an aggregate's code, and the variables outside of it in which that code keeps state. */
+/**
+ * The digests of an aggregate's code, and the slips in its definition. Also tells
+ * each evolve function which objects it shares with the rest of the program.
+ */
 export function inspectCode(rules: Rules) {
   const calls = [...rules.commands.values(), ...rules.queries.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   const events = [...rules.events.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -76,10 +84,19 @@ export function inspectCode(rules: Rules) {
       evolve_code: number(code.digest(handler, ...upcasters, ...schemas.map(({ form }) => meaningOf(form)))),
       upcast_code: upcasters.length > 0 ? number(code.digest(...upcasters)) : undefined,
     });
+    for (const { handler, evolver } of events) {
+      const objects = code.objectsOf(handler);
+      evolver.shared = objects.size > 0 ? objects : undefined;
+    }
+    const slips = code.sharedVariables.map(
+      (name) =>
+        `aggregate "${rules.name}": its functions change and read the variable ${name}, which all entities share ` +
+        "and no event restores; keep it in the state",
+    );
     return {
       all: code.digest(...roots),
       events: new Map(events.map((event) => [event.name, digestsOf(event)])),
-      sharedVariables: code.sharedVariables,
+      slips: [...rules.slips, ...slips],
     };
   });
 }

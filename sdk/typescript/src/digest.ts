@@ -20,9 +20,15 @@ const VOLATILE =
 /** Stands for every key of an object. */
 const ALL = Symbol("all");
 const FILES_MAX = 5000;
+const OBJECTS_MAX = 100_000;
 
 const isObject = (value: unknown): value is object => Object(value) === value;
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
+const isData = (value: unknown): value is object =>
+  /^(?:Array|Date|Map|Set)$/.test(tagOf(value)) ||
+  (tagOf(value) === "Object" &&
+    value !== globalThis &&
+    !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype));
 const textOf = (value: object): string => Function.prototype.toString.call(value);
 const packageOf = (url: string): string => /^node:|^.*node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(url)?.[0] ?? "";
 
@@ -110,9 +116,35 @@ export class Code {
     return [...new Set(shared.map(({ use }) => use.path[0]))];
   }
 
+  /** The lists, dates and plain objects outside a function that it or its helpers may hand on. */
+  objectsOf(root: object): Set<unknown> {
+    const functions = new Set([root]);
+    const objects = new Set<unknown>();
+    const add = (value: unknown): void => {
+      if (this.#isOwn(value)) functions.add(value as object);
+      else if (isData(value) && !objects.has(value) && objects.size < OBJECTS_MAX) {
+        objects.add(value);
+        addItems(value);
+      }
+    };
+    const addItems = (value: object): void => {
+      const items =
+        value instanceof Map ? [...value.values()] : Object.keys(value).map((key) => propertyOf(value, key)?.value);
+      items.forEach(add);
+    };
+    for (const one of functions) {
+      for (const { use, value, rest } of this.#read(one).references) {
+        if (typeof value === "function" || (use.action === "read" && rest.length === 0)) add(value);
+        else if (isData(value)) addItems(value);
+      }
+    }
+    return objects;
+  }
+
   #look(value: object): Hidden {
     let hidden = this.#hidden.get(value);
-    if (!hidden) this.#hidden.set(value, (hidden = this.#closures?.hidden(value) ?? { url: "", scopes: [], values: [] }));
+    if (!hidden)
+      this.#hidden.set(value, (hidden = this.#closures?.hidden(value) ?? { url: "", scopes: [], values: [] }));
     return hidden;
   }
 
@@ -143,14 +175,16 @@ export class Code {
     const tag = tagOf(value);
     if (this.#isWritten(value, ALL)) return [tag];
     if (tag === "Date" || tag === "RegExp") return [tag, String((value as Date).valueOf())];
-    if (ArrayBuffer.isView(value)) return [tag, new Uint8Array(value.buffer, value.byteOffset, value.byteLength).join()];
+    if (ArrayBuffer.isView(value))
+      return [tag, new Uint8Array(value.buffer, value.byteOffset, value.byteLength).join()];
     if (Array.isArray(value)) return [tag, ...(value as unknown[])];
     if (tag === "Map" || tag === "Set") return [tag, ...(value as Set<unknown>)];
     const prototype = Object.getPrototypeOf(value) as object | null;
     if (!prototype || !Object.getPrototypeOf(prototype)) return this.#propertiesOf(value);
     const { constructor } = prototype;
     if (this.#isOwn(constructor)) return [constructor, ...this.#propertiesOf(value), ...this.#look(value).values];
-    if (!Object.hasOwn(prototype, "constructor") && constructor === Object) return [prototype, ...this.#propertiesOf(value)];
+    if (!Object.hasOwn(prototype, "constructor") && constructor === Object)
+      return [prototype, ...this.#propertiesOf(value)];
     // Of a library's objects only values count, such as a decimal number; not a logger or a connection.
     try {
       const { toJSON, resolvedOptions } = value as Record<string, (() => unknown) | undefined>;
@@ -192,7 +226,8 @@ export class Code {
     if (use.action === "assign" && rest.length === 0) return { owner, key };
     if (!isObject(value)) return undefined;
     if (use.action === "assign" && !Array.isArray(value)) return { owner: value, key: rest[0] };
-    const mutates = use.action === "call" && rest.length === 1 && MUTATORS.has(rest[0]) && COLLECTION.test(tagOf(value));
+    const mutates =
+      use.action === "call" && rest.length === 1 && MUTATORS.has(rest[0]) && COLLECTION.test(tagOf(value));
     return mutates || use.action === "index" || use.action === "assign" ? { owner: value, key: ALL } : undefined;
   }
 

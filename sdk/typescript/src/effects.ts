@@ -18,6 +18,8 @@ export interface EffectRequest {
   body?: string | Uint8Array;
   /** Statuses that count as done. Default: 200 to 299. */
   done?: readonly number[];
+  /** Statuses that are a final "no" which `outcome` handles: its `ok` is false, and the effect is not parked. */
+  handled?: readonly number[];
   /** At most. Default: as many as there is time for. */
   tries?: number;
   /** No try begins later. Default: a day. */
@@ -60,6 +62,7 @@ export interface Asked {
   headers: string[];
   body: Buffer;
   done: number[];
+  handled: number[];
   tries: number;
   withinMs: number;
   timeoutMs: number;
@@ -141,6 +144,7 @@ const REQUEST = t.object({
   json: t.json.optional(),
   body: field(readBody),
   done: t.array(field(whole(200, 599))).optional(),
+  handled: t.array(field(whole(200, 599))).default([]),
   tries: field(whole(1, 2 ** 31 - 1)),
   within: field(limited({ days: 30 })),
   timeout: field(limited({ minutes: 5 })),
@@ -172,19 +176,24 @@ function readOutcome(rules: Rules | undefined, command: string, data: unknown = 
 
 /** @internal `rules` are those of the entity whose effect it is, if this program has them. */
 export function effectOf(rules: Rules | undefined, effect: unknown): Asked {
-  const { url, method, headers, json, body, done, tries, within, timeout, outcome, data } = REQUEST.read(effect);
+  const { url, method, headers, json, body, done, handled, tries, within, timeout, outcome, data } =
+    REQUEST.read(effect);
   if (!/^(?!CONNECT$)[A-Z]{1,16}$/.test(method))
     wrong(`method: expected capital letters, and not CONNECT, found ${show(method)}`);
   if (json !== undefined && body) wrong("expected json or body, found both");
   if (done?.length === 0) wrong("done: expected statuses, found none");
   if (outcome === undefined && data !== undefined) wrong("data is for an outcome, and there is none");
   if (outcome === "") wrong('outcome: expected the name of a command, found ""');
+  if (handled.length > 0 && outcome === undefined) wrong("handled is for an outcome, and there is none");
+  const both = (handled as number[]).find((status) => (done ? done.includes(status) : status < 300));
+  if (both) wrong(`handled: status ${both} counts as done`);
   const asked = {
     method,
     url: readUrl(url),
     headers: readHeaders(headers, json !== undefined),
     body: body ?? Buffer.from(json === undefined ? "" : t.json.write(json)),
     done: (done ?? []) as number[],
+    handled: handled as number[],
     tries: tries ?? 0,
     withinMs: within ?? 0,
     timeoutMs: timeout ?? 0,
@@ -202,11 +211,15 @@ export function writeEffect(out: Writer, effect: Asked): Writer {
   out.bytes(4, effect.body);
   for (const status of effect.done) out.number(5, status);
   out.number(6, effect.tries).number(7, effect.withinMs).number(8, effect.timeoutMs);
-  return out.bytes(9, effect.command).bytes(10, effect.payload);
+  out.bytes(9, effect.command).bytes(10, effect.payload);
+  for (const status of effect.handled) out.number(11, status);
+  return out;
 }
 
 /** @internal The payload of the command `$Effect`. */
-export function printEffect({ body, payload, withinMs, timeoutMs, ...rest }: Asked): string {
+export function printEffect({ body, payload, withinMs, timeoutMs, handled, ...rest }: Asked): string {
   const bytes = { body: body.toString("base64"), payload: Buffer.from(payload).toString("base64") };
-  return JSON.stringify({ ...rest, ...bytes, within_ms: withinMs, timeout_ms: timeoutMs });
+  // Left out if empty, because a node that does not know the field rejects it.
+  const newer = handled.length > 0 ? { handled } : {};
+  return JSON.stringify({ ...rest, ...bytes, ...newer, within_ms: withinMs, timeout_ms: timeoutMs });
 }

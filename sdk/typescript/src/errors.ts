@@ -1,3 +1,5 @@
+import { brand } from "./brand.js";
+
 /** A call that did not succeed. There is a subclass for each code. */
 export abstract class TroupeError extends Error {
   /** As the protocol and the `troupe` command name it. */
@@ -80,3 +82,22 @@ export class Unauthenticated extends TroupeError {
 export class Forbidden extends TroupeError {
   readonly code = "FORBIDDEN";
 }
+
+const CLASSES = {
+  TroupeError,
+  Refused,
+  Conflict,
+  BadRequest,
+  NotFound,
+  Busy,
+  Unavailable,
+  Unknown,
+  Quarantined,
+  TooLarge,
+  Timeout,
+  Internal,
+  Gone,
+  Unauthenticated,
+  Forbidden,
+};
+for (const [name, type] of Object.entries(CLASSES)) brand(type, name);

@@ -13,6 +13,7 @@ export interface Hello {
   /** For a node that knows no releases: its parser rejects the fields that came with them. */
   legacy: string;
   patienceMs: number;
+  slips: string[];
 }
 
 function patienceOf(patienceMs: number | undefined): number {
@@ -28,20 +29,26 @@ function patienceOf(patienceMs: number | undefined): number {
 export function releaseLabel(): string {
   const label = bare(process.env.TROUPE_RELEASE ?? "");
   if (Buffer.byteLength(label) <= LABEL_MAX && !/\p{Cc}/u.test(label)) return label;
-  throw new RangeError(`TROUPE_RELEASE: expected one line of ${LABEL_MAX} bytes at most, found ${JSON.stringify(label)}`);
+  throw new RangeError(
+    `TROUPE_RELEASE: expected one line of ${LABEL_MAX} bytes at most, found ${JSON.stringify(label)}`,
+  );
 }
 
-export function helloOf(types: Rules[], options: { name?: string | undefined; patienceMs?: number | undefined }): Hello {
+export function helloOf(
+  types: Rules[],
+  options: { name?: string | undefined; patienceMs?: number | undefined },
+): Hello {
   const { name = `${types[0].name}@${hostname()}:${process.pid}` } = options;
   const [label, patienceMs] = [releaseLabel(), patienceOf(options.patienceMs)];
+  const codes = types.map(inspectCode);
   const text = JSON.stringify({
     name,
     patience_ms: patienceMs,
     language: "typescript",
-    types: types.map((rules) => declare(rules, { label, code: inspectCode(rules) })),
+    types: types.map((rules, i) => declare(rules, { label, code: codes[i] })),
   });
   const size = Buffer.byteLength(text);
   if (size > HELLO_MAX) throw new TooLarge(`the declarations take ${size} bytes; the limit is ${HELLO_MAX}`);
   const legacy = JSON.stringify({ name, patience_ms: patienceMs, types: types.map((rules) => declare(rules)) });
-  return { text, legacy, patienceMs };
+  return { text, legacy, patienceMs, slips: codes.flatMap(({ slips }) => slips) };
 }

@@ -43,4 +43,4 @@ export { versions } from "./versions.js";
 export type { Versions } from "./versions.js";
 export type { View } from "./view.js";
 export { work } from "./worker.js";
-export type { Part, WorkOptions } from "./worker.js";
+export type { Part, WorkOptions, Working } from "./worker.js";

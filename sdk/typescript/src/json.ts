@@ -1,5 +1,6 @@
 // JSON text, read so that no number is rounded on the way.
 import { randomBytes } from "node:crypto";
+import { brand } from "./brand.js";
 
 /** A number that `JSON.parse` would round to a whole one, as it was written. Its schema decides. */
 export class Numeral {
@@ -10,6 +11,8 @@ export class Numeral {
     return /^-?\d{1,400}$/.test(this.text) ? BigInt(this.text) : undefined;
   }
 }
+
+brand(Numeral, "Numeral");
 
 const SUSPECT = /\d(?:[\d.]{15}|[eE]-\d{3})/;
 const TOKEN = /\\.|"|-?(\d+)(?:\.(\d+))?(?:[eE]([-+]?\d+))?/g;

@@ -13,6 +13,11 @@ const BATCH_BYTES = 512 << 10;
 const SILENCE_MS = 2000;
 const FIRST_TRY_MS = 2000;
 const LONGEST_TRY_MS = 600_000;
+/** A message that takes longer probably has a call that waits, for a worker perhaps; it no longer holds up others. */
+const OVERDUE_MS = 50;
+/** Messages in flight, the overdue ones included: of one type, and of all. A node takes 256 of a connection. */
+const TYPE_FLIGHTS_MAX = 16;
+const FLIGHTS_MAX = 250;
 const REPEATED = [Code.busy, Code.unavailable, Code.unknown, Code.timeout];
 
 interface Pending {
@@ -29,12 +34,20 @@ interface Pending {
   readonly end: (outcome: Answer | undefined, error?: unknown) => void;
 }
 
+/** The calls of one type. A message is answered when all its calls are, so types do not share messages. */
+class Queue {
+  /** Calls to send, from `first` on. Those that have ended meanwhile are passed over. */
+  calls: Pending[] = [];
+  first = 0;
+  sorted = true;
+  /** When each message in flight was sent. */
+  readonly flights: number[] = [];
+}
+
 export class Lane {
   readonly #open = new Set<Pending>();
-  /** Calls to send, from `#first` on. Those that have ended meanwhile are passed over. */
-  #queue: Pending[] = [];
-  #first = 0;
-  #sorted = true;
+  readonly #queues = new Map<string, Queue>();
+  #awaitsOverdue = false;
   #serial = 0;
   #flights = 0;
   #connection: Connection | undefined;
@@ -85,7 +98,7 @@ export class Lane {
       const timer = setTimeout(() => this.#expire(pending, timeoutMs), Math.min(timeoutMs, INT32_MAX));
       const unlisten = signal && onAbort(signal, () => end(undefined, signal.reason));
       this.#open.add(pending);
-      this.#queue.push(pending);
+      this.#queueOf(pending).calls.push(pending);
       this.#schedule();
     });
   }
@@ -112,14 +125,42 @@ export class Lane {
     else setImmediate(() => this.#flush());
   }
 
+  #queueOf({ call }: Pending): Queue {
+    const type = this.most.calls > 1 ? (call.type ?? "") : "";
+    let queue = this.#queues.get(type);
+    if (!queue) this.#queues.set(type, (queue = new Queue()));
+    return queue;
+  }
+
+  #tidy(): void {
+    for (const [type, queue] of this.#queues) {
+      if (!queue.sorted || queue.calls.length > 2 * this.#open.size) {
+        queue.calls = queue.calls.slice(queue.first).filter((pending) => this.#open.has(pending));
+        queue.calls.sort((a, b) => a.serial - b.serial);
+        queue.first = 0;
+        queue.sorted = true;
+      }
+      if (queue.first === queue.calls.length && queue.flights.length === 0) this.#queues.delete(type);
+    }
+  }
+
+  #mayFly({ flights }: Queue): boolean {
+    if (this.#flights >= FLIGHTS_MAX) return false;
+    if (flights.length < this.most.flights) return true;
+    if (flights.length >= TYPE_FLIGHTS_MAX) return false;
+    if (performance.now() - flights[flights.length - this.most.flights] >= OVERDUE_MS) return true;
+    if (this.#awaitsOverdue) return false;
+    this.#awaitsOverdue = true;
+    setTimeout(() => {
+      this.#awaitsOverdue = false;
+      this.#schedule();
+    }, OVERDUE_MS).unref();
+    return false;
+  }
+
   #flush(): void {
     this.#scheduled = false;
-    if (!this.#sorted || this.#queue.length > 2 * this.#open.size) {
-      this.#queue = this.#queue.slice(this.#first).filter((pending) => this.#open.has(pending));
-      this.#queue.sort((a, b) => a.serial - b.serial);
-      this.#first = 0;
-      this.#sorted = true;
-    }
+    this.#tidy();
     if (this.#connection?.failure) {
       this.#trouble = textOf(this.#connection.failure);
       this.#judge(this.#connection);
@@ -128,14 +169,16 @@ export class Lane {
       this.#schedule(Number.isInteger(rounds) ? backoffMs(rounds - 1) : 0);
       return;
     }
-    while (this.#first < this.#queue.length && this.#flights < this.most.flights) {
-      if (!this.#connection) {
-        const address = this.nodes[this.node % this.nodes.length];
-        this.#connection = new Connection(address, this.credentials, SILENCE_MS, true);
-        void this.#connection.opened.then(() => this.#schedule());
+    for (const queue of this.#queues.values()) {
+      while (queue.first < queue.calls.length && this.#mayFly(queue)) {
+        if (!this.#connection) {
+          const address = this.nodes[this.node % this.nodes.length];
+          this.#connection = new Connection(address, this.credentials, SILENCE_MS, true);
+          void this.#connection.opened.then(() => this.#schedule());
+        }
+        if (!this.#connection.isOpen) return;
+        void this.#fly(this.#connection, queue);
       }
-      if (!this.#connection.isOpen) return;
-      void this.#fly(this.#connection);
     }
   }
 
@@ -154,11 +197,14 @@ export class Lane {
     this.node = (this.node + 1) % this.nodes.length;
   }
 
-  #fill(batch: Writer): Pending[] {
+  #fill(batch: Writer, queue: Queue): Pending[] {
     const calls: Pending[] = [];
     const now = performance.now();
-    while (this.#first < this.#queue.length && calls.length < this.most.calls && batch.size < BATCH_BYTES) {
-      const pending = this.#queue[this.#first++];
+    while (queue.first < queue.calls.length && calls.length < this.most.calls && batch.size < BATCH_BYTES) {
+      const pending = queue.calls[queue.first];
+      // A call that is repeated may well wait again, so new calls do not share its message.
+      if (calls.length > 0 && calls[0].tries > 1 && pending.tries === 0) break;
+      queue.first++;
       if (!this.#open.has(pending)) continue;
       // The node gives up before we do, so that its reason arrives in time.
       const left = pending.deadline - now;
@@ -174,12 +220,15 @@ export class Lane {
     return calls;
   }
 
-  async #fly(connection: Connection): Promise<void> {
+  async #fly(connection: Connection, queue: Queue): Promise<void> {
     const batch = new Writer(1024);
-    const calls = this.#fill(batch);
+    const calls = this.#fill(batch, queue);
     if (calls.length === 0) return;
+    const [sent, { tokenVersion }] = [performance.now(), this.credentials];
+    queue.flights.push(sent);
     this.#flights++;
     const answers = await connection.request(batch.done(), calls.length).catch(() => undefined);
+    queue.flights.splice(queue.flights.indexOf(sent), 1);
     this.#flights--;
     this.#schedule();
     for (const pending of calls) {
@@ -187,6 +236,8 @@ export class Lane {
       pending.unsure ||= !answers;
     }
     if (!answers) return this.#requeue(calls);
+    if (answers[0].code === Code.unauthenticated && this.credentials.reload() !== tokenVersion)
+      return this.#requeue(calls);
     this.#failures = 0;
     this.#trouble = "";
     this.#untrusted.clear();
@@ -217,8 +268,11 @@ export class Lane {
   }
 
   #requeue(calls: Pending[]): void {
-    this.#queue.push(...calls);
-    this.#sorted = false;
+    for (const pending of calls) {
+      const queue = this.#queueOf(pending);
+      queue.calls.push(pending);
+      queue.sorted = false;
+    }
     this.#schedule();
   }
 }

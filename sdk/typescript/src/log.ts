@@ -15,6 +15,39 @@ const printer =
 
 export const standardError: Logger = { info: printer("info"), warn: printer("warn"), error: printer("error") };
 
+const REPEATS_MS = 60_000;
+const KINDS_MAX = 256;
+
+/** Logs the first entry of a kind in full, and then once a minute how often it has recurred. */
+export class Repeats {
+  readonly #kinds = new Map<string, { level: keyof Logger; count: number; last: string }>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly log: Logger) {}
+
+  add(level: keyof Logger, kind: string, line: string, trace = ""): void {
+    const key = this.#kinds.size < KINDS_MAX || this.#kinds.has(kind + trace) ? kind + trace : "";
+    const known = this.#kinds.get(key);
+    if (known) Object.assign(known, { count: known.count + 1, last: line });
+    else {
+      this.#kinds.set(key, { level, count: 0, last: line });
+      this.log[level](line + trace);
+    }
+    this.#timer ??= setTimeout(() => this.flush(), REPEATS_MS).unref();
+  }
+
+  /** Logs the counts, and forgets the kinds that have not recurred. */
+  flush(): void {
+    if (this.#timer) clearTimeout(this.#timer);
+    for (const [key, known] of this.#kinds) {
+      if (known.count === 0) this.#kinds.delete(key);
+      else this.log[known.level](`${known.count} more like this: ${known.last}`);
+      known.count = 0;
+    }
+    this.#timer = this.#kinds.size > 0 ? setTimeout(() => this.flush(), REPEATS_MS).unref() : undefined;
+  }
+}
+
 /** The words of whatever was thrown. */
 export function textOf(error: unknown): string {
   if (error instanceof AggregateError && !error.message) return error.errors.map(textOf).join(", ");

@@ -1,14 +1,17 @@
 // An aggregate's definition, checked and ready to run: the worker and the test kit both go through here.
-import type { CommandContext, Context, DecideContext } from "./aggregate.js";
+import { createHash } from "node:crypto";
+import type { CommandContext, DecideContext } from "./aggregate.js";
 import { DIGESTED } from "./digest.js";
 import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
-import { textOf } from "./log.js";
+import { Evolver, type Handler, synchronous } from "./evolve.js";
+import { dropsRefusal, omissionOf } from "./habits.js";
+import { type Logger, textOf } from "./log.js";
 import { type Fields, type Schema, objectOf, show, t } from "./schema.js";
+import { checkOptions, collecting, slip } from "./slips.js";
+import { type Copier, changeIn, copierOf } from "./state-copy.js";
 import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
-
-type Handler = (state: unknown, data: unknown, context: Context) => unknown;
 
 interface Definition {
   state: Fields;
@@ -29,18 +32,25 @@ export interface Signature {
   schema: Schema;
   reply: Schema | undefined;
   handler: Handler;
+  /** What it has probably forgotten, if it is accepted without any result. */
+  omission?: string | undefined;
+  /** It needs a copy of the state without proxies. */
+  clones?: boolean;
 }
 
 export interface EventType {
   name: string;
   versions: Versions;
   handler: Handler;
+  evolver: Evolver;
 }
 
 export interface Entity {
   readonly id: string;
   seq: number;
   state: unknown;
+  /** About how much memory the state takes. Undefined in the test kit, which checks all that it can. */
+  readonly size?: number;
 }
 
 export interface Emitted {
@@ -89,6 +99,10 @@ export class Table<T> extends Map<string, T> {
 
 const NO_TAGS: readonly string[] = [];
 const PLANS_MAX = 1000;
+/** From this size on a state is copied only as far as it is read. */
+const LARGE_BYTES = 2048;
+const PARTS = ["state", "commands", "events", "queries", "replies", "decide", "evolve", "answer", "snapshotVersion"];
+const EMIT_OPTIONS = ["tags"];
 const TAGS = t.array(t.string);
 
 /** Puts `what` before the words of what is thrown. */
@@ -103,6 +117,7 @@ export function about<T>(what: string, run: () => T): T {
 /** The command id, the random number and the functions for timers and effects are made only for those who look. */
 class Deciding implements DecideContext {
   plans: Plans | undefined;
+  private uuids = 0;
 
   constructor(
     readonly id: string,
@@ -119,6 +134,15 @@ class Deciding implements DecideContext {
 
   get random(): number {
     return this.ask.random;
+  }
+
+  get uuid(): DecideContext["uuid"] {
+    return () => {
+      const seed = JSON.stringify([this.rules.name, this.id, this.commandId, this.random, this.uuids++]);
+      const hex = createHash("sha256").update(seed).digest("hex");
+      const variant = "89ab"[parseInt(hex[16], 16) & 3];
+      return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
+    };
   }
 
   get timer(): DecideContext["timer"] {
@@ -153,15 +177,12 @@ function checked(schema: Schema, value: unknown, what: string, name: string): un
   }
 }
 
-function synchronous(result: unknown, name: string): unknown {
-  if (!(result instanceof Promise)) return result;
-  result.catch(() => undefined); // Else it would end the process.
-  throw new TypeError(`${name} returned a promise: the functions of an aggregate are synchronous`);
-}
-
 function printReply(schema: Schema | undefined, reply: unknown, name: string): string {
   if (schema) return schema.write(checked(schema, reply, "reply of", name));
-  if (reply !== undefined) throw new TypeError(`${name} returned a value, but "replies" has no ${name}`);
+  if (reply !== undefined)
+    throw new TypeError(
+      `${name} returned a value, but "replies" has no ${name}; events go to emit, and a no to refuse`,
+    );
   return "";
 }
 
@@ -171,22 +192,33 @@ export class Rules {
   readonly queries: Table<Signature>;
   readonly events: Table<EventType>;
   readonly snapshotVersion: number;
+  /** In the definition. A worker warns of them, and the test kit fails. */
+  readonly slips: string[] = [];
+  /** Where the slips of running functions go. */
+  log: Logger | undefined;
+  readonly #copy: Copier;
 
   constructor(
     readonly name: string,
     definition: Definition,
   ) {
-    const { state, commands, decide, events, evolve, queries = {}, answer = {}, replies = {} } = definition;
+    if (typeof name !== "string") throw new TypeError(`aggregate: expected its name first, found ${show(name)}`);
     if (!/^[a-z][a-z0-9_-]{0,31}$/.test(name)) this.#wrong("its name must match [a-z][a-z0-9_-]{0,31}");
+    collecting(this.slips, () => checkOptions(`aggregate "${name}"`, definition, PARTS));
+    for (const part of ["state", "commands", "events"] as const)
+      if (typeof definition[part] !== "object") this.#wrong(`it has no "${part}"; write ${part}: {} for none`);
+    const { state, commands, decide = {}, events, evolve = {}, queries = {}, answer = {}, replies = {} } = definition;
     const signature = (otherwise?: Schema) => (name: string, fields: Fields, handler: Handler) => {
       const reply = replies[name];
       return { name, fields, schema: objectOf(fields), reply: reply ? objectOf(reply) : otherwise, handler };
     };
-    this.state = objectOf(state);
+    this.state = about(`aggregate "${name}": state`, () => objectOf(state));
+    this.#copy = copierOf(this.state.form) as Copier;
     this.commands = this.#table("command", commands, decide, signature());
     this.queries = this.#table("query", queries, answer, signature(t.json));
     this.events = this.#table("event", events, evolve, (name, fields, handler) => {
-      return { name, versions: fields instanceof Versions ? fields : versions(fields), handler };
+      const evolver = new Evolver(name, handler, state, (message) => this.#slip(message));
+      return { name, versions: fields instanceof Versions ? fields : versions(fields), handler, evolver };
     });
     this.snapshotVersion = definition.snapshotVersion ?? 1;
     for (const [field, { form }] of Object.entries(state)) {
@@ -196,6 +228,22 @@ export class Rules {
       if (!this.commands.has(reply) && !this.queries.has(reply))
         this.#wrong(`reply ${reply} is of no command or query`);
     }
+    this.#readCommands();
+  }
+
+  #readCommands(): void {
+    const commands = [...this.commands.values()];
+    const text = commands.map(({ handler }) => String(handler)).join();
+    const unemitted = [...this.events.keys()].filter((event) => !text.includes(event));
+    for (const command of commands) if (!command.reply) command.omission = omissionOf(command.handler, unemitted);
+    for (const { name, handler } of [...commands, ...this.queries.values()]) {
+      if (dropsRefusal(handler))
+        this.slips.push(`aggregate "${this.name}": ${name} makes a Refused and does not throw it; call refuse(reason)`);
+    }
+  }
+
+  #slip(problem: string): void {
+    slip(`aggregate "${this.name}": ${problem}`, this.log);
   }
 
   /** Code that names an aggregate does not depend on its functions. */
@@ -208,7 +256,7 @@ export class Rules {
   }
 
   #table<M, T>(
-    kind: string,
+    kind: "command" | "query" | "event",
     messages: Record<string, M>,
     handlers: Record<string, Handler>,
     make: (name: string, message: M, handler: Handler) => T,
@@ -216,21 +264,27 @@ export class Rules {
     const table = new Table<T>(`${this.name} has no ${kind}`);
     for (const name of Object.keys({ ...messages, ...handlers })) {
       if (!Object.hasOwn(messages, name)) this.#wrong(`${kind} ${name} has a function, but is not declared`);
-      if (!Object.hasOwn(handlers, name)) this.#wrong(`${kind} ${name} has no function`);
-      table.set(name, make(name, messages[name], handlers[name]));
+      if (!Object.hasOwn(handlers, name) || typeof handlers[name] !== "function")
+        this.#wrong(
+          `${kind} ${name} has no function in "${{ command: "decide", query: "answer", event: "evolve" }[kind]}"`,
+        );
+      table.set(
+        name,
+        about(`aggregate "${this.name}": ${kind} ${name}`, () => make(name, messages[name], handlers[name])),
+      );
     }
     return table;
   }
 
-  /** A stored event, at the newest version. */
-  upcast(name: string, version: number, text: string): unknown {
+  /** A stored event, at the newest version. Unless `strict`, fields that are not declared are passed over. */
+  upcast(name: string, version: number, text: string, strict = false): unknown {
     const { versions } = this.events.find(name);
     if (version < versions.oldest || version > versions.newest) {
       throw new RangeError(
         `${name} is of version ${version}, and this program reads ${versions.oldest} to ${versions.newest}`,
       );
     }
-    return versions.parse(version, text);
+    return versions.parse(version, text, strict);
   }
 
   encode(name: string, given: unknown = {}, tags?: readonly string[]): Emitted {
@@ -250,37 +304,66 @@ export class Rules {
     return about("effect", () => effectOf(this, effect));
   }
 
-  evolve(entity: Entity, { name, handler }: EventType, data: unknown, timeMs: number): void {
-    const result = handler(entity.state, data, { id: entity.id, seq: entity.seq + 1, timeMs });
-    if (typeof result === "object" && synchronous(result, name) !== null) {
-      throw new TypeError(`evolve.${name} returned an object: it must change the state in place`);
-    }
+  /** Throws if the state does not fit its fields, or would not come back the same. */
+  printState(state: unknown): string {
+    return this.state.write(this.state.read(state, "exact"));
+  }
+
+  evolve(entity: Entity, { evolver }: EventType, data: unknown, timeMs: number): void {
+    const context = { id: entity.id, seq: entity.seq + 1, timeMs };
+    entity.state = evolver.run(entity.state, data, context, entity.size === undefined);
     entity.seq++;
   }
 
   /** Runs a command or query; its events are not applied yet. What is thrown is a defect of the aggregate. */
   decide(entity: Entity, ask: Ask, timeMs: number): Decision | BadRequest {
-    const { name, schema, reply, handler } = (ask.isQuery ? this.queries : this.commands).find(ask.name);
+    const signature = (ask.isQuery ? this.queries : this.commands).find(ask.name);
     let data;
     try {
-      data = schema.parse(ask.payload || "{}");
+      data = signature.schema.parse(ask.payload || "{}");
     } catch (error) {
       return new BadRequest(textOf(error));
     }
-    const { id, seq, state } = entity;
+    const lazy = (entity.size ?? 0) >= LARGE_BYTES && !signature.clones;
+    const state = this.#copy(entity.state, lazy);
+    let decision;
+    try {
+      decision = this.#run(signature, entity, state, data, ask, timeMs);
+    } catch (error) {
+      // structuredClone does not take a proxy.
+      if (!lazy || (error as Error | undefined)?.name !== "DataCloneError") throw error;
+      signature.clones = true;
+      return this.decide(entity, ask, timeMs);
+    }
+    const change = changeIn(state, entity.state);
+    if (change !== undefined) {
+      const field = change.replace(/^\.([^.[]*).*/s, "$1");
+      this.#slip(`${ask.name} changed the state (field ${field}); only evolve may, so the change was dropped`);
+    }
+    return decision;
+  }
+
+  #run(signature: Signature, { id, seq }: Entity, state: unknown, data: unknown, ask: Ask, timeMs: number): Decision {
+    const { name, reply, handler, omission } = signature;
     const events: Emitted[] = [];
+    let isOver = false;
     const emit: CommandContext["emit"] = (event, fields, options) => {
+      if (isOver) return this.#slip(`${name} called emit after it had returned, so ${event} was not stored`);
+      if (options) checkOptions(`emit ${event}`, options, EMIT_OPTIONS);
       events.push(this.encode(event, fields, options?.tags));
     };
     try {
       const context = ask.isQuery ? undefined : new Deciding(id, seq, timeMs, emit, ask, this);
       const result = synchronous(handler(state, data, context ?? { id, seq, timeMs }), name);
       const text = printReply(reply, result === context ? undefined : result, name);
+      if (omission && events.length === 0 && !context?.plans) this.#slip(`${name} did nothing: ${omission}`);
       return { events, plans: context?.plans, reply: text, refusal: undefined };
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
       const text = error.reply === undefined ? "" : printReply(reply ?? t.json, error.reply, name);
       return { events: [], plans: undefined, reply: text, refusal: error.message || "refused" };
+    } finally {
+      isOver = true;
     }
   }
 }

@@ -1,18 +1,21 @@
 // One description of a message gives its static type, its validation and its declaration.
+import { brand } from "./brand.js";
 import { DIGESTED } from "./digest.js";
 import { type Json, Numeral, parseJson, printJson } from "./json.js";
 
 /** A value does not fit its schema. */
 export class Mismatch extends TypeError {
   override readonly name = "Mismatch";
-  #path = "";
-  readonly #problem = this.message;
+  /** @internal */
+  path = "";
+  /** @internal */
+  readonly problem = this.message;
 
   /** @internal Puts a step before the path, while the error travels outwards. */
   static at(step: string, error: unknown): unknown {
     if (error instanceof Mismatch) {
-      error.#path = step + error.#path;
-      error.message = `field ${error.#path.replace(/^\./, "")}: ${error.#problem}`;
+      error.path = step + error.path;
+      error.message = `field ${error.path.replace(/^\./, "")}: ${error.problem}`;
     }
     return error;
   }
@@ -34,7 +37,12 @@ export type Form = Layout & {
   [UNION_TAG]?: { field: string; values: string[] };
 };
 
-type Read<T> = (value: unknown, lenient?: boolean) => T;
+/**
+ * @internal "lenient" drops unknown fields. "exact" rejects what JSON text would bring back as something else, such as
+ * a Date in `t.json`.
+ */
+export type Mode = "lenient" | "exact" | undefined;
+type Read<T> = (value: unknown, mode?: Mode) => T;
 type Write = (value: unknown) => string;
 const plainly: Write = JSON.stringify;
 
@@ -44,7 +52,7 @@ export class Schema<T = unknown, In = T> {
   declare readonly types: { value: T; input: In };
   /** @internal */
   readonly form: Form;
-  /** @internal Checks a value or its JSON form and returns a copy. `lenient` drops unknown fields. */
+  /** @internal Checks a value or its JSON form and returns a copy. */
   readonly read: Read<T>;
   /** @internal The JSON text of what `read` returned. */
   readonly write: Write;
@@ -73,13 +81,13 @@ export class Schema<T = unknown, In = T> {
 
   /** The field may be left out, and is undefined then. */
   optional(): Schema<T | undefined, In | undefined> {
-    const read: Read<T | undefined> = (value, lenient) => (value === undefined ? value : this.read(value, lenient));
+    const read: Read<T | undefined> = (value, mode) => (value === undefined ? value : this.read(value, mode));
     return new Schema({ ...this.form, optional: true, initial: undefined }, read, this.write);
   }
 
   /** The value may be null. */
   nullable(): Schema<T | null, In | null> {
-    const read: Read<T | null> = (value, lenient) => (value === null ? value : this.read(value, lenient));
+    const read: Read<T | null> = (value, mode) => (value === null ? value : this.read(value, mode));
     const write: Write = (value) => (value === null ? "null" : this.write(value));
     return new Schema({ ...this.form, nullable: true }, read, write);
   }
@@ -88,11 +96,14 @@ export class Schema<T = unknown, In = T> {
   default(initial: In): Schema<T, In | undefined> {
     // A copy, so that a later change of the caller's object does not change the default.
     const copy = this.read(initial);
-    const read: Read<T> = (value, lenient) => this.read(value === undefined ? copy : value, lenient);
+    const read: Read<T> = (value, mode) => this.read(value === undefined ? copy : value, mode);
     const text = copy === undefined ? undefined : this.write(copy);
     return new Schema({ ...this.form, optional: true, initial: text }, read, this.write);
   }
 }
+
+brand(Mismatch, "Mismatch");
+brand(Schema, "Schema");
 
 /** The fields of a message or a state, by name. */
 export type Fields = Record<string, Schema>;
@@ -168,43 +179,58 @@ function readBigint(value: unknown): bigint {
   return expected("a whole number of 64 bits", value);
 }
 
-const INSTANT = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[-+]\d\d:\d\d)$/i;
+const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)?(Z|[-+]\d\d(?::?\d\d)?)?$/i;
 
+/** Digits beyond the millisecond are cut off: a Date does not hold them, and most languages write them. */
 function readDate(value: unknown): Date {
   const text = tagOf(value) === "Date" ? (value as Date).toJSON() : value;
   const match = typeof text === "string" ? INSTANT.exec(text) : null;
-  const date = new Date(match ? match[0].toUpperCase().replace(" ", "T") : NaN);
+  if (!match) return expected('a time such as "2030-01-31T12:00:00.000Z"', value);
+  const [, day, minute, second = ":00", fraction = "", zone = ""] = match;
+  if (!zone) return expected('a time with its zone, such as "Z" or "+01:00" at the end', value);
+  const offset = zone.length === 1 ? "Z" : `${zone.slice(0, 3)}:${zone.length > 3 ? zone.slice(-2) : "00"}`;
+  const date = new Date(`${day}T${minute}${second}.${fraction.padEnd(3, "0").slice(0, 3)}${offset}`);
   // Date takes 30 February for a day in March.
-  if (match && !Number.isNaN(date.getTime()) && new Date(match[1]).toJSON().startsWith(match[1])) return date;
-  return expected('a time such as "2030-01-31T12:00:00.000Z"', value);
+  if (!Number.isNaN(date.getTime()) && new Date(day).toJSON().startsWith(day)) return date;
+  return expected("a time that exists", value);
 }
 
-function readJson(value: unknown): Json {
+/** What `toJSON` gives, if the value has that method; as `JSON.stringify` does. */
+function jsonOf(value: unknown, mode: Mode): unknown {
+  const { toJSON } = (value ?? {}) as { toJSON?: unknown };
+  if (typeof toJSON !== "function" || typeof value !== "object" || ArrayBuffer.isView(value)) return value;
+  if (mode === "exact") throw new Mismatch(`expected plain JSON, found ${show(value)} that has toJSON`);
+  const json: unknown = toJSON.call(value, "");
+  return json === null && tagOf(value) === "Date" ? expected("a valid time", String(value)) : json;
+}
+
+function readJson(given: unknown, mode?: Mode): Json {
+  const value = jsonOf(given, mode);
   if (value === null || typeof value === "string" || typeof value === "boolean") return value;
   if (typeof value === "number") return readNumber(value);
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (value instanceof Numeral) return value.integer ?? readNumber(value);
-  if (Array.isArray(value)) return readList(value, readJson);
-  return isObject(value) ? { ...readRecord(value, readJson) } : expected("a JSON value", value);
+  if (Array.isArray(value)) return readList(value, readJson, mode);
+  return isObject(value) ? { ...readRecord(value, readJson, mode) } : expected("a JSON value", value);
 }
 
-function readList<T>(value: unknown, read: Read<T>, lenient?: boolean): T[] {
+function readList<T>(value: unknown, read: Read<T>, mode?: Mode): T[] {
   if (!Array.isArray(value)) return expected("a list", value);
   const list: T[] = [];
   try {
-    for (const item of value) list.push(item === undefined ? expected("a value", item) : read(item, lenient));
+    for (const item of value) list.push(item === undefined ? expected("a value", item) : read(item, mode));
   } catch (error) {
     throw Mismatch.at(`[${list.length}]`, error);
   }
   return list;
 }
 
-function readRecord<T>(value: unknown, read: Read<T>, lenient?: boolean): Record<string, T> {
+function readRecord<T>(value: unknown, read: Read<T>, mode?: Mode): Record<string, T> {
   if (!isObject(value)) return expected("an object", value);
   const record = Object.create(null) as Record<string, T>;
   for (const key of Object.keys(value)) {
     try {
-      if (value[key] !== undefined) record[key] = read(value[key], lenient);
+      if (value[key] !== undefined) record[key] = read(value[key], mode);
     } catch (error) {
       throw Mismatch.at(`[${show(key)}]`, error);
     }
@@ -212,28 +238,48 @@ function readRecord<T>(value: unknown, read: Read<T>, lenient?: boolean): Record
   return record;
 }
 
+const isForeign = (value: object): boolean => "~standard" in value || "safeParse" in value;
+
+function showSchema(value: unknown): string {
+  if (typeof value === "function") return "a function; t.array, t.record, t.object, t.enum and t.union take arguments";
+  if (!isObject(value)) return show(value);
+  return isForeign(value) ? "a schema of another library, such as zod" : "an object; fields go into t.object({...})";
+}
+
+function checkSchema(place: string, value: unknown): void {
+  if (!(value instanceof Schema))
+    throw new TypeError(`${place}: expected a schema such as t.string, found ${showSchema(value)}`);
+}
+
 /** @internal */
 export function objectOf(fields: Fields): Schema {
   if (fields instanceof Schema) throw new TypeError("expected fields such as { total: t.int }, found a schema");
+  if (!isObject(fields) || isForeign(fields))
+    throw new TypeError(`expected fields such as { total: t.int }, found ${showSchema(fields)}`);
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
   const known = new Set(names);
   for (const name of names) {
     if (name in Object.prototype) throw new TypeError(`field ${name}: every object has that name already`);
-    if (!(fields[name] instanceof Schema))
-      throw new TypeError(`field ${name}: expected a schema such as t.string, found ${show(fields[name])}`);
+    checkSchema(`field ${name}`, fields[name]);
   }
-  const read: Read<unknown> = (value, lenient) => {
-    if (!isObject(value)) return expected("an object", value);
+  const read: Read<unknown> = (given, mode) => {
+    let value = given as Record<string, unknown>;
+    if ((given as object | undefined)?.constructor !== Object) {
+      // An instance may keep all its data in private fields.
+      if (isObject(given) && !names.some((name) => name in given)) value = jsonOf(given, mode) as never;
+      if (!isObject(value)) return expected("an object", given);
+    }
     const copy: Record<string, unknown> = {};
     let name = "";
     try {
       for (name in value) {
-        if (!known.has(name) && !lenient) throw new Mismatch(`no such field; there are ${names.join(", ") || "none"}`);
+        if (!known.has(name) && mode !== "lenient")
+          throw new Mismatch(`no such field; there are ${names.join(", ") || "none"}`);
       }
       for (let i = 0; i < names.length; i++) {
         name = names[i];
-        const item = schemas[i].read(value[name], lenient);
+        const item = schemas[i].read(value[name], mode);
         if (item !== undefined) copy[name] = item;
       }
     } catch (error) {
@@ -282,6 +328,8 @@ export const t = {
 
   /** One of these texts. */
   enum<V extends string>(...values: V[]): Schema<V> {
+    const odd = (values as unknown[]).findIndex((value) => typeof value !== "string");
+    if (odd >= 0) throw new TypeError(`t.enum: expected texts, as in t.enum("a", "b"), found ${show(values[odd])}`);
     const what = `one of ${values.map(show).join(", ")}`;
     return new Schema({ kind: "enum", values }, (value) =>
       values.includes(value as V) ? (value as V) : expected(what, value),
@@ -295,23 +343,21 @@ export const t = {
 
   /** A list. */
   array<T, In>(item: Schema<T, In>): Schema<T[], readonly In[]> {
+    checkSchema("t.array", item);
     const write: Write = (list) => `[${(list as T[]).map((value) => item.write(value)).join()}]`;
-    return new Schema(
-      { kind: "array", item: item.form },
-      (value, lenient) => readList(value, item.read, lenient),
-      write,
-    );
+    return new Schema({ kind: "array", item: item.form }, (value, mode) => readList(value, item.read, mode), write);
   },
 
   /** An object with any keys. It has no prototype, so "constructor" is a key like any other. */
   record<T, In>(item: Schema<T, In>): Schema<Record<string, T>, Readonly<Record<string, In>>> {
+    checkSchema("t.record", item);
     const write: Write = (value) => {
       const entries = Object.entries(value as Record<string, T>);
       return `{${entries.map(([key, one]) => `${writeText(key)}:${item.write(one)}`).join()}}`;
     };
     return new Schema(
       { kind: "record", item: item.form },
-      (value, lenient) => readRecord(value, item.read, lenient),
+      (value, mode) => readRecord(jsonOf(value, mode), item.read, mode),
       write,
     );
   },
@@ -324,15 +370,18 @@ export const t = {
     { [K in keyof V]: Infer<V[K] & Record<Tag, Schema<K>>> }[keyof V],
     { [K in keyof V]: Input<V[K] & Record<Tag, Schema<K>>> }[keyof V]
   > {
+    if (typeof tag !== "string" || !isObject(variants))
+      throw new TypeError('t.union: expected a field and variants, as in t.union("by", { card: {...}, cash: {} })');
+    for (const fields of Object.values(variants)) objectOf(fields);
     const head: Fields = { [tag]: t.enum(...Object.keys(variants)) };
     const tagged = objectOf(head);
     const options = Object.fromEntries(
       Object.entries(variants).map(([name, fields]) => [name, objectOf({ ...head, ...fields })]),
     );
-    const choose = (value: unknown): Schema => options[(tagged.read(value, true) as Record<Tag, string>)[tag]];
+    const choose = (value: unknown): Schema => options[(tagged.read(value, "lenient") as Record<Tag, string>)[tag]];
     const detail = Object.values(options).map((option) => option.form);
     const form: Form = { kind: "any", detail, [UNION_TAG]: { field: tag, values: Object.keys(options) } };
     const write: Write = (value) => choose(value).write(value);
-    return new Schema<never>(form, (value, lenient) => choose(value).read(value, lenient) as never, write);
+    return new Schema<never>(form, (value, mode) => choose(value).read(value, mode) as never, write);
   },
 };

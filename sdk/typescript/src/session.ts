@@ -12,6 +12,7 @@ import { Code, Kind } from "./wire.js";
 const SILENCE_MS = 5000;
 const BYE_MS = 1000;
 const PIECE_BYTES = 512 << 10;
+const UNKNOWN_FIELD = /\b(?:Hello|Type|EventType|Field) has no such field$/;
 
 export class Session {
   readonly #connection: Connection;
@@ -34,10 +35,11 @@ export class Session {
 
   /** Returns the number of the node. */
   async hello({ text, legacy }: Hello): Promise<number> {
+    this.taker.hasReleases = true;
     const answer = await this.#call("hello", text).catch((error: unknown) => {
-      if (error instanceof BadRequest && /\b(?:Hello|Type|EventType|Field) has no such field$/.test(error.message))
-        return this.#call("hello", legacy);
-      throw error;
+      if (!(error instanceof BadRequest && UNKNOWN_FIELD.test(error.message))) throw error;
+      this.taker.hasReleases = false;
+      return this.#call("hello", legacy);
     });
     const welcome = JSON.parse(answer.toString()) as {
       session: number;

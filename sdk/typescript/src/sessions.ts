@@ -21,6 +21,8 @@ interface Setup {
   newTaker: () => Taker;
   log: Logger;
   signal: AbortSignal;
+  /** Called at each welcome. */
+  welcomed: () => void;
   /** Ends the worker. */
   fail: (error: unknown) => void;
 }
@@ -104,6 +106,7 @@ export class Sessions {
   async #serve(link: Link): Promise<void> {
     const { credentials, hello, served, newTaker, log, signal, fail } = this.setup;
     const session = new Session(link.address, credentials, newTaker());
+    const { tokenVersion } = credentials;
     const unlisten = onAbort(signal, () => void session.end());
     try {
       const node = await session.hello(hello).catch((error: unknown) => {
@@ -118,9 +121,10 @@ export class Sessions {
       link.failures = 0;
       link.trouble = "";
       log.info(`serving ${served} at ${link.address.url}`);
+      this.setup.welcomed();
       await session.work((members) => this.#meet(members)).finally(() => this.#live.delete(node));
     } catch (error) {
-      if (isDenial(error)) this.#shutOut(link, error);
+      if (isDenial(error) && credentials.reload() === tokenVersion) this.#shutOut(link, error);
       // Later the certificate may be about to be renewed.
       else if (session.isUntrusted && !this.#welcomed) this.#shutOut(link, new Unavailable(textOf(error)));
       const trouble = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);

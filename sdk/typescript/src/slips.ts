@@ -87,10 +87,10 @@ export function checkOptions(
   known: readonly string[],
   misleading: readonly string[] = [],
 ): void {
-  if (options === undefined) return;
+  if (options === undefined || options === null) return;
   const there = (): string => `there are ${known.join(", ")}`;
-  if (typeof options !== "object" || options === null || Array.isArray(options)) {
-    const found = options === null ? "null" : Array.isArray(options) ? "a list" : `a ${typeof options}`;
+  if (typeof options !== "object" || Array.isArray(options)) {
+    const found = Array.isArray(options) ? "a list" : `a ${typeof options}`;
     throw new TypeError(`${place}: expected an object of options, found ${found}; ${there()}`);
   }
   const given = options as Record<string, unknown>;

@@ -7,7 +7,7 @@ export interface Use {
   /** The function may declare that name itself. */
   shadowed: boolean;
   /** "assign": to the end of the path. "index": to something below it, as in `path[key] = 1`. */
-  action: "read" | "call" | "assign" | "index";
+  action: "read" | "look up" | "call" | "assign" | "index";
   /** The use is a statement of its own, so that nothing depends on its value. */
   statement: boolean;
 }
@@ -24,7 +24,7 @@ const TOKEN = new RegExp(
 const REGEX = /\/(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n])+\/\w*/y;
 const TEMPLATE = /[`}](?:\\[^]|\$(?!\{)|[^`\\$])*(?:`|\$\{)/y;
 const NAME = /^[A-Za-z_$\u0080-\uffff]/;
-const ASSIGNMENT = /^(?:\+\+|--|(?:\*\*|<<|>>>?|&&|\|\||\?\?|[-+*/%&|^])?=)$/;
+export const ASSIGNMENT = /^(?:\+\+|--|(?:\*\*|<<|>>>?|&&|\|\||\?\?|[-+*/%&|^])?=)$/;
 const KEYWORDS = new Set(
   (
     "await break case catch class const continue debugger default delete do else extends false finally for function " +
@@ -67,8 +67,9 @@ export function tokensOf(text: string): string[] {
   return tokens;
 }
 
-/** The index of the bracket that closes the one at `at`. */
-function closing(tokens: string[], at: number): number {
+/** The index of the bracket that closes the one at `at`; `at` if there is none. */
+export function closing(tokens: string[], at: number): number {
+  if (!/^[([{]$/.test(tokens[at])) return at;
   for (let depth = 0; at < tokens.length; at++) {
     if (/^[([{]$/.test(tokens[at])) depth++;
     else if (/^[)\]}]$/.test(tokens[at]) && --depth === 0) break;
@@ -96,7 +97,8 @@ function declaredIn(tokens: string[]): Set<string> {
     if (!/^[([{]$/.test(token)) return;
     const end = closing(tokens, at);
     const isPattern = declares || (before === "," && tokens[end + 1] === "=");
-    const isParameters = token === "(" && /^(?:=>|\{)$/.test(tokens[end + 1]) && !/^(?:if|for|while|switch)$/.test(before);
+    const isParameters =
+      token === "(" && /^(?:=>|\{)$/.test(tokens[end + 1]) && !/^(?:if|for|while|switch)$/.test(before);
     if (isPattern || isParameters) names.push(...variablesIn(tokens, at, end));
   });
   return new Set(names);
@@ -125,7 +127,15 @@ export function usesOf(tokens: string[]): Use[] {
     while (tokens[end] === "[" || tokens[end] === ".") end = tokens[end] === "[" ? closing(tokens, end) + 1 : end + 2;
     const prefixed = /^(?:\+\+|--|delete)$/.test(tokens[at - 1]);
     const assigns = prefixed || ASSIGNMENT.test(tokens[end]);
-    const action = assigns ? (end === next ? "assign" : "index") : tokens[next] === "(" ? "call" : "read";
+    const action = assigns
+      ? end === next
+        ? "assign"
+        : "index"
+      : tokens[next] === "("
+        ? "call"
+        : end > next
+          ? "look up"
+          : "read";
     const statement = /^(?:[;{})]|else|void)$/.test(tokens[at - (prefixed ? 2 : 1)]);
     uses.push({ path, shadowed: declared.has(path[0]), action, statement });
   }

@@ -53,6 +53,10 @@ export class Kept extends Link implements Entity {
   ) {
     super();
   }
+
+  get size(): number {
+    return this.measured + this.grown;
+  }
 }
 
 /** One for all sessions, each of which has a Map as the home of its states. */

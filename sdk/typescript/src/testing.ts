@@ -4,15 +4,18 @@ import { inspect, isDeepStrictEqual } from "node:util";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { payloadOf, rulesOf } from "./client.js";
 import type { Database } from "./database.js";
+import { inspectCode } from "./declare.js";
 import { type Asked, EFFECT, type Effect, answered } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
+import { plain, resolved, same } from "./matching.js";
 import { Pending } from "./pending.js";
 import { type Order, type ProcessManager, effectFor } from "./process.js";
 import type { Projection } from "./projection.js";
 import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
+import { checkOptions, strictly } from "./slips.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
 import type { View } from "./view.js";
 
@@ -44,6 +47,8 @@ export interface Requested {
   /** Its value if it is JSON, else text if it is UTF-8, else bytes. */
   body: unknown;
   done: number[];
+  /** Only if it has some. */
+  handled?: number[];
   tries: number;
   withinMs: number;
   timeoutMs: number;
@@ -87,20 +92,18 @@ const SETTING: Setting = { id: "test", timeMs: Date.UTC(2030, 0), commandId: "te
 const AT_ONCE_MAX = 1000;
 const NOTHING: Result = { events: [], fired: [], effects: [], reply: undefined, refusal: undefined };
 
-/** A copy without what JSON does not keep either: prototypes, undefined fields, the sign of 0. */
-function plain(value: unknown): unknown {
-  if (typeof value !== "object" || value === null) return value === 0 ? 0 : value;
-  if (value instanceof Date) return new Date(value.getTime());
-  if (Array.isArray(value)) return value.map(plain);
-  const entries = Object.entries(value).filter(([, item]) => item !== undefined);
-  return Object.fromEntries(entries.map(([key, item]) => [key, plain(item)]));
+const inspected = new WeakMap<Rules, string[]>();
+
+/** Fails at the slips that a worker would warn of when it starts. */
+function checkDefinition(rules: Rules | undefined): void {
+  if (!rules) return;
+  const slips = inspected.get(rules) ?? inspectCode(rules).slips;
+  inspected.set(rules, slips);
+  if (slips.length > 0) assert.fail(slips.join("\n"));
 }
 
-function same(found: unknown, expected: unknown, problem: string): void {
-  if (isDeepStrictEqual(plain(found), plain(expected))) return;
-  const [one, other] = [found, expected].map((value) => inspect(plain(value), { depth: 8 }));
-  assert.deepEqual(plain(found), plain(expected), `${problem}\nexpected ${other}\nfound    ${one}`);
-}
+const check = (place: string, options: unknown, known: string[]): void =>
+  strictly(() => checkOptions(place, options, known));
 
 function store(target: Target, events: object[], timeMs: number): Stored[] {
   return events
@@ -121,7 +124,7 @@ function bodyOf(body: Buffer, type: string | undefined): unknown {
   }
 }
 
-function requested({ headers: lines, body, done, command, payload, ...rest }: Asked): Requested {
+function requested({ headers: lines, body, done, handled, command, payload, ...rest }: Asked): Requested {
   const headers = Object.fromEntries(
     lines.map((line) => [line.slice(0, line.indexOf(":")).toLowerCase(), line.slice(line.indexOf(":") + 2)]),
   );
@@ -130,6 +133,7 @@ function requested({ headers: lines, body, done, command, payload, ...rest }: As
     headers,
     body: bodyOf(body, headers["content-type"]),
     done: [...done].sort(),
+    ...(handled.length > 0 && { handled: [...handled].sort() }),
     outcome: command || undefined,
     data: command ? t.json.parse(payload) : undefined,
   };
@@ -146,9 +150,9 @@ function replay(rules: Rules, id: string, history: readonly Stored[], from: Snap
   const [entity, twin] = [0, 1].map(() => ({ id, seq: from.seq, state: rules.state.parse(from.text) }));
   for (const { name, version, text, timeMs } of history.slice(from.seq)) {
     for (const one of [entity, twin])
-      rules.evolve(one, rules.events.find(name), rules.upcast(name, version, text), timeMs);
+      strictly(() => rules.evolve(one, rules.events.find(name), rules.upcast(name, version, text), timeMs));
     try {
-      twin.state = rules.state.parse(rules.state.stringify(twin.state));
+      twin.state = rules.state.parse(rules.printState(twin.state));
     } catch (error) {
       assert.fail(`after ${name} the state does not fit its fields: ${textOf(error)}`);
     }
@@ -189,9 +193,9 @@ export class Scenario<T extends Types> {
     return rulesOf(this.target) ?? assert.fail(`${nameOf(this.target)} is only a name here: its rules cannot run`);
   }
 
-  /** The state after all events so far. */
+  /** The state after all events so far. Its records are plain objects, for strict comparisons. */
   get state(): T["state"] {
-    return replay(this.rules, this.#setting.id, this.#history).state;
+    return plain(replay(this.rules, this.#setting.id, this.#history).state);
   }
 
   /** The timers that are set, the soonest first. */
@@ -206,11 +210,14 @@ export class Scenario<T extends Types> {
 
   /** Sets the entity's id, or the time, command id or random number of what follows. No timer fires. */
   with(setting: Partial<Setting>): Scenario<T> {
+    check("with", setting, Object.keys(SETTING));
+    this.goOn();
     return new Scenario(this.target, this.#history, { ...this.#setting, ...setting }, this.#pending);
   }
 
   /** Adds events. */
   and(...events: Event<T>[]): Scenario<T> {
+    this.goOn();
     return new Scenario(
       this.target,
       [...this.#history, ...store(this.target, events, this.#setting.timeMs)],
@@ -220,7 +227,14 @@ export class Scenario<T extends Types> {
   }
 
   /** Adds an event as it is stored: of an older version, or with tags. */
-  andStored(name: Name<T["events"]>, data: object, { version = 1, tags = [] as readonly string[] } = {}): Scenario<T> {
+  andStored(
+    name: Name<T["events"]>,
+    data: object,
+    options: { version?: number; tags?: readonly string[] } = {},
+  ): Scenario<T> {
+    check("andStored", options, ["version", "tags"]);
+    this.goOn();
+    const { version = 1, tags = [] } = options;
     const event = { name, version, text: t.json.stringify(data), tags, timeMs: this.#setting.timeMs };
     return new Scenario(this.target, [...this.#history, event], this.#setting, this.#pending);
   }
@@ -282,7 +296,10 @@ export class Scenario<T extends Types> {
   }
 
   /** An effect that waits ends so, and its outcome runs. `ok` follows from the status. */
-  answered({ status = 200, body = "", error, tries = 1, effect }: Ending<T> = {}): Outcome<T, unknown> {
+  answered(ending: Ending<T> = {}): Outcome<T, unknown> {
+    check("answered", ending, ["status", "body", "error", "tries", "effect"]);
+    this.goOn();
+    const { status = 200, body = "", tries = 1, effect } = ending;
     const wanted = effect && plain(requested(this.rules.effect(effect)));
     const waiting =
       this.#pending.effects.find((one) => !wanted || isDeepStrictEqual(plain(requested(one.effect)), wanted)) ??
@@ -291,7 +308,7 @@ export class Scenario<T extends Types> {
     const pending = this.#pending.without(waiting);
     if (!command) return this.#outcome({ result: NOTHING, history: this.#history, pending });
     const ok = done.length > 0 ? done.includes(status) : status >= 200 && status < 300;
-    error ??= ok ? "" : status ? `the answer has the status ${status}` : "no answer";
+    const error = ending.error ?? (ok ? "" : status ? `the answer has the status ${status}` : "no answer");
     const payload = answered(this.rules, waiting.effect, { ok, status, body, error, tries, key: waiting.key });
     const ended = new Scenario<T>(this.target, this.#history, this.#setting, pending);
     return this.#outcome(ended.#decide(false, command, payload));
@@ -314,6 +331,11 @@ export class Scenario<T extends Types> {
     return this;
   }
 
+  /** @internal Called before a further step. */
+  protected goOn(): void {
+    // Only an Outcome may have a refusal that the test has overlooked.
+  }
+
   #timer(name: string, args: unknown): Timer {
     const [when, command, data] = args as [Date | Duration, string, unknown];
     return this.rules.timer(name, when, command, data);
@@ -330,8 +352,10 @@ export class Scenario<T extends Types> {
   }
 
   #run<Reply>(isQuery: boolean, name: string, data: unknown): Outcome<T, Reply> {
+    this.goOn();
     const { schema } = (isQuery ? this.rules.queries : this.rules.commands).find(name);
-    return this.#outcome(this.#decide(isQuery, name, payloadOf(schema, data)));
+    const step = this.#decide(isQuery, name, payloadOf(schema, data));
+    return this.#outcome({ ...step, result: { ...step.result, command: isQuery ? undefined : name } });
   }
 
   #decide(isQuery: boolean, name: string, payload: string, from?: Snapshot): Step {
@@ -341,10 +365,8 @@ export class Scenario<T extends Types> {
     const ask = { ...this.#setting, isQuery, name, payload };
     const decide = (): Result & Plans => {
       const entity = replay(rules, id, this.#history, from);
-      const before = plain(entity.state);
-      const decision = rules.decide(entity, ask, timeMs);
+      const decision = strictly(() => rules.decide(entity, ask, timeMs));
       if (decision instanceof BadRequest) throw decision;
-      same(entity.state, before, `${name} changed the state; only evolve may`);
       const events = decision.events.map(({ type: { name, versions }, data, text, tags }) => {
         same(versions.schema.parse(text), data, `${name} does not survive its encoding`);
         return { name, version: versions.newest, text, tags, timeMs };
@@ -387,6 +409,8 @@ export class Scenario<T extends Types> {
 }
 
 interface Result {
+  /** If `when` ran it. */
+  command?: string | undefined;
   events: Stored[];
   fired: Timer[];
   effects: Asked[];
@@ -403,6 +427,7 @@ interface Step {
 /** What a command or query came to. The scenario goes on from there. */
 export class Outcome<T extends Types, Reply> extends Scenario<T> {
   readonly #result: Result;
+  #refusalSeen = false;
 
   /** @internal */
   constructor(target: Target, history: readonly Stored[], setting: Setting, pending: Pending, result: Result) {
@@ -414,6 +439,13 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     return events.map(({ name, version, text }) => ({ [name]: this.rules.upcast(name, version, text) }));
   }
 
+  /** @internal */
+  protected override goOn(): void {
+    const { command, refusal } = this.#result;
+    if (command && refusal !== undefined && !this.#refusalSeen)
+      assert.fail(`${command} was refused: ${refusal}; if that is meant, say .refuses() before the next step`);
+  }
+
   #accepted(): Result {
     const { refusal } = this.#result;
     return refusal === undefined ? this.#result : assert.fail(`it was refused: ${refusal}`);
@@ -421,7 +453,9 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
 
   /** Asserts that it was accepted, with exactly these events. */
   emits(...events: Event<T>[]): this {
-    same(this.#show(this.#accepted().events), this.#show(store(this.target, events, 0)), "other events");
+    const found = this.#show(this.#accepted().events);
+    const each = events.flatMap((event) => Object.entries(event).map(([name, data]) => ({ [name]: data as unknown })));
+    same(found, this.#show(store(this.target, resolved(each, found, "other events"), 0)), "other events");
     return this;
   }
 
@@ -435,9 +469,13 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   /** Asserts that timers sent exactly these commands, in this order, whether or not they were refused. */
   fires(...commands: Command<T>[]): this {
     const schemaOf = (name: string) => this.rules.commands.find(name).schema;
+    const found = this.#result.fired.map(({ command, payload }) => ({ [command]: schemaOf(command).parse(payload) }));
+    const each = commands.flatMap(Object.entries).map(([name, data]) => ({ [name]: data as unknown }));
     same(
-      this.#result.fired.map(({ command, payload }) => ({ [command]: schemaOf(command).parse(payload) })),
-      commands.flatMap(Object.entries).map(([name, data]) => ({ [name]: schemaOf(name).read(data) })),
+      found,
+      resolved(each, found, "other timers fired")
+        .flatMap(Object.entries)
+        .map(([name, data]) => ({ [name]: schemaOf(name).read(data) })),
       "other timers fired",
     );
     return this;
@@ -453,6 +491,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   refuses(reason: string | RegExp = /^/, reply?: Reply): this {
     const { refusal, events } = this.#result;
     if (refusal === undefined) assert.fail(`it was accepted, with ${inspect(this.#show(events), { depth: 8 })}`);
+    this.#refusalSeen = true;
     if (typeof reason === "string") same(refusal, reason, "another reason");
     else assert.match(refusal, reason);
     if (reply !== undefined) same(this.#result.reply, reply, "another reply");
@@ -466,6 +505,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
  * @example given(stock, { Added: { quantity: 1 } }).when("Reserve", { quantity: 2 }).refuses("only 1 left")
  */
 export function given<T extends Types>(aggregate: Target<T>, ...events: Event<T>[]): Scenario<T> {
+  checkDefinition(rulesOf(aggregate));
   return new Scenario<T>(aggregate, [], SETTING, new Pending()).and(...events);
 }
 

@@ -1,7 +1,6 @@
 // Turns in, Results out (work.proto): the hot path of a worker.
 import { writeEffect } from "./effects.js";
-import { BadRequest } from "./errors.js";
-import { type Logger, textOf, traceOf } from "./log.js";
+import { type Repeats, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import type { Ask, Plans, Rules } from "./rules.js";
 import { type Budget, Kept } from "./states.js";
@@ -90,7 +89,7 @@ function readMember(from: Reader): Member {
   return member;
 }
 
-function replay(kept: Kept, from: Reader): void {
+function replay(kept: Kept, from: Reader, strict: boolean): void {
   let name = "";
   let version = 1;
   let payload = "{}";
@@ -102,7 +101,7 @@ function replay(kept: Kept, from: Reader): void {
     else if (from.field === 5) timeMs = from.number;
   }
   const { rules } = kept;
-  rules.evolve(kept, rules.events.find(name), rules.upcast(name, version, payload), timeMs);
+  rules.evolve(kept, rules.events.find(name), rules.upcast(name, version, payload, strict), timeMs);
   kept.grown += EVENT_BYTES + payload.length;
 }
 
@@ -117,12 +116,20 @@ function writePlans(out: Writer, { timers, effects }: Plans): void {
   }
 }
 
+function writeState({ rules, state }: Kept, out: Writer): Writer {
+  const text = rules.state.stringify(state);
+  const size = Buffer.byteLength(text);
+  if (size <= SNAPSHOT_MAX) return out.bytes(3, text);
+  const problem = `the state has ${size} bytes, and the limit for reading it whole is ${SNAPSHOT_MAX}; use a query`;
+  return out.number(1, Code.badRequest).bytes(4, problem);
+}
+
 /** Writes the fields of an Outcome. */
 function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, out: Writer): Writer {
   const { rules } = kept;
-  if (ask.kind === Kind.state) return out.bytes(3, rules.state.stringify(kept.state));
+  if (ask.kind === Kind.state) return writeState(kept, out);
   const decision = rules.decide(kept, ask, timeMs);
-  if (decision instanceof BadRequest) return out.number(1, Code.badRequest).bytes(4, decision.message);
+  if (decision instanceof Error) return out.number(1, Code.badRequest).bytes(4, decision.message);
   if (decision.refusal !== undefined) out.number(1, Code.refused).bytes(4, decision.refusal.slice(0, ERROR_MAX));
   if (decision.plans) {
     if (!hasTimers)
@@ -144,13 +151,16 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, ou
 export class Taker {
   /** The node has said that it keeps timers and effects. */
   hasTimers = false;
+  /** The node gives this worker only events that it reads without loss, so unknown fields may be passed over. */
+  hasReleases = false;
   readonly #states = new Map<number, Kept>();
   #out = new Writer();
 
   constructor(
     private readonly types: ReadonlyMap<string, Rules>,
     private readonly budget: Budget,
-    private readonly log: Logger,
+    private readonly log: Repeats,
+    private readonly patienceMs: number,
   ) {}
 
   /** The next call overwrites `results`. */
@@ -167,16 +177,32 @@ export class Taker {
     if (this.#out.size > REUSED_MAX) this.#out = new Writer();
     const out = this.#out;
     out.size = 0;
-    for (const turn of turns) {
-      const result = out.begin(1);
-      this.#turn(new Turn(turn), out);
-      out.end(result);
-    }
+    const begun = performance.now();
+    const taken = turns.map((from) => {
+      const [turn, result] = [new Turn(from), out.begin(1)];
+      this.#turn(turn, out).end(result);
+      return turn;
+    });
+    const tookMs = performance.now() - begun;
+    if (tookMs > this.patienceMs) this.#late(taken, tookMs);
     return { batch, results: out.done(), members };
   }
 
   dropAll(): void {
     for (const kept of this.#states.values()) this.budget.drop(kept);
+  }
+
+  #late(turns: Turn[], tookMs: number): void {
+    const names = turns.slice(0, 3).map(({ key, asks }) => {
+      const kept = this.#states.get(key);
+      const calls = [...new Set(asks.map(({ name }) => name || "state"))].join(", ") || "its history";
+      return kept ? `${kept.rules.name}/${kept.id}: ${calls}` : calls;
+    });
+    const line =
+      `${names.join("; ")}${turns.length > 3 ? ` and ${turns.length - 3} more` : ""} took ${Math.round(tookMs)} ms, ` +
+      `but the node waits ${this.patienceMs} ms and then runs it again; for slow code or a breakpoint, ` +
+      "raise patienceMs or set TROUPE_PATIENCE=600";
+    this.log.add("warn", "late", line);
   }
 
   /** Writes the fields of a Result. */
@@ -187,7 +213,7 @@ export class Taker {
       return out.number(3, true);
     }
     try {
-      for (const event of turn.events) replay(kept, event);
+      for (const event of turn.events) replay(kept, event, !this.hasReleases);
     } catch (error) {
       return out.bytes(4, this.#fail(kept, `event ${kept.seq + 1}`, error));
     }
@@ -218,22 +244,30 @@ export class Taker {
     if (!rules) throw new Error(`the node gave a turn of ${type}, which is not served here`);
     this.budget.drop(this.#states.get(key));
     try {
-      const state = seq > 0 ? rules.state.parse(snapshot) : rules.state.read({});
-      this.#states.set(key, new Kept(this.#states, key, rules, id, seq, state));
+      const kept = new Kept(
+        this.#states,
+        key,
+        rules,
+        id,
+        seq,
+        seq > 0 ? rules.state.parse(snapshot) : rules.state.read({}),
+      );
+      kept.grown = snapshot.length;
+      this.#states.set(key, kept);
     } catch (error) {
-      this.log.warn(`${type}/${id}: its snapshot cannot be read: ${textOf(error)}`);
+      this.log.add("warn", `${type} snapshot`, `${type}/${id}: its snapshot cannot be read: ${textOf(error)}`);
     }
     return this.#states.get(key);
   }
 
   #snapshot({ rules, id, state }: Kept): string | undefined {
     try {
-      const text = rules.state.stringify(state);
+      const text = rules.printState(state);
       const size = Buffer.byteLength(text);
       if (size > SNAPSHOT_MAX) throw new RangeError(`${size} bytes; the limit is ${SNAPSHOT_MAX}`);
       return text;
     } catch (error) {
-      this.log.warn(`${rules.name}/${id}: no snapshot: ${textOf(error)}`);
+      this.log.add("warn", `${rules.name} no snapshot`, `${rules.name}/${id}: no snapshot: ${textOf(error)}`);
       return undefined;
     }
   }
@@ -242,7 +276,8 @@ export class Taker {
   #fail(kept: Kept, doing: string, error: unknown): string {
     const text = `${doing}: ${textOf(error).slice(0, ERROR_MAX)}`;
     this.budget.drop(kept);
-    this.log.error(`${kept.rules.name}/${kept.id}: ${text}${traceOf(error)}`);
+    const kind = `${kept.rules.name} ${doing.replace(/ \d+$/, "")}`;
+    this.log.add("error", kind, `${kept.rules.name}/${kept.id}: ${text}`, traceOf(error));
     return text;
   }
 }

@@ -1,4 +1,7 @@
-import { type Fields, type Infer, type Input, type Schema, objectOf } from "./schema.js";
+import { brand } from "./brand.js";
+import { parseJson } from "./json.js";
+import { type Fields, type Infer, type Input, type Schema, objectOf, show } from "./schema.js";
+import { checkOptions } from "./slips.js";
 
 interface Step {
   schema: Schema;
@@ -35,17 +38,23 @@ export class Versions<T = unknown, In = unknown> {
 
   /** Adds a version: its fields, and how to make it from the one before. */
   next<F extends Fields>(fields: F, upcast: (older: T) => Input<F>): Versions<Infer<F>, Input<F>> {
+    if (typeof upcast !== "function")
+      throw new TypeError(
+        `next: expected a function that makes this version from the one before, found ${show(upcast)}`,
+      );
     return new Versions(this.oldest, [...this.#steps, { schema: objectOf(fields), upcast }]);
   }
 
-  /** @internal A stored payload as the newest version. */
-  parse(version: number, text: string): unknown {
+  /** @internal A stored payload as the newest version. Unless `strict`, fields that are not declared are passed over. */
+  parse(version: number, text: string, strict: boolean): unknown {
     let at = version - this.oldest;
-    let data = this.#steps[at].schema.parse(text);
+    let data = this.#steps[at].schema.read(parseJson(text), strict ? undefined : "lenient");
     while (++at < this.#steps.length) data = this.#steps[at].schema.read(this.#steps[at].upcast(data as never));
     return data;
   }
 }
+
+brand(Versions, "Versions");
 
 /**
  * An event whose fields have changed, beginning with those of the `oldest` version that is stored.
@@ -53,7 +62,12 @@ export class Versions<T = unknown, In = unknown> {
  * @example
  * versions({ euros: t.int }).next({ cents: t.int }, (old) => ({ cents: old.euros * 100 }))
  */
-export function versions<F extends Fields>(fields: F, { oldest = 1 } = {}): Versions<Infer<F>, Input<F>> {
+export function versions<F extends Fields>(
+  fields: F,
+  options: { oldest?: number | undefined } = {},
+): Versions<Infer<F>, Input<F>> {
+  checkOptions("versions", options, ["oldest"], ["version", "from", "first"]);
+  const { oldest = 1 } = options;
   if (!Number.isInteger(oldest) || oldest < 1)
     throw new RangeError(`oldest: expected a version from 1, found ${oldest}`);
   return new Versions(oldest, [{ schema: objectOf(fields), upcast: (data) => data }]);

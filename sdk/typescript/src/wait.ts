@@ -29,6 +29,15 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/** Waits for a promise that never rejects, but no longer than `ms` or the signal. */
+export async function atMost(promise: Promise<unknown>, ms: number, signal?: AbortSignal): Promise<void> {
+  const over = new AbortController();
+  const unlisten = signal && onAbort(signal, () => over.abort());
+  await Promise.race([promise, pause(ms, over.signal)]);
+  over.abort();
+  unlisten?.();
+}
+
 /** 10 ms, doubling, with some randomness. */
 export function backoffMs(failures: number, mostMs = 500): number {
   return Math.ceil(Math.min(10 * 2 ** failures, mostMs) * (0.5 + Math.random() / 2));

@@ -1,12 +1,16 @@
 import type { Aggregate } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
 import { Credentials } from "./credentials.js";
+import { Unavailable } from "./errors.js";
 import { helloOf } from "./hello.js";
-import { type Logger, standardError } from "./log.js";
+import { onSignals, register } from "./lifecycle.js";
+import { type Logger, Repeats, standardError } from "./log.js";
 import { INT32_MAX, addressOf, addressesOf, bare } from "./options.js";
 import { ProcessManager } from "./process.js";
 import { runProcess } from "./process-runner.js";
+import { show } from "./schema.js";
 import { Sessions } from "./sessions.js";
+import { checkOptions, collecting } from "./slips.js";
 import { Budget } from "./states.js";
 import { Taker } from "./turns.js";
 import { View } from "./view.js";
@@ -15,11 +19,14 @@ import { onAbort } from "./wait.js";
 export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca"> {
   /** What `troupe status` calls it. Default: AGGREGATE@HOST:PID. */
   name?: string | undefined;
-  /** How long a node waits for results before it gives the turns to another worker. Default: 3,000; TROUPE_PATIENCE overrides it. */
+  /**
+   * How long a node waits for results before it gives the turns to another worker.
+   * TROUPE_PATIENCE overrides it. Default: 3,000.
+   */
   patienceMs?: number | undefined;
   /** For states, in MiB by estimate; beyond it those not used lately are dropped. Default: 256. */
   memoryMb?: number | undefined;
-  /** Ends the worker. Without one, SIGINT and SIGTERM do. */
+  /** Ends the worker. Without one, SIGINT and SIGTERM end the worker and then the process. */
   signal?: AbortSignal | undefined;
   /** Default: lines on standard error. */
   log?: Logger | undefined;
@@ -28,12 +35,33 @@ export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca
 /** What a worker can run. */
 export type Part = Aggregate | ProcessManager | View;
 
+/** A worker. It resolves when the worker has ended. */
+export interface Working extends Promise<void> {
+  /** Resolves when a node has accepted the worker's aggregates. Rejects if the worker ends before that. */
+  readonly ready: Promise<void>;
+}
+
+/** How a worker's parts and its caller hear of each other. */
+interface Life {
+  log: Logger;
+  signal: AbortSignal;
+  fail: (error: unknown) => void;
+  ready: Promise<void>;
+  welcomed: () => void;
+}
+
+const OPTIONS = ["nodes", "token", "ca", "name", "patienceMs", "memoryMb", "signal", "log"];
+
 const rehearsalUrl = (): string => bare(process.env.TROUPE_REHEARSAL ?? "");
 
 function checkParts(parts: readonly Part[]): void {
   const seen = new Set<string>();
+  if (!Array.isArray(parts as unknown))
+    throw new TypeError(`work: expected a list, as in work([order]), found ${show(parts)}`);
   if (parts.length === 0) throw new TypeError("work: nothing to run");
   for (const part of parts) {
+    if (typeof part !== "object" || !(part as unknown))
+      throw new TypeError(`work: expected aggregates, process managers and projections, found ${show(part)}`);
     const { name } = part;
     if (part instanceof View) continue;
     const kind = part instanceof ProcessManager ? "process manager" : "rules" in part && "aggregate";
@@ -43,26 +71,30 @@ function checkParts(parts: readonly Part[]): void {
   }
 }
 
-async function serve(
-  aggregates: Aggregate[],
-  options: WorkOptions,
-  log: Logger,
-  signal: AbortSignal,
-  fail: (error: unknown) => void,
-): Promise<void> {
-  if (aggregates.length === 0) return;
+async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life): Promise<void> {
+  if (aggregates.length === 0) return life.welcomed();
+  const { log, ready } = life;
   const { memoryMb = 256 } = options;
   const types = new Map(aggregates.map(({ name, rules }) => [name, rules]));
   if (!Number.isFinite(memoryMb) || memoryMb <= 0)
     throw new RangeError(`memoryMb: expected a number above 0, found ${typeof memoryMb} ${memoryMb}`);
   const budget = new Budget(memoryMb * 2 ** 20);
   const hello = helloOf([...types.values()], options);
-  const newTaker = (): Taker => new Taker(types, budget, log);
+  for (const slip of hello.slips) log.warn(slip);
+  for (const rules of types.values()) rules.log = log;
+  const repeats = new Repeats(log);
+  const newTaker = (): Taker => new Taker(types, budget, repeats, hello.patienceMs);
   const served = [...types.keys()].join(", ");
   const rehearsal = rehearsalUrl();
   const seeds = rehearsal ? [addressOf(rehearsal, "TROUPE_REHEARSAL")] : addressesOf(options.nodes);
   const credentials = new Credentials(seeds, rehearsal ? { token: "", ca: "none" } : options);
-  await new Sessions({ seeds, credentials, hello, discovers: !rehearsal, served, newTaker, log, signal, fail }).run();
+  const unregister = register([...types.keys()], seeds.map(({ url }) => url).join(), ready, log);
+  try {
+    await new Sessions({ ...life, seeds, credentials, hello, discovers: !rehearsal, served, newTaker }).run();
+  } finally {
+    unregister();
+    repeats.flush();
+  }
 }
 
 /**
@@ -72,9 +104,38 @@ async function serve(
  *
  * @example await work([order, stock, fulfilment, orders.into(sqlite(db))])
  */
-export async function work(parts: readonly Part[], options: WorkOptions = {}): Promise<void> {
+export function work(parts: readonly Part[], options: WorkOptions = {}): Working {
+  let welcomed!: () => void;
+  let ended!: (error: unknown) => void;
+  const ready = new Promise<void>((resolve, reject) => ([welcomed, ended] = [resolve, reject]));
+  ready.catch(() => undefined);
+  const running = run(parts, options, ready, welcomed).then(
+    () => ended(new Unavailable("the worker was ended before a node had accepted it")),
+    (error: unknown) => {
+      ended(error);
+      throw error;
+    },
+  );
+  return Object.defineProperty(running, "ready", {
+    get() {
+      // Whoever waits for `ready` hears of a failure at the start there, and may never look at the worker itself.
+      ready.catch(() => running.catch(() => undefined));
+      return ready;
+    },
+  }) as Working;
+}
+
+async function run(
+  parts: readonly Part[],
+  options: WorkOptions,
+  ready: Promise<void>,
+  welcomed: () => void,
+): Promise<void> {
   checkParts(parts);
   const { nodes, token, ca, log = standardError } = options;
+  const slips: string[] = [];
+  collecting(slips, () => checkOptions("work", options, OPTIONS));
+  for (const slip of slips) log.warn(slip);
   const ending = new AbortController();
   const failures: unknown[] = [];
   const end = (): void => ending.abort();
@@ -90,14 +151,12 @@ export async function work(parts: readonly Part[], options: WorkOptions = {}): P
       part instanceof View ? part.run(client, log, ending.signal) : runProcess(part, client, log, ending.signal);
     await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
   };
-  const unlisten = options.signal && onAbort(options.signal, end);
-  if (!options.signal) process.once("SIGINT", end).once("SIGTERM", end);
+  const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);
   const keepAlive = setInterval(() => undefined, INT32_MAX);
   const aggregates = parts.filter((part): part is Aggregate => "rules" in part);
-  const all = [serve(aggregates, options, log, ending.signal, fail), ...parts.map(follow)];
+  const all = [serve(aggregates, options, { log, signal: ending.signal, fail, ready, welcomed }), ...parts.map(follow)];
   await Promise.all(all.map((running) => running.catch(fail)));
   clearInterval(keepAlive);
-  process.off("SIGINT", end).off("SIGTERM", end);
-  unlisten?.();
+  unlisten();
   if (failures.length > 0) throw failures[0];
 }

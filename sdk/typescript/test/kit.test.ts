@@ -46,7 +46,7 @@ test("the kit finds what is easy to get wrong", () => {
   finds(/event Done: field n: expected a number, found NaN/, () => NaN);
   finds(/does not fit its fields: field a\[0\]/, one, (state) => state.a.push(NaN));
   finds(/from a snapshot is not/, one, (state) => (state.a.length ? state.a : (state.a = state.b)).push(1));
-  finds(/returned an object/, one, (state) => ({ ...state }));
+  finds(/returned a state without its field b/, one, ({ a }) => ({ a }));
   finds(/returned a promise/, one, () => Promise.reject(new Error("late")));
 });
 

@@ -34,8 +34,8 @@ const list = aggregate("list", {
       // @ts-expect-error: a field of an event
       state.items.push(event.itme);
     },
-    // @ts-expect-error: a new state is returned
-    Cleared: () => ({ items: [] }),
+    // @ts-expect-error: a promise is returned
+    Cleared: () => Promise.resolve(),
   },
   // @ts-expect-error: a field of a reply
   answer: { Size: () => ({ szie: 1 }) },

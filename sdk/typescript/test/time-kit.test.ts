@@ -110,6 +110,7 @@ test("what is replaced, cleared or refused does not fire", () => {
     .when("Set", { name: "b", word: "b", seconds: 1 })
     .when("Clear", { name: "b" })
     .when("Ring", { word: "no", again: 1 })
+    .refuses()
     .when("Set", { name: "c", word: "no", seconds: 3 })
     .after({ days: 1 })
     .fires({ Ring: { word: "new" } }, { Ring: { word: "no" } })

@@ -1,0 +1,218 @@
+// Copies of a state for decide and answer, so that nothing they change by mistake can reach the state itself.
+//
+// A small state is copied whole. In a large one, long lists and records are proxies that copy what is read of them,
+// so that a command costs what it looks at, not the size of the state.
+import { type Form, UNION_TAG } from "./schema.js";
+
+type Struct = Record<string | symbol, unknown>;
+/** With `lazy` the copy may have proxies. */
+export type Copier = (value: unknown, lazy: boolean) => unknown;
+
+const SHORT_LIST = 16;
+const HANDLER = Symbol("handler");
+const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+/** Methods that neither change a list nor hand it to a function. */
+const SEARCHES = new Set<string | symbol>(["includes", "indexOf", "lastIndexOf", "join", "slice", "at"]);
+
+const isObject = (value: unknown): value is Struct => typeof value === "object" && value !== null;
+const isDate = (value: object): value is Date =>
+  value instanceof Date || Object.prototype.toString.call(value) === "[object Date]";
+
+/** The target of the proxy is empty until something other than a read of one item makes it a real copy. */
+class LazyCopy implements ProxyHandler<Struct> {
+  /** The copies of the items that were read. Undefined once the target is filled. */
+  items: Map<string | symbol, unknown> | undefined = new Map();
+
+  constructor(
+    readonly source: Struct,
+    readonly target: Struct,
+    private readonly copyItem: Copier | undefined,
+  ) {
+    target[INSPECT] = () => this.fill();
+  }
+
+  get(target: Struct, key: string | symbol): unknown {
+    const { source, items, copyItem } = this;
+    if (key === HANDLER) return this;
+    if (!items) return target[key];
+    const value = source[key];
+    if (typeof value === "function") {
+      const isSearch = Array.isArray(source) && !copyItem && SEARCHES.has(key);
+      return isSearch ? this.#on(value as never, () => (this.items ? source : target)) : this.#method(key);
+    }
+    if (!copyItem || !isObject(value)) return value;
+    if (!items.has(key)) items.set(key, copyItem(value, true));
+    return items.get(key);
+  }
+
+  has(target: Struct, key: string | symbol): boolean {
+    return key in (this.items ? this.source : target);
+  }
+
+  set(_: Struct, key: string | symbol, value: unknown): boolean {
+    return Reflect.set(this.fill(), key, value);
+  }
+
+  deleteProperty(_: Struct, key: string | symbol): boolean {
+    return Reflect.deleteProperty(this.fill(), key);
+  }
+
+  defineProperty(_: Struct, key: string | symbol, property: PropertyDescriptor): boolean {
+    return Reflect.defineProperty(this.fill(), key, property);
+  }
+
+  getOwnPropertyDescriptor(_: Struct, key: string | symbol): PropertyDescriptor | undefined {
+    if (!this.items || Array.isArray(this.source)) return Reflect.getOwnPropertyDescriptor(this.fill(), key);
+    if (!Object.hasOwn(this.source, key)) return undefined;
+    return { value: this.get(this.target, key), writable: true, enumerable: true, configurable: true };
+  }
+
+  ownKeys(): (string | symbol)[] {
+    return Reflect.ownKeys(this.items && !Array.isArray(this.source) ? this.source : this.fill());
+  }
+
+  preventExtensions(): boolean {
+    return Reflect.preventExtensions(this.fill());
+  }
+
+  fill(): Struct {
+    const { source, target, items, copyItem } = this;
+    if (!items) return target;
+    this.items = undefined;
+    Reflect.deleteProperty(target, INSPECT);
+    if (Array.isArray(source)) {
+      const list = target as unknown as unknown[];
+      for (const item of source as unknown[]) list.push(copyItem ? copyItem(item, true) : item);
+    } else for (const key in source) put(target, key, copyItem ? copyItem(source[key], true) : source[key]);
+    for (const [key, item] of items) put(target, key, item);
+    return target;
+  }
+
+  /** A method of a list runs many times faster on the copy than through the proxy. */
+  #method(key: string | symbol): unknown {
+    const method = this.source[key];
+    const isOfList = Array.isArray(this.source) && key !== "constructor" && key !== "at";
+    return isOfList ? this.#on(method as never, () => this.fill()) : method;
+  }
+
+  #on(method: (...args: unknown[]) => unknown, receiver: () => Struct): unknown {
+    return (...args: unknown[]) => method.apply(receiver(), args);
+  }
+}
+
+function put(target: Struct, key: string | symbol, value: unknown): void {
+  if (key !== "__proto__") target[key] = value;
+  else Object.defineProperty(target, key, { value, writable: true, enumerable: true, configurable: true });
+}
+
+function lazyCopy(source: Struct, target: object, copyItem: Copier | undefined): unknown {
+  return new Proxy(target as Struct, new LazyCopy(source, target as Struct, copyItem));
+}
+
+function copyItems(value: unknown, lazy: boolean, copyItem: Copier | undefined): unknown {
+  if (!isObject(value)) return value;
+  if (Array.isArray(value)) {
+    if (lazy && value.length > SHORT_LIST) return lazyCopy(value, [], copyItem);
+    return copyItem ? value.map((item) => copyItem(item, lazy)) : value.slice();
+  }
+  const prototype = Object.getPrototypeOf(value) as object | null;
+  if (prototype && prototype !== Object.prototype) return copyInstance(value);
+  const copy = (prototype ? {} : Object.create(null)) as Struct;
+  if (lazy) return lazyCopy(value, copy, copyItem);
+  for (const key in value) put(copy, key, copyItem ? copyItem(value[key], false) : value[key]);
+  return copy;
+}
+
+/** What evolve may have put into the state beside plain data. */
+function copyInstance(value: Struct): unknown {
+  if (isDate(value)) return new Date(value.getTime());
+  if (value instanceof Map) return new Map(copyAny([...value], false) as [unknown, unknown][]);
+  if (value instanceof Set) return new Set(copyAny([...value], false) as unknown[]);
+  const prototype = Object.getPrototypeOf(value) as object;
+  // Private fields and the insides of native objects cannot be copied.
+  const source = Function.prototype.toString.call(prototype.constructor);
+  if (Object.getPrototypeOf(prototype) && /#\w|\[native code\]/.test(source)) return value;
+  const copy = Object.create(prototype) as Struct;
+  for (const key of Object.keys(value)) put(copy, key, copyAny(value[key], false));
+  return copy;
+}
+
+export const copyAny: Copier = (value, lazy) => copyItems(value, lazy, copyAny);
+
+/** Undefined if values of that form cannot be changed. */
+export function copierOf(form: Form): Copier | undefined {
+  if ("item" in form) {
+    const copyItem = copierOf(form.item);
+    return (value, lazy) => copyItems(value, lazy, copyItem);
+  }
+  if (form.kind === "object") {
+    const nested = Object.entries(form.fields).flatMap(([name, field]) => {
+      const copy = copierOf(field);
+      return copy ? [{ name, copy }] : [];
+    });
+    return (value, lazy) => {
+      if (!isObject(value) || value.constructor !== Object) return copyAny(value, false);
+      const struct = { ...value };
+      for (const { name, copy } of nested) if (struct[name]) struct[name] = copy(struct[name], lazy);
+      return struct;
+    };
+  }
+  const union = form[UNION_TAG];
+  if (union && "detail" in form) {
+    const variants = new Map<unknown, Copier | undefined>(
+      union.values.map((value, i) => [value, copierOf((form.detail as Form[])[i])]),
+    );
+    return (value, lazy) => ((isObject(value) && variants.get(value[union.field])) || copyAny)(value, lazy);
+  }
+  return form.kind === "any" || ("detail" in form && form.detail === "date") ? copyAny : undefined;
+}
+
+/** The path of the first place at which a copy is no longer like its source, such as ".lines[0]"; else undefined. */
+export function changeIn(copy: unknown, source: unknown): string | undefined {
+  if (copy === source) return undefined;
+  if (!isObject(copy) || !isObject(source)) return Object.is(copy, source) ? undefined : "";
+  const lazy = copy[HANDLER] as LazyCopy | undefined;
+  if (lazy?.items) {
+    if (lazy.source !== source) return "";
+    for (const [key, item] of lazy.items) if (changeIn(item, source[key]) !== undefined) return `[${String(key)}]`;
+    return undefined;
+  }
+  const filled = lazy?.target ?? copy;
+  if (Array.isArray(filled) && Array.isArray(source)) {
+    if (filled.length !== source.length) return "";
+    for (let i = 0; i < filled.length; i++) {
+      const path = changeIn(filled[i], source[i]);
+      if (path !== undefined) return `[${i}]${path}`;
+    }
+    return undefined;
+  }
+  if (source.constructor !== Object && isDate(source))
+    return isDate(filled) && Object.is(filled.getTime(), source.getTime()) ? undefined : "";
+  return changeInFields(filled, source);
+}
+
+function changeInFields(copy: Struct, source: Struct): string | undefined {
+  for (const key in source) {
+    const path = changeIn(copy[key], source[key]);
+    if (path !== undefined) return `.${key}${path}`;
+  }
+  for (const key in copy) if (!(key in source)) return `.${key}`;
+  return undefined;
+}
+
+/**
+ * Replaces by copies the objects of `shared` that evolve has put into a state, as in `state.lines = EMPTY`: else all
+ * entities would have the same one. It looks at about `budget` values, the nearest and the last of a list first.
+ */
+export function unshare(state: unknown, shared: ReadonlySet<unknown>, budget: number): void {
+  const queue = [state as Struct];
+  for (const owner of queue) {
+    const count = Array.isArray(owner) ? Math.min(owner.length, SHORT_LIST + budget / 2) : 0;
+    const last = (_: unknown, i: number) => String((owner.length as number) - 1 - i);
+    for (const key of Array.isArray(owner) ? Array.from({ length: count }, last) : Object.keys(owner)) {
+      const value = owner[key];
+      if (shared.has(value)) put(owner, key, copyAny(value, false));
+      else if (isObject(value) && budget-- > 0) queue.push(value);
+    }
+  }
+}
