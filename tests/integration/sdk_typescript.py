@@ -46,13 +46,16 @@ class TypeScript(cluster.ClusterTest):
         """These mostly wait, so they do it side by side."""
         pool = cls.enterClassContext(ThreadPoolExecutor())
         cls.runs = {name: pool.submit(run_with_node, f"{BUILT}/test/{name}.test.js")
-                    for name in ("client", "worker", "process", "projection", "timers")}
+                    for name in ("client", "worker", "running", "process", "projection", "timers")}
 
     def test_codecs(self) -> None:
         run_file(f"{BUILT}/test/codecs.test.js")
 
     def test_digests(self) -> None:
         run_file(f"{BUILT}/test/digest.test.js")
+
+    def test_slips(self) -> None:
+        run_file(f"{BUILT}/test/slips.test.js")
 
     def test_kit(self) -> None:
         run_file(f"{BUILT}/test/kit.test.js")
@@ -68,6 +71,9 @@ class TypeScript(cluster.ClusterTest):
 
     def test_worker(self) -> None:
         self.runs["worker"].result()
+
+    def test_slips_and_the_life_of_a_worker(self) -> None:
+        self.runs["running"].result()
 
     def test_process_managers(self) -> None:
         self.runs["process"].result()

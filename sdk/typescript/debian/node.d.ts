@@ -44,6 +44,7 @@ declare function clearInterval(timer: Timer): void;
 interface ErrorConstructor {
   stackTraceLimit: number;
 }
+declare function structuredClone<T>(value: T): T;
 declare const performance: { now(): number };
 declare const process: {
   argv: string[];

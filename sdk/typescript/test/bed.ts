@@ -84,3 +84,7 @@ export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 export const range = (count: number) => [...Array<undefined>(count).keys()];
 export const setting = (name: string) => process.env[name] ?? assert.fail(`${name} is not set`);
+
+/** The functions of a module whose declarations name internal types, which the package leaves out. */
+export const internal = (name: string) =>
+  import(`../node_modules/troupe/dist/${name}.js`) as Promise<Record<string, (...args: unknown[]) => unknown>>;

@@ -110,6 +110,30 @@ test("a worker serves with its token, and ends when that is revoked", async () =
   await Promise.all(ended);
 });
 
+test("the files of the authority and the token are read again when they no longer serve", async () => {
+  writeFileSync("ca.pem", `sha256:${"0".repeat(64)}`);
+  writeFileSync("token", tokenOf("first", "write", "work *"));
+  const { TROUPE_TOKEN } = process.env;
+  const type = counter("renewed");
+  const withFile = <T>(make: () => T): T => {
+    Object.assign(process.env, { TROUPE_TOKEN: "", TROUPE_TOKEN_FILE: "token" });
+    const made = make();
+    Object.assign(process.env, { TROUPE_TOKEN, TROUPE_TOKEN_FILE: "" });
+    return made;
+  };
+  const client = withFile(() => new Client({ ca: "ca.pem" }));
+  await assert.rejects(client.types(), /not trusted/);
+  writeFileSync("ca.pem", pem);
+  const body = async () => {
+    await client.send(type, "a", "Add", { n: 1 });
+    writeFileSync("token", tokenOf("second", "write", "read", "work *"));
+    troupe("token", "revoke", "first");
+    await client.send(type, "a", "Add", { n: 1 });
+    assert.equal((await all(client.events(type, "a")))[1].by, "second");
+  };
+  await withFile(() => working([type], body));
+});
+
 test("nodes that others name are not called without TLS", () => {
   const follow = (given: string) => new Credentials(addressesOf(given), {}).follow("tcp://b.invalid:1", "node 2").url;
   assert.equal(follow("tls+tcp://a.invalid:1"), "tls+tcp://b.invalid:1");
