@@ -85,7 +85,12 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/process/agenda.c \
 	actors/process/committed.c \
 	actors/process/deed.c \
+	actors/process/entry.c \
+	actors/process/journal.c \
+	actors/contract/journal_type.c \
+	actors/process/positional.c \
 	actors/process/processes.c \
+	actors/process/steps.c \
 	actors/contract/progress.c \
 	actors/process/remote.c \
 	actors/process/runner.c \
@@ -153,4 +158,5 @@ actors_PROTOS := \
 	actors/apps/notes/http.proto \
 	actors/apps/notes/notes.proto \
 	actors/apps/notes/sharded.proto \
+	actors/contract/journal.proto \
 	actors/contract/progress.proto

@@ -2,7 +2,10 @@
 
 #include "actors/contract/journal.pb-c.h"
 
-enum { JOURNAL_PUT, JOURNAL_GET };
+enum {
+	JOURNAL_PUT,
+	JOURNAL_GET
+};
 
 static bool journal_decide(
 	const void *state, const struct troupe_command *command, struct troupe_out *out)

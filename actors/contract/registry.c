@@ -8,6 +8,7 @@
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/declared_core.h"
+#include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/rules.h"
 #include "persistence/view/view.h"
@@ -345,6 +346,11 @@ static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
 		.aggregate = &ac_tokens_aggregate, .name_size = sizeof(AC_TOKENS_TYPE) - 1};
 	static const struct ac_type trail = {
 		.aggregate = &ac_trail_aggregate, .name_size = sizeof(AC_TRAIL_TYPE) - 1};
+	static const struct ac_type journal = {
+		.aggregate = &ac_journal_aggregate, .name_size = sizeof(AC_JOURNAL_TYPE) - 1};
+	if (rt_bytes_equal(name, rt_bytes_str(AC_JOURNAL_TYPE))) {
+		return &journal;
+	}
 	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE))  ? &ac_catalog_type
 	       : rt_bytes_equal(name, rt_bytes_str(AC_TOKENS_TYPE)) ? &tokens
 	       : rt_bytes_equal(name, rt_bytes_str(AC_TRAIL_TYPE))  ? &trail

@@ -64,6 +64,7 @@ struct ac_deeds {
 	const struct troupe_process *process;
 	struct ac_codec codec;
 	uint32_t key;                           /* of the name, in command ids */
+	bool is_built_in;                       /* of this program, not of a module: no journal */
 	void (*answered)(struct ac_call *call); /* done of every order */
 	struct ac_calls fresh;                  /* orders to be sent */
 	uint32_t open;                          /* orders that are not freed yet */

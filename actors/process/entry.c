@@ -14,7 +14,7 @@
 #define PATH_CHARS 64u
 #define DEPTH_MAX  8u
 /* Hashes below it stand for null, false, 0, "", [] and {}. */
-#define BLANKS 8u
+#define BLANKS     8u
 
 struct fields {
 	struct {
@@ -39,7 +39,8 @@ static bool fields_add(struct fields *fields, const char *path, uint64_t hash)
 static uint64_t entry_hash_number(const json_t *value)
 {
 	double real = json_number_value(value);
-	if (json_is_real(value) && !(real > -9e18 && real < 9e18 && real == (double)(int64_t)real)) {
+	if (json_is_real(value) &&
+		!(real > -9e18 && real < 9e18 && real == (double)(int64_t)real)) {
 		return rt_hash(&real, sizeof(real));
 	}
 	int64_t whole = json_is_real(value) ? (int64_t)real : json_integer_value(value);
@@ -87,7 +88,8 @@ static bool fields_add_json(struct fields *fields, const char *path, json_t *val
 			at = json_object_iter_next(value, at)) {
 			good = snprintf(inner, sizeof(inner), "%s%s%s", path, *path ? "." : "",
 				       json_object_iter_key(at)) < (int)sizeof(inner) &&
-			       fields_add_json(fields, inner, json_object_iter_value(at), depth - 1);
+			       fields_add_json(
+				       fields, inner, json_object_iter_value(at), depth - 1);
 		}
 		return good;
 	}

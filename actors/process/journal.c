@@ -11,6 +11,7 @@
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
@@ -96,7 +97,8 @@ static void journal_take_answer(struct rt_worker *worker, struct rt_post *post)
 		slot->state = AC_SLOT_UNKNOWN;
 		journal->failure = is_old ? answer->code : TROUPE__CODE__CODE_UNAVAILABLE;
 		snprintf(journal->why, sizeof(journal->why), "%s%.*s",
-			is_old ? "an older node leads its shard; finish the upgrade of the nodes" : "",
+			is_old ? "an older node leads its shard; finish the upgrade of the nodes"
+			       : "",
 			is_old ? 0 : (int)answer->error.size,
 			answer->error.size > 0 ? (const char *)answer->error.data : "");
 	}

@@ -30,7 +30,13 @@ enum ac_slot_kind {
 	AC_SLOT_KINDS
 };
 
-enum ac_slot_state { AC_SLOT_UNKNOWN, AC_SLOT_READING, AC_SLOT_WRITING, AC_SLOT_FREE, AC_SLOT_FILLED };
+enum ac_slot_state {
+	AC_SLOT_UNKNOWN,
+	AC_SLOT_READING,
+	AC_SLOT_WRITING,
+	AC_SLOT_FREE,
+	AC_SLOT_FILLED
+};
 
 struct ac_slot {
 	enum ac_slot_state state;

@@ -383,7 +383,7 @@ static void process_learnt(struct ac_process_runner *runner, struct ac_errand *e
 	const struct ac_call *call = &errand->call;
 	Troupe__Process__Progress *progress = NULL;
 	struct rt_bytes payload = call->out.payload;
-	runner->asking = false;
+	runner->asking = runner->stalled = false;
 	if (call->out.code == TROUPE__CODE__CODE_OK) {
 		progress = pr_guard_unpack(&troupe__process__progress__descriptor, NULL, payload);
 	}
@@ -436,7 +436,7 @@ static void process_work(struct rt_worker *worker, struct rt_post *post)
 	if (runner->halted > 0 && !ask && runner->hear_ms > now) {
 		wake_at(runner, runner->hear_ms);
 	}
-	ask = ask || (runner->halted > 0 && runner->hear_ms <= now);
+	ask = ask || ((runner->halted > 0 || runner->stalled) && runner->hear_ms <= now);
 	ac_process_send_out(runner);
 	if (ask && !runner->asking && runner->ask_ms <= now) {
 		process_learn(runner);

@@ -68,6 +68,7 @@ struct ac_process_runner {
 	uint64_t events, orders, refused;
 	Troupe__Process__Progress *heard; /* last, for its skips; NULL: none yet */
 	uint32_t halted;                  /* shards */
+	bool stalled;                     /* an order has failed again since `heard` came */
 	uint64_t hear_ms;
 };
 

@@ -54,11 +54,24 @@ void ac_process_let_go(struct ac_deed *deed)
 	}
 }
 
-/* Would the same command get the same answer again? */
-static bool is_decided(uint32_t code)
+/* Would the same command get the same answer again, from any release? */
+static bool is_decided(const struct ac_call *call)
 {
-	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED ||
-	       code == TROUPE__CODE__CODE_BAD_REQUEST || code == TROUPE__CODE__CODE_TOO_LARGE;
+	return call->out.code == TROUPE__CODE__CODE_OK ||
+	       call->out.code == TROUPE__CODE__CODE_REFUSED ||
+	       (call->out.code == TROUPE__CODE__CODE_BAD_REQUEST && !ac_id_is_good(call->in.id));
+}
+
+/* For an order that is not decided. True: it has failed for long, and its event is to be skipped. */
+static bool process_gives_up(struct ac_process_runner *runner, const struct ac_order *order)
+{
+	struct rt_errinfo info = {0};
+	if (order->tries < TRIES_SAID) {
+		return false;
+	}
+	runner->stalled = true;
+	ac_process_describe(order, info.text, sizeof(info.text));
+	return ac_process_is_skipped(runner, &order->deed->event, &info);
 }
 
 static void process_repeat_order(struct ac_process_runner *runner, struct ac_order *order)
@@ -90,10 +103,13 @@ static void order_back(struct rt_worker *worker, struct rt_post *post)
 		ac_process_let_go(deed);
 		return;
 	}
-	if (!is_decided(code)) {
-		process_repeat_order(runner, order);
-		ac_process_soon(runner);
-		return;
+	if (!is_decided(&order->call)) {
+		if (!process_gives_up(runner, order)) {
+			process_repeat_order(runner, order);
+			ac_process_soon(runner);
+			return;
+		}
+		deed->unheard = true;
 	}
 	deed->away--;
 	order->over = true;

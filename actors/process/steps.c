@@ -17,6 +17,7 @@
 #include "proto/json.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
@@ -138,12 +139,12 @@ static void steps_differ(struct ac_steps *steps, const Troupe__Journal__Entry *n
 	ac_entry_describe(now, before, added);
 	ac_entry_describe(before, NULL, missing);
 	snprintf(steps->difference, sizeof(steps->difference),
-		"this run differs from an earlier one: it has %s, which %s, where that had %s, which "
+		"this run differs from an earlier one: it has %s, which %s, where that had %s, "
+		"which "
 		"may have taken effect. Deploy the earlier code, or %s: troupe process continue %s "
 		"%s, or leave out the rest of the event: troupe process skip %s %s",
-		added, done ? "is done" : "is held back", missing,
-		done ? "accept both" : "do both", steps->process, steps->journal.cause,
-		steps->process, steps->journal.cause);
+		added, done ? "is done" : "is held back", missing, done ? "accept both" : "do both",
+		steps->process, steps->journal.cause, steps->process, steps->journal.cause);
 }
 
 /* An entry of which the step may be a changed form, or NULL. That is also an entry which another
@@ -287,7 +288,8 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 		steps_differ(steps, step->entry, conflict, false);
 	} else if (slot == AC_JOURNAL_SLOTS) {
 		snprintf(steps->difference, sizeof(steps->difference),
-			"the runs for this event have over %u different steps; troupe process skip %s "
+			"the runs for this event have over %u different steps; troupe process skip "
+			"%s "
 			"%s leaves out the rest",
 			AC_JOURNAL_SLOTS, steps->process, journal->cause);
 	} else {
@@ -504,7 +506,8 @@ void ac_steps_record(
 	struct ac_steps *steps, const Troupe__Consumers__Record *record, struct ac_call *call)
 {
 	size_t size = record->result.len <= RESULT_MAX ? record->result.len : 0;
-	struct request *request = steps_add_request(steps, call, AC_SLOT_STEP, record->number, size);
+	struct request *request =
+		steps_add_request(steps, call, AC_SLOT_STEP, record->number, size);
 	if (size == 0) {
 		request->malformed = "field result: the result of a step has 1 byte to 128 KiB";
 	} else if (record->number >= steps->steps[AC_SLOT_STEP].count ||
@@ -539,8 +542,9 @@ static void steps_continued(struct ac_journal *journal)
 void ac_steps_continue(
 	const struct ac_steps_port *port, const struct ac_steps_event *event, struct ac_call *call)
 {
-	const struct ac_process_step place = {
-		.offset = event->offset, .shard = event->shard, .key = ac_process_key(event->process)};
+	const struct ac_process_step place = {.offset = event->offset,
+		.shard = event->shard,
+		.key = ac_process_key(event->process)};
 	struct continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
 	uint8_t id[AC_ORDER_ID];
 	ac_order_id(&place, 0, 0, id);

@@ -60,6 +60,9 @@ void sh_node_on_workers(
 
 void sh_node_answered(struct sh_node *node, struct ac_call *call)
 {
+	if (call->in.settled) {
+		ac_positional_review(node->positional, call);
+	}
 	call->out.call_id = call->in.call_id;
 	call->done(call);
 	/* The call is its listener's again. The last one wakes the thread that closes the node. */
@@ -285,6 +288,10 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 
 static void open_processes(struct sh_node *node)
 {
+	node->positional = ac_positional_new(&(struct ac_positional_options){.system = node->system,
+		.submit = node_submit,
+		.checked = sh_node_take_checked,
+		.arg = node});
 	node->processes = RT_MUST(calloc(node->worker_count, sizeof(struct ac_processes *)));
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		const struct ac_processes_options options = {.registry = node->registry,
@@ -470,6 +477,7 @@ void sh_node_close(struct sh_node *node)
 		ac_processes_free(node->processes[i]);
 	}
 	free(node->processes);
+	ac_positional_free(node->positional);
 	ac_sessions_free(node->sessions);
 	sh_peers_free(node->place.peers);
 	sh_tails_free(node->tails);

@@ -93,6 +93,18 @@ static void take_chain(struct rt_worker *worker, struct rt_post *post)
 	}
 }
 
+void sh_node_take_checked(void *node, struct ac_call *call)
+{
+	struct sh_node *self = node;
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		sh_node_answered(self, call);
+		return;
+	}
+	call->post = (struct rt_post){.run = take_chain};
+	rt_worker_post_always(
+		rt_system_worker(self->system, call->shard % self->worker_count), &call->post);
+}
+
 static void take_feed(struct rt_worker *worker, struct rt_post *post)
 {
 	struct sh_node *node = sh_region_host(rt_worker_data(worker))->owner;
@@ -186,8 +198,10 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 			continue;
 		}
 		if (!check_entity_call(node, call, by)) {
-			sh_node_return(call);
-			atomic_fetch_sub_explicit(&node->calls, 1, memory_order_relaxed);
+			sh_node_answered(node, call);
+			continue;
+		}
+		if (call->in.settled && ac_positional_take(node->positional, call)) {
 			continue;
 		}
 		uint32_t worker = call->shard % node->worker_count;

@@ -17,6 +17,7 @@
 #define SHARDING_NODE_NODE_CORE_H
 
 #include "actors/contract/catalog.h"
+#include "actors/process/positional.h"
 #include "actors/process/processes.h"
 #include "actors/work/sessions.h"
 #include "persistence/indexer.h"
@@ -89,6 +90,7 @@ struct sh_node {
 	uint32_t shard_count, worker_count;
 	struct sh_region **regions;      /* of each worker, */
 	struct ac_processes **processes; /* likewise */
+	struct ac_positional *positional;
 	struct sh_feed *feed;
 	_Atomic uint64_t *committed, *since; /* of each group: region.h */
 	struct sh_tails *tails;
@@ -118,6 +120,8 @@ uint64_t sh_node_random(void);
 /* ---- node_calls.c ---- */
 /* The call has its answer: its listener gets it back. */
 void sh_node_return(struct ac_call *call);
+/* A process manager's command was checked against the journal: positional.h. */
+void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- node_catalog.c ---- */
 /* Makes the types of a worker (ac_registry_declare) known in the cluster. Any thread. The array is

@@ -151,6 +151,7 @@ static void status_visit(struct rt_worker *worker, struct rt_post *post)
 		return;
 	}
 	pr_text_str(&walk->text, "]}");
+	(void)ac_positional_complain(node->positional, walk->attention.size == 0, &walk->attention);
 	put_attention(walk);
 	status_end(walk);
 }

@@ -1,0 +1,382 @@
+#include "actors/process/positional.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/content.h"
+#include "actors/contract/journal_type.h"
+#include "actors/process/journal.h"
+#include "actors/process/runner_core.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+#include "runtime/base/hash.h"
+
+#define BUCKETS     1024u
+#define EVENT_BYTES 14u /* of a command id: key, shard, offset and index */
+#define NOTES_MAX   16u
+#define NOTE_MS     5000u /* senders try again about once a second */
+#define NOTE_TEXT   512u
+
+struct command {
+	struct ac_call *call;
+	Troupe__Journal__Entry *entry;
+	uint32_t number;
+};
+
+/* The commands for one event. They are checked in batches, each with a fresh view of the journal. */
+struct check {
+	struct ac_journal journal; /* first */
+	struct rt_post post;
+	struct check *next, **bucket;
+	struct ac_positional *positional;
+	struct ac_calls waiting; /* for the next batch */
+	struct command *batch;
+	uint32_t count;
+};
+
+/* Of one worker. */
+struct table {
+	struct ac_steps_port port;
+	struct check *buckets[BUCKETS];
+};
+
+/* A call on its way to the worker of its event. */
+struct arrival {
+	struct rt_post post; /* first */
+	struct ac_positional *positional;
+	struct ac_call *call;
+};
+
+struct ac_positional {
+	struct ac_positional_options options;
+	struct table *tables;
+	uv_mutex_t mutex; /* for the notes */
+	struct note {
+		uint8_t event[EVENT_BYTES];
+		uint64_t until_ms;
+		char text[NOTE_TEXT];
+	} notes[NOTES_MAX];
+};
+
+struct ac_positional *ac_positional_new(const struct ac_positional_options *options)
+{
+	struct ac_positional *positional = RT_MUST(calloc(1, sizeof(*positional)));
+	uint32_t workers = rt_system_worker_count(options->system);
+	positional->options = *options;
+	positional->tables = RT_MUST(calloc(workers, sizeof(*positional->tables)));
+	for (uint32_t i = 0; i < workers; i++) {
+		positional->tables[i].port =
+			(struct ac_steps_port){.worker = rt_system_worker(options->system, i),
+				.submit = options->submit,
+				.arg = options->arg};
+	}
+	int failed = uv_mutex_init(&positional->mutex);
+	RT_ASSERT(failed == 0);
+	return positional;
+}
+
+void ac_positional_free(struct ac_positional *positional)
+{
+	if (positional != NULL) {
+		uv_mutex_destroy(&positional->mutex);
+		free(positional->tables);
+		free(positional);
+	}
+}
+
+/* ---- what operators see ---- */
+/* The process manager in this node that has sent the call, or NULL. */
+static const struct ac_deeds *positional_sender(const struct ac_call *call)
+{
+	return call->done == ac_process_order_answered ? ((const struct ac_order *)call)->home
+						       : NULL;
+}
+
+/* Keeps the error of the call for the status. If all notes are in use, those say enough. */
+static void positional_note(struct ac_positional *positional, const struct ac_call *call)
+{
+	uint64_t now_ms = rt_clock_now_ms();
+	struct note *note = NULL;
+	uv_mutex_lock(&positional->mutex);
+	for (struct note *at = positional->notes; at < positional->notes + NOTES_MAX; at++) {
+		if (memcmp(at->event, call->in.command_id.data, EVENT_BYTES) == 0) {
+			note = at;
+			break;
+		}
+		note = note == NULL && at->until_ms <= now_ms ? at : note;
+	}
+	if (note != NULL) {
+		memcpy(note->event, call->in.command_id.data, EVENT_BYTES);
+		note->until_ms = now_ms + NOTE_MS;
+		snprintf(note->text, sizeof(note->text), "%.*s", (int)call->out.error.size,
+			(const char *)call->out.error.data);
+	}
+	uv_mutex_unlock(&positional->mutex);
+}
+
+bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_text *out)
+{
+	uint64_t now_ms = rt_clock_now_ms();
+	uv_mutex_lock(&positional->mutex);
+	for (struct note *at = positional->notes; at < positional->notes + NOTES_MAX; at++) {
+		char text[NOTE_TEXT + 32];
+		if (at->until_ms > now_ms) {
+			snprintf(text, sizeof(text), "A process manager is stalled: %s", at->text);
+			pr_text_str(out, first ? "" : ",");
+			pr_text_json_string(out, rt_bytes_str(text));
+			first = false;
+		}
+	}
+	uv_mutex_unlock(&positional->mutex);
+	return first;
+}
+
+static bool positional_is_order(const struct pr_call *in)
+{
+	struct ac_process_step event;
+	return in->settled && in->content == AC_CONTENT_GIVEN &&
+	       in->kind == TROUPE__KIND__KIND_COMMAND &&
+	       !rt_bytes_equal(in->type, rt_bytes_str(AC_JOURNAL_TYPE)) &&
+	       ac_order_is(in->command_id, in->depends_on, &event);
+}
+
+void ac_positional_review(struct ac_positional *positional, struct ac_call *call)
+{
+	if ((call->out.code != TROUPE__CODE__CODE_BAD_REQUEST &&
+		    call->out.code != TROUPE__CODE__CODE_TOO_LARGE) ||
+		!positional_is_order(&call->in) || !ac_id_is_good(call->in.id)) {
+		return;
+	}
+	char command[AC_ENTRY_TEXT];
+	Troupe__Journal__Entry *entry = ac_entry_new(
+		&(struct pr_call){.type = call->in.type, .id = call->in.id, .name = call->in.name});
+	ac_entry_describe(entry, NULL, command);
+	ac_entry_free(entry);
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		"%s, for the event at %.*s, is malformed: %.*s", command,
+		(int)call->in.depends_on.size, (const char *)call->in.depends_on.data,
+		(int)call->out.error.size,
+		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
+	call->out.retry_after_ms = 500;
+	positional_note(positional, call);
+}
+
+/* ---- one batch ---- */
+static const Troupe__Journal__Entry *check_entry(struct check *check, uint32_t slot)
+{
+	return ac_journal_slot(&check->journal, AC_SLOT_COMMAND, slot)->entry;
+}
+
+static bool check_has(struct check *check, enum ac_slot_kind mark)
+{
+	return ac_journal_slot(&check->journal, mark, 0)->state == AC_SLOT_FILLED;
+}
+
+static bool check_fits(struct check *check, const struct command *command)
+{
+	const Troupe__Journal__Entry *entry = check_entry(check, command->number);
+	return entry != NULL && ac_entry_compare(entry, command->entry) != AC_ENTRY_OTHER;
+}
+
+/* Queues what must be known before anything is decided. False: something was queued. */
+static bool check_read(struct check *check)
+{
+	struct ac_journal *journal = &check->journal;
+	bool contested = false, all_fit = true;
+	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
+		if (at->number == 0) { /* No command before it can have differed. */
+			ac_journal_write(journal, AC_SLOT_COMMAND, 0, at->entry);
+		} else if (!ac_journal_read(journal, AC_SLOT_COMMAND, at->number)) {
+			(void)ac_journal_read(journal, AC_SLOT_CONTESTED, 0);
+		}
+		all_fit = all_fit && check_fits(check, at);
+		contested = contested ||
+			    (check_entry(check, at->number) != NULL && !check_fits(check, at));
+	}
+	if (journal->queued.count > 0 || all_fit) {
+		return all_fit;
+	}
+	if (contested) {
+		ac_journal_write(journal, AC_SLOT_CONTESTED, 0, NULL);
+	}
+	if (contested || check_has(check, AC_SLOT_CONTESTED)) {
+		(void)ac_journal_read(journal, AC_SLOT_CONTINUE, 0);
+		(void)ac_journal_read_all(journal, AC_SLOT_COMMAND);
+	}
+	return journal->queued.count == 0;
+}
+
+/* Once a sender has differed, its numbers may have shifted: a command that is new in its own slot
+ * may be one that another slot holds. Returns that slot, or -1. */
+static int check_find_shifted(struct check *check, const struct command *command)
+{
+	if (!check_has(check, AC_SLOT_CONTESTED)) {
+		return -1;
+	}
+	int slot = ac_journal_find(&check->journal, AC_SLOT_COMMAND, command->entry, AC_ENTRY_SAME);
+	return slot >= 0 ? slot
+			 : ac_journal_find(&check->journal, AC_SLOT_COMMAND, command->entry,
+				   AC_ENTRY_SIMILAR);
+}
+
+/* Queues the entries that are missing. */
+static void check_write(struct check *check)
+{
+	struct ac_journal *journal = &check->journal;
+	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
+		uint32_t end = journal->slots[AC_SLOT_COMMAND].end;
+		if (check_fits(check, at) || check_find_shifted(check, at) >= 0) {
+			continue;
+		}
+		if (ac_journal_slot(journal, AC_SLOT_COMMAND, at->number)->state == AC_SLOT_FREE) {
+			ac_journal_write(journal, AC_SLOT_COMMAND, at->number, at->entry);
+		} else if (check_has(check, AC_SLOT_CONTINUE) && end < AC_JOURNAL_SLOTS) {
+			ac_journal_write(journal, AC_SLOT_COMMAND, end, at->entry);
+		}
+	}
+}
+
+static void check_hold_back(struct check *check, const struct command *command, int shifted)
+{
+	const Troupe__Journal__Entry *entry = check_entry(check, command->number);
+	const struct ac_deeds *sender = positional_sender(command->call);
+	char now[AC_ENTRY_TEXT], before[AC_ENTRY_TEXT];
+	ac_entry_describe(command->entry, entry, now);
+	if (entry != NULL) {
+		ac_entry_describe(entry, NULL, before);
+	} else {
+		snprintf(before, sizeof(before), "the same as its command %d", shifted + 1);
+	}
+	ac_call_fail(command->call, TROUPE__CODE__CODE_UNAVAILABLE,
+		"this run differs from an earlier one: its command %u is %s, where that had %s. "
+		"Deploy "
+		"the earlier code, or send what is new as well: troupe process continue %s %s",
+		command->number + 1, now, before, sender != NULL ? sender->process->name : "NAME",
+		check->journal.cause);
+	command->call->out.retry_after_ms = 500;
+	positional_note(check->positional, command->call);
+}
+
+static void check_decide(struct check *check, const struct command *command)
+{
+	struct ac_call *call = command->call;
+	if (check_fits(check, command)) {
+		return;
+	}
+	if (check->journal.failure != 0) {
+		if (check->journal.failure != TROUPE__CODE__CODE_NOT_FOUND) {
+			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+				"the journal of event %s: %s", check->journal.cause,
+				check->journal.why);
+		}
+		return;
+	}
+	int shifted = check_find_shifted(check, command);
+	if (shifted < 0 || !check_has(check, AC_SLOT_CONTINUE)) {
+		check_hold_back(check, command, shifted);
+		return;
+	}
+	ac_journal_command_id(&check->journal, (uint32_t)shifted, call->made_id);
+	call->in.command_id = rt_bytes_of(call->made_id, AC_JOURNAL_ID);
+}
+
+static void check_advance(struct ac_journal *journal);
+
+static void check_begin(struct rt_worker *worker, struct rt_post *post)
+{
+	struct check *check = RT_CONTAINER(post, struct check, post);
+	(void)worker;
+	check->count = check->waiting.count;
+	check->batch = RT_MUST(calloc(check->count, sizeof(*check->batch)));
+	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
+		at->call = ac_calls_take(&check->waiting);
+		at->entry = ac_entry_new(&at->call->in);
+		at->number = ac_order_number(at->call->in.command_id);
+	}
+	check_advance(&check->journal);
+}
+
+/* After the posts that wait now, so that commands which came together are one batch. */
+static void check_schedule(struct check *check, const struct ac_steps_port *port)
+{
+	ac_journal_init(
+		&check->journal, port, check->waiting.first->in.command_id.data, check_advance);
+	check->post = (struct rt_post){.run = check_begin};
+	rt_worker_post_always(port->worker, &check->post);
+}
+
+static void check_advance(struct ac_journal *journal)
+{
+	struct check *check = (struct check *)journal;
+	const struct ac_positional_options *options = &check->positional->options;
+	if (journal->failure == 0) {
+		if (check_read(check)) {
+			check_write(check);
+		}
+		if (ac_journal_flush(journal)) {
+			return;
+		}
+	}
+	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
+		check_decide(check, at);
+		ac_entry_free(at->entry);
+		options->checked(options->arg, at->call);
+	}
+	free(check->batch);
+	ac_journal_done(journal);
+	if (check->waiting.count > 0) {
+		check_schedule(check, journal->port);
+		return;
+	}
+	struct check **at = check->bucket;
+	while (*at != check) {
+		at = &(*at)->next;
+	}
+	*at = check->next;
+	free(check);
+}
+
+/* ---- calls ---- */
+static void positional_arrive(struct rt_worker *worker, struct rt_post *post)
+{
+	struct arrival arrival = *(struct arrival *)post;
+	struct table *table = &arrival.positional->tables[rt_worker_index(worker)];
+	const uint8_t *id = arrival.call->in.command_id.data;
+	struct check **bucket = &table->buckets[(rt_hash(id, EVENT_BYTES) >> 32) % BUCKETS];
+	struct check *check = *bucket;
+	free(post);
+	while (check != NULL && (memcmp(check->journal.id, id, EVENT_BYTES) != 0 ||
+					check->journal.id[15] >> 2 != id[15] >> 2)) {
+		check = check->next;
+	}
+	if (check != NULL) {
+		ac_calls_add(&check->waiting, arrival.call);
+		return;
+	}
+	check = RT_MUST(malloc(sizeof(*check)));
+	*check =
+		(struct check){.next = *bucket, .bucket = bucket, .positional = arrival.positional};
+	*bucket = check;
+	ac_calls_add(&check->waiting, arrival.call);
+	check_schedule(check, &table->port);
+}
+
+bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
+{
+	const struct ac_deeds *sender = call->in.settled ? positional_sender(call) : NULL;
+	if ((sender != NULL && sender->is_built_in) || !positional_is_order(&call->in)) {
+		return false;
+	}
+	struct rt_system *system = positional->options.system;
+	uint64_t hash = rt_hash(call->in.command_id.data, EVENT_BYTES);
+	struct arrival *arrival = RT_MUST(malloc(sizeof(*arrival)));
+	*arrival = (struct arrival){
+		.post.run = positional_arrive, .positional = positional, .call = call};
+	rt_worker_post_always(
+		rt_system_worker(system, (uint32_t)(hash % rt_system_worker_count(system))),
+		&arrival->post);
+	return true;
+}
