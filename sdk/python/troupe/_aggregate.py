@@ -12,33 +12,47 @@ from random import Random
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, overload
 from uuid import UUID
 
+from . import _hints as hints
 from . import _wire as wire
+from ._codec import Copying
 from ._errors import Refused
+from ._guard import is_mutable
 from ._model import EventOptions, Handler, model_of
-from ._scalars import dumps
+from ._scalars import dumps_typed
 
 T = TypeVar("T")
 A = TypeVar("A", bound="Aggregate")
 R = TypeVar("R", covariant=True)
 E = TypeVar("E", covariant=True)
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_parse_time = wire.parser([0] * 5)
 
 
 class Context:
     """What an aggregate may know besides its state. Use it in place of the clock and of `random`."""
 
-    __slots__ = ("id", "seq", "time_ms", "_ask", "_random", "_size", "_grown")
+    __slots__ = ("id", "seq", "_time", "_ask", "_random", "_size", "_grown")
 
     def __init__(self, id: str, seq: int = 0) -> None:
         self.id = id
         """The entity's id."""
         self.seq = seq
         """The sequence number of the newest event; in `evolve`, of the one that is applied."""
-        self.time_ms = 0
-        """`time` in Unix milliseconds."""
+        self._time: int | bytes = 0  # or the end of an Event of work.proto, which few aggregates need decoded
         self._ask: list[Any] | None = None
         self._random: Random | None = None
         self._size = self._grown = 0
+
+    @property
+    def time_ms(self) -> int:
+        """`time` in Unix milliseconds."""
+        if isinstance(self._time, bytes):
+            self._time = int(_parse_time(self._time)[4])
+        return self._time
+
+    @time_ms.setter
+    def time_ms(self, time_ms: int) -> None:
+        self._time = time_ms
 
     @property
     def time(self) -> datetime:
@@ -67,18 +81,37 @@ class Context:
         return bytes(self._ask[index])
 
 
+def _unshared(default: Any, own: bool) -> Any:
+    """The field that gives each entity a copy of a mutable default; None if the default will do as it is."""
+    if not isinstance(default, dataclasses.Field):
+        if not is_mutable(default) and type(default).__hash__:
+            return None
+        default = dataclasses.field(default=default)
+    elif not own:
+        default = copy.copy(default)
+    factory: Any = default.default_factory
+    if is_mutable(default.default) or not type(default.default).__hash__:
+        default.default_factory = functools.partial(copy.deepcopy, default.default)
+        default.default = dataclasses.MISSING
+    elif callable(factory) and not isinstance(factory, type) and getattr(factory, "func", None) is not copy.deepcopy:
+        default.default_factory = Copying(factory)  # It may return the same object each time.
+    return default
+
+
 class Aggregate:
     """The rules of one type of entity. Its annotated fields, each with a default, are the state.
 
     Methods marked `@command` decide and return events, `evolve` applies them, and `@query` methods read.
     In `class Cart(Aggregate, name="cart", snapshot_version=2)` the name is that of the type (default: the class's,
-    in snake case). Raise `snapshot_version` when `evolve` changes its meaning; 0 takes no snapshots.
+    in snake case). Snapshots are set aside when the code of `evolve` changes. Raise `snapshot_version` when only a
+    library or a file that it uses does; 0 takes no snapshots.
     """
 
     __slots__ = ("context",)
     context: Context
     """The entity's id and sequence number, the time, and random numbers."""
     _troupe_name: ClassVar[str]
+    _troupe_named: ClassVar[bool]
     _troupe_snapshots: ClassVar[int] = 1
 
     def __init_subclass__(cls, name: str = "", snapshot_version: int | None = None) -> None:
@@ -86,12 +119,12 @@ class Aggregate:
         if "_troupe_name" in vars(cls):
             raise TypeError(f"{cls.__name__}: an aggregate cannot have slots")
         cls._troupe_name = name or re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", cls.__name__).lower()
+        cls._troupe_named = bool(name)
         if snapshot_version is not None:
             cls._troupe_snapshots = snapshot_version
-        for key, hint in getattr(cls, "__annotations__", {}).items():
-            default = vars(cls).get(key)
-            if type(default).__hash__ is None and "ClassVar" not in str(hint):
-                setattr(cls, key, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
+        for key, hint in hints.written(cls).items():
+            if "ClassVar" not in str(hint) and (field := _unshared(getattr(cls, key, None), key in vars(cls))):
+                setattr(cls, key, field)
         fields = {key: value for key, value in vars(cls).items() if isinstance(value, dataclasses.Field)}
         dataclasses.dataclass(cls)
         for key, field in fields.items():  # A @dataclass of the author's own has to find them again.
@@ -131,7 +164,7 @@ class Command(_Message, Generic[R]):
     @staticmethod
     def json(type: str, name: str, fields: Mapping[str, Any] | None = None) -> Command[Any]:
         """A command of an aggregate that is written in another language."""
-        return Command(type, name, dumps(dict(fields or {})).encode())
+        return Command(type, name, dumps_typed(dict(fields or {})).encode())
 
 
 class Query(_Message, Generic[R]):
@@ -140,7 +173,7 @@ class Query(_Message, Generic[R]):
     @staticmethod
     def json(type: str, name: str, fields: Mapping[str, Any] | None = None) -> Query[Any]:
         """A query of an aggregate that is written in another language."""
-        return Query(type, name, dumps(dict(fields or {})).encode())
+        return Query(type, name, dumps_typed(dict(fields or {})).encode())
 
 
 class _Marked:
@@ -211,13 +244,18 @@ def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
     return _Marked(wire.QUERY, method)
 
 
-def event(*, name: str = "", version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
+def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
           upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None) -> Callable[[T], T]:
     """Options for the data class of an event.
 
     `name` is what it is stored under (default: the class's). `upcast[n]` turns the JSON of version n into that of
     n + 1. `tags`, or a function from the event to them, are for feeds to filter by.
     """
+    if not isinstance(name, str):
+        raise TypeError("@event needs options, as in @event(version=2, upcast={1: ...}); an event that has none needs "
+                        "only @dataclass")
+    if type(version) is not int or not all(map(callable, dict(upcast or {}).values())):
+        raise TypeError("@event: expected a whole number as version, and {old version: function} as upcast")
     steps = dict(upcast or {})
     if version <= len(steps) or sorted(steps) != list(range(version - len(steps), version)):
         raise ValueError(f"versions count from 1, and upcast must lead to {version} without a gap: found {list(steps)}")

@@ -6,7 +6,7 @@ import contextlib
 import json
 import random
 from collections import deque
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from . import _wire as wire
 from ._credentials import Address, Credentials, Untrusted
@@ -17,6 +17,9 @@ from ._wire import Answer
 _AGAIN = (Busy.code, Unavailable.code, Unknown.code, Timeout.code)
 _MESSAGE_SOFT = 512 << 10
 _CALL_MAX = 384 << 10
+_FLIGHTS_MAX = 250  # A node takes 256 messages of one connection.
+_PROMPT_SECONDS = .05
+_TYPE_TAG = 0x12  # of the field that a call of an entity begins with
 _SETTLED = wire.number(15, 1)
 _EXPIRED = Answer(code=Timeout.code)
 
@@ -33,55 +36,92 @@ def _settle(future: asyncio.Future[Answer], answer: Answer) -> None:
         future.set_result(answer)
 
 
+class _Group:
+    """The calls of one type. They share no message with others, since an answer waits for every call of its message."""
+
+    def __init__(self, name: bytes) -> None:
+        self.name = name
+        self.queue: deque[_Try] = deque()
+        self.flights: set[asyncio.Task[Any]] = set()
+        self.late: set[asyncio.Task[Any]] = set()  # those that have waited so long that others do not wait for them
+
+
 class _Lane:
     """The calls that share a connection to one node. Each message in flight has a task."""
 
     def __init__(self, calls: Calls, node: Address, apart: bool) -> None:
         self._calls, self._node = calls, node
-        self._most_flights, self._most_calls = (250, 1) if apart else (2, 128)
-        self._queue: deque[_Try] = deque()
+        self._most_prompt, self._most_of_group, self._most_calls = (_FLIGHTS_MAX,) * 2 + (1,) if apart else (2, 32, 128)
+        self._groups: dict[bytes, _Group] = {}  # that have calls
         self._flights: set[asyncio.Task[None]] = set()
         self._link: Link | None = None
         self._opening = asyncio.Lock()
 
     def add(self, one: _Try) -> None:
-        self._queue.append(one)
-        if len(self._flights) < self._most_flights:
-            self._flights.add(asyncio.create_task(self._fly()))
+        name = one.body[:2 + one.body[1]] if one.body[0] == _TYPE_TAG else b""
+        group = self._groups.get(name) or self._groups.setdefault(name, _Group(name))
+        group.queue.append(one)
+        self._start(group)
 
     async def close(self) -> None:
+        self._fail_queued("the client was closed")
         await cancel(*self._flights)
-        self._fail(self._queue, Unavailable.code, "the client was closed")
         if self._link:
             self._link.close()
+
+    def _start(self, group: _Group) -> None:
+        if (group.queue and len(group.flights) < min(len(group.late) + self._most_prompt, self._most_of_group)
+                and len(self._flights) < _FLIGHTS_MAX):
+            flight = asyncio.create_task(self._fly(group))
+            group.flights.add(flight)
+            self._flights.add(flight)
+
+    def _overdue(self, group: _Group, flight: asyncio.Task[Any]) -> None:
+        group.late.add(flight)
+        self._start(group)
 
     def _fail(self, tries: deque[_Try], code: int, why: object) -> None:
         answer = Answer(code=code, error=f"{self._node.url}: {why}".encode(), lasting=isinstance(why, Untrusted))
         while tries:
             _settle(tries.popleft().answer, answer)
 
-    async def _fly(self) -> None:
+    def _fail_queued(self, why: object) -> None:
+        for group in self._groups.values():
+            self._fail(group.queue, Unavailable.code, why)
+
+    async def _fly(self, group: _Group) -> None:
         taken: deque[_Try] = deque()
+        flight = asyncio.current_task()
+        assert flight
         try:
-            while self._queue:
+            while group.queue and flight not in group.late:
                 async with self._opening:
-                    if self._queue and (self._link is None or self._link.broken):
+                    if group.queue and (self._link is None or self._link.broken):
                         silence = 1.5 if len(self._calls.nodes) > 1 else 10
                         self._link = await Link.open(self._node, silence, self._calls.credentials)
                 if self._link:
-                    await self._exchange(self._link, taken)
+                    timer = flight.get_loop().call_later(_PROMPT_SECONDS, self._overdue, group, flight)
+                    try:
+                        await self._exchange(self._link, group.queue, taken)
+                    finally:
+                        timer.cancel()
         except OSError as error:
             self._calls.leave(self._node)
             self._fail(taken, Unknown.code, error)
-            self._fail(self._queue, Unavailable.code, error)
+            self._fail_queued(error)
         finally:
             self._fail(taken, Unknown.code, "the client was closed")
-            self._flights -= {asyncio.current_task()}
+            for flights in (self._flights, group.flights, group.late):
+                flights.discard(flight)
+        for other in list(self._groups.values()):
+            self._start(other)
+            if not other.flights and not other.queue:
+                del self._groups[other.name]
 
-    async def _exchange(self, link: Link, taken: deque[_Try]) -> None:
+    async def _exchange(self, link: Link, queue: deque[_Try], taken: deque[_Try]) -> None:
         bodies, size, now = [], 0, asyncio.get_running_loop().time()
-        while self._queue and len(taken) < self._most_calls and size < _MESSAGE_SOFT:
-            one = self._queue.popleft()
+        while queue and len(taken) < self._most_calls and size < _MESSAGE_SOFT:
+            one = queue.popleft()
             if not one.answer.done():
                 taken.append(one)
                 # The node gives up a little before the caller does, who then learns why.
@@ -101,8 +141,8 @@ class Calls:
     def __init__(self, nodes: list[Address], credentials: Credentials) -> None:
         self.nodes, self.credentials = nodes, credentials
         self._current = random.choice(nodes)
-        self._lanes: dict[tuple[Address, bool], _Lane] = {}
-        self._loop: asyncio.AbstractEventLoop | None = None
+        # An asynchronous view under WSGI has a new event loop for each request.
+        self._lanes: dict[asyncio.AbstractEventLoop, dict[tuple[Address, bool], _Lane]] = {}
         self.closed = False
 
     def leave(self, node: Address) -> None:
@@ -111,8 +151,13 @@ class Calls:
 
     async def close(self) -> None:
         self.closed = True
+        lanes = self._lanes.pop(asyncio.get_running_loop(), {})
+        while lanes:
+            await lanes.popitem()[1].close()
         while self._lanes:
-            await self._lanes.popitem()[1].close()
+            loop, lanes = self._lanes.popitem()
+            for lane in list(lanes.values()) if loop.is_running() else ():
+                asyncio.run_coroutine_threadsafe(lane.close(), loop)
         await asyncio.sleep(0)  # Transports close their sockets in the next round of the loop.
 
     async def discover(self) -> None:
@@ -134,19 +179,20 @@ class Calls:
                    json: bool = True) -> Answer:
         """The last answer. Calls that may wait at the node go `apart`; a long poll has `wait` seconds more."""
         loop = asyncio.get_running_loop()
-        self._loop = self._loop or loop
-        if self.closed or self._loop is not loop:
-            raise RuntimeError("the client is closed" if self.closed else "the client belongs to another event loop")
+        if self.closed:
+            raise RuntimeError("the client is closed")
         if len(body) > _CALL_MAX:
             return Answer(code=TooLarge.code, error=b"a call of %d bytes; a payload has 262144 at most" % len(body))
         body += wire.number(8, kind) + wire.number(9, json)
         deadline, tries, doubt = loop.time() + timeout + wait, 0, False
         answer, never = Answer(), set[Address]()  # nodes that will not serve it, however long it waits
         while True:
-            node, before = self._current, answer
+            node, before, token = self._current, answer, self.credentials.field
             seconds = wait + (2 << min(tries, 5) if len(self.nodes) > 1 else min(timeout, 500))
             answer = await self._try(node, apart or wait > 0, _Try(body, seconds, deadline, loop.create_future()))
             tries += 1
+            if answer.code == Unauthenticated.code and self.credentials.refresh().field != token:
+                continue
             if doubt and answer.code in (Unauthenticated.code, Forbidden.code):
                 return answer._replace(code=Unknown.code, error=b"an earlier try may have been written, and the next "
                                                                 b"one was not let in: " + answer.error)
@@ -171,10 +217,15 @@ class Calls:
         return answer._replace(error=answer.error or before.error or f"no answer in {timeout + wait:g} s".encode())
 
     async def _try(self, node: Address, apart: bool, one: _Try) -> Answer:
-        if (node, apart) not in self._lanes:
-            self._lanes[node, apart] = _Lane(self, node, apart)
-        self._lanes[node, apart].add(one)
-        timer = one.answer.get_loop().call_at(one.deadline, _settle, one.answer, _EXPIRED)
+        loop = one.answer.get_loop()
+        if loop not in self._lanes:
+            for ended in filter(lambda other: other.is_closed(), list(self._lanes)):
+                self._lanes.pop(ended, None)  # Its sockets close when they are collected.
+        lanes = self._lanes.setdefault(loop, {})
+        if (node, apart) not in lanes:
+            lanes[node, apart] = _Lane(self, node, apart)
+        lanes[node, apart].add(one)
+        timer = loop.call_at(one.deadline, _settle, one.answer, _EXPIRED)
         try:
             return await one.answer
         finally:

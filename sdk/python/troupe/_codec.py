@@ -1,15 +1,19 @@
 """From type hints to functions that read and write JSON, and to the shapes that nodes are told. Made once."""
 from __future__ import annotations
 
-import contextlib
 import copy
 import dataclasses
 import enum
+import functools
 import inspect
+import os
 import re
-from collections import abc
+import sys
+from collections import abc, deque
+from datetime import time, timedelta
 from itertools import repeat
-from typing import Any, Literal, NamedTuple, get_args, get_origin
+from pathlib import PurePath
+from typing import Annotated, Any, Final, Literal, NamedTuple, TypeVar, get_args, get_origin
 
 from . import _hints as hints
 from ._digest import VOLATILE
@@ -22,6 +26,24 @@ _INLINE = {
     str: ("type($) is str and $.isascii()", "{quote($)}"),
     bool: ("type($) is bool", '{"true" if $ else "false"}'),
 }
+_UNROLLED = """
+def unrolled(v):
+    if not (type(v) is dict and {}):
+        return read(v)
+    try:
+        {}
+    except Invalid as error:
+        error.path = "." + name + error.path
+        raise
+    try:
+        return cls({})
+    except ValueError as error:
+        raise Invalid(str(error)) from error
+"""
+_INSTEAD: dict[Any, str] = {
+    timedelta: "use an int of seconds or milliseconds", time: 'use a str such as "09:30", or a datetime',
+    PurePath: "use a str", enum.Flag: "use a set of an Enum", (tuple, list, deque): "use a list, tuple or data class",
+    dict: "use a plain dict, or a data class", (str, int, float): "use its base type, or a NewType"}
 
 
 class Codec(NamedTuple):
@@ -44,8 +66,16 @@ class Member(NamedTuple):
     default: Any = dataclasses.MISSING  # MISSING also where it is no constant
 
 
+class Copying(functools.partial):  # type: ignore[type-arg]
+    """A default factory that copies what another gives."""
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        return copy.deepcopy(self.func())
+
+
 def _constant_default(field: dataclasses.Field[Any]) -> Any:
     factory: Any = field.default_factory
+    factory = factory.func if isinstance(factory, Copying) else factory
     if factory is dataclasses.MISSING:
         return field.default
     if dataclasses.is_dataclass(factory):
@@ -148,6 +178,37 @@ def _spelling(value: Any) -> Any:
     return value
 
 
+def _instead(cls: Any) -> str:
+    """What to write in place of a type that has no codec."""
+    if dataclasses.is_dataclass(cls) or isinstance(cls, TypeVar):
+        return "a data class cannot be generic: write one for each type"
+    if cls is Final:
+        return "leave out Final, or write ClassVar for a constant"
+    for base, advice in _INSTEAD.items():
+        if isinstance(cls, type) and issubclass(cls, base):
+            return advice
+    home = getattr(sys.modules.get(getattr(cls, "__module__", "")), "__file__", None) or ""
+    if not isinstance(cls, type) or not home or os.path.dirname(home).startswith(os.path.dirname(os.__file__)):
+        return "use str, int, float, bool, bytes, Decimal, UUID, date, datetime, an Enum, a data class or a collection"
+    return "a class of your own needs @dataclass"
+
+
+def _unrolled(cls: Any, members: list[Member], reads: dict[str, Read], read: Read) -> Read:
+    """`read` without a loop, for an object that has just these members."""
+    lines, tests = [], [f"len(v) == {len(members)}"]
+    for number, (name, hint, *_) in enumerate(members):
+        if hint in (int, str, bool):
+            tests.append(_INLINE[hint][0].replace("$", f"(m{number} := v.get({name!r}))", 1).replace("$", f"m{number}"))
+        else:
+            tests.append(f"{name!r} in v")
+            lines.append(f"name = {name!r}; m{number} = reads[name](v[name])")
+    arguments = ", ".join(f"{member.name}=m{number}" for number, member in enumerate(members))
+    names = {"cls": cls or dict, "reads": reads, "read": read, "Invalid": Invalid}
+    exec(_UNROLLED.format(" and ".join(tests), "; ".join(lines) or "pass", arguments), names)
+    unrolled: Read = names["unrolled"]  # type: ignore[assignment]
+    return unrolled
+
+
 class Schema:
     """The codecs of one aggregate. Unless `strict`, they pass over fields that they do not know."""
 
@@ -156,6 +217,7 @@ class Schema:
         self.shapes: dict[str, list[dict[str, Any]]] = {}
         self.enums: dict[str, list[str]] = {}
         self.layouts: list[str] = []
+        self.misfits: dict[str, tuple[Any, Invalid]] = {}  # defaults that do not fit their hints
         self._made: dict[Any, Codec] = {}
 
     def codec(self, hint: Any, where: str) -> Codec:
@@ -164,7 +226,8 @@ class Schema:
         if all(get_origin(one) is Literal for one in some):
             return self._choice([value for one in choices for value in get_args(one) or [None]], where)
         if len(some) > 1:
-            raise TypeError(f"{where}: {hint} cannot be told apart in JSON; use an optional field for each")
+            raise TypeError(f"{where}: {hint} is a union, and the only unions that a field can have are X | None and "
+                            "Literals; use an optional field for each")
         codec = self._single(some[0], where)
         return _nullable(codec) if len(choices) > 1 else codec
 
@@ -174,6 +237,8 @@ class Schema:
 
     def _single(self, hint: Any, where: str) -> Codec:
         origin, args = get_origin(hint) or hint, get_args(hint)
+        if origin is Annotated:  # within an alias or a NewType
+            return self.codec(args[0], where)
         if hint in SCALARS:
             name, read, write = SCALARS[hint]
             format = {"format": FORMATS[hint]} if hint in FORMATS else {}
@@ -192,7 +257,7 @@ class Schema:
         if isinstance(hint, enum.EnumMeta) and not issubclass(hint, enum.Flag):
             return self._made.setdefault(hint, self._choice(list(origin), origin.__name__))
         if args or not dataclasses.is_dataclass(hint):
-            raise TypeError(f"{where}: {hint} cannot be written as JSON; a class of your own needs @dataclass")
+            raise TypeError(f"{where}: {hint} cannot be written as JSON; {_instead(origin)}")
         members = []
         for field in dataclasses.fields(origin):
             if not field.init:
@@ -287,9 +352,13 @@ class Schema:
             writes.append((member.name, f",{quote(member.name)}:", inner.write))
             self.shapes[shape].append({"name": member.name, "optional": member.optional, **inner.field})
             if member.default is not dataclasses.MISSING:
-                with contextlib.suppress(Invalid):  # It does not fit its hint, as in `name: str = None`.
+                try:
                     self.shapes[shape][-1]["default_json"] = inner.write(member.default)
+                except Invalid as error:
+                    self.misfits[f"{title}.{member.name}"] = member.default, error
             self.layouts.append(f"{codec.layout}.{member.name}:{inner.layout}")
-        if cls and members and all(member.hint in _INLINE for member in members):
-            codec = self._made[cls] = codec._replace(write=_inlined(cls, members, write))
+        codec = codec._replace(read=_unrolled(cls, members, reads, read))
+        if cls and members and all(member.hint in (int, str, bool) for member in members):
+            codec = codec._replace(write=_inlined(cls, members, write))
+        self._made[cls] = codec
         return codec

@@ -1,6 +1,7 @@
 """The token that a program shows and the authority that it trusts, as people paste and save them."""
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import ipaddress
 import os
@@ -53,15 +54,24 @@ def _load(path: str, source: str) -> str:
     raise ValueError(f"{source}: {why}")
 
 
-def _token(given: str | None) -> str:
+def _token(given: str | None) -> tuple[str, str]:
+    """The token, and the file that it was read from, if any."""
     source, text = ("token", given) if given is not None else ("TROUPE_TOKEN", os.environ.get("TROUPE_TOKEN", ""))
     if not isinstance(text, str):
         raise TypeError(f"token: expected text, found {type(text).__name__}")
     path = os.environ.get("TROUPE_TOKEN_FILE", "").strip(AROUND)
     if not text.strip(AROUND):
         if given is not None or not path:
-            return ""
-        source, text = "TROUPE_TOKEN_FILE", _load(path, "TROUPE_TOKEN_FILE")
+            return "", ""
+        return _token_in(path), os.path.abspath(path)
+    return _checked_token(text, source), ""
+
+
+def _token_in(path: str) -> str:
+    return _checked_token(_load(path, "TROUPE_TOKEN_FILE"), "TROUPE_TOKEN_FILE")
+
+
+def _checked_token(text: str, source: str) -> str:
     text = re.sub(r"(?i)^bearer\s", "", text.strip(AROUND + "\x1a")).strip(AROUND)
     if re.fullmatch(r"(?ai)troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64}", text):
         return text.lower()
@@ -96,7 +106,9 @@ class Credentials:
     """None stands for the environment, "" for none. Neither its repr nor an error shows the token."""
 
     def __init__(self, nodes: Iterable[Address], token: str | None, ca: Authority) -> None:
-        self._field = wire.text(2, _token(token))
+        token, self._token_file = _token(token)
+        self.field = wire.text(2, token)  # of a Batch
+        self._trusted = ""  # the authority as it was last read
         source = "TROUPE_CA" if ca is None else "ca"
         text = (os.environ.get(source, "") if ca is None else os.fspath(ca)).strip(AROUND)
         self._in_the_clear = text.lower() == "none"
@@ -114,8 +126,10 @@ class Credentials:
             return
         if "-----BEGIN" not in text and not _fingerprint(text, source):
             source, text = f"{source}: {text:.200}", _load(text, source).strip(AROUND + "\x1a")
-        self._fingerprint = _fingerprint(text, source)
-        if self._fingerprint:
+        if text == self._trusted and text:
+            return
+        if fingerprint := _fingerprint(text, source):
+            self._fingerprint, self.context, self._trusted = fingerprint, None, text
             return
         found = re.findall(r"-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----", text)
         try:
@@ -125,11 +139,22 @@ class Credentials:
         except (ssl.SSLError, ValueError, TypeError):
             raise ValueError(f"{source}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found "
                              + ("a damaged one" if found else "none")) from None
+        self._fingerprint, self._trusted = "", text
+
+    def refresh(self) -> Credentials:
+        """Reads the files of the token and the authority again. One that is missing or half written changes nothing."""
+        with contextlib.suppress(ValueError):
+            if self._token_file:
+                self.field = wire.text(2, _token_in(self._token_file))
+        with contextlib.suppress(ValueError):
+            if self._trusted:
+                self._trust(*self._authority)
+        return self
 
     def _check(self, node: Address) -> None:
         if node.tls and not (self.context or self._fingerprint):
             self._trust(*self._authority)
-        if self._field and not (node.tls or node.local or self._in_the_clear):
+        if self.field and not (node.tls or node.local or self._in_the_clear):
             raise ValueError(f"{node.url}: the token would cross the network unencrypted; use tls+tcp://, or say with "
                              "TROUPE_CA=none that this is meant")
 
@@ -141,7 +166,7 @@ class Credentials:
         return node
 
     def sign(self, batch: bytes) -> bytes:
-        return self._field + batch
+        return self.field + batch
 
     def recognise(self, shown: ssl.SSLObject) -> None:
         """Trusts the certificate with the fingerprint, if it is in the chain of a handshake that verified nothing."""

@@ -22,7 +22,7 @@ import re
 import sys
 import sysconfig
 import types
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, get_args, get_origin
 
@@ -33,10 +33,11 @@ from ._source import Slice, cells_of, codes_in, dump, file_of, parameters_of, tr
 VOLATILE = frozenset("time time_ns monotonic perf_counter now utcnow today getpid uuid1 uuid4 random randint urandom "
                      "token_hex token_bytes token_urlsafe gethostname getcwd mkdtemp __file__ __name__".split())
 _MUTATORS = frozenset("append appendleft add extend insert update setdefault pop popitem remove discard clear".split())
-_REFLECTION = frozenset("getattr vars dir globals eval exec getmembers methodcaller attrgetter __dict__ "
+REFLECTION = frozenset("getattr vars dir globals eval exec getmembers methodcaller attrgetter __dict__ "
                         "__getattribute__".split())
 _GENERATED = frozenset("__init__ __repr__ __eq__ __lt__ __le__ __gt__ __ge__ __hash__ __setattr__ __delattr__".split())
 _SHOWN_BY_REPR = ("decimal", "datetime", "uuid", "fractions", "zoneinfo", "operator", "ipaddress")
+_WRAPPED = "__func__ __wrapped__ fget fset func args keywords pattern flags template format __supertype__".split()
 _LIBRARIES = (os.path.join(sysconfig.get_path("stdlib"), ""), "<frozen ")
 _CONTAINERS = (list, dict, set, collections.deque, bytearray)
 
@@ -49,6 +50,26 @@ def digest(*roots: object, every_member: bool = False) -> bytes:
 def digest_of_evolve(aggregate: Any, event: type, *roots: object) -> bytes:
     """Of what `aggregate.evolve` runs for an event of that class, and of `roots`."""
     return _digest((aggregate, event, *roots), (aggregate, event), False)
+
+
+@dataclasses.dataclass
+class Reach:
+    """What some code can run and read."""
+
+    functions: list[tuple[FunctionType, Any]]  # the user's own, each with its syntax tree or None
+    attributes: set[str]  # that they name
+    assigned: set[str]  # attributes that they assign to, other than in a constructor
+    library_names: set[str]  # of the functions and classes of the standard library that they use
+    opaque: bool  # they use reflection or an installed library
+    is_own_object: Callable[[object], bool]  # whether a value is an instance of a plain class of the user's
+
+
+def reach_of(*roots: object, attributes: Iterable[str] = ()) -> Reach:
+    """Of these functions, and of the methods of these classes that are named by them or in `attributes`."""
+    walk = _Walk(roots, set(), False)
+    walk.reach.attributes.update(attributes)
+    walk.run(None)
+    return walk.reach
 
 
 def _digest(roots: tuple[object, ...], evolve: tuple[type, type] | None, every_member: bool) -> bytes:
@@ -76,6 +97,7 @@ class _Walk:
         self.mutated = set(mutated)  # variables that the code itself changes: caches and counters
         self._every_member = self._every_handler = every_member
         self._attributes: set[str] = set()
+        self.reach = Reach([], self._attributes, set(), set(), False, self._is_own_object)
         self._called: set[str] = set()  # attributes that may be commands or queries of an aggregate
         self._seen: dict[int, tuple[int, object]] = {}
         self._sliced: set[tuple[FunctionType, int]] = set()
@@ -96,7 +118,20 @@ class _Walk:
                     if self._is_reached(name, members[name]):
                         written.add(name)
                         lines.append(f"{number}.{name}={self._variable(name, members)}")
+        self.reach.opaque |= self._every_member
         return "\n".join(lines)
+
+    def _is_own_object(self, value: object) -> bool:
+        cls = type(value)
+        return self._is_own(cls) and not (callable(value) or hasattr(cls, "__get__") or issubclass(
+            cls, (enum.Enum, str, int, float, bytes, tuple)) or dataclasses.is_dataclass(cls))
+
+    def _library(self, value: Any, name: str) -> str:
+        module = sys.modules.get(name if isinstance(value, ModuleType) else getattr(value, "__module__", ""))
+        self.reach.opaque |= _package(value) != "troupe" and name != "troupe" and "-packages" in (
+            getattr(module, "__file__", None) or "")
+        self.reach.library_names.add(name)
+        return name
 
     def _is_reached(self, name: str, member: object) -> bool:
         if hasattr(type(member), "troupe_handler"):
@@ -112,7 +147,8 @@ class _Walk:
             name = value.__name__ if isinstance(value, ModuleType) else value.__module__
             if name not in sys.modules:
                 return True
-            path = getattr(sys.modules[name], "__file__", None) or next(iter(getattr(sys.modules[name], "__path__", ())), "")
+            names = getattr(sys.modules[name], "__dict__", {})
+            path = names.get("__file__") or next(iter(names.get("__path__", ())), "")
         return self._is_own_file(name, path)
 
     def _is_own_file(self, module: str, path: str) -> bool:
@@ -130,8 +166,8 @@ class _Walk:
                                and self._is_own(module)]
             files = (file_of(home.get("__file__") or "", home) for home in homes)
             assigned = next((file.assignments[name] for file in files if name in file.assignments), [])
-            if name in self.mutated or name in VOLATILE and name[0] == "_" or VOLATILE & _mentions(assigned) - {
-                    "time" if _package(type(value)) == "datetime" else ""}:
+            mentioned = _mentions(assigned) - ({"time"} if type(value).__name__ == "time" else set())  # datetime.time
+            if name in self.mutated or name in ("__file__", "__name__") or VOLATILE & mentioned:
                 return "runtime" + dump(assigned)
         return self._value(value)
 
@@ -155,16 +191,16 @@ class _Walk:
         cls = type(value)
         if cls is FunctionType:
             inner = self._values(vars(value).get(name) for name in ("__wrapped__", "registry"))
-            return (self._function(value) if self._is_own(value) else value.__qualname__) + inner
+            return (self._function(value) if self._is_own(value) else self._library(value, value.__qualname__)) + inner
         if cls is CodeType:
             return self._bytecode(value)
         if get_origin(value):
             return self._values([get_origin(value), *get_args(value)])
         if issubclass(cls, type):
-            return self._class(value) if self._is_own(value) else value.__qualname__
+            return self._class(value) if self._is_own(value) else self._library(value, value.__qualname__)
         if issubclass(cls, ModuleType):
             if not self._is_own(value):
-                return str(value.__name__)
+                return self._library(value, value.__name__)
             self._spaces.append((vars(value), set()))
             return "module"
         text = self._value(cls)
@@ -179,7 +215,8 @@ class _Walk:
         elif _package(cls) in _SHOWN_BY_REPR:
             text += repr(value)
         elif cls is types.BuiltinFunctionType:
-            text += value.__qualname__ + ("" if isinstance(value.__self__, ModuleType) else self._value(value.__self__))
+            text += self._library(value, value.__name__)
+            text += "" if isinstance(value.__self__, ModuleType) else self._value(value.__self__)
         if hasattr(cls, "troupe_handler"):
             return self._value(value.function)
         if dataclasses.is_dataclass(cls):
@@ -190,10 +227,9 @@ class _Walk:
             self._spaces.append(({**slots, **getattr(value, "__dict__", {})}, set()))
             return text
         # Wrappers of the standard library: methods, properties, partials, caches, patterns and templates.
-        if _package(cls) in ("builtins", "functools", "re", "string", "struct", "typing"):
-            text += self._values(part for name in ("__func__", "__wrapped__", "fget", "fset", "func", "args", "keywords",
-                                                   "pattern", "flags", "template", "format", "__supertype__")
-                                 if not inspect.isbuiltin(part := getattr(value, name, None)) or name == "func")
+        if _package(cls) in ("builtins", "functools", "re", "string", "struct", "typing", "troupe"):
+            parts = {name: getattr(value, name, None) for name in _WRAPPED}
+            text += self._values(part for name, part in parts.items() if name == "func" or not inspect.isbuiltin(part))
             if cls is types.MethodType:
                 text += self._value(value.__self__)
             elif cls is functools.singledispatchmethod:
@@ -230,16 +266,18 @@ class _Walk:
             return function.__name__ + str(position)
         self._sliced.add((function, position))
         part = Slice(function, tree, position, event, aggregate)
-        return self._function(function, part.body) + "".join(self._slice(*call, aggregate, event) for call in part.calls)
+        text = self._function(function, part.body)
+        return text + "".join(self._slice(*call, aggregate, event) for call in part.calls)
 
     def _function(self, function: FunctionType, body: list[Any] | None = None) -> str:
         code, cells, tree = function.__code__, cells_of(function), tree_of(function)
         names = {name for one in codes_in(code) for name in one.co_names} | cells.keys()
+        self.reach.functions.append((function, tree))
         if tree is None:
             text = self._bytecode(code)
             self._attributes |= names
             self._called |= names
-            self._every_member |= bool(names & _REFLECTION)
+            self._every_member |= bool(names & REFLECTION)
             text += "".join(self._import(function, name, 0) for one in codes_in(code) for name in
                             (op.argval for op in dis.get_instructions(one) if op.opname == "IMPORT_NAME"))
         else:
@@ -260,7 +298,9 @@ class _Walk:
         changed = None
         if isinstance(node, ast.Attribute):
             self._attributes.add(node.attr)
-            self._every_member |= node.attr in _REFLECTION
+            self._every_member |= node.attr in REFLECTION
+            if isinstance(node.ctx, ast.Store) and function.__name__ not in ("__init__", "__post_init__"):
+                self.reach.assigned.add(node.attr)
             if getattr(node.value, "id", "") == "self":
                 self._called.add(node.attr)
             if node.attr in _MUTATORS:
@@ -272,7 +312,7 @@ class _Walk:
             if name == "getattr" and len(node.args) > 1 and isinstance(node.args[1], ast.Constant):
                 self._attributes.add(str(node.args[1].value))
             else:
-                self._every_member |= name in _REFLECTION
+                self._every_member |= name in REFLECTION
         elif isinstance(node, ast.Constant) and isinstance(node.value, str):
             self._attributes.update(re.findall(r"\{[^{}]*\.(\w+)", node.value))  # str.format reads attributes
         elif isinstance(node, ast.Subscript) and not isinstance(node.ctx, ast.Load):

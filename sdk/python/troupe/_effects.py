@@ -16,7 +16,7 @@ from ._aggregate import Aggregate, Command
 from ._codec import Schema
 from ._errors import Invalid
 from ._model import Model, model_of
-from ._scalars import Write, dumps, read_str
+from ._scalars import Write, dumps, dumps_typed, read_str
 from ._timers import handler_in, milliseconds
 
 _SIZE_MAX = 128 << 10
@@ -81,7 +81,7 @@ def _limited(what: str, span: timedelta | None, most: timedelta) -> int:
 
 @functools.lru_cache(maxsize=None)
 def _writer(cls: type) -> Write:
-    return Schema(strict=True).codec(cls, "effect: json").write if dataclasses.is_dataclass(cls) else dumps
+    return Schema(strict=True).codec(cls, "effect: json").write if dataclasses.is_dataclass(cls) else dumps_typed
 
 
 def _body(json: object, body: bytes | str | None) -> bytes:
@@ -121,15 +121,18 @@ class Effect:
 
     `outcome` is the command that the entity gets in the end: `Order.mailed`. The node fills in those of its
     parameters that are called ok, status, body, error, tries and key. Others are given as in `Order.mailed(to="ann")`
-    if the node's have defaults, else with `functools.partial`.
+    if the node's have defaults, else with `functools.partial`. A status in `handled` is a final "no" that the
+    outcome deals with: it gets `ok` false, and the effect is neither tried again nor parked.
     """
 
-    __slots__ = ("url", "method", "headers", "body", "done", "tries", "within", "timeout", "outcome", "_request")
+    __slots__ = ("url", "method", "headers", "body", "done", "handled", "tries", "within", "timeout", "outcome",
+                 "_request")
 
     def __init__(self, url: str, *, method: str = "POST", headers: Mapping[str, str] | None = None, json: object = None,
                  body: bytes | str | None = None, done: Iterable[int] | None = None, tries: int | None = None,
                  within: timedelta | None = None, timeout: timedelta | None = None,
-                 outcome: Command[Any] | Callable[..., Command[Any]] | None = None) -> None:
+                 outcome: Command[Any] | Callable[..., Command[Any]] | None = None,
+                 handled: Iterable[int] = ()) -> None:
         self.url = _checked_url(url)
         if not isinstance(method, str) or not re.fullmatch(r"(?!CONNECT$)[A-Z]{1,16}", method):
             raise ValueError(f"effect: method: expected capital letters, and not CONNECT, found {method!r:.80}")
@@ -144,13 +147,19 @@ class Effect:
             raise ValueError("effect: done: expected statuses, found none")
         self.tries, self.within, self.timeout = tries, within, timeout
         self.outcome = None if outcome is None else _outcome(outcome)
+        self.handled = tuple(_whole("handled", status, 200, 599) for status in handled)
+        if self.handled and not self.outcome:
+            raise ValueError("effect: handled: it needs an outcome, which is the command that handles the status")
+        for status in set(self.handled) & set(self.done or range(200, 300)):
+            raise ValueError(f"effect: handled: {status} counts as done")
         self._request = b"".join([
             wire.text(1, method), wire.text(2, url), *[wire.text(3, line) for line in self._lines()],
             wire.blob(4, self.body), *[wire.number(5, status) for status in self.done],
             wire.number(6, 0 if tries is None else _whole("tries", tries, 1, 2**31 - 1)),
             wire.number(7, _limited("within", within, timedelta(days=30))),
             wire.number(8, _limited("timeout", timeout, timedelta(minutes=5))),
-            wire.text(9, self.outcome.name) + wire.blob(10, self.outcome.payload) if self.outcome else b""])
+            wire.text(9, self.outcome.name) + wire.blob(10, self.outcome.payload) if self.outcome else b"",
+            *[wire.number(11, status) for status in self.handled]])
         if len(self._request) > _SIZE_MAX:
             raise ValueError(f"effect: it has {len(self._request)} bytes, and the limit is {_SIZE_MAX}")
 
@@ -169,7 +178,7 @@ class Effect:
             "method": self.method, "url": self.url, "headers": self._lines(), "done": self.done, "tries": self.tries,
             "body": base64.b64encode(self.body).decode(), "within_ms": milliseconds("within", self.within),
             "timeout_ms": milliseconds("timeout", self.timeout), "command": self.outcome and self.outcome.name,
-            "payload": self.outcome and base64.b64encode(self.outcome.payload).decode()}
+            "payload": self.outcome and base64.b64encode(self.outcome.payload).decode(), "handled": self.handled}
         command = EffectCommand(aggregate if isinstance(aggregate, str) else model_of(aggregate).name, "$Effect",
                                 dumps({name: value for name, value in fields.items() if value}).encode())
         command.effect = self
@@ -195,8 +204,8 @@ class Effect:
         if ("content-type", "application/json") in headers:
             with contextlib.suppress(ValueError):
                 body = JSONEncoder(sort_keys=True).encode(self.json)
-        return (self.url, self.method, headers, body, set(self.done), self.tries, self.within, self.timeout,
-                self.outcome and (self.outcome.name, self.outcome.payload))
+        return (self.url, self.method, headers, body, set(self.done), set(self.handled), self.tries, self.within,
+                self.timeout, self.outcome and (self.outcome.name, self.outcome.payload))
 
     def _answered(self, model: Model, answer: Answer) -> Command[Any] | None:
         """The outcome as the node sends it."""

@@ -19,17 +19,29 @@ class _Unions(ast.NodeTransformer):
         return ast.Subscript(ast.Name("_troupe_union", ast.Load()), both, ast.Load())
 
 
-def resolve(hint: Any, names: dict[str, Any], where: str) -> Any:
-    """`names` are those that the hint may use."""
+def resolve(hint: Any, names: dict[str, Any], where: str, extras: bool = False) -> Any:
+    """`names` are those that the hint may use. With `extras` Annotated is kept."""
     try:
         while isinstance(hint, str):
             tree = ast.fix_missing_locations(_Unions().visit(ast.parse(hint, mode="eval")))
             hint = eval(compile(tree, where, "eval"), {"_troupe_union": Union}, names)
         holder = type("Holder", (), {"__annotations__": {"hint": hint}})
-        return typing.get_type_hints(holder, {}, names)["hint"]
+        return typing.get_type_hints(holder, {}, names, include_extras=extras)["hint"]
     except NameError as error:
-        raise TypeError(f"{where}: {error}; types in hints must be there at run time, at the top of the module "
-                        "or in the class") from None
+        raise undefined(where, error) from None
+
+
+def undefined(where: str, error: NameError) -> TypeError:
+    return TypeError(f"{where}: {error}; types in hints must be there at run time, at the top of the module "
+                     "or in the class")
+
+
+def written(owner: Any) -> dict[str, Any]:
+    """The hints of a function, or of a class without its bases. They may name what is not defined yet."""
+    if sys.version_info >= (3, 14):
+        import annotationlib
+        return annotationlib.get_annotations(owner, format=annotationlib.Format.FORWARDREF)
+    return dict(vars(owner).get("__annotations__", {}) if isinstance(owner, type) else owner.__annotations__)
 
 
 def _inner(cls: type) -> dict[str, Any]:
@@ -37,20 +49,20 @@ def _inner(cls: type) -> dict[str, Any]:
             for name, value in [(base.__name__, base), *vars(base).items()] if isinstance(value, type)}
 
 
-def of_field(cls: Any, name: str) -> Any:
+def of_field(cls: Any, name: str, extras: bool = False) -> Any:
     """Of a data class, as the module which declares the field means it."""
     field = cls.__dataclass_fields__[name]
     home = next(base for base in reversed(cls.__mro__) if vars(base).get("__dataclass_fields__", {}).get(name) is field)
     names = {**getattr(sys.modules.get(home.__module__), "__dict__", {}), **_inner(home)}
-    return resolve(field.type, names, f"{cls.__name__}.{name}")
+    return resolve(field.type, names, f"{cls.__name__}.{name}", extras)
 
 
-def of_function(function: Any, name: str, owner: type = object) -> Any:
+def of_function(function: Any, name: str, owner: type = object, extras: bool = False) -> Any:
     """Of a parameter, or of "return"."""
     function = inspect.unwrap(function)
-    if name not in function.__annotations__:
+    if name not in (found := written(function)):
         raise TypeError(f"{function.__qualname__}: {name} needs a type hint")
-    return resolve(function.__annotations__[name], {**function.__globals__, **_inner(owner)}, function.__qualname__)
+    return resolve(found[name], {**function.__globals__, **_inner(owner)}, function.__qualname__, extras)
 
 
 def choices(hint: Any) -> list[Any]:

@@ -98,7 +98,7 @@ class Link(asyncio.BufferedProtocol):
     @staticmethod
     async def open(to: Address, silence: float, credentials: Credentials) -> Link:
         """The link breaks when the node owes an answer and says nothing for `silence` seconds, even to a ping."""
-        link, loop = Link(not to.port, silence, credentials), asyncio.get_running_loop()
+        link, loop = Link(not to.port, silence, credentials.refresh()), asyncio.get_running_loop()
         opening: asyncio.Task[Any] = loop.create_task(
             _secure(to, credentials, lambda: link) if to.tls
             else loop.create_connection(lambda: link, to.place, to.port) if to.port

@@ -2,19 +2,24 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 import inspect
 import os
 import re
 import sys
 import zlib
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple, get_args, get_origin
+from typing import Annotated, Any, NamedTuple, get_args, get_origin
 
 from . import _hints as hints
+from . import _slips as slips
 from . import _wire as wire
 from ._codec import Codec, Member, Schema
+from ._constraints import Check, Constraints
 from ._digest import digest, digest_of_evolve
 from ._errors import Invalid, Unreadable
+from ._guard import Watch
+from ._review import Review
 from ._scalars import Read, loads, plain
 
 
@@ -25,12 +30,20 @@ class EventOptions(NamedTuple):
     upcast: dict[int, Read] = {}
 
 
-class Handler(NamedTuple):
+@dataclasses.dataclass(eq=False)
+class Handler:
     name: str
     function: Any
     signature: inspect.Signature
     arguments: Codec
     reply: Codec | None
+    check: Check | None  # of the arguments
+    may_return_none: bool
+    needs_reply: bool
+    # The rest is set by the review.
+    watched: tuple[str, ...] = ()  # fields of the state that it might change in place
+    copied_defaults: dict[str, Any] = dataclasses.field(default_factory=dict)  # mutable ones, of parameters
+    forgotten: str = ""  # says where it makes something that it does not return
 
 
 def checked_name(name: str, pattern: str, what: str) -> str:
@@ -50,14 +63,22 @@ def _has_only(cls: Any, *types: type) -> bool:
     return all(hints.of_field(cls, field.name) in types for field in dataclasses.fields(cls))
 
 
+def _undeclared(owner: object, name: str) -> Invalid:
+    return Invalid(f"not declared with a type hint in {type(owner).__name__}, so a snapshot would lose it", name)
+
+
 def _short(digest: bytes) -> int:
     """On the wire 0 stands for "not known"."""
     return int.from_bytes(digest[:4], "big") or 1
 
 
 class EventType:
-    def __init__(self, cls: Any, codec: Codec) -> None:
+    def __init__(self, cls: Any, codec: Codec, check: Check | None) -> None:
         options: EventOptions = vars(cls).get("_troupe_event", EventOptions())
+        declared = [vars(base)["_troupe_event"] for base in cls.__mro__ if "_troupe_event" in vars(base)]
+        options = options._replace(tags=next((one.tags for one in declared if one.tags), ()))
+        self._fields = {field.name for field in dataclasses.fields(cls)}
+        self.check = check
         self.cls = cls
         self.codec = codec
         self.name = checked_name(options.name or cls.__name__, r"[A-Za-z0-9_.]{1,64}", "an event")
@@ -80,12 +101,28 @@ class EventType:
             raise Unreadable(f"{self.name} is stored in version {version}, and this program reads versions "
                              f"{self.oldest} to {self.version}")
         try:
-            fields = loads(payload)
+            stored = fields = loads(payload)
             for step in range(version, self.version):
                 fields = self.upcast[step](plain(fields))
-            return self.codec.read(fields)
+                if not isinstance(fields, dict):
+                    raise TypeError(f"upcast[{step}] returned {fields!r:.80}; it must return the dict of fields")
+            event = self.codec.read(fields)
         except Exception as error:
             raise Unreadable(f"{self.name} version {version}: {type(error).__name__}: {error}") from error
+        if fields is not stored and not fields.keys() >= self._fields:
+            self._check_upcast(version, stored, fields)
+        return event
+
+    def _check_upcast(self, version: int, stored: dict[str, Any], fields: dict[str, Any]) -> None:
+        """A field took its default. That hides a mistake if it was stored, or may be there under another name."""
+        absent, where = sorted(self._fields - fields.keys()), f"{self.name}: upcasting version {version}"
+        for name in absent:
+            if name in stored:
+                slips.report(f"{where} drops the stored field {name}, which is then read as its default: "
+                             f'return {{**old, ...}}, or set "{name}" yourself')
+        for name in sorted(fields.keys() - self._fields):
+            slips.report(f"{where} gives the field {name}, which the class does not have, and leaves "
+                         f"{', '.join(absent)} to the default: rename {name}, or remove it in the upcaster")
 
 
 def _event_classes(hint: Any, where: str) -> Iterator[Any]:
@@ -112,6 +149,7 @@ class Model:
         self.by_class: dict[type, EventType] = {}
         self._declared = Schema(strict=True)
         self._tolerant = Schema(strict=False)  # for what a program with more fields may have written
+        self._constraints = Constraints()
         self._add_state()
         for name, member in {k: v for base in reversed(cls.__mro__) for k, v in vars(base).items()}.items():
             if hasattr(member, "troupe_kind"):
@@ -119,8 +157,28 @@ class Model:
         if inspect.iscoroutinefunction(cls.evolve):
             raise TypeError(f"{cls.__name__}.evolve cannot be async")
         for name in list(inspect.signature(cls.evolve).parameters)[1:]:
-            if name in cls.evolve.__annotations__:
+            if name in hints.written(cls.evolve):
                 self._add_events(hints.of_function(cls.evolve, name, cls), f"{cls.__name__}.evolve")
+        self.classes = [*self.state_classes, *self._declared.classes()]
+        # By the bytes of an Event of work.proto up to the length of its payload, where no upcaster is needed.
+        self.readers = {wire.text(1, one.name) + wire.number(2, one.version) + b"\x1a": one.codec.read
+                        for one in self.events.values()}
+
+    @functools.cached_property
+    def review(self) -> Review:
+        """Only workers and tests need it, so a client does not pay for it."""
+        review = Review(self)
+        review.slips += self._constraints.slips
+        for where, (default, error) in self._declared.misfits.items():
+            if type(default).__module__.startswith(("pydantic", "msgspec", "fastapi", "dataclasses")):
+                review.slips.append(f"{where}: {type(default).__name__} as a default has no effect; write limits as "
+                                    "Annotated[int, Field(gt=0)], and give a plain default")
+        for kind in self.events.values():
+            for base in kind.cls.__mro__[1:] if "_troupe_event" not in vars(kind.cls) else ():
+                if base not in self.by_class and vars(base).get("_troupe_event", EventOptions()).version > 1:
+                    review.slips.append(f"{kind.name} inherits only the tags of {base.__name__}, not its version and "
+                                        "upcasters: give it an @event of its own")
+        return review
 
     def _add_state(self) -> None:
         cls, schema = self.cls, Schema(strict=True)
@@ -131,6 +189,18 @@ class Model:
             if hasattr(field.default, "__wrapped__") or field.default is field.default_factory:
                 raise TypeError(f"{cls.__name__}.{field.name} needs a default, and a name that no method has")
         self.state = schema.codec(cls, cls.__name__)
+        for where, (default, error) in schema.misfits.items():
+            if where.partition(".")[0] == cls.__name__:
+                raise TypeError(f"{where}: the default does not fit the hint: {error}"
+                                + "; add `| None` to the hint" * (default is None))
+        self.state_classes = [one for one in schema.classes() if dataclasses.is_dataclass(one)]
+        self.mutable_fields = [field["name"] for field in next(iter(schema.shapes.values())) if field.get("repeated")
+                               or field.get("map") or field["type"] in ("any", *schema.shapes)]
+        for field in dataclasses.fields(cls):
+            hint = hints.of_field(cls, field.name, extras=True)
+            if get_origin(hint) is Annotated and Constraints().of(hint, ""):
+                self._constraints.slips.append(f"{cls.__name__}.{field.name}: limits in Annotated are checked for "
+                                               "commands and new events, not for the state; use require in the commands")
         self.grows = not _has_only(cls, int, float, bool)
         self.shown_state = self._tolerant.codec(cls, cls.__name__)
         meaning = f"python {cls._troupe_snapshots} {schema.layouts} {self.state.write(cls())}"
@@ -153,11 +223,17 @@ class Model:
             for one in parameters])
         returned = hints.of_function(function, "return", self.cls)
         reply = self._output(returned, where) if kind == wire.QUERY else None
-        for one in hints.choices(returned) if kind == wire.COMMAND else []:
+        choices = hints.choices(returned)
+        for one in choices if kind == wire.COMMAND else []:
             if get_origin(one) is Reply:
                 reply, one = self._output(get_args(one)[0], where), get_args(one)[1]
             self._add_events(one, where)
-        handler = Handler(name, function, inspect.Signature(parameters), arguments, reply)
+        check = self._constraints.of_members({one.name: hints.of_function(function, one.name, self.cls, extras=True)
+                                              for one in parameters}, name, dict.get, {})
+        handler = Handler(name, function, inspect.Signature(parameters), arguments, reply, check,
+                          may_return_none=any(one in (hints.NONE, Any, object) for one in choices),
+                          needs_reply=all(get_origin(one) is Reply and hints.NONE not in hints.choices(get_args(one)[0])
+                                          for one in choices if one is not hints.NONE) and reply is not None)
         self.handlers[kind][name.encode()] = self.by_function[function] = handler
 
     def _output(self, hint: Any, where: str) -> Codec:
@@ -166,11 +242,20 @@ class Model:
     def _add_events(self, hint: Any, where: str) -> None:
         for cls in _event_classes(hint, where):
             if cls not in self.by_class:
-                kind = self.by_class[cls] = EventType(cls, self._output(cls, where))
+                kind = self.by_class[cls] = EventType(cls, self._output(cls, where), self._constraints.of(cls, where))
                 if self.events.setdefault(kind.name.encode(), kind) is not kind:
                     raise TypeError(f"{where}: two events are called {kind.name}")
 
     def event_type(self, event: object) -> EventType:
+        if isinstance(event, Exception):
+            raise TypeError(f"{event!r:.200} was returned: raise it")
+        if isinstance(event, type):
+            raise TypeError(f"the class {event.__name__} was given as an event: write {event.__name__}(...)")
+        if isinstance(event, (list, tuple, Iterator)):
+            raise TypeError(f"a {type(event).__name__} was given as one event: spread it, as in Reply(value, *events)")
+        if type(event) not in self.by_class and not dataclasses.is_dataclass(event):
+            raise TypeError(f"expected an event of {self.cls.__name__}, found {event!r:.80}; a value for the caller "
+                            "is returned as Reply(value, *events)")
         if type(event) not in self.by_class:
             raise TypeError(f"{type(event).__name__} is no event of {self.cls.__name__}: "
                             "name it in the return hint of a command, or in the hint of evolve")
@@ -183,7 +268,10 @@ class Model:
 
     def save(self, state: object) -> bytes:
         for name in vars(state).keys() - self._fields:
-            raise Invalid(f"not declared with a type hint in {self.cls.__name__}, so a snapshot would lose it", name)
+            raise _undeclared(state, name)
+        for owner, attributes in Watch(vars(state).values()).objects if self.review.undeclared else ():
+            for name in attributes.keys() & self.review.undeclared:
+                raise _undeclared(owner, name)
         return self.state.write(state).encode()
 
     def describe(self) -> dict[str, Any]:
@@ -191,6 +279,7 @@ class Model:
         def shape(codec: Codec | None) -> Any:
             return codec.field["type"] if codec and len(codec.field) == 1 and codec.layout[0] == "#" else ""
 
+        path = getattr(sys.modules.get(self.cls.__module__), "__file__", None) or ""
         commands, queries = ([{"name": one.name, "message": shape(one.arguments), "reply": shape(one.reply)}
                               for one in handlers.values()] for handlers in self.handlers)
         return {
@@ -201,10 +290,11 @@ class Model:
                        for one in self.events.values()],
             "messages": [{"name": name, "fields": fields} for name, fields in self._declared.shapes.items()],
             "enums": [{"name": name, "values": values} for name, values in self._declared.enums.items()],
-            "code": digest(self.cls, *self._declared.classes(), *[(one.upcast, one.tags) for one in self.events.values()],
+            "code": digest(self.cls, *self.classes, *[(one.upcast, one.tags) for one in self.events.values()],
                            every_member=True).hex()[:16],
             "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),
-            "source": os.path.basename(getattr(sys.modules.get(self.cls.__module__), "__file__", None) or ""),
+            # It tells a class that was renamed, so it is left out where the name is not that of the class.
+            "source": "" if self.cls._troupe_named else os.path.basename(path),
         }
 
 
@@ -213,8 +303,12 @@ MODELS: dict[type, Model] = {}
 
 def model_of(cls: type) -> Model:
     """Made at the first use, when the names in hints are defined."""
+    if not isinstance(cls, type) or not hasattr(cls, "_troupe_name"):
+        raise TypeError(f"expected a subclass of Aggregate, found {cls!r:.200}"
+                        + "; leave out the parentheses" * hasattr(cls, "_troupe_name"))
     if cls not in MODELS:
-        if not isinstance(cls, type) or not hasattr(cls, "_troupe_name"):
-            raise TypeError(f"expected a subclass of Aggregate, found {cls!r}")
-        MODELS.setdefault(cls, Model(cls))
+        try:
+            MODELS.setdefault(cls, Model(cls))
+        except NameError as error:  # From Python 3.14 on inspect.signature evaluates hints.
+            raise hints.undefined(cls.__name__, error) from None
     return MODELS[cls]

@@ -2,6 +2,8 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
+import enum
 import json
 import math
 import re
@@ -42,6 +44,9 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 _decode = json.JSONDecoder(parse_float=_Written, object_pairs_hook=_object).raw_decode
+
+# For what a node has stored, which was checked when it was written: the value at an index, and the index behind it.
+scan = getattr(json.JSONDecoder(parse_float=_Written), "scan_once")
 
 
 def loads(payload: bytes) -> Any:
@@ -130,6 +135,25 @@ def plain(value: Any) -> Any:
 
 def dumps(value: Any) -> str:
     return json.dumps(plain(value), ensure_ascii=False, separators=(",", ":"))
+
+
+def dumps_typed(value: Any) -> str:
+    """`dumps` that also takes enums, data classes and the scalars of SCALARS, and writes them as their hints would."""
+    def simple(part: Any) -> Any:
+        if isinstance(part, enum.Enum):
+            return part.value if type(part.value) is str else part.name
+        if dataclasses.is_dataclass(type(part)):
+            return {field.name: simple(getattr(part, field.name)) for field in dataclasses.fields(part)}
+        if isinstance(part, dict):
+            return {simple(key): simple(item) for key, item in part.items()}
+        if isinstance(part, (list, tuple)):
+            return list(map(simple, part))
+        cls = next((cls for cls in (datetime, date, Decimal, UUID, bytes) if isinstance(part, cls)), None)
+        return SCALARS[cls][2](part)[1:-1] if cls else part
+    try:
+        return dumps(value)
+    except Invalid:
+        return dumps(simple(value))
 
 
 def _datetime(text: str) -> datetime:

@@ -96,6 +96,7 @@ class Sessions:
     async def _attend(self, to: Address) -> None:
         node, tries, said = -1, 0, ""
         while to in self._seeds or to in self._named:
+            token = self._credentials.field
             try:
                 if self._named.get(to, node) not in self._open:  # Else the node is served under another address.
                     with contextlib.closing(await Link.open(to, _SECONDS, self._credentials)) as link:
@@ -104,7 +105,7 @@ class Sessions:
                         self._shut.discard(to)
                         await self._serve(link, to, node, session, timers)
             except (OSError, Unauthenticated, Forbidden) as error:
-                if isinstance(error, Error):
+                if isinstance(error, Error) and self._credentials.refresh().field == token:
                     self._shut_out(to, error)
                 elif isinstance(error, Untrusted) and not self._welcomed:  # Later it may be about to be renewed.
                     self._shut_out(to, Unavailable(f"{to.url}: {error}"))

@@ -117,7 +117,7 @@ class Slice(ast.NodeTransformer):
         self._event = parameters[position]
         is_method = any(vars(base).get(function.__name__) is function for base in owner.__mro__)
         self._self = parameters[0] if is_method else ""
-        bound = [name for node in ast.walk(tree) for name in _bound_by(node)]
+        bound = [name for node in ast.walk(tree) for name in bound_by(node)]
         for name in bound:
             self._names.pop(name, None)
         self._once = {name for name in bound if bound.count(name) == 1}
@@ -254,7 +254,7 @@ def _name(name: str) -> str:
 _SUPER = dump(ast.Call(ast.Name("super", ast.Load()), [], []))
 
 
-def _bound_by(node: ast.AST) -> list[str]:
+def bound_by(node: ast.AST) -> list[str]:
     if isinstance(node, ast.Name):
         return [] if isinstance(node.ctx, ast.Load) else [node.id]
     if isinstance(node, ast.alias):

@@ -1,17 +1,23 @@
 """Takes turns (docs/workers.md) and keeps states within a budget. No I/O; this is the worker's hot path."""
 from __future__ import annotations
 
+import copy
 import logging
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 from sys import getsizeof
+from time import monotonic
+from types import GeneratorType
 from typing import Any
 
+from . import _slips as slips
 from ._aggregate import Aggregate, Context, Reply
 from ._effects import Effect
 from ._errors import BadRequest, Internal, Invalid, Refused
+from ._failures import Failures
+from ._guard import Watch
 from ._model import MODELS, Handler, Model, packed_tags
-from ._scalars import dumps
+from ._scalars import dumps, scan
 from ._timers import Timer
 from ._wire import FIXED64, MANY, STATE, blob, number, parser, varint
 
@@ -27,6 +33,16 @@ _PLANS = frozenset([Timer, Effect])
 _PLANS_MAX = 1000
 
 
+def read_arguments(handler: Handler, payload: bytes) -> dict[str, Any]:
+    """Raises Invalid."""
+    arguments: dict[str, Any] = handler.arguments.decode(payload)
+    if handler.check:
+        handler.check(arguments)
+    if handler.copied_defaults:
+        return {**copy.deepcopy(handler.copied_defaults), **arguments}
+    return arguments
+
+
 def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
            arguments: dict[str, Any]) -> tuple[Sequence[object], bytes]:
     """Runs a command or query: its events, and its reply as JSON."""
@@ -38,11 +54,68 @@ def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
             return (), reply_of(handler, result)
         if type(result) is Reply:
             return result.events, reply_of(handler, result.value)
-        if result is None:
-            return (), b""
-        return (result,) if type(result) in model.by_class or not isinstance(result, Iterable) else list(result), b""
+        if type(result) in model.by_class and not handler.needs_reply:
+            return (result,), b""
+        return _events_in(handler, result), b""
     finally:
         context._ask = context._random = None
+
+
+def _events_in(handler: Handler, result: Any) -> Sequence[object]:
+    """Of what a command returned, which is no Reply."""
+    if result is None:
+        if handler.forgotten:
+            raise TypeError(handler.forgotten)
+        if not handler.may_return_none:
+            slips.report(f"{handler.function.__qualname__} returned None, which its hint does not allow: return the "
+                         "event, or add `| None` to the hint")
+        return ()
+    events: list[object] = []
+    if type(result) is GeneratorType:
+        try:
+            while True:
+                events.append(next(result))
+        except StopIteration as end:
+            if end.value:
+                slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped: yield it")
+    else:
+        events += result if isinstance(result, Iterable) and not isinstance(result, (str, bytes, dict)) else [result]
+    if not events and handler.forgotten:
+        raise TypeError(handler.forgotten)
+    if handler.needs_reply and not any(isinstance(one, Exception) for one in events):
+        slips.report(f"{handler.function.__qualname__} is hinted Reply and returned none, so its caller gets None: "
+                     "return Reply(value, *events)")
+    return events
+
+
+def check_evolved(state: Aggregate, returned: object) -> None:
+    """`evolve` has returned something other than None."""
+    name = type(state).__name__
+    if isinstance(returned, GeneratorType):
+        raise TypeError(f"{name}.evolve has a yield, so it never runs")
+    if isinstance(returned, type(state)):
+        if returned != state:
+            raise TypeError(f"{name}.evolve returned a new state, which is not used: change the fields of self")
+    else:
+        slips.report(f"{name}.evolve returned a value, which is not used: change the fields of self, and return None")
+
+
+def check_shared(model: Model) -> None:
+    """Undoes a change of what all entities share, and raises."""
+    for why, watch in model.review.shared.items():
+        if watch.has_changed():
+            watch.undo()
+            raise RuntimeError(why)
+
+
+def _undo(handler: Handler, watch: Watch, stores_nothing: bool) -> None:
+    """After a command or query that might have changed the state in place. What it decided stands."""
+    if watch.has_changed():
+        said = f"{handler.function.__qualname__} changed the state in place, which only evolve may do"
+        if stores_nothing and watch.would_lose():
+            raise RuntimeError(said + ": return an event")
+        watch.undo()
+        slips.report(said + "; the change was undone")
 
 
 def reply_of(handler: Handler, value: object) -> bytes:
@@ -52,7 +125,13 @@ def reply_of(handler: Handler, value: object) -> bytes:
 def record(model: Model, event: object) -> tuple[bytes, object]:
     """An Event of work.proto, and the event as it will be read back from that."""
     kind = model.by_class.get(type(event)) or model.event_type(event)
-    payload = kind.codec.write(event).encode()
+    try:
+        payload = kind.codec.write(event).encode()
+        if kind.check:
+            kind.check(event)
+    except Invalid as error:
+        error.path = kind.name + error.path
+        raise
     packed = kind.head + varint(len(payload)) + payload
     if kind.tags_of:
         packed += packed_tags(kind.tags_of(event))
@@ -81,9 +160,10 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
     if ask[0] == STATE:
         return blob(3, model.state.write(state).encode())
     handler, before = model.handlers[ask[0]][ask[1]], state.__dict__.copy()
+    watch = Watch([before[name] for name in handler.watched]) if handler.watched else None
     try:
         try:
-            arguments = handler.arguments.decode(ask[2])
+            arguments = read_arguments(handler, ask[2])
         except Invalid as error:
             return number(1, BadRequest.code) + _text(4, str(error))
         events, reply = decide(model, state, handler, ask, arguments)
@@ -92,6 +172,8 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
     except Refused as refusal:
         _check_unchanged(before, state)
         reply = b"" if refusal.reply is None else blob(3, reply_of(handler, refusal.reply))
+        if watch:
+            _undo(handler, watch, False)
         return number(1, Refused.code) + reply + _text(4, str(refusal) or "refused")
     out = [b"\x1a", varint(len(reply)), reply] if reply else []
     context, copies = state.context, []
@@ -100,18 +182,46 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
         if type(event) in _PLANS:
             plans.append(event)
             continue
-        packed, copy = record(model, event)
-        copies.append(copy)
+        packed, stored = record(model, event)
+        copies.append(stored)
         out += b"\x12", varint(len(packed)), packed
         context._grown += len(packed)
     if plans:
         if not timers:
             raise RuntimeError("this node is of a release without timers and effects, and would lose them: upgrade it")
         out.append(pack_plans(model, plans))
-    for copy in copies:
+    if watch:
+        _undo(handler, watch, not copies and not ask[0])
+    for event in copies:
         context.seq += 1
-        state.evolve(copy)
+        if (returned := state.evolve(event)) is not None:  # type: ignore[func-returns-value]
+            check_evolved(state, returned)
     return b"".join(out)
+
+
+def _replay(model: Model, state: Aggregate, events: list[bytes]) -> None:
+    """An event of the current version, laid out as nodes do, is read without the general parsers."""
+    context, readers = state.context, model.readers
+    evolve: Any = state.evolve
+    context._grown += sum(map(len, events))
+    for packed in events:
+        context.seq += 1
+        try:
+            at = packed[1] + 6
+            read, size = readers[packed[:at - 1]], packed[at - 1]
+            if size > 127:  # A length of three bytes comes out wrong, and fails below.
+                size += packed[at] * 128 - 128
+                at += 1
+            fields, end = scan(text := packed[at:at + size].decode(), 0)
+            context._time = packed[at + size:]
+            event = read(fields) if end == len(text) else None
+        except (LookupError, ValueError, StopIteration, RecursionError):
+            event = None
+        if event is None:
+            name, version, payload, _, context._time = parse_event(packed)
+            event = model.read_event(name, version, payload)
+        if (returned := evolve(event)) is not None:
+            check_evolved(state, returned)
 
 
 def _weigh(state: Aggregate) -> int:
@@ -135,8 +245,13 @@ def _weigh(state: Aggregate) -> int:
 class States:
     """Of all sessions, least recently used first."""
 
-    def __init__(self, models: Iterable[Model], budget: int) -> None:
+    def __init__(self, models: Iterable[Model], budget: int, patience: float = 3) -> None:
         self._models = {model.name.encode(): model for model in models}
+        self._patience = patience
+        self._failures = Failures()
+        for model in self._models.values():
+            for slip in model.review.slips:
+                slips.report(slip)
         self._kept: OrderedDict[int, Aggregate] = OrderedDict()
         self._room = budget
         self._unsaved: set[Model] = set()
@@ -150,10 +265,23 @@ class States:
         for key in forget:
             self._drop(base | key)
         out: list[bytes] = []
+        began = monotonic()
         for turn in turns:
             result = self._turn(base, turn, timers)
             out += b"\x0a", varint(len(result)), result
+            if (ended := monotonic()) - began > self._patience:
+                self._report_slow(base, turn, ended - began)
+            began = ended
         return b"".join(out)
+
+    def _report_slow(self, base: int, turn: bytes, seconds: float) -> None:
+        key, _, _, _, _, events, asks, *_ = _parse_turn(turn)
+        state = self._kept.get(base | key)
+        names = dict.fromkeys(_parse_ask(ask)[1].decode() for ask in asks)
+        log.warning("%s: %s took %.1f s, and the patience is %g s, so the node has turned to another worker; for slow "
+                    "code or a debugger raise `patience`, or set TROUPE_PATIENCE=600",
+                    f"{MODELS[type(state)].name}/{state.context.id}" if state is not None else "a turn",
+                    ", ".join(filter(None, names)) or f"applying {len(events)} events", seconds, self._patience)
 
     def end(self, session: int) -> None:
         for key in [key for key in self._kept if key >> _KEY_BITS == session]:
@@ -174,25 +302,26 @@ class States:
             return _MISSING
         self._kept.move_to_end(key)
         model, context = MODELS[type(state)], state.context
+        shared = model.review.shared
         try:
-            for event in events:
-                name, version, payload, _, context.time_ms = parse_event(event)
-                context.seq += 1
-                context._grown += len(event)
-                state.evolve(model.read_event(name, version, payload))
+            if events:
+                _replay(model, state, events)
+                if shared:
+                    check_shared(model)
         except Exception as error:
-            log.exception("%s/%s: event %d cannot be applied", model.name, context.id, context.seq)
-            self._drop(key)
+            self._fail(key, model, error, f"{context.id}: event {context.seq} cannot be applied")
             return _text(4, f"event {context.seq}: {type(error).__name__}: {error}")
-        context.time_ms = time_ms
+        context._time = time_ms
         out: list[bytes] = []
         for packed in asks:
             ask = _parse_ask(packed)
             try:
                 outcome = _outcome(model, state, ask, timers)
+                if shared:
+                    check_shared(model)
             except Exception as error:
-                log.exception("%s/%s: %s failed", model.name, context.id, ask[1].decode() or "showing the state")
-                self._drop(key)
+                name = ask[1].decode() or "showing the state"
+                self._fail(key, model, error, f"{context.id}: {name} failed", name)
                 return b"".join(out) + blob(1, number(1, Internal.code) + _text(4, f"{type(error).__name__}: {error}"))
             out += b"\x0a", varint(len(outcome)), outcome
         if save_at and save_at <= context.seq:
@@ -200,6 +329,12 @@ class States:
         if asks and (not context._size or model.grows and context._grown * 4 >= context._size):
             self._account(state)
         return b"".join(out)
+
+    def _fail(self, key: int, model: Model, error: Exception, what: str, name: str = "") -> None:
+        self._failures.log(f"{model.name}/{what}", error, model.name, name)
+        self._drop(key)
+        for watch in model.review.shared.values():
+            watch.undo()
 
     def _begin(self, key: int, model: Model, context: Context, snapshot: bytes) -> None:
         self._drop(key)
