@@ -14,6 +14,7 @@
 #
 # The long forms of what test does, and the rest:
 #   make chaos      kill -9, partitions, power cuts, damaged disks
+#   make conformance  every kind of change to an application, as deploy and as rollback
 #   make sim        groups and whole clusters in one thread, from seeds: SEEDS=n SEED=s JOBS=n
 #   make explore    every order of events in small groups of the real core, DEPTH=n
 #   make spin       models of members and hand-off, every state; every planted fault is found

@@ -19,19 +19,23 @@ def _commit(tree: str, name: str) -> str:
                            name + "^{commit}"], capture_output=True, text=True).stdout.strip()
 
 
-def _lacks(build: str) -> list[str]:
-    return [f"build/release/{program}" for program in PROGRAMS if not os.path.exists(f"{build}/{program}")]
+def _lacks(tree: str) -> list[str]:
+    """Targets of make. A tree that has workers is measured with its own packages."""
+    files = [f"build/release/{program}" for program in PROGRAMS]
+    if os.path.exists(f"{tree}/bench/workers.py"):
+        files += ["build/release/bench/account.so", "build/typescript/programs.ok"]
+    return [file for file in files if not os.path.exists(f"{tree}/{file}")]
 
 
 def _build(commit: str) -> str:
     tree = f"build/before/{commit}"
-    if lacks := _lacks(f"{tree}/build/release"):
+    if _lacks(tree):
         print(f"building {commit} in {tree}", file=sys.stderr, flush=True)
         os.makedirs(tree, exist_ok=True)
         subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "archive", commit]), check=True)
         plain = {name: value for name, value in os.environ.items() if not name.startswith(("MAKE", "MFLAGS"))}
-        if subprocess.run(["make", "--silent", "-C", tree, f"-j{os.cpu_count()}", "V=release", *lacks], env=plain,
-                          stdout=subprocess.DEVNULL).returncode != 0:
+        if subprocess.run(["make", "--silent", "-C", tree, f"-j{os.cpu_count()}", "V=release", *_lacks(tree)],
+                          env=plain, stdout=subprocess.DEVNULL).returncode != 0:
             sys.exit(f"BENCH_BEFORE: {commit} does not build, see {tree}")
     return f"{tree}/build/release"
 
@@ -41,7 +45,7 @@ def find(word: str) -> Before:
     tree = os.path.expanduser(word)
     if os.path.isdir(tree):
         build = os.path.join(tree, "build/release")
-        if lacks := _lacks(build):
+        if lacks := _lacks(tree):
             sys.exit(f"BENCH_BEFORE: {word} is not built: make -C {word} {' '.join(lacks)}")
         name = _commit(tree, "HEAD") if os.path.exists(f"{tree}/.git") else ""
         return Before(build, name or os.path.basename(os.path.abspath(tree)))

@@ -138,7 +138,7 @@ class Probes:
 
     def _served(self, kind: str) -> workers.Served:
         data = os.path.join(self.folder, "workers-" + kind)
-        return self._server("workers." + kind, lambda: workers.Served(data, kind).start_worker())
+        return self._server("workers." + kind, lambda: workers.Served(data, kind, build=self.build).start_worker())
 
     def _http(self, rest: str) -> dict[str, float]:
         data = os.path.join(self.folder, "http")

@@ -223,6 +223,7 @@ def _workers() -> list[Row]:
                      peer_name=name)
                  for peer, name, aim in (("workers.module.256", "module in the node", least),
                                          ("restate.256", "restate", 5))]
+        rows.append(_before(f"workers.{kind}", ours, "cmd/s", least=0.95))
         rows.append(Row(f"workers.{kind}.cpu", "worker CPU per command", (ours[0], "worker_us"), unit="us"))
     for kind, _, _ in kinds:
         one = f"workers.{kind}.1"

@@ -14,27 +14,29 @@ from node import BUILD, Node, json_lines
 sys.path.append("tests/client")
 import troupe_client as wire  # noqa: E402
 
-MODULE = f"{BUILD}/bench/account.so"
-PROGRAMS = {
-    "c": [f"{BUILD}/cmd/troupe/troupe", "work", "--module", MODULE],
-    "node": ["node", "build/typescript/examples/account.js"],
-    "python": [sys.executable, "sdk/python/examples/account.py"],
-}
 Figures = dict[str, float]
 
 
-class Served:
-    """kind: "module", or one of PROGRAMS."""
+def program(kind: str, build: str) -> list[str]:
+    """The worker of the tree that has this build, with that tree's package."""
+    return {"c": [f"{build}/cmd/troupe/troupe", "work", "--module", f"{build}/bench/account.so"],
+            "node": ["node", f"{build}/../typescript/examples/account.js"],
+            "python": [sys.executable, f"{build}/../../sdk/python/examples/account.py"]}[kind]
 
-    def __init__(self, data: str, kind: str, *options: str) -> None:
-        self.kind, self.worker = kind, None
-        self.node = Node(data, "--examples", "no", *(["--module", MODULE] if kind == "module" else []), *options)
+
+class Served:
+    """kind: "module", "c", "node" or "python"."""
+
+    def __init__(self, data: str, kind: str, *options: str, build: str = BUILD) -> None:
+        self.kind, self.build, self.worker = kind, build, None
+        module = ["--module", f"{build}/bench/account.so"] if kind == "module" else []
+        self.node = Node(data, "--examples", "no", *module, *options, build=build)
 
     def start_worker(self, *options: str) -> "Served":
         if self.kind == "module":
             return self
-        self.worker = subprocess.Popen([*PROGRAMS[self.kind], *options], stdout=self.node.log, stderr=self.node.log,
-                                       env={**os.environ, "TROUPE_URL": self.node.url})
+        self.worker = subprocess.Popen([*program(self.kind, self.build), *options], stdout=self.node.log,
+                                       stderr=self.node.log, env={**os.environ, "TROUPE_URL": self.node.url})
         with wire.RetryingClient(self.node.url) as client:
             while not client.status()["sessions"]:
                 if self.worker.poll() is not None:
@@ -46,7 +48,7 @@ class Served:
     def run(self, callers: int, seconds: float) -> Figures:
         before = tree_seconds(self.worker.pid) if self.worker else 0
         entities, warm = (10000, 1) if callers > 1 else (100, .1)
-        result = json_lines([f"{BUILD}/bench/rpc", "--url", self.node.url, "--callers", str(callers),
+        result = json_lines([f"{self.build}/bench/rpc", "--url", self.node.url, "--callers", str(callers),
                              "--entities", str(entities), "--seconds", str(seconds), "--warm", str(warm),
                              "--server", str(self.node.process.pid),
                              *(["--json"] if self.kind in ("node", "python") else [])])[-1]

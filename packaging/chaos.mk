@@ -11,3 +11,9 @@ chaos:
 $(CHAOS_RUNS:%=chaos-%): chaos-%:
 	$(Q)$(MAKE) --no-print-directory V=release tools typescript
 	$(Q)$(CHAOS_PY)/$*.py $(CHAOS_ROUNDS)
+
+# The deploy matrix. CONFORMANCE="--language python 'field-*' -v" goes to tests/conformance/run.py.
+.PHONY: conformance
+conformance:
+	$(Q)$(MAKE) --no-print-directory V=release all typescript
+	$(Q)PYTHONDONTWRITEBYTECODE=1 python3 tests/conformance/run.py $(CONFORMANCE)

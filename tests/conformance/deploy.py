@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 import troupe_client as wire
 from changes import DEFER, Change
+from clients import Load, Payment
 from language import Failure, Language, Release, Worker
-from load import Load, Payment
 from node import Node
 from oracle import Finding, Oracle
 
@@ -57,7 +57,7 @@ class Deploy:
     def run(self) -> None:
         with Node(str(self._scratch / "data"), NODE_OPTIONS) as node, \
                 wire.TroupeClient(node.host, node.port, 120) as self._client:
-            self._load = Load(node.host, node.port, self._change, self._setup.seed)
+            self._load = Load(wire.TroupeClient(node.host, node.port, 120), self._change, self._setup.seed)
             self._oracle = Oracle(self._client, self._change, self._load.payments, self._scratch)
             self._env = {**self._setup.env, "TROUPE_URL": node.url, "DATABASE": str(self._oracle.database),
                          "CALLS": str(self._oracle.calls)}
@@ -147,7 +147,8 @@ class Deploy:
     # ---- workers
 
     def _build(self, name: str) -> Release:
-        return Release(self._language, self._change.name, name, self._scratch, self._env)
+        return Release(self._language, self._language.sources(f"{self._change.name} {name}"), name, self._scratch,
+                       self._env)
 
     def _connected(self, worker: Worker) -> bool:
         if all(session["name"] != worker.name for session in self._client.status()["sessions"]):
@@ -304,14 +305,16 @@ class Deploy:
     def _drain(self, explain: Callable[[list[Finding]], Cell | None]) -> Cell | None:
         """Waits until nothing is missing, or until `explain` says why something is."""
         def look() -> list[Cell | None]:
+            idle = not findings and (not can_wait or self._oracle.process_is_idle())
             findings[:] = self._oracle.judge()
             if not all(finding.pending for finding in findings):
                 raise Violation([finding for finding in findings if not finding.pending])
             if not findings:
-                return [None] if self._process_is_idle() else []
+                return [None] if idle else []
             return [cell] if (cell := explain(findings)) else []
 
         findings: list[Finding] = []
+        can_wait = self._consumer == "fulfil" and self._consumers() is not None
         try:
             seconds = self._lost_after if self._load.upgraded else self._setup.seconds
             return self._until("timers and consumers", look, seconds=seconds)[0]
@@ -321,16 +324,6 @@ class Deploy:
             violation = Violation(findings)
             violation.args = (violation.args[0], f"{violation.args[1]}\n{failure.args[1]}")
             raise violation from None
-
-    def _process_is_idle(self) -> bool:
-        """A command that is doubled late must not escape. A node that knows no consumers cannot tell."""
-        if self._consumer != "fulfil" or self._consumers() is None:
-            return True
-        ends = {payment.answer.shard: 0 for payment in self._load.payments if payment.final}
-        for answer in (payment.answer for payment in self._load.payments if payment.final):
-            ends[answer.shard] = max(ends[answer.shard], answer.offset)
-        position = ",".join(f"{shard}:{offset}" for shard, offset in ends.items())
-        return self._client.query("$consumers", "fulfil", "Wait", {"position": position}).code == wire.OK
 
     def _failing_timers(self, findings: list[Finding]) -> Cell | None:
         timers = map(json.loads, self._troupe("timers", "--json").splitlines())

@@ -28,10 +28,12 @@ class Language:
     def skips(self, change: str) -> bool:
         return any(text.startswith("skip ") and fnmatch.fnmatch(change, name) for name, text in self._sections.items())
 
-    def sources(self, change: str, release: str) -> dict[str, str]:
+    def sources(self, *sections: str) -> dict[str, str]:
+        """The files by name, with the edits of these sections. One that does not exist has none."""
         sources = dict(self._sources)
-        if self.has(change, release):
-            self._edit(sources, f"{change} {release}")
+        for section in sections:
+            if section in self._sections:
+                self._edit(sources, section)
         return sources
 
     def _edit(self, sources: dict[str, str], section: str) -> None:
@@ -47,14 +49,23 @@ class Language:
                 sources.update({name: source.replace(text(old), text(new)) for name, source in sources.items()})
 
 
+def environment(tree: Path, scratch: Path) -> dict[str, str]:
+    """For builds and workers that use the programs and packages of a built checkout."""
+    env = {name: value for name, value in os.environ.items()
+           if not name.startswith("TROUPE") and name != "PYTHONDONTWRITEBYTECODE"}
+    return {**env, "TROUPE": str(tree / "build/release/cmd/troupe/troupe"), "TROUPE_TREE": str(tree),
+            "PYTHONPYCACHEPREFIX": str(scratch / "pycache")}
+
+
 class Release:
     """The sources of one release in a directory of their own, built."""
 
-    def __init__(self, language: Language, change: str, name: str, scratch: Path, env: dict[str, str]) -> None:
+    def __init__(self, language: Language, sources: dict[str, str], name: str, scratch: Path,
+                 env: dict[str, str]) -> None:
         self.language, self.name, self.directory = language, name, scratch / name
         self.env = {**env, "RELEASE": name}
         self.directory.mkdir()
-        for file, source in language.sources(change, name).items():
+        for file, source in sources.items():
             (self.directory / file).write_text(source)
         built = subprocess.run(language.build, shell=True, cwd=self.directory, env=self.env, text=True,
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -82,9 +93,12 @@ class Worker:
     def log(self) -> str:
         return self._log.read_text(errors="replace")
 
+    def signal(self, number: int) -> None:
+        os.killpg(self._process.pid, number)
+
     def kill(self) -> None:
         if not self.ended():
-            os.killpg(self._process.pid, signal.SIGKILL)
+            self.signal(signal.SIGKILL)
             self._process.wait()
 
     def terminate(self, seconds: float) -> None:

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import troupe_client as wire
 from changes import Change
-from load import Payment
+from clients import Payment
 
 
 class Finding(NamedTuple):
@@ -81,6 +81,14 @@ class Oracle:
             finished = "Ship" in self._booked[payment.ref]
             self._owed[payment.ref] = self._owed.get(payment.ref, self._steps) if finished else steps
         self._steps = steps
+
+    def process_is_idle(self) -> bool:
+        """It has finished with every payment, so no command can be doubled after the judgement."""
+        ends: dict[int, int] = {}
+        for answer in (payment.answer for payment in self._payments if payment.final):
+            ends[answer.shard] = max(ends.get(answer.shard, 0), answer.offset)
+        position = ",".join(f"{shard}:{offset}" for shard, offset in ends.items())
+        return self._client.query("$consumers", "fulfil", "Wait", {"position": position}).code == wire.OK
 
     def read_table(self) -> list[tuple[str, int]]:
         """Also notes what a reader must never see: fewer rows than before, or rows of two versions."""

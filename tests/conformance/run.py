@@ -21,7 +21,7 @@ HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "client"), str(HERE.parent / "integration")]
 from changes import CHANGES, PLANTED, Change  # noqa: E402
 from deploy import Cell, Deploy, Setup  # noqa: E402
-from language import Language  # noqa: E402
+from language import Language, environment  # noqa: E402
 
 PLANTED_SECONDS = 6  # What a planted fault loses never comes, so a slow machine changes nothing.
 WIDTH = 22
@@ -33,24 +33,12 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--language", action="append", metavar="NAME|DIR", help="repeat for more (default: all here)")
     parser.add_argument("--release", type=Path, default=HERE.parents[1], metavar="TREE",
                         help="a built checkout whose node and packages are tested (default: this one)")
-    parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at a time (default: 6 a core)")
+    parser.add_argument("--jobs", type=int, default=6 * (os.cpu_count() or 2), help="rows at once (default: 6 a core)")
     parser.add_argument("--seconds", type=float, default=60, help="to wait for anything (default: 60)")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="of the amounts")
     parser.add_argument("--keep", action="store_true", help="keep sources, logs and data of rows that fail")
     parser.add_argument("-v", "--verbose", action="store_true", help="print the message of every outcome")
     return parser.parse_args()
-
-
-def environment(tree: Path, scratch: Path) -> dict[str, str]:
-    programs = {"TROUPED": tree / "build/release/cmd/trouped/trouped", "TROUPE": tree / "build/release/cmd/troupe/troupe"}
-    for program in programs.values():
-        if not program.exists():
-            sys.exit(f"{program} is missing: run make all typescript in {tree}")
-    os.environ["TROUPED"] = str(programs["TROUPED"])
-    env = {name: value for name, value in os.environ.items()
-           if not name.startswith("TROUPE") and name != "PYTHONDONTWRITEBYTECODE"}
-    return {**env, "TROUPE": str(programs["TROUPE"]), "TROUPE_TREE": str(tree),
-            "PYTHONPYCACHEPREFIX": str(scratch / "pycache")}
 
 
 def passed(change: Change, deploy: Deploy) -> bool:
@@ -89,6 +77,9 @@ def main() -> int:
     for change, language in pairs:
         if not language.has(change.name):
             sys.exit(f'{language.name}/changes.txt lacks "== {change.name} after"; write it, or "skip" and a reason')
+    os.environ["TROUPED"] = str(args.release.resolve() / "build/release/cmd/trouped/trouped")
+    if not os.path.exists(os.environ["TROUPED"]):
+        sys.exit(f"{os.environ['TROUPED']} is missing: run make all typescript in {args.release}")
     scratch = Path(tempfile.mkdtemp(prefix="troupe-conformance-"))
     setup = Setup(environment(args.release.resolve(), scratch), args.seconds, args.seed)
 

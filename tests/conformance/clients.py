@@ -31,11 +31,11 @@ class Payment:
 class Load:
     """One thread sends rounds, each a command for every entity. `payments` only grows."""
 
-    def __init__(self, host: str, port: int, change: Change, seed: int) -> None:
+    def __init__(self, client: wire.TroupeClient, change: Change, seed: int) -> None:
         self.payments: list[Payment] = []
         self.round = 0
         self.upgraded = self.poison = False
-        self._client, self._change, self._random = wire.TroupeClient(host, port, 120), change, random.Random(seed)
+        self._client, self._change, self._random = client, change, random.Random(seed)
         self._open: dict[str, Payment] = {}
         self._hurry, self._sending, self._running = threading.Event(), threading.Event(), threading.Event()
         self._in_round = threading.Lock()
