@@ -45,7 +45,7 @@ interface ErrorConstructor {
   stackTraceLimit: number;
 }
 declare function structuredClone<T>(value: T): T;
-declare const performance: { now(): number };
+declare const performance: { now(): number; timeOrigin: number };
 declare const process: {
   argv: string[];
   execPath: string;

@@ -6,6 +6,7 @@
 // files of the program.
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
+import { hostname } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { Closures, type Hidden } from "./closures.js";
 import { type Use, tokensOf, usesOf } from "./source.js";
@@ -16,7 +17,7 @@ export const DIGESTED = Symbol.for("troupe.digested");
 const MUTATORS = new Set(["push", "pop", "shift", "unshift", "splice", "set", "add", "delete", "clear"]);
 const COLLECTION = /^(?:Array|(?:Weak)?(?:Map|Set))$/;
 const VOLATILE =
-  /([\w$]{3,})\s*[=:](?![=>])(?:(?!=>)[^;,\n{]|(?<=\$)\{){0,80}?(?:Date\.now\(|new Date\(\)|\.pid\b|\b(?:hostname|hrtime|performance\.now|random(?:UUID|Bytes|Int)?|nanoid|uuid(?:v4)?)\)?\()/g;
+  /(?<![\w$])([\w$]{3,})\s*[=:](?![=>])(?:(?!=>)[^;,\n{]|(?<=\$)\{){0,80}?(?:Date\.now\(|new Date\(\)|\.pid\b|\b(?:hostname|hrtime|performance\.now|random(?:UUID|Bytes|Int)?|nanoid|uuid(?:v4)?)\)?\()/g;
 /** Stands for every key of an object. */
 const ALL = Symbol("all");
 const FILES_MAX = 5000;
@@ -32,7 +33,7 @@ const isData = (value: unknown): value is object =>
 const textOf = (value: object): string => Function.prototype.toString.call(value);
 const packageOf = (url: string): string => /^node:|^.*node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(url)?.[0] ?? "";
 
-/** Where a use leads. `owner` has `key`; the owner of a variable is the URL of its file. */
+/** Where a use leads. `owner` has `key`; the owner of a variable is a text that stands for its scope. */
 interface Reference {
   use: Use;
   owner: unknown;
@@ -157,9 +158,13 @@ export class Code {
     return this.#written.get(owner)?.has(key) ?? false;
   }
 
-  /** Whether a variable or property of that name is set from the clock, the host or chance. */
+  /** Whether a value comes from the clock, the host or chance: it looks so, and the program sets that name so. */
   #isVolatile(key: string | symbol, value: unknown): boolean {
-    if (typeof key !== "string" || (isObject(value) && !/^(?:Date|Uint8Array)$/.test(tagOf(value)))) return false;
+    const time = tagOf(value) === "Date" ? (value as Date).getTime() : value;
+    if (typeof time === "number" && time >= performance.timeOrigin - 1000 && time <= Date.now()) return true;
+    const text = typeof time === "string" || typeof time === "number" || typeof time === "bigint" ? String(time) : "";
+    const isOdd = text.length >= 10 || text.includes(String(process.pid)) || text.includes(hostname());
+    if (typeof key !== "string" || !(isOdd || ArrayBuffer.isView(value))) return false;
     this.#volatile ??= new Set(
       (this.#closures?.sources((url) => this.#own.has(packageOf(url))) ?? []).flatMap((source) =>
         Array.from(source.matchAll(VOLATILE), (match) => match[1]),
@@ -231,15 +236,24 @@ export class Code {
     return mutates || use.action === "index" || use.action === "assign" ? { owner: value, key: ALL } : undefined;
   }
 
+  /** The inspector shows a scope as a new object each time, so it is known by its file and its variables. */
+  #ownerOf(url: string | undefined, scope: object): string {
+    return createHash("sha256")
+      .update(`${url ?? ""} ${Object.keys(scope).join()}`)
+      .digest("hex");
+  }
+
   #read(value: object): { text: string; references: Reference[] } {
     let read = this.#functions.get(value);
     if (read) return read;
     const tokens = tokensOf(textOf(value));
     const { url, scopes } = this.#look(value);
+    const owners = scopes.map((scope) => this.#ownerOf(url, scope));
     const references = (url === undefined ? [] : usesOf(tokens)).flatMap((use): Reference[] => {
       const [key, ...rest] = use.path;
       const scope = scopes.find((variables) => Object.hasOwn(variables, key));
-      if (scope) return [follow({ use, owner: url, key, value: propertyOf(scope, key)?.value, rest })];
+      if (scope)
+        return [follow({ use, owner: owners[scopes.indexOf(scope)], key, value: propertyOf(scope, key)?.value, rest })];
       if (key in globalThis) {
         const global = key === "process" ? process : propertyOf(globalThis, key)?.value;
         const reference = follow({ use, owner: globalThis, key, value: global, rest });

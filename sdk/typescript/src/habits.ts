@@ -79,6 +79,27 @@ export function evolveHabits(handler: object): EvolveHabits {
   };
 }
 
+const READERS_MAX = 1000;
+/** By the text of the function. */
+const readers = new Map<string, boolean>();
+
+/** Whether a function certainly changes nothing and keeps nothing: it has no assignment and no call. */
+export function onlyReads(callback: unknown): boolean {
+  if (typeof callback !== "function") return false;
+  const text = Function.prototype.toString.call(callback);
+  let reads = readers.get(text);
+  if (reads === undefined) {
+    const { parameters, body } = split(callback);
+    const acts = (token: string, at: number): boolean =>
+      ASSIGNMENT.test(token) ||
+      /^(?:delete|new|throw|for|native|`[^]*)$/.test(token) ||
+      (token === "(" && /[\w$)\]}]$|^\?\.$/.test(body[at - 1] ?? "") && !/^(?:if|return)$/.test(body[at - 1]));
+    reads = !body.some(acts) && !parameters.flat().includes("=");
+    if (readers.size < READERS_MAX) readers.set(text, reads);
+  }
+  return reads;
+}
+
 /** Why a command that was accepted without any result has probably forgotten something; else undefined. */
 export function omissionOf(handler: object, unemitted: readonly string[]): string | undefined {
   const { parameters, body } = split(handler);

@@ -9,7 +9,7 @@ import { dropsRefusal, omissionOf } from "./habits.js";
 import { type Logger, textOf } from "./log.js";
 import { type Fields, type Schema, objectOf, show, t } from "./schema.js";
 import { checkOptions, collecting, slip } from "./slips.js";
-import { type Copier, changeIn, copierOf } from "./state-copy.js";
+import { type Copier, changeInFields, copierOf } from "./state-copy.js";
 import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
 
@@ -335,7 +335,7 @@ export class Rules {
       signature.clones = true;
       return this.decide(entity, ask, timeMs);
     }
-    const change = changeIn(state, entity.state);
+    const change = changeInFields(state as never, entity.state as never);
     if (change !== undefined) {
       const field = change.replace(/^\.([^.[]*).*/s, "$1");
       this.#slip(`${ask.name} changed the state (field ${field}); only evolve may, so the change was dropped`);

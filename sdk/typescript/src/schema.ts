@@ -273,9 +273,8 @@ export function objectOf(fields: Fields): Schema {
     const copy: Record<string, unknown> = {};
     let name = "";
     try {
-      for (name in value) {
-        if (!known.has(name) && mode !== "lenient")
-          throw new Mismatch(`no such field; there are ${names.join(", ") || "none"}`);
+      for (name in mode === "lenient" ? undefined : value) {
+        if (!known.has(name)) throw new Mismatch(`no such field; there are ${names.join(", ") || "none"}`);
       }
       for (let i = 0; i < names.length; i++) {
         name = names[i];

@@ -2,6 +2,7 @@
 //
 // A small state is copied whole. In a large one, long lists and records are proxies that copy what is read of them,
 // so that a command costs what it looks at, not the size of the state.
+import { onlyReads } from "./habits.js";
 import { type Form, UNION_TAG } from "./schema.js";
 
 type Struct = Record<string | symbol, unknown>;
@@ -13,8 +14,11 @@ const HANDLER = Symbol("handler");
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 /** Methods that neither change a list nor hand it to a function. */
 const SEARCHES = new Set<string | symbol>(["includes", "indexOf", "lastIndexOf", "join", "slice", "at"]);
+/** Methods that hand the items to a function, and change nothing themselves. */
+const SCANS = new Set<string | symbol>(["some", "every", "find", "findIndex", "filter", "map", "reduce"]);
 
 const isObject = (value: unknown): value is Struct => typeof value === "object" && value !== null;
+const isReference = (value: unknown): boolean => Object(value) === value;
 const isDate = (value: object): value is Date =>
   value instanceof Date || Object.prototype.toString.call(value) === "[object Date]";
 
@@ -36,10 +40,8 @@ class LazyCopy implements ProxyHandler<Struct> {
     if (key === HANDLER) return this;
     if (!items) return target[key];
     const value = source[key];
-    if (typeof value === "function") {
-      const isSearch = Array.isArray(source) && !copyItem && SEARCHES.has(key);
-      return isSearch ? this.#on(value as never, () => (this.items ? source : target)) : this.#method(key);
-    }
+    if (typeof value === "function" && Array.isArray(source) && key !== "constructor" && key !== "at")
+      return (...args: unknown[]) => this.#call(key, args);
     if (!copyItem || !isObject(value)) return value;
     if (!items.has(key)) items.set(key, copyItem(value, true));
     return items.get(key);
@@ -88,15 +90,26 @@ class LazyCopy implements ProxyHandler<Struct> {
     return target;
   }
 
-  /** A method of a list runs many times faster on the copy than through the proxy. */
-  #method(key: string | symbol): unknown {
-    const method = this.source[key];
-    const isOfList = Array.isArray(this.source) && key !== "constructor" && key !== "at";
-    return isOfList ? this.#on(method as never, () => this.fill()) : method;
+  /** A method of a list. It runs on the source if that is safe, else on the copy; both are faster than the proxy. */
+  #call(key: string | symbol, args: unknown[]): unknown {
+    const run = (list: Struct, name = key) => (list[name] as (...args: unknown[]) => unknown)(...args);
+    const { source, target, items, copyItem } = this;
+    if (items && !copyItem && SEARCHES.has(key)) return run(source);
+    if (items && SCANS.has(key) && onlyReads(args[0]) && this.change() === undefined) {
+      const item = (i: number) => (i < 0 ? undefined : this.get(target, String(i)));
+      if (key === "find") return item(run(source, "findIndex") as number);
+      if (key === "filter") return (run(source, "map") as unknown[]).flatMap((isKept, i) => (isKept ? [item(i)] : []));
+      const result = run(source);
+      if (key === "map" ? !(result as unknown[]).some(isReference) : !isReference(result)) return result;
+    }
+    return run(this.fill());
   }
 
-  #on(method: (...args: unknown[]) => unknown, receiver: () => Struct): unknown {
-    return (...args: unknown[]) => method.apply(receiver(), args);
+  /** The path of an item that was read and then changed. */
+  change(): string | undefined {
+    for (const [key, item] of this.items ?? [])
+      if (changeIn(item, this.source[key]) !== undefined) return `[${String(key)}]`;
+    return undefined;
   }
 }
 
@@ -172,11 +185,7 @@ export function changeIn(copy: unknown, source: unknown): string | undefined {
   if (copy === source) return undefined;
   if (!isObject(copy) || !isObject(source)) return Object.is(copy, source) ? undefined : "";
   const lazy = copy[HANDLER] as LazyCopy | undefined;
-  if (lazy?.items) {
-    if (lazy.source !== source) return "";
-    for (const [key, item] of lazy.items) if (changeIn(item, source[key]) !== undefined) return `[${String(key)}]`;
-    return undefined;
-  }
+  if (lazy?.items) return lazy.source === source ? lazy.change() : "";
   const filled = lazy?.target ?? copy;
   if (Array.isArray(filled) && Array.isArray(source)) {
     if (filled.length !== source.length) return "";
@@ -191,12 +200,15 @@ export function changeIn(copy: unknown, source: unknown): string | undefined {
   return changeInFields(filled, source);
 }
 
-function changeInFields(copy: Struct, source: Struct): string | undefined {
-  for (const key in source) {
-    const path = changeIn(copy[key], source[key]);
+/** `changeIn` for two objects that are no proxies. */
+export function changeInFields(copy: Struct, source: Struct): string | undefined {
+  let surplus = 0;
+  for (const key in copy) {
+    const path = copy[key] === source[key] ? undefined : changeIn(copy[key], source[key]);
     if (path !== undefined) return `.${key}${path}`;
+    surplus++;
   }
-  for (const key in copy) if (!(key in source)) return `.${key}`;
+  for (const key in source) if (--surplus < 0) return `.${Object.keys(source).find((one) => !(one in copy)) ?? key}`;
   return undefined;
 }
 

@@ -165,12 +165,12 @@ export class Taker {
 
   /** The next call overwrites `results`. */
   take(message: Buffer): { batch: number; results: Buffer; members: Member[] } {
-    const turns: Reader[] = [];
+    const turns: Turn[] = [];
     const members: Member[] = [];
     let batch = 0;
     for (const from = new Reader(message); from.next();) {
       if (from.field === 1) batch = from.number;
-      else if (from.field === 2) turns.push(from.message());
+      else if (from.field === 2) turns.push(new Turn(from.message()));
       else if (from.field === 3) this.budget.drop(this.#states.get(from.number));
       else if (from.field === 4) members.push(readMember(from.message()));
     }
@@ -178,13 +178,12 @@ export class Taker {
     const out = this.#out;
     out.size = 0;
     const begun = performance.now();
-    const taken = turns.map((from) => {
-      const [turn, result] = [new Turn(from), out.begin(1)];
+    for (const turn of turns) {
+      const result = out.begin(1);
       this.#turn(turn, out).end(result);
-      return turn;
-    });
+    }
     const tookMs = performance.now() - begun;
-    if (tookMs > this.patienceMs) this.#late(taken, tookMs);
+    if (tookMs > this.patienceMs) this.#late(turns, tookMs);
     return { batch, results: out.done(), members };
   }
 

@@ -49,6 +49,7 @@ const PROGRAM = {
     }`,
   "helpers.mjs": `
     const PERCENT = 3;
+    export function sample() { const low = Math.random(); return { PERCENT: Date.now(), low }; }
     export const fee = (n) => n * PERCENT;
     export const label = (n) => "EUR " + n;
     export const unused = () => "not called";
