@@ -50,6 +50,11 @@ class Interest:
 
     def __init__(self, sources: Iterable[Source], tag: str = "", function: Any = None) -> None:
         self._sources, self.tag, self._function = list(sources), tag, function
+        if not isinstance(tag, (str, type(None))):
+            raise TypeError(f"tag: expected one tag as text, found {tag!r:.80}")
+        for source in self._sources:
+            if isinstance(source, (list, tuple, set)):
+                raise TypeError(f"expected each type as an argument, found a {type(source).__name__}: write *types")
 
     @functools.cached_property
     def models(self) -> dict[str, Model | None]:
