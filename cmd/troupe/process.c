@@ -359,8 +359,10 @@ enum tr_exit tr_process_order(const struct tr_options *options)
 				    : TR_USAGE;
 	(void)json_object_del(event, "index"); /* a record's events are seen to together */
 	if (code == TR_DONE) {
-		code = in_workers ? cli_process_order_workers(options, verb, event)
-				  : cli_process_order_nodes(options, verb, event);
+		/* The cluster also compares the runs of process managers that it does not feed. */
+		code = in_workers || strcmp(verb, "continue") == 0
+			       ? cli_process_order_workers(options, verb, event)
+			       : cli_process_order_nodes(options, verb, event);
 	}
 	json_decref(event);
 	return code;

@@ -165,7 +165,8 @@ class Table(unittest.TestCase):
                  "query": "accounts"}
         rights = [re.sub("([A-Z]{2,})", r"{\1}", right).lower().format(**words) for right in row.rights]
         body = FILES.get(path, (b'{"amount":1}' if name == "Deposit" else None, "application/json"))
-        asks = {"reset": "?to=end", "redrive": "?event=all", "drop": "?event=all"}.get(path.split("/")[-1], "")
+        asks = {"reset": "?to=end", "redrive": "?event=all", "drop": "?event=all", "continue": "?event=0:1",
+                "skip": "?event=0:1" if "/processes/" in path else ""}.get(path.split("/")[-1], "")
         return Door(method, path.format(**words) + asks, row, tuple(rights), *body)
 
     def doors(self, load: str) -> list[Door]:

@@ -25,6 +25,7 @@ from node import ROOT, Node, trouped, until  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from scrape import OPEN, TEXT, Scrape, fetch, scrape  # noqa: E402
 from web import Web, connection_to  # noqa: E402
+from workers_status import application  # noqa: E402
 
 NAME = re.compile(r"\b(?!process_stopped)(?:troupe|process)_[a-z_]+[a-z]\b")  # that one is a kind of trouble
 OWN_METRICS = """
@@ -298,6 +299,7 @@ class Cluster(cluster.ClusterTest):
     def test_every_name_that_is_used_exists_and_is_explained(self) -> None:
         self.add("n1", args=["--roles", "write,view,effects", "--effects-allow", "localhost"])
         self.add("n2", args=["--roles", "write"])
+        self.enterContext(application(self.directory, self.url))
         with SafeNode(args=["--roles", "write", "--shards", "1"]) as safe, Web(safe) as web:
             web.get("/v1/status")
             with safe.client(None) as client:

@@ -21,6 +21,7 @@ from pages_tokens import key_of  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from troupe_worker import Json, Worker  # noqa: E402
 from web import Web  # noqa: E402
+from workers_status import application, fix  # noqa: E402
 
 TAB, ENTER, LEFT = "\ue004", "\ue007", "\ue012"
 DESKTOP, PHONE = (1280, 800), (360, 700)
@@ -348,6 +349,54 @@ class Console(unittest.TestCase):
         self.browser.open("about:blank")
         self.assertEqual([one for one in self.browser.errors() if "net::ERR" not in one], [])
 
+    def test_it_opens_on_the_users_application_and_helps_what_fails_in_its_workers(self) -> None:
+        folder = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
+        node = self.enterContext(Node(args=["--shards", "2", "--projection", "account_list"]))
+        self.addCleanup(self.browser.open, "about:blank")
+        origin = "http://%s:%d" % node.http
+        self.open(origin)
+        self.assertEqual(self.all("#tabs [aria-current]"), ["Now"])
+        worker = self.enterContext(application(folder, node.url))
+        with Web(node) as web:
+            until(self, lambda: len(web.get("/v1/status")["sessions"]) == 1)
+            web.post("/v1/order/b/Place", {"item": "bad"})
+        self.browser.open(origin + "/")
+        self.browser.until_text("#own", "Place, Ship")
+        self.assertEqual(self.all("main h2")[:2], ["Your application", "Examples"])
+        self.open(origin)
+        self.assertEqual(self.all("#tabs [aria-current]"), ["App"])
+        for words in ("troupe process skip fulfil", "troupe projection skip orders"):
+            self.browser.until_text("#attention", words)
+        self.assertEqual(self.all("#consumers .title > *"),
+                         ["fulfil", "stopped", "orders", "stopped", "notify", "running"])
+        self.assertIn("no <b>stock</b>", self.browser.text("#consumers"))
+        self.assertEqual(self.all("main b"), [])
+        self.assertEqual(self.all("#types .title > *"), ["order", "1 worker"])
+        self.assertIn("release 1 (v1.4.2)", self.browser.text("#workers"))
+        for size in (DESKTOP, PHONE):
+            self.browser.emulate(*size)
+            self.check_view(size[0], "body")
+        self.go("now")
+        self.browser.until_text("#figures", "2 of 5")
+        self.go("processes")
+        self.order("#consumers [data-verb=skip]", "fulfil is told to skip")
+        self.order("#consumers [aria-label='Pause notify']", "notify is paused", asks=False)
+        self.order("#consumers [data-verb=resume]", "notify goes on", asks=False)
+        self.go("projections")
+        self.browser.until_text("#projections", "in 1 worker")
+        self.go("projection", name="orders")
+        self.order("#orders [data-verb=skip]", "It goes on")
+        self.browser.until_text("#parked", "order/b")
+        self.assertEqual(self.all("#orders button, #reset"), ["Pause", "Rebuild…"])
+        fix(folder, "orders")
+        self.order("#parked [data-verb=redrive]", "1 applied")
+        self.go("app")
+        self.browser.until_text("#attention", "Nothing needs attention")
+        worker.kill()
+        self.browser.until_text("#types", "no worker")
+        self.order("#consumers [aria-label='Remove… notify']", "notify is removed")
+        until(self, lambda: self.all("#consumers strong") == ["fulfil", "orders"])
+
     def test_schedules_and_effects_take_their_orders(self) -> None:
         self.enter()
         self.go("timers", show="schedules")
@@ -370,7 +419,7 @@ class Console(unittest.TestCase):
 
     def test_what_a_token_may_not_do_is_not_offered(self) -> None:
         self.enter(self.node.token("watcher", "status"))
-        self.assertEqual(self.all("#tabs a"), ["Now", "Projections", "Processes"])
+        self.assertEqual([tab for tab in self.all("#tabs a") if tab != "App"], ["Now", "Projections", "Processes"])
         for view, last in (("projection", "#standing dl"), ("processes", "#processes li")):
             self.go(view, name="picky")
             self.browser.until("return document.querySelector(arguments[0]) !== null", last)

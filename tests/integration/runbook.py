@@ -31,9 +31,11 @@ from typing import Any, Callable, Iterator, Sequence
 
 from health import SOURCE as GREEDY
 from node import ROOT, Node, troupe, trouped
+from workers_status import application
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
 import troupe_client as wire  # noqa: E402
+from troupe_worker import Counter, Worker  # noqa: E402
 
 RPC, PEER, HTTP = 17470, 17471, 17480  # Each node has a loopback address of its own.
 PATIENCE_S = 90
@@ -543,6 +545,61 @@ def an_effect_that_nobody_sends_and_that_is_not_allowed(stage: Stage) -> None:
     allow(receiver)
     stage.obey(sentence)
     stage.until("it is sent", lambda: stage.shell("troupe effects list --json") == "")
+    stage.ends()
+
+
+class Labelled(Counter):
+    """The next release: its command has one more field."""
+    declaration = {**Counter.declaration, "messages": [{"name": "Add", "fields": [
+        {"name": "n", "type": "int64"}, {"name": "label", "type": "string", "optional": True}]}]}
+
+
+@incident
+def a_rollback_under_new_callers_and_a_type_without_a_worker(stage: Stage) -> None:
+    nodes = stage.start(3, "--examples", "no")
+
+    def work(aggregate: Counter, total: int) -> Worker:
+        worker = Worker(nodes[0].url, aggregate)
+        stage.stack.callback(worker.close)
+        stage.until("it is connected", lambda: all(node.figure("troupe_type_workers") == [total] for node in nodes))
+        return worker
+
+    def call() -> None:
+        with wire.TroupeClient(nodes[0].host, RPC) as client:
+            client.send_batch([wire.command("counter", "c%d" % i, "Add", {"n": 1, "label": "x"}) for i in range(8)])
+
+    old = work(Counter(), 1)
+    work(Labelled(), 2).close()
+    stage.until("it has left", lambda: all(node.figure("troupe_type_workers") == [1] for node in nodes))
+    stage.cause()
+    with stage.meanwhile(call):
+        stage.assertIn("counter", stage.obey(stage.seen("calls_unserved", "^Calls to the type counter wait or fail")))
+        stage.until("the reason is said", lambda: stage.says(nodes[1], "calls_unserved", "label"))
+        stage.assertEqual(len(json.loads(nodes[1].get("/v1/status")[1])["attention"]), 1)
+        new = work(Labelled(), 2)
+    stage.ends()
+    stage.cause()
+    old.close()
+    new.close()
+    sentence = stage.seen("worker_missing", "^The type counter has no worker")
+    stage.assertEqual([node.get("/health/ready")[0] for node in nodes], [200] * 3)
+    stage.obey(sentence)
+    stage.ends()
+
+
+@incident
+def consumers_of_workers_that_fail(stage: Stage) -> None:
+    stage.start(1, "--examples", "no")
+    stage.stack.enter_context(application(stage.folder, stage.url))
+    stage.until("it is connected", lambda: len(stage.nodes[0].figure("troupe_process_manager_workers")) == 2 and
+                stage.nodes[0].figure("troupe_type_workers") == [1])
+    stage.cause()
+    stage.send("order/b", "Place", {"item": "bad"})
+    stage.send("order/s", "Place", {"item": "slow"})
+    stage.obey(stage.seen("process_stopped", "^The process manager fulfil has stopped"))
+    stage.obey(stage.seen("projection_stuck", "^The projection orders has stopped"))
+    stage.obey(stage.seen("process_stopped", "^The process manager notify is stalled"))
+    stage.shell("troupe projection drop orders --all")
     stage.ends()
 
 

@@ -26,6 +26,7 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families 
 from safe import SafeNode  # noqa: E402
 from scrape import OPEN, fetch, scrape  # noqa: E402
 from web import Web  # noqa: E402
+from workers_status import application  # noqa: E402
 
 SHIPPED = os.path.join(ROOT, "packaging", "prometheus")
 with open(os.path.join(ROOT, "packaging", "grafana", "troupe.json")) as dashboard_file:
@@ -115,6 +116,7 @@ class Scraped(cluster.ClusterTest):
 
     def test_every_panel_has_data_and_a_loss_fires_its_alerts(self) -> None:
         nodes = self.start(3, "--roles", "write,view")
+        self.enterContext(application(self.directory, self.url))
         self.prometheus(nodes)
         load = subprocess.Popen([troupe(), "bench", "--url", self.url, "--rate", "200", "--entities", "100",
                                  "--seconds", "2m", "--keep-going"], stdout=subprocess.DEVNULL,

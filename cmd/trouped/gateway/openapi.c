@@ -76,6 +76,7 @@ static const char schema_of_schedules[] =
 
 /* ---- one route ---- */
 struct document {
+	const struct ac_registry *registry;
 	struct rt_arena *arena;
 	struct pr_text text;
 	struct td_schemas schemas;
@@ -292,6 +293,9 @@ static void add_route(struct document *document, const struct td_route *at, cons
 		out, rt_bytes_str(at->application != NULL ? at->application : "troupe"));
 	pr_text_str(out, "],\"summary\":");
 	pr_text_json_string(out, rt_bytes_str(route->about != NULL ? route->about : ""));
+	if (td_typed_is_example(document->registry, at->application)) {
+		pr_text_str(out, ",\"x-troupe-source\":\"example\"");
+	}
 	add_operation_id(out, route);
 	add_parameters(out, at, path);
 	add_body(document, at);
@@ -315,7 +319,8 @@ static bool is_same_path(const struct td_route *a, const struct td_route *b)
 void td_openapi_show(struct td_request *request)
 {
 	const struct td_router *router = request->gateway->router;
-	struct document document = {.arena = &request->arena,
+	struct document document = {.registry = request->gateway->options.registry,
+		.arena = &request->arena,
 		.guarded = td_guard_required(request->gateway->options.guard)};
 	struct pr_text *text = &document.text;
 	const char *path = "";

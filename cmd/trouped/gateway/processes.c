@@ -46,21 +46,27 @@ static bool processes_is_listed(const struct troupe_http_answer *answer)
 	return listed;
 }
 
-/* First asks what the name is, so that no projection is taken for a process manager. */
+/* First asks what the name is, so that no projection is taken for a process manager. The cluster also compares the
+ * runs of those that it does not feed, so "continue" takes any name. */
 void td_processes_order(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
-	if (request->in.step == 0) {
+	const char *verb = strrchr(request->routed.route->route->path, '/') + 1;
+	if (request->in.step == 0 && !td_caller_may(request, TROUPE__KIND__KIND_COMMAND,
+					     TD_CONSUMERS_TYPE, name, "Continue")) {
+		processes_command(request, verb); /* The guard refuses it, and names the right. */
+	} else if (request->in.step == 0) {
 		troupe_http_query(&request->http, TD_CONSUMERS_TYPE, name, "List", NULL);
 		request->kind = TROUPE__KIND__KIND_QUERY;
-	} else if (request->in.step == 1 && !processes_is_listed(answer)) {
+	} else if (request->in.step == 1 && !processes_is_listed(answer) &&
+		   strcmp(verb, "continue") != 0) {
 		troupe_http_fail(&request->http, 404,
 			"no worker has a process manager \"%s\"; one in the nodes can only skip an "
 			"event, by POST /v1/process/NAME/Skip",
 			name);
 	} else if (request->in.step == 1) {
-		processes_command(request, strrchr(request->routed.route->route->path, '/') + 1);
+		processes_command(request, verb);
 	} else if (!answer->found || answer->refused) {
 		troupe_http_fail(&request->http, answer->refused ? 409 : 404, "%s", answer->error);
 	} else {

@@ -3,11 +3,15 @@
 #include <ctype.h>
 #include <jansson.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "actors/contract/catalog.h"
+#include "actors/contract/progress.h"
+#include "cmd/applications.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/schemas.h"
 #include "runtime/base/array.h"
+#include "sharding/cluster/cluster.h"
 
 #define NAME_BYTES 400
 
@@ -27,6 +31,7 @@ struct form {
 struct typed {
 	const struct td_router *router;
 	const struct ac_type *type; /* that is being written */
+	const char *source;         /* of that type */
 	json_t *paths, *schemas;
 	json_t *references; /* of this type's forms, by their address */
 	json_t *taken;      /* names, as generators of clients compare them */
@@ -153,32 +158,108 @@ static struct typed_field typed_protobuf_field(
 		.plain = !list && field->type != PROTOBUF_C_TYPE_MESSAGE};
 }
 
-static struct typed_field typed_json_field(
+static json_t *typed_json_schema(
+	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field);
+
+static json_t *typed_any_of(struct typed *typed, const Troupe__Work__Type *said,
+	Troupe__Work__Field *const *fields, size_t count)
+{
+	json_t *schemas = json_array();
+	for (size_t i = 0; i < count; i++) {
+		json_array_append_new(schemas, typed_json_schema(typed, said, fields[i]));
+	}
+	return json_pack("{s:o}", "anyOf", schemas);
+}
+
+static void typed_add_constants(json_t *schema, const Troupe__Work__Field *field, bool nullable)
+{
+	json_t *values = json_array();
+	for (size_t i = 0; i < field->n_constants; i++) {
+		json_array_append_new(
+			values, json_loads(field->constants[i], JSON_DECODE_ANY, NULL));
+	}
+	if (nullable) {
+		json_array_append_new(values, json_null());
+	}
+	json_object_set_new(schema, "enum", values);
+}
+
+/* Of the value, or of each item of a list or map. OpenAPI 3.0 has no tuples, so each item of one
+ * may be of any of its types. */
+static json_t *typed_json_item(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
 {
 	struct form form = form_of(said, field->type, NULL, TD_SCHEMA_SENT);
 	int scalar = ac_declared_scalar(field->type);
-	bool one = !field->repeated && !field->map;
-	form.nullable = field->nullable && one;
-	json_t *schema = form.name != NULL
-				 ? typed_refer(typed, form)
-				 : json_loads(scalar < 0 ? "{}"
-							 : td_schemas_scalar((ProtobufCType)scalar,
-								   TD_SCHEMA_SENT),
-					   0, NULL);
+	form.nullable = field->nullable && !field->repeated && !field->map;
+	if (form.name != NULL) {
+		return typed_refer(typed, form);
+	}
+	if (field->item != NULL) {
+		return typed_json_schema(typed, said, field->item);
+	}
+	if (field->n_tuple > 0) {
+		return typed_any_of(typed, said, field->tuple, field->n_tuple);
+	}
+	if (field->n_choices > 0) {
+		json_t *schema = typed_any_of(typed, said, field->choices, field->n_choices);
+		if (form.nullable) {
+			json_array_append_new(json_object_get(schema, "anyOf"),
+				json_pack("{s:s,s:b,s:[n]}", "type", "string", "nullable", 1,
+					"enum"));
+		}
+		return schema;
+	}
+	json_t *schema = json_loads(
+		scalar < 0 ? "{}" : td_schemas_scalar((ProtobufCType)scalar, TD_SCHEMA_SENT), 0,
+		NULL);
+	if (scalar == PROTOBUF_C_TYPE_STRING && field->format[0] != '\0') {
+		json_object_set_new(schema, "format", json_string(field->format));
+	}
+	if (field->n_constants > 0) {
+		typed_add_constants(schema, field, form.nullable);
+	}
+	return schema;
+}
+
+/* Fields nest no deeper than PR_DEPTH_MAX, since the declaration has passed the guard. */
+static json_t *typed_json_schema(
+	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
+{
+	json_t *schema = typed_json_item(typed, said, field);
 	if (field->map) {
 		schema = json_pack("{s:s,s:o}", "type", "object", "additionalProperties", schema);
 	}
 	if (field->repeated) {
 		schema = typed_list(schema);
 	}
-	if (field->nullable && json_object_get(schema, "type") != NULL) {
-		json_object_set_new(schema, "nullable", json_true());
+	if (field->n_tuple > 0) {
+		json_object_set_new(schema, "minItems", json_integer((json_int_t)field->n_tuple));
+		json_object_set_new(schema, "maxItems", json_integer((json_int_t)field->n_tuple));
 	}
+	/* What stands beside a reference is ignored. */
+	if (json_object_get(schema, "type") != NULL) {
+		json_t *value = json_loads(field->default_json, JSON_DECODE_ANY, NULL);
+		if (field->nullable) {
+			json_object_set_new(schema, "nullable", json_true());
+		}
+		if (value != NULL && !json_is_null(value)) {
+			json_object_set(schema, "default", value);
+		}
+		json_decref(value);
+	}
+	return schema;
+}
+
+static struct typed_field typed_json_field(
+	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
+{
+	bool word =
+		ac_declared_scalar(field->type) >= 0 || ac_declared_enum(said, field->type) >= 0;
 	return (struct typed_field){.name = field->name,
-		.schema = schema,
+		.schema = typed_json_schema(typed, said, field),
 		.required = !field->optional,
-		.plain = one && (scalar >= 0 || form.words != NULL)};
+		.plain = word && !field->repeated && !field->map};
 }
 
 static struct typed_field typed_field_at(struct typed *typed, const struct form *form, size_t index)
@@ -294,6 +375,7 @@ static json_t *typed_operation(struct typed *typed, const char *name, bool comma
 		json_sprintf("The %s %s of %s.", command ? "command" : "query", name, type),
 		"operationId", json_sprintf("%s.%s.%s", command ? "send" : "query", type, name),
 		"parameters", id, "responses", responses);
+	json_object_set_new(operation, "x-troupe-source", json_string(typed->source));
 	char path[128];
 	snprintf(path, sizeof(path), "/v1/%s/{id}/%s", type, name);
 	if (json_object_get(typed->paths, path) == NULL) {
@@ -385,6 +467,33 @@ static void typed_move_members(json_t *object, struct pr_text *out)
 	json_decref(object);
 }
 
+bool td_typed_is_example(const struct ac_registry *registry, const char *application)
+{
+	for (uint32_t i = 0; application != NULL && i < ac_registry_application_count(registry);
+		i++) {
+		const struct troupe_application *one = ac_registry_application_at(registry, i);
+		if (strcmp(one->name, application) == 0 && cmd_applications_is_example(one)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Whose type it is, so that the pages can put the user's own first. */
+static const char *typed_source(const struct ac_registry *registry, const struct ac_type *type)
+{
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	if (ac_type_declaration(type) != NULL) {
+		return "worker";
+	}
+	if (td_typed_is_example(registry, ac_type_application(type))) {
+		return "example";
+	}
+	bool own = aggregate == &sh_cluster_aggregate || aggregate == &ac_progress_aggregate ||
+		   strpbrk(aggregate->name, "$.") != NULL;
+	return own ? "troupe" : "module";
+}
+
 void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
 	bool guarded, struct pr_text *paths, struct pr_text *schemas)
 {
@@ -392,6 +501,7 @@ void td_typed_print(const struct ac_registry *registry, const struct td_router *
 	for (uint32_t i = 0; !paths->failed && !schemas->failed &&
 			     (typed.type = ac_registry_known_at(registry, i)) != NULL;
 		i++) {
+		typed.source = typed_source(registry, typed.type);
 		typed.paths = json_object();
 		typed.schemas = json_object();
 		typed.references = json_object();

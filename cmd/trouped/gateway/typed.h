@@ -19,5 +19,7 @@ extern const char *const td_typed_refusals[];
 /* Appends members of "paths" and of "schemas", with a comma before each. */
 void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
 	bool guarded, struct pr_text *paths, struct pr_text *schemas);
+/* Is the application of that name one of the examples? NULL is none. */
+bool td_typed_is_example(const struct ac_registry *registry, const char *application);
 
 #endif

@@ -20,7 +20,8 @@ static void signs_said(
 		if (text == NULL) {
 			continue;
 		}
-		if (signs_begins(text, "The process manager ")) {
+		if (signs_begins(text, "The process manager ") ||
+			signs_begins(text, "A process manager ")) {
 			td_findings_add(out, TD_PROCESS_STOPPED, "%s", text);
 		} else if (signs_begins(text, "the certificate ")) {
 			td_findings_add(out, TD_CERTIFICATE_ENDING, "%s%s", subject->on, text);

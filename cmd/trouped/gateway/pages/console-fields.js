@@ -38,16 +38,19 @@ const READ = {
 };
 const EXPECTED = {integer: "a whole number, digits only", number: "a number such as 1.5", any: "JSON"};
 const HINTS = {integer: "whole number", number: "number", any: "JSON"};
+const FORMATS = {byte: "base64", date: "2030-01-31", "date-time": "2030-01-31T12:00:00Z", uuid: "UUID", decimal: "a decimal such as 9.95"};
+const hintOf = (schema, kind) => "default" in schema ? `${kind}; ${JSON.stringify(schema.default)} if left empty` : kind;
 
 function textControl(schema, {path, required, value}) {
 	fits(value === undefined || typeof value === "string", path);
-	const control = el("textarea", {name: path, rows: 1, placeholder: schema.format === "byte" ? "base64" : "text", ...EXACT}, value);
+	const control = el("textarea", {name: path, rows: 1, placeholder: hintOf(schema, FORMATS[schema.format] ?? "text"), ...EXACT}, value);
 	return {control, read: () => control.value || required || value === "" ? JSON.stringify(control.value) : undefined};
 }
 
-function typedControl(kind, {path, required, value}) {
+function typedControl(schema, {path, required, value}) {
+	const kind = schema.type in READ ? schema.type : "any";
 	const shown = value === undefined ? "" : typeof value === "string" && kind !== "any" ? value : JSON.stringify(value);
-	const control = el(kind === "any" ? "textarea" : "input", {name: path, placeholder: HINTS[kind], ...EXACT});
+	const control = el(kind === "any" ? "textarea" : "input", {name: path, placeholder: hintOf(schema, HINTS[kind]), ...EXACT});
 	control.value = shown;
 	return {control, read() {
 		const typed = control.value.trim();
@@ -59,10 +62,10 @@ function typedControl(kind, {path, required, value}) {
 	}};
 }
 
-function choiceControl(values, {path, required, value}) {
+function choiceControl(schema, values, {path, required, value}) {
 	fits(value === undefined || values.includes(value), path);
 	const control = el("select", {name: path},
-		...options([["", required ? "choose" : "not set"], ...values.map((one) => [JSON.stringify(one), String(one)])], JSON.stringify(value)));
+		...options([["", required ? "choose" : "default" in schema ? `not set: ${schema.default}` : "not set"], ...values.map((one) => [JSON.stringify(one), String(one)])], JSON.stringify(value)));
 	return {control, read() {
 		if (required && !control.value) {
 			throw wrong(control, path, "a choice");
@@ -72,10 +75,10 @@ function choiceControl(values, {path, required, value}) {
 }
 
 function plain(schema, spot) {
-	const {control, read} = schema.enum ? choiceControl(schema.enum.filter((one) => one !== null), spot)
-		: schema.type === "boolean" ? choiceControl([true, false], spot)
+	const {control, read} = schema.enum ? choiceControl(schema, schema.enum.filter((one) => one !== null), spot)
+		: schema.type === "boolean" ? choiceControl(schema, [true, false], spot)
 			: schema.type === "string" ? textControl(schema, spot)
-				: typedControl(schema.type in READ ? schema.type : "any", spot);
+				: typedControl(schema, spot);
 	return {element: field(spot.label, control, "line"), read};
 }
 

@@ -1,20 +1,28 @@
 // How things stand: this node, all nodes, the last hour, the shards.
 import {count, el} from "/common.js";
 import {chart} from "/console-chart.js";
+import {inWorkers, isRunning} from "/console-consumers.js";
 import {badge, bytes, every, facts, get, lasting, onStatus, plural, redraw} from "/console-parts.js";
 
 const SHARDS_LISTED = 8;
 const sum = (list, name) => list?.reduce((all, one) => all + (one[name] ?? 0), 0);
 
-function figures({store, memory, workers, projections, uptimeMs}) {
-	const lagMs = Math.max(0, ...(projections ?? []).map((one) => one.lagMs ?? 0));
+function figures({store, memory, workers, consumers = [], workerTypes = [], uptimeMs}) {
+	const ofKind = (kind) => consumers.filter((one) => one.kind === kind && !(inWorkers(one) && one.rebuilding));
+	const [projections, processes] = [ofKind("projection"), ofKind("process")];
+	const lagOf = (list) => lasting(Math.max(0, ...list.map((one) => one.lagMs ?? 0)));
+	const halted = consumers.filter((one) => !isRunning(one)).length;
+	const missing = workerTypes.filter((one) => one.workers === 0).length;
 	return facts([
 		["Up for", uptimeMs !== undefined && lasting(uptimeMs)],
 		["Disk free", store && bytes(store.freeBytes), store?.spaceLow],
 		["Store", store && bytes(store.diskBytes), store?.failed],
 		[`Memory, of ${bytes(memory?.limitBytes || memory?.budgetBytes || 0)}`, memory && bytes(memory.residentBytes)],
 		["Entities awake", workers && count(sum(workers, "entities"))],
-		["Views behind", projections?.length > 0 && `${plural(sum(projections, "lagEvents"), "event")}, ${lasting(lagMs)}`],
+		["Views behind", projections.length > 0 && `${plural(sum(projections, "lagEvents"), "event")}, ${lagOf(projections)}`],
+		["Process managers behind", processes.length > 0 && lagOf(processes)],
+		["Consumers not running", halted > 0 && `${count(halted)} of ${count(consumers.length)}`, true],
+		["Types without a worker", missing > 0 && `${count(missing)} of ${count(workerTypes.length)}`, true],
 	]);
 }
 

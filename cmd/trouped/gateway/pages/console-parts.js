@@ -67,7 +67,7 @@ export async function describe() {
 	const types = new Map();
 	for (const operation of Object.values(paths).flatMap(Object.values)) {
 		const [, verb, type, name] = /^(send|query)\.([^.]+)\.(.*)$/.exec(operation.operationId) ?? [];
-		if (verb && type !== "cluster" && type !== "process") {
+		if (verb && type !== "cluster" && type !== "process" && !type.startsWith("$")) {
 			types.set(type, [...types.get(type) ?? [], {name, command: verb === "send", operation}]);
 		}
 	}

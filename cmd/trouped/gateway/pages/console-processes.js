@@ -1,9 +1,11 @@
-// The process managers of this node, and leaving out an event that one has stopped at.
+// The process managers of workers and of this node, and leaving out an event that one has stopped at.
 import {count, el, showList} from "/common.js";
 import {may, serves} from "/session.js";
+import {inWorkers, showConsumers} from "/console-consumers.js";
 import {EXACT, badge, button, call, confirmed, facts, field, form, get, lasting, onStatus, outcome, pathOf,
-	redraw} from "/console-parts.js";
+	post, redraw} from "/console-parts.js";
 
+const ofWorkers = ({consumers = []}) => consumers.filter((one) => one.kind === "process" && inWorkers(one));
 const maySkip = (name) => serves("v1") && may(`process ${name}`);
 
 // A node tells them for each of its threads.
@@ -26,7 +28,7 @@ const standing = (one) => [
 	facts([["Events", count(one.events)], ["Orders", count(one.orders)], ["Refused", count(one.refused)],
 		["Under way", count(one.underWay)], ["Behind", lasting(one.behindMs)], ["Shards", count(one.shards)]])];
 
-// A Skip for a name that nobody has would be taken, and do nothing. Workers may have any name.
+// A Skip for a name that nobody has would be taken, and do nothing. Workers of earlier packages may have any name.
 async function checkName(name, status) {
 	if (!processesOf(status).some((one) => one.name === name) && !(status.sessions?.length > 0)) {
 		await get(pathOf("v1", "process", name, "Offsets")).catch((error) => {
@@ -37,6 +39,8 @@ async function checkName(name, status) {
 
 export function showProcesses(place, parameters, signal) {
 	const list = el("ul", {id: "processes", class: "cards"});
+	const theirs = el("ul", {id: "consumers", class: "cards"});
+	const workers = el("section", {hidden: true}, el("h2", null, "In workers"), theirs, el("h2", null, "In this node"));
 	const none = el("p", {hidden: true}, "This node runs none.");
 	const said = outcome();
 	let status = {};
@@ -45,28 +49,34 @@ export function showProcesses(place, parameters, signal) {
 		if (!shard) {
 			throw new Error(`Event: expected SHARD:OFFSET, found “${event}”.`);
 		}
-		await checkName(name, status);
+		const inWorker = ofWorkers(status).some((one) => one.name === name);
+		if (!inWorker) {
+			await checkName(name, status);
+		}
 		if (!await confirmed(`${name}: skip the event ${event}?`, "Skip", el("p", null,
 			"What the event would have ordered is never done. If it can be read after all, it is not left out."))) {
 			return "";
 		}
-		await call("POST", pathOf("v1", "process", name, "Skip"),
-			{headers: {"Content-Type": "application/json"}, body: JSON.stringify({shard: Number(shard), offset})});
+		await (inWorker ? post(pathOf("processes", name, "skip"), {event: `${shard}:${offset}`})
+			: call("POST", pathOf("v1", "process", name, "Skip"),
+				{headers: {"Content-Type": "application/json"}, body: JSON.stringify({shard: Number(shard), offset})}));
 		return `${name} is told to skip ${event}.`;
 	});
 	const name = el("input", {id: "process", required: true, value: parameters.name, ...EXACT});
 	const event = el("input", {id: "event", required: true, value: parameters.event, placeholder: "12:345", ...EXACT});
 	const other = el("details", {id: "skip", hidden: !maySkip("?"), open: Boolean(parameters.event)},
 		el("summary", null, "Skip an event by its place"),
-		el("p", {class: "quiet"}, "For one that has stopped on another node, or in a worker."),
+		el("p", {class: "quiet"}, "For one that has stopped on another node."),
 		form(null, () => skip(name.value.trim(), event.value.trim()), field("Process manager", name, "half"),
 			field("Event", event, "half"), el("button", null, "Skip…")));
-	place.append(el("h1", null, "Process managers"), el("p", {class: "quiet"}, "In the shards that this node leads, since its start."),
-		...parameters.event ? [other, said, list] : [said, list, other], none);
+	const lists = [workers, el("p", {class: "quiet"}, "In the shards that this node leads, since its start."), list, none];
+	place.append(el("h1", null, "Process managers"), ...parameters.event ? [other, said, ...lists] : [said, ...lists, other]);
 	onStatus((heard) => {
 		status = heard;
 		const all = processesOf(status);
 		none.hidden = all.length > 0;
+		workers.hidden = ofWorkers(status).length === 0;
+		showConsumers(theirs, ofWorkers(status), said);
 		showList(list, all.map((one) => one.name), () => el("li", {class: "card"}, el("div"), el("div", {class: "buttons"})));
 		all.forEach((one, i) => {
 			redraw(list.children[i].firstChild, ...standing(one));

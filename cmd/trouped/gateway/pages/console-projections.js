@@ -1,28 +1,30 @@
-// The projections of this node, and one of them with its orders and its parked events.
+// The projections of workers and of this node, and one of them with its orders and its parked events.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
+import {details, inWorkers, isRunning, lagOf, stoppedAt} from "/console-consumers.js";
 import {EXACT, badge, button, code, confirmed, every, facts, field, form, get, lasting, link, moment, options, outcome,
 	pathOf, plural, post, redraw, roughly} from "/console-parts.js";
 
 const PARKED_SHOWN = 50;
-const isWell = (one) => ["running", "starting"].includes(one.state) && !one.error;
+const isWell = (one) => isRunning(one) && (!one.error || inWorkers(one)); // That of a worker is the last one.
 const isRebuilt = (one) => typeof one.rebuild === "object" && one.rebuild !== null;
 const hasTables = (one) => one.generation !== undefined;
-const lagOf = ({lagEvents, lagMs}) => lagEvents === null ? "not known"
-	: plural(lagEvents, "event") + (lagEvents > 0 && lagMs ? `, ${lasting(lagMs)}` : "");
+const isView = (one) => hasTables(one) && !inWorkers(one);
 
 // `asks`: what a person is told before it is done.
 const ORDERS = [
 	{verb: "pause", label: "Pause", when: (one) => one.state !== "paused", done: "It is paused."},
-	{verb: "resume", label: "Resume", when: (one) => ["paused", "stopped"].includes(one.state), done: "It goes on."},
+	{verb: "resume", label: "Resume", when: (one) => one.state === "paused" || (one.state === "stopped" && !inWorkers(one)), done: "It goes on."},
 	{verb: "skip", label: "Skip…", when: (one) => one.state === "stopped" || one.heldShards > 0, done: "It goes on.",
 		asks: "The event that it has stopped at is parked, or events go on without the causes that they wait for."},
 	{verb: "rebuild", label: "Rebuild…", when: (one) => !isRebuilt(one), done: "The rebuild has begun.",
 		asks: "A new view is filled from all events. The old one answers until the new one has caught up."},
 	{verb: "abort", label: "Abort the rebuild…", when: isRebuilt, done: "The rebuild is ended.",
 		asks: "What has been rebuilt so far is thrown away. The view stays as it is."},
-	{verb: "swap-back", label: "Swap back…", when: (one) => hasTables(one) && !isRebuilt(one), done: "The old view is in place.",
+	{verb: "swap-back", label: "Swap back…", when: (one) => isView(one) && !isRebuilt(one), done: "The old view is in place.",
 		asks: "The view from before the last rebuild answers again, and catches up."},
+	{verb: "remove", label: "Remove…", when: (one) => inWorkers(one) && one.owners.length === 0, done: "It is removed.",
+		asks: "The cluster forgets it until a worker has it again. Its tables stay."},
 ];
 
 // Shows them now and every other second; returns a function that does it at once.
@@ -53,9 +55,10 @@ export function showProjections(place, parameters, signal) {
 		const needs = (one) => Number(!isWell(one) || one.parked > 0);
 		all.sort((a, b) => needs(b) - needs(a) || a.name.localeCompare(b.name));
 		none.hidden = all.length > 0;
-		showList(list, all.map(({name}) => name), (name) => el("li", null, el("a", {class: "card", href: link("projection", {name})})));
+		showList(list, all.map(({name, database}) => ({name, database})), ({name}) => el("li", null, el("a", {class: "card", href: link("projection", {name})})));
 		all.forEach((one, i) => redraw(list.children[i].firstChild,
 			el("div", {class: "title"}, el("strong", null, one.name), badge(one.state, isWell(one))),
+			inWorkers(one) && el("div", {class: "when"}, `in ${plural(one.owners.length, "worker")} · ${one.database}`),
 			facts([["Behind", lagOf(one)], ["Parked", one.parked > 0 && count(one.parked), true],
 				["Rebuild", isRebuilt(one) && "under way"]])));
 	}, signal);
@@ -68,7 +71,7 @@ function rebuildOf({rebuild}) {
 		: `${plural(rebuild.done ?? 0, "event")} done${rebuild.leftMs ? `, about ${lasting(rebuild.leftMs)} to go` : ""}`;
 }
 
-const standing = (one) => [one.error && el("p", {class: "trouble"}, one.error), facts([
+const standing = (one) => [one.error && !inWorkers(one) && el("p", {class: "trouble"}, one.error), facts([
 	["State", badge(one.state, isWell(one))],
 	["Behind", lagOf(one)],
 	["Applied", one.applied !== undefined && count(one.applied)],
@@ -77,8 +80,9 @@ const standing = (one) => [one.error && el("p", {class: "trouble"}, one.error), 
 	["Waits for causes", one.heldShards > 0 && plural(one.heldShards, "shard"), true],
 	["Version", one.version],
 	["Generation", one.generation],
-	["Shards here", one.instances > 1 && `${one.shards} of ${one.shardCount}`],
-	["Rebuild", rebuildOf(one)]])];
+	["Shards here", one.instances > 1 && !inWorkers(one) && `${one.shards} of ${one.shardCount}`],
+	["Database", one.database || null],
+	["Rebuild", rebuildOf(one)]]), ...inWorkers(one) ? [stoppedAt(one), ...details(one)] : []];
 
 function resetForm(name, order) {
 	const time = el("input", {id: "reset-time", type: "datetime-local", step: 1});
@@ -148,15 +152,17 @@ export function showProjection(place, {name = ""}, signal) {
 	const refresh = follow(place, async (all) => {
 		const one = all.find((each) => each.name === name);
 		if (!one) {
+			redraw(about);
+			showList(buttons, []);
 			throw new Error(`This node runs no projection “${name}”.`);
 		}
-		const page = allowed && one.parked > 0 ? await get(pathOf("models", name, "parked"), {limit: PARKED_SHOWN}) : {parked: []};
+		const page = allowed && one.parked > 0 && one.owners?.length !== 0 ? await get(pathOf("models", name, "parked"), {limit: PARKED_SHOWN}) : {parked: []};
 		redraw(about, ...standing(one));
 		showList(buttons, ORDERS.filter(({when}) => allowed && when(one)).map(({verb}) => verb), (verb) => {
 			const given = ORDERS.find((each) => each.verb === verb);
 			return button(given.label, () => order(given), {"data-verb": verb});
 		});
-		reset.hidden = !allowed || !hasTables(one);
+		reset.hidden = !allowed || !isView(one);
 		parked.hidden = page.parked.length === 0;
 		heading.textContent = page.count > page.parked.length ? `Parked: the first ${page.parked.length} of ${count(page.count)}` : "Parked";
 		showList(events, page.parked, (event) => parkedCard(event, order));

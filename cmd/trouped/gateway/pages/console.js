@@ -2,6 +2,7 @@
 import {at, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
 import {every, get, link, mayLook, node, plural} from "/console-parts.js";
+import {hasApplication, learnOwnTypes, showApplication} from "/console-app.js";
 import {showEntity} from "/console-entity.js";
 import {showFind} from "/console-find.js";
 import {showNow} from "/console-now.js";
@@ -10,9 +11,11 @@ import {showProjection, showProjections} from "/console-projections.js";
 import {showSend} from "/console-send.js";
 import {showTimers} from "/console-timers.js";
 
-// Each is shown by show(place, parameters, signal); the signal says that it has been left.
+// Each is shown by show(place, parameters, signal); the signal says that it has been left. Those with `alerts`
+// have all that needs attention above them.
 const VIEWS = [
-	{name: "now", title: "Now", show: showNow, group: "operations", rights: ["status"]},
+	{name: "app", title: "App", show: showApplication, group: "operations", rights: ["status"], alerts: true, when: hasApplication},
+	{name: "now", title: "Now", show: showNow, group: "operations", rights: ["status"], alerts: true},
 	{name: "find", title: "Find", show: showFind, group: "v1", rights: ["events ?/?"]},
 	{name: "entity", tab: "find", show: showEntity, group: "v1", rights: ["events ?/?"]},
 	{name: "send", title: "Send", show: showSend, group: "v1", rights: ["command ?/? ?", "query ?/? ?"]},
@@ -24,12 +27,21 @@ const VIEWS = [
 	{name: "timers", title: "Timers", show: showTimers, group: "operations", rights: ["timers"]},
 ];
 const isOffered = ({group, rights}) => serves(group) && rights.some(may);
+const hasTab = (view) => view.title && isOffered(view) && (view.when?.() ?? true);
 
 // ---- attention ----
 // Where the console has the buttons for a command. A view may ail on another node only.
 function helpFor(command) {
 	const [, process, event] = /^troupe process skip (\S+) (\d+:\d+)/.exec(command) ?? [];
 	const [, name] = /^troupe projection \S+ (\S+)/.exec(command) ?? [];
+	const [, kind, consumer] = /^troupe (process|projection) \S+ (\S+)/.exec(command) ?? [];
+	if (node.status.consumers?.some((one) => one.runsIn === "worker" && one.kind === kind && one.name === consumer)) {
+		return kind === "projection" ? el("a", {href: link("projection", {name})}, `See to ${name}`)
+			: here.name === "app" ? null : el("a", {href: link("processes")}, `See to ${consumer}`);
+	}
+	if (command.startsWith("troupe release ")) {
+		return here.name === "app" ? null : el("a", {href: link("app")}, "See the types and their workers");
+	}
 	const [, list] = /^troupe (timers|effects) /.exec(command) ?? [];
 	if (list) {
 		return may("timers") ? el("a", {href: link("timers", {show: list === "timers" ? "due" : command.includes("retry") ? "parked" : "waiting"})},
@@ -54,12 +66,12 @@ let silence = "";
 function showAttention() {
 	const sentences = node.status?.attention ?? [];
 	const items = silence ? [{silence}] : [];
-	if (here?.name === "now") {
+	if (here?.alerts) {
 		items.push(...sentences.map((text) => ({text, helped: trouble(text).children.length})));
 	} else if (sentences.length > 0) {
 		items.push({brief: sentences.length});
 	}
-	if (here?.name === "now" && node.status && items.length === 0) {
+	if (here?.alerts && node.status && items.length === 0) {
 		items.push({});
 	}
 	showList(at("attention"), items, (item) =>
@@ -70,11 +82,19 @@ function showAttention() {
 					: el("p", {class: "calm"}, "Nothing needs attention."));
 }
 
+function showTabs() {
+	showList(at("tabs"), VIEWS.filter(hasTab).map(({name, title}) => ({name, title})), ({name, title}) => el("a", {href: link(name)}, title));
+	for (const tab of at("tabs").children) {
+		tab.ariaCurrent = tab.hash === link(here?.tab ?? here?.name) ? "page" : null;
+	}
+}
+
 async function listen() {
 	try {
 		node.status = await get("/v1/status");
 		heardMs = Date.now();
 		silence = "";
+		showTabs();
 		node.dispatchEvent(new Event("status"));
 	} catch (error) {
 		silence = error.message + (heardMs ? ` What is shown is of ${time(heardMs)}.` : "");
@@ -91,12 +111,10 @@ async function show(event) {
 	const [hash, name, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash);
 	const before = here;
 	const place = el("div");
-	here = name === "" ? VIEWS.find(isOffered) ?? VIEWS[0] : VIEWS.find((view) => view.name === name);
+	here = name === "" ? VIEWS.find(hasTab) ?? VIEWS[0] : VIEWS.find((view) => view.name === name);
 	leave?.abort();
 	const {signal} = leave = new AbortController();
-	for (const tab of at("tabs").children) {
-		tab.ariaCurrent = tab.hash === link(here?.tab ?? here?.name) ? "page" : null;
-	}
+	showTabs();
 	at("view").replaceChildren(place);
 	showAttention();
 	try {
@@ -124,10 +142,10 @@ async function show(event) {
 	}
 }
 
-at("tabs").append(...VIEWS.filter((view) => view.title && isOffered(view))
-	.map(({name, title}) => el("a", {href: link(name)}, title)));
-addEventListener("hashchange", () => show({used: document.activeElement.id}));
 if (mayLook()) {
-	every(2000, listen);
+	// Which view opens depends on whether there is an application. A node that is slow to say holds nothing up for long.
+	const heard = new Promise((done) => every(2000, () => listen().then(done)));
+	await Promise.race([Promise.all([heard, learnOwnTypes()]), new Promise((done) => setTimeout(done, 3000))]);
 }
+addEventListener("hashchange", () => show({used: document.activeElement.id}));
 show();

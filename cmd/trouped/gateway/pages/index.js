@@ -23,7 +23,7 @@ function nodeRow(node) {
 function viewRow(view) {
 	return el("tr", null, el("td", null, view.name),
 		el("td", {class: view.state === "running" ? "good" : "bad"}, view.state),
-		el("td", {class: "number"}, count(view.lagEvents)));
+		el("td", {class: "number"}, view.lagEvents === null ? "?" : count(view.lagEvents)));
 }
 
 async function showState() {
@@ -34,7 +34,7 @@ async function showState() {
 			? `${count(cluster.shards)} shards, ${count(status.store.records)} records written here since it started.`
 			: `${silent} of ${cluster.nodes.length} nodes cannot be reached.`;
 		at("nodes").replaceChildren(...cluster.nodes.map(nodeRow));
-		at("views").replaceChildren(...(status.projections ?? []).map(viewRow));
+		at("views").replaceChildren(...(status.consumers ?? []).filter(({kind}) => kind === "projection").map(viewRow));
 	} catch (error) {
 		at("state").textContent = error.message;
 	}
@@ -50,19 +50,28 @@ function showCommands(paths) {
 	at("terminal").hidden = lines.length === 0;
 }
 
-// Applications without a page have at least routes.
+// The user's own types come first. Applications without a page have at least routes.
 async function showApplications() {
 	const {paths} = await ask("GET", "/openapi.json");
 	const withPages = new Set(["troupe", ...showWhatIsThere(paths)]);
-	at("built-in").hidden = at("applications").children.length === 0;
 	showCommands(paths);
-	const tags = Object.values(paths).flatMap(Object.values).map((route) => route.tags[0]);
-	for (const name of new Set(tags.filter((tag) => !withPages.has(tag)))) {
-		if (mayRead(name) || may(`command ${name}/? ?`) || may(`query ${name}/? ?`)) {
-			at("applications").append(el("li", null, el("a", {class: "card", href: `/routes.html#${name}`},
-				el("strong", null, name), " Has no page, but routes.")));
+	const routes = Object.values(paths).flatMap(Object.values);
+	const card = (href, name, text) => el("li", null, el("a", {class: "card", href}, el("strong", null, name), ` ${text}`));
+	const isOffered = (name) => mayRead(name) || may(`command ${name}/? ?`) || may(`query ${name}/? ?`);
+	const calls = routes.filter((route) => ["worker", "module"].includes(route["x-troupe-source"]))
+		.map((route) => route.operationId.split("."));
+	for (const type of new Set(calls.map((call) => call[1]).filter(isOffered))) {
+		const names = calls.filter((call) => call[1] === type).map((call) => call[2]);
+		at("own").append(card(`/console.html#send?type=${type}`, type, names.slice(0, 8).join(", ") + (names.length > 8 ? ", …" : "")));
+	}
+	const examples = new Set(routes.filter((route) => route["x-troupe-source"] === "example").map((route) => route.tags[0]));
+	for (const name of new Set(routes.filter((route) => route["x-troupe-source"] !== "worker").map((route) => route.tags[0]))) {
+		if (!withPages.has(name) && isOffered(name)) {
+			at(examples.has(name) ? "applications" : "own").append(card(`/routes.html#${name}`, name, "Has no page, but routes."));
 		}
 	}
+	at("yours").hidden = at("own").children.length === 0;
+	at("built-in").hidden = at("applications").children.length === 0;
 }
 
 function showRights() {

@@ -5,12 +5,14 @@
 
 #include "cmd/trouped/troubles/neighbours.h"
 #include "cmd/trouped/troubles/spells.h"
+#include "cmd/trouped/troubles/workers.h"
 #include "tests/support/test.h"
 
 #define NEVER 700u /* looks */
 
 static struct td_findings found;
 static struct td_spells spells;
+static struct td_worker_types types;
 static struct td_neighbours neighbours;
 static struct td_subject subject;
 
@@ -20,6 +22,7 @@ static int begin(void **state)
 	td_findings_clear(&found);
 	td_neighbours_done(&neighbours);
 	spells = (struct td_spells){0};
+	types = (struct td_worker_types){0};
 	neighbours = (struct td_neighbours){0};
 	subject = (struct td_subject){.node = 1};
 	return 0;
@@ -361,6 +364,77 @@ static void timers_are_stuck_if_it_lasts_and_effects_at_once(void **state)
 	expect(TD_EFFECTS_PARKED, ": troupe effects retry --all");
 }
 
+/* ---- workers ---- */
+
+static uint32_t look_at_workers(const char *status)
+{
+	char *text = quoted(strdup(status));
+	json_t *parsed = json_loads(text, 0, NULL);
+	assert_non_null(parsed);
+	td_findings_clear(&found);
+	td_workers_look_at_types(&types, json_object_get(parsed, "workerTypes"), &found);
+	td_workers_look_at_consumers(json_object_get(parsed, "consumers"), &found);
+	json_decref(parsed);
+	free(text);
+	return found.count;
+}
+
+#define TYPE(fields) "{'workerTypes':[{'name':'order'," fields "}]}"
+
+static void calls_that_failed_without_any_worker_are_forgotten_when_one_comes(void **state)
+{
+	(void)state;
+	assert_int_equal(look_at_workers(TYPE("'workers':0,'withoutWorkerMs':4999")), 0);
+	look_at_workers(TYPE("'workers':0,'withoutWorkerMs':5000,'unservedCalls':3"));
+	expect(TD_WORKER_MISSING, ": troupe release drop order");
+	assert_int_equal(look_at_workers(TYPE("'workers':1,'unservedCalls':4")), 0);
+	assert_int_equal(look_at_workers(TYPE("'workers':1,'unservedCalls':4")), 0);
+	look_at_workers(TYPE("'workers':1,'unservedCalls':5,'lastUnserved':'field gift'"));
+	expect(TD_CALLS_UNSERVED, "(field gift)");
+	assert_int_equal(
+		look_at_workers(TYPE("'workers':1,'unservedCalls':5,'lastUnservedAgoMs':8000")), 0);
+	assert_int_equal(look_at_workers(TYPE("'workers':1,'waitingCalls':1")), 0);
+	assert_int_equal(look_at_workers(TYPE("'workers':1,'waitingCalls':1")), 0);
+	assert_int_equal(look_at_workers(TYPE("'workers':1,'waitingCalls':1")), 1);
+}
+
+#define ORDERS(fields) "{'name':'orders','kind':'projection','runsIn':'worker'," fields "}"
+#define OUTDATED       ORDERS("'database':'a','state':'outdated','stateMs':5000,'owners':[{}]")
+
+static void an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_database(void **state)
+{
+	(void)state;
+	look_at_workers("{'consumers':[" OUTDATED
+			"," ORDERS("'database':'b','state':'running','owners':[{}]") "]}");
+	expect(TD_PROJECTION_STUCK, ": troupe projection rebuild orders");
+	assert_int_equal(look_at_workers("{'consumers':[" OUTDATED "," ORDERS(
+				 "'database':'a','state':'running','owners':[{}]") "]}"),
+		0);
+	look_at_workers("{'consumers':[" ORDERS("'state':'another history','error':'x'") "]}");
+	expect(TD_PROJECTION_STUCK, "another history");
+	assert_int_equal(
+		look_at_workers("{'consumers':[" ORDERS("'state':'no worker','stateMs':4999") "]}"),
+		0);
+	assert_int_equal(
+		look_at_workers("{'consumers':[" ORDERS("'state':'unknown','parked':1") "]}"), 0);
+}
+
+static void a_users_error_is_cut_between_characters_and_stays_on_one_line(void **state)
+{
+	char status[2000], *at = status;
+	(void)state;
+	at = stpcpy(at, "{'consumers':[{'name':'fulfil','kind':'process','runsIn':'worker','state':"
+			"'stopped','differs':true,'stoppedAt':'3:17','error':'a\\nb");
+	for (int i = 0; i < 500; i++) {
+		at = stpcpy(at, "\xc3\xa9");
+	}
+	memcpy(at, "'}]}", 5);
+	look_at_workers(status);
+	expect(TD_PROCESS_STOPPED, "(a b\xc3\xa9");
+	expect(TD_PROCESS_STOPPED, "\xc3\xa9...)");
+	expect(TD_PROCESS_STOPPED, ": troupe process continue fulfil 3:17");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, begin)
@@ -379,6 +453,9 @@ int main(void)
 		CASE(what_a_node_says_holds_while_it_is_heard),
 		CASE(a_late_bulletin_is_no_wrong_clock),
 		CASE(a_replica_that_catches_up_is_not_slow),
+		CASE(calls_that_failed_without_any_worker_are_forgotten_when_one_comes),
+		CASE(an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_database),
+		CASE(a_users_error_is_cut_between_characters_and_stays_on_one_line),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,84 @@
+// Cards for the consumers of a status, with the buttons that help those of workers.
+import {count, el, showList} from "/common.js";
+import {may} from "/session.js";
+import {badge, button, confirmed, facts, lasting, link, pathOf, plural, post, redraw} from "/console-parts.js";
+
+export const inWorkers = (one) => one.runsIn === "worker";
+export const isRunning = (one) => ["running", "starting"].includes(one.state);
+export const keyOf = (one) => [one.kind, one.name, one.runsIn, one.database, one.generation];
+const isWell = (one) => isRunning(one) && !(one.parked > 0);
+
+export function lagOf({lagEvents, lagMs}) {
+	const events = typeof lagEvents === "number" && plural(lagEvents, "event");
+	const age = typeof lagMs === "number" && (lagMs > 0 || !events) && lagEvents !== 0 && lasting(lagMs);
+	return [events, age].filter(Boolean).join(", ") || "not known";
+}
+
+// "order/17 event 3 (Placed)" leads to that event.
+function eventOf({stoppedEvent, stoppedAt}) {
+	const [, of, at] = /^(\S+\/\S+) event (\d+)/.exec(stoppedEvent ?? "") ?? [];
+	return of && may(`events ${of}`) ? el("a", {href: link("entity", {of, at})}, stoppedEvent) : stoppedEvent || stoppedAt;
+}
+
+export const stoppedAt = (one) => one.stoppedAt && el("p", null, "At ", eventOf(one));
+
+// Why it has stopped, and who runs it.
+export const details = (one) => [
+	one.error && el("p", {class: isRunning(one) ? "quiet" : "bad"}, isRunning(one) ? `Last error: ${one.error}` : one.error),
+	one.owners?.length > 0 && el("ul", {class: "lines"}, ...one.owners.map(({worker, label, shards}) => el("li", null,
+		worker, el("span", {class: "quiet"}, `${label ? ` · ${label}` : ""} · ${shards > 0 ? plural(shards, "shard") : "stands by"}`))))];
+
+const title = (one) => el("div", {class: "title"},
+	el("strong", null, one.kind === "projection" ? el("a", {href: link("projection", {name: one.name})}, one.name) : one.name),
+	badge(one.state, isRunning(one)));
+
+const standing = (one) => [
+	el("div", {class: "when"}, [
+		one.kind === "process" ? "process manager" : one.rebuilding && inWorkers(one) ? "rebuild of a projection" : "projection",
+		one.types.length > 0 && `of ${one.types.join(", ")}`, one.tag && `tagged ${one.tag}`,
+		inWorkers(one) ? `· version ${one.version}` : "· in the node"].filter(Boolean).join(" ")),
+	facts([["Behind", lagOf(one)], ["Done", count(one.done)], ["Parked", one.parked > 0 && count(one.parked), true],
+		["Since", !isRunning(one) && typeof one.stateMs === "number" && lasting(one.stateMs)]])];
+
+// `asks`: what a person is told before it is done.
+const ACTIONS = [
+	{verb: "resume", label: "Resume", when: (one) => one.state === "paused", done: "goes on"},
+	{verb: "continue", label: "Continue…", when: (one) => one.kind === "process" && one.differs, done: "goes on", atEvent: true,
+		asks: () => "The commands of the earlier run stay, and the new ones are sent as well. None of them may do again what an earlier one did."},
+	{verb: "skip", label: "Skip…", done: "is told to skip the event", atEvent: true,
+		when: (one) => one.stoppedAt && (one.state === "stopped" || (one.kind === "process" && one.state === "stalled")),
+		asks: (one) => one.kind === "process" ? "What the event has not ordered yet is never done."
+			: "The event is parked, and is missing in the tables until it is applied from there."},
+	{verb: "pause", label: "Pause", when: (one) => !["paused", "no worker"].includes(one.state), done: "is paused"},
+	{verb: "remove", label: "Remove…", when: (one) => one.owners.length === 0, done: "is removed",
+		asks: () => "The cluster forgets it until a worker has it again. Its progress and its tables stay."},
+];
+
+async function act({verb, label, asks, done, atEvent}, one) {
+	const word = label.replace("…", "");
+	const at = atEvent ? ` at ${one.stoppedEvent || one.stoppedAt}` : "";
+	if (asks && !await confirmed(`${one.name}: ${word.toLowerCase()}${at}?`, word, el("p", null, asks(one)))) {
+		return "";
+	}
+	const process = one.kind === "process";
+	await post(pathOf(process ? "processes" : "models", one.name, verb), {event: process && atEvent ? one.stoppedAt : undefined});
+	return `${one.name} ${done}.`;
+}
+
+// Those that need attention come first. `said` is an outcome().
+export function showConsumers(list, consumers, said) {
+	const all = consumers.toSorted((a, b) => isWell(a) - isWell(b) || a.name.localeCompare(b.name));
+	showList(list, all.map(keyOf), () => el("li", {class: "card"}, el("div"), el("div"), el("div"), el("div"), el("div", {class: "buttons"})));
+	all.forEach((one, i) => {
+		const card = list.children[i];
+		const allowed = inWorkers(one) && !one.rebuilding && may(`${one.kind} ${one.name}`);
+		card.consumer = one;
+		// Each part is drawn by itself, so that a link keeps the focus while the numbers change.
+		[[title(one)], standing(one), [stoppedAt(one)], details(one)].forEach((parts, k) => redraw(card.children[k], ...parts));
+		showList(card.lastChild, ACTIONS.filter(({when}) => allowed && when(one)).map(({verb}) => verb), (verb) => {
+			const action = ACTIONS.find((each) => each.verb === verb);
+			return button(action.label, () => said.run(() => act(action, card.consumer)),
+				{"data-verb": verb, "aria-label": `${action.label} ${one.name}`});
+		});
+	});
+}
