@@ -176,6 +176,13 @@ class Query(_Message, Generic[R]):
         return Query(type, name, dumps_typed(dict(fields or {})).encode())
 
 
+def checked_id(id: str) -> str:
+    if not isinstance(id, str):
+        advice = "; the id comes first, then the message" if isinstance(id, (Command, Query)) else "; write str(id)"
+        raise TypeError(f"expected the entity's id as text, found {id!r:.80}{advice}")
+    return id
+
+
 class _Marked:
     """On an instance it is the method; on the class it makes the message."""
 

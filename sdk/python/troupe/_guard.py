@@ -105,15 +105,23 @@ def _is_new(node: Any) -> bool:
     return isinstance(node, _NEW) or isinstance(node, ast.Call) and getattr(node.func, "id", "") in _MAKERS
 
 
+def _given_new(node: Any) -> list[Any]:
+    """The targets to which a statement assigns something new."""
+    if not isinstance(node, (ast.Assign, ast.AnnAssign)):
+        return []
+    targets = node.targets if isinstance(node, ast.Assign) else [node.target]
+    if isinstance(node.value, ast.Tuple) and all(map(_is_new, node.value.elts)):
+        return [one for target in targets for one in getattr(target, "elts", ())]
+    return targets if _is_new(node.value) else []
+
+
 def _writes(tree: Any) -> bool:
     nodes = [node for part in (tree.body if isinstance(tree.body, list) else [tree.body]) for node in ast.walk(part)]
-    made = {id(target) for node in nodes if isinstance(node, ast.AugAssign)
-            or isinstance(node, (ast.Assign, ast.AnnAssign)) and _is_new(node.value)
-            for target in getattr(node, "targets", None) or [getattr(node, "target")]}
     # The local variables that only ever hold what this function has made.
-    own = {target.id for node in nodes if isinstance(node, (ast.Assign, ast.AnnAssign))
-           for target in getattr(node, "targets", None) or [getattr(node, "target")] if isinstance(target, ast.Name)}
-    own -= {name for node in ast.walk(tree) if id(node) not in made for name in bound_by(node)}
+    made = [target for node in nodes for target in _given_new(node)]
+    harmless = {id(target) for target in made} | {id(node.target) for node in nodes if isinstance(node, ast.AugAssign)}
+    own = {target.id for target in made if isinstance(target, ast.Name)}
+    own -= {name for node in ast.walk(tree) if id(node) not in harmless for name in bound_by(node)}
     if getattr(tree, "name", "") in ("__init__", "__post_init__"):
         own.update(parameters_of(tree)[:1])
     for node in nodes:
