@@ -75,6 +75,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/out_plans.c \
 	actors/contract/outcome.c \
 	actors/contract/plans.c \
+	actors/contract/releases.c \
 	actors/contract/rules.c \
 	actors/contract/schema.c \
 	actors/contract/schema_advice.c \
@@ -122,6 +123,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/proxy.c \
 	actors/entity/proxy_result.c \
 	actors/entity/proxy_turn.c \
+	actors/entity/proxy_worker.c \
 	actors/timers/ask.c \
 	actors/timers/desk.c \
 	actors/timers/edits.c \
@@ -133,6 +135,8 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/timers/schedule_edits.c \
 	actors/timers/timers.c \
 	actors/work/batches.c \
+	actors/work/seats.c \
+	actors/work/service.c \
 	actors/work/sessions.c \
 	actors/entity/read.c \
 	actors/entity/recover.c \

@@ -41,6 +41,8 @@ sharding_SRCS := \
 	sharding/node/node.c \
 	sharding/node/node_calls.c \
 	sharding/node/node_catalog.c \
+	sharding/node/node_releases.c \
+	sharding/node/release_check.c \
 	sharding/node/node_door.c \
 	sharding/node/node_enter.c \
 	sharding/node/node_place.c \

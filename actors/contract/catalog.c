@@ -46,6 +46,7 @@ struct catalog_entry {
 	struct rt_bytes packed;     /* malloc'd */
 	const struct ac_type *type; /* NULL: an aggregate here has its name, or it cannot be read */
 	bool shown;                 /* from here to the next such entry of its name */
+	bool dropped;
 };
 
 struct ac_catalog {
@@ -53,13 +54,20 @@ struct ac_catalog {
 	struct catalog_entry *entries;
 	size_t count, cap;
 	size_t saved; /* entries, with the empty one behind them */
+	struct ac_releases *releases;
 };
 
 struct ac_catalog *ac_catalog_new(void)
 {
 	struct ac_catalog *catalog = RT_MUST(calloc(1, sizeof(*catalog)));
 	pthread_mutex_init(&catalog->mutex, NULL);
+	catalog->releases = ac_releases_new();
 	return catalog;
+}
+
+struct ac_releases *ac_catalog_releases(const struct ac_registry *registry)
+{
+	return ac_registry_catalog(registry)->releases;
 }
 
 static void catalog_forget(struct ac_catalog *catalog)
@@ -68,11 +76,13 @@ static void catalog_forget(struct ac_catalog *catalog)
 		rt_bytes_free(catalog->entries[--catalog->count].packed);
 	}
 	catalog->saved = 0;
+	ac_releases_forget(catalog->releases);
 }
 
 void ac_catalog_free(struct ac_catalog *catalog)
 {
 	catalog_forget(catalog);
+	ac_releases_free(catalog->releases);
 	pthread_mutex_destroy(&catalog->mutex);
 	free(catalog->entries);
 	free(catalog);
@@ -98,7 +108,7 @@ static enum ac_catalog_standing catalog_standing(const struct ac_catalog *catalo
 	bool entered = false;
 	for (size_t i = 0; i < catalog->count; i++) {
 		const struct catalog_entry *entry = &catalog->entries[i];
-		entered = entered || entry->type == type;
+		entered = entered || (entry->type == type && !entry->dropped);
 		shown = entry->shown && catalog_is_namesake(entry, type) ? entry->type : shown;
 	}
 	*out_shown = shown;
@@ -138,6 +148,28 @@ static bool catalog_is_to_show(const struct ac_catalog *catalog, const struct ac
 	return true;
 }
 
+/* If the dropped declaration was shown, the one entered last of the others is shown from now on. */
+static void catalog_drop(
+	const struct ac_registry *registry, struct ac_catalog *catalog, const struct ac_type *type)
+{
+	const struct ac_type *shown;
+	struct catalog_entry *last = NULL;
+	bool was_shown = catalog_standing(catalog, type, &shown) == AC_CATALOG_SHOWN;
+	for (struct catalog_entry *entry = catalog->entries;
+		entry < catalog->entries + catalog->count; entry++) {
+		if (entry->type == type) {
+			entry->dropped = true;
+			entry->shown = false;
+		} else if (!entry->dropped && catalog_is_namesake(entry, type)) {
+			last = entry;
+		}
+	}
+	if (was_shown && last != NULL) {
+		last->shown = true;
+		ac_registry_publish(registry, last->type);
+	}
+}
+
 static void catalog_append(
 	const struct ac_registry *registry, struct ac_catalog *catalog, struct rt_bytes packed)
 {
@@ -147,14 +179,20 @@ static void catalog_append(
 	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_err err = said == NULL ? RT_E_CORRUPT
 				  : ac_registry_declare(registry, said, &entry.type, &info);
-	troupe__work__type__free_unpacked(said, NULL);
-	if (err == RT_OK && catalog_is_to_show(catalog, entry.type)) {
+	entry.dropped = err == RT_OK && said->catalog != NULL && said->catalog->dropped;
+	if (entry.dropped) {
+		catalog_drop(registry, catalog, entry.type);
+	} else if (err == RT_OK && catalog_is_to_show(catalog, entry.type)) {
 		entry.shown = true;
 		ac_registry_publish(registry, entry.type);
 	} else if (err != RT_OK && err != RT_E_EXISTS) {
 		rt_log(RT_LOG_WARN, "catalog", "declaration %zu is left out: %s",
 			catalog->count + 1, info.text);
 	}
+	if (err == RT_OK) {
+		ac_releases_enter(registry, entry.type, said->catalog, catalog->count + 1);
+	}
+	troupe__work__type__free_unpacked(said, NULL);
 	RT_ARRAY_GROW(catalog->entries, catalog->cap, catalog->count + 1);
 	catalog->entries[catalog->count++] = entry;
 }
@@ -219,8 +257,8 @@ void ac_catalog_save(const struct ac_registry *registry,
 }
 
 /* ---- the past of a type ---- */
-const struct ac_type *ac_catalog_next(
-	const struct ac_registry *registry, const struct ac_type *type, size_t *cursor)
+static const struct ac_type *catalog_next(const struct ac_registry *registry,
+	const struct ac_type *type, size_t *cursor, bool dropped_too)
 {
 	if (*cursor == 0) {
 		*cursor = 1;
@@ -230,13 +268,20 @@ const struct ac_type *ac_catalog_next(
 	struct ac_catalog *catalog = catalog_lock(registry);
 	while (found == NULL && type->declaration != NULL && *cursor <= catalog->count) {
 		const struct catalog_entry *entry = &catalog->entries[catalog->count - (*cursor)++];
-		if (entry->type != type && catalog_is_namesake(entry, type) &&
+		if (entry->type != type && (dropped_too || !entry->dropped) &&
+			catalog_is_namesake(entry, type) &&
 			entry->type->declaration->protobuf == type->declaration->protobuf) {
 			found = entry->type;
 		}
 	}
 	pthread_mutex_unlock(&catalog->mutex);
 	return found;
+}
+
+const struct ac_type *ac_catalog_next(
+	const struct ac_registry *registry, const struct ac_type *type, size_t *cursor)
+{
+	return catalog_next(registry, type, cursor, false);
 }
 
 static const struct troupe_event_type *catalog_event_of(struct ac_catalog_event event)
@@ -276,7 +321,7 @@ const ProtobufCMessageDescriptor *ac_catalog_message(const struct ac_registry *r
 	if (shown == NULL || shown->declaration == NULL || !shown->declaration->protobuf) {
 		return NULL;
 	}
-	while ((each = ac_catalog_next(registry, shown, &cursor)) != NULL) {
+	while ((each = catalog_next(registry, shown, &cursor, true)) != NULL) {
 		int index;
 		if (ac_type_reads(each, manifest, version, &index, NULL) == RT_OK) {
 			const struct troupe_event_type *event = &each->aggregate->events[index];

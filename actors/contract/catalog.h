@@ -4,7 +4,8 @@
  * The entries are the events of one entity in the meta group, a Type of work.proto each. Every
  * process keeps a copy in its registry and publishes (declared.h) by one rule, so all agree: an
  * entry is shown unless it writes an older version of an event than the one that is shown; a
- * declaration that is entered again is shown in any case.
+ * declaration that is entered again is shown in any case. An entry that says `dropped` takes back the
+ * earlier ones with its declaration. releases.h has what follows from the entries.
  *
  * Threads: any, under a lock.
  */
@@ -16,10 +17,13 @@
 #include "actors/contract/declared.h"
 
 /* No module can have this name. ac_registry_find knows it; no list of types does. */
-#define AC_CATALOG_TYPE    "$catalog"
-#define AC_CATALOG_ID      "types"
-#define AC_CATALOG_COMMAND "Declare"
-#define AC_CATALOG_EVENT   "Declared"
+#define AC_CATALOG_TYPE     "$catalog"
+#define AC_CATALOG_ID       "types"
+#define AC_CATALOG_COMMAND  "Declare"
+#define AC_CATALOG_EVENT    "Declared"
+/* A query and a command for operators, which the node that is asked answers. */
+#define AC_CATALOG_RELEASES "Releases"
+#define AC_CATALOG_DROP     "Drop"
 
 /* ---- to keep the copy ---- */
 /* Copies the entry if it is the next one. False: the copy has another one there. */
@@ -55,8 +59,8 @@ enum ac_catalog_standing {
 /* *out_count: the entries that this rests on. */
 enum ac_catalog_standing ac_catalog_standing_of(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count);
-/* Walks `type` and then the other declarations of its name and encoding, the newest first.
- * *cursor starts as 0. NULL: the end. */
+/* Walks `type` and then the other declarations of its name and encoding that are not dropped, the
+ * newest first. *cursor starts as 0. NULL: the end. */
 const struct ac_type *ac_catalog_next(
 	const struct ac_registry *registry, const struct ac_type *type, size_t *cursor);
 

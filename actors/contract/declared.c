@@ -12,6 +12,7 @@ struct declared_type {
 	struct ac_type type;
 	struct troupe_aggregate aggregate;
 	struct rt_bytes packed; /* after the check, so that the order of messages does not count */
+	_Atomic(const struct ac_release *) release;
 	struct rt_arena arena;
 	struct declared_type *next;
 };
@@ -126,12 +127,14 @@ static rt_err declared_build(
 	RT_TRY(declared_pack(one, given, info));
 	Troupe__Work__Type *said =
 		RT_MUST(troupe__work__type__unpack(&allocator, one->packed.size, one->packed.data));
+	said->catalog = NULL;
 	RT_TRY(ac_declared_check(said, info));
 	one->aggregate = declared_aggregate(&one->arena, said);
 	one->type = (struct ac_type){.aggregate = &one->aggregate,
 		.from = "workers",
 		.name_size = strlen(said->name),
-		.declaration = said};
+		.declaration = said,
+		.release = &one->release};
 	return declared_pack(one, said, info);
 }
 

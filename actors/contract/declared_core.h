@@ -4,6 +4,7 @@
  *   declared.c           each declaration once, and which of them are published
  *   declared_check.c     what a declaration may say
  *   declared_protobuf.c  descriptors for protobuf-c
+ *   releases.c           the releases of each name
  */
 #ifndef ACTORS_CONTRACT_DECLARED_CORE_H
 #define ACTORS_CONTRACT_DECLARED_CORE_H
@@ -11,11 +12,14 @@
 #include "actors/contract/declared.h"
 #include "runtime/base/arena.h"
 
+struct ac_release;
+
 struct ac_type {
 	const struct troupe_aggregate *aggregate;
 	const char *from; /* who brought it, for people */
 	size_t name_size;
-	const Troupe__Work__Type *declaration; /* NULL: it runs in the node */
+	const Troupe__Work__Type *declaration;       /* NULL: it runs in the node */
+	_Atomic(const struct ac_release *) *release; /* likewise */
 };
 
 /* ---- registry.c ---- */
@@ -27,6 +31,15 @@ bool ac_message_name_is_good(const char *name);
 extern const struct ac_type ac_catalog_type;
 struct ac_catalog *ac_catalog_new(void);
 void ac_catalog_free(struct ac_catalog *catalog);
+struct ac_releases *ac_catalog_releases(const struct ac_registry *registry);
+
+/* ---- releases.c: under the catalog's lock ---- */
+struct ac_releases *ac_releases_new(void);
+void ac_releases_free(struct ac_releases *releases);
+void ac_releases_forget(struct ac_releases *releases);
+/* After the type was published, if it is to be. entry NULL: a node has entered it without a check. */
+void ac_releases_enter(const struct ac_registry *registry, const struct ac_type *type,
+	const Troupe__Work__CatalogEntry *entry, uint64_t seq);
 
 /* ---- declared.c ---- */
 struct ac_declared *ac_declared_new(void);

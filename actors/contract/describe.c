@@ -1,5 +1,6 @@
 #include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
+#include "actors/contract/releases.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -169,8 +170,11 @@ static void describe_types(const struct ac_registry *registry, const struct ac_t
 			     : ac_registry_count(registry) + ac_registry_published_count(registry);
 	list.types = rt_arena_alloc(&arena, (count + 1) * sizeof(*list.types));
 	for (uint32_t i = 0; i < count; i++) {
-		list.types[list.n_types++] = describe_type(
-			&arena, registry, type != NULL ? type : ac_registry_known_at(registry, i));
+		const struct ac_type *each =
+			type != NULL ? type : ac_registry_known_at(registry, i);
+		if (!ac_release_all_dropped(registry, each)) {
+			list.types[list.n_types++] = describe_type(&arena, registry, each);
+		}
 	}
 	if (json) {
 		pr_json_print_message(&list.base, out);
@@ -198,7 +202,7 @@ void ac_registry_describe(const struct ac_registry *registry, struct ac_call *ca
 	const struct ac_type *type = NULL;
 	if (call->in.type.size > 0) {
 		type = ac_registry_known(registry, call->in.type);
-		if (type == NULL) {
+		if (type == NULL || ac_release_all_dropped(registry, type)) {
 			ac_call_no_type(call, true);
 			return;
 		}

@@ -42,10 +42,23 @@ static bool walk_knows_values(const Troupe__Work__Enum *known, struct rt_bytes v
 	return found;
 }
 
+/* These four types write a small number in the same way. */
+static bool walk_is_plain_integer(struct ac_form form)
+{
+	return form.kind == AC_FORM_SCALAR && !form.field->repeated &&
+	       (form.index == PROTOBUF_C_TYPE_INT32 || form.index == PROTOBUF_C_TYPE_INT64 ||
+		       form.index == PROTOBUF_C_TYPE_UINT32 ||
+		       form.index == PROTOBUF_C_TYPE_UINT64);
+}
+
 static bool walk_field(struct ac_walk *walk, const Troupe__Work__Shape *shape,
 	struct ac_form reader, struct ac_form writer, const struct pr_field *field)
 {
 	bool packed = reader.field->repeated && field->wire == PR_WIRE_BYTES;
+	if (walk_is_plain_integer(reader) && walk_is_plain_integer(writer) &&
+		field->value <= INT32_MAX) {
+		writer.index = reader.index;
+	}
 	if ((field->wire != walk_wire_of(reader) && !packed) ||
 		(writer.field != NULL && !ac_field_is_alike(reader, shape, writer))) {
 		return ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);

@@ -7,14 +7,11 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
-#include "runtime/base/hash.h"
 
-#define CALLS_MAX   128u /* of one turn */
-#define SWEEP_MS    50u
-#define ORPHANED_MS 5000u /* that calls wait for a worker */
+#define CALLS_MAX 128u /* of one turn */
 
 /* ---- phases ---- */
-static void proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
+void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 {
 	struct ac_host *host = proxy->shard->host;
 	struct ac_proxies *all = &host->proxies;
@@ -31,7 +28,7 @@ static void proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 		TAILQ_INSERT_TAIL(&all->due, proxy, place);
 	} else if (phase == AC_PROXY_PARKED) {
 		if (TAILQ_EMPTY(&all->parked)) {
-			rt_timer_start(host->worker, &all->sweep, SWEEP_MS);
+			rt_timer_start(host->worker, &all->sweep, AC_PROXY_SWEEP_MS);
 		}
 		TAILQ_INSERT_TAIL(&all->parked, proxy, place);
 	}
@@ -39,7 +36,7 @@ static void proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 
 void ac_proxy_enter(struct ac_proxy *proxy)
 {
-	proxy_set_phase(proxy, AC_PROXY_IDLE);
+	ac_proxy_set_phase(proxy, AC_PROXY_IDLE);
 	if (proxy->entity != NULL) {
 		proxy->entity->pending++;
 	}
@@ -50,8 +47,11 @@ void ac_proxy_leave(struct ac_proxy *proxy)
 	struct ac_entity *entity = proxy->entity;
 	bool ended = proxy->phase == AC_PROXY_IDLE && proxy->calls.count == 0;
 	rt_arena_reset(&proxy->shard->host->codec.arena);
+	if (proxy->waiting_count > 0 && proxy->phase != AC_PROXY_PARKED) {
+		ac_proxy_count_waiting(proxy, 0, NULL);
+	}
 	if (proxy->phase == AC_PROXY_IDLE && !ended) {
-		proxy_set_phase(proxy, AC_PROXY_DUE);
+		ac_proxy_set_phase(proxy, AC_PROXY_DUE);
 	}
 	if (entity == NULL) {
 		if (ended) {
@@ -77,7 +77,7 @@ void ac_proxy_committed(struct ac_proxy *proxy)
 {
 	if (proxy->phase == AC_PROXY_PARKED && proxy->seat.session != NULL &&
 		proxy_is_committed(proxy)) {
-		proxy_set_phase(proxy, AC_PROXY_DUE);
+		ac_proxy_set_phase(proxy, AC_PROXY_DUE);
 	}
 }
 
@@ -111,7 +111,7 @@ void ac_proxy_unseat(struct ac_proxy *proxy)
 	ac_proxy_unask(proxy);
 	ac_seat_release(&proxy->seat);
 	proxy->begun = proxy->whole = proxy->outrun = false;
-	proxy_set_phase(proxy, AC_PROXY_IDLE);
+	ac_proxy_set_phase(proxy, AC_PROXY_IDLE);
 }
 
 void ac_proxy_reseat(struct ac_proxy *proxy)
@@ -125,6 +125,7 @@ void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped)
 {
 	struct ac_call *call;
 	ac_proxy_unseat(proxy);
+	ac_proxy_count_waiting(proxy, 0, NULL);
 	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
 		ac_calls_drop(dropped, call, TROUPE__CODE__CODE_UNAVAILABLE);
 	}
@@ -136,10 +137,8 @@ void ac_proxy_free(struct ac_proxy *proxy)
 		return;
 	}
 	ac_proxy_unseat(proxy);
-	for (struct ac_need *need = proxy->needs, *next; need != NULL; need = next) {
-		next = need->next;
-		free(need);
-	}
+	ac_proxy_count_waiting(proxy, 0, NULL);
+	ac_proxy_forget_needs(proxy);
 	free(proxy);
 }
 
@@ -160,7 +159,7 @@ void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call)
 {
 	ac_calls_add(&proxy->calls, call);
 	if (proxy->phase == AC_PROXY_IDLE) {
-		proxy_set_phase(proxy, AC_PROXY_DUE);
+		ac_proxy_set_phase(proxy, AC_PROXY_DUE);
 	}
 }
 
@@ -172,6 +171,25 @@ void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool rests)
 	} else if (proxy->entity != NULL) {
 		ac_answer(proxy->shard->host, call);
 	}
+}
+
+void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call)
+{
+	if (ac_call_is_of_process(call)) {
+		const struct pr_call *in = &call->in;
+		struct rt_bytes said = call->out.error;
+		char why[RT_ERRINFO_TEXT];
+		size_t size = (size_t)snprintf(why, sizeof(why),
+			"no release of %.*s reads the %.*s of a process manager",
+			(int)in->type.size, (const char *)in->type.data, (int)in->name.size,
+			(const char *)in->name.data);
+		/* The status is not told the worker's words, which may quote the payload. */
+		ac_sessions_unserved(proxy->shard->host->proxies.sessions, in->type, why);
+		snprintf(why + size, sizeof(why) - size, ": %.*s", (int)said.size,
+			said.size > 0 ? (const char *)said.data : "");
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
+	}
+	ac_proxy_answer(proxy, call, false);
 }
 
 void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why)
@@ -228,112 +246,6 @@ bool ac_proxy_signature(
 	return index >= 0 || ac_entity_is_own_command(call);
 }
 
-/* The events count too: a snapshot must not hide one from a program that does not know it. */
-uint32_t ac_proxy_snapshot_version(const struct ac_type *type)
-{
-	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
-	uint64_t sum = rt_hash_mix(aggregate->snapshot_version);
-	for (const struct troupe_event_type *event = aggregate->events; event->name != NULL;
-		event++) {
-		sum += rt_hash_mix(rt_hash(event->name, strlen(event->name)) + event->version);
-	}
-	return (uint32_t)(sum >> 32) | 1u << 31;
-}
-
-/* ---- which worker ---- */
-struct search {
-	const struct ac_proxy *proxy;
-	const struct ac_need *unread; /* by one of the workers */
-	bool readers;                 /* some read the whole history */
-};
-
-static bool proxy_fits(void *arg, const struct ac_type *type)
-{
-	struct search *search = arg;
-	struct troupe_command_type signature;
-	int index;
-	for (const struct ac_need *need = search->proxy->needs; need != NULL; need = need->next) {
-		if (ac_type_reads(type, rt_bytes_str(need->name), need->version, &index, NULL) !=
-			RT_OK) {
-			search->unread = need;
-			return false;
-		}
-	}
-	search->readers = true;
-	return ac_proxy_signature(type, search->proxy->calls.first, &signature);
-}
-
-static void proxy_wait_for_worker(
-	struct ac_proxy *proxy, const char *type, const struct ac_need *need)
-{
-	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
-	char why[400];
-	int size = snprintf(why, sizeof(why), "no worker serves %s", type);
-	if (need != NULL) {
-		snprintf(why + size, sizeof(why) - (size_t)size,
-			" that reads event %s of version %u, which this entity has", need->name,
-			need->version);
-	}
-	proxy->orphaned_ms = proxy->orphaned_ms == 0 ? now_ms : proxy->orphaned_ms;
-	if (proxy->shard->host->proxies.closing) {
-		ac_proxy_fail_all(
-			proxy, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
-	} else if (now_ms >= proxy->orphaned_ms + ORPHANED_MS) {
-		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, why);
-	} else {
-		/* Early, so that the reason reaches a caller who gives up at the deadline. */
-		ac_proxy_unseat(proxy);
-		proxy_expire(proxy, now_ms + 2 * SWEEP_MS, why);
-		proxy_set_phase(proxy, proxy->calls.count > 0 ? AC_PROXY_PARKED : AC_PROXY_IDLE);
-	}
-}
-
-/* No worker fits the first call. */
-static void proxy_without_worker(struct ac_proxy *proxy, const struct search *search)
-{
-	struct ac_call *call = proxy->calls.first;
-	struct troupe_command_type signature;
-	const struct ac_type *type =
-		ac_registry_known(proxy->shard->host->codec.registry, call->in.type);
-	const char *name = ac_type_aggregate(type)->name;
-	bool declared = ac_proxy_signature(type, call, &signature);
-	if (declared && !search->readers) {
-		proxy_wait_for_worker(proxy, name, search->unread);
-		return;
-	}
-	/* It does not wait, since the calls behind it can be served. */
-	ac_call_fail(call, declared ? TROUPE__CODE__CODE_UNAVAILABLE : TROUPE__CODE__CODE_NOT_FOUND,
-		"%s%s has %s %s \"%.*s\"", declared ? "no worker of " : "", name,
-		declared ? "the" : "no",
-		call->in.kind == TROUPE__KIND__KIND_COMMAND ? "command" : "query",
-		(int)call->in.name.size, (const char *)call->in.name.data);
-	ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
-}
-
-/* True: it has a seat with a worker that can take the first call. */
-static bool proxy_take_seat(struct ac_proxy *proxy)
-{
-	struct search search = {.proxy = proxy};
-	if (proxy->seat.session != NULL && !ac_session_has_ended(proxy->seat.session) &&
-		proxy_fits(&search, proxy->seat.type)) {
-		return true;
-	}
-	struct ac_seat seat = ac_sessions_choose(proxy->shard->host->proxies.sessions,
-		proxy->calls.first->in.type, proxy_fits, &search);
-	if (seat.session == NULL) {
-		proxy_without_worker(proxy, &search);
-		return false;
-	}
-	ac_proxy_unseat(proxy);
-	proxy->seat = seat;
-	proxy->orphaned_ms = 0;
-	if (proxy->entity != NULL) {
-		proxy->entity->type = seat.type;
-		proxy->entity->aggregate = ac_type_aggregate(seat.type);
-	}
-	return true;
-}
-
 /* ---- what comes next ---- */
 static void proxy_take_own(struct ac_proxy *proxy)
 {
@@ -347,10 +259,10 @@ static void proxy_step(struct ac_proxy *proxy)
 {
 	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
 	if (now_ms < proxy->rests_until_ms) {
-		proxy_set_phase(proxy, AC_PROXY_PARKED);
+		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 		return;
 	}
-	if (!proxy_take_seat(proxy)) {
+	if (!ac_proxy_take_seat(proxy)) {
 		return;
 	}
 	uint32_t count = proxy->calls.count;
@@ -369,7 +281,8 @@ static void proxy_step(struct ac_proxy *proxy)
 	} else if (proxy_is_committed(proxy)) {
 		ac_proxy_read(proxy);
 	} else {
-		proxy_set_phase(proxy, AC_PROXY_PARKED); /* A read shows only what is committed. */
+		ac_proxy_set_phase(
+			proxy, AC_PROXY_PARKED); /* A read shows only what is committed. */
 	}
 }
 
@@ -392,7 +305,7 @@ static void proxies_sweep(struct rt_worker *thread, struct rt_timer *timer)
 	struct ac_proxies *proxies = RT_CONTAINER(timer, struct ac_proxies, sweep);
 	(void)thread;
 	while (!TAILQ_EMPTY(&proxies->parked)) {
-		proxy_set_phase(TAILQ_FIRST(&proxies->parked), AC_PROXY_DUE);
+		ac_proxy_set_phase(TAILQ_FIRST(&proxies->parked), AC_PROXY_DUE);
 	}
 }
 

@@ -12,7 +12,8 @@
  *                   |--it lacks the history--> READING --a page--> AWAY
  *                   |--no worker, or the history is not committed yet--> PARKED --> DUE
  *
- *   proxy.c         which of these comes next, and which worker
+ *   proxy.c         which of these comes next
+ *   proxy_worker.c  which worker, and the wait for one
  *   proxy_turn.c    history and calls become a turn
  *   proxy_result.c  a result becomes records and answers
  *
@@ -22,6 +23,7 @@
 #ifndef ACTORS_ENTITY_PROXY_H
 #define ACTORS_ENTITY_PROXY_H
 
+#include "actors/contract/releases.h"
 #include "actors/entity/read.h"
 #include "actors/work/sessions.h"
 
@@ -42,12 +44,7 @@ enum {
 	AC_EVENT_TIME
 };
 
-/* An event in the history that some worker did not know. */
-struct ac_need {
-	struct ac_need *next;
-	uint32_t version;
-	char name[];
-};
+#define AC_PROXY_SWEEP_MS 50u /* between the looks at parked proxies */
 
 struct ac_proxy {
 	struct ac_shard *shard;
@@ -62,20 +59,22 @@ struct ac_proxy {
 	struct ac_calls calls;       /* for the next ones */
 	bool full;                   /* takes no call until one is answered */
 	uint64_t orphaned_ms;        /* since when there is no worker; 0: there is one */
-	uint8_t losses;              /* workers that ended over the first call */
-	uint64_t rests_until_ms;     /* before its last try */
+	uint32_t waiting_count;      /* of its calls, which the status counts as waiting for one */
+	const struct ac_type *waiting_type;
+	uint8_t losses;          /* workers that ended over the first call */
+	uint64_t rests_until_ms; /* before its last try */
 
 	struct ac_seat seat;
 	uint64_t seq;               /* of the worker's state, with the history that is away */
 	struct ac_history *history; /* while it is read and sent, page by page */
 	struct ac_turn *turn;
-	uint64_t time_ms; /* of the turn */
-	bool begun;       /* the worker has made the state */
-	bool whole;       /* all history was sent */
-	bool outrun;      /* the entity has copied events since, which the worker lacks */
-	bool restoring;   /* the turn has a snapshot */
-	bool replays;     /* the newest snapshot is of no use */
-	struct ac_need *needs;
+	uint64_t time_ms;      /* of the turn */
+	bool begun;            /* the worker has made the state */
+	bool whole;            /* all history was sent */
+	bool outrun;           /* the entity has copied events since, which the worker lacks */
+	bool restoring;        /* the turn has a snapshot */
+	bool replays;          /* the newest snapshot is of no use */
+	struct ac_need *needs; /* what releases could not read of the history */
 };
 
 /* ---- for owners ---- */
@@ -100,6 +99,7 @@ void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped);
  * with the calls that are left, and may be freed. */
 void ac_proxy_enter(struct ac_proxy *proxy);
 void ac_proxy_leave(struct ac_proxy *proxy);
+void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase);
 /* The worker's state is not used again; calls that were asked will be asked anew. */
 void ac_proxy_unseat(struct ac_proxy *proxy);
 /* The same, but the entity stays with its worker. */
@@ -113,9 +113,23 @@ bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call);
 /* Of the call's command or query. False: the type has none of that name. */
 bool ac_proxy_signature(
 	const struct ac_type *type, const struct ac_call *call, struct troupe_command_type *out);
-/* What snapshots of such a worker are stored under. */
-uint32_t ac_proxy_snapshot_version(const struct ac_type *type);
+/* The call has a payload that does not fit, as its answer says. A process manager would take that
+ * for a refusal, so it is told to try again instead. */
+void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
 
+/* proxy_worker.c */
+/* True: it has a seat with a worker that can take the first call. False: it is parked, or calls have
+ * failed. */
+bool ac_proxy_take_seat(struct ac_proxy *proxy);
+/* As ac_release_reads, for any kind of call. */
+bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, struct rt_arena *arena,
+	struct ac_fit *out);
+/* Both give up the seat, so that another release is looked for. */
+void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct ac_message *event,
+	const struct ac_fit *fit);
+void ac_proxy_broken(struct ac_proxy *proxy, const char *why);
+void ac_proxy_forget_needs(struct ac_proxy *proxy);
+void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why);
 /* proxy_turn.c */
 void ac_proxy_read(struct ac_proxy *proxy); /* the next page of the history */
 void ac_proxy_end_read(struct ac_proxy *proxy);

@@ -216,6 +216,18 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	}
 	if (code == TROUPE__CODE__CODE_BAD_REQUEST || code == TROUPE__CODE__CODE_INTERNAL) {
 		ac_call_fail(call, (uint32_t)code, "%s", why);
+		if (code == TROUPE__CODE__CODE_BAD_REQUEST) {
+			ac_proxy_answer_malformed(proxy, call);
+			return RT_OK;
+		}
+		ac_session_defect(proxy->seat.session, call);
+		ac_proxy_answer(proxy, call, false);
+		return RT_OK;
+	}
+	if (call->in.kind == TROUPE__KIND__KIND_STATE && decision.reply.size > AC_STATE_BYTES) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"the state has %zu bytes, and %u at most can be shown; use a query",
+			decision.reply.size, AC_STATE_BYTES);
 		ac_proxy_answer(proxy, call, false);
 		return RT_OK;
 	}
@@ -236,6 +248,10 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 static void result_defect(struct ac_proxy *proxy, const char *what)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(proxy->seat.type);
+	ac_proxy_unask(proxy);
+	if (proxy->calls.count > 0) {
+		ac_session_defect(proxy->seat.session, proxy->calls.first);
+	}
 	ac_proxy_unseat(proxy);
 	struct ac_call *call = ac_calls_take(&proxy->calls);
 	if (call != NULL) {
@@ -276,8 +292,7 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	if (proxy->calls.count > 0) {
 		ac_session_unfit(proxy->seat.session, ac_call_pid(proxy->calls.first, pid), why);
 	}
-	/* The entity is not kept in quarantine: the next program may do better. */
-	ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
+	ac_proxy_broken(proxy, why);
 }
 
 static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
@@ -302,7 +317,7 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 		if (fields.count[RESULT_SNAPSHOT] > 0 && proxy->whole && proxy->entity != NULL) {
 			proxy->replays = false;
 			ac_snapshot_keep(proxy->entity, fields.at[RESULT_SNAPSHOT].bytes,
-				ac_proxy_snapshot_version(proxy->seat.type));
+				ac_release_snapshot_version(proxy->seat.type));
 		}
 	}
 }
@@ -311,6 +326,11 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 {
 	if (++proxy->losses == LOSSES_MAX) {
 		proxy->losses = 0;
+		ac_proxy_unask(proxy);
+		if (proxy->calls.count > 0 && proxy->calls.first->in.settled) {
+			ac_sessions_note_fatal(proxy->shard->host->proxies.sessions,
+				proxy->seat.type, proxy->calls.first);
+		}
 		result_defect(
 			proxy, "three workers ended or hung over this call; nothing was written");
 		return;

@@ -71,6 +71,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 		.owner = proxy,
 		.weight = proxy->asked.count + (uint32_t)(events / EVENTS_A_CALL) +
 			  !proxy->asked.count,
+		.events = (uint32_t)events,
 		.alone = proxy->losses > 0,
 		.size = text->size};
 	memcpy(turn->bytes, text->data, text->size);
@@ -112,26 +113,65 @@ static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *ca
 	return proxy->seq > 0 && (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);
 }
 
+/* Does well-formed JSON have the character 0 in a text? */
+static bool turn_has_nul(struct rt_bytes json)
+{
+	const uint8_t *end = json.data + json.size;
+	for (const uint8_t *at = json.data; (at = memchr(at, '\\', (size_t)(end - at))) != NULL;
+		at += 2) {
+		if (end - at >= 6 && memcmp(at + 1, "u0000", 5) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* False: the call has failed. */
+static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
+	const struct ac_fit *fit, struct rt_bytes *out)
+{
+	struct troupe_command_type signature;
+	(void)ac_proxy_signature(
+		fit->writer != NULL ? fit->writer : proxy->seat.type, call, &signature);
+	if (!ac_payload_check(&proxy->shard->host->codec, call, signature.message, out)) {
+		return false;
+	}
+	/* No text of PostgreSQL can hold it. What timers and process managers pass on is stored already. */
+	if (signature.message == NULL && call->in.kind == TROUPE__KIND__KIND_COMMAND &&
+		call->firing == NULL && !ac_call_is_of_process(call) && turn_has_nul(*out)) {
+		ac_call_fail(
+			call, TROUPE__CODE__CODE_BAD_REQUEST, "payload: text has a NUL (\\u0000)");
+		return false;
+	}
+	if (fit->writer != NULL && fit->payload.data != call->in.payload.data) {
+		*out = fit->payload;
+	}
+	return true;
+}
+
 /* The first calls, up to one that the node has to look at when the others are decided. */
 static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
 {
 	struct ac_codec *codec = &proxy->shard->host->codec;
 	uint32_t most = proxy->losses > 0 ? 1 : ac_session_appetite(proxy->seat.session);
 	size_t end = text->size + TURN_BYTES;
-	struct troupe_command_type signature;
+	struct ac_fit fit;
 	bool moving = false;
+	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
 	while (proxy->calls.count > 0 && proxy->asked.count < most && text->size < end &&
 		turn_may_have(proxy, proxy->calls.first, moving) &&
-		ac_proxy_signature(proxy->seat.type, proxy->calls.first, &signature)) {
+		ac_sessions_fatal_ms(proxy->shard->host->proxies.sessions, proxy->seat.type,
+			proxy->calls.first, now_ms) == 0 &&
+		ac_proxy_reads(proxy->seat.type, proxy->calls.first, &codec->arena, &fit)) {
 		struct ac_call *call = ac_calls_take(&proxy->calls);
 		struct rt_bytes payload = {0};
 		if (call->in.kind == TROUPE__KIND__KIND_STATE ||
-			ac_payload_check(codec, call, signature.message, &payload)) {
+			turn_check_payload(proxy, call, &fit, &payload)) {
 			turn_put_ask(text, call, payload);
 			ac_calls_add(&proxy->asked, call);
 			moving = moving || call->in.kind == TROUPE__KIND__KIND_COMMAND;
 		} else {
-			ac_proxy_answer(proxy, call, false);
+			ac_proxy_answer_malformed(proxy, call);
 		}
 		rt_arena_reset(&codec->arena);
 	}
@@ -147,33 +187,30 @@ void ac_proxy_ask(struct ac_proxy *proxy)
 }
 
 /* ---- history ---- */
-/* False: this worker does not know the event, and the entity looks for one that does. */
+/* False: this worker misreads the event, and the entity looks for one that does. */
 static bool turn_put_event(struct ac_proxy *proxy, struct pr_text *text,
 	const struct ps_record *record, const struct ps_event *event)
 {
-	int index;
-	if (ac_type_reads(proxy->seat.type, event->manifest, event->version, &index, NULL) !=
-		RT_OK) {
-		char why[PS_MANIFEST_MAX + 64];
-		struct ac_need *need = RT_MUST(calloc(1, sizeof(*need) + event->manifest.size + 1));
-		need->next = proxy->needs;
-		need->version = event->version;
-		memcpy(need->name, event->manifest.data, event->manifest.size);
-		proxy->needs = need;
-		snprintf(why, sizeof(why), "it does not read event %s of version %u", need->name,
-			need->version);
-		ac_session_unfit(proxy->seat.session, record->pid, why);
-		proxy->replays = false; /* The snapshot may be one of the next worker's. */
-		ac_proxy_unseat(proxy);
+	struct rt_arena *arena = &proxy->shard->host->codec.arena;
+	const struct ac_message message = {.kind = AC_MESSAGE_EVENT,
+		.name = event->manifest,
+		.payload = event->payload,
+		.version = event->version};
+	struct ac_fit fit;
+	if (!ac_release_reads(proxy->seat.type, &message, arena, &fit)) {
+		ac_proxy_misread(proxy, record->pid, &message, &fit);
 		return false;
 	}
 	pr_text_item(text, TURN_EVENT,
 		pr_bytes_size(event->manifest) + pr_number_size(event->version) +
-			pr_bytes_size(event->payload) + pr_number_size(record->time_ms));
+			pr_bytes_size(fit.payload) + pr_number_size(record->time_ms));
 	pr_text_bytes(text, AC_EVENT_NAME, event->manifest);
 	pr_text_varint(text, AC_EVENT_VERSION, event->version);
-	pr_text_bytes(text, AC_EVENT_PAYLOAD, event->payload);
+	pr_text_bytes(text, AC_EVENT_PAYLOAD, fit.payload);
 	pr_text_varint(text, AC_EVENT_TIME, record->time_ms);
+	if (fit.writer != NULL) {
+		rt_arena_reset(arena);
+	}
 	return true;
 }
 
@@ -278,7 +315,7 @@ static void history_page_read(struct ac_read *read)
 		(void)rt_errinfo_wrap(&info, read->load.err, "entity cannot be read");
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, info.text);
 	} else if (read->load.has_snapshot &&
-		   read->load.snapshot.version != ac_proxy_snapshot_version(proxy->seat.type)) {
+		   !ac_release_takes_snapshot(proxy->seat.type, read->load.snapshot.version)) {
 		proxy->phase = AC_PROXY_READING;
 		ac_read_from(read, proxy->shard->host, 1);
 	} else {

@@ -123,6 +123,9 @@ Troupe__Timers__Item *ac_listing_item(struct ac_look *look, const struct ps_time
 	item->by = listing_text(look, timer->by);
 	if (rt_bytes_equal(timer->pid, rt_bytes_str(AC_EFFECTS_PID))) {
 		listing_fill_effect(look, timer, item);
+		if (look->ask->type[0] != '\0') {
+			item->payload = listing_payload(look, timer, pid);
+		}
 		return item;
 	}
 	item->payload = listing_payload(look, timer, pid);
@@ -153,6 +156,19 @@ static void gathering_trim(struct gathering *gathering)
 	}
 }
 
+static bool gathering_wants(const Troupe__Timers__Ask *ask, const struct ps_timer *timer)
+{
+	struct rt_bytes type, id;
+	bool wanted = ask->type[0] == '\0';
+	for (size_t i = 0; !wanted && i < ask->n_commands; i++) {
+		if (rt_bytes_equal(timer->command, rt_bytes_str(ask->commands[i]))) {
+			ac_pid_split(timer->to.size > 0 ? timer->to : timer->pid, &type, &id);
+			wanted = rt_bytes_equal(type, rt_bytes_str(ask->type));
+		}
+	}
+	return wanted;
+}
+
 static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 {
 	struct gathering *gathering = arg;
@@ -163,7 +179,7 @@ static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 	if (only[0] != '\0' && !rt_bytes_equal(name, rt_bytes_str(only))) {
 		return false;
 	}
-	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) &&
+	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) && gathering_wants(ask, &row->timer) &&
 		memchr(name.data, AC_RUN_MARK, name.size) == NULL &&
 		(ask->within_ms == 0 || row->timer.due_ms <= look->now_ms ||
 			row->timer.due_ms - look->now_ms <= ask->within_ms)) {
@@ -179,6 +195,9 @@ static bool gathering_visit_due(void *arg, const struct ps_timer_row *row)
 	const Troupe__Timers__Ask *ask = look->ask;
 	uint64_t due_ms = row->timer.due_ms;
 	char place[PLACE_CHARS + 1];
+	if (!gathering_wants(ask, &row->timer)) {
+		return true;
+	}
 	snprintf(place, sizeof(place), "%016" PRIx64 "%016" PRIx64 "%04x", due_ms, row->ticket,
 		(uint16_t)look->shard);
 	if ((gathering->beyond != NULL && strcmp(place, gathering->beyond) >= 0) ||

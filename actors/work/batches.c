@@ -66,6 +66,7 @@ void ac_session_give(struct ac_session *session, struct ac_turn *turn)
 {
 	uv_mutex_lock(&session->sessions->mutex);
 	STAILQ_INSERT_TAIL(&session->queue, turn, place);
+	session->replayed += turn->events;
 	if (session->ended) {
 		batches_post(&session->queue, AC_TURN_RETURNED);
 	}
@@ -107,6 +108,7 @@ void ac_batches_send(struct ac_session *session, uint64_t now_ms)
 		struct pr_text message = {.limit = SIZE_MAX};
 		if (STAILQ_EMPTY(&session->batches)) {
 			session->owes_since_ms = now_ms;
+			session->busy_since_ms = now_ms;
 		}
 		if (!STAILQ_EMPTY(&session->queue)) {
 			batch_begin(session, &message, now_ms);

@@ -1,15 +1,14 @@
 #include <inttypes.h>
 
+#include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
-#include "proto/packed.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define TICK_MS      50u
-#define TURNS_FORGET 3u
+#define TICK_MS 50u
 
 void ac_sessions_unlock(struct ac_sessions *sessions)
 {
@@ -23,7 +22,7 @@ void ac_sessions_unlock(struct ac_sessions *sessions)
 }
 
 /* ---- the end of a session ---- */
-static void session_free_if_unused(struct ac_session *session)
+void ac_session_free_if_unused(struct ac_session *session)
 {
 	if (session->ended && session->seats == 0) {
 		pr_text_clear(&session->forget);
@@ -42,12 +41,14 @@ void ac_session_end(struct ac_session *session, bool failed, const char *why)
 	session->ended = true;
 	TAILQ_REMOVE(&sessions->all, session, place);
 	sessions->count--;
+	ac_seats_rank(sessions, session);
+	ac_services_part(session);
 	ac_batches_return(session, failed);
 	while ((poll = ac_calls_take(&session->polls)) != NULL) {
 		ac_call_fail(poll, TROUPE__CODE__CODE_NOT_FOUND, "the session has ended: %s", why);
 		ac_calls_add(&sessions->answered, poll);
 	}
-	session_free_if_unused(session);
+	ac_session_free_if_unused(session);
 }
 
 bool ac_session_has_ended(const struct ac_session *session)
@@ -77,6 +78,10 @@ static void sessions_tick(struct rt_worker *thread, struct rt_timer *timer)
 	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
 		session = next) {
 		next = TAILQ_NEXT(session, place);
+		session->replayed = 0;
+		session->recent_turns =
+			session->recent_turns / 2 + (session->turns - session->ticked_turns);
+		session->ticked_turns = session->turns;
 		bool owes = !STAILQ_EMPTY(&session->batches) || session->polls.count == 0;
 		if (owes && now_ms > session->owes_since_ms + session->patience_ms) {
 			char why[64];
@@ -127,6 +132,7 @@ void ac_sessions_free(struct ac_sessions *sessions)
 	if (sessions != NULL) {
 		RT_ASSERT(sessions->count == 0);
 		pr_text_clear(&sessions->nodes);
+		ac_services_free(sessions);
 		uv_mutex_destroy(&sessions->mutex);
 		free(sessions);
 	}
@@ -151,6 +157,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	}
 	TAILQ_INSERT_TAIL(&sessions->all, session, place);
 	sessions->count++;
+	ac_seats_rank(sessions, session);
 	if (!sessions->ticking) {
 		sessions->ticking = true;
 		sessions->start = (struct rt_post){.run = sessions_start_ticking};
@@ -185,71 +192,6 @@ void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed)
 	ac_sessions_unlock(sessions);
 }
 
-/* ---- seats ---- */
-static struct ac_served *session_served(struct ac_session *session, struct rt_bytes type)
-{
-	for (size_t i = 0; i < session->type_count; i++) {
-		const char *name = ac_type_aggregate(session->types[i].type)->name;
-		if (rt_bytes_equal(rt_bytes_str(name), type)) {
-			return &session->types[i];
-		}
-	}
-	return NULL;
-}
-
-struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
-	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
-{
-	struct ac_seat seat = {0};
-	struct ac_served *best = NULL;
-	struct ac_session *session;
-	uv_mutex_lock(&sessions->mutex);
-	TAILQ_FOREACH (session, &sessions->all, place) {
-		struct ac_served *served = session_served(session, type);
-		if (served != NULL && (best == NULL || served->chosen < best->chosen) &&
-			fits(arg, served->type)) {
-			best = served;
-			seat.session = session;
-		}
-	}
-	if (best != NULL) {
-		best->chosen = ++sessions->choices;
-		seat.type = best->type;
-		seat.key = ++seat.session->last_key;
-		seat.session->seats++;
-	}
-	ac_sessions_unlock(sessions);
-	return seat;
-}
-
-struct ac_seat ac_seat_beside(const struct ac_seat *seat)
-{
-	struct ac_seat other = *seat;
-	uv_mutex_lock(&seat->session->sessions->mutex);
-	other.key = ++seat->session->last_key;
-	seat->session->seats++;
-	ac_sessions_unlock(seat->session->sessions);
-	return other;
-}
-
-void ac_seat_release(struct ac_seat *seat)
-{
-	struct ac_session *session = seat->session;
-	if (session == NULL) {
-		return;
-	}
-	struct ac_sessions *sessions = session->sessions;
-	uv_mutex_lock(&sessions->mutex);
-	if (!session->ended) {
-		/* What the text has no room for, the worker drops by its own budget. */
-		pr_text_varint(&session->forget, TURNS_FORGET, seat->key);
-	}
-	session->seats--;
-	session_free_if_unused(session);
-	ac_sessions_unlock(sessions);
-	*seat = (struct ac_seat){0};
-}
-
 /* ---- for people ---- */
 void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why)
 {
@@ -277,8 +219,14 @@ static void session_status(const struct ac_session *session, struct pr_text *out
 		pr_text_printf(out, "%s\"%s\"", i == 0 ? "" : ",",
 			ac_type_aggregate(session->types[i].type)->name);
 	}
+	pr_text_str(out, "],\"releases\":{");
+	for (size_t i = 0; i < session->type_count; i++) {
+		const struct ac_type *type = session->types[i].type;
+		pr_text_printf(out, "%s\"%s\":%u", i == 0 ? "" : ",", ac_type_aggregate(type)->name,
+			ac_release_number(type));
+	}
 	pr_text_printf(out,
-		"],\"connectedMs\":%" PRIu64 ",\"entities\":%" PRIu64 ",\"turns\":%" PRIu64
+		"},\"connectedMs\":%" PRIu64 ",\"entities\":%" PRIu64 ",\"turns\":%" PRIu64
 		",\"unfit\":%" PRIu64 ",\"lastUnfit\":",
 		rt_clock_now_ms() - session->begun_ms, session->seats, session->turns,
 		session->unfit);

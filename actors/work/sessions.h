@@ -35,6 +35,7 @@ struct ac_turn {
 	struct rt_worker *home;
 	void *owner;
 	uint32_t weight; /* the work, in calls */
+	uint32_t events; /* of the history */
 	bool alone;      /* in a batch of its own */
 
 	enum ac_turn_fate fate;
@@ -72,15 +73,26 @@ void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed)
 /* Adds a JSON array with an object for each session. */
 void ac_sessions_status(struct ac_sessions *sessions, struct pr_text *out);
 
+/* Adds a JSON array with an object for each type of workers; unless `all`, with its newest releases
+ * and those that have workers. */
+void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
+	struct pr_text *out);
+
 /* ---- for entities ---- */
-/* Of the sessions whose type of that name fits, the one that was chosen longest ago, with a new key
- * for a state in it. `fits` runs under the lock. */
+/* A session whose type of that name fits, with a new key for a state in it: of the newest release
+ * unless its worker is overloaded, and there the one that was chosen longest ago. `fits` runs under
+ * the lock, and for each release at least once if it always says no. */
 struct ac_seat {
 	struct ac_session *session; /* NULL: there is none */
 	const struct ac_type *type;
 	uint64_t key;
 };
 struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
+	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
+/* Is a worker of a newer release connected, for any of its types? Takes no lock. */
+bool ac_session_is_outranked(const struct ac_session *session);
+/* A seat at a newer release that fits and has capacity, or an empty one. events: of the entity. */
+struct ac_seat ac_seat_newer(const struct ac_seat *seat, uint64_t events,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
 /* Another one in the same session. */
 struct ac_seat ac_seat_beside(const struct ac_seat *seat);
@@ -91,6 +103,19 @@ bool ac_session_has_ended(const struct ac_session *session);
 uint32_t ac_session_appetite(const struct ac_session *session);
 /* An entity cannot be served by this worker: counted, and shown in the status. */
 void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why);
+/* For the status: so many calls more, or fewer, wait for a worker that can take them. why may be NULL. */
+void ac_sessions_waiting(
+	struct ac_sessions *sessions, const struct ac_type *type, int32_t more, const char *why);
+/* For the status: a call has failed for want of such a worker; the worker has failed a call. */
+void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why);
+void ac_session_defect(struct ac_session *session, const struct ac_call *call);
+/* The command has ended three workers of this release. Timers, schedules and process managers would
+ * send it again at once, so that release does not get it for a minute, then two, up to an hour. */
+void ac_sessions_note_fatal(
+	struct ac_sessions *sessions, const struct ac_type *type, const struct ac_call *call);
+/* For how long the release does not get the call; 0: it does. */
+uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type *type,
+	const struct ac_call *call, uint64_t now_ms);
 /* The turn leaves with the next poll that comes, or at ac_sessions_flush with one that waits. */
 void ac_session_give(struct ac_session *session, struct ac_turn *turn);
 void ac_sessions_flush(struct ac_sessions *sessions);

@@ -1,7 +1,9 @@
 /*
  * sessions_core.h - what the sources of sessions.h share.
  *
- *   sessions.c  how sessions begin and end, and which one an entity gets
+ *   sessions.c  how sessions begin and end
+ *   seats.c     which one an entity gets
+ *   service.c   how each type is served, for the status; calls that end workers
  *   batches.c   turns go out with a poll, and their results come with the next
  */
 #ifndef ACTORS_WORK_SESSIONS_CORE_H
@@ -12,6 +14,7 @@
 #include "actors/work/sessions.h"
 
 #define AC_APPETITE_FIRST 8u
+#define AC_FATAL_MAX      1024u
 
 STAILQ_HEAD(ac_turns, ac_turn);
 
@@ -33,6 +36,12 @@ struct ac_session {
 	_Atomic bool ended;
 	_Atomic uint32_t appetite;
 	uint64_t seats, last_key;
+	_Atomic bool outranked; /* another session has a newer release of one of its types */
+	uint64_t busy_since_ms; /* it has had a batch all the time */
+	uint64_t replayed;      /* events of history that it was given since the last tick */
+	uint64_t
+		recent_turns; /* those of the last tick, half of those of the one before, and so on */
+	uint64_t ticked_turns; /* `turns` at the last tick */
 
 	struct ac_turns queue;           /* wait for a poll */
 	struct ac_calls polls;           /* wait for turns, until their held_until_ms */
@@ -51,6 +60,23 @@ struct ac_session {
 	} types[];
 };
 
+/* Of one type's name. */
+struct ac_service {
+	struct ac_service *next;
+	uint64_t served_ms; /* when its last worker left, or it was first looked at */
+	uint32_t waiting;   /* calls */
+	uint64_t unserved, unserved_ms, defects;
+	char unserved_why[RT_ERRINFO_TEXT], defect_why[256];
+	char type[];
+};
+
+/* A command that has ended three workers of a release. */
+struct ac_fatal_call {
+	uint64_t key, until_ms;
+	const struct ac_type *type;
+	uint32_t count;
+};
+
 struct ac_sessions {
 	uv_mutex_t mutex;
 	TAILQ_HEAD(, ac_session) all;
@@ -59,6 +85,9 @@ struct ac_sessions {
 	struct pr_text nodes;
 	struct ac_calls answered; /* are done when the lock is given up */
 	bool stopped;
+	struct ac_service *services;
+	struct ac_fatal_call *fatal;     /* AC_FATAL_MAX of them, or NULL */
+	_Atomic uint64_t fatal_until_ms; /* the latest of theirs */
 
 	struct rt_worker *thread; /* of the timer */
 	struct rt_timer timer;
@@ -70,6 +99,16 @@ struct ac_sessions {
 void ac_sessions_unlock(struct ac_sessions *sessions);
 /* Under the lock. failed: its oldest batch may be to blame. The session may be freed. */
 void ac_session_end(struct ac_session *session, bool failed, const char *why);
+
+void ac_session_free_if_unused(struct ac_session *session); /* under the lock */
+
+/* ---- seats.c ---- */
+/* Under the lock: the session has begun or ended. */
+void ac_seats_rank(struct ac_sessions *sessions, struct ac_session *changed);
+
+/* ---- service.c ---- */
+void ac_services_part(const struct ac_session *session); /* under the lock: it has ended */
+void ac_services_free(struct ac_sessions *sessions);
 
 /* ---- batches.c ---- */
 /* Under the lock: answers the polls for which there are turns, and those whose time is up. */

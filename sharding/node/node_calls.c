@@ -146,6 +146,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_hash(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
+	} else if (sh_node_is_releases(call)) {
+		sh_node_answer_releases(node, call);
 	} else if (sh_node_is_find(call)) {
 		sh_node_answer_find(node, call);
 	} else if (sh_node_is_timers(call)) {

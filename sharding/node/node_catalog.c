@@ -2,24 +2,28 @@
  * the other, and goes on where its answer comes. Many may run; a write expects the entries that it
  * was decided on.
  *
- *   read --> next type that is not entered --> write --> read ...
- *                 `-- may have events in another encoding --> search the feed --> write, or refuse
+ *   read --> next type that is not entered --> check it (release_check.h) --> read --> write, or reject
+ *    ^                                                                                   |
+ *    `-----------------------------------------------------------------------------------'
  */
 #include <stdio.h>
 
-#include "proto/event_page.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/release_check.h"
 
-#define READ_MS     500u  /* clients take a second of silence for a node that is gone */
-#define DECLARE_MS  1500u /* of each call; less than a node that stops waits for it */
+#define READ_MS     500u   /* clients take a second of silence for a node that is gone */
+#define DECLARE_MS  1500u  /* of each call; less than a node that stops waits for it */
+#define SLOW_MS     3000u  /* of a check; workers wait 5 s for the answer to a hello */
+#define REMEMBER_MS 15000u /* what a slow check has found */
 #define TICK_MS     1000u
-#define QUIET_TICKS 30u /* between reads while the meta group's log stays as it is */
-#define GONE_TICKS  5u  /* until a program without a worker is no longer the one that is shown */
+#define QUIET_TICKS 30u    /* between reads while the meta group's log stays as it is */
+#define CHECK_MS    60000u /* then a check is over, or its errand has failed */
+#define GONE_TICKS  5u     /* until a program without a worker is no longer the one that is shown */
 
 struct errand {
 	struct ac_call call; /* first */
@@ -31,6 +35,12 @@ struct errand {
 	size_t count;
 	uint64_t entries;           /* of the catalog when the first of them was looked at */
 	const struct ac_type *show; /* is to be entered again */
+	const struct ac_type *drop; /* is to be dropped */
+	const Troupe__Work__Hello *hello;
+	struct sh_check check; /* the last one */
+	const struct ac_release *checked_against;
+	enum sh_check_result result;
+	char why[SH_REJECTION_TEXT]; /* unless that is clean */
 	void (*declared)(void *arg, uint32_t code, const char *why);
 	void (*fresh)(void *arg, bool sure);
 	void *arg;
@@ -106,30 +116,27 @@ static void errand_fail(struct errand *errand)
 	errand_end(errand, TROUPE__CODE__CODE_UNAVAILABLE, why);
 }
 
-static void errand_refuse(struct errand *errand, const char *who)
+static void errand_say_recoded(struct errand *errand, const char *who)
 {
 	const Troupe__Work__Type *said = ac_type_declaration(errand->types[0]);
-	char why[RT_ERRINFO_TEXT];
-	snprintf(why, sizeof(why),
+	snprintf(errand->why, sizeof(errand->why),
 		"type %s: this program uses %s, but %s %s, and neither reads the other; give the "
 		"type another name",
 		said->name, said->protobuf ? "protobuf" : "JSON", who,
 		said->protobuf ? "JSON" : "protobuf");
-	errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, why);
 }
 
 static void errand_call(
 	struct errand *errand, struct pr_call in, void (*done)(struct ac_call *call))
 {
-	if (in.kind != TROUPE__KIND__KIND_FEED) {
-		in.type = rt_bytes_str(AC_CATALOG_TYPE);
-		in.id = rt_bytes_str(AC_CATALOG_ID);
-	}
+	in.type = rt_bytes_str(AC_CATALOG_TYPE);
+	in.id = rt_bytes_str(AC_CATALOG_ID);
 	ac_call_clear(&errand->call);
 	errand->call = (struct ac_call){.in = in,
 		.done = done,
 		.owner = &errand->node->catalog,
-		.deadline_ms = rt_clock_now_ms() + (errand->types != NULL ? DECLARE_MS : READ_MS)};
+		.deadline_ms =
+			rt_clock_now_ms() + (errand->declared != NULL ? DECLARE_MS : READ_MS)};
 	sh_node_submit(errand->node, &errand->call);
 }
 
@@ -154,45 +161,147 @@ static void errand_written(struct ac_call *call)
 
 static void errand_write(struct errand *errand, const struct ac_type *type)
 {
+	Troupe__Work__Type declared = *ac_type_declaration(type);
+	Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
+	entry.time_ms = rt_clock_wall_ms();
+	entry.dropped = type == errand->drop;
+	declared.catalog = &entry;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
 		.name = rt_bytes_str(AC_CATALOG_COMMAND),
-		.payload = errand_pack(errand, &ac_type_declaration(type)->base),
+		.payload = errand_pack(errand, &declared.base),
 		.expected = errand->entries + 1};
 	errand_call(errand, in, errand_written);
 }
 
-static void errand_searched(struct ac_call *call);
-
-/* For the first event of the type. */
-static void errand_search(struct errand *errand, struct rt_bytes position)
+/* ---- the check of a new release ---- */
+static bool errand_defines(const struct errand *errand, const char *name)
 {
-	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
-	read.position = RT_MUST(
-		strndup(position.size > 0 ? (const char *)position.data : "", position.size));
-	read.type = ac_type_declaration(errand->types[0])->name;
-	read.limit = 1;
-	const struct pr_call in = {
-		.kind = TROUPE__KIND__KIND_FEED, .payload = errand_pack(errand, &read.base)};
-	free(read.position);
-	errand_call(errand, in, errand_searched);
+	bool found = errand->hello->n_defined == 0;
+	for (size_t i = 0; !found && i < errand->hello->n_defined; i++) {
+		found = strcmp(errand->hello->defined[i], name) == 0;
+	}
+	return found;
 }
 
-static void errand_searched(struct ac_call *call)
+/* A type that the program no longer defines, from the same file and with no other events than the
+ * new one: its class was probably renamed. NULL: there is none. */
+static const struct ac_type *errand_former_name(
+	const struct errand *errand, const struct ac_type *type)
 {
-	struct errand *errand = (struct errand *)call;
-	const struct ac_type *type = errand->types[0];
-	struct rt_bytes events = call->out.payload;
-	struct pr_page page;
-	struct pr_event event;
-	if (call->out.code != TROUPE__CODE__CODE_OK || !pr_page_read(events, &page)) {
-		errand_fail(errand);
-	} else if (page.events == 0 && page.more) {
-		errand_search(errand, page.position);
-	} else if (pr_page_next(&events, &event) == 1 &&
-		   ac_codec_is_json(event.payload) == (bool)ac_type_declaration(type)->protobuf) {
-		errand->node->catalog.refused = type;
-		errand_refuse(errand, "its stored events are");
+	const struct ac_registry *registry = errand->node->registry;
+	const char *source = ac_type_declaration(type)->source;
+	for (uint32_t i = 0; source[0] != '\0' && i < ac_registry_published_count(registry); i++) {
+		const char *name = ac_type_aggregate(ac_registry_published_at(registry, i))->name;
+		const struct ac_release *release =
+			ac_release_current(registry, rt_bytes_str(name), NULL);
+		const Troupe__Work__Type *other =
+			release != NULL ? ac_type_declaration(release->type) : NULL;
+		bool alike = other != NULL && other->n_events > 0 &&
+			     strcmp(other->source, source) == 0 && !errand_defines(errand, name);
+		for (size_t k = 0; alike && k < other->n_events; k++) {
+			alike = ac_type_event(type, rt_bytes_str(other->events[k]->name)) >= 0;
+		}
+		if (alike) {
+			return release->type;
+		}
+	}
+	return NULL;
+}
+
+/* Any thread. */
+static void errand_checked(void *arg, enum sh_check_result result, const char *text)
+{
+	struct errand *errand = arg;
+	const char *name = ac_type_aggregate(errand->check.reader)->name;
+	errand->result = result;
+	if (result == SH_CHECK_FAILED) {
+		snprintf(errand->why, sizeof(errand->why),
+			"type %s cannot be checked against what is stored now: %s", name, text);
+	} else if (errand->check.goal == SH_CHECK_ENCODING) {
+		errand_say_recoded(errand, "its stored events are");
+	} else if (errand->check.goal == SH_CHECK_ANY) {
+		const char *former = ac_type_aggregate(errand->check.before)->name;
+		snprintf(errand->why, sizeof(errand->why),
+			"type %s looks like %s under a new name, and would begin without its "
+			"events (%s). To keep "
+			"them write name=\"%s\" among the bases of the class; for a new type run: "
+			"troupe release "
+			"drop %s --force",
+			name, former, text, former, former);
 	} else {
+		snprintf(errand->why, sizeof(errand->why), "type %s: this release %s", name, text);
+	}
+	errand_read(errand);
+}
+
+/* False: nothing has to be checked. */
+static bool errand_check(struct errand *errand, const struct ac_release *current, bool first)
+{
+	const struct ac_type *type = errand->types[0];
+	struct sh_slow_check *slow = &errand->node->catalog.check;
+	struct sh_check check = {.reader = type,
+		.language = errand->hello->language,
+		.done = errand_checked,
+		.arg = errand};
+	if (!first) {
+		check.before = current->type;
+	} else if (ac_registry_has_events(
+			   errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name))) {
+		check.goal = SH_CHECK_ENCODING;
+	} else {
+		check.goal = SH_CHECK_ANY;
+		check.before = errand_former_name(errand, type);
+	}
+	if (check.goal == SH_CHECK_ANY && check.before == NULL) {
+		return false;
+	}
+	if (slow->type == NULL) {
+		*slow = (struct sh_slow_check){.type = type, .since_ms = rt_clock_now_ms()};
+	}
+	errand->check = check;
+	errand->checked_against = current;
+	sh_release_check(errand->node, &check);
+	return true;
+}
+
+/* On the catalog's worker, after each read. */
+static void errand_remember(struct errand *errand)
+{
+	struct sh_slow_check *slow = &errand->node->catalog.check;
+	uint64_t now_ms = rt_clock_now_ms();
+	if (slow->type != NULL && slow->type == errand->check.reader && !slow->rejected) {
+		slow->rejected =
+			errand->result == SH_CHECK_FOUND && now_ms > slow->since_ms + SLOW_MS;
+		slow->type = slow->rejected ? slow->type : NULL;
+		slow->since_ms = now_ms;
+		memcpy(slow->why, errand->why, sizeof(slow->why));
+	} else if (now_ms > slow->since_ms + (slow->rejected ? REMEMBER_MS : CHECK_MS)) {
+		*slow = (struct sh_slow_check){0};
+	}
+}
+
+/* The first type is not entered yet. */
+static void errand_admit(struct errand *errand, enum ac_catalog_standing standing)
+{
+	const struct ac_type *type = errand->types[0];
+	const struct sh_slow_check *slow = &errand->node->catalog.check;
+	const struct ac_release *current = ac_release_current(
+		errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name), NULL);
+	bool checked = errand->check.reader == type && errand->checked_against == current;
+	if (checked && errand->result != SH_CHECK_CLEAN) {
+		errand_end(errand,
+			errand->result == SH_CHECK_FOUND ? TROUPE__CODE__CODE_BAD_REQUEST
+							 : TROUPE__CODE__CODE_UNAVAILABLE,
+			errand->why);
+	} else if (!checked && slow->type == type && slow->rejected) {
+		errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, slow->why);
+	} else if (!checked && slow->type == type && rt_clock_now_ms() > slow->since_ms + SLOW_MS) {
+		errand_end(errand, TROUPE__CODE__CODE_UNAVAILABLE,
+			"this release is being checked against the stored events");
+	} else if (checked || !errand_check(errand, current,
+				      standing != AC_CATALOG_CHANGED || current == NULL ||
+					      ac_type_declaration(current->type)->protobuf !=
+						      ac_type_declaration(type)->protobuf)) {
 		errand_write(errand, type);
 	}
 }
@@ -227,16 +336,19 @@ static void errand_declare(struct errand *errand)
 			"type %s: workers have declared %u types, which is the most", name,
 			AC_DECLARED_MAX);
 		errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, why);
-	} else if (errand->node->catalog.refused == type) {
-		errand_refuse(errand, "its stored events are");
 	} else if (present_of(errand->node, type).recoded) {
-		errand_refuse(errand, "a worker that is connected uses");
-	} else if (standing != AC_CATALOG_CHANGED &&
-		   ac_registry_has_events(registry, rt_bytes_str(name))) {
-		errand_search(errand, rt_bytes_str(""));
+		errand_say_recoded(errand, "a worker that is connected uses");
+		errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, errand->why);
 	} else {
-		errand_write(errand, type);
+		errand_admit(errand, standing);
 	}
+}
+
+static bool errand_is_entered(struct errand *errand, const struct ac_type *type, bool or_shown)
+{
+	enum ac_catalog_standing standing =
+		ac_catalog_standing_of(errand->node->registry, type, &errand->entries);
+	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 
 static void errand_has_read(struct ac_call *call)
@@ -252,10 +364,12 @@ static void errand_has_read(struct ac_call *call)
 		node->registry, &errand->read, call->out.payload, errand->stale);
 	RT_ASSERT(rt_worker_self() == worker); /* that of the call's shard */
 	sh_catalog_rows_save(rt_worker_data(worker), node->registry);
+	errand_remember(errand);
 	if (again) {
 		errand_read(errand);
-	} else if (errand->show != NULL && ac_catalog_standing_of(node->registry, errand->show,
-						   &errand->entries) == AC_CATALOG_ENTERED) {
+	} else if (errand->drop != NULL && errand_is_entered(errand, errand->drop, true)) {
+		errand_write(errand, errand->drop);
+	} else if (errand->show != NULL && errand_is_entered(errand, errand->show, false)) {
 		errand_write(errand, errand->show);
 	} else {
 		errand_declare(errand);
@@ -271,16 +385,28 @@ static void errand_read(struct errand *errand)
 	errand_call(errand, in, errand_has_read);
 }
 
-void sh_catalog_declare(struct sh_node *node, const struct ac_type *const *types, size_t count,
-	void (*done)(void *arg, uint32_t code, const char *why), void *arg)
+void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
+	const struct ac_type *const *types, void (*done)(void *arg, uint32_t code, const char *why),
+	void *arg)
 {
-	struct errand errand = {
-		.node = node, .types = types, .count = count, .declared = done, .arg = arg};
+	struct errand errand = {.node = node,
+		.hello = hello,
+		.types = types,
+		.count = hello->n_types,
+		.declared = done,
+		.arg = arg};
 	if (errand_advance(&errand) == AC_CATALOG_SHOWN) {
 		done(arg, TROUPE__CODE__CODE_OK, "");
 	} else {
 		errand_read(errand_new(errand));
 	}
+}
+
+void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
+	void (*done)(void *arg, uint32_t code, const char *why), void *arg)
+{
+	errand_read(errand_new(
+		(struct errand){.node = node, .drop = type, .declared = done, .arg = arg}));
 }
 
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg)

@@ -4,6 +4,7 @@
  *   node.c         open and close, steps on every worker, what regions report
  *   node_calls.c   calls of listeners: checked, admitted, on their way to a worker
  *   node_catalog.c what workers say of their types, kept in the cluster
+ *   node_releases.c what operators ask about that
  *   node_door.c    calls that come while the node does not serve; who it is; whether it is ready
  *   node_enter.c   newcomers with an invitation
  *   node_stand.c   what the cluster records of its own keys
@@ -61,15 +62,22 @@ struct sh_node_place {
 	bool foreign_said;            /* a URL of `join` belongs to another cluster: logged once */
 };
 
+#define SH_REJECTION_TEXT 1024u
+
 /* On the worker of the meta group. Its address is the `owner` of calls that may write the catalog. */
 struct sh_catalog {
 	struct rt_timer timer;
 	uint64_t committed; /* of the meta group, at the last read */
 	uint32_t ticks;
 	uint8_t gone_ticks[AC_DECLARED_MAX]; /* of each published type: only other programs run */
-	/* Any thread: the last one whose events are of the other encoding. The search may take longer
-	 * than a worker waits, which is then told at its next hello. */
-	_Atomic(const struct ac_type *) refused;
+	/* The check of a release may take longer than a worker waits for its hello. The worker is then
+	 * told at its next one. */
+	struct sh_slow_check {
+		const struct ac_type *type; /* NULL: none */
+		uint64_t since_ms;
+		bool rejected;
+		char why[SH_REJECTION_TEXT];
+	} check;
 };
 
 struct sh_node {
@@ -124,16 +132,25 @@ void sh_node_return(struct ac_call *call);
 void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- node_catalog.c ---- */
-/* Makes the types of a worker (ac_registry_declare) known in the cluster. Any thread. The array is
+/* Makes the types of a worker (ac_registry_declare) known in the cluster. Any thread. A new release
+ * is checked first (release_check.h). The hello, and the array of its types, are
  * borrowed until `done`, which runs once, on any thread, maybe from inside, also when the node
  * closes. code: a troupe.Code; why: borrowed for the call. */
-void sh_catalog_declare(struct sh_node *node, const struct ac_type *const *types, size_t count,
+void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
+	const struct ac_type *const *types, void (*done)(void *arg, uint32_t code, const char *why),
+	void *arg);
+/* Writes that this release is dropped; `done` likewise. */
+void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
 /* Reads what the cluster has by now; `done` likewise. sure false: it could not be asked. */
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
 /* Answers an admitted call of the kind TYPES after such a read. */
 void sh_catalog_answer_types(struct sh_node *node, struct ac_call *call);
 void sh_catalog_start(struct sh_node *node, struct sh_region *region); /* on each worker */
+
+/* ---- node_releases.c ---- */
+bool sh_node_is_releases(const struct ac_call *call);
+void sh_node_answer_releases(struct sh_node *node, struct ac_call *call); /* an admitted call */
 
 /* ---- node_door.c ---- */
 /* Calls that waited are submitted if the door opens, and told why if it shuts. */

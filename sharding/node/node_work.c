@@ -58,7 +58,8 @@ static void greeting_end(void *arg, uint32_t code, const char *why)
 	if (code == TROUPE__CODE__CODE_OK) {
 		greeting_welcome(greeting);
 	} else {
-		ac_call_fail(greeting->call, code, "%s", why);
+		ac_call_refuse(
+			greeting->call, code, why, (struct rt_bytes){0}); /* It may be long. */
 	}
 	troupe__work__hello__free_unpacked(greeting->hello, NULL);
 	sh_node_answered(greeting->node, greeting->call);
@@ -121,8 +122,7 @@ static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t 
 	atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed);
 	if (greeting_unpack(greeting, &info) == RT_OK && greeting->hello != NULL &&
 		greeting_check(greeting, &info) == RT_OK) {
-		sh_catalog_declare(
-			node, greeting->types, greeting->hello->n_types, greeting_end, greeting);
+		sh_catalog_declare(node, greeting->hello, greeting->types, greeting_end, greeting);
 	} else {
 		greeting_end(greeting, TROUPE__CODE__CODE_BAD_REQUEST, info.text);
 	}

@@ -1,0 +1,292 @@
+/* Which worker a proxy gives its calls to: one that reads the first call, and all that is known of the
+ * entity's history. Without such a worker the calls wait, and then say why. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/entity/proxy.h"
+#include "actors/entity/reply.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+
+#define WAIT_MS 5000u /* that calls wait for a worker */
+
+/* Something in the history that a release could not read. There is one for each release at most. */
+struct ac_need {
+	struct ac_need *next;
+	const struct ac_type *broken; /* its code failed on the history; `why` is what it said */
+	struct ac_message event;      /* else: the event that it misreads */
+	char why[RT_ERRINFO_TEXT];
+	uint8_t bytes[];
+};
+
+static struct ac_sessions *proxy_sessions(const struct ac_proxy *proxy)
+{
+	return proxy->shard->host->proxies.sessions;
+}
+
+bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, struct rt_arena *arena,
+	struct ac_fit *out)
+{
+	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
+	if ((!command && call->in.kind != TROUPE__KIND__KIND_QUERY) ||
+		ac_entity_is_own_command(call)) {
+		out->writer = NULL;
+		return true;
+	}
+	const struct ac_message message = {.kind = command ? AC_MESSAGE_COMMAND : AC_MESSAGE_QUERY,
+		.name = call->in.name,
+		.payload = call->in.payload,
+		.json = call->in.json};
+	return ac_release_reads(type, &message, arena, out);
+}
+
+/* ---- needs ---- */
+static struct ac_need *proxy_add_need(struct ac_proxy *proxy, size_t size)
+{
+	struct ac_need *need = RT_MUST(calloc(1, sizeof(*need) + size));
+	need->next = proxy->needs;
+	proxy->needs = need;
+	return need;
+}
+
+/* "release 1 lacks field fee of event Paid, which release 2 has" */
+static void proxy_describe(const struct ac_type *reader, const struct ac_message *message,
+	const struct ac_fit *fit, struct pr_text *out)
+{
+	pr_text_printf(out, "release %u ", ac_release_number(reader));
+	ac_schema_describe(message, &fit->why, out);
+	if (fit->writer != NULL) {
+		pr_text_printf(out, "; start a worker of release %u (troupe release list)",
+			ac_release_number(fit->writer));
+	}
+}
+
+void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct ac_message *event,
+	const struct ac_fit *fit)
+{
+	struct ac_need *need = proxy_add_need(proxy, event->name.size + event->payload.size);
+	struct pr_text text = {0};
+	char what[PS_MANIFEST_MAX + 64], unfit[sizeof(what) + 32];
+	need->event = *event;
+	need->event.name.data = memcpy(need->bytes, event->name.data, event->name.size);
+	need->event.payload.data = need->bytes + event->name.size;
+	if (event->payload.size > 0) {
+		memcpy(need->bytes + event->name.size, event->payload.data, event->payload.size);
+	}
+	snprintf(what, sizeof(what), "event %.*s of version %u", (int)event->name.size,
+		(const char *)event->name.data, event->version);
+	pr_text_printf(&text, "%s, which this entity has: ", what);
+	proxy_describe(proxy->seat.type, event, fit, &text);
+	snprintf(need->why, sizeof(need->why), "%.*s", (int)text.size, text.data);
+	pr_text_clear(&text);
+	snprintf(unfit, sizeof(unfit), "it does not read %s", what);
+	ac_session_unfit(proxy->seat.session, pid, unfit);
+	proxy->replays = false; /* The snapshot may be one of the next worker's. */
+	ac_proxy_unseat(proxy);
+}
+
+void ac_proxy_broken(struct ac_proxy *proxy, const char *why)
+{
+	struct ac_need *need = proxy_add_need(proxy, 0);
+	need->broken = proxy->seat.type;
+	snprintf(need->why, sizeof(need->why), "%s", why);
+	ac_proxy_unseat(proxy);
+}
+
+void ac_proxy_forget_needs(struct ac_proxy *proxy)
+{
+	while (proxy->needs != NULL) {
+		struct ac_need *need = proxy->needs;
+		proxy->needs = need->next;
+		free(need);
+	}
+}
+
+/* ---- the search ---- */
+struct search {
+	const struct ac_proxy *proxy;
+	const struct ac_call *call;
+	const struct ac_need *unread; /* by one of the workers */
+	const struct ac_type *reader; /* the newest that reads the history, and not the call */
+	struct ac_fit fit;            /* why not */
+	bool later;                   /* such a one reads a later call */
+};
+
+static bool proxy_fits(void *arg, const struct ac_type *type)
+{
+	struct search *search = arg;
+	struct ac_fit fit;
+	for (const struct ac_need *need = search->proxy->needs; need != NULL; need = need->next) {
+		if (need->broken != NULL ? need->broken == type
+					 : !ac_release_reads(type, &need->event, NULL, &fit)) {
+			search->unread = search->unread == NULL || need->broken != NULL
+						 ? need
+						 : search->unread;
+			return false;
+		}
+	}
+	if (ac_proxy_reads(type, search->call, NULL, &fit)) {
+		return true;
+	}
+	if (search->reader == NULL || ac_release_number(type) > ac_release_number(search->reader)) {
+		search->reader = type;
+		search->fit = fit;
+	}
+	for (const struct ac_call *call = search->call->next; call != NULL && !search->later;
+		call = call->next) {
+		search->later = ac_proxy_reads(type, call, NULL, &fit);
+	}
+	return false;
+}
+
+/* ---- waiting ---- */
+void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why)
+{
+	if (count != proxy->waiting_count) {
+		ac_sessions_waiting(proxy_sessions(proxy), proxy->waiting_type,
+			(int32_t)(count - proxy->waiting_count), why);
+		proxy->waiting_count = count;
+	}
+}
+
+static void proxy_fail_first(struct ac_proxy *proxy, const char *why)
+{
+	struct ac_call *call = ac_calls_take(&proxy->calls);
+	ac_sessions_unserved(proxy_sessions(proxy), call->in.type, why);
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
+	ac_proxy_answer(proxy, call, false);
+}
+
+/* Fails the calls whose wait is over, and parks the proxy if all others go on waiting. all: the reason
+ * holds for every call, and not only for the first. */
+static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
+{
+	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
+	if (proxy->shard->host->proxies.closing) {
+		ac_proxy_fail_all(
+			proxy, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+		return;
+	}
+	proxy->orphaned_ms = proxy->orphaned_ms == 0 ? now_ms : proxy->orphaned_ms;
+	bool over = now_ms >= proxy->orphaned_ms + WAIT_MS;
+	uint32_t before = proxy->calls.count;
+	for (uint32_t left = all ? before : 1; left > 0 && proxy->calls.count > 0; left--) {
+		const struct ac_call *call = proxy->calls.first;
+		/* Early, so that the reason reaches a caller who gives up at the deadline. A timer is tried
+		 * again anyway, and would keep the other timers of its shard waiting. */
+		if (over || call->firing != NULL ||
+			(call->deadline_ms != 0 &&
+				call->deadline_ms < now_ms + 2 * AC_PROXY_SWEEP_MS)) {
+			proxy_fail_first(proxy, why);
+		} else if (all) {
+			ac_calls_add(&proxy->calls, ac_calls_take(&proxy->calls));
+		}
+	}
+	if (proxy->calls.count > 0 && (all || proxy->calls.count == before)) {
+		ac_proxy_count_waiting(proxy, proxy->calls.count, why);
+		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
+	}
+}
+
+/* A worker reads the history, but none reads the first call as well. */
+static void proxy_without_reader(
+	struct ac_proxy *proxy, const struct search *search, const char *type)
+{
+	struct ac_call *call = proxy->calls.first;
+	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
+	const struct ac_message message = {
+		.kind = command ? AC_MESSAGE_COMMAND : AC_MESSAGE_QUERY, .name = call->in.name};
+	struct pr_text why = {0};
+	if (search->fit.writer == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no %s \"%.*s\"", type,
+			command ? "command" : "query", (int)call->in.name.size,
+			(const char *)call->in.name.data);
+		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
+		return;
+	}
+	pr_text_printf(&why, "no worker of %s reads this call%s: ", type,
+		search->unread != NULL ? " and the entity's history" : "");
+	proxy_describe(search->reader, &message, &search->fit, &why);
+	pr_text_add(&why, "", 1);
+	/* It does not hold up calls that can be served. */
+	if (search->later || proxy->full) {
+		proxy_fail_first(proxy, why.data);
+	} else {
+		proxy_wait(proxy, why.data, false);
+	}
+	pr_text_clear(&why);
+}
+
+static void proxy_without_worker(struct ac_proxy *proxy, const struct search *search)
+{
+	const struct ac_registry *registry = proxy->shard->host->codec.registry;
+	struct ac_call *call = proxy->calls.first;
+	const struct ac_type *type = ac_registry_known(registry, call->in.type);
+	const char *name = ac_type_aggregate(type)->name;
+	struct ac_fit fit;
+	char why[RT_ERRINFO_TEXT + 64];
+	proxy->waiting_type = type;
+	if (search->reader != NULL) {
+		proxy_without_reader(proxy, search, name);
+	} else if (search->unread != NULL && search->unread->broken != NULL) {
+		/* The entity is not kept in quarantine: the next program may do better. */
+		snprintf(why, sizeof(why), "%s", search->unread->why);
+		ac_proxy_forget_needs(proxy);
+		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
+	} else if (ac_release_all_dropped(registry, type)) {
+		snprintf(why, sizeof(why), "the type %s was dropped", name);
+		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_NOT_FOUND, why);
+	} else if (!ac_proxy_reads(type, call, NULL, &fit) && fit.writer == NULL) {
+		proxy_without_reader(proxy, &(struct search){0}, name);
+	} else {
+		snprintf(why, sizeof(why), "no worker serves %s%s%s", name,
+			search->unread != NULL ? " that reads " : "",
+			search->unread != NULL ? search->unread->why : "");
+		ac_proxy_unseat(proxy);
+		proxy_wait(proxy, why, true);
+	}
+}
+
+/* ---- seats ---- */
+static bool proxy_is_fatal(struct ac_proxy *proxy)
+{
+	struct ac_call *call = proxy->calls.first;
+	uint64_t left_ms = ac_sessions_fatal_ms(proxy_sessions(proxy), proxy->seat.type, call,
+		rt_worker_now_ms(proxy->shard->host->worker));
+	if (left_ms > 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
+			"defect in aggregate %s: three workers ended or hung over this call; it is "
+			"tried again "
+			"by a new release, or in %" PRIu64 " s",
+			ac_type_aggregate(proxy->seat.type)->name, left_ms / 1000 + 1);
+		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
+	}
+	return left_ms > 0;
+}
+
+bool ac_proxy_take_seat(struct ac_proxy *proxy)
+{
+	struct search search = {.proxy = proxy, .call = proxy->calls.first};
+	struct ac_seat seat = {0};
+	if (proxy->seat.session == NULL || ac_session_has_ended(proxy->seat.session) ||
+		!proxy_fits(&search, proxy->seat.type)) {
+		seat = ac_sessions_choose(
+			proxy_sessions(proxy), search.call->in.type, proxy_fits, &search);
+		if (seat.session == NULL) {
+			proxy_without_worker(proxy, &search);
+			return false;
+		}
+	} else if (proxy->whole && ac_session_is_outranked(proxy->seat.session)) {
+		seat = ac_seat_newer(&proxy->seat, proxy->seq, proxy_fits, &search);
+	}
+	proxy->orphaned_ms = 0;
+	if (seat.session != NULL) {
+		ac_proxy_unseat(proxy);
+		proxy->seat = seat;
+	}
+	if (seat.session != NULL && proxy->entity != NULL) {
+		proxy->entity->type = seat.type;
+		proxy->entity->aggregate = ac_type_aggregate(seat.type);
+	}
+	return !proxy_is_fatal(proxy);
+}

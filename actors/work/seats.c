@@ -1,0 +1,181 @@
+/* Which worker an entity gets. The newest release is preferred, but in a rolling deploy its first
+ * worker must not get the load of all others, nor replay every history at once. */
+#include "actors/contract/releases.h"
+#include "actors/work/sessions_core.h"
+#include "proto/packed.h"
+#include "runtime/base/clock.h"
+
+#define TURNS_FORGET 3u
+#define BUSY_MS      100u   /* without a moment between batches */
+#define LOADED_TURNS 100u   /* of `recent_turns`: about 1,000 a second */
+#define REPLAY_MAX   10000u /* of `replayed`; a move counts twice, before and when it is sent */
+
+static struct ac_served *seats_served(struct ac_session *session, struct rt_bytes type)
+{
+	for (size_t i = 0; i < session->type_count; i++) {
+		const char *name = ac_type_aggregate(session->types[i].type)->name;
+		if (rt_bytes_equal(rt_bytes_str(name), type)) {
+			return &session->types[i];
+		}
+	}
+	return NULL;
+}
+
+static bool seats_is_outranked(const struct ac_session *session, struct ac_session *other)
+{
+	for (size_t i = 0; i < session->type_count; i++) {
+		const struct ac_type *type = session->types[i].type;
+		const struct ac_served *served =
+			seats_served(other, rt_bytes_str(ac_type_aggregate(type)->name));
+		if (served != NULL && ac_release_number(served->type) > ac_release_number(type)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void ac_seats_rank(struct ac_sessions *sessions, struct ac_session *changed)
+{
+	struct ac_session *session, *other;
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		bool outranked = !changed->ended &&
+				 (session->outranked || seats_is_outranked(session, changed));
+		if (session == changed || (changed->ended && session->outranked)) {
+			TAILQ_FOREACH (other, &sessions->all, place) {
+				outranked = outranked || seats_is_outranked(session, other);
+			}
+		}
+		session->outranked = outranked;
+	}
+}
+
+bool ac_session_is_outranked(const struct ac_session *session)
+{
+	return atomic_load_explicit(&session->outranked, memory_order_relaxed);
+}
+
+static bool seats_is_busy(const struct ac_session *session, uint64_t now_ms)
+{
+	return !STAILQ_EMPTY(&session->batches) && now_ms > session->busy_since_ms + BUSY_MS;
+}
+
+/* May the worker of a newer release have an entity that the older one can serve too? */
+static bool seats_has_capacity(const struct ac_session *newer, const struct ac_session *older)
+{
+	uint64_t now_ms = rt_clock_now_ms();
+	if (seats_is_busy(newer, now_ms) || seats_is_busy(older, now_ms)) {
+		return seats_is_busy(older, now_ms) && newer->seats < older->seats &&
+		       newer->replayed < REPLAY_MAX;
+	}
+	return older->recent_turns < LOADED_TURNS || newer->replayed < REPLAY_MAX;
+}
+
+struct candidate {
+	struct ac_session *session; /* NULL: none */
+	struct ac_served *served;
+	uint32_t release;
+};
+
+struct search {
+	struct rt_bytes type;
+	bool (*fits)(void *arg, const struct ac_type *type);
+	void *arg;
+};
+
+/* Of the releases above one number and below another, the newest that fits; of its workers the one
+ * that was chosen longest ago. */
+static struct candidate seats_find(
+	struct ac_sessions *sessions, const struct search *search, int64_t above, int64_t below)
+{
+	struct candidate best = {0};
+	struct ac_session *session;
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		struct ac_served *served = seats_served(session, search->type);
+		uint32_t release = served != NULL ? ac_release_number(served->type) : 0;
+		if (served == NULL || release <= above || release >= below) {
+			continue;
+		}
+		bool same = best.session != NULL && served->type == best.served->type;
+		if (same ? served->chosen < best.served->chosen
+			 : (best.session == NULL || release >= best.release) &&
+					search->fits(search->arg, served->type)) {
+			best = (struct candidate){session, served, release};
+		}
+	}
+	return best;
+}
+
+static struct ac_seat seats_take(struct candidate candidate)
+{
+	struct ac_session *session = candidate.session;
+	if (session == NULL) {
+		return (struct ac_seat){0};
+	}
+	candidate.served->chosen = ++session->sessions->choices;
+	session->seats++;
+	return (struct ac_seat){session, candidate.served->type, ++session->last_key};
+}
+
+struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
+	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
+{
+	const struct search search = {type, fits, arg};
+	uv_mutex_lock(&sessions->mutex);
+	struct candidate best = seats_find(sessions, &search, -1, INT64_MAX), older = {0};
+	if (best.release > 1) {
+		older = seats_find(sessions, &search, -1, best.release);
+	}
+	struct ac_seat seat = seats_take(
+		older.session != NULL && !seats_has_capacity(best.session, older.session) ? older
+											  : best);
+	ac_sessions_unlock(sessions);
+	return seat;
+}
+
+struct ac_seat ac_seat_newer(const struct ac_seat *seat, uint64_t events,
+	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
+{
+	const struct search search = {rt_bytes_str(ac_type_aggregate(seat->type)->name), fits, arg};
+	struct ac_sessions *sessions = seat->session->sessions;
+	struct ac_seat newer = {0};
+	uv_mutex_lock(&sessions->mutex);
+	struct candidate best =
+		seats_find(sessions, &search, ac_release_number(seat->type), INT64_MAX);
+	if (best.session != NULL && seats_has_capacity(best.session, seat->session)) {
+		newer = seats_take(best);
+		if (!ac_release_takes_snapshot(
+			    newer.type, ac_release_snapshot_version(seat->type))) {
+			best.session->replayed += events;
+		}
+	}
+	ac_sessions_unlock(sessions);
+	return newer;
+}
+
+struct ac_seat ac_seat_beside(const struct ac_seat *seat)
+{
+	struct ac_seat other = *seat;
+	uv_mutex_lock(&seat->session->sessions->mutex);
+	other.key = ++seat->session->last_key;
+	seat->session->seats++;
+	ac_sessions_unlock(seat->session->sessions);
+	return other;
+}
+
+void ac_seat_release(struct ac_seat *seat)
+{
+	struct ac_session *session = seat->session;
+	if (session == NULL) {
+		return;
+	}
+	struct ac_sessions *sessions = session->sessions;
+	uv_mutex_lock(&sessions->mutex);
+	if (!session->ended) {
+		/* What the text has no room for, the worker drops by its own budget. */
+		pr_text_varint(&session->forget, TURNS_FORGET, seat->key);
+	}
+	session->seats--;
+	ac_session_free_if_unused(session);
+	ac_sessions_unlock(sessions);
+	*seat = (struct ac_seat){0};
+}

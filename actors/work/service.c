@@ -1,0 +1,210 @@
+/* How each type of workers is served at this node: who serves it, and what has gone wrong. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/releases.h"
+#include "actors/work/sessions_core.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
+
+#define RELEASES_SHOWN 16u    /* of a type in the status, beside those that have workers */
+#define REST_MS        60000u /* after a call has ended three workers; it doubles */
+#define REST_DOUBLINGS 6u
+
+/* Under the lock. There is one for each published name at most. */
+static struct ac_service *service_of(struct ac_sessions *sessions, struct rt_bytes type)
+{
+	struct ac_service *service = sessions->services;
+	while (service != NULL && !rt_bytes_equal(rt_bytes_str(service->type), type)) {
+		service = service->next;
+	}
+	if (service == NULL) {
+		service = RT_MUST(calloc(1, sizeof(*service) + type.size + 1));
+		memcpy(service->type, type.data, type.size);
+		service->served_ms = rt_clock_now_ms();
+		service->next = sessions->services;
+		sessions->services = service;
+	}
+	return service;
+}
+
+void ac_services_free(struct ac_sessions *sessions)
+{
+	while (sessions->services != NULL) {
+		struct ac_service *service = sessions->services;
+		sessions->services = service->next;
+		free(service);
+	}
+	free(sessions->fatal);
+}
+
+void ac_services_part(const struct ac_session *session)
+{
+	for (size_t i = 0; i < session->type_count; i++) {
+		const char *name = ac_type_aggregate(session->types[i].type)->name;
+		service_of(session->sessions, rt_bytes_str(name))->served_ms = rt_clock_now_ms();
+	}
+}
+
+void ac_sessions_waiting(
+	struct ac_sessions *sessions, const struct ac_type *type, int32_t more, const char *why)
+{
+	uv_mutex_lock(&sessions->mutex);
+	struct ac_service *service =
+		service_of(sessions, rt_bytes_str(ac_type_aggregate(type)->name));
+	service->waiting += (uint32_t)more;
+	if (why != NULL) {
+		snprintf(service->unserved_why, sizeof(service->unserved_why), "%s", why);
+	}
+	ac_sessions_unlock(sessions);
+}
+
+void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why)
+{
+	uv_mutex_lock(&sessions->mutex);
+	struct ac_service *service = service_of(sessions, type);
+	service->unserved++;
+	service->unserved_ms = rt_clock_now_ms();
+	snprintf(service->unserved_why, sizeof(service->unserved_why), "%s", why);
+	ac_sessions_unlock(sessions);
+}
+
+void ac_session_defect(struct ac_session *session, const struct ac_call *call)
+{
+	struct rt_bytes name = call->in.name.size > 0 ? call->in.name : rt_bytes_str("the state");
+	uv_mutex_lock(&session->sessions->mutex);
+	struct ac_service *service = service_of(session->sessions, call->in.type);
+	service->defects++;
+	snprintf(service->defect_why, sizeof(service->defect_why), "%.*s failed in worker %s",
+		(int)name.size, (const char *)name.data, session->name);
+	ac_sessions_unlock(session->sessions);
+}
+
+/* ---- calls that end workers ---- */
+static uint64_t service_key_of(const struct ac_call *call)
+{
+	return rt_hash_mix(
+		call->hash + rt_hash(call->in.command_id.data, call->in.command_id.size));
+}
+
+void ac_sessions_note_fatal(
+	struct ac_sessions *sessions, const struct ac_type *type, const struct ac_call *call)
+{
+	uint64_t key = service_key_of(call);
+	uv_mutex_lock(&sessions->mutex);
+	if (sessions->fatal == NULL) {
+		sessions->fatal = RT_MUST(calloc(AC_FATAL_MAX, sizeof(*sessions->fatal)));
+	}
+	struct ac_fatal_call *fatal = sessions->fatal;
+	for (uint32_t i = 1; i < AC_FATAL_MAX && (fatal->key != key || fatal->type != type); i++) {
+		struct ac_fatal_call *each = &sessions->fatal[i];
+		fatal = (each->key == key && each->type == type) || each->until_ms < fatal->until_ms
+				? each
+				: fatal;
+	}
+	uint32_t before = fatal->key == key && fatal->type == type ? fatal->count : 0;
+	uint64_t rest_ms = (uint64_t)REST_MS << (before < REST_DOUBLINGS ? before : REST_DOUBLINGS);
+	*fatal = (struct ac_fatal_call){key, rt_clock_now_ms() + rest_ms, type, before + 1};
+	if (fatal->until_ms > sessions->fatal_until_ms) {
+		sessions->fatal_until_ms = fatal->until_ms;
+	}
+	ac_sessions_unlock(sessions);
+}
+
+uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type *type,
+	const struct ac_call *call, uint64_t now_ms)
+{
+	uint64_t left_ms = 0;
+	if (!call->in.settled ||
+		atomic_load_explicit(&sessions->fatal_until_ms, memory_order_relaxed) <= now_ms) {
+		return 0;
+	}
+	uint64_t key = service_key_of(call);
+	uv_mutex_lock(&sessions->mutex);
+	for (const struct ac_fatal_call *each = sessions->fatal;
+		each < sessions->fatal + AC_FATAL_MAX; each++) {
+		if (each->key == key && each->type == type && each->until_ms > now_ms) {
+			left_ms = each->until_ms - now_ms;
+		}
+	}
+	ac_sessions_unlock(sessions);
+	return left_ms;
+}
+
+/* ---- the status ---- */
+/* Under the lock. release NULL: of any release with that name. */
+static uint32_t service_count_workers(
+	const struct ac_sessions *sessions, const char *name, const struct ac_release *release)
+{
+	const struct ac_session *session;
+	uint32_t count = 0;
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		for (size_t i = 0; i < session->type_count; i++) {
+			const struct ac_type *type = session->types[i].type;
+			count += release != NULL ? type == release->type
+						 : strcmp(ac_type_aggregate(type)->name, name) == 0;
+		}
+	}
+	return count;
+}
+
+static void service_print_releases(const struct ac_sessions *sessions,
+	const struct ac_release *release, uint32_t most, struct pr_text *out)
+{
+	uint32_t shown = 0;
+	for (; release != NULL; release = release->older) {
+		const Troupe__Work__Type *declared = ac_type_declaration(release->type);
+		uint32_t workers =
+			release->dropped ? 0 : service_count_workers(sessions, "", release);
+		if (release->dropped || (shown >= most && workers == 0)) {
+			continue;
+		}
+		pr_text_printf(out, "%s{\"release\":%u,\"label\":", shown++ > 0 ? "," : "",
+			release->number);
+		pr_text_json_string(out, rt_bytes_str(declared->label));
+		pr_text_str(out, ",\"code\":");
+		pr_text_json_string(out, rt_bytes_str(declared->code));
+		pr_text_printf(out, ",\"firstSeenMs\":%" PRIu64 ",\"workers\":%u}",
+			release->checked_ms, workers);
+	}
+}
+
+static void service_print(struct ac_sessions *sessions, const char *name, struct pr_text *out)
+{
+	const struct ac_service *service = service_of(sessions, rt_bytes_str(name));
+	uint32_t workers = service_count_workers(sessions, name, NULL);
+	uint64_t now_ms = rt_clock_now_ms();
+	pr_text_printf(out,
+		"{\"name\":\"%s\",\"workers\":%u,\"withoutWorkerMs\":%" PRIu64
+		",\"waitingCalls\":%u,"
+		"\"unservedCalls\":%" PRIu64 ",\"lastUnservedAgoMs\":%" PRIu64 ",\"lastUnserved\":",
+		name, workers, workers > 0 ? 0 : now_ms - service->served_ms, service->waiting,
+		service->unserved, service->unserved > 0 ? now_ms - service->unserved_ms : 0);
+	pr_text_json_string(out, rt_bytes_str(service->unserved_why));
+	pr_text_printf(out, ",\"defects\":%" PRIu64 ",\"lastDefect\":", service->defects);
+	pr_text_json_string(out, rt_bytes_str(service->defect_why));
+}
+
+void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
+	struct pr_text *out)
+{
+	const char *comma = "";
+	pr_text_str(out, "[");
+	for (uint32_t i = 0; i < ac_registry_published_count(registry); i++) {
+		const char *name = ac_type_aggregate(ac_registry_published_at(registry, i))->name;
+		if (ac_release_current(registry, rt_bytes_str(name), NULL) == NULL) {
+			continue;
+		}
+		pr_text_str(out, comma);
+		comma = ",";
+		uv_mutex_lock(&sessions->mutex);
+		service_print(sessions, name, out);
+		pr_text_str(out, ",\"releases\":[");
+		service_print_releases(sessions, ac_release_newest(registry, rt_bytes_str(name)),
+			all ? UINT32_MAX : RELEASES_SHOWN, out);
+		ac_sessions_unlock(sessions);
+		pr_text_str(out, "]}");
+	}
+	pr_text_str(out, "]");
+}

@@ -1,0 +1,204 @@
+/* What operators ask of the catalog, as JSON: the query Releases and the command Drop. */
+#include <jansson.h>
+#include <stdio.h>
+
+#include "proto/json_load.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "sharding/node/node_core.h"
+#include "sharding/node/release_check.h"
+
+/* Releases are dropped one after the other, the oldest first. */
+struct request {
+	struct sh_node *node;
+	struct ac_call *call;
+	char type[PR_TYPE_MAX + 1];
+	json_int_t first, last; /* 0: all, and with them the type */
+	int force;
+	const struct ac_release *next;
+	uint32_t dropped;
+};
+
+bool sh_node_is_releases(const struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	return rt_bytes_equal(in->type, rt_bytes_str(AC_CATALOG_TYPE)) &&
+	       rt_bytes_equal(in->name,
+		       rt_bytes_str(in->kind == TROUPE__KIND__KIND_COMMAND ? AC_CATALOG_DROP
+									   : AC_CATALOG_RELEASES));
+}
+
+static void request_end(struct request *request)
+{
+	sh_node_answered(request->node, request->call);
+	free(request);
+}
+
+static void request_answer(struct request *request, struct pr_text *json)
+{
+	ac_call_payload_take(request->call, (uint8_t *)json->data, json->size);
+	request_end(request);
+}
+
+static bool request_names(const struct request *request, const struct ac_release *release)
+{
+	return !release->dropped &&
+	       (request->first == 0 ||
+		       (release->number >= request->first && release->number <= request->last));
+}
+
+static bool request_note_worker(void *arg, const struct ac_type *type)
+{
+	struct request *request = arg;
+	const struct ac_release *release = ac_release_of(type);
+	if (release != NULL && request_names(request, release)) {
+		request->next = release;
+	}
+	return false;
+}
+
+static void request_go_on(struct request *request);
+
+static void request_dropped(void *arg, uint32_t code, const char *why)
+{
+	struct request *request = arg;
+	if (code == TROUPE__CODE__CODE_OK) {
+		request->dropped++;
+		request_go_on(request);
+		return;
+	}
+	ac_call_fail(request->call, code, "%s", why);
+	request_end(request);
+}
+
+static void request_checked(void *arg, enum sh_check_result result, const char *text)
+{
+	struct request *request = arg;
+	if (result == SH_CHECK_CLEAN) {
+		sh_catalog_drop(request->node, request->next->type, request_dropped, request);
+		return;
+	}
+	if (result == SH_CHECK_FAILED) {
+		ac_call_fail(request->call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"cannot check what is stored: %s", text);
+	} else if (request->first == 0) {
+		ac_call_fail(request->call, TROUPE__CODE__CODE_REFUSED,
+			"%s has events (%s); --force drops the type and keeps them", request->type,
+			text);
+	} else {
+		ac_call_fail(request->call, TROUPE__CODE__CODE_REFUSED,
+			"release %u of %s is still needed: the newest of the others %s; --force "
+			"accepts that loss",
+			request->next->number, request->type, text);
+	}
+	request_end(request);
+}
+
+/* Checks the next release against the newest one that stays. */
+static void request_go_on(struct request *request)
+{
+	const struct ac_release *stays = NULL;
+	request->next = NULL;
+	for (const struct ac_release *each =
+			ac_release_newest(request->node->registry, rt_bytes_str(request->type));
+		each != NULL; each = each->older) {
+		if (request_names(request, each)) {
+			request->next = each;
+		} else if (stays == NULL && !each->dropped) {
+			stays = each;
+		}
+	}
+	if (request->next == NULL) {
+		struct pr_text json = {0};
+		pr_text_printf(&json, "{\"dropped\":%u}", request->dropped);
+		request_answer(request, &json);
+		return;
+	}
+	struct sh_check check = {.goal = SH_CHECK_ANY,
+		.before = request->next->type,
+		.done = request_checked,
+		.arg = request};
+	if (stays == NULL) {
+		request->first = 0;
+	} else {
+		check.goal = SH_CHECK_MISREAD;
+		check.reader = stays->type;
+	}
+	/* A type changes its encoding only while it has no events. */
+	if (request->force ||
+		(stays == NULL ? request->dropped > 0
+			       : ac_type_declaration(stays->type)->protobuf !=
+					 ac_type_declaration(check.before)->protobuf)) {
+		request_checked(request, SH_CHECK_CLEAN, "");
+	} else {
+		sh_release_check(request->node, &check);
+	}
+}
+
+/* False: the call has failed. */
+static bool request_read(struct request *request)
+{
+	struct rt_errinfo info = {0};
+	json_error_t error;
+	json_t *fields = NULL;
+	const char *type = "";
+	bool parsed = pr_json_load(request->call->in.payload, &fields, &info) == RT_OK;
+	if (!parsed || json_unpack_ex(fields, &error, JSON_STRICT, "{s:s, s?I, s?I, s?b}", "type",
+			       &type, "first", &request->first, "last", &request->last, "force",
+			       &request->force) != 0) {
+		ac_call_fail(request->call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"expected {\"type\",\"first\",\"last\",\"force\"}: %s",
+			parsed ? error.text : info.text);
+		json_decref(fields);
+		return false;
+	}
+	const struct ac_release *each =
+		ac_release_newest(request->node->registry, rt_bytes_str(type));
+	request->last = request->last == 0 ? request->first : request->last;
+	while (each != NULL && !request_names(request, each)) {
+		each = each->older;
+	}
+	if (each == NULL) {
+		ac_call_fail(request->call, TROUPE__CODE__CODE_NOT_FOUND,
+			"there is no such release of \"%.40s\": see troupe release list", type);
+	}
+	snprintf(request->type, sizeof(request->type), "%s", type);
+	json_decref(fields);
+	return each != NULL;
+}
+
+static void request_refreshed(void *arg, bool sure)
+{
+	struct request *request = arg;
+	struct sh_node *node = request->node;
+	if (request->call->in.kind != TROUPE__KIND__KIND_COMMAND) {
+		struct pr_text json = {0};
+		pr_text_str(&json, "{\"types\":");
+		ac_sessions_types(node->sessions, node->registry, true, &json);
+		pr_text_str(&json, "}");
+		request_answer(request, &json);
+		return;
+	}
+	if (!sure) {
+		ac_call_fail(request->call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"the coordinator does not answer");
+	} else if (request_read(request)) {
+		(void)ac_sessions_choose(
+			node->sessions, rt_bytes_str(request->type), request_note_worker, request);
+		if (request->next == NULL) {
+			request_go_on(request);
+			return;
+		}
+		ac_call_fail(request->call, TROUPE__CODE__CODE_REFUSED,
+			"release %u of %s has a worker; stop that first", request->next->number,
+			request->type);
+	}
+	request_end(request);
+}
+
+void sh_node_answer_releases(struct sh_node *node, struct ac_call *call)
+{
+	struct request *request = RT_MUST(malloc(sizeof(*request)));
+	*request = (struct request){.node = node, .call = call};
+	sh_catalog_refresh(node, request_refreshed, request);
+}

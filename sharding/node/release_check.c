@@ -1,0 +1,286 @@
+#include "sharding/node/release_check.h"
+
+#include <inttypes.h>
+
+#include "actors/contract/codec.h"
+#include "actors/contract/timer_calls.h"
+#include "proto/event_page.h"
+#include "proto/guard.h"
+#include "proto/timers.pb-c.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+
+#define SEARCH_MS     20000u
+#define CALL_MS       1500u /* less than a node that stops waits for it */
+#define MESSAGES_MAX  256u  /* of one kind in a declaration */
+#define LISTING_ITEMS 1000u
+
+/* The queries of timers.proto, in the order in which they are asked. */
+static const struct {
+	const char *query, *noun, *cure;
+} listings[] = {{"Timers", "timer", "until such timers have fired or are cleared (troupe timers)"},
+	{"Schedules", "schedule", "until the schedule is changed (troupe schedule add)"},
+	{"Effects", "outcome of the effect",
+		"until such effects have ended or are dropped (troupe effects)"}};
+#define LISTINGS (sizeof(listings) / sizeof(listings[0]))
+
+struct search {
+	struct ac_call call; /* first */
+	struct sh_node *node;
+	struct sh_check check;
+	const Troupe__Work__Type *declared; /* of the type that is searched */
+	uint64_t end_ms;
+	uint8_t *payload;
+	size_t listing;
+	/* What the reader may misread, by the indexes of `before`. */
+	bool events[MESSAGES_MAX];
+	char *commands[MESSAGES_MAX];
+	size_t event_count, command_count;
+	struct pr_text text;
+};
+
+static void search_end(struct search *search, enum sh_check_result result)
+{
+	pr_text_add(&search->text, "", 1);
+	search->check.done(search->check.arg, result, search->text.data);
+	pr_text_clear(&search->text);
+	ac_call_clear(&search->call);
+	free(search->payload);
+	free(search);
+}
+
+static void search_fail(struct search *search, struct rt_bytes why)
+{
+	pr_text_add(&search->text, (const char *)why.data, why.size);
+	search_end(search, SH_CHECK_FAILED);
+}
+
+/* The request may point into the answer of the call before. */
+static void search_call(struct search *search, struct pr_call in, const ProtobufCMessage *request,
+	void (*done)(struct ac_call *call))
+{
+	free(search->payload);
+	search->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(request) + 1));
+	in.payload =
+		rt_bytes_of(search->payload, protobuf_c_message_pack(request, search->payload));
+	ac_call_clear(&search->call);
+	search->call = (struct ac_call){
+		.in = in, .done = done, .deadline_ms = rt_clock_now_ms() + CALL_MS};
+	sh_node_submit(search->node, &search->call);
+}
+
+/* ---- timers, schedules and effects ---- */
+static void search_listed(struct ac_call *call);
+
+static void search_list(struct search *search, char *after)
+{
+	if (search->command_count == 0 || search->listing == LISTINGS) {
+		search_end(search, SH_CHECK_CLEAN);
+		return;
+	}
+	if (rt_clock_now_ms() > search->end_ms) {
+		pr_text_printf(&search->text,
+			"has changed or removed the command %s, and there are too many timers to "
+			"rule out "
+			"that one still sends it. Keep it as it was, beside a new command",
+			search->commands[0]);
+		search_end(search, SH_CHECK_FOUND);
+		return;
+	}
+	Troupe__Timers__Ask ask = TROUPE__TIMERS__ASK__INIT;
+	ask.type = search->declared->name;
+	ask.commands = search->commands;
+	ask.n_commands = search->command_count;
+	ask.limit = LISTING_ITEMS;
+	ask.after = after;
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.type = rt_bytes_str(AC_TIMERS_TYPE),
+		.id = rt_bytes_str(AC_TIMERS_ALL),
+		.name = rt_bytes_str(listings[search->listing].query)};
+	search_call(search, in, &ask.base, search_listed);
+}
+
+static bool search_item(struct search *search, const Troupe__Timers__Item *item)
+{
+	size_t size = strlen(search->declared->name);
+	const struct ac_message message = {.kind = AC_MESSAGE_COMMAND,
+		.name = rt_bytes_str(item->command),
+		.payload = rt_bytes_str(item->payload),
+		.json = true,
+		.partial = item->url[0] != '\0'};
+	struct ac_misread why;
+	/* A node that does not know the filter lists all. */
+	if (strncmp(item->entity, search->declared->name, size) != 0 || item->entity[size] != '/' ||
+		!ac_schema_breaks(search->check.reader, search->check.before, &message, &why)) {
+		return false;
+	}
+	ac_schema_describe(&message, &why, &search->text);
+	pr_text_printf(&search->text, ", so it cannot read the pending %s %s of %s",
+		listings[search->listing].noun, item->name, item->entity);
+	if (search->check.language != NULL) {
+		pr_text_str(&search->text, ". ");
+		ac_schema_advise(search->check.reader, &message, &why, search->check.language,
+			&search->text);
+		pr_text_printf(&search->text, " %s", listings[search->listing].cure);
+	}
+	return true;
+}
+
+static void search_listed(struct ac_call *call)
+{
+	struct search *search = (struct search *)call;
+	Troupe__Timers__Listing *listing =
+		call->out.code != TROUPE__CODE__CODE_OK
+			? NULL
+			: pr_guard_unpack(
+				  &troupe__timers__listing__descriptor, NULL, call->out.payload);
+	bool found = false;
+	for (size_t i = 0; listing != NULL && !found && i < listing->n_items; i++) {
+		found = search_item(search, listing->items[i]);
+	}
+	if (found) {
+		search_end(search, SH_CHECK_FOUND);
+	} else if (listing == NULL || listing->n_missed > 0) {
+		search_fail(search,
+			listing == NULL ? call->out.error : rt_bytes_str(listing->missed[0]->why));
+	} else {
+		search->listing += !listing->more;
+		search_list(search, listing->more ? listing->next : NULL);
+	}
+	troupe__timers__listing__free_unpacked(listing, NULL);
+}
+
+/* ---- events ---- */
+static void search_paged(struct ac_call *call);
+
+static void search_page(struct search *search, struct rt_bytes position)
+{
+	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
+	read.position = RT_MUST(
+		strndup(position.size > 0 ? (const char *)position.data : "", position.size));
+	read.type = search->declared->name;
+	read.limit = search->check.goal == SH_CHECK_MISREAD ? 0 : 1;
+	search_call(search, (struct pr_call){.kind = TROUPE__KIND__KIND_FEED}, &read.base,
+		search_paged);
+	free(read.position);
+}
+
+static bool search_event(struct search *search, const struct pr_event *event)
+{
+	const struct sh_check *check = &search->check;
+	const struct ac_message message = {.kind = AC_MESSAGE_EVENT,
+		.name = event->manifest,
+		.payload = event->payload,
+		.version = event->version};
+	struct ac_misread why;
+	if (check->goal == SH_CHECK_ENCODING) {
+		return ac_codec_is_json(event->payload) == (bool)search->declared->protobuf;
+	}
+	if (check->goal == SH_CHECK_MISREAD) {
+		int index = ac_type_event(check->before, event->manifest);
+		if (index < 0 || !search->events[index] ||
+			!ac_schema_breaks(check->reader, check->before, &message, &why)) {
+			return false;
+		}
+		ac_schema_describe(&message, &why, &search->text);
+		pr_text_printf(&search->text, ", so it would misread stored event %" PRIu64 " of ",
+			event->seq);
+	}
+	pr_text_printf(&search->text, "%s/%.*s", search->declared->name, (int)event->id.size,
+		(const char *)event->id.data);
+	if (check->goal == SH_CHECK_MISREAD && check->language != NULL) {
+		pr_text_str(&search->text, ". ");
+		ac_schema_advise(check->reader, &message, &why, check->language, &search->text);
+	}
+	return true;
+}
+
+/* The time is up, and some events are unread. */
+static void search_give_up(struct search *search)
+{
+	const struct sh_check *check = &search->check;
+	uint32_t index = 0;
+	if (check->goal == SH_CHECK_ANY) {
+		pr_text_str(&search->text, "maybe: there are too many events to rule that out");
+		search_end(search, SH_CHECK_FOUND);
+		return;
+	}
+	while (!search->events[index]) {
+		index++;
+	}
+	const Troupe__Work__EventType *event = search->declared->events[index];
+	const struct ac_message message = {.kind = AC_MESSAGE_EVENT,
+		.name = rt_bytes_str(event->name),
+		.version = event->version};
+	const struct ac_misread why = {.cause = ac_type_event(check->reader, message.name) < 0
+							? AC_MISREAD_NAME
+							: AC_MISREAD_TYPE};
+	ac_schema_describe(&message, &why, &search->text);
+	pr_text_str(&search->text,
+		", and there are too many events to rule out that it would misread one");
+	if (check->language != NULL) {
+		pr_text_str(&search->text, ". ");
+		ac_schema_advise(check->reader, &message, &why, check->language, &search->text);
+	}
+	search_end(search, SH_CHECK_FOUND);
+}
+
+static void search_paged(struct ac_call *call)
+{
+	struct search *search = (struct search *)call;
+	struct rt_bytes events = call->out.payload;
+	bool encoding = search->check.goal == SH_CHECK_ENCODING, found = false;
+	struct pr_page page;
+	struct pr_event event;
+	if (call->out.code != TROUPE__CODE__CODE_OK || !pr_page_read(events, &page)) {
+		search_fail(search, call->out.error);
+		return;
+	}
+	while (!found && pr_page_next(&events, &event) == 1) {
+		found = search_event(search, &event);
+	}
+	if (found) {
+		search_end(search, SH_CHECK_FOUND);
+	} else if (!page.more || (encoding && page.events > 0)) {
+		search_list(search, NULL);
+	} else if (!encoding && rt_clock_now_ms() > search->end_ms) {
+		search_give_up(search);
+	} else {
+		search_page(search, page.position);
+	}
+}
+
+static void search_compare(struct search *search)
+{
+	const struct sh_check *check = &search->check;
+	for (uint32_t i = 0; i < search->declared->n_events; i++) {
+		search->events[i] =
+			!ac_schema_covers(check->reader, check->before, AC_MESSAGE_EVENT, i);
+		search->event_count += search->events[i];
+	}
+	for (uint32_t i = 0; i < search->declared->n_commands; i++) {
+		if (!ac_schema_covers(check->reader, check->before, AC_MESSAGE_COMMAND, i)) {
+			search->commands[search->command_count++] =
+				search->declared->commands[i]->name;
+		}
+	}
+}
+
+void sh_release_check(struct sh_node *node, const struct sh_check *check)
+{
+	struct search *search = RT_MUST(aligned_alloc(_Alignof(struct search), sizeof(*search)));
+	*search = (struct search){.node = node,
+		.check = *check,
+		.declared = ac_type_declaration(
+			check->goal == SH_CHECK_ENCODING ? check->reader : check->before),
+		.end_ms = rt_clock_now_ms() + SEARCH_MS};
+	if (check->goal == SH_CHECK_MISREAD) {
+		search_compare(search);
+	}
+	if (check->goal != SH_CHECK_MISREAD || search->event_count > 0) {
+		search_page(search, rt_bytes_str(""));
+	} else {
+		search_list(search, NULL);
+	}
+}
