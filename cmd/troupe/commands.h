@@ -18,6 +18,7 @@ enum tr_exit tr_describe(const struct tr_options *options);
 enum tr_exit tr_status(const struct tr_options *options);
 enum tr_exit tr_verify(const struct tr_options *options);
 enum tr_exit tr_work(const struct tr_options *options);
+enum tr_exit tr_rehearse(const struct tr_options *given);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
 /* pause, resume, skip, continue, remove: the verb is the command's second word. */

@@ -51,6 +51,18 @@ cmd_SRCS += \
 	cmd/troupe/projection/table.c \
 	cmd/troupe/queue.c \
 	cmd/troupe/read.c \
+	cmd/troupe/rehearse/carrier.c \
+	cmd/troupe/rehearse/command.c \
+	cmd/troupe/rehearse/compare.c \
+	cmd/troupe/rehearse/listing.c \
+	cmd/troupe/rehearse/program.c \
+	cmd/troupe/rehearse/rehearsal.c \
+	cmd/troupe/rehearse/replay.c \
+	cmd/troupe/rehearse/replayer.c \
+	cmd/troupe/rehearse/report.c \
+	cmd/troupe/rehearse/restored.c \
+	cmd/troupe/rehearse/source.c \
+	cmd/troupe/rehearse/subprocess.c \
 	cmd/troupe/send.c \
 	cmd/troupe/timers/ask.c \
 	cmd/troupe/timers/commands.c \

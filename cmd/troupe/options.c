@@ -188,7 +188,7 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 /* Behind "--" all is words, or for a command that hands them on its rest. */
 static bool take_rest(int argc, const char *const *argv, int at, struct tr_options *out)
 {
-	if (out->command == NULL || (out->command->flags & TR_FLAG_UP) == 0) {
+	if (out->command == NULL || (out->command->flags & (TR_FLAG_UP | TR_FLAG_REHEARSE)) == 0) {
 		return false;
 	}
 	out->up.rest = argv + at;

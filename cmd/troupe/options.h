@@ -137,6 +137,11 @@ struct tr_options {
 		uint64_t number;
 		bool hurry;
 	} backup;
+	struct {
+		const char *backup, *against, *sample;
+		struct tr_texts types, ignored;
+		bool verbose;
+	} rehearse;
 };
 
 struct tr_command {
@@ -180,8 +185,9 @@ struct tr_command {
 #define TR_FLAG_TIMERS    UINT64_C(0x20000000) /* --due --clear --limit */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000) /* --missed */
 #define TR_FLAG_TIMES     UINT64_C(0x80000000) /* --limit */
-#define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
-#define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
+#define TR_FLAG_EFFECTS   UINT64_C(0x100000000)   /* --parked --to --limit */
+#define TR_FLAG_PARKED    UINT64_C(0x200000000)   /* --to --all */
+#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its own, and words behind "--" */
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];

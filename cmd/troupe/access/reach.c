@@ -192,7 +192,7 @@ static bool reach_calls_a_node(const struct tr_options *options)
 	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
 	bool makes_data = (flags & TR_FLAG_RESTORE) != 0 && options->backup.only == NULL;
 	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares && !makes_data &&
-	       !options->load.dry_run;
+	       !options->load.dry_run && options->rehearse.backup == NULL;
 }
 
 enum tr_exit tr_reach_prepare(struct tr_options *options)

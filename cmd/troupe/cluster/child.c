@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -11,6 +12,27 @@
 #include <unistd.h>
 
 #define EXIT_NO_PROGRAM 127
+
+void tr_child_find_trouped(const char *given, char *out, size_t room)
+{
+	static const char *const places[] = {"trouped", "../trouped/trouped"};
+	char self[PATH_MAX];
+	snprintf(out, room, "%s", given != NULL ? given : "trouped");
+	ssize_t size = readlink("/proc/self/exe", self, sizeof(self) - 1);
+	if (given != NULL || size <= 0) {
+		return;
+	}
+	self[size] = '\0';
+	char *slash = strrchr(self, '/');
+	for (size_t i = 0; slash != NULL && i < sizeof(places) / sizeof(places[0]); i++) {
+		char path[PATH_MAX + 32];
+		snprintf(path, sizeof(path), "%.*s/%s", (int)(slash - self), self, places[i]);
+		if (access(path, X_OK) == 0 && strlen(path) < room) {
+			snprintf(out, room, "%s", path);
+			return;
+		}
+	}
+}
 
 /* In the child, between fork and exec: nothing but system calls. */
 static void child_become(const char *const *argv, int out, pid_t parent)

@@ -33,6 +33,9 @@ struct tr_child {
 	char last[256]; /* last line it wrote */
 };
 
+/* `given`, or the trouped beside this program: installed, or in a build tree. Else PATH has to know
+ * it. */
+void tr_child_find_trouped(const char *given, char *out, size_t room);
 /* argv[0] is a path, or a name to look for in PATH. RT_E_IO: info. */
 RT_NODISCARD rt_err tr_child_start(
 	struct tr_child *child, const char *const *argv, struct rt_errinfo *info);

@@ -66,28 +66,6 @@ static bool is_filled(const char *path)
 	return filled;
 }
 
-/* Beside this program: installed, or in a build tree. Else PATH has to know it. */
-static void find_trouped(const char *given, char *out, size_t room)
-{
-	static const char *const places[] = {"trouped", "../trouped/trouped"};
-	char self[PATH_MAX];
-	snprintf(out, room, "%s", given != NULL ? given : "trouped");
-	ssize_t size = readlink("/proc/self/exe", self, sizeof(self) - 1);
-	if (given != NULL || size <= 0) {
-		return;
-	}
-	self[size] = '\0';
-	char *slash = strrchr(self, '/');
-	for (size_t i = 0; slash != NULL && i < sizeof(places) / sizeof(places[0]); i++) {
-		char path[PATH_MAX + 32];
-		snprintf(path, sizeof(path), "%.*s/%s", (int)(slash - self), self, places[i]);
-		if (access(path, X_OK) == 0 && strlen(path) < room) {
-			snprintf(out, room, "%s", path);
-			return;
-		}
-	}
-}
-
 /* The first node founds the cluster, unless there is one already: then it is found by its oldest
  * node, and new nodes join that. */
 static size_t founder_of(const struct up *up)
@@ -149,7 +127,7 @@ static rt_err settle_ports(struct up *up, struct rt_errinfo *info)
 
 static rt_err up_prepare(struct up *up, struct rt_errinfo *info)
 {
-	find_trouped(up->options->up.trouped, up->trouped, sizeof(up->trouped));
+	tr_child_find_trouped(up->options->up.trouped, up->trouped, sizeof(up->trouped));
 	if (mkdir(up->dir, 0777) != 0 && errno != EEXIST) {
 		return rt_errinfo_set(info, RT_E_IO, "%s: %m", up->dir);
 	}

@@ -23,6 +23,14 @@ static inline uint8_t *tr_buffer_room(struct tr_buffer *buffer, size_t more)
 	return buffer->data + buffer->size;
 }
 
+static inline void tr_buffer_add(struct tr_buffer *buffer, struct rt_bytes bytes)
+{
+	if (bytes.size > 0) {
+		memcpy(tr_buffer_room(buffer, bytes.size), bytes.data, bytes.size);
+		buffer->size += bytes.size;
+	}
+}
+
 static inline void tr_buffer_number(struct tr_buffer *buffer, unsigned number, uint64_t value)
 {
 	uint8_t *at = tr_buffer_room(buffer, TR_FIELD_HEAD);

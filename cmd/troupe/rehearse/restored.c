@@ -1,0 +1,44 @@
+/* The node of a backup. It listens in the private directory only, and sends no effects. */
+#include <sys/wait.h>
+
+#include "cmd/troupe/rehearse/rehearsal.h"
+
+/* Returns when the process has ended or, if it is a node, is ready. False: it has failed. */
+static bool restored_run(struct tr_rehearsal *rehearsal, const char *const *argv, const char *what)
+{
+	struct tr_subprocess *process = &rehearsal->node;
+	struct rt_errinfo info = {0};
+	char how[64];
+	if (tr_subprocess_start(process, argv, &info) != RT_OK) {
+		tr_rehearsal_fail(rehearsal, TR_UNAVAILABLE, "%s", info.text);
+	}
+	while (tr_rehearsal_wait(rehearsal, 10) && !process->child.ready &&
+		!tr_child_reap(&process->child)) {
+	}
+	if (rehearsal->failure == TR_DONE && process->child.pid == 0) {
+		const int status = process->child.status;
+		(void)tr_subprocess_stop(process, 0, 0);
+		if (status != 0) {
+			tr_child_ending(&process->child, how, sizeof(how));
+			tr_subprocess_print_tail(process);
+			tr_rehearsal_fail(rehearsal,
+				WEXITSTATUS(status) == TR_USAGE ? TR_USAGE : TR_UNAVAILABLE,
+				"--backup: %s %s", what, how);
+		}
+	}
+	return rehearsal->failure == TR_DONE;
+}
+
+bool tr_restored_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8])
+{
+	char trouped[PATH_MAX], peers[TR_SOCKET_PATH + 8];
+	tr_child_find_trouped(NULL, trouped, sizeof(trouped));
+	snprintf(out_url, sizeof(peers), "ipc://%s/node", rehearsal->sockets);
+	snprintf(peers, sizeof(peers), "ipc://%s/peers", rehearsal->sockets);
+	const char *const restore[] = {rehearsal->self, "restore", "--data", rehearsal->data, "--",
+		rehearsal->options->rehearse.backup, NULL};
+	const char *const node[] = {trouped, "--data", rehearsal->data, "--rpc", out_url,
+		"--cluster", peers, "--http", "none", "--examples", "no", NULL};
+	return restored_run(rehearsal, restore, "troupe restore") &&
+	       restored_run(rehearsal, node, trouped);
+}
