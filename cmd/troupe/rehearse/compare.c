@@ -260,7 +260,7 @@ static json_t *state_load(struct rt_bytes text)
 	return json_loadb((const char *)text.data, text.size, LOAD_FLAGS, NULL);
 }
 
-enum tr_verdict tr_compare(struct tr_comparer *comparer, const char *id,
+enum tr_verdict tr_comparer_compare(struct tr_comparer *comparer, const char *id,
 	const struct rt_bytes states[TR_SIDES], struct tr_difference *out)
 {
 	struct walk walk = {.comparer = comparer, .id = id, .out = out};

@@ -61,7 +61,7 @@ void tr_comparer_init(struct tr_comparer *comparer, const Troupe__Work__Type *de
 	const struct tr_texts *ignored);
 void tr_comparer_done(struct tr_comparer *comparer);
 /* id NULL: these are states of the past, which leave the table as it is. */
-enum tr_verdict tr_compare(struct tr_comparer *comparer, const char *id,
+enum tr_verdict tr_comparer_compare(struct tr_comparer *comparer, const char *id,
 	const struct rt_bytes states[TR_SIDES], struct tr_difference *out);
 
 #endif

@@ -328,7 +328,7 @@ static void replay_compare(struct tr_replay *replay, struct rt_bytes old)
 	const struct rt_bytes states[TR_SIDES] = {old, turn_text(&replay->turns[TR_NEW])};
 	struct tr_search *search = replay->search;
 	struct tr_divergence found = {.event = replay->event};
-	enum tr_verdict verdict = tr_compare(
+	enum tr_verdict verdict = tr_comparer_compare(
 		&replayer->comparer, search == NULL ? replay->id : NULL, states, &found.difference);
 	if (verdict == TR_NO_JSON) {
 		replay_stop_comparing(
