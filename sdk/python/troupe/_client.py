@@ -8,18 +8,21 @@ import math
 import os
 from collections.abc import AsyncIterator, Iterable, Mapping
 from datetime import datetime, timedelta
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Query
 from ._calls import Calls
 from ._credentials import Address, Authority, Credentials
-from ._errors import BY_CODE, Busy, Error, Refused, Unavailable, Unknown
+from ._errors import BY_CODE, Busy, Error, NotFound, Refused, Timeout, Unavailable, Unknown
 from ._feed import Interest, Source, name_of, only_shards, read_page
 from ._link import Nodes, addresses
 from ._model import model_of
 from ._results import Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
 from ._scalars import dumps, loads
+
+if TYPE_CHECKING:
+    from ._process import Process
 
 T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
@@ -189,6 +192,26 @@ class AsyncClient:
         body = _call(name, "", query, dumps(dict(parameters or {})).encode()) + wire.text(14, text_of(position))
         found = json.loads(_checked(await self._ask(wire.VIEW, body, timeout, True)).payload)
         return Rows(found["rows"], found.get("position", ""))
+
+    async def wait_for(self, process: Process | str, position: Positions, *, timeout: float | None = None) -> None:
+        """Returns when a process manager has finished with the events at `position`, such as `sent.position`.
+
+        `Timeout` says what it still waits for.
+        """
+        name, now = process if isinstance(process, str) else process.name, asyncio.get_running_loop().time
+        places = ",".join(f"{shard}:{offset}" for shard, offset in offsets_of(position).items() if offset)
+        begun, seconds = now(), self._timeout if timeout is None else _seconds(timeout)
+        while places:
+            wait = min(max(begun + seconds - now(), .001), _POLL)
+            body = _call("$consumers", name, "Wait", wire.text(1, places) + wire.number(2, math.ceil(wait * 1000)))
+            answer = await self._calls.call(wire.QUERY, body, .5, wait=wait, json=False)
+            # A worker that has just started may not have joined yet.
+            patience = {Timeout.code: seconds, Unavailable.code: seconds, Busy.code: seconds,
+                        NotFound.code: min(seconds, 3)}.get(answer.code, 0)
+            if now() - begun >= patience or answer.lasting or self._calls.closed:
+                _checked(answer)
+                return
+            await asyncio.sleep(.05)
 
     async def types(self, type: Source = "") -> list[dict[str, Any]]:
         """The types that the cluster knows, or one of them with the fields of its messages."""
