@@ -47,6 +47,20 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/access/rights.c \
 	actors/access/tokens.c \
 	actors/access/trail.c \
+	actors/consumer/causes.c \
+	actors/consumer/claims.c \
+	actors/consumer/consumers.c \
+	actors/consumer/listing.c \
+	actors/consumer/operator.c \
+	actors/consumer/process.c \
+	actors/consumer/progress.c \
+	actors/consumer/projection.c \
+	actors/consumer/request.c \
+	actors/consumer/session.c \
+	actors/consumer/start.c \
+	actors/consumer/stream.c \
+	actors/consumer/wait.c \
+	actors/contract/consumer_table.c \
 	actors/entity/after.c \
 	actors/entity/ahead.c \
 	actors/entity/ask_effect.c \
@@ -151,6 +165,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/entity/versions.c
 actors_PROTOS := \
 	actors/access/access.proto \
+	actors/contract/consumer_table.proto \
 	actors/apps/flight/flight.proto \
 	actors/apps/flight/http.proto \
 	actors/apps/account/account.proto \

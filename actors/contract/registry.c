@@ -7,6 +7,7 @@
 
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/declared_core.h"
 #include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
@@ -348,6 +349,11 @@ static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
 		.aggregate = &ac_trail_aggregate, .name_size = sizeof(AC_TRAIL_TYPE) - 1};
 	static const struct ac_type journal = {
 		.aggregate = &ac_journal_aggregate, .name_size = sizeof(AC_JOURNAL_TYPE) - 1};
+	static const struct ac_type consumers = {.aggregate = &ac_consumer_table_aggregate,
+		.name_size = sizeof(AC_CONSUMER_TABLE_TYPE) - 1};
+	if (rt_bytes_equal(name, rt_bytes_str(AC_CONSUMER_TABLE_TYPE))) {
+		return &consumers;
+	}
 	if (rt_bytes_equal(name, rt_bytes_str(AC_JOURNAL_TYPE))) {
 		return &journal;
 	}

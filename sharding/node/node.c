@@ -262,6 +262,8 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.cache_bytes = (uint32_t)cache_bytes,
 			.tails = node->tails,
 			.processes = node->processes[i],
+			.consumers = i == node->shard_count % node->worker_count ? node->consumers
+										 : NULL,
 			.node = node->self.node,
 			.founder = node->self.founder,
 			.election_ms = o->cluster.election_ms,
@@ -284,6 +286,24 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	}
 	open_feed(node);
 	return RT_OK;
+}
+
+static void consumers_answered(void *arg, struct ac_call *call)
+{
+	struct sh_node *node = arg;
+	ac_answer(sh_region_host(node->regions[node->shard_count % node->worker_count]), call);
+}
+
+static void open_consumers(struct sh_node *node)
+{
+	const struct ac_consumers_options options = {.registry = node->registry,
+		.worker = rt_system_worker(node->system, node->shard_count % node->worker_count),
+		.shard_count = node->shard_count,
+		.seed = sh_node_random(),
+		.submit = node_submit,
+		.answered = consumers_answered,
+		.arg = node};
+	node->consumers = ac_consumers_new(&options);
 }
 
 static void open_processes(struct sh_node *node)
@@ -376,6 +396,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	node->sessions = ac_sessions_new(rt_system_worker(node->system, 0));
 	RT_TRY(sh_last_words_start(node->place.peers, info));
 	open_processes(node);
+	open_consumers(node);
 	RT_TRY(open_regions(node, info));
 	RT_TRY(rt_system_start(node->system, info));
 	node->running = true;
@@ -477,6 +498,7 @@ void sh_node_close(struct sh_node *node)
 		ac_processes_free(node->processes[i]);
 	}
 	free(node->processes);
+	ac_consumers_free(node->consumers);
 	ac_positional_free(node->positional);
 	ac_sessions_free(node->sessions);
 	sh_peers_free(node->place.peers);

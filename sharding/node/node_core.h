@@ -99,6 +99,7 @@ struct sh_node {
 	struct sh_region **regions;      /* of each worker, */
 	struct ac_processes **processes; /* likewise */
 	struct ac_positional *positional;
+	struct ac_consumers *consumers;
 	struct sh_feed *feed;
 	_Atomic uint64_t *committed, *since; /* of each group: region.h */
 	struct sh_tails *tails;

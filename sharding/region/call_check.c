@@ -14,7 +14,8 @@
 /* What the cluster keeps for itself stands in the meta group, and so in no feed of a shard. */
 static bool check_is_cluster(const struct ac_call *call)
 {
-	return call->in.kind == TROUPE__KIND__KIND_CLUSTER ||
+	return call->in.kind == TROUPE__KIND__KIND_CLUSTER || ac_consumers_is_call(&call->in) ||
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CONSUMER_TABLE_TYPE)) ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_PROGRESS_TYPE)) ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE)) ||
@@ -60,6 +61,7 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 {
 	const char *wrong = check_depends(call, shard_count);
 	if (!ac_type_name_is_good(call->in.type) && !check_names_shard(call) &&
+		!ac_consumers_is_call(&call->in) &&
 		ac_registry_find(registry, call->in.type) == NULL) {
 		ac_call_no_type(call, true);
 	} else if (!ac_id_is_good(call->in.id)) {

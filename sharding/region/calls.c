@@ -137,6 +137,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		calls_find(group, call);
 	} else if (ac_timers_is_call(&call->in)) {
 		calls_timers(group, call);
+	} else if (ac_consumers_is_call(&call->in) && group->region->options.consumers != NULL) {
+		ac_consumers_call(group->region->options.consumers, call);
 	} else {
 		ac_shard_call(&group->shard, call);
 	}
@@ -190,7 +192,7 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unread[0] == '\0' && !sh_find_is_call(&call->in) &&
-		   !ac_timers_is_call(&call->in)) {
+		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in)) {
 		ac_shard_read(&group->shard, call);
 	} else if (group->serve.state == SH_SERVING && group->hand_over.to == 0) {
 		calls_serve(group, call);

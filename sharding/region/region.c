@@ -222,6 +222,9 @@ void sh_region_cut_waits(struct sh_region *region)
 			ac_timers_close(region->groups[i].shard.timers);
 		}
 	}
+	if (region->options.consumers != NULL) {
+		ac_consumers_leave(region->options.consumers);
+	}
 	sh_forwards_cut_waits(region);
 }
 

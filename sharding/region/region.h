@@ -19,6 +19,7 @@
 
 #include <stdatomic.h>
 
+#include "actors/consumer/consumers.h"
 #include "actors/entity/shard.h"
 #include "actors/process/processes.h"
 #include "sharding/cluster/coordinator.h"
@@ -40,6 +41,7 @@ struct sh_region_options {
 	uint64_t free_space_low_bytes;  /* as the store has it, to be told */
 	struct sh_tails *tails;         /* of the node: committed records for its feeds */
 	struct ac_processes *processes; /* of this worker; NULL: none */
+	struct ac_consumers *consumers; /* if this worker has the meta group; NULL: none */
 
 	/* ---- who this node is ---- */
 	uint64_t node;

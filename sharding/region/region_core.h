@@ -90,7 +90,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
 /* The node can no longer be reached. */
 void sh_forwards_broken(struct sh_region *region, uint64_t node);
 void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms);
-/* The node stops, and does not wait for long polls for effects. */
+/* The node stops, and does not wait for long polls for effects and of consumers. */
 void sh_forwards_cut_waits(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);

@@ -41,7 +41,7 @@ static struct rt_bytes remote_copy(uint8_t **at, struct rt_bytes view)
 static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const struct pr_call *in)
 {
 	size_t size = in->type.size + in->id.size + in->name.size + in->payload.size +
-		      in->command_id.size + in->depends_on.size + in->by.size;
+		      in->command_id.size + in->depends_on.size + in->by.size + in->position.size;
 	struct remote *remote = RT_MUST(malloc(sizeof(*remote) + size));
 	*remote = (struct remote){.region = region, .from = from};
 	uint8_t *at = remote->bytes;
@@ -54,6 +54,7 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 	call->in.command_id = remote_copy(&at, in->command_id);
 	call->in.depends_on = remote_copy(&at, in->depends_on);
 	call->in.by = remote_copy(&at, in->by);
+	call->in.position = remote_copy(&at, in->position);
 	call->deadline_ms = sh_region_now_ms(region) + in->timeout_ms;
 	call->done = remote_done;
 	call->forwarded = true;

@@ -12,7 +12,7 @@ static bool strangers_is_known(const struct sh_region *region, const struct ac_c
 {
 	return ac_registry_known(region->host.codec.registry, call->in.type) != NULL ||
 	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
-	       ac_timers_is_call(&call->in);
+	       ac_timers_is_call(&call->in) || ac_consumers_is_call(&call->in);
 }
 
 /* Those whose type was published meanwhile go on, in their order. */
@@ -93,6 +93,14 @@ void sh_strangers_answered(const struct sh_region *region, struct ac_call *call,
 	const size_t size = sizeof(AC_NO_TYPE) - 1;
 	if (call->out.code != TROUPE__CODE__CODE_NOT_FOUND || call->out.error.size < size ||
 		memcmp(call->out.error.data, AC_NO_TYPE, size) != 0) {
+		return;
+	}
+	if (ac_consumers_is_call(&call->in)) {
+		call->out.retry_after_ms = SH_BUSY_MS;
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"node %llu coordinates the cluster and does not know consumers: finish the "
+			"upgrade of the nodes",
+			(unsigned long long)from);
 		return;
 	}
 	const struct ac_type *type = ac_registry_known(region->host.codec.registry, call->in.type);

@@ -1,6 +1,7 @@
 /* Most calls go on as they are. One that may wait long, or that the trail is to tell of, is replaced
  * by an escort, a copy that comes back here first. The caller of a waiting read can then be answered
  * when its token ends, wherever in the cluster the copy waits; that is thrown away when it comes. */
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
@@ -50,10 +51,16 @@ static uint32_t admit_pace(struct td_holder *holder)
 	return 0;
 }
 
+static bool admit_is_consumers(const struct pr_call *in, const char *query)
+{
+	return in->kind == TROUPE__KIND__KIND_QUERY && ac_consumers_is_call(in) &&
+	       rt_bytes_equal(in->name, rt_bytes_str(query));
+}
+
 /* Reads of events have a limit of their own: those that wait must not keep commands out. */
 static bool admit_reads_events(const struct pr_call *in)
 {
-	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS;
+	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS || admit_is_consumers(in, "Poll");
 }
 
 static uint32_t admit_most(const struct td_holder *holder, const struct pr_call *in)
@@ -255,10 +262,18 @@ static void admit_refuse(
 
 static bool admit_may_wait(const struct pr_call *in)
 {
-	return admit_reads_events(in) ||
+	return admit_reads_events(in) || admit_is_consumers(in, "Wait") ||
 	       (in->kind == TROUPE__KIND__KIND_VIEW && in->position.size > 0) ||
 	       (in->kind == TROUPE__KIND__KIND_QUERY && ac_timers_is_call(in) &&
 		       rt_bytes_equal(in->name, rt_bytes_str("Take")));
+}
+
+/* A session of a consumer belongs to the token that has opened it (actors/consumer/consumers.h). */
+static void admit_name_session_owner(const struct td_holder *holder, struct pr_call *in)
+{
+	bool reads = admit_is_consumers(in, "Join") || admit_is_consumers(in, "Poll");
+	in->by = holder != NULL ? holder->name : (struct rt_bytes){0};
+	in->position = holder != NULL && reads ? holder->feed_rights : (struct rt_bytes){0};
 }
 
 struct ac_call *td_guard_admit(
@@ -268,6 +283,9 @@ struct ac_call *td_guard_admit(
 	const struct pr_call *in = &call->in;
 	call->in.by = holder != NULL && !pr_kind_of(in->kind)->reads ? holder->name
 								     : (struct rt_bytes){0};
+	if (ac_consumers_is_call(in)) {
+		admit_name_session_owner(holder, &call->in);
+	}
 	call->guarded.limited = false;
 	if (!td_guard_may(guard, caller, in)) {
 		admit_refuse(guard, caller, call);

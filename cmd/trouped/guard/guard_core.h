@@ -43,6 +43,7 @@ struct td_holder {
 	struct rt_bytes name;
 	struct ac_right *rights;
 	uint32_t right_count;
+	struct rt_bytes feed_rights; /* owned; one a line; empty if they cover every event */
 	uint32_t some, all; /* a bit for each verb: it has a right with it; about everything */
 	uint32_t rate, calls_max, readers_max;
 

@@ -8,6 +8,20 @@
 
 #define TELL_EVERY_MS 60000u
 
+static void holder_print_feed_rights(struct td_holder *holder)
+{
+	struct pr_text text = {0};
+	for (uint32_t i = 0; i < holder->right_count; i++) {
+		char right[AC_RIGHT_TEXT];
+		if (holder->rights[i].verb == AC_MAY_FEED) {
+			ac_right_print(&holder->rights[i], right);
+			pr_text_printf(&text, "%s\n", right);
+		}
+	}
+	RT_ASSERT(!text.failed);
+	holder->feed_rights = rt_bytes_of(text.data, text.size);
+}
+
 struct td_holder *td_holder_new(struct td_guard *guard, const Troupe__Access__Token *token)
 {
 	struct td_holder *holder = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*holder)));
@@ -32,6 +46,9 @@ struct td_holder *td_holder_new(struct td_guard *guard, const Troupe__Access__To
 			holder->rights[holder->right_count++] = *right;
 		}
 	}
+	if (!td_holder_has(holder->all, AC_MAY_FEED)) {
+		holder_print_feed_rights(holder);
+	}
 	if (token->limits != NULL) {
 		holder->rate = token->limits->rate;
 		holder->calls_max = token->limits->calls;
@@ -48,6 +65,7 @@ void td_holders_free(struct td_guard *guard)
 		holder = older) {
 		older = holder->older;
 		troupe__access__token__free_unpacked(holder->token, NULL);
+		rt_bytes_free(holder->feed_rights);
 		free(holder->rights);
 		free(holder);
 	}

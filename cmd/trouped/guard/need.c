@@ -4,11 +4,13 @@
 #include <stdio.h>
 
 #include "actors/contract/catalog.h"
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/copy.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
+#include "proto/consumers.pb-c.h"
 #include "proto/field.h"
 #include "proto/guard.h"
 #include "proto/timers.pb-c.h"
@@ -175,17 +177,16 @@ static bool need_of_business(const struct asking *asking, const struct pr_call *
 /* ---- timers, schedules and effects ---- */
 
 /* As the node reads it; NULL: the node refuses it too. */
-static Troupe__Timers__Ask *need_read_ask(const struct pr_call *in)
+static void *need_read(const struct pr_call *in, const ProtobufCMessageDescriptor *message)
 {
-	const ProtobufCMessageDescriptor *message = &troupe__timers__ask__descriptor;
 	struct rt_bytes parsed = {0};
 	struct rt_errinfo info = {0};
 	rt_err err = in->json ? pr_json_parse(message, in->payload, &parsed, &info) : RT_OK;
 	struct rt_bytes packed = in->json ? parsed : in->payload;
 	RT_ASSERT(err != RT_E_NOMEM);
-	Troupe__Timers__Ask *ask = err == RT_OK && pr_guard_check(message, packed, NULL) == RT_OK
-					   ? RT_MUST(pr_guard_unpack(message, NULL, packed))
-					   : NULL;
+	void *ask = err == RT_OK && pr_guard_check(message, packed, NULL) == RT_OK
+			    ? RT_MUST(pr_guard_unpack(message, NULL, packed))
+			    : NULL;
 	rt_bytes_free(parsed);
 	return ask;
 }
@@ -205,7 +206,7 @@ static bool need_read_target(const Troupe__Timers__Ask *ask, struct pr_call *out
 static bool need_of_own_timers(const struct asking *asking)
 {
 	struct pr_call target = {.kind = TROUPE__KIND__KIND_EVENTS};
-	Troupe__Timers__Ask *ask = need_read_ask(asking->in);
+	Troupe__Timers__Ask *ask = need_read(asking->in, &troupe__timers__ask__descriptor);
 	bool met = need_read_target(ask, &target) && !need_is_own_type(target.type)
 			   ? need_of_business(asking, &target)
 			   : need_verb(asking, AC_MAY_TIMERS);
@@ -217,7 +218,7 @@ static bool need_of_own_timers(const struct asking *asking)
 static bool need_of_new_schedule(const struct asking *asking)
 {
 	struct pr_call target = {.kind = TROUPE__KIND__KIND_COMMAND};
-	Troupe__Timers__Ask *ask = need_read_ask(asking->in);
+	Troupe__Timers__Ask *ask = need_read(asking->in, &troupe__timers__ask__descriptor);
 	bool met = !need_read_target(ask, &target) ||
 		   (need_is_own_type(target.type) ? need_admin(asking)
 						  : need_of_business(asking, &target));
@@ -251,6 +252,65 @@ static bool need_of_timers(const struct asking *asking)
 	return known ? need_verb(asking, AC_MAY_TIMERS) : need_admin(asking);
 }
 
+/* ---- consumers ---- */
+
+/* Some feed right for each type; the session then gets only the events that these rights cover. A
+ * payload that cannot be read here is rejected by the node too. */
+static bool need_of_join(const struct asking *asking)
+{
+	Troupe__Consumers__Join *join = need_read(asking->in, &troupe__consumers__join__descriptor);
+	bool met = join == NULL || join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION ||
+		   need_of_process(asking, true);
+	for (size_t i = 0; met && join != NULL && i < join->n_types; i++) {
+		const struct rt_bytes type = rt_bytes_str(join->types[i]);
+		met = need_right(asking, AC_MAY_FEED, &type, 1);
+	}
+	troupe__consumers__join__free_unpacked(join, NULL);
+	return met && need_verb(asking, AC_MAY_FEED);
+}
+
+static bool need_of_consumer_command(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	Troupe__Consumers__Ask *ask = need_read(in, &troupe__consumers__ask__descriptor);
+	const char *kind = need_is(in->name, "Order")      ? "projection"
+			   : need_is(in->name, "Continue") ? "process"
+			   : ask != NULL                   ? ask->kind
+							   : "";
+	bool met =
+		(strcmp(kind, "projection") == 0 ||
+			need_right(asking, AC_MAY_PROCESS, &in->id, 1)) &&
+		(strcmp(kind, "process") == 0 || need_right(asking, AC_MAY_PROJECTION, &in->id, 1));
+	troupe__consumers__ask__free_unpacked(ask, NULL);
+	return met;
+}
+
+static bool need_of_consumers(const struct asking *asking)
+{
+	const struct pr_call *in = asking->in;
+	uint32_t some = asking->holder->some;
+	struct rt_bytes name = in->name;
+	if (in->kind == TROUPE__KIND__KIND_COMMAND) {
+		return need_of_consumer_command(asking);
+	}
+	if (need_is(name, "Join")) {
+		return need_of_join(asking);
+	}
+	/* These reach only a session that the same token has opened. */
+	if (need_is(name, "Poll") || need_is(name, "Report") || need_is(name, "Step") ||
+		need_is(name, "Record")) {
+		return need_verb(asking, AC_MAY_FEED);
+	}
+	if (need_is(name, "Wait")) {
+		return td_holder_has(some, AC_MAY_COMMAND) || need_of_process(asking, false);
+	}
+	if (need_is(name, "List")) {
+		return td_holder_has(some, AC_MAY_GATE) || td_holder_has(some, AC_MAY_PROCESS) ||
+		       td_holder_has(some, AC_MAY_PROJECTION) || need_verb(asking, AC_MAY_STATUS);
+	}
+	return need_admin(asking);
+}
+
 /* ---- any entity ---- */
 
 static bool need_of_own_entity(const struct asking *asking)
@@ -268,6 +328,9 @@ static bool need_of_own_entity(const struct asking *asking)
 	}
 	if (ac_timers_is_call(in)) {
 		return need_of_timers(asking);
+	}
+	if (ac_consumers_is_call(in)) {
+		return need_of_consumers(asking);
 	}
 	if (sh_find_is_call(in)) {
 		return need_of_search(asking);
@@ -408,7 +471,7 @@ bool td_need_is_audited(const struct pr_call *in)
 {
 	switch (in->kind) {
 	case TROUPE__KIND__KIND_COMMAND:
-		return need_is(in->type, SH_CLUSTER_TYPE) ||
+		return need_is(in->type, SH_CLUSTER_TYPE) || ac_consumers_is_call(in) ||
 		       (ac_timers_is_call(in) && !need_is(in->name, "Report")) ||
 		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
 		       (need_is(in->type, AC_PROGRESS_TYPE) && need_is(in->name, "Skip")) ||

@@ -7,9 +7,11 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
+#include "proto/consumers.pb-c.h"
 #include "proto/timers.pb-c.h"
 #include "proto/utf8.h"
 #include "runtime/base/array.h"
@@ -101,10 +103,12 @@ static const ProtobufCMessageDescriptor *notes_message_of(const struct pr_call *
 			}
 		}
 	}
-	return ac_timers_is_call(in) ? &troupe__timers__ask__descriptor : NULL;
+	return ac_timers_is_call(in)      ? &troupe__timers__ask__descriptor
+	       : ac_consumers_is_call(in) ? &troupe__consumers__ask__descriptor
+					  : NULL;
 }
 
-/* An order about timers has few of the fields of its message. */
+/* An order about timers or consumers has few of the fields of its message. */
 static void notes_drop_defaults(struct pr_text *text)
 {
 	json_t *fields = json_loadb(text->data, text->size, 0, NULL), *value;
@@ -144,7 +148,7 @@ static void notes_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	} else if (message != NULL && !in->json && said.size > 0) {
 		bool printed = pr_json_print(adds ? &troupe__access__token__descriptor : message,
 				       said, &text, &info) == RT_OK;
-		if (printed && ac_timers_is_call(in)) {
+		if (printed && (ac_timers_is_call(in) || ac_consumers_is_call(in))) {
 			notes_drop_defaults(&text);
 		}
 		said = rt_bytes_of(text.data, printed ? text.size : 0);

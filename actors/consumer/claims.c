@@ -1,0 +1,436 @@
+/* The registry of consumers. A name belongs to the releases that are recorded under it. Another
+ * release may join them if it has a higher version, or could be the same thing after an edit. */
+#include <stdio.h>
+
+#include "actors/consumer/consumers_core.h"
+#include "proto/guard.h"
+#include "runtime/base/log.h"
+
+#define REGISTRY_ID   "registry"
+#define RELEASES_MAX  16u /* of a consumer, beside those that workers run */
+#define KEY_MAX       320u
+#define RETRY_MS      100u
+#define DESCRIPTION   1200u
+/* What the table has beyond this is left for new releases of known consumers. */
+#define NEW_BYTES_MAX (AC_CONSUMER_TABLE_BYTES / 2)
+
+static void *claims_copy(const ProtobufCMessage *message)
+{
+	struct rt_bytes packed = ac_request_pack(message);
+	void *copy = RT_MUST(
+		protobuf_c_message_unpack(message->descriptor, NULL, packed.size, packed.data));
+	rt_bytes_free(packed);
+	return copy;
+}
+
+/* ---- loading and saving ---- */
+
+static void claims_loaded(void *owner, const struct ac_call *call)
+{
+	struct ac_consumers *host = owner;
+	uint32_t code = call->out.code;
+	Troupe__Consumer__Table *table =
+		code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_NOT_FOUND
+			? pr_guard_unpack_own(
+				  &troupe__consumer__table__descriptor, NULL, call->out.payload)
+			: NULL;
+	if (table == NULL) {
+		host->retry_ms = ac_consumers_now_ms(host) + RETRY_MS;
+		return;
+	}
+	for (size_t i = 0; i < table->n_rows; i++) {
+		const ProtobufCBinaryData *value = &table->rows[i]->value;
+		Troupe__Consumer__Registration *entry =
+			pr_guard_unpack_own(&troupe__consumer__registration__descriptor, NULL,
+				rt_bytes_of(value->data, value->len));
+		if (entry != NULL && entry->n_releases > 0 && entry->n_releases <= UINT8_MAX &&
+			ac_id_is_good(rt_bytes_str(entry->name))) {
+			(void)ac_consumer_new(host, entry);
+		} else {
+			troupe__consumer__registration__free_unpacked(entry, NULL);
+		}
+	}
+	troupe__consumer__table__free_unpacked(table, NULL);
+	host->loaded = true;
+	ac_consumers_wake(host);
+}
+
+static void claims_saved(void *owner, const struct ac_call *call)
+{
+	struct ac_consumers *host = owner;
+	struct ac_consumer *consumer = host->saving;
+	host->saving = NULL;
+	if (call->out.code == TROUPE__CODE__CODE_REFUSED) {
+		rt_log(RT_LOG_ERROR, "consumer",
+			"cannot record %s: the registry is full; remove consumers that are unused",
+			consumer->entry->name);
+	} else if (call->out.code != TROUPE__CODE__CODE_OK) {
+		consumer->dirty = true;
+		host->retry_ms = ac_consumers_now_ms(host) + RETRY_MS;
+	}
+	if (consumer->removed && !consumer->dirty) {
+		ac_consumer_free(consumer);
+	}
+	ac_consumers_wake(host);
+}
+
+static void claims_save(struct ac_consumer *consumer)
+{
+	struct ac_consumers *host = consumer->host;
+	const Troupe__Consumer__Registration *entry = consumer->entry;
+	char key[KEY_MAX];
+	(void)snprintf(key, sizeof(key), "%s %s %u %s", consumer->kind->name, entry->name,
+		entry->generation, entry->database);
+	struct rt_bytes value = ac_request_pack(&entry->base);
+	Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
+	row.key = key;
+	row.value = (ProtobufCBinaryData){
+		consumer->removed ? 0 : value.size, (uint8_t *)(uintptr_t)value.data};
+	consumer->dirty = false;
+	host->saving = consumer;
+	ac_request_entity(host, &host->request, AC_CONSUMER_TABLE_TYPE, REGISTRY_ID, "Put",
+		&row.base, claims_saved, host);
+	rt_bytes_free(value);
+}
+
+/* The oldest comes first, so a removal is saved before a new consumer with the same key. */
+static struct ac_consumer *claims_first_dirty(const struct ac_consumers *host)
+{
+	struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers);
+	while (consumer != NULL && !consumer->dirty) {
+		consumer = TAILQ_NEXT(consumer, in_host);
+	}
+	return consumer;
+}
+
+void ac_claims_run(struct ac_consumers *host)
+{
+	if (host->request != NULL || ac_consumers_now_ms(host) < host->retry_ms) {
+		return;
+	}
+	struct ac_consumer *dirty = claims_first_dirty(host);
+	if (dirty != NULL) {
+		claims_save(dirty);
+	} else if (!host->loaded && host->waiter_count > 0) {
+		ac_request_entity(host, &host->request, AC_CONSUMER_TABLE_TYPE, REGISTRY_ID, "Rows",
+			NULL, claims_loaded, host);
+	}
+}
+
+bool ac_claims_are_saved(const struct ac_consumers *host)
+{
+	return host->saving == NULL && claims_first_dirty(host) == NULL;
+}
+
+void ac_claims_remove(struct ac_consumer *consumer)
+{
+	ac_stream_close(consumer);
+	consumer->removed = consumer->dirty = true;
+	ac_consumers_wake(consumer->host);
+}
+
+/* ---- releases ---- */
+
+/* Borrows the texts of the Join. */
+static Troupe__Consumer__Release claims_release_of(const Troupe__Consumers__Join *join)
+{
+	Troupe__Consumer__Release release = TROUPE__CONSUMER__RELEASE__INIT;
+	release.version = join->version;
+	release.n_types = join->n_types;
+	release.types = join->types;
+	release.tag = join->tag;
+	release.source = join->source;
+	release.code = join->code;
+	return release;
+}
+
+static size_t claims_common_types(
+	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b)
+{
+	size_t common = 0;
+	for (size_t i = 0; i < a->n_types; i++) {
+		for (size_t k = 0; k < b->n_types; k++) {
+			common += strcmp(a->types[i], b->types[k]) == 0;
+		}
+	}
+	return common;
+}
+
+static bool claims_follow_the_same(
+	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b)
+{
+	return a->n_types == b->n_types && claims_common_types(a, b) == a->n_types &&
+	       strcmp(a->tag, b->tag) == 0;
+}
+
+static bool claims_are_equal(const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b)
+{
+	return a->version == b->version && claims_follow_the_same(a, b) &&
+	       strcmp(a->source, b->source) == 0;
+}
+
+/* The same code in another place has only moved. A projection that follows other events would leave
+ * tables that no replay gives. */
+static bool claims_clash(
+	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b, bool projection)
+{
+	bool moved = a->code[0] != '\0' && strcmp(a->code, b->code) == 0;
+	bool elsewhere =
+		a->source[0] != '\0' && b->source[0] != '\0' && strcmp(a->source, b->source) != 0;
+	bool disjoint = a->n_types > 0 && b->n_types > 0 && claims_common_types(a, b) == 0;
+	return (elsewhere && !moved) || disjoint || (projection && !claims_follow_the_same(a, b));
+}
+
+static const Troupe__Consumer__Release *claims_newest(const Troupe__Consumer__Registration *entry)
+{
+	const Troupe__Consumer__Release *newest = NULL;
+	for (size_t i = 0; i < entry->n_releases; i++) {
+		if (newest == NULL || entry->releases[i]->version >= newest->version) {
+			newest = entry->releases[i];
+		}
+	}
+	return newest;
+}
+
+const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer)
+{
+	const Troupe__Consumer__Registration *entry = consumer->entry;
+	for (size_t i = 0; consumer->owner_count > 0 && i < entry->n_releases; i++) {
+		if (entry->releases[i]->number == consumer->owners[0]->release) {
+			return entry->releases[i];
+		}
+	}
+	return claims_newest(entry);
+}
+
+/* The recorded release that keeps `claim` out, or NULL. */
+static const Troupe__Consumer__Release *claims_holder(
+	const Troupe__Consumer__Registration *entry, const Troupe__Consumer__Release *claim)
+{
+	const Troupe__Consumer__Release *holder = claims_newest(entry);
+	if (holder == NULL || claim->version > holder->version) {
+		return NULL;
+	}
+	for (size_t i = 0; i < entry->n_releases; i++) {
+		if (claims_are_equal(entry->releases[i], claim)) {
+			return NULL;
+		}
+		holder =
+			entry->releases[i]->version == claim->version ? entry->releases[i] : holder;
+	}
+	return claims_clash(holder, claim, entry->projection) ? holder : NULL;
+}
+
+static bool claims_is_running(const struct ac_consumer *consumer, uint32_t release)
+{
+	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
+	while (session != NULL && session->release != release) {
+		session = TAILQ_NEXT(session, in_consumer);
+	}
+	return session != NULL;
+}
+
+/* Forgets the oldest release that no worker runs and that is not the newest. */
+static void claims_trim(struct ac_consumer *consumer)
+{
+	Troupe__Consumer__Registration *entry = consumer->entry;
+	const Troupe__Consumer__Release *newest = claims_newest(entry);
+	for (size_t i = 0; i < entry->n_releases; i++) {
+		if (entry->releases[i] != newest &&
+			!claims_is_running(consumer, entry->releases[i]->number)) {
+			troupe__consumer__release__free_unpacked(entry->releases[i], NULL);
+			memmove(entry->releases + i, entry->releases + i + 1,
+				(--entry->n_releases - i) * sizeof(Troupe__Consumer__Release *));
+			return;
+		}
+	}
+}
+
+static void claims_append(
+	Troupe__Consumer__Registration *entry, const Troupe__Consumer__Release *release)
+{
+	entry->releases = RT_MUST(realloc(
+		entry->releases, (entry->n_releases + 1) * sizeof(Troupe__Consumer__Release *)));
+	entry->releases[entry->n_releases++] = claims_copy(&release->base);
+}
+
+/* Is it the consumer of that name and kind, in that database? Its generation may be any. */
+static bool claims_is_of(
+	const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key)
+{
+	const Troupe__Consumer__Registration *entry = consumer->entry;
+	return !consumer->removed && entry->projection == key->projection &&
+	       strcmp(entry->name, key->name) == 0 && strcmp(entry->database, key->database) == 0;
+}
+
+/* A new generation of a projection has the releases of the last one, and is paused if that is. */
+static void claims_inherit(struct ac_consumer *consumer)
+{
+	const struct ac_consumer *other, *last = NULL;
+	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
+		if (other != consumer && claims_is_of(other, consumer->entry) &&
+			(last == NULL || other->entry->generation > last->entry->generation)) {
+			last = other;
+		}
+	}
+	for (size_t i = 0; last != NULL && i < last->entry->n_releases; i++) {
+		claims_append(consumer->entry, last->entry->releases[i]);
+	}
+	consumer->entry->paused = last != NULL && last->entry->paused;
+	consumer->dirty = true;
+}
+
+uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join)
+{
+	Troupe__Consumer__Registration *entry = consumer->entry;
+	Troupe__Consumer__Release release = claims_release_of(join);
+	if (entry->n_releases == 0) {
+		claims_inherit(consumer);
+	}
+	/* Tables that have become the live ones never go back to being filled. */
+	if (entry->rebuilding && !join->rebuilding && join->problem[0] == '\0') {
+		entry->rebuilding = false;
+		consumer->dirty = true;
+	}
+	for (size_t i = 0; i < entry->n_releases; i++) {
+		const Troupe__Consumer__Release *known = entry->releases[i];
+		if (claims_are_equal(known, &release) && strcmp(known->code, release.code) == 0) {
+			return known->number;
+		}
+		release.number = known->number;
+	}
+	release.number++;
+	if (entry->n_releases >= RELEASES_MAX) {
+		claims_trim(consumer);
+	}
+	claims_append(entry, &release);
+	consumer->dirty = true;
+	return release.number;
+}
+
+/* ---- admission ---- */
+
+static void claims_describe(const Troupe__Consumer__Release *release, char out[DESCRIPTION])
+{
+	struct pr_text text = {0};
+	pr_text_printf(&text, "%s (version %u, follows %s",
+		release->source[0] != '\0' ? release->source : "a worker", release->version,
+		release->n_types == 0 ? "all types" : "");
+	for (size_t i = 0; i < release->n_types; i++) {
+		pr_text_printf(&text, "%s%s", i > 0 ? ", " : "", release->types[i]);
+	}
+	pr_text_printf(
+		&text, "%s%s)", release->tag[0] != '\0' ? " with the tag " : "", release->tag);
+	(void)snprintf(out, DESCRIPTION, "%.*s", (int)text.size, text.data);
+	pr_text_clear(&text);
+}
+
+static void claims_reject(const struct ac_consumer *consumer,
+	const Troupe__Consumer__Release *holder, const Troupe__Consumer__Release *claim,
+	struct ac_call *call)
+{
+	char has[DESCRIPTION], wants[DESCRIPTION];
+	claims_describe(holder, has);
+	claims_describe(claim, wants);
+	(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+		"the name \"%s\" belongs to the %s of %s, and %s claims it too. If they are two "
+		"things, give this one another name. If this one replaces the other, raise its "
+		"version to %u",
+		consumer->entry->name,
+		consumer->entry->projection ? "projection" : "process manager", has, wants,
+		claims_newest(consumer->entry)->version + 1);
+}
+
+static bool claims_have_room(const struct ac_consumers *host)
+{
+	const struct ac_consumer *consumer;
+	size_t bytes = 0;
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		bytes += troupe__consumer__registration__get_packed_size(consumer->entry);
+	}
+	return host->consumer_count < AC_CONSUMERS_MAX && bytes < NEW_BYTES_MAX;
+}
+
+struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
+	const Troupe__Consumers__Join *join, struct ac_call *call)
+{
+	const Troupe__Consumer__Release claim = claims_release_of(join);
+	Troupe__Consumer__Registration key = TROUPE__CONSUMER__REGISTRATION__INIT;
+	key.name = (char *)(uintptr_t)name;
+	key.projection = join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
+	if (key.projection) {
+		key.database = join->database;
+		key.generation = join->generation;
+		key.rebuilding = join->rebuilding;
+	} else if (ac_consumers_in_node(host, name) != NULL) {
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"the name \"%s\" belongs to a process manager that the nodes run "
+			"themselves. "
+			"Give this one another name, or start the nodes without that module",
+			name);
+		return NULL;
+	}
+	struct ac_consumer *consumer, *found = NULL;
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		if (!claims_is_of(consumer, &key)) {
+			continue;
+		}
+		/* A worker that gets no events cannot mix anything up. */
+		const Troupe__Consumer__Release *holder =
+			join->outdated || (key.projection && key.database[0] == '\0')
+				? NULL
+				: claims_holder(consumer->entry, &claim);
+		bool same = consumer->entry->generation == key.generation;
+		if (holder != NULL && (same || holder->version == claim.version)) {
+			claims_reject(consumer, holder, &claim, call);
+			return NULL;
+		}
+		found = same ? consumer : found;
+	}
+	if (found == NULL && !claims_have_room(host)) {
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"cannot add \"%s\": the registry is full with %u consumers; remove unused "
+			"ones with troupe process remove or troupe projection remove",
+			name, host->consumer_count);
+	} else if (found == NULL) {
+		found = ac_consumer_new(host, claims_copy(&key.base));
+		found->created_ms = ac_consumers_now_ms(host);
+		found->process.start_now = join->start_now;
+		found->process.start_time_ms = join->start_time_ms;
+	}
+	return found;
+}
+
+/* ---- tables that were replaced ---- */
+
+/* In one database the live tables replace earlier ones, and a rebuild that was given up. Another
+ * database replaces this one only if it came after this one's workers had gone: databases that were
+ * served side by side are each meant to be. */
+static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
+{
+	if (!other->entry->projection || other->owner_count == 0 ||
+		strcmp(other->entry->name, idle->entry->name) != 0) {
+		return false;
+	}
+	if (strcmp(other->entry->database, idle->entry->database) == 0) {
+		return idle->entry->rebuilding || !other->entry->rebuilding;
+	}
+	return other->created_ms > idle->heard_ms;
+}
+
+void ac_claims_forget_replaced(struct ac_consumer *consumer)
+{
+	const struct ac_consumer *other;
+	if (!consumer->entry->projection || consumer->session_count > 0 || consumer->joining ||
+		!ac_consumer_is_listed(consumer)) {
+		consumer->joining = false;
+		return;
+	}
+	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
+		/* An entry without a database only stood for workers that could not reach theirs. */
+		if (consumer->entry->database[0] == '\0' || claims_replaces(other, consumer)) {
+			ac_claims_remove(consumer);
+			return;
+		}
+	}
+}

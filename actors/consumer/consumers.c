@@ -1,0 +1,387 @@
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "actors/consumer/consumers_core.h"
+#include "proto/guard.h"
+#include "runtime/base/container.h"
+
+#define TICK_MS      50u
+#define WAITERS_MAX  8192u
+#define CALL_MS      10000u /* of a call that names no time */
+#define RETRY_MS     50u
+#define TEXT_MAX     1000u
+#define UNCLAIMED_MS 60000u /* a consumer whose first Join never got through is freed then */
+
+struct ac_consumer_verb {
+	const char *name;
+	uint32_t kind;
+	const ProtobufCMessageDescriptor *payload;
+	bool (*handle)(struct ac_waiter *waiter);
+};
+
+#define QUERY   TROUPE__KIND__KIND_QUERY
+#define COMMAND TROUPE__KIND__KIND_COMMAND
+static const struct ac_consumer_verb verbs[] = {
+	{"Step", QUERY, &troupe__consumers__step__descriptor, ac_consumer_step},
+	{"Poll", QUERY, &troupe__consumers__poll__descriptor, ac_consumer_poll},
+	{"Report", QUERY, &troupe__consumers__report__descriptor, ac_consumer_report},
+	{"Record", QUERY, &troupe__consumers__record__descriptor, ac_consumer_record},
+	{"Wait", QUERY, &troupe__consumers__wait__descriptor, ac_consumer_wait},
+	{"Join", QUERY, &troupe__consumers__join__descriptor, ac_consumer_join},
+	{"List", QUERY, &troupe__consumers__ask__descriptor, ac_consumer_list},
+	{"Pause", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_pause},
+	{"Resume", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_resume},
+	{"Skip", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_skip},
+	{"Continue", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_continue},
+	{"Remove", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_remove},
+	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_order}};
+
+/* ---- answers and texts ---- */
+
+void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call)
+{
+	host->options.answered(host->options.arg, call);
+}
+
+void ac_consumers_keep_text(char **text, struct rt_bytes value)
+{
+	size_t size = value.size < TEXT_MAX ? value.size : TEXT_MAX;
+	while (size > 0 && size < value.size && (value.data[size] & 0xc0) == 0x80) {
+		size--;
+	}
+	char *copy = RT_MUST(strndup(size > 0 ? (const char *)value.data : "", size));
+	free(*text);
+	*text = copy;
+}
+
+bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
+{
+	char whole[2 * TEXT_MAX];
+	char *text = NULL;
+	va_list args;
+	va_start(args, format);
+	(void)vsnprintf(whole, sizeof(whole), format, args);
+	va_end(args);
+	ac_consumers_keep_text(&text, rt_bytes_str(whole));
+	ac_call_refuse(call, code, text, (struct rt_bytes){0});
+	free(text);
+	bool passes = code == TROUPE__CODE__CODE_UNAVAILABLE || code == TROUPE__CODE__CODE_BUSY;
+	call->out.retry_after_ms = passes ? RETRY_MS : 0;
+	return true;
+}
+
+bool ac_consumers_reply(struct ac_call *call, const ProtobufCMessage *message)
+{
+	if (call->in.json) {
+		struct pr_text text = {0};
+		pr_json_print_message(message, &text);
+		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+	} else {
+		struct rt_bytes packed = ac_request_pack(message);
+		ac_call_payload_take(call, (uint8_t *)(uintptr_t)packed.data, packed.size);
+	}
+	return true;
+}
+
+uint64_t ac_consumers_backoff_ms(uint32_t failures, uint64_t first_ms, uint64_t most_ms)
+{
+	uint64_t ms = failures == 0 ? 0 : first_ms << (failures < 20 ? failures - 1 : 19);
+	return ms < most_ms ? ms : most_ms;
+}
+
+/* ---- consumers ---- */
+
+struct ac_consumer *ac_consumer_new(
+	struct ac_consumers *host, Troupe__Consumer__Registration *entry)
+{
+	struct ac_consumer *consumer = RT_MUST(calloc(1, sizeof(*consumer)));
+	consumer->host = host;
+	consumer->entry = entry;
+	consumer->kind = entry->projection ? &ac_consumer_projection : &ac_consumer_process;
+	consumer->shards = RT_MUST(calloc(host->options.shard_count, sizeof(*consumer->shards)));
+	for (uint32_t i = 0; i < host->options.shard_count; i++) {
+		TAILQ_INIT(&consumer->shards[i].queue);
+		TAILQ_INIT(&consumer->shards[i].ready);
+	}
+	TAILQ_INIT(&consumer->sessions);
+	TAILQ_INIT(&consumer->process.failed);
+	TAILQ_INSERT_TAIL(&host->consumers, consumer, in_host);
+	host->consumer_count++;
+	ac_consumer_wake(consumer);
+	return consumer;
+}
+
+void ac_consumer_free(struct ac_consumer *consumer)
+{
+	while (!TAILQ_EMPTY(&consumer->sessions)) {
+		ac_consumer_session_end(TAILQ_FIRST(&consumer->sessions), NULL);
+	}
+	ac_stream_close(consumer);
+	ac_start_free(&consumer->start);
+	ac_start_free(&consumer->projection.end);
+	ac_request_cancel(&consumer->process.request);
+	TAILQ_REMOVE(&consumer->host->consumers, consumer, in_host);
+	consumer->host->consumer_count--;
+	troupe__process__progress__free_unpacked(consumer->process.progress, NULL);
+	troupe__consumer__registration__free_unpacked(consumer->entry, NULL);
+	free(consumer->stream.gone);
+	free(consumer->error);
+	free(consumer->shards);
+	free(consumer);
+}
+
+struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const char *name)
+{
+	struct ac_consumer *consumer;
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		if (!consumer->entry->projection && ac_consumer_is_listed(consumer) &&
+			strcmp(consumer->entry->name, name) == 0) {
+			break;
+		}
+	}
+	return consumer;
+}
+
+/* ---- calls ---- */
+
+static void waiter_finish(struct ac_waiter *waiter)
+{
+	if (waiter->session != NULL) {
+		waiter->session->order = NULL;
+	}
+	ac_request_cancel(&waiter->request);
+	if (waiter->call != NULL) {
+		ac_consumers_answer(waiter->host, waiter->call);
+	}
+	protobuf_c_message_free_unpacked(waiter->message, NULL);
+	free(waiter->places);
+	free(waiter);
+}
+
+/* A command that has begun may still take effect. */
+static void waiter_give_up(struct ac_waiter *waiter, const char *why)
+{
+	bool begun = waiter->verb->kind == COMMAND && waiter->stage > 0;
+	(void)ac_consumers_fail(waiter->call,
+		begun ? TROUPE__CODE__CODE_UNKNOWN : TROUPE__CODE__CODE_UNAVAILABLE, "%s of %s: %s",
+		waiter->verb->name, waiter->name, why);
+}
+
+/* Returns false while the call has to wait. */
+static bool waiter_try(struct ac_waiter *waiter)
+{
+	if (waiter->finished || (waiter->host->loaded && waiter->verb->handle(waiter))) {
+		return true;
+	}
+	if (ac_consumers_now_ms(waiter->host) < waiter->deadline_ms) {
+		return false;
+	}
+	waiter_give_up(waiter, waiter->verb->handle == ac_consumer_order
+				       ? "no worker has answered in time"
+				       : "the cluster has not answered in time");
+	return true;
+}
+
+/* Returns NULL, with the call failed, if the payload is no such message. */
+static void *consumers_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
+{
+	struct rt_errinfo info = {0};
+	struct rt_bytes packed = {0};
+	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
+				   : pr_guard_check(descriptor, call->in.payload, &info);
+	struct rt_bytes bytes = call->in.json ? packed : call->in.payload;
+	void *message = err == RT_OK ? pr_guard_unpack(descriptor, NULL, bytes) : NULL;
+	rt_bytes_free(packed);
+	if (message == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
+			err != RT_OK ? info.text : "the payload cannot be read");
+	}
+	return message;
+}
+
+/* Returns NULL, with the call failed, if there is no such verb. */
+static const struct ac_consumer_verb *consumers_verb_of(struct ac_call *call)
+{
+	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
+		if (call->in.kind == verbs[i].kind &&
+			rt_bytes_equal(call->in.name, rt_bytes_str(verbs[i].name))) {
+			return &verbs[i];
+		}
+	}
+	bool shown = call->in.name.size > 0 && call->in.name.size <= PR_NAME_MAX;
+	(void)ac_consumers_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+		AC_CONSUMERS_TYPE " has no %s \"%.*s\"",
+		call->in.kind == COMMAND ? "command" : "query", shown ? (int)call->in.name.size : 0,
+		shown ? (const char *)call->in.name.data : "");
+	return NULL;
+}
+
+void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
+{
+	if (!host->leading) {
+		(void)ac_consumers_fail(
+			call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+		ac_consumers_answer(host, call);
+		return;
+	}
+	const struct ac_consumer_verb *verb = consumers_verb_of(call);
+	void *message = verb != NULL ? consumers_unpack(call, verb->payload) : NULL;
+	if (message == NULL) {
+		ac_consumers_answer(host, call);
+		return;
+	}
+	uint64_t now = ac_consumers_now_ms(host);
+	struct ac_waiter *waiter = RT_MUST(malloc(sizeof(*waiter)));
+	*waiter = (struct ac_waiter){.call = call,
+		.verb = verb,
+		.message = message,
+		.host = host,
+		.began_ms = now,
+		.deadline_ms = call->deadline_ms != 0 ? call->deadline_ms : now + CALL_MS};
+	RT_ASSERT(call->in.id.size <= PR_ID_MAX);
+	memcpy(waiter->name, call->in.id.data, call->in.id.size);
+	if (waiter_try(waiter)) {
+		waiter_finish(waiter);
+	} else if (host->waiter_count >= WAITERS_MAX && verb->handle == ac_consumer_wait) {
+		(void)ac_consumers_fail(
+			call, TROUPE__CODE__CODE_BUSY, "%u calls wait for consumers", WAITERS_MAX);
+		waiter_finish(waiter);
+	} else {
+		TAILQ_INSERT_TAIL(&host->waiters, waiter, in_host);
+		host->waiter_count++;
+		ac_consumers_wake(host);
+	}
+}
+
+/* ---- the loop ---- */
+
+static void consumers_run_one(struct ac_consumer *consumer)
+{
+	consumer->awake = false;
+	if (consumer->removed) {
+		return;
+	}
+	ac_consumer_assign(consumer);
+	consumer->kind->run(consumer);
+	ac_consumer_serve(consumer);
+	ac_stream_run(consumer);
+}
+
+static void consumers_loop(struct rt_worker *worker, struct rt_post *post)
+{
+	struct ac_consumers *host = RT_CONTAINER(post, struct ac_consumers, post);
+	struct ac_consumer *consumer;
+	host->posted = false;
+	if (!host->leading) {
+		return;
+	}
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		if (consumer->awake) {
+			consumers_run_one(consumer);
+		}
+	}
+	for (struct ac_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
+		waiter = next) {
+		next = TAILQ_NEXT(waiter, in_host);
+		if (waiter_try(waiter)) {
+			TAILQ_REMOVE(&host->waiters, waiter, in_host);
+			host->waiter_count--;
+			waiter_finish(waiter);
+		}
+	}
+	ac_claims_run(host);
+	if (!host->ticking && host->consumer_count + host->waiter_count > 0) {
+		host->ticking = true;
+		rt_timer_start(worker, &host->timer, TICK_MS);
+	}
+}
+
+void ac_consumers_wake(struct ac_consumers *host)
+{
+	if (!host->posted && host->leading) {
+		host->posted = true;
+		host->post = (struct rt_post){.run = consumers_loop};
+		rt_worker_post_always(host->options.worker, &host->post);
+	}
+}
+
+void ac_consumer_wake(struct ac_consumer *consumer)
+{
+	consumer->awake = true;
+	ac_consumers_wake(consumer->host);
+}
+
+static void consumers_tick(struct rt_worker *worker, struct rt_timer *timer)
+{
+	struct ac_consumers *host = RT_CONTAINER(timer, struct ac_consumers, timer);
+	uint64_t now = rt_worker_now_ms(worker);
+	host->ticking = false;
+	for (struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers), *next; consumer != NULL;
+		consumer = next) {
+		next = TAILQ_NEXT(consumer, in_host);
+		if (consumer->entry->n_releases == 0 && now > consumer->heard_ms + UNCLAIMED_MS) {
+			ac_consumer_free(consumer);
+			continue;
+		}
+		ac_claims_forget_replaced(consumer);
+		ac_consumer_update_state(consumer);
+		consumer->awake = true;
+	}
+	ac_consumers_wake(host);
+}
+
+/* ---- life ---- */
+
+struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options)
+{
+	struct ac_consumers *host = RT_MUST(calloc(1, sizeof(*host)));
+	host->options = *options;
+	host->steps_port = (struct ac_steps_port){.worker = options->worker,
+		.submit = options->submit,
+		.answered = options->answered,
+		.arg = options->arg};
+	rt_random_seed(&host->random, options->seed);
+	rt_timer_init(&host->timer, consumers_tick);
+	TAILQ_INIT(&host->consumers);
+	TAILQ_INIT(&host->waiters);
+	return host;
+}
+
+void ac_consumers_free(struct ac_consumers *host)
+{
+	RT_ASSERT(host == NULL || !host->leading);
+	free(host);
+}
+
+void ac_consumers_lead(struct ac_consumers *host)
+{
+	host->leading = true;
+	host->led_ms = ac_consumers_now_ms(host);
+}
+
+void ac_consumers_leave(struct ac_consumers *host)
+{
+	host->leading = false;
+	for (struct ac_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
+		waiter = next) {
+		next = TAILQ_NEXT(waiter, in_host);
+		if (!waiter->finished) {
+			waiter_give_up(waiter, "this node no longer feeds the consumers");
+		}
+		waiter_finish(waiter);
+	}
+	TAILQ_INIT(&host->waiters);
+	host->waiter_count = 0;
+	for (struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers), *next; consumer != NULL;
+		consumer = next) {
+		next = TAILQ_NEXT(consumer, in_host);
+		ac_consumer_free(consumer);
+	}
+	ac_request_cancel(&host->request);
+	host->saving = NULL;
+	host->loaded = false;
+	if (host->ticking) {
+		host->ticking = false;
+		rt_timer_stop(host->options.worker, &host->timer);
+	}
+}

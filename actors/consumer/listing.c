@@ -1,0 +1,234 @@
+/* The state of a consumer as operators see it, and the answer to List. */
+#include <stdio.h>
+
+#include "actors/consumer/consumers_core.h"
+#include "proto/position.h"
+#include "runtime/base/arena.h"
+#include "runtime/base/clock.h"
+
+#define ALL        "all"
+#define PLACE_TEXT 32u
+
+static bool listing_stalls(const struct ac_consumer *consumer, const struct ac_pending *pending)
+{
+	return pending != NULL && pending->since_ms != 0 &&
+	       ac_consumers_now_ms(consumer->host) - pending->since_ms >= AC_CONSUMER_STALL_MS;
+}
+
+/* Of the first events of the shards, the one whose delivery began longest ago, if that stalls. */
+static struct ac_pending *listing_stalled_event(const struct ac_consumer *consumer)
+{
+	struct ac_pending *oldest = NULL;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_pending *first = TAILQ_FIRST(&consumer->shards[i].queue);
+		if (listing_stalls(consumer, first) &&
+			(oldest == NULL || first->since_ms < oldest->since_ms)) {
+			oldest = first;
+		}
+	}
+	return oldest;
+}
+
+struct ac_pending *ac_consumer_stopped_at(const struct ac_consumer *consumer)
+{
+	struct ac_pending *oldest = NULL;
+	for (uint32_t i = 0; consumer->failing > 0 && i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[i].queue);
+		while (pending != NULL &&
+			(pending->failures == 0 ||
+				(consumer->entry->projection && pending->projection.park))) {
+			pending = TAILQ_NEXT(pending, in_shard);
+		}
+		if (pending != NULL &&
+			(oldest == NULL || pending->event.time_ms < oldest->event.time_ms)) {
+			oldest = pending;
+		}
+	}
+	return oldest != NULL ? oldest : listing_stalled_event(consumer);
+}
+
+static uint64_t listing_lag_ms(const struct ac_consumer *consumer)
+{
+	uint64_t now = rt_clock_wall_ms(), oldest = now;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		const struct ac_pending *first = TAILQ_FIRST(&consumer->shards[i].queue);
+		oldest = first != NULL && first->event.time_ms < oldest ? first->event.time_ms
+									: oldest;
+	}
+	return now - oldest;
+}
+
+/* Does a worker without a session, which reads the feed itself, keep up? */
+static bool listing_runs_elsewhere(const struct ac_consumer *consumer)
+{
+	uint64_t seen_ms = consumer->process.foreign_ms;
+	return seen_ms > consumer->heard_ms &&
+	       (ac_consumers_now_ms(consumer->host) - seen_ms < AC_CONSUMER_STALL_MS ||
+		       listing_lag_ms(consumer) < AC_CONSUMER_STALL_MS);
+}
+
+static const char *listing_state_of(const struct ac_consumer *consumer)
+{
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	const struct ac_consumer_session *session;
+	bool writes = false, current = false, stalled = false;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		writes = writes ||
+			 (ac_consumer_session_can_write(session) && session->failures == 0);
+		current = current || !session->join->outdated;
+		stalled = stalled ||
+			  (session->ticket != 0 && now - session->sent_ms >= AC_CONSUMER_STALL_MS);
+	}
+	uint64_t failing_ms = consumer->stream.failing_ms;
+	if (consumer->stream.gone != NULL) {
+		return "another history";
+	}
+	if (consumer->entry->paused) {
+		return "paused";
+	}
+	if (consumer->session_count == 0) {
+		return listing_runs_elsewhere(consumer) ? "running" : "no worker";
+	}
+	if (!current) {
+		return "outdated";
+	}
+	if (consumer->failing > 0) {
+		return "stopped";
+	}
+	stalled = stalled || !writes || listing_stalled_event(consumer) != NULL ||
+		  (failing_ms != 0 && now - failing_ms >= AC_CONSUMER_STALL_MS);
+	return stalled ? "stalled" : "running";
+}
+
+void ac_consumer_update_state(struct ac_consumer *consumer)
+{
+	const char *state = listing_state_of(consumer);
+	if (consumer->state == NULL || strcmp(state, consumer->state) != 0) {
+		bool loaded = consumer->state == NULL && consumer->heard_ms == 0;
+		consumer->state_ms =
+			loaded ? consumer->host->led_ms : ac_consumers_now_ms(consumer->host);
+		consumer->state = state;
+	}
+}
+
+/* ---- List ---- */
+
+static void *listing_alloc(struct rt_arena *arena, size_t size)
+{
+	return RT_MUST(rt_arena_alloc(arena, size));
+}
+
+static void listing_add_owners(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
+	struct rt_arena *arena)
+{
+	const struct ac_consumer_session *session;
+	out->owners =
+		listing_alloc(arena, consumer->session_count * sizeof(Troupe__Consumers__Owner *));
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		Troupe__Consumers__Owner *owner = listing_alloc(arena, sizeof(*owner));
+		troupe__consumers__owner__init(owner);
+		owner->worker = session->join->worker;
+		owner->code = session->join->code;
+		owner->label = session->join->label;
+		owner->version = session->join->version;
+		owner->lease_ms = session->join->lease_ms;
+		for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+			owner->shards += ac_consumer_session_owns(session, i);
+		}
+		out->owners[out->n_owners++] = owner;
+		out->in_flight += session->flight_count;
+	}
+}
+
+static char *listing_position(const struct ac_consumer *consumer, struct rt_arena *arena)
+{
+	uint32_t count = ac_consumer_shard_count(consumer);
+	uint64_t *offsets = listing_alloc(arena, count * sizeof(*offsets));
+	char *text = listing_alloc(arena, PR_POSITION_MAX(count));
+	for (uint32_t i = 0; i < count; i++) {
+		const struct ac_consumer_shard *shard = &consumer->shards[i];
+		offsets[i] = consumer->entry->projection || !consumer->stream.open
+				     ? shard->stored
+				     : ac_consumer_reached(shard);
+	}
+	pr_position_print(offsets, count, text);
+	return text;
+}
+
+static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
+	struct rt_arena *arena)
+{
+	const struct ac_pending *pending = ac_consumer_stopped_at(consumer);
+	out->error = consumer->error != NULL ? consumer->error : out->error;
+	if (pending != NULL) {
+		out->stopped_at = listing_alloc(arena, PLACE_TEXT);
+		out->stopped_event = listing_alloc(arena, AC_CONSUMER_LABEL);
+		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", pending->event.shard,
+			(unsigned long long)pending->event.offset);
+		ac_pending_label(pending, out->stopped_event);
+		out->differs = !consumer->entry->projection && pending->process.differs;
+		out->error = pending->error != NULL ? pending->error : out->error;
+	}
+}
+
+static Troupe__Consumers__Consumer *listing_describe(
+	struct ac_consumer *consumer, struct rt_arena *arena)
+{
+	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
+	Troupe__Consumers__Consumer *out = listing_alloc(arena, sizeof(*out));
+	troupe__consumers__consumer__init(out);
+	ac_consumer_update_state(consumer);
+	out->name = consumer->entry->name;
+	out->kind = (char *)(uintptr_t)consumer->kind->name;
+	out->n_types = release->n_types;
+	out->types = release->types;
+	out->tag = release->tag;
+	out->version = release->version;
+	out->source = release->source;
+	out->state = (char *)(uintptr_t)consumer->state;
+	out->state_ms = ac_consumers_now_ms(consumer->host) - consumer->state_ms;
+	out->position = consumer->positioned ? listing_position(consumer, arena) : out->position;
+	out->lag_events = consumer->stream.count;
+	out->lag_ms = listing_lag_ms(consumer);
+	out->done = consumer->done;
+	out->commands = consumer->commands;
+	out->parked = consumer->parked;
+	out->database = consumer->entry->database;
+	out->generation = consumer->entry->generation;
+	out->rebuilding = consumer->entry->rebuilding;
+	out->shard_count = ac_consumer_shard_count(consumer);
+	listing_add_owners(consumer, out, arena);
+	listing_add_stop(consumer, out, arena);
+	return out;
+}
+
+bool ac_consumer_is_asked(const struct ac_consumer *consumer, const struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	bool all =
+		waiter->call->in.kind == TROUPE__KIND__KIND_QUERY && strcmp(waiter->name, ALL) == 0;
+	return ac_consumer_is_listed(consumer) &&
+	       (all || strcmp(consumer->entry->name, waiter->name) == 0) &&
+	       (ask->kind[0] == '\0' || strcmp(ask->kind, consumer->kind->name) == 0) &&
+	       (ask->database[0] == '\0' || strcmp(ask->database, consumer->entry->database) == 0);
+}
+
+bool ac_consumer_list(struct ac_waiter *waiter)
+{
+	struct ac_consumers *host = waiter->host;
+	Troupe__Consumers__Consumer *all[AC_CONSUMERS_MAX];
+	Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
+	struct ac_consumer *consumer;
+	struct rt_arena arena;
+	rt_arena_init(&arena, 0, 0);
+	listing.consumers = all;
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		if (listing.n_consumers < AC_CONSUMERS_MAX &&
+			ac_consumer_is_asked(consumer, waiter)) {
+			all[listing.n_consumers++] = listing_describe(consumer, &arena);
+		}
+	}
+	(void)ac_consumers_reply(waiter->call, &listing.base);
+	rt_arena_done(&arena);
+	return true;
+}

@@ -1,0 +1,436 @@
+/* Delivers events to the workers of a process manager.
+ *
+ *   read --> blocked, behind an earlier event of its entity
+ *        --> ready in its shard --> in flight --> finished
+ *                                      |--> failed --due--> among a session's retries --> in flight
+ *                                      |--> ready again, if the session ends */
+#include "actors/consumer/consumers_core.h"
+#include "proto/field.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/log.h"
+
+#define BUCKETS      4096u
+#define FLIGHT_MAX   2048u /* events of one session; the low bits of a ticket are its slot */
+#define FLIGHT_BYTES (8u << 20)
+#define RETRY_MS     250u
+#define RETRY_MAX_MS 30000u
+#define LOGGED_MAX   10u /* failing events that get a line in the log */
+
+enum {
+	WORK_DELIVERY = 2,
+	DELIVERY_TICKET = 1,
+	DELIVERY_EVENTS = 2
+}; /* fields of consumers.proto */
+
+/* ---- lists ---- */
+
+/* list: NULL takes the event out of the one that it is in. */
+static void process_move(struct ac_pending *pending, struct ac_pendings *list)
+{
+	if (pending->process.list != NULL) {
+		TAILQ_REMOVE(pending->process.list, pending, process.in_list);
+	}
+	pending->process.list = list;
+	if (list != NULL) {
+		TAILQ_INSERT_TAIL(list, pending, process.in_list);
+	}
+}
+
+static void process_make_ready(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	pending->process.blocked = false;
+	process_move(pending, &consumer->shards[pending->event.shard].ready);
+}
+
+/* Where the last queued event of this event's entity is linked, or would be. */
+static struct ac_pending **process_entity_of(
+	struct ac_consumer *consumer, const struct ac_pending *pending)
+{
+	struct ac_pending **link = &consumer->process.entities[pending->process.hash % BUCKETS];
+	while (*link != NULL &&
+		((*link)->process.hash != pending->process.hash ||
+			!rt_bytes_equal((*link)->event.id, pending->event.id) ||
+			!rt_bytes_equal((*link)->event.type, pending->event.type))) {
+		link = &(*link)->process.bucket;
+	}
+	return link;
+}
+
+static void process_added(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	if (consumer->process.entities == NULL) {
+		consumer->process.entities = RT_MUST(calloc(BUCKETS, sizeof(struct ac_pending *)));
+	}
+	pending->process.hash = rt_hash(pending->event.id.data, pending->event.id.size);
+	struct ac_pending **link = process_entity_of(consumer, pending);
+	if (*link != NULL) {
+		(*link)->process.successor = pending;
+		pending->process.bucket = (*link)->process.bucket;
+		pending->process.blocked = true;
+	} else {
+		process_make_ready(consumer, pending);
+	}
+	*link = pending;
+}
+
+/* Ends the event's delivery, if it is in flight. */
+static void process_land(struct ac_pending *pending)
+{
+	struct ac_consumer_session *session = pending->process.session;
+	if (session != NULL) {
+		session->flight[pending->process.ticket % FLIGHT_MAX] = NULL;
+		session->flight_count--;
+		session->flight_bytes -= pending->size;
+		session->consumer->commands += ac_steps_commands(pending->process.steps);
+		ac_steps_free(pending->process.steps);
+		pending->process.steps = NULL;
+		pending->process.session = NULL;
+	}
+}
+
+/* The event is the first of its entity. */
+static void process_finish(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	process_land(pending);
+	process_move(pending, NULL);
+	if (pending->process.successor != NULL) {
+		process_make_ready(consumer, pending->process.successor);
+	} else {
+		*process_entity_of(consumer, pending) = pending->process.bucket;
+	}
+	consumer->failing -= pending->failures > 0;
+	consumer->process.finished++;
+	ac_stream_remove(consumer, pending);
+}
+
+static void process_release(struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	for (uint32_t i = 0; session->flight_count > 0; i++) {
+		struct ac_pending *pending = session->flight[i];
+		if (pending != NULL) {
+			process_land(pending);
+			process_make_ready(consumer, pending);
+		}
+	}
+	while (!TAILQ_EMPTY(&session->retries)) {
+		process_make_ready(consumer, TAILQ_FIRST(&session->retries));
+	}
+	consumer->process.save_ms = 0;
+}
+
+/* No event is in flight. Events behind the last saved progress come again. */
+static void process_rewind(struct ac_consumer *consumer)
+{
+	struct ac_consumer_session *session;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		RT_ASSERT(session->flight_count == 0);
+		TAILQ_INIT(&session->retries);
+	}
+	TAILQ_INIT(&consumer->process.failed);
+	bool unsaved = consumer->process.finished > consumer->process.saving;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		uint64_t reached = unsaved ? ac_consumer_reached(shard) : shard->stored;
+		shard->origin = reached > shard->origin ? reached : shard->origin;
+		TAILQ_INIT(&shard->ready);
+	}
+	free(consumer->process.entities);
+	consumer->process.entities = NULL;
+}
+
+/* ---- failures ---- */
+
+/* An event that is not in trouble runs, even if an operator has asked to skip it. */
+static bool process_is_skipped(const struct ac_consumer *consumer, const struct ac_pending *pending)
+{
+	const Troupe__Process__Progress *progress = consumer->process.progress;
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	if (pending->error == NULL &&
+		(pending->since_ms == 0 || now - pending->since_ms < AC_CONSUMER_STALL_MS)) {
+		return false;
+	}
+	for (size_t i = 0; i < progress->n_skipped; i++) {
+		if (progress->skipped[i]->shard == pending->event.shard &&
+			progress->skipped[i]->offset == pending->event.offset) {
+			char label[AC_CONSUMER_LABEL];
+			ac_pending_label(pending, label);
+			rt_log(RT_LOG_WARN, "consumer", "%s skips %u:%llu, %s",
+				consumer->entry->name, pending->event.shard,
+				(unsigned long long)pending->event.offset, label);
+			return true;
+		}
+	}
+	return false;
+}
+
+void ac_consumer_process_drop(struct ac_consumer *consumer)
+{
+	bool skips = consumer->process.progress->n_skipped > 0;
+	for (uint32_t i = 0; consumer->stream.open && i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		for (struct ac_pending *pending = TAILQ_FIRST(&shard->queue), *next;
+			pending != NULL && (skips || pending->event.offset <= shard->stored);
+			pending = next) {
+			next = TAILQ_NEXT(pending, in_shard);
+			bool passed = pending->event.offset <= shard->stored &&
+				      (pending->process.session == NULL || pending->error != NULL);
+			if (!pending->process.blocked &&
+				(passed || process_is_skipped(consumer, pending))) {
+				process_finish(consumer, pending);
+			}
+		}
+		ac_stream_pass(consumer, i, shard->stored, 0);
+	}
+}
+
+static void process_fail(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	const char *name = consumer->entry->name;
+	unsigned long long offset = pending->event.offset;
+	if (process_is_skipped(consumer, pending)) {
+		process_finish(consumer, pending);
+		return;
+	}
+	if (pending->failures++ == 0 && ++consumer->failing <= LOGGED_MAX) {
+		char label[AC_CONSUMER_LABEL];
+		ac_pending_label(pending, label);
+		rt_log(RT_LOG_ERROR, "consumer",
+			"%s stops at %u:%llu, %s: %s; troupe process skip %s %u:%llu leaves that "
+			"event out",
+			name, pending->event.shard, offset, label, pending->error, name,
+			pending->event.shard, offset);
+	}
+	process_land(pending);
+	process_move(pending, &consumer->process.failed);
+	pending->due_ms = ac_consumers_now_ms(consumer->host) +
+			  ac_consumers_backoff_ms(pending->failures, RETRY_MS, RETRY_MAX_MS);
+	if (pending->due_ms < consumer->process.retry_ms) {
+		consumer->process.retry_ms = pending->due_ms;
+	}
+}
+
+void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_place *place)
+{
+	for (struct ac_pending *pending = TAILQ_FIRST(&consumer->process.failed), *next;
+		pending != NULL; pending = next) {
+		next = TAILQ_NEXT(pending, process.in_list);
+		if (place == NULL || (place->shard == pending->event.shard &&
+					     place->offset == pending->event.offset)) {
+			pending->failures = 1; /* Its backoff begins anew. */
+			process_make_ready(consumer, pending);
+		}
+	}
+	ac_consumer_wake(consumer);
+}
+
+/* One worker of each release, other than the newest, that may have the events of the stream. */
+static uint32_t process_older_releases(
+	const struct ac_consumer *consumer, struct ac_consumer_session **out)
+{
+	struct ac_consumer_session *session;
+	uint32_t count = 0;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		bool known = session->release == consumer->owners[0]->release;
+		for (uint32_t i = 0; i < count; i++) {
+			known = known || out[i]->release == session->release;
+		}
+		if (!known && ac_consumer_session_can_write(session) &&
+			ac_selection_equal(&session->selection, &consumer->stream.selection)) {
+			out[count++] = session;
+		}
+	}
+	return count;
+}
+
+/* Retries go round all connected releases: the one that began an event may be able to finish it. */
+static void process_retry_due(struct ac_consumer *consumer)
+{
+	struct ac_consumer_session *older[AC_CONSUMER_SESSIONS_MAX];
+	uint32_t count = process_older_releases(consumer, older);
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	consumer->process.retry_ms = UINT64_MAX;
+	for (struct ac_pending *pending = TAILQ_FIRST(&consumer->process.failed), *next;
+		pending != NULL; pending = next) {
+		next = TAILQ_NEXT(pending, process.in_list);
+		uint32_t turn = pending->failures % (count + 1);
+		if (pending->due_ms <= now && turn > 0) {
+			process_move(pending, &older[turn - 1]->retries);
+		} else if (pending->due_ms <= now) {
+			process_make_ready(consumer, pending);
+		} else if (pending->due_ms < consumer->process.retry_ms) {
+			consumer->process.retry_ms = pending->due_ms;
+		}
+	}
+}
+
+static void process_run(struct ac_consumer *consumer)
+{
+	if (consumer->joined) {
+		consumer->joined = false;
+		ac_consumer_process_retry(consumer, NULL);
+	}
+	if (consumer->owner_count > 0 &&
+		ac_consumers_now_ms(consumer->host) >= consumer->process.retry_ms) {
+		process_retry_due(consumer);
+	}
+	ac_consumer_progress_run(consumer);
+}
+
+/* ---- deliveries ---- */
+
+/* How often the shard's log went on otherwise before the event: command ids count that. */
+static uint32_t process_history_of(const struct ac_consumer *consumer, const struct pr_event *event)
+{
+	const Troupe__Process__Progress *progress = consumer->process.progress;
+	uint32_t history = 0;
+	for (size_t i = 0; i < progress->n_parted; i++) {
+		const Troupe__Process__Parted *parted = progress->parted[i];
+		history += event->offset >
+			   (event->shard < parted->n_offsets ? parted->offsets[event->shard] : 0);
+	}
+	return history;
+}
+
+static void process_send(
+	struct ac_consumer_session *session, struct ac_pending *pending, struct pr_text *work)
+{
+	struct ac_consumer *consumer = session->consumer;
+	struct ac_consumers *host = consumer->host;
+	const struct ac_steps_event event = {.process = consumer->entry->name,
+		.offset = pending->event.offset,
+		.time_ms = pending->event.time_ms,
+		.shard = pending->event.shard,
+		.index = pending->event.index,
+		.history = process_history_of(consumer, &pending->event)};
+	while (session->flight[session->next_slot] != NULL) {
+		session->next_slot = (session->next_slot + 1) % FLIGHT_MAX;
+	}
+	session->flight[session->next_slot] = pending;
+	session->flight_count++;
+	session->flight_bytes += pending->size;
+	process_move(pending, NULL);
+	pending->process.session = session;
+	pending->process.ticket = ++host->tickets * FLIGHT_MAX + session->next_slot;
+	pending->process.steps = ac_steps_new(&host->steps_port, &event);
+	pending->since_ms = pending->since_ms != 0 ? pending->since_ms : ac_consumers_now_ms(host);
+
+	uint8_t head[2 * PR_EVENT_HEAD];
+	uint8_t *end = pr_number_put(head, DELIVERY_TICKET, pending->process.ticket);
+	size_t size = (size_t)(pr_item_begin(end, DELIVERY_EVENTS, pending->size) - head);
+	ac_consumer_work_item(work, WORK_DELIVERY, size + pending->size);
+	pr_text_add(work, (const char *)head, size);
+	pr_text_add(work, (const char *)pending->bytes, pending->size);
+}
+
+/* Returns false when the session or the Work is full. */
+static bool process_send_all(
+	struct ac_consumer_session *session, struct ac_pendings *list, struct pr_text *work)
+{
+	while (session->flight_count < FLIGHT_MAX && session->flight_bytes < FLIGHT_BYTES &&
+		work->size < AC_CONSUMER_WORK_BYTES) {
+		if (TAILQ_EMPTY(list)) {
+			return true;
+		}
+		process_send(session, TAILQ_FIRST(list), work);
+	}
+	return false;
+}
+
+static void process_deliver(struct ac_consumer_session *session, struct pr_text *work)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint32_t count = ac_consumer_shard_count(consumer);
+	if (session->flight == NULL) {
+		session->flight = RT_MUST(calloc(FLIGHT_MAX, sizeof(struct ac_pending *)));
+	}
+	bool room = process_send_all(session, &session->retries, work);
+	for (uint32_t i = 0; room && i < count; i++) {
+		session->turn = (session->turn + 1) % count;
+		room = !ac_consumer_session_owns(session, session->turn) ||
+		       process_send_all(session, &consumer->shards[session->turn].ready, work);
+	}
+}
+
+/* NULL: the ticket is of no event in flight at that session. */
+static struct ac_pending *process_in_flight(
+	const struct ac_consumer_session *session, uint64_t ticket)
+{
+	if (session->consumer->entry->projection || session->flight == NULL) {
+		return NULL;
+	}
+	struct ac_pending *pending = session->flight[ticket % FLIGHT_MAX];
+	return pending != NULL && pending->process.ticket == ticket ? pending : NULL;
+}
+
+static void process_result(
+	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
+{
+	struct ac_consumer *consumer = session->consumer;
+	struct ac_pending *pending = process_in_flight(session, result->ticket);
+	if (pending == NULL) {
+		return;
+	}
+	bool done = result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE;
+	bool retrying = result->status == TROUPE__CONSUMERS__STATUS__STATUS_RETRYING;
+	const char *difference =
+		retrying ? NULL : ac_steps_difference(pending->process.steps, done);
+	if (done && difference == NULL) {
+		consumer->done++;
+		process_finish(consumer, pending);
+		return;
+	}
+	struct rt_bytes error = rt_bytes_str(difference != NULL ? difference : result->error);
+	ac_consumers_keep_text(&pending->error, error);
+	ac_consumers_keep_text(&consumer->error, error);
+	if (!retrying) {
+		pending->process.differs = difference != NULL;
+		process_fail(consumer, pending);
+	}
+}
+
+const struct ac_consumer_kind ac_consumer_process = {.name = "process",
+	.run = process_run,
+	.added = process_added,
+	.rewind = process_rewind,
+	.deliver = process_deliver,
+	.result = process_result,
+	.release = process_release};
+
+/* ---- Step and Record ---- */
+
+/* Returns NULL, with the call failed, unless the delivery is in flight. */
+static struct ac_steps *process_steps_of(struct ac_waiter *waiter, uint64_t id, uint64_t ticket)
+{
+	const struct ac_consumer_session *session = ac_consumer_session_find(waiter, id);
+	const struct ac_pending *pending =
+		session != NULL ? process_in_flight(session, ticket) : NULL;
+	if (session != NULL && pending == NULL) {
+		(void)ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"the delivery is over: its event was reported, skipped or finished "
+			"elsewhere");
+	}
+	return pending != NULL ? pending->process.steps : NULL;
+}
+
+bool ac_consumer_step(struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Step *step = waiter->message;
+	struct ac_steps *steps = process_steps_of(waiter, step->session, step->ticket);
+	if (steps != NULL) {
+		ac_steps_step(steps, step, waiter->call);
+		waiter->call = NULL;
+	}
+	return true;
+}
+
+bool ac_consumer_record(struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Record *record = waiter->message;
+	struct ac_steps *steps = process_steps_of(waiter, record->session, record->ticket);
+	if (steps != NULL) {
+		ac_steps_record(steps, record, waiter->call);
+		waiter->call = NULL;
+	}
+	return true;
+}

@@ -1,0 +1,529 @@
+/* Delivers transactions to the workers of a projection.
+ *
+ * The database has the position, and `stored` is what the service believes it to be. Each worker has
+ * one delivery in flight, for the shards that it owns. An event stays queued until its transaction has
+ * committed, so a delivery that fails or is lost needs no undoing. */
+#include "actors/consumer/consumers_core.h"
+#include "proto/position.h"
+#include "runtime/base/array.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+#define EVENTS_MAX    2000u /* of a delivery, and one record more */
+#define EMPTY_MS      100u  /* between deliveries that only move the position */
+#define RETRY_MS      100u
+#define RETRY_MAX_MS  5000u
+#define ATTEMPTS      3u    /* before an event is parked */
+#define CAUGHT_UP_MS  1000u /* a rebuild that reaches the end of so long ago has caught up */
+#define ROUNDS_MAX    10u   /* and so has one that has reached so many ends */
+#define WORK_DELIVERY 2u    /* field of Work */
+
+/* ---- positions ---- */
+
+static void projection_release(struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		if (consumer->shards[i].busy == session) {
+			consumer->shards[i].busy = NULL;
+		}
+	}
+	session->flight_count = 0;
+}
+
+static void projection_rewind(struct ac_consumer *consumer)
+{
+	struct ac_consumer_session *session;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		projection_release(session);
+		session->voided = session->ticket != 0;
+		session->verify = true;
+	}
+	for (uint32_t i = 0;
+		!consumer->projection.starting && i < ac_consumer_shard_count(consumer); i++) {
+		consumer->shards[i].origin = consumer->shards[i].stored;
+	}
+	ac_start_free(&consumer->projection.end);
+	consumer->projection.caught_up = false;
+	consumer->projection.goal_ms = 0;
+	consumer->projection.rounds = 0;
+}
+
+/* A position that a worker has found in its database. */
+struct projection_position {
+	uint64_t *offsets;
+	uint32_t *marks;
+	bool valid;
+};
+
+static struct projection_position projection_position_new(uint32_t count, const char *text)
+{
+	struct projection_position position = {.offsets = RT_MUST(calloc(count, sizeof(uint64_t))),
+		.marks = RT_MUST(calloc(count, sizeof(uint32_t)))};
+	position.valid = text[0] == '\0' ||
+			 pr_position_parse_marked(text, position.offsets, position.marks, count);
+	return position;
+}
+
+static void projection_position_free(struct projection_position position)
+{
+	free(position.offsets);
+	free(position.marks);
+}
+
+static void projection_reject_position(struct ac_consumer *consumer, const char *text)
+{
+	struct pr_text why = {0};
+	pr_text_printf(&why,
+		"the stored position is not one of this cluster's feed, so the tables need a "
+		"rebuild: %s",
+		text);
+	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_of(why.data, why.size));
+	ac_consumers_keep_text(&consumer->error, rt_bytes_of(why.data, why.size));
+	pr_text_clear(&why);
+}
+
+void ac_consumer_projection_place(
+	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position)
+{
+	uint32_t count = ac_consumer_shard_count(consumer);
+	struct projection_position found = projection_position_new(count, position);
+	bool starts = position[0] == '\0' && (join->start_now || join->start_time_ms != 0);
+	bool same = found.valid && (consumer->positioned || consumer->start != NULL) &&
+		    consumer->stream.gone == NULL && starts == consumer->projection.starting;
+	for (uint32_t i = 0; same && i < count; i++) {
+		same = found.offsets[i] == consumer->shards[i].stored &&
+		       found.marks[i] == consumer->shards[i].stored_mark;
+	}
+	if (!same) {
+		ac_stream_close(consumer);
+		ac_start_free(&consumer->start);
+		for (uint32_t i = 0; found.valid && i < count; i++) {
+			consumer->shards[i].stored = consumer->shards[i].origin = found.offsets[i];
+			consumer->shards[i].stored_mark = found.marks[i];
+		}
+		free(consumer->stream.gone);
+		consumer->stream.gone = NULL;
+		consumer->projection.starting = starts;
+		consumer->positioned = found.valid && !starts;
+		consumer->start = starts ? ac_start_new(consumer, join->start_time_ms) : NULL;
+		ac_consumer_wake(consumer);
+	}
+	if (!found.valid) {
+		projection_reject_position(consumer, position);
+	}
+	projection_position_free(found);
+}
+
+static bool projection_is_failing(const struct ac_pending *pending)
+{
+	return pending->failures > 0 && !pending->projection.park;
+}
+
+/* The database has the shard at this offset. */
+static void projection_store(
+	struct ac_consumer *consumer, uint32_t index, uint64_t offset, uint32_t mark)
+{
+	struct ac_consumer_shard *shard = &consumer->shards[index];
+	for (struct ac_pending *pending = TAILQ_FIRST(&shard->queue), *next;
+		pending != NULL && pending->event.offset <= offset; pending = next) {
+		next = TAILQ_NEXT(pending, in_shard);
+		consumer->failing -= projection_is_failing(pending);
+		ac_stream_remove(consumer, pending);
+	}
+	shard->stored = offset;
+	shard->stored_mark = mark;
+	ac_stream_pass(consumer, index, offset, mark);
+}
+
+/* ---- catching up ---- */
+
+/* A rebuild chases the end of the feed in rounds, until one is short. */
+static void projection_chase(struct ac_consumer *consumer)
+{
+	uint32_t count = ac_consumer_shard_count(consumer);
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	if (consumer->projection.goal_ms == 0) {
+		if (consumer->projection.end == NULL) {
+			consumer->projection.end = ac_start_new(consumer, 0);
+		}
+		const uint64_t *end = ac_start_run(consumer->projection.end);
+		if (end == NULL) {
+			return;
+		}
+		for (uint32_t i = 0; i < count; i++) {
+			consumer->shards[i].goal = end[i];
+		}
+		ac_start_free(&consumer->projection.end);
+		consumer->projection.goal_ms = now;
+		ac_stream_hurry(consumer);
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		if (consumer->shards[i].stored < consumer->shards[i].goal) {
+			return;
+		}
+	}
+	consumer->projection.caught_up = now - consumer->projection.goal_ms < CAUGHT_UP_MS ||
+					 ++consumer->projection.rounds >= ROUNDS_MAX;
+	consumer->projection.goal_ms = 0;
+}
+
+static void projection_run(struct ac_consumer *consumer)
+{
+	uint32_t count = ac_consumer_shard_count(consumer);
+	const uint64_t *start = consumer->start != NULL ? ac_start_run(consumer->start) : NULL;
+	if (start != NULL) {
+		for (uint32_t i = 0; i < count; i++) {
+			consumer->shards[i].origin = start[i];
+		}
+		ac_start_free(&consumer->start);
+		consumer->positioned = true;
+		ac_consumer_wake(consumer);
+	}
+	for (uint32_t i = 0; consumer->joined && i < count; i++) {
+		struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[i].queue);
+		for (; pending != NULL && consumer->failing > 0;
+			pending = TAILQ_NEXT(pending, in_shard)) {
+			pending->due_ms = 0;
+		}
+	}
+	consumer->joined = false;
+	if (consumer->owner_count == 0 || consumer->entry->paused) {
+		consumer->projection.caught_up = false; /* It falls behind meanwhile. */
+		consumer->projection.rounds = 0;
+	} else if (consumer->owners[0]->join->rebuilding && !consumer->projection.caught_up &&
+		   !consumer->projection.starting) {
+		projection_chase(consumer);
+	}
+	ac_causes_break_cycles(consumer);
+}
+
+static void projection_added(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	(void)consumer;
+	if (pending->event.depends_on.size > 0) {
+		uint64_t now = rt_clock_wall_ms();
+		pending->projection.born_ms =
+			pending->event.time_ms < now ? pending->event.time_ms : now;
+	}
+}
+
+/* ---- building a delivery ---- */
+
+/* The failing event of the record that begins with `first`, or NULL. */
+static const struct ac_pending *projection_failing_in(const struct ac_pending *first)
+{
+	for (const struct ac_pending *pending = first;
+		pending != NULL && pending->event.offset == first->event.offset;
+		pending = TAILQ_NEXT(pending, in_shard)) {
+		if (projection_is_failing(pending)) {
+			return pending;
+		}
+	}
+	return NULL;
+}
+
+/* No position points between the events of one record. */
+static void projection_take_record(
+	struct ac_consumer_session *session, struct ac_consumer_shard *shard)
+{
+	uint64_t offset = shard->cursor->event.offset;
+	uint64_t now = ac_consumers_now_ms(session->consumer->host);
+	while (shard->cursor != NULL && shard->cursor->event.offset == offset) {
+		struct ac_pending *pending = shard->cursor;
+		RT_ASSERT(RT_ARRAY_RESERVE(
+			session->flight, session->flight_cap, session->flight_count + 1));
+		session->flight[session->flight_count++] = pending;
+		session->flight_bytes += pending->size;
+		pending->since_ms = pending->since_ms != 0 ? pending->since_ms : now;
+		shard->cursor = TAILQ_NEXT(pending, in_shard);
+	}
+}
+
+/* A record that has failed is retried alone, so that it takes no other events down with it. */
+static bool projection_take_retry(struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	for (uint32_t i = 0; consumer->failing > 0 && i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		const struct ac_pending *failing =
+			shard->building ? projection_failing_in(shard->cursor) : NULL;
+		if (failing != NULL && failing->due_ms <= now && !session->retried &&
+			ac_causes_met(consumer, shard->cursor, session->join->cause_wait_ms)) {
+			projection_take_record(session, shard);
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool projection_has_room(const struct ac_consumer_session *session)
+{
+	return session->flight_count < EVENTS_MAX && session->flight_bytes < AC_CONSUMER_WORK_BYTES;
+}
+
+/* Goes round the shards until none has a record whose causes are met. */
+static void projection_take_events(struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint32_t count = ac_consumer_shard_count(consumer);
+	for (uint32_t idle = 0; idle < count && projection_has_room(session); idle++) {
+		session->turn = (session->turn + 1) % count;
+		struct ac_consumer_shard *shard = &consumer->shards[session->turn];
+		while (shard->building && shard->cursor != NULL && projection_has_room(session) &&
+			(consumer->failing == 0 || projection_failing_in(shard->cursor) == NULL) &&
+			ac_causes_met(consumer, shard->cursor, session->join->cause_wait_ms)) {
+			projection_take_record(session, shard);
+			idle = 0;
+		}
+	}
+}
+
+/* The first position of a projection that starts later than the beginning is stored by one transaction
+ * for all shards: a position with some of them at 0 would mean "from the beginning" there. */
+static uint32_t projection_begin(struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint32_t taken = 0;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		shard->building =
+			shard->busy == NULL &&
+			(consumer->projection.starting || ac_consumer_session_owns(session, i));
+		shard->cursor = shard->building ? TAILQ_FIRST(&shard->queue) : NULL;
+		taken += shard->building;
+	}
+	session->flight_bytes = 0;
+	return taken;
+}
+
+/* Sets `to` of the shards that are being built. Returns whether any of them moves. */
+static bool projection_cut(struct ac_consumer *consumer)
+{
+	bool moves = false;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		if (shard->building) {
+			shard->to = shard->cursor != NULL ? shard->cursor->event.offset - 1
+							  : shard->read;
+			shard->to_mark = shard->to == shard->stored ? shard->stored_mark
+					 : shard->cursor != NULL    ? shard->cursor->mark
+								    : shard->mark;
+			moves = moves || shard->to != shard->stored;
+		}
+	}
+	return moves;
+}
+
+/* Allocated. */
+static char *projection_print(const struct ac_consumer *consumer, bool to)
+{
+	uint32_t count = ac_consumer_shard_count(consumer);
+	struct projection_position position = projection_position_new(count, "");
+	char *text = RT_MUST(malloc(PR_POSITION_MAX(count)));
+	for (uint32_t i = 0; i < count; i++) {
+		const struct ac_consumer_shard *shard = &consumer->shards[i];
+		position.offsets[i] = to && shard->building ? shard->to : shard->stored;
+		position.marks[i] = to && shard->building ? shard->to_mark : shard->stored_mark;
+	}
+	pr_position_print_marked(position.offsets, position.marks, count, text);
+	projection_position_free(position);
+	return text;
+}
+
+static void projection_pack(struct ac_consumer_session *session, struct pr_text *work)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint32_t count = ac_consumer_shard_count(consumer);
+	Troupe__Consumers__Delivery delivery = TROUPE__CONSUMERS__DELIVERY__INIT;
+	Troupe__Consumers__Park *parks =
+		RT_MUST(malloc(session->flight_count * sizeof(*parks) + 1));
+	delivery.park =
+		RT_MUST(malloc(session->flight_count * sizeof(Troupe__Consumers__Park *) + 1));
+	delivery.ticket = session->ticket;
+	delivery.from = projection_print(consumer, false);
+	delivery.to = projection_print(consumer, true);
+	delivery.shards = RT_MUST(calloc(count, sizeof(*delivery.shards)));
+	for (uint32_t i = 0; i < count; i++) {
+		if (consumer->shards[i].building) {
+			consumer->shards[i].busy = session;
+			delivery.shards[delivery.n_shards++] = i;
+		}
+	}
+	delivery.events.data = RT_MUST(malloc(session->flight_bytes + 1));
+	for (size_t i = 0; i < session->flight_count; i++) {
+		const struct ac_pending *pending = session->flight[i];
+		memcpy(delivery.events.data + delivery.events.len, pending->bytes, pending->size);
+		delivery.events.len += pending->size;
+		if (pending->projection.park) {
+			Troupe__Consumers__Park *park = &parks[delivery.n_park];
+			troupe__consumers__park__init(park);
+			park->event = (uint32_t)i;
+			park->error = pending->error;
+			park->attempts = pending->failures;
+			delivery.park[delivery.n_park++] = park;
+		}
+	}
+	struct rt_bytes packed = ac_request_pack(&delivery.base);
+	ac_consumer_work_item(work, WORK_DELIVERY, packed.size);
+	pr_text_add(work, (const char *)packed.data, packed.size);
+	rt_bytes_free(packed);
+	free(delivery.events.data);
+	free(delivery.shards);
+	free(delivery.to);
+	free(delivery.from);
+	free(delivery.park);
+	free(parks);
+}
+
+static void projection_deliver(struct ac_consumer_session *session, struct pr_text *work)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	if (session->ticket != 0 || session->share == 0 || projection_begin(session) == 0) {
+		return;
+	}
+	/* Retries and other events take turns, so that neither starves the other. */
+	session->retried = projection_take_retry(session);
+	if (!session->retried) {
+		projection_take_events(session);
+	}
+	bool moves = projection_cut(consumer);
+	if (session->flight_count > 0 || session->verify ||
+		(moves && now >= session->sent_ms + EMPTY_MS)) {
+		session->ticket = ++consumer->host->tickets;
+		session->sent_ms = now;
+		session->verify = false;
+		projection_pack(session, work);
+	}
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		consumer->shards[i].building = false;
+	}
+}
+
+/* ---- results ---- */
+
+void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	char label[AC_CONSUMER_LABEL];
+	ac_pending_label(pending, label);
+	rt_log(RT_LOG_WARN, "consumer", "projection %s parks %u:%llu, %s: %s",
+		consumer->entry->name, pending->event.shard,
+		(unsigned long long)pending->event.offset, label, pending->error);
+	pending->projection.park = true;
+	consumer->failing--;
+	ac_consumer_wake(consumer);
+}
+
+static void projection_event_failed(
+	struct ac_consumer_session *session, struct ac_pending *pending, const char *error)
+{
+	struct ac_consumer *consumer = session->consumer;
+	ac_consumers_keep_text(&pending->error, rt_bytes_str(error));
+	consumer->failing += pending->failures++ == 0;
+	pending->due_ms = ac_consumers_now_ms(consumer->host) +
+			  ac_consumers_backoff_ms(pending->failures, RETRY_MS, RETRY_MAX_MS);
+	if (pending->failures >= ATTEMPTS && session->join->parks) {
+		ac_consumer_projection_park(consumer, pending);
+	} else if (pending->failures == ATTEMPTS) {
+		char label[AC_CONSUMER_LABEL];
+		ac_pending_label(pending, label);
+		rt_log(RT_LOG_ERROR, "consumer",
+			"projection %s stops at %u:%llu, %s: %s; troupe projection skip %s parks "
+			"that "
+			"event",
+			consumer->entry->name, pending->event.shard,
+			(unsigned long long)pending->event.offset, label, pending->error,
+			consumer->entry->name);
+	}
+}
+
+static void projection_back_off(struct ac_consumer_session *session)
+{
+	session->retry_ms = ac_consumers_now_ms(session->consumer->host) +
+			    ac_consumers_backoff_ms(++session->failures, RETRY_MS, RETRY_MAX_MS);
+	session->verify = true;
+}
+
+/* If the delivery's shards have only gone ahead, another writer has applied those events. Otherwise the
+ * tables were reset or put back, and nothing that is known about any shard holds any more. */
+static void projection_stale(struct ac_consumer_session *session, const char *position)
+{
+	struct ac_consumer *consumer = session->consumer;
+	uint32_t count = ac_consumer_shard_count(consumer);
+	struct projection_position found = projection_position_new(count, position);
+	bool ahead = found.valid && !consumer->projection.starting, differs = !found.valid;
+	for (uint32_t i = 0; found.valid && i < count; i++) {
+		const struct ac_consumer_shard *shard = &consumer->shards[i];
+		if (shard->busy == session) {
+			ahead = ahead && found.offsets[i] >= shard->stored;
+			differs = differs || found.offsets[i] != shard->stored ||
+				  found.marks[i] != shard->stored_mark;
+		}
+	}
+	if (!differs) {
+		projection_back_off(session);
+	} else if (!ahead) {
+		ac_consumer_projection_place(consumer, session->join, position);
+	}
+	for (uint32_t i = 0; ahead && i < count; i++) {
+		if (consumer->shards[i].busy == session) {
+			projection_store(consumer, i, found.offsets[i], found.marks[i]);
+		}
+	}
+	projection_position_free(found);
+}
+
+static void projection_committed(struct ac_consumer_session *session, uint64_t parked)
+{
+	struct ac_consumer *consumer = session->consumer;
+	consumer->done += session->flight_count;
+	consumer->parked = parked;
+	consumer->projection.starting = false;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		const struct ac_consumer_shard *shard = &consumer->shards[i];
+		if (shard->busy == session) {
+			projection_store(consumer, i, shard->to, shard->to_mark);
+		}
+	}
+	session->failures = 0;
+}
+
+static void projection_result(
+	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
+{
+	if (session->ticket == 0 || result->ticket != session->ticket) {
+		return;
+	}
+	if (result->error[0] != '\0') {
+		ac_consumers_keep_text(&session->consumer->error, rt_bytes_str(result->error));
+	}
+	if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_RETRYING) {
+		return;
+	}
+	if (session->voided) {
+		/* Whatever became of it, the next delivery finds out. */
+	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
+		projection_committed(session, result->parked);
+	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_STALE) {
+		projection_stale(session, result->position);
+	} else if (result->event > 0 && result->event <= session->flight_count &&
+		   !session->flight[result->event - 1]->projection.park) {
+		session->failures = 0;
+		projection_event_failed(session, session->flight[result->event - 1], result->error);
+	} else {
+		projection_back_off(session);
+	}
+	projection_release(session);
+	session->ticket = 0;
+	session->voided = false;
+}
+
+const struct ac_consumer_kind ac_consumer_projection = {.name = "projection",
+	.run = projection_run,
+	.added = projection_added,
+	.rewind = projection_rewind,
+	.deliver = projection_deliver,
+	.result = projection_result,
+	.release = projection_release};

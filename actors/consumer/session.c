@@ -1,0 +1,527 @@
+/* Sessions of workers: Join, Poll and Report, their leases, and who gets the events of which shard. */
+#include "actors/consumer/consumers_core.h"
+#include "persistence/record.h"
+#include "proto/field.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+#define TYPES_MAX      16u
+#define LEASE_MS       3000u
+#define LEASE_MIN_MS   100u
+#define LEASE_MAX_MS   3600000u
+#define POLL_MS        1000u
+#define POLL_MAX_MS    5000u
+#define CAUSE_WAIT_MS  5000u
+#define CLOCK_SLACK_MS 60000u /* by which a start time may lie in the future */
+#define LEAVE_MS       1000u  /* a leaving worker waits so long for its progress to be saved */
+#define SESSION_BITS   53u
+#define WORK_ORDER     3u /* field of Work */
+
+static void session_renew(struct ac_consumer_session *session)
+{
+	session->lease_until_ms =
+		ac_consumers_now_ms(session->consumer->host) + session->join->lease_ms;
+}
+
+static void session_answer_poll(struct ac_consumer_session *session)
+{
+	struct ac_call *poll = session->poll;
+	session->poll = NULL;
+	session_renew(session);
+	ac_consumers_answer(session->consumer->host, poll);
+}
+
+static bool session_fail_ended(struct ac_call *call)
+{
+	return ac_consumers_fail(
+		call, TROUPE__CODE__CODE_NOT_FOUND, "the session has ended; join again");
+}
+
+void ac_consumer_session_end(struct ac_consumer_session *session, const char *why)
+{
+	struct ac_consumer *consumer = session->consumer;
+	if (why != NULL) {
+		rt_log(RT_LOG_INFO, "consumer", "%s %s: worker %s %s", consumer->kind->name,
+			consumer->entry->name, session->join->worker, why);
+	}
+	if (session->poll != NULL) {
+		(void)session_fail_ended(session->poll);
+		session_answer_poll(session);
+	}
+	ac_consumer_order_end(session, NULL);
+	TAILQ_REMOVE(&consumer->sessions, session, in_consumer);
+	consumer->session_count--;
+	consumer->kind->release(session);
+	struct ac_consumer_session *other;
+	TAILQ_FOREACH (other, &consumer->sessions, in_consumer) {
+		other->share = 0;
+		other->verify = true;
+	}
+	consumer->owner_count = 0;
+	ac_consumer_wake(consumer);
+	ac_selection_done(&session->selection);
+	troupe__consumers__join__free_unpacked(session->join, NULL);
+	rt_bytes_free(session->by);
+	rt_bytes_free(session->work);
+	free(session->flight);
+	free(session);
+}
+
+/* A name may have several consumers: a process manager, and the tables of a projection. */
+static struct ac_consumer_session *session_lookup(const struct ac_waiter *waiter, uint64_t id)
+{
+	const struct ac_consumer *consumer;
+	struct ac_consumer_session *session;
+	TAILQ_FOREACH (consumer, &waiter->host->consumers, in_host) {
+		TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+			if (session->id == id && strcmp(consumer->entry->name, waiter->name) == 0 &&
+				rt_bytes_equal(session->by, waiter->call->in.by)) {
+				return session;
+			}
+		}
+	}
+	return NULL;
+}
+
+struct ac_consumer_session *ac_consumer_session_find(struct ac_waiter *waiter, uint64_t id)
+{
+	struct ac_consumer_session *session = session_lookup(waiter, id);
+	if (session == NULL) {
+		(void)session_fail_ended(waiter->call);
+	}
+	return session;
+}
+
+/* ---- Join ---- */
+
+static int join_compare_types(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* Sorts the types and drops repeats. Returns false, with the call failed, if they are no good. */
+static bool join_check_types(Troupe__Consumers__Join *join, struct ac_call *call)
+{
+	size_t kept = 0;
+	if (join->n_types > 0) {
+		qsort(join->types, join->n_types, sizeof(char *), join_compare_types);
+	}
+	for (size_t i = 0; i < join->n_types; i++) {
+		if (kept > 0 && strcmp(join->types[i], join->types[kept - 1]) == 0) {
+			free(join->types[i]);
+		} else {
+			join->types[kept++] = join->types[i];
+		}
+	}
+	join->n_types = kept;
+	if (kept > TYPES_MAX) {
+		return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field types: a consumer names %u types at most, found %zu", TYPES_MAX,
+			kept);
+	}
+	for (size_t i = 0; i < kept; i++) {
+		if (!ac_type_name_is_good(rt_bytes_str(join->types[i]))) {
+			return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+				"field types: \"%s\" is not the name of a type", join->types[i]);
+		}
+	}
+	return true;
+}
+
+/* Fills in the defaults. Returns false, with the call failed, if a field is no good. */
+static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
+{
+	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
+	const struct {
+		const char *name, *text;
+		size_t most;
+	} texts[] = {{"tag", join->tag, PS_TAG_MAX}, {"source", join->source, 512},
+		{"code", join->code, 128}, {"worker", join->worker, 512},
+		{"label", join->label, 512}, {"database", join->database, 128},
+		{"problem", join->problem, 16384}};
+	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+		if (strlen(texts[i].text) > texts[i].most) {
+			return !ac_consumers_fail(call, bad,
+				"field %s: has %zu bytes, and %zu at most", texts[i].name,
+				strlen(texts[i].text), texts[i].most);
+		}
+	}
+	join->version = join->version != 0 ? join->version : 1;
+	join->lease_ms = join->lease_ms != 0 ? join->lease_ms : LEASE_MS;
+	join->cause_wait_ms = join->cause_wait_ms != 0 ? join->cause_wait_ms : CAUSE_WAIT_MS;
+	if (join->kind != TROUPE__CONSUMERS__KIND__KIND_PROCESS &&
+		join->kind != TROUPE__CONSUMERS__KIND__KIND_PROJECTION) {
+		return !ac_consumers_fail(
+			call, bad, "field kind: %d is not known", (int)join->kind);
+	}
+	if (join->lease_ms < LEASE_MIN_MS || join->lease_ms > LEASE_MAX_MS) {
+		return !ac_consumers_fail(call, bad, "field lease_ms: is %u, and needs %u to %u",
+			join->lease_ms, LEASE_MIN_MS, LEASE_MAX_MS);
+	}
+	if (join->start_now && join->start_time_ms != 0) {
+		return !ac_consumers_fail(call, bad, "needs start_now or start_time_ms, not both");
+	}
+	if (join->start_time_ms > rt_clock_wall_ms() + CLOCK_SLACK_MS) {
+		return !ac_consumers_fail(call, bad,
+			"field start_time_ms: %llu lies in the future; start now, or at an earlier "
+			"time",
+			(unsigned long long)join->start_time_ms);
+	}
+	return join_check_types(join, call);
+}
+
+static struct ac_consumer_session *session_new(
+	struct ac_consumer *consumer, struct ac_waiter *waiter, uint32_t release)
+{
+	const struct pr_call *in = &waiter->call->in;
+	Troupe__Consumers__Join *join = waiter->message;
+	struct ac_consumer_session *session = RT_MUST(calloc(1, sizeof(*session)));
+	waiter->message = NULL;
+	session->consumer = consumer;
+	session->join = join;
+	session->release = release;
+	session->verify = true;
+	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
+	session->by = rt_bytes_of(
+		RT_MUST(strndup(in->by.size > 0 ? (const char *)in->by.data : "", in->by.size)),
+		in->by.size);
+	ac_selection_init(&session->selection, join->types, join->n_types, join->tag, in->position,
+		join->json);
+	TAILQ_INIT(&session->retries);
+	TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
+	consumer->session_count++;
+	session_renew(session);
+	return session;
+}
+
+static bool join_has_writer(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
+	while (session != NULL && !ac_consumer_session_can_write(session)) {
+		session = TAILQ_NEXT(session, in_consumer);
+	}
+	return session != NULL;
+}
+
+/* Returns false while the consumer's first position is not known. Beside other workers the position in
+ * a Join may be outdated already; if it is not, the first delivery is STALE. */
+static bool join_is_positioned(struct ac_consumer *consumer, struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Join *join = waiter->message;
+	if (!consumer->entry->projection) {
+		return consumer->positioned && !consumer->process.must_save;
+	}
+	if (waiter->stage == 1 && join->problem[0] == '\0' && !join->outdated) {
+		consumer->parked = join->parked;
+		if (!join_has_writer(consumer) || consumer->stream.gone != NULL) {
+			ac_consumer_projection_place(consumer, join, join->position);
+		}
+	}
+	waiter->stage = 2;
+	return consumer->start == NULL;
+}
+
+/* A Join is answered when its start is fixed and its claim is durable. So every event after the answer
+ * reaches a consumer that starts now. */
+bool ac_consumer_join(struct ac_waiter *waiter)
+{
+	struct ac_call *call = waiter->call;
+	Troupe__Consumers__Join *join = waiter->message;
+	if (waiter->stage == 0) {
+		if (!join_check(join, call)) {
+			return true;
+		}
+		struct ac_consumer_session *replaced = session_lookup(waiter, join->replaces);
+		if (replaced != NULL) {
+			ac_consumer_session_end(replaced, NULL);
+		}
+		waiter->stage = 1;
+	}
+	struct ac_consumer *consumer = ac_claims_admit(waiter->host, waiter->name, join, call);
+	if (consumer == NULL) {
+		return true;
+	}
+	consumer->heard_ms = ac_consumers_now_ms(waiter->host);
+	consumer->joining = true;
+	if (consumer->session_count >= AC_CONSUMER_SESSIONS_MAX) {
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY, "%s has %u workers already",
+			waiter->name, consumer->session_count);
+		call->out.retry_after_ms = POLL_MS;
+		return true;
+	}
+	if (!join_is_positioned(consumer, waiter)) {
+		return false;
+	}
+	uint32_t release = ac_claims_record(consumer, join);
+	if (consumer->dirty || waiter->host->saving == consumer) {
+		return false;
+	}
+	Troupe__Consumers__Joined joined = TROUPE__CONSUMERS__JOINED__INIT;
+	joined.session = session_new(consumer, waiter, release)->id;
+	if (join->problem[0] != '\0') {
+		ac_consumers_keep_text(&consumer->error, rt_bytes_str(join->problem));
+	}
+	consumer->joined = true;
+	ac_consumer_wake(consumer);
+	return ac_consumers_reply(call, &joined.base);
+}
+
+/* ---- who gets which shard ---- */
+
+bool ac_consumer_session_is_newer(
+	const struct ac_consumer_session *a, const struct ac_consumer_session *b)
+{
+	return a->join->version != b->join->version ? a->join->version > b->join->version
+						    : a->release > b->release;
+}
+
+/* The longest-serving worker of the newest release; NULL: none can write. */
+static struct ac_consumer_session *session_preferred(const struct ac_consumer *consumer)
+{
+	struct ac_consumer_session *session, *best = NULL;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		if (ac_consumer_session_can_write(session) &&
+			(best == NULL || ac_consumer_session_is_newer(session, best))) {
+			best = session;
+		}
+	}
+	return best;
+}
+
+/* Before the stream is read anew for other types, the events in flight get some time to finish. Returns
+ * true when none is left. */
+static bool session_drain(struct ac_consumer *consumer)
+{
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	bool drained = true;
+	consumer->draining_ms = consumer->draining_ms != 0 ? consumer->draining_ms : now;
+	for (struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions), *next;
+		session != NULL; session = next) {
+		next = TAILQ_NEXT(session, in_consumer);
+		if (session->flight_count == 0) {
+			continue;
+		}
+		if (now - consumer->draining_ms >= AC_CONSUMER_STALL_MS) {
+			ac_consumer_session_end(
+				session, "has not finished in time for a new release");
+		}
+		drained = false;
+	}
+	return drained;
+}
+
+/* Without workers the stream is read all the same, so that the lag is known. */
+static void session_open_idle_stream(struct ac_consumer *consumer)
+{
+	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
+	struct ac_selection selection;
+	ac_selection_init(&selection, release->types, release->n_types, release->tag,
+		(struct rt_bytes){0}, false);
+	ac_stream_open(consumer, &selection);
+	ac_selection_done(&selection);
+}
+
+/* A worker whose database fails gets no shards during its backoff, so that the others go on. */
+static void session_share_out(struct ac_consumer *consumer, const struct ac_consumer_session *best)
+{
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	struct ac_consumer_session *session;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		if (session->release == best->release && ac_consumer_session_can_write(session) &&
+			ac_selection_equal(&session->selection, &best->selection) &&
+			now >= session->retry_ms) {
+			consumer->owners[consumer->owner_count++] = session;
+			session->share = consumer->owner_count;
+		}
+	}
+}
+
+void ac_consumer_assign(struct ac_consumer *consumer)
+{
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	consumer->owner_count = 0;
+	for (struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions), *next;
+		session != NULL; session = next) {
+		next = TAILQ_NEXT(session, in_consumer);
+		session->share = 0;
+		if (session->poll == NULL && now >= session->lease_until_ms) {
+			ac_consumer_session_end(session, "has lost its lease");
+		}
+	}
+	if (!consumer->positioned || !ac_consumer_is_listed(consumer)) {
+		return;
+	}
+	const struct ac_consumer_session *best = session_preferred(consumer);
+	if (best != NULL && consumer->stream.open &&
+		!ac_selection_equal(&best->selection, &consumer->stream.selection)) {
+		if (!session_drain(consumer)) {
+			return;
+		}
+		ac_stream_close(consumer);
+	}
+	consumer->draining_ms = 0;
+	if (best == NULL) {
+		if (!consumer->stream.open) {
+			session_open_idle_stream(consumer);
+		}
+		return;
+	}
+	if (!consumer->stream.open) {
+		ac_stream_open(consumer, &best->selection);
+	}
+	session_share_out(consumer, best);
+}
+
+/* ---- Poll ---- */
+
+void ac_consumer_work_item(struct pr_text *work, unsigned number, size_t size)
+{
+	uint8_t head[PR_EVENT_HEAD];
+	pr_text_add(work, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
+}
+
+static void session_add_message(
+	struct pr_text *work, unsigned number, const ProtobufCMessage *message)
+{
+	struct rt_bytes packed = ac_request_pack(message);
+	if (number != 0) {
+		ac_consumer_work_item(work, number, packed.size);
+	}
+	pr_text_add(work, (const char *)packed.data, packed.size);
+	rt_bytes_free(packed);
+}
+
+static void session_add_order(struct ac_consumer_session *session, struct pr_text *work)
+{
+	const Troupe__Consumers__Ask *ask = session->order->message;
+	Troupe__Consumers__Order order = TROUPE__CONSUMERS__ORDER__INIT;
+	order.ticket = session->order_ticket = ++session->consumer->host->tickets;
+	order.verb = ask->verb;
+	order.arguments = ask->arguments;
+	session_add_message(work, WORK_ORDER, &order.base);
+}
+
+static void session_send_work(struct ac_consumer_session *session, struct rt_bytes work)
+{
+	if (session->poll->in.json) {
+		struct pr_text text = {.limit = SIZE_MAX / 2};
+		rt_err err = pr_json_print(&troupe__consumers__work__descriptor, work, &text, NULL);
+		RT_ASSERT(err == RT_OK);
+		ac_call_payload_take(session->poll, (uint8_t *)text.data, text.size);
+	} else {
+		ac_call_payload(session->poll, work);
+	}
+	session_answer_poll(session);
+}
+
+static void session_serve(struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	struct pr_text bytes = {.limit = SIZE_MAX / 2};
+	Troupe__Consumers__Work work = TROUPE__CONSUMERS__WORK__INIT;
+	if (session->order != NULL && session->order_ticket == 0) {
+		session_add_order(session, &bytes);
+	}
+	if (consumer->stream.open && consumer->stream.gone == NULL && !consumer->entry->paused &&
+		consumer->draining_ms == 0) {
+		consumer->kind->deliver(session, &bytes);
+	}
+	work.number = bytes.size > 0 ? ++session->number : 0;
+	work.caught_up = consumer->projection.caught_up && consumer->failing == 0 &&
+			 !consumer->entry->paused && session->join->rebuilding;
+	bool gone = consumer->entry->projection && consumer->stream.gone != NULL;
+	work.gone = gone ? consumer->stream.gone : work.gone;
+	bool news = (work.caught_up || gone) && !session->told;
+	session->told = work.caught_up || gone;
+	if (work.number == 0 && !news &&
+		ac_consumers_now_ms(consumer->host) < session->poll_until_ms) {
+		return;
+	}
+	session_add_message(&bytes, 0, &work.base);
+	RT_ASSERT(!bytes.failed);
+	session_send_work(session, rt_bytes_of(bytes.data, bytes.size));
+	if (work.number != 0) {
+		session->work = rt_bytes_of(bytes.data, bytes.size);
+	} else {
+		pr_text_clear(&bytes);
+	}
+}
+
+void ac_consumer_serve(struct ac_consumer *consumer)
+{
+	struct ac_consumer_session *session;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		if (session->poll != NULL) {
+			session_serve(session);
+		}
+	}
+}
+
+bool ac_consumer_poll(struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Poll *poll = waiter->message;
+	struct ac_consumer_session *session = ac_consumer_session_find(waiter, poll->session);
+	if (session == NULL) {
+		return true;
+	}
+	if (!rt_bytes_equal(session->selection.rights, waiter->call->in.position)) {
+		return session_fail_ended(waiter->call); /* Another token has the name now. */
+	}
+	if (session->poll != NULL) {
+		session_send_work(session, (struct rt_bytes){0}); /* The worker has given it up. */
+	}
+	uint64_t now = ac_consumers_now_ms(waiter->host);
+	uint32_t wait_ms = poll->wait_ms != 0 ? poll->wait_ms : POLL_MS;
+	uint64_t until = now + (wait_ms < POLL_MAX_MS ? wait_ms : POLL_MAX_MS);
+	session->poll = waiter->call;
+	session->poll_until_ms = until < waiter->deadline_ms ? until : waiter->deadline_ms;
+	session->consumer->heard_ms = now;
+	waiter->call = NULL;
+	if (poll->received < session->number && session->work.size > 0) {
+		session_send_work(session, session->work);
+	} else {
+		rt_bytes_free(session->work);
+		session->work = (struct rt_bytes){0};
+		ac_consumer_wake(session->consumer);
+	}
+	return true;
+}
+
+/* ---- Report ---- */
+
+/* A worker that leaves is answered when what it has finished is saved. */
+static bool report_is_saved(const struct ac_waiter *waiter)
+{
+	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
+	return consumer == NULL || consumer->process.saved >= waiter->goal ||
+	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
+}
+
+bool ac_consumer_report(struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Report *report = waiter->message;
+	if (waiter->stage > 0) {
+		return report_is_saved(waiter);
+	}
+	struct ac_consumer_session *session = ac_consumer_session_find(waiter, report->session);
+	if (session == NULL) {
+		return true;
+	}
+	struct ac_consumer *consumer = session->consumer;
+	for (size_t i = 0; i < report->n_results; i++) {
+		const Troupe__Consumers__Result *result = report->results[i];
+		if (session->order_ticket != 0 && result->ticket == session->order_ticket) {
+			ac_consumer_order_end(session, result);
+		} else {
+			consumer->kind->result(session, result);
+		}
+	}
+	ac_consumer_wake(consumer);
+	if (!report->leave) {
+		return true;
+	}
+	ac_consumer_session_end(session, NULL);
+	waiter->stage = 1;
+	waiter->goal = consumer->process.finished;
+	return report_is_saved(waiter);
+}

@@ -1,0 +1,103 @@
+/* Finds the end of the feed, and from there the position of a time, by a binary search in each shard.
+ * Times grow within a shard unless a clock was set back; then the search finds one of the places where
+ * they pass the time. */
+#include "actors/consumer/consumers_core.h"
+#include "proto/position.h"
+
+#define RETRY_MS 100u
+
+struct ac_start {
+	struct ac_consumer *consumer;
+	struct ac_request *request;
+	uint64_t time_ms, retry_ms;
+	bool has_end;
+	/* The position sought in this shard is between `low` and offsets[shard], inclusive. */
+	uint32_t shard;
+	uint64_t low, probe;
+	uint64_t offsets[];
+};
+
+struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms)
+{
+	struct ac_start *start = RT_MUST(
+		calloc(1, sizeof(*start) + ac_consumer_shard_count(consumer) * sizeof(uint64_t)));
+	start->consumer = consumer;
+	start->time_ms = time_ms;
+	return start;
+}
+
+void ac_start_free(struct ac_start **start)
+{
+	if (*start != NULL) {
+		ac_request_cancel(&(*start)->request);
+		free(*start);
+		*start = NULL;
+	}
+}
+
+static void start_answered(void *owner, const struct ac_call *call)
+{
+	struct ac_start *start = owner;
+	struct rt_bytes bytes = call->out.payload;
+	struct pr_page page;
+	struct pr_event event;
+	ac_consumer_wake(start->consumer);
+	if (call->out.code != TROUPE__CODE__CODE_OK || !pr_page_read(bytes, &page)) {
+		start->retry_ms = ac_consumers_now_ms(start->consumer->host) + RETRY_MS;
+	} else if (!start->has_end) {
+		char *end = RT_MUST(strndup((const char *)page.position.data, page.position.size));
+		start->has_end = pr_position_parse(
+			end, start->offsets, ac_consumer_shard_count(start->consumer));
+		free(end);
+	} else if (pr_page_next(&bytes, &event) == 1 && event.time_ms < start->time_ms) {
+		uint64_t high = start->offsets[start->shard];
+		start->low = event.offset < high ? event.offset : high;
+	} else {
+		start->offsets[start->shard] = start->probe;
+	}
+}
+
+/* Asks for the end, or for the first event behind the middle of what is left. */
+static void start_ask(struct ac_start *start)
+{
+	uint32_t count = ac_consumer_shard_count(start->consumer);
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.position = RT_MUST(malloc(PR_POSITION_MAX(count)));
+	request.limit = 1;
+	memcpy(request.position, "end", sizeof("end"));
+	if (start->has_end) {
+		start->probe = start->low + (start->offsets[start->shard] - start->low) / 2;
+		offsets[start->shard] = start->probe;
+		pr_position_print(offsets, count, request.position);
+		request.n_shards = 1;
+		request.shards = &start->shard;
+	} else {
+		/* No type has this name, so the position is the end even if an event comes now. */
+		request.type = (char *)(uintptr_t)AC_CONSUMERS_TYPE;
+	}
+	const struct pr_call in = {
+		.kind = TROUPE__KIND__KIND_FEED, .payload = ac_request_pack(&request.base)};
+	ac_request_send(start->consumer->host, &start->request, &in, start_answered, start);
+	rt_bytes_free(in.payload);
+	free(request.position);
+	free(offsets);
+}
+
+const uint64_t *ac_start_run(struct ac_start *start)
+{
+	uint32_t count = ac_consumer_shard_count(start->consumer);
+	while (start->has_end && start->shard < count &&
+		(start->time_ms == 0 || start->low >= start->offsets[start->shard])) {
+		start->shard++;
+		start->low = 0;
+	}
+	if (start->shard == count) {
+		return start->offsets;
+	}
+	if (start->request == NULL &&
+		ac_consumers_now_ms(start->consumer->host) >= start->retry_ms) {
+		start_ask(start);
+	}
+	return NULL;
+}

@@ -1,0 +1,359 @@
+/* Reads the feed for one consumer, ahead of its workers, into a queue for each shard.
+ *
+ * One read is in flight, for all shards that have room. A shard with an empty queue always has room,
+ * so that no shard starves another and a cause can always be read. */
+#include <stdio.h>
+
+#include "actors/consumer/consumers_core.h"
+#include "actors/contract/copy.h"
+#include "proto/field.h"
+#include "proto/position.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+#define SPAN_MAX         4096u /* events of a shard behind its oldest unfinished one */
+#define STREAM_BYTES     (8u << 20)
+#define HOST_BYTES       (64u << 20)
+#define PAGE_BYTES       (512u * 1024u)
+#define SMALL_PAGE_BYTES (16u * 1024u) /* while a budget is spent */
+#define WAIT_MS          1000u
+#define PROJECTION_MS    250u /* its position passes other events when a long poll ends */
+#define HURRY_MS         5u
+#define RETRY_MS         100u
+#define GONE_MS          2000u
+#define PAGE_EVENT       1u /* field of EventPage */
+
+/* ---- selections ---- */
+
+static struct rt_bytes selection_copy(struct rt_bytes bytes)
+{
+	uint8_t *copy = RT_MUST(calloc(1, bytes.size + 1));
+	return rt_bytes_of(
+		bytes.size > 0 ? memcpy(copy, bytes.data, bytes.size) : copy, bytes.size);
+}
+
+void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
+	struct rt_bytes rights, bool json)
+{
+	Troupe__ReadFeed filter = TROUPE__READ_FEED__INIT;
+	filter.types = types;
+	filter.n_types = type_count;
+	filter.tag = tag;
+	*selection =
+		(struct ac_selection){ac_request_pack(&filter.base), selection_copy(rights), json};
+}
+
+void ac_selection_done(struct ac_selection *selection)
+{
+	rt_bytes_free(selection->filter);
+	rt_bytes_free(selection->rights);
+	*selection = (struct ac_selection){0};
+}
+
+bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection *b)
+{
+	return a->json == b->json && rt_bytes_equal(a->filter, b->filter) &&
+	       rt_bytes_equal(a->rights, b->rights);
+}
+
+/* The rights are views of a copy of their text, which lies behind them. */
+static void stream_read_rights(struct ac_stream *stream)
+{
+	struct rt_bytes text = stream->selection.rights;
+	size_t lines = 1;
+	for (size_t i = 0; i < text.size; i++) {
+		lines += text.data[i] == '\n';
+	}
+	stream->rights = RT_MUST(malloc(lines * sizeof(struct ac_right) + text.size + 1));
+	stream->right_count = 0;
+	char *copy = memcpy(stream->rights + lines, text.data, text.size + 1);
+	char *rest = NULL;
+	for (char *line = strtok_r(copy, "\n", &rest); line != NULL;
+		line = strtok_r(NULL, "\n", &rest)) {
+		struct ac_right rights[AC_VERBS];
+		if (ac_right_read(line, rights) == 1 && rights[0].verb == AC_MAY_FEED) {
+			stream->rights[stream->right_count++] = rights[0];
+		}
+	}
+}
+
+static bool stream_may_read(const struct ac_stream *stream, const struct pr_event *event)
+{
+	bool may = stream->selection.rights.size == 0;
+	for (uint32_t i = 0; !may && i < stream->right_count; i++) {
+		const struct ac_pattern *parts = stream->rights[i].parts;
+		may = ac_pattern_covers(&parts[0], event->type) &&
+		      ac_pattern_covers(&parts[1], event->id);
+	}
+	return may;
+}
+
+/* ---- queues ---- */
+
+void ac_pending_label(const struct ac_pending *pending, char out[AC_CONSUMER_LABEL])
+{
+	const struct pr_event *event = &pending->event;
+	(void)snprintf(out, AC_CONSUMER_LABEL, "%.*s/%.*s event %llu (%.*s)", (int)event->type.size,
+		(const char *)event->type.data, (int)event->id.size, (const char *)event->id.data,
+		(unsigned long long)event->seq, (int)event->manifest.size,
+		(const char *)event->manifest.data);
+}
+
+void ac_stream_remove(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	TAILQ_REMOVE(&consumer->shards[pending->event.shard].queue, pending, in_shard);
+	consumer->stream.count--;
+	consumer->stream.bytes -= sizeof(*pending) + pending->size;
+	consumer->host->queued_bytes -= sizeof(*pending) + pending->size;
+	free(pending->error);
+	free(pending);
+}
+
+void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark)
+{
+	if (offset > consumer->shards[shard].read) {
+		consumer->shards[shard].read = offset;
+		consumer->shards[shard].mark = mark;
+	}
+}
+
+/* Events that `troupe restore --only` has copied have happened before, for a process manager. */
+static bool stream_wants(const struct ac_consumer *consumer, const struct pr_event *event)
+{
+	return event->shard < ac_consumer_shard_count(consumer) &&
+	       event->offset > consumer->shards[event->shard].read &&
+	       (consumer->entry->projection || !ac_copy_is_by(event->by)) &&
+	       stream_may_read(&consumer->stream, event);
+}
+
+/* item: the event with its tag and length; marks: of the end of its page. */
+static void stream_add(
+	struct ac_consumer *consumer, struct rt_bytes item, size_t body_size, const uint32_t *marks)
+{
+	struct ac_pending *pending = RT_MUST(malloc(sizeof(*pending) + item.size));
+	memset(pending, 0, sizeof(*pending));
+	memcpy(pending->bytes, item.data, item.size);
+	struct rt_bytes body = rt_bytes_of(pending->bytes + item.size - body_size, body_size);
+	bool read = pr_event_read(body, &pending->event);
+	RT_ASSERT(read); /* The feed has packed it. */
+	if (!stream_wants(consumer, &pending->event)) {
+		free(pending);
+		return;
+	}
+	struct ac_consumer_shard *shard = &consumer->shards[pending->event.shard];
+	pending->size = (uint32_t)item.size;
+	pending->serial = shard->serial++;
+	/* Where the marks at both ends of a page differ, the history in between is not known. */
+	pending->mark = shard->mark == marks[pending->event.shard] ? shard->mark : 0;
+	TAILQ_INSERT_TAIL(&shard->queue, pending, in_shard);
+	consumer->stream.count++;
+	consumer->stream.bytes += sizeof(*pending) + item.size;
+	consumer->host->queued_bytes += sizeof(*pending) + item.size;
+	consumer->kind->added(consumer, pending);
+}
+
+/* ---- reads ---- */
+
+static void stream_take_page(struct ac_consumer *consumer, struct rt_bytes bytes)
+{
+	struct ac_stream *stream = &consumer->stream;
+	uint32_t count = ac_consumer_shard_count(consumer);
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	uint32_t *marks = RT_MUST(calloc(count, sizeof(*marks)));
+	struct pr_page page;
+	bool read = pr_page_read(bytes, &page);
+	RT_ASSERT(read);
+	char *position = RT_MUST(strndup((const char *)page.position.data, page.position.size));
+	read = pr_position_parse_marked(position, offsets, marks, count);
+	RT_ASSERT(read);
+	struct pr_field field;
+	for (const uint8_t *at = bytes.data; pr_field_next(&bytes, &field) > 0; at = bytes.data) {
+		if (field.number == PAGE_EVENT) {
+			stream_add(consumer, rt_bytes_of(at, (size_t)(bytes.data - at)),
+				field.bytes.size, marks);
+		}
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		if (shard->reading && offsets[i] >= shard->read) {
+			shard->read = offsets[i];
+			shard->mark = marks[i];
+			shard->exhausted_ms = page.more ? shard->exhausted_ms : stream->began_ms;
+		}
+	}
+	stream->hurry = stream->hurry || page.more;
+	free(position);
+	free(marks);
+	free(offsets);
+}
+
+static void stream_answered(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer *consumer = owner;
+	struct ac_stream *stream = &consumer->stream;
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	ac_consumer_wake(consumer);
+	if (call->out.code == TROUPE__CODE__CODE_OK) {
+		free(stream->gone);
+		stream->gone = NULL;
+		stream->failing_ms = 0;
+		stream_take_page(consumer, call->out.payload);
+		return;
+	}
+	bool gone = call->out.code == TROUPE__CODE__CODE_GONE;
+	stream->retry_ms = now + (gone ? GONE_MS : RETRY_MS);
+	stream->failing_ms = stream->failing_ms != 0 ? stream->failing_ms : now;
+	if (gone || now - stream->failing_ms >= AC_CONSUMER_STALL_MS) {
+		ac_consumers_keep_text(&consumer->error, call->out.error);
+	}
+	if (gone && stream->gone == NULL) {
+		ac_consumers_keep_text(&stream->gone, call->out.error);
+		rt_log(RT_LOG_ERROR, "consumer", "%s %s cannot go on: %s", consumer->kind->name,
+			consumer->entry->name, stream->gone);
+	}
+}
+
+static bool stream_is_within_budget(const struct ac_consumer *consumer)
+{
+	return consumer->stream.bytes < STREAM_BYTES && consumer->host->queued_bytes < HOST_BYTES;
+}
+
+static bool stream_has_room(const struct ac_consumer *consumer, uint32_t index)
+{
+	const struct ac_consumer_shard *shard = &consumer->shards[index];
+	const struct ac_pending *first = TAILQ_FIRST(&shard->queue);
+	return first == NULL ||
+	       (shard->serial - first->serial < SPAN_MAX && stream_is_within_budget(consumer));
+}
+
+static void stream_send(struct ac_consumer *consumer, Troupe__ReadFeed *request)
+{
+	struct ac_stream *stream = &consumer->stream;
+	struct rt_bytes filter = stream->selection.filter;
+	uint8_t *bytes = RT_MUST(malloc(filter.size + troupe__read_feed__get_packed_size(request)));
+	memcpy(bytes, filter.data, filter.size);
+	size_t size = filter.size + troupe__read_feed__pack(request, bytes + filter.size);
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_FEED,
+		.json = stream->selection.json,
+		.payload = rt_bytes_of(bytes, size)};
+	stream->long_poll = request->wait_ms > 0;
+	stream->hurry = false;
+	stream->began_ms = rt_clock_wall_ms();
+	ac_request_send(consumer->host, &stream->request, &in, stream_answered, consumer);
+	free(bytes);
+}
+
+static void stream_read(struct ac_consumer *consumer)
+{
+	struct ac_stream *stream = &consumer->stream;
+	uint32_t count = ac_consumer_shard_count(consumer);
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	uint32_t *marks = RT_MUST(calloc(count, sizeof(*marks)));
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.shards = RT_MUST(calloc(count, sizeof(*request.shards)));
+	request.position = RT_MUST(malloc(PR_POSITION_MAX(count)));
+	for (uint32_t i = 0; i < count; i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		shard->reading = (stream->only == 0 || stream->only == i + 1) &&
+				 stream_has_room(consumer, i);
+		if (shard->reading) {
+			request.shards[request.n_shards++] = i;
+			offsets[i] = shard->read;
+			marks[i] = shard->mark;
+		}
+	}
+	request.marked = consumer->entry->projection;
+	pr_position_print_marked(offsets, request.marked ? marks : NULL, count, request.position);
+	request.max_bytes = stream_is_within_budget(consumer) ? PAGE_BYTES : SMALL_PAGE_BYTES;
+	request.wait_ms = stream->hurry || stream->only != 0 ? 0
+			  : request.marked                   ? PROJECTION_MS
+							     : WAIT_MS;
+	stream->only = 0;
+	if (request.n_shards > 0) {
+		stream_send(consumer, &request);
+	}
+	free(request.position);
+	free(request.shards);
+	free(marks);
+	free(offsets);
+}
+
+/* Has a shard room that the read in flight leaves out? Without a read: has any? */
+static bool stream_misses_a_shard(const struct ac_consumer *consumer)
+{
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		if ((consumer->stream.request == NULL || !consumer->shards[i].reading) &&
+			stream_has_room(consumer, i)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void ac_stream_run(struct ac_consumer *consumer)
+{
+	struct ac_stream *stream = &consumer->stream;
+	if (!stream->open || ac_consumers_now_ms(consumer->host) < stream->retry_ms ||
+		(stream->request != NULL && !stream->long_poll)) {
+		return;
+	}
+	/* A long poll cannot be changed. It is left to end by itself, and its page is dropped. */
+	if (stream->hurry || stream_misses_a_shard(consumer)) {
+		stream->hurry = stream->hurry || stream->request != NULL;
+		ac_request_cancel(&stream->request);
+		stream_read(consumer);
+	}
+}
+
+void ac_stream_hurry(struct ac_consumer *consumer)
+{
+	struct ac_stream *stream = &consumer->stream;
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	if (now >= stream->hurried_ms + HURRY_MS) {
+		stream->hurried_ms = now;
+		stream->hurry = true;
+		ac_consumer_wake(consumer);
+	}
+}
+
+/* ---- life ---- */
+
+void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *selection)
+{
+	struct ac_stream *stream = &consumer->stream;
+	RT_ASSERT(!stream->open);
+	free(stream->gone);
+	*stream = (struct ac_stream){.open = true,
+		.hurry = true,
+		.selection = {selection_copy(selection->filter), selection_copy(selection->rights),
+			selection->json}};
+	stream_read_rights(stream);
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		struct ac_consumer_shard *shard = &consumer->shards[i];
+		shard->read = shard->origin;
+		shard->mark = shard->origin == shard->stored ? shard->stored_mark : 0;
+		shard->exhausted_ms = 0;
+	}
+}
+
+void ac_stream_close(struct ac_consumer *consumer)
+{
+	struct ac_stream *stream = &consumer->stream;
+	if (!stream->open) {
+		return;
+	}
+	consumer->kind->rewind(consumer);
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		for (struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[i].queue), *next;
+			pending != NULL; pending = next) {
+			next = TAILQ_NEXT(pending, in_shard);
+			ac_stream_remove(consumer, pending);
+		}
+	}
+	consumer->failing = 0;
+	ac_request_cancel(&stream->request);
+	ac_selection_done(&stream->selection);
+	free(stream->rights);
+	free(stream->gone);
+	*stream = (struct ac_stream){0};
+}

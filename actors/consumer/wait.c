@@ -1,0 +1,248 @@
+/* Wait: has a process manager finished with the events at some places?
+ *
+ * For a consumer the queues say so. Process managers in the nodes, and in workers that read the feed
+ * themselves, only have their saved progress, which is polled. That does not move for a record that
+ * they do not follow, so for those in the nodes the record is looked at first. */
+#include <troupe/process.h>
+
+#include "actors/consumer/consumers_core.h"
+#include "actors/contract/progress.h"
+#include "proto/position.h"
+
+#define WAIT_MS     1000u
+#define WAIT_MAX_MS 60000u
+#define POLL_MS     50u
+#define UNKNOWN_MS  3000u /* a name without progress may belong to a worker that has just begun */
+
+enum {
+	WAIT_NEW,
+	WAIT_UNKNOWN, /* nothing is known of the name */
+	WAIT_KNOWN
+};
+
+const struct troupe_process *ac_consumers_in_node(const struct ac_consumers *host, const char *name)
+{
+	const struct ac_registry *registry = host->options.registry;
+	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
+		const struct troupe_process *const *process =
+			ac_registry_application_at(registry, i)->processes;
+		for (; process != NULL && *process != NULL; process++) {
+			if (strcmp((*process)->name, name) == 0) {
+				return *process;
+			}
+		}
+	}
+	return NULL;
+}
+
+/* A position of the feed stands for all events before it too. */
+static bool wait_is_for_all_before(const struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Wait *wait = waiter->message;
+	return wait->position[0] == 'f';
+}
+
+static void wait_drop_place(struct ac_waiter *waiter, uint32_t index)
+{
+	waiter->places->at[index] = waiter->places->at[--waiter->places->count];
+}
+
+/* ---- consumers ---- */
+
+/* The unfinished event at the place, or NULL. */
+static const struct ac_pending *wait_pending_at(
+	const struct ac_waiter *waiter, const struct ac_consumer *consumer, struct pr_place place)
+{
+	const struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[place.shard].queue);
+	while (pending != NULL && pending->event.offset < place.offset &&
+		!wait_is_for_all_before(waiter)) {
+		pending = TAILQ_NEXT(pending, in_shard);
+	}
+	return pending != NULL && pending->event.offset <= place.offset ? pending : NULL;
+}
+
+static void wait_check_queues(struct ac_waiter *waiter, struct ac_consumer *consumer)
+{
+	/* While deliveries drain, the queues lack what the next release follows. */
+	while (consumer->stream.open && consumer->draining_ms == 0 && waiter->places->count > 0) {
+		struct pr_place place = waiter->places->at[0];
+		if (place.offset > consumer->shards[place.shard].read) {
+			ac_stream_hurry(consumer);
+			return;
+		}
+		if (wait_pending_at(waiter, consumer, place) != NULL) {
+			return;
+		}
+		wait_drop_place(waiter, 0);
+	}
+}
+
+static bool wait_fail_consumer(struct ac_waiter *waiter, struct ac_consumer *consumer)
+{
+	struct pr_place place = waiter->places->at[0];
+	const struct ac_pending *pending = wait_pending_at(waiter, consumer, place);
+	const char *error = pending != NULL ? pending->error : NULL;
+	char label[AC_CONSUMER_LABEL] = "which it has not read yet";
+	if (pending != NULL) {
+		ac_pending_label(pending, label);
+	}
+	ac_consumer_update_state(consumer);
+	if (error == NULL && consumer->failing > 0) {
+		error = consumer->error;
+	}
+	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
+		"process manager %s (%s) has not finished with %u:%llu, %s%s%s", waiter->name,
+		consumer->state, place.shard, (unsigned long long)place.offset, label,
+		error != NULL ? ": " : "", error != NULL ? error : "");
+}
+
+/* ---- other process managers ---- */
+
+static void wait_progress_read(void *owner, const struct ac_call *call)
+{
+	struct ac_waiter *waiter = owner;
+	Troupe__Process__Progress *progress = ac_consumer_progress_of(call);
+	if (progress == NULL) {
+		return;
+	}
+	waiter->stage = call->out.code == TROUPE__CODE__CODE_OK && call->out.seq > 0
+				? WAIT_KNOWN
+				: waiter->stage;
+	for (uint32_t i = waiter->places->count; i-- > 0;) {
+		struct pr_place place = waiter->places->at[i];
+		if (place.shard < progress->n_offsets &&
+			progress->offsets[place.shard] >= place.offset) {
+			wait_drop_place(waiter, i);
+		}
+	}
+	if (waiter->places->count > 0) {
+		uint32_t shard = waiter->places->at[0].shard;
+		waiter->goal = shard < progress->n_offsets ? progress->offsets[shard] : 0;
+	}
+	waiter->probe = true;
+	troupe__process__progress__free_unpacked(progress, NULL);
+	ac_consumers_wake(waiter->host);
+}
+
+static void wait_probed(void *owner, const struct ac_call *call)
+{
+	struct ac_waiter *waiter = owner;
+	struct pr_place place = waiter->places->at[0];
+	struct rt_bytes bytes = call->out.payload;
+	struct pr_page page;
+	struct pr_event event;
+	if (call->out.code != TROUPE__CODE__CODE_OK || !pr_page_read(bytes, &page) ||
+		(pr_page_next(&bytes, &event) == 1 && event.offset <= place.offset)) {
+		return;
+	}
+	uint32_t count = waiter->host->options.shard_count;
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	char *position = RT_MUST(strndup((const char *)page.position.data, page.position.size));
+	if (pr_position_parse(position, offsets, count) && offsets[place.shard] >= place.offset) {
+		wait_drop_place(waiter, 0);
+		waiter->again_ms = 0;
+		ac_consumers_wake(waiter->host);
+	}
+	free(position);
+	free(offsets);
+}
+
+/* Asks whether the first place has an event that the process manager follows. */
+static void wait_probe(struct ac_waiter *waiter, const struct troupe_process *process)
+{
+	struct pr_place place = waiter->places->at[0];
+	uint32_t count = waiter->host->options.shard_count;
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	request.position = RT_MUST(malloc(PR_POSITION_MAX(count)));
+	offsets[place.shard] = wait_is_for_all_before(waiter) ? waiter->goal : place.offset - 1;
+	pr_position_print(offsets, count, request.position);
+	request.n_shards = request.limit = 1;
+	request.shards = &place.shard;
+	request.tag = (char *)(uintptr_t)process->tag;
+	request.types = (char **)(uintptr_t)process->types;
+	while (process->types[request.n_types] != NULL) {
+		request.n_types++;
+	}
+	const struct pr_call in = {
+		.kind = TROUPE__KIND__KIND_FEED, .payload = ac_request_pack(&request.base)};
+	ac_request_send(waiter->host, &waiter->request, &in, wait_probed, waiter);
+	rt_bytes_free(in.payload);
+	free(request.position);
+	free(offsets);
+}
+
+static void wait_check_progress(struct ac_waiter *waiter)
+{
+	const struct troupe_process *process = ac_consumers_in_node(waiter->host, waiter->name);
+	uint64_t now = ac_consumers_now_ms(waiter->host);
+	waiter->stage = process != NULL ? WAIT_KNOWN : waiter->stage;
+	if (waiter->request != NULL ||
+		(waiter->places->count == 0 && waiter->stage == WAIT_KNOWN)) {
+		return;
+	}
+	if (waiter->probe && process != NULL) {
+		waiter->probe = false;
+		wait_probe(waiter, process);
+	} else if (now >= waiter->again_ms) {
+		waiter->again_ms = now + POLL_MS;
+		ac_request_entity(waiter->host, &waiter->request, AC_PROGRESS_TYPE, waiter->name,
+			"Offsets", NULL, wait_progress_read, waiter);
+	}
+}
+
+/* ---- the call ---- */
+
+static bool wait_begin(struct ac_waiter *waiter)
+{
+	const Troupe__Consumers__Wait *wait = waiter->message;
+	uint32_t wait_ms = wait->wait_ms != 0 ? wait->wait_ms : WAIT_MS;
+	uint64_t until = waiter->began_ms + (wait_ms < WAIT_MAX_MS ? wait_ms : WAIT_MAX_MS);
+	waiter->deadline_ms = until < waiter->deadline_ms ? until : waiter->deadline_ms;
+	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));
+	waiter->stage = WAIT_UNKNOWN;
+	const char *wrong = wait->position[0] == '\0'
+				    ? NULL
+				    : pr_places_parse(rt_bytes_str(wait->position),
+					      waiter->host->options.shard_count, waiter->places);
+	return wrong == NULL || !ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_BAD_REQUEST,
+					"field position: %s", wrong);
+}
+
+bool ac_consumer_wait(struct ac_waiter *waiter)
+{
+	if (waiter->stage == WAIT_NEW && !wait_begin(waiter)) {
+		return true;
+	}
+	struct ac_consumer *consumer =
+		ac_consumers_in_node(waiter->host, waiter->name) == NULL
+			? ac_consumers_find_process(waiter->host, waiter->name)
+			: NULL;
+	uint64_t now = ac_consumers_now_ms(waiter->host);
+	if (consumer != NULL) {
+		waiter->stage = WAIT_KNOWN;
+		ac_request_cancel(&waiter->request);
+		wait_check_queues(waiter, consumer);
+	} else {
+		wait_check_progress(waiter);
+	}
+	if (waiter->stage == WAIT_UNKNOWN) {
+		return (now >= waiter->deadline_ms || now >= waiter->began_ms + UNKNOWN_MS) &&
+		       waiter->probe &&
+		       ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
+			       "there is no process manager \"%s\"; troupe process list shows them",
+			       waiter->name);
+	}
+	if (waiter->places->count == 0 || now < waiter->deadline_ms) {
+		return waiter->places->count == 0;
+	}
+	if (consumer != NULL) {
+		return wait_fail_consumer(waiter, consumer);
+	}
+	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
+		"process manager %s has not finished with %u:%llu: its saved progress is at "
+		"%u:%llu",
+		waiter->name, waiter->places->at[0].shard,
+		(unsigned long long)waiter->places->at[0].offset, waiter->places->at[0].shard,
+		(unsigned long long)waiter->goal);
+}
