@@ -421,8 +421,10 @@ export class Client {
     checkCall(call);
     // The node ignores one that is not valid; what could fail a whole batch is not sent.
     if (traceparent && /^[\t -~]{1,512}$/.test(traceparent)) call = { ...call, traceparent };
-    const holds = [call.type && startOf(call.type), call.kind === Kind.command && this.#findingEnd];
-    if (holds[0] || holds[1]) {
+    const start = call.type ? startOf(call.type) : undefined;
+    const end = call.kind === Kind.command ? this.#findingEnd : undefined;
+    if (start ?? end) {
+      const holds = [Promise.resolve(start), Promise.resolve(end)];
       const begun = performance.now();
       await atMost(Promise.all(holds), Math.min(HOLD_MS, timeoutOf(timeoutMs) / 2), signal);
       timeoutMs = Math.max(1, Math.ceil(timeoutMs - (performance.now() - begun)));

@@ -257,9 +257,10 @@ export class Code {
       if (key in globalThis) {
         const global = key === "process" ? process : propertyOf(globalThis, key)?.value;
         const reference = follow({ use, owner: globalThis, key, value: global, rest });
-        // What the runtime itself defines differs between its versions.
-        const counts = reference.owner === process.env || !isObject(reference.value) || this.#isOwn(reference.value);
-        return counts && reference.owner !== process ? [reference] : [];
+        // What the runtime itself defines differs between its versions; its objects are not enumerable.
+        const name = global === globalThis ? rest[0] : key;
+        const isOurs = Object.prototype.propertyIsEnumerable.call(globalThis, name) && name !== "process";
+        return reference.owner === process.env || isOurs ? [reference] : [];
       }
       if (this.#closures || use.shadowed) return [];
       return [{ use: { ...use, action: "read" }, owner: url, key, value: (programDigest ??= digestProgram()), rest }];

@@ -10,7 +10,8 @@ type Struct = Record<string, unknown>;
 
 /** So many events are compared with the state before them, if the text of their function is suspect. */
 const WATCHED_EVENTS = 64;
-const UNSHARE_BUDGET = 256;
+/** A state of this size is not copied for that, and its records are not searched for shared objects. */
+const LARGE_BYTES = 16 << 10;
 const ADVICE = "change a field, as in state.total += n, or return the whole new state, as in ({ ...state, total })";
 
 export function synchronous(result: unknown, name: string): unknown {
@@ -27,7 +28,7 @@ export class Evolver {
   readonly #required: string[];
   /** The text has nothing that could be a slip. */
   readonly #plain: boolean;
-  #watched: number;
+  #watched = WATCHED_EVENTS;
 
   constructor(
     private readonly name: string,
@@ -38,35 +39,45 @@ export class Evolver {
     const { writes, rebinds, discards } = (this.#habits = evolveHabits(handler));
     this.#required = Object.keys(fields).filter((field) => fields[field].form.initial !== undefined);
     this.#plain = writes && rebinds === undefined && !discards;
-    this.#watched = this.#plain || handler.length === 0 ? 0 : WATCHED_EVENTS;
   }
 
-  /** Returns the state after the event. `watch` compares it with the state before, however often it has run. */
-  run(state: unknown, data: unknown, context: Context, watch: boolean): unknown {
+  /** Returns the state after the event. Without a `size` the state is compared, however often the function has run. */
+  run(state: unknown, data: unknown, context: Context, size: number | undefined): unknown {
     const { handler } = this;
-    const isWatched = !this.#plain && handler.length > 0 && (watch || this.#watched-- > 0);
+    const mayWatch = !this.#plain && handler.length > 0;
+    const isWatched = mayWatch && (size === undefined || (size < LARGE_BYTES && this.#watched-- > 0));
     const before = isWatched ? copyAny(state, false) : undefined;
     const result = handler(state, data, context);
     if (typeof result === "object" && result !== null && result !== state && this.#isState(result as Struct, state))
       state = { ...result };
     else if (!this.#plain) this.#check(result, state, before);
-    if (this.shared) unshare(state, this.shared, UNSHARE_BUDGET);
+    if (this.shared) {
+      const isLarge = (size ?? 0) >= LARGE_BYTES;
+      unshare(
+        state,
+        this.shared,
+        isLarge
+          ? Object.values(data as Struct)
+              .filter(isKey)
+              .map(String)
+          : undefined,
+      );
+    }
     return state;
   }
 
   /** Throws if the object is neither a state nor, as far as can be told, returned in passing. */
   #isState(result: Struct, state: unknown): boolean {
     synchronous(result, this.name);
-    const { writes, assignsInPassing } = this.#habits;
-    if (assignsInPassing || Object.values(state as Struct).includes(result)) return false;
+    const { writesState, assignsInPassing, returnsLiteral } = this.#habits;
+    if (assignsInPassing || has(state, result)) return false;
+    // `state.lines.pop()` gives a line, which could pass for a state whose fields are all optional.
+    const isPassing = writesState && !returnsLiteral;
     const isStruct = Object.prototype.toString.call(result) === "[object Object]";
-    const keys = isStruct ? Object.keys(result) : [];
-    const unknown = keys.find((key) => !Object.hasOwn(this.fields, key));
+    const unknown = isStruct ? Object.keys(result).find((key) => !Object.hasOwn(this.fields, key)) : undefined;
     const missing = this.#required.find((field) => result[field] === undefined);
-    if (isStruct && unknown === undefined && missing === undefined) return true;
-    const resembles = keys.some((key) => Object.hasOwn(this.fields, key));
-    // `state.lines.pop()` gives a line. A function that writes something and builds an object means it as the state.
-    if (writes && !(resembles && this.#habits.returnsLiteral)) return false;
+    if (isStruct && unknown === undefined && missing === undefined) return !isPassing || this.#required.length > 0;
+    if (isPassing || Object.values(state as Struct).some((field) => has(field, result))) return false;
     const problem = !isStruct
       ? `${show(result)}, which is no state`
       : unknown === undefined
@@ -76,17 +87,25 @@ export class Evolver {
   }
 
   #check(result: unknown, state: unknown, before: unknown): void {
-    const { writes, rebinds, discards, onlyComputes } = this.#habits;
-    const isUnchanged = before !== undefined && changeIn(state, before) === undefined;
-    const isValue = result !== undefined && result !== null && result !== state;
+    const { writes, passesOn, rebinds, discards, onlyComputes } = this.#habits;
+    if (before === undefined && !onlyComputes) return;
+    // A helper that sets a field to the value it has already returns that value, or whether it did anything.
+    const isEcho = passesOn && (typeof result === "boolean" || typeof result === "object" || has(state, result));
+    const isValue = result !== undefined && result !== null && result !== state && !isEcho;
     let problem = discards ? "computes a value and does not store it" : undefined;
     if (rebinds !== undefined) problem = `assigns to its variable ${rebinds}, which changes no state`;
     else if (isValue && !writes)
       problem = `returned ${typeof result === "object" ? "a part of the state" : `a ${typeof result}`} and changed nothing`;
     if (problem === undefined) return;
-    const isCertain =
-      onlyComputes && (rebinds !== undefined || (isValue && /^(?:number|string|bigint)$/.test(typeof result)));
-    if (isCertain) throw new TypeError(`evolve.${this.name} ${problem}: ${ADVICE}`);
-    if (isUnchanged) this.slip(`evolve.${this.name} ${problem}: ${ADVICE}`);
+    const message = `evolve.${this.name} ${problem}: ${ADVICE}`;
+    const isComputed = isValue && /^(?:number|string|bigint)$/.test(typeof result) && !has(state, result);
+    if (onlyComputes && (rebinds !== undefined || isComputed)) throw new TypeError(message);
+    if (before !== undefined && changeIn(state, before) === undefined) this.slip(message);
   }
 }
+
+const isKey = (value: unknown): boolean => typeof value === "string" || typeof value === "number";
+
+/** Whether an object or a list has that value. */
+const has = (owner: unknown, value: unknown): boolean =>
+  typeof owner === "object" && owner !== null && (Array.isArray(owner) ? owner : Object.values(owner)).includes(value);

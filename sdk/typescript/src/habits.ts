@@ -6,11 +6,15 @@ const MUTATORS = /^(?:push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin
 const PURE_METHODS = /^(?:filter|concat|map|slice|toSorted|toSpliced|toReversed|with|trim|replace)$/;
 
 export interface EvolveHabits {
-  /** It assigns to a member, calls a method such as `push`, or passes the whole state on. */
+  /** It assigns to a member of something, or calls a method such as `push`. */
   writes: boolean;
+  /** It does so with the state itself, as in `state.lines.pop()`. */
+  writesState: boolean;
+  /** It gives the whole state to a function. */
+  passesOn: boolean;
   /** Its body is one expression with an assignment, whose value it returns in passing. */
   assignsInPassing: boolean;
-  /** It returns an object that is written in its text. */
+  /** It returns an object or a list that is written in its text. */
   returnsLiteral: boolean;
   /** The parameter for the state, or the variable destructured from it, that it assigns to. */
   rebinds: string | undefined;
@@ -37,6 +41,12 @@ function split(handler: object): { parameters: string[][]; body: string[] } {
 }
 
 const isMember = (body: string[], at: number): boolean => body[at - 1] === "." || body[at - 1] === "?.";
+
+function isWritten(body: string[], from: number): boolean {
+  let at = from + 1;
+  while (/^(?:\??\.|\[)$/.test(body[at])) at = body[at] === "[" ? closing(body, at) + 1 : at + 2;
+  return at > from + 1 && (ASSIGNMENT.test(body[at]) || (body[at] === "(" && MUTATORS.test(body[at - 1])));
+}
 
 function isDiscarded(body: string[], at: number): boolean {
   if (!/^[{;]$/.test(body[at - 1]) || body[at + 1] !== ".") return false;
@@ -69,10 +79,13 @@ export function evolveHabits(handler: object): EvolveHabits {
   const head = body.findIndex((token) => token !== "(");
   const operator = body.slice(head).find((token) => ASSIGNMENT.test(token) || /^[({,]$/.test(token)) ?? "";
   return {
-    writes: writesMember || passesOn,
+    writes: writesMember,
+    writesState: uses.some((at) => isWritten(body, at)),
+    passesOn,
     assignsInPassing: writesMember && ASSIGNMENT.test(operator),
-    returnsLiteral:
-      (head > 0 && body[head] === "{") || body.some((token, at) => token === "return" && body[at + 1] === "{"),
+    returnsLiteral: body.some(
+      (token, at) => /^[[{]$/.test(token) && (body[at - 1] === "return" || (at === head && (at > 0 || token === "["))),
+    ),
     rebinds: rebinding === undefined ? undefined : body[rebinding],
     discards: uses.some((at) => isDiscarded(body, at)),
     onlyComputes: uses.length > 0 && !calls && !writesMember,

@@ -9,7 +9,8 @@ interface Running {
   starting: Promise<void> | undefined;
 }
 
-const SIGNALS = ["SIGINT", "SIGTERM"];
+const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+type Signal = (typeof SIGNALS)[number];
 const CHECK_MS = 1000;
 const CLEAN_UP_MS = 10_000;
 
@@ -46,7 +47,7 @@ export function startOf(type: string): Promise<void> | undefined {
  * Raises the signal again if the process outlives its worker: soon if it still listens for connections, else after
  * time to clean up.
  */
-function endProcess(signal: string): void {
+function endProcess(signal: Signal): void {
   let waitedMs = 0;
   const timer = setInterval(() => {
     if ((waitedMs += CHECK_MS) < CLEAN_UP_MS && !process.getActiveResourcesInfo().includes("TCPServerWrap")) return;
@@ -60,13 +61,13 @@ function endProcess(signal: string): void {
  * that signal itself, the process then ends as it would have without a worker.
  */
 export function onSignals(end: () => void): () => void {
-  let unhandled: string | undefined;
+  let unhandled: Signal | undefined;
   const unlisten = (): void => {
     for (const signal of SIGNALS) process.off(signal, listener);
     shared.listeners.delete(listener);
   };
   function listener(signal: string): void {
-    if (process.listeners(signal).every((other) => shared.listeners.has(other))) unhandled = signal;
+    if (process.listeners(signal as Signal).every((other) => shared.listeners.has(other))) unhandled = signal as Signal;
     setImmediate(unlisten);
     end();
   }

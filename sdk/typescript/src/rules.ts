@@ -311,7 +311,7 @@ export class Rules {
 
   evolve(entity: Entity, { evolver }: EventType, data: unknown, timeMs: number): void {
     const context = { id: entity.id, seq: entity.seq + 1, timeMs };
-    entity.state = evolver.run(entity.state, data, context, entity.size === undefined);
+    entity.state = evolver.run(entity.state, data, context, entity.size);
     entity.seq++;
   }
 

@@ -201,7 +201,7 @@ function jsonOf(value: unknown, mode: Mode): unknown {
   if (typeof toJSON !== "function" || typeof value !== "object" || ArrayBuffer.isView(value)) return value;
   if (mode === "exact") throw new Mismatch(`expected plain JSON, found ${show(value)} that has toJSON`);
   const json: unknown = toJSON.call(value, "");
-  return json === null && tagOf(value) === "Date" ? expected("a valid time", String(value)) : json;
+  return json === null && tagOf(value) === "Date" ? expected("a valid time", "Invalid Date") : json;
 }
 
 function readJson(given: unknown, mode?: Mode): Json {

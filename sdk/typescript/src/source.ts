@@ -48,7 +48,7 @@ export function tokensOf(text: string): string[] {
   for (let at = 0; at < text.length;) {
     const last = tokens.at(-1);
     const inTemplate = text[at] === "`" || (text[at] === "}" && open.at(-1) === "${");
-    let token = (inTemplate && matchAt(TEMPLATE, text, at)) || (matchAt(TOKEN, text, at) as string);
+    let token = (inTemplate && matchAt(TEMPLATE, text, at)) || matchAt(TOKEN, text, at) || text[at];
     if (/^\/=?$/.test(token) && !endsValue(last)) token = matchAt(REGEX, text, at) ?? token;
     at += token.length;
     if (/^(?:\s|\/[/*])/.test(token)) {

@@ -10,6 +10,7 @@ type Struct = Record<string | symbol, unknown>;
 export type Copier = (value: unknown, lazy: boolean) => unknown;
 
 const SHORT_LIST = 16;
+const UNSHARE_MAX = 256;
 const HANDLER = Symbol("handler");
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 /** Methods that neither change a list nor hand it to a function. */
@@ -214,17 +215,21 @@ export function changeInFields(copy: Struct, source: Struct): string | undefined
 
 /**
  * Replaces by copies the objects of `shared` that evolve has put into a state, as in `state.lines = EMPTY`: else all
- * entities would have the same one. It looks at about `budget` values, the nearest and the last of a list first.
+ * entities would have the same one. It looks at the nearest objects. For a large state `recordKeys` are given: it
+ * then looks only at those keys of records and long lists, and at the ends of the lists.
  */
-export function unshare(state: unknown, shared: ReadonlySet<unknown>, budget: number): void {
+export function unshare(state: unknown, shared: ReadonlySet<unknown>, recordKeys: string[] | undefined): void {
   const queue = [state as Struct];
   for (const owner of queue) {
-    const count = Array.isArray(owner) ? Math.min(owner.length, SHORT_LIST + budget / 2) : 0;
-    const last = (_: unknown, i: number) => String((owner.length as number) - 1 - i);
-    for (const key of Array.isArray(owner) ? Array.from({ length: count }, last) : Object.keys(owner)) {
+    let keys: (string | number)[];
+    if (Array.isArray(owner)) {
+      const { length } = owner;
+      keys = recordKeys && length > SHORT_LIST ? [0, length - 2, length - 1, ...recordKeys] : [...owner.keys()];
+    } else keys = recordKeys && !Object.getPrototypeOf(owner) ? recordKeys : Object.keys(owner);
+    for (const key of keys) {
       const value = owner[key];
-      if (shared.has(value)) put(owner, key, copyAny(value, false));
-      else if (isObject(value) && budget-- > 0) queue.push(value);
+      if (shared.has(value)) put(owner, String(key), copyAny(value, false));
+      else if (isObject(value) && queue.length < UNSHARE_MAX) queue.push(value);
     }
   }
 }

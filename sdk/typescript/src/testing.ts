@@ -454,7 +454,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   /** Asserts that it was accepted, with exactly these events. */
   emits(...events: Event<T>[]): this {
     const found = this.#show(this.#accepted().events);
-    const each = events.flatMap((event) => Object.entries(event).map(([name, data]) => ({ [name]: data as unknown })));
+    const each = events.flatMap((event) => Object.entries(event).map(([name, data]) => ({ [name]: data })));
     same(found, this.#show(store(this.target, resolved(each, found, "other events"), 0)), "other events");
     return this;
   }

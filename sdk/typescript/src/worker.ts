@@ -56,8 +56,8 @@ const rehearsalUrl = (): string => bare(process.env.TROUPE_REHEARSAL ?? "");
 
 function checkParts(parts: readonly Part[]): void {
   const seen = new Set<string>();
-  if (!Array.isArray(parts as unknown))
-    throw new TypeError(`work: expected a list, as in work([order]), found ${show(parts)}`);
+  const given: unknown = parts;
+  if (!Array.isArray(given)) throw new TypeError(`work: expected a list, as in work([order]), found ${show(parts)}`);
   if (parts.length === 0) throw new TypeError("work: nothing to run");
   for (const part of parts) {
     if (typeof part !== "object" || !(part as unknown))

@@ -31,6 +31,7 @@ const PROGRAM = {
     const instance = \`\${Math.random()}\`;
     const cache = new Map([["warm", 1]]);
     let calls = 0;
+    globalThis.SETTINGS = { steps: [44] };
     const event = "hidden by a parameter";
     const rate = new Decimal("0.19");
     const slow = memoize((n) => n + 100);
@@ -41,7 +42,7 @@ const PROGRAM = {
     export const other = () => event + "of another function";
     export function root(state, event) {
       calls++; // a comment
-      cache.set(event.id, calls);
+      cache.set(event.id, calls + SETTINGS.steps[0]);
       logger.info(started, instance, 'text  // with blanks', /[/'"] +x/);
       state.text = \`a \${helpers.label(\`\${LIMITS.low}\`)} b\`;
       state.total += fee(event.n) / twice(2) + TIERS.get("gold") + rate + slow(1) + bound(2) + tax.of(3) + scale(4);
@@ -79,6 +80,7 @@ test("a digest changes with everything that the function reaches", async () => {
     ["n * PERCENT", "n + PERCENT"],
     ['"EUR "', '"USD "'],
     ["low: 10", "low: 11"],
+    ["[44]", "[45]"],
     ["off: 5", "off: 6"],
     ['"0.19"', '"0.20"'],
     ["n + 100", "n + 101"],

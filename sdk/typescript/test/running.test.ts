@@ -190,7 +190,7 @@ function program(body: string, env: Record<string, string> = {}): [string, strin
   const here = dirname(process.argv[1]);
   const head = `import { work } from "${here}/../node_modules/troupe/dist/index.js"; import { counter } from "${here}/bed.js";`;
   writeFileSync("program.mjs", `${head}\n${body}`);
-  const options = { env: { ...process.env, ...env }, stdio: "pipe", timeout: 60_000, killSignal: "SIGKILL" };
+  const options = { env: { ...process.env, ...env }, stdio: "pipe", timeout: 60_000, killSignal: "SIGKILL" } as const;
   try {
     return [execFileSync(process.execPath, ["program.mjs"], options).toString().trim(), null];
   } catch (error) {

@@ -55,7 +55,19 @@ test("evolve changes the state in place or returns a new one, whatever else it r
 });
 
 test("an evolve whose result would be lost fails", () => {
+  const sum = (state: State, n: number) => state.total + n;
+  const next = (state: State, n: number) => ({ total: state.total + n });
   const slips: [RegExp, Parameters<typeof cart>[0]][] = [
+    [/returned a number and changed nothing/, (state, { n }) => sum(state, n)],
+    [/returned a state without its field items/, (state, { n }) => next(state, n)],
+    [
+      /returned a list, which is no state/,
+      (state, { n }) => {
+        const items = [...state.items];
+        items.push(n);
+        return items;
+      },
+    ],
     [/returned a number and changed nothing/, (state, { n }) => state.total + n],
     [/returned a number and changed nothing/, (state, { n }) => Number(state.total) + n],
     [/returned a boolean and changed nothing/, (state) => !state.total],
