@@ -11,7 +11,7 @@ from typing import Any, TypeVar, overload
 
 from ._aggregate import Aggregate, Command, Query
 from ._client import AsyncClient, _seconds
-from ._credentials import Authority, Credentials
+from ._credentials import Address, Authority, Credentials
 from ._feed import Interest, Source
 from ._link import Nodes, addresses
 from ._results import Page, Position, Positions, Rows, Sent, Stored
@@ -52,8 +52,17 @@ class Client:
 
     def __init__(self, nodes: Nodes = None, *, timeout: float = 30, token: str | None = None,
                  ca: Authority = None) -> None:
-        self._nodes, self._timeout = addresses(nodes), _seconds(timeout)
-        self._credentials = Credentials(self._nodes, token, ca)
+        found = addresses(nodes)
+        self._set_up(found, Credentials(found, token, ca), _seconds(timeout))
+
+    @classmethod
+    def _of(cls, nodes: list[Address], credentials: Credentials, timeout: float) -> Client:
+        client = cls.__new__(cls)
+        client._set_up(nodes, credentials, timeout)
+        return client
+
+    def _set_up(self, nodes: list[Address], credentials: Credentials, timeout: float) -> None:
+        self._nodes, self._credentials, self._timeout = nodes, credentials, timeout
         self._locks: dict[int, threading.RLock] = {}  # by process: a fork may copy one that is held
         self._background: _Background | None = None
         self._closed = False

@@ -23,6 +23,8 @@ _TYPE_TAG = 0x12  # of the field that a call of an entity begins with
 _SETTLED = wire.number(15, 1)
 _EXPIRED = Answer(code=Timeout.code)
 
+called: dict[object, tuple[list[Address], Credentials]] = {}  # the last few clusters, for _history.py
+
 
 class _Try(NamedTuple):
     body: bytes
@@ -140,6 +142,10 @@ class _Lane:
 class Calls:
     def __init__(self, nodes: list[Address], credentials: Credentials) -> None:
         self.nodes, self.credentials = nodes, credentials
+        called.pop(tuple(nodes), None)
+        called[tuple(nodes)] = nodes, credentials
+        for key in list(called)[:-4]:
+            called.pop(key, None)
         self._current = random.choice(nodes)
         # An asynchronous view under WSGI has a new event loop for each request.
         self._lanes: dict[asyncio.AbstractEventLoop, dict[tuple[Address, bool], _Lane]] = {}

@@ -1,207 +1,141 @@
-"""Projections into the application's own database, through any DB-API driver for SQLite or PostgreSQL."""
+"""Projections into the application's own database, as their authors see them."""
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import inspect
-import logging
-import sys
+import os
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, Literal
 
-from ._causes import Causes
-from ._client import AsyncClient
-from ._errors import BadRequest, Forbidden, Gone, Timeout, Unauthenticated
-from ._feed import Interest, Source, label, only_shards
-from ._link import pause
-from ._results import Cursor, Page, Positions, Stored, offsets_of
-
-log = logging.getLogger("troupe")
-POLL_SECONDS = 1.0
-_CREATE = "CREATE TABLE IF NOT EXISTS troupe_positions (name TEXT PRIMARY KEY, position TEXT NOT NULL)"
-_MOVE = "UPDATE troupe_positions SET position = ? WHERE position = ? AND name = ?"
-# The position while a page is applied. Only a function that commits by itself makes it last.
-_TORN = "torn: the function committed part of a page; rebuild"
+from ._consumer import Delivery, Start, start_fields
+from ._database import borrow, check_connect, open_connection
+from ._errors import Gone, Timeout
+from ._feed import Interest, Source
+from ._history import why_gone
+from ._results import Cursor, Positions, Stored, offsets_of
+from ._shadow import Schema
+from ._tables import TORN, Definition, Tables
 
 
 class Projection:
     """A projection, made by `@projection`. Give it to `run`; its methods work in any program."""
 
-    def __init__(self, name: str, interest: Interest, function: Callable[[Stored[Any], Any], object],
-                 connect: Callable[[], Any], setup: Sequence[str], reset: Sequence[str], patience: float) -> None:
-        self.name = name
-        self._interest, self._function, self._connect, self._patience = interest, function, connect, patience
-        self._setup, self._reset = ([sql] if isinstance(sql, str) else list(sql) for sql in (setup, reset))
+    def __init__(self, definition: Definition, connect: Any, patience: float, parks: bool, start: Start) -> None:
+        self.name = definition.name
+        self._definition, self._interest, self._function = definition, definition.interest, definition.function
+        self._connect, self._patience, self._parks, self._start = connect, patience, parks, start
+
+    def _open(self) -> contextlib.closing[Tables]:
+        return contextlib.closing(Tables(self._definition, open_connection(self._connect)))
 
     def wait(self, position: Positions, timeout: float = 10) -> None:
-        """Blocks until the tables include that `Sent.position`, else raises `Timeout`."""
+        """Blocks until the tables include that `Sent.position`, else raises `Timeout`.
+
+        Raises `Gone` if the tables were filled from another history than the cluster has now.
+        """
         wanted, deadline, tries = offsets_of(position), time.monotonic() + timeout, 0
-        with contextlib.closing(Tables(self, self._connect())) as tables:
-            while True:
-                try:
-                    at = Cursor(tables.position())
-                    why = ", ".join(f"it is at {one}:{at[one]} of {to}" for one, to in wanted.items() if at[one] < to)
-                except tables.connection.DatabaseError as error:  # No worker has made the table yet, say.
-                    why = repr(error)
-                if not why:
-                    return
-                if time.monotonic() > deadline:
+        with self._open() as tables:
+            while why := self._lacks(tables, wanted, late := time.monotonic() > deadline):
+                if late:
                     raise Timeout(f"projection {self.name} is behind after {timeout:g} s: {why}")
                 tries += 1
                 time.sleep(min(tries, 50) / 1000)
+
+    def _lacks(self, tables: Tables, wanted: dict[int, int], late: bool) -> str:
+        """What the tables lack. The cluster is asked about their history if they lack nothing, or it is `late`."""
+        try:
+            state, position = tables.read()
+        except tables.db.driver.DatabaseError as error:
+            return repr(error)
+        live, next, version = state["live"], state["next"], self._definition.version
+        if position is None or position == TORN:
+            return position or "no worker has made its tables yet"
+        if live["version"] < version:
+            return f"its tables are of version {live['version']}, and this program has {version}"
+        if next and next["awaited"] and next["version"] <= version:
+            return "it is being rebuilt"
+        at, noted = Cursor(position), state.get("gone") or {}
+        why = ", ".join(f"it is at {one}:{at[one]} of {to}" for one, to in wanted.items() if at[one] < to)
+        gone = noted["why"] if noted.get("position") == position else ""
+        if not gone and position and (not why or late):
+            gone = why_gone(self._interest, position)
+        if gone and not next:
+            raise Gone(f"projection {self.name} needs a rebuild: its tables are of another history than the "
+                       f"cluster's ({gone}); run: troupe projection rebuild {self.name}")
+        return "it is being rebuilt" if gone else why
 
     async def reached(self, position: Positions, timeout: float = 10) -> None:
         """`wait` for asyncio."""
         await asyncio.to_thread(self.wait, position, timeout)
 
     def rebuild(self) -> None:
-        """Runs `reset` and `setup` and forgets the position, in one transaction. Workers then fill the tables anew."""
-        if not self._reset:
-            raise ValueError(f"projection {self.name}: a rebuild needs `reset`, the SQL that undoes `setup`")
-        with contextlib.closing(Tables(self, self._connect())) as tables:
-            tables.prepare(anew=True)
+        """Has workers fill new tables, which then replace the live ones. Until then `wait` waits."""
+        with self._open() as tables:
+            tables.rebuild(ordered=False)
 
-
-class Tables:
-    """One connection, used by one thread."""
-
-    def __init__(self, projection: Projection, connection: Any) -> None:
-        self._projection, self.connection = projection, connection
-        drivers = [sys.modules.get(cls.__module__.partition(".")[0]) for cls in type(connection).__mro__]
-        self._mark = "?" if any(getattr(driver, "paramstyle", "") == "qmark" for driver in drivers) else "%s"
-        if getattr(connection, "autocommit", None) is True:
-            connection.autocommit = False
-        connection.commit()  # What `connect` has set must outlast a rollback.
-
-    def close(self) -> None:
-        with contextlib.suppress(Exception):
-            self.connection.close()
-
-    @contextlib.contextmanager
-    def _transaction(self, begin: str = "BEGIN IMMEDIATE") -> Iterator[Any]:
+    def _fill(self, connection: object, events: list[Stored[bytes]]) -> None:
+        """For the test kit: makes the tables in a database that is open, and applies events."""
+        db = borrow(connection)
         try:
-            with contextlib.closing(self.connection.cursor()) as cursor:
-                if not getattr(self.connection, "in_transaction", True):  # sqlite3 does not begin one for all SQL.
-                    cursor.execute(begin)
-                yield cursor
-            self.connection.commit()
-        except BaseException:
-            with contextlib.suppress(Exception):
-                self.connection.rollback()
-            raise
-
-    def _execute(self, cursor: Any, sql: str, *values: str) -> bool:
-        """The last parameter is the projection's name. True: its row was written."""
-        cursor.execute(sql.replace("?", self._mark), (*values, self._projection.name))
-        return bool(cursor.rowcount == 1)
-
-    def prepare(self, anew: bool = False) -> None:
-        with self._transaction() as cursor:
-            cursor.execute(_CREATE)
-            statements = []
-            if self._execute(cursor, "INSERT INTO troupe_positions VALUES (?, '') ON CONFLICT DO NOTHING"):
-                statements = self._projection._setup
-            elif anew:
-                self._execute(cursor, "UPDATE troupe_positions SET position = '' WHERE name = ?")
-                statements = self._projection._reset + self._projection._setup
-            for sql in statements:
-                cursor.execute(sql)
-
-    def position(self) -> str:
-        with self._transaction("BEGIN") as cursor:
-            self._execute(cursor, "SELECT position FROM troupe_positions WHERE name = ?")
-            row = cursor.fetchone() or [""]
-            return str(row["position"] if isinstance(row, Mapping) else row[0])
-
-    def apply(self, events: list[Stored[bytes]], before: str, after: str) -> bool:
-        """False: the tables are not at `before`, and nothing was done. The row's lock keeps other instances out."""
-        if before == after and not events:
-            return self.position() == before
-        interest = self._projection._interest
-        with self._transaction() as cursor:
-            if not self._execute(cursor, _MOVE, _TORN, before):
-                return False
-            for event in map(interest.decode, filter(interest.wants, events)):
-                try:
-                    self._projection._function(event, cursor)
-                except Exception as error:
-                    raise RuntimeError(f"{label(event)}: {error!r}") from error
-            if not self._execute(cursor, _MOVE, after, _TORN):
-                raise RuntimeError("the function rolled the transaction back")
-        return True
+            tables = Tables(self._definition, db, strict=True)
+            tables.apply(tables.prepare()["live"], Delivery(0, events, [], "", "", []))
+        finally:
+            db.release()
 
 
-async def _next_events(client: AsyncClient, filter: bytes, causes: Causes) -> list[Stored[bytes]]:
-    shard = causes.urgent(time.time())
-    if shard is None:
-        causes.add(await client._page(filter, causes.read, .1 if causes.held else POLL_SECONDS), time.time())
-        return causes.release()
-    try:
-        page = await client._page(filter + only_shards([shard]), causes.read, 0)
-    except BadRequest:  # The cause is in a shard that the store does not have.
-        page = Page([], causes.read, False)
-    if page.position == causes.read:
-        await asyncio.sleep(.01)
-    causes.add(page, time.time())
-    if not page.more:
-        causes.exhausted(shard, time.time())
-    return causes.release()
+def _texts(option: str, value: str | Sequence[str]) -> list[str]:
+    texts = [value] if isinstance(value, str) else list(value)
+    for text in texts:
+        if not isinstance(text, str):
+            raise TypeError(f"{option}: expected text or a list of texts, found {text!r:.80}")
+    return [text for text in texts if text.strip()]
 
 
-async def run_projection(projection: Projection, client: AsyncClient) -> None:
-    loop, thread = asyncio.get_running_loop(), ThreadPoolExecutor(1, "troupe-" + projection.name)
-    opened, tries, said = contextlib.ExitStack(), 0, ""
-
-    def connect() -> Tables:
-        opened.close()
-        return opened.enter_context(contextlib.closing(Tables(projection, projection._connect())))
-
-    try:
-        while True:
-            try:
-                tables = await loop.run_in_executor(thread, connect)
-                while True:
-                    await loop.run_in_executor(thread, tables.prepare)
-                    causes = Causes(await loop.run_in_executor(thread, tables.position), projection._patience)
-                    ours = True
-                    while ours:
-                        before = causes.position
-                        events = await _next_events(client, projection._interest.filter, causes)
-                        ours = await loop.run_in_executor(thread, tables.apply, events, before, causes.position)
-                        if said:
-                            log.info("projection %s goes on", projection.name)
-                        tries, said = 0, ""
-                    await asyncio.sleep(POLL_SECONDS / 4)  # Another instance is at work.
-            except (Unauthenticated, Forbidden):
-                raise
-            except Exception as error:
-                if said != repr(error):
-                    said = repr(error)
-                    log.exception("projection %s stops and %s: %s", projection.name,
-                                  "needs a rebuild" if isinstance(error, Gone) else "tries again", error)
-                tries += 1
-                await asyncio.sleep(pause(tries, 5))
-    finally:
-        closed = loop.run_in_executor(thread, opened.close)
-        thread.shutdown(wait=False)
-        await closed
+def _source(function: Callable[..., object]) -> str:
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    return f"{os.path.basename(code.co_filename) if code else ''}:{getattr(function, '__name__', '')}"
 
 
-def projection(source: Source, *sources: Source, connect: Callable[[], Any], setup: str | Sequence[str] = (),
-               reset: str | Sequence[str] = (), name: str = "", tag: str = "",
-               patience: float = 5) -> Callable[[Callable[[Stored[Any], Any], object]], Projection]:
-    """Makes a projection of `def f(event: Stored[Placed], db: Cursor)`, for events of those types.
+def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequence[str] = (),
+               reset: str | Sequence[str] = (), name: str = "", tag: str = "", patience: float = 5, version: int = 1,
+               tables: str | Sequence[str] = (), on_error: Literal["stop", "park"] = "stop", start: Start = "beginning",
+               parallel: bool = False) -> Callable[[Callable[[Stored[Any], Any], object]], Projection]:
+    """Makes a projection of `def f(event: Stored[Placed], db)`, for events of those types.
 
     The hint of `event` and the `tag` select events. Each takes effect once: the position is saved under `name`
     (default: the function's) in the same transaction, which the function must not end.
-    `connect` opens a new connection of sqlite3, psycopg or psycopg2. The statements of `setup` run before the first
-    event, and `reset` undoes them for a rebuild. An event waits `patience` seconds for a cause that does not exist.
+
+    `connect` opens a new connection of sqlite3, psycopg or psycopg2, and `db` is a cursor. Or it is a SQLAlchemy
+    Engine or sessionmaker, and `db` is a Session. Or it is `django.db.connection`, and the function runs in `atomic`.
+    The statements of `setup` run before the first event, and `reset` undoes them; or `tables` names tables that
+    migrations made. A higher `version` fills new tables beside the live ones, and then swaps them.
+
+    With `on_error="park"` an event that keeps failing is set aside. `start` is where new tables begin. An event
+    waits `patience` seconds for a cause that does not exist. With `parallel`, workers write PostgreSQL at the same
+    time: the function must not read a row that events of other entities change, and write back what it computes.
     """
+    check_connect(connect)
+    start_fields(start)
+    schema = Schema(_texts("setup", setup), _texts("reset", reset), _texts("tables", tables))
+    if schema.setup and schema.tables and not schema.reset:
+        raise TypeError("`tables` is for tables that migrations made; with `setup`, give `reset`, which undoes it")
+    if type(version) is not int or not 1 <= version < 1 << 31:
+        raise ValueError(f"version: expected a whole number from 1, found {version!r:.80}")
+    if on_error not in ("stop", "park"):
+        raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
+    if not patience >= 0:
+        raise ValueError(f"patience: expected seconds, found {patience}")
+
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
             raise TypeError(f"{function.__name__}: a projection is a plain function; it runs in a thread of its own")
-        interest = Interest([source, *sources], tag, function)
-        return Projection(name or function.__name__, interest, function, connect, setup, reset, patience)
+        try:
+            inspect.signature(function).bind(None, None)
+        except TypeError:
+            raise TypeError(f"{function.__name__}: a projection takes two arguments, (event, db)") from None
+        definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
+                                schema, _source(function), version, parallel)
+        return Projection(definition, connect, min(patience, 86_400), on_error == "park", start)
     return make

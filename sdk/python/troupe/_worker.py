@@ -21,7 +21,8 @@ from ._link import Nodes, addresses, cancel
 from ._model import model_of
 from ._process import Process
 from ._process_runner import run_process
-from ._projection import Projection, run_projection
+from ._projection import Projection
+from ._projection_runner import run_projection
 from ._sessions import Sessions
 from ._turns import States
 
@@ -68,7 +69,9 @@ class Worker:
             raise ValueError(f"expected aggregates, process managers or projections, each once; found {names}")
         for follower in self._followers:
             follower._interest.check()
-        self._hello = {"name": name or f"{Path(sys.argv[0]).stem:.16}@{socket.gethostname():.48}:{os.getpid()}",
+        self._name = name or f"{Path(sys.argv[0]).stem:.16}@{socket.gethostname():.48}:{os.getpid()}"
+        self._patience = patience
+        self._hello = {"name": self._name,
                        "patience_ms": round(patience * 1000), "types": [model.describe() for model in self._models],
                        "language": "python", "defined": sorted(_defined(Aggregate))}
 
@@ -106,7 +109,8 @@ class Worker:
         async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
             finding = asyncio.create_task(client._calls.discover())
             try:
-                await (run_process(part, client) if isinstance(part, Process) else run_projection(part, client))
+                await (run_process(part, client) if isinstance(part, Process) else
+                       run_projection(part, client, self._name, self._patience))
             finally:
                 await cancel(finding)
 

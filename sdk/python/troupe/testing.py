@@ -24,7 +24,7 @@ from ._errors import Invalid, Refused
 from ._feed import Interest
 from ._model import Model, model_of
 from ._process import Process
-from ._projection import Projection, Tables
+from ._projection import Projection
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
 from ._timers import Timer, meaning, milliseconds, unix_ms
@@ -361,8 +361,5 @@ def react(process: Process, id: str, event: object, *outcomes: object) -> list[t
 
 def project(projection: Projection, connection: C, events: Mapping[str, Sequence[object]]) -> C:
     """Sets the projection up in that database, applies the events of each entity id, and returns the connection."""
-    tables = Tables(projection, connection)
-    tables.prepare()
-    position = tables.position()
-    tables.apply(_stored(projection._interest, [(id, one) for id in events for one in events[id]]), position, position)
+    projection._fill(connection, _stored(projection._interest, [(id, one) for id in events for one in events[id]]))
     return connection

@@ -94,6 +94,7 @@ declare module "node:events" {
 declare module "node:fs" {
   export function existsSync(path: string): boolean;
   export function mkdirSync(path: string, options: { recursive: true }): unknown;
+  export function rmSync(path: string, options: { force: boolean }): void;
   export function readdirSync(path: string): string[];
   export function statSync(path: string, options: { throwIfNoEntry: boolean }): { isDirectory(): boolean } | undefined;
   export function readFileSync(path: string): Buffer;
@@ -141,6 +142,7 @@ declare module "node:os" {
   export function hostname(): string;
 }
 declare module "node:path" {
+  export function basename(path: string): string;
   export function dirname(path: string): string;
   export function join(...parts: string[]): string;
   export function resolve(path: string): string;

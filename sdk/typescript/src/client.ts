@@ -4,6 +4,7 @@ import { type CredentialOptions, Credentials } from "./credentials.js";
 import { BadRequest, Forbidden, Refused, TooLarge, TroupeError } from "./errors.js";
 import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
+import { noteCluster } from "./history.js";
 import { Lane } from "./lane.js";
 import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
@@ -223,6 +224,8 @@ export class Client {
     const { nodes, timeoutMs = 30_000, token, ca } = given;
     const addresses = (this.#addresses = addressesOf(nodes));
     const credentials = (this.#credentials = new Credentials(addresses, { token, ca }));
+    const urls = addresses.map(({ url }) => url);
+    noteCluster(urls.join(), () => new Client({ nodes: urls, token, ca }));
     const first = Math.floor(Math.random() * addresses.length);
     this.#batched = new Lane(addresses, credentials, first, { flights: 2, calls: 128 });
     // A node takes 256 messages of a connection, and 1,536 that wait.

@@ -11,13 +11,30 @@ export interface Transaction {
   query(text: readonly string[], values: unknown[]): Promise<unknown[]> | unknown[];
   /** Any number of statements without parameters. */
   script(text: string): unknown;
+  /** The driver's connection. */
+  readonly client?: unknown;
 }
 
 /** What a projection needs of a database. `sqlite` and `postgres` make one. */
 export interface Database {
   /** Commits if `body` resolves, and rolls back if it rejects. */
   transaction<T>(mode: "read" | "write", body: (transaction: Transaction) => Promise<T>): Promise<T>;
+  /** @internal */
+  readonly file?: SqliteFile;
 }
+
+/** @internal What a rebuild needs of an SQLite connection. */
+export interface SqliteFile {
+  /** Like a transaction that writes, with steps before and after it that SQLite allows only outside of one. */
+  surrounded<T>(around: (outside: Transaction, run: () => Promise<T>) => Promise<T>, body: Body<T>): Promise<T>;
+  /** A connection like this one to another file. */
+  open(path: string): Database & { file: SqliteFile };
+  /** Runs statements at once, in the transaction that may be open. */
+  readonly direct: Transaction;
+  close(): void;
+}
+
+type Body<T> = (transaction: Transaction) => Promise<T>;
 
 interface SqliteStatement {
   /** Only better-sqlite3 has it, and refuses `all` if it is false. */
@@ -47,8 +64,16 @@ export interface PostgresPool {
 
 const ignore = (): undefined => undefined;
 
-/** The end of the newest SQLite transaction. A driver that waits for a lock blocks the thread that would free it. */
-let sqliteTurn: Promise<unknown> = Promise.resolve();
+/** The end of the newest SQLite transaction, by file; "" stands for all of the application's. */
+const turns = new Map<string, Promise<unknown>>();
+
+/** @internal One transaction at a time: a driver that waits for a lock blocks the thread that would free it. */
+export function inTurn<T>(file: string, run: () => Promise<T>): Promise<T> {
+  const result = (turns.get(file) ?? Promise.resolve()).then(run);
+  const end: Promise<unknown> = result.catch(ignore).then(() => turns.get(file) === end && turns.delete(file));
+  turns.set(file, end);
+  return result;
+}
 
 function sqliteValue(value: unknown): unknown {
   if (Number.isNaN(value)) throw new TypeError("NaN as a parameter: SQLite would store NULL");
@@ -61,10 +86,22 @@ function sqliteValue(value: unknown): unknown {
   return value ?? null;
 }
 
-/** SQLite, through better-sqlite3 or node:sqlite. Use the connection for projections only. */
-export function sqlite(connection: SqliteConnection): Database {
+/** The driver's class, and what better-sqlite3 has beyond `SqliteConnection`. */
+type SqliteDriver = new (path: string, options?: object) => SqliteConnection & { defaultSafeIntegers?(): unknown };
+
+function openLike(connection: SqliteConnection, path: string): SqliteConnection {
+  const [{ one }] = connection.prepare("SELECT 1 AS one").all() as Row[];
+  const isBig = typeof one === "bigint";
+  const other = new (connection.constructor as SqliteDriver)(path, isBig ? { readBigInts: true } : {});
+  if (isBig) other.defaultSafeIntegers?.();
+  other.exec("PRAGMA busy_timeout = 5000");
+  return other;
+}
+
+function sqliteFile(connection: SqliteConnection, turn: string): Database & { file: SqliteFile } {
   let statements = new WeakMap<readonly string[], SqliteStatement>();
-  const transaction: Transaction = {
+  const direct: Transaction = {
+    client: connection,
     script(text) {
       statements = new WeakMap();
       connection.exec(text);
@@ -77,10 +114,11 @@ export function sqlite(connection: SqliteConnection): Database {
       return [];
     },
   };
-  const transact: Database["transaction"] = async (mode, body) => {
-    connection.exec(mode === "write" ? "BEGIN IMMEDIATE" : "BEGIN");
+  async function transact<T>(mode: string, body: Body<T>): Promise<T> {
+    // IMMEDIATE would also lock the live database, which a rebuild's file has attached.
+    connection.exec(mode === "write" && !turn ? "BEGIN IMMEDIATE" : "BEGIN");
     try {
-      const result = await body(transaction);
+      const result = await body(direct);
       connection.exec("COMMIT");
       return result;
     } catch (error) {
@@ -91,14 +129,35 @@ export function sqlite(connection: SqliteConnection): Database {
       }
       throw error;
     }
-  };
+  }
   return {
-    transaction(mode, body) {
-      const result = sqliteTurn.then(() => transact(mode, body));
-      sqliteTurn = result.catch(ignore);
-      return result;
+    transaction: (mode, body) => inTurn(turn, () => transact(mode, body)),
+    file: {
+      direct,
+      surrounded: (around, body) => inTurn(turn, () => around(direct, () => transact("write", body))),
+      open: (path) => sqliteFile(openLike(connection, path), path),
+      close: () => void (connection as { close?(): unknown }).close?.(),
     },
   };
+}
+
+/** SQLite, through better-sqlite3 or node:sqlite. Use the connection for projections only. */
+export function sqlite(connection: SqliteConnection): Database {
+  if (typeof (connection as Partial<SqliteConnection> | undefined)?.prepare !== "function")
+    throw new TypeError("sqlite: expected a Database of better-sqlite3 or a DatabaseSync of node:sqlite");
+  return sqliteFile(connection, "");
+}
+
+/** `before` is the statement up to the value. */
+function postgresValue(value: unknown, before: string): unknown {
+  if (value instanceof Map || value instanceof Set)
+    throw new TypeError("a Map or a Set as a parameter: pg would send {}; make a list or an object of it");
+  if (!Array.isArray(value)) return value;
+  if (/\bIN\s*\(?\s*$/i.test(before))
+    throw new TypeError("a list after IN is one value, which matches nothing; write: column = ANY(${list})");
+  // pg sends a list as an array, which a JSON column refuses, except for the empty one: that it takes for an object.
+  // A form feed is white space in an array, and not in JSON.
+  return value.length === 0 ? "{\f}" : value;
 }
 
 /** PostgreSQL, through a `Pool` of pg, which the application may use as well. */
@@ -109,20 +168,22 @@ export function postgres(pool: PostgresPool): Database {
   return {
     async transaction(_mode, body) {
       const client = await pool.connect();
+      const query = async (text: readonly string[], values: unknown[]): Promise<unknown[]> => {
+        const statement = text.reduce((sql, piece, i) => `${sql}$${i}${piece}`);
+        const bound = values.map((value, i) => postgresValue(value, text[i]));
+        try {
+          return (await client.query(statement, bound)).rows;
+        } catch (error) {
+          if (error instanceof Error && /type json/.test(error.message) && values.some(Array.isArray))
+            error.message += "; a list is sent as an array, so write ${JSON.stringify(list)} for JSON";
+          throw error;
+        }
+      };
       let committed = false;
       client.on("error", ignore);
       try {
         await client.query("BEGIN");
-        const result = await body({
-          script: (text) => client.query(text),
-          query: async (text, values) =>
-            (
-              await client.query(
-                text.reduce((sql, piece, i) => `${sql}$${i}${piece}`),
-                values,
-              )
-            ).rows,
-        });
+        const result = await body({ client, script: (text) => client.query(text), query });
         await client.query("COMMIT");
         committed = true;
         return result;
@@ -134,21 +195,142 @@ export function postgres(pool: PostgresPool): Database {
   };
 }
 
-/** @internal Gives `body` a `sql`. Its statements run in order, and one that fails fails it, awaited or not. */
-export async function withSql<T>(transaction: Transaction, body: (sql: Sql) => T | Promise<T>): Promise<T> {
+/** Other libraries splice their fragments into the statement; here one would be bound as text. */
+function checkValue(value: unknown): void {
+  if (Array.isArray(value)) return value.forEach(checkValue);
+  if (typeof value === "function") throw new TypeError("a function as a parameter");
+  if (typeof value !== "object" || value === null) return;
+  const has = (method: string): boolean => typeof (value as Row)[method] === "function";
+  if (has("then")) throw new TypeError("a promise as a parameter: await it. sql`...` cannot stand within another");
+  if (["getSQL", "toOperationNode", "toSQL"].some(has))
+    throw new TypeError("a fragment of a query builder as a parameter: give that builder the tool `client`");
+}
+
+const BEGIN = /^\s*(BEGIN|START\s+TRANSACTION)\b[^;]*;?\s*$/i;
+const END = /^\s*(COMMIT|END|ROLLBACK|ABORT)(\s+(WORK|TRANSACTION))?\s*;?\s*$/i;
+
+/** Returns what to run for a statement: a transaction that a function begins is a savepoint within the real one. */
+function nesting(): (statement: string) => string {
+  let depth = 0;
+  return (statement) => {
+    if (BEGIN.test(statement)) return `SAVEPOINT troupe_${++depth}`;
+    const [, word] = END.exec(statement) ?? [];
+    if (!word) return statement;
+    const commits = /COMMIT|END/i.test(word);
+    if (depth > 0) return `${commits ? "RELEASE" : "ROLLBACK TO"} troupe_${depth--}`;
+    if (commits) return "SELECT 1";
+    throw new Error("the function rolled the transaction back; throw an error, or BEGIN one of its own first");
+  };
+}
+
+type Query = (config: unknown, ...rest: unknown[]) => Promise<unknown>;
+
+/** The client with another `query`. It also passes for a pool, as Kysely wants, and cannot be given back. */
+function lent(client: object, query: Query): unknown {
+  const own: Row = { query, connect: () => Promise.resolve(proxy), release: ignore, end: () => Promise.resolve() };
+  const proxy: unknown = new Proxy(client, {
+    get: (target, key): unknown => (Object.hasOwn(own, key) ? own[key as string] : Reflect.get(target, key)),
+  });
+  return proxy;
+}
+
+/**
+ * @internal Gives `body` a `sql` and a `client`. Their statements run in order. One of `sql` that fails fails the
+ * body, awaited or not; one of `client` does if it leaves the transaction aborted.
+ */
+export async function withSql<T>(
+  transaction: Transaction,
+  body: (sql: Sql, client: unknown) => T | Promise<T>,
+): Promise<T> {
   let last: Promise<unknown> = Promise.resolve();
   let isOver = false;
+  let failure: Error | undefined;
+  const nested = nesting();
+  function queue(run: () => unknown): Promise<unknown> {
+    if (isOver) throw new Error("a statement after the function has ended; is an await missing?");
+    return last.then(run);
+  }
   const sql: Sql = <R>(text: TemplateStringsArray, ...values: unknown[]) => {
     if (typeof text === "string") throw new TypeError("write sql`...`, without parentheses");
-    if (isOver) throw new Error("sql after the function has ended; is an await missing?");
-    last = last.then(() => transaction.query(text, values));
+    last = queue(() => {
+      values.forEach(checkValue);
+      const statement = values.length > 0 ? text[0] : nested(text[0]);
+      return transaction.query(statement === text[0] ? text : [statement], values);
+    });
     last.catch(ignore);
     return last as Promise<R[]>;
   };
+  const client = transaction.client as { query?: Query } | undefined;
+  const query: Query = (config, ...rest) => {
+    const { text = config, submit } = config as { text?: unknown; submit?: unknown };
+    if (submit || typeof rest.at(-1) === "function") throw new TypeError("client.query: only its promises work here");
+    const result = queue(() => {
+      const statement = typeof text === "string" ? nested(text) : text;
+      return statement === text ? client?.query?.(config, ...rest) : client?.query?.(statement);
+    });
+    last = Promise.all([last, result.catch((error: unknown) => (failure = error as Error))]);
+    last.catch(ignore);
+    return result;
+  };
+  let result: T;
   try {
-    return await body(sql);
+    result = await body(sql, client?.query ? lent(client, query) : client);
   } finally {
     isOver = true;
     await last;
+  }
+  if (failure) await Promise.resolve(transaction.script("SELECT 1")).catch(() => Promise.reject(failure));
+  return result;
+}
+
+const CONTENTION = /^(40001|40P01|55P03|database (table |schema )?is locked)/;
+/** SQLSTATEs of connections, resources, operators and privileges, and what SQLite says in those cases. */
+const OUTAGE = /^((08|53|57P|58)\w+$|25006|42501|database or disk is full|disk I\/O error|attempt to write a read)/;
+const LOST = /^(ECONN|EPIPE|ETIMEDOUT|Connection terminated|Client has encountered a conn|Query read timeout)/;
+
+/** ORMs and users wrap the driver's error, so this looks at its causes too. */
+function said(error: unknown, pattern: RegExp, depth = 10): boolean {
+  if (!(error instanceof Error) || depth === 0) return false;
+  const { code, message, cause } = error as Error & { code?: unknown };
+  return pattern.test(String(code)) || pattern.test(message) || said(cause, pattern, depth - 1);
+}
+
+/** @internal A deadlock, a serialization failure or a lock that was not free in time. */
+export const isContention = (error: unknown): boolean => said(error, CONTENTION);
+
+/** @internal The database would fail any event like this. */
+export const isOutage = (error: unknown): boolean => said(error, OUTAGE) || said(error, LOST);
+
+/** @internal The package's own statements, with ? for each value. */
+export class Statements {
+  constructor(readonly transaction: Transaction) {}
+
+  async rows(sql: string, ...values: unknown[]): Promise<string[][]> {
+    const rows = await this.transaction.query(values.length > 0 ? sql.split("?") : [sql], values);
+    return rows.map((row) => Object.values(row as Record<string, string | null>).map((value) => String(value ?? "")));
+  }
+
+  async column(sql: string, ...values: unknown[]): Promise<string[]> {
+    return (await this.rows(sql, ...values)).map(([first]) => first);
+  }
+
+  async has(sql: string, ...values: unknown[]): Promise<boolean> {
+    return (await this.rows(sql, ...values)).length > 0;
+  }
+
+  async script(...texts: (string | undefined)[]): Promise<void> {
+    for (const text of texts) if (text) await this.transaction.script(text);
+  }
+
+  async savepoint<T>(body: () => Promise<T>): Promise<T> {
+    await this.script("SAVEPOINT troupe");
+    try {
+      const result = await body();
+      await this.script("RELEASE troupe");
+      return result;
+    } catch (error) {
+      await this.script("ROLLBACK TO troupe");
+      throw error;
+    }
   }
 }

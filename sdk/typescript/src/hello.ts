@@ -16,7 +16,7 @@ export interface Hello {
   slips: string[];
 }
 
-function patienceOf(patienceMs: number | undefined): number {
+export function patienceOf(patienceMs: number | undefined): number {
   const text = bare(process.env.TROUPE_PATIENCE ?? "");
   if (!text) return whole("patienceMs", patienceMs ?? 3000, 100, 3_600_000);
   const match = /^(\d*\.?\d+) ?(ms|s|m|h)?$/.exec(text);

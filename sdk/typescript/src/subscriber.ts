@@ -1,5 +1,6 @@
 // What process managers and projections share: functions for the events of some aggregates.
 import { type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { digest } from "./digest.js";
 import { type Envelope, type RawEvent, dataOf } from "./events.js";
 
 /** Functions for some events of an aggregate. They may be async. */
@@ -31,6 +32,21 @@ export abstract class Subscriber<Tools> {
   /** @internal */
   follows(event: RawEvent): boolean {
     return this.#sources.has(event.envelope.type);
+  }
+
+  /** @internal A digest of its functions. */
+  get code(): string {
+    return digest(...[...this.#sources.values()].map(({ handlers }) => handlers));
+  }
+
+  /** @internal False: the event is newer than this program, or does not fit its schema. */
+  reads(event: RawEvent): boolean {
+    try {
+      dataOf(this.#sources.get(event.envelope.type)?.target ?? "", event);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /** @internal An event that this program does not know throws: a newer one may have a function for it. */

@@ -577,12 +577,7 @@ export async function reacts(manager: ProcessManager, scenario: History, expecte
  */
 export async function project(projection: Projection, database: Database, ...scenarios: History[]): Promise<View> {
   const view = projection.into(database);
-  if ((await view.open()) !== "")
+  if (!(await view.fill(scenarios.flatMap((scenario) => scenario.feed(projection.options.tag)))))
     assert.fail(`a worker has run ${view.name} in this database; tests need one of their own`);
-  await view.apply(
-    scenarios.flatMap((scenario) => scenario.feed(projection.options.tag)),
-    "",
-    "",
-  );
   return view;
 }

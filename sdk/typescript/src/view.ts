@@ -1,148 +1,100 @@
-import { Backlog } from "./backlog.js";
 import type { CallOptions, Client } from "./client.js";
-import { type Database, type Row, type Sql, type Transaction, withSql } from "./database.js";
+import type { Member } from "./consumer.js";
+import { type Database, type Row, withSql } from "./database.js";
 import { Gone, Timeout } from "./errors.js";
-import { type RawEvent, showEvent } from "./events.js";
-import { type Logger, textOf } from "./log.js";
+import type { RawEvent } from "./events.js";
+import { Generations } from "./generations.js";
+import { whyGone } from "./history.js";
+import { TORN } from "./layout.js";
+import { standardError, textOf } from "./log.js";
 import { timeoutOf } from "./options.js";
 import { type Position, offsetsOf } from "./position.js";
 import type { Projection } from "./projection.js";
-import { pause, persist } from "./wait.js";
-
-/** Events that the feed filters out do not end a long poll, and somebody may wait for their position. */
-const POLL_MS = 1000;
-const HELD_POLL_MS = 50;
-/** While the feed has more, a cause may be in it: events wait so many times as long. */
-const BEHIND_FACTOR = 12;
+import { Runner } from "./projection-runner.js";
+import { checkOptions } from "./slips.js";
+import { Tables } from "./tables.js";
+import { pause } from "./wait.js";
 
 /** A projection in one database. `projection.into(database)` makes one. */
 export class View {
   readonly name: string;
-  readonly #projection: Projection;
-  readonly #database: Database;
-  readonly #version: number;
+  readonly #generations: Generations;
 
   /** @internal */
-  constructor(projection: Projection, database: Database) {
+  constructor(
+    /** @internal */
+    readonly projection: Projection,
+    /** @internal */
+    readonly database: Database,
+  ) {
     this.name = projection.name;
-    this.#projection = projection;
-    this.#database = database;
-    this.#version = projection.options.version ?? 1;
+    this.#generations = new Generations(projection, database, standardError);
   }
 
   /** Reads the database: await view.sql`SELECT * FROM orders`. Not for the projection's own functions. */
   sql<R = Row>(text: TemplateStringsArray, ...values: unknown[]): Promise<R[]> {
-    return this.#database.transaction("read", (transaction) => withSql(transaction, (sql) => sql<R>(text, ...values)));
+    return this.database.transaction("read", (transaction) => withSql(transaction, (sql) => sql<R>(text, ...values)));
   }
 
-  /** Resolves when the tables include a command, whichever process runs the projection. `Timeout` after 30 s by default. */
-  async reached(position: Position, { timeoutMs = 30_000, signal }: CallOptions = {}): Promise<void> {
+  /**
+   * Resolves when the tables include a command, whichever process runs the projection. `Timeout` after 30 s by
+   * default; `Gone` if the tables were filled from another history than the cluster has now.
+   */
+  async reached(position: Position, options: CallOptions = {}): Promise<void> {
+    checkOptions("reached", options, ["timeoutMs", "signal"]);
+    const { timeoutMs = 30_000, signal } = options;
     const wanted = [...offsetsOf(position)];
     const deadline = performance.now() + timeoutOf(timeoutMs);
     for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, 50)) {
       signal?.throwIfAborted();
-      let why;
-      try {
-        const saved = offsetsOf((await this.#saved()) ?? "");
-        const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
-        if (!lacking) return;
-        why = `it lacks ${lacking.join(":")}`;
-      } catch (error) {
-        why = textOf(error); // Its worker may be about to make the table.
-      }
-      if (performance.now() > deadline) throw new Timeout(`projection ${this.name} after ${timeoutMs} ms: ${why}`);
+      const isLate = performance.now() > deadline;
+      const why = await this.#lacks(wanted, isLate).catch((error: unknown) => {
+        if (error instanceof Gone) throw error;
+        this.#generations.layout.forget();
+        return textOf(error);
+      });
+      if (!why) return;
+      if (isLate) throw new Timeout(`projection ${this.name} after ${timeoutMs} ms: ${why}`);
       await pause(pauseMs, signal);
     }
   }
 
-  /** Runs `drop` and `create` and goes back to the first event, in one transaction. Running workers fill it again. */
+  /** What the tables lack. The cluster is asked about their history if they lack nothing, or if it is late. */
+  async #lacks(wanted: [number, number][], isLate: boolean): Promise<string> {
+    const { state, position } = await this.#generations.read();
+    const { live, next } = state;
+    const { version } = this.projection.claim;
+    if (position === undefined || position === TORN) return position ?? "no worker has made its tables yet";
+    if (live.version < version) return `its tables are of version ${live.version}, and this program has ${version}`;
+    if (next?.awaited && next.version <= version) return "it is being rebuilt";
+    const saved = offsetsOf(position);
+    const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
+    let gone = state.gone?.position === position ? state.gone.why : "";
+    if (!gone && position && (!lacking || isLate)) gone = await whyGone(this.projection.filter, position);
+    if (gone && next) return "it is being rebuilt";
+    if (!gone) return lacking ? `it lacks ${lacking.join(":")}` : "";
+    throw new Gone(
+      `projection ${this.name} must be rebuilt: its tables are of another history than the cluster's (${gone}); ` +
+        `run: troupe projection rebuild ${this.name}`,
+    );
+  }
+
+  /** Has workers fill new tables, which then replace the live ones. Until then `reached` waits. */
   async rebuild(): Promise<void> {
-    await this.open(true);
+    await this.#generations.rebuild(false);
   }
 
-  async #saved(): Promise<string | undefined> {
-    const rows = await this.sql<{ position: string }>`
-      SELECT position FROM troupe_positions WHERE name = ${this.name} AND version >= ${this.#version}`;
-    return rows.at(0)?.position;
-  }
-
-  #write<T>(body: (sql: Sql, transaction: Transaction) => Promise<T>): Promise<T> {
-    return this.#database.transaction("write", (transaction) => withSql(transaction, (sql) => body(sql, transaction)));
-  }
-
-  /** @internal Brings the tables to this version, and returns their position. */
-  open(anew = false): Promise<string> {
-    const { create, drop } = this.#projection.options;
-    return this.#write(async (sql, transaction) => {
-      await sql`CREATE TABLE IF NOT EXISTS troupe_positions
-        (name TEXT PRIMARY KEY, version INTEGER NOT NULL, position TEXT NOT NULL)`;
-      // The update changes nothing; it locks the row.
-      const [row] = await sql<{ version: number | bigint; position: string }>`
-        INSERT INTO troupe_positions VALUES (${this.name}, 0, '')
-        ON CONFLICT (name) DO UPDATE SET name = excluded.name RETURNING version, position`;
-      const version = Number(row.version);
-      if (version > this.#version)
-        throw new Error(`its tables are of version ${version}, and this program has ${this.#version}`);
-      if (version === this.#version && !anew) return row.position;
-      if (version > 0) {
-        if (!drop) throw new TypeError(`to rebuild ${this.name}, give it the option "drop"`);
-        await transaction.script(drop);
-      }
-      if (create) await transaction.script(create);
-      await sql`UPDATE troupe_positions SET version = ${this.#version}, position = '' WHERE name = ${this.name}`;
-      return "";
-    });
-  }
-
-  /** @internal Applies events and moves the position. False: it is not at `from`, and nothing was done. */
-  apply(events: RawEvent[], from: string, to: string): Promise<boolean> {
-    return this.#write(async (sql, transaction) => {
-      const moved = await sql`UPDATE troupe_positions SET position = ${to}
-        WHERE name = ${this.name} AND version = ${this.#version} AND position = ${from} RETURNING name`;
-      if (moved.length === 0) return false;
-      for (const event of events) {
-        try {
-          await withSql(transaction, (sql) => this.#projection.handle(event, { sql }));
-        } catch (error) {
-          throw new Error(`stops at ${showEvent(event.envelope)}: ${textOf(error)}`, { cause: error });
-        }
-      }
-      return true;
-    });
+  /** @internal For the test kit: makes the tables and applies events. False: a worker has written them. */
+  async fill(events: RawEvent[]): Promise<boolean> {
+    const { live, next } = await this.#generations.prepare(false);
+    if (next || (await this.#generations.read()).position) return false;
+    await new Tables(this.#generations, live).apply({ ticket: 0, events, shards: [], from: "", to: "", park: [] });
+    return true;
   }
 
   /** @internal */
-  run(client: Client, log: Logger, signal: AbortSignal): Promise<void> {
-    return persist(`projection ${this.name}`, log, signal, async () => {
-      try {
-        await this.#follow(client, log, signal);
-      } catch (error) {
-        throw error instanceof Gone ? new Gone(`it must be rebuilt: ${error.message}`) : error;
-      }
-    });
-  }
-
-  /** Returns when somebody else has moved the position. */
-  async #follow(client: Client, log: Logger, signal: AbortSignal): Promise<void> {
-    const { tag, causeWaitMs = 5000 } = this.#projection.options;
-    const report = ({ envelope }: RawEvent): void =>
-      log.warn(
-        `projection ${this.name} applies ${showEvent(envelope)} without ${envelope.dependsOn}, which it depends on`,
-      );
-    let saved = await this.open();
-    const backlog = new Backlog(saved);
-    while (!signal.aborted) {
-      const shards = backlog.wanted;
-      const options = { from: backlog.read, tag, shards, signal };
-      const waitMs = backlog.isEmpty ? POLL_MS : HELD_POLL_MS;
-      const page = shards?.length === 0 ? undefined : await client.page(this.#projection.filter, options, waitMs);
-      if (page) backlog.add(page, performance.now());
-      else await pause(waitMs, signal);
-      const events = backlog.take(performance.now() - causeWaitMs * (page?.more ? BEHIND_FACTOR : 1), report);
-      const { position } = backlog;
-      const isOurs = position === saved ? (await this.#saved()) === saved : await this.apply(events, saved, position);
-      if (!isOurs) return;
-      saved = position;
-    }
+  run(client: Client, member: Member, signal: AbortSignal): Promise<void> {
+    this.#generations.log = member.log;
+    return new Runner(this.#generations, client, member).run(signal);
   }
 }

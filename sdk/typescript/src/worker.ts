@@ -1,8 +1,9 @@
+import { hostname } from "node:os";
 import type { Aggregate } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
 import { Credentials } from "./credentials.js";
 import { Unavailable } from "./errors.js";
-import { helloOf } from "./hello.js";
+import { helloOf, patienceOf } from "./hello.js";
 import { onSignals, register } from "./lifecycle.js";
 import { type Logger, Repeats, standardError } from "./log.js";
 import { INT32_MAX, addressOf, addressesOf, bare } from "./options.js";
@@ -63,7 +64,11 @@ function checkParts(parts: readonly Part[]): void {
     if (typeof part !== "object" || !(part as unknown))
       throw new TypeError(`work: expected aggregates, process managers and projections, found ${show(part)}`);
     const { name } = part;
-    if (part instanceof View) continue;
+    if (part instanceof View) {
+      const twins = parts.filter((one) => one instanceof View && one.name === name && one.database === part.database);
+      if (twins.length > 1) throw new TypeError(`work: projection ${name} is there twice, for one database`);
+      continue;
+    }
     const kind = part instanceof ProcessManager ? "process manager" : "rules" in part && "aggregate";
     if (!kind) throw new TypeError(`work: ${name} is no aggregate, process manager or projection.into(database)`);
     if (seen.has(kind + name)) throw new TypeError(`work: ${kind} ${name} is there twice`);
@@ -143,12 +148,14 @@ async function run(
     failures.push(error);
     end();
   };
+  const worker = options.name ?? `${parts[0].name}@${hostname()}:${process.pid}`;
+  const member = { log, worker, leaseMs: patienceOf(options.patienceMs) };
   // Each has a client of its own, so that commands which wait hold up no other.
   const follow = async (part: Part): Promise<void> => {
     if ("rules" in part || rehearsalUrl()) return;
     const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
     const running =
-      part instanceof View ? part.run(client, log, ending.signal) : runProcess(part, client, log, ending.signal);
+      part instanceof View ? part.run(client, member, ending.signal) : runProcess(part, client, log, ending.signal);
     await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
   };
   const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);

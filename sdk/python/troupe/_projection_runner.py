@@ -1,0 +1,346 @@
+"""Runs a projection in a worker: one session with the cluster for each generation that this program writes."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import json
+import logging
+import re
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple, TypeVar
+
+from . import _wire as wire
+from ._client import AsyncClient
+from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Order, start_fields
+from ._database import is_contention, open_connection
+from ._digest import digest
+from ._errors import BadRequest, Error, Refused, Unreadable
+from ._link import cancel
+from ._projection import Projection
+from ._shadow import CannotShadow
+from ._tables import EventFailed, Json, Replaced, Stale, Tables
+
+T = TypeVar("T")
+log = logging.getLogger("troupe")
+_LOOK_SECONDS = .5  # between looks at the database's state, which other programs change
+_SUSPEND_SECONDS = 5  # after a swap that has failed
+_PATIENT_SWAPS = 2  # tries of a swap that give way to live tables which are further
+
+
+class _Thread:
+    """A connection and the thread that uses it. A connection that has failed is opened anew."""
+
+    def __init__(self, projection: Projection) -> None:
+        self._projection = projection
+        self._executor = ThreadPoolExecutor(1, "troupe-" + projection.name)
+        self._tables: Tables | None = None
+
+    def _run(self, work: Callable[[Tables], T]) -> T:
+        if not self._tables:
+            self._tables = Tables(self._projection._definition, open_connection(self._projection._connect))
+        try:
+            return work(self._tables)
+        except Exception as error:
+            if isinstance(error, EventFailed) and not self._tables.blames_event(error):
+                error.index = -1
+            if not self._tables.is_alive():
+                self._close()
+            raise
+
+    def _close(self) -> None:
+        tables, self._tables = self._tables, None
+        if tables:
+            tables.close()
+
+    async def call(self, work: Callable[[Tables], T]) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._executor, self._run, work)
+
+    async def close(self) -> None:
+        closed = asyncio.get_running_loop().run_in_executor(self._executor, self._close)
+        self._executor.shutdown(wait=False)
+        await closed
+
+
+class _Plan(NamedTuple):
+    """What a session is for. When that changes, another session replaces it."""
+
+    database: str
+    generation: Json
+    created_ms: int = 0
+    problem: str = ""
+    outdated: bool = False
+
+
+def _text(error: BaseException) -> str:
+    return (str(error) if type(error) in (RuntimeError, ValueError, EventFailed, Refused) else repr(error))[:900]
+
+
+def _consumer_name(name: str) -> str:
+    """A projection's name may be any text, a consumer's may not."""
+    if re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name) and name != "all":
+        return name
+    return re.sub(r"[^A-Za-z0-9]+", "_", name)[:23] + "_" + hashlib.sha256(name.encode()).hexdigest()[:8]
+
+
+def _which(arguments: Json) -> list[int] | None:
+    """The one parked event that an order names."""
+    if not arguments.keys() & {"shard", "offset", "index"}:
+        return None
+    which = [arguments.get("shard"), arguments.get("offset"), arguments.get("index", 0)]
+    if not all(type(one) is int and 0 <= one < 1 << 53 for one in which):
+        raise Refused("expected the numbers `shard` and `offset` of a parked event, and maybe its `index`")
+    return [int(one) for one in which if one is not None]
+
+
+class _Session(Consumer):
+    def __init__(self, runner: _Runner, plan: _Plan) -> None:
+        super().__init__(_consumer_name(runner.projection.name), runner.client, runner.worker, runner.lease)
+        self._runner, self.plan, self._rebuilding = runner, plan, "place" in plan.generation
+        self._thread = _Thread(runner.projection) if self._rebuilding else runner.live
+        self._parked = 0
+        self._problem, self._suspended_until = plan.problem, 0.
+        self.caught_up, self.swaps = False, 0
+        self.gone: str | None = None
+        self.task = asyncio.create_task(self._run())
+
+    async def _run(self) -> None:
+        try:
+            await self.run()
+        finally:
+            self._runner.wake.set()
+            if self._rebuilding:
+                await self._thread.close()
+
+    async def _progress(self) -> tuple[str, str]:
+        """The position, or the problem that keeps this worker from writing."""
+        if self.plan.problem or self.plan.outdated:
+            return "", self.plan.problem
+        if time.monotonic() < self._suspended_until:
+            return "", self._problem
+        try:
+            position, self._parked = await self._thread.call(lambda tables: tables.progress(self.plan.generation))
+            return position, ""
+        except Replaced:
+            self._runner.wake.set()
+            raise Error("its tables were replaced") from None
+        except Exception as error:
+            self._runner.complain(error)
+            return "", _text(error)
+
+    async def describe(self) -> bytes:
+        projection, plan = self._runner.projection, self.plan
+        position, self._problem = await self._progress()
+        claim = projection._definition.claim
+        source = plan.generation["source"] if projection._definition.writes(plan.generation) else claim["source"]
+        start = start_fields(projection._start)
+        if projection._start == "now" and plan.generation["generation"] > 1:  # A rebuild begins where the first did.
+            start = wire.number(10, plan.created_ms)
+        return (wire.number(1, 1) + b"".join(wire.text(2, one) for one in claim["types"]) + wire.text(3, claim["tag"])
+                + wire.number(4, claim["version"]) + wire.text(5, source) + wire.text(6, self._runner.code) + start
+                + wire.text(13, plan.database) + wire.number(14, plan.generation["generation"])
+                + wire.number(15, self._rebuilding) + wire.text(16, position)
+                + wire.number(17, max(1, round(projection._patience * 1000))) + wire.number(18, projection._parks)
+                + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated))
+
+    async def polled(self, caught_up: bool, gone: str) -> None:
+        if caught_up or gone != (self.gone or ""):
+            self._runner.wake.set()
+        self.caught_up, self.gone = caught_up, gone
+
+    def suspend(self, problem: str) -> None:
+        """Shows a problem in the cluster for a while."""
+        self._problem, self._suspended_until = problem, time.monotonic() + _SUSPEND_SECONDS
+        self.rejoin()
+
+    async def check(self) -> None:
+        """Joins again when the problem has gone."""
+        if self._problem and not self.plan.problem:
+            with contextlib.suppress(Error):
+                if (await self._progress())[1] != self._problem:
+                    self.rejoin()
+
+    async def deliver(self, delivery: Delivery) -> None:
+        runner, generation = self._runner, self.plan.generation
+        try:
+            self._parked = await self._thread.call(lambda tables: tables.apply(generation, delivery))
+        except Stale as stale:
+            return self.report(delivery.ticket, STALE, more=wire.text(5, stale.args[0]))
+        except Replaced as error:
+            runner.wake.set()
+            return self.report(delivery.ticket, FAILED, str(error))
+        except CannotShadow as error:
+            why = error
+            runner.wake.set()
+            try:
+                return await runner.live.call(lambda tables: tables.fall_back(generation["generation"], why))
+            except Exception as refusal:
+                return self._fail(delivery, refusal)
+        except Exception as error:
+            return self._fail(delivery, error)
+        for index, text, _ in delivery.park:
+            log.warning("projection %s has parked the event at %s: %s", self.name, delivery.events[index].position, text)
+        runner.recover(self)
+        self.report(delivery.ticket, DONE, more=wire.number(7, self._parked))
+
+    def _fail(self, delivery: Delivery, error: Exception) -> None:
+        """An event that is newer than the program is not parked: the next release reads it."""
+        index = error.index if isinstance(error, EventFailed) else -1
+        if self._runner.projection._parks and isinstance(error.__cause__, Unreadable):
+            index = -1
+        self._runner.complain(error, self)
+        self.report(delivery.ticket, FAILED, _text(error), wire.number(4, index + 1))
+
+    async def order(self, order: Order) -> None:
+        def obey(tables: Tables) -> tuple[Json, int]:
+            arguments, reply = json.loads(order.arguments or "{}"), {}
+            if order.verb == "rebuild":
+                tables.rebuild(ordered=True)
+            elif order.verb == "abort":
+                tables.abort()
+            elif order.verb == "parked":
+                limit = arguments.get("limit", 100)
+                if type(limit) is not int or limit < 0:
+                    raise Refused(f"limit: expected a number of events, found {limit!r:.80}")
+                reply = tables.parked(min(limit, 1000))
+            elif order.verb == "redrive":
+                reply = tables.redrive(_which(arguments))
+            elif order.verb != "drop":
+                raise Refused(f"this worker does not know the verb {order.verb}")
+            elif _which(arguments) or arguments.get("all") is True:
+                reply = tables.drop(_which(arguments))
+            else:
+                raise Refused("drop needs the `shard` and `offset` of one event, or `all`")
+            return reply, self._parked if self._rebuilding else tables.parked(0)["count"]
+
+        try:
+            reply, self._parked = await self._runner.live.call(obey)
+            self.report(order.ticket, DONE, more=wire.text(6, json.dumps(reply)) + wire.number(7, self._parked))
+        except Exception as error:
+            self.report(order.ticket, FAILED, _text(error))
+        self._runner.wake.set()
+
+
+class _Runner:
+    def __init__(self, projection: Projection, client: AsyncClient, worker: str, lease: float) -> None:
+        self.projection, self.client, self.worker, self.lease = projection, client, worker, lease
+        self.code = digest(projection._function).hex()[:32]
+        self.live = _Thread(projection)
+        self.wake = asyncio.Event()
+        self._sessions: list[_Session] = []
+        self._said: dict[object, str] = {}
+        self._database = ("", "")  # the id in the state, and the identity that was made of it
+        self._first = True
+
+    def complain(self, error: Exception, who: object = None) -> None:
+        if self._said.get(who) != _text(error):
+            self._said[who] = _text(error)
+            log.error("projection %s stops and tries again: %s", self.projection.name, _text(error), exc_info=error)
+
+    def recover(self, who: object) -> None:
+        if self._said.pop(who, None):
+            log.info("projection %s goes on", self.projection.name)
+
+    def _look(self, tables: Tables) -> Json:
+        if not self._database[0]:
+            tables.forget_layout()
+        state = tables.prepare(self._first)
+        self._first = False
+        if self._database[0] != state["id"]:
+            self._database = state["id"], tables.identity(state)
+        return state
+
+    def _plans(self, state: Json) -> list[_Plan]:
+        definition, live, next = self.projection._definition, state["live"], state["next"]
+        plan, name, plans = _Plan(self._database[1], live, state["createdMs"]), self.projection.name, []
+        if definition.builds(next):
+            plans.append(plan._replace(generation=next))
+        versions = f"its tables are of version {live['version']}, and this program has {definition.version}"
+        if definition.writes(live):
+            plans.append(plan)
+        if plans:
+            return plans
+        if live["version"] > definition.version:
+            plans.append(plan._replace(outdated=True))
+            self._note(f"projection {name} stands back: {versions}")
+        elif live["version"] == definition.version:
+            self._note(f"projection {name} stands back: its tables belong to another projection now")
+        else:
+            advice = (f"the rebuild was aborted; run: troupe projection rebuild {name}"
+                      if state.get("aborted") == definition.version else "another release rebuilds them" if next
+                      else "a rebuild needs `reset`, the SQL that undoes `setup`, or `tables`")
+            plans.append(plan._replace(problem=f"{versions}; {advice}"))
+            self._note(f"projection {name} waits: {plans[0].problem}")
+        return plans
+
+    def _note(self, text: str) -> None:
+        if text and self._said.get("note") != text:
+            log.warning("%s", text)
+        self._said["note"] = text
+
+    async def _follow(self, plans: list[_Plan]) -> None:
+        """Starts and ends sessions until there is one for each plan."""
+        for session in list(self._sessions):
+            if session.task.done():
+                session.task.result()
+            if session.plan not in plans:
+                await cancel(session.task)
+                self._sessions.remove(session)
+                self._said.pop(session, None)
+        self._sessions += [_Session(self, plan) for plan in plans if all(one.plan != plan for one in self._sessions)]
+
+    async def _act(self, session: _Session, state: Json) -> None:
+        """Does what the cluster's last answer to a session asks for."""
+        generation, gone = session.plan.generation, session.gone
+        await session.check()
+        if "place" not in generation:
+            if gone is not None and bool(gone) != bool(state.get("gone")) and not session.plan.outdated:
+                await self.live.call(lambda tables: tables.note_gone(gone or ""))
+            if gone:
+                self._note(f"projection {session.name} stops and needs a rebuild: {gone}; run: "
+                           f"troupe projection rebuild {session.name}")
+        elif gone:
+            await self.live.call(lambda tables: tables.restart(generation))
+            self.wake.set()
+        elif session.caught_up:
+            session.caught_up, session.swaps = False, session.swaps + 1
+            try:
+                await self.live.call(lambda tables: tables.swap(generation, session.swaps <= _PATIENT_SWAPS))
+                self.wake.set()
+            except Exception as error:
+                self.complain(error, "swap")
+                session.suspend(f"the new tables cannot replace the live ones: {_text(error)}")
+
+    async def run(self) -> None:
+        plans: list[_Plan] = []
+        try:
+            while True:
+                self.wake.clear()
+                try:
+                    state = await self.live.call(self._look)
+                    plans = self._plans(state)
+                    for session in self._sessions:
+                        if session.plan in plans:
+                            await self._act(session, state)
+                    self.recover(self)
+                except BadRequest:
+                    raise
+                except Exception as error:
+                    if not is_contention(error):
+                        self.complain(error, self)
+                        self._database = "", self._database[1]
+                        known = plans[-1] if plans else _Plan("", {"generation": 1})
+                        plans = [known._replace(problem=_text(error))]
+                await self._follow(plans)
+                timer = asyncio.get_running_loop().call_later(_LOOK_SECONDS, self.wake.set)
+                await self.wake.wait()
+                timer.cancel()
+        finally:
+            await cancel(*(session.task for session in self._sessions))
+            await self.live.close()
+
+
+async def run_projection(projection: Projection, client: AsyncClient, worker: str = "", lease: float = 3) -> None:
+    await _Runner(projection, client, worker, lease).run()

@@ -1,0 +1,50 @@
+// Whether a stored position is of the history that the cluster has now. `reached` is given no client, so it asks the
+// clusters for which this process has made one.
+import { Gone } from "./errors.js";
+import type { Client } from "./client.js";
+import { isDenial } from "./wire.js";
+
+const CLUSTERS_MAX = 4;
+const TIMEOUT_MS = 1000;
+
+interface Cluster {
+  open: () => Client;
+  client?: Client;
+}
+
+/** By their addresses; the last one is asked first. */
+const clusters = new Map<string, Cluster>();
+let isOpening = false;
+
+/** @internal Each client says how to make one like it. */
+export function noteCluster(addresses: string, open: () => Client): void {
+  if (isOpening) return;
+  const cluster = { ...clusters.get(addresses), open };
+  clusters.delete(addresses);
+  clusters.set(addresses, cluster);
+  for (const [key, { client }] of [...clusters].slice(0, -CLUSTERS_MAX)) {
+    client?.close();
+    clusters.delete(key);
+  }
+}
+
+/** @internal The reason; "" if a cluster knows the position, or none answers. */
+export async function whyGone(types: string[], position: string): Promise<string> {
+  let why = "";
+  for (const [key, cluster] of [...clusters].reverse()) {
+    try {
+      isOpening = true;
+      cluster.client ??= cluster.open();
+      isOpening = false;
+      await cluster.client.page(types, { from: position, timeoutMs: TIMEOUT_MS }, 0);
+      return "";
+    } catch (error) {
+      isOpening = false;
+      if (error instanceof Gone) why ||= error.message;
+      if (!isDenial(error)) continue;
+      cluster.client?.close();
+      clusters.delete(key);
+    }
+  }
+  return why;
+}

@@ -1,0 +1,303 @@
+// Runs a projection in a worker: one session with the cluster for each generation that this program writes.
+import { isDeepStrictEqual } from "node:util";
+import type { Client } from "./client.js";
+import { Consumer, type Delivery, type Member, type Order, type Session, Status, writeStart } from "./consumer.js";
+import { isContention, isOutage } from "./database.js";
+import { BadRequest } from "./errors.js";
+import type { Generations } from "./generations.js";
+import type { Generation, State } from "./layout.js";
+import { textOf, traceOf } from "./log.js";
+import { whole } from "./options.js";
+import type { Projection } from "./projection.js";
+import { Writer } from "./protobuf.js";
+import { CannotShadow } from "./shadow.js";
+import { EventFailed, Replaced, Stale, Tables } from "./tables.js";
+import { onAbort, pause } from "./wait.js";
+
+/** Between looks at the database's state, which other programs change. */
+const LOOK_MS = 500;
+/** After a swap that has failed. */
+const SUSPEND_MS = 5000;
+/** Tries of a swap that give way to live tables which are further. */
+const PATIENT_SWAPS = 2;
+
+/** What a session is for. When that changes, another session replaces it. */
+interface Plan {
+  database: string;
+  generation: Generation;
+  createdMs: number;
+  problem?: string;
+  outdated?: boolean;
+}
+
+/** The projections of each worker, by database and name. */
+const claimed = new WeakMap<AbortSignal, Map<string, Projection>>();
+
+/** The one parked event that an order names. */
+function whichOf({ shard, offset, index }: Record<string, number | undefined>): number[] | undefined {
+  if ((shard ?? offset ?? index) === undefined) return undefined;
+  return [whole("shard", shard ?? NaN), whole("offset", offset ?? NaN), whole("index", index)];
+}
+
+class Writing extends Consumer {
+  readonly #ending = new AbortController();
+  readonly #running: Promise<void>;
+  readonly #tables: Tables;
+  #parked = 0;
+  #problem = "";
+  #suspendedUntil = 0;
+  #swaps = 0;
+  #isCaughtUp = false;
+  #gone: string | undefined;
+
+  constructor(
+    private readonly runner: Runner,
+    readonly plan: Plan,
+  ) {
+    super(runner.generations.name, runner.client, runner.member);
+    this.#tables = new Tables(runner.generations, plan.generation);
+    this.#running = Promise.resolve()
+      .then(() => this.run(this.#ending.signal))
+      .catch((error: unknown) => runner.fail(error));
+  }
+
+  async end(): Promise<void> {
+    this.#ending.abort();
+    await this.#running;
+    await this.#tables.close().catch(() => undefined);
+  }
+
+  /** The position, or the problem that keeps this worker from writing. */
+  async #progress(): Promise<{ position?: string; problem: string }> {
+    if (this.plan.problem || this.plan.outdated) return { problem: this.plan.problem ?? "" };
+    if (performance.now() < this.#suspendedUntil) return { problem: this.#problem };
+    try {
+      const { position, parked } = await this.#tables.progress();
+      this.#parked = parked;
+      return { position, problem: "" };
+    } catch (error) {
+      if (error instanceof Replaced) this.runner.wake();
+      else this.runner.complain(error, this);
+      return { problem: textOf(error).slice(0, 300) };
+    }
+  }
+
+  protected async describe(): Promise<Writer> {
+    const { generations, code } = this.runner;
+    const { database, generation, createdMs, outdated } = this.plan;
+    const { start, causeWaitMs = 5000, onError } = generations.projection.options;
+    const { version, tag, source } = generations.claim;
+    const { position, problem } = await this.#progress();
+    this.#problem = problem;
+    const join = new Writer().number(1, 1).bytes(3, tag).number(4, version).bytes(6, code);
+    for (const type of generations.projection.filter) join.bytes(2, type);
+    join.bytes(5, generations.writes(generation) ? generation.source : source);
+    // A rebuild begins where the first tables did.
+    writeStart(join, start === "now" && generation.generation > 1 ? new Date(createdMs) : start);
+    join.bytes(13, database).number(14, generation.generation).number(15, !!generation.place).bytes(16, position);
+    join.number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000))).number(18, onError === "park");
+    return join.number(19, this.#parked).bytes(20, problem).number(21, outdated);
+  }
+
+  protected override polled(caughtUp: boolean, gone: string): void {
+    if (caughtUp || gone !== (this.#gone ?? "")) this.runner.wake();
+    [this.#isCaughtUp, this.#gone] = [caughtUp, gone];
+  }
+
+  /** Does what the cluster's last answer asks for, and joins again when a problem has gone. */
+  async act(state: State): Promise<void> {
+    const { generations } = this.runner;
+    const { generation, outdated } = this.plan;
+    const gone = this.#gone;
+    if (this.#problem && (await this.#progress()).problem !== this.#problem) this.rejoin();
+    if (!generation.place) {
+      if (gone !== undefined && !gone !== !state.gone && !outdated) await generations.noteGone(gone);
+      if (gone) this.runner.note(`: it must be rebuilt: ${gone}; run: troupe projection rebuild ${this.name}`);
+    } else if (gone) {
+      await generations.restart(generation);
+      this.runner.wake();
+    } else if (this.#isCaughtUp) {
+      this.#isCaughtUp = false;
+      try {
+        await generations.swap(generation, ++this.#swaps <= PATIENT_SWAPS);
+        this.runner.wake();
+      } catch (error) {
+        this.runner.complain(error, "swap");
+        this.#problem = `the new tables cannot replace the live ones: ${textOf(error).slice(0, 300)}`;
+        this.#suspendedUntil = performance.now() + SUSPEND_MS;
+        this.rejoin();
+      }
+    }
+  }
+
+  protected async deliver(delivery: Delivery, session: Session): Promise<void> {
+    const { runner } = this;
+    const { ticket, events, park } = delivery;
+    try {
+      this.#parked = await this.#tables.apply(delivery);
+    } catch (error) {
+      if (error instanceof Stale) return session.report({ ticket, status: Status.stale, position: error.message });
+      if (error instanceof CannotShadow) {
+        await runner.generations.fallBack(this.plan.generation, error).catch((why: unknown) => {
+          runner.complain(why, this);
+          throw why;
+        });
+        return runner.wake();
+      }
+      if (error instanceof Replaced) runner.wake();
+      else runner.complain(error, this);
+      const event = error instanceof EventFailed && this.#blames(error, delivery) ? error.index + 1 : 0;
+      return session.report({ ticket, status: Status.failed, error: textOf(error), event });
+    }
+    for (const { event, error } of park) {
+      const { shard, offset } = events[event].envelope;
+      runner.member.log.warn(`projection ${this.name} has parked the event at ${shard}:${offset}: ${error}`);
+    }
+    runner.recover(this);
+    session.report({ ticket, parked: this.#parked });
+  }
+
+  /** An event is not parked for a failure of the database, nor because it is newer than the program. */
+  #blames(error: EventFailed, { events }: Delivery): boolean {
+    const { projection } = this.runner.generations;
+    if (isContention(error) || isOutage(error)) return false;
+    return projection.options.onError !== "park" || projection.reads(events[error.index]);
+  }
+
+  protected override async order({ ticket, verb, arguments: text }: Order, session: Session): Promise<void> {
+    const { generations } = this.runner;
+    const fields = JSON.parse(text || "{}") as Record<string, number | undefined>;
+    const { live } = (await generations.read()).state;
+    const tables = new Tables(generations, live);
+    let reply = {};
+    if (verb === "rebuild") await generations.rebuild(true);
+    else if (verb === "abort") await generations.abort();
+    else if (verb === "parked") reply = await tables.parked(Math.min(whole("limit", fields.limit ?? 100), 1000));
+    else if (verb === "redrive" && generations.writes(live)) reply = await tables.redrive(whichOf(fields));
+    else if (verb === "redrive") throw new Error(this.runner.versions(live));
+    else if (verb !== "drop") throw new Error(`this worker does not know the verb ${verb}`);
+    else if (whichOf(fields) ?? (fields.all as unknown) === true) reply = await tables.drop(whichOf(fields));
+    else throw new Error("drop needs the `shard` and `offset` of one event, or `all`");
+    if (!this.plan.generation.place) this.#parked = (await tables.parked(0)).count;
+    session.report({ ticket, reply: JSON.stringify(reply), parked: this.#parked });
+    this.runner.wake();
+  }
+}
+
+/** @internal */
+export class Runner {
+  readonly code: string;
+  #sessions: Writing[] = [];
+  readonly #said = new Map<unknown, string>();
+  readonly #failures: unknown[] = [];
+  #waking = new AbortController();
+  #identity = { id: "", text: "" };
+  #isFirst = true;
+
+  constructor(
+    readonly generations: Generations,
+    readonly client: Client,
+    readonly member: Member,
+  ) {
+    this.code = generations.projection.code;
+  }
+
+  wake(): void {
+    this.#waking.abort();
+  }
+
+  fail(error: unknown): void {
+    this.#failures.push(error);
+    this.wake();
+  }
+
+  complain(error: unknown, who: unknown): void {
+    const text = textOf(error);
+    const trace = traceOf(error instanceof Error && error.cause);
+    if (this.#said.get(who) !== text)
+      this.member.log.error(`projection ${this.generations.name}: ${text}; trying again${trace}`);
+    this.#said.set(who, text);
+  }
+
+  recover(who: unknown): void {
+    if (this.#said.delete(who)) this.member.log.info(`projection ${this.generations.name} goes on`);
+  }
+
+  note(text: string): void {
+    if (text && this.#said.get("note") !== text) this.member.log.warn(`projection ${this.generations.name}${text}`);
+    this.#said.set("note", text);
+  }
+
+  versions({ version }: Generation): string {
+    return `its tables are of version ${version}, and this program has ${this.generations.claim.version}`;
+  }
+
+  #plans({ live, next, createdMs, aborted }: State): Plan[] {
+    const { generations } = this;
+    const { version } = generations.claim;
+    const plan = { database: this.#identity.text, generation: live, createdMs };
+    const rebuild = next && generations.builds(next) ? [{ ...plan, generation: next }] : [];
+    if (generations.writes(live)) return [...rebuild, plan];
+    if (rebuild.length > 0) return rebuild;
+    if (live.version >= version) {
+      const why = live.version > version ? this.versions(live) : "its tables belong to another projection now";
+      this.note(` stands back: ${why}`);
+      return live.version > version ? [{ ...plan, outdated: true }] : [];
+    }
+    let advice = next ? "another release rebuilds them" : 'to rebuild them, give it the option "drop" or "tables"';
+    if (aborted === version) advice = `the rebuild was aborted; run: troupe projection rebuild ${generations.name}`;
+    const problem = `${this.versions(live)}; ${advice}`;
+    this.note(` waits: ${problem}`);
+    return [{ ...plan, problem }];
+  }
+
+  async #look(signal: AbortSignal): Promise<Plan[]> {
+    const { generations } = this;
+    const state = await generations.prepare(this.#isFirst);
+    this.#isFirst = false;
+    if (this.#identity.id !== state.id) this.#identity = { id: state.id, text: await generations.layout.identity(state) };
+    const key = `${this.#identity.text} ${generations.name}`;
+    const others = claimed.get(signal) ?? new Map<string, Projection>();
+    if ((others.get(key) ?? generations.projection) !== generations.projection)
+      throw new BadRequest(`work: projection ${generations.name} is there twice, for one database`);
+    claimed.set(signal, others.set(key, generations.projection));
+    const plans = this.#plans(state);
+    for (const session of this.#sessions)
+      if (plans.some((plan) => isDeepStrictEqual(plan, session.plan))) await session.act(state);
+    this.recover(this);
+    return plans;
+  }
+
+  /** Starts and ends sessions until there is one for each plan. */
+  async #follow(plans: Plan[]): Promise<void> {
+    const kept = this.#sessions.filter(({ plan }) => plans.some((one) => isDeepStrictEqual(one, plan)));
+    const ended = this.#sessions.filter((session) => !kept.includes(session));
+    await Promise.all(ended.map((session) => session.end().then(() => this.#said.delete(session))));
+    const added = plans.filter((plan) => !kept.some((session) => isDeepStrictEqual(plan, session.plan)));
+    this.#sessions = [...kept, ...added.map((plan) => new Writing(this, plan))];
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const unlisten = onAbort(signal, () => this.wake());
+    for (let plans: Plan[] = []; !signal.aborted && this.#failures.length === 0; ) {
+      this.#waking = new AbortController();
+      try {
+        plans = await this.#look(signal);
+      } catch (error) {
+        if (error instanceof BadRequest) this.fail(error);
+        else if (!isContention(error)) {
+          this.complain(error, this);
+          this.generations.layout.forget();
+          this.#identity.id = "";
+          const known = plans.at(-1) ?? { database: "", generation: { generation: 1, version: 0 }, createdMs: 0 };
+          plans = [{ ...known, problem: textOf(error).slice(0, 300) }];
+        }
+      }
+      await this.#follow(plans);
+      await pause(LOOK_MS, this.#waking.signal);
+    }
+    unlisten();
+    await this.#follow([]);
+    if (this.#failures.length > 0) throw this.#failures[0];
+  }
+}
