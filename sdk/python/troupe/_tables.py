@@ -308,6 +308,11 @@ class Tables:
 
     # ---- rebuilds
 
+    def _claim(self, state: Json) -> Json:
+        """Within a version the source stays, by which the cluster knows the projection even if it has moved."""
+        mine = self.definition.claim
+        return {**mine, "source": state["live"]["source"]} if self.definition.writes(state["live"]) else mine
+
     def _can_rebuild(self) -> bool:
         return bool(self.definition.schema.reset or self.definition.schema.tables)
 
@@ -347,6 +352,7 @@ class Tables:
             if not ordered and newest > self.definition.version:
                 raise ValueError(f"projection {self.name}: its tables are of version {newest}, and this program has "
                                  f"{self.definition.version}; to go back, run: troupe projection rebuild {self.name}")
+            self._check_claim(state)
             return True
 
         self._create_layout()
@@ -360,7 +366,7 @@ class Tables:
                     return state
                 state["last"] += 1
                 shadow = self._shadow_at(self._place(state["last"]))
-                state.update(aborted=0, next={**self.definition.claim, "generation": state["last"],
+                state.update(aborted=0, next={**self._claim(state), "generation": state["last"],
                                               "place": shadow.place, "awaited": awaited})
                 try:
                     with self.db.savepoint():
@@ -383,7 +389,7 @@ class Tables:
         shadow.reset()
         self._start_over(self.definition.version)
         state["last"] += 1
-        state.update(live={**self.definition.claim, "generation": state["last"]}, next=None, gone=None)
+        state.update(live={**self._claim(state), "generation": state["last"]}, next=None, gone=None)
         log.warning("projection %s is rebuilt in place, so readers see its tables fill: %s", self.name, why)
 
     def fall_back(self, generation: int, why: CannotShadow) -> None:

@@ -87,6 +87,12 @@ export class Generations {
     });
     const state = settled ?? (await this.#rebuild(mustRebuild));
     if (!isFirst) return state;
+    this.#checkClaim(state);
+    if (state.last > 1) await this.#sweep(state).catch(() => undefined);
+    return state;
+  }
+
+  #checkClaim(state: State): void {
     const rivals = both(state).filter(({ version }) => version === this.claim.version);
     if (rivals.length > 0 && !rivals.some((one) => this.writes(one))) {
       throw new BadRequest(
@@ -95,8 +101,11 @@ export class Generations {
           `version: ${this.claim.version + 1}`,
       );
     }
-    if (state.last > 1) await this.#sweep(state).catch(() => undefined);
-    return state;
+  }
+
+  /** Within a version the source stays, by which the cluster knows the projection even if it has moved. */
+  #claimAfter({ live }: State): Claim {
+    return this.writes(live) ? { ...this.claim, source: live.source ?? "" } : this.claim;
   }
 
   get #canRebuild(): boolean {
@@ -134,6 +143,7 @@ export class Generations {
     await this.layout.create();
     await this.#rebuild((state) => {
       const newest = Math.max(...both(state).map(({ version }) => version));
+      this.#checkClaim(state);
       if (isOrdered && state.next) throw new Error(`${this.name} is being rebuilt already`);
       if (isOrdered || newest <= this.claim.version) return true;
       throw new Error(
@@ -148,7 +158,7 @@ export class Generations {
     const state = await this.#change(async (state, db) => {
       if (!(await isWanted(state, db))) return;
       const shadow = this.#newShadow(++state.last);
-      state.next = { ...this.claim, generation: state.last, place: shadow.place, awaited };
+      state.next = { ...this.#claimAfter(state), generation: state.last, place: shadow.place, awaited };
       [state.aborted, begun] = [0, true];
       try {
         await db.savepoint(() => shadow.create(db));
@@ -175,7 +185,7 @@ export class Generations {
     }
     await shadow.reset(db);
     await this.#startOver(db);
-    Object.assign(state, { live: { ...this.claim, generation: ++state.last }, next: null, gone: null });
+    Object.assign(state, { live: { ...this.#claimAfter(state), generation: ++state.last }, next: null, gone: null });
     this.log.warn(`projection ${this.name} is rebuilt in place, so readers see its tables fill: ${message}`);
   }
 
