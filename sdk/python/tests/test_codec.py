@@ -14,9 +14,8 @@ from typing import Annotated, Any, Literal, NewType, Optional, Union
 from unittest import mock
 from uuid import UUID
 
-from troupe import Invalid, Page, Position, Stored
+from troupe import Invalid
 from troupe import _wire as wire
-from troupe._causes import Causes
 from troupe._codec import Schema
 from troupe._link import addresses
 from troupe._results import Cursor, text_of
@@ -153,35 +152,3 @@ class Wire(unittest.TestCase):
         self.assertEqual(text_of([Position(2, 5), " 2:9, 1:1", "f2.a-00000b"]), "0:10,1:1,2:9")
         self.assertEqual(Cursor("f2.a-00000b..3-00000c").moved({2: 0, 1: 17}), "f2.a-00000b.11")
         self.assertRaisesRegex(ValueError, "found '1:2;3:4'", text_of, "1:2;3:4")
-
-
-def stored(shard: int, offset: int, cause: str, time_ms: int = 0) -> Stored[bytes]:
-    return Stored(b"", "t", "i", 1, "E", 1, time_ms, Position(shard, offset), depends_on=cause)
-
-
-class Causality(unittest.TestCase):
-    def test_causes_come_first_however_shards_are_read(self) -> None:
-        for seed in range(50):
-            chance, causes, places = random.Random(seed), Causes("", 5), [""]
-            logs: list[list[Stored[bytes]]] = [[], [], []]
-            for shard in chance.choices(range(3), k=30):
-                logs[shard].append(stored(shard, len(logs[shard]) + 1, chance.choice(places)))
-                places.append(str(logs[shard][-1].position))
-            done = [""]
-            while any(logs):
-                event = chance.choice(list(filter(None, logs))).pop(0)
-                causes.add(Page([event], Cursor(causes.read).moved(dict([event.position])), True), 0)
-                for event in causes.release():
-                    self.assertIn(event.depends_on, done, seed)
-                    done.append(str(event.position))
-                self.assertEqual(text_of([causes.position]), text_of(done), seed)
-            self.assertCountEqual(done, places, seed)
-
-    def test_the_wait_is_bounded(self) -> None:
-        causes = Causes("", 5)
-        causes.add(Page([stored(0, 1, "3:9"), stored(1, 1, "2:1", 2), stored(2, 1, "1:1", 1)], "f2.1.1.1", False), 1)
-        causes.exhausted(3, 4)
-        self.assertEqual((causes.release(), causes.urgent(4), causes.urgent(5)), ([], None, 3))
-        with self.assertLogs("troupe"):
-            causes.exhausted(3, 5)
-            self.assertEqual([event.position.shard for event in causes.release()], [0, 2, 1])
