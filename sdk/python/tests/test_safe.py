@@ -156,3 +156,22 @@ class Safe(Bed):
             calls._current = calls.nodes[0]
             await client.send("d", OPEN)
             self.assertEqual([event.by async for event in client.events("account", "d")], ["admin"])
+
+    async def test_the_files_of_token_and_authority_are_read_again(self) -> None:
+        directory = pathlib.Path(self.stack.enter_context(tempfile.TemporaryDirectory()))
+        with SafeNode(args=["--shards", "1"]) as other:
+            (directory / "ca").write_text(pathlib.Path(other.ca).read_text())
+        (directory / "token").write_text(self.node.token("first", "admin"))
+        with mock.patch.dict(os.environ, TROUPE_TOKEN="", TROUPE_TOKEN_FILE=str(directory / "token")):
+            client = await self.stack.enter_async_context(AsyncClient(ca=directory / "ca"))
+            worker = Worker(Tally, ca=directory / "ca")
+        with self.assertRaisesRegex(Unavailable, "not trusted"):
+            await client.status()
+        (directory / "ca").write_text(pathlib.Path(self.node.ca).read_text())
+        await self.stack.enter_async_context(worker.running())
+        await client.send("rotated", Tally.add())
+        (directory / "token").write_text(self.node.token("second", "admin"))
+        (directory / "ca").write_text("half written")
+        self.node.revoke("first")
+        await client.send("rotated", Tally.add())
+        self.assertEqual([event.by async for event in client.events(Tally, "rotated")], ["first", "second"])
