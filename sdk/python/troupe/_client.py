@@ -2,16 +2,18 @@
 from __future__ import annotations
 
 import asyncio
+import builtins
 import json
 import logging
 import math
 import os
 from collections.abc import AsyncIterator, Iterable, Mapping
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
+from . import _slips as slips
 from . import _wire as wire
-from ._aggregate import EPOCH, Aggregate, Command, Context, Query
+from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id
 from ._calls import Calls
 from ._credentials import Address, Authority, Credentials
 from ._errors import BY_CODE, Busy, Error, NotFound, Refused, Timeout, Unavailable, Unknown
@@ -47,10 +49,13 @@ def _checked(answer: wire.Answer, message: Command[Any] | Query[Any] | None = No
     raise error
 
 
+def _type_first(type: Source, id: object) -> None:
+    if isinstance(id, builtins.type):
+        raise TypeError(f"the type comes first, then the entity's id: write ({id.__name__}, {type!r:.80})")
+
+
 def _call(type: str, id: str = "", name: str = "", payload: bytes = b"") -> bytes:
-    if not isinstance(id, str):
-        raise TypeError(f"expected the entity's id as text, found {id!r:.80}")
-    return wire.text(2, type) + wire.text(3, id) + wire.text(4, name) + wire.blob(5, payload)
+    return wire.text(2, type) + wire.text(3, checked_id(id)) + wire.text(4, name) + wire.blob(5, payload)
 
 
 def _traced(traceparent: str | None) -> bytes:
@@ -66,6 +71,14 @@ def _reading(stale: bool, after: Position | str) -> bytes:
 
 
 def _narrowed(id: str, part: int, parts: int, shards: Iterable[int]) -> bytes:
+    """A filter that cannot be used must not be taken for none."""
+    if id is None:
+        slips.report("a feed was asked for with id=None, which gives the events of all entities: leave id out if that "
+                     "is meant")
+    elif not isinstance(id, str):
+        raise TypeError(f"id: expected the id of one entity as text, found {id!r:.80}")
+    if part and not parts:
+        raise ValueError(f"part={part} needs parts, the number of readers that share the feed")
     return wire.text(7, id) + wire.number(8, part) + wire.number(9, parts) + only_shards(shards)
 
 
@@ -76,7 +89,7 @@ def _seconds(timeout: float) -> float:
 
 
 class AsyncClient:
-    """Calls a cluster from one event loop. Calls that are made at the same time share messages.
+    """Calls a cluster from asyncio. Calls that are made at the same time share messages.
 
     `nodes` is one URL or several; default TROUPE_URL, else tcp://127.0.0.1:7470. It connects when needed, and
     repeats a call on the next node, with the same command id, for `timeout` seconds. Failures are `Error`s.
@@ -116,6 +129,8 @@ class AsyncClient:
         what `depends_on` names before this command's events. A `traceparent` is kept with them, and goes on to
         the commands that they cause.
         """
+        if not isinstance(command_id, (str, bytes, bytearray, type(None))):
+            raise TypeError(f"command_id: expected text or bytes, found {command_id!r:.80}; write str(...)")
         if command_id is not None and not command_id:
             raise ValueError("command_id: expected 1 to 64 bytes, found none")
         if expected is not None and expected < 0:
@@ -147,6 +162,7 @@ class AsyncClient:
     async def state(self, type: Source, id: str, *, at: int | datetime | None = None, stale: bool = False,
                     after: Position | str = "", timeout: float | None = None) -> Any:
         """An entity's state, now or `at` a sequence number or time. Its `context.seq` is the sequence number."""
+        _type_first(type, id)
         if isinstance(at, datetime) and at.utcoffset() is not None:
             moment = wire.number(2, max(1, (at - EPOCH) // timedelta(milliseconds=1)))
         elif at is None or isinstance(at, int) and at > 0:
@@ -159,6 +175,8 @@ class AsyncClient:
             return json.loads(answer.payload)["state"]
         state = model_of(type).shown_state.read(loads(answer.payload)["state"])
         state.context = Context(id, answer.seq)
+        time = at if isinstance(at, datetime) else datetime.now(timezone.utc)
+        state.context.time_ms = (time - EPOCH) // timedelta(milliseconds=1)
         return state
 
     def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
@@ -270,6 +288,7 @@ class AsyncClient:
 
     async def _event_pages(self, type: Source, id: str, seq: int, follow: bool, stale: bool,
                            after: Position | str) -> AsyncIterator[Page]:
+        _type_first(type, id)
         if follow and stale:
             raise ValueError("a stale read does not wait for events, so it cannot follow")
         wait, more = _POLL if follow else 0, True
