@@ -21,8 +21,10 @@ import os
 import re
 import sys
 import sysconfig
+import time
 import types
 from collections.abc import Callable, Iterable
+from datetime import datetime
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, get_args, get_origin
 
@@ -39,17 +41,18 @@ _GENERATED = frozenset("__init__ __repr__ __eq__ __lt__ __le__ __gt__ __ge__ __h
 _SHOWN_BY_REPR = ("decimal", "datetime", "uuid", "fractions", "zoneinfo", "operator", "ipaddress")
 _WRAPPED = "__func__ __wrapped__ fget fset func args keywords pattern flags template format __supertype__".split()
 _LIBRARIES = (os.path.join(sysconfig.get_path("stdlib"), ""), "<frozen ")
+_IMPORTED = time.time()
 _CONTAINERS = (list, dict, set, collections.deque, bytearray)
 
 
-def digest(*roots: object, every_member: bool = False) -> bytes:
-    """32 bytes for these functions, classes and values. `every_member`: also methods that no code names."""
-    return _digest(roots, None, every_member)
+def digest(*roots: object) -> bytes:
+    """32 bytes for these functions, classes and values."""
+    return _digest(roots, None)
 
 
 def digest_of_evolve(aggregate: Any, event: type, *roots: object) -> bytes:
     """Of what `aggregate.evolve` runs for an event of that class, and of `roots`."""
-    return _digest((aggregate, event, *roots), (aggregate, event), False)
+    return _digest((aggregate, event, *roots), (aggregate, event))
 
 
 @dataclasses.dataclass
@@ -66,16 +69,16 @@ class Reach:
 
 def reach_of(*roots: object, attributes: Iterable[str] = ()) -> Reach:
     """Of these functions, and of the methods of these classes that are named by them or in `attributes`."""
-    walk = _Walk(roots, set(), False)
+    walk = _Walk(roots, set())
     walk.reach.attributes.update(attributes)
     walk.run(None)
     return walk.reach
 
 
-def _digest(roots: tuple[object, ...], evolve: tuple[type, type] | None, every_member: bool) -> bytes:
+def _digest(roots: tuple[object, ...], evolve: tuple[type, type] | None) -> bytes:
     mutated: set[str] = set()
     while True:  # A variable may turn out to be a cache after its value has been read.
-        walk = _Walk(roots, mutated, every_member)
+        walk = _Walk(roots, mutated)
         text = walk.run(evolve)
         if walk.mutated == mutated:
             return hashlib.sha256(text.encode(errors="backslashreplace")).digest()
@@ -86,16 +89,20 @@ def _package(value: object) -> str:
     return str(getattr(value, "__module__", "")).partition(".")[0]
 
 
+def _is_recent(moment: datetime) -> bool:
+    return 2000 < moment.year < 9000 and _IMPORTED - 60 < moment.timestamp() <= time.time()
+
+
 def _mentions(nodes: Iterable[ast.AST]) -> set[str]:
     return {getattr(node, "id", "") or getattr(node, "attr", "") for one in nodes for node in ast.walk(one)}
 
 
 class _Walk:
-    def __init__(self, roots: tuple[object, ...], mutated: set[str], every_member: bool) -> None:
+    def __init__(self, roots: tuple[object, ...], mutated: set[str]) -> None:
         self._roots = roots
         self._packages = set(map(_package, roots)) - {"builtins", "functools", "troupe"}  # own, even if installed
         self.mutated = set(mutated)  # variables that the code itself changes: caches and counters
-        self._every_member = self._every_handler = every_member
+        self._every_member = False  # Reflection can reach any.
         self._attributes: set[str] = set()
         self.reach = Reach([], self._attributes, set(), set(), False, self._is_own_object)
         self._called: set[str] = set()  # attributes that may be commands or queries of an aggregate
@@ -135,7 +142,7 @@ class _Walk:
 
     def _is_reached(self, name: str, member: object) -> bool:
         if hasattr(type(member), "troupe_handler"):
-            return self._every_handler or name in self._called
+            return name in self._called
         if name.startswith("__") and name.endswith("__"):
             return isinstance(member, FunctionType) and self._is_own(member) and "__annotate" not in name
         return self._every_member or name in self._attributes or "__" + name.partition("__")[2] in self._attributes
@@ -160,7 +167,7 @@ class _Walk:
     def _variable(self, name: str, names: dict[str, Any]) -> str:
         """A variable whose value is a matter of this process counts by the expressions that are assigned to it."""
         value = names[name]
-        if "__name__" in names and not callable(value) and not isinstance(value, ModuleType):
+        if "__name__" in names and not callable(value) and type(value) is not ModuleType:
             homes = [names] + [vars(module) for _, module in sorted(sys.modules.copy().items())
                                if type(module) is ModuleType and vars(module).get(name, names) is value
                                and self._is_own(module)]
@@ -173,16 +180,22 @@ class _Walk:
 
     def _value(self, value: Any) -> str:
         cls = type(value)
+        if cls in (int, float) and _IMPORTED - 60 < value <= time.time() or cls is datetime and _is_recent(value):
+            return "the time when this process began"
         if cls in (type(None), bool, int, float, complex, str, bytes, range, type(...)):
             return ascii(value)
-        if isinstance(value, enum.Enum):
+        if issubclass(cls, enum.Enum):
             return f"{self._value(cls)}.{value.name or value.value}"
         if cls in (tuple, frozenset):  # Whether two equal ones are one object is up to the compiler.
             return self._object(value)
         if id(value) in self._seen:
             return f"@{self._seen[id(value)][0]}"
         self._seen[id(value)] = len(self._seen), value
-        return self._object(value)
+        try:
+            return self._object(value)
+        except Exception:  # A proxy may raise whenever it is looked at, and that must not stop a worker.
+            self.reach.opaque = True
+            return self._bytecode(value.__code__) if cls is FunctionType else cls.__qualname__
 
     def _values(self, values: Iterable[object]) -> str:
         return "(%s)" % ",".join(map(self._value, values))
@@ -205,7 +218,7 @@ class _Walk:
             return "module"
         text = self._value(cls)
         if issubclass(cls, (set, frozenset)):
-            text += self._values(sorted(value, key=lambda one: _Walk((), set(), True)._value(one) + _fields(one)))
+            text += self._values(sorted(value, key=lambda one: _Walk((), set())._value(one) + _fields(one)))
         elif issubclass(cls, (dict, types.MappingProxyType, collections.ChainMap)):
             text += self._values([*value.items(), getattr(value, "default_factory", None)])
         elif issubclass(cls, (list, tuple, collections.deque, bytearray)):
@@ -265,7 +278,10 @@ class _Walk:
         if (function, position) in self._sliced:
             return function.__name__ + str(position)
         self._sliced.add((function, position))
-        part = Slice(function, tree, position, event, aggregate)
+        try:
+            part = Slice(function, tree, position, event, aggregate)
+        except Exception:  # The chain of branches is too long for Python's stack, say.
+            return self._value(function)
         text = self._function(function, part.body)
         return text + "".join(self._slice(*call, aggregate, event) for call in part.calls)
 

@@ -290,8 +290,8 @@ class Model:
                        for one in self.events.values()],
             "messages": [{"name": name, "fields": fields} for name, fields in self._declared.shapes.items()],
             "enums": [{"name": name, "values": values} for name, values in self._declared.enums.items()],
-            "code": digest(self.cls, *self.classes, *[(one.upcast, one.tags) for one in self.events.values()],
-                           every_member=True).hex()[:16],
+            "code": digest(self.cls, *self.classes, inspect.getattr_static(self.cls, "evolve"), *self.by_function,
+                           *[(one.upcast, one.tags) for one in self.events.values()]).hex()[:16],
             "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),
             # It tells a class that was renamed, so it is left out where the name is not that of the class.
             "source": "" if self.cls._troupe_named else os.path.basename(path),
