@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, NewType, Optional, Union
 from unittest import mock
 from uuid import UUID
 
-from troupe import Invalid
+from troupe import Invalid, Position
 from troupe import _wire as wire
 from troupe._codec import Schema
 from troupe._link import addresses
