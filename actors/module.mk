@@ -85,6 +85,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/exchange.c \
 	actors/contract/heap.c \
 	actors/contract/effect.c \
+	actors/contract/module_code.c \
 	actors/contract/out.c \
 	actors/contract/out_plans.c \
 	actors/contract/outcome.c \

@@ -18,6 +18,7 @@ struct ac_type {
 	const struct troupe_aggregate *aggregate;
 	const char *from; /* who brought it, for people */
 	size_t name_size;
+	uint64_t code;                               /* module_code.h */
 	const Troupe__Work__Type *declaration;       /* NULL: it runs in the node */
 	_Atomic(const struct ac_release *) *release; /* likewise */
 };

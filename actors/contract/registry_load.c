@@ -6,7 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "actors/contract/registry.h"
+#include "actors/contract/declared_core.h"
+#include "actors/contract/module_code.h"
+#include "actors/contract/progress.h"
 
 #define NAME_MAX_BYTES 64u
 
@@ -130,6 +132,14 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 
 rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct rt_errinfo *info)
 {
+	const uint32_t first = ac_registry_count(registry);
+	uint64_t code = 0;
 	rt_err err = module_load(registry, file, info);
+	err = err == RT_OK ? ac_module_digest(file, &code, info) : err;
+	for (uint32_t i = first; i < ac_registry_count(registry); i++) {
+		/* The registry is not const here, and no other thread reads it yet. */
+		struct ac_type *type = (struct ac_type *)(uintptr_t)ac_registry_at(registry, i);
+		type->code = type->aggregate != &ac_progress_aggregate ? code : 0;
+	}
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "module %s", file);
 }

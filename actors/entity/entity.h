@@ -82,7 +82,7 @@ void ac_entity_load(struct ac_entity *entity);
 RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
 	uint64_t *seq, uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
 /* Fills a fresh state. False: the snapshot cannot be used, read the events from the beginning. */
-RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate,
+RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
 	struct rt_bytes pid, void *state, const struct ps_snapshot *snapshot);
 
 /* snapshot.c: takes one of a state that changed enough. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "actors/contract/blame.h"
+#include "actors/contract/module_code.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/read.h"
 #include "proto/guard.h"
@@ -53,10 +54,11 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 	return RT_OK;
 }
 
-bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate,
-	struct rt_bytes pid, void *state, const struct ps_snapshot *snapshot)
+bool ac_restore(struct ac_codec *codec, const struct ac_type *type, struct rt_bytes pid,
+	void *state, const struct ps_snapshot *snapshot)
 {
-	if (aggregate->restore == NULL || snapshot->version != aggregate->snapshot_version) {
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	if (aggregate->restore == NULL || snapshot->version != ac_type_snapshot_version(type)) {
 		return false;
 	}
 	ProtobufCMessage *message =
@@ -70,7 +72,7 @@ bool ac_restore(struct ac_codec *codec, const struct troupe_aggregate *aggregate
 
 static bool recovery_restore(struct ac_entity *entity, const struct ps_snapshot *snapshot)
 {
-	if (!ac_restore(&entity->shard->host->codec, entity->aggregate, ac_entity_pid(entity),
+	if (!ac_restore(&entity->shard->host->codec, entity->type, ac_entity_pid(entity),
 		    entity->state, snapshot)) {
 		return false;
 	}

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "actors/contract/blame.h"
+#include "actors/contract/module_code.h"
 #include "actors/entity/entity.h"
 #include "runtime/base/log.h"
 
@@ -64,7 +65,7 @@ static void snapshot_take(struct ac_entity *entity)
 	const struct troupe_out *out = &entity->shard->host->codec.scratch;
 	if (snapshot_encode(entity)) {
 		ac_snapshot_keep(entity, ac_out_piece(out, &out->reply),
-			entity->aggregate->snapshot_version);
+			ac_type_snapshot_version(entity->type));
 	} else {
 		/* Not tried again at every command: saving a large state takes time. */
 		snapshot_count_anew(entity, AC_STATE_BYTES);

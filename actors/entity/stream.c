@@ -294,11 +294,10 @@ static void not_yet(struct ac_waiter *waiter)
 static bool use_snapshot(struct ac_waiter *waiter)
 {
 	struct ac_read *read = &waiter->read;
-	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
 	if (!read->load.has_snapshot) {
 		return true;
 	}
-	if (ac_restore(&waiter->shard->host->codec, aggregate, read->load.pid, waiter->state,
+	if (ac_restore(&waiter->shard->host->codec, waiter->type, read->load.pid, waiter->state,
 		    &read->load.snapshot)) {
 		waiter->seq = read->load.snapshot.seq;
 		return true;

@@ -3,13 +3,14 @@
 #include <errno.h>
 #include <stdio.h>
 #include <strings.h>
+#include <sys/stat.h>
 
 #include "proto/client/url.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
 #define TOKEN_FILE_MAX 4096u
 #define PEM_FILE_MAX   (4u * 1024u * 1024u)
-#define PATH_ROOM      4096u
 
 static const char *credentials_from_environment(const char *name)
 {
@@ -51,7 +52,7 @@ static struct rt_bytes credentials_narrow(struct rt_bytes file)
 static rt_err credentials_load(struct rt_bytes given, const char *source, size_t most,
 	struct rt_bytes *out, struct rt_errinfo *info)
 {
-	char path[PATH_ROOM];
+	char path[PR_PATH_MAX];
 	snprintf(path, sizeof(path), "%.*s", (int)given.size, (const char *)given.data);
 	FILE *file = fopen(path, "rbe");
 	if (file == NULL && pr_token_is_meant(given)) {
@@ -157,6 +158,17 @@ static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt
 		     : RT_E_NOTFOUND;
 }
 
+static void trust_note_file(
+	struct pr_trust_file *out, struct rt_bytes path, struct rt_bytes content)
+{
+	struct stat status;
+	snprintf(out->path, sizeof(out->path), "%.*s", (int)path.size, (const char *)path.data);
+	out->hash = rt_hash(content.data, content.size);
+	if (stat(out->path, &status) != 0 || !S_ISREG(status.st_mode)) {
+		out->path[0] = '\0';
+	}
+}
+
 rt_err pr_trust_init(
 	struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info)
 {
@@ -168,6 +180,7 @@ rt_err pr_trust_init(
 		return err;
 	}
 	RT_TRY(credentials_load(text, trust->source, PEM_FILE_MAX, &file, info));
+	trust_note_file(&trust->file, text, file);
 	err = trust_take(trust, rt_text_trim(rt_text_body(file)), info);
 	rt_bytes_free(file);
 	if (err == RT_E_NOTFOUND) {

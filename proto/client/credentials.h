@@ -23,11 +23,20 @@ RT_NODISCARD rt_err pr_credentials_token(
 RT_NODISCARD rt_err pr_credentials_token_file(const char *path, const char *source,
 	char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
 
+#define PR_PATH_MAX 4096u
+
+/* The file that an authority was read from, which may be read again. */
+struct pr_trust_file {
+	char path[PR_PATH_MAX]; /* empty: it came from no file, or from a pipe */
+	uint64_t hash;          /* of what was read */
+};
+
 /* With neither PEM nor fingerprint: the authorities of the system. */
 struct pr_trust {
 	struct rt_bytes pem; /* owned */
 	char fingerprint[RT_TLS_FINGERPRINT];
 	const char *source; /* where it is from, for errors */
+	struct pr_trust_file file;
 };
 
 /* given NULL: TROUPE_CA. A fingerprint, PEM, the name of a file with either, or "none".

@@ -38,6 +38,7 @@ struct pr_line {
 
 struct pr_lines {
 	struct rt_tls *tls;
+	struct pr_trust_file ca_file;
 	int bell; /* wakes the thread */
 	pthread_t thread;
 	bool started;
@@ -113,7 +114,8 @@ static void line_drop(struct pr_line *line, const char *why, uint64_t now_ms)
 {
 	bool stood = line->stage == LINE_STANDS;
 	snprintf(line->trouble, sizeof(line->trouble), "%s", why);
-	line->hopeless = line->link.hopeless;
+	line->hopeless =
+		line->link.hopeless && !pr_link_trust_again(&line->link, &line->lines->ca_file);
 	pr_link_close(&line->link);
 	line->stage = LINE_PAUSES;
 	line->pause_ms = stood || line->pause_ms == 0 ? PAUSE_MS : 2 * line->pause_ms;
@@ -305,6 +307,7 @@ static struct pr_lines *lines_open(const struct pr_trust *trust, struct rt_errin
 	}
 	pthread_mutex_init(&lines->lock, NULL);
 	lines->bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	lines->ca_file = trust->file;
 	lines->tls = pr_link_trust(trust, info);
 	lines->started = lines->bell >= 0 && lines->tls != NULL &&
 			 pr_thread_start(&lines->thread, "troupe:tls", lines_run, lines);

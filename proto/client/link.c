@@ -33,12 +33,34 @@ bool pr_link_can_reach(const char *url)
 	       pr_url_is_tls(url);
 }
 
-struct rt_tls *pr_link_trust(const struct pr_trust *trust, struct rt_errinfo *info)
+static rt_err link_set_trust(
+	struct rt_tls *tls, const struct pr_trust *trust, struct rt_errinfo *info)
 {
 	const struct rt_tls_settings settings = {.trust = trust->pem,
 		.fingerprint = trust->fingerprint[0] != '\0' ? trust->fingerprint : NULL};
+	return rt_tls_set(tls, &settings, info);
+}
+
+bool pr_link_trust_again(const struct pr_link *link, struct pr_trust_file *file)
+{
+	struct rt_errinfo info = {0};
+	struct pr_trust trust;
+	if (link->tls == NULL || !link->hopeless || file->path[0] == '\0') {
+		return false;
+	}
+	/* A file that is missing or half written leaves the trust as it is. */
+	bool changed = pr_trust_init(&trust, file->path, "", &info) == RT_OK &&
+		       trust.file.path[0] != '\0' && trust.file.hash != file->hash &&
+		       link_set_trust(link->tls, &trust, &info) == RT_OK;
+	file->hash = changed ? trust.file.hash : file->hash;
+	pr_trust_done(&trust);
+	return changed;
+}
+
+struct rt_tls *pr_link_trust(const struct pr_trust *trust, struct rt_errinfo *info)
+{
 	struct rt_tls *tls = rt_tls_new();
-	rt_err err = tls != NULL ? rt_tls_set(tls, &settings, info)
+	rt_err err = tls != NULL ? link_set_trust(tls, trust, info)
 				 : rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	if (err != RT_OK) {
 		rt_errinfo_wrap(info, err, "%s", trust->source);

@@ -40,6 +40,9 @@ struct pr_link {
 bool pr_link_can_reach(const char *url); /* as pr_url_read gives it */
 /* What links need for tls+tcp; rt_tls_free ends it. NULL: info says why. */
 struct rt_tls *pr_link_trust(const struct pr_trust *trust, struct rt_errinfo *info);
+/* For a link that is broken. If it could not verify its node, the file of its authority is read
+ * again. True: the file has changed, and all links with that rt_tls trust the new content. */
+bool pr_link_trust_again(const struct pr_link *link, struct pr_trust_file *file);
 /* The link is all zero, or closed. For tls+tcp: whom to trust, borrowed, and the name that the
  * certificate has to be for; NULL: the host of the URL. Messages may be sent at once. */
 void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, const char *host);

@@ -121,6 +121,9 @@ static rt_err reach_read_token(const struct tr_options *options, struct rt_errin
 
 static void reach_export_trust(const struct pr_trust *trust)
 {
+	if (trust->file.path[0] != '\0') {
+		return; /* Clients read it again when they do not trust a node. */
+	}
 	if (trust->pem.size > 0) {
 		char *pem = RT_MUST(strndup((const char *)trust->pem.data, trust->pem.size));
 		RT_ASSERT(setenv("TROUPE_CA", pem, 1) == 0);
@@ -199,6 +202,12 @@ enum tr_exit tr_reach_prepare(struct tr_options *options)
 {
 	struct rt_errinfo info = {0};
 	if (!reach_calls_a_node(options)) {
+		return TR_DONE;
+	}
+	const char *rehearsal = getenv("TROUPE_REHEARSAL");
+	if ((options->command->flags & TR_FLAG_WORK) != 0 && rehearsal != NULL &&
+		rehearsal[0] != '\0') {
+		options->url = rehearsal;
 		return TR_DONE;
 	}
 	if (reach_read_token(options, &info) != RT_OK) {

@@ -7,6 +7,7 @@
 #include "actors/contract/progress.h"
 #include "cmd/applications.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/flags.h"
 #include "cmd/troupe/work/hello.h"
 #include "cmd/troupe/work/work.h"
 #include "cmd/trouped/value.h"
@@ -17,6 +18,7 @@
 #define MEMORY_BYTES    (UINT64_C(256) << 20)
 #define PATIENCE_MS     3000u
 #define PATIENCE_MIN_MS 100u
+#define LABEL_BYTES     64u
 #define NAME_BYTES      128u
 #define STOP_MS         5000u
 #define PAUSE_MS        100u /* after an end that a child did not explain */
@@ -28,6 +30,39 @@ struct work_child {
 };
 
 /* ---- what is served ---- */
+static const char *work_variable(const char *name)
+{
+	const char *value = getenv(name); /* NOLINT(concurrency-mt-unsafe): no threads */
+	return value != NULL ? value : "";
+}
+
+static rt_err work_read_environment(
+	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
+{
+	const char *patience = work_variable("TROUPE_PATIENCE");
+	struct tr_options given = {.work.patience_ms = options->work.patience_ms};
+	if (given.work.patience_ms == 0 && patience[0] != '\0' &&
+		tr_flag_set(&given, tr_flag_find("patience", strlen("patience"), options->command),
+			patience, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "TROUPE_PATIENCE");
+	}
+	work->patience_ms =
+		given.work.patience_ms != 0 ? (uint32_t)given.work.patience_ms : PATIENCE_MS;
+	if (work->patience_ms < PATIENCE_MIN_MS) {
+		return rt_errinfo_set(info, RT_E_INVAL, "%s: at least 0.1 seconds, found %g",
+			options->work.patience_ms != 0 ? "--patience" : "TROUPE_PATIENCE",
+			work->patience_ms / 1000.0);
+	}
+	work->rehearsal = work_variable("TROUPE_REHEARSAL")[0] != '\0';
+	work->label = work_variable("TROUPE_RELEASE");
+	if (strlen(work->label) > LABEL_BYTES || !pr_utf8_valid(rt_bytes_str(work->label))) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"TROUPE_RELEASE: expected at most %u bytes of UTF-8, found %zu",
+			LABEL_BYTES, strlen(work->label));
+	}
+	return RT_OK;
+}
+
 static rt_err work_read_options(
 	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
 {
@@ -41,12 +76,7 @@ static rt_err work_read_options(
 		td_value_number(&bytes, &work->memory_bytes, options->work.memory, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "--memory");
 	}
-	work->patience_ms =
-		options->work.patience_ms != 0 ? (uint32_t)options->work.patience_ms : PATIENCE_MS;
-	if (work->patience_ms < PATIENCE_MIN_MS) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"--patience: at least 0.1 seconds, found %g", work->patience_ms / 1000.0);
-	}
+	RT_TRY(work_read_environment(work, options, info));
 	if (name != NULL && (name[0] == '\0' || strlen(name) > NAME_BYTES ||
 				    !pr_utf8_valid(rt_bytes_str(name)))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -54,10 +84,10 @@ static rt_err work_read_options(
 			strlen(name), name);
 	}
 	if (tr_addresses_init(&work->notes->addresses, options->url, info) != RT_OK) {
-		const char *set =
-			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): no threads */
-		return rt_errinfo_wrap(
-			info, RT_E_INVAL, options->url == set ? "TROUPE_URL" : "--url");
+		return rt_errinfo_wrap(info, RT_E_INVAL,
+			work->rehearsal                               ? "TROUPE_REHEARSAL"
+			: options->url == work_variable("TROUPE_URL") ? "TROUPE_URL"
+								      : "--url");
 	}
 	return RT_OK;
 }
@@ -66,6 +96,9 @@ static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *inf
 {
 	struct tr_addresses *addresses = &work->notes->addresses;
 	struct pr_trust trust;
+	if (work->rehearsal) {
+		return RT_OK;
+	}
 	RT_TRY(pr_credentials_token(NULL, work->token, info));
 	addresses->has_token = work->token[0] != '\0';
 	for (uint32_t i = 0; i < addresses->given; i++) {
@@ -73,6 +106,7 @@ static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *inf
 	}
 	RT_TRY(pr_trust_init(&trust, NULL, NULL, info));
 	work->tls = pr_link_trust(&trust, info);
+	work->ca_file = trust.file;
 	pr_trust_done(&trust);
 	return work->tls != NULL ? RT_OK : RT_E_INVAL;
 }
@@ -88,10 +122,10 @@ static void work_declare(
 	tr_hello_begin(&work->hello, options->work.name != NULL ? options->work.name : name,
 		work->patience_ms);
 	for (uint32_t i = 0; i < ac_registry_count(work->registry); i++) {
-		const struct troupe_aggregate *aggregate =
-			ac_type_aggregate(ac_registry_at(work->registry, i));
+		const struct ac_type *type = ac_registry_at(work->registry, i);
+		const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
 		if (aggregate != &ac_progress_aggregate) {
-			tr_hello_add(&work->hello, aggregate);
+			tr_hello_add(&work->hello, type, work->label);
 			pr_text_printf(said, ", aggregate %s", aggregate->name);
 			work->type_count++;
 		}
@@ -147,13 +181,13 @@ static rt_err work_load(struct tr_work *work, const struct tr_options *options,
 		const struct troupe_application *application =
 			ac_registry_application_at(work->registry, i);
 		const struct troupe_process *const *process = application->processes;
-		for (; process != NULL && *process != NULL; process++) {
+		for (; !work->rehearsal && process != NULL && *process != NULL; process++) {
 			RT_TRY(work_add_process(work, *process, info));
 			pr_text_printf(said, ", process manager %s", (*process)->name);
 		}
 		shows = shows || application->models != NULL || application->routes != NULL;
 	}
-	if (shows) {
+	if (shows && !work->rehearsal) {
 		rt_log(RT_LOG_INFO, "work",
 			"projections, read models and routes do not run here: trouped --roles view "
 			"--feed %s --module %s serves them",
@@ -268,6 +302,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	work.notes = mmap(NULL, sizeof(*work.notes), PROT_READ | PROT_WRITE,
 		MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	RT_ASSERT(work.notes != MAP_FAILED);
+	tr_fault_count_in(&work.notes->faults);
 	rt_log_set_level(RT_LOG_INFO);
 	if (work_read_options(&work, options, &info) == RT_OK &&
 		work_read_credentials(&work, &info) == RT_OK &&

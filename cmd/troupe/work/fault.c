@@ -1,26 +1,85 @@
 #include "cmd/troupe/work/fault.h"
 
 #include <execinfo.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
 /* Ticks are counted, not time: a process that was stopped for long gets one tick for all of it. */
 #define TICKS        8 /* in one patience; the last is left for the answer */
+#define REPEAT_MS    60000u
+#define PROBES       8u
+#define KEY_FRAMES   8
 #define FRAMES       12
 #define LAST_SECONDS 3 /* for what the process does after a fault */
 
+static struct tr_fault_counts own_counts;
 static struct {
 	void (*failed)(void);
 	volatile sig_atomic_t ticks, tracing;
 	struct rt_crash_text text;
 	void *frames[FRAMES];
 	int frame_count;
-} fault;
+	uint64_t key;
+	struct tr_fault_counts *counts;
+} fault = {.counts = &own_counts};
 
+/* ---- repeats ---- */
+void tr_fault_count_in(struct tr_fault_counts *counts)
+{
+	fault.counts = counts;
+}
+
+uint64_t tr_fault_key(struct rt_bytes kind, struct rt_bytes entity, struct rt_bytes name)
+{
+	const uint8_t *slash = entity.size > 0 ? memchr(entity.data, '/', entity.size) : NULL;
+	uint64_t key =
+		rt_hash(entity.data, slash != NULL ? (size_t)(slash - entity.data) : entity.size);
+	key = rt_hash_mix(key) + rt_hash(kind.data, kind.size);
+	return rt_hash_mix(key) + rt_hash(name.data, name.size);
+}
+
+/* In a full table a new fault takes the place of another, which is then logged anew. */
+static struct tr_fault_count *fault_count_of(uint64_t key)
+{
+	struct tr_fault_count *count = NULL;
+	for (uint64_t i = 0; i < PROBES; i++) {
+		count = &fault.counts->at[(key + i) % TR_FAULT_KINDS];
+		if (count->key == key) {
+			return count;
+		}
+		if (count->count == 0) {
+			break;
+		}
+	}
+	*count = (struct tr_fault_count){.key = key};
+	return count;
+}
+
+void tr_fault_log(uint64_t key, const char *module, const char *text)
+{
+	struct tr_fault_count *count = fault_count_of(key);
+	uint64_t rest = ++count->count;
+	while (rest % 10 == 0) {
+		rest /= 10;
+	}
+	if (count->count == 1) {
+		rt_log(RT_LOG_ERROR, module, "%s", text);
+	} else if (rest == 1 || rt_clock_now_ms() - count->logged_ms >= REPEAT_MS) {
+		rt_log(RT_LOG_ERROR, module, "%s (%" PRIu64 " times so far)", text, count->count);
+	} else {
+		return;
+	}
+	count->logged_ms = rt_clock_now_ms();
+}
+
+/* ---- the end of a process ---- */
 void tr_fault_rewind(void)
 {
 	fault.ticks = 0;
@@ -35,20 +94,29 @@ void tr_fault_end(void)
 {
 	int count = fault.frame_count;
 	fault.frame_count = 0; /* A fault in here leads here again. */
-	backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
-	rt_log(RT_LOG_ERROR, "crash", "%s", fault.text.data);
+	if (fault_count_of(fault.key)->count == 0) {
+		backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
+	}
+	tr_fault_log(fault.key, "crash", fault.text.data);
 	_exit(TR_EXIT_AGAIN);
 }
 
 /* The text says how it has failed, so far. */
-static void fault_report(void)
+static void fault_report(bool hangs)
 {
 	(void)alarm(LAST_SECONDS);
+	fault.key = tr_fault_key(rt_bytes_of(fault.text.data, fault.text.size), rt_doing.whose,
+			    rt_doing.with) ^
+		    rt_hash_mix((uintptr_t)rt_doing.what);
 	rt_crash_add_doing(&fault.text, rt_doing);
 	rt_crash_done();
 	fault.tracing = true;
 	fault.frame_count = backtrace(fault.frames, FRAMES);
 	fault.tracing = false;
+	/* Children are forks, so code has the same addresses in each. A hang is met anywhere. */
+	for (int i = 0; !hangs && i < fault.frame_count && i < KEY_FRAMES; i++) {
+		fault.key = rt_hash_mix(fault.key) + (uintptr_t)fault.frames[i];
+	}
 	fault.failed();
 }
 
@@ -63,7 +131,7 @@ static void fault_signalled(int number)
 	}
 	if (rt_doing.what != NULL) {
 		rt_crash_add_number(&fault.text, "ended by signal ", (uint64_t)number);
-		fault_report();
+		fault_report(false);
 	}
 	(void)signal(number, SIG_DFL);
 	(void)raise(number);
@@ -74,7 +142,7 @@ static void fault_ticked(int number)
 	(void)number;
 	if (rt_doing.what != NULL && fault.text.size == 0 && ++fault.ticks == TICKS - 1) {
 		rt_crash_add(&fault.text, "ran out of --patience", (struct rt_bytes){0});
-		fault_report();
+		fault_report(true);
 	}
 }
 
@@ -82,7 +150,7 @@ static void fault_exited(void)
 {
 	if (rt_doing.what != NULL) {
 		rt_crash_add(&fault.text, "ended by exit()", (struct rt_bytes){0});
-		fault_report();
+		fault_report(false);
 	}
 }
 

@@ -14,6 +14,23 @@
 
 #define TR_EXIT_AGAIN 75 /* of a child that has said why it ends: it is started again at once */
 
+#define TR_FAULT_KINDS 256u
+
+/* How often each fault has come. It is in memory that outlives the processes. */
+struct tr_fault_counts {
+	struct tr_fault_count {
+		uint64_t key, count, logged_ms;
+	} at[TR_FAULT_KINDS];
+};
+
+/* Without this call, the counts end with the process. */
+void tr_fault_count_in(struct tr_fault_counts *counts);
+/* Logs the text as an error, unless the fault is a repeat of an earlier one with the same key. Of
+ * repeats it logs the 10th, the 100th and so on, and one a minute, each with the count. */
+void tr_fault_log(uint64_t key, const char *module, const char *text);
+/* A key for faults of this kind in that function or message of the entity's type. */
+uint64_t tr_fault_key(struct rt_bytes kind, struct rt_bytes entity, struct rt_bytes name);
+
 /* From now on `failed` is called, from a signal handler, when code between rt_crash_doing and
  * rt_crash_done fails or uses up most of the patience. It must not return. */
 void tr_fault_watch(uint32_t patience_ms, void (*failed)(void));
@@ -21,7 +38,7 @@ void tr_fault_watch(uint32_t patience_ms, void (*failed)(void));
 void tr_fault_rewind(void);
 /* "ended by signal 11 in decide of order/7, Place"; NULL: nothing has failed. */
 const char *tr_fault_text(void);
-/* Logs the stack and, last, that text. */
+/* Logs the stack and, last, that text, unless the fault is a repeat. */
 RT_NORETURN void tr_fault_end(void);
 
 #endif

@@ -1,5 +1,9 @@
 #include "cmd/troupe/work/hello.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/module_code.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -200,11 +204,15 @@ void tr_hello_begin(struct tr_buffer *hello, const char *name, uint32_t patience
 	Troupe__Work__Hello part = TROUPE__WORK__HELLO__INIT;
 	part.name = hello_text(name);
 	part.patience_ms = patience_ms;
+	part.language = hello_text("c");
 	hello_append(hello, &part);
 }
 
-void tr_hello_add(struct tr_buffer *hello, const struct troupe_aggregate *aggregate)
+void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const char *label)
 {
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(from);
+	const uint64_t digest = ac_type_code(from);
+	char code[sizeof(digest) * 2 + 1];
 	struct declaring all = {0};
 	Troupe__Work__Hello part = TROUPE__WORK__HELLO__INIT;
 	rt_arena_init(&all.arena, 0, 0);
@@ -217,6 +225,13 @@ void tr_hello_add(struct tr_buffer *hello, const struct troupe_aggregate *aggreg
 			aggregate->snapshot_version != 0 ? aggregate->snapshot_version : UINT32_MAX;
 	}
 	hello_fill(&all, aggregate, type);
+	snprintf(code, sizeof(code), "%016" PRIx64, digest);
+	type->code = code;
+	type->label = hello_text(label);
+	/* Machine code does not show what belongs to which event, so each has the module's digest. */
+	for (size_t i = 0; i < type->n_events; i++) {
+		type->events[i]->evolve_code = (uint32_t)digest != 0 ? (uint32_t)digest : 1;
+	}
 	part.types = &type;
 	part.n_types = 1;
 	hello_append(hello, &part);

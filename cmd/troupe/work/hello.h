@@ -4,12 +4,11 @@
 #ifndef CMD_TROUPE_WORK_HELLO_H
 #define CMD_TROUPE_WORK_HELLO_H
 
-#include <troupe/aggregate.h>
-
+#include "actors/contract/registry.h"
 #include "cmd/troupe/work/buffer.h"
 
 /* Each adds fields of a Hello (proto/work.proto). */
 void tr_hello_begin(struct tr_buffer *hello, const char *name, uint32_t patience_ms);
-void tr_hello_add(struct tr_buffer *hello, const struct troupe_aggregate *aggregate);
+void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const char *label);
 
 #endif

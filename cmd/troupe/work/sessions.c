@@ -61,6 +61,7 @@ struct sessions {
 	struct tr_addresses *addresses;
 	struct tr_turns turns;
 	struct tr_buffer payload;
+	struct pr_trust_file ca_file;
 	uint64_t now_ms; /* when poll returned: what had come by then is read before it is missed */
 	uint64_t leave_ms; /* by then the process ends; 0: it stays */
 	int exit_code;
@@ -83,7 +84,10 @@ static void session_close(struct session *session, const char *why)
 	if (tr_fault_text() != NULL) {
 		return; /* The heap is left alone. */
 	}
-	if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
+	if (pr_link_trust_again(&session->link, &all->ca_file)) {
+		rt_log(RT_LOG_INFO, "work", "%s has changed, and is trusted as it is now",
+			all->ca_file.path);
+	} else if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
 		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again%s", session->url, why,
 			session->link.hopeless && session->link.tls != NULL
 				? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)"
@@ -385,6 +389,7 @@ int tr_sessions_run(const struct tr_work *work)
 	int signals = signalfd(-1, &work->stops, SFD_CLOEXEC);
 	RT_ASSERT(signals >= 0);
 	all.work = work;
+	all.ca_file = work->ca_file;
 	all.addresses = &work->notes->addresses;
 	all.now_ms = rt_clock_now_ms();
 	for (uint32_t i = 0; i < TR_ADDRESSES_MAX; i++) {

@@ -2,13 +2,13 @@
 
 #include <inttypes.h>
 #include <setjmp.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <troupe/client.h>
 
 #include "cmd/troupe/work/fault.h"
 #include "proto/guard.h"
 #include "runtime/base/crash.h"
-#include "runtime/base/log.h"
 
 /* With results of this size each further turn answers its first ask only. */
 #define ENOUGH_BYTES (4u * 1024u * 1024u)
@@ -103,6 +103,21 @@ static void turn_put_text(struct turn *turn, unsigned number, const char *text)
 	}
 }
 
+/* The text begins with the entity. Faults of the same `kind` and `name` in a type are counted as one. */
+RT_PRINTF(4, 5)
+static void turn_log(
+	const struct turn *turn, const char *kind, struct rt_bytes name, const char *format, ...)
+{
+	char text[2 * RT_ERRINFO_TEXT];
+	va_list arguments;
+	const int size =
+		snprintf(text, sizeof(text), "%s: ", (const char *)turn->state->entity.data);
+	va_start(arguments, format);
+	vsnprintf(text + size, sizeof(text) - (size_t)size, format, arguments);
+	va_end(arguments);
+	tr_fault_log(tr_fault_key(rt_bytes_str(kind), turn->state->entity, name), "work", text);
+}
+
 /* ---- history ---- */
 static bool turn_restore(struct turn *turn)
 {
@@ -183,8 +198,9 @@ static bool turn_replay(struct turn *turn)
 	struct rt_errinfo info;
 	while (turn->at[TURN_EVENT].number != 0 && pr_item_next(&cursor, TURN_EVENT, &body) > 0) {
 		if (turn_replay_event(turn, body, &info) != RT_OK) {
-			rt_log(RT_LOG_ERROR, "work", "%s: %s",
-				(const char *)turn->state->entity.data, info.text);
+			struct rt_bytes name = {0};
+			(void)pr_item_next(&body, EVENT_NAME, &name);
+			turn_log(turn, "history", name, "%s", info.text);
 			turn_put_text(turn, RESULT_BROKEN, info.text);
 			return false;
 		}
@@ -386,9 +402,8 @@ static bool turn_answer(struct turn *turn, struct rt_bytes body)
 						    : "its worker does not know this kind of call";
 	if (defect != NULL) {
 		struct rt_bytes name = ask.at[ASK_NAME].bytes;
-		rt_log(RT_LOG_ERROR, "work", "%s: call %.*s: defect in the aggregate: %s",
-			(const char *)turn->state->entity.data, (int)name.size,
-			(const char *)name.data, defect);
+		turn_log(turn, defect, name, "call %.*s: defect in the aggregate: %s",
+			(int)name.size, (const char *)name.data, defect);
 		turn_put_defect(turn, defect);
 	}
 	tr_buffer_end(turn->results, turn->outcome);
@@ -408,8 +423,7 @@ static void turn_snapshot(struct turn *turn)
 	if (defect == NULL) {
 		tr_buffer_item(turn->results, RESULT_SNAPSHOT, state);
 	} else {
-		rt_log(RT_LOG_ERROR, "work", "%s: snapshot: %s",
-			(const char *)turn->state->entity.data, defect);
+		turn_log(turn, defect, (struct rt_bytes){0}, "snapshot: %s", defect);
 	}
 }
 

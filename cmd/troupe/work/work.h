@@ -22,6 +22,7 @@
 
 /* Outlives the children, in memory that is shared with them. */
 struct tr_notes {
+	struct tr_fault_counts faults;
 	struct tr_addresses addresses; /* Their writer sends SIGUSR1 to its parent afterwards. */
 	uint64_t blame_count;          /* The newest TR_BLAMES_MAX are kept. */
 	struct tr_blame {
@@ -40,6 +41,9 @@ struct tr_work {
 	uint32_t patience_ms;
 	char token[PR_SHOWN_TOKEN_MAX];
 	struct rt_tls *tls;
+	struct pr_trust_file ca_file;
+	const char *label; /* of the release */
+	bool rehearsal;    /* it has no credentials, and runs no process manager */
 	struct tr_notes *notes;
 	pid_t parent;
 	sigset_t stops; /* SIGTERM and SIGINT */

@@ -48,6 +48,7 @@ struct far {
 	uint32_t url_count;
 	char token[PR_SHOWN_TOKEN_MAX];
 	struct rt_tls *tls;
+	struct pr_trust_file ca_file;
 	struct line *lines[LINES];
 };
 
@@ -156,6 +157,7 @@ static void far_tend(struct line *line, short allowed)
 	}
 	pr_link_flush(&line->link);
 	if (line->link.broken != NULL) {
+		(void)pr_link_trust_again(&line->link, &line->far->ca_file);
 		far_give_up(line, line->link.broken);
 	} else if (allowed == 0 && far_patience_ms(line) <= rt_clock_now_ms()) {
 		far_give_up(line, "it does not answer");
@@ -253,6 +255,7 @@ static rt_err far_trust(struct far *far, struct rt_errinfo *info)
 {
 	struct pr_trust trust = {0};
 	rt_err err = pr_trust_init(&trust, NULL, "TROUPE_CA", info);
+	far->ca_file = trust.file;
 	far->tls = err == RT_OK ? pr_link_trust(&trust, info) : NULL;
 	pr_trust_done(&trust);
 	return far->tls != NULL ? RT_OK : RT_E_INVAL;

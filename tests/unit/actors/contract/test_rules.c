@@ -292,7 +292,7 @@ static void what_was_stored_is_read_however_many_fields_it_has(void **unused)
 	ac_codec_init(&codec, registry);
 	void *state = calloc(1, made->state_size);
 	made->init(state, "b");
-	assert_true(ac_restore(&codec, made, rt_bytes_str("basket|b"), state, &snapshot));
+	assert_true(ac_restore(&codec, type, rt_bytes_str("basket|b"), state, &snapshot));
 	struct pr_text text = {0};
 	assert_err(pr_json_print(made->snapshot, snapshot.state, &text, NULL), RT_OK);
 	assert_in_range(text.size, 3 * WORDS, 3 * WORDS + 200);
