@@ -75,6 +75,19 @@ const struct tr_command tr_commands[] = {
 		tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
 		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_describe},
+	{"release list", "", "list the releases of the types that workers run",
+		"Each different program of a type is a release; the newest is first. WORKERS are "
+		"those\n"
+		"of the node that is asked, and LABEL is their TROUPE_RELEASE.\n",
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_release_list},
+	{"release drop", "TYPE [RELEASE]", "forget unused releases, or a whole type",
+		"RELEASE is a number or a range. It is refused while a worker runs it, or while "
+		"only it\n"
+		"reads stored events or timers. Without RELEASE the type goes, if it has no "
+		"events.\n"
+		"  troupe release drop order 1-17\n"
+		"  troupe release drop odrer\n",
+		1, 2, TR_FLAG_CLIENT | TR_FLAG_FORCE, tr_release_drop},
 	{"status", "", "show the node's numbers",
 		"One JSON object. On a terminal, while somebody has to see to something, it is "
 		"said\ninstead what, and which command helps; --json prints the object there "

@@ -128,6 +128,8 @@ const struct tr_flag tr_flags[] = {
 		"a node unheard so long is replaced"},
 	{"accept-loss", TR_SWITCH, AT(cluster.accept_loss), TR_FLAG_RECOVER, NULL,
 		"also when shards are missing: what is not there is gone"},
+	{"force", TR_SWITCH, AT(force), TR_FLAG_FORCE, NULL,
+		"also if stored events or timers need it"},
 	{"dir", TR_TEXT, AT(up.dir), TR_FLAG_UP, "DIR", "data and logs of all nodes (./cluster)"},
 	{"base-port", TR_PORT, AT(up.base_port), TR_FLAG_UP, "PORT",
 		"the first of two ports for each node (free ones from 7470)"},

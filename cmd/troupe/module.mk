@@ -63,6 +63,7 @@ cmd_SRCS += \
 	cmd/troupe/rehearse/restored.c \
 	cmd/troupe/rehearse/source.c \
 	cmd/troupe/rehearse/subprocess.c \
+	cmd/troupe/release.c \
 	cmd/troupe/send.c \
 	cmd/troupe/timers/ask.c \
 	cmd/troupe/timers/commands.c \

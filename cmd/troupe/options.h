@@ -88,7 +88,7 @@ struct tr_options {
 	bool follow;
 	bool stale;
 	struct tr_after after;
-	bool watch, json, wait, all;
+	bool watch, json, wait, all, force;
 
 	/* Of some commands alone. What was not given is NULL or 0. */
 	struct {
@@ -188,6 +188,7 @@ struct tr_command {
 #define TR_FLAG_EFFECTS   UINT64_C(0x100000000)   /* --parked --to --limit */
 #define TR_FLAG_PARKED    UINT64_C(0x200000000)   /* --to --all */
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its own, and words behind "--" */
+#define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The subcommands, ended by one without a name. */
 extern const struct tr_command tr_commands[];

@@ -1,0 +1,109 @@
+/* troupe release: the releases of the types that workers run. */
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/catalog.h"
+#include "cmd/text.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "runtime/base/instant.h"
+
+#define CODE_SHOWN 12
+
+static enum tr_exit release_ask(const struct tr_options *options, const char *name,
+	const struct pr_text *json, struct troupe_answer *out)
+{
+	const struct troupe_call call = {.kind = json != NULL ? TROUPE_COMMAND : TROUPE_QUERY,
+		.type = AC_CATALOG_TYPE,
+		.id = AC_CATALOG_ID,
+		.name = name,
+		.payload = json != NULL ? json->data : NULL,
+		.payload_size = json != NULL ? json->size : 0,
+		.json = true,
+		.expected = -1};
+	return tr_client_ask_once(options, &call, out);
+}
+
+/* Names, labels and digests have no control characters: the node has checked that. */
+static void release_add_row(const char *type, const json_t *release, struct pr_text *out)
+{
+	char seen[RT_INSTANT_CHARS] = "-";
+	json_int_t seen_ms = json_integer_value(json_object_get(release, "firstSeenMs"));
+	const char *code = cmd_text_of(release, "code");
+	if (seen_ms > 0) {
+		rt_instant_print((uint64_t)seen_ms, seen);
+	}
+	pr_text_printf(out,
+		"%-20s %7" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "  %-24s  %-*.*s  %s\n",
+		type, json_integer_value(json_object_get(release, "release")),
+		json_integer_value(json_object_get(release, "workers")), seen, CODE_SHOWN,
+		CODE_SHOWN, code[0] != '\0' ? code : "-", cmd_text_of(release, "label"));
+}
+
+enum tr_exit tr_release_list(const struct tr_options *options)
+{
+	struct troupe_answer answer;
+	enum tr_exit exit = release_ask(options, AC_CATALOG_RELEASES, NULL, &answer);
+	if (exit == TR_DONE && options->json) {
+		tr_print_payload(&answer);
+	} else if (exit == TR_DONE) {
+		json_t *listing =
+			json_loadb((const char *)answer.payload, answer.payload_size, 0, NULL);
+		const json_t *types = json_object_get(listing, "types");
+		struct pr_text table = {0};
+		pr_text_printf(&table, "%-20s %7s %7s  %-24s  %-*s  %s\n", "TYPE", "RELEASE",
+			"WORKERS", "FIRST SEEN", CODE_SHOWN, "CODE", "LABEL");
+		for (size_t i = 0; i < json_array_size(types); i++) {
+			const json_t *type = json_array_get(types, i),
+				     *releases = json_object_get(type, "releases");
+			for (size_t k = 0; k < json_array_size(releases); k++) {
+				release_add_row(cmd_text_of(type, "name"),
+					json_array_get(releases, k), &table);
+			}
+		}
+		(void)tr_print_text(&table);
+		json_decref(listing);
+	}
+	troupe_answer_free(&answer);
+	return exit;
+}
+
+/* "3" or "1-17". False: it is neither. */
+static bool release_add_range(const char *word, struct pr_text *json)
+{
+	char *end = NULL;
+	unsigned long first = word[0] >= '1' && word[0] <= '9' ? strtoul(word, &end, 10) : 0,
+		      last = first;
+	if (first > 0 && end[0] == '-' && end[1] >= '1' && end[1] <= '9') {
+		last = strtoul(end + 1, &end, 10);
+	}
+	pr_text_printf(json, ",\"first\":%lu,\"last\":%lu", first, last);
+	return first > 0 && *end == '\0' && first <= last && last <= UINT32_MAX;
+}
+
+enum tr_exit tr_release_drop(const struct tr_options *options)
+{
+	struct pr_text json = {0};
+	struct troupe_answer answer;
+	pr_text_printf(&json, "{\"force\":%s,\"type\":", options->force ? "true" : "false");
+	pr_text_json_string(&json, rt_bytes_str(options->words[0]));
+	if (options->word_count > 1 && !release_add_range(options->words[1], &json)) {
+		fprintf(stderr,
+			"troupe: expected the number of a release, or a range such as 1-17; found "
+			"\"%s\"\n",
+			options->words[1]);
+		pr_text_clear(&json);
+		return TR_USAGE;
+	}
+	pr_text_str(&json, "}");
+	enum tr_exit exit = release_ask(options, AC_CATALOG_DROP, &json, &answer);
+	if (exit == TR_DONE) {
+		tr_print_payload(&answer);
+	} else if (answer.code == TROUPE_REFUSED) {
+		fprintf(stderr, "troupe: %s\n", answer.error);
+	}
+	troupe_answer_free(&answer);
+	pr_text_clear(&json);
+	return exit;
+}
