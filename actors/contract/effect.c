@@ -50,6 +50,11 @@ static char **effect_headers(const struct troupe_effect *effect, size_t *out_cou
 
 struct rt_bytes ac_effect_pack(const struct troupe_effect *effect)
 {
+	return ac_effect_pack_handling(effect, NULL);
+}
+
+struct rt_bytes ac_effect_pack_handling(const struct troupe_effect *effect, const uint32_t *handled)
+{
 	Troupe__Work__Effect all = TROUPE__WORK__EFFECT__INIT;
 	struct pr_text json = {0};
 	all.method = effect_text(effect->method);
@@ -65,6 +70,10 @@ struct rt_bytes ac_effect_pack(const struct troupe_effect *effect)
 	all.done = (uint32_t *)(uintptr_t)effect->done;
 	while (all.done != NULL && all.done[all.n_done] != 0) {
 		all.n_done++;
+	}
+	all.handled = (uint32_t *)(uintptr_t)handled;
+	while (handled != NULL && handled[all.n_handled] != 0) {
+		all.n_handled++;
 	}
 	all.tries = effect->tries;
 	all.within_ms = effect->within_ms;
@@ -178,6 +187,19 @@ static rt_err effect_check_limit(
 				       "%s: %" PRIu64 ", at most %" PRIu64, name, found, most);
 }
 
+static rt_err effect_check_statuses(
+	const char *field, const uint32_t *statuses, size_t count, struct rt_errinfo *info)
+{
+	for (size_t i = 0; i < count; i++) {
+		if (statuses[i] < 200 || statuses[i] > 599) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"%s: expected statuses from 200 to 599, found %u", field,
+				statuses[i]);
+		}
+	}
+	return RT_OK;
+}
+
 static rt_err effect_check(const Troupe__Work__Effect *effect, struct rt_errinfo *info)
 {
 	const char *method = effect->method;
@@ -193,12 +215,11 @@ static rt_err effect_check(const Troupe__Work__Effect *effect, struct rt_errinfo
 	for (size_t i = 0; i < effect->n_headers; i++) {
 		RT_TRY(effect_check_header(effect->headers[i], i + 1, info));
 	}
-	for (size_t i = 0; i < effect->n_done; i++) {
-		if (effect->done[i] < 200 || effect->done[i] > 599) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"done: expected statuses from 200 to 599, found %u",
-				effect->done[i]);
-		}
+	RT_TRY(effect_check_statuses("done", effect->done, effect->n_done, info));
+	RT_TRY(effect_check_statuses("handled", effect->handled, effect->n_handled, info));
+	if (effect->n_handled > 0 && effect->command[0] == '\0') {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "has handled statuses, and no command for its outcome");
 	}
 	return effect->payload.len == 0 || effect->command[0] != '\0'
 		       ? RT_OK

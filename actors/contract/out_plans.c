@@ -88,8 +88,14 @@ void troupe_timer_clear(struct troupe_out *out, const char *name)
 
 void troupe_effect(struct troupe_out *out, const struct troupe_effect *effect)
 {
+	troupe_effect_handling(out, effect, NULL);
+}
+
+void troupe_effect_handling(
+	struct troupe_out *out, const struct troupe_effect *effect, const uint32_t *handled)
+{
 	out_check_message(out, effect->command, effect->message);
-	struct rt_bytes packed = ac_effect_pack(effect);
+	struct rt_bytes packed = ac_effect_pack_handling(effect, handled);
 	uint8_t *at = out_plan_room(out, AC_OUTCOME_EFFECT, packed.size);
 	if (at != NULL) {
 		memcpy(at, packed.data, packed.size);

@@ -49,6 +49,9 @@ bool ac_timer_name_is_good(struct rt_bytes name);
 /* ---- effect.c ---- */
 /* An Effect of work.proto, malloc'd. No body, url or command is checked here. */
 struct rt_bytes ac_effect_pack(const struct troupe_effect *effect);
+/* The same with the statuses of troupe_effect_handling. */
+struct rt_bytes ac_effect_pack_handling(
+	const struct troupe_effect *effect, const uint32_t *handled);
 /* Checks a packed Effect, and fills in queue, what, command and payload, which is not checked. */
 RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena,
 	struct ps_timer *out, struct rt_errinfo *info);

@@ -305,6 +305,20 @@ static bool desk_goes_on(
 	return ac_timers_due_now(timers) + pause_ms <= effect->since_ms + request->within_ms;
 }
 
+/* Is the status a "no" that the effect's command handles? */
+static bool desk_is_handled(
+	struct ac_timers *timers, const struct ps_timer *effect, uint32_t status)
+{
+	const Troupe__Work__Effect *request =
+		ac_desk_request(effect, &ac_timers_host(timers)->codec.arena);
+	for (size_t i = 0; request != NULL && i < request->n_handled; i++) {
+		if (request->handled[i] == status) {
+			return true;
+		}
+	}
+	return false;
+}
+
 static void desk_write_try(
 	struct ac_timers *timers, const struct ac_timer *timer, const Troupe__Timers__Try *try)
 {
@@ -325,13 +339,14 @@ static void desk_write_try(
 		.tries = becomes.tries,
 		.body = ac_timers_cut(rt_bytes_str(try->body), AC_ANSWER_BODY_MAX),
 		.error = becomes.error};
-	if (desk_goes_on(timers, &becomes, try)) {
+	bool over = outcome.ok || desk_is_handled(timers, &effect, try->status);
+	if (!over && desk_goes_on(timers, &becomes, try)) {
 		ac_timers_write(timers, &becomes, 1);
 		return;
 	}
 	becomes.queue = rt_bytes_str(AC_QUEUE_PARKED);
 	becomes.due_ms = ac_host_wall_ms(ac_timers_host(timers));
-	if (outcome.ok) {
+	if (over) {
 		becomes = (struct ps_timer){.name = effect.name, .pid = effect.pid};
 	}
 	ac_desk_conclude(timers, &effect, &becomes, &outcome);

@@ -98,6 +98,10 @@ struct troupe_effect {
 	const ProtobufCMessage *message; /* its other fields; NULL: defaults */
 };
 void troupe_effect(struct troupe_out *out, const struct troupe_effect *effect);
+/* The same. `handled` ends with 0, and lists the statuses that are a final "no" which the effect's
+ * command handles: its `ok` is false, and the effect is neither retried nor parked. */
+void troupe_effect_handling(
+	struct troupe_out *out, const struct troupe_effect *effect, const uint32_t *handled);
 /* TROUPE_EFFECT(out, .url = "https://mail.example.com/send", .json = mail) */
 #define TROUPE_EFFECT(out, ...) troupe_effect((out), &(const struct troupe_effect){__VA_ARGS__})
 
