@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/commands.h"
@@ -12,7 +13,7 @@
 #include "cmd/troupe/watch.h"
 
 #define PROCESSES_MAX 64u
-#define CONSUMERS     "$consumers"
+#define ONLY_PROCESS  "\"kind\":\"process\""
 #define LINE          "%-16s %-9s %10s %10s %8s %10s %10s %7s\n"
 
 /* One process manager of a node, over its workers. */
@@ -274,9 +275,11 @@ static enum tr_exit cli_process_find(
 	const struct tr_options *options, const char *name, bool *out_in_workers)
 {
 	const struct troupe_call call = {.kind = TROUPE_QUERY,
-		.type = CONSUMERS,
+		.type = AC_CONSUMERS_TYPE,
 		.id = name,
 		.name = "List",
+		.payload = "{" ONLY_PROCESS "}",
+		.payload_size = strlen("{" ONLY_PROCESS "}"),
 		.json = true,
 		.expected = -1};
 	struct troupe_answer answer = {0};
@@ -291,8 +294,7 @@ static enum tr_exit cli_process_find(
 							  JSON_ALLOW_NUL, NULL)
 						: NULL;
 	const json_t *first = json_array_get(json_object_get(listing, "consumers"), 0);
-	*out_in_workers = strcmp(cmd_text_of(first, "kind"), "process") == 0 &&
-			  strcmp(cmd_text_of(first, "name"), name) == 0;
+	*out_in_workers = strcmp(cmd_text_of(first, "name"), name) == 0;
 	json_decref(listing);
 	troupe_answer_free(&answer);
 	troupe_client_close(client);
@@ -302,15 +304,16 @@ static enum tr_exit cli_process_find(
 static enum tr_exit cli_process_order_workers(
 	const struct tr_options *options, const char *verb, const json_t *event)
 {
-	char command[16], json[80] = "{}";
+	char command[16], json[96] = "{" ONLY_PROCESS "}";
 	snprintf(command, sizeof(command), "%c%s", toupper((unsigned char)verb[0]), verb + 1);
 	if (json_object_size(event) > 0) {
 		snprintf(json, sizeof(json),
-			"{\"position\":\"%" JSON_INTEGER_FORMAT ":%" JSON_INTEGER_FORMAT "\"}",
+			"{" ONLY_PROCESS ",\"position\":\"%" JSON_INTEGER_FORMAT
+			":%" JSON_INTEGER_FORMAT "\"}",
 			cli_process_number(event, "shard"), cli_process_number(event, "offset"));
 	}
 	const struct troupe_call call = {.kind = TROUPE_COMMAND,
-		.type = CONSUMERS,
+		.type = AC_CONSUMERS_TYPE,
 		.id = options->words[0],
 		.name = command,
 		.payload = json,

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <troupe/client.h>
 
+#include "actors/contract/consumer_table.h"
 #include "cmd/trouped/consumers/consumers_core.h"
 #include "proto/client/now.h"
 #include "proto/troupe.pb-c.h"
@@ -82,7 +83,7 @@ static struct request *request_new(struct td_consumers *consumers, const char *i
 	request->call.in =
 		(struct pr_call){.kind = strcmp(name, "List") == 0 ? TROUPE__KIND__KIND_QUERY
 								   : TROUPE__KIND__KIND_COMMAND,
-			.type = rt_bytes_str(TD_CONSUMERS_TYPE),
+			.type = rt_bytes_str(AC_CONSUMERS_TYPE),
 			.id = rt_bytes_str(request->id),
 			.name = rt_bytes_str(request->name),
 			.payload = rt_bytes_str(request->json),
@@ -121,7 +122,7 @@ static void request_send(struct request *request)
 		return;
 	}
 	const struct troupe_call passed = {.kind = (enum troupe_kind)call->in.kind,
-		.type = TD_CONSUMERS_TYPE,
+		.type = AC_CONSUMERS_TYPE,
 		.id = request->id,
 		.name = request->name,
 		.payload = request->json,

@@ -16,8 +16,6 @@
 
 #include "cmd/trouped/views/views.h"
 
-#define TD_CONSUMERS_TYPE "$consumers"
-
 struct td_consumers;
 
 struct td_consumers_options {

@@ -230,7 +230,7 @@ static json_t *listing_generation(const json_t *list, const json_t *like, bool r
 			      !listing_is(one, "state", "outdated");
 		json_int_t rank =
 			listing_number(one, "generation") + (writes ? INT64_C(1) << 32 : 0);
-		if (listing_is(one, "runsIn", "worker") &&
+		if (listing_is(one, "runsIn", "worker") && listing_is(one, "kind", "projection") &&
 			listing_is(one, "name", cmd_text_of(like, "name")) &&
 			listing_is(one, "database", cmd_text_of(like, "database")) &&
 			json_is_true(json_object_get(one, "rebuilding")) == rebuilding &&

@@ -78,21 +78,26 @@ static void verbs_list(struct td_consumers *consumers, struct ac_call *call)
 	json_decref(all);
 }
 
-/* With several databases it is the first that does not simply run. */
-static void verbs_answer_status(
-	struct td_consumers *consumers, const char *name, struct ac_call *call)
+/* With several databases it is the one that is named, else the first that does not simply run. */
+static void verbs_answer_status(struct td_consumers *consumers, const char *name,
+	const char *database, struct ac_call *call)
 {
-	json_t *all = verbs_projections(consumers, name, true), *shown = json_array_get(all, 0);
+	json_t *all = verbs_projections(consumers, name, true), *shown = NULL;
 	for (size_t i = json_array_size(all); i > 0; i--) {
 		json_t *one = json_array_get(all, i - 1);
-		shown = strcmp(cmd_text_of(one, "state"), "running") != 0 ? one : shown;
+		if (database[0] != '\0' ? strcmp(cmd_text_of(one, "database"), database) == 0
+					: shown == NULL || strcmp(cmd_text_of(one, "state"),
+								   "running") != 0) {
+			shown = one;
+		}
 	}
 	if (shown != NULL) {
 		verbs_answer(call, json_incref(shown));
 	} else {
 		ac_call_clear(call);
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
-			"the projection %s has been removed", name);
+			"no worker has the projection %s%s%.200s", name,
+			database[0] != '\0' ? " for the database " : "", database);
 	}
 	json_decref(all);
 }
@@ -116,9 +121,8 @@ static void verbs_command(struct td_consumers *consumers, const struct verb *ver
 	const json_t *args, struct ac_call *call)
 {
 	char *arguments = RT_MUST(json_dumps(args, JSON_COMPACT));
-	json_t *ask = strcmp(verb->command, "Order") == 0
-			      ? json_pack("{s:s,s:s}", "verb", verb->name, "arguments", arguments)
-			      : json_object();
+	json_t *ask = json_pack("{s:s,s:s,s:s,s:s}", "kind", "projection", "database",
+		cmd_text_of(args, "database"), "verb", verb->name, "arguments", arguments);
 	char *text = RT_MUST(json_dumps(ask, JSON_COMPACT));
 	td_consumers_call(consumers, name, verb->command, text, verbs_deadline_ms(call), call);
 	free(text);
@@ -155,7 +159,7 @@ static void verbs_for_workers(
 			verbs_projections(consumers, name, true)); /* Status is to lack it now. */
 		verbs_answer(call, json_pack("{s:s}", "removed", name));
 	} else {
-		verbs_answer_status(consumers, name, call);
+		verbs_answer_status(consumers, name, cmd_text_of(args, "database"), call);
 	}
 }
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/timer_calls.h"
-#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/gateway/request.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
@@ -186,7 +186,7 @@ void td_answer_take(struct td_request *request)
 	}
 	/* A Listing is read by its route, and has no position. */
 	bool lists = ac_timers_is_call(&request->call.in) ||
-		     rt_bytes_equal(request->call.in.type, rt_bytes_str(TD_CONSUMERS_TYPE));
+		     rt_bytes_equal(request->call.in.type, rt_bytes_str(AC_CONSUMERS_TYPE));
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {
 		answer->json = rt_arena_copy(&request->arena, out->payload.data, out->payload.size);
 		answer->json_size = out->payload.size;

@@ -15,6 +15,10 @@
 /* A verb of projections.h. Takes its fields. */
 static void models_order_with(struct td_request *request, const char *verb, json_t *fields)
 {
+	const char *database = troupe_http_parameter(&request->http, "database");
+	if (database != NULL) {
+		json_object_set_new(fields, "database", json_string(database));
+	}
 	char *text = RT_MUST(json_dumps(fields, JSON_COMPACT));
 	troupe_http_query(&request->http, "", "", verb, NULL);
 	request->kind = TROUPE__KIND__KIND_PROJECTION;

@@ -34,8 +34,17 @@ static const struct troupe_http_field find_parameters[] = {
 	{"after", "where to go on: `next` of the last answer"},
 	{0},
 };
+#define DATABASE                                                          \
+	{                                                                 \
+		"database", "of a projection whose workers write several" \
+	}
+static const struct troupe_http_field database_parameters[] = {
+	DATABASE,
+	{0},
+};
 static const struct troupe_http_field parked_parameters[] = {
 	{"limit", "events at most; 100 when it is not given"},
+	DATABASE,
 	{0},
 };
 static const struct troupe_http_field reset_parameters[] = {
@@ -47,6 +56,7 @@ static const struct troupe_http_field reset_parameters[] = {
 };
 static const struct troupe_http_field which_parameters[] = {
 	{"event", "SHARD:OFFSET:INDEX of one, or \"all\""},
+	DATABASE,
 	{0},
 };
 static const struct troupe_http_field place_parameters[] = {
@@ -149,20 +159,22 @@ const struct td_native td_natives[] = {
 	{ROUTE("GET", "/models", "The read models of this node, and how they stand."),
 		.handle = td_models_list, OPERATIONS},
 	{ROUTE("POST", "/models/{name}/pause", "Holds a read model where it is."),
-		.handle = td_models_pause, OPERATIONS},
+		.handle = td_models_pause, OPERATIONS, .route.parameters = database_parameters},
 	{ROUTE("POST", "/models/{name}/resume", "Lets it go on."), .handle = td_models_resume,
-		OPERATIONS},
+		OPERATIONS, .route.parameters = database_parameters},
 	{ROUTE("POST", "/models/{name}/rebuild",
 		 "Builds it anew beside the one that answers, which it replaces then."),
-		.handle = td_models_rebuild, OPERATIONS},
+		.handle = td_models_rebuild, OPERATIONS, .route.parameters = database_parameters},
 	{ROUTE("POST", "/models/{name}/abort", "Ends a rebuild; the view stays as it is."),
-		.handle = td_models_order, OPERATIONS, .yields = true},
+		.handle = td_models_order, OPERATIONS, .yields = true,
+		.route.parameters = database_parameters},
 	{ROUTE("POST", "/models/{name}/swap-back",
 		 "Puts the view from before the last rebuild in place."),
 		.handle = td_models_order, OPERATIONS, .yields = true},
 	{ROUTE("POST", "/models/{name}/skip",
 		 "Parks the event that it has stopped at, and goes on."),
-		.handle = td_models_order, OPERATIONS, .yields = true},
+		.handle = td_models_order, OPERATIONS, .yields = true,
+		.route.parameters = database_parameters},
 	{ROUTE("POST", "/models/{name}/reset", "Lets it go on from elsewhere."),
 		.handle = td_models_reset, OPERATIONS, .yields = true,
 		.route.parameters = reset_parameters},
@@ -176,7 +188,8 @@ const struct td_native td_natives[] = {
 		.handle = td_models_order_parked, OPERATIONS, .yields = true,
 		.route.parameters = which_parameters},
 	{ROUTE("POST", "/models/{name}/remove", "Forgets a projection whose workers have gone."),
-		.handle = td_models_order, OPERATIONS, .yields = true},
+		.handle = td_models_order, OPERATIONS, .yields = true,
+		.route.parameters = database_parameters},
 	{ROUTE("POST", "/processes/{name}/pause", "Gives a process manager of workers no events."),
 		PROCESSES(NULL)},
 	{ROUTE("POST", "/processes/{name}/resume", "Lets it go on."), PROCESSES(NULL)},

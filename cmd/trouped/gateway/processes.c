@@ -2,8 +2,8 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "cmd/text.h"
-#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -26,10 +26,11 @@ static void processes_command(struct td_request *request, const char *verb)
 			"expected SHARD:OFFSET in the URL, found \"%s\"", event);
 		return;
 	}
-	char json[64], *name = RT_MUST(rt_arena_copy(&request->arena, verb, strlen(verb)));
-	int size = snprintf(json, sizeof(json), "{\"position\":\"%s\"}", at_event ? event : "");
+	char json[80], *name = RT_MUST(rt_arena_copy(&request->arena, verb, strlen(verb)));
+	int size = snprintf(json, sizeof(json), "{\"kind\":\"process\",\"position\":\"%s\"}",
+		at_event ? event : "");
 	name[0] = (char)toupper((unsigned char)name[0]);
-	troupe_http_command(&request->http, TD_CONSUMERS_TYPE, request->in.path[0], name, NULL);
+	troupe_http_command(&request->http, AC_CONSUMERS_TYPE, request->in.path[0], name, NULL);
 	request->http.payload = rt_bytes_of(
 		RT_MUST(rt_arena_copy(&request->arena, json, (size_t)size)), (size_t)size);
 }
@@ -40,32 +41,31 @@ static bool processes_is_listed(const struct troupe_http_answer *answer)
 		answer->found && !answer->refused
 			? json_loadb(answer->json, answer->json_size, JSON_ALLOW_NUL, NULL)
 			: NULL;
-	const json_t *first = json_array_get(json_object_get(listing, "consumers"), 0);
-	bool listed = strcmp(cmd_text_of(first, "kind"), "process") == 0;
+	bool listed = json_array_size(json_object_get(listing, "consumers")) > 0;
 	json_decref(listing);
 	return listed;
 }
 
-/* First asks what the name is, so that no projection is taken for a process manager. The cluster also compares the
- * runs of those that it does not feed, so "continue" takes any name. */
+/* The cluster takes a Skip for any name, so a mistyped one is looked up first. */
 void td_processes_order(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
 	const char *verb = strrchr(request->routed.route->route->path, '/') + 1;
-	if (request->in.step == 0 && !td_caller_may(request, TROUPE__KIND__KIND_COMMAND,
-					     TD_CONSUMERS_TYPE, name, "Continue")) {
-		processes_command(request, verb); /* The guard refuses it, and names the right. */
-	} else if (request->in.step == 0) {
-		troupe_http_query(&request->http, TD_CONSUMERS_TYPE, name, "List", NULL);
+	/* Without the right, which Continue needs as well, the guard is to refuse the command. */
+	bool looks = strcmp(verb, "skip") == 0 && td_caller_may(request, TROUPE__KIND__KIND_COMMAND,
+							  AC_CONSUMERS_TYPE, name, "Continue");
+	if (looks && request->in.step == 0) {
+		troupe_http_query(&request->http, AC_CONSUMERS_TYPE, name, "List", NULL);
+		request->http.payload = rt_bytes_str("{\"kind\":\"process\"}");
 		request->kind = TROUPE__KIND__KIND_QUERY;
-	} else if (request->in.step == 1 && !processes_is_listed(answer) &&
-		   strcmp(verb, "continue") != 0) {
+	} else if (looks && request->in.step == 1 && !processes_is_listed(answer)) {
 		troupe_http_fail(&request->http, 404,
-			"no worker has a process manager \"%s\"; one in the nodes can only skip an "
-			"event, by POST /v1/process/NAME/Skip",
+			"no worker has joined as the process manager \"%s\"; one in the nodes "
+			"skips an "
+			"event by POST /v1/process/NAME/Skip",
 			name);
-	} else if (request->in.step == 1) {
+	} else if (request->in.step == (looks ? 1 : 0)) {
 		processes_command(request, verb);
 	} else if (!answer->found || answer->refused) {
 		troupe_http_fail(&request->http, answer->refused ? 409 : 404, "%s", answer->error);

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/content.h"
 #include "actors/contract/timer_calls.h"
-#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/gateway/body.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/pages.h"
@@ -236,12 +236,12 @@ static void request_keep_to_business(struct troupe_http *http)
 {
 	bool calls = http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY;
 	if (calls && (strcmp(http->type, AC_TIMERS_TYPE) == 0 ||
-			     strcmp(http->type, TD_CONSUMERS_TYPE) == 0 ||
+			     strcmp(http->type, AC_CONSUMERS_TYPE) == 0 ||
 			     strcmp(http->name, AC_EFFECT_COMMAND) == 0)) {
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 404,
 			"a route of an application calls neither " AC_TIMERS_TYPE
-			" nor " TD_CONSUMERS_TYPE " nor " AC_EFFECT_COMMAND);
+			" nor " AC_CONSUMERS_TYPE " nor " AC_EFFECT_COMMAND);
 	}
 }
 

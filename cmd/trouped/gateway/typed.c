@@ -7,6 +7,7 @@
 
 #include "actors/contract/catalog.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/releases.h"
 #include "cmd/applications.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/schemas.h"
@@ -501,6 +502,9 @@ void td_typed_print(const struct ac_registry *registry, const struct td_router *
 	for (uint32_t i = 0; !paths->failed && !schemas->failed &&
 			     (typed.type = ac_registry_known_at(registry, i)) != NULL;
 		i++) {
+		if (ac_release_all_dropped(registry, typed.type)) {
+			continue;
+		}
 		typed.source = typed_source(registry, typed.type);
 		typed.paths = json_object();
 		typed.schemas = json_object();

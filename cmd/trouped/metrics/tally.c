@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/declared.h"
 #include "actors/contract/timer_calls.h"
-#include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/annot.h"
@@ -190,7 +190,7 @@ static bool tally_is_uncounted(const struct pr_call *in)
 {
 	return in->type.size > 0 && in->type.data[0] == '$' &&
 	       ((ac_timers_is_call(in) && !rt_bytes_equal(in->id, rt_bytes_str(AC_TIMERS_ALL))) ||
-		       rt_bytes_equal(in->type, rt_bytes_str(TD_CONSUMERS_TYPE)));
+		       rt_bytes_equal(in->type, rt_bytes_str(AC_CONSUMERS_TYPE)));
 }
 
 void td_sheet_calls(

@@ -93,10 +93,39 @@ void td_workers_look_at_types(
 struct wording {
 	enum td_trouble_kind kind;
 	const char *verb; /* "process" or "projection", as in the commands */
-	char who[400], at[EXCERPT_BYTES + 16];
+	char who[900], at[EXCERPT_BYTES + 16];
 	struct td_word name;
 	struct excerpt error;
 };
+
+/* Is it the same projection in another database or generation? */
+static bool workers_is_sibling(const json_t *one, const json_t *other)
+{
+	return other != one && workers_is(other, "runsIn", "worker") &&
+	       workers_is(other, "kind", cmd_text_of(one, "kind")) &&
+	       workers_is(other, "name", cmd_text_of(one, "name"));
+}
+
+/* A projection with several databases is named with one, in the sentence and in the command. */
+static void workers_add_database(const json_t *list, const json_t *one, struct wording *out)
+{
+	const char *database = cmd_text_of(one, "database");
+	bool several = false;
+	for (size_t i = 0; database[0] != '\0' && i < json_array_size(list); i++) {
+		const json_t *other = json_array_get(list, i);
+		several = several || (workers_is_sibling(one, other) &&
+					     !workers_is(other, "database", database) &&
+					     !workers_is(other, "database", ""));
+	}
+	if (several) {
+		struct td_word word;
+		size_t who = strlen(out->who), name = strlen(out->name.text);
+		td_word_of(database, &word);
+		snprintf(out->who + who, sizeof(out->who) - who, " in %.520s", word.text);
+		snprintf(out->name.text + name, sizeof(out->name.text) - name, " --database %.520s",
+			word.text);
+	}
+}
 
 static void workers_word(const json_t *one, struct wording *out)
 {
@@ -160,14 +189,15 @@ static void workers_say_stalled(const json_t *one, const struct wording *w, stru
 	}
 }
 
-/* Do other workers write the same database, in another generation or version? */
+/* Do other workers write the same database, in another generation or version? Those that cannot
+ * reach their database do not know which it is, and have a sentence of their own. */
 static bool workers_is_replaced(const json_t *list, const json_t *one)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *other = json_array_get(list, i);
-		if (other != one && workers_is(other, "runsIn", "worker") &&
-			workers_is(other, "name", cmd_text_of(one, "name")) &&
-			workers_is(other, "database", cmd_text_of(one, "database")) &&
+		if (workers_is_sibling(one, other) &&
+			(workers_is(other, "database", cmd_text_of(one, "database")) ||
+				workers_is(other, "database", "")) &&
 			json_array_size(json_object_get(other, "owners")) > 0 &&
 			!workers_is(other, "state", "outdated") &&
 			!workers_is(other, "state", "another history")) {
@@ -210,6 +240,7 @@ static void workers_look_at_consumer(const json_t *list, const json_t *one, stru
 	unsigned long long parked = td_count_of(one, "parked");
 	struct wording w;
 	workers_word(one, &w);
+	workers_add_database(list, one, &w);
 	if (workers_is(one, "state", "stopped")) {
 		workers_say_stopped(one, &w, out);
 	} else if (workers_is(one, "state", "stalled")) {

@@ -29,7 +29,7 @@ export const details = (one) => [
 		worker, el("span", {class: "quiet"}, `${label ? ` · ${label}` : ""} · ${shards > 0 ? plural(shards, "shard") : "stands by"}`))))];
 
 const title = (one) => el("div", {class: "title"},
-	el("strong", null, one.kind === "projection" ? el("a", {href: link("projection", {name: one.name})}, one.name) : one.name),
+	el("strong", null, one.kind === "projection" ? el("a", {href: link("projection", {name: one.name, database: one.database})}, one.name) : one.name),
 	badge(one.state, isRunning(one)));
 
 const standing = (one) => [
@@ -61,7 +61,7 @@ async function act({verb, label, asks, done, atEvent}, one) {
 		return "";
 	}
 	const process = one.kind === "process";
-	await post(pathOf(process ? "processes" : "models", one.name, verb), {event: process && atEvent ? one.stoppedAt : undefined});
+	await post(pathOf(process ? "processes" : "models", one.name, verb), {event: process && atEvent ? one.stoppedAt : undefined, database: one.database});
 	return `${one.name} ${done}.`;
 }
 

@@ -55,7 +55,8 @@ export function showProjections(place, parameters, signal) {
 		const needs = (one) => Number(!isWell(one) || one.parked > 0);
 		all.sort((a, b) => needs(b) - needs(a) || a.name.localeCompare(b.name));
 		none.hidden = all.length > 0;
-		showList(list, all.map(({name, database}) => ({name, database})), ({name}) => el("li", null, el("a", {class: "card", href: link("projection", {name})})));
+		showList(list, all.map(({name, database}) => ({name, database})), (which) =>
+			el("li", null, el("a", {class: "card", href: link("projection", which)})));
 		all.forEach((one, i) => redraw(list.children[i].firstChild,
 			el("div", {class: "title"}, el("strong", null, one.name), badge(one.state, isWell(one))),
 			inWorkers(one) && el("div", {class: "when"}, `in ${plural(one.owners.length, "worker")} · ${one.database}`),
@@ -130,17 +131,18 @@ function parkedCard({shard, offset, index, type, id, seq, event, timeMs, error, 
 		parkedButtons(`${shard}:${offset}:${index}`, order));
 }
 
-export function showProjection(place, {name = ""}, signal) {
+export function showProjection(place, {name = "", database}, signal) {
 	const allowed = may(`projection ${name}`);
 	const about = el("div", {id: "standing", class: "card"});
 	const buttons = el("div", {id: "orders", class: "buttons"});
 	const said = outcome();
+	let shown;
 	const order = ({verb, label, asks, done}, parameters) => said.run(async () => {
 		const word = label.replace("…", "");
 		if (asks && !await confirmed(`${name}: ${word.toLowerCase()}?`, word, el("p", null, asks))) {
 			return "";
 		}
-		const answer = await post(pathOf("models", name, verb), parameters);
+		const answer = await post(pathOf("models", name, verb), {...parameters, database: shown?.database});
 		await refresh();
 		return typeof done === "function" ? done(answer) : done;
 	});
@@ -150,13 +152,15 @@ export function showProjection(place, {name = ""}, signal) {
 	const parked = el("section", {hidden: true}, heading, parkedButtons("all", order), events);
 	place.append(el("h1", null, name));
 	const refresh = follow(place, async (all) => {
-		const one = all.find((each) => each.name === name);
+		const named = all.filter((each) => each.name === name);
+		const one = shown = named.find((each) => database && each.database === database) ?? named[0];
 		if (!one) {
 			redraw(about);
 			showList(buttons, []);
 			throw new Error(`This node runs no projection “${name}”.`);
 		}
-		const page = allowed && one.parked > 0 && one.owners?.length !== 0 ? await get(pathOf("models", name, "parked"), {limit: PARKED_SHOWN}) : {parked: []};
+		const page = allowed && one.parked > 0 && one.owners?.length !== 0
+			? await get(pathOf("models", name, "parked"), {limit: PARKED_SHOWN, database: one.database}) : {parked: []};
 		redraw(about, ...standing(one));
 		showList(buttons, ORDERS.filter(({when}) => allowed && when(one)).map(({verb}) => verb), (verb) => {
 			const given = ORDERS.find((each) => each.verb === verb);

@@ -36,7 +36,8 @@ function helpFor(command) {
 	const [, name] = /^troupe projection \S+ (\S+)/.exec(command) ?? [];
 	const [, kind, consumer] = /^troupe (process|projection) \S+ (\S+)/.exec(command) ?? [];
 	if (node.status.consumers?.some((one) => one.runsIn === "worker" && one.kind === kind && one.name === consumer)) {
-		return kind === "projection" ? el("a", {href: link("projection", {name})}, `See to ${name}`)
+		const [, database] = / --database '?([^']*)/.exec(command) ?? [];
+		return kind === "projection" ? el("a", {href: link("projection", {name, database})}, `See to ${name}`)
 			: here.name === "app" ? null : el("a", {href: link("processes")}, `See to ${consumer}`);
 	}
 	if (command.startsWith("troupe release ")) {

@@ -70,7 +70,7 @@ async function showApplications() {
 			at(examples.has(name) ? "applications" : "own").append(card(`/routes.html#${name}`, name, "Has no page, but routes."));
 		}
 	}
-	at("yours").hidden = at("own").children.length === 0;
+	at("yours").hidden = at("examples").hidden = at("own").children.length === 0;
 	at("built-in").hidden = at("applications").children.length === 0;
 }
 

@@ -406,7 +406,7 @@ static void an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_databa
 	(void)state;
 	look_at_workers("{'consumers':[" OUTDATED
 			"," ORDERS("'database':'b','state':'running','owners':[{}]") "]}");
-	expect(TD_PROJECTION_STUCK, ": troupe projection rebuild orders");
+	expect(TD_PROJECTION_STUCK, ": troupe projection rebuild orders --database a");
 	assert_int_equal(look_at_workers("{'consumers':[" OUTDATED "," ORDERS(
 				 "'database':'a','state':'running','owners':[{}]") "]}"),
 		0);
