@@ -108,7 +108,6 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/process/processes.c \
 	actors/process/steps.c \
 	actors/contract/progress.c \
-	actors/process/remote.c \
 	actors/process/runner.c \
 	actors/process/runner_halt.c \
 	actors/process/runner_orders.c \

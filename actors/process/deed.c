@@ -151,6 +151,12 @@ uint32_t ac_order_number(struct rt_bytes command_id)
 	return command_id.data[14] | (command_id.data[15] & 3u) << 8;
 }
 
+bool ac_order_is_decided(const struct pr_call *order, uint32_t code)
+{
+	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED ||
+	       (code == TROUPE__CODE__CODE_BAD_REQUEST && !ac_id_is_good(order->id));
+}
+
 static void deed_make_id(const struct ac_deeds *deeds, const struct ac_deed *deed, uint8_t *out)
 {
 	const struct ac_process_step event = {.offset = deed->event.offset,

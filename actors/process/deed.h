@@ -68,7 +68,8 @@ struct ac_deeds {
 	void (*answered)(struct ac_call *call); /* done of every order */
 	struct ac_calls fresh;                  /* orders to be sent */
 	uint32_t open;                          /* orders that are not freed yet */
-	const char *(*forbid)(const struct ac_process_step *step); /* processes.h */
+	/* Before each step: why it must not run, which is an error, or NULL. May be NULL. */
+	const char *(*forbid)(const struct ac_process_step *step);
 	/* Of each time that logs went on otherwise (progress.proto): behind which offset of each
 	 * shard. */
 	uint64_t *partings;
@@ -90,6 +91,8 @@ void ac_order_id(const struct ac_process_step *event, uint32_t number, uint32_t 
 bool ac_order_is(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
 uint32_t ac_order_number(struct rt_bytes command_id); /* of an order */
+/* Would the order get an answer with that code again, from any release? */
+bool ac_order_is_decided(const struct pr_call *order, uint32_t code);
 
 /* Runs react. *deed: NULL, or made before; made now when something was ordered. An error: the event
  * cannot be read, or react did what it must not; nothing is ordered then. */

@@ -28,8 +28,6 @@ struct ac_processes_options {
 	/* A chain of calls; done of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
 	void *arg;
-	/* Before each step: why it must not run, which halts its shard, or NULL. May be NULL. */
-	const char *(*forbid)(const struct ac_process_step *step);
 };
 
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options);

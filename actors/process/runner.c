@@ -323,26 +323,6 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 	}
 }
 
-void ac_process_runner_page(
-	struct ac_process_runner *runner, const uint64_t *from, struct rt_bytes page)
-{
-	uint32_t shards = runner->options.shard_count;
-	struct ac_poll *poll = RT_MUST(calloc(1, sizeof(*poll) + shards * sizeof(uint64_t)));
-	struct ac_projection_page events = {0};
-	bool moved; /* No reason to keep the place: events of others move it too. */
-	for (uint32_t i = 0; i < shards; i++) {
-		const struct ac_place *place = &runner->places[i];
-		bool next = place->read == from[i] && process_is_free(runner, place);
-		poll->from[i] =
-			next ? from[i] : UINT64_MAX; /* Others are read from the feed later. */
-	}
-	poll->errand.call.out.payload = page;
-	(void)process_take_page(runner, &events, poll, &moved);
-	ac_projection_page_done(&events);
-	free(poll);
-	ac_process_soon(runner);
-}
-
 void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shard, uint64_t upto)
 {
 	struct ac_place *place = &runner->places[shard];
@@ -475,7 +455,6 @@ struct ac_process_runner *ac_process_runner_new(
 	rt_timer_init(&runner->beat, process_beat);
 	ac_committed_init(&runner->committed, process);
 	ac_deeds_init(&runner->deeds, process, options->registry, ac_process_order_answered);
-	runner->deeds.forbid = options->forbid;
 	ac_agenda_init(&runner->agenda, options->shard_count);
 	runner->places = RT_MUST(calloc(options->shard_count, sizeof(*runner->places)));
 	for (uint32_t i = 0; i < options->shard_count; i++) {

@@ -43,9 +43,6 @@ void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, ui
 void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, uint64_t offset,
 	const struct ps_record *record);
 void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shard, uint64_t upto);
-/* In the place of records: a page of the feed that begins at these offsets. */
-void ac_process_runner_page(
-	struct ac_process_runner *runner, const uint64_t *from, struct rt_bytes page);
 void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard);
 void ac_process_runner_stop(struct ac_process_runner *runner);
 void ac_process_runner_status(struct ac_process_runner *runner, struct pr_text *out);

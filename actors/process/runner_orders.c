@@ -54,14 +54,6 @@ void ac_process_let_go(struct ac_deed *deed)
 	}
 }
 
-/* Would the same command get the same answer again, from any release? */
-static bool is_decided(const struct ac_call *call)
-{
-	return call->out.code == TROUPE__CODE__CODE_OK ||
-	       call->out.code == TROUPE__CODE__CODE_REFUSED ||
-	       (call->out.code == TROUPE__CODE__CODE_BAD_REQUEST && !ac_id_is_good(call->in.id));
-}
-
 /* For an order that is not decided. True: it has failed for long, and its event is to be skipped. */
 static bool process_gives_up(struct ac_process_runner *runner, const struct ac_order *order)
 {
@@ -103,7 +95,7 @@ static void order_back(struct rt_worker *worker, struct rt_post *post)
 		ac_process_let_go(deed);
 		return;
 	}
-	if (!is_decided(&order->call)) {
+	if (!ac_order_is_decided(&order->call.in, code)) {
 		if (!process_gives_up(runner, order)) {
 			process_repeat_order(runner, order);
 			ac_process_soon(runner);

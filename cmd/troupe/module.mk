@@ -74,6 +74,7 @@ cmd_SRCS += \
 	cmd/troupe/watch.c \
 	cmd/troupe/work/addresses.c \
 	cmd/troupe/work/command.c \
+	cmd/troupe/work/deliveries.c \
 	cmd/troupe/work/fault.c \
 	cmd/troupe/work/hello.c \
 	cmd/troupe/work/reactions.c \

@@ -25,9 +25,7 @@ from safe import TRAIL, SafeNode
 from work_module import BARE, BUILT, Worker
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
-sys.path.insert(0, os.path.join(ROOT, "sdk", "python"))
 import troupe_client as wire  # noqa: E402
-from troupe._process_runner import key_of  # noqa: E402
 
 SHARDS = 4
 SMALL = ["--shards", str(SHARDS)]
@@ -259,7 +257,8 @@ class Causes(Case):
         ann, bob = self.accounts(2)
         cause = self.do(ann, "Deposit", amount=1)
         ends = offsets(self.client.feed("end").position)
-        id = struct.pack(">IQHH", key_of("mine"), cause.shard << 48 | cause.offset, 0, 0)
+        key = 0xd3e4d42e  # of the name "mine": ac_process_key
+        id = struct.pack(">IQHH", key, cause.shard << 48 | cause.offset, 0, 0)
         self.client.command("account", bob, "Deposit", {"amount": 1}, id, depends_on=f"{cause.shard}:{cause.offset}")
         for name in ("mine", "other"):
             self.client.command("process", name, "Reach", {"shards": [cause.shard], "offsets": [cause.offset]})

@@ -119,6 +119,8 @@ static void work_declare(
 	(void)gethostname(host, sizeof(host) - 1);
 	snprintf(name, sizeof(name), "%.*s@%.48s:%d", (int)strcspn(file, "."), file, host,
 		work->parent);
+	snprintf(work->name, sizeof(work->name), "%s",
+		options->work.name != NULL ? options->work.name : name);
 	tr_hello_begin(&work->hello, options->work.name != NULL ? options->work.name : name,
 		work->patience_ms);
 	for (uint32_t i = 0; i < ac_registry_count(work->registry); i++) {
@@ -151,6 +153,10 @@ static rt_err work_know_built_in(struct tr_work *work, struct rt_errinfo *info)
 static rt_err work_add_process(
 	struct tr_work *work, const struct troupe_process *process, struct rt_errinfo *info)
 {
+	if (work->process_count == TR_PROCESSES_MAX) {
+		return rt_errinfo_set(
+			info, RT_E_FULL, "more than %u process managers", TR_PROCESSES_MAX);
+	}
 	if (work->process_count == 0) {
 		RT_TRY(work_know_built_in(work, info));
 	}

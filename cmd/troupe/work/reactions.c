@@ -1,20 +1,38 @@
-/* The child that runs process managers. It keeps nothing, so it ends without ado. */
-#include <jansson.h>
+/* The child that runs process managers. Each has a thread that keeps its session with "$consumers";
+ * the code of all runs on one more. */
+#include <dlfcn.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
-#include "actors/process/remote.h"
 #include "cmd/troupe/options.h"
+#include "cmd/troupe/work/deliveries.h"
 #include "cmd/troupe/work/work.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
 #define PAUSE_MS 100u
-#define MIND_MS  2000u
+#define POLL_MS  500u /* below the second after which the client leaves a silent node */
+#define CALL_MS  3000u
+#define DRAIN_MS 3000u
+#define LEAVE_MS 500u
+
+struct consumer {
+	struct tr_deliveries deliveries;
+	struct troupe_client *polls; /* A poll would hold up the calls of its message. */
+	uint64_t *last_session;      /* in the notes */
+	uv_thread_t thread;
+	char code[17];
+	char said[RT_ERRINFO_TEXT]; /* the last failure that was logged */
+};
 
 /* Signal handlers have no argument. */
 static struct {
 	const struct tr_work *work;
 	struct ac_process_step step; /* the last one that was begun */
+	_Atomic bool draining;
 } reactions;
 
 static const char *reactions_forbid(const struct ac_process_step *step)
@@ -38,14 +56,6 @@ static void reactions_failed(void)
 	snprintf(blame->text, sizeof(blame->text), "%s", tr_fault_text());
 	notes->blame_count++;
 	tr_fault_end();
-}
-
-static void reactions_lost(const char *why)
-{
-	rt_log(RT_LOG_WARN, "process", "%s; process managers begin again at their progress", why);
-	reactions.work->notes->blame_count = 0; /* Other events may stand in those places. */
-	uv_sleep(PAUSE_MS);
-	_exit(TR_EXIT_AGAIN);
 }
 
 static void reactions_watch(struct rt_worker *worker, struct rt_post *post)
@@ -74,79 +84,199 @@ static struct troupe_client *reactions_connect(const struct tr_addresses *addres
 	return client;
 }
 
-static void reactions_end_if_denied(const struct troupe_answer *answer)
+/* ---- one session ---- */
+/* Sets `code` to a digest of the module's file. */
+static void consumer_digest(struct consumer *consumer)
 {
+	Dl_info module;
+	uint8_t block[4096];
+	uint64_t hash = 0;
+	FILE *file = dladdr(consumer->deliveries.deeds.process, &module) != 0
+			     ? fopen(module.dli_fname, "re")
+			     : NULL;
+	for (size_t size; file != NULL && (size = fread(block, 1, sizeof(block), file)) > 0;) {
+		hash = rt_hash_mix(hash + rt_hash(block, size));
+	}
+	if (file != NULL) {
+		(void)fclose(file);
+	}
+	snprintf(consumer->code, sizeof(consumer->code), "%016llx", (unsigned long long)hash);
+}
+
+/* The caller frees the answer. */
+static int consumer_call(const struct consumer *consumer, const char *name,
+	const ProtobufCMessage *message, struct troupe_answer *answer)
+{
+	bool leaves = message->descriptor == &troupe__consumers__report__descriptor;
+	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
+	const struct troupe_call call = {.kind = TROUPE_QUERY,
+		.type = TR_CONSUMERS_TYPE,
+		.id = consumer->deliveries.deeds.process->name,
+		.name = name,
+		.payload = packed,
+		.payload_size = protobuf_c_message_pack(message, packed),
+		.expected = -1,
+		.timeout_ms = leaves ? LEAVE_MS : CALL_MS};
+	int code = troupe_client_call(
+		leaves ? consumer->deliveries.client : consumer->polls, &call, answer);
+	free(packed);
+	return code;
+}
+
+/* Ends the child if trying again would not help. Otherwise it says why, once, and pauses. */
+static void consumer_fail(struct consumer *consumer, const struct troupe_answer *answer)
+{
+	const char *name = consumer->deliveries.deeds.process->name;
+	bool is_old = strncmp(answer->error, AC_NO_TYPE, strlen(AC_NO_TYPE)) == 0;
 	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
 		rt_log(RT_LOG_ERROR, "process", "the nodes do not take this worker's token: %s: %s",
 			troupe_code_name(answer->code), answer->error);
 		_exit(TR_DENIED);
 	}
+	if (answer->code == TROUPE_BAD_REQUEST) {
+		rt_log(RT_LOG_ERROR, "process", "the nodes reject %s: %s", name, answer->error);
+		_exit(TR_USAGE);
+	}
+	if (strncmp(consumer->said, answer->error, sizeof(consumer->said) - 1) != 0) {
+		snprintf(consumer->said, sizeof(consumer->said), "%s", answer->error);
+		rt_log(RT_LOG_WARN, "process", "%s: %s; trying again", name,
+			is_old ? "the node is too old for the process managers of this program; "
+				 "upgrade the nodes first"
+			       : answer->error);
+	}
+	uv_sleep(PAUSE_MS);
 }
 
-/* Asks until a node says it. */
-static uint32_t reactions_count_shards(struct troupe_client *client)
+/* Returns the session; 0: none. */
+static uint64_t consumer_join(struct consumer *consumer)
 {
-	const struct troupe_call call = {.kind = TROUPE_STATUS, .expected = -1};
-	for (bool said = false;; said = true) {
+	const struct troupe_process *process = consumer->deliveries.deeds.process;
+	Troupe__Consumers__Join join = TROUPE__CONSUMERS__JOIN__INIT;
+	Troupe__Consumers__Joined *joined = NULL;
+	struct troupe_answer answer;
+	join.types = (char **)(uintptr_t)process->types;
+	while (process->types[join.n_types] != NULL) {
+		join.n_types++;
+	}
+	join.tag = (char *)(uintptr_t)process->tag;
+	join.code = consumer->code;
+	join.worker = (char *)(uintptr_t)reactions.work->name;
+	join.label = getenv("TROUPE_RELEASE"); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
+	join.lease_ms = reactions.work->patience_ms;
+	join.replaces = *consumer->last_session;
+	if (consumer_call(consumer, "Join", &join.base, &answer) == TROUPE_OK) {
+		joined = troupe__consumers__joined__unpack(
+			NULL, answer.payload_size, answer.payload);
+	}
+	uint64_t session = joined != NULL ? joined->session : 0;
+	if (session == 0) {
+		consumer_fail(consumer, &answer);
+	} else {
+		*consumer->last_session = session;
+		consumer->said[0] = '\0';
+	}
+	troupe__consumers__joined__free_unpacked(joined, NULL);
+	troupe_answer_free(&answer);
+	return session;
+}
+
+/* Returns when the session has ended. */
+static void consumer_poll(struct consumer *consumer, uint64_t session)
+{
+	Troupe__Consumers__Poll poll = TROUPE__CONSUMERS__POLL__INIT;
+	poll.session = session;
+	poll.wait_ms = POLL_MS;
+	for (int code = TROUPE_OK; code != TROUPE_NOT_FOUND;) {
 		struct troupe_answer answer;
-		json_t *status = troupe_client_call(client, &call, &answer) == TROUPE_OK
-					 ? json_loadb(answer.payload, answer.payload_size, 0, NULL)
-					 : NULL;
-		size_t count = json_array_size(json_object_get(status, "shards"));
-		json_decref(status);
-		reactions_end_if_denied(&answer);
+		code = consumer_call(consumer, "Poll", &poll.base, &answer);
+		Troupe__Consumers__Work *work =
+			code == TROUPE_OK ? troupe__consumers__work__unpack(
+						    NULL, answer.payload_size, answer.payload)
+					  : NULL;
+		bool is_new = work != NULL && work->number > poll.received;
+		poll.received = is_new ? work->number : poll.received;
+		if (work == NULL && !reactions.draining) {
+			consumer_fail(consumer, &answer);
+		}
+		if (is_new && !reactions.draining) {
+			tr_deliveries_start(&consumer->deliveries, work);
+		} else {
+			troupe__consumers__work__free_unpacked(work, NULL);
+		}
 		troupe_answer_free(&answer);
-		if (count > 0) {
-			return (uint32_t)count;
-		}
-		if (!said) {
-			rt_log(RT_LOG_WARN, "process",
-				"process managers wait for a node with shards");
-		}
-		uv_sleep(PAUSE_MS);
 	}
 }
 
-/* Without their token the process managers would try for ever. */
-static void reactions_mind_token(struct troupe_client *client)
+static void consumer_serve(void *arg)
 {
-	const struct troupe_call call = {.kind = TROUPE_CLUSTER, .name = "caller", .expected = -1};
-	for (;;) {
-		struct troupe_answer answer;
-		(void)troupe_client_call(client, &call, &answer);
-		reactions_end_if_denied(&answer);
-		troupe_answer_free(&answer);
-		uv_sleep(MIND_MS);
+	struct consumer *consumer = arg;
+	while (!reactions.draining) {
+		uint64_t session = consumer_join(consumer);
+		if (session != 0) {
+			atomic_store(&consumer->deliveries.session, session);
+			consumer_poll(consumer, session);
+			atomic_store(&consumer->deliveries.session, 0);
+			/* After a recovery or a restore other events may stand in those places. */
+			reactions.work->notes->blame_count = 0;
+		}
 	}
+}
+
+static void consumer_leave(struct consumer *consumer)
+{
+	Troupe__Consumers__Report report = TROUPE__CONSUMERS__REPORT__INIT;
+	struct troupe_answer answer;
+	report.session = atomic_load(&consumer->deliveries.session);
+	report.leave = true;
+	if (report.session != 0) {
+		(void)consumer_call(consumer, "Report", &report.base, &answer);
+		troupe_answer_free(&answer);
+	}
+}
+
+/* ---- the child ---- */
+static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_worker *worker)
+{
+	const struct tr_work *work = reactions.work;
+	ac_deeds_init(&consumer->deliveries.deeds, work->processes[index], work->registry, NULL);
+	consumer->deliveries.deeds.forbid = reactions_forbid;
+	consumer->deliveries.worker = worker;
+	consumer->deliveries.client = reactions_connect(&work->notes->addresses);
+	consumer->polls = reactions_connect(&work->notes->addresses);
+	consumer->last_session = &work->notes->sessions[index];
+	consumer_digest(consumer);
+	return uv_thread_create(&consumer->thread, consumer_serve, consumer) == 0;
 }
 
 int tr_reactions_run(const struct tr_work *work)
 {
 	const struct rt_system_options one = {.workers = 1, .spin_us = RT_SPIN_NONE};
+	struct consumer *consumers = RT_MUST(calloc(work->process_count, sizeof(*consumers)));
 	struct rt_post watch = {.run = reactions_watch};
 	struct rt_system *system = NULL;
 	struct rt_errinfo info = {0};
 	reactions.work = work;
-	(void)pthread_sigmask(SIG_UNBLOCK, &work->stops, NULL);
 	if (rt_system_new(&one, &system, &info) != RT_OK ||
 		rt_system_start(system, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "process", "%s", info.text);
-		return TR_UNAVAILABLE;
+		_exit(TR_UNAVAILABLE);
 	}
-	struct ac_processes_options options = {.registry = work->registry,
-		.worker = rt_system_worker(system, 0),
-		.forbid = reactions_forbid};
-	rt_worker_post_always(options.worker, &watch);
+	rt_worker_post_always(rt_system_worker(system, 0), &watch);
 	for (uint32_t i = 0; i < work->process_count; i++) {
-		/* A client has room for few long polls, so each gets its own. */
-		struct troupe_client *client = reactions_connect(&work->notes->addresses);
-		options.shard_count = reactions_count_shards(client);
-		ac_process_remote_start(&options, work->processes[i], client, reactions_lost);
+		if (!consumer_start(&consumers[i], i, rt_system_worker(system, 0))) {
+			rt_log(RT_LOG_ERROR, "process", "no thread for %s",
+				work->processes[i]->name);
+			_exit(TR_UNAVAILABLE);
+		}
 	}
-	if (work->token[0] != '\0') {
-		reactions_mind_token(reactions_connect(&work->notes->addresses));
+	while (sigwaitinfo(&work->stops, NULL) < 0) {
 	}
-	for (;;) {
-		pause();
+	reactions.draining = true;
+	for (uint32_t i = 0, ms = 0; i < work->process_count; i++) {
+		for (; atomic_load(&consumers[i].deliveries.open) > 0 && ms < DRAIN_MS; ms++) {
+			uv_sleep(1);
+		}
+		consumer_leave(&consumers[i]);
 	}
+	_exit(TR_DONE); /* The other threads still run. */
 }

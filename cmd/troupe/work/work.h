@@ -18,13 +18,15 @@
 #include "cmd/troupe/work/fault.h"
 #include "proto/client/credentials.h"
 
-#define TR_BLAMES_MAX 2048u
+#define TR_BLAMES_MAX    2048u
+#define TR_PROCESSES_MAX 256u
 
 /* Outlives the children, in memory that is shared with them. */
 struct tr_notes {
 	struct tr_fault_counts faults;
 	struct tr_addresses addresses; /* Their writer sends SIGUSR1 to its parent afterwards. */
-	uint64_t blame_count;          /* The newest TR_BLAMES_MAX are kept. */
+	uint64_t sessions[TR_PROCESSES_MAX]; /* the last one of each process manager */
+	_Atomic uint64_t blame_count;        /* The newest TR_BLAMES_MAX are kept. */
 	struct tr_blame {
 		struct ac_process_step step; /* that ended a child, and is not run again */
 		char text[RT_CRASH_TEXT];
@@ -33,6 +35,7 @@ struct tr_notes {
 
 struct tr_work {
 	struct ac_registry *registry;
+	char name[129]; /* of the worker */
 	struct tr_buffer hello;
 	uint32_t type_count; /* in it */
 	const struct troupe_process **processes;

@@ -8,109 +8,12 @@ from typing import Any
 from unittest import mock
 
 import troupe
-from bed import Bed, take
-from cli import run_troupe
+from bed import Bed
 from postgres import Postgres
 from tally import Added, Tally
-from test_client import ONE, OPEN
+from test_client import OPEN
 from test_worker import OldAdded, OldTally
-from troupe import Command, Refused, Send, Stored, _process_runner, _projection, process, projection
-
-
-class Processes(Bed):
-    async def asyncSetUp(self) -> None:
-        await super().asyncSetUp()
-        self.stack.enter_context(mock.patch.multiple(_process_runner, KEEP_SECONDS=.02, TAKE_OVER_SECONDS=.1))
-        self.source: Any = type("Source", (Tally,), {}, name=self._testMethodName[:32])
-        await self.work(Tally, self.source)
-
-    async def added(self, id: str, count: int) -> list[int]:
-        return [one.data.n for one in await take(self.client.events(Tally, id, follow=True), count)]
-
-    async def test_ids_are_those_of_the_node(self) -> None:
-        for id, command in [("a", OPEN), ("b", OPEN), ("a", ONE),
-                            ("a", Command.json("account", "Transfer", {"to": "b", "amount": 1}))]:
-            await self.client.send(id, command)
-        debit, = await take(self.client.events("account", "a", from_seq=3), 1)
-        credit, = await take(self.client.events("account", "b", from_seq=2, follow=True), 1)
-        key = _process_runner.key_of("transfers")
-        self.assertEqual(_process_runner.command_id(key, debit, 0, []), credit.command_id)
-        self.assertEqual(_process_runner.command_id(key, debit, 258, [[], [99] * 4])[14:], b"\x02\x05")
-
-    async def test_a_second_run_is_told_the_same(self) -> None:
-        stuck = asyncio.Event()
-
-        @process(self.source)
-        async def again(event: Stored[Added], send: Send) -> None:
-            if event.id == "free":
-                await send("free", Tally.add())
-                return
-            for id in ("again", "no id"):
-                with contextlib.suppress(Refused):
-                    await send(id, Tally.add(-1))
-            await send("again", Tally.add(5))
-            await stuck.wait()
-            await send("again", Tally.add(7))
-
-        async with await self.work(again):
-            cause = await self.client.send("a", self.source.add())
-            effect, = await take(self.client.events(Tally, "again", follow=True), 1)
-            await self.client.send("free", self.source.add())
-            await self.added("free", 1)
-        stuck.set()
-        await self.work(again)
-        self.assertEqual((await self.added("again", 2), effect.depends_on), ([5, 7], str(cause.position)))
-
-    async def test_copied_events_order_nothing(self) -> None:
-        @process(self.source)
-        async def mirror(event: Stored[Added], send: Send) -> None:
-            await send("mirror", Tally.add(event.data.n))
-
-        await self.work(mirror)
-        await self.client.send("a", self.source.add(1))
-        await self.added("mirror", 1)
-        place, name = self.stack.enter_context(tempfile.TemporaryDirectory()), self._testMethodName[:32]
-        for words in (["backup", place], ["restore", place, "--only", name + "/a", "--as", name + "/b"]):
-            done = await asyncio.to_thread(run_troupe, *words, url=self.node.url)
-            self.assertEqual(done.code, 0, done.err)
-        await self.client.send("b", self.source.add(2))
-        self.assertEqual(await self.added("mirror", 2), [1, 2])
-
-    async def test_one_of_two_steps_back_and_takes_over(self) -> None:
-        ran: list[int] = []
-
-        def instance(number: int) -> troupe.Process:
-            @process(self.source)
-            async def copy(event: Stored[Added], send: Send) -> None:
-                ran.append(number)
-                await send("copy", Tally.add(event.data.n))
-            return copy
-
-        workers = [await self.work(instance(number)) for number in (0, 1)]
-        await asyncio.gather(*(self.client.send("a", self.source.add(n)) for n in range(20)))
-        await self.logged("stands by")
-        await self.client.send("a", self.source.add(20))
-        await self.added("copy", 21)
-        await workers[ran[-1]].aclose()
-        shard, offset = (await self.client.send("a", self.source.add(21))).position
-        self.assertEqual(await self.added("copy", 22), list(range(22)))
-        progress, saved = self.client.events("process", "copy", follow=True), {}
-        while saved.get(shard, 0) < offset:
-            reached, = await take(progress, 1)
-            saved.update(zip(reached.data["shards"], reached.data["offsets"]))
-
-    async def test_it_stops_until_the_event_is_skipped(self) -> None:
-        @process(self.source)
-        async def divide(event: Stored[Added], send: Send) -> None:
-            await send("divide", Tally.add(6 // event.data.n))
-
-        await self.work(divide)
-        at = (await self.client.send("a", self.source.add(0))).position
-        await self.logged(f"troupe process skip divide {at}")
-        await self.client.send("a", self.source.add(2))
-        done = await asyncio.to_thread(run_troupe, "process", "skip", "divide", str(at), url=self.node.url)
-        self.assertEqual(done.code, 0, done.err)
-        self.assertEqual(await self.added("divide", 1), [3])
+from troupe import Send, Stored, _projection, process, projection
 
 
 class Projections(Bed):

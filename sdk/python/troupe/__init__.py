@@ -9,7 +9,7 @@ from ._client import AsyncClient
 from ._effects import Effect
 from ._errors import (BadRequest, Busy, Conflict, Error, Forbidden, Gone, Internal, Invalid, NotFound, Quarantined,
                       Refused, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown, Unreadable)
-from ._process import Process, Send, process
+from ._process import Process, Send, Step, process
 from ._projection import Projection, projection
 from ._results import Page, Position, Rows, Sent, Stored
 from ._timers import Timer
@@ -18,7 +18,7 @@ from ._worker import Worker, run
 __all__ = [
     "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect", "Error",
     "Forbidden", "Gone", "Internal", "Invalid", "NotFound", "Page", "Position", "Process", "Projection", "Quarantined",
-    "Query", "Refused", "Reply", "Rows", "Send", "Sent", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated",
+    "Query", "Refused", "Reply", "Rows", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated",
     "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection", "query", "require",
     "run",
 ]

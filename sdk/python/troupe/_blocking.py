@@ -14,6 +14,7 @@ from ._client import AsyncClient, _seconds
 from ._credentials import Address, Authority, Credentials
 from ._feed import Interest, Source
 from ._link import Nodes, addresses
+from ._process import Process
 from ._results import Page, Position, Positions, Rows, Sent, Stored
 
 T = TypeVar("T")
@@ -146,6 +147,10 @@ class Client:
              position: Positions = "", timeout: float | None = None) -> Rows:
         """Asks a view that a node keeps, once it has reached `position`."""
         return self._wait(lambda client: client.view(name, query, parameters, position=position, timeout=timeout))
+
+    def wait_for(self, process: Process | str, position: Positions, *, timeout: float | None = None) -> None:
+        """Returns when a process manager has finished with the events at `position`, such as `sent.position`."""
+        self._wait(lambda client: client.wait_for(process, position, timeout=timeout))
 
     def types(self, type: Source = "") -> list[dict[str, Any]]:
         """The types that the cluster knows, or one of them with the fields of its messages."""

@@ -2,88 +2,258 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import functools
 import inspect
 import logging
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar, overload
 
+from . import _hints as hints
 from ._aggregate import Command
+from ._codec import Codec, Schema
+from ._consumer import Start, start_fields
 from ._errors import Refused
 from ._feed import Interest, Source, label
 from ._link import cancel
 from ._model import checked_name
 from ._results import Sent, Stored
+from ._scalars import dumps, loads
 
 T = TypeVar("T")
-Deliver = Callable[[int, str, Command[Any]], Awaitable[Sent[Any]]]  # number of the command, entity, command
 log = logging.getLogger("troupe")
-_COMMANDS_MAX = 1000
+_STEPS_MAX = 1000
+_RESULT_MAX = 128 << 10
+
+
+@functools.lru_cache(256)
+def _codec_of(hint: Any) -> Codec:
+    return Schema(strict=False).codec(hint, "the result")
+
+
+class StepFunction:
+    """The function of a recorded step, and how its outcome is stored: by its return hint, or as plain JSON."""
+
+    def __init__(self, name: str, function: Callable[..., Any]) -> None:
+        if not isinstance(name, str) or not 0 < len(name.encode()) <= 128 or not name.isprintable():
+            raise TypeError(f"step: expected a name of 1 to 128 bytes, found {name!r:.80}")
+        if not callable(function):
+            raise TypeError(f"step {name!r}: expected a function, found {function!r:.80}; "
+                            "write step(name, lambda key: ...), without calling it")
+        self.name, self._function = name, function
+        self._takes_key, self._codec = False, _codec_of(Any)
+        with contextlib.suppress(ValueError):  # A built-in function may have no signature.
+            required = [one for one in inspect.signature(function).parameters.values()
+                        if one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
+            if len(required) > 1 or required and required[0].kind is inspect.Parameter.KEYWORD_ONLY:
+                raise TypeError(f"step {name!r}: its function takes the idempotency key or nothing, "
+                                f"found {', '.join(one.name for one in required)}")
+            self._takes_key = bool(required)
+        hinted = function.func if isinstance(function, functools.partial) else function
+        if inspect.isroutine(hinted) and "return" in getattr(hinted, "__annotations__", {}):
+            self._codec = _codec_of(hints.of_function(hinted, "return"))
+
+    async def call(self, key: str) -> Any:
+        """One attempt. A refusal is returned."""
+        arguments = [key] if self._takes_key else []
+        try:
+            if inspect.iscoroutinefunction(self._function):
+                return await self._function(*arguments)
+            value = await asyncio.to_thread(self._function, *arguments)
+            return await value if inspect.isawaitable(value) else value
+        except Refused as refusal:
+            return refusal
+
+    def encode(self, value: Any) -> bytes:
+        try:
+            stored = (dumps({"refused": value.reason, "reply": value.reply}) if isinstance(value, Refused)
+                      else '{"value":%s}' % self._codec.write(value)).encode()
+        except ValueError as error:
+            raise TypeError(f"step {self.name!r}: its result cannot be stored: {error}; return plain JSON, "
+                            "or give the function a return hint") from None
+        if len(stored) > _RESULT_MAX:
+            raise ValueError(f"step {self.name!r}: its result has {len(stored)} bytes; the limit is {_RESULT_MAX}")
+        return stored
+
+    def decode(self, stored: bytes) -> Any:
+        outcome = loads(stored)
+        if "refused" in outcome:
+            raise Refused(outcome["refused"], _codec_of(Any).read(outcome.get("reply")))
+        try:
+            return self._codec.read(outcome.get("value"))
+        except ValueError as error:
+            raise TypeError(f"step {self.name!r}: the recorded result does not fit its return hint: {error}") from None
+
+
+class Port(Protocol):
+    """What carries a run out: the node, or the test kit. Commands and recorded steps are numbered apart."""
+
+    async def send(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
+        ...
+
+    async def record(self, number: int, step: StepFunction) -> bytes:
+        ...
+
+
+class _Run:
+    """After anything but a decision nothing more is begun, even if the function catches it: what it does then
+    would rest on an outcome that is not known."""
+
+    def __init__(self, port: Port) -> None:
+        self.port = port
+        self.tasks: list[asyncio.Task[Any]] = []
+        self.defect: BaseException | None = None
+        self.over = False
+
+    def start(self, count: int, work: Callable[[], Awaitable[T]], after: asyncio.Task[Any] | None = None
+              ) -> asyncio.Task[T]:
+        if self.over:
+            raise RuntimeError("send or step after the process manager's function has ended; is an await missing?")
+        if count == _STEPS_MAX:
+            self.defect = RuntimeError(f"more than {_STEPS_MAX} commands or steps for one event")
+        if self.defect:
+            raise self.defect
+        self.tasks.append(asyncio.create_task(self._guarded(work, after)))
+        return self.tasks[-1]
+
+    async def _guarded(self, work: Callable[[], Awaitable[T]], after: asyncio.Task[Any] | None) -> T:
+        try:
+            if self.defect:
+                raise self.defect
+            return await work()
+        except Refused:
+            raise
+        except BaseException as error:
+            cancelled = RuntimeError("a command or step was cancelled, so its outcome is unknown")
+            self.defect = self.defect or (error if isinstance(error, Exception) else cancelled)
+            raise
+        finally:
+            if after and not after.done() and not self.defect:
+                await asyncio.wait([after])
+
+    async def finish(self) -> None:
+        """Waits for what the function did not wait for."""
+        for task in self.tasks:
+            if not task.done() and not self.defect:
+                await asyncio.wait([task])
+            if task.cancelled() and not self.defect:
+                raise RuntimeError("a command or step was cancelled, so its outcome is unknown")
 
 
 class Send:
     """How a process manager sends commands: `await send(id, Stock.reserve(2))`, or an `Effect(url).of(Order)`."""
 
-    def __init__(self, deliver: Deliver) -> None:
-        self._deliver = deliver
-        self._tasks: list[asyncio.Task[Sent[Any]]] = []
+    def __init__(self, run: _Run) -> None:
+        self._run, self._count = run, 0
+        self._last: asyncio.Task[Any] | None = None
 
     def __call__(self, id: str, command: Command[T]) -> Awaitable[Sent[T]]:
-        """Repeats the command until it is decided; it takes effect once. Raises `Refused`, also if it is malformed.
+        """Repeats the command until it is decided; it takes effect once. Raises `Refused`.
 
-        Several may be under way (`asyncio.gather`). Their outcomes come in the order of the calls.
+        Several may be in flight (`asyncio.gather`). Their outcomes come in the order of the calls.
         """
-        if len(self._tasks) == _COMMANDS_MAX:
-            raise RuntimeError(f"more than {_COMMANDS_MAX} commands for one event")
-        self._tasks.append(asyncio.create_task(self._in_order(len(self._tasks), id, command)))
-        return self._tasks[-1]
+        number = self._count
 
-    async def _in_order(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
-        try:
-            return await self._deliver(number, id, command)
-        finally:
-            if number and not self._tasks[number - 1].done():
-                await asyncio.wait([self._tasks[number - 1]])
+        def send() -> Awaitable[Sent[Any]]:
+            if not isinstance(id, str):
+                raise TypeError(f"expected the entity's id as text, found {id!r:.80}")
+            if not isinstance(command, Command):
+                raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
+            return self._run.port.send(number, id, command)
+
+        self._last, self._count = self._run.start(number, send, self._last), number + 1
+        return self._last
+
+
+class Step:
+    """How a process manager does I/O of its own: `await step("charge", lambda key: bank.charge(500, key))`."""
+
+    def __init__(self, run: _Run) -> None:
+        self._run = run
+        self._names: list[str] = []
+
+    @overload
+    def __call__(self, name: str, function: Callable[..., Awaitable[T]]) -> Awaitable[T]:
+        ...
+
+    @overload
+    def __call__(self, name: str, function: Callable[..., T]) -> Awaitable[T]:
+        ...
+
+    def __call__(self, name: str, function: Callable[..., Any]) -> Awaitable[Any]:
+        """Calls the function until it returns or raises `Refused`, and records that; later runs get the record.
+
+        The function takes nothing or an idempotency key, which is the same in every attempt. A plain one runs in a
+        thread. The result is returned as it is read back. A name may be used once for an event.
+        """
+        number = len(self._names)
+
+        async def record() -> Any:
+            step = StepFunction(name, function)
+            if self._names.index(name) < number:
+                raise ValueError(f"step {name!r}: that name is used twice for one event; "
+                                 "in a loop, put the item into the name")
+            return step.decode(await self._run.port.record(number, step))
+
+        self._names.append(name)
+        return self._run.start(number, record)
 
 
 class Process:
     """A process manager, made by `@process`. Give it to `run`."""
 
-    def __init__(self, name: str, interest: Interest, function: Callable[[Stored[Any], Send], Awaitable[None]]) -> None:
+    def __init__(self, name: str, interest: Interest, function: Callable[..., Awaitable[None]], version: int = 1,
+                 start: Start = "beginning") -> None:
         self.name = checked_name(name, r"[a-z][a-z0-9_]{0,31}", "a process manager")
-        self._interest = interest
-        self._function = function
+        if type(version) is not int or not 0 < version < 1 << 32:
+            raise ValueError(f"{name}: version: expected a whole number from 1, found {version!r:.80}")
+        self.version, self._start = version, start_fields(start)
+        self._interest, self._function = interest, function
+        signature = inspect.signature(function)
+        third = list(signature.parameters.values())[2:3]
+        self._takes_step = any(one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)
+                               and one.default is one.empty for one in third)
+        try:
+            signature.bind(*[None] * (2 + self._takes_step))
+        except TypeError:
+            raise TypeError(f"{name}: a process manager takes (event, send) or (event, send, step), "
+                            f"found ({', '.join(signature.parameters)})") from None
 
-    async def _react(self, event: Stored[bytes], deliver: Deliver) -> None:
-        """Returns when all commands are decided, also those that the function did not wait for."""
+    async def _react(self, event: Stored[bytes], port: Port) -> None:
+        """Returns when all commands and steps are decided, also those that the function did not wait for."""
         if event.by.startswith("copy:"):  # of troupe restore --only: it has happened before
             return
-        send = Send(deliver)
+        run = _Run(port)
         try:
             try:
-                await self._function(self._interest.decode(event), send)
+                await self._function(self._interest.decode(event), *(Send(run), Step(run))[:1 + self._takes_step])
             except Refused as refusal:
                 log.warning("%s: %s ends with a refusal that is not caught: %r", self.name, label(event), str(refusal))
-            for task in send._tasks:
-                if not task.done():
-                    await asyncio.wait([task])
-                if task.cancelled():
-                    raise RuntimeError("a command was cancelled, so its outcome is unknown")
-                if not isinstance(task.exception(), Refused):
-                    task.result()
+            except Exception:
+                if not run.defect:
+                    raise
+            await run.finish()
+            if run.defect:
+                raise run.defect
         finally:
-            await cancel(*send._tasks)
+            run.over = True
+            await cancel(*run.tasks)
 
 
-def process(source: Source, *sources: Source, name: str = "",
-            tag: str = "") -> Callable[[Callable[[Stored[Any], Send], Awaitable[None]]], Process]:
+def process(source: Source, *sources: Source, name: str = "", tag: str = "", version: int = 1,
+            start: Start = "beginning") -> Callable[[Callable[..., Awaitable[None]]], Process]:
     """Makes a process manager of `async def f(event: Stored[Placed], send: Send)`, for events of those types.
 
-    The hint of `event` and the `tag` select events. Those of an entity come in order. After a crash the function
-    runs again and is told the same outcomes, so it must send the same commands in the same order.
-    Progress is kept under `name` (default: the function's); under a new name it begins with the first event.
+    A third parameter `step: Step` records I/O of its own. The hint of `event` and the `tag` select events; those of
+    an entity come in order. After a crash or a deploy the function runs again and is told the same outcomes.
+    Progress is kept under `name` (default: the function's). A new name begins at `start`: "beginning", "now" or a
+    time. Raise `version` to follow other types or another tag under the same name.
     """
-    def make(function: Callable[[Stored[Any], Send], Awaitable[None]]) -> Process:
+    if inspect.iscoroutinefunction(source):
+        raise TypeError(f"{source.__name__}: write @process(Order), with the types whose events it follows")
+
+    def make(function: Callable[..., Awaitable[None]]) -> Process:
         if not inspect.iscoroutinefunction(function):
             raise TypeError(f"{function.__name__}: a process manager is an async function")
-        return Process(name or function.__name__, Interest([source, *sources], tag, function), function)
+        return Process(name or function.__name__, Interest([source, *sources], tag, function), function, version, start)
     return make

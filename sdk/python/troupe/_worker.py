@@ -20,7 +20,7 @@ from ._errors import Error, Unavailable
 from ._link import Nodes, addresses, cancel
 from ._model import model_of
 from ._process import Process
-from ._process_runner import run_process
+from ._process_consumer import ProcessConsumer
 from ._projection import Projection
 from ._projection_runner import run_projection
 from ._sessions import Sessions
@@ -83,12 +83,15 @@ class Worker:
             tasks.append(asyncio.create_task(sessions.run()))
         else:
             ready()
-        tasks += [asyncio.create_task(self._follow(one)) for one in self._followers]
+        followers = [asyncio.create_task(self._follow(one)) for one in self._followers]
         try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            done, _ = await asyncio.wait(tasks + followers, return_when=asyncio.FIRST_COMPLETED)
             done.pop().result()
         finally:
-            await cancel(*tasks)
+            try:
+                await cancel(*followers)  # What they have in flight may need this worker's aggregates.
+            finally:
+                await cancel(*tasks)
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -109,8 +112,8 @@ class Worker:
         async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
             finding = asyncio.create_task(client._calls.discover())
             try:
-                await (run_process(part, client) if isinstance(part, Process) else
-                       run_projection(part, client, self._name, self._patience))
+                await (ProcessConsumer(part, client, self._name, self._patience).run() if isinstance(part, Process)
+                       else run_projection(part, client, self._name, self._patience))
             finally:
                 await cancel(finding)
 

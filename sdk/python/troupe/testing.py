@@ -23,7 +23,7 @@ from ._effects import Answer, Effect, EffectCommand
 from ._errors import Invalid, Refused
 from ._feed import Interest
 from ._model import Model, model_of
-from ._process import Process
+from ._process import Process, StepFunction
 from ._projection import Projection
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
@@ -331,31 +331,51 @@ def _stored(interest: Interest, events: Iterable[tuple[str, object]]) -> list[St
     return found
 
 
-def react(process: Process, id: str, event: object, *outcomes: object) -> list[tuple[str, Command[Any]]]:
+class _Outcomes:
+    """Carries out the runs of a process manager in a test."""
+
+    def __init__(self, outcomes: Sequence[object], steps: Mapping[str, object]) -> None:
+        self._outcomes, self._steps = outcomes, steps
+        self.sent: list[tuple[str, Command[Any]]] = []
+        self.recorded: dict[str, bytes] = {}
+
+    async def send(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
+        self.sent.append((id, command))
+        outcome = self._outcomes[number] if number < len(self._outcomes) else None
+        if isinstance(outcome, Refused):
+            raise outcome
+        return Sent(outcome, 1, 1, Position(1, number + 1), b"command-%d" % number, False)
+
+    async def record(self, number: int, step: StepFunction) -> bytes:
+        if step.name not in self.recorded:
+            value = self._steps[step.name] if step.name in self._steps else await step.call("key-" + step.name)
+            self.recorded[step.name] = step.encode(value)
+        return self.recorded[step.name]
+
+
+def react(process: Process, id: str, event: object, *outcomes: object,
+          steps: Mapping[str, object] | None = None) -> list[tuple[str, Command[Any]]]:
     """The (id, command) pairs that a process manager sends for an event of the entity `id`.
 
     `outcomes` are those of its first commands, each a reply, None or a `Refused`; later ones are accepted.
+    `steps` has the result or `Refused` of recorded steps by name; the functions of others are called, once.
     It runs twice, and must send the same.
     """
+    port = _Outcomes(outcomes, steps or {})
+
     async def run() -> list[tuple[str, Command[Any]]]:
-        sent = []
-
-        async def deliver(number: int, to: str, command: Command[Any]) -> Sent[Any]:
-            sent.append((to, command))
-            outcome = outcomes[number] if number < len(outcomes) else None
-            if isinstance(outcome, Refused):
-                raise outcome
-            return Sent(outcome, 1, 1, Position(1, number + 1), b"command-%d" % number, False)
-
+        port.sent = []
         for stored in _stored(process._interest, [(id, event)]):
-            await process._react(stored, deliver)
-        return sent
+            await process._react(stored, port)
+        return port.sent
 
     with ThreadPoolExecutor(1) as thread:  # The test may have a loop running.
         first, second = (thread.submit(lambda: asyncio.run(run())).result() for _ in range(2))
     _same(second, first, f"{process.name} sends other commands the second time")
     if len(outcomes) > len(first):
         raise AssertionError(f"{len(outcomes)} outcomes were given, but {process.name} sends only {first}")
+    if unused := sorted((steps or {}).keys() - port.recorded.keys()):
+        raise AssertionError(f"{process.name} has no steps {unused}; it has {list(port.recorded)}")
     return first
 
 

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { type Aggregate, type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
-import { BadRequest, Forbidden, Refused, TooLarge, TroupeError } from "./errors.js";
+import { BadRequest, Forbidden, NotFound, Refused, Timeout, TooLarge, TroupeError } from "./errors.js";
 import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
 import { noteCluster } from "./history.js";
@@ -9,7 +9,7 @@ import { Lane } from "./lane.js";
 import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
-import { type Position, printPosition } from "./position.js";
+import { type Position, offsetsOf, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
 import { type Schema, show, t } from "./schema.js";
 import { checkOptions } from "./slips.js";
@@ -121,6 +121,7 @@ const OPTIONS = {
   events: [...READ, "from", "follow"],
   feed: [...CALL, "from", "follow", "id", "tag", "shards", "part", "parts"],
   view: [...CALL, "position"],
+  waitFor: CALL,
   types: CALL,
   status: CALL,
   cluster: CALL,
@@ -372,6 +373,32 @@ export class Client {
     const position = printPosition(options.position);
     const call = { kind: Kind.view, type: projection, name: query, payload: payloadOf(t.json, parameters), position };
     return replyOf(await this.call(call, options, position ? Infinity : 0)) as { rows: Row[]; position: string };
+  }
+
+  /**
+   * Resolves when a process manager has finished with the events of a command. `Timeout` says what it still waits for.
+   *
+   * @example await client.waitFor(fulfilment, await client.send(order, "o1", "Place", data))
+   */
+  async waitFor(manager: string | { readonly name: string }, sent: Position, options: CallOptions = {}): Promise<void> {
+    check("waitFor", options);
+    const id = typeof manager === "string" ? manager : manager.name;
+    const places = [...offsetsOf(sent)].flatMap(([shard, offset]) => (offset ? [`${shard}:${offset}`] : [])).join();
+    const timeoutMs = timeoutOf(options.timeoutMs ?? this.#timeoutMs);
+    for (const begun = performance.now(); places; await pause(50, options.signal)) {
+      const waitMs = Math.ceil(Math.min(Math.max(begun + timeoutMs - performance.now(), 1), POLL_MS));
+      const payload = new Writer().bytes(1, places).number(2, waitMs).done();
+      const call = { kind: Kind.query, type: "$consumers", id, name: "Wait", payload, binary: true };
+      try {
+        await this.call(call, { timeoutMs: waitMs + 500, signal: options.signal }, waitMs);
+        return;
+      } catch (error) {
+        // A worker that has just started may not have joined yet.
+        const patienceMs =
+          error instanceof NotFound ? Math.min(timeoutMs, 3000) : error instanceof Timeout ? timeoutMs : 0;
+        if (performance.now() - begun >= patienceMs) throw error;
+      }
+    }
   }
 
   /** The aggregates that the cluster knows, or one of them with the fields of its messages. */

@@ -32,7 +32,7 @@ export type { Json } from "./json.js";
 export type { Logger } from "./log.js";
 export type { Position } from "./position.js";
 export { processManager } from "./process.js";
-export type { ProcessManager, ProcessTools } from "./process.js";
+export type { ProcessManager, ProcessOptions, ProcessTools, Recorded } from "./process.js";
 export { projection } from "./projection.js";
 export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
 export { Mismatch, t } from "./schema.js";

@@ -1,13 +1,33 @@
 import { setImmediate } from "node:timers/promises";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { payloadOf, rulesOf } from "./client.js";
+import { type Start, writeStart } from "./consumer.js";
 import { type Asked, EFFECT, type Effect, effectOf, printEffect } from "./effects.js";
 import { Refused } from "./errors.js";
 import type { RawEvent } from "./events.js";
-import { checkName } from "./options.js";
+import { textOf } from "./log.js";
+import { checkName, whole } from "./options.js";
+import { Writer } from "./protobuf.js";
 import { about } from "./rules.js";
-import type { Schema } from "./schema.js";
+import { type Schema, t } from "./schema.js";
+import { checkOptions } from "./slips.js";
 import { Subscriber } from "./subscriber.js";
+
+/** A value as it is read back from JSON: a Date is text, for example. */
+export type Recorded<T> = T extends { toJSON(): infer J }
+  ? J
+  : T extends object
+    ? { [K in keyof T]: Recorded<T[K]> }
+    : T;
+
+export interface ProcessOptions {
+  /** Only events with this tag. */
+  tag?: string | undefined;
+  /** Raise it to follow other aggregates or another tag under the same name. Default: 1. */
+  version?: number | undefined;
+  /** Where it begins while its name is new. Default: "beginning". */
+  start?: Start | undefined;
+}
 
 /** What the functions of a process manager get beside the event's envelope. */
 export interface ProcessTools {
@@ -26,6 +46,14 @@ export interface ProcessTools {
    * is stored; what becomes of the request comes to the entity as its `outcome`.
    */
   readonly effect: <T extends Types>(aggregate: Target<T>, id: string, effect: Effect<T["commands"]>) => Promise<void>;
+  /**
+   * A recorded step, for I/O of your own. Calls the function until it returns or calls `refuse`, and records
+   * that; later runs get the record. `key` is an idempotency key, the same in every attempt. Resolves with the
+   * result as it is read back from JSON. A name may be used once for an event.
+   *
+   * @example const { id } = await step("charge", (key) => bank.charge(amount, { idempotencyKey: key }));
+   */
+  readonly step: <R>(name: string, run: (key: string) => R) => Promise<Recorded<Awaited<R>>>;
 }
 
 /** @internal A command of a process manager. */
@@ -48,36 +76,102 @@ export const effectFor = (target: Target, effect: unknown): Asked =>
 type Wording = Pick<Order, "name" | "payload" | "reply" | "effect">;
 
 const ORDERS_MAX = 1000;
+const RESULT_MAX = 128 << 10;
+
+/** @internal The function of a recorded step, and how its outcome is stored. */
+export class StepFunction {
+  constructor(
+    readonly name: string,
+    private readonly run: (key: string) => unknown,
+  ) {
+    if (typeof name !== "string" || !name || Buffer.byteLength(name) > 128 || /[\p{Cc}\p{Cs}]/u.test(name))
+      throw new TypeError(`step: expected a name of 1 to 128 bytes, found ${textOf(name)}`);
+    if (typeof run !== "function")
+      throw new TypeError(`step "${name}": expected a function; write step(name, (key) => ...), without calling it`);
+  }
+
+  /** One attempt. It resolves with a refusal. */
+  async call(key: string): Promise<unknown> {
+    try {
+      return await this.run.call(undefined, key);
+    } catch (error) {
+      if (error instanceof Refused) return error;
+      throw error;
+    }
+  }
+
+  encode(value: unknown): string {
+    let stored;
+    try {
+      stored = t.json.stringify(value instanceof Refused ? { refused: value.message, reply: value.reply } : { value });
+    } catch (error) {
+      throw new TypeError(`step "${this.name}": its result cannot be stored: ${textOf(error)}`, { cause: error });
+    }
+    const size = Buffer.byteLength(stored);
+    if (size <= RESULT_MAX) return stored;
+    throw new RangeError(`step "${this.name}": its result has ${size} bytes; the limit is ${RESULT_MAX}`);
+  }
+
+  decode(stored: string): unknown {
+    const { refused, reply, value } = t.json.parse(stored) as { refused?: string; reply?: unknown; value?: unknown };
+    if (refused !== undefined) throw Object.assign(new Refused(refused), { reply });
+    return value;
+  }
+}
+
+/** @internal What carries a run out: the node, or the test kit. Commands and recorded steps are numbered apart. */
+export interface Port {
+  send(order: Order): Promise<unknown>;
+  record(number: number, step: StepFunction): Promise<string>;
+}
 
 /** Turns events into commands. `processManager` makes one. */
 export class ProcessManager extends Subscriber<ProcessTools> {
   constructor(
     readonly name: string,
-    readonly tag: string | undefined,
+    readonly options: Readonly<ProcessOptions>,
   ) {
     super();
   }
 
-  /** @internal Runs the function for an event, until all that it sent is decided. */
-  async react(event: RawEvent, carry: (order: Order) => Promise<unknown>): Promise<void> {
+  get tag(): string | undefined {
+    return this.options.tag;
+  }
+
+  /** @internal Runs the function for an event, until all its commands and steps are decided. */
+  async react(event: RawEvent, port: Port): Promise<void> {
     if (event.envelope.by?.startsWith("copy:")) return; // of troupe restore --only: it has happened before
     const defects: unknown[] = [];
+    const names = new Set<string>();
     let told: Promise<unknown> = Promise.resolve();
+    let recorded: Promise<unknown> = Promise.resolve();
     let count = 0;
     let isOver = false;
 
-    // After anything but a decision no more is sent, even if the function catches it: what it
-    // does then would use up the command ids of what it does on the next run.
-    const start = async (target: Target, id: string, word: () => Wording): Promise<unknown> => {
+    // After anything but a decision nothing more is begun, even if the function catches it: what it
+    // does then would rest on an outcome that is not known.
+    const begin = async (number: number, work: () => Promise<unknown>): Promise<unknown> => {
       try {
         if (defects.length > 0) throw defects[0];
-        if (isOver) throw new Error(`${this.name}: send after the function has ended; is an await missing?`);
-        if (count === ORDERS_MAX) throw new RangeError(`more than ${ORDERS_MAX} commands for one event`);
-        return await carry({ ...word(), number: count++, type: nameOf(target), id });
+        if (isOver) throw new Error(`${this.name}: send or step after the function has ended; is an await missing?`);
+        if (number === ORDERS_MAX) throw new RangeError(`more than ${ORDERS_MAX} commands or steps for one event`);
+        return await work();
       } catch (error) {
         if (!(error instanceof Refused)) defects.push(error);
         throw error;
       }
+    };
+    const start = (target: Target, id: string, word: () => Wording): Promise<unknown> =>
+      begin(count, () => port.send({ ...word(), number: count++, type: nameOf(target), id }));
+    const step = (name: string, run: (key: string) => unknown): Promise<unknown> => {
+      const outcome = begin(names.size, async () => {
+        const work = new StepFunction(name, run);
+        if (names.has(name))
+          throw new Error(`step "${name}": that name is used twice for one event; in a loop, put the item into the name`);
+        return work.decode(await port.record(names.add(name).size - 1, work));
+      });
+      recorded = Promise.allSettled([recorded, outcome]);
+      return outcome;
     };
     // Outcomes are told in the order of the commands, each in a turn of the event loop of its own:
     // so concurrent branches number their commands the same on every run.
@@ -100,9 +194,12 @@ export class ProcessManager extends Subscriber<ProcessTools> {
         return { name: EFFECT, payload: printEffect(asked), reply: undefined, effect: asked };
       });
 
-    const handling = async (): Promise<unknown> => await this.handle(event, { send, effect } as ProcessTools);
+    const handling = async (): Promise<unknown> => await this.handle(event, { send, effect, step } as ProcessTools);
     const [handled] = await Promise.allSettled([handling()]);
-    for (let awaited; count > 0 && awaited !== told; await setImmediate()) await (awaited = told);
+    for (let last: unknown[] = []; count + names.size > 0 && (last[0] !== told || last[1] !== recorded);) {
+      await Promise.all((last = [told, recorded]));
+      await setImmediate();
+    }
     isOver = true;
     if (defects.length > 0) throw defects[0];
     if (handled.status === "rejected") throw handled.reason;
@@ -110,15 +207,23 @@ export class ProcessManager extends Subscriber<ProcessTools> {
 }
 
 /**
- * Defines a process manager. It sees every event at least once, in order within an entity, so its
- * functions must send the same commands in the same order each time: no clock, no random numbers.
- * Its progress is kept under `name`. With a `tag` it sees only events that have it.
+ * Defines a process manager. It sees every event at least once, in order within an entity. After a crash
+ * or a deploy its function runs again and is told the same outcomes; what is not the same each time, such as
+ * the clock or a call to another service, belongs into a `step`. Its progress is kept under `name`.
  *
  * @example
  * processManager("billing").on(order, {
  *   Paid: ({ amount }, { send }) => send(ledger, "sales", "Book", { amount }),
  * });
  */
-export function processManager(name: string, options: { tag?: string } = {}): ProcessManager {
-  return new ProcessManager(checkName("process manager", name), options.tag);
+export function processManager(name: string, options: ProcessOptions = {}): ProcessManager {
+  checkOptions(`process manager ${name}`, options, ["tag", "version", "start"]);
+  const { tag, version = 1, start } = options;
+  if (tag !== undefined && typeof tag !== "string") throw new TypeError(`tag: expected text, found ${textOf(tag)}`);
+  writeStart(new Writer(), start);
+  return new ProcessManager(checkName("process manager", name), {
+    tag,
+    version: whole("version", version, 1, 2 ** 32 - 1),
+    start,
+  });
 }

@@ -11,7 +11,7 @@ import { type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
 import { plain, resolved, same } from "./matching.js";
 import { Pending } from "./pending.js";
-import { type Order, type ProcessManager, effectFor } from "./process.js";
+import { type Order, type ProcessManager, type StepFunction, effectFor } from "./process.js";
 import type { Projection } from "./projection.js";
 import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
@@ -547,21 +547,41 @@ export function requests<T extends Types>(
 
 /**
  * Asserts that a process manager sends exactly these commands for a scenario's events, and again
- * when it sees them a second time. A refusal that it does not catch rejects.
+ * when it sees them a second time. A refusal that it does not catch rejects. `steps` has the result or
+ * the `Refused` of recorded steps by name; the functions of others are called, once.
  *
  * @example await reacts(billing, given(order, { Paid }), [sends(ledger, "sales", "Book", { amount: 5 })])
  */
-export async function reacts(manager: ProcessManager, scenario: History, expected: readonly Expected[]): Promise<void> {
+export async function reacts(
+  manager: ProcessManager,
+  scenario: History,
+  expected: readonly Expected[],
+  options: { steps?: Record<string, unknown> } = {},
+): Promise<void> {
+  strictly(() => checkOptions("reacts", options, ["steps"]));
+  const { steps = {} } = options;
+  const unused = new Set(Object.keys(steps));
+  const recorded = new Map<string, string>();
   for (const problem of ["other commands", "other commands the second time"]) {
     const sent: Expected["command"][] = [];
-    const carry = ({ type, id, name, payload, effect }: Order): Promise<unknown> => {
+    const send = ({ type, id, name, payload, effect }: Order): Promise<unknown> => {
       const { refused, reply }: Partial<Expected> = expected.at(sent.length) ?? {};
       sent.push({ type, id, name, data: effect ? requested(effect) : t.json.parse(payload) });
       return refused === undefined
         ? Promise.resolve(reply)
         : Promise.reject(Object.assign(new Refused(refused), { reply }));
     };
-    for (const event of scenario.feed(manager.tag)) await manager.react(event, carry);
+    for (const [i, event] of scenario.feed(manager.tag).entries()) {
+      const record = async (_: number, step: StepFunction): Promise<string> => {
+        const key = `key-${i}-${step.name}`;
+        unused.delete(step.name);
+        if (!recorded.has(key))
+          recorded.set(key, step.encode(Object.hasOwn(steps, step.name) ? steps[step.name] : await step.call(key)));
+        return recorded.get(key) as string;
+      };
+      await manager.react(event, { send, record });
+    }
+    if (unused.size > 0) assert.fail(`${manager.name} has no step ${[...unused].join(", ")}`);
     same(
       sent,
       expected.map(({ command }) => command),

@@ -8,7 +8,7 @@ import { onSignals, register } from "./lifecycle.js";
 import { type Logger, Repeats, standardError } from "./log.js";
 import { INT32_MAX, addressOf, addressesOf, bare } from "./options.js";
 import { ProcessManager } from "./process.js";
-import { runProcess } from "./process-runner.js";
+import { ProcessConsumer } from "./process-consumer.js";
 import { show } from "./schema.js";
 import { Sessions } from "./sessions.js";
 import { checkOptions, collecting } from "./slips.js";
@@ -155,14 +155,20 @@ async function run(
     if ("rules" in part || rehearsalUrl()) return;
     const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
     const running =
-      part instanceof View ? part.run(client, member, ending.signal) : runProcess(part, client, log, ending.signal);
+      part instanceof View
+        ? part.run(client, member, ending.signal)
+        : new ProcessConsumer(part, client, member).run(ending.signal);
     await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
   };
   const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);
   const keepAlive = setInterval(() => undefined, INT32_MAX);
   const aggregates = parts.filter((part): part is Aggregate => "rules" in part);
-  const all = [serve(aggregates, options, { log, signal: ending.signal, fail, ready, welcomed }), ...parts.map(follow)];
-  await Promise.all(all.map((running) => running.catch(fail)));
+  // The aggregates end last: what process managers have in flight may need them.
+  const drained = new AbortController();
+  const serving = serve(aggregates, options, { log, signal: drained.signal, fail, ready, welcomed }).catch(fail);
+  const following = Promise.all(parts.map((part) => follow(part).catch(fail)));
+  onAbort(ending.signal, () => void following.then(() => drained.abort()));
+  await Promise.all([serving, following]);
   clearInterval(keepAlive);
   unlisten();
   if (failures.length > 0) throw failures[0];

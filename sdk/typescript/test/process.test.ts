@@ -1,24 +1,108 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
-import { Client, processManager } from "troupe";
-import { Progress } from "../node_modules/troupe/dist/progress.js";
+import { Client, type ProcessTools, Refused, Timeout, processManager, refuse } from "troupe";
+import { given, reacts, sends } from "troupe/testing";
 import { all, counter, range, setting, until, working } from "./bed.js";
 
 const client = new Client();
 const amounts = async (type: string, id: string) =>
   (await all(client.events(counter(type), id))).map(({ data }) => "n" in data && data.n);
 
-test("command ids are those of the process managers in the node", async () => {
-  for (const id of ["a", "b"]) await client.send("account", id, "Open");
-  await client.send("account", "a", "Deposit", { amount: 1 });
-  await client.send("account", "a", "Transfer", { to: "b", amount: 1 });
-  const [debit] = await all(client.events("account", "a", { from: 3 }));
-  const credit = await client.events("account", "b", { from: 2, follow: true }).next();
-  assert.equal(
-    new Progress("transfers", client).commandId(debit, 0).toString("hex"),
-    !credit.done && credit.value.commandId,
+const troupe = (line: string) => execFileSync(setting("TROUPE"), line.split(" "));
+const target = counter("target");
+
+type Run = (tools: ProcessTools) => Promise<unknown>;
+
+/** A process manager that fails after each of its runs but the last, as if its code changed in between. */
+function changing(name: string, ...runs: Run[]) {
+  const source = counter(name);
+  const manager = processManager(name).on(source, {
+    async Added(_, tools) {
+      await runs[0](tools);
+      if (runs.length > 1 && runs.shift()) throw new Error("the worker is lost");
+    },
+  });
+  return { parts: [source, target, manager], manager, begin: () => client.send(source, "a", "Add", { n: 1 }) };
+}
+
+test("commands after lookups that end in another order take effect once", async () => {
+  const inOrder =
+    (...ids: string[]): Run =>
+    ({ send }) =>
+      Promise.all(ids.map((id) => client.status().then(() => send(target, id, "Add", { n: 1 }))));
+  const { parts, manager, begin } = changing("lookups", inOrder("tea", "gin"), inOrder("rum", "gin", "tea"));
+  await working(parts, async () => {
+    await client.waitFor(manager, await begin());
+    for (const id of ["tea", "gin", "rum"]) assert.deepEqual(await amounts("target", id), [1]);
+  });
+});
+
+test("a changed command is held back, even if the function catches that, until an operator decides", async () => {
+  const { parts, manager, begin } = changing(
+    "changed",
+    ({ send }) => send(target, "changed", "Add", { n: 1 }),
+    ({ send }) => send(target, "changed", "Add", { n: 2 }).catch(() => send(target, "caught", "Note", { size: 1 })),
   );
+  await working(parts, async (logged) => {
+    const sent = await begin();
+    const [, advice] = await logged(/another value of field n.*troupe (process continue [^,]*),/);
+    await assert.rejects(client.waitFor(manager, sent, { timeoutMs: 100 }), Timeout);
+    assert.deepEqual(await amounts("target", "changed"), [1]);
+    troupe(advice);
+    await client.waitFor("changed", sent);
+    assert.deepEqual(await amounts("target", "changed"), [1, 2]);
+    await assert.rejects(client.state(target, "caught"), /no events/);
+  });
+});
+
+test("a step is retried under one key, and its outcome is replayed as it is read back", async () => {
+  const [keys, results]: unknown[][] = [[], []];
+  const run: Run = async ({ step }) => {
+    const charge = await step("charge", (key) =>
+      keys.push(key) < 3 ? Promise.reject(new Error("the bank is away")) : Promise.resolve({ at: new Date(0) }),
+    );
+    const at: string = charge.at;
+    results.push(at, await step("nothing", () => void keys.push("nothing")));
+    await step("decline", () => refuse("declined", { code: 51 })).catch((error: unknown) =>
+      results.push(error instanceof Refused && error.reply),
+    );
+  };
+  const { parts, manager, begin } = changing("stepping", run, run);
+  await working(parts, async () => client.waitFor(manager, await begin()));
+  const once = ["1970-01-01T00:00:00.000Z", undefined, { code: 51 }];
+  assert.deepEqual(results, [...once, ...once]);
+  assert.deepEqual(keys, [keys[0], keys[0], keys[0], "nothing"]);
+});
+
+test("the test kit runs a step once, or takes its outcome", async () => {
+  let next = 7;
+  const manager = processManager("draws").on(target, {
+    Added: async (_, { send, step }) => send(target, "b", "Add", { n: await step("draw", () => next++) }),
+    Noted: (_, { step }) => Promise.all([step("same", () => 1), step("same", () => 2)]),
+  });
+  const added = given(target, { Added: { n: 1 } });
+  await reacts(manager, added, [sends(target, "b", "Add", { n: 7 })]);
+  await reacts(manager, added, [sends(target, "b", "Add", { n: 3 })], { steps: { draw: 3 } });
+  await assert.rejects(reacts(manager, added, [], { steps: { draw: new Refused("no") } }), Refused);
+  await assert.rejects(reacts(manager, added, [], { steps: { drew: 3 } }), /no step drew/);
+  await assert.rejects(reacts(manager, given(target, { Noted: { text: "" } }), []), /used twice/);
+  assert.throws(() => processManager("late", { from: "end" } as object), /did you mean "start"/);
+  assert.throws(() => processManager("late", { start: "end" as "now" }), /expected "beginning"/);
+});
+
+test("one that starts now leaves earlier events alone", async () => {
+  const type = counter("earlier");
+  const seen: number[] = [];
+  const manager = processManager("from_now", { start: "now" }).on(type, { Added: ({ n }) => seen.push(n) });
+  await working([type], async () => {
+    const before = await client.send(type, "a", "Add", { n: 1 });
+    await working([manager], async () => {
+      await client.waitFor(manager, before);
+      await client.waitFor(manager, await client.send(type, "a", "Add", { n: 2 }));
+    });
+  });
+  assert.deepEqual(seen, [2]);
 });
 
 test("events are seen in order, and a second run doubles nothing and is refused the same", async () => {
@@ -43,7 +127,6 @@ test("copied events order nothing", async () => {
   const type = counter("original");
   const seen: string[] = [];
   const manager = processManager("mirror").on(type, { Added: ({ n }, { id }) => seen.push(`${id} ${n}`) });
-  const troupe = (line: string) => execFileSync(setting("TROUPE"), line.split(" "));
   await working([type, manager], async () => {
     await client.send(type, "a", "Add", { n: 1 });
     await until(() => seen.length > 0);
@@ -80,24 +163,24 @@ test("it stops at a newer event until it is told to skip it", async () => {
     await client.send("ahead", "a", "Note", { size: 1 });
     const [, cure] = await logged(/behind stops at .* version 2.*; troupe (.*) leaves/);
     assert.equal(seen.length, 0);
-    execFileSync(setting("TROUPE"), cure.split(" "));
+    troupe(cure);
     await until(() => seen.length > 0);
     assert.deepEqual(seen, ["Noted"]);
   });
 });
 
-test("of two one stands by, and takes over when the other ends", async () => {
-  const type = counter("shared");
-  const seen = new Set<number>();
-  const active = processManager("shared").on(type, {});
-  // It never gets past the first event, so it is the other that moves the progress.
-  const spare = processManager("shared").on(type, { Added: ({ n }) => seen.add(n).has(2) || new Promise(() => 0) });
-  await working([type, spare], async (logged) => {
-    await client.send(type, "a", "Add", { n: 1 });
-    await until(() => seen.has(1) && client.state("process", "shared").catch(() => false));
-    await working([active], () => logged(/stands by/));
-    await client.send(type, "a", "Add", { n: 2 });
-    await logged(/takes over/);
-    await until(() => seen.has(2));
+test("a worker that is told to end finishes its event, with its own aggregates", async () => {
+  const type = counter("draining");
+  let release: (() => void) | undefined;
+  const manager = processManager("draining").on(type, {
+    async Added({ n }, { id, send }) {
+      if (id === "a") await new Promise<void>((resolve) => (release = resolve)).then(() => send(type, "b", "Add", { n }));
+    },
   });
+  await working([type, manager], async () => {
+    await client.send(type, "a", "Add", { n: 1 });
+    await until(() => release);
+    setTimeout(() => release?.(), 0);
+  });
+  assert.deepEqual(await amounts("draining", "b"), [1]);
 });

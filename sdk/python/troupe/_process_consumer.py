@@ -1,0 +1,140 @@
+"""Runs a process manager for the events that the node delivers; the node keeps its progress and its journal."""
+from __future__ import annotations
+
+import asyncio
+import inspect
+import itertools
+import logging
+from pathlib import Path
+from typing import Any
+
+from . import _wire as wire
+from ._aggregate import Command
+from ._client import AsyncClient
+from ._consumer import FAILED, RETRYING, Consumer, Delivery
+from ._digest import digest
+from ._errors import BadRequest, Busy, Error, Forbidden, NotFound, Refused, TooLarge, Unauthenticated
+from ._feed import label
+from ._link import pause
+from ._process import Process, StepFunction
+from ._results import Sent, Stored
+
+log = logging.getLogger("troupe")
+_SEND_SECONDS = 7  # The node says after 5 s why no worker takes a command.
+_LOGGED_MAX = 1000
+
+
+class _Differs(Exception):
+    """The run differs from an earlier one."""
+
+
+class _Ended(Exception):
+    """The node has taken the delivery back."""
+
+
+class _NodePort:
+    """Carries out the run for one delivery."""
+
+    def __init__(self, consumer: ProcessConsumer, delivery: Delivery) -> None:
+        self._consumer, self._ticket, self._event = consumer, delivery.ticket, delivery.events[0]
+        self._head = wire.number(1, consumer.session) + wire.number(2, delivery.ticket)
+
+    async def send(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
+        step = (wire.number(3, number) + wire.text(4, command.type) + wire.text(5, id.replace("\0", " "))
+                + wire.text(6, command.name) + wire.blob(7, command.payload) + wire.number(8, 1))
+        # Settled, and with a fixed content: an upgrade may fill the command in another way.
+        options = wire.text(13, str(self._event.position)) + wire.number(15, 1) + wire.number(16, 1)
+        options += wire.text(19, self._event.traceparent)
+        what = f"{command.name} to {command.type}/{id}"
+        for failures in itertools.count():
+            command_id, _, _ = await self._ask("Step", step)  # Each time, so that a skip ends the retries.
+            try:
+                return await self._consumer.client._send(id, command, command_id, options, _SEND_SECONDS)
+            except Refused:
+                raise
+            except (BadRequest, TooLarge) as error:
+                if str(error).startswith("field id: needs 1 to"):  # No entity can have it.
+                    raise Refused(str(error)) from None
+                raise RuntimeError(f"{what} is malformed: {error}") from None
+            except Error as error:
+                await self._back_off(f"{what}: {error}", failures, 1)
+        raise AssertionError
+
+    async def record(self, number: int, step: StepFunction) -> bytes:
+        for failures in itertools.count():
+            _, key, result = await self._ask("Step", wire.number(3, number) + wire.text(6, step.name))
+            if result:
+                return result
+            try:
+                value = await step.call(key.decode())
+            except Exception as error:
+                await self._back_off(f"step {step.name!r}: {error!r}", failures + 3, 30, error)
+            else:
+                break
+        return (await self._ask("Record", wire.number(3, number) + wire.blob(4, step.encode(value))))[2]
+
+    async def _ask(self, name: str, fields: bytes) -> list[bytes]:
+        for failures in itertools.count():
+            try:
+                return wire.parse(await self._consumer.call(name, self._head + fields), [b"", b"", b""])
+            except Refused as refusal:
+                raise _Ended if "the delivery is over" in refusal.reason else _Differs(refusal.reason) from None
+            except NotFound:
+                raise _Ended from None
+            except (BadRequest, TooLarge, Unauthenticated, Forbidden):
+                raise
+            except Busy:
+                await asyncio.sleep(pause(failures))
+            except Error as error:
+                await self._back_off(str(error), failures, 1)
+        raise AssertionError
+
+    async def _back_off(self, why: str, failures: int, most: float, error: Exception | None = None) -> None:
+        if self._consumer.is_news(self._event, why):
+            log.warning("%s retries at %s, %s: %s", self._consumer.name, self._event.position, label(self._event), why,
+                        exc_info=error)
+        self._consumer.report(self._ticket, RETRYING, why)
+        await asyncio.sleep(pause(failures, most))
+
+
+class ProcessConsumer(Consumer):
+    def __init__(self, process: Process, client: AsyncClient, worker: str, lease: float) -> None:
+        super().__init__(process.name, client, worker, lease)
+        self._process = process
+        self._logged: dict[tuple[object, int, str], None] = {}
+        function, interest = inspect.unwrap(process._function), process._interest
+        self._join_fields = (b"".join(wire.text(2, name) for name in interest.models) + wire.text(3, interest.tag)
+                             + wire.number(4, process.version) + process._start
+                             + wire.text(5, f"{Path(function.__code__.co_filename).name}:{function.__name__}")
+                             + wire.text(6, digest(process._function).hex()[:32]))
+
+    async def describe(self) -> bytes:
+        return self._join_fields
+
+    def is_news(self, event: Stored[bytes], why: str) -> bool:
+        """True the first time that the event fails in this way."""
+        key = event.position, event.index, why.partition(":")[0]
+        if key in self._logged:
+            return False
+        if len(self._logged) == _LOGGED_MAX:
+            del self._logged[next(iter(self._logged))]
+        self._logged[key] = None
+        return True
+
+    async def deliver(self, delivery: Delivery) -> None:
+        event = delivery.events[0]
+        try:
+            if self._process._interest.wants(event):
+                await self._process._react(event, _NodePort(self, delivery))
+        except _Ended:
+            self.report(delivery.ticket, FAILED, "the delivery was taken back")
+        except Exception as error:
+            differs, at = isinstance(error, _Differs), event.position
+            why = str(error) if differs else f"{type(error).__name__}: {error}"
+            if self.is_news(event, why):
+                advice = "" if differs else f"; troupe process skip {self.name} {at} leaves that event out"
+                log.error("%s stops at %s, %s: %s%s", self.name, at, label(event), why, advice,
+                          exc_info=None if differs else error)
+            self.report(delivery.ticket, FAILED, why)
+        else:
+            self.report(delivery.ticket)
