@@ -16,6 +16,7 @@ from bed import Bed, take
 from cli import run_troupe
 from tally import Added, Tally
 from test_client import ONE, OPEN
+from test_worker import OldAdded, OldTally
 from troupe import Command, Position, Refused, Send, Step, Stored, _consumer, process
 from troupe.testing import react
 
@@ -328,3 +329,12 @@ class Workers(Case):
         await self.troupe("process", "skip", "divide", at)
         await self.client.wait_for(divide, later.position)
         self.assertEqual(await self.added("divide"), [3])
+
+    async def test_it_stops_at_an_event_that_is_newer_than_its_program(self) -> None:
+        @process(OldTally)
+        async def behind(event: Stored[OldAdded], send: Send) -> None:
+            pass
+
+        await self.client.send("n", Tally.add())
+        await self.work(behind)
+        self.assertIn("stored in version 2", await self.logged("behind stops"))
