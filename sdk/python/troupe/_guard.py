@@ -126,7 +126,8 @@ def _writes(tree: Any) -> bool:
         own.update(parameters_of(tree)[:1])
     for node in nodes:
         if isinstance(node, ast.AugAssign) and getattr(node.target, "id", "") not in own:
-            if not isinstance(node.value, ast.Constant):  # `items += more` extends a list in place.
+            # `items += more` extends a list in place.
+            if isinstance(node.op, ast.Mult) or type(getattr(node.value, "value", None)) not in (int, float):
                 return True
         elif isinstance(node, (ast.Attribute, ast.Subscript)):
             if not isinstance(node.ctx, ast.Load) or getattr(node, "attr", "") in _WRITERS:
