@@ -157,8 +157,8 @@ class Digests(unittest.TestCase):
 
     def test_dispatch_by_name_or_table_is_followed(self) -> None:
         for body in ['getattr(self, "on_" + type(event).__name__)(event)', "TABLE[type(event)](self, event)"]:
-            first, second = (digests({BRANCHES: f"        {body}\n    def on_Paid(self, event):\n        self.total = {n}\n"
-                                                "TABLE = {}\nTABLE[Paid] = Cart.on_Paid\n"}) for n in (1, 2))
+            head = f"        {body}\n    def on_Paid(self, event):\n        self.total = "
+            first, second = (digests({BRANCHES: head + n + "\nTABLE = {}\nTABLE[Paid] = Cart.on_Paid\n"}) for n in "12")
             self.assertIn("Paid", changed(first, second))
 
     def test_code_without_source_counts_too(self) -> None:

@@ -50,7 +50,7 @@ class Declarations(unittest.TestCase):
         with mock.patch.dict(os.environ, TROUPE_RELEASE="v7"):
             described = model_of(Plan).describe()
         fields, = (one["fields"] for one in described["messages"] if one["name"] == "Planned")
-        self.assertEqual([{key: value for key, value in one.items() if key not in ("name", "optional")} for one in fields], [
+        self.assertEqual([{key: one[key] for key in one.keys() - {"name", "optional"}} for one in fields], [
             {"type": "string", "repeated": True, "format": "date"},
             {"type": "any", "repeated": True, "tuple": [{"type": "int64"}, {"type": "string", "nullable": True}]},
             {"type": "any", "map": True, "item": {"type": "string", "repeated": True}, "key": {"type": "int64"},
@@ -80,7 +80,8 @@ class Declarations(unittest.TestCase):
 
     def test_the_patience_may_come_from_the_environment(self) -> None:
         with mock.patch.dict(os.environ, TROUPE_PATIENCE="600"):
-            self.assertEqual([Worker(Plan, **more)._hello["patience_ms"] for more in ({}, {"patience": 1})], [600000, 1000])
+            self.assertEqual(Worker(Plan)._hello["patience_ms"], 600000)
+            self.assertEqual(Worker(Plan, patience=1)._hello["patience_ms"], 1000)
         with mock.patch.dict(os.environ, TROUPE_PATIENCE="long"):
             self.assertRaisesRegex(ValueError, "TROUPE_PATIENCE: expected .* found long", Worker, Plan)
 

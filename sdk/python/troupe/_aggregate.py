@@ -5,7 +5,7 @@ import copy
 import dataclasses
 import functools
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from inspect import Signature
 from random import Random
@@ -84,13 +84,13 @@ class Context:
 def _unshared(default: Any, own: bool) -> Any:
     """The field that gives each entity a copy of a mutable default; None if the default will do as it is."""
     if not isinstance(default, dataclasses.Field):
-        if not is_mutable(default) and type(default).__hash__:
+        if not is_mutable(default) and isinstance(default, Hashable):
             return None
         default = dataclasses.field(default=default)
     elif not own:
         default = copy.copy(default)
     factory: Any = default.default_factory
-    if is_mutable(default.default) or not type(default.default).__hash__:
+    if is_mutable(default.default) or not isinstance(default.default, Hashable):
         default.default_factory = functools.partial(copy.deepcopy, default.default)
         default.default = dataclasses.MISSING
     elif callable(factory) and not isinstance(factory, type) and getattr(factory, "func", None) is not copy.deepcopy:

@@ -31,7 +31,7 @@ _HARMLESS = frozenset("title description examples documentation unit strict allo
 def _settings(note: Any) -> dict[str, Any]:
     """What an object of those libraries was given."""
     if hasattr(note, "_attributes_set"):  # Pydantic's Field
-        return {name: value for one in note.metadata for name, value in _settings(one).items()} | note._attributes_set
+        return dict([pair for one in note.metadata for pair in _settings(one).items()], **note._attributes_set)
     names = [name for name in dir(note) if name[0] != "_" and not inspect.isfunction(getattr(type(note), name, None))]
     return {name: value for name in names if (value := getattr(note, name, None)) is not None}
 

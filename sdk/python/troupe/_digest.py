@@ -36,7 +36,7 @@ VOLATILE = frozenset("time time_ns monotonic perf_counter now utcnow today getpi
                      "token_hex token_bytes token_urlsafe gethostname getcwd mkdtemp __file__ __name__".split())
 _MUTATORS = frozenset("append appendleft add extend insert update setdefault pop popitem remove discard clear".split())
 REFLECTION = frozenset("getattr vars dir globals eval exec getmembers methodcaller attrgetter __dict__ "
-                        "__getattribute__".split())
+                       "__getattribute__".split())
 _GENERATED = frozenset("__init__ __repr__ __eq__ __lt__ __le__ __gt__ __ge__ __hash__ __setattr__ __delattr__".split())
 _SHOWN_BY_REPR = ("decimal", "datetime", "uuid", "fractions", "zoneinfo", "operator", "ipaddress")
 _WRAPPED = "__func__ __wrapped__ fget fset func args keywords pattern flags template format __supertype__".split()
@@ -154,7 +154,7 @@ class _Walk:
             name = value.__name__ if isinstance(value, ModuleType) else value.__module__
             if name not in sys.modules:
                 return True
-            names = getattr(sys.modules[name], "__dict__", {})
+            names: Any = getattr(sys.modules[name], "__dict__", {})
             path = names.get("__file__") or next(iter(names.get("__path__", ())), "")
         return self._is_own_file(name, path)
 
@@ -172,7 +172,7 @@ class _Walk:
                                if type(module) is ModuleType and vars(module).get(name, names) is value
                                and self._is_own(module)]
             files = (file_of(home.get("__file__") or "", home) for home in homes)
-            assigned = next((file.assignments[name] for file in files if name in file.assignments), [])
+            assigned: list[ast.AST] = next((file.assignments[name] for file in files if name in file.assignments), [])
             mentioned = _mentions(assigned) - ({"time"} if type(value).__name__ == "time" else set())  # datetime.time
             if name in self.mutated or name in ("__file__", "__name__") or VOLATILE & mentioned:
                 return "runtime" + dump(assigned)
@@ -224,10 +224,11 @@ class _Walk:
         elif issubclass(cls, (list, tuple, collections.deque, bytearray)):
             text += self._values(value)
         elif issubclass(cls, (str, int, float, bytes)):
-            text += next(base for base in (str, int, float, bytes) if issubclass(cls, base)).__repr__(value)
+            scalar: Any = next(base for base in (str, int, float, bytes) if issubclass(cls, base))
+            text += scalar.__repr__(value)
         elif _package(cls) in _SHOWN_BY_REPR:
             text += repr(value)
-        elif cls is types.BuiltinFunctionType:
+        elif issubclass(cls, types.BuiltinFunctionType):
             text += self._library(value, value.__name__)
             text += "" if isinstance(value.__self__, ModuleType) else self._value(value.__self__)
         if hasattr(cls, "troupe_handler"):
@@ -243,7 +244,7 @@ class _Walk:
         if _package(cls) in ("builtins", "functools", "re", "string", "struct", "typing", "troupe"):
             parts = {name: getattr(value, name, None) for name in _WRAPPED}
             text += self._values(part for name, part in parts.items() if name == "func" or not inspect.isbuiltin(part))
-            if cls is types.MethodType:
+            if issubclass(cls, types.MethodType):
                 text += self._value(value.__self__)
             elif cls is functools.singledispatchmethod:
                 text += self._value(value.dispatcher.registry)
@@ -276,7 +277,7 @@ class _Walk:
         if not isinstance(tree, ast.FunctionDef) or position >= len(parameters_of(tree)) or vars(function):
             return self._value(function)
         if (function, position) in self._sliced:
-            return function.__name__ + str(position)
+            return f"{function.__name__} {position}"
         self._sliced.add((function, position))
         try:
             part = Slice(function, tree, position, event, aggregate)
@@ -358,8 +359,9 @@ class _Walk:
         try:
             name = importlib.util.resolve_name("." * level + name, function.__globals__.get("__package__"))
             top = importlib.util.find_spec(name.partition(".")[0])
-            path = top and (top.origin if top.has_location else next(iter(top.submodule_search_locations or ()), ""))
-            return self._value(importlib.import_module(name)) if self._is_own_file(name, path or "") else ""
+            paths = [] if top is None else [top.origin] if top.has_location else top.submodule_search_locations
+            is_own = any(self._is_own_file(name, path or "") for path in paths or ())
+            return self._value(importlib.import_module(name)) if is_own else ""
         except Exception:  # It is no module, or the function will fail in the same way.
             return ""
 

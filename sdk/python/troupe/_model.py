@@ -159,7 +159,7 @@ class Model:
         for name in list(inspect.signature(cls.evolve).parameters)[1:]:
             if name in hints.written(cls.evolve):
                 self._add_events(hints.of_function(cls.evolve, name, cls), f"{cls.__name__}.evolve")
-        self.classes = [*self.state_classes, *self._declared.classes()]
+        self.classes: list[type] = [*self.state_classes, *self._declared.classes()]
         # By the bytes of an Event of work.proto up to the length of its payload, where no upcaster is needed.
         self.readers = {wire.text(1, one.name) + wire.number(2, one.version) + b"\x1a": one.codec.read
                         for one in self.events.values()}
@@ -200,7 +200,7 @@ class Model:
             hint = hints.of_field(cls, field.name, extras=True)
             if get_origin(hint) is Annotated and Constraints().of(hint, ""):
                 self._constraints.slips.append(f"{cls.__name__}.{field.name}: limits in Annotated are checked for "
-                                               "commands and new events, not for the state; use require in the commands")
+                                               "commands and new events, not for the state; use require in commands")
         self.grows = not _has_only(cls, int, float, bool)
         self.shown_state = self._tolerant.codec(cls, cls.__name__)
         meaning = f"python {cls._troupe_snapshots} {schema.layouts} {self.state.write(cls())}"

@@ -39,7 +39,7 @@ class File:
             return
         for node in ast.walk(tree):
             if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                line = min(one.lineno for one in [node, *node.decorator_list])  # type: ignore[attr-defined]
+                line = min(one.lineno for one in [node, *node.decorator_list])
                 self.functions.setdefault((node.name, line), []).append(node)
             elif isinstance(node, ast.Lambda):
                 self.functions.setdefault(("<lambda>", node.lineno), []).append(node)
