@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from datetime import datetime
 from typing import Any, TypeVar, overload
 
+from . import _slips as slips
 from ._aggregate import Aggregate, Command, Query
 from ._client import AsyncClient, _seconds
 from ._credentials import Address, Authority, Credentials
@@ -16,6 +17,7 @@ from ._feed import Interest, Source
 from ._link import Nodes, addresses
 from ._process import Process
 from ._results import Page, Position, Positions, Rows, Sent, Stored
+from ._sessions import SERVING
 
 T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
@@ -176,6 +178,9 @@ class Client:
         async def run(client: AsyncClient) -> T:
             return await call(client)
 
+        if asyncio._get_running_loop() in SERVING:
+            slips.report("the blocking Client is called in the event loop of a worker, which cannot answer until the "
+                         "call returns: use AsyncClient there, or asyncio.to_thread")
         with self._lock():
             background = self._started()
             future = asyncio.run_coroutine_threadsafe(run(background.client), background.loop)

@@ -16,6 +16,7 @@ from ._link import Link, Talk, address, cancel, pause
 from ._turns import States
 
 log = logging.getLogger("troupe")
+SERVING: list[object] = []  # the event loop of each worker that runs
 _PIECE = 512 << 10
 _HELLO_MAX = 1000 << 10
 _SECONDS = 5
@@ -72,10 +73,12 @@ class Sessions:
 
     async def run(self) -> None:
         """Until it is cancelled, a node rejects the types, or all that were given the token."""
+        SERVING.append(loop := asyncio.get_running_loop())
         try:
             self._spread()
             await self._failure
         finally:
+            SERVING.remove(loop)
             await cancel(*self._tasks.values())
 
     def _spread(self) -> None:

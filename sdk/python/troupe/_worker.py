@@ -61,6 +61,7 @@ class Worker:
             raise ValueError(f"memory_mb: expected a number above 0, found {memory_mb}")
         self._nodes = addresses(nodes)
         self._credentials = Credentials(self._nodes, token, ca)
+        self._patience = patience
         self._budget = int(memory_mb * (1 << 20))
         self._followers = [part for part in parts if isinstance(part, (Process, Projection))]
         self._models = [model_of(part) for part in parts if not isinstance(part, (Process, Projection))]
@@ -79,7 +80,7 @@ class Worker:
         """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not."""
         tasks = []
         if self._models:
-            sessions = Sessions(self._nodes, self._credentials, self._hello, States(self._models, self._budget), ready)
+            sessions = Sessions(self._nodes, self._credentials, self._hello, States(self._models, self._budget, self._patience), ready)
             tasks.append(asyncio.create_task(sessions.run()))
         else:
             ready()
@@ -94,13 +95,20 @@ class Worker:
                 await cancel(*tasks)
 
     @contextlib.asynccontextmanager
-    async def running(self) -> AsyncIterator[None]:
-        """Works during an `async with` block, which begins when a node has accepted the types."""
+    async def running(self, timeout: float | None = None) -> AsyncIterator[None]:
+        """Works during an `async with` block, which begins when a node has accepted the types.
+
+        Raises `Unavailable` if none has within `timeout` seconds; without one it waits until a node is there.
+        """
         ready = asyncio.Event()
         task = asyncio.create_task(self.serve(ready.set))
         task.add_done_callback(lambda _: ready.set())
         try:
-            await ready.wait()
+            try:
+                await asyncio.wait_for(ready.wait(), timeout)
+            except asyncio.TimeoutError:
+                urls = ", ".join(node.url for node in self._nodes)
+                raise Unavailable(f"no node has accepted this worker in {timeout:g} s; tried {urls}") from None
             if not task.done():
                 yield
         finally:

@@ -4,20 +4,23 @@
     given(Order, placed).when(Order.confirm()).when_passed(days=3).then_fired(Order.remind())
 
 Every step also checks that a command or query changes nothing and decides the same twice, that events survive
-their encoding, and that the state from a snapshot is the state from the events.
+their encoding, and that the state from a snapshot is the state from the events. Whatever a worker would warn of as a
+probable mistake fails the test.
 """
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import copy
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from . import _slips as slips
 from . import _wire as wire
-from ._aggregate import EPOCH, Aggregate, Command, Context, Query
+from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id
 from ._client import reply_to
 from ._effects import Answer, Effect, EffectCommand
 from ._errors import Invalid, Refused
@@ -28,7 +31,7 @@ from ._projection import Projection
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
 from ._timers import Timer, meaning, milliseconds, unix_ms
-from ._turns import decide, pack_plans, parse_event, record, reply_of
+from ._turns import check_evolved, check_shared, decide, pack_plans, parse_event, read_arguments, record, reply_of
 
 __all__ = ["Raw", "Scenario", "given", "project", "react"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
@@ -89,6 +92,8 @@ class Scenario(Generic[A]):
 
     def __init__(self, aggregate: type[A], events: Iterable[object], id: str, time: datetime) -> None:
         self._model = model_of(aggregate)
+        if self._model.review.slips:
+            raise AssertionError("\n".join(self._model.review.slips))
         self._outcome: _Outcome | None = None
         self._unseen = False
         self._steps = 0
@@ -98,7 +103,7 @@ class Scenario(Generic[A]):
         self._keys = 0
         self.state: A = aggregate()
         """The state after all events so far."""
-        self.state.context = Context(id)
+        self.state.context = Context(checked_id(id))
         self.state.context.time_ms = _ms(time)
         events, plans = _split(events)
         self._apply(events)
@@ -271,12 +276,25 @@ class Scenario(Generic[A]):
             raise AssertionError(f"it was refused: {self._last().refusal}")
         return self._last()
 
+    @contextlib.contextmanager
+    def _checked(self) -> Iterator[None]:
+        """What a worker would warn of fails the test."""
+        try:
+            with slips.strict():
+                yield
+        finally:
+            try:
+                check_shared(self._model)
+            except RuntimeError as error:
+                raise AssertionError(str(error)) from None
+
     def _decide(self, state: A, message: Command[Any] | Query[Any]) -> _Outcome:
         kind, id = wire.QUERY if isinstance(message, Query) else wire.COMMAND, b"command-%d" % self._steps
         handler, before = self._model.handlers[kind][message.name.encode()], copy.deepcopy(vars(state))
         try:
-            arguments = handler.arguments.decode(message.payload)
-            returned, reply = decide(self._model, state, handler, [kind, b"", b"", id, id], arguments)
+            arguments = read_arguments(handler, message.payload)
+            with self._checked():
+                returned, reply = decide(self._model, state, handler, [kind, b"", b"", id, id], arguments)
             events, plans = _split(returned)
             outcome = _Outcome(copy.deepcopy(events), reply_to(message, reply), None, plans)
         except Refused as refusal:
@@ -302,7 +320,10 @@ class Scenario(Generic[A]):
             name, version, payload, _ = _encoded(self._model, event)
             for state in (self.state, twin):
                 state.context.seq += 1
-                state.evolve(self._model.read_event(name, version, payload))
+                with self._checked():
+                    evolve: Any = state.evolve
+                    if (returned := evolve(self._model.read_event(name, version, payload))) is not None:
+                        check_evolved(state, returned)
             _same(vars(twin), vars(self.state), f"evolve makes another state of a snapshot and {event!r}")
             twin = self._restored()
 
@@ -322,6 +343,7 @@ def _stored(interest: Interest, events: Iterable[tuple[str, object]]) -> list[St
                    if (event.type in ("", name) if isinstance(event, Raw) else model and type(event) in model.by_class)]
         if not sources:
             raise AssertionError(f"{event!r} is no event of {', '.join(interest.models)}")
+        checked_id(id)
         name, version, payload, tags = _encoded(interest.models[sources[0]], event)
         seqs[sources[0], id] += 1
         stored = Stored(payload, sources[0], id, seqs[sources[0], id], name.decode(), version, _ms(_TIME),
