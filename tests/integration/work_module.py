@@ -236,7 +236,6 @@ class Faults(Case):
             self.assertEqual(skipped.code, 0, skipped.err)
         until(self, lambda: self.count("c") == 1)
         self.assertEqual(self.count("b"), 1)
-        self.assertNotIn("active elsewhere", worker.log())
 
 
 class Processes(Case):
@@ -259,14 +258,22 @@ class Processes(Case):
         until(self, lambda: self.count("last"))
         self.assertEqual(self.count("b"), 30)
 
-    def test_one_of_two_is_active_and_the_other_takes_over(self) -> None:
+    def test_two_share_the_events_and_one_takes_over_from_the_other(self) -> None:
         node = self.open()
         workers = [Worker(self, node.url), Worker(self, node.url)]
-        waiting, = until(self, lambda: self.do("a", to="b") and [w for w in workers if "active elsewhere" in w.log()])
-        workers[workers[0] is waiting].stop()
-        self.do("a", to="last")
-        until(self, lambda: self.count("last"))
-        self.assertEqual(self.count("b"), self.count("a") - 1)
+
+        def shares() -> list[int]:
+            listed = self.client.query("$consumers", "echo", "List").payload["consumers"]
+            return sorted(owner["shards"] for consumer in listed for owner in consumer["owners"])
+
+        until(self, lambda: shares() == [2, 2])
+        for worker in workers:
+            for id in range(16):
+                self.do(str(id), to="b")
+            if worker is workers[0]:
+                worker.stop()
+        until(self, lambda: self.count("b") >= 32)
+        self.assertEqual((shares(), self.count("b")), ([4], 32))
 
     def test_the_shop_with_its_view_in_a_node_for_views(self) -> None:
         node = self.open()

@@ -16,7 +16,7 @@ from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id
 from ._calls import Calls
 from ._credentials import Address, Authority, Credentials
-from ._errors import BY_CODE, Busy, Error, NotFound, Refused, Timeout, Unavailable, Unknown
+from ._errors import BY_CODE, Busy, Error, Refused, Timeout, Unavailable, Unknown
 from ._feed import Interest, Source, name_of, only_shards, read_page
 from ._link import Nodes, addresses
 from ._model import model_of
@@ -217,19 +217,17 @@ class AsyncClient:
         `Timeout` says what it still waits for.
         """
         name, now = process if isinstance(process, str) else process.name, asyncio.get_running_loop().time
-        places = ",".join(f"{shard}:{offset}" for shard, offset in offsets_of(position).items() if offset)
-        begun, seconds = now(), self._timeout if timeout is None else _seconds(timeout)
-        while places:
-            wait = min(max(begun + seconds - now(), .001), _POLL)
-            body = _call("$consumers", name, "Wait", wire.text(1, places) + wire.number(2, math.ceil(wait * 1000)))
-            answer = await self._calls.call(wire.QUERY, body, .5, wait=wait, json=False)
-            # A worker that has just started may not have joined yet.
-            patience = {Timeout.code: seconds, Unavailable.code: seconds, Busy.code: seconds,
-                        NotFound.code: min(seconds, 3)}.get(answer.code, 0)
-            if now() - begun >= patience or answer.lasting or self._calls.closed:
-                _checked(answer)
-                return
-            await asyncio.sleep(.05)
+        deadline = now() + (self._timeout if timeout is None else _seconds(timeout))
+        text = str(position) if isinstance(position, (Position, str)) else ",".join(map(str, position))
+        # One by one: a later event of a shard may be finished before an earlier one.
+        for place in filter(None, map(text_of, text.split(","))):
+            while True:
+                wait = min(max(deadline - now(), .001), _POLL)
+                body = _call("$consumers", name, "Wait", wire.text(1, place) + wire.number(2, math.ceil(wait * 1000)))
+                answer = await self._calls.call(wire.QUERY, body, .5, wait=wait, json=False)
+                if answer.code != Timeout.code or now() >= deadline:
+                    break
+            _checked(answer)
 
     async def types(self, type: Source = "") -> list[dict[str, Any]]:
         """The types that the cluster knows, or one of them with the fields of its messages."""

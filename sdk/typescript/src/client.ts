@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { type Aggregate, type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
-import { BadRequest, Forbidden, NotFound, Refused, Timeout, TooLarge, TroupeError } from "./errors.js";
+import { BadRequest, Forbidden, Refused, Timeout, TooLarge, TroupeError } from "./errors.js";
 import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
 import { noteCluster } from "./history.js";
@@ -9,7 +9,7 @@ import { Lane } from "./lane.js";
 import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
-import { type Position, offsetsOf, printPosition } from "./position.js";
+import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
 import { type Schema, show, t } from "./schema.js";
 import { checkOptions } from "./slips.js";
@@ -383,20 +383,24 @@ export class Client {
   async waitFor(manager: string | { readonly name: string }, sent: Position, options: CallOptions = {}): Promise<void> {
     check("waitFor", options);
     const id = typeof manager === "string" ? manager : manager.name;
-    const places = [...offsetsOf(sent)].flatMap(([shard, offset]) => (offset ? [`${shard}:${offset}`] : [])).join();
-    const timeoutMs = timeoutOf(options.timeoutMs ?? this.#timeoutMs);
-    for (const begun = performance.now(); places; await pause(50, options.signal)) {
-      const waitMs = Math.ceil(Math.min(Math.max(begun + timeoutMs - performance.now(), 1), POLL_MS));
-      const payload = new Writer().bytes(1, places).number(2, waitMs).done();
+    const deadline = performance.now() + timeoutOf(options.timeoutMs ?? this.#timeoutMs);
+    // One by one: a later event of a shard may be finished before an earlier one.
+    const places = (one: Position): string[] =>
+      Array.isArray(one) ? one.flatMap(places) : typeof one === "string" ? one.split(",") : [printPosition(one)];
+    for (
+      const left = places(sent)
+        .map((place) => printPosition(place))
+        .filter(Boolean);
+      left.length > 0;
+    ) {
+      const waitMs = Math.ceil(Math.min(Math.max(deadline - performance.now(), 1), POLL_MS));
+      const payload = new Writer().bytes(1, left[0]).number(2, waitMs).done();
       const call = { kind: Kind.query, type: "$consumers", id, name: "Wait", payload, binary: true };
       try {
         await this.call(call, { timeoutMs: waitMs + 500, signal: options.signal }, waitMs);
-        return;
+        left.shift();
       } catch (error) {
-        // A worker that has just started may not have joined yet.
-        const patienceMs =
-          error instanceof NotFound ? Math.min(timeoutMs, 3000) : error instanceof Timeout ? timeoutMs : 0;
-        if (performance.now() - begun >= patienceMs) throw error;
+        if (!(error instanceof Timeout) || performance.now() >= deadline) throw error;
       }
     }
   }

@@ -167,7 +167,9 @@ export class ProcessManager extends Subscriber<ProcessTools> {
       const outcome = begin(names.size, async () => {
         const work = new StepFunction(name, run);
         if (names.has(name))
-          throw new Error(`step "${name}": that name is used twice for one event; in a loop, put the item into the name`);
+          throw new Error(
+            `step "${name}": that name is used twice for one event; in a loop, put the item into the name`,
+          );
         return work.decode(await port.record(names.add(name).size - 1, work));
       });
       recorded = Promise.allSettled([recorded, outcome]);

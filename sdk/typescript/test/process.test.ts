@@ -174,7 +174,8 @@ test("a worker that is told to end finishes its event, with its own aggregates",
   let release: (() => void) | undefined;
   const manager = processManager("draining").on(type, {
     async Added({ n }, { id, send }) {
-      if (id === "a") await new Promise<void>((resolve) => (release = resolve)).then(() => send(type, "b", "Add", { n }));
+      if (id === "a")
+        await new Promise<void>((resolve) => (release = resolve)).then(() => send(type, "b", "Add", { n }));
     },
   });
   await working([type, manager], async () => {
