@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { dirname } from "node:path";
 import { test } from "node:test";
 import { BadRequest, Client, aggregate, refuse, t, versions, work } from "troupe";
@@ -183,6 +184,25 @@ test("a reader passes over fields of stored events that it does not know", async
   });
   await working([newer], () => client.send(newer, "a", "Do"));
   assert.deepEqual((await all(client.events(counter("noted"), "a")))[0].data, { n: 1 });
+});
+
+test("a node that rejects the fields of releases gets the declaration without them", async () => {
+  const field = Buffer.from('"language"');
+  let hidden = 0;
+  const relay = createServer((near) => {
+    const far = connect({ path: setting("NODE_SOCKET") }).unref();
+    for (const socket of [near, far]) socket.on("error", () => undefined);
+    far.on("data", (chunk: Buffer) => near.write(chunk));
+    near.unref().on("data", (chunk: Buffer) => {
+      const at = chunk.findIndex((_, i) => field.equals(chunk.subarray(i, i + field.length)));
+      if (at >= 0) hidden += chunk.write("x", at + 1);
+      far.write(chunk);
+    });
+  });
+  relay.listen("older.sock").unref();
+  const type = counter("older");
+  await working([type], () => client.send(type, "a", "Add", { n: 1 }), { nodes: "ipc://older.sock" });
+  assert.equal(hidden, 1);
 });
 
 /** Runs a program with a worker, and returns its output and the signal that ended it. */

@@ -1,9 +1,10 @@
 // Timers and effects with a real node, and a receiver on loopback.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import * as http from "node:http";
 import { connect, createServer } from "node:net";
 import { test } from "node:test";
-import { Client, processManager } from "troupe";
+import { Client, aggregate, processManager, t } from "troupe";
 import { alarm } from "./alarm.js";
 import { all, counter, setting, until, working } from "./bed.js";
 
@@ -97,6 +98,31 @@ test("effects of a command and of a process manager have their outcomes", async 
       };
     };
     assert.deepEqual(outcomes, [heard(true, called), heard(false, told)]);
+  }).finally(() => receiver.close().closeAllConnections());
+});
+
+test("an effect with a handled status is not parked", async () => {
+  const receiver = http.createServer((_, response) => void response.writeHead(409).end("full"));
+  await new Promise<void>((resolve) => receiver.listen(0, "127.0.0.1", resolve));
+  const url = `http://127.0.0.1:${(receiver.address() as { port: number }).port}`;
+  const trip = aggregate("trip", {
+    state: {},
+    commands: { Book: { handled: t.array(t.int) }, Hear: { ok: t.boolean } },
+    events: { Heard: { ok: t.boolean } },
+    decide: {
+      Book: (_, { handled }, { effect }) => effect({ url, handled, outcome: "Hear" }),
+      Hear: (_, outcome, { emit }) => emit("Heard", outcome),
+    },
+    evolve: { Heard: () => undefined },
+  });
+  const parked = () => execFileSync(setting("TROUPE"), ["effects", "--parked"]).toString();
+  await working([trip], async () => {
+    for (const [id, handled] of Object.entries({ handled: [409], other: [404] })) {
+      await client.send(trip, id, "Book", { handled });
+      assert.deepEqual((await client.events(trip, id, { follow: true }).next()).value?.data, { ok: false });
+    }
+    await until(() => parked().includes("trip/other"));
+    assert.ok(!parked().includes("trip/handled"));
   }).finally(() => receiver.close().closeAllConnections());
 });
 

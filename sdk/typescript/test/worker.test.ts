@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, Quarantined, aggregate, t, work } from "troupe";
+import { Client, aggregate, t, work } from "troupe";
 import { all, counter, evolved, range, until, working } from "./bed.js";
 
 const client = new Client();
@@ -63,6 +63,50 @@ test("a snapshot serves the next worker, unless its version was raised", async (
   assert.equal(await evolvedBy(2), 3000);
 });
 
+test("a corrected helper of evolve ends the use of a snapshot, and a changed command does not", async () => {
+  const replayed = async ({ rate = 1, times = 1000, adds = false }) => {
+    const fee = (n: number) => n * rate;
+    const type = aggregate("fees", {
+      state: { total: t.int.default(0) },
+      commands: { Add: {} },
+      events: { Added: { n: t.int } },
+      queries: { Total: {} },
+      decide: { Add: (_, __, { emit }) => range(times).forEach(() => emit("Added", { n: 1 })) },
+      evolve: {
+        Added(state, { n }) {
+          evolved.count++;
+          state.total += fee(n);
+        },
+      },
+      answer: { Total: ({ total }) => total },
+    });
+    evolved.count = 0;
+    await working([type], async () => {
+      for (let i = 0; adds && i < 3; i++) await client.send(type, "a", "Add");
+      assert.equal(await client.query(type, "a", "Total"), 3000 * rate);
+    });
+    return evolved.count;
+  };
+  await replayed({ adds: true });
+  await until(async () => (await replayed({})) < 3000);
+  assert.ok((await replayed({ times: 1 })) < 3000);
+  assert.equal(await replayed({ rate: 2 }), 3000);
+});
+
+test("after a rollback an added field with its default is passed over", async () => {
+  const release = (fields: object) =>
+    aggregate("noted", {
+      state: { total: t.int.default(0) },
+      commands: { Add: {} },
+      events: { Added: { n: t.int, ...fields } },
+      decide: { Add: (_, __, { emit }) => emit("Added", { n: 1 }) },
+      evolve: { Added: (state, { n }) => (state.total += n) },
+    });
+  for (const type of [release({}), release({ note: t.string.default("") }), release({})])
+    await working([type], () => client.send(type, "a", "Add"));
+  await working([release({})], async () => assert.deepEqual((await client.state("noted", "a")).state, { total: 3 }));
+});
+
 test("old events are upcast; those that a program cannot read are never guessed at", async () => {
   const [older, newer] = [counter("aging"), counter("aging", 2)];
   await working([older], () => Promise.all(["a", "b"].map((id) => client.send(older, id, "Add", { n: 1 }))));
@@ -82,7 +126,7 @@ test("old events are upcast; those that a program cannot read are never guessed 
     decide: {},
     evolve: { Added: () => 0 },
   });
-  await working([changed], () => assert.rejects(client.state(changed, "b"), Quarantined));
+  await assert.rejects(work([changed]), { code: "BAD_REQUEST", message: /lacks field n of event Added/ });
 });
 
 test("the node takes the declaration of every type of field, and its refusal ends the worker", async () => {
