@@ -200,7 +200,9 @@ static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type,
 			count++;
 		}
 	}
-	if (listing->ended && listing->request.code != TROUPE_OK) {
+	/* The token need not reach the types of other programs. */
+	if (listing->ended && listing->request.code != TROUPE_OK &&
+		(buckets != NULL || listing->request.code != TROUPE_FORBIDDEN)) {
 		tr_rehearsal_fail_request(rehearsal, &listing->request, "list entities");
 	}
 	return count;
@@ -288,12 +290,16 @@ static bool rehearse_plan(
 	}
 	rehearse_choose_reference(rehearsal, plan);
 	const struct ac_type *old = plan->types[TR_OLD];
-	if ((stored != NULL && stored->json == protobuf) ||
+	const bool stored_json = stored != NULL && stored->json; /* Modules write protobuf. */
+	if (stored_json == protobuf ||
 		(old != NULL && ac_type_declaration(old)->protobuf != protobuf)) {
 		tr_report_type(&rehearsal->report, true, plan->name,
 			"its events are %s, which the program does not read",
 			protobuf ? "JSON" : "protobuf");
 		return false;
+	}
+	if (stored == NULL && rehearsal->options->rehearse.backup != NULL) {
+		tr_restored_declare(rehearsal, plan->types[TR_NEW]);
 	}
 	rehearsal->report.expected += wanted;
 	return true;
