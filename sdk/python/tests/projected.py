@@ -84,6 +84,9 @@ class Projected(Bed):
         self.assertEqual(done.code, code, done.out + done.err)
         return done.err + done.out if code else done.lines
 
+    async def parked(self) -> list[Any]:
+        return list((await self.verb("parked"))[0]["parked"])
+
     async def state(self, state: str) -> None:
         await self.until(lambda: f'"state":"{state}"' in run_troupe("projection", "status", self.name, "--json",
                                                                     url=self.node.url).out)

@@ -123,10 +123,11 @@ class WithSqlite(Projected):
                 self.assertEqual(project(self.total(engine, with_session), session, events).get(Sum, 1).n, 5)
             project(self.total(connection, with_django), connection, events)
             self.assertEqual(Total.objects.get().n, 10)
-            for write in (with_django, lambda n, db: with_session(n, orm.Session(engine))):
+            for write in (with_django, lambda n, db: with_session(n, session)):
                 self.assertRaisesRegex(RuntimeError, "through another connection", project,
                                        self.total(self.connect, write), own := self.connect(), events)
                 own.close()
+            session.close()
             connections.close_all()
 
         await asyncio.get_running_loop().run_in_executor(None, kit)

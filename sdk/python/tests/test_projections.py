@@ -12,6 +12,7 @@ import troupe
 from node import Node
 from projected import SEEN, Projected, ProjectedToPostgres, postgres
 from tally import Added, Tally
+from test_worker import OldTally
 from troupe import Command, Stored, Worker, projection
 
 
@@ -79,7 +80,8 @@ class WithSqlite(Projected):
             self.assertEqual(rows, of(1, 1, 2, 3))
         await self.logged("stands back: its tables are of version 2")
         await new.reached(await self.add(4, 5, 6, 7), 60)
-        self.assertEqual((self.rows(), self.leftovers()), (of(2, *range(1, 8)), []))
+        await self.until(lambda: not self.leftovers())
+        self.assertEqual(self.rows(), of(2, *range(1, 8)))
         self.assertRaisesRegex(ValueError, "of version 2", old.rebuild)
 
     async def test_an_operator_aborts_rebuilds_and_goes_back(self) -> None:
@@ -94,7 +96,8 @@ class WithSqlite(Projected):
             self.assertIn("already", await self.verb("rebuild", code=1))
             await self.verb("abort")
             await self.logged("the rebuild was aborted")
-            self.assertEqual((self.rows(), self.leftovers()), (of(1, 1), []))
+            await self.until(lambda: not self.leftovers())
+            self.assertEqual(self.rows(), of(1, 1))
             mended.append(True)
             await asyncio.to_thread(new.rebuild)
             await new.reached(at, 60)
@@ -169,17 +172,17 @@ class WithSqlite(Projected):
         seen = self.seen(1, lambda n, db: n in bad and db.execute("nonsense"), on_error="park")
         await self.work(seen)
         await seen.reached(at := await self.add(1, 2, 3, 4), 60)
-        parked = {one["id"]: one for one in await self.verb("parked")}
+        parked = {one["id"]: one for one in await self.parked()}
         self.assertEqual((self.rows(), parked["e2"]["payload"], parked["e3"]["offset"]),
                          (of(1, 1, 4), {"n": 2}, at[2].offset))
         self.assertIn("nonsense", parked["e3"]["error"])
         bad.remove(2)
-        self.assertIn('"applied":1,"failed":1', await self.verb("redrive", code=1))
+        self.assertEqual(await self.verb("redrive"), [{"applied": 1, "failed": 1}])
         await asyncio.to_thread(seen.rebuild)
         await seen.reached(at, 60)
         await self.state("running")
         self.assertEqual(await self.verb("drop", "--all"), [{"dropped": 1}])
-        self.assertEqual((self.rows(), await self.verb("parked")), (of(1, 1, 2, 4), []))
+        self.assertEqual((self.rows(), await self.parked()), (of(1, 1, 2, 4), []))
 
     async def test_it_stops_at_an_event_until_that_is_skipped_and_pauses(self) -> None:
         seen = self.seen(1, lambda n, db: 1 / n)
@@ -192,7 +195,7 @@ class WithSqlite(Projected):
         self.assertRaises(troupe.Timeout, seen.wait, at := await self.add(2), .1)
         await self.verb("resume")
         await seen.reached(at, 60)
-        self.assertEqual((self.rows(), len(await self.verb("parked"))), (of(1, 1, 2), 1))
+        self.assertEqual((self.rows(), len(await self.parked())), (of(1, 1, 2), 1))
 
     async def test_a_start_of_now_holds_for_rebuilds_too(self) -> None:
         await self.add(1)
@@ -300,7 +303,7 @@ class WithPostgres(WithSqlite, ProjectedToPostgres):
         while not met:
             await seen.reached(await self.add(*range(sent, sent := sent + 8)), 60)
             self.assertLess(sent, 80, "the workers never wrote at the same time")
-        self.assertEqual((self.rows(), await self.verb("parked")), (of(1, *range(sent)), []))
+        self.assertEqual((self.rows(), await self.parked()), (of(1, *range(sent)), []))
 
     async def test_copies_of_a_database_each_get_all_events(self) -> None:
         async with await self.work(seen := self.seen()):
@@ -334,8 +337,16 @@ class OnlySqlite(Projected):
         await seen.reached(await self.add(4), 60)
         self.assertEqual(self.sql("SELECT n FROM total"), [7])
 
+    async def test_a_function_of_the_connection_rebuilds_in_place(self) -> None:
+        def connect() -> Any:
+            connection = self.connect()
+            connection.create_function("same", 1, int)
+            return connection
+
+        await WithSqlite.rebuilds_in_place(self, "has same", connect=connect,
+                                           insert="INSERT INTO seen VALUES (same({n}), 1)")
+
     async def test_an_event_that_is_newer_than_the_program_is_not_parked(self) -> None:
-        from test_worker import OldTally
         old = projection(OldTally, connect=self.connect, name=self.name, on_error="park")(lambda event, db: None)
         await self.work(Tally)
         sent = await self.client.send("n", Tally.add())

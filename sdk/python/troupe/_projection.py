@@ -37,14 +37,14 @@ class Projection:
         """
         wanted, deadline, tries = offsets_of(position), time.monotonic() + timeout, 0
         with self._open() as tables:
-            while why := self._lacks(tables, wanted, late := time.monotonic() > deadline):
+            while why := self._lacks(tables, wanted, (late := time.monotonic() > deadline) or tries % 40 == 39):
                 if late:
                     raise Timeout(f"projection {self.name} is behind after {timeout:g} s: {why}")
                 tries += 1
                 time.sleep(min(tries, 50) / 1000)
 
-    def _lacks(self, tables: Tables, wanted: dict[int, int], late: bool) -> str:
-        """What the tables lack. The cluster is asked about their history if they lack nothing, or it is `late`."""
+    def _lacks(self, tables: Tables, wanted: dict[int, int], slow: bool) -> str:
+        """What the tables lack. The cluster is asked about their history if they lack nothing, or are `slow`."""
         try:
             state, position = tables.read()
         except tables.db.driver.DatabaseError as error:
@@ -59,7 +59,7 @@ class Projection:
         at, noted = Cursor(position), state.get("gone") or {}
         why = ", ".join(f"it is at {one}:{at[one]} of {to}" for one, to in wanted.items() if at[one] < to)
         gone = noted["why"] if noted.get("position") == position else ""
-        if not gone and position and (not why or late):
+        if not gone and position and (not why or slow):
             gone = why_gone(self._interest, position)
         if gone and not next:
             raise Gone(f"projection {self.name} needs a rebuild: its tables are of another history than the "

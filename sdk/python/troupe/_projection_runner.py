@@ -237,7 +237,8 @@ class _Runner:
     def complain(self, error: Exception, who: object = None) -> None:
         if self._said.get(who) != _text(error):
             self._said[who] = _text(error)
-            log.error("projection %s stops and tries again: %s", self.projection.name, _text(error), exc_info=error)
+            log.error("projection %s stops and tries again: %s", self.projection.name, _text(error),
+                      exc_info=error.__cause__ or error)
 
     def recover(self, who: object) -> None:
         if self._said.pop(who, None):
@@ -289,6 +290,9 @@ class _Runner:
                 await cancel(session.task)
                 self._sessions.remove(session)
                 self._said.pop(session, None)
+                if "place" in session.plan.generation:
+                    with contextlib.suppress(Exception):
+                        await self.live.call(lambda tables: tables.sweep(tables.read()[0]))
         self._sessions += [_Session(self, plan) for plan in plans if all(one.plan != plan for one in self._sessions)]
 
     async def _act(self, session: _Session, state: Json) -> None:

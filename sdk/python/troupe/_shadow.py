@@ -113,6 +113,7 @@ class Shadow:
 class SqliteShadow(Shadow):
     """A file beside the database. Other tables of the database appear in it as views, which cannot be written."""
 
+    _FUNCTIONS = "SELECT name FROM pragma_function_list UNION SELECT name FROM pragma_collation_list"
     _OWN = "name NOT GLOB 'sqlite_*' AND name NOT IN ('troupe_positions', 'troupe_parked', 'troupe_projections')"
 
     def __init__(self, db: Connection, schema: Schema, name: str, place: str, file: str) -> None:
@@ -128,27 +129,30 @@ class SqliteShadow(Shadow):
         if self.db.column("SELECT name FROM pragma_database_list WHERE name NOT IN ('main', 'temp')"):
             raise CannotShadow("the connection has attached databases")
         with contextlib.closing(self.db.open_file(self._path)) as other, other.transaction():
-            own = "SELECT name FROM pragma_function_list WHERE NOT builtin UNION SELECT name FROM pragma_collation_list"
-            if lacking := set(self.db.column(own)) - set(other.column(own)):
-                raise CannotShadow(f"the connection has a function or collation of its own, {min(lacking)}")
-            try:
-                for sql in self.schema.setup:
-                    other.execute(sql)
-            except Exception as error:
-                raise CannotShadow(f"`setup` fails in an empty database: {error}") from error
+            own = set(self.db.column("SELECT name FROM pragma_function_list WHERE NOT builtin"))
+            builtin = other.column("SELECT name FROM pragma_function_list GROUP BY name HAVING min(builtin)")
+            if replaced := own.intersection(builtin).difference(["floor"]):  # SQLAlchemy's does the same.
+                raise CannotShadow(f"the connection replaces the function {min(replaced)}")
+            self._create(other, self.schema.setup)
             for table in set(map(str.lower, self.schema.tables)) - set(map(str.lower, self._tables(other))):
                 statements = self.db.column("SELECT sql FROM sqlite_master WHERE lower(tbl_name) = ? "
                                             "AND sql NOT NULL ORDER BY type != 'table'", table)
                 if not statements:
                     raise ValueError(f"`tables` names {table}, which does not exist; run the migrations first")
-                for sql in statements:
-                    other.execute(sql)
+                self._create(other, statements)
             if not self._tables(other):
                 raise CannotShadow("`setup` creates no table, and `tables` names none")
             if other.column("SELECT name FROM sqlite_master WHERE sql LIKE 'CREATE VIRTUAL%'"):
                 raise CannotShadow("the rows of a virtual table cannot be copied")
             self._enforces_keys(other)
             self._add_bookkeeping(other)
+
+    def _create(self, other: Connection, statements: Sequence[str]) -> None:
+        try:
+            for sql in statements:
+                other.execute(sql)
+        except Exception as error:
+            raise CannotShadow(f"its tables cannot be made in an empty database: {error}") from error
 
     def _enforces_keys(self, other: Connection) -> bool:
         """A foreign key to a table that is not in the file cannot be enforced, and SQLite enforces all or none."""
@@ -180,16 +184,18 @@ class SqliteShadow(Shadow):
         other.execute(f"PRAGMA recursive_triggers = {self.db.column('PRAGMA recursive_triggers')[0]}")
         other.execute("ATTACH ? AS troupe_live", self._file)
         own = set(other.column("SELECT lower(name) FROM main.sqlite_master"))
-        self._live_views = self.db.column("SELECT name FROM sqlite_master WHERE type = 'view'")
         for table in self._tables(self.db):
             if table.lower() not in own:
                 other.execute(f"CREATE TEMP VIEW {quoted(table)} AS SELECT * FROM troupe_live.{quoted(table)}")
-        for view in self._live_views:  # It would show the live tables, so it must fail.
-            if view.lower() not in own:
+        for view in self.db.column("SELECT name FROM sqlite_master WHERE type = 'view'"):
+            if view.lower() not in own:  # It would show the live tables, so it must fail.
                 other.execute(f"CREATE TEMP VIEW {quoted(view)} AS SELECT * FROM main.troupe_live_view")
         return other
 
     def explain(self, error: BaseException) -> str:
+        found = re.search(r"no such (?:function|collation sequence): (\w+)", str(error))
+        if found and found[1].lower() in map(str.lower, self.db.column(self._FUNCTIONS)):
+            return f"only the connection of `connect` has {found[1]}"
         if "troupe_live_view" in str(error):
             return "the function reads a view that `setup` does not create"
         found = re.search(r"cannot modify (.+?) because it is a view|cannot UPSERT a view|no such table: main\.(\S+)",
@@ -377,6 +383,7 @@ class PostgresShadow(Shadow):
 
     def remove(self) -> None:
         with self.db.transaction():
+            self.db.execute("SET LOCAL lock_timeout = '200ms'")
             kind, generation, _ = self.place.rsplit("_", 2)
             for place in self.db.column("SELECT nspname FROM pg_namespace WHERE starts_with(nspname, ?)", kind + "_"):
                 if int(place.rsplit("_", 2)[1]) < int(generation) or place == self.place:

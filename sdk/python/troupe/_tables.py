@@ -291,8 +291,7 @@ class Tables:
         if first:
             self._check_claim(state)
             if state["last"] > 1:
-                with contextlib.suppress(Exception):
-                    self._sweep(state)
+                self.sweep(state)
         return state
 
     def _check_claim(self, state: Json) -> None:
@@ -335,9 +334,10 @@ class Tables:
         owner = _hash(self.name if self.db.sqlite else f"{self._home}/{self.name}")
         return f"troupe_rebuild_{owner}_{generation}_{os.urandom(4).hex()}"
 
-    def _sweep(self, state: Json) -> None:
-        """Removes the shadows that the state does not name."""
-        self._shadow_at(self._place(state["next"]["generation"] if state["next"] else state["last"] + 1)).remove()
+    def sweep(self, state: Json) -> None:
+        """Removes the shadows that the state does not name. One that is in use is left to the worker that uses it."""
+        with contextlib.suppress(Exception):
+            self._shadow_at(self._place(state["next"]["generation"] if state["next"] else state["last"] + 1)).remove()
 
     def rebuild(self, ordered: bool) -> None:
         """`ordered`: by an operator, who may go back to a lower version. Otherwise by the program."""
@@ -379,7 +379,7 @@ class Tables:
             raise
         if state["next"]:
             log.info("projection %s: generation %d is being built beside the live tables", self.name, state["last"])
-        self._sweep(state)
+        self.sweep(state)
         return state
 
     def _rebuild_in_place(self, state: Json, shadow: Shadow, why: object) -> None:
@@ -399,14 +399,14 @@ class Tables:
         with self._changing() as state:
             if state["next"] and state["next"]["generation"] == generation:
                 self._rebuild_in_place(state, self._shadow_at(state["next"]["place"]), why)
-        self._sweep(state)
+        self.sweep(state)
 
     def abort(self) -> None:
         with self._changing() as state:
             if not state["next"]:
                 raise Refused(f"{self.name} is not being rebuilt")
             state.update(aborted=state["next"]["version"], next=None)
-        self._sweep(state)
+        self.sweep(state)
 
     def swap(self, next: Json, patient: bool) -> None:
         """Puts a shadow in the place of the live tables; if `patient`, only when it is as far as they are."""
@@ -432,7 +432,7 @@ class Tables:
         except CannotShadow as why:
             return self.fall_back(next["generation"], why)
         log.info("projection %s: generation %d, of version %d, is live", self.name, next["generation"], next["version"])
-        self._sweep(state)
+        self.sweep(state)
 
     def restart(self, next: Json) -> None:
         """Begins a rebuild again whose shadow is of another history."""

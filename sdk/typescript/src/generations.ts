@@ -88,7 +88,7 @@ export class Generations {
     const state = settled ?? (await this.#rebuild(mustRebuild));
     if (!isFirst) return state;
     this.#checkClaim(state);
-    if (state.last > 1) await this.#sweep(state).catch(() => undefined);
+    if (state.last > 1) await this.sweep(state);
     return state;
   }
 
@@ -132,9 +132,9 @@ export class Generations {
     return this.shadowAt(`troupe_rebuild_${owner}_${generation}_${randomBytes(4).toString("hex")}`);
   }
 
-  /** Removes the shadows that the state does not name. */
-  #sweep({ next, last }: State): Promise<void> {
-    return this.layout.run("read", (db) => this.#newShadow(next?.generation ?? last + 1).remove(db));
+  /** Removes the shadows that the state does not name. One that is in use is left to the worker that uses it. */
+  sweep({ next, last }: State): Promise<void> {
+    return this.layout.run("read", (db) => this.#newShadow(next?.generation ?? last + 1).remove(db)).catch(() => undefined);
   }
 
   /** `isOrdered`: by an operator, who may go back to a lower version. Otherwise by the program. */
@@ -171,7 +171,7 @@ export class Generations {
     if (!begun) return state;
     if (state.next)
       this.log.info(`projection ${this.name}: generation ${state.last} is being built beside the live tables`);
-    await this.#sweep(state);
+    await this.sweep(state);
     return state;
   }
 
@@ -197,7 +197,7 @@ export class Generations {
       if (state.next?.generation === generation)
         await this.#rebuildInPlace(db, state, this.shadowAt(state.next.place), why);
     });
-    await this.#sweep(state);
+    await this.sweep(state);
   }
 
   async abort(): Promise<void> {
@@ -205,7 +205,7 @@ export class Generations {
       if (!state.next) throw new Error(`${this.name} is not being rebuilt`);
       [state.aborted, state.next] = [state.next.version, null];
     });
-    await this.#sweep(state);
+    await this.sweep(state);
   }
 
   /** Puts a shadow in the place of the live tables; if `isPatient`, only when it is as far as they are. */
@@ -231,7 +231,7 @@ export class Generations {
       }, shadow);
       if (!swapped) return;
       this.log.info(`projection ${this.name}: generation ${generation}, of version ${version}, is live`);
-      await this.#sweep(state);
+      await this.sweep(state);
     } catch (error) {
       if (error instanceof CannotShadow) await this.fallBack(next, error);
       else if (!(error instanceof Behind)) throw error;

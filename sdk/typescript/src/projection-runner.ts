@@ -64,7 +64,12 @@ class Writing extends Consumer {
   async end(): Promise<void> {
     this.#ending.abort();
     await this.#running;
-    await this.#tables.close().catch(() => undefined);
+    if (!this.plan.generation.place) return;
+    const { generations } = this.runner;
+    await this.#tables
+      .close()
+      .then(async () => generations.sweep((await generations.read()).state))
+      .catch(() => undefined);
   }
 
   /** The position, or the problem that keeps this worker from writing. */

@@ -130,6 +130,7 @@ export class PostgresShadow extends Shadow {
   }
 
   async remove(db: Statements): Promise<void> {
+    await db.script("SET LOCAL lock_timeout = '200ms'");
     for (const place of await db.column("SELECT nspname FROM pg_namespace WHERE starts_with(nspname, 'troupe_')"))
       if (this.supersedes(place)) await db.script(`DROP SCHEMA IF EXISTS ${quoted(place)} CASCADE`);
   }

@@ -7,6 +7,7 @@ import { textOf } from "./log.js";
 import { CannotShadow, Shadow, type TableOptions, quoted } from "./shadow.js";
 
 const OWN = "name NOT GLOB 'sqlite_*' AND name NOT IN ('troupe_positions', 'troupe_parked', 'troupe_projections')";
+const FUNCTIONS = "SELECT name FROM pragma_function_list";
 const KEYS = `SELECT lower(name), lower("table"), on_update || on_delete
   FROM sqlite_master, pragma_foreign_key_list(name) WHERE type = 'table'`;
 
@@ -29,6 +30,7 @@ export class SqliteShadow extends Shadow {
   readonly prefix = "";
   readonly #path: string;
   #liveTables: string[] = [];
+  #liveFunctions: string[] = [];
   #checksKeys = false;
 
   constructor(
@@ -58,20 +60,20 @@ export class SqliteShadow extends Shadow {
   }
 
   async #fill(db: Statements, other: Statements): Promise<void> {
-    const functions = "SELECT name FROM pragma_function_list WHERE NOT builtin";
-    const present = await other.column(functions);
-    const lacking = (await db.column(functions)).find((name) => !present.includes(name));
-    if (lacking) throw new CannotShadow(`the connection has a function of its own, ${lacking}`);
-    await other.script(this.schema.create).catch((error: unknown) => {
-      throw new CannotShadow(`"create" fails in an empty database: ${textOf(error)}`);
-    });
+    const builtin = await other.column(`${FUNCTIONS} GROUP BY name HAVING min(builtin)`);
+    const replaced = (await db.column(`${FUNCTIONS} WHERE NOT builtin`)).find((name) => builtin.includes(name));
+    if (replaced) throw new CannotShadow(`the connection replaces the function ${replaced}`);
+    const fail = (error: unknown): never => {
+      throw new CannotShadow(`its tables cannot be made in an empty database: ${textOf(error)}`);
+    };
+    await other.script(this.schema.create).catch(fail);
     for (const table of this.schema.tables ?? []) {
       if ((await namesOf(other)).includes(table.toLowerCase())) continue;
       const sql = "SELECT sql FROM sqlite_master WHERE tbl_name = ? COLLATE NOCASE AND sql NOT NULL";
       const statements = await db.column(`${sql} ORDER BY type != 'table'`, table);
       if (statements.length === 0)
         throw new Error(`"tables" names ${table}, which does not exist; run the migrations first`);
-      await other.script(...statements);
+      await other.script(...statements).catch(fail);
     }
     if ((await namesOf(other)).length === 0) throw new CannotShadow('"create" makes no table, and "tables" names none');
     if (await other.has("SELECT name FROM sqlite_master WHERE sql LIKE 'CREATE VIRTUAL%'"))
@@ -104,6 +106,7 @@ export class SqliteShadow extends Shadow {
       const own = await other.column("SELECT lower(name) FROM main.sqlite_master");
       const show = (name: string, source: string) =>
         own.includes(name) || other.script(`CREATE TEMP VIEW ${quoted(name)} AS SELECT * FROM ${source}`);
+      this.#liveFunctions = await live.column(FUNCTIONS);
       this.#liveTables = await namesOf(live);
       for (const table of this.#liveTables) await show(table, `troupe_live.${quoted(table)}`);
       // A view would show the live tables, so it must fail.
@@ -113,6 +116,8 @@ export class SqliteShadow extends Shadow {
   }
 
   explain(text: string): string {
+    const [, name = ""] = /no such function: (\w+)/.exec(text) ?? [];
+    if (this.#liveFunctions.includes(name.toLowerCase())) return `only the given connection has the function ${name}`;
     if (text.includes("troupe_live_view")) return 'the function reads a view that "create" does not make';
     const found = /cannot modify (.+?) because it is a view|cannot UPSERT a view|no such table: main\.(\S+)/.exec(text);
     if (!found || (found[2] && !this.#liveTables.includes(found[2].toLowerCase()))) return "";

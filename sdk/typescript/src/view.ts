@@ -45,22 +45,22 @@ export class View {
     const { timeoutMs = 30_000, signal } = options;
     const wanted = [...offsetsOf(position)];
     const deadline = performance.now() + timeoutOf(timeoutMs);
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, 50)) {
+    for (let tries = 0; ; tries++) {
       signal?.throwIfAborted();
       const isLate = performance.now() > deadline;
-      const why = await this.#lacks(wanted, isLate).catch((error: unknown) => {
+      const why = await this.#lacks(wanted, isLate || tries % 20 === 19).catch((error: unknown) => {
         if (error instanceof Gone) throw error;
         this.#generations.layout.forget();
         return textOf(error);
       });
       if (!why) return;
       if (isLate) throw new Timeout(`projection ${this.name} after ${timeoutMs} ms: ${why}`);
-      await pause(pauseMs, signal);
+      await pause(Math.min(2 ** tries, 50), signal);
     }
   }
 
-  /** What the tables lack. The cluster is asked about their history if they lack nothing, or if it is late. */
-  async #lacks(wanted: [number, number][], isLate: boolean): Promise<string> {
+  /** What the tables lack. The cluster is asked about their history if they lack nothing, or are slow. */
+  async #lacks(wanted: [number, number][], isSlow: boolean): Promise<string> {
     const { state, position } = await this.#generations.read();
     const { live, next } = state;
     const { version } = this.projection.claim;
@@ -70,7 +70,7 @@ export class View {
     const saved = offsetsOf(position);
     const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
     let gone = state.gone?.position === position ? state.gone.why : "";
-    if (!gone && position && (!lacking || isLate)) gone = await whyGone(this.projection.filter, position);
+    if (!gone && position && (!lacking || isSlow)) gone = await whyGone(this.projection.filter, position);
     if (gone && next) return "it is being rebuilt";
     if (!gone) return lacking ? `it lacks ${lacking.join(":")}` : "";
     throw new Gone(

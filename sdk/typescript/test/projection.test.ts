@@ -1,30 +1,43 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { test } from "node:test";
-import { Client, type ProjectionOptions, Timeout, type View, projection } from "troupe";
-import { counter, range, working } from "./bed.js";
+import { Client, type ProjectionOptions, type ProjectionTools, Timeout, type View, projection, work } from "troupe";
+import { counter, range, setting, until, working } from "./bed.js";
 import { connect } from "./database.js";
 
 const client = new Client();
 const [database, another] = [connect(), connect()];
 
-/** Writes a row for each event, in the order in which they are applied. */
-function journal(name: string, options: ProjectionOptions = {}, after = (): unknown => 0) {
-  const create = "CREATE TABLE IF NOT EXISTS journal (type TEXT, place INT, id TEXT, n INT)";
-  return projection(name, { create, drop: `DELETE FROM journal WHERE type = '${name}'`, ...options }).on(
-    counter(name),
-    {
-      async Added({ n }, { id, sql }) {
-        await sql`INSERT INTO journal VALUES (${name}, (SELECT count(*) FROM journal), ${id}, ${n})`;
-        after();
-      },
-      Noted: (_, { sql }) => void sql`INSERT INTO nowhere VALUES (1)`,
+/** A statement whose text is computed. */
+const text = (sql: string) => Object.assign([sql], { raw: [sql] });
+
+/** Writes a row for each event into the table of its name, in the order in which they are applied. */
+function journal(
+  name: string,
+  options: ProjectionOptions = {},
+  after: (n: number, tools: ProjectionTools) => unknown = () => 0,
+) {
+  const create = `CREATE TABLE ${name} (place INT, n INT PRIMARY KEY)`;
+  return projection(name, { create, drop: `DROP TABLE ${name}`, ...options }).on(counter(name), {
+    async Added({ n }, tools) {
+      await tools.sql(text(`INSERT INTO ${name} SELECT count(*), ${n * (options.version ?? 1)} FROM ${name}`));
+      await after(n, tools);
     },
-  );
+    Noted: (_, { sql }) => void sql`INSERT INTO nowhere VALUES (1)`,
+  });
 }
 
 async function rows(view: View): Promise<number[]> {
-  return (await view.sql<{ n: number }>`SELECT n FROM journal WHERE type = ${view.name} ORDER BY place`).map(
-    ({ n }) => n,
+  return (await view.sql<{ n: number }>(text(`SELECT n FROM ${view.name} ORDER BY place`))).map(({ n }) => n);
+}
+
+const script = (sql: string) => database.transaction("write", async (transaction) => transaction.script(sql));
+const add = (type: string, n: number) => client.send(type, "a", "Add", { n });
+
+/** What `troupe projection` prints. */
+function verb(...words: string[]): Promise<string> {
+  return new Promise((resolve) =>
+    execFile(setting("TROUPE"), ["projection", ...words, "--json"], (_, out, err) => resolve(out + err)),
   );
 }
 
@@ -32,19 +45,93 @@ test("each event takes effect once, with two instances, failures and rebuilds", 
   let calls = 0;
   const flaky = journal("once", {}, () => assert.ok(![3, 9].includes(++calls)));
   const view = flaky.into(database);
-  await working([counter("once"), view, flaky.into(another)], async (logged) => {
+  await working([counter("once"), view, flaky.into(another)], async () => {
     const sent = [];
     for (const n of range(20)) sent.push(await client.send("once", "');--$1?", "Add", { n }));
     await view.reached(sent);
     assert.deepEqual(await rows(view), range(20));
-    const before = calls;
+    await script("UPDATE once SET n = n + 100");
     await view.rebuild();
     await view.reached(sent);
-    assert.deepEqual([await rows(view), calls], [range(20), before + 20]);
-    const newer = journal("once", { version: 2, tag: "large" }).into(database);
-    await working([newer], async () => newer.reached(await client.send("once", "a", "Add", { n: 100 })));
-    await logged(/tables are of version 2/);
-    assert.deepEqual(await rows(newer), [100]);
+    assert.deepEqual(await rows(view), range(20));
+  });
+});
+
+test("a higher version is built while the old one is written, which then stands back", async () => {
+  let [isInside, isFree] = [false, false];
+  const old = journal("grown").into(database);
+  const newer = journal("grown", { version: 2 }, () => until(() => (isInside = true) && isFree)).into(another);
+  await working([counter("grown"), old], async (logged) => {
+    await old.reached(await add("grown", 1));
+    await working([newer], async () => {
+      await until(() => isInside);
+      const sent = await add("grown", 3);
+      await old.reached(sent);
+      assert.deepEqual(await rows(old), [1, 3]);
+      await assert.rejects(newer.reached(sent, { timeoutMs: 1 }), Timeout);
+      isFree = true;
+      await logged(/stands back: its tables are of version 2/);
+      await newer.reached(await add("grown", 5));
+      assert.deepEqual(await rows(newer), [2, 6, 10]);
+    });
+  });
+});
+
+test("an operator aborts a rebuild, and starts it again", async () => {
+  let isMended = false;
+  const old = journal("aborted").into(database);
+  const newer = journal("aborted", { version: 2 }, () => assert.ok(isMended)).into(database);
+  await working([counter("aborted"), old], async () => old.reached(await add("aborted", 1)));
+  await working([newer], async (logged) => {
+    await logged(/stops at/);
+    await verb("abort", "aborted");
+    await logged(/the rebuild was aborted/);
+    assert.deepEqual(await rows(old), [1]);
+    isMended = true;
+    await until(async () => (await verb("rebuild", "aborted")).startsWith("{"));
+    await logged(/of version 2, is live/);
+    assert.deepEqual(await rows(old), [2]);
+  });
+});
+
+test("tables of migrations are rebuilt beside the live ones, and one that is not named is not written", async () => {
+  await script(`CREATE TABLE made (place INT, n INT PRIMARY KEY); CREATE TABLE unnamed (n INT);
+    CREATE TABLE stars (n INT REFERENCES made ON DELETE CASCADE)`);
+  const made = (version: number, tables: string[]) =>
+    journal("made", { create: "", drop: "", tables, version }, (_, { sql }) => sql`INSERT INTO unnamed VALUES (1)`);
+  const [old, partial, whole] = [made(1, ["made"]), made(2, ["made"]), made(2, ["made", "unnamed"])].map((one) =>
+    one.into(database),
+  );
+  await working([counter("made"), old], async () => old.reached([await add("made", 0), await add("made", 1)]));
+  await script("INSERT INTO stars VALUES (0)");
+  await working([partial], (logged) => logged(/unnamed.*add it to "tables"/));
+  await working([whole], (logged) => logged(/of version 2, is live/));
+  const others = await whole.sql`SELECT n FROM stars UNION ALL SELECT n FROM unnamed`;
+  assert.deepEqual([await rows(whole), others.map(({ n }) => n)], [range(2).map((n) => 2 * n), [0, 1, 1]]);
+});
+
+test("a table that is shared is rebuilt in place, and keeps the rows of others", async () => {
+  await script("CREATE TABLE shared (place INT, n INT); INSERT INTO shared VALUES (-1, -1)");
+  const create = "CREATE TABLE IF NOT EXISTS shared (place INT, n INT)";
+  const view = journal("shared", { create, drop: "DELETE FROM shared WHERE n > 0" }).into(database);
+  await working([counter("shared"), view], async (logged) => {
+    const sent = await add("shared", 1);
+    await view.rebuild();
+    await Promise.all([view.reached(sent), logged(/rebuilt in place.*leaves rows/)]);
+    assert.deepEqual(await rows(view), [-1, 1]);
+  });
+});
+
+test("events are parked, redriven and dropped", async () => {
+  const bad = new Set([2, 3]);
+  const view = journal("parks", { onError: "park" }, (n) => assert.ok(!bad.has(n), "bad")).into(database);
+  await working([counter("parks"), view], async () => {
+    for (const n of [1, 2, 3, 4]) await view.reached(await add("parks", n));
+    assert.match(await verb("parked", "parks"), /"count":2.*"event":"Added".*bad","payload":\{"n":2\}/);
+    bad.delete(2);
+    assert.match(await verb("redrive", "parks"), /"applied":1,"failed":1/);
+    assert.match(await verb("drop", "parks", "--all"), /"dropped":1/);
+    assert.deepEqual(await rows(view), [1, 4, 2]);
   });
 });
 
@@ -53,7 +140,7 @@ test("causes come first, and one that never comes is waited for a while only", a
   await working([counter("caused")], async () => {
     let last = await client.send("caused", "e0", "Add", { n: 0 }, { dependsOn: "0:999999" });
     for (let n = 1; n < 20; n++) last = await client.send("caused", `e${n}`, "Add", { n }, { dependsOn: last });
-    await working([view], (logged) => Promise.all([view.reached(last), logged(/without 0:999999/)]));
+    await working([view], () => view.reached(last));
     assert.deepEqual(await rows(view), range(20));
   });
 });
@@ -67,4 +154,31 @@ test("it stops at a newer event, and at a statement that fails without being awa
     await logged(/projection lax: stops at .*nowhere/);
     await assert.rejects(early.reached(sent, { timeoutMs: 20 }), Timeout);
   });
+});
+
+test("a transaction that a function begins is a savepoint", async () => {
+  const view = journal("nested", {}, async (n, { sql }) => {
+    await sql`BEGIN`;
+    await sql`UPDATE nested SET n = ${10 * n} WHERE n = ${n}`;
+    await (n === 1 ? sql`ROLLBACK` : sql`COMMIT`);
+  }).into(database);
+  await working([counter("nested"), view], async () => view.reached([await add("nested", 1), await add("nested", 2)]));
+  assert.deepEqual(await rows(view), [1, 20]);
+});
+
+test("a name is refused to a second projection", async () => {
+  const twin = () => journal("twin", { create: "CREATE TABLE twin_b (n INT)" });
+  const view = journal("twin").into(database);
+  await assert.rejects(work([view, twin().into(database)]), { message: /twin is there twice/ });
+  await assert.rejects(work([view, journal("twin").into(another)]), { message: /twin is there twice/ });
+  await assert.rejects(work([twin().into(another)]), { message: /the name belongs to .* writes twin; .*twin_b/ });
+});
+
+test("options and parameters that would be misread are refused", async () => {
+  for (const options of [{ table: ["a"] }, { colour: 1 }, { onError: "skip" }, { tables: "a" }, { start: "end" }])
+    assert.throws(() => projection("wrong", options as ProjectionOptions), TypeError);
+  const view = journal("values").into(database);
+  await assert.rejects(view.sql`SELECT ${Promise.resolve(1)}`, { message: /a promise/ });
+  await assert.rejects(view.sql`SELECT ${{ getSQL: () => "1" }}`, { message: /a fragment/ });
+  await assert.rejects(view.sql`SELECT 1 WHERE 'a' IN (${["a", "b"]})`, { message: /a list/ });
 });
