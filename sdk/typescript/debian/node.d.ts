@@ -74,6 +74,8 @@ declare module "node:assert/strict" {
   export default assert;
 }
 declare module "node:child_process" {
+  type Done = (error: Error | null, out: string, err: string) => void;
+  export function execFile(program: string, words: string[], done: Done): unknown;
   export function execFileSync(program: string, words: string[], options?: object): Buffer;
 }
 declare module "node:crypto" {
