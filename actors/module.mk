@@ -50,6 +50,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/consumer/causes.c \
 	actors/consumer/claims.c \
 	actors/consumer/consumers.c \
+	actors/consumer/finished.c \
 	actors/consumer/listing.c \
 	actors/consumer/operator.c \
 	actors/consumer/process.c \

@@ -25,15 +25,19 @@ static void *claims_copy(const ProtobufCMessage *message)
 
 /* ---- loading and saving ---- */
 
+Troupe__Consumer__Table *ac_claims_table_of(const struct ac_call *call)
+{
+	uint32_t code = call->out.code;
+	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_NOT_FOUND
+		       ? pr_guard_unpack_own(
+				 &troupe__consumer__table__descriptor, NULL, call->out.payload)
+		       : NULL;
+}
+
 static void claims_loaded(void *owner, const struct ac_call *call)
 {
 	struct ac_consumers *host = owner;
-	uint32_t code = call->out.code;
-	Troupe__Consumer__Table *table =
-		code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_NOT_FOUND
-			? pr_guard_unpack_own(
-				  &troupe__consumer__table__descriptor, NULL, call->out.payload)
-			: NULL;
+	Troupe__Consumer__Table *table = ac_claims_table_of(call);
 	if (table == NULL) {
 		host->retry_ms = ac_consumers_now_ms(host) + RETRY_MS;
 		return;
@@ -394,7 +398,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 			name, host->consumer_count);
 	} else if (found == NULL) {
 		found = ac_consumer_new(host, claims_copy(&key.base));
-		found->created_ms = ac_consumers_now_ms(host);
+		found->created = host->calls;
 		found->process.start_now = join->start_now;
 		found->process.start_time_ms = join->start_time_ms;
 	}
@@ -415,7 +419,7 @@ static bool claims_replaces(const struct ac_consumer *other, const struct ac_con
 	if (strcmp(other->entry->database, idle->entry->database) == 0) {
 		return idle->entry->rebuilding || !other->entry->rebuilding;
 	}
-	return other->created_ms > idle->heard_ms;
+	return other->created > idle->heard;
 }
 
 void ac_claims_forget_replaced(struct ac_consumer *consumer)

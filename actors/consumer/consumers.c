@@ -124,6 +124,9 @@ void ac_consumer_free(struct ac_consumer *consumer)
 	consumer->host->consumer_count--;
 	troupe__process__progress__free_unpacked(consumer->process.progress, NULL);
 	troupe__consumer__registration__free_unpacked(consumer->entry, NULL);
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		troupe__consumer__finished__free_unpacked(consumer->shards[i].finished, NULL);
+	}
 	free(consumer->stream.gone);
 	free(consumer->error);
 	free(consumer->shards);
@@ -238,6 +241,7 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 		.host = host,
 		.began_ms = now,
 		.deadline_ms = call->deadline_ms != 0 ? call->deadline_ms : now + CALL_MS};
+	host->calls++;
 	RT_ASSERT(call->in.id.size <= PR_ID_MAX);
 	memcpy(waiter->name, call->in.id.data, call->in.id.size);
 	if (waiter_try(waiter)) {

@@ -9,6 +9,7 @@
  *   start.c       finds the position of "now" or of a time
  *   process.c     delivers events to process managers
  *   progress.c    a process manager's entity process/NAME
+ *   finished.c    the events that it has finished behind one that is stuck
  *   projection.c  delivers transactions to projections
  *   causes.c      holds an event of a projection back until its causes are applied
  *   wait.c        Wait
@@ -69,6 +70,7 @@ struct ac_pending {
 			uint64_t ticket, hash;
 			bool blocked; /* behind an earlier event of its entity */
 			bool differs;
+			bool newest_only; /* an older release has had it, and done nothing */
 		} process;
 		struct {
 			uint64_t born_ms;        /* Unix; its wait for causes counts from then */
@@ -102,6 +104,11 @@ struct ac_consumer_shard {
 	uint64_t origin; /* the stream begins here after a rewind */
 
 	struct ac_pendings ready; /* process.c: events that may be delivered */
+
+	/* finished.c */
+	Troupe__Consumer__Finished *finished;
+	uint64_t finished_ms; /* its row is not written before */
+	bool overtaken;       /* an event behind its first one has finished since that row */
 
 	/* projection.c */
 	struct ac_consumer_session *busy; /* whose delivery includes it */
@@ -195,8 +202,9 @@ struct ac_consumer {
 	bool joined;     /* a worker has, since the last pass: failed events are retried at once */
 	bool joining;    /* a Join has waited for it since the last tick */
 	bool positioned; /* `origin` of its shards is known */
-	uint64_t created_ms; /* 0: it was loaded */
-	uint64_t heard_ms;   /* of the last Join or Poll; 0: none at this leader */
+	uint64_t created,
+		heard; /* host->calls at its first Join, and at its workers' last call; 0: none */
+	uint64_t heard_ms; /* of that last call */
 
 	TAILQ_HEAD(, ac_consumer_session) sessions;
 	uint32_t session_count;
@@ -225,6 +233,8 @@ struct ac_consumer {
 		uint64_t foreign_ms; /* when a worker without a session last saved progress */
 		uint64_t finished, saving, saved; /* counts of events: all, being saved, saved */
 		bool must_save;                   /* a first position, which no event has moved */
+		bool finished_loaded;
+		uint32_t finished_shard; /* whose row is being written */
 		bool start_now;
 		uint64_t start_time_ms;
 	} process;
@@ -272,8 +282,8 @@ struct ac_consumers {
 	uint32_t consumer_count;
 	TAILQ_HEAD(, ac_waiter) waiters;
 	uint32_t waiter_count;
-	uint64_t queued_bytes; /* of all streams */
-	uint64_t tickets;
+	uint64_t queued_bytes;   /* of all streams */
+	uint64_t tickets, calls; /* so far */
 
 	/* claims.c */
 	bool loaded;
@@ -290,6 +300,12 @@ static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
 static inline uint32_t ac_consumer_shard_count(const struct ac_consumer *consumer)
 {
 	return consumer->host->options.shard_count;
+}
+
+static inline void ac_consumer_hear(struct ac_consumer *consumer)
+{
+	consumer->heard = consumer->host->calls;
+	consumer->heard_ms = ac_consumers_now_ms(consumer->host);
 }
 
 /* Is it in the registry, or about to be? */
@@ -352,6 +368,8 @@ void ac_request_cancel(struct ac_request **slot);
 /* ---- claims.c ---- */
 /* Loads the registry when it is needed, and saves what has changed. */
 void ac_claims_run(struct ac_consumers *host);
+/* The table in the answer to the query Rows; empty if there is none. NULL: the query failed. */
+Troupe__Consumer__Table *ac_claims_table_of(const struct ac_call *call);
 bool ac_claims_are_saved(const struct ac_consumers *host);
 /* The consumer of a Join, new if need be. NULL: the name is taken, and the call has failed. */
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
@@ -421,6 +439,13 @@ void ac_consumer_process_drop(struct ac_consumer *consumer);
 void ac_consumer_progress_run(struct ac_consumer *consumer);
 /* The progress in the answer to the query Offsets; empty if there is none. NULL: the query failed. */
 Troupe__Process__Progress *ac_consumer_progress_of(const struct ac_call *call);
+
+/* ---- finished.c ---- */
+/* Both use process.request, which is free. */
+void ac_finished_load(struct ac_consumer *consumer);
+void ac_finished_save(struct ac_consumer *consumer);
+/* Was the event finished before the stream began? */
+bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *event);
 
 /* ---- projection.c ---- */
 /* The tables are at this position, says a worker with this Join. */

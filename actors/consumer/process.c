@@ -89,7 +89,7 @@ static void process_land(struct ac_pending *pending)
 }
 
 /* The event is the first of its entity. */
-static void process_finish(struct ac_consumer *consumer, struct ac_pending *pending)
+static void process_remove(struct ac_consumer *consumer, struct ac_pending *pending)
 {
 	process_land(pending);
 	process_move(pending, NULL);
@@ -99,8 +99,16 @@ static void process_finish(struct ac_consumer *consumer, struct ac_pending *pend
 		*process_entity_of(consumer, pending) = pending->process.bucket;
 	}
 	consumer->failing -= pending->failures > 0;
-	consumer->process.finished++;
 	ac_stream_remove(consumer, pending);
+}
+
+/* The same, and the progress is to be saved. */
+static void process_finish(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	struct ac_consumer_shard *shard = &consumer->shards[pending->event.shard];
+	shard->overtaken = shard->overtaken || TAILQ_FIRST(&shard->queue) != pending;
+	consumer->process.finished++;
+	process_remove(consumer, pending);
 }
 
 static void process_release(struct ac_consumer_session *session)
@@ -175,8 +183,13 @@ void ac_consumer_process_drop(struct ac_consumer *consumer)
 			next = TAILQ_NEXT(pending, in_shard);
 			bool passed = pending->event.offset <= shard->stored &&
 				      (pending->process.session == NULL || pending->error != NULL);
-			if (!pending->process.blocked &&
-				(passed || process_is_skipped(consumer, pending))) {
+			if (pending->process.blocked) {
+				continue;
+			}
+			/* Saving for what another worker has done would make that worker step back. */
+			if (passed) {
+				process_remove(consumer, pending);
+			} else if (process_is_skipped(consumer, pending)) {
 				process_finish(consumer, pending);
 			}
 		}
@@ -253,7 +266,7 @@ static void process_retry_due(struct ac_consumer *consumer)
 	for (struct ac_pending *pending = TAILQ_FIRST(&consumer->process.failed), *next;
 		pending != NULL; pending = next) {
 		next = TAILQ_NEXT(pending, process.in_list);
-		uint32_t turn = pending->failures % (count + 1);
+		uint32_t turn = pending->process.newest_only ? 0 : pending->failures % (count + 1);
 		if (pending->due_ms <= now && turn > 0) {
 			process_move(pending, &older[turn - 1]->retries);
 		} else if (pending->due_ms <= now) {
@@ -363,6 +376,17 @@ static struct ac_pending *process_in_flight(
 	return pending != NULL && pending->process.ticket == ticket ? pending : NULL;
 }
 
+/* An older release that sends nothing for an event at which the newest one fails may just not know the
+ * event. Taking that for success would lose what the newest one is to do. */
+static bool process_was_ignored(
+	const struct ac_consumer_session *session, const struct ac_pending *pending)
+{
+	const struct ac_consumer *consumer = session->consumer;
+	return pending->failures > 0 && !pending->process.differs && consumer->owner_count > 0 &&
+	       ac_consumer_session_is_newer(consumer->owners[0], session) &&
+	       ac_steps_commands(pending->process.steps) == 0;
+}
+
 static void process_result(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
 {
@@ -375,6 +399,11 @@ static void process_result(
 	bool retrying = result->status == TROUPE__CONSUMERS__STATUS__STATUS_RETRYING;
 	const char *difference =
 		retrying ? NULL : ac_steps_difference(pending->process.steps, done);
+	if (done && difference == NULL && process_was_ignored(session, pending)) {
+		pending->process.newest_only = true;
+		process_fail(consumer, pending);
+		return;
+	}
 	if (done && difference == NULL) {
 		consumer->done++;
 		process_finish(consumer, pending);

@@ -131,12 +131,16 @@ void ac_consumer_progress_run(struct ac_consumer *consumer)
 	if (consumer->process.request != NULL) {
 		return;
 	}
-	if (now >= consumer->process.read_ms) {
+	if (now >= consumer->process.read_ms && !consumer->process.finished_loaded) {
+		ac_finished_load(consumer);
+	} else if (now >= consumer->process.read_ms) {
 		consumer->process.read_ms = now + READ_MS;
 		ac_request_entity(consumer->host, &consumer->process.request, AC_PROGRESS_TYPE,
 			consumer->entry->name, "Offsets", NULL, progress_was_read, consumer);
 	} else if (now >= consumer->process.save_ms && progress_is_due(consumer)) {
 		consumer->process.save_ms = now + SAVE_MS;
 		progress_reach(consumer);
+	} else {
+		ac_finished_save(consumer);
 	}
 }

@@ -231,8 +231,7 @@ static void projection_take_record(
 	uint64_t now = ac_consumers_now_ms(session->consumer->host);
 	while (shard->cursor != NULL && shard->cursor->event.offset == offset) {
 		struct ac_pending *pending = shard->cursor;
-		RT_ASSERT(RT_ARRAY_RESERVE(
-			session->flight, session->flight_cap, session->flight_count + 1));
+		RT_ARRAY_GROW(session->flight, session->flight_cap, session->flight_count + 1);
 		session->flight[session->flight_count++] = pending;
 		session->flight_bytes += pending->size;
 		pending->since_ms = pending->since_ms != 0 ? pending->since_ms : now;

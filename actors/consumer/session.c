@@ -88,6 +88,8 @@ struct ac_consumer_session *ac_consumer_session_find(struct ac_waiter *waiter, u
 	struct ac_consumer_session *session = session_lookup(waiter, id);
 	if (session == NULL) {
 		(void)session_fail_ended(waiter->call);
+	} else {
+		ac_consumer_hear(session->consumer);
 	}
 	return session;
 }
@@ -211,9 +213,11 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_waiter *w
 	if (!consumer->entry->projection) {
 		return consumer->positioned && !consumer->process.must_save;
 	}
-	if (waiter->stage == 1 && join->problem[0] == '\0' && !join->outdated) {
+	bool unplaced =
+		!consumer->positioned && consumer->start == NULL && consumer->stream.gone == NULL;
+	if ((waiter->stage == 1 || unplaced) && join->problem[0] == '\0' && !join->outdated) {
 		consumer->parked = join->parked;
-		if (!join_has_writer(consumer) || consumer->stream.gone != NULL) {
+		if (unplaced || !join_has_writer(consumer) || consumer->stream.gone != NULL) {
 			ac_consumer_projection_place(consumer, join, join->position);
 		}
 	}
@@ -241,7 +245,7 @@ bool ac_consumer_join(struct ac_waiter *waiter)
 	if (consumer == NULL) {
 		return true;
 	}
-	consumer->heard_ms = ac_consumers_now_ms(waiter->host);
+	ac_consumer_hear(consumer);
 	consumer->joining = true;
 	if (consumer->session_count >= AC_CONSUMER_SESSIONS_MAX) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY, "%s has %u workers already",
@@ -475,7 +479,6 @@ bool ac_consumer_poll(struct ac_waiter *waiter)
 	uint64_t until = now + (wait_ms < POLL_MAX_MS ? wait_ms : POLL_MAX_MS);
 	session->poll = waiter->call;
 	session->poll_until_ms = until < waiter->deadline_ms ? until : waiter->deadline_ms;
-	session->consumer->heard_ms = now;
 	waiter->call = NULL;
 	if (poll->received < session->number && session->work.size > 0) {
 		session_send_work(session, session->work);

@@ -123,7 +123,7 @@ static bool stream_wants(const struct ac_consumer *consumer, const struct pr_eve
 	return event->shard < ac_consumer_shard_count(consumer) &&
 	       event->offset > consumer->shards[event->shard].read &&
 	       (consumer->entry->projection || !ac_copy_is_by(event->by)) &&
-	       stream_may_read(&consumer->stream, event);
+	       !ac_finished_has(consumer, event) && stream_may_read(&consumer->stream, event);
 }
 
 /* item: the event with its tag and length; marks: of the end of its page. */

@@ -27,6 +27,7 @@ from troupe_worker import WORK, Counter  # noqa: E402
 
 call = wire._call
 TIMERS = ("$timers", "all")
+MINE = ("$consumers", "mine")
 VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "projection *", "process *", "status",
          "cluster", "audit", "tokens", "gate", "backup", "timers", "effects")
 
@@ -93,6 +94,21 @@ DOORS = [
     Door(call(wire.QUERY, "$timers", "0", "Take", {"taker": 1}), "effects"),
     Door(call(wire.COMMAND, "$timers", "0", "Report", {}), "effects"),
     Door(call(wire.QUERY, "$timers", "0", "Timers", b"\xff", json=False), "admin", code=wire.BAD_REQUEST),
+    Door(call(wire.QUERY, "$catalog", "types", "Releases", {}), "status"),
+    Door(call(wire.COMMAND, "$catalog", "types", "Drop", b"\xff", json=False), "cluster", code=wire.BAD_REQUEST),
+    Door(call(wire.QUERY, *MINE, "Join", {"kind": "KIND_PROJECTION", "types": ["account"]}), "feed account/ann"),
+    *(Door(call(wire.QUERY, *MINE, name, {}), "feed account/ann", code=wire.NOT_FOUND)
+      for name in ("Poll", "Report", "Step", "Record")),
+    *(Door(call(wire.QUERY, *MINE, "Wait", {}), right, ("command", "process", "status"))
+      for right in ("status", "process mine", "command account/ann Balance")),
+    Door(call(wire.QUERY, *MINE, "List", {}), "status", ("gate", "process", "projection")),
+    *(Door(call(wire.COMMAND, "$consumers", "other", name, {"kind": kind}), kind + " other", code=wire.NOT_FOUND)
+      for name in ("Pause", "Resume", "Remove") for kind in ("process", "projection")),
+    *(Door(call(wire.COMMAND, *MINE, name, {"kind": "process"}), "process mine", code=wire.REFUSED)
+      for name in ("Skip", "Continue")),
+    Door(call(wire.COMMAND, "$consumers", "other", "Order", {"kind": "process"}), "projection other",
+         code=wire.NOT_FOUND),
+    Door(call(wire.COMMAND, "troupe.consumers", "other", "Put", {}), "admin"),
     Door(call(wire.EVENTS, *TRAIL), "audit"),
     Door(call(wire.COMMAND, *TRAIL, "Note", {}), "gate"),
 ]

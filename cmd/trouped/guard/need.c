@@ -273,10 +273,10 @@ static bool need_of_consumer_command(const struct asking *asking)
 {
 	const struct pr_call *in = asking->in;
 	Troupe__Consumers__Ask *ask = need_read(in, &troupe__consumers__ask__descriptor);
-	const char *kind = need_is(in->name, "Order")      ? "projection"
-			   : need_is(in->name, "Continue") ? "process"
-			   : ask != NULL                   ? ask->kind
-							   : "";
+	const char *kind = ask != NULL ? ask->kind : "";
+	if (need_is(in->name, "Order") || need_is(in->name, "Continue")) {
+		kind = need_is(in->name, "Order") ? "projection" : "process";
+	}
 	bool met =
 		(strcmp(kind, "projection") == 0 ||
 			need_right(asking, AC_MAY_PROCESS, &in->id, 1)) &&
@@ -313,6 +313,16 @@ static bool need_of_consumers(const struct asking *asking)
 
 /* ---- any entity ---- */
 
+static bool need_of_catalog(const struct asking *asking, bool writes)
+{
+	if (writes) {
+		return need_is(asking->in->name, "Drop") ? need_verb(asking, AC_MAY_CLUSTER)
+							 : need_admin(asking);
+	}
+	return asking->in->kind == TROUPE__KIND__KIND_QUERY ? need_verb(asking, AC_MAY_STATUS)
+							    : need_token(asking);
+}
+
 static bool need_of_own_entity(const struct asking *asking)
 {
 	const struct pr_call *in = asking->in;
@@ -344,8 +354,8 @@ static bool need_of_own_entity(const struct asking *asking)
 	if (sh_log_is_call(in)) {
 		return need_verb(asking, AC_MAY_BACKUP);
 	}
-	return need_is(in->type, AC_CATALOG_TYPE) && !writes ? need_token(asking)
-							     : need_admin(asking);
+	return need_is(in->type, AC_CATALOG_TYPE) ? need_of_catalog(asking, writes)
+						  : need_admin(asking);
 }
 
 static bool need_of_entity(const struct asking *asking)
@@ -471,7 +481,8 @@ bool td_need_is_audited(const struct pr_call *in)
 {
 	switch (in->kind) {
 	case TROUPE__KIND__KIND_COMMAND:
-		return need_is(in->type, SH_CLUSTER_TYPE) || ac_consumers_is_call(in) ||
+		return need_is(in->type, SH_CLUSTER_TYPE) || need_is(in->type, AC_CATALOG_TYPE) ||
+		       ac_consumers_is_call(in) ||
 		       (ac_timers_is_call(in) && !need_is(in->name, "Report")) ||
 		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
 		       (need_is(in->type, AC_PROGRESS_TYPE) && need_is(in->name, "Skip")) ||

@@ -1,0 +1,623 @@
+#!/usr/bin/env python3
+"""Consumers as the node feeds them (proto/consumers.proto), with a worker that the tests drive call by call.
+
+    python3 tests/integration/consumers.py        TROUPED names the program, else build/release
+"""
+import base64
+import concurrent.futures
+import itertools
+import os
+import subprocess
+import sys
+import time
+import unittest
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+
+from cluster import ClusterTest  # noqa: E402
+from node import Node, let_the_clock_move, troupe, until  # noqa: E402
+from safe import TRAIL, SafeNode, wire  # noqa: E402
+from troupe_client import BAD_REQUEST, FORBIDDEN, NOT_FOUND, OK, REFUSED, TIMEOUT, UNAUTHENTICATED  # noqa: E402
+
+SHARDS = 4
+TYPE = "$consumers"
+PATIENCE = 60
+
+
+def place(answer):
+    return "%d:%d" % (answer.shard, answer.offset)
+
+
+def parts(position):
+    return (position.split(".")[1:] + [""] * SHARDS)[:SHARDS]
+
+
+def offsets(position):
+    return [int(part.partition("-")[0] or "0", 16) for part in parts(position)]
+
+
+def names(events):
+    return ["%s/%d" % (event.id, event.seq) for event in events]
+
+
+class Worker:
+    """One session."""
+
+    def __init__(self, client, name, **join):
+        self.client, self.name, self.received, self.waiting = client, name, 0, []
+        self.join = dict({"types": ["account"], "json": True, "lease_ms": 600000, "worker": "w"}, **join)
+        self.session = self.ask("Join", **self.join)["session"]
+
+    def call(self, verb, **fields):
+        return self.client.query(TYPE, self.name, verb, fields)
+
+    def ask(self, verb, **fields):
+        answer = self.call(verb, **fields)
+        if answer.code != OK:
+            raise wire.CallFailed(answer)
+        return answer.payload
+
+    def poll(self, wait_ms=100):
+        work = self.ask("Poll", session=self.session, received=self.received, wait_ms=wait_ms)
+        self.received = work["number"] or self.received
+        for delivery in work["deliveries"]:
+            delivery["events"] = wire.decode_page(base64.b64decode(delivery["events"])).events
+        return work
+
+    def take(self, count=1):
+        """The next deliveries."""
+        end = time.monotonic() + PATIENCE
+        while len(self.waiting) < count:
+            assert time.monotonic() < end, "%d of %d deliveries" % (len(self.waiting), count)
+            self.waiting += self.poll()["deliveries"]
+        taken, self.waiting = self.waiting[:count], self.waiting[count:]
+        return taken
+
+    def by_name(self, count):
+        return {names(one["events"])[0]: one for one in self.take(count)}
+
+    def report(self, *deliveries, status="DONE", leave=False, **result):
+        results = [dict(result, ticket=one["ticket"], status="STATUS_" + status) for one in deliveries]
+        self.ask("Report", session=self.session, results=results, leave=leave)
+
+    def step(self, delivery, number, to):
+        return self.call("Step", session=self.session, ticket=delivery["ticket"], number=number, type="account", id=to,
+                         name="Deposit", json=True, payload=base64.b64encode(b'{"amount":1}').decode())
+
+
+class Database:
+    """What a projection's transactions have committed."""
+
+    def __init__(self, name="db"):
+        self.name, self.position, self.applied, self.parked = name, "", [], []
+
+
+class Projector(Worker):
+    def __init__(self, client, name, db, fails=(), **join):
+        self.db, self.fails, self.last = db, set(fails), {}
+        super().__init__(client, name, **dict({"kind": "KIND_PROJECTION", "database": db.name, "generation": 1,
+                                               "position": db.position}, **join))
+
+    def apply(self, delivery):
+        stored, events = parts(self.db.position), names(delivery["events"])
+        parks = [events[park["event"]] for park in delivery["park"]]
+        failing = [i for i, event in enumerate(events) if event in self.fails and event not in parks]
+        if any(offsets(self.db.position)[shard] != offsets(delivery["from"])[shard] for shard in delivery["shards"]):
+            return self.report(delivery, status="STALE", position=self.db.position)
+        if failing:
+            return self.report(delivery, status="FAILED", event=failing[0] + 1, error="cannot apply it")
+        for shard in delivery["shards"]:
+            stored[shard] = parts(delivery["to"])[shard]
+        self.db.position = "f2." + ".".join(stored)
+        self.db.applied += [event for event in events if event not in parks]
+        self.db.parked += parks
+        return self.report(delivery, parked=len(self.db.parked))
+
+    def work(self):
+        self.last = self.poll(20)
+        for delivery in self.last["deliveries"]:
+            self.apply(delivery)
+
+
+class Calls:
+    """For test cases with a `client`."""
+
+    def open(self, id, **more):
+        answer = self.client.command("account", id, "Open", **more)
+        self.assertEqual(answer.code, OK, answer)
+        return answer
+
+    def deposit(self, id, **more):
+        answer = self.client.command("account", id, "Deposit", {"amount": 1}, **more)
+        self.assertEqual(answer.code, OK, answer)
+        return answer
+
+    def listed(self, name):
+        return self.client.query(TYPE, name, "List", {}).payload["consumers"]
+
+    def wait_state(self, name, state):
+        return until(self, lambda: [one for one in self.listed(name) if one["state"] == state])[0]
+
+    def tell(self, name, command, code=OK, **ask):
+        answer = self.client.command(TYPE, name, command, ask)
+        self.assertEqual(answer.code, code, answer)
+        return answer
+
+    def wait(self, name, answer, wait_ms=20000):
+        return self.client.query(TYPE, name, "Wait", {"position": place(answer), "wait_ms": wait_ms})
+
+    def saved(self, name, answer):
+        progress = self.client.query("process", name, "Offsets", {}).payload or {"offsets": []}
+        return (progress["offsets"] + [0] * 64)[answer.shard] >= answer.offset
+
+    def run_until(self, condition, *projectors):
+        end = time.monotonic() + PATIENCE
+        while not condition():
+            self.assertLess(time.monotonic(), end)
+            for projector in projectors:
+                projector.work()
+
+
+class OneNode(Calls, unittest.TestCase):
+    def setUp(self):
+        self.node = self.enterContext(Node(args=["--shards", str(SHARDS), "--workers", "2"]))
+        self.addCleanup(lambda: self.assertEqual(self.node.terminate(), 0, self.node.log()))
+        self.client = self.connect()
+
+    def connect(self):
+        return self.enterContext(wire.RetryingClient(self.node.host, self.node.port, timeout=PATIENCE))
+
+    def worker(self, name="ship", **join):
+        return Worker(self.client, name, **join)
+
+    def projector(self, db, name="totals", **join):
+        return Projector(self.client, name, db, **join)
+
+    def ids_in(self, *shards):
+        """An id that is not used yet, in each of these shards."""
+        candidates = ("e%d" % n for n in itertools.count())
+        return [next(id for id in candidates if self.client.command("account", id, "Deposit", {}).shard == shard)
+                for shard in shards]
+
+    def restart(self):
+        self.node.kill9()
+        self.node.restart()
+
+    def rejected(self, name="ship", **join):
+        with self.assertRaises(wire.CallFailed) as caught:
+            self.worker(name, **join)
+        self.assertEqual(caught.exception.answer.code, BAD_REQUEST)
+        return caught.exception.answer.error
+
+
+class Processes(OneNode):
+    def test_entities_run_side_by_side_and_each_in_order(self):
+        self.open("ann")
+        last = self.deposit("ann")
+        self.open("bob")
+        worker = self.worker()
+        first = worker.by_name(2)
+        self.assertEqual((set(first), worker.poll()["deliveries"]), ({"ann/1", "bob/1"}, []))
+        worker.report(first["ann/1"])
+        worker.report(worker.by_name(1)["ann/2"], first["bob/1"], leave=True)
+        until(self, lambda: self.saved("ship", last))
+        self.restart()
+        self.assertEqual(self.wait_state("ship", "no worker")["types"], ["account"])
+        self.deposit("bob")
+        self.assertEqual(list(self.worker().by_name(1)), ["bob/2"])
+
+    def test_work_that_was_lost_comes_again(self):
+        self.open("ann")
+        worker = self.worker()
+        lost = worker.take()
+        worker.received = 0
+        self.assertEqual(worker.take(), lost)
+
+    def test_a_failing_event_holds_up_its_entity_only_also_after_a_restart(self):
+        ann, bob = self.ids_in(1, 1)
+        failing = self.open(ann)
+        self.deposit(ann)
+        done = self.open(bob)
+        worker = self.worker()
+        first = worker.by_name(2)
+        worker.report(first[ann + "/1"], status="FAILED", error="no stock")
+        worker.report(first[bob + "/1"])
+        self.assertEqual(self.wait("ship", done).code, OK)
+        waited = self.wait("ship", failing, 10)
+        self.assertEqual(waited.code, TIMEOUT)
+        self.assertIn("account/%s event 1 (AccountOpened): no stock" % ann, waited.error)
+        state = self.wait_state("ship", "stopped")
+        self.assertEqual((state["stopped_at"], state["error"], state["lag_events"]), (place(failing), "no stock", 2))
+        self.assertEqual(list(worker.by_name(1)), [ann + "/1"])
+        until(self, lambda: self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
+        self.restart()
+        worker = self.worker()
+        worker.report(worker.by_name(1)[ann + "/1"])
+        self.assertEqual(list(worker.by_name(1)), [ann + "/2"])
+
+    def test_skip_leaves_out_a_failing_event_whichever_way_it_is_sent(self):
+        worker = self.worker()
+        for id, skip in [("ann", lambda at: self.tell("ship", "Skip", kind="process")),
+                         ("bob", lambda at: self.client.command("process", "ship", "Skip",
+                                                                {"shard": at.shard, "offset": at.offset}))]:
+            failing = self.open(id)
+            self.deposit(id)
+            worker.report(*worker.take(), status="FAILED", error="no stock")
+            skip(failing)
+            self.assertEqual(self.wait("ship", failing).code, OK)
+            worker.report(worker.by_name(1)[id + "/2"])
+        self.tell("ship", "Skip", REFUSED, kind="process")
+
+    def test_the_newest_release_gets_new_events_and_an_older_one_may_finish_a_failed_one(self):
+        old, new = self.worker(code="a"), self.worker(code="b")
+        opened = self.open("ann")
+        new.report(*new.take(), status="FAILED", error="a defect")
+        delivery, = old.take()
+        self.assertEqual(old.step(delivery, 0, "bob").code, OK)
+        old.report(delivery)
+        self.assertEqual(self.wait("ship", opened).code, OK)
+        self.restart()
+        self.worker(code="b")
+        self.worker(code="a")
+        self.assertEqual([(one["code"], one["shards"]) for one in self.listed("ship")[0]["owners"]],
+                         [("b", SHARDS), ("a", 0)])
+
+    def test_an_older_release_that_ignores_a_failed_event_has_not_finished_it(self):
+        old, new = self.worker(code="a"), self.worker(code="b")
+        opened = self.open("ann")
+        new.report(*new.take(), status="FAILED", error="the bank is away")
+        old.report(*old.take())
+        self.assertEqual(self.wait("ship", opened, 10).code, TIMEOUT)
+        new.report(*new.take())
+        self.assertEqual(self.wait("ship", opened).code, OK)
+
+    def test_a_run_that_differs_is_not_done_until_an_operator_says_so(self):
+        opened = self.open("ann")
+        worker = self.worker()
+        delivery, = worker.take()
+        self.assertEqual(worker.step(delivery, 0, "bob").code, OK)
+        worker.report(delivery, status="FAILED", error="killed")
+        self.assertEqual(worker.step(delivery, 1, "bob").code, REFUSED)
+        delivery, = worker.take()
+        worker.step(delivery, 0, "eve")
+        worker.report(delivery)
+        self.assertTrue(self.wait_state("ship", "stopped")["differs"])
+        self.tell("ship", "Continue")
+        delivery, = worker.take()
+        self.assertEqual(worker.step(delivery, 0, "eve").code, OK)
+        worker.report(delivery)
+        self.assertEqual(self.wait("ship", opened).code, OK)
+
+    def test_workers_share_the_shards_and_one_that_stops_polling_loses_its_events(self):
+        staying, silent = self.worker(), self.worker(lease_ms=2000)
+        ids = self.ids_in(0, 1)
+        for id in ids:
+            self.open(id)
+        self.assertEqual(list(silent.by_name(1)), [ids[1] + "/1"])
+        self.assertEqual(set(staying.by_name(2)), {id + "/1" for id in ids})
+        self.assertEqual(silent.call("Poll", session=silent.session).code, NOT_FOUND)
+
+    def test_an_event_that_takes_long_shows_as_stalled_and_keeps_its_worker(self):
+        opened = self.open("ann")
+        worker = self.worker(lease_ms=4000)
+        worker.report(*worker.take(), status="RETRYING", error="the bank is away")
+        state = until(self, lambda: worker.poll() and [one for one in self.listed("ship") if one["state"] == "stalled"])
+        self.assertEqual([(one["stopped_at"], one["error"], one["in_flight"]) for one in state],
+                         [(place(opened), "the bank is away", 1)])
+
+    def test_a_start_counts_only_for_a_new_name(self):
+        self.worker("first", start_now=True).report(leave=True)
+        for n in range(20):
+            self.open("old%d" % n)
+        let_the_clock_move()
+        moment = time.time_ns() // 10**6
+        self.open("ann")
+        workers = [self.worker("now", start_now=True), self.worker("then", start_time_ms=moment)]
+        self.open("bob")
+        self.assertEqual([set(workers[0].by_name(1)), set(workers[1].by_name(2))], [{"bob/1"}, {"ann/1", "bob/1"}])
+        self.restart()
+        self.assertEqual(len(self.worker("first", start_now=True).by_name(22)), 22)
+        self.assertEqual(set(self.worker("now").by_name(1)), {"bob/1"})
+        self.assertIn("future", self.rejected("later", start_time_ms=moment + 10**9))
+
+    def test_a_release_that_follows_another_type_gets_the_events_from_while_no_worker_ran(self):
+        self.worker(types=["household"]).report(leave=True)
+        self.assertEqual(self.wait("ship", self.open("ann")).code, OK)
+        self.assertEqual(list(self.worker(types=["household", "account"]).by_name(1)), ["ann/1"])
+
+    def test_events_that_a_worker_without_a_session_has_finished_are_not_delivered(self):
+        self.worker().report(leave=True)
+        opened = self.open("ann")
+        until(self, lambda: self.listed("ship")[0]["lag_events"])
+        self.client.command("process", "ship", "Reach", {"shards": [opened.shard], "offsets": [opened.offset]})
+        self.assertEqual(self.wait("ship", opened).code, OK)
+        self.wait_state("ship", "running")
+        self.assertEqual(self.wait("transfer", opened, 500).code, NOT_FOUND)  # Time in which the node might save.
+        self.assertEqual(self.client.query("process", "ship", "Offsets", {}).seq, 1)
+        self.deposit("ann")
+        self.assertEqual(list(self.worker().by_name(1)), ["ann/2"])
+
+    def test_pause_outlasts_a_restart_and_remove_keeps_the_progress(self):
+        self.worker()
+        self.tell("ship", "Remove", REFUSED)
+        self.tell("ship", "Pause")
+        opened = self.open("ann")
+        self.restart()
+        worker = self.worker()
+        until(self, lambda: self.wait_state("ship", "paused")["lag_events"] == 1)
+        self.assertEqual(worker.poll()["deliveries"], [])
+        self.tell("ship", "Resume")
+        worker.report(*worker.take(), leave=True)
+        until(self, lambda: self.saved("ship", opened))
+        self.tell("ship", "Remove")
+        self.restart()
+        self.assertEqual(self.listed("all"), [])
+        self.assertEqual(self.wait("ship", opened).code, OK)
+        self.tell("ship", "Pause", NOT_FOUND)
+
+    def test_wait_knows_process_managers_in_the_node(self):
+        unfollowed = self.open("ann")
+        self.assertEqual(self.wait("transfers", unfollowed).code, OK)
+        self.open("bob")
+        self.deposit("ann")
+        sent = self.client.command("account", "ann", "Transfer", {"to": "bob", "amount": 1})
+        self.assertEqual(self.wait("transfers", sent).code, OK)
+        self.assertEqual(self.client.query("account", "bob", "Balance").payload, {"balance": 1})
+        self.assertEqual(self.wait("transfers", sent._replace(offset=10**6), 100).code, TIMEOUT)
+        self.assertEqual(self.wait("transfer", sent, 1000).code, NOT_FOUND)
+
+    def test_events_after_a_recovery_get_other_command_ids(self):
+        def history_in_next_id(worker):
+            delivery, = worker.take()
+            id = base64.b64decode(worker.step(delivery, 0, "bob").payload["command_id"])
+            worker.report(delivery, leave=True)
+            return id[-1] >> 2
+
+        opened = self.open("ann")
+        self.assertEqual(history_in_next_id(self.worker()), 0)
+        until(self, lambda: self.saved("ship", opened))
+        self.assertEqual(self.node.terminate(), 0)
+        subprocess.run([troupe(), "cluster", "recover", "--data", self.node.data], check=True, capture_output=True)
+        self.node.restart()
+        self.deposit("ann")
+        self.assertEqual(history_in_next_id(self.worker()), 1)
+
+    def test_read_ahead_behind_a_stuck_event_is_bounded(self):
+        self.open("ann")
+        for _ in range(20):
+            self.client.send_batch([wire.command("account", "ann", "Deposit", {"amount": 1}) for _ in range(1000)])
+        worker = self.worker()
+        worker.take()
+        other, = self.ids_in((self.deposit("ann").shard + 1) % SHARDS)
+        self.open(other)
+        self.assertEqual(list(worker.by_name(1)), [other + "/1"])
+        self.assertLess(self.listed("ship")[0]["lag_events"], 12000)
+
+
+class Claims(OneNode):
+    def test_a_name_is_not_shared_by_two_things(self):
+        self.worker(source="shop.py:ship", code="a")
+        self.restart()
+        error = self.rejected(source="mail.py:ship", code="b")
+        for part in ("shop.py:ship", "mail.py:ship", "another name", "version to 2"):
+            self.assertIn(part, error)
+        self.rejected(source="shop.py:ship", types=["household"])
+        self.assertIn("the nodes run", self.rejected("transfers"))
+        self.worker(source="moved.py:ship", code="a")
+        self.worker(source="mail.py:ship", types=["household"], version=2)
+        self.worker(source="shop.py:ship", code="c")  # a rollback
+        self.assertEqual([one["shards"] for one in self.listed("ship")[0]["owners"]], [0, SHARDS, 0])
+
+    def test_a_projection_has_its_name_in_one_database(self):
+        join = {"kind": "KIND_PROJECTION", "generation": 1}
+        self.worker("transfers", database="a", **join)
+        self.rejected("transfers", database="a", tag="big", **join)
+        self.worker("transfers", database="b", tag="big", **join)
+        self.assertEqual([one["database"] for one in self.listed("transfers")], ["a", "b"])
+
+    def test_tables_that_were_replaced_are_forgotten(self):
+        self.projector(Database("eu")).report(leave=True)
+        us, live = self.projector(Database("us")), self.projector(Database("asia"))
+        us.report(leave=True)
+        self.projector(Database("asia"), generation=2)
+        live.report(leave=True)
+        until(self, lambda: [(one["database"], one["generation"], one["state"]) for one in self.listed("totals")]
+              == [("us", 1, "no worker"), ("asia", 2, "running")])
+
+    def test_what_is_wrong_with_a_join_is_named(self):
+        for field, value in [("types", ["Account"]), ("types", ["t%d" % n for n in range(17)]), ("lease_ms", 5),
+                             ("tag", "t" * 201), ("database", "d" * 129)]:
+            self.assertIn("field " + field, self.rejected(**{field: value}))
+        self.assertEqual(self.listed("all"), [])
+
+
+class Projections(OneNode):
+    def test_causes_come_first_also_across_workers(self):
+        ids, expected, last = self.ids_in(3, 2, 1, 0), [], None
+        for seq in range(1, 6):
+            for id in ids:
+                last = (self.open if seq == 1 else self.deposit)(id, depends_on=place(last) if last else "")
+                expected.append("%s/%d" % (id, seq))
+        for count in (1, 2):
+            db = Database("db%d" % count)
+            projectors = [self.projector(db, cause_wait_ms=600000) for _ in range(count)]
+            self.run_until(lambda: len(db.applied) >= len(expected), *projectors)
+            self.assertEqual(db.applied, expected)
+        self.assertEqual([one["shards"] for one in self.listed("totals")[1]["owners"]], [2, 2])
+
+    def test_a_cause_that_does_not_exist_or_lies_in_a_circle_is_given_up(self):
+        ann, bob, eve = self.ids_in(0, 1, 2)
+        first = self.open(ann, depends_on="1:%d" % (self.open(bob).offset + 1))
+        let_the_clock_move()
+        self.deposit(bob, depends_on=place(first))
+        self.open(eve, depends_on="3:1000000")
+        db = Database()
+        self.run_until(lambda: len(db.applied) == 4, self.projector(db, cause_wait_ms=200))
+        self.assertLess(db.applied.index(ann + "/1"), db.applied.index(bob + "/2"))
+
+    def test_the_position_passes_other_events_and_then_rests(self):
+        db = Database()
+        projector = self.projector(db, types=["household"])
+        opened = self.open("ann")
+        self.run_until(lambda: offsets(db.position)[opened.shard] >= opened.offset, projector)
+        until(self, lambda: projector.work() or not projector.poll(1000)["deliveries"], 10)
+        self.assertIn("-", db.position)
+
+    def test_a_failing_event_stops_its_shard_after_the_events_before_it_until_it_is_skipped(self):
+        self.open("ann")
+        failing = self.deposit("ann")
+        self.deposit("ann")
+        db = Database()
+        projector = self.projector(db, fails=["ann/2"])
+        self.run_until(lambda: "stops at" in self.node.log(), projector)
+        self.assertEqual((db.applied, self.wait_state("totals", "stopped")["stopped_at"]), (["ann/1"], place(failing)))
+        self.tell("totals", "Skip", kind="projection")
+        self.run_until(lambda: len(db.applied) == 2, projector)
+        self.assertEqual((db.applied, db.parked), (["ann/1", "ann/3"], ["ann/2"]))
+        self.assertEqual(self.wait_state("totals", "running")["parked"], 1)
+        db = Database("parking")
+        self.run_until(lambda: len(db.applied) == 2, self.projector(db, fails=["ann/2"], parks=True))
+        self.assertEqual(db.parked, ["ann/2"])
+
+    def test_the_stored_position_wins(self):
+        db = Database()
+        projector = self.projector(db)
+        self.open("ann")
+        self.run_until(lambda: db.applied, projector)
+        self.deposit("ann")
+        db.position = self.client.feed("end").position  # as another writer leaves it
+        self.deposit("ann")
+        self.run_until(lambda: len(db.applied) == 2, projector)
+        self.assertEqual(db.applied, ["ann/1", "ann/3"])
+        db.position, db.applied = "", []
+        self.run_until(lambda: len(db.applied) == 3, self.projector(db), projector)
+
+    def test_a_commit_whose_report_was_lost_is_not_applied_twice(self):
+        db = Database()
+        self.open("ann")
+        dying = self.projector(db)
+        report, dying.report = dying.report, lambda *_, **result: db.applied or report(*_, **result)
+        self.run_until(lambda: db.applied, dying)
+        staying = self.projector(db)
+        report(leave=True)
+        self.deposit("ann")
+        self.run_until(lambda: "ann/2" in db.applied, staying)
+        self.assertEqual(db.applied, ["ann/1", "ann/2"])
+
+    def test_a_database_that_fails_shows_and_is_retried(self):
+        db = Database()
+        self.open("ann")
+        projector = self.projector(db)
+        projector.report(*projector.take(), status="FAILED", error="connection refused")
+        self.assertEqual(self.wait_state("totals", "stalled")["error"], "connection refused")
+        self.run_until(lambda: db.applied, projector)
+        self.wait_state("totals", "running")
+
+    def test_starting_now_stores_all_shards_at_once(self):
+        for id in self.ids_in(0, 1, 2, 3):
+            self.open(id)
+        db = Database()
+        projectors = [self.projector(db, start_now=True) for _ in range(2)]
+        self.run_until(lambda: db.position, projectors[1])
+        self.assertNotIn(0, offsets(db.position))
+        self.open("ann")
+        self.run_until(lambda: db.applied, *projectors)
+        self.assertEqual(db.applied, ["ann/1"])
+
+    def test_a_rebuild_has_caught_up_only_with_all_events(self):
+        self.client.send_batch([wire.command("account", "a%d" % n, "Open") for n in range(1000)])
+        db = Database()
+        projector = self.projector(db, generation=2, rebuilding=True, fails=["a7/1"])
+        self.run_until(lambda: "stops at" in self.node.log() or projector.last.get("caught_up"), projector)
+        self.assertFalse(projector.last["caught_up"])
+        projector.fails.clear()
+        self.run_until(lambda: projector.last["caught_up"], projector)
+        self.assertEqual(len(db.applied), 1000)
+
+    def test_a_position_of_another_history_is_gone(self):
+        for position in ("f1.ffffff...", "f1.1.2.3.4.5", "torn: rebuild"):
+            db = Database(position)
+            db.position = position
+            projector = self.projector(db)
+            self.run_until(lambda: projector.last.get("gone"), projector)
+            self.assertEqual((db.position, self.listed("totals")[-1]["state"]), (position, "another history"))
+
+    def test_an_order_reaches_a_worker_and_its_reply_the_operator(self):
+        projector, operator = self.projector(Database()), self.connect()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            for result, expected in [({"reply": "[1]"}, (OK, "")), ({"status": "FAILED", "error": "no"}, (REFUSED, "no"))]:
+                asked = pool.submit(operator.command, TYPE, "totals", "Order", {"verb": "parked", "arguments": "{}"})
+                order, = until(self, lambda: projector.poll()["orders"])
+                self.assertEqual((order["verb"], order["arguments"]), ("parked", "{}"))
+                projector.report(order, **result)
+                self.assertEqual(asked.result()[:2], expected)
+                self.assertTrue(expected[0] or asked.result().payload["reply"] == "[1]")
+        projector.report(leave=True)
+        self.assertIn("no worker", self.tell("totals", "Order", REFUSED, verb="parked").error)
+
+
+class Tokens(Calls, unittest.TestCase):
+    def test_a_session_gets_only_what_its_token_may_read(self):
+        node = self.enterContext(SafeNode(tls=False))
+        self.client = self.enterContext(node.client(node.token("root", "admin")))
+        narrow = self.enterContext(node.client(node.token("narrow", "feed account/eu-*", "process ship")))
+        reader = self.enterContext(node.client(node.token("reader", "feed *")))
+        for client, name, types in [(narrow, "ship", ["account", "note"]), (narrow, "other", ["account"]),
+                                    (reader, "ship", ["account"])]:
+            self.assertEqual(client.query(TYPE, name, "Join", {"types": types}).code, FORBIDDEN)
+        for id in ("us-1", "eu-1"):
+            self.open(id)
+        wide = Worker(self.client, "ship")
+        wide.take(2)
+        worker = Worker(narrow, "ship")
+        self.assertEqual(narrow.query(TYPE, "ship", "Poll", {"session": wide.session}).code, NOT_FOUND)
+        self.assertEqual(narrow.query(TYPE, "ship", "Report", {"session": wide.session, "leave": True}).code, NOT_FOUND)
+        wide.report(leave=True)
+        worker.report(worker.by_name(1)["eu-1/1"])
+        forged = wire._call(wire.QUERY, TYPE, "all-types", "Join", {"kind": "KIND_PROJECTION", "database": "d"},
+                            position="feed *")
+        session = narrow.send_batch([forged])[0].payload["session"]
+        seen = []
+
+        def look():
+            work = narrow.query(TYPE, "all-types", "Poll", {"session": session, "received": 2**40}).payload
+            for one in work["deliveries"]:
+                seen.extend(wire.decode_page(base64.b64decode(one["events"]), json=False).events)
+                narrow.query(TYPE, "all-types", "Report", {"session": session, "results": [{"ticket": one["ticket"]}]})
+            return seen
+        self.assertEqual((names(until(self, look)), worker.waiting + worker.poll()["deliveries"]), (["eu-1/1"], []))
+        node.revoke("narrow")
+        self.assertEqual(worker.call("Poll", session=worker.session).code, UNAUTHENTICATED)
+        self.tell("ship", "Pause", kind="process")
+        until(self, lambda: [event for event in self.client.events(*TRAIL).events
+                             if "$consumers/ship Pause" in event.payload["what"]])
+        self.assertEqual(node.terminate(), 0, node.log())
+
+
+class Cluster(Calls, ClusterTest):
+    def test_consumers_go_on_when_the_feeding_node_is_killed(self):
+        self.start(3)
+        self.client = self.enterContext(wire.RetryingClient(",".join(node.url for node in self.nodes), deadline_s=PATIENCE))
+        worker = Worker(self.client, "ship", source="shop.py:ship")
+        Worker(self.client, "idle").report(leave=True)
+        done = self.open("ann")
+        worker.report(*worker.take())
+        until(self, lambda: self.saved("ship", done))
+        self.open("bob")
+        worker.take()
+        feeding = self.client.query(TYPE, "all", "List", {}).node
+        name, = [one["name"] for one in self.status()["nodes"] if one["node"] == feeding]
+        next(node for node in self.nodes if node.name == name).kill9()
+        self.assertEqual(worker.call("Poll", session=worker.session).code, NOT_FOUND)
+        for node in filter(Node.running, self.nodes):
+            with wire.RetryingClient(node.host, node.port) as client:
+                listed = client.query(TYPE, "all", "List", {}).payload["consumers"]
+            self.assertEqual({one["name"]: one["state"] for one in listed}, {"ship": "no worker", "idle": "no worker"})
+        worker = Worker(self.client, "ship", source="shop.py:ship")
+        self.assertEqual((list(worker.by_name(1)), worker.poll()["deliveries"]), (["bob/1"], []))
+        for node in filter(Node.running, self.nodes):
+            self.assertEqual(node.terminate(), 0, node.log())
+
+
+if __name__ == "__main__":
+    unittest.main()
