@@ -76,7 +76,7 @@ static bool proxy_is_committed(const struct ac_proxy *proxy)
 void ac_proxy_committed(struct ac_proxy *proxy)
 {
 	if (proxy->phase == AC_PROXY_PARKED && proxy->seat.session != NULL &&
-		proxy_is_committed(proxy)) {
+		proxy->waiting_count == 0 && proxy_is_committed(proxy)) {
 		ac_proxy_set_phase(proxy, AC_PROXY_DUE);
 	}
 }
