@@ -115,7 +115,7 @@ test("an effect with a handled status is not parked", async () => {
     },
     evolve: { Heard: () => undefined },
   });
-  const parked = () => execFileSync(setting("TROUPE"), ["effects", "--parked"]).toString();
+  const parked = () => execFileSync(setting("TROUPE"), ["effects", "list", "--parked"]).toString();
   await working([trip], async () => {
     for (const [id, handled] of Object.entries({ handled: [409], other: [404] })) {
       await client.send(trip, id, "Book", { handled });
