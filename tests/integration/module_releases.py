@@ -4,6 +4,7 @@
     python3 tests/integration/module_releases.py        TROUPED and TROUPE name the programs, else build/release
 """
 import functools
+import itertools
 import os
 import shutil
 import subprocess
@@ -108,6 +109,11 @@ class Environment(Case):
             self.assertLess(worker.log().count(text), 5)  # One more is due each minute.
 
 
+def cluster_of(node: SafeNode) -> str:
+    with node.local() as client:
+        return str(client.status()["cluster"])
+
+
 class Authority(unittest.TestCase):
     def test_a_worker_and_a_client_read_a_changed_ca_file_again(self) -> None:
         with SafeNode(args=BARE) as first:
@@ -115,16 +121,16 @@ class Authority(unittest.TestCase):
             token = first.token("all", "admin")
             env = first.environment(token) | {"TROUPE_CA": ca}
             worker = Release(self, first.url, "first", **env)
-            queue = subprocess.Popen([troupe(), "status", "--watch", "--json"], env=env, text=True,
-                                     stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-            self.addCleanup(lambda: (queue.kill(), queue.communicate()))
-            before = queue.stdout.readline()
+            watch = subprocess.Popen([troupe(), "cluster", "status", "--watch", "--json"], env=env,
+                                     text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+            self.addCleanup(lambda: (watch.kill(), watch.communicate()))
+            self.assertIn(cluster_of(first), watch.stdout.readline())
         with SafeNode(args=BARE, port=first.port) as second:
             second.change_tokens("Add", addition("all", token, "admin"))
             worker.says("not trusted")
             shutil.copy(second.ca, ca)
             worker.says("works for node", 2)
-            self.assertTrue(any(line[:60] != before[:60] for line in queue.stdout))
+            self.assertTrue(any(cluster_of(second) in line for line in itertools.islice(watch.stdout, 100)))
 
 
 if __name__ == "__main__":

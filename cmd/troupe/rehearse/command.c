@@ -366,6 +366,7 @@ enum tr_exit tr_rehearse(const struct tr_options *given)
 	rehearse_remove_directory(rehearsal->data);
 	rehearse_remove_directory(rehearsal->sockets);
 	tr_replayer_free(replayer);
+	free(rehearsal->declaration.answer.data);
 	tr_listing_done(&rehearsal->listing);
 	tr_report_done(&rehearsal->report);
 	free(rehearsal);

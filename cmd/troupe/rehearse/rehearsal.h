@@ -26,6 +26,7 @@ struct tr_rehearsal {
 	char sockets[TR_SOCKET_PATH - 16]; /* a private directory; empty: none */
 	char data[PATH_MAX];               /* likewise, for a restored backup */
 	struct tr_subprocess node;         /* of that backup */
+	struct tr_request declaration;     /* to that node */
 	struct tr_source source;
 	struct tr_listing listing;
 	struct tr_program programs[TR_SIDES]; /* the old one runs only with --against */

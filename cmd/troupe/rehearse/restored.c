@@ -46,20 +46,21 @@ bool tr_restored_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PA
 void tr_restored_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type)
 {
 	Troupe__Work__Hello hello = TROUPE__WORK__HELLO__INIT;
-	struct troupe_answer answer;
+	struct tr_request *request = &rehearsal->declaration;
 	/* Packing only reads it. */
 	hello.types = (Troupe__Work__Type *[]){(void *)(uintptr_t)ac_type_declaration(type)};
 	hello.n_types = 1;
 	uint8_t *packed = RT_MUST(malloc(troupe__work__hello__get_packed_size(&hello)));
-	const struct troupe_call call = {.kind = (enum troupe_kind)TROUPE__KIND__KIND_WORK,
-		.name = "hello",
-		.payload = packed,
-		.payload_size = troupe__work__hello__pack(&hello, packed),
-		.expected = -1};
-	if (troupe_client_call(rehearsal->source.client, &call, &answer) != TROUPE_OK) {
-		tr_rehearsal_fail(rehearsal, TR_UNAVAILABLE, "--backup: cannot read type %s: %s",
-			hello.types[0]->name, answer.error);
-	}
-	troupe_answer_free(&answer);
+	const struct pr_call call = {.kind = TROUPE__KIND__KIND_WORK,
+		.name = rt_bytes_str("hello"),
+		.payload = rt_bytes_of(packed, troupe__work__hello__pack(&hello, packed))};
+	tr_source_relay(
+		&rehearsal->source, request, &call, (uint32_t)rehearsal->options->timeout_ms);
 	free(packed);
+	while (request->pending && tr_rehearsal_wait(rehearsal, UINT32_MAX)) {
+	}
+	if (!request->pending && request->code != TROUPE_OK) {
+		tr_rehearsal_fail_request(
+			rehearsal, request, "declare a type to the backup's node");
+	}
 }

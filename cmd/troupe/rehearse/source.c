@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "actors/contract/catalog.h"
+#include "proto/client/relay.h"
 #include "proto/guard.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -43,6 +44,14 @@ void tr_source_call(
 		source_answered(request,
 			&(struct troupe_answer){.code = code, .error = "the call was not sent"});
 	}
+}
+
+void tr_source_relay(struct tr_source *source, struct tr_request *request,
+	const struct pr_call *call, uint32_t timeout_ms)
+{
+	request->source = source;
+	request->pending = true;
+	pr_client_relay(source->client, call, timeout_ms, source_answered, request);
 }
 
 void tr_source_step(struct tr_source *source)
