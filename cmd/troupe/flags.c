@@ -102,6 +102,8 @@ const struct tr_flag tr_flags[] = {
 		"empty the tables first (the default for beginning)"},
 	{"keep", TR_SWITCH, AT(projection.keep), TR_FLAG_RESET, NULL,
 		"keep the rows (the default otherwise)"},
+	{"database", TR_TEXT, AT(projection.database), TR_FLAG_DATABASE, "NAME",
+		"which one, if its workers write several; projection list names them"},
 	{"all", TR_SWITCH, AT(all), TR_FLAG_ALL, NULL, "every event that is parked"},
 	{"position", TR_TEXT, AT(projection.position), TR_FLAG_POSITION, "POSITION",
 		"wait until the view is there: SHARD:OFFSET as send printed it, or a token"},

@@ -112,6 +112,7 @@ struct tr_options {
 	} up;
 	struct {
 		const char *position;
+		const char *database;
 		bool clear, keep;
 	} projection;
 	struct {
@@ -185,8 +186,9 @@ struct tr_command {
 #define TR_FLAG_TIMERS    UINT64_C(0x20000000) /* --due --clear --limit */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000) /* --missed */
 #define TR_FLAG_TIMES     UINT64_C(0x80000000) /* --limit */
-#define TR_FLAG_EFFECTS   UINT64_C(0x100000000)   /* --parked --to --limit */
-#define TR_FLAG_PARKED    UINT64_C(0x200000000)   /* --to --all */
+#define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
+#define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
+#define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its own, and words behind "--" */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 

@@ -10,6 +10,9 @@ json_t *tr_order_args(const struct tr_options *options)
 {
 	json_t *args = json_object();
 	json_object_set_new(args, "projection", json_string(options->words[0]));
+	if (options->projection.database != NULL) {
+		json_object_set_new(args, "database", json_string(options->projection.database));
+	}
 	return args;
 }
 
