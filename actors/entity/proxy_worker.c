@@ -49,12 +49,14 @@ static struct ac_need *proxy_add_need(struct ac_proxy *proxy, size_t size)
 	return need;
 }
 
-/* "release 1 lacks field fee of event Paid, which release 2 has" */
+/* "release 1 lacks field fee of event Paid; start a worker of release 2" */
 static void proxy_describe(const struct ac_type *reader, const struct ac_message *message,
 	const struct ac_fit *fit, struct pr_text *out)
 {
+	struct ac_misread why = fit->why;
+	why.renamed = NULL; /* That guess is for whoever writes the next release. */
 	pr_text_printf(out, "release %u ", ac_release_number(reader));
-	ac_schema_describe(message, &fit->why, out);
+	ac_schema_describe(message, &why, out);
 	if (fit->writer != NULL) {
 		pr_text_printf(out, "; start a worker of release %u (troupe release list)",
 			ac_release_number(fit->writer));
@@ -276,7 +278,7 @@ bool ac_proxy_take_seat(struct ac_proxy *proxy)
 			proxy_without_worker(proxy, &search);
 			return false;
 		}
-	} else if (proxy->whole && ac_session_is_outranked(proxy->seat.session)) {
+	} else if (proxy->history == NULL && ac_session_is_outranked(proxy->seat.session)) {
 		seat = ac_seat_newer(&proxy->seat, proxy->seq, proxy_fits, &search);
 	}
 	proxy->orphaned_ms = 0;

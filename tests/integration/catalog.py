@@ -103,6 +103,8 @@ class OneNode(unittest.TestCase):
     def test_types_and_events_are_known_after_a_restart_without_a_worker(self) -> None:
         placed = {"lines": [], "größe": "<b>"}
         echoed(self.node, ORDER, "POST", "/v1/order/o/Place", placed)
+        declare(self.node, program(1, "feet"))
+        declare(self.node, program(2, "metres"))
         echoed(self.node, program(1, "feet"), "POST", "/v1/meter/old/Set", {"feet": 3})
         echoed(self.node, program(2, "metres"), "POST", "/v1/meter/new/Set", {"metres": 1})
         self.node.kill9()

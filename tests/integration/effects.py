@@ -118,6 +118,13 @@ class OneNode(Case):
         save(self.secrets, "".join(f"to = {r.destination}\nheader = X-Token: Bearer {TOKEN}\nkey = {KEY}\n"
                                    for r in receivers))
 
+    def test_a_handled_status_is_neither_retried_nor_parked(self) -> None:
+        receiver = self.receiver(lambda request: (int(request.path[1:]), b""))
+        for status, parked in ((409, 0), (503, 0), (410, 1)):
+            name = ask(self.client, receiver.url("/%d" % status), handled=[409, 503])
+            self.assert_fails(name, status, 1, str(status))
+            self.assertEqual(len(self.listed(entity="alarm/" + name)), parked)
+
     def test_a_request_arrives_as_it_was_asked_for(self) -> None:
         receiver, body = self.receiver(lambda _: (201, b"made \xff\0")), bytes(range(256)) * 400
         outcome = self.outcome(ask(self.client, receiver.url("/a%20b?c=d"), body, method="PUT",

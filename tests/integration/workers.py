@@ -388,6 +388,7 @@ class Turns(OneNode):
 
     def test_an_old_program_gets_no_entity_with_newer_events_not_even_by_a_snapshot(self) -> None:
         newer = {"events": [{"name": "Added", "version": 2, "oldest": 1}]}
+        self.hand().link.close()
         self.by_hand(self.hand(**newer), self.add({"n": 1, "times": 10}))
         self.restart()
         old = self.worker()
@@ -401,9 +402,10 @@ class Turns(OneNode):
         self.assertEqual((old.aggregate.replayed, new.aggregate.replayed), (0, 0))
 
     def test_entities_are_dealt_out_and_stay_until_a_command_needs_another_program(self) -> None:
-        self.worker()
         self.worker(commands=[{"name": "Add"}, {"name": "More"}])
-        for name, spread in (("Add", [3, 3]), ("Add", [3, 3]), ("More", [0, 6])):
+        self.worker()
+        self.worker()
+        for name, spread in (("Add", [0, 3, 3]), ("Add", [0, 3, 3]), ("More", [6, 0, 0])):
             answers = self.client.send_batch([wire.command(self.type, id, name, {"n": 1}) for id in "abcdef"])
             self.assertEqual([s["entities"] for s in self.sessions()], spread)
         self.assertEqual([a.payload for a in answers], [{"total": 3}] * 6)
