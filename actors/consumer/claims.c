@@ -280,7 +280,10 @@ static void claims_inherit(struct ac_consumer *consumer)
 	for (size_t i = 0; last != NULL && i < last->entry->n_releases; i++) {
 		claims_append(consumer->entry, last->entry->releases[i]);
 	}
-	consumer->entry->paused = last != NULL && last->entry->paused;
+	if (last != NULL) {
+		consumer->entry->paused = last->entry->paused;
+		consumer->created = last->created; /* The database is no new one. */
+	}
 	consumer->dirty = true;
 }
 

@@ -145,6 +145,8 @@ struct ac_consumer_session {
 	struct ac_selection selection;
 	uint32_t release; /* its number */
 
+	bool leaving; /* it finishes what it has, and gets nothing new */
+
 	struct ac_call *poll;
 	uint64_t poll_until_ms, lease_until_ms;
 	struct rt_bytes work; /* the last Work with a number, until a Poll confirms it */
@@ -324,6 +326,11 @@ static inline uint64_t ac_consumer_reached(const struct ac_consumer_shard *shard
 static inline bool ac_consumer_session_can_write(const struct ac_consumer_session *session)
 {
 	return session->join->problem[0] == '\0' && !session->join->outdated;
+}
+
+static inline bool ac_consumer_session_takes_events(const struct ac_consumer_session *session)
+{
+	return ac_consumer_session_can_write(session) && !session->leaving;
 }
 
 static inline bool ac_consumer_session_owns(

@@ -248,7 +248,7 @@ static uint32_t process_older_releases(
 		for (uint32_t i = 0; i < count; i++) {
 			known = known || out[i]->release == session->release;
 		}
-		if (!known && ac_consumer_session_can_write(session) &&
+		if (!known && ac_consumer_session_takes_events(session) &&
 			ac_selection_equal(&session->selection, &consumer->stream.selection)) {
 			out[count++] = session;
 		}

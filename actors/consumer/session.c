@@ -284,7 +284,7 @@ static struct ac_consumer_session *session_preferred(const struct ac_consumer *c
 {
 	struct ac_consumer_session *session, *best = NULL;
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
-		if (ac_consumer_session_can_write(session) &&
+		if (ac_consumer_session_takes_events(session) &&
 			(best == NULL || ac_consumer_session_is_newer(session, best))) {
 			best = session;
 		}
@@ -331,7 +331,8 @@ static void session_share_out(struct ac_consumer *consumer, const struct ac_cons
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	struct ac_consumer_session *session;
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
-		if (session->release == best->release && ac_consumer_session_can_write(session) &&
+		if (session->release == best->release &&
+			ac_consumer_session_takes_events(session) &&
 			ac_selection_equal(&session->selection, &best->selection) &&
 			now >= session->retry_ms) {
 			consumer->owners[consumer->owner_count++] = session;
@@ -427,7 +428,7 @@ static void session_serve(struct ac_consumer_session *session)
 		session_add_order(session, &bytes);
 	}
 	if (consumer->stream.open && consumer->stream.gone == NULL && !consumer->entry->paused &&
-		consumer->draining_ms == 0) {
+		consumer->draining_ms == 0 && !session->leaving) {
 		consumer->kind->deliver(session, &bytes);
 	}
 	work.number = bytes.size > 0 ? ++session->number : 0;
@@ -519,6 +520,7 @@ bool ac_consumer_report(struct ac_waiter *waiter)
 			consumer->kind->result(session, result);
 		}
 	}
+	session->leaving = session->leaving || report->leaving;
 	ac_consumer_wake(consumer);
 	if (!report->leave) {
 		return true;

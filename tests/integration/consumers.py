@@ -297,6 +297,17 @@ class Processes(OneNode):
         self.assertEqual(set(staying.by_name(2)), {id + "/1" for id in ids})
         self.assertEqual(silent.call("Poll", session=silent.session).code, NOT_FOUND)
 
+    def test_a_worker_that_is_leaving_keeps_its_events_and_gets_no_new_ones(self):
+        old, new = self.worker(code="a"), self.worker(code="b")
+        self.open("ann")
+        delivery, = new.take()
+        new.ask("Report", session=new.session, leaving=True)
+        self.deposit("ann")
+        self.open("bob")
+        self.assertEqual(list(old.by_name(1)), ["bob/1"])
+        new.report(delivery)
+        self.assertEqual((list(old.by_name(1)), new.poll()["deliveries"]), (["ann/2"], []))
+
     def test_an_event_that_takes_long_shows_as_stalled_and_keeps_its_worker(self):
         opened = self.open("ann")
         worker = self.worker(lease_ms=4000)
@@ -377,7 +388,8 @@ class Processes(OneNode):
         self.assertEqual(history_in_next_id(self.worker()), 0)
         until(self, lambda: self.saved("ship", opened))
         self.assertEqual(self.node.terminate(), 0)
-        subprocess.run([troupe(), "cluster", "recover", "--data", self.node.data], check=True, capture_output=True)
+        subprocess.run([troupe(), "cluster", "recover", self.node.data, "--accept-loss"], check=True,
+                       capture_output=True)
         self.node.restart()
         self.deposit("ann")
         self.assertEqual(history_in_next_id(self.worker()), 1)
