@@ -5,10 +5,11 @@ import os
 import signal
 import socket
 import sys
+import threading
 import unittest
 import uuid
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import date
 from pathlib import Path
 from typing import Any, Literal, Optional
 from unittest import mock
@@ -134,22 +135,34 @@ class Lives(Bed):
                 pass
 
     async def test_calls_that_wait_hold_up_no_others(self) -> None:
-        absent: Any = type("Absent", (Tally,), {})
-        await (await self.work(absent)).aclose()
+        ready, release, done = (threading.Event() for _ in range(3))
+
+        class Slow(Aggregate):
+            @command
+            def wait(self) -> None:
+                release.wait()
+
+        async def serve() -> None:
+            async with Worker(Slow, nodes=self.node.url, patience=600).running():
+                ready.set()
+                await asyncio.to_thread(done.wait)
+
+        thread = asyncio.create_task(asyncio.to_thread(asyncio.run, serve()))
+        self.stack.push_async_callback(asyncio.wait, [thread])
+        self.stack.callback(lambda: (release.set(), done.set()))
+        self.assertTrue(await asyncio.to_thread(ready.wait, 60))
         await self.work(Tally)
-        await self.client.send("w", Tally.add())
         waiting = []
-        for id in "abcd":  # Each round is a message of its own; the calls of a round could share one.
-            waiting.append(asyncio.create_task(self.client.send(id, absent.add())))
-            await self.client.send("w", Tally.add())
-        self.assertEqual([one["unservedCalls"] for one in (await self.client.status()).get("workerTypes", [])
-                          if one["name"] == "absent"] or [0], [0])
+        for id in "abcd":
+            waiting.append(asyncio.create_task(self.client.send(id, Slow.wait(), timeout=300)))
+            await asyncio.create_task(self.client.send("w", Tally.add()))  # It is made at the same moment.
         lane, = self.client._calls._lanes[asyncio.get_running_loop()].values()
-        while len(lane._flights) < 3:  # More than two messages of one type are in flight once those are overdue.
-            waiting.append(asyncio.create_task(self.client.send(f"e{len(waiting)}", absent.add())))
-            await self.client.send("w", Tally.add())
-        self.assertFalse(any(task.done() for task in waiting))
-        await self.work(absent)
+        while any(group.queue for group in lane._groups.values()):
+            self.assertFalse(waiting[0].done())
+            await self.client.status()
+        with self.assertRaises(troupe.BadRequest):  # The node answers this call of the same type by itself.
+            await self.client.send("no id", Slow.wait())
+        release.set()
         await asyncio.gather(*waiting)
 
     async def test_a_client_serves_one_event_loop_after_another(self) -> None:
@@ -160,9 +173,9 @@ class Lives(Bed):
     async def test_a_state_has_the_time_that_it_was_asked_for(self) -> None:
         await self.work(Tally)
         await self.client.send("t", Tally.add())
-        later = datetime(2100, 1, 1, tzinfo=timezone.utc)
-        self.assertEqual((await self.client.state(Tally, "t", at=later)).context.time, later)
-        self.assertGreater((await self.client.state(Tally, "t")).context.time, later - timedelta(days=36500))
+        event, = [one async for one in self.client.events(Tally, "t")]
+        self.assertEqual((await self.client.state(Tally, "t", at=event.time)).context.time, event.time)
+        self.assertGreaterEqual((await self.client.state(Tally, "t")).context.time, event.time)
 
     async def test_a_blocking_call_in_the_loop_of_a_worker_is_warned_of(self) -> None:
         await self.work(Tally)
@@ -176,7 +189,6 @@ class Lives(Bed):
         for said, call in [("id: expected", client.page(Tally, id=0)), ("id: expected", client.page(Tally, id=7)),
                            ("tag: expected", client.page(Tally, tag=[])), (r"write \*types", client.page([Tally])),
                            ("needs parts", client.page(Tally, part=1)), ("type comes first", client.state("a", Tally)),
-                           ("id comes first", client.send(Tally.add(), "a")),
                            ("command_id: expected text", client.send("a", Tally.add(), command_id=uuid.uuid4()))]:
             with self.assertRaisesRegex((TypeError, ValueError), said):
                 await call

@@ -20,7 +20,11 @@ class OldAdded:
     amount: int
 
 
-class OldTally(Aggregate, name="tally"):
+class Aging(Tally):
+    pass
+
+
+class OldTally(Aggregate, name="aging"):
     @command
     def add(self, n: int) -> OldAdded:
         return OldAdded(n)
@@ -60,12 +64,12 @@ class Workers(Bed):
     async def test_a_new_program_upcasts_and_outlives_the_node(self) -> None:
         async with await self.work(OldTally):
             await self.client.send("v", OldTally.add(5))
-        await self.work(Tally)
-        self.assertEqual((await self.client.send("v", Tally.add())).reply, 6)
+        await self.work(Aging)
+        self.assertEqual((await self.client.send("v", Aging.add())).reply, 6)
         self.node.kill9()
         self.node.start()
-        self.assertEqual(await self.client.query("v", Tally.total()), 6)
-        self.assertEqual([one.data async for one in self.client.events(Tally, "v")], [Added(5), Added(1)])
+        self.assertEqual(await self.client.query("v", Aging.total()), 6)
+        self.assertEqual([one.data async for one in self.client.events(Aging, "v")], [Added(5), Added(1)])
 
     async def test_a_hello_that_is_rejected_ends_the_worker(self) -> None:
         with self.assertRaisesRegex(troupe.BadRequest, "name"):

@@ -178,8 +178,7 @@ class Query(_Message, Generic[R]):
 
 def checked_id(id: str) -> str:
     if not isinstance(id, str):
-        advice = "; the id comes first, then the message" if isinstance(id, (Command, Query)) else "; write str(id)"
-        raise TypeError(f"expected the entity's id as text, found {id!r:.80}{advice}")
+        raise TypeError(f"expected the entity's id as text, found {id!r:.80}; write str(id)")
     return id
 
 

@@ -6,6 +6,7 @@ import contextlib
 import json
 import random
 from collections import deque
+from collections.abc import AsyncGenerator
 from typing import Any, NamedTuple
 
 from . import _wire as wire
@@ -57,6 +58,7 @@ class _Lane:
         self._groups: dict[bytes, _Group] = {}  # that have calls
         self._flights: set[asyncio.Task[None]] = set()
         self._link: Link | None = None
+        self._closer: AsyncGenerator[None, None] | None = None
         self._opening = asyncio.Lock()
 
     def add(self, one: _Try) -> None:
@@ -68,8 +70,18 @@ class _Lane:
     async def close(self) -> None:
         self._fail_queued("the client was closed")
         await cancel(*self._flights)
+        if self._closer:
+            await self._closer.aclose()
         if self._link:
             self._link.close()
+
+    async def _close_with_loop(self) -> AsyncGenerator[None, None]:
+        """A loop that ends closes its generators, and so the connection of a client that lives on."""
+        try:
+            yield
+        finally:
+            if self._link:
+                self._link.close()
 
     def _start(self, group: _Group) -> None:
         if (group.queue and len(group.flights) < min(len(group.late) + self._most_prompt, self._most_of_group)
@@ -96,6 +108,9 @@ class _Lane:
         flight = asyncio.current_task()
         assert flight
         try:
+            if not self._closer:
+                self._closer = self._close_with_loop()
+                await self._closer.__anext__()
             while group.queue and flight not in group.late:
                 async with self._opening:
                     if group.queue and (self._link is None or self._link.broken):
@@ -226,7 +241,7 @@ class Calls:
         loop = one.answer.get_loop()
         if loop not in self._lanes:
             for ended in filter(lambda other: other.is_closed(), list(self._lanes)):
-                self._lanes.pop(ended, None)  # Its sockets close when they are collected.
+                self._lanes.pop(ended, None)
         lanes = self._lanes.setdefault(loop, {})
         if (node, apart) not in lanes:
             lanes[node, apart] = _Lane(self, node, apart)
