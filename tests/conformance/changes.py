@@ -34,7 +34,9 @@ class Change:
     records_step: bool = False
     row_factor: int = 1  # of values in the projection's table, after the change
     poison: bool = False  # one payment after the deploy is over 5,000
-    halt_cure: str = "next"  # "continue"; "back": the former release finishes the event; "next": the next deploy
+    # What lets a consumer go on. "next": the next deploy; "continue": that verb; "back": the former release
+    # finishes the event; "depot": the depot's worker, which is otherwise never upgraded, gets the new release.
+    halt_cure: str = "next"
     finds: str = ""  # of a planted fault: "lost", "doubled" or "wrong"
 
 
@@ -104,16 +106,16 @@ CHANGES = [
     timer("timer-parameter-removed", "rejected", "right", "extra"),
     timer("timer-command-removed", "rejected", "right", "Collect"),
 
-    process("step-added-first", "right|halted", "right|halted", "Audit", steps=AUDITED),
-    process("step-added-last", "right", "right|halted", "Audit", steps=AUDITED),
-    process("step-removed", "right|halted", "right|halted", "Reserve", steps=(STEPS, STEPS - {"Reserve"})),
+    process("step-added-first", "right|halted", "right", "Audit", steps=AUDITED),
+    process("step-added-last", "right", "right", steps=AUDITED),
+    process("step-removed", "right", "right|halted", "Reserve", steps=(STEPS, STEPS - {"Reserve"})),
     process("step-replaced", "right|halted", "right|halted", "Reserve|Audit",
             steps=(STEPS, STEPS - {"Reserve"} | {"Audit"})),
     process("steps-reordered", "right", "right"),
     process("steps-concurrent", "right", "right"),
     process("step-payload-changed", "right|halted", "right|halted", "Charge", charge_offsets=(0, 1), halt_cure="back"),
     process("step-parameter-added", "right", "right"),
-    process("step-parameter-used", "right", "right|halted", "Audit", steps=AUDITED),
+    process("step-parameter-used", "waits", "right", "fee", steps=AUDITED, halt_cure="depot"),
     process("recorded-step-added", "right|halted", "right|halted", "authorize|Audit", steps=AUDITED, records_step=True),
     process("recorded-step-renamed", "halted", "halted", "authorize|approve", steps=(AUDITED[1], AUDITED[1]),
             records_step=True, halt_cure="back"),

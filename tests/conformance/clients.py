@@ -10,7 +10,7 @@ from language import Failure
 # Clients of "new" entities are upgraded with the first new worker, the others never; no client is rolled back.
 ENTITIES = ("old1", "old2", "new1", "new2", "held1", "held2")
 TIMEOUT_MS = 500
-PAUSE_SECONDS = .2  # between rounds, unless somebody waits for them
+SHORTEST_PAUSE = .04  # seconds
 
 
 @dataclass
@@ -29,9 +29,13 @@ class Payment:
 
 
 class Load:
-    """One thread sends rounds, each a command for every entity. `payments` only grows."""
+    """One thread sends rounds, each a command for every entity. `payments` only grows.
 
-    def __init__(self, client: wire.TroupeClient, change: Change, seed: int) -> None:
+    The pause between rounds grows while nobody waits for them, so that a slow machine gets no more work.
+    """
+
+    def __init__(self, client: wire.TroupeClient, change: Change, seed: int, longest_pause: float = 3) -> None:
+        self._longest_pause = longest_pause
         self.payments: list[Payment] = []
         self.round = 0
         self.upgraded = self.poison = False
@@ -63,6 +67,7 @@ class Load:
             payment.answer, payment.tried_in = answer, self.round
 
     def _run(self) -> None:
+        pause = SHORTEST_PAUSE
         while self._running.wait() and not self._closed:
             with self._in_round:
                 try:
@@ -71,7 +76,7 @@ class Load:
                 except (OSError, ValueError) as error:
                     self._error = repr(error)
                     break
-            self._hurry.wait(PAUSE_SECONDS)
+            pause = SHORTEST_PAUSE if self._hurry.wait(pause) else min(2 * pause, self._longest_pause)
             self._hurry.clear()
         self._client.close()
 

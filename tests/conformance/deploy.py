@@ -3,6 +3,7 @@ import collections
 import json
 import re
 import subprocess
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -25,6 +26,7 @@ class Setup(NamedTuple):
     env: dict[str, str]  # of builds and workers
     seconds: float  # to wait for anything
     seed: int
+    interrupted: threading.Event
 
 
 class Cell(NamedTuple):
@@ -113,6 +115,8 @@ class Deploy:
                     raise Failure("a worker ends", worker.log())
             if self._consumer == "payments":
                 self._oracle.read_table()
+            if self._setup.interrupted.is_set():
+                raise Failure("interrupted", "")
             if time.monotonic() > deadline:
                 answers = {payment.answer.error for payment in self._load.payments
                            if payment.answer and not payment.final}
@@ -186,7 +190,7 @@ class Deploy:
     # ---- deploys
 
     def _begin(self, before: Release) -> None:
-        self._before = before
+        self._before = self._depot_release = before
         if self._language.has(self._change.name, "first"):
             self._start(self._build("first"))
             self._load.resume()
@@ -213,7 +217,8 @@ class Deploy:
         self._oracle.expect_steps(self._change.steps[0] & self._change.steps[1])
         if self._depot:
             self._depot.pop().terminate(self._setup.seconds)
-            self._until("events that are half done", lambda: len(self._oracle.half_done()) >= 1, hurry=True)
+            self._rounds(1)
+            self._until("events that are half done", self._oracle.half_done)
         if output := self._try_start(new):
             return output
         self._load.upgraded = True
@@ -231,7 +236,7 @@ class Deploy:
             self._oracle.row_factor = self._change.row_factor
             self._load.poison = self._change.poison
         if self._consumer == "fulfil":
-            self._start(self._before, "depot")
+            self._start(self._depot_release, "depot")
         return ""
 
     def _all_decided_by(self, release: Release) -> Callable[[], bool]:
@@ -261,9 +266,15 @@ class Deploy:
         return cell
 
     def _cured_in_place(self, cell: Cell) -> bool:
-        return cell.outcome == "halted" and self._change.halt_cure != "next"
+        return cell.outcome != "right" and self._change.halt_cure != "next"
 
     def _cure_halt(self, old: Release, new: Release) -> None:
+        if self._change.halt_cure == "depot":
+            self._depot_release = new
+            self._depot.pop().terminate(self._setup.seconds)
+            self._start(new, "depot")
+            self._drain(lambda findings: None)
+            return
         if self._change.halt_cure == "continue":
             def continue_halted(_: list[Finding]) -> None:
                 for consumer in self._consumers() or []:
@@ -338,6 +349,8 @@ class Deploy:
             state, error = consumer.get("state"), consumer.get("error", "")
             if state in ("stopped", "outdated") and self._names_cause(error) and "parked" not in self._accepted[0]:
                 return Cell("halted", f"{state}: {error}")
+            if state == "stalled" and self._names_cause(error) and self._change.halt_cure == "depot":
+                return Cell("waits", f"{state}: {error}")
             if int(consumer.get("parked", 0)) == len(findings) and not self.cells:
                 if self._names_cause(parked := self._troupe("projection", "parked", "payments")):
                     return Cell("parked", parked)

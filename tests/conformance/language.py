@@ -74,7 +74,7 @@ class Release:
 
 
 class Worker:
-    """A process of a release, in a process group of its own."""
+    """A process of a release."""
 
     def __init__(self, release: Release, name: str, serve: str) -> None:
         self.release, self.name, self.serve = release, name, serve
@@ -82,7 +82,7 @@ class Worker:
         with self._log.open("w") as log:
             self._process = subprocess.Popen(
                 release.language.start, shell=True, cwd=release.directory, stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, env={**release.env, "WORKER": name, "SERVE": serve}, process_group=0)
+                stderr=log, env={**release.env, "WORKER": name, "SERVE": serve})
 
     def ended(self) -> bool:
         return self._process.poll() is not None
@@ -94,7 +94,7 @@ class Worker:
         return self._log.read_text(errors="replace")
 
     def signal(self, number: int) -> None:
-        os.killpg(self._process.pid, number)
+        self._process.send_signal(number)
 
     def kill(self) -> None:
         if not self.ended():

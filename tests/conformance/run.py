@@ -11,9 +11,10 @@ import fnmatch
 import os
 import random
 import shutil
+import signal
 import sys
 import tempfile
-import textwrap
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -54,11 +55,10 @@ def shown(change: Change, deploy: Deploy) -> str:
 
 
 def explain(title: str, cells: list[Cell]) -> None:
-    print(title)
+    lines = [title]
     for phase, cell in zip(("deploy", "rollback"), cells):
-        print(f"  {phase}: {cell.outcome}")
-        if cell.message:
-            print(textwrap.indent("\n".join(cell.message.strip().splitlines()[-12:]), "    "))
+        lines += [f"  {phase}: {cell.outcome}", *(f"    {line}" for line in cell.message.strip().splitlines()[-12:])]
+    print("\n".join(lines) + "\n", end="", flush=True)
 
 
 def main() -> int:
@@ -81,7 +81,8 @@ def main() -> int:
     if not os.path.exists(os.environ["TROUPED"]):
         sys.exit(f"{os.environ['TROUPED']} is missing: run make all typescript in {args.release}")
     scratch = Path(tempfile.mkdtemp(prefix="troupe-conformance-"))
-    setup = Setup(environment(args.release.resolve(), scratch), args.seconds, args.seed)
+    setup = Setup(environment(args.release.resolve(), scratch), args.seconds, args.seed, threading.Event())
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
 
     def play(change: Change, language: Language) -> Deploy:
         directory = scratch / f"{language.name}-{change.name}"
@@ -90,31 +91,30 @@ def main() -> int:
         deploy.run()
         if passed(change, deploy):
             shutil.rmtree(directory)
+        if (args.verbose or not passed(change, deploy)) and not setup.interrupted.is_set():
+            explain(f"{'ok' if passed(change, deploy) else 'FAIL'}: {change.name} in {language.name}", deploy.cells)
         return deploy
 
-    print(f"seed {args.seed}; each cell is deploy / rollback, and capitals fail")
-    print((f"{'':27}" + " ".join(f"{language.name:{WIDTH}}" for language in languages)).rstrip(), flush=True)
+    print(f"{len(pairs)} runs, seed {args.seed}", flush=True)
     pool = ThreadPoolExecutor(args.jobs)
     try:
         # The last rows wait the longest, for timers and leases, so they begin first.
-        runs = {pair: pool.submit(play, *pair) for pair in reversed(pairs)}
-        for change in changes:
-            cells = [shown(change, runs[change, language].result()) if (change, language) in runs else "-"
-                     for language in languages]
-            print(f"{change.name:27}" + " ".join(f"{cell:{WIDTH}}" for cell in cells).rstrip(), flush=True)
+        runs = dict(zip(pairs[::-1], pool.map(lambda pair: play(*pair), pairs[::-1])))
     finally:
+        setup.interrupted.set()
         pool.shutdown(cancel_futures=True)
         if not args.keep:
             shutil.rmtree(scratch)
+    table = [["deploy / rollback", *(language.name for language in languages)]]
+    table += [[change.name, *(shown(change, runs[change, language]) if (change, language) in runs else "-"
+                              for language in languages)] for change in changes]
+    for name, *cells in table:
+        print(f"{name:27}" + " ".join(f"{cell:{WIDTH}}" for cell in cells).rstrip())
     total: collections.Counter[str] = collections.Counter()
     failed = 0
-    for change, language in pairs:
-        deploy = runs[change, language].result()
-        good = passed(change, deploy)
-        failed += not good
+    for (change, _), deploy in runs.items():
+        failed += not passed(change, deploy)
         total += collections.Counter() if change.finds else deploy.counts
-        if not good or args.verbose:
-            explain(f"{'ok' if good else 'FAIL'}: {change.name} in {language.name}", deploy.cells)
     if args.keep:
         print(f"the rows that failed are in {scratch}")
     print(f"{total['commands']} commands: {total['lost']} lost, {total['doubled']} doubled, "
