@@ -324,8 +324,8 @@ int troupe_client_submit_traced(struct troupe_client *client, const struct troup
 		call->timeout_ms, done, arg);
 }
 
-void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,
-	troupe_answer_fn *done, void *arg)
+static void client_relay(struct troupe_client *client, const struct pr_call *call, bool may_wait,
+	uint32_t timeout_ms, troupe_answer_fn *done, void *arg)
 {
 	uint64_t id[2];
 	struct troupe_answer own = {.error = "the client is full or closed"};
@@ -338,9 +338,25 @@ void pr_client_relay(struct troupe_client *client, const struct pr_call *call, u
 		own.error = "the call is over 256 KiB";
 	} else {
 		client_make_id(client, id);
-		own.code = client_accept(client, pr_pending_of(*call, id), timeout_ms, done, arg);
+		struct pr_pending *pending = pr_pending_of(*call, id);
+		if (pending != NULL && !may_wait) {
+			pending->slow = false;
+		}
+		own.code = client_accept(client, pending, timeout_ms, done, arg);
 	}
 	if (own.code != TROUPE_OK) {
 		done(arg, &own);
 	}
+}
+
+void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,
+	troupe_answer_fn *done, void *arg)
+{
+	client_relay(client, call, true, timeout_ms, done, arg);
+}
+
+void pr_client_relay_batched(
+	struct troupe_client *client, const struct pr_call *call, troupe_answer_fn *done, void *arg)
+{
+	client_relay(client, call, false, 0, done, arg);
 }

@@ -14,5 +14,9 @@
  * inside. Other limits than those of a whole message are the node's to check. */
 void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,
 	troupe_answer_fn *done, void *arg);
+/* Likewise, with the client's timeout, for a call that does not wait for events. It shares a message
+ * with other calls even if it reads events, so the caller bounds how large their answer gets. */
+void pr_client_relay_batched(struct troupe_client *client, const struct pr_call *call,
+	troupe_answer_fn *done, void *arg);
 
 #endif

@@ -30,13 +30,11 @@ static void listing_ask(struct tr_listing *listing, const char *after_id)
 	search.n_scopes = 1;
 	search.after = after;
 	search.limit = SH_FIND_HITS;
-	const struct troupe_call call = {.kind = TROUPE_QUERY,
-		.type = SH_FIND_TYPE,
-		.id = shard,
-		.name = "Search",
-		.payload = payload,
-		.payload_size = troupe__find__search__pack(&search, payload),
-		.expected = -1};
+	const struct pr_call call = {.kind = TROUPE_QUERY,
+		.type = rt_bytes_str(SH_FIND_TYPE),
+		.id = rt_bytes_str(shard),
+		.name = rt_bytes_str("Search"),
+		.payload = rt_bytes_of(payload, troupe__find__search__pack(&search, payload))};
 	troupe__find__found__free_unpacked(listing->found, NULL);
 	listing->found = NULL;
 	listing->taken = 0;

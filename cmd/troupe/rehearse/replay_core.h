@@ -64,6 +64,7 @@ struct tr_replayer {
 	struct tr_replay_list idle, to_read, to_ask, waiting_long;
 	uint32_t active, reads, asks, long_count;
 	size_t buffered;
+	size_t recent_bytes; /* the largest of recent pages; it decays */
 	uint64_t asked_ns, ask_again_ns;
 	struct tr_replay replays[TR_REPLAYS];
 };

@@ -11,12 +11,14 @@
 
 /* Calls in flight. States are asked for in waves. While the cluster takes commands, a rest follows
  * each wave that is REST_FACTOR times as long. */
-#define READS       16u
-#define READS_BUSY  2u
-#define ASKS        64u
-#define ASKS_BUSY   8u
-#define REST_FACTOR 4u
-#define REST_MAX_MS 1000u
+#define READS_MIN        4u
+#define READS_MAX        128u
+#define READS_BYTES      (1u << 20) /* by the size of recent pages */
+#define READS_BUSY_SHARE 4u
+#define ASKS             64u
+#define ASKS_BUSY        8u
+#define REST_FACTOR      4u
+#define REST_MAX_MS      1000u
 
 static struct tr_replay *replay_list_take(struct tr_replay_list *list)
 {
@@ -36,12 +38,11 @@ static void replayer_call(
 	struct tr_replay *replay, struct tr_request *request, enum troupe_kind kind, uint64_t seq)
 {
 	uint8_t payload[TR_FIELD_HEAD]; /* from_seq of ReadEvents, or at_seq of ReadState */
-	const struct troupe_call call = {.kind = kind,
-		.type = replay->replayer->plan.name,
-		.id = replay->id,
-		.payload = payload,
-		.payload_size = (size_t)(pr_number_put(payload, 1, seq) - payload),
-		.expected = -1};
+	const struct pr_call call = {.kind = kind,
+		.type = rt_bytes_str(replay->replayer->plan.name),
+		.id = rt_bytes_str(replay->id),
+		.payload =
+			rt_bytes_of(payload, (size_t)(pr_number_put(payload, 1, seq) - payload))};
 	tr_source_call(&replay->replayer->rehearsal->source, request, &call);
 }
 
@@ -53,6 +54,10 @@ static void replayer_has_read(struct tr_request *request)
 	replayer->reads--;
 	replayer->buffered += request->answer.size - replay->page_bytes;
 	replay->page_bytes = request->answer.size;
+	replayer->recent_bytes -= replayer->recent_bytes / 16;
+	replayer->recent_bytes = replay->page_bytes > replayer->recent_bytes
+					 ? replay->page_bytes
+					 : replayer->recent_bytes;
 	tr_replay_take_page(replay);
 }
 
@@ -77,6 +82,15 @@ static struct tr_replay *replayer_start_next(struct tr_replayer *replayer)
 	return replay;
 }
 
+static uint32_t replayer_reads_allowed(const struct tr_replayer *replayer)
+{
+	const size_t fitting = READS_BYTES / (replayer->recent_bytes + 1);
+	const uint32_t reads = fitting < READS_MIN   ? READS_MIN
+			       : fitting < READS_MAX ? (uint32_t)fitting
+						     : READS_MAX;
+	return replayer_holds_back(replayer) ? reads / READS_BUSY_SHARE : reads;
+}
+
 static void replayer_read(struct tr_replayer *replayer)
 {
 	struct tr_replay *replay;
@@ -86,7 +100,7 @@ static void replayer_read(struct tr_replayer *replayer)
 		replayer->long_count++;
 		tr_replay_send_turn(replay);
 	}
-	while (replayer->reads < (replayer_holds_back(replayer) ? READS_BUSY : READS) &&
+	while (replayer->reads < replayer_reads_allowed(replayer) &&
 		((replay = replay_list_take(&replayer->to_read)) != NULL ||
 			(replay = replayer_start_next(replayer)) != NULL)) {
 		replayer->reads++;
@@ -168,6 +182,7 @@ void tr_replayer_run(struct tr_replayer *replayer, const struct tr_type_plan *pl
 	struct tr_rehearsal *rehearsal = replayer->rehearsal;
 	const struct ac_type *old = plan->types[TR_OLD], *new = plan->types[TR_NEW];
 	replayer->plan = *plan;
+	replayer->recent_bytes = READS_BYTES;
 	replayer->told_not_compared = false;
 	for (uint32_t i = 0; old != NULL && i < ac_schema_count(old, AC_MESSAGE_EVENT); i++) {
 		replayer->covered[i] = ac_schema_covers(new, old, AC_MESSAGE_EVENT, i);

@@ -54,8 +54,7 @@ void tr_restored_declare(struct tr_rehearsal *rehearsal, const struct ac_type *t
 	const struct pr_call call = {.kind = TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str("hello"),
 		.payload = rt_bytes_of(packed, troupe__work__hello__pack(&hello, packed))};
-	tr_source_relay(
-		&rehearsal->source, request, &call, (uint32_t)rehearsal->options->timeout_ms);
+	tr_source_call(&rehearsal->source, request, &call);
 	free(packed);
 	while (request->pending && tr_rehearsal_wait(rehearsal, UINT32_MAX)) {
 	}

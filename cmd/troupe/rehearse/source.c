@@ -13,8 +13,6 @@
 #define BUSY_COMMANDS   10u /* between two looks; an idle cluster has a few of its own */
 #define CATALOG_TRIES   10u
 
-static const struct troupe_call status_call = {.kind = TROUPE_STATUS, .expected = -1};
-
 /* ---- calls ---- */
 static void source_answered(void *arg, const struct troupe_answer *answer)
 {
@@ -35,23 +33,11 @@ static void source_answered(void *arg, const struct troupe_answer *answer)
 }
 
 void tr_source_call(
-	struct tr_source *source, struct tr_request *request, const struct troupe_call *call)
+	struct tr_source *source, struct tr_request *request, const struct pr_call *call)
 {
 	request->source = source;
 	request->pending = true;
-	int code = troupe_client_submit(source->client, call, source_answered, request);
-	if (code != TROUPE_OK) {
-		source_answered(request,
-			&(struct troupe_answer){.code = code, .error = "the call was not sent"});
-	}
-}
-
-void tr_source_relay(struct tr_source *source, struct tr_request *request,
-	const struct pr_call *call, uint32_t timeout_ms)
-{
-	request->source = source;
-	request->pending = true;
-	pr_client_relay(source->client, call, timeout_ms, source_answered, request);
+	pr_client_relay_batched(source->client, call, source_answered, request);
 }
 
 void tr_source_step(struct tr_source *source)
@@ -73,7 +59,8 @@ void tr_source_step(struct tr_source *source)
 	if (!source->status_request.pending &&
 		rt_clock_now_ms() - source->status_ms >= STATUS_EVERY_MS) {
 		source->status_ms = rt_clock_now_ms();
-		tr_source_call(source, &source->status_request, &status_call);
+		tr_source_call(
+			source, &source->status_request, &(struct pr_call){.kind = TROUPE_STATUS});
 	}
 }
 
@@ -128,6 +115,7 @@ const Troupe__AggregateType *tr_source_type(const struct tr_source *source, cons
 /* ---- opening ---- */
 static enum tr_exit source_learn(struct tr_source *source, const struct tr_options *options)
 {
+	const struct troupe_call status_call = {.kind = TROUPE_STATUS, .expected = -1};
 	const struct troupe_call types_call = {.kind = TROUPE_TYPES, .expected = -1};
 	struct troupe_answer status = {0}, types = {0};
 	enum tr_exit code = tr_client_ask(options, source->client, &status_call, &status);

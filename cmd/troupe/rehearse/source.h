@@ -57,10 +57,7 @@ const Troupe__AggregateType *tr_source_type(const struct tr_source *source, cons
 bool tr_source_runs(const struct tr_source *source, const Troupe__AggregateType *type);
 
 void tr_source_call(
-	struct tr_source *source, struct tr_request *request, const struct troupe_call *call);
-/* The same for a call that <troupe/client.h> does not offer. */
-void tr_source_relay(struct tr_source *source, struct tr_request *request,
-	const struct pr_call *call, uint32_t timeout_ms);
+	struct tr_source *source, struct tr_request *request, const struct pr_call *call);
 /* Runs `done` of the requests that have been answered. */
 void tr_source_step(struct tr_source *source);
 
