@@ -1,0 +1,146 @@
+#!/usr/bin/env python3
+"""Projections of Python and TypeScript programs in one SQLite database, with this package and the last release's."""
+import contextlib
+import os
+import sqlite3
+import subprocess
+import tarfile
+import tempfile
+import unittest
+from pathlib import Path
+
+from cli import run_troupe
+from node import ROOT, Node, until
+
+# Each takes: the projection's name, what it writes into its rows, its version, and "rebuild" or a position to wait for.
+PROGRAMS = {"py": """
+import os, sqlite3, sys, troupe
+name, label, version, *verb = sys.argv[1:]
+
+@troupe.projection("account", name=name, connect=lambda: sqlite3.connect("db"), reset=f"DROP TABLE {name}",
+                   setup=f"CREATE TABLE {name} (id TEXT, label TEXT)", **{"version": 2} if version == "2" else {})
+def rows(event, db):
+    db.execute(f"INSERT INTO {name} VALUES (?, ?)", (event.id, label))
+    if label == "dies" and event.id == "last":
+        os.kill(os.getpid(), 9)
+
+if verb:
+    rows.rebuild() if verb == ["rebuild"] else rows.wait(verb[0], 60)
+else:
+    troupe.run(rows)
+""", "js": """
+import Database from "better-sqlite3";
+import { Client, projection, sqlite, work } from "troupe";
+const [name, label, version, verb] = process.argv.slice(2);
+const options = { create: `CREATE TABLE ${name} (id TEXT, label TEXT)`, drop: `DROP TABLE ${name}`, version: +version };
+const view = projection(name, options).on("account", {
+  async Opened(_, { id, sql }) {
+    await sql([`INSERT INTO ${name} VALUES (`, ",", ")"], id, label);
+    if (label === "dies" && id === "last") process.kill(process.pid, 9);
+  },
+}).into(sqlite(new Database("db")));
+new Client();
+await (verb === "rebuild" ? view.rebuild() : verb ? view.reached(verb, { timeoutMs: 60_000 }) : work([view]));
+"""}
+
+
+def setUpModule() -> None:
+    subprocess.run(["make", "-s", "-C", ROOT, "typescript"], check=True)
+
+
+class Packages(unittest.TestCase):
+    def setUp(self) -> None:
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
+        with tarfile.open(ROOT + "/tests/compat/6412d1f6/packages.tar.gz") as tar:
+            tar.extractall(self.home / "old")
+        (self.home / "new").mkdir()
+        (self.home / "new/python").symlink_to(ROOT + "/sdk/python")
+        for name in ("node_modules", "package.json"):
+            (self.home / "new" / name).symlink_to(f"{ROOT}/build/typescript/{name}")
+        for package in ("old", "new"):
+            for language, text in PROGRAMS.items():
+                (self.home / package / f"rows.{language}").write_text(text)
+        self.node = self.enterContext(Node(args=["--shards", "4", "--workers", "1"]))
+        self.ids: list[str] = []
+
+    def start(self, package: str, language: str, *words: str) -> "subprocess.Popen[bytes]":
+        log = self.enterContext(open(self.home / "log", "a"))
+        process = self.enterContext(subprocess.Popen(
+            ["python3" if language == "py" else "node", f"{package}/rows.{language}", *words], cwd=self.home,
+            stderr=log, env={**os.environ, "TROUPE_URL": self.node.url, "PYTHONPATH": f"{package}/python"}))
+        self.addCleanup(process.kill)
+        return process
+
+    def logged(self, text: str) -> None:
+        until(lambda: text in (self.home / "log").read_text(), f"{text!r} in the log")
+
+    def open(self, *ids: str) -> str:
+        self.ids += ids
+        answers = [run_troupe("send", "account/" + id, "Open", url=self.node.url).answer for id in ids]
+        return ",".join("%(shard)d:%(offset)d" % answer for answer in answers)
+
+    def rows(self, name: str) -> list[tuple[str, str]]:
+        with contextlib.closing(sqlite3.connect(self.home / "db", timeout=60)) as db:
+            return sorted(db.execute(f"SELECT id, label FROM {name}"))
+
+    def has(self, at: str, package: str, language: str, name: str, label: str = "", version: str = "1") -> None:
+        """After that program's wait, each event has one row; with that label, if one is given."""
+        self.assertEqual(self.start(package, language, name, "", version, at).wait(), 0,
+                         (self.home / "log").read_text())
+        self.assertEqual([(id, label and found) for id, found in self.rows(name)],
+                         [(id, label) for id in sorted(self.ids)])
+
+    def one_database(self, *languages: str) -> None:
+        at = self.open("a", "b")
+        for language in languages:
+            self.start("new", language, "of_" + language, "one", "1")
+            self.has(at, "new", language, "of_" + language, "one")
+        self.start("new", languages[1], "of_" + languages[0], "two", "2")
+        self.logged("stands back")
+        self.has(self.open("c"), "new", languages[0], "of_" + languages[0], "two")
+
+    def test_python_and_then_typescript_project_into_one_database(self) -> None:
+        self.one_database("py", "js")
+
+    def test_typescript_and_then_python_do(self) -> None:
+        self.one_database("js", "py")
+
+    def upgrade(self, language: str, refusal: str) -> None:
+        self.start("old", language, "rows", "old", "1")
+        self.has(self.open("a", "b", "last"), "old", language, "rows", "old")
+        beside = self.start("new", language, "rows", "new", "1")
+        until(lambda: "running" in run_troupe("projection", "status", "rows", url=self.node.url).out, "a new worker")
+        self.has(self.open(*"cdefgh"), "old", language, "rows")
+        beside.kill()
+        before = self.rows("rows")
+        self.assertEqual(self.start("new", language, "rows", "dies", "2").wait(60), -9)
+        self.assertEqual(self.rows("rows"), before)
+        self.has(self.open("i"), "old", language, "rows")
+        newer = self.start("new", language, "rows", "dies too late", "2")
+        self.logged("of version 2, is live")
+        self.logged(refusal)
+        self.has(self.open(*"jklm"), "old", language, "rows")
+        self.assertEqual([row for row in self.rows("rows") if not row[1].startswith("dies")], [])
+        self.assertIsNone(newer.poll())
+
+    def test_an_old_python_worker_writes_until_the_swap_which_outlasts_a_kill(self) -> None:
+        self.upgrade("py", "projection rows stops and tries again")
+
+    def test_an_old_typescript_worker_does_too(self) -> None:
+        self.upgrade("js", "its tables are of version 2")
+
+    def test_typescript_asks_for_a_rebuild_when_the_nodes_data_was_removed(self) -> None:
+        worker = self.start("new", "js", "rows", "one", "1")
+        self.has(self.open("a", "b"), "new", "js", "rows")
+        worker.kill()
+        self.node, self.ids = self.enterContext(Node(args=["--shards", "4", "--workers", "1"])), []
+        at = self.open("a")
+        self.assertEqual(self.start("new", "js", "rows", "", "1", at).wait(), 1)
+        self.logged("must be rebuilt: its tables are of another history")
+        self.start("new", "js", "rows", "two", "1")
+        self.assertEqual(self.start("new", "js", "rows", "", "1", "rebuild").wait(), 0)
+        self.has(at, "new", "js", "rows", "two")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
