@@ -34,7 +34,7 @@ import { Client, projection, sqlite, work } from "troupe";
 const [name, label, version, verb] = process.argv.slice(2);
 const options = { create: `CREATE TABLE ${name} (id TEXT, label TEXT)`, drop: `DROP TABLE ${name}`, version: +version };
 const view = projection(name, options).on("account", {
-  async Opened(_, { id, sql }) {
+  async AccountOpened(_, { id, sql }) {
     await sql([`INSERT INTO ${name} VALUES (`, ",", ")"], id, label);
     if (label === "dies" && id === "last") process.kill(process.pid, 9);
   },
@@ -72,7 +72,7 @@ class Packages(unittest.TestCase):
         return process
 
     def logged(self, text: str) -> None:
-        until(lambda: text in (self.home / "log").read_text(), f"{text!r} in the log")
+        until(self, lambda: text in (self.home / "log").read_text())
 
     def open(self, *ids: str) -> str:
         self.ids += ids
@@ -109,7 +109,7 @@ class Packages(unittest.TestCase):
         self.start("old", language, "rows", "old", "1")
         self.has(self.open("a", "b", "last"), "old", language, "rows", "old")
         beside = self.start("new", language, "rows", "new", "1")
-        until(lambda: "running" in run_troupe("projection", "status", "rows", url=self.node.url).out, "a new worker")
+        until(self, lambda: "running" in run_troupe("projection", "status", "rows", url=self.node.url).out)
         self.has(self.open(*"cdefgh"), "old", language, "rows")
         beside.kill()
         before = self.rows("rows")

@@ -45,6 +45,14 @@ class Installed(unittest.TestCase):
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()
 
+    def test_projections_with_current_drivers_and_orms(self) -> None:
+        paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
+        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && cd sdk/python/tests",
+                     "pip install sqlalchemy django 'psycopg[binary]' psycopg2-binary",
+                     *(f"PYTHONPATH={quote(paths)} python -m unittest {name}.{kind}"
+                       for name in ("test_orms", "test_projections") for kind in ("WithSqlite", "WithPostgres"))):
+            self.reader.do(Command(None, text))
+
     def test_the_shop_with_the_package_from_git(self) -> None:
         for text in ("cp -r docs/shop/python ~/shop && cd ~/shop && python3 -m venv ~/venv && . ~/venv/bin/activate",
                      f'pip install "git+{Path(ROOT).as_uri()}#subdirectory=sdk/python"',

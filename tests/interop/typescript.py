@@ -127,7 +127,7 @@ class WithRealTools(unittest.TestCase):
 
     def test_pg(self) -> None:
         with Postgres(durable=False) as server:
-            for name in ("projection", "lost"):
+            for name in ("projection", "lost", "postgres"):
                 run_with_node(f"{self.project}/test/{name}.test.js", DRIVER="pg", PGHOST=server.folder,
                               PGUSER="postgres", PGDATABASE="postgres", PGPORT="5432")
 

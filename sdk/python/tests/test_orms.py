@@ -60,7 +60,6 @@ class WithSqlite(Projected):
         """Threads make their connection from these settings when they first need it."""
         connections.settings["default"] = {**DEFAULTS, **self.django()}
         connections["default"] = connections.create_connection("default")
-        self.stack.callback(connections.close_all)
 
     def total(self, connect: Any, write: Callable[[int, Any], object], version: int = 1, faults: int = 0) -> Any:
         left = [0] * faults

@@ -13,10 +13,11 @@ from ._consumer import Delivery, Start, start_fields
 from ._database import borrow, check_connect, open_connection
 from ._errors import Gone, Timeout
 from ._feed import Interest, Source
+from ._generations import TORN, Definition
 from ._history import why_gone
 from ._results import Cursor, Positions, Stored, offsets_of
 from ._shadow import Schema
-from ._tables import TORN, Definition, Tables
+from ._tables import Tables
 
 
 class Projection:

@@ -18,10 +18,11 @@ from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Order, start_fie
 from ._database import is_contention, open_connection
 from ._digest import digest
 from ._errors import BadRequest, Error, Refused, Unreadable
+from ._generations import Json, Stale
 from ._link import cancel
 from ._projection import Projection
 from ._shadow import CannotShadow
-from ._tables import EventFailed, Json, Replaced, Stale, Tables
+from ._tables import EventFailed, Replaced, Tables
 
 T = TypeVar("T")
 log = logging.getLogger("troupe")
@@ -181,7 +182,7 @@ class _Session(Consumer):
         except Exception as error:
             return self._fail(delivery, error)
         for index, text, _ in delivery.park:
-            log.warning("projection %s has parked the event at %s: %s", self.name, delivery.events[index].position, text)
+            log.warning("projection %s parks the event at %s: %s", self.name, delivery.events[index].position, text)
         runner.recover(self)
         self.report(delivery.ticket, DONE, more=wire.number(7, self._parked))
 

@@ -279,7 +279,11 @@ export async function withSql<T>(
     isOver = true;
     await last;
   }
-  if (failure) await Promise.resolve(transaction.script("SELECT 1")).catch(() => Promise.reject(failure));
+  try {
+    if (failure) await transaction.script("SELECT 1");
+  } catch (error) {
+    throw failure ?? error;
+  }
   return result;
 }
 

@@ -134,7 +134,9 @@ export class Generations {
 
   /** Removes the shadows that the state does not name. One that is in use is left to the worker that uses it. */
   sweep({ next, last }: State): Promise<void> {
-    return this.layout.run("read", (db) => this.#newShadow(next?.generation ?? last + 1).remove(db)).catch(() => undefined);
+    return this.layout
+      .run("read", (db) => this.#newShadow(next?.generation ?? last + 1).remove(db))
+      .catch(() => undefined);
   }
 
   /** `isOrdered`: by an operator, who may go back to a lower version. Otherwise by the program. */

@@ -156,7 +156,7 @@ class Writing extends Consumer {
     }
     for (const { event, error } of park) {
       const { shard, offset } = events[event].envelope;
-      runner.member.log.warn(`projection ${this.name} has parked the event at ${shard}:${offset}: ${error}`);
+      runner.member.log.warn(`projection ${this.name} parks the event at ${shard}:${offset}: ${error}`);
     }
     runner.recover(this);
     session.report({ ticket, parked: this.#parked });
@@ -260,7 +260,8 @@ export class Runner {
     const { generations } = this;
     const state = await generations.prepare(this.#isFirst);
     this.#isFirst = false;
-    if (this.#identity.id !== state.id) this.#identity = { id: state.id, text: await generations.layout.identity(state) };
+    if (this.#identity.id !== state.id)
+      this.#identity = { id: state.id, text: await generations.layout.identity(state) };
     const key = `${this.#identity.text} ${generations.name}`;
     const others = claimed.get(signal) ?? new Map<string, Projection>();
     if ((others.get(key) ?? generations.projection) !== generations.projection)
@@ -284,7 +285,7 @@ export class Runner {
 
   async run(signal: AbortSignal): Promise<void> {
     const unlisten = onAbort(signal, () => this.wake());
-    for (let plans: Plan[] = []; !signal.aborted && this.#failures.length === 0; ) {
+    for (let plans: Plan[] = []; !signal.aborted && this.#failures.length === 0;) {
       this.#waking = new AbortController();
       try {
         plans = await this.#look(signal);

@@ -67,14 +67,18 @@ const searchPath = async (db: Statements) => (await db.column("SELECT current_se
 const addKey = ([child, key, definition]: string[]) => `ALTER TABLE ${child} ADD CONSTRAINT ${key} ${definition}`;
 
 /** Foreign keys are checked at the end of a statement, so the order of the tables does not matter. */
-const atOnce = (statements: string[]) => `WITH ${statements.map((sql, n) => `troupe_${n} AS (${sql})`).join()} SELECT 1`;
+const atOnce = (statements: string[]) =>
+  `WITH ${statements.map((sql, n) => `troupe_${n} AS (${sql})`).join()} SELECT 1`;
 
 /** @internal */
 export class PostgresShadow extends Shadow {
   readonly prefix = `${this.place}.`;
 
   #query(sql: string, old: number[] = [], reads = false): string {
-    return sql.replaceAll("{place}", this.place).replaceAll("{old}", [0, ...old].join()).replace("{reads}", `${reads}`);
+    return sql
+      .replaceAll("{place}", this.place)
+      .replaceAll("{old}", [0, ...old].join())
+      .replace("{reads}", `${reads}`);
   }
 
   async #checkStrays(db: Statements, who: string, reads: boolean): Promise<void> {
@@ -175,7 +179,7 @@ export class PostgresShadow extends Shadow {
 
   async #move(db: Statements, relations: string[][]): Promise<void> {
     // One at a time, since a table takes its sequences along.
-    for (let move; (move = (await db.column(this.#query(MOVES))).at(0)); ) {
+    for (let move; (move = (await db.column(this.#query(MOVES))).at(0));) {
       await db.script(move).catch((error: unknown) => {
         throw isContention(error) ? error : new CannotShadow(`"drop" keeps some of "create": ${textOf(error)}`);
       });

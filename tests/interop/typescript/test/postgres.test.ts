@@ -22,7 +22,10 @@ async function deploy(name: string, write: Write, options: ProjectionOptions, be
       .into(into);
     await working([counter(name), view], async (logged) => {
       if (version === 1) await view.reached(await client.send(name, "a", "Add", { n: 7 }));
-      else await logged(/is live|in place/).then(async () => view.reached(await client.send(name, "a", "Note", { size: 1 })));
+      else
+        await logged(/is live|in place/).then(async () =>
+          view.reached(await client.send(name, "a", "Note", { size: 1 })),
+        );
     });
     assert.deepEqual(await numbers(`SELECT n FROM ${name}`), [7 * version]);
     if (version === 1) await pool.query(between);
@@ -35,7 +38,12 @@ test("Drizzle writes within the transaction, also in one of its own", async () =
   const write: Write = async (n, { client }) => {
     const db = drizzle({ client });
     await db.transaction((inner) => inner.insert(table).values({ n }));
-    const undone = db.transaction(async (inner) => inner.insert(table).values({ n: 0 }).then(() => inner.rollback()));
+    const undone = db.transaction(async (inner) =>
+      inner
+        .insert(table)
+        .values({ n: 0 })
+        .then(() => inner.rollback()),
+    );
     await assert.rejects(undone, /Rollback/);
   };
   await deploy("drizzled", write, { tables: ["drizzled"] });
