@@ -583,7 +583,8 @@ def a_rollback_under_new_callers_and_a_type_without_a_worker(stage: Stage) -> No
     new.close()
     sentence = stage.seen("worker_missing", "^The type counter has no worker")
     stage.assertEqual([node.get("/health/ready")[0] for node in nodes], [200] * 3)
-    stage.obey(sentence)
+    stage.assertIn("--force", stage.obey(sentence + " 2>&1 || true"))  # It has events.
+    stage.obey(sentence + " --force")
     stage.ends()
 
 

@@ -70,6 +70,12 @@ static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 		(void)json_array_append_new(owners, listing_set_camel(json_object(), owner));
 	}
 	listing_set(one, "owners", owners);
+	const char *event = cmd_text_of(one, "stoppedEvent"), *error = cmd_text_of(one, "error");
+	size_t size = strlen(event);
+	/* The event is shown beside its error, which need not name it again. */
+	if (size > 0 && strncmp(error, event, size) == 0 && strncmp(error + size, ": ", 2) == 0) {
+		listing_set(one, "error", json_string(error + size + 2));
+	}
 	listing_set(one, "fedBy", json_integer((json_int_t)fed_by));
 	if (stale) {
 		listing_set(one, "state", json_string("unknown"));

@@ -8,6 +8,7 @@
 #include "runtime/base/hash.h"
 
 #define ABSENT_MS     5000u /* a restart of a worker, or a new leader, passes unsaid */
+#define UNOWNED_MS    3000u /* likewise, for a consumer, whose lease has had to end before */
 #define PAUSED_MS     600000u
 #define UNSERVED_MS   8000u /* since the last call that failed; longer than a call waits */
 #define WAITING_LOOKS 3u
@@ -74,7 +75,8 @@ static void workers_look_at_type(
 			"release "
 			"list",
 			word.text,
-			workers_excerpt(type, fail ? "lastUnserved" : "", "none has failed yet")
+			workers_excerpt(
+				type, fail ? "lastUnserved" : "", "the reason shows when one fails")
 				.text);
 	}
 }
@@ -211,7 +213,7 @@ static bool workers_is_replaced(const json_t *list, const json_t *one)
 static bool workers_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_findings *out)
 {
-	bool lasts = td_count_of(one, "stateMs") >= ABSENT_MS;
+	bool lasts = td_count_of(one, "stateMs") >= UNOWNED_MS;
 	if (workers_is(one, "state", "no worker") && lasts) {
 		td_findings_add(out, w->kind,
 			"%s has no worker, so its events wait; start one, or if it is not used any "

@@ -413,7 +413,7 @@ static void an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_databa
 	look_at_workers("{'consumers':[" ORDERS("'state':'another history','error':'x'") "]}");
 	expect(TD_PROJECTION_STUCK, "another history");
 	assert_int_equal(
-		look_at_workers("{'consumers':[" ORDERS("'state':'no worker','stateMs':4999") "]}"),
+		look_at_workers("{'consumers':[" ORDERS("'state':'no worker','stateMs':2999") "]}"),
 		0);
 	assert_int_equal(
 		look_at_workers("{'consumers':[" ORDERS("'state':'unknown','parked':1") "]}"), 0);
