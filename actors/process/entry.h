@@ -32,7 +32,7 @@ enum ac_likeness ac_entry_compare(const Troupe__Journal__Entry *a, const Troupe_
 bool ac_entry_is_related(const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b);
 
 /* `Pay to purse/1`, or `the step "charge"`. With `other` (may be NULL), if only the payloads
- * differ: `Pay to purse/1 with another value of "amount"`. Never a value of the payload. */
+ * differ: `Pay to purse/1 with another value of field amount`. Never a value of the payload. */
 void ac_entry_describe(const Troupe__Journal__Entry *entry, const Troupe__Journal__Entry *other,
 	char out[AC_ENTRY_TEXT]);
 

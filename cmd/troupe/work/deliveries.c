@@ -223,9 +223,9 @@ static void delivery_retry_or_fail(struct request *request, bool is_final)
 		(const char *)in->name.data, (int)in->type.size, (const char *)in->type.data,
 		(int)in->id.size, (const char *)in->id.data, (int)out->error.size,
 		(const char *)out->error.data);
-	bool is_over = out->code == TROUPE_NOT_FOUND || strstr(why.text, "the delivery is over") != NULL;
-	if (delivery->failed || (is_final && is_over) ||
-		!delivery_is_current(delivery)) {
+	bool is_over =
+		out->code == TROUPE_NOT_FOUND || strstr(why.text, "the delivery is over") != NULL;
+	if (delivery->failed || (is_final && is_over) || !delivery_is_current(delivery)) {
 		delivery->failed = true;
 	} else if (is_final) {
 		delivery->why = why;

@@ -291,7 +291,7 @@ class Workers(Case):
         while (moment := datetime.now(timezone.utc)).timestamp() * 1000 < first.time_ms + 2:
             await asyncio.sleep(0)
         before = await self.client.send("a", source.add(2))
-        for name, start, expected in (("at_a_time", moment, [2]), ("from_now", "now", []), ("all", "beginning", [1, 2])):
+        for name, start, expected in (("timed", moment, [2]), ("from_now", "now", []), ("all", "beginning", [1, 2])):
             @process(source, name=name + "_", start=start)
             async def copy(event: Stored[Added], send: Send) -> None:
                 await send(name, Tally.add(event.data.n))

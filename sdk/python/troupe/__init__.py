@@ -18,7 +18,7 @@ from ._worker import Worker, run
 __all__ = [
     "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect", "Error",
     "Forbidden", "Gone", "Internal", "Invalid", "NotFound", "Page", "Position", "Process", "Projection", "Quarantined",
-    "Query", "Refused", "Reply", "Rows", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated",
-    "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection", "query", "require",
-    "run",
+    "Query", "Refused", "Reply", "Rows", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge",
+    "Unauthenticated", "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection",
+    "query", "require", "run",
 ]

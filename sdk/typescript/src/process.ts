@@ -125,6 +125,87 @@ export interface Port {
   record(number: number, step: StepFunction): Promise<string>;
 }
 
+/** One run of a process manager's function. */
+class Run {
+  readonly #defects: unknown[] = [];
+  readonly #steps = new Set<string>();
+  #commands = 0;
+  #told: Promise<unknown> = Promise.resolve();
+  #recorded: Promise<unknown> = Promise.resolve();
+  #isOver = false;
+
+  constructor(
+    private readonly name: string,
+    private readonly port: Port,
+  ) {}
+
+  tools(): ProcessTools {
+    const send = (target: Target, id: string, name: string, data?: unknown): Promise<unknown> =>
+      this.#order(target, id, () => {
+        const signature = rulesOf(target)?.commands.find(name);
+        return { name, payload: payloadOf(signature?.schema, data), reply: signature?.reply };
+      });
+    const effect = (target: Target, id: string, request: unknown): Promise<unknown> =>
+      this.#order(target, id, () => {
+        const asked = effectFor(target, request);
+        return { name: EFFECT, payload: printEffect(asked), reply: undefined, effect: asked };
+      });
+    const step = (name: string, run: (key: string) => unknown): Promise<unknown> => this.#step(name, run);
+    return { send, effect, step } as ProcessTools;
+  }
+
+  /** Waits for what the function did not wait for. Rejects after a defect, even one that the function caught. */
+  async finish(): Promise<void> {
+    let last: unknown[] = [];
+    while (this.#commands + this.#steps.size > 0 && (last[0] !== this.#told || last[1] !== this.#recorded)) {
+      await Promise.all((last = [this.#told, this.#recorded]));
+      await setImmediate();
+    }
+    this.#isOver = true;
+    if (this.#defects.length > 0) throw this.#defects[0];
+  }
+
+  /** After anything but a decision nothing more is begun: it would rest on an outcome that is not known. */
+  async #begin(number: number, work: () => Promise<unknown>): Promise<unknown> {
+    try {
+      if (this.#defects.length > 0) throw this.#defects[0];
+      if (this.#isOver)
+        throw new Error(`${this.name}: send or step after the function has ended; is an await missing?`);
+      if (number === ORDERS_MAX) throw new RangeError(`more than ${ORDERS_MAX} commands or steps for one event`);
+      return await work();
+    } catch (error) {
+      if (!(error instanceof Refused)) this.#defects.push(error);
+      throw error;
+    }
+  }
+
+  /**
+   * Outcomes are told in the order of the commands, each in a turn of the event loop of its own:
+   * so concurrent branches number their commands the same on every run.
+   */
+  #order(target: Target, id: string, word: () => Wording): Promise<unknown> {
+    const outcome = this.#begin(this.#commands, () =>
+      this.port.send({ ...word(), number: this.#commands++, type: nameOf(target), id }),
+    );
+    const telling = Promise.allSettled([this.#told, outcome])
+      .then(() => setImmediate())
+      .then(() => outcome);
+    this.#told = telling.catch(() => undefined);
+    return telling;
+  }
+
+  #step(name: string, run: (key: string) => unknown): Promise<unknown> {
+    const outcome = this.#begin(this.#steps.size, async () => {
+      const step = new StepFunction(name, run);
+      if (this.#steps.has(name))
+        throw new Error(`step "${name}": that name is used twice for one event; in a loop, put the item into the name`);
+      return step.decode(await this.port.record(this.#steps.add(name).size - 1, step));
+    });
+    this.#recorded = Promise.allSettled([this.#recorded, outcome]);
+    return outcome;
+  }
+}
+
 /** Turns events into commands. `processManager` makes one. */
 export class ProcessManager extends Subscriber<ProcessTools> {
   constructor(
@@ -141,69 +222,10 @@ export class ProcessManager extends Subscriber<ProcessTools> {
   /** @internal Runs the function for an event, until all its commands and steps are decided. */
   async react(event: RawEvent, port: Port): Promise<void> {
     if (event.envelope.by?.startsWith("copy:")) return; // of troupe restore --only: it has happened before
-    const defects: unknown[] = [];
-    const names = new Set<string>();
-    let told: Promise<unknown> = Promise.resolve();
-    let recorded: Promise<unknown> = Promise.resolve();
-    let count = 0;
-    let isOver = false;
-
-    // After anything but a decision nothing more is begun, even if the function catches it: what it
-    // does then would rest on an outcome that is not known.
-    const begin = async (number: number, work: () => Promise<unknown>): Promise<unknown> => {
-      try {
-        if (defects.length > 0) throw defects[0];
-        if (isOver) throw new Error(`${this.name}: send or step after the function has ended; is an await missing?`);
-        if (number === ORDERS_MAX) throw new RangeError(`more than ${ORDERS_MAX} commands or steps for one event`);
-        return await work();
-      } catch (error) {
-        if (!(error instanceof Refused)) defects.push(error);
-        throw error;
-      }
-    };
-    const start = (target: Target, id: string, word: () => Wording): Promise<unknown> =>
-      begin(count, () => port.send({ ...word(), number: count++, type: nameOf(target), id }));
-    const step = (name: string, run: (key: string) => unknown): Promise<unknown> => {
-      const outcome = begin(names.size, async () => {
-        const work = new StepFunction(name, run);
-        if (names.has(name))
-          throw new Error(
-            `step "${name}": that name is used twice for one event; in a loop, put the item into the name`,
-          );
-        return work.decode(await port.record(names.add(name).size - 1, work));
-      });
-      recorded = Promise.allSettled([recorded, outcome]);
-      return outcome;
-    };
-    // Outcomes are told in the order of the commands, each in a turn of the event loop of its own:
-    // so concurrent branches number their commands the same on every run.
-    const order = (target: Target, id: string, word: () => Wording): Promise<unknown> => {
-      const outcome = start(target, id, word);
-      const telling = Promise.allSettled([told, outcome])
-        .then(() => setImmediate())
-        .then(() => outcome);
-      told = telling.catch(() => undefined);
-      return telling;
-    };
-    const send = (target: Target, id: string, name: string, data?: unknown): Promise<unknown> =>
-      order(target, id, () => {
-        const signature = rulesOf(target)?.commands.find(name);
-        return { name, payload: payloadOf(signature?.schema, data), reply: signature?.reply };
-      });
-    const effect = (target: Target, id: string, request: unknown): Promise<unknown> =>
-      order(target, id, () => {
-        const asked = effectFor(target, request);
-        return { name: EFFECT, payload: printEffect(asked), reply: undefined, effect: asked };
-      });
-
-    const handling = async (): Promise<unknown> => await this.handle(event, { send, effect, step } as ProcessTools);
+    const run = new Run(this.name, port);
+    const handling = async (): Promise<unknown> => await this.handle(event, run.tools());
     const [handled] = await Promise.allSettled([handling()]);
-    for (let last: unknown[] = []; count + names.size > 0 && (last[0] !== told || last[1] !== recorded);) {
-      await Promise.all((last = [told, recorded]));
-      await setImmediate();
-    }
-    isOver = true;
-    if (defects.length > 0) throw defects[0];
+    await run.finish();
     if (handled.status === "rejected") throw handled.reason;
   }
 }
