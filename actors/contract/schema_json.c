@@ -206,7 +206,8 @@ static bool walk_map(
 static bool walk_value(
 	struct ac_walk *walk, struct ac_form reader, struct ac_form writer, json_t *value)
 {
-	if (reader.kind == AC_FORM_ANY || (reader.nullable && json_is_null(value))) {
+	if (reader.field == NULL || reader.kind == AC_FORM_ANY ||
+		(reader.nullable && json_is_null(value))) {
 		return true;
 	}
 	if (writer.kind == AC_FORM_UNION) {

@@ -105,7 +105,7 @@ static struct candidate seats_find(
 	return best;
 }
 
-static struct ac_seat seats_take(struct candidate candidate)
+static struct ac_seat seats_assign(struct candidate candidate)
 {
 	struct ac_session *session = candidate.session;
 	if (session == NULL) {
@@ -125,7 +125,7 @@ struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes 
 	if (best.release > 1) {
 		older = seats_find(sessions, &search, -1, best.release);
 	}
-	struct ac_seat seat = seats_take(
+	struct ac_seat seat = seats_assign(
 		older.session != NULL && !seats_has_capacity(best.session, older.session) ? older
 											  : best);
 	ac_sessions_unlock(sessions);
@@ -142,7 +142,7 @@ struct ac_seat ac_seat_newer(const struct ac_seat *seat, uint64_t events,
 	struct candidate best =
 		seats_find(sessions, &search, ac_release_number(seat->type), INT64_MAX);
 	if (best.session != NULL && seats_has_capacity(best.session, seat->session)) {
-		newer = seats_take(best);
+		newer = seats_assign(best);
 		if (!ac_release_takes_snapshot(
 			    newer.type, ac_release_snapshot_version(seat->type))) {
 			best.session->replayed += events;

@@ -251,7 +251,7 @@ static void search_paged(struct ac_call *call)
 	}
 }
 
-static void search_compare(struct search *search)
+static void search_find_suspects(struct search *search)
 {
 	const struct sh_check *check = &search->check;
 	for (uint32_t i = 0; i < search->declared->n_events; i++) {
@@ -276,7 +276,7 @@ void sh_release_check(struct sh_node *node, const struct sh_check *check)
 			check->goal == SH_CHECK_ENCODING ? check->reader : check->before),
 		.end_ms = rt_clock_now_ms() + SEARCH_MS};
 	if (check->goal == SH_CHECK_MISREAD) {
-		search_compare(search);
+		search_find_suspects(search);
 	}
 	if (check->goal != SH_CHECK_MISREAD || search->event_count > 0) {
 		search_page(search, rt_bytes_str(""));
