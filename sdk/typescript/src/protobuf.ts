@@ -49,6 +49,16 @@ export class Reader {
     return this.buffer.toString(undefined, this.start, this.at);
   }
 
+  /** Like `text`, and several times faster if that is `likely`, which then needs no new string and no new hash. */
+  textLike(likely: string): string {
+    const { buffer, start } = this;
+    if (likely.length !== this.at - start) return this.text();
+    for (let i = 0; i < likely.length; i++) {
+      if (buffer[start + i] > 127 || buffer[start + i] !== likely.charCodeAt(i)) return this.text();
+    }
+    return likely;
+  }
+
   bytes(): Buffer {
     return this.buffer.subarray(this.start, this.at);
   }

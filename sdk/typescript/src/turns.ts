@@ -13,6 +13,10 @@ const ERROR_MAX = 2000;
 /** What even an empty event may add to a state. */
 const EVENT_BYTES = 32;
 
+/** The names that were read last; most often the next are the same. */
+let lastAsk = "";
+let lastEvent = "";
+
 class WireAsk implements Ask {
   kind = Kind.command;
   name = "";
@@ -26,7 +30,7 @@ class WireAsk implements Ask {
     this.buffer = from.buffer;
     while (from.next()) {
       if (from.field === 1) this.kind = from.number;
-      else if (from.field === 2) this.name = from.text();
+      else if (from.field === 2) this.name = lastAsk = from.textLike(lastAsk);
       else if (from.field === 3) this.payload = from.text();
       else if (from.field === 5) this.randomAt = from.start;
       else if (from.field === 4) {
@@ -95,7 +99,7 @@ function replay(kept: Kept, from: Reader, strict: boolean): void {
   let payload = "{}";
   let timeMs = 0;
   while (from.next()) {
-    if (from.field === 1) name = from.text();
+    if (from.field === 1) name = lastEvent = from.textLike(lastEvent);
     else if (from.field === 2) version = from.number;
     else if (from.field === 3) payload = from.text();
     else if (from.field === 5) timeMs = from.number;
