@@ -118,8 +118,8 @@ class Packages(unittest.TestCase):
         self.has(self.open("i"), "old", language, "rows")
         newer = self.start("new", language, "rows", "dies too late", "2")
         self.logged("of version 2, is live")
-        self.logged(refusal)
         self.has(self.open(*"jklm"), "old", language, "rows")
+        self.logged(refusal)
         self.assertEqual([row for row in self.rows("rows") if not row[1].startswith("dies")], [])
         self.assertIsNone(newer.poll())
 
