@@ -89,6 +89,14 @@ def _package(value: object) -> str:
     return str(getattr(value, "__module__", "")).partition(".")[0]
 
 
+@functools.lru_cache(maxsize=4096)
+def _hint_of(cls: type, field: dataclasses.Field[Any]) -> list[Any]:
+    try:
+        return hints.choices(hints.of_field(cls, field.name))
+    except TypeError:  # It is no part of a state or a message, and names what is not defined.
+        return [str(field.type)]
+
+
 def _is_recent(moment: datetime) -> bool:
     return 2000 < moment.year < 9000 and _IMPORTED - 60 < moment.timestamp() <= time.time()
 
@@ -257,12 +265,8 @@ class _Walk:
             text += self._values((name, member.value) for name, member in cls.__members__.items())
         if "__dataclass_fields__" in members:
             for field in dataclasses.fields(cls):
-                try:
-                    hint = hints.choices(hints.of_field(cls, field.name))
-                except TypeError:
-                    hint = [str(field.type)]
                 defaults = [one for one in (field.default, field.default_factory) if one is not dataclasses.MISSING]
-                text += self._values([field.name, field.compare, *hint, *defaults])
+                text += self._values([field.name, field.compare, *_hint_of(cls, field), *defaults])
                 members.pop(field.name, None)
             text += self._values(getattr(cls.__dataclass_params__, name) for name in ("eq", "order", "frozen"))
             for name in _GENERATED & members.keys():

@@ -8,6 +8,7 @@ import functools
 import linecache
 import operator
 import warnings
+from collections import Counter
 from collections.abc import Callable, Iterator
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
@@ -117,22 +118,23 @@ class Slice(ast.NodeTransformer):
         self._event = parameters[position]
         is_method = any(vars(base).get(function.__name__) is function for base in owner.__mro__)
         self._self = parameters[0] if is_method else ""
-        bound = [name for node in ast.walk(tree) for name in bound_by(node)]
+        bound = _bindings(tree)
         for name in bound:
             self._names.pop(name, None)
-        self._once = {name for name in bound if bound.count(name) == 1}
+        self._once = {name for name, count in bound.items() if count == 1}
         self._locals: dict[str, Any] = {}
         self.calls: list[tuple[FunctionType, int]] = []
         self.body: list[Any] = tree.body
         if self._event in self._once:
-            self.body = self._block(copy.deepcopy(tree.body), outermost=True)
+            self.body = self._block(tree.body, outermost=True)
 
     def _block(self, statements: list[Any], outermost: bool = False) -> list[Any]:
         kept: list[Any] = []
         for statement in statements:
             if outermost and isinstance(statement, ast.Assign):
                 self._remember(statement)
-            result = self.visit(statement)
+            # These two make new nodes. Others are changed in place, and the tree is shared.
+            result = self.visit(statement if type(statement).__name__ in ("If", "Match") else copy.deepcopy(statement))
             kept += result if isinstance(result, list) else [result]
             if kept and isinstance(kept[-1], (ast.Return, ast.Raise)):
                 break
@@ -218,13 +220,12 @@ class Slice(ast.NodeTransformer):
     def visit_If(self, node: ast.If) -> Any:
         truth = self._truth(node.test)
         if truth is None:
-            return ast.If(self.visit(node.test), self._block(node.body), self._block(node.orelse))
+            return ast.If(self.visit(copy.deepcopy(node.test)), self._block(node.body), self._block(node.orelse))
         return self._block(node.body if truth else node.orelse)
 
     def visit_Match(self, node: Any) -> Any:
-        if self._is_event(node.subject):
-            node.cases = [case for case in node.cases if self._may_match(case.pattern)]
-        return self.generic_visit(node)
+        cases = [case for case in node.cases if not self._is_event(node.subject) or self._may_match(case.pattern)]
+        return self.generic_visit(copy.deepcopy(type(node)(node.subject, cases)))
 
     def visit_Call(self, node: ast.Call) -> Any:
         position = next((at for at, one in enumerate(node.args) if self._is_event(one)), None)
@@ -245,6 +246,11 @@ class Slice(ast.NodeTransformer):
             self.calls.append((function, position))
             node.func = ast.Constant("call")
         return self.generic_visit(node)
+
+
+@functools.lru_cache(maxsize=64)
+def _bindings(tree: ast.AST) -> Counter[str]:
+    return Counter(name for node in ast.walk(tree) for name in bound_by(node))
 
 
 def _name(name: str) -> str:
