@@ -363,7 +363,7 @@ class _Walk:
         try:
             name = importlib.util.resolve_name("." * level + name, function.__globals__.get("__package__"))
             top = importlib.util.find_spec(name.partition(".")[0])
-            paths = [] if top is None else [top.origin] if top.has_location else top.submodule_search_locations
+            paths: Any = [] if top is None else [top.origin] if top.has_location else top.submodule_search_locations
             is_own = any(self._is_own_file(name, path or "") for path in paths or ())
             return self._value(importlib.import_module(name)) if is_own else ""
         except Exception:  # It is no module, or the function will fail in the same way.

@@ -80,7 +80,8 @@ class Worker:
         """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not."""
         tasks = []
         if self._models:
-            sessions = Sessions(self._nodes, self._credentials, self._hello, States(self._models, self._budget, self._patience), ready)
+            states = States(self._models, self._budget, self._patience)
+            sessions = Sessions(self._nodes, self._credentials, self._hello, states, ready)
             tasks.append(asyncio.create_task(sessions.run()))
         else:
             ready()
