@@ -23,6 +23,7 @@ class Change:
     rollback: str
     cause: str = ""  # a pattern that the message of every outcome but "right" must have
     protobuf: tuple[str, str] | None = None  # `deploy` and `rollback`, where they differ for such payloads
+    rollback_cause: str = ""  # where it is not `cause`
     old_clients: Shape = pay()
     new_clients: Shape = pay()
     serve: str = "order"
@@ -43,7 +44,7 @@ class Change:
 WITH_FEE = pay(amount=lambda plain: plain["amount"] - 7, fee=lambda _: 7)
 DEFER = pay("Defer", delay=lambda _: TIMER_SECONDS)
 AUDITED = (STEPS, STEPS | {"Audit"})
-NEW_VERSION = r"Paid.*version|version.*Paid"
+NEW_VERSION = "version 2"
 
 
 def timer(*args: Any, **kwargs: Any) -> Change:
@@ -58,9 +59,9 @@ def projection(*args: Any, **kwargs: Any) -> Change:
     return Change(*args, serve="order,projection", **kwargs)
 
 
-def misread(name: str, cause: str, rollback: str = "waits", **kwargs: Any) -> Change:
-    """Stored events would be misread. The rollback is that from the cure, which mostly writes a new version."""
-    return Change(name, "rejected", rollback, f"{cause}|{NEW_VERSION}", **kwargs)
+def misread(name: str, cause: str, **kwargs: Any) -> Change:
+    """Stored events would be misread. The rollback is that from the cure, which writes a new version."""
+    return Change(name, "rejected", "waits", cause, rollback_cause=NEW_VERSION, **kwargs)
 
 
 CHANGES = [
@@ -79,16 +80,16 @@ CHANGES = [
 
     Change("field-added", "right", "waits", "fee"),
     Change("field-added-unused", "right", "right"),
-    misread("field-renamed", "bonus", protobuf=("right|rejected", "right|waits")),
+    misread("field-renamed", "bonus", protobuf=("right", "right")),
     misread("field-renumbered", "bonus"),
     misread("field-removed", "bonus"),
     misread("field-retyped", "amount"),
-    misread("field-required", "fee"),
+    Change("field-required", "rejected", "waits", "fee"),
     misread("default-changed", "fee"),
-    Change("enum-value-added", "right", "waits", "voucher|method"),
-    misread("enum-value-removed", "cash"),
+    Change("enum-value-added", "right", "waits", "voucher|field method"),
+    misread("enum-value-removed", "cash|field method"),
     Change("nested-field-added", "right", "waits", "duty"),
-    misread("nested-field-renamed", "cents", protobuf=("right|rejected", "right|waits")),
+    misread("nested-field-renamed", "cents", protobuf=("right", "right")),
     Change("event-added", "right", "waits", "Tipped"),
     Change("event-removed", "rejected", "right", "Tipped"),
     Change("event-renamed", "rejected", "right|waits", "Paid|Received"),

@@ -103,7 +103,8 @@ class Deploy:
     def _names_cause(self, message: str) -> bool:
         # A trace shows lines of the source, which may name anything.
         said = " ".join(line for line in message.splitlines() if not re.match(r"\s+(at |File )", line))
-        return bool(self._change.cause and re.search(self._change.cause, said))
+        cause = self.cells and self._change.rollback_cause or self._change.cause
+        return bool(cause and re.search(cause, said))
 
     # ---- waiting and asking
 
