@@ -37,8 +37,8 @@ const standing = (one) => [
 		one.kind === "process" ? "process manager" : one.rebuilding && inWorkers(one) ? "rebuild of a projection" : "projection",
 		one.types.length > 0 && `of ${one.types.join(", ")}`, one.tag && `tagged ${one.tag}`,
 		inWorkers(one) ? `· version ${one.version}` : "· in the node"].filter(Boolean).join(" ")),
-	facts([["Behind", lagOf(one)], ["Done", count(one.done)], ["Parked", one.parked > 0 && count(one.parked), true],
-		["Since", !isRunning(one) && typeof one.stateMs === "number" && lasting(one.stateMs)]])];
+	facts([["Behind", one.lagEvents !== null && plural(one.lagEvents, "event")], ["Oldest", one.lagMs > 0 && lasting(one.lagMs)],
+		["Done", count(one.done)], ["Parked", one.parked > 0 && count(one.parked), true]])];
 
 // `asks`: what a person is told before it is done.
 const ACTIONS = [

@@ -42,6 +42,12 @@ const query = (parameters = {}) => {
 	return given.length > 0 ? `?${new URLSearchParams(given)}` : "";
 };
 export const get = (path, parameters) => call("GET", path + query(parameters), {patience: 8000});
+// For answers with users' error texts. A control character, or a mark that turns the direction of writing, would garble
+// the sentence around it, so it is shown as \uXXXX.
+const UNPRINTABLE = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+const escaped = (text) => text.replace(UNPRINTABLE, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, "0")}`);
+export const getPrintable = async (path, parameters) =>
+	parse(JSON.stringify(await get(path, parameters), (key, value) => typeof value === "string" ? escaped(value) : value));
 export const post = (path, parameters) => call("POST", path + query(parameters));
 
 export function pathOf(...parts) {

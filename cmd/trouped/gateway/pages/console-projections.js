@@ -2,7 +2,7 @@
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
 import {details, inWorkers, isRunning, lagOf, stoppedAt} from "/console-consumers.js";
-import {EXACT, badge, button, code, confirmed, every, facts, field, form, get, lasting, link, moment, options, outcome,
+import {EXACT, badge, button, code, confirmed, every, facts, field, form, getPrintable, lasting, link, moment, options, outcome,
 	pathOf, plural, post, redraw, roughly} from "/console-parts.js";
 
 const PARKED_SHOWN = 50;
@@ -34,7 +34,7 @@ function follow(place, show, signal) {
 	async function refresh() {
 		const turn = ++asked;
 		try {
-			const {projections} = await get("/v1/projections");
+			const {projections} = await getPrintable("/v1/projections");
 			if (turn === asked) {
 				await show(projections);
 				wrong.textContent = "";
@@ -160,7 +160,7 @@ export function showProjection(place, {name = "", database}, signal) {
 			throw new Error(`This node runs no projection “${name}”.`);
 		}
 		const page = allowed && one.parked > 0 && one.owners?.length !== 0
-			? await get(pathOf("models", name, "parked"), {limit: PARKED_SHOWN, database: one.database}) : {parked: []};
+			? await getPrintable(pathOf("models", name, "parked"), {limit: PARKED_SHOWN, database: one.database}) : {parked: []};
 		redraw(about, ...standing(one));
 		showList(buttons, ORDERS.filter(({when}) => allowed && when(one)).map(({verb}) => verb), (verb) => {
 			const given = ORDERS.find((each) => each.verb === verb);

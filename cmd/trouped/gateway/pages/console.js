@@ -1,7 +1,7 @@
 // The console: which view a URL stands for, and above each of them what needs attention.
 import {at, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
-import {every, get, link, mayLook, node, plural} from "/console-parts.js";
+import {every, getPrintable, link, mayLook, node, plural} from "/console-parts.js";
 import {hasApplication, learnOwnTypes, showApplication} from "/console-app.js";
 import {showEntity} from "/console-entity.js";
 import {showFind} from "/console-find.js";
@@ -92,7 +92,7 @@ function showTabs() {
 
 async function listen() {
 	try {
-		node.status = await get("/v1/status");
+		node.status = await getPrintable("/v1/status");
 		heardMs = Date.now();
 		silence = "";
 		showTabs();
