@@ -156,7 +156,10 @@ enum tr_exit tr_status(const struct tr_options *options)
 	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
 	if (code == TR_DONE && !(terminal && cli_node_print_attention(&answer))) {
-		tr_print_payload(&answer);
+		struct pr_text line = {0}; /* It has the errors of users' programs. */
+		tr_plain_add(&line, rt_bytes_of(answer.payload, answer.payload_size));
+		tr_print_line(&line);
+		pr_text_clear(&line);
 	}
 	troupe_answer_free(&answer);
 	return code;

@@ -330,9 +330,7 @@ static enum tr_exit cli_process_order_workers(
 		pr_text_printf(&text, ",\"done\":\"%s\"}", verb);
 		tr_print_line(&text);
 	} else if (code == TR_REFUSED) {
-		tr_plain_add(&text, rt_bytes_str(answer.error));
-		fprintf(stderr, "troupe: refused: %.*s\n", (int)text.size,
-			text.size > 0 ? text.data : "");
+		tr_say_refused(answer.error);
 	}
 	pr_text_clear(&text);
 	troupe_answer_free(&answer);

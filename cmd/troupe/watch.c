@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/frame.h"
 
 /* One answer as JSON or as text. */
@@ -22,6 +23,15 @@ static bool watch_add_answer(const struct tr_options *options, const struct tr_w
 	       RT_OK;
 }
 
+void tr_say_refused(const char *reason)
+{
+	struct pr_text text = {0};
+	pr_text_str(&text, "troupe: refused: ");
+	tr_plain_add(&text, rt_bytes_str(reason));
+	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
+	pr_text_clear(&text);
+}
+
 static enum tr_exit show_once(const struct tr_options *options, const struct tr_watch *watch)
 {
 	struct rt_errinfo info = {0};
@@ -35,7 +45,7 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 	if (code == TR_DONE) {
 		tr_print_text(&text);
 	} else if (code == TR_REFUSED) {
-		fprintf(stderr, "troupe: refused: %s\n", answer.error);
+		tr_say_refused(answer.error);
 	}
 	pr_text_clear(&text);
 	troupe_answer_free(&answer);

@@ -122,7 +122,7 @@ class Watched(cluster.ClusterTest):
             self.assertGreater(metrics.one("troupe_process_manager_lag_seconds", process="notify"), 4)
             with Web(node) as web:
                 self.assertEqual(web.get("/health/ready").status, 200)
-        for words in (["process", "list"], ["projection", "list"], ["projection", "status", "orders"]):
+        for words in (["process", "list"], ["projection", "list"], ["projection", "status", "orders"], ["status"]):
             shown = self.call(*words, url=n2.url).out
             self.assertIn("no <b>stock</b>", shown)
             self.assertNotRegex(shown, "[\x1b\u202e]")

@@ -109,7 +109,7 @@ static enum tr_exit cli_rebuild_ask(
 		fprintf(stderr, "troupe: %s\n", info.text);
 		code = TR_UNAVAILABLE;
 	} else if (code == TR_REFUSED) {
-		fprintf(stderr, "troupe: refused: %s\n", answer.error);
+		tr_say_refused(answer.error);
 	}
 	troupe_answer_free(&answer);
 	free(order.payload);
