@@ -58,13 +58,10 @@ const struct tr_command tr_commands[] = {
 		"Their projections, read models and routes are for trouped --roles view.\n"
 		"  troupe work --module ./shop.so\n",
 		0, 0, TR_FLAG_WORK, tr_work},
-	{"rehearse", "-- PROGRAM...", "run stored history through new code, and write nothing",
-		"Starts the worker program, gives it the history of each entity, and lists the "
-		"entities\n"
-		"that it cannot read or whose state would differ from that of the running "
-		"release.\n"
-		"Exit code 1: there are some. --timeout is also for the program's start and its "
-		"turns.\n"
+	{"rehearse", "", "run stored history through new code; write nothing",
+		"Starts the worker program behind --, and lists the entities that it cannot\n"
+		"read, or whose state would differ from that of the running release.\n"
+		"Exit code 1: there are some. --timeout is for the program too.\n"
 		"  troupe rehearse -- python app.py\n"
 		"  troupe rehearse --sample 5% --type order -- node worker.js\n"
 		"  troupe rehearse --backup /backup/shop --against 'python old/app.py' -- python "

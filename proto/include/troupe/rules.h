@@ -38,8 +38,8 @@ struct troupe_rules {
 	/* The events that have another name or version, with their upcasters. Ends with an entry
 	 * whose name is NULL; NULL: none. */
 	const struct troupe_event_type *versions;
-	/* Snapshots are ignored once the fields of the state have changed. Raise this number when
-	 * only evolve has. */
+	/* Snapshots are ignored once the fields of the state have changed, or the code of the
+	 * module. Raise this number when only a shared library that evolve calls has. */
 	uint32_t snapshot_version;
 
 	/* As in struct troupe_aggregate; state is the message. An index counts rpcs as they are
