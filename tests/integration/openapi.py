@@ -11,6 +11,9 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from node import Node  # noqa: E402
 from web import Web  # noqa: E402
 
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "client"))
+from troupe_worker import Counter, Worker  # noqa: E402
+
 TYPES = {"string": {None, "byte", "binary"}, "integer": {"int32", "int64"}, "number": {"float", "double"},
          "boolean": {None}, "object": {None}, "array": {None}, None: {None}}
 
@@ -105,6 +108,26 @@ class OpenApi(unittest.TestCase):
         self.assertNotIn("suffix", leg["required"])
         refused = self.schema("post", "/rotations/{id}/legs", "responses", "4XX")
         self.assertIn("error", refused["properties"])
+
+    def test_a_workers_formats_defaults_unions_and_nested_lists_are_described(self):
+        text, whole = {"type": "string"}, {"type": "int64"}
+        aggregate = Counter()
+        aggregate.declaration = {**Counter.declaration, "messages": [{"name": "Add", "fields": [
+            {"name": "n", "optional": True, "default_json": "1", **whole}, {"name": "on", "format": "date", **text},
+            {"name": "size", "constants": ['"S"', '"L"'], **text},
+            {"name": "ref", "type": "any", "choices": [text, whole]},
+            {"name": "grid", "type": "any", "repeated": True, "item": {"repeated": True, **text}},
+            {"name": "pair", "type": "any", "repeated": True, "tuple": [text, whole]}]}]}
+        with Node() as node, Web(node) as web:
+            self.addCleanup(Worker(node.url, aggregate).close)
+            document = web.get("/openapi.json").body
+        whole = {"type": "integer", "format": "int64"}
+        self.assertEqual(document["components"]["schemas"]["v1.counter.Add"]["properties"], {
+            "n": {**whole, "default": 1}, "on": {**text, "format": "date"}, "size": {**text, "enum": ["S", "L"]},
+            "ref": {"anyOf": [text, whole]}, "grid": {"type": "array", "items": {"type": "array", "items": text}},
+            "pair": {"type": "array", "items": {"anyOf": [text, whole]}, "minItems": 2, "maxItems": 2}})
+        self.assertEqual([document["paths"]["/v1/%s/{id}/%s" % call]["post"]["x-troupe-source"]
+                          for call in (("counter", "Add"), ("account", "Open"))], ["worker", "example"])
 
     def test_files_have_bodies(self):
         load = self.schema("post", "/loads", "requestBody")

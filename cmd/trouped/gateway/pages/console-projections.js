@@ -82,8 +82,8 @@ const standing = (one) => [one.error && !inWorkers(one) && el("p", {class: "trou
 	["Version", one.version],
 	["Generation", one.generation],
 	["Shards here", one.instances > 1 && !inWorkers(one) && `${one.shards} of ${one.shardCount}`],
-	["Database", one.database || null],
-	["Rebuild", rebuildOf(one)]]), ...inWorkers(one) ? [stoppedAt(one), ...details(one)] : []];
+	["Rebuild", rebuildOf(one)]]),
+...inWorkers(one) ? [stoppedAt(one), ...details(one), el("p", {class: "quiet"}, one.database)] : []];
 
 function resetForm(name, order) {
 	const time = el("input", {id: "reset-time", type: "datetime-local", step: 1});
