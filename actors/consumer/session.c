@@ -14,6 +14,7 @@
 #define CAUSE_WAIT_MS  5000u
 #define CLOCK_SLACK_MS 60000u /* by which a start time may lie in the future */
 #define LEAVE_MS       1000u  /* a leaving worker waits so long for its progress to be saved */
+#define REJOIN_MS      2000u
 #define SESSION_BITS   53u
 #define WORK_ORDER     3u /* field of Work */
 
@@ -314,6 +315,16 @@ static bool session_drain(struct ac_consumer *consumer)
 	return drained;
 }
 
+/* After a change of leader all workers join again, in any order. An older release that happens to be
+ * first must not get the events of the newest one, some of which it may not know. */
+static bool session_is_premature(
+	const struct ac_consumer *consumer, const struct ac_consumer_session *best)
+{
+	return !consumer->entry->projection &&
+	       ac_consumers_now_ms(consumer->host) < consumer->host->led_ms + REJOIN_MS &&
+	       ac_claims_current(consumer)->number != best->release;
+}
+
 /* Without workers the stream is read all the same, so that the lag is known. */
 static void session_open_idle_stream(struct ac_consumer *consumer)
 {
@@ -357,6 +368,7 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 		return;
 	}
 	const struct ac_consumer_session *best = session_preferred(consumer);
+	best = best != NULL && session_is_premature(consumer, best) ? NULL : best;
 	if (best != NULL && consumer->stream.open &&
 		!ac_selection_equal(&best->selection, &consumer->stream.selection)) {
 		if (!session_drain(consumer)) {

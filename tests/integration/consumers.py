@@ -7,6 +7,7 @@ import base64
 import concurrent.futures
 import itertools
 import os
+import random
 import subprocess
 import sys
 import time
@@ -255,12 +256,16 @@ class Processes(OneNode):
         delivery, = old.take()
         self.assertEqual(old.step(delivery, 0, "bob").code, OK)
         old.report(delivery)
-        self.assertEqual(self.wait("ship", opened).code, OK)
+        until(self, lambda: self.saved("ship", opened))
         self.restart()
-        self.worker(code="b")
+        new = self.worker(code="b")
         self.worker(code="a")
+        self.open("bob")
+        new.take()
         self.assertEqual([(one["code"], one["shards"]) for one in self.listed("ship")[0]["owners"]],
                          [("b", SHARDS), ("a", 0)])
+        self.restart()
+        self.assertEqual(list(self.worker(code="a").by_name(1)), ["bob/1"])
 
     def test_an_older_release_that_ignores_a_failed_event_has_not_finished_it(self):
         old, new = self.worker(code="a"), self.worker(code="b")
@@ -418,7 +423,7 @@ class Claims(OneNode):
         self.worker(source="moved.py:ship", code="a")
         self.worker(source="mail.py:ship", types=["household"], version=2)
         self.worker(source="shop.py:ship", code="c")  # a rollback
-        self.assertEqual([one["shards"] for one in self.listed("ship")[0]["owners"]], [0, SHARDS, 0])
+        until(self, lambda: [one["shards"] for one in self.listed("ship")[0]["owners"]] == [0, SHARDS, 0])
 
     def test_a_projection_has_its_name_in_one_database(self):
         join = {"kind": "KIND_PROJECTION", "generation": 1}
@@ -516,6 +521,32 @@ class Projections(OneNode):
         self.run_until(lambda: "ann/2" in db.applied, staying)
         self.assertEqual(db.applied, ["ann/1", "ann/2"])
 
+    def test_each_event_is_applied_once_and_after_its_cause_whatever_workers_do(self):
+        seed = int(os.environ.get("SEED") or random.randrange(10**6))
+        chance, db, causes, sent = random.Random(seed), Database(), {}, []
+        ids = ["a%d" % n for n in range(12)]
+        sent += [(id + "/1", self.open(id)) for id in ids]
+        projectors = [self.projector(db, cause_wait_ms=600000) for _ in range(3)]
+        for _ in range(300):
+            id, (cause, at), slot = chance.choice(ids), chance.choice(sent[-5:]), chance.randrange(3)
+            answer = self.deposit(id, depends_on=place(at))
+            sent.append(("%s/%d" % (id, answer.seq), answer))
+            causes[sent[-1][0]] = cause
+            projector, fault = projectors[slot], chance.randrange(12)
+            for delivery in projector.poll(1)["deliveries"] if chance.randrange(3) == 0 else []:
+                if fault == 0:
+                    projector.report(delivery, status="FAILED", event=chance.randint(0, len(delivery["events"])))
+                elif fault == 1:  # It commits, and dies before it reports.
+                    projector.report = lambda *_, **__: None
+                    projector.apply(delivery)
+                    projectors[slot] = self.projector(db, cause_wait_ms=600000, replaces=projector.session)
+                else:
+                    projector.apply(delivery)
+        self.run_until(lambda: len(db.applied) >= len(sent), *projectors)
+        self.assertCountEqual(db.applied, [name for name, _ in sent], "SEED=%d" % seed)
+        index = {name: n for n, name in enumerate(db.applied)}
+        self.assertEqual([name for name in causes if index[name] < index[causes[name]]], [], "SEED=%d" % seed)
+
     def test_a_database_that_fails_shows_and_is_retried(self):
         db = Database()
         self.open("ann")
@@ -557,7 +588,8 @@ class Projections(OneNode):
     def test_an_order_reaches_a_worker_and_its_reply_the_operator(self):
         projector, operator = self.projector(Database()), self.connect()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            for result, expected in [({"reply": "[1]"}, (OK, "")), ({"status": "FAILED", "error": "no"}, (REFUSED, "no"))]:
+            for result, expected in [({"reply": "[1]"}, (OK, "")),
+                                     ({"status": "FAILED", "error": "no"}, (REFUSED, "no"))]:
                 asked = pool.submit(operator.command, TYPE, "totals", "Order", {"verb": "parked", "arguments": "{}"})
                 order, = until(self, lambda: projector.poll()["orders"])
                 self.assertEqual((order["verb"], order["arguments"]), ("parked", "{}"))
@@ -609,7 +641,8 @@ class Tokens(Calls, unittest.TestCase):
 class Cluster(Calls, ClusterTest):
     def test_consumers_go_on_when_the_feeding_node_is_killed(self):
         self.start(3)
-        self.client = self.enterContext(wire.RetryingClient(",".join(node.url for node in self.nodes), deadline_s=PATIENCE))
+        urls = ",".join(node.url for node in self.nodes)
+        self.client = self.enterContext(wire.RetryingClient(urls, deadline_s=PATIENCE))
         worker = Worker(self.client, "ship", source="shop.py:ship")
         Worker(self.client, "idle").report(leave=True)
         done = self.open("ann")

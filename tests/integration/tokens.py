@@ -99,7 +99,7 @@ DOORS = [
     Door(call(wire.QUERY, *MINE, "Join", {"kind": "KIND_PROJECTION", "types": ["account"]}), "feed account/ann"),
     *(Door(call(wire.QUERY, *MINE, name, {}), "feed account/ann", code=wire.NOT_FOUND)
       for name in ("Poll", "Report", "Step", "Record")),
-    *(Door(call(wire.QUERY, *MINE, "Wait", {}), right, ("command", "process", "status"))
+    *(Door(call(wire.QUERY, *MINE, "Wait", {}), right, ("command", "process", "status", "work"))
       for right in ("status", "process mine", "command account/ann Balance")),
     Door(call(wire.QUERY, *MINE, "List", {}), "status", ("gate", "process", "projection")),
     *(Door(call(wire.COMMAND, "$consumers", "other", name, {"kind": kind}), kind + " other", code=wire.NOT_FOUND)
