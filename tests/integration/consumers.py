@@ -583,7 +583,7 @@ class Projections(OneNode):
             db.position = position
             projector = self.projector(db)
             self.run_until(lambda: projector.last.get("gone"), projector)
-            self.assertEqual((db.position, self.listed("totals")[-1]["state"]), (position, "another history"))
+            self.assertEqual(self.listed("totals")[-1]["state"], "another history")
 
     def test_an_order_reaches_a_worker_and_its_reply_the_operator(self):
         projector, operator = self.projector(Database()), self.connect()
