@@ -109,7 +109,7 @@ class Watched(cluster.ClusterTest):
         throws = self.seen(began, "process_stopped", "fulfil has stopped at order/b event 1 (Placed)")
         stopped = self.seen(began, "projection_stuck", "orders has stopped at order/b event 1 (Placed)")
         self.seen(began, "process_stopped", "notify is stalled at order/s event 1 (Placed)")
-        self.assertIn("no <b>stock</b>", throws)
+        self.assertIn("(LookupError: no <b>stock</b> [2J : none)", throws)
         for node in self.nodes:
             metrics = scrape(node)
             self.assertEqual(states_in(status_of(node).body),

@@ -19,6 +19,17 @@ struct excerpt {
 	char text[EXCERPT_BYTES + sizeof("...")];
 };
 
+/* The bytes of a control character at the start of a UTF-8 text, or of a mark that would turn the rest
+ * of the sentence around; 0: it is neither. */
+static size_t workers_unprintable(const unsigned char *at)
+{
+	bool turns = at[0] == 0xe2 && ((at[1] == 0x80 && at[2] >= 0xa8 && at[2] <= 0xae) ||
+					      (at[1] == 0x81 && at[2] >= 0xa6 && at[2] <= 0xa9));
+	return turns                                            ? 3
+	       : at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0 ? 2
+								: at[0] < ' ' || at[0] == 0x7f;
+}
+
 static struct excerpt workers_excerpt(const json_t *object, const char *name, const char *otherwise)
 {
 	struct excerpt out;
@@ -28,11 +39,13 @@ static struct excerpt workers_excerpt(const json_t *object, const char *name, co
 	while (size > 0 && (text[size] & 0xc0) == 0x80) {
 		size--;
 	}
-	for (size_t i = 0; i < size; i++) {
-		out.text[i] =
-			(char)((unsigned char)text[i] < ' ' || text[i] == 0x7f ? ' ' : text[i]);
+	char *to = out.text;
+	for (size_t i = 0; i < size;) {
+		size_t unprintable = workers_unprintable((const unsigned char *)text + i);
+		*to++ = (char)(unprintable > 0 ? ' ' : text[i]);
+		i += unprintable > 0 ? unprintable : 1;
 	}
-	snprintf(out.text + size, sizeof(out.text) - size, "%s", text[size] != '\0' ? "..." : "");
+	snprintf(to, sizeof("..."), "%s", text[size] != '\0' ? "..." : "");
 	return out;
 }
 
