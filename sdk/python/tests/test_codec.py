@@ -18,7 +18,7 @@ from troupe import Invalid, Position
 from troupe import _wire as wire
 from troupe._codec import Schema
 from troupe._link import addresses
-from troupe._results import Cursor, text_of
+from troupe._results import text_of
 
 Sku = NewType("Sku", str)
 
@@ -150,5 +150,4 @@ class Wire(unittest.TestCase):
 
     def test_positions(self) -> None:
         self.assertEqual(text_of([Position(2, 5), " 2:9, 1:1", "f2.a-00000b"]), "0:10,1:1,2:9")
-        self.assertEqual(Cursor("f2.a-00000b..3-00000c").moved({2: 0, 1: 17}), "f2.a-00000b.11")
         self.assertRaisesRegex(ValueError, "found '1:2;3:4'", text_of, "1:2;3:4")

@@ -103,6 +103,7 @@ class WithSqlite(Projected):
             await new.reached(at, 60)
             self.assertEqual(self.rows(), of(2, 1))
         await self.state("outdated")
+        self.assertIn("tables are of version 2, and this program has 1", (await self.verb("status"))[0]["error"])
         await self.verb("rebuild")
         await self.until(lambda: self.rows() == of(1, 1))
 
@@ -255,6 +256,14 @@ class WithPostgres(WithSqlite, ProjectedToPostgres):
         async with await self.work(owner := self.seen()):
             await owner.reached(await self.add(0), 60)
         await self.rebuilds_in_place("may not create a schema", connect=self.role(), setup=(), reset=(), tables="seen")
+
+    async def test_the_event_that_breaks_a_deferred_constraint_is_parked(self) -> None:
+        self.sql("CREATE TABLE known AS SELECT 1 AS n UNION SELECT 3", "ALTER TABLE known ADD PRIMARY KEY (n)")
+        at = [(await self.client.send("a", self.source.add(n))).position for n in (1, 2, 3)]
+        await self.work(seen := self.seen(on_error="park", setup=SEEN.replace(
+            "n INTEGER", "n INTEGER REFERENCES known INITIALLY DEFERRED", 1)))
+        await seen.reached(at, 60)
+        self.assertEqual(self.rows(), of(1, 1, 3))
 
     async def test_names_with_a_schema_rebuild_in_place(self) -> None:
         await self.rebuilds_in_place("has a schema in its name", insert="INSERT INTO public.seen VALUES ({n}, 1)")

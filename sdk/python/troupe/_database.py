@@ -13,6 +13,7 @@ _WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.I)
 _CONTENTION = re.compile(r"40001|40P01|55P03|database (table |schema )?is locked")
 # SQLSTATEs of connections, resources, operators and privileges, and what SQLite says in those cases
 _OUTAGE = re.compile(r"(08|53|57P|58)\w+$|25006|42501|database or disk is full|disk I/O error|attempt to write a read")
+_VIOLATION = re.compile(r"23\w{3}$|FOREIGN KEY constraint failed")
 _watching = threading.local()
 
 
@@ -39,6 +40,11 @@ def is_contention(error: BaseException) -> bool:
 def is_outage(error: BaseException) -> bool:
     """The database would fail any event like this."""
     return _said(error, _OUTAGE)
+
+
+def is_violation(error: BaseException) -> bool:
+    """Of a constraint."""
+    return _said(error, _VIOLATION)
 
 
 def _driver(connection: Any) -> Any:

@@ -300,9 +300,10 @@ class Generations:
                              "`tables`, the names of tables that migrations made")
 
         def allowed(state: Json) -> bool:
-            newest = max(one["version"] for one in (state["live"], state["next"]) if one)
-            if ordered and state["next"]:
-                raise Refused(f"{self.name} is being rebuilt already")
+            newest, next = state["live"]["version"], state["next"]
+            if next and (ordered or next["version"] > self.definition.version):
+                raise Refused(f"{self.name} is being rebuilt already, to version {next['version']}; to end that, run: "
+                              f"troupe projection abort {self.name}")
             if not ordered and newest > self.definition.version:
                 raise ValueError(f"projection {self.name}: its tables are of version {newest}, and this program has "
                                  f"{self.definition.version}; to go back, run: troupe projection rebuild {self.name}")

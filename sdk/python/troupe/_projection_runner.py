@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeVar
 from . import _wire as wire
 from ._client import AsyncClient
 from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Order, start_fields
-from ._database import is_contention, open_connection
+from ._database import is_contention, is_violation, open_connection
 from ._digest import digest
 from ._errors import BadRequest, Error, Refused, Unreadable
 from ._generations import Json, Stale
@@ -117,7 +117,7 @@ class _Session(Consumer):
 
     async def _progress(self) -> tuple[str, str]:
         """The position, or the problem that keeps this worker from writing."""
-        if self.plan.problem or self.plan.outdated:
+        if self.plan.problem:
             return "", self.plan.problem
         if time.monotonic() < self._suspended_until:
             return "", self._problem
@@ -128,8 +128,17 @@ class _Session(Consumer):
             self._runner.wake.set()
             raise Error("its tables were replaced") from None
         except Exception as error:
-            self._runner.complain(error)
+            if not await self._has_lost_shadow():
+                self._runner.complain(error)
             return "", _text(error)
+
+    async def _has_lost_shadow(self) -> bool:
+        """After a failure: another worker may have swapped or aborted the rebuild, and removed its tables."""
+        with contextlib.suppress(Exception):
+            if self._rebuilding and (await self._runner.live.call(Tables.read))[0]["next"] != self.plan.generation:
+                self._runner.wake.set()
+                return True
+        return False
 
     async def describe(self) -> bytes:
         projection, plan = self._runner.projection, self.plan
@@ -180,6 +189,8 @@ class _Session(Consumer):
             except Exception as refusal:
                 return self._fail(delivery, refusal)
         except Exception as error:
+            if await self._has_lost_shadow():
+                return self.report(delivery.ticket, FAILED, "its tables were replaced")
             return self._fail(delivery, error)
         for index, text, _ in delivery.park:
             log.warning("projection %s parks the event at %s: %s", self.name, delivery.events[index].position, text)
@@ -189,6 +200,9 @@ class _Session(Consumer):
     def _fail(self, delivery: Delivery, error: Exception) -> None:
         """An event that is newer than the program is not parked: the next release reads it."""
         index = error.index if isinstance(error, EventFailed) else -1
+        if not isinstance(error, EventFailed) and is_violation(error):
+            # A deferred constraint. The node retries the event that is named alone, and so finds the right one.
+            index = min(set(range(len(delivery.events))) - {one for one, _, _ in delivery.park}, default=-1)
         if self._runner.projection._parks and isinstance(error.__cause__, Unreadable):
             index = -1
         self._runner.complain(error, self)
@@ -259,18 +273,19 @@ class _Runner:
         plan, name, plans = _Plan(self._database[1], live, state["createdMs"]), self.projection.name, []
         if definition.builds(next):
             plans.append(plan._replace(generation=next))
+        rebuild = f"run: troupe projection rebuild {_consumer_name(name)}"
         versions = f"its tables are of version {live['version']}, and this program has {definition.version}"
         if definition.writes(live):
             plans.append(plan)
         if plans:
             return plans
         if live["version"] > definition.version:
-            plans.append(plan._replace(outdated=True))
+            plans.append(plan._replace(outdated=True, problem=f"{versions}; to go back, {rebuild}"))
             self._note(f"projection {name} stands back: {versions}")
         elif live["version"] == definition.version:
             self._note(f"projection {name} stands back: its tables belong to another projection now")
         else:
-            advice = (f"the rebuild was aborted; run: troupe projection rebuild {name}"
+            advice = (f"the rebuild was aborted; {rebuild}"
                       if state.get("aborted") == definition.version else "another release rebuilds them" if next
                       else "a rebuild needs `reset`, the SQL that undoes `setup`, or `tables`")
             plans.append(plan._replace(problem=f"{versions}; {advice}"))

@@ -98,16 +98,10 @@ class Cursor:
         if token and (token[:3] not in ("f1.", "f2.")
                       or not all(re.fullmatch(r"([0-9a-f]{1,16}(-[0-9a-f]{6})?)?", part) for part in parts)):
             raise ValueError(f"expected the position of a feed, found {token!r:.80}")
-        self._parts = {shard: part for shard, part in enumerate(parts) if part}
-        self.offsets = {shard: int(part.partition("-")[0], 16) for shard, part in self._parts.items()}
+        self.offsets = {shard: int(part.partition("-")[0], 16) for shard, part in enumerate(parts) if part}
 
     def __getitem__(self, shard: int) -> int:
         return self.offsets.get(shard, 0)
-
-    def moved(self, offsets: dict[int, int]) -> str:
-        """The token with those shards elsewhere. They lose their marks."""
-        parts = {**self._parts, **{shard: f"{at:x}" if at else "" for shard, at in offsets.items()}}
-        return "f2." + ".".join(parts.get(shard, "") for shard in range(max(parts, default=0) + 1)).rstrip(".")
 
 
 def offsets_of(positions: Positions) -> dict[int, int]:

@@ -305,6 +305,9 @@ export const isContention = (error: unknown): boolean => said(error, CONTENTION)
 /** @internal The database would fail any event like this. */
 export const isOutage = (error: unknown): boolean => said(error, OUTAGE) || said(error, LOST);
 
+/** @internal Of a constraint. */
+export const isViolation = (error: unknown): boolean => said(error, /^(23\w{3}$|FOREIGN KEY constraint failed)/);
+
 /** @internal The package's own statements, with ? for each value. */
 export class Statements {
   constructor(readonly transaction: Transaction) {}

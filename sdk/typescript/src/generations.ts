@@ -144,9 +144,12 @@ export class Generations {
     if (!this.#canRebuild) throw new TypeError(`to rebuild ${this.name}, give it the option "drop" or "tables"`);
     await this.layout.create();
     await this.#rebuild((state) => {
-      const newest = Math.max(...both(state).map(({ version }) => version));
+      const [newest, next] = [state.live.version, state.next];
       this.#checkClaim(state);
-      if (isOrdered && state.next) throw new Error(`${this.name} is being rebuilt already`);
+      if (next && (isOrdered || next.version > this.claim.version)) {
+        const advice = `to end that, run: troupe projection abort ${this.name}`;
+        throw new Error(`${this.name} is being rebuilt already, to version ${next.version}; ${advice}`);
+      }
       if (isOrdered || newest <= this.claim.version) return true;
       throw new Error(
         `its tables are of version ${newest}, and this program has ${this.claim.version}; to go back, run: ` +

@@ -39,10 +39,3 @@ export function printPosition(position: Position = ""): string {
     .map((place) => place.join(":"))
     .join();
 }
-
-/** A feed's token with other offsets for some shards. */
-export function withOffsets(token: string, offsets: Iterable<[number, number]>): string {
-  const parts = partsOf(token);
-  for (const [shard, offset] of offsets) parts[shard] = offset > 0 ? offset.toString(16) : "";
-  return `f2.${parts.join(".")}`;
-}

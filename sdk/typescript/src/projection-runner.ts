@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Client } from "./client.js";
 import { Consumer, type Delivery, type Member, type Order, type Session, Status, writeStart } from "./consumer.js";
-import { isContention, isOutage } from "./database.js";
+import { isContention, isOutage, isViolation } from "./database.js";
 import { BadRequest } from "./errors.js";
 import type { Generations } from "./generations.js";
 import type { Generation, State } from "./layout.js";
@@ -74,17 +74,24 @@ class Writing extends Consumer {
 
   /** The position, or the problem that keeps this worker from writing. */
   async #progress(): Promise<{ position?: string; problem: string }> {
-    if (this.plan.problem || this.plan.outdated) return { problem: this.plan.problem ?? "" };
+    if (this.plan.problem) return { problem: this.plan.problem };
     if (performance.now() < this.#suspendedUntil) return { problem: this.#problem };
     try {
       const { position, parked } = await this.#tables.progress();
       this.#parked = parked;
       return { position, problem: "" };
     } catch (error) {
-      if (error instanceof Replaced) this.runner.wake();
+      if (await this.#wasReplaced(error)) this.runner.wake();
       else this.runner.complain(error, this);
       return { problem: textOf(error).slice(0, 300) };
     }
+  }
+
+  /** Another worker may also have swapped or aborted the rebuild, and removed its tables. */
+  async #wasReplaced(error: unknown): Promise<boolean> {
+    const { place } = this.plan.generation;
+    const now = place ? await this.runner.generations.read().catch(() => undefined) : undefined;
+    return error instanceof Replaced || (!!now && now.state.next?.place !== place);
   }
 
   protected async describe(): Promise<Writer> {
@@ -149,9 +156,12 @@ class Writing extends Consumer {
         });
         return runner.wake();
       }
-      if (error instanceof Replaced) runner.wake();
-      else runner.complain(error, this);
-      const event = error instanceof EventFailed && this.#blames(error, delivery) ? error.index + 1 : 0;
+      if (await this.#wasReplaced(error)) {
+        runner.wake();
+        return session.report({ ticket, status: Status.failed, error: "its tables were replaced" });
+      }
+      runner.complain(error, this);
+      const event = this.#blamed(error, delivery) + 1;
       return session.report({ ticket, status: Status.failed, error: textOf(error), event });
     }
     for (const { event, error } of park) {
@@ -162,11 +172,14 @@ class Writing extends Consumer {
     session.report({ ticket, parked: this.#parked });
   }
 
-  /** An event is not parked for a failure of the database, nor because it is newer than the program. */
-  #blames(error: EventFailed, { events }: Delivery): boolean {
+  /** An event is not parked for a failure of the database, nor because it is newer than the program. -1: none. */
+  #blamed(error: unknown, { events, park }: Delivery): number {
     const { projection } = this.runner.generations;
-    if (isContention(error) || isOutage(error)) return false;
-    return projection.options.onError !== "park" || projection.reads(events[error.index]);
+    if (isContention(error) || isOutage(error)) return -1;
+    if (error instanceof EventFailed)
+      return projection.options.onError !== "park" || projection.reads(events[error.index]) ? error.index : -1;
+    // A deferred constraint. The node retries the event that is named alone, and so finds the right one.
+    return isViolation(error) ? events.findIndex((_, index) => park.every(({ event }) => event !== index)) : -1;
   }
 
   protected override async order({ ticket, verb, arguments: text }: Order, session: Session): Promise<void> {
@@ -247,7 +260,8 @@ export class Runner {
     if (live.version >= version) {
       const why = live.version > version ? this.versions(live) : "its tables belong to another projection now";
       this.note(` stands back: ${why}`);
-      return live.version > version ? [{ ...plan, outdated: true }] : [];
+      const problem = `${why}; to go back, run: troupe projection rebuild ${generations.name}`;
+      return live.version > version ? [{ ...plan, outdated: true, problem }] : [];
     }
     let advice = next ? "another release rebuilds them" : 'to rebuild them, give it the option "drop" or "tables"';
     if (aborted === version) advice = `the rebuild was aborted; run: troupe projection rebuild ${generations.name}`;

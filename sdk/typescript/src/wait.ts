@@ -1,6 +1,4 @@
 // Pauses, and the signals that cut them short.
-import { type Logger, textOf, traceOf } from "./log.js";
-import { isDenial } from "./wire.js";
 
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
@@ -41,28 +39,4 @@ export async function atMost(promise: Promise<unknown>, ms: number, signal?: Abo
 /** 10 ms, doubling, with some randomness. */
 export function backoffMs(failures: number, mostMs = 500): number {
   return Math.ceil(Math.min(10 * 2 ** failures, mostMs) * (0.5 + Math.random() / 2));
-}
-
-const CALM_MS = 60_000;
-
-/**
- * Runs a task again and again until the signal, or until its token is refused. After a failure it
- * pauses; the same one is logged once a minute.
- */
-export async function persist(who: string, log: Logger, signal: AbortSignal, task: () => Promise<void>): Promise<void> {
-  let said = { text: "", at: 0 };
-  for (let failures = 0; !signal.aborted;) {
-    const begun = performance.now();
-    await task().catch(async (error: unknown) => {
-      if (signal.aborted) return;
-      if (isDenial(error)) throw error;
-      const [text, at] = [textOf(error), performance.now()];
-      if (text !== said.text || at - said.at > CALM_MS) {
-        log.error(`${who}: ${text}; trying again${traceOf(error instanceof Error && error.cause)}`);
-        said = { text, at };
-      }
-      failures = at - begun > CALM_MS ? 0 : failures + 1;
-      await pause(backoffMs(failures, 2000), signal);
-    });
-  }
 }

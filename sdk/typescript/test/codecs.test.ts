@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Schema, t } from "troupe";
 import { addressesOf } from "../node_modules/troupe/dist/options.js";
-import { offsetsOf, printPosition, withOffsets } from "../node_modules/troupe/dist/position.js";
+import { offsetsOf, printPosition } from "../node_modules/troupe/dist/position.js";
 import { Reader, Writer } from "../node_modules/troupe/dist/protobuf.js";
 import { readAnswers } from "../node_modules/troupe/dist/wire.js";
 import { range } from "./bed.js";
@@ -87,7 +87,10 @@ test("protobuf is read as it was written, and refused when it is cut", () => {
 test("positions are read in both forms", () => {
   for (let round = 0; round < 200; round++) {
     const offsets = new Map(range(below(5)).map(() => [below(64), 1 + below(1e9)]));
-    assert.deepEqual(offsetsOf(printPosition([withOffsets("", offsets)])), offsets);
+    const token = `f2.${range(64)
+      .map((shard) => offsets.get(shard)?.toString(16) ?? "")
+      .join(".")}`;
+    assert.deepEqual(offsetsOf(printPosition([token])), offsets);
   }
   assert.equal(printPosition(["f2..1f-00abcd", " 0:4, 1:2\n", { shard: 0, offset: 9 }]), "0:9,1:31");
   for (const wrong of ["f1.1z", "1:2;3:4", "end"]) assert.throws(() => offsetsOf(wrong), { code: "BAD_REQUEST" });
