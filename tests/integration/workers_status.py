@@ -170,7 +170,8 @@ class Watched(cluster.ClusterTest):
         self.call("process", "resume", "fulfil", url=writer.url)
         self.call("projection", "resume", "orders", url=writer.url)
         until(self, lambda: self.shipped("1") and self.rows() == ["1"])
-        self.assertIn("generation 2 is live", self.call("projection", "rebuild", "orders", "--wait", url=writer.url).err)
+        rebuilt = self.call("projection", "rebuild", "orders", "--wait", url=writer.url)
+        self.assertIn("generation 2 is live", rebuilt.err)
         self.assertEqual(self.rows(), ["1"])
         self.all_is_well(dict.fromkeys(NAMES, "running"))
 
@@ -208,7 +209,8 @@ class Watched(cluster.ClusterTest):
             with self.subTest(right=right, path=path), Web(node, token=tokens[right]) as web:
                 self.assertEqual(web.post(path, None).status, status)
         with node.client(tokens["process *"]) as client:
-            self.assertNotEqual(client.send_batch([wire.command("$consumers", "orders", "Resume", {})])[0].code, wire.OK)
+            answer, = client.send_batch([wire.command("$consumers", "orders", "Resume", {"kind": "process"})])
+            self.assertEqual(answer.code, wire.NOT_FOUND)
         with Web(node, token=tokens["status"]) as web:
             until(self, lambda: states_in(web.get("/v1/status").body) == {
                 "fulfil": "paused", "notify": "running", "orders": "paused"})

@@ -113,13 +113,14 @@ static void request_returned(void *arg, const struct troupe_answer *answer)
 	request_done(call);
 }
 
-static void request_send(struct request *request)
+/* False: it has failed at once, and its done does not run. */
+static bool request_send(struct request *request)
 {
 	const struct td_consumers *consumers = request->consumers;
 	struct ac_call *call = &request->call;
 	if (consumers->client == NULL) {
 		consumers->options.submit(consumers->options.node, call);
-		return;
+		return true;
 	}
 	const struct troupe_call passed = {.kind = (enum troupe_kind)call->in.kind,
 		.type = AC_CONSUMERS_TYPE,
@@ -135,8 +136,8 @@ static void request_send(struct request *request)
 	int code = troupe_client_submit(consumers->client, &passed, request_returned, call);
 	if (code != 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", troupe_code_name(code));
-		request_done(call);
 	}
+	return code == 0;
 }
 
 /* Moves the answer into `out`. A request that is given up frees itself when its answer comes. */
@@ -170,7 +171,9 @@ void td_consumers_call(struct td_consumers *consumers, const char *id, const cha
 {
 	struct request *request = request_new(consumers, id, name, json, deadline_ms);
 	request->awaited = true;
-	request_send(request);
+	if (!request_send(request)) {
+		request->answered = true;
+	}
 	request_await(request, deadline_ms, out);
 }
 
@@ -196,7 +199,9 @@ void td_consumers_refresh(struct td_consumers *consumers)
 		struct request *request =
 			request_new(consumers, "all", "List", "{}", rt_clock_now_ms() + REFRESH_MS);
 		request->refreshes = true;
-		request_send(request);
+		if (!request_send(request)) {
+			request_done(&request->call);
+		}
 	}
 }
 
