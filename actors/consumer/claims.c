@@ -92,8 +92,7 @@ static void claims_save(struct ac_consumer *consumer)
 		consumer->removed ? 0 : value.size, (uint8_t *)(uintptr_t)value.data};
 	consumer->dirty = false;
 	host->saving = consumer;
-	ac_request_entity(host, &host->request, AC_CONSUMER_TABLE_TYPE, REGISTRY_ID, "Put",
-		&row.base, claims_saved, host);
+	ac_request_table(host, &host->request, REGISTRY_ID, "Put", &row.base, claims_saved, host);
 	rt_bytes_free(value);
 }
 
@@ -116,8 +115,8 @@ void ac_claims_run(struct ac_consumers *host)
 	if (dirty != NULL) {
 		claims_save(dirty);
 	} else if (!host->loaded && host->waiter_count > 0) {
-		ac_request_entity(host, &host->request, AC_CONSUMER_TABLE_TYPE, REGISTRY_ID, "Rows",
-			NULL, claims_loaded, host);
+		ac_request_table(
+			host, &host->request, REGISTRY_ID, "Rows", NULL, claims_loaded, host);
 	}
 }
 

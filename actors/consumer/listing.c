@@ -171,7 +171,7 @@ static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consume
 	}
 }
 
-static Troupe__Consumers__Consumer *listing_describe(
+static Troupe__Consumers__Consumer *listing_entry_of(
 	struct ac_consumer *consumer, struct rt_arena *arena)
 {
 	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
@@ -225,7 +225,7 @@ bool ac_consumer_list(struct ac_waiter *waiter)
 	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
 		if (listing.n_consumers < AC_CONSUMERS_MAX &&
 			ac_consumer_is_asked(consumer, waiter)) {
-			all[listing.n_consumers++] = listing_describe(consumer, &arena);
+			all[listing.n_consumers++] = listing_entry_of(consumer, &arena);
 		}
 	}
 	(void)ac_consumers_reply(waiter->call, &listing.base);

@@ -1,6 +1,5 @@
 /* What operators tell consumers. Stage 0 of each handler acts; later stages wait for the outcome. */
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/progress.h"
 #include "runtime/base/container.h"
 
 /* The first consumer that the call names, from `consumer` on; NULL: there is none. */
@@ -145,7 +144,7 @@ static bool operator_skip_in_projection(struct ac_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	bool named = ask->position[0] != '\0', parked = false;
-	struct pr_place place;
+	struct pr_place place = {0};
 	if (named && !operator_place_of(waiter, NULL, &place)) {
 		return true;
 	}
@@ -187,7 +186,7 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 		return operator_first(waiter) != NULL ? operator_skip_in_projection(waiter)
 						      : operator_fail_unknown(waiter);
 	}
-	struct pr_place place;
+	struct pr_place place = {0};
 	if (!operator_place_of(waiter, consumer, &place)) {
 		return true;
 	}
@@ -195,8 +194,8 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 	skip.shard = place.shard;
 	skip.offset = place.offset;
 	waiter->stage = 1;
-	ac_request_entity(waiter->host, &waiter->request, AC_PROGRESS_TYPE, waiter->name, "Skip",
-		&skip.base, operator_skipped, waiter);
+	ac_request_progress(waiter->host, &waiter->request, waiter->name, "Skip", &skip.base,
+		operator_skipped, waiter);
 	return false;
 }
 
@@ -204,7 +203,7 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 struct operator_continuing {
 	struct ac_steps_port port;
 	struct ac_consumers *host;
-	struct pr_place place;
+	struct pr_place place = {0};
 	char name[PR_ID_MAX + 1];
 	struct rt_post post;
 	struct ac_call *call;
@@ -246,7 +245,7 @@ static void operator_continue_answered(void *arg, struct ac_call *call)
 bool ac_consumer_continue(struct ac_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
-	struct pr_place place;
+	struct pr_place place = {0};
 	if (!operator_place_of(waiter, ac_consumers_find_process(host, waiter->name), &place)) {
 		return true;
 	}

@@ -2,8 +2,6 @@
  *
  * Workers that read the feed themselves write that entity too, and operators put skips there, so it is
  * read again every second. Such a worker steps back when it sees offsets that it has not written. */
-#include "actors/contract/progress.h"
-
 #include "actors/consumer/consumers_core.h"
 #include "proto/guard.h"
 
@@ -103,8 +101,8 @@ static void progress_reach(struct ac_consumer *consumer)
 		}
 	}
 	consumer->process.saving = consumer->process.finished;
-	ac_request_entity(consumer->host, &consumer->process.request, AC_PROGRESS_TYPE,
-		consumer->entry->name, "Reach", &reach.base, progress_was_saved, consumer);
+	ac_request_progress(consumer->host, &consumer->process.request, consumer->entry->name,
+		"Reach", &reach.base, progress_was_saved, consumer);
 	free(reach.offsets);
 	free(reach.shards);
 }
@@ -135,7 +133,7 @@ void ac_consumer_progress_run(struct ac_consumer *consumer)
 		ac_finished_load(consumer);
 	} else if (now >= consumer->process.read_ms) {
 		consumer->process.read_ms = now + READ_MS;
-		ac_request_entity(consumer->host, &consumer->process.request, AC_PROGRESS_TYPE,
+		ac_request_progress(consumer->host, &consumer->process.request,
 			consumer->entry->name, "Offsets", NULL, progress_was_read, consumer);
 	} else if (now >= consumer->process.save_ms && progress_is_due(consumer)) {
 		consumer->process.save_ms = now + SAVE_MS;

@@ -1,5 +1,6 @@
 /* Calls that the service makes to its own node. An answer comes back on the service's worker. */
 #include "actors/consumer/consumers_core.h"
+#include "actors/contract/progress.h"
 #include "runtime/base/container.h"
 
 #define REQUEST_MS 10000u
@@ -65,16 +66,32 @@ void ac_request_send(struct ac_consumers *host, struct ac_request **slot, const 
 	host->options.submit(host->options.arg, &request->call);
 }
 
-void ac_request_entity(struct ac_consumers *host, struct ac_request **slot, const char *type,
-	const char *id, const char *name, const ProtobufCMessage *message,
-	void (*done)(void *owner, const struct ac_call *call), void *owner)
+/* The caller frees the payload. */
+static struct pr_call request_call_to(
+	const char *type, const char *id, const char *name, const ProtobufCMessage *message)
 {
-	const struct pr_call in = {
+	return (struct pr_call){
 		.kind = message != NULL ? TROUPE__KIND__KIND_COMMAND : TROUPE__KIND__KIND_QUERY,
 		.type = rt_bytes_str(type),
 		.id = rt_bytes_str(id),
 		.name = rt_bytes_str(name),
 		.payload = message != NULL ? ac_request_pack(message) : (struct rt_bytes){0}};
+}
+
+void ac_request_progress(struct ac_consumers *host, struct ac_request **slot, const char *id,
+	const char *name, const ProtobufCMessage *message,
+	void (*done)(void *owner, const struct ac_call *call), void *owner)
+{
+	const struct pr_call in = request_call_to(AC_PROGRESS_TYPE, id, name, message);
+	ac_request_send(host, slot, &in, done, owner);
+	rt_bytes_free(in.payload);
+}
+
+void ac_request_table(struct ac_consumers *host, struct ac_request **slot, const char *id,
+	const char *name, const ProtobufCMessage *message,
+	void (*done)(void *owner, const struct ac_call *call), void *owner)
+{
+	const struct pr_call in = request_call_to(AC_CONSUMER_TABLE_TYPE, id, name, message);
 	ac_request_send(host, slot, &in, done, owner);
 	rt_bytes_free(in.payload);
 }

@@ -418,7 +418,7 @@ static void session_add_order(struct ac_consumer_session *session, struct pr_tex
 	session_add_message(work, WORK_ORDER, &order.base);
 }
 
-static void session_send_work(struct ac_consumer_session *session, struct rt_bytes work)
+static void session_reply_work(struct ac_consumer_session *session, struct rt_bytes work)
 {
 	if (session->poll->in.json) {
 		struct pr_text text = {.limit = SIZE_MAX / 2};
@@ -456,7 +456,7 @@ static void session_serve(struct ac_consumer_session *session)
 	}
 	session_add_message(&bytes, 0, &work.base);
 	RT_ASSERT(!bytes.failed);
-	session_send_work(session, rt_bytes_of(bytes.data, bytes.size));
+	session_reply_work(session, rt_bytes_of(bytes.data, bytes.size));
 	if (work.number != 0) {
 		session->work = rt_bytes_of(bytes.data, bytes.size);
 	} else {
@@ -485,7 +485,7 @@ bool ac_consumer_poll(struct ac_waiter *waiter)
 		return session_fail_ended(waiter->call); /* Another token has the name now. */
 	}
 	if (session->poll != NULL) {
-		session_send_work(session, (struct rt_bytes){0}); /* The worker has given it up. */
+		session_reply_work(session, (struct rt_bytes){0}); /* The worker has given it up. */
 	}
 	uint64_t now = ac_consumers_now_ms(waiter->host);
 	uint32_t wait_ms = poll->wait_ms != 0 ? poll->wait_ms : POLL_MS;
@@ -494,7 +494,7 @@ bool ac_consumer_poll(struct ac_waiter *waiter)
 	session->poll_until_ms = until < waiter->deadline_ms ? until : waiter->deadline_ms;
 	waiter->call = NULL;
 	if (poll->received < session->number && session->work.size > 0) {
-		session_send_work(session, session->work);
+		session_reply_work(session, session->work);
 	} else {
 		rt_bytes_free(session->work);
 		session->work = (struct rt_bytes){0};

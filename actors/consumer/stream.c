@@ -226,7 +226,7 @@ static bool stream_has_room(const struct ac_consumer *consumer, uint32_t index)
 	       (shard->serial - first->serial < SPAN_MAX && stream_is_within_budget(consumer));
 }
 
-static void stream_send(struct ac_consumer *consumer, Troupe__ReadFeed *request)
+static void stream_submit_read(struct ac_consumer *consumer, Troupe__ReadFeed *request)
 {
 	struct ac_stream *stream = &consumer->stream;
 	struct rt_bytes filter = stream->selection.filter;
@@ -270,7 +270,7 @@ static void stream_read(struct ac_consumer *consumer)
 							     : WAIT_MS;
 	stream->only = 0;
 	if (request.n_shards > 0) {
-		stream_send(consumer, &request);
+		stream_submit_read(consumer, &request);
 	}
 	free(request.position);
 	free(request.shards);

@@ -6,7 +6,6 @@
 #include <troupe/process.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/progress.h"
 #include "proto/position.h"
 
 #define WAIT_MS     1000u
@@ -186,8 +185,8 @@ static void wait_check_progress(struct ac_waiter *waiter)
 		wait_probe(waiter, process);
 	} else if (now >= waiter->again_ms) {
 		waiter->again_ms = now + POLL_MS;
-		ac_request_entity(waiter->host, &waiter->request, AC_PROGRESS_TYPE, waiter->name,
-			"Offsets", NULL, wait_progress_read, waiter);
+		ac_request_progress(waiter->host, &waiter->request, waiter->name, "Offsets", NULL,
+			wait_progress_read, waiter);
 	}
 }
 

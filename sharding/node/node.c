@@ -294,7 +294,7 @@ static void consumers_answered(void *arg, struct ac_call *call)
 	ac_answer(sh_region_host(node->regions[node->shard_count % node->worker_count]), call);
 }
 
-static void open_consumers(struct sh_node *node)
+static void open_consumer_service(struct sh_node *node)
 {
 	const struct ac_consumers_options options = {.registry = node->registry,
 		.worker = rt_system_worker(node->system, node->shard_count % node->worker_count),
@@ -396,7 +396,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	node->sessions = ac_sessions_new(rt_system_worker(node->system, 0));
 	RT_TRY(sh_last_words_start(node->place.peers, info));
 	open_processes(node);
-	open_consumers(node);
+	open_consumer_service(node);
 	RT_TRY(open_regions(node, info));
 	RT_TRY(rt_system_start(node->system, info));
 	node->running = true;

@@ -401,14 +401,16 @@ class Processes(OneNode):
 
     def test_read_ahead_behind_a_stuck_event_is_bounded(self):
         self.open("ann")
-        for _ in range(20):
+        for _ in range(12):
             self.client.send_batch([wire.command("account", "ann", "Deposit", {"amount": 1}) for _ in range(1000)])
         worker = self.worker()
         worker.take()
-        other, = self.ids_in((self.deposit("ann").shard + 1) % SHARDS)
+        last = self.deposit("ann")
+        self.assertIn("not read yet", self.wait("ship", last, 1000).error)
+        other, = self.ids_in((last.shard + 1) % SHARDS)
         self.open(other)
         self.assertEqual(list(worker.by_name(1)), [other + "/1"])
-        self.assertLess(self.listed("ship")[0]["lag_events"], 12000)
+        self.assertLess(self.listed("ship")[0]["lag_events"], 10000)
 
 
 class Claims(OneNode):
