@@ -86,7 +86,7 @@ class Cart(Aggregate, name="cart"):
             if "hang" in CHANGES:
                 time.sleep(3600)
 
-class Coupon(Aggregate, name="coupon"):
+class Coupon(Aggregate):
     @command
     def void(self) -> Emptied:
         return Emptied()
@@ -270,6 +270,12 @@ class Python(Case):
         self.assertEqual(self.rehearse(CLEAN, *words, "--", *self.program, "alone").of("note", "type"), [("coupon",)])
         result = self.rehearse(FINDINGS, *words, "--against", shlex.join(self.program), "--", *self.program, "alone")
         self.assertEqual(result.of("type", "type"), [("coupon",)])
+
+    def test_a_renamed_class_is_missed(self) -> None:
+        os.mkdir(self.folder + "/renamed")
+        program = self.save("renamed/cart.py", PYTHON.replace("Coupon", "Voucher"))
+        result = self.rehearse(FINDINGS, "--json", "--sample", "1", "--", sys.executable, program)
+        self.assertEqual((result.of("type", "type"), result.of("note", "type")), ([("coupon",)], [("voucher",)]))
 
     def test_a_backup_is_compared_only_with_an_old_program(self) -> None:
         backup = self.folder + "/one.backup"

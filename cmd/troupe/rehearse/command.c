@@ -23,7 +23,7 @@ static bool sample_size_read(const char *text, struct sample_size *out)
 	if (text == NULL) {
 		return true;
 	}
-	const double number = text[0] >= '0' && text[0] <= '9' ? strtod(text, &end) : 0;
+	const double number = strtod(text, &end);
 	if (number > 0 && number <= 100 && strcmp(end, "%") == 0) {
 		*out = (struct sample_size){.percent = number};
 		return true;

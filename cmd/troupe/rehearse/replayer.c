@@ -65,7 +65,8 @@ static void replayer_has_read(struct tr_request *request)
 static struct tr_replay *replayer_start_next(struct tr_replayer *replayer)
 {
 	const char *id = NULL;
-	if (STAILQ_EMPTY(&replayer->idle) || replayer->buffered >= BUFFERED_MAX) {
+	struct tr_replay *replay = STAILQ_FIRST(&replayer->idle);
+	if (replay == NULL || replayer->buffered >= BUFFERED_MAX) {
 		return NULL;
 	}
 	do {
@@ -74,7 +75,7 @@ static struct tr_replay *replayer_start_next(struct tr_replayer *replayer)
 	if (id == NULL) {
 		return NULL;
 	}
-	struct tr_replay *replay = replay_list_take(&replayer->idle);
+	STAILQ_REMOVE_HEAD(&replayer->idle, next);
 	memset(replay->id, 0, sizeof(*replay) - offsetof(struct tr_replay, id));
 	snprintf(replay->id, sizeof(replay->id), "%s", id);
 	replay->compares = replayer->plan.reference != TR_REFERENCE_NONE;
