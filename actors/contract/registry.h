@@ -44,6 +44,9 @@ RT_NODISCARD rt_err ac_registry_add_application(struct ac_registry *registry,
 RT_NODISCARD rt_err ac_registry_load(
 	struct ac_registry *registry, const char *file, struct rt_errinfo *info);
 
+/* The file of the module that has this object; NULL: it is part of the program itself. */
+const char *ac_registry_module_of(const void *object);
+
 /* What dlopen gave, until the registry is freed. False: there are too many. */
 RT_NODISCARD bool ac_registry_keep(struct ac_registry *registry, void *module);
 

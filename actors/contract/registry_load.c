@@ -143,3 +143,13 @@ rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct r
 	}
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "module %s", file);
 }
+
+const char *ac_registry_module_of(const void *object)
+{
+	static const char here = 0;
+	Dl_info own, other;
+	return dladdr(&here, &own) != 0 && dladdr(object, &other) != 0 &&
+			       own.dli_fbase != other.dli_fbase
+		       ? other.dli_fname
+		       : NULL;
+}

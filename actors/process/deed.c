@@ -1,6 +1,5 @@
 #include "actors/process/deed.h"
 
-#include <dlfcn.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,21 +24,12 @@ struct troupe_orders {
 	const char *defect;
 };
 
-/* Is it part of the program that this file is part of? */
-static bool deeds_is_built_in(const struct troupe_process *process)
-{
-	static const char here = 0;
-	Dl_info own, other;
-	return dladdr(&here, &own) == 0 || dladdr(process, &other) == 0 ||
-	       own.dli_fbase == other.dli_fbase;
-}
-
 void ac_deeds_init(struct ac_deeds *deeds, const struct troupe_process *process,
 	const struct ac_registry *registry, void (*answered)(struct ac_call *call))
 {
 	*deeds = (struct ac_deeds){
 		.process = process, .key = ac_process_key(process->name), .answered = answered};
-	deeds->is_built_in = deeds_is_built_in(process);
+	deeds->is_built_in = ac_registry_module_of(process) == NULL;
 	ac_codec_init(&deeds->codec, registry);
 }
 

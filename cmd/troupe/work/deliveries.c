@@ -91,7 +91,7 @@ static void request_retry(struct rt_worker *worker, struct rt_timer *timer)
 	(request->order != NULL ? delivery_step : delivery_report)(request);
 }
 
-static struct request *request_new(struct delivery *delivery, struct ac_order *order)
+static struct request *delivery_request_new(struct delivery *delivery, struct ac_order *order)
 {
 	struct request *request = RT_MUST(calloc(1, sizeof(*request)));
 	request->delivery = delivery;
@@ -100,7 +100,7 @@ static struct request *request_new(struct delivery *delivery, struct ac_order *o
 	return request;
 }
 
-static void request_free(struct request *request)
+static void delivery_request_free(struct request *request)
 {
 	ac_call_clear(&request->call);
 	free(request);
@@ -135,7 +135,7 @@ static void delivery_reported(struct request *request)
 		return;
 	}
 	atomic_fetch_sub(&delivery->home->open, 1);
-	request_free(request);
+	delivery_request_free(request);
 	free(delivery);
 }
 
@@ -190,7 +190,8 @@ static void delivery_advance(struct delivery *delivery)
 	struct ac_call *call;
 	while ((call = ac_calls_take(&delivery->home->deeds.fresh)) != NULL) {
 		if (!delivery->failed) {
-			struct request *request = request_new(delivery, (struct ac_order *)call);
+			struct request *request =
+				delivery_request_new(delivery, (struct ac_order *)call);
 			request->number = ac_order_number(call->in.command_id);
 			delivery->orders++;
 			delivery_step(request);
@@ -200,14 +201,14 @@ static void delivery_advance(struct delivery *delivery)
 		if (delivery->deed != NULL) {
 			ac_deed_free(delivery->deed);
 		}
-		delivery_report(request_new(delivery, NULL));
+		delivery_report(delivery_request_new(delivery, NULL));
 	}
 }
 
 static void delivery_end_order(struct request *request)
 {
 	struct delivery *delivery = request->delivery;
-	request_free(request);
+	delivery_request_free(request);
 	delivery->orders--;
 	delivery_advance(delivery);
 }

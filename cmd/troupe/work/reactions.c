@@ -1,6 +1,5 @@
 /* The child that runs process managers. Each has a thread that keeps its session with "$consumers";
  * the code of all runs on one more. */
-#include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,12 +87,10 @@ static struct troupe_client *reactions_connect(const struct tr_addresses *addres
 /* Sets `code` to a digest of the module's file. */
 static void consumer_digest(struct consumer *consumer)
 {
-	Dl_info module;
+	const char *module = ac_registry_module_of(consumer->deliveries.deeds.process);
 	uint8_t block[4096];
 	uint64_t hash = 0;
-	FILE *file = dladdr(consumer->deliveries.deeds.process, &module) != 0
-			     ? fopen(module.dli_fname, "re")
-			     : NULL;
+	FILE *file = module != NULL ? fopen(module, "re") : NULL;
 	for (size_t size; file != NULL && (size = fread(block, 1, sizeof(block), file)) > 0;) {
 		hash = rt_hash_mix(hash + rt_hash(block, size));
 	}

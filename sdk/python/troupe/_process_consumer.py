@@ -78,7 +78,9 @@ class _NodePort:
             try:
                 return wire.parse(await self._consumer.call(name, self._head + fields), [b"", b"", b""])
             except Refused as refusal:
-                raise _Ended if "the delivery is over" in refusal.reason else _Differs(refusal.reason) from None
+                if "the delivery is over" in refusal.reason:
+                    raise _Ended from None
+                raise _Differs(refusal.reason) from None
             except NotFound:
                 raise _Ended from None
             except (BadRequest, TooLarge, Unauthenticated, Forbidden):
