@@ -127,7 +127,7 @@ static bool walk_has_fields(const struct walk *walk, const struct step *step, co
 }
 
 /* NULL: the table is full. */
-static struct tr_state_field *walk_field(struct walk *walk, const struct step *step)
+static struct tr_state_field *walk_find_field(struct walk *walk, const struct step *step)
 {
 	struct tr_comparer *comparer = walk->comparer;
 	const char *pattern = walk_path(walk, step, false);
@@ -149,7 +149,7 @@ static struct tr_state_field *walk_field(struct walk *walk, const struct step *s
 /* Notes who has the field. True: only one release is known to have it. */
 static bool walk_note_field(struct walk *walk, const struct step *step, bool in_old, bool in_new)
 {
-	struct tr_state_field *field = walk_field(walk, step);
+	struct tr_state_field *field = walk_find_field(walk, step);
 	if (field == NULL) {
 		return false;
 	}

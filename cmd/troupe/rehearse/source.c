@@ -14,7 +14,7 @@
 #define CATALOG_TRIES   10u
 
 /* ---- calls ---- */
-static void source_answered(void *arg, const struct troupe_answer *answer)
+static void source_queue_answer(void *arg, const struct troupe_answer *answer)
 {
 	struct tr_request *request = arg;
 	struct tr_source *source = request->source;
@@ -37,7 +37,7 @@ void tr_source_call(
 {
 	request->source = source;
 	request->pending = true;
-	pr_client_relay_batched(source->client, call, source_answered, request);
+	pr_client_relay_batched(source->client, call, source_queue_answer, request);
 }
 
 void tr_source_step(struct tr_source *source)
