@@ -203,7 +203,7 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 struct operator_continuing {
 	struct ac_steps_port port;
 	struct ac_consumers *host;
-	struct pr_place place = {0};
+	struct pr_place place;
 	char name[PR_ID_MAX + 1];
 	struct rt_post post;
 	struct ac_call *call;
