@@ -120,7 +120,7 @@ CHANGES = [
     process("recorded-step-added", "right|halted", "right|halted", "authorize|Audit", steps=AUDITED, records_step=True),
     process("recorded-step-renamed", "halted", "halted", "authorize|approve", steps=(AUDITED[1], AUDITED[1]),
             records_step=True, halt_cure="back"),
-    process("process-fails", "halted", "right", "too much|abort|ABRT", poison=True, halt_cure="next"),
+    process("process-fails", "halted", "right", "too much|signal 6", poison=True, halt_cure="next"),
 
     projection("projection-code-changed", "right", "right"),
     projection("projection-version-raised", "right", "halted", "version", row_factor=100),

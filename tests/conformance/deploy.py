@@ -101,10 +101,8 @@ class Deploy:
         self.cells.append(cell._replace(passed=cell.outcome in self._accepted[len(self.cells)].split("|")))
 
     def _names_cause(self, message: str) -> bool:
-        # A trace shows lines of the source, which may name anything.
-        said = " ".join(line for line in message.splitlines() if not re.match(r"\s+(at |File )", line))
         cause = self.cells and self._change.rollback_cause or self._change.cause
-        return bool(cause and re.search(cause, said))
+        return bool(cause and re.search(cause, message))
 
     # ---- waiting and asking
 
@@ -279,7 +277,7 @@ class Deploy:
         if self._change.halt_cure == "continue":
             def continue_halted(_: list[Finding]) -> None:
                 for consumer in self._consumers() or []:
-                    if consumer.get("differs") and (at := consumer.get("stoppedAt")) not in continued:
+                    if consumer.get("differs") and (at := consumer.get("stopped_at")) not in continued:
                         continued.add(at)
                         self._troupe("process", "continue", "fulfil", at)
 

@@ -91,7 +91,8 @@ class Worker:
         return bool(self._process.poll())
 
     def log(self) -> str:
-        return self._log.read_text(errors="replace")
+        """Without indented lines: those of a stack trace show paths and source, which may name anything."""
+        return re.sub(r"^[ \t].*\n", "", self._log.read_text(errors="replace"), flags=re.M)
 
     def signal(self, number: int) -> None:
         self._process.send_signal(number)
