@@ -178,9 +178,10 @@ class Generations:
 
     def _load(self, lock: bool = False) -> tuple[Json, str | None]:
         """The state and the live position. The row of troupe_positions decides: other programs may have written it."""
-        row = self._row(self.db, lock=lock) if "troupe_positions" in self._existing else None
         state = self._stored_state() or {"id": os.urandom(8).hex(), "last": 0, "live": {}, "next": None,
                                          "createdMs": int(time.time() * 1000)}
+        # After the state: PostgreSQL may show a later moment to each statement, and a rebuild lowers the position.
+        row = self._row(self.db, lock=lock) if "troupe_positions" in self._existing else None
         version = (row[1] or max(state["live"].get("version", 0), 2)) if row else self.definition.version
         if not row or version != state["live"].get("version"):
             state["last"] += 1

@@ -166,8 +166,9 @@ export class Layout {
 
   /** The state and the live position. The row of troupe_positions decides: other programs may have written it. */
   async load(db: Statements, claim: Claim, locks = false) {
-    const row = this.#existing.has("troupe_positions") ? await this.row(db, undefined, locks) : undefined;
     const stored = await this.storedState(db);
+    // After the state: PostgreSQL may show a later moment to each statement, and a rebuild lowers the position.
+    const row = this.#existing.has("troupe_positions") ? await this.row(db, undefined, locks) : undefined;
     const [id, live] = [randomBytes(8).toString("hex"), { generation: 0, version: 0 }];
     const state: State = { id, createdMs: Date.now(), last: 0, live, next: null, ...stored };
     const version = row ? row.version || Math.max(state.live.version, 2) : claim.version;
