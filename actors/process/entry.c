@@ -186,16 +186,16 @@ static bool entry_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
 	return rt_bytes_equal(rt_bytes_of(a.data, a.len), rt_bytes_of(b.data, b.len));
 }
 
-/* The first value of `entry` that `other` lacks, or NULL. */
+/* The first value of `a` that `b` lacks, or NULL. */
 static const Troupe__Journal__Field *entry_find_extra(
-	const Troupe__Journal__Entry *entry, const Troupe__Journal__Entry *other)
+	const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b)
 {
-	for (size_t i = 0; i < entry->n_fields; i++) {
-		const Troupe__Journal__Field *field = entry->fields[i];
+	for (size_t i = 0; i < a->n_fields; i++) {
+		const Troupe__Journal__Field *field = a->fields[i];
 		bool found = false;
-		for (size_t k = 0; !found && k < other->n_fields; k++) {
-			found = other->fields[k]->hash == field->hash &&
-				entry_equal(other->fields[k]->path, field->path);
+		for (size_t k = 0; !found && k < b->n_fields; k++) {
+			found = b->fields[k]->hash == field->hash &&
+				entry_equal(b->fields[k]->path, field->path);
 		}
 		if (!found) {
 			return field;
