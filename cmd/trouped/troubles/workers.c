@@ -32,7 +32,7 @@ static size_t workers_unprintable(const unsigned char *at)
 
 static struct excerpt workers_excerpt(const json_t *object, const char *name, const char *otherwise)
 {
-	struct excerpt out;
+	struct excerpt out = {""};
 	const char *text =
 		cmd_text_of(object, name)[0] != '\0' ? cmd_text_of(object, name) : otherwise;
 	size_t size = strnlen(text, EXCERPT_BYTES);
