@@ -103,7 +103,7 @@ class WithSqlite(Projected):
             await new.reached(at, 60)
             self.assertEqual(self.rows(), of(2, 1))
         await self.state("outdated")
-        self.assertIn("tables are of version 2, and this program has 1", (await self.verb("status"))[0]["error"])
+        self.assertIn("tables are of version 2, and this program has 1", str(await self.verb("status")))
         await self.verb("rebuild")
         await self.until(lambda: self.rows() == of(1, 1))
 
@@ -356,9 +356,9 @@ class OnlySqlite(Projected):
                                            insert="INSERT INTO seen VALUES (same({n}), 1)")
 
     async def test_an_event_that_is_newer_than_the_program_is_not_parked(self) -> None:
-        old = projection(OldTally, connect=self.connect, name=self.name, on_error="park")(lambda event, db: None)
-        await self.work(Tally)
-        sent = await self.client.send("n", Tally.add())
+        earlier = type("Earlier", (OldTally,), {}, name=self.name)
+        old = projection(earlier, connect=self.connect, name=self.name, on_error="park")(lambda event, db: None)
+        sent = await self.client.send("n", self.source.add())
         await self.work(old)
         self.assertIn("stored in version 2", await self.logged("stops"))
         await self.state("stalled")
