@@ -48,11 +48,12 @@ enum ac_misread_cause {
 
 #define AC_MISREAD_PATH 160u
 
-/* It names fields and never quotes their values, so it may be shown in a status. */
+/* It quotes declarations and never the payload, so it may be shown in a status. */
 struct ac_misread {
 	enum ac_misread_cause cause;
 	char path[AC_MISREAD_PATH]; /* "lines.sku" */
 	const char *renamed;        /* UNKNOWN: a field that only the reader has there, or NULL */
+	const char *value;          /* VALUE: as the writer declares it, or NULL */
 };
 
 /* The index of the message in the type's table, or -1. */

@@ -22,6 +22,8 @@ void ac_schema_describe(
 		pr_text_str(out, "has other fields than its unchanged upcaster makes for ");
 	} else if (why->path[0] == '\0' || strchr(why->path, '?') != NULL) {
 		pr_text_str(out, "has other fields for ");
+	} else if (why->value != NULL) {
+		pr_text_printf(out, "lacks the value %.64s of field %s of ", why->value, why->path);
 	} else {
 		pr_text_printf(out, "%s field %s of ", verbs[why->cause], why->path);
 	}

@@ -128,7 +128,8 @@ struct covering {
 	} * pairs;
 	size_t count, cap;
 	uint32_t steps, depth;
-	bool defaults; /* a default that has changed counts */
+	/* Of an event a changed default counts. A call may come as JSON, so there names count with protobuf too. */
+	bool event;
 };
 
 static bool covers_form(struct covering *covering, struct ac_form reader, struct ac_form writer);
@@ -169,7 +170,8 @@ bool ac_field_is_alike(
 	       (reader.kind != AC_FORM_SCALAR || covers_scalar(reader, writer));
 }
 
-static bool covers_enum(struct ac_form reader, struct ac_form writer)
+static bool covers_enum(
+	const struct covering *covering, struct ac_form reader, struct ac_form writer)
 {
 	const Troupe__Work__Enum *known = reader.type->enums[reader.index],
 				 *written = writer.type->enums[writer.index];
@@ -177,9 +179,10 @@ static bool covers_enum(struct ac_form reader, struct ac_form writer)
 	for (size_t i = 0; found && i < written->n_values; i++) {
 		found = false;
 		for (size_t k = 0; !found && k < known->n_values; k++) {
-			found = reader.type->protobuf
-					? known->numbers[k] == written->numbers[i]
-					: strcmp(known->values[k], written->values[i]) == 0;
+			bool named = strcmp(known->values[k], written->values[i]) == 0;
+			found = reader.type->protobuf ? known->numbers[k] == written->numbers[i] &&
+								(named || covering->event)
+						      : named;
 		}
 	}
 	return found;
@@ -212,9 +215,11 @@ static bool covers_fields(struct covering *covering, struct ac_form readers, str
 		struct ac_form from = ac_form_of(writers.type, written),
 			       to = ac_form_of(readers.type, read);
 		good = read != NULL && covers_form(covering, to, from) &&
-		       (protobuf ? ac_field_is_alike(to, reader, from)
+		       (protobuf ? ac_field_is_alike(to, reader, from) &&
+					       (covering->event ||
+						       strcmp(read->name, written->name) == 0)
 				 : (read->optional || !written->optional) &&
-					       !(covering->defaults &&
+					       !(covering->event &&
 						       ac_field_default_differs(read, written)));
 	}
 	for (size_t i = 0; good && !protobuf && i < reader->n_fields; i++) {
@@ -301,7 +306,7 @@ static bool covers_kind(struct covering *covering, struct ac_form reader, struct
 			       strcmp(reader.field->type, writer.field->type) == 0);
 	}
 	return reader.kind == AC_FORM_SHAPE    ? covers_shape(covering, reader, writer)
-	       : reader.kind == AC_FORM_ENUM   ? covers_enum(reader, writer)
+	       : reader.kind == AC_FORM_ENUM   ? covers_enum(covering, reader, writer)
 	       : reader.kind == AC_FORM_SCALAR ? covers_scalar(reader, writer)
 					       : covers_items(covering, reader, writer);
 }
@@ -330,7 +335,7 @@ bool ac_schema_covers(const struct ac_type *reader, const struct ac_type *writer
 				 *writes = ac_type_declaration(writer);
 	int known =
 		ac_schema_index(reader, kind, rt_bytes_str(ac_schema_name(writer, kind, index)));
-	struct covering covering = {.defaults = kind == AC_MESSAGE_EVENT};
+	struct covering covering = {.event = kind == AC_MESSAGE_EVENT};
 	uint32_t version = 0, older = 0; /* older: the versions before it that have a shape */
 	bool good = known >= 0;
 	if (good && kind == AC_MESSAGE_EVENT) {

@@ -104,22 +104,32 @@ static bool walk_is_scalar(const struct ac_walk *walk, struct ac_form form, cons
 	}
 }
 
-static bool walk_is_listed(struct ac_form form, const json_t *value)
+/* The value as an enum or a list of constants declares it; NULL: the form has no such value. */
+static const char *walk_listed(struct ac_form form, const json_t *value)
 {
-	if (form.kind == AC_FORM_CONSTANTS) {
-		for (size_t i = 0; i < form.field->n_constants; i++) {
-			if (ac_json_is(value, form.field->constants[i])) {
-				return true;
-			}
+	for (size_t i = 0; form.kind == AC_FORM_CONSTANTS && i < form.field->n_constants; i++) {
+		if (ac_json_is(value, form.field->constants[i])) {
+			return form.field->constants[i];
 		}
-		return false;
 	}
-	const Troupe__Work__Enum *known = form.type->enums[form.index];
-	for (size_t i = 0; json_is_string(value) && i < known->n_values; i++) {
+	const Troupe__Work__Enum *known =
+		form.kind == AC_FORM_ENUM ? form.type->enums[form.index] : NULL;
+	for (size_t i = 0; known != NULL && json_is_string(value) && i < known->n_values; i++) {
 		if (strcmp(known->values[i], json_string_value(value)) == 0) {
-			return true;
+			return known->values[i];
 		}
 	}
+	return NULL;
+}
+
+static bool walk_is_listed(
+	struct ac_walk *walk, struct ac_form reader, struct ac_form writer, const json_t *value)
+{
+	if (walk_listed(reader, value) != NULL) {
+		return true;
+	}
+	(void)ac_walk_fail(walk, AC_MISREAD_VALUE, NULL);
+	walk->why->value = writer.field != NULL ? walk_listed(writer, value) : NULL;
 	return false;
 }
 
@@ -229,7 +239,7 @@ static bool walk_value(
 		return walk_is_scalar(walk, reader, value) ||
 		       ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);
 	default:
-		return walk_is_listed(reader, value) || ac_walk_fail(walk, AC_MISREAD_VALUE, NULL);
+		return walk_is_listed(walk, reader, writer, value);
 	}
 }
 

@@ -26,20 +26,31 @@ static uint32_t walk_wire_of(struct ac_form form)
 	}
 }
 
-/* The field holds one varint, or many that are packed. */
-static bool walk_knows_values(const Troupe__Work__Enum *known, struct rt_bytes varints)
+static const char *walk_value_name(struct ac_form form, uint64_t number)
 {
-	const uint8_t *at = varints.data, *end = at + varints.size;
-	bool found = true;
-	while (found && at < end) {
-		uint64_t value = 0;
-		at = pr_varint_get(at, end, &value);
-		found = false;
-		for (size_t i = 0; at != NULL && !found && i < known->n_numbers; i++) {
-			found = known->numbers[i] == (int32_t)value;
+	const Troupe__Work__Enum *known = form.field != NULL ? form.type->enums[form.index] : NULL;
+	for (size_t i = 0; known != NULL && i < known->n_numbers; i++) {
+		if (known->numbers[i] == (int32_t)number) {
+			return known->values[i];
 		}
 	}
-	return found;
+	return NULL;
+}
+
+/* The field of an enum holds one varint, or many that are packed. */
+static bool walk_knows_values(
+	struct ac_walk *walk, struct ac_form reader, struct ac_form writer, struct rt_bytes varints)
+{
+	for (const uint8_t *at = varints.data, *end = at + varints.size; at < end;) {
+		uint64_t number = 0;
+		at = pr_varint_get(at, end, &number);
+		if (at == NULL || walk_value_name(reader, number) == NULL) {
+			(void)ac_walk_fail(walk, AC_MISREAD_VALUE, NULL);
+			walk->why->value = walk_value_name(writer, number);
+			return false;
+		}
+	}
+	return true;
 }
 
 /* These four types write a small number in the same way. */
@@ -64,8 +75,7 @@ static bool walk_field(struct ac_walk *walk, const Troupe__Work__Shape *shape,
 		return ac_walk_fail(walk, AC_MISREAD_TYPE, NULL);
 	}
 	if (reader.kind == AC_FORM_ENUM) {
-		return walk_knows_values(reader.type->enums[reader.index], field->bytes) ||
-		       ac_walk_fail(walk, AC_MISREAD_VALUE, NULL);
+		return walk_knows_values(walk, reader, writer, field->bytes);
 	}
 	return reader.kind != AC_FORM_SHAPE ||
 	       ac_walk_protobuf(walk, reader.type->messages[reader.index],

@@ -301,7 +301,8 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	}
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];
 	ProtobufCMessage *message = ac_payload_read(&host->codec, call, type->message);
-	if (message == NULL || ac_blame_refuses_decision(call, entity->seq)) {
+	if (message == NULL || !ac_payload_is_whole(call, message) ||
+		ac_blame_refuses_decision(call, entity->seq)) {
 		ac_answer(host, call);
 		return;
 	}

@@ -136,6 +136,13 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	if (!ac_payload_check(&proxy->shard->host->codec, call, signature.message, out)) {
 		return false;
 	}
+	if (signature.message != NULL && ac_call_is_of_process(call)) {
+		const ProtobufCMessage *message =
+			ac_payload_read(&proxy->shard->host->codec, call, signature.message);
+		if (message == NULL || !ac_payload_is_whole(call, message)) {
+			return false;
+		}
+	}
 	/* No text of PostgreSQL can hold it. What timers and process managers pass on is stored already. */
 	if (signature.message == NULL && call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 		call->firing == NULL && !ac_call_is_of_process(call) && turn_has_nul(*out)) {

@@ -77,7 +77,11 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	}
 	snprintf(what, sizeof(what), "event %.*s of version %u", (int)event->name.size,
 		(const char *)event->name.data, event->version);
-	pr_text_printf(&text, "%s, which this entity has: ", what);
+	if (fit->why.cause == AC_MISREAD_NAME || fit->why.cause == AC_MISREAD_VERSION) {
+		pr_text_printf(&text, "%s, which this entity has: ", what);
+	} else {
+		pr_text_str(&text, "this entity's history without loss: ");
+	}
 	proxy_describe(proxy->seat.type, event, fit, &text);
 	snprintf(need->why, sizeof(need->why), "%.*s", (int)text.size, text.data);
 	pr_text_clear(&text);

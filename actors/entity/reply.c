@@ -35,6 +35,42 @@ ProtobufCMessage *ac_payload_read(
 	return message;
 }
 
+/* The number of a field that the message, or one in it, does not know; 0: there is none. */
+static uint32_t reply_unknown_field(const ProtobufCMessage *message)
+{
+	const ProtobufCMessageDescriptor *descriptor = message->descriptor;
+	uint32_t number = message->n_unknown_fields > 0 ? message->unknown_fields[0].tag : 0;
+	for (unsigned i = 0; number == 0 && i < descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *field = &descriptor->fields[i];
+		const void *value = (const char *)message + field->offset;
+		const void *quantifier = (const char *)message + field->quantifier_offset;
+		if (field->type != PROTOBUF_C_TYPE_MESSAGE ||
+			((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 &&
+				*(const uint32_t *)quantifier != field->id)) {
+			continue;
+		}
+		bool repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
+		const ProtobufCMessage *const *items =
+			repeated ? *(const ProtobufCMessage *const *const *)value : value;
+		for (size_t k = 0; number == 0 && k < (repeated ? *(const size_t *)quantifier : 1);
+			k++) {
+			number = items[k] != NULL ? reply_unknown_field(items[k]) : 0;
+		}
+	}
+	return number;
+}
+
+bool ac_payload_is_whole(struct ac_call *call, const ProtobufCMessage *message)
+{
+	uint32_t number = ac_call_is_of_process(call) ? reply_unknown_field(message) : 0;
+	if (number != 0) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field %u is not known to %s, and would be lost", number,
+			message->descriptor->name);
+	}
+	return number == 0;
+}
+
 bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
 	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes *out)
 {

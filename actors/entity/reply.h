@@ -31,5 +31,8 @@ bool ac_query_has_events(struct ac_call *call, uint64_t seq);
  * (unknown query, bad payload, a defect) and may leave at once. Counts the query. */
 bool ac_query(struct ac_host *host, const struct ac_type *type, const void *state, uint64_t seq,
 	struct ac_call *call);
+/* False: the call has failed, since it is a process manager's command with a field that the aggregate
+ * does not know yet. For other clients protobuf's rule holds, and such a field is passed over. */
+bool ac_payload_is_whole(struct ac_call *call, const ProtobufCMessage *message);
 
 #endif

@@ -147,9 +147,9 @@ static const struct change {
 	{A(TEXT), A(TEXT ",'format':'uuid'"), "{'a':'ann'}",
 		"has another type for field a of event E"},
 	{A("'AB'"), A("'A'"), "{'a':'a'}", ""},
-	{A("'AB'"), A("'A'"), "{'a':'b'}", "lacks a value of field a of event E"},
+	{A("'AB'"), A("'A'"), "{'a':'b'}", "lacks the value b of field a of event E"},
 	{A(INT ",'constants':['1','2']"), A(INT ",'constants':['1']"), "{'a':2}",
-		"lacks a value of field a of event E"},
+		"lacks the value 2 of field a of event E"},
 	{A("'Q'" LIST), A("'P'" LIST), "{'a':[{'x':1,'y':0},{'x':1,'y':2}]}",
 		"lacks field a.y of event E"},
 	{A("'any','map':true,'item':{'type':'Q'" LIST "}"),
@@ -199,7 +199,7 @@ static void each_change_of_protobuf_is_safe_or_named(void **state)
 			"int64'}",
 			"\x08\x07", "has another type for field a of event E"},
 		{A("'AB'" LIST), A("'A'" LIST), "\x0a\x01\x01",
-			"lacks a value of field a of event E"},
+			"lacks the value b of field a of event E"},
 		{A("'Q'"), A("'P'"), "\x0a\x02\x10\x01", "lacks field a.y of event E"},
 	};
 	for (const struct change *each = all; each < all + sizeof(all) / sizeof(*each); each++) {
