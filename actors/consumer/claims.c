@@ -92,7 +92,7 @@ static void claims_save(struct ac_consumer *consumer)
 		consumer->removed ? 0 : value.size, (uint8_t *)(uintptr_t)value.data};
 	consumer->dirty = false;
 	host->saving = consumer;
-	ac_request_table(host, &host->request, REGISTRY_ID, "Put", &row.base, claims_saved, host);
+	ac_request_table(host, &host->request, REGISTRY_ID, &row.base, claims_saved, host);
 	rt_bytes_free(value);
 }
 
@@ -115,8 +115,7 @@ void ac_claims_run(struct ac_consumers *host)
 	if (dirty != NULL) {
 		claims_save(dirty);
 	} else if (!host->loaded && host->waiter_count > 0) {
-		ac_request_table(
-			host, &host->request, REGISTRY_ID, "Rows", NULL, claims_loaded, host);
+		ac_request_table(host, &host->request, REGISTRY_ID, NULL, claims_loaded, host);
 	}
 }
 
@@ -294,7 +293,8 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 		claims_inherit(consumer);
 	}
 	/* Tables that have become the live ones never go back to being filled. */
-	if (entry->rebuilding && !join->rebuilding && join->problem[0] == '\0') {
+	if (entry->rebuilding && !join->rebuilding &&
+		(join->problem[0] == '\0' || join->outdated)) {
 		entry->rebuilding = false;
 		consumer->dirty = true;
 	}
@@ -409,12 +409,22 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 
 /* ---- tables that were replaced ---- */
 
+/* An outdated worker gets no events, but has seen these tables in its database. */
+static bool claims_is_in_use(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
+	while (session != NULL && !session->join->outdated) {
+		session = TAILQ_NEXT(session, in_consumer);
+	}
+	return consumer->owner_count > 0 || session != NULL;
+}
+
 /* In one database the live tables replace earlier ones, and a rebuild that was given up. Another
  * database replaces this one only if it came after this one's workers had gone: databases that were
  * served side by side are each meant to be. */
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
-	if (!other->entry->projection || other->owner_count == 0 ||
+	if (!other->entry->projection || !claims_is_in_use(other) ||
 		strcmp(other->entry->name, idle->entry->name) != 0) {
 		return false;
 	}

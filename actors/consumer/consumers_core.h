@@ -365,13 +365,14 @@ struct rt_bytes ac_request_pack(const ProtobufCMessage *message);
 /* Submits a copy of the call. *slot is the request until `done` runs, on the worker, and NULL then. */
 void ac_request_send(struct ac_consumers *host, struct ac_request **slot, const struct pr_call *in,
 	void (*done)(void *owner, const struct ac_call *call), void *owner);
-/* A call to process/ID, or to a table of consumer_table.h. A message makes it a command, NULL a query. */
+/* A call to process/ID, or to a table of consumer_table.h. A message is sent as its command;
+ * NULL asks for the whole state. */
 void ac_request_progress(struct ac_consumers *host, struct ac_request **slot, const char *id,
-	const char *name, const ProtobufCMessage *message,
-	void (*done)(void *owner, const struct ac_call *call), void *owner);
+	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
+	void *owner);
 void ac_request_table(struct ac_consumers *host, struct ac_request **slot, const char *id,
-	const char *name, const ProtobufCMessage *message,
-	void (*done)(void *owner, const struct ac_call *call), void *owner);
+	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
+	void *owner);
 /* Its `done` will not run. An empty slot is a no-op. */
 void ac_request_cancel(struct ac_request **slot);
 

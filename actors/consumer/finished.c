@@ -54,8 +54,8 @@ void ac_finished_load(struct ac_consumer *consumer)
 {
 	char id[ID_TEXT];
 	finished_entity_of(consumer, id);
-	ac_request_table(consumer->host, &consumer->process.request, id, "Rows", NULL,
-		finished_loaded, consumer);
+	ac_request_table(
+		consumer->host, &consumer->process.request, id, NULL, finished_loaded, consumer);
 }
 
 static int finished_compare(const void *a, const void *b)
@@ -104,8 +104,8 @@ static void finished_put(struct ac_consumer *consumer, uint32_t index)
 	row.key = key;
 	row.value = (ProtobufCBinaryData){value.size, (uint8_t *)(uintptr_t)value.data};
 	consumer->process.finished_shard = index;
-	ac_request_table(consumer->host, &consumer->process.request, id, "Put", &row.base,
-		finished_saved, consumer);
+	ac_request_table(consumer->host, &consumer->process.request, id, &row.base, finished_saved,
+		consumer);
 	finished_keep(consumer, value);
 	rt_bytes_free(value);
 	free(finished.except);

@@ -194,8 +194,8 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 	skip.shard = place.shard;
 	skip.offset = place.offset;
 	waiter->stage = 1;
-	ac_request_progress(waiter->host, &waiter->request, waiter->name, "Skip", &skip.base,
-		operator_skipped, waiter);
+	ac_request_progress(
+		waiter->host, &waiter->request, waiter->name, &skip.base, operator_skipped, waiter);
 	return false;
 }
 

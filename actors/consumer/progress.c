@@ -102,7 +102,7 @@ static void progress_reach(struct ac_consumer *consumer)
 	}
 	consumer->process.saving = consumer->process.finished;
 	ac_request_progress(consumer->host, &consumer->process.request, consumer->entry->name,
-		"Reach", &reach.base, progress_was_saved, consumer);
+		&reach.base, progress_was_saved, consumer);
 	free(reach.offsets);
 	free(reach.shards);
 }
@@ -134,7 +134,7 @@ void ac_consumer_progress_run(struct ac_consumer *consumer)
 	} else if (now >= consumer->process.read_ms) {
 		consumer->process.read_ms = now + READ_MS;
 		ac_request_progress(consumer->host, &consumer->process.request,
-			consumer->entry->name, "Offsets", NULL, progress_was_read, consumer);
+			consumer->entry->name, NULL, progress_was_read, consumer);
 	} else if (now >= consumer->process.save_ms && progress_is_due(consumer)) {
 		consumer->process.save_ms = now + SAVE_MS;
 		progress_reach(consumer);

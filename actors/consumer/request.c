@@ -79,18 +79,20 @@ static struct pr_call request_call_to(
 }
 
 void ac_request_progress(struct ac_consumers *host, struct ac_request **slot, const char *id,
-	const char *name, const ProtobufCMessage *message,
-	void (*done)(void *owner, const struct ac_call *call), void *owner)
+	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
+	void *owner)
 {
+	const char *name = message != NULL ? message->descriptor->short_name : "Offsets";
 	const struct pr_call in = request_call_to(AC_PROGRESS_TYPE, id, name, message);
 	ac_request_send(host, slot, &in, done, owner);
 	rt_bytes_free(in.payload);
 }
 
 void ac_request_table(struct ac_consumers *host, struct ac_request **slot, const char *id,
-	const char *name, const ProtobufCMessage *message,
-	void (*done)(void *owner, const struct ac_call *call), void *owner)
+	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
+	void *owner)
 {
+	const char *name = message != NULL ? "Put" : "Rows";
 	const struct pr_call in = request_call_to(AC_CONSUMER_TABLE_TYPE, id, name, message);
 	ac_request_send(host, slot, &in, done, owner);
 	rt_bytes_free(in.payload);

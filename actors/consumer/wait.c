@@ -185,7 +185,7 @@ static void wait_check_progress(struct ac_waiter *waiter)
 		wait_probe(waiter, process);
 	} else if (now >= waiter->again_ms) {
 		waiter->again_ms = now + POLL_MS;
-		ac_request_progress(waiter->host, &waiter->request, waiter->name, "Offsets", NULL,
+		ac_request_progress(waiter->host, &waiter->request, waiter->name, NULL,
 			wait_progress_read, waiter);
 	}
 }

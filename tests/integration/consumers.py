@@ -443,6 +443,13 @@ class Claims(OneNode):
         until(self, lambda: [(one["database"], one["generation"], one["state"]) for one in self.listed("totals")]
               == [("us", 1, "no worker"), ("asia", 2, "running")])
 
+    def test_an_outdated_worker_shows_that_a_rebuild_has_replaced_its_tables(self):
+        old = self.projector(Database())
+        self.projector(Database(), generation=2, version=2, rebuilding=True).report(leave=True)
+        self.projector(Database(), generation=2, outdated=True, problem="version 2 is live", replaces=old.session)
+        until(self, lambda: [(one["generation"], one["rebuilding"], one["state"]) for one in self.listed("totals")]
+              == [(2, False, "outdated")])
+
     def test_what_is_wrong_with_a_join_is_named(self):
         for field, value in [("types", ["Account"]), ("types", ["t%d" % n for n in range(17)]), ("lease_ms", 5),
                              ("tag", "t" * 201), ("database", "d" * 129)]:
