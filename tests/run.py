@@ -428,6 +428,12 @@ def stage_chaos(driver):
     return driver.script(path, 2400)
 
 
+def stage_conformance(driver):
+    """The deploy matrix; a case is a row in one language."""
+    driver.build("release")
+    return driver.script("tests/conformance/run.py", 1500)
+
+
 def stage_spin(driver):
     """Models of the protocol, whole; each planted fault has to be found."""
     return driver.script("tests/spin/run.py", 600)
@@ -465,6 +471,7 @@ STAGES = {
     "lint": (stage_lint, "format, layers, names, headers, prefixes, purity, clang-tidy, cppcheck"),
     "integration": (stage_integration, "daemon and command line, release build"),
     "compat": (stage_compat, "stores, programs and answers of earlier releases"),
+    "conformance": (stage_conformance, "each kind of change to an application, as deploy and as rollback"),
     "chaos": (stage_chaos, "kill -9, power cut, damaged files: short forms"),
     "asan": (stage_asan, "unit tests, address and undefined behaviour sanitizers"),
     "tsan": (stage_tsan, "threaded parts, thread sanitizer"),

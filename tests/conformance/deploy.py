@@ -1,6 +1,7 @@
 """One row in one language: a node of its own, a rolling deploy, a rollback, and the cure of what was not right."""
 import collections
 import json
+import math
 import re
 import subprocess
 import threading
@@ -313,7 +314,7 @@ class Deploy:
         return behind or (Cell("waits", self._waiting[0].answer.error) if self._waiting else Cell("right"))
 
     def _drain(self, explain: Callable[[list[Finding]], Cell | None]) -> Cell | None:
-        """Waits until nothing is missing, or until `explain` says why something is."""
+        """Waits until nothing is missing, or until `explain` says why something is. Progress renews the time."""
         def look() -> list[Cell | None]:
             idle = not findings and (not can_wait or self._oracle.process_is_idle())
             findings[:] = self._oracle.judge()
@@ -321,13 +322,18 @@ class Deploy:
                 raise Violation([finding for finding in findings if not finding.pending])
             if not findings:
                 return [None] if idle else []
-            return [cell] if (cell := explain(findings)) else []
+            if cell := explain(findings):
+                return [cell]
+            return [progress] if len(findings) < fewest else []
 
         findings: list[Finding] = []
+        progress, fewest = Cell("progress"), math.inf
         can_wait = self._consumer == "fulfil" and self._consumers() is not None
         try:
             seconds = self._lost_after if self._load.upgraded else self._setup.seconds
-            return self._until("timers and consumers", look, seconds=seconds)[0]
+            while (cell := self._until("timers and consumers", look, seconds=seconds)[0]) is progress:
+                fewest = len(findings)
+            return cell
         except Failure as failure:
             if failure.args[0] != "stuck" or not findings:
                 raise
