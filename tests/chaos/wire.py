@@ -151,7 +151,8 @@ def balance_of(payload, field=1):
 Stored = collections.namedtuple("Stored", "entity seq shard offset command_id kind amount balance")
 
 
-ALARM = chunk(1, "alarm")  # how the events begin that alarms.py looks after
+# How the events begin that alarms.py and deploys.py look after.
+NOT_ACCOUNTS = tuple(chunk(1, name) for name in ("alarm", "order", "ledger", "depot"))
 
 
 def event_page(data):
@@ -159,7 +160,7 @@ def event_page(data):
 	events, position, next_seq, more = [], "", 0, 0
 	for n, value in fields(data):
 		if n == 1:
-			if not value.startswith(ALARM):
+			if not value.startswith(NOT_ACCOUNTS):
 				events.append(stored_event(value))
 		elif n == 2:
 			position = value.decode()

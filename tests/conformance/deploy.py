@@ -278,11 +278,9 @@ class Deploy:
         if self._change.halt_cure == "continue":
             def continue_halted(_: list[Finding]) -> None:
                 for consumer in self._consumers() or []:
-                    if consumer.get("differs") and (at := consumer.get("stopped_at")) not in continued:
-                        continued.add(at)
-                        self._troupe("process", "continue", "fulfil", at)
+                    if consumer["differs"]:
+                        self._troupe("process", "continue", "fulfil", consumer["stopped_at"])
 
-            continued: set[str] = set()
             self._drain(continue_halted)
             return
         # The former release finishes its events. It may halt in turn at one that the new release has begun.
