@@ -168,4 +168,4 @@ def history(event: Stored[object], db: sqlite3.Cursor) -> None:
 
 
 if __name__ == "__main__":
-    run(Order, Stock, fulfilment, history, patience=30, memory_mb=64)
+    run(Order, Stock, fulfilment, history, patience=5, memory_mb=64)
