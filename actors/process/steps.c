@@ -49,6 +49,7 @@ struct ac_steps {
 	struct ac_journal journal;
 	struct rt_post post;
 	bool posted, loaded, freed;
+	bool held; /* a call was told to wait since the journal was last advanced */
 	char process[PR_TYPE_MAX + 1];
 	uint64_t time_ms;
 	struct {
@@ -274,6 +275,7 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 	if (conflict != NULL || (request->number > slot && steps_is_early(steps, request))) {
 		step->held_ms = step->held_ms != 0 ? step->held_ms : now_ms;
 		if (now_ms - step->held_ms < HOLD_MS) {
+			steps->held = true;
 			request->call->out.retry_after_ms = BUSY_MS;
 			ac_call_fail(request->call, TROUPE__CODE__CODE_BUSY,
 				"it waits for the other steps of this run");
@@ -430,6 +432,12 @@ static void steps_advance(struct ac_steps *steps)
 			steps->requests_end = &request->next;
 		}
 	}
+	struct ac_slot *mark = ac_journal_slot(&steps->journal, AC_SLOT_CONTINUE, 0);
+	if (steps->held && mark->state == AC_SLOT_FREE) {
+		mark->state = AC_SLOT_UNKNOWN; /* An operator may decide while a step waits. */
+		steps->loaded = false;
+	}
+	steps->held = false;
 	(void)ac_journal_flush(&steps->journal);
 	if (steps->freed) {
 		steps_release(steps);

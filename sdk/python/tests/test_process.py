@@ -331,7 +331,7 @@ class Workers(Case):
         self.assertEqual(await self.added("divide"), [3])
 
     async def test_it_stops_at_an_event_that_is_newer_than_its_program(self) -> None:
-        @process(OldTally)
+        @process(type("Earlier", (OldTally,), {}, name="tally"))
         async def behind(event: Stored[OldAdded], send: Send) -> None:
             pass
 
