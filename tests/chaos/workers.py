@@ -1,23 +1,29 @@
 #!/usr/bin/env python3
 """The history check with the aggregate in Python and TypeScript workers, while nodes and workers fail.
 
-    workers.py [--rounds 100] [--seed N] [--seconds 3]
+    workers.py [--rounds 100] [--seed N] [--seconds 3] [--jobs 3]
 
 Three nodes, and two workers of each package that share the accounts. In every round the storm of faults.py
 hits the nodes, and beside it one worker is killed, one paused and one cut off; the judgement is that of
-cluster.py. In one more round a worker takes part that forgets events: the check must fail then.
+cluster.py. Meanwhile another application, with a process manager and a projection, is deployed and rolled
+back (deploys.py). In one more round a worker takes part that forgets events: the check must fail then.
+Each cluster lasts ten rounds, and `--jobs` of them run at a time.
 """
 import argparse
+import collections
+import functools
 import os
 import random
 import sys
 import time
 from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
 from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import alarms  # noqa: E402
 import cluster  # noqa: E402
+import deploys  # noqa: E402
 import faults  # noqa: E402
 import net  # noqa: E402
 import nodes  # noqa: E402
@@ -46,16 +52,19 @@ class Worker(nodes.Node):
 
 class Storm(faults.Storm):
     workers: list[Worker] = []
+    shop: deploys.Shop
 
     def blow(self, seconds: float, pause: float = .6) -> None:
         killed, paused, cut = self.rnd.sample(self.workers, 3)
         self.add("kill of a worker", self.kill_worker(killed, seconds))
         self.add("pause of a worker", self.pause_worker(paused, seconds))
+        self.add("deploy", self.shop.deploy(seconds, self.count))
         if self.cluster.network.can_cut:
             self.add("cut of a worker", self.cut_worker(cut, seconds))
         while not self.rnd.choice((self.try_kill_leader, self.try_pause, self.try_isolate))():
             pass
         super().blow(seconds, pause)
+        self.shop.rest()
         for worker in self.workers:
             if not worker.running():
                 raise cluster.Found(f"a worker ended by itself:\n{worker.tail()}")
@@ -90,7 +99,7 @@ class Storm(faults.Storm):
 class Stage:
     """A cluster and its workers, for some rounds."""
 
-    def __init__(self, folder: str, rnd: random.Random, got: argparse.Namespace) -> None:
+    def __init__(self, folder: str, rnd: random.Random, got: argparse.Namespace, language: str) -> None:
         self.rnd, self.got, self.scratch = rnd, got, rig.Part(folder)
         self.network = net.make(SLOTS + 4, rnd)
         self.cluster = nodes.Cluster(folder, self.network, SLOTS, [*cluster.TIMING, "--examples", "no"],
@@ -98,6 +107,7 @@ class Stage:
         self.workers = [Worker(self.cluster, SLOTS + i, program, rnd)
                         for i, program in enumerate((PYTHON, TYPESCRIPT) * 2, 1)]
         self.receiver = None if got.no_alarms else alarms.equip(self.cluster, rnd.getrandbits(32))
+        self.shop = deploys.Shop(folder, language, rnd)
         self.epochs: list[cluster.Epoch] = []
 
     def begin(self) -> None:
@@ -105,12 +115,14 @@ class Stage:
         for worker in self.workers:
             worker.start()
         self.cluster.wait_settled()
+        self.shop.begin(",".join(n.url for n in self.cluster.nodes))
 
     def await_workers(self) -> None:
         """Each has found its way (back) to each node."""
         def connected(_: nodes.Status) -> bool:
-            return all(len(self.cluster.ask("", node=n, kind=wire.STATUS)["sessions"]) >= len(self.workers)
-                       for n in self.cluster.members())
+            statuses = (self.cluster.ask("", node=n, kind=wire.STATUS) for n in self.cluster.members())
+            return all(sum(not session["name"].startswith("shop") for session in status["sessions"])
+                       >= len(self.workers) for status in statuses)
 
         self.cluster.wait("all workers connected", connected, 60)
 
@@ -123,7 +135,7 @@ class Stage:
         epoch = self.new_epoch()
         epoch.storm = Storm(self.cluster, self.rnd, 1, epoch.runs, only=self.got.faults and self.got.faults.split(","),
                             alarms=epoch.alarms)
-        epoch.storm.workers = self.workers
+        epoch.storm.workers, epoch.storm.shop = self.workers, self.shop
         self.epochs.append(epoch)
         try:
             epoch.run(self.got.seconds, least=1500)
@@ -149,6 +161,7 @@ class Stage:
         return {kind for kind, *_ in rig.Verdict(run, self.cluster.members()[0].rpc, 1, False, None).errors}
 
     def close(self) -> None:
+        self.shop.close()
         for worker in self.workers:
             if worker.running():
                 worker.kill9()
@@ -158,6 +171,48 @@ class Stage:
         self.network.close()
 
 
+class Report(cluster.Total):
+    """What one cluster has shown, or several."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.shop: collections.Counter[str] = collections.Counter()
+        self.planted: list[str] = []  # the kinds of violation that the forgetful worker caused
+        self.network = argparse.Namespace()
+
+    def merge(self, other: "Report") -> None:
+        for name in ("verified", "unverified", "figures", "alarms", "shop"):
+            getattr(self, name).update(getattr(other, name))
+        for name in ("gaps", "equal", "late_ms", "planted"):
+            getattr(self, name).extend(getattr(other, name))
+        self.changes += other.changes
+        self.slowest, self.longest = max(self.slowest, other.slowest), max(self.longest, other.longest)
+        self.network = other.network
+
+
+def play_cluster(got: argparse.Namespace, seed: int, first: int) -> Report:
+    """The rounds from `first` on that one cluster lasts."""
+    wire.JSON = True
+    last, report = min(first + ROUNDS_A_CLUSTER, got.rounds), Report()
+    with rig.Scratch("workers") as scratch:
+        language = ("python", "typescript")[(seed + first // ROUNDS_A_CLUSTER) % 2]
+        stage = Stage(scratch.path, random.Random(f"{seed} {first}"), got, language)
+        try:
+            stage.begin()
+            for _ in range(first, last):
+                stage.play()
+            report.shop = stage.shop.finish()
+            report.planted = sorted(stage.play_with_a_fault()) if last == got.rounds else []
+            if bad := stage.cluster.stop():
+                raise cluster.Found(f"ended with {bad} after SIGTERM")
+        finally:
+            stage.close()
+    report.add(stage)
+    report.network = argparse.Namespace(can_cut=stage.network.can_cut, why=getattr(stage.network, "why", ""))
+    print(f"  rounds {first + 1} to {last}, the shop in {language}", flush=True)
+    return report
+
+
 def main() -> int:
     args = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     args.add_argument("--rounds", type=int, default=100)
@@ -165,30 +220,19 @@ def main() -> int:
     args.add_argument("--rate", type=int, default=3000, help="operations per second")
     args.add_argument("--faults", metavar="KIND,KIND", help="only these of the nodes, as in cluster.py")
     args.add_argument("--no-alarms", action="store_true", help="no timers and effects")
+    args.add_argument("--jobs", type=int, default=3, help="clusters at a time; each waits most of its time")
     args.add_argument("--seed", type=int)
     got = args.parse_args(namespace=argparse.Namespace(no_library=True, short=True, patience=20))
     seed = rig.seed_of(got.seed)
-    rnd, total, begin = random.Random(seed), cluster.Total(), time.monotonic()
+    total, begin = Report(), time.monotonic()
     print(f"workers: seed {seed}", flush=True)
-    wire.JSON = True
-    for first in range(0, got.rounds, ROUNDS_A_CLUSTER):
-        last = min(first + ROUNDS_A_CLUSTER, got.rounds)
-        with rig.Scratch("workers") as scratch:
-            stage = Stage(scratch.path, rnd, got)
-            try:
-                stage.begin()
-                for _ in range(first, last):
-                    stage.play()
-                found = stage.play_with_a_fault() if last == got.rounds else set()
-                if bad := stage.cluster.stop():
-                    raise cluster.Found(f"ended with {bad} after SIGTERM")
-            finally:
-                stage.close()
-        total.add(stage)
-        print(f"  {last} rounds", flush=True)
-    total.show(time.monotonic() - begin, stage.network)
-    print("  a worker that forgets deposits:", ", ".join(sorted(found)) or "NOT FOUND")
-    return 0 if found else 1
+    with ProcessPoolExecutor(got.jobs) as pool:
+        for report in pool.map(functools.partial(play_cluster, got, seed), range(0, got.rounds, ROUNDS_A_CLUSTER)):
+            total.merge(report)
+    total.show(time.monotonic() - begin, total.network)
+    rig.show("shop", total.shop)
+    print("  a worker that forgets deposits:", ", ".join(total.planted) or "NOT FOUND")
+    return 0 if total.planted else 1
 
 
 if __name__ == "__main__":
