@@ -240,7 +240,8 @@ const struct tr_command tr_commands[] = {
 		"go on with an event whose run differs from an earlier one",
 		"The commands that were sent for EVENT stay, and the new ones are sent as well. "
 		"Check first\n"
-		"that none of them does again what an earlier one did.\n"
+		"that none of them does again what an earlier one did. EVENT all: each one "
+		"that\nhas stopped so.\n"
 		"  troupe process continue fulfil 12:345\n",
 		2, 2, TR_FLAG_CLIENT, tr_process_order},
 	{"process remove", "NAME", "forget a process manager whose workers have gone for good",

@@ -270,9 +270,19 @@ static enum tr_exit cli_process_check_name(
 
 /* ---- orders ---- */
 
+#define PLACE_CHARS 32u
+#define LOOK_MS     20u
+#define LOOKS_MAX   1500u /* at one event that was continued */
+
+struct found {
+	bool in_workers;
+	char differs_at
+		[PLACE_CHARS]; /* SHARD:OFFSET of the event that it has stopped at, if its run differs */
+};
+
 /* NOT_FOUND is no failure: it also comes from nodes of a release without consumers. */
 static enum tr_exit cli_process_find(
-	const struct tr_options *options, const char *name, bool *out_in_workers)
+	const struct tr_options *options, const char *name, struct found *out)
 {
 	const struct troupe_call call = {.kind = TROUPE_QUERY,
 		.type = AC_CONSUMERS_TYPE,
@@ -294,7 +304,10 @@ static enum tr_exit cli_process_find(
 							  JSON_ALLOW_NUL, NULL)
 						: NULL;
 	const json_t *first = json_array_get(json_object_get(listing, "consumers"), 0);
-	*out_in_workers = strcmp(cmd_text_of(first, "name"), name) == 0;
+	out->in_workers = strcmp(cmd_text_of(first, "name"), name) == 0;
+	snprintf(out->differs_at, sizeof(out->differs_at), "%s",
+		json_is_true(json_object_get(first, "differs")) ? cmd_text_of(first, "stopped_at")
+								: "");
 	json_decref(listing);
 	troupe_answer_free(&answer);
 	troupe_client_close(client);
@@ -350,18 +363,55 @@ static enum tr_exit cli_process_order_nodes(
 	return code;
 }
 
+/* Continues one event after the other, until the oldest one that fails does so for another reason. */
+static enum tr_exit cli_process_continue_all(const struct tr_options *options)
+{
+	struct found found, before = {0};
+	enum tr_exit code;
+	uint32_t looks = 0;
+	while ((code = cli_process_find(options, options->words[0], &found)) == TR_DONE &&
+		found.differs_at[0] != '\0' && looks++ < LOOKS_MAX) {
+		if (strcmp(found.differs_at, before.differs_at) == 0) {
+			tr_pause_ms(LOOK_MS);
+			continue;
+		}
+		json_t *event = json_object();
+		code = tr_order_event(found.differs_at, event)
+			       ? cli_process_order_workers(options, "continue", event)
+			       : TR_USAGE;
+		json_decref(event);
+		if (code != TR_DONE) {
+			return code;
+		}
+		before = found;
+		looks = 0;
+	}
+	if (code == TR_DONE && (!found.in_workers || found.differs_at[0] != '\0')) {
+		fprintf(stderr, "troupe: %s %s\n", options->words[0],
+			found.in_workers ? "does not get on with the event that was continued: see "
+					   "troupe process list"
+					 : "is no process manager of workers: name the event as "
+					   "SHARD:OFFSET");
+		return found.in_workers ? TR_UNAVAILABLE : TR_USAGE;
+	}
+	return code;
+}
+
 enum tr_exit tr_process_order(const struct tr_options *options)
 {
 	const char *verb = strchr(options->command->name, ' ') + 1;
-	bool in_workers = false;
+	struct found found = {0};
+	if (strcmp(verb, "continue") == 0 && strcmp(options->words[1], "all") == 0) {
+		return cli_process_continue_all(options);
+	}
 	json_t *event = json_object();
 	enum tr_exit code = options->word_count < 2 || tr_order_event(options->words[1], event)
-				    ? cli_process_find(options, options->words[0], &in_workers)
+				    ? cli_process_find(options, options->words[0], &found)
 				    : TR_USAGE;
 	(void)json_object_del(event, "index"); /* a record's events are seen to together */
 	if (code == TR_DONE) {
 		/* The cluster also compares the runs of process managers that it does not feed. */
-		code = in_workers || strcmp(verb, "continue") == 0
+		code = found.in_workers || strcmp(verb, "continue") == 0
 			       ? cli_process_order_workers(options, verb, event)
 			       : cli_process_order_nodes(options, verb, event);
 	}

@@ -157,6 +157,29 @@ class ChangedCode(Case):
         await self.client.wait_for(name, at)
         self.assertEqual(await self.client.query("after", Tally.sizes()), [7])
 
+    async def test_a_corrected_command_is_continued_for_all_events_at_once(self) -> None:
+        source, fields, tried = await self.new_source(), {"amont": 1}, set[str]()
+
+        @process(source, name="corrected")
+        async def manager(event: Stored[Added], send: Send) -> None:
+            sending = asyncio.ensure_future(send("bulk", Command.json("tally", "Add", dict(fields))))
+            if "amont" in fields:
+                await self.logged("corrected retries")
+                tried.add(event.id)
+                await asyncio.wait([sending, fixed], return_when=asyncio.FIRST_COMPLETED)
+                raise OSError("the worker is lost")
+
+        fixed = asyncio.get_running_loop().create_future()
+        await self.work(manager)
+        sent = [await self.client.send(id, source.add()) for id in "abc"]
+        while len(tried) < 3:
+            await self.client.status()
+        fields = {"n": 1}
+        fixed.set_result(None)
+        while await self.added("bulk") != [1, 1, 1]:
+            await self.troupe("process", "continue", "corrected", "all")
+        await self.client.wait_for("corrected", [one.position for one in sent])
+
     async def test_a_refusal_stays_a_refusal(self) -> None:
         told = []
 
