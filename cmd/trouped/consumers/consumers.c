@@ -71,8 +71,8 @@ static void request_done(struct ac_call *call)
 	}
 }
 
-static struct request *request_new(struct td_consumers *consumers, const char *id, const char *name,
-	const char *json, uint64_t deadline_ms)
+static struct request *consumers_request_new(struct td_consumers *consumers, const char *id,
+	const char *name, const char *json, uint64_t deadline_ms)
 {
 	struct request *request = RT_MUST(calloc(1, sizeof(*request)));
 	request->consumers = consumers;
@@ -169,7 +169,7 @@ static void request_await(struct request *request, uint64_t deadline_ms, struct 
 void td_consumers_call(struct td_consumers *consumers, const char *id, const char *name,
 	const char *json, uint64_t deadline_ms, struct ac_call *out)
 {
-	struct request *request = request_new(consumers, id, name, json, deadline_ms);
+	struct request *request = consumers_request_new(consumers, id, name, json, deadline_ms);
 	request->awaited = true;
 	if (!request_send(request)) {
 		request->answered = true;
@@ -180,7 +180,7 @@ void td_consumers_call(struct td_consumers *consumers, const char *id, const cha
 void td_consumers_call_views(
 	struct td_consumers *consumers, uint64_t deadline_ms, struct ac_call *out)
 {
-	struct request *request = request_new(consumers, "", "list", "{}", deadline_ms);
+	struct request *request = consumers_request_new(consumers, "", "list", "{}", deadline_ms);
 	request->awaited = true;
 	request->call.in.kind = TROUPE__KIND__KIND_PROJECTION;
 	td_views_take(consumers->options.views, &request->call);
@@ -196,8 +196,8 @@ void td_consumers_refresh(struct td_consumers *consumers)
 	consumers->refreshing = consumers->refreshing || asks;
 	pthread_mutex_unlock(&consumers->lock);
 	if (asks) {
-		struct request *request =
-			request_new(consumers, "all", "List", "{}", rt_clock_now_ms() + REFRESH_MS);
+		struct request *request = consumers_request_new(
+			consumers, "all", "List", "{}", rt_clock_now_ms() + REFRESH_MS);
 		request->refreshes = true;
 		if (!request_send(request)) {
 			request_done(&request->call);

@@ -163,12 +163,16 @@ static void workers_say_stopped(const json_t *one, const struct wording *w, stru
 {
 	const char *place = cmd_text_of(one, "stoppedAt");
 	if (td_flag_of(one, "differs")) {
+		/* The error has its own advice, for the worker's log. */
+		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_findings_add(out, w->kind,
-			"%s has stopped%s, because it does not do what it did in an earlier run "
-			"(%s); start the release that began this event, or leave the rest out with "
+			"%s has stopped%s (%.*s); start the release that began this event, or "
+			"leave the rest out with "
 			"troupe process skip, or send the new commands as well: troupe process "
 			"continue %s %s",
-			w->who, w->at, w->error.text, w->name.text, place);
+			w->who, w->at,
+			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
+			w->error.text, w->name.text, place);
 	} else if (w->kind == TD_PROCESS_STOPPED) {
 		td_findings_add(out, w->kind,
 			"%s has stopped%s (%s); it goes on when a worker can handle that event, or "
