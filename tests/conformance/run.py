@@ -90,7 +90,7 @@ def main() -> int:
         deploy = Deploy(language, change, directory, setup, PLANTED_SECONDS if change.finds == "lost" else args.seconds)
         deploy.run()
         if passed(change, deploy):
-            shutil.rmtree(directory)
+            shutil.rmtree(directory, ignore_errors=True)  # A child of a worker may still be closing its files.
         if (args.verbose or not passed(change, deploy)) and not setup.interrupted.is_set():
             explain(f"{'ok' if passed(change, deploy) else 'FAIL'}: {change.name} in {language.name}", deploy.cells)
         return deploy
@@ -104,7 +104,7 @@ def main() -> int:
         setup.interrupted.set()
         pool.shutdown(cancel_futures=True)
         if not args.keep:
-            shutil.rmtree(scratch)
+            shutil.rmtree(scratch, ignore_errors=True)
     table = [["deploy / rollback", *(language.name for language in languages)]]
     table += [[change.name, *(shown(change, runs[change, language]) if (change, language) in runs else "-"
                               for language in languages)] for change in changes]
