@@ -218,7 +218,7 @@ class Deploy:
         if self._depot:
             self._depot.pop().terminate(self._setup.seconds)
             self._rounds(1)
-            self._until("events that are half done", self._oracle.half_done)
+            self._until("events that are half done", lambda: self._oracle.half_done(self._change.steps[not forward]))
         if output := self._try_start(new):
             return output
         self._load.upgraded = True

@@ -67,11 +67,11 @@ class Oracle:
                     fields = decode(event.payload, "ref", "release")
                     self._histories[event.id].append((fields["ref"], fields["release"]))
 
-    def half_done(self) -> list[str]:
-        """Payments that have begun, and are not shipped because the depot is closed."""
+    def half_done(self, steps: frozenset[str]) -> list[str]:
+        """Payments that have begun, and lack a step because the depot is closed."""
         self._read_feed()
         return [payment.ref for payment in self._payments if payment.entity.startswith("held")
-                and self._booked[payment.ref] and "Ship" not in self._booked[payment.ref]]
+                and self._booked[payment.ref] and steps - self._booked[payment.ref].keys()]
 
     def expect_steps(self, steps: frozenset[str]) -> None:
         """Every release that runs from now on sends these steps, so each event that is not finished gets them."""
