@@ -114,7 +114,7 @@ CHANGES = [
             steps=(STEPS, STEPS - {"Reserve"} | {"Audit"})),
     process("steps-reordered", "right|halted", "right|halted", "Reserve|Charge"),
     process("steps-concurrent", "right", "right|halted", "Reserve|Charge"),
-    process("step-payload-changed", "halted", "halted", "Charge", charge_offsets=(0, 1), halt_cure="back"),
+    process("step-payload-changed", "right|halted", "right|halted", "Charge", charge_offsets=(0, 1), halt_cure="back"),
     process("step-parameter-added", "right|waits", "right", "currency", halt_cure="depot"),
     process("step-parameter-used", "waits", "right", "fee|field 3", steps=AUDITED, halt_cure="depot"),
     process("recorded-step-added", "right|halted", "right|halted", "authorize|Audit", steps=AUDITED, records_step=True),
