@@ -11,8 +11,8 @@ LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client
 	proto/queue/sequence.c proto/trace.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
 # What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its
 # table (proto/client/lines.h). Programs that are linked without it have no tls+tcp.
-LIB_TLS     := proto/client/lines.c proto/client/link.c runtime/base/date.c runtime/base/instant.c \
-	$(addprefix runtime/tls/,certificate.c pem.c stream.c tls.c trust.c) $(LIB_BASE)
+LIB_TLS     := proto/client/credentials.c proto/client/lines.c proto/client/link.c runtime/base/date.c \
+	runtime/base/instant.c $(addprefix runtime/tls/,certificate.c pem.c stream.c tls.c trust.c) $(LIB_BASE)
 LIB_PROTOS  := proto/troupe.proto
 LIB_PLAIN   := $(LIB_SRCS:%.c=$(B)/lib/%.o) $(LIB_PROTOS:%.proto=$(B)/lib/%.pb-c.o)
 LIB_OBJS    := $(sort $(LIB_PLAIN) $(LIB_TLS:%.c=$(B)/lib/%.o))
@@ -71,7 +71,7 @@ DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 DOC_PAGES   := README.md ARCHITECTURE.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
 	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
-	-e 's,](\.\./\(README\|ARCHITECTURE\),](\1,g'
+	-e 's,](\.\./\(README\|ARCHITECTURE\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
 	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))

@@ -296,7 +296,8 @@ def sanitized(driver: Driver, variant: str) -> int:
     """Unit tests and, beside them, what only a whole daemon does: turns of workers, and calls with tokens."""
     driver.make("V=" + variant, "trouped", log="build-daemon-" + variant)
     cases = {"tests/integration/workers.py": ["Calls", "Turns"], "tests/integration/tokens.py": ["OneNode", "Guessing"],
-             "tests/integration/consumers.py": ["Projections", "Tokens"]}
+             "tests/integration/consumers.py": ["Projections", "Tokens"],
+             "tests/integration/releases.py": ["Admission", "Dropping"]}
     env = {**driver.binaries(), **SANITIZERS, "TROUPED": "build/%s/cmd/trouped/trouped" % variant}
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         runs = {path: pool.submit(driver.execute, [sys.executable, path, *words], variant + "-" + path, 600, env)

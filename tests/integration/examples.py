@@ -36,7 +36,7 @@ class LeftOut(unittest.TestCase):
         self.assertLess({"/accounts", "/transfers", "/loads", "/checks/continuity"}, with_examples)
         self.assertEqual([path for path in without
                           if path.split("/")[1] not in ("v1", "health", "metrics", "models", "routes", "openapi.json",
-                                                        ".troupe", "admin")], [])
+                                                        ".troupe", "admin", "processes")], [])
         self.assertEqual(left.post("/loads", {}).status, 404)
         status = left.get("/v1/status")
         self.assertNotRegex(json.dumps([status["projections"], [w["processes"] for w in status["workers"]]]),
