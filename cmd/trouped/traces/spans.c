@@ -4,6 +4,7 @@
 #include <time.h>
 #include <troupe/client.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "cmd/trouped/traces/export.h"
 #include "cmd/trouped/traces/otlp.h"
@@ -151,11 +152,12 @@ static void spans_call_done(struct ac_call *call)
 }
 
 /* A request has had its chance, an order follows its event, reads of events are mostly polls,
- * and the catalog and the progress of process managers are nobody's request. */
+ * and the catalog, the consumers and the progress of process managers are nobody's request. */
 static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&
 	       in->type.size > 0 && in->type.data[0] != '$' &&
+	       !rt_bytes_equal(in->type, rt_bytes_str(AC_CONSUMER_TABLE_TYPE)) &&
 	       !rt_bytes_equal(in->type, rt_bytes_str(AC_PROGRESS_TYPE));
 }
 
