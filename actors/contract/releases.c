@@ -58,12 +58,12 @@ const struct ac_release *ac_release_newest(const struct ac_registry *registry, s
 }
 
 const struct ac_release *ac_release_current(
-	const struct ac_registry *registry, struct rt_bytes name, const struct ac_release *but)
+	const struct ac_registry *registry, struct rt_bytes name)
 {
 	const struct ac_release *any = NULL;
 	for (const struct ac_release *each = ac_release_newest(registry, name); each != NULL;
 		each = each->older) {
-		if (each->dropped || each == but) {
+		if (each->dropped) {
 			continue;
 		}
 		if (each->checked_ms != 0 ||
@@ -79,7 +79,7 @@ bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_
 {
 	struct rt_bytes name = rt_bytes_str(type->aggregate->name);
 	return type->declaration != NULL && ac_release_newest(registry, name) != NULL &&
-	       ac_release_current(registry, name, NULL) == NULL;
+	       ac_release_current(registry, name) == NULL;
 }
 
 /* ---- what a release reads ---- */

@@ -33,10 +33,10 @@ uint32_t ac_release_number(const struct ac_type *type);
 /* The head of the list, with dropped ones; NULL: the name has no release. */
 const struct ac_release *ac_release_newest(
 	const struct ac_registry *registry, struct rt_bytes name);
-/* The newest release that was found to read what is stored, other than `but`. A new release has to
+/* The newest release that was found to read what is stored. A new release has to
  * read what this one does. NULL: there is none. */
 const struct ac_release *ac_release_current(
-	const struct ac_registry *registry, struct rt_bytes name, const struct ac_release *but);
+	const struct ac_registry *registry, struct rt_bytes name);
 /* Is it a type of workers whose releases were all dropped? Lists of types leave it out. */
 bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_type *type);
 

@@ -193,7 +193,7 @@ void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *r
 	pr_text_str(out, "[");
 	for (uint32_t i = 0; i < ac_registry_published_count(registry); i++) {
 		const char *name = ac_type_aggregate(ac_registry_published_at(registry, i))->name;
-		if (ac_release_current(registry, rt_bytes_str(name), NULL) == NULL) {
+		if (ac_release_current(registry, rt_bytes_str(name)) == NULL) {
 			continue;
 		}
 		pr_text_str(out, comma);

@@ -192,8 +192,7 @@ static const struct ac_type *errand_former_name(
 	const char *source = ac_type_declaration(type)->source;
 	for (uint32_t i = 0; source[0] != '\0' && i < ac_registry_published_count(registry); i++) {
 		const char *name = ac_type_aggregate(ac_registry_published_at(registry, i))->name;
-		const struct ac_release *release =
-			ac_release_current(registry, rt_bytes_str(name), NULL);
+		const struct ac_release *release = ac_release_current(registry, rt_bytes_str(name));
 		const Troupe__Work__Type *other =
 			release != NULL ? ac_type_declaration(release->type) : NULL;
 		bool alike = other != NULL && other->n_events > 0 &&
@@ -286,7 +285,7 @@ static void errand_admit(struct errand *errand, enum ac_catalog_standing standin
 	const struct ac_type *type = errand->types[0];
 	const struct sh_slow_check *slow = &errand->node->catalog.check;
 	const struct ac_release *current = ac_release_current(
-		errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name), NULL);
+		errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name));
 	bool checked = errand->check.reader == type && errand->checked_against == current;
 	if (checked && errand->result != SH_CHECK_CLEAN) {
 		errand_end(errand,

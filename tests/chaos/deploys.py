@@ -27,8 +27,8 @@ from oracle import Oracle  # noqa: E402
 
 SHOP = Change("shop", "right", "right", serve="order,process,depot,projection")
 # A release has one of each line, or none. All can be rolled back.
-CHOICES = (("steps-reordered", "steps-concurrent", "step-added-last", "step-added-first"),
-           ("step-parameter-added",), ("parameter-added",), ("state-field-added",), ("projection-code-changed",))
+CHOICES = (("steps-reordered", "steps-concurrent", "step-added-last", "step-added-first", "step-parameter-added"),
+           ("parameter-added",), ("state-field-added",), ("projection-code-changed",))
 DRAIN_SECONDS = 120
 
 

@@ -267,9 +267,10 @@ static bool program_take_work(struct tr_program *program, struct tr_peer *peer, 
 		pr_guard_unpack(&troupe__work__work__descriptor, NULL, call->payload);
 	bool known = work != NULL && peer == program->peer && work->session == program->session;
 	bool waits = known && !bye && !work->more && program->poll_count < TR_POLLS;
-	*out = known ? (struct pr_answer){.call_id = call->call_id}
-		     : program_refusal(call, "no such session");
-	if (known) {
+	*out = (struct pr_answer){.call_id = call->call_id};
+	if (!known) {
+		*out = program_refusal(call, "no such session");
+	} else {
 		program_take_results(program, work);
 	}
 	if (known && bye) {

@@ -257,7 +257,7 @@ static void a_field_removed_before_there_were_checks_stays_removed(void **state)
 	const struct ac_type *last = release(UNCHECKED, third, "");
 	assert_non_null(given(second, noted));
 	assert_null(given(second, with_fee));
-	assert_ptr_equal(ac_release_current(registry, rt_bytes_str("t"), NULL)->type, last);
+	assert_ptr_equal(ac_release_current(registry, rt_bytes_str("t"))->type, last);
 	assert_non_null(given(release(CHECKED, third, NEW), noted));
 }
 

@@ -90,9 +90,10 @@ static void what_is_no_status_is_refused(void **state)
 static void a_bar_fills(void **state)
 {
 	(void)state;
-	const struct tr_rebuild half = {.done = 500, .left = 500, .rate = 10, .left_ms = 50000};
+	const struct tr_rebuild half = {
+		.done = 500, .left = 500, .rate = 10, .rate_known = true, .left_ms = 50000};
 	const struct tr_rebuild none = {.done = 0, .left = 0};
-	const struct tr_rebuild all = {.done = 1000, .left = 0, .rate = 1};
+	const struct tr_rebuild all = {.done = 1000, .left = 0, .rate = 1, .rate_known = true};
 	struct pr_text out = {0};
 	tr_projection_bar(&half, 10, &out);
 	pr_text_str(&out, "\n");
@@ -101,7 +102,7 @@ static void a_bar_fills(void **state)
 	tr_projection_bar(&all, 4, &out);
 	pr_text_add(&out, "", 1);
 	assert_string_equal(out.data, "[#####.....] 50.0 %, 500 of 1,000 events, 10/s, 50 s left\n"
-				      "[....] 0.0 %, 0 of 0 events, 0/s\n"
+				      "[....] 0.0 %, 0 of 0 events\n"
 				      "[####] 100.0 %, 1,000 of 1,000 events, 1/s");
 	pr_text_clear(&out);
 }
