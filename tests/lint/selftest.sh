@@ -70,7 +70,7 @@ border cmd/trouped/listener listener.h peers.h cmd/trouped/gateway gateway.h
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/flight/job.h"'
 layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/flight/loads.h"'
 layers 'nobody else does' 1 cmd/trouped/config.c '#include "cmd/flight/loads.h"'
-layers 'the daemon reads a private header of views' 1 cmd/trouped/main.c '#include "cmd/trouped/views/desk.h"'
+layers 'the daemon reads a private header of consumers' 1 cmd/trouped/main.c '#include "cmd/trouped/consumers/consumers_core.h"'
 
 layers 'rocksdb outside persistence' 1 sharding/node/a.c '#include <rocksdb/c.h>'
 layers 'nng below the client' 1 runtime/sched/a.c '#include <nng/nng.h>'
