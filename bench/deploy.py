@@ -108,6 +108,7 @@ def main() -> None:
     parser.add_argument("--events", type=int, default=400, help="of each entity at first (default: 400)")
     parser.add_argument("--workers", type=int, default=2, help="(default: 2)")
     parser.add_argument("--pause", type=int, default=10, help="seconds from a start to the next end (default: 10)")
+    parser.add_argument("--only", choices=DEPLOYS, help="one of the deploys (default: all, one after the other)")
     parser.add_argument("--tree", default=".", help="a built checkout whose node and packages are measured")
     args = parser.parse_args()
     end_cleanly()
@@ -128,7 +129,7 @@ def main() -> None:
         print(f"{args.language}: writing {args.events} events for each of {args.entities:,} entities", flush=True)
         while stored < args.entities * args.events:
             stored += next(seconds)
-        worst = {name: deploy(name, workers, seconds, args.pause) for name in DEPLOYS}
+        worst = {name: deploy(name, workers, seconds, args.pause) for name in DEPLOYS if args.only in (None, name)}
         print("\nworst second:", ", ".join(f"{name} {share:.2f}" for name, share in worst.items()))
     finally:
         for process in filter(None, [load, *workers.running]):

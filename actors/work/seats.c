@@ -6,9 +6,9 @@
 #include "runtime/base/clock.h"
 
 #define TURNS_FORGET 3u
-#define BUSY_MS      100u   /* without a moment between batches */
-#define LOADED_TURNS 100u   /* of `recent_turns`: about 1,000 a second */
-#define REPLAY_MAX   10000u /* of `replayed`; a move counts twice, before and when it is sent */
+#define BUSY_MS      100u /* without a moment between batches */
+#define LOADED_TURNS 320u /* of `recent_turns`: about 200 a second */
+#define MOVE_EVENTS  50u  /* behind the snapshot of an entity, about */
 
 static struct ac_served *seats_served(struct ac_session *session, struct rt_bytes type)
 {
@@ -65,9 +65,9 @@ static bool seats_has_capacity(const struct ac_session *newer, const struct ac_s
 	uint64_t now_ms = rt_clock_now_ms();
 	if (seats_is_busy(newer, now_ms) || seats_is_busy(older, now_ms)) {
 		return seats_is_busy(older, now_ms) && newer->seats < older->seats &&
-		       newer->replayed < REPLAY_MAX;
+		       newer->replayed < AC_REPLAY_BUDGET;
 	}
-	return older->recent_turns < LOADED_TURNS || newer->replayed < REPLAY_MAX;
+	return older->recent_turns < LOADED_TURNS || newer->replayed < AC_REPLAY_BUDGET;
 }
 
 struct candidate {
@@ -143,10 +143,9 @@ struct ac_seat ac_seat_newer(const struct ac_seat *seat, uint64_t events,
 		seats_find(sessions, &search, ac_release_number(seat->type), INT64_MAX);
 	if (best.session != NULL && seats_has_capacity(best.session, seat->session)) {
 		newer = seats_assign(best);
-		if (!ac_release_takes_snapshot(
-			    newer.type, ac_release_snapshot_version(seat->type))) {
-			best.session->replayed += events;
-		}
+		bool restores = ac_release_takes_snapshot(
+			newer.type, ac_release_snapshot_version(seat->type));
+		best.session->replayed += restores ? MOVE_EVENTS : events;
 	}
 	ac_sessions_unlock(sessions);
 	return newer;

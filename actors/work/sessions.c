@@ -78,9 +78,10 @@ static void sessions_tick(struct rt_worker *thread, struct rt_timer *timer)
 	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
 		session = next) {
 		next = TAILQ_NEXT(session, place);
-		session->replayed = 0;
-		session->recent_turns =
-			session->recent_turns / 2 + (session->turns - session->ticked_turns);
+		session->replayed -=
+			session->replayed < AC_REPLAY_BUDGET ? session->replayed : AC_REPLAY_BUDGET;
+		session->recent_turns +=
+			session->turns - session->ticked_turns - (session->recent_turns + 31) / 32;
 		session->ticked_turns = session->turns;
 		bool owes = !STAILQ_EMPTY(&session->batches) || session->polls.count == 0;
 		if (owes && now_ms > session->owes_since_ms + session->patience_ms) {
