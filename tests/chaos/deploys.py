@@ -103,8 +103,14 @@ class Shop:
             count("rollback of one worker" if lasting else "rollback")
 
     def rest(self) -> None:
-        """The clients pause until the next deploy, so that replicas can be compared."""
+        """Replicas can be compared only while nothing writes. So the clients pause until the next deploy, and the
+        process manager finishes its backlog."""
+        def is_idle() -> bool:
+            self._continue_halted()
+            return self._oracle.process_is_idle()
+
         self._load.pause()
+        self._await("its process manager", is_idle)
 
     def _continue_halted(self) -> None:
         """The operator's part: changed steps may halt an event that is half done. No release replaces a command by

@@ -16,6 +16,7 @@ import os
 import random
 import sys
 import time
+import traceback
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from typing import Any
@@ -205,6 +206,10 @@ def play_cluster(got: argparse.Namespace, seed: int, first: int) -> Report:
             report.planted = sorted(stage.play_with_a_fault()) if last == got.rounds else []
             if bad := stage.cluster.stop():
                 raise cluster.Found(f"ended with {bad} after SIGTERM")
+        except Exception:
+            # The pool reports only the first cluster's failure, and only when all clusters have ended.
+            print(f"  FAILED round {first + max(len(stage.epochs), 1)}:\n{traceback.format_exc()}", flush=True)
+            raise
         finally:
             stage.close()
     report.add(stage)
