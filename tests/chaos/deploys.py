@@ -4,7 +4,6 @@ Two workers run the shop's aggregates, process manager and projection. Every rel
 than the one before, and some raise the projection's version. Workers are replaced by kill -9.
 """
 import collections
-import contextlib
 import os
 import random
 import re
@@ -38,6 +37,7 @@ class Shop:
         self._workers: list[Worker] = []
         self._load: Load | None = None
         self._continued: set[str] = set()
+        self._last_continue = "none"
         self._started, self._version, self._has_fee = 0, 1, False
 
     def begin(self, urls: str) -> None:
@@ -115,13 +115,17 @@ class Shop:
     def _continue_halted(self) -> None:
         """The operator's part: changed steps may halt an event that is half done. No release replaces a command by
         another, so `troupe process continue` must double nothing."""
-        with contextlib.suppress(OSError):
+        try:
             listing = self._operator.query("$consumers", "fulfil", "List", {}).payload or {}
             for consumer in listing.get("consumers", []):
                 if consumer["differs"]:
                     ask = {"kind": "process", "position": consumer["stopped_at"]}
-                    if self._operator.command("$consumers", "fulfil", "Continue", ask).code == troupe_client.OK:
+                    answer = self._operator.command("$consumers", "fulfil", "Continue", ask)
+                    self._last_continue = f"{ask}: {answer}"
+                    if answer.code == troupe_client.OK:
                         self._continued.add(consumer["stopped_at"])
+        except OSError as error:
+            self._last_continue = repr(error)
 
     def _await(self, what: str, done: Callable[[], bool], explain: Callable[[], object] = str) -> None:
         deadline = time.monotonic() + DRAIN_SECONDS
@@ -129,7 +133,8 @@ class Shop:
             self._watch()
             if time.monotonic() > deadline:
                 consumers = self._client.query("$consumers", "all", "List", {}).payload
-                raise cluster.Found(f"the shop waits in vain for {what}: {explain()}\n{consumers}")
+                raise cluster.Found(f"the shop waits in vain for {what}: {explain()}\n{consumers}\n"
+                                    f"last continue: {self._last_continue}")
             time.sleep(.2)
 
     def finish(self) -> collections.Counter[str]:
