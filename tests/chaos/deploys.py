@@ -32,13 +32,13 @@ DRAIN_SECONDS = 120
 
 
 class Shop:
-    def __init__(self, folder: str, language: str, rnd: random.Random) -> None:
+    def __init__(self, folder: str, language: str, rnd: random.Random, adds_fields: bool) -> None:
         self._scratch, self._language, self._rnd = Path(folder, "shop"), Language(Path(CONFORMANCE, language)), rnd
         self._workers: list[Worker] = []
         self._load: Load | None = None
         self._continued: set[str] = set()
         self._last_continue = "none"
-        self._started, self._version, self._has_fee = 0, 1, False
+        self._started, self._version, self._has_fee, self._adds_fields = 0, 1, False, adds_fields
 
     def begin(self, urls: str) -> None:
         self._scratch.mkdir()
@@ -47,6 +47,8 @@ class Shop:
         self._load = Load(troupe_client.RetryingClient(urls, deadline_s=DRAIN_SECONDS), SHOP,
                           self._rnd.getrandbits(32), longest_pause=.2)
         self._oracle = Oracle(self._client, SHOP, self._load.payments, self._scratch)
+        self._impatient_oracle = Oracle(troupe_client.RetryingClient(urls, deadline_s=1), SHOP, self._load.payments,
+                                        self._scratch)
         self._env = {**environment(Path(rig.ROOT), self._scratch), "TROUPE_URL": urls,
                      "DATABASE": str(self._oracle.database), "CALLS": str(self._oracle.calls)}
         self._release = self._build()
@@ -80,7 +82,7 @@ class Shop:
         self._load.resume()
         self._continue_halted()
         old, lasting = self._release, self._rnd.random() < .4
-        if lasting and not self._has_fee and self._rnd.random() < .5:
+        if lasting and self._adds_fields and not self._has_fee and self._rnd.random() < .5:
             self._has_fee = True
             count("deploy: events get a field")
         elif lasting:
@@ -105,12 +107,17 @@ class Shop:
     def rest(self) -> None:
         """Replicas can be compared only while nothing writes. So the clients pause until the next deploy, and the
         process manager finishes its backlog."""
-        def is_idle() -> bool:
-            self._continue_halted()
-            return self._oracle.process_is_idle()
-
         self._load.pause()
-        self._await("its process manager", is_idle)
+        self._await("its process manager", self._process_is_idle)
+
+    def _process_is_idle(self) -> bool:
+        """A halted process manager keeps the question waiting until the client gives up. That must be soon, because
+        only one halt is continued between two questions."""
+        self._continue_halted()
+        try:
+            return self._impatient_oracle.process_is_idle()
+        except OSError:
+            return False
 
     def _continue_halted(self) -> None:
         """The operator's part: changed steps may halt an event that is half done. No release replaces a command by
@@ -140,8 +147,7 @@ class Shop:
     def finish(self) -> collections.Counter[str]:
         """When the faults are over, everything that clients were promised has happened once."""
         def nothing_is_missing() -> bool:
-            self._continue_halted()
-            idle, findings = self._oracle.process_is_idle(), self._oracle.judge()
+            idle, findings = self._process_is_idle(), self._oracle.judge()
             if violations := [finding for finding in findings if not finding.pending]:
                 raise cluster.Found(f"the shop has {len(violations)} violations: {violations[:10]}")
             return idle and not findings
