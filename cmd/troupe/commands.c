@@ -225,7 +225,7 @@ const struct tr_command tr_commands[] = {
 		"Those of all workers, and those in the node that is asked, for the shards that it "
 		"leads.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_list},
-	{"process pause", "NAME", "give a process manager of workers no events for now",
+	{"process pause", "NAME", "pause a process manager that runs in workers",
 		"It stays paused when workers and nodes start again.\n", 1, 1, TR_FLAG_CLIENT,
 		tr_process_order},
 	{"process resume", "NAME", "let a paused process manager go on", "", 1, 1, TR_FLAG_CLIENT,
