@@ -12,7 +12,7 @@ from typing import Any
 from unittest import mock
 
 import troupe
-from bed import Bed, take
+from bed import Bed
 from cli import run_troupe
 from tally import Added, Tally
 from test_client import ONE, OPEN
@@ -280,8 +280,10 @@ class Workers(Case):
             sent = await self.client.send(id, command)
         await self.client.wait_for("transfers", sent.position)
         credit, = [one async for one in self.client.events("account", "b", from_seq=2)]
-        own, = await take(self.client.events(Tally, "ids", follow=True), 1)
-        self.assertEqual((own.command_id[4:], own.depends_on), (credit.command_id[4:], str(sent.position)))
+        await self.client.wait_for(copy, sent.position)
+        # The credit is an event of another entity, so its command may come before that of the debit.
+        own, = [one async for one in self.client.events(Tally, "ids") if one.depends_on == str(sent.position)]
+        self.assertEqual(own.command_id[4:], credit.command_id[4:])
 
     async def test_a_slow_event_runs_in_one_worker_which_finishes_it_before_it_leaves(self) -> None:
         source, ran, go = await self.new_source(), asyncio.Queue[int](), asyncio.Event()
