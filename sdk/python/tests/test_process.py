@@ -73,7 +73,7 @@ class Case(Bed):
         """The error with which the node lists it as differing."""
         for _ in range(1200):
             listed = await self.client.query(name, troupe.Query.json("$consumers", "List"))
-            if listed["consumers"][0]["differs"]:
+            if listed["consumers"] and listed["consumers"][0]["differs"]:  # Its worker may not have joined yet.
                 return str(listed["consumers"][0]["error"])
             await asyncio.sleep(.05)
         self.fail(f"it does not stop: {listed}")
