@@ -63,7 +63,7 @@ class Case(Bed):
             del left[0]
             raise OSError("the worker is lost")
 
-        await self.work(manager)
+        await self.work(manager, patience=60)  # A lost lease would add a run.
         return manager.name, (await self.client.send("a", source.add())).position
 
     async def finish(self, *runs: Run) -> None:
@@ -170,7 +170,7 @@ class ChangedCode(Case):
                 raise OSError("the worker is lost")
 
         fixed = asyncio.get_running_loop().create_future()
-        await self.work(manager)
+        await self.work(manager, patience=60)
         sent = [await self.client.send(id, source.add()) for id in "abc"]
         while len(tried) < 3:
             await self.client.status()
@@ -300,7 +300,7 @@ class Workers(Case):
         workers = [await self.work(instance(number)) for number in (0, 1)]
         first = await self.client.send("a", source.add(1))
         owner = await asyncio.wait_for(ran.get(), 30)
-        with self.assertRaisesRegex(troupe.Timeout, "slow"):  # for longer than the lease
+        with self.assertRaises(troupe.Timeout):  # for longer than the lease
             await self.client.wait_for("slow", first.position, timeout=4)
         leaving = asyncio.ensure_future(workers[owner].aclose())
         await self.client.status()

@@ -102,7 +102,7 @@ class Lives(Bed):
         self.assertEqual(worker.returncode, 1)
 
     async def test_at_sigterm_another_worker_takes_over_and_no_call_fails(self) -> None:
-        workers = [await self.example("--type", "leaving") for _ in range(2)]
+        workers = [await self.example("--type", "leaving", "--patience-ms", "60000") for _ in range(2)]
         for worker in workers:
             self.assertIn(b"serving", await worker.stderr.readline())
 
