@@ -1,6 +1,7 @@
 """A real node for each class of tests."""
 import asyncio
 import contextlib
+import functools
 import logging
 import logging.handlers
 import unittest
@@ -30,6 +31,8 @@ class Bed(unittest.IsolatedAsyncioTestCase):
         self.addAsyncCleanup(self.stack.aclose)
         self.log: Any = asyncio.Queue()
         logger, handler = logging.getLogger("troupe"), logging.handlers.QueueHandler(self.log)
+        # Projections log in their own threads, and an asyncio.Queue is not thread-safe.
+        handler.enqueue = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, self.log.put_nowait)
         logger.setLevel(logging.INFO)
         logger.addHandler(handler)
         self.stack.callback(logger.removeHandler, handler)
