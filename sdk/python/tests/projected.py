@@ -3,6 +3,7 @@ import asyncio
 import contextlib
 import functools
 import itertools
+import json
 import os
 import sqlite3
 import tempfile
@@ -87,9 +88,12 @@ class Projected(Bed):
     async def parked(self) -> list[Any]:
         return list((await self.verb("parked"))[0]["parked"])
 
-    async def state(self, state: str) -> None:
-        await self.until(lambda: f'"state":"{state}"' in run_troupe("projection", "status", self.name, "--json",
-                                                                    url=self.node.url).out)
+    async def state(self, state: str, **more: object) -> None:
+        """Waits until `troupe projection status` shows that state, and those other fields."""
+        def shown() -> bool:
+            out = run_troupe("projection", "status", self.name, "--json", url=self.node.url).out
+            return all(f'"{key}":{json.dumps(value)}' in out for key, value in {"state": state, **more}.items())
+        await self.until(shown)
 
 
 class ProjectedToPostgres(Projected):

@@ -181,7 +181,7 @@ class WithSqlite(Projected):
         self.assertEqual(await self.verb("redrive"), [{"applied": 1, "failed": 1}])
         await asyncio.to_thread(seen.rebuild)
         await seen.reached(at, 60)
-        await self.state("running")
+        await self.state("running", rebuilding=False, instances=1)  # After the swap the worker joins again.
         self.assertEqual(await self.verb("drop", "--all"), [{"dropped": 1}])
         self.assertEqual((self.rows(), await self.parked()), (of(1, 1, 2, 4), []))
 
@@ -235,7 +235,7 @@ class WithSqlite(Projected):
         with self.assertRaisesRegex(troupe.Gone, "needs a rebuild"):
             await seen.reached(at, 60)
         await self.work(seen)
-        await self.state("another history")
+        await self.state("another history", instances=1)
         await self.verb("rebuild")
         await seen.reached(at, 60)
         self.assertEqual(self.rows(), of(1, 1))
