@@ -169,9 +169,17 @@ class Packages(Case):
 
 
 class Modules(Case):
+    def saved(self, name: str) -> int:
+        """How far a process manager has saved its progress in the only shard."""
+        answer = self.client.query("process", name, "Offsets", {})
+        return sum(answer.payload["offsets"]) if answer.code == OK else 0
+
     def test_a_module_in_the_node_stalls_until_it_is_told_to_continue_or_to_skip(self) -> None:
         self.open("--examples", "no", "--shards", "1", "--module", module(ROUGH))
         for verb, to, count in (("continue", "b", 1), ("skip", "c", 0)):
+            # Saving the progress takes an offset, so no save may be due while the next place is predicted.
+            before = self.client.command("rough", "a", "Do", {"to": "before"})
+            until(self, lambda: self.saved("echo") >= before.offset)
             # What earlier code sent for the event that comes next, behind the entry and the command.
             place = "0:%d" % (self.client.command("rough", "a", "Do", {}).offset + 3)
             self.positional(place, (0, "rough", "earlier", "Do", {}), name="echo")
