@@ -294,10 +294,10 @@ class Processes(OneNode):
         self.assertEqual(self.wait("ship", opened).code, OK)
 
     def test_workers_share_the_shards_and_one_that_stops_polling_loses_its_events(self):
-        staying, silent = self.worker(), self.worker(lease_ms=2000)
         ids = self.ids_in(0, 1)
         for id in ids:
             self.open(id)
+        staying, silent = self.worker(), self.worker(lease_ms=2000)
         self.assertEqual(list(silent.by_name(1)), [ids[1] + "/1"])
         self.assertEqual(set(staying.by_name(2)), {id + "/1" for id in ids})
         self.assertEqual(silent.call("Poll", session=silent.session).code, NOT_FOUND)
@@ -486,7 +486,7 @@ class Projections(OneNode):
         projector = self.projector(db, types=["household"])
         opened = self.open("ann")
         self.run_until(lambda: offsets(db.position)[opened.shard] >= opened.offset, projector)
-        until(self, lambda: projector.work() or not projector.poll(1000)["deliveries"], 10)
+        until(self, lambda: projector.work() or not projector.poll(1000)["deliveries"])
         self.assertIn("-", db.position)
 
     def test_a_failing_event_stops_its_shard_after_the_events_before_it_until_it_is_skipped(self):
