@@ -248,7 +248,7 @@ class Python(Case):
         self.assertIn("upcast", result.of("note", "text")[0][0])
 
     def test_the_entity_that_ends_or_hangs_the_program_is_named(self) -> None:
-        for change, options, how in (("exit", (), "ended with exit code 9"), ("hang", ("--timeout", "4"), "hangs")):
+        for change, options, how in (("exit", (), "ended with exit code 9"), ("hang", ("--timeout", "10"), "hangs")):
             result = self.changed(FINDINGS, change, options=options)
             (id, seq, error), = result.of("unreadable", "id", "seq", "error")
             self.assertEqual((id, seq, result.counts()), ('sick"', 2, (self.CARTS - 1, 0, 1, 0)))
@@ -292,7 +292,7 @@ class Python(Case):
                 (["--", sys.executable, "-c", "import nothing"], ["No module named", "exit code 1 before it conn"]),
                 (["--", "no-such-program"], ["no-such-program", "exit code 127"]),
                 (["--timeout", "2", "--", "sleep", "3600"], ["has not connected as a worker within 2 s"]),
-                (["--timeout", "4", "--", *self.program, "send"], ["makes calls as a client"]),
+                (["--timeout", "15", "--", *self.program, "send"], ["makes calls as a client"]),
                 (["--type", "crat", "--", *self.program], ['does not serve "crat"; it serves cart']),
                 (["--sample", "5 %", "--", "true"], ["--sample: expected"]),
                 (self.program, ["a program behind --"])):

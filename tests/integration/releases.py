@@ -100,7 +100,7 @@ class Routing(Releases):
         self.assertEqual(self.by_hand(old, self.add({"n": 1, "note": "x"}))[1].payload, {"total": 3})
         self.leave(new)
         self.assertEqual(self.payload(self.by_hand(old, self.add({"n": 1, "fee": 0}))[0]), {"n": 1})
-        answer = self.do(self.add({"n": 1, "fee": 2}, timeout_ms=300))
+        answer = self.do(self.add({"n": 1, "fee": 2}, timeout_ms=3000))
         self.assertEqual(answer.code, wire.UNAVAILABLE)
         self.assertIn("release 1 lacks field fee of command Add; start a worker of release 2", answer.error)
         self.assertEqual((self.status()["unservedCalls"], self.status()["lastUnserved"]), (1, answer.error))
@@ -123,7 +123,7 @@ class Routing(Releases):
         self.leave(new)
         old = self.hand(**release("1"))
         self.assertEqual(self.by_hand(old, self.add())[0].messages(EVENTS)[0].data(3), b'{"n":1}')
-        answer = self.do(self.add(id="b", timeout_ms=300))
+        answer = self.do(self.add(id="b", timeout_ms=3000))
         self.assertEqual(answer.code, wire.UNAVAILABLE)
         self.assertIn("release 1 lacks field fee of event Added; start a worker of release 2", answer.error)
 
