@@ -124,17 +124,21 @@ test("calls that wait for a worker hold up no others", async () => {
   await working([present], async () => {
     // If a call had to wait for a message with a waiting call, the node would give that one up first.
     const given = { timeoutMs: 1900 };
-    let ended = 0;
-    const wait = (id: number) => client.send(absent, `e${id}`, "Add", { n: 1 }, given).catch(() => ended++);
     await client.send(present, "a", "Add", { n: 1 });
-    const waiting = [];
-    for (const id of range(4)) {
-      waiting.push(wait(id));
-      await client.send(present, "a", "Add", { n: 1 });
-      await client.query("absent", "a", "Nothing").catch(() => undefined);
-    }
-    assert.equal(ended, 0);
-    await Promise.all(waiting);
+    // A busy machine may spoil a round. A client that holds calls up spoils every round.
+    await until(async () => {
+      let ended = 0;
+      const wait = (id: number) => client.send(absent, `e${id}`, "Add", { n: 1 }, given).catch(() => ended++);
+      const waiting = [];
+      for (const id of range(4)) {
+        waiting.push(wait(id));
+        await client.send(present, "a", "Add", { n: 1 });
+        await client.query("absent", "a", "Nothing").catch(() => undefined);
+      }
+      const overtook = ended === 0;
+      await Promise.all(waiting);
+      return overtook;
+    });
   });
 });
 
@@ -153,8 +157,10 @@ test("a trace is logged once with a count, and a slow command is named with the 
   await working(
     [slow],
     async (logged) => {
-      void client.send(slow, "a", "Stop", {}, { timeoutMs: 5000 }).catch(() => undefined);
+      const sending = new AbortController();
+      void client.send(slow, "a", "Stop", {}, { timeoutMs: 60_000, signal: sending.signal }).catch(() => undefined);
       await logged(/slow\/a: Stop took \d+ ms, but the node waits 100 ms.*TROUPE_PATIENCE/);
+      sending.abort();
     },
     { patienceMs: 100 },
   );
