@@ -56,6 +56,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/consumer/process.c \
 	actors/consumer/progress.c \
 	actors/consumer/projection.c \
+	actors/consumer/readers.c \
 	actors/consumer/request.c \
 	actors/consumer/session.c \
 	actors/consumer/start.c \

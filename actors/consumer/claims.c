@@ -171,6 +171,14 @@ static bool claims_are_equal(const Troupe__Consumer__Release *a, const Troupe__C
 	       strcmp(a->source, b->source) == 0;
 }
 
+static bool claims_have_same_code(
+	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b)
+{
+	return strcmp(a->code, b->code) == 0 && a->reads == b->reads &&
+	       rt_bytes_equal(rt_bytes_of(a->ignored, a->n_ignored * sizeof(*a->ignored)),
+		       rt_bytes_of(b->ignored, b->n_ignored * sizeof(*b->ignored)));
+}
+
 /* The same code in another place has only moved. A projection that follows other events would leave
  * tables that no replay gives. */
 static bool claims_clash(
@@ -183,7 +191,7 @@ static bool claims_clash(
 	return (elsewhere && !moved) || disjoint || (projection && !claims_follow_the_same(a, b));
 }
 
-static const Troupe__Consumer__Release *claims_newest(const Troupe__Consumer__Registration *entry)
+const Troupe__Consumer__Release *ac_claims_newest(const Troupe__Consumer__Registration *entry)
 {
 	const Troupe__Consumer__Release *newest = NULL;
 	for (size_t i = 0; i < entry->n_releases; i++) {
@@ -202,14 +210,14 @@ const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *con
 			return entry->releases[i];
 		}
 	}
-	return claims_newest(entry);
+	return ac_claims_newest(entry);
 }
 
 /* The recorded release that keeps `claim` out, or NULL. */
 static const Troupe__Consumer__Release *claims_holder(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumer__Release *claim)
 {
-	const Troupe__Consumer__Release *holder = claims_newest(entry);
+	const Troupe__Consumer__Release *holder = ac_claims_newest(entry);
 	if (holder == NULL || claim->version > holder->version) {
 		return NULL;
 	}
@@ -236,7 +244,7 @@ static bool claims_is_running(const struct ac_consumer *consumer, uint32_t relea
 static void claims_trim(struct ac_consumer *consumer)
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
-	const Troupe__Consumer__Release *newest = claims_newest(entry);
+	const Troupe__Consumer__Release *newest = ac_claims_newest(entry);
 	for (size_t i = 0; i < entry->n_releases; i++) {
 		if (entry->releases[i] != newest &&
 			!claims_is_running(consumer, entry->releases[i]->number)) {
@@ -298,19 +306,23 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 		entry->rebuilding = false;
 		consumer->dirty = true;
 	}
-	for (size_t i = 0; i < entry->n_releases; i++) {
+	ac_readers_describe(join, &release);
+	bool is_known = false;
+	for (size_t i = 0; !is_known && i < entry->n_releases; i++) {
 		const Troupe__Consumer__Release *known = entry->releases[i];
-		if (claims_are_equal(known, &release) && strcmp(known->code, release.code) == 0) {
-			return known->number;
-		}
+		is_known =
+			claims_are_equal(known, &release) && claims_have_same_code(known, &release);
 		release.number = known->number;
 	}
-	release.number++;
-	if (entry->n_releases >= RELEASES_MAX) {
-		claims_trim(consumer);
+	if (!is_known) {
+		release.number++;
+		if (entry->n_releases >= RELEASES_MAX) {
+			claims_trim(consumer);
+		}
+		claims_append(entry, &release);
+		consumer->dirty = true;
 	}
-	claims_append(entry, &release);
-	consumer->dirty = true;
+	free(release.ignored);
 	return release.number;
 }
 
@@ -344,7 +356,7 @@ static void claims_reject(const struct ac_consumer *consumer,
 		"version to %u",
 		consumer->entry->name,
 		consumer->entry->projection ? "projection" : "process manager", has, wants,
-		claims_newest(consumer->entry)->version + 1);
+		ac_claims_newest(consumer->entry)->version + 1);
 }
 
 static bool claims_have_room(const struct ac_consumers *host)

@@ -382,6 +382,7 @@ void ac_consumers_leave(struct ac_consumers *host)
 		ac_consumer_free(consumer);
 	}
 	ac_request_cancel(&host->request);
+	ac_request_cancel(&host->catalog.request);
 	host->saving = NULL;
 	host->loaded = false;
 	if (host->ticking) {

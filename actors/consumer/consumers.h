@@ -27,6 +27,8 @@ struct ac_consumers_options {
 	void (*submit)(void *arg, struct ac_call *chain);
 	/* Hands back a call of ac_consumers_call, on the worker. */
 	void (*answered)(void *arg, struct ac_call *call);
+	/* The offset up to which the meta group has committed at this node. */
+	uint64_t (*meta_offset)(void *arg);
 	void *arg;
 };
 

@@ -6,6 +6,7 @@
  *   claims.c      the registry: who has a name, the order of releases, loading and saving
  *   session.c     Join, Poll and Report; leases; which worker gets which shard
  *   stream.c      reads the feed ahead into a queue for each shard
+ *   readers.c     keeps an event from a release that would misread it
  *   start.c       finds the position of "now" or of a time
  *   process.c     delivers events to process managers
  *   progress.c    a process manager's entity process/NAME
@@ -27,8 +28,10 @@
 
 #include "actors/access/rights.h"
 #include "actors/consumer/consumers.h"
+#include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/progress.pb-c.h"
+#include "actors/contract/releases.h"
 #include "actors/process/steps.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"
@@ -133,6 +136,7 @@ struct ac_stream {
 	uint64_t retry_ms;     /* no read before */
 	uint64_t failing_ms;   /* since when reads fail; 0: the last one succeeded */
 	uint64_t count, bytes; /* of queued events */
+	uint64_t meta_offset;  /* when the last of them was read */
 	char *gone;            /* why the position is of another history; NULL: it is not */
 };
 
@@ -144,6 +148,13 @@ struct ac_consumer_session {
 	struct rt_bytes by;
 	struct ac_selection selection;
 	uint32_t release; /* its number */
+
+	/* readers.c */
+	struct ac_event_reader
+		*readers; /* one for each of join->reads; without a type: unchecked */
+	uint64_t reads_hash;
+	char *warning; /* for its next Work */
+	bool warned;
 
 	bool leaving; /* it finishes what it has, and gets nothing new */
 
@@ -292,6 +303,14 @@ struct ac_consumers {
 	struct ac_request *request;
 	struct ac_consumer *saving;
 	uint64_t retry_ms;
+
+	struct {
+		struct ac_request *request;
+		struct ac_catalog_read read;
+		uint64_t reading,
+			known; /* meta offsets: of that request, and that the copy includes */
+		uint64_t retry_ms;
+	} catalog; /* readers.c */
 };
 
 static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
@@ -387,6 +406,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call);
 /* Records the release of an admitted Join, and returns its number. */
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join);
+/* The release with the highest version that joined last; NULL: there is none. */
+const Troupe__Consumer__Release *ac_claims_newest(const Troupe__Consumer__Registration *entry);
 /* The release that workers run, or would be preferred. */
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer);
 void ac_claims_remove(struct ac_consumer *consumer);
@@ -429,6 +450,20 @@ void ac_stream_remove(struct ac_consumer *consumer, struct ac_pending *pending);
 void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark);
 /* "order/17 event 3 (Placed)" */
 void ac_pending_label(const struct ac_pending *pending, char out[AC_CONSUMER_LABEL]);
+
+/* ---- readers.c ---- */
+/* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
+void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__Release *release);
+/* Returns false, with the call failed, if a declaration cannot be parsed. */
+bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
+void ac_readers_init(struct ac_consumer_session *session);
+/* Does the node know the release that wrote each queued event? If not, it reads the catalog, and
+ * wakes the consumer afterwards. */
+bool ac_readers_are_ready(struct ac_consumer *consumer);
+/* False: the session must not get the event. pending->error says why. */
+bool ac_readers_admit(struct ac_consumer_session *session, struct ac_pending *pending);
+/* The name of a type whose events the session's release may misread after a rollback, or NULL. */
+const char *ac_readers_outdated_type(struct ac_consumer_session *session);
 
 /* ---- start.c ---- */
 /* Looks for the position before the first events of that time; 0: for the end of the feed. */

@@ -324,7 +324,19 @@ bool ac_consumer_order(struct ac_waiter *waiter)
 	if (waiter->session != NULL) {
 		return false;
 	}
+	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer_session *session = operator_choose(waiter);
+	/* Parked events are in the database, where the node cannot check them one by one. */
+	const char *type = session != NULL && strcmp(ask->verb, "redrive") == 0
+				   ? ac_readers_outdated_type(session)
+				   : NULL;
+	if (type != NULL) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"worker %s may misread parked events, since a newer release of %s has "
+			"other "
+			"events or fields; start a worker of that release (troupe release list)",
+			session->join->worker, type);
+	}
 	if (session != NULL && session->order == NULL) {
 		waiter->stage = 1;
 		waiter->session = session;

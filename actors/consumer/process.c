@@ -197,7 +197,8 @@ void ac_consumer_process_drop(struct ac_consumer *consumer)
 	}
 }
 
-static void process_fail(struct ac_consumer *consumer, struct ac_pending *pending)
+/* logs: not for an event that waits for another release, as some do in every deploy. */
+static void process_fail(struct ac_consumer *consumer, struct ac_pending *pending, bool logs)
 {
 	const char *name = consumer->entry->name;
 	unsigned long long offset = pending->event.offset;
@@ -205,7 +206,7 @@ static void process_fail(struct ac_consumer *consumer, struct ac_pending *pendin
 		process_finish(consumer, pending);
 		return;
 	}
-	if (pending->failures++ == 0 && ++consumer->failing <= LOGGED_MAX) {
+	if (pending->failures++ == 0 && ++consumer->failing <= LOGGED_MAX && logs) {
 		char label[AC_CONSUMER_LABEL];
 		ac_pending_label(pending, label);
 		rt_log(RT_LOG_ERROR, "consumer",
@@ -342,10 +343,15 @@ static bool process_send_all(
 {
 	while (session->flight_count < FLIGHT_MAX && session->flight_bytes < FLIGHT_BYTES &&
 		work->size < AC_CONSUMER_WORK_BYTES) {
-		if (TAILQ_EMPTY(list)) {
+		struct ac_pending *pending = TAILQ_FIRST(list);
+		if (pending == NULL) {
 			return true;
 		}
-		process_send(session, TAILQ_FIRST(list), work);
+		if (ac_readers_admit(session, pending)) {
+			process_send(session, pending, work);
+		} else {
+			process_fail(session->consumer, pending, false);
+		}
 	}
 	return false;
 }
@@ -401,7 +407,7 @@ static void process_result(
 		retrying ? NULL : ac_steps_difference(pending->process.steps, done);
 	if (done && difference == NULL && process_was_ignored(session, pending)) {
 		pending->process.newest_only = true;
-		process_fail(consumer, pending);
+		process_fail(consumer, pending, true);
 		return;
 	}
 	if (done && difference == NULL) {
@@ -414,7 +420,7 @@ static void process_result(
 	ac_consumers_keep_text(&consumer->error, error);
 	if (!retrying) {
 		pending->process.differs = difference != NULL;
-		process_fail(consumer, pending);
+		process_fail(consumer, pending, true);
 	}
 }
 

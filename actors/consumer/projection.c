@@ -223,6 +223,28 @@ static const struct ac_pending *projection_failing_in(const struct ac_pending *f
 	return NULL;
 }
 
+static void projection_count_failure(struct ac_consumer *consumer, struct ac_pending *pending)
+{
+	consumer->failing += pending->failures++ == 0;
+	pending->due_ms = ac_consumers_now_ms(consumer->host) +
+			  ac_consumers_backoff_ms(pending->failures, RETRY_MS, RETRY_MAX_MS);
+}
+
+/* May the session get the record that begins with `first`? An event that it would misread stops the
+ * projection and is not parked, since another release reads it. */
+static bool projection_admits(struct ac_consumer_session *session, struct ac_pending *first)
+{
+	for (struct ac_pending *pending = first;
+		pending != NULL && pending->event.offset == first->event.offset;
+		pending = TAILQ_NEXT(pending, in_shard)) {
+		if (!pending->projection.park && !ac_readers_admit(session, pending)) {
+			projection_count_failure(session->consumer, pending);
+			return false;
+		}
+	}
+	return ac_causes_met(session->consumer, first, session->join->cause_wait_ms);
+}
+
 /* No position points between the events of one record. */
 static void projection_take_record(
 	struct ac_consumer_session *session, struct ac_consumer_shard *shard)
@@ -249,7 +271,7 @@ static bool projection_take_retry(struct ac_consumer_session *session)
 		const struct ac_pending *failing =
 			shard->building ? projection_failing_in(shard->cursor) : NULL;
 		if (failing != NULL && failing->due_ms <= now && !session->retried &&
-			ac_causes_met(consumer, shard->cursor, session->join->cause_wait_ms)) {
+			projection_admits(session, shard->cursor)) {
 			projection_take_record(session, shard);
 			return true;
 		}
@@ -272,7 +294,7 @@ static void projection_take_events(struct ac_consumer_session *session)
 		struct ac_consumer_shard *shard = &consumer->shards[session->turn];
 		while (shard->building && shard->cursor != NULL && projection_has_room(session) &&
 			(consumer->failing == 0 || projection_failing_in(shard->cursor) == NULL) &&
-			ac_causes_met(consumer, shard->cursor, session->join->cause_wait_ms)) {
+			projection_admits(session, shard->cursor)) {
 			projection_take_record(session, shard);
 			idle = 0;
 		}
@@ -420,9 +442,7 @@ static void projection_event_failed(
 {
 	struct ac_consumer *consumer = session->consumer;
 	ac_consumers_keep_text(&pending->error, rt_bytes_str(error));
-	consumer->failing += pending->failures++ == 0;
-	pending->due_ms = ac_consumers_now_ms(consumer->host) +
-			  ac_consumers_backoff_ms(pending->failures, RETRY_MS, RETRY_MAX_MS);
+	projection_count_failure(consumer, pending);
 	if (pending->failures >= ATTEMPTS && session->join->parks) {
 		ac_consumer_projection_park(consumer, pending);
 	} else if (pending->failures == ATTEMPTS) {

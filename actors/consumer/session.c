@@ -64,6 +64,8 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	troupe__consumers__join__free_unpacked(session->join, NULL);
 	rt_bytes_free(session->by);
 	rt_bytes_free(session->work);
+	free(session->readers);
+	free(session->warning);
 	free(session->flight);
 	free(session);
 }
@@ -170,7 +172,7 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 			"time",
 			(unsigned long long)join->start_time_ms);
 	}
-	return join_check_types(join, call);
+	return join_check_types(join, call) && ac_readers_check(join, call);
 }
 
 static struct ac_consumer_session *session_new(
@@ -190,6 +192,7 @@ static struct ac_consumer_session *session_new(
 		in->by.size);
 	ac_selection_init(&session->selection, join->types, join->n_types, join->tag, in->position,
 		join->json);
+	ac_readers_init(session);
 	TAILQ_INIT(&session->retries);
 	TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
 	consumer->session_count++;
@@ -440,7 +443,7 @@ static void session_serve(struct ac_consumer_session *session)
 		session_add_order(session, &bytes);
 	}
 	if (consumer->stream.open && consumer->stream.gone == NULL && !consumer->entry->paused &&
-		consumer->draining_ms == 0 && !session->leaving) {
+		consumer->draining_ms == 0 && !session->leaving && ac_readers_are_ready(consumer)) {
 		consumer->kind->deliver(session, &bytes);
 	}
 	work.number = bytes.size > 0 ? ++session->number : 0;
@@ -454,7 +457,10 @@ static void session_serve(struct ac_consumer_session *session)
 		ac_consumers_now_ms(consumer->host) < session->poll_until_ms) {
 		return;
 	}
+	work.warning = session->warning != NULL ? session->warning : work.warning;
 	session_add_message(&bytes, 0, &work.base);
+	free(session->warning);
+	session->warning = NULL;
 	RT_ASSERT(!bytes.failed);
 	session_reply_work(session, rt_bytes_of(bytes.data, bytes.size));
 	if (work.number != 0) {

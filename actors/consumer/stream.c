@@ -149,6 +149,8 @@ static void stream_add(
 	consumer->stream.count++;
 	consumer->stream.bytes += sizeof(*pending) + item.size;
 	consumer->host->queued_bytes += sizeof(*pending) + item.size;
+	consumer->stream.meta_offset =
+		consumer->host->options.meta_offset(consumer->host->options.arg);
 	consumer->kind->added(consumer, pending);
 }
 
@@ -294,7 +296,8 @@ void ac_stream_run(struct ac_consumer *consumer)
 {
 	struct ac_stream *stream = &consumer->stream;
 	if (!stream->open || ac_consumers_now_ms(consumer->host) < stream->retry_ms ||
-		(stream->request != NULL && !stream->long_poll)) {
+		(stream->request != NULL && !stream->long_poll) ||
+		!ac_readers_are_ready(consumer)) {
 		return;
 	}
 	/* A long poll cannot be changed. It is left to end by itself, and its page is dropped. */

@@ -4,8 +4,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-#define MESSAGES_MAX 256u /* of one kind, as declared_check.c has it */
-
 /* The releases of one name. */
 struct lineage {
 	_Atomic(struct release *) newest;
@@ -21,7 +19,7 @@ struct release {
 	uint32_t snapshot_version;
 	_Atomic uint64_t unchecked_entry; /* its last one in the catalog */
 	/* Of a twin: another release may have payloads of this message that this one misreads. */
-	_Atomic bool may_misread[AC_MESSAGE_KINDS][MESSAGES_MAX];
+	_Atomic bool may_misread[AC_MESSAGE_KINDS][AC_RELEASE_MESSAGES];
 };
 
 struct ac_releases {
@@ -160,6 +158,81 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 				    type, out->writer, message, arena, &out->payload, &out->why)) {
 				return false;
 			}
+		}
+	}
+	return true;
+}
+
+/* ---- what a consumer reads ---- */
+static bool event_reader_heeds(const struct ac_event_reader *reader, const struct release *writer)
+{
+	return !writer->said.dropped &&
+	       writer->said.type->declaration->protobuf == reader->type->declaration->protobuf &&
+	       (writer->said.checked_ms != 0 || writer == writer->lineage->last_unchecked);
+}
+
+static void event_reader_compare(struct ac_event_reader *reader, const struct ac_type *writer)
+{
+	for (uint32_t i = 0; i < ac_schema_count(writer, AC_MESSAGE_EVENT); i++) {
+		int index = ac_type_event(
+			reader->type, rt_bytes_str(ac_schema_name(writer, AC_MESSAGE_EVENT, i)));
+		if (index < 0) {
+			reader->may_misread_any = true;
+		} else if (!ac_schema_covers(reader->type, writer, AC_MESSAGE_EVENT, i)) {
+			reader->may_misread_any = reader->may_misread[index] = true;
+		}
+	}
+}
+
+/* Compares the reader with the releases that have come since the last call. */
+static void event_reader_update(struct ac_event_reader *reader, const struct ac_registry *registry)
+{
+	const struct ac_release *newest =
+		ac_release_newest(registry, rt_bytes_str(reader->type->aggregate->name));
+	const struct release *tried = NULL;
+	for (const struct ac_release *each = newest; each != NULL && each != reader->compared;
+		each = each->older) {
+		if (release_of(each)->twin != tried &&
+			event_reader_heeds(reader, release_of(each))) {
+			tried = release_of(each)->twin;
+			event_reader_compare(reader, each->type);
+		}
+	}
+	reader->compared = newest;
+}
+
+bool ac_event_reader_may_misread(struct ac_event_reader *reader, const struct ac_registry *registry)
+{
+	*reader = (struct ac_event_reader){
+		.type = reader->type}; /* Releases may have been dropped. */
+	event_reader_update(reader, registry);
+	return reader->may_misread_any;
+}
+
+bool ac_event_reader_reads(struct ac_event_reader *reader, const struct ac_registry *registry,
+	const struct ac_message *event, struct ac_fit *out)
+{
+	event_reader_update(reader, registry);
+	if (!reader->may_misread_any) {
+		return true;
+	}
+	int index = ac_type_event(reader->type, event->name);
+	if ((index >= 0 && !reader->may_misread[index]) ||
+		ac_schema_fits(reader->type, event, &out->why)) {
+		return true;
+	}
+	const struct release *tried = NULL;
+	for (const struct ac_release *each = reader->compared; each != NULL; each = each->older) {
+		if (release_of(each)->twin == tried ||
+			!event_reader_heeds(reader, release_of(each))) {
+			continue;
+		}
+		tried = release_of(each)->twin;
+		out->writer = each->type;
+		if (ac_schema_fits(each->type, event, &out->why) &&
+			!ac_schema_reads(
+				reader->type, each->type, event, NULL, &out->payload, &out->why)) {
+			return false;
 		}
 	}
 	return true;

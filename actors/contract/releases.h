@@ -50,6 +50,21 @@ struct ac_fit {
 bool ac_release_reads(const struct ac_type *reader, const struct ac_message *message,
 	struct rt_arena *arena, struct ac_fit *out);
 
+#define AC_RELEASE_MESSAGES 256u /* of one kind, as declared_check.c has it */
+
+/* A declaration by which a consumer decodes events. It need not be a release. One thread owns it. */
+struct ac_event_reader {
+	const struct ac_type *type;        /* the caller sets it, and zeroes the rest */
+	const struct ac_release *compared; /* the newest release at the last comparison */
+	bool may_misread_any, may_misread[AC_RELEASE_MESSAGES];
+};
+/* Does a release declare events, or fields or values of them, that the reader lacks? */
+bool ac_event_reader_may_misread(
+	struct ac_event_reader *reader, const struct ac_registry *registry);
+/* False: the reader misreads the event, or lacks it, and out->writer reads it. */
+bool ac_event_reader_reads(struct ac_event_reader *reader, const struct ac_registry *registry,
+	const struct ac_message *event, struct ac_fit *out);
+
 /* What the snapshots of this release are stored under. */
 uint32_t ac_release_snapshot_version(const struct ac_type *type);
 /* Would the reader make the same state from the events as the writer of such a snapshot did? */

@@ -294,11 +294,18 @@ static void consumers_answered(void *arg, struct ac_call *call)
 	ac_answer(sh_region_host(node->regions[node->shard_count % node->worker_count]), call);
 }
 
+static uint64_t consumers_meta_offset(void *arg)
+{
+	const struct sh_node *node = arg;
+	return node->committed[node->shard_count];
+}
+
 static void open_consumer_service(struct sh_node *node)
 {
 	const struct ac_consumers_options options = {.registry = node->registry,
 		.worker = rt_system_worker(node->system, node->shard_count % node->worker_count),
 		.shard_count = node->shard_count,
+		.meta_offset = consumers_meta_offset,
 		.seed = sh_node_random(),
 		.submit = node_submit,
 		.answered = consumers_answered,

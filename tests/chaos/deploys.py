@@ -32,13 +32,13 @@ DRAIN_SECONDS = 120
 
 
 class Shop:
-    def __init__(self, folder: str, language: str, rnd: random.Random, adds_fields: bool) -> None:
+    def __init__(self, folder: str, language: str, rnd: random.Random) -> None:
         self._scratch, self._language, self._rnd = Path(folder, "shop"), Language(Path(CONFORMANCE, language)), rnd
         self._workers: list[Worker] = []
         self._load: Load | None = None
         self._continued: set[str] = set()
         self._last_continue = "none"
-        self._started, self._version, self._has_fee, self._adds_fields = 0, 1, False, adds_fields
+        self._started, self._version, self._has_fee = 0, 1, False
 
     def begin(self, urls: str) -> None:
         self._scratch.mkdir()
@@ -82,7 +82,7 @@ class Shop:
         self._load.resume()
         self._continue_halted()
         old, lasting = self._release, self._rnd.random() < .4
-        if lasting and self._adds_fields and not self._has_fee and self._rnd.random() < .5:
+        if lasting and not self._has_fee and self._rnd.random() < .5:
             self._has_fee = True
             count("deploy: events get a field")
         elif lasting:

@@ -108,7 +108,7 @@ class Stage:
         self.workers = [Worker(self.cluster, SLOTS + i, program, rnd)
                         for i, program in enumerate((PYTHON, TYPESCRIPT) * 2, 1)]
         self.receiver = None if got.no_alarms else alarms.equip(self.cluster, rnd.getrandbits(32))
-        self.shop = deploys.Shop(folder, language, rnd, not got.no_new_fields)
+        self.shop = deploys.Shop(folder, language, rnd)
         self.epochs: list[cluster.Epoch] = []
 
     def begin(self) -> None:
@@ -225,8 +225,6 @@ def main() -> int:
     args.add_argument("--rate", type=int, default=3000, help="operations per second")
     args.add_argument("--faults", metavar="KIND,KIND", help="only these of the nodes, as in cluster.py")
     args.add_argument("--no-alarms", action="store_true", help="no timers and effects")
-    args.add_argument("--no-new-fields", action="store_true",
-                      help="no deploy adds a field to events, which an older projection passes over")
     args.add_argument("--jobs", type=int, default=3, help="clusters at a time; each waits most of its time")
     args.add_argument("--seed", type=int)
     got = args.parse_args(namespace=argparse.Namespace(no_library=True, short=True, patience=20))

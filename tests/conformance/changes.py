@@ -38,6 +38,7 @@ class Change:
     # What lets a consumer go on. "next": the next deploy; "continue": that verb; "back": the former release
     # finishes the event; "depot": the depot's worker, which is otherwise never upgraded, gets the new release.
     halt_cure: str = "next"
+    backlog: bool = False  # the consumer is paused during the rollback, so the old release meets new events
     finds: str = ""  # of a planted fault: "lost", "doubled" or "wrong"
 
 
@@ -120,9 +121,13 @@ CHANGES = [
     process("recorded-step-added", "right|halted", "right|halted", "authorize|Audit", steps=AUDITED, records_step=True),
     process("recorded-step-renamed", "halted", "halted", "authorize|approve", steps=(AUDITED[1], AUDITED[1]),
             records_step=True, halt_cure="back"),
+    process("process-field-added", "right", "halted", "fee", backlog=True, halt_cure="next"),
     process("process-fails", "halted", "right", "too much|signal 6", poison=True, halt_cure="next"),
 
     projection("projection-code-changed", "right", "right"),
+    projection("projection-field-added", "right", "halted", "fee", backlog=True),
+    projection("projection-nested-field-added", "right", "halted", "duty", backlog=True),
+    projection("projection-field-added-unused", "right", "right", backlog=True),
     projection("projection-version-raised", "right", "halted", "version", row_factor=100),
     projection("projection-follows-more", "rejected", "halted", "version"),
     projection("projection-name-taken", "rejected", "right", "payments"),

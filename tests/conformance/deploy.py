@@ -51,7 +51,8 @@ class Deploy:
         self.counts: collections.Counter[str] = collections.Counter()
         self._language, self._change, self._scratch, self._setup = language, change, scratch, setup
         self._accepted = language.protobuf and change.protobuf or (change.deploy, change.rollback)
-        self._consumer = CONSUMERS.get(change.serve.split(",")[-1], "")
+        self._kind = change.serve.split(",")[-1]
+        self._consumer = CONSUMERS.get(self._kind, "")
         self._started: list[Worker] = []
         self._workers: list[Worker] = []
         self._depot: list[Worker] = []
@@ -219,6 +220,9 @@ class Deploy:
             self._depot.pop().terminate(self._setup.seconds)
             self._rounds(1)
             self._until("events that are half done", lambda: self._oracle.half_done(self._change.steps[not forward]))
+        backlog = self._change.backlog and not forward
+        if backlog:
+            self._troupe(self._kind, "pause", self._consumer)
         if output := self._try_start(new):
             return output
         self._load.upgraded = True
@@ -231,6 +235,8 @@ class Deploy:
             self._rounds(1)
             self._workers.pop(0).terminate(self._setup.seconds)
         self._kill_oldest()
+        if backlog:
+            self._troupe(self._kind, "resume", self._consumer)
         self._oracle.expect_steps(self._change.steps[forward])
         if forward:
             self._oracle.row_factor = self._change.row_factor

@@ -109,7 +109,7 @@ def main() -> int:
     table += [[change.name, *(shown(change, runs[change, language]) if (change, language) in runs else "-"
                               for language in languages)] for change in changes]
     for name, *cells in table:
-        print(f"{name:27}" + " ".join(f"{cell:{WIDTH}}" for cell in cells).rstrip())
+        print(f"{name:31}" + " ".join(f"{cell:{WIDTH}}" for cell in cells).rstrip())
     total: collections.Counter[str] = collections.Counter()
     failed = 0
     for (change, _), deploy in runs.items():

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "actors/contract/module_code.h"
+#include "proto/json.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -243,4 +244,27 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	free(all.messages.at);
 	free(all.enums.at);
 	rt_arena_done(&all.arena);
+}
+
+char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
+{
+	Troupe__Work__Hello *all =
+		RT_MUST(troupe__work__hello__unpack(NULL, hello->size, hello->data));
+	struct pr_text text = {0};
+	for (size_t i = 0; i < all->n_types; i++) {
+		const Troupe__Work__Type *type = all->types[i];
+		if (strcmp(type->name, name) == 0) {
+			uint8_t *packed =
+				RT_MUST(malloc(troupe__work__type__get_packed_size(type)));
+			rt_err err = pr_json_print(type->base.descriptor,
+				rt_bytes_of(packed, troupe__work__type__pack(type, packed)), &text,
+				NULL);
+			RT_ASSERT(err == RT_OK);
+			free(packed);
+		}
+	}
+	troupe__work__hello__free_unpacked(all, NULL);
+	char *json = text.size > 0 ? RT_MUST(strndup(text.data, text.size)) : NULL;
+	pr_text_clear(&text);
+	return json;
 }

@@ -7,16 +7,18 @@
 
 #include "cmd/troupe/options.h"
 #include "cmd/troupe/work/deliveries.h"
+#include "cmd/troupe/work/hello.h"
 #include "cmd/troupe/work/work.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-#define PAUSE_MS 100u
-#define POLL_MS  500u /* below the second after which the client leaves a silent node */
-#define CALL_MS  3000u
-#define DRAIN_MS 3000u
-#define LEAVE_MS 500u
+#define PAUSE_MS   100u
+#define POLL_MS    500u /* below the second after which the client leaves a silent node */
+#define CALL_MS    3000u
+#define DRAIN_MS   3000u
+#define LEAVE_MS   500u
+#define WELCOME_MS 5u /* between looks at the other child's note */
 
 struct consumer {
 	struct tr_deliveries deliveries;
@@ -144,6 +146,22 @@ static void consumer_fail(struct consumer *consumer, const struct troupe_answer 
 	uv_sleep(PAUSE_MS);
 }
 
+/* Declares the followed types that this worker also runs. The caller frees each and the list. */
+static void consumer_add_reads(Troupe__Consumers__Join *join)
+{
+	join->reads = RT_MUST(calloc(join->n_types + 1, sizeof(Troupe__Consumers__Reads *)));
+	for (size_t i = 0; i < join->n_types; i++) {
+		char *declaration = tr_hello_print_type(&reactions.work->hello, join->types[i]);
+		if (declaration != NULL) {
+			Troupe__Consumers__Reads *reads = RT_MUST(malloc(sizeof(*reads)));
+			troupe__consumers__reads__init(reads);
+			reads->declaration = declaration;
+			reads->serves = true;
+			join->reads[join->n_reads++] = reads;
+		}
+	}
+}
+
 /* Returns the session; 0: none. */
 static uint64_t consumer_join(struct consumer *consumer)
 {
@@ -161,10 +179,15 @@ static uint64_t consumer_join(struct consumer *consumer)
 	join.label = getenv("TROUPE_RELEASE"); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
 	join.lease_ms = reactions.work->patience_ms;
 	join.replaces = *consumer->last_session;
+	consumer_add_reads(&join);
 	if (consumer_call(consumer, "Join", &join.base, &answer) == TROUPE_OK) {
 		joined = troupe__consumers__joined__unpack(
 			NULL, answer.payload_size, answer.payload);
 	}
+	for (size_t i = 0; i < join.n_reads; i++) {
+		troupe__consumers__reads__free_unpacked(join.reads[i], NULL);
+	}
+	free(join.reads);
 	uint64_t session = joined != NULL ? joined->session : 0;
 	if (session == 0) {
 		consumer_fail(consumer, &answer);
@@ -195,6 +218,10 @@ static void consumer_poll(struct consumer *consumer, uint64_t session)
 		if (work == NULL && !reactions.draining) {
 			consumer_fail(consumer, &answer);
 		}
+		if (work != NULL && work->warning[0] != '\0') {
+			rt_log(RT_LOG_WARN, "process", "%s: %s",
+				consumer->deliveries.deeds.process->name, work->warning);
+		}
 		if (is_new && !reactions.draining) {
 			tr_deliveries_start(&consumer->deliveries, work);
 		} else {
@@ -207,6 +234,10 @@ static void consumer_poll(struct consumer *consumer, uint64_t session)
 static void consumer_serve(void *arg)
 {
 	struct consumer *consumer = arg;
+	/* A release that is rejected must not handle any event. */
+	while (reactions.work->type_count > 0 && !reactions.work->notes->welcomed) {
+		uv_sleep(WELCOME_MS);
+	}
 	while (!reactions.draining) {
 		uint64_t session = consumer_join(consumer);
 		if (session != 0) {

@@ -229,6 +229,7 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 		return;
 	}
 	session->rejected = false;
+	session->all->work->notes->welcomed = true;
 	session->number = welcome->session;
 	session->keeps_timers = welcome->timers;
 	session->all->addresses->at[session->index].node = welcome->node;

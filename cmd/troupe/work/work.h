@@ -25,6 +25,7 @@
 struct tr_notes {
 	struct tr_fault_counts faults;
 	struct tr_addresses addresses; /* Their writer sends SIGUSR1 to its parent afterwards. */
+	_Atomic bool welcomed;         /* A node has accepted the aggregates. */
 	uint64_t sessions[TR_PROCESSES_MAX]; /* the last one of each process manager */
 	_Atomic uint64_t blame_count;        /* The newest TR_BLAMES_MAX are kept. */
 	struct tr_blame {

@@ -5,7 +5,7 @@ import asyncio
 import contextlib
 import logging
 import os
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple, Union
 
@@ -22,6 +22,7 @@ Start = Union[Literal["beginning", "now"], datetime]
 DONE, FAILED, RETRYING, STALE = range(4)
 DRAIN_SECONDS = 5.0
 _POLL_MS = 1000
+_WORK = [0, wire.MANY, wire.MANY, 0, b"", b""]
 _RESULTS_MAX = 128  # in one Report, which stays below the limit of a payload
 
 
@@ -38,6 +39,16 @@ class Order(NamedTuple):
     ticket: int
     verb: str
     arguments: str
+
+
+class Member(NamedTuple):
+    """What a worker gives to one of its consumers."""
+
+    client: AsyncClient
+    worker: str  # its name
+    lease: float  # seconds
+    reads: bytes  # that field of Join
+    joined: Callable[[], None]  # is called after each Join
 
 
 def start_fields(start: Start) -> bytes:
@@ -59,10 +70,10 @@ def _delivery(packed: bytes) -> Delivery:
 class Consumer:
     """Joins, polls and reports until it is cancelled. A subclass says what it is, and does the work."""
 
-    def __init__(self, name: str, client: AsyncClient, worker: str = "", lease: float = 3) -> None:
-        self.name, self.client = name, client
+    def __init__(self, name: str, member: Member) -> None:
+        self.name, self.client, self._joined = name, member.client, member.joined
         self.session = 0
-        self._identity = (wire.text(7, worker) + wire.number(8, round(lease * 1000))
+        self._identity = (wire.text(7, member.worker) + wire.number(8, round(member.lease * 1000)) + member.reads
                           + wire.text(11, os.environ.get("TROUPE_RELEASE", "")) + wire.number(22, 1))
         self._tasks: set[asyncio.Task[None]] = set()
         self._results: list[bytes] = []
@@ -70,7 +81,7 @@ class Consumer:
         self._rejoining = self._draining = False
 
     async def describe(self) -> bytes:
-        """Fields of Join, but for worker, lease_ms, label, replaces and json. Called before each Join."""
+        """Fields of Join, but for worker, lease_ms, label, replaces, json and reads. Called before each Join."""
         raise NotImplementedError
 
     async def deliver(self, delivery: Delivery) -> None:
@@ -122,6 +133,7 @@ class Consumer:
         while not self._draining:
             try:
                 await self._join()
+                self._joined()
                 failures, said = 0, ""
                 await self._poll()
             except (BadRequest, Unauthenticated, Forbidden):
@@ -161,7 +173,9 @@ class Consumer:
                 failures += 1
                 await asyncio.sleep(pause(failures))
                 continue
-            number, deliveries, orders, caught_up, gone = wire.parse(work, [0, wire.MANY, wire.MANY, 0, b""])
+            number, deliveries, orders, caught_up, gone, warning = wire.parse(work, _WORK)
+            if warning:
+                log.warning("%s: %s", self.name, warning.decode(errors="replace"))
             if number > received and not self._draining:
                 for delivery in map(_delivery, deliveries):
                     self._start(delivery.ticket, self.deliver(delivery))

@@ -4,7 +4,7 @@ from __future__ import annotations
 import functools
 import inspect
 import json
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import Any, Union, get_args, get_origin
 
@@ -90,6 +90,17 @@ class Interest:
         if not 1 <= len(self.models) <= 16:
             raise TypeError(f"{self._function.__name__}: expected 1 to 16 types to follow, found {len(self.models)}")
         self._wanted
+
+    def reads(self, served: Container[str]) -> bytes:
+        """That field of Join in consumers.proto."""
+        fields = b""
+        for name, model in self.models.items():
+            if model:
+                ignored = [wire.text(3, one.name) for one in model.events.values()
+                           if self._wanted is not None and (name, one.name) not in self._wanted]
+                fields += wire.blob(23, wire.text(1, json.dumps(model.describe_events()))
+                                    + wire.number(2, name in served) + b"".join(ignored))
+        return fields
 
     def wants(self, event: Stored[Any]) -> bool:
         return self._wanted is None or (event.type, event.name) in self._wanted or not self.models[event.type]

@@ -72,6 +72,11 @@ def _short(digest: bytes) -> int:
     return int.from_bytes(digest[:4], "big") or 1
 
 
+def _shape(codec: Codec | None) -> Any:
+    """The name of its Shape; empty: it is no data class."""
+    return codec.field["type"] if codec and len(codec.field) == 1 and codec.layout[0] == "#" else ""
+
+
 class EventType:
     def __init__(self, cls: Any, codec: Codec, check: Check | None) -> None:
         options: EventOptions = vars(cls).get("_troupe_event", EventOptions())
@@ -274,22 +279,27 @@ class Model:
                 raise _undeclared(owner, name)
         return self.state.write(state).encode()
 
-    def describe(self) -> dict[str, Any]:
-        """A Type of work.proto."""
-        def shape(codec: Codec | None) -> Any:
-            return codec.field["type"] if codec and len(codec.field) == 1 and codec.layout[0] == "#" else ""
-
-        path = getattr(sys.modules.get(self.cls.__module__), "__file__", None) or ""
-        commands, queries = ([{"name": one.name, "message": shape(one.arguments), "reply": shape(one.reply)}
-                              for one in handlers.values()] for handlers in self.handlers)
+    def describe_events(self) -> dict[str, Any]:
+        """The part of a Type of work.proto that says how events are read."""
         return {
-            "name": self.name, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
-            "events": [{"name": one.name, "version": one.version, "oldest": one.oldest, "message": shape(one.codec),
-                        "evolve_code": _short(digest_of_evolve(self.cls, one.cls, one.upcast)),
-                        "upcast_code": _short(digest(*one.upcast.values())) if one.upcast else 0}
+            "name": self.name,
+            "events": [{"name": one.name, "version": one.version, "oldest": one.oldest, "message": _shape(one.codec)}
                        for one in self.events.values()],
             "messages": [{"name": name, "fields": fields} for name, fields in self._declared.shapes.items()],
             "enums": [{"name": name, "values": values} for name, values in self._declared.enums.items()],
+        }
+
+    def describe(self) -> dict[str, Any]:
+        """A Type of work.proto."""
+        path = getattr(sys.modules.get(self.cls.__module__), "__file__", None) or ""
+        commands, queries = ([{"name": one.name, "message": _shape(one.arguments), "reply": _shape(one.reply)}
+                              for one in handlers.values()] for handlers in self.handlers)
+        declared = self.describe_events()
+        for event, one in zip(declared["events"], self.events.values()):
+            event["evolve_code"] = _short(digest_of_evolve(self.cls, one.cls, one.upcast))
+            event["upcast_code"] = _short(digest(*one.upcast.values())) if one.upcast else 0
+        return {
+            **declared, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
             "code": digest(self.cls, *self.classes, inspect.getattr_static(self.cls, "evolve"), *self.by_function,
                            *[(one.upcast, one.tags) for one in self.events.values()]).hex()[:16],
             "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),

@@ -207,7 +207,8 @@ class Process:
         self.name = checked_name(name, r"[a-z][a-z0-9_]{0,31}", "a process manager")
         if type(version) is not int or not 0 < version < 1 << 32:
             raise ValueError(f"{name}: version: expected a whole number from 1, found {version!r:.80}")
-        self.version, self._start = version, start_fields(start)
+        start_fields(start)
+        self.version, self._start = version, start
         self._interest, self._function = interest, function
         signature = inspect.signature(function)
         third = list(signature.parameters.values())[2:3]

@@ -10,8 +10,7 @@ from typing import Any
 
 from . import _wire as wire
 from ._aggregate import Command
-from ._client import AsyncClient
-from ._consumer import FAILED, RETRYING, Consumer, Delivery
+from ._consumer import FAILED, RETRYING, Consumer, Delivery, Member, start_fields
 from ._digest import digest
 from ._errors import BadRequest, Busy, Error, Forbidden, NotFound, Refused, TooLarge, Unauthenticated
 from ._feed import label
@@ -100,13 +99,13 @@ class _NodePort:
 
 
 class ProcessConsumer(Consumer):
-    def __init__(self, process: Process, client: AsyncClient, worker: str, lease: float) -> None:
-        super().__init__(process.name, client, worker, lease)
+    def __init__(self, process: Process, member: Member) -> None:
+        super().__init__(process.name, member)
         self._process = process
         self._logged: dict[tuple[object, int, str], None] = {}
         function, interest = inspect.unwrap(process._function), process._interest
         self._join_fields = (b"".join(wire.text(2, name) for name in interest.models) + wire.text(3, interest.tag)
-                             + wire.number(4, process.version) + process._start
+                             + wire.number(4, process.version) + start_fields(process._start)
                              + wire.text(5, f"{Path(function.__code__.co_filename).name}:{function.__name__}")
                              + wire.text(6, digest(process._function).hex()[:32]))
 

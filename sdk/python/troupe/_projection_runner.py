@@ -13,8 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple, TypeVar
 
 from . import _wire as wire
-from ._client import AsyncClient
-from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Order, start_fields
+from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Member, Order, start_fields
 from ._database import is_contention, is_violation, open_connection
 from ._digest import digest
 from ._errors import BadRequest, Error, Refused, Unreadable
@@ -98,7 +97,7 @@ def _which(arguments: Json) -> list[int] | None:
 
 class _Session(Consumer):
     def __init__(self, runner: _Runner, plan: _Plan) -> None:
-        super().__init__(_consumer_name(runner.projection.name), runner.client, runner.worker, runner.lease)
+        super().__init__(_consumer_name(runner.projection.name), runner.member)
         self._runner, self.plan, self._rebuilding = runner, plan, "place" in plan.generation
         self._thread = _Thread(runner.projection) if self._rebuilding else runner.live
         self._parked = 0
@@ -239,8 +238,8 @@ class _Session(Consumer):
 
 
 class _Runner:
-    def __init__(self, projection: Projection, client: AsyncClient, worker: str, lease: float) -> None:
-        self.projection, self.client, self.worker, self.lease = projection, client, worker, lease
+    def __init__(self, projection: Projection, member: Member) -> None:
+        self.projection, self.member = projection, member
         self.code = digest(projection._function).hex()[:32]
         self.live = _Thread(projection)
         self.wake = asyncio.Event()
@@ -362,5 +361,5 @@ class _Runner:
             await self.live.close()
 
 
-async def run_projection(projection: Projection, client: AsyncClient, worker: str = "", lease: float = 3) -> None:
-    await _Runner(projection, client, worker, lease).run()
+async def run_projection(projection: Projection, member: Member) -> None:
+    await _Runner(projection, member).run()

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import math
 import os
@@ -15,6 +16,7 @@ from pathlib import Path
 
 from ._aggregate import Aggregate
 from ._client import AsyncClient
+from ._consumer import Member
 from ._credentials import Authority, Credentials
 from ._errors import Error, Unavailable
 from ._link import Nodes, addresses, cancel
@@ -71,21 +73,37 @@ class Worker:
         for follower in self._followers:
             follower._interest.check()
         self._name = name or f"{Path(sys.argv[0]).stem:.16}@{socket.gethostname():.48}:{os.getpid()}"
-        self._patience = patience
         self._hello = {"name": self._name,
                        "patience_ms": round(patience * 1000), "types": [model.describe() for model in self._models],
                        "language": "python", "defined": sorted(_defined(Aggregate))}
 
     async def serve(self, ready: Callable[[], None] = lambda: None) -> None:
-        """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not."""
+        """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not.
+
+        `ready` also waits for consumers with `start="now"`, so that they get every event that is stored after it.
+        """
+        welcomed = asyncio.Event()
+        unjoined = {one for one in self._followers if one._start == "now"}
+
+        def on_welcome() -> None:
+            welcomed.set()
+            if not unjoined:
+                ready()
+
+        def on_join(part: Process | Projection) -> None:
+            if part in unjoined:
+                unjoined.remove(part)
+                on_welcome()
+
         tasks = []
         if self._models:
             states = States(self._models, self._budget, self._patience)
-            sessions = Sessions(self._nodes, self._credentials, self._hello, states, ready)
+            sessions = Sessions(self._nodes, self._credentials, self._hello, states, on_welcome)
             tasks.append(asyncio.create_task(sessions.run()))
         else:
-            ready()
-        followers = [asyncio.create_task(self._follow(one)) for one in self._followers]
+            on_welcome()
+        followers = [asyncio.create_task(self._follow(one, welcomed, functools.partial(on_join, one)))
+                     for one in self._followers]
         try:
             done, _ = await asyncio.wait(tasks + followers, return_when=asyncio.FIRST_COMPLETED)
             done.pop().result()
@@ -117,12 +135,15 @@ class Worker:
         if not task.cancelled():
             task.result()
 
-    async def _follow(self, part: Process | Projection) -> None:
+    async def _follow(self, part: Process | Projection, welcomed: asyncio.Event, joined: Callable[[], None]) -> None:
+        await welcomed.wait()  # A release that is rejected must not handle any event.
         async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
+            reads = part._interest.reads({model.name for model in self._models})
+            member = Member(client, self._name, self._patience, reads, joined)
             finding = asyncio.create_task(client._calls.discover())
             try:
-                await (ProcessConsumer(part, client, self._name, self._patience).run() if isinstance(part, Process)
-                       else run_projection(part, client, self._name, self._patience))
+                await (ProcessConsumer(part, member).run() if isinstance(part, Process)
+                       else run_projection(part, member))
             finally:
                 await cancel(finding)
 

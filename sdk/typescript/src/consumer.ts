@@ -42,12 +42,16 @@ export interface Result {
   parked?: number;
 }
 
-/** @internal What all consumers of a worker share. */
+/** @internal What a worker gives to one of its consumers. */
 export interface Member {
   log: Logger;
   /** The worker's name. */
   worker: string;
   leaseMs: number;
+  /** The aggregates that the worker runs. */
+  served: ReadonlySet<string>;
+  /** Called after each Join. */
+  joined: () => void;
 }
 
 const POLL_MS = 1000;
@@ -94,13 +98,14 @@ function readOrder(from: Reader): Order {
 }
 
 function readWork(from: Reader) {
-  const work = { number: 0, deliveries: [] as Delivery[], orders: [] as Order[], caughtUp: false, gone: "" };
+  const work = { number: 0, deliveries: [] as Delivery[], orders: [] as Order[], caughtUp: false, gone: "", warning: "" };
   while (from.next()) {
     if (from.field === 1) work.number = from.number;
     else if (from.field === 2) work.deliveries.push(readDelivery(from.message()));
     else if (from.field === 3) work.orders.push(readOrder(from.message()));
     else if (from.field === 4) work.caughtUp = from.number !== 0;
     else if (from.field === 5) work.gone = from.text();
+    else if (from.field === 6) work.warning = from.text();
   }
   return work;
 }
@@ -221,6 +226,7 @@ export abstract class Consumer {
       try {
         const session = await this.#join(signal);
         [failures, said] = [0, ""];
+        this.member.joined();
         await this.#serve(session, signal);
       } catch (error) {
         if (signal.aborted) break;
@@ -280,6 +286,7 @@ export abstract class Consumer {
         await pause(backoffMs(failures), session.signal);
         continue;
       }
+      if (work.warning) this.warn(work.warning);
       if (work.number > received && !signal.aborted) {
         for (const delivery of work.deliveries) session.start(delivery.ticket, this.deliver(delivery, session));
         for (const order of work.orders) if (this.order) session.start(order.ticket, this.order(order, session));

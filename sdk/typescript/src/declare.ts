@@ -31,6 +31,14 @@ class Shapes {
     return name;
   }
 
+  event({ name, versions: { newest, oldest, schema, schemas } }: EventType): object {
+    const message = this.typeOf(schema.form, name);
+    const older = this.detailed
+      ? schemas.slice(0, -1).map(({ form }, i) => this.typeOf(form, `${name}V${oldest + i}`))
+      : undefined;
+    return { name, version: newest, oldest, message, older };
+  }
+
   #unique(wish: string): string {
     const stem = wish.replace(/\W/g, "_").slice(0, 58);
     let name = stem;
@@ -109,23 +117,22 @@ export function declare(rules: Rules, release?: { label: string; code: ReturnTyp
     message: shapes.typeOf(schema.form, name),
     reply: reply?.form.kind === "object" ? shapes.typeOf(reply.form, `${name}Reply`) : "",
   });
-  const event = ({ name, versions: { newest, oldest, schema, schemas } }: EventType): object => ({
-    name,
-    version: newest,
-    oldest,
-    message: shapes.typeOf(schema.form, name),
-    older: release && schemas.slice(0, -1).map(({ form }, i) => shapes.typeOf(form, `${name}V${oldest + i}`)),
-    ...release?.code.events.get(name),
-  });
   return {
     name: rules.name,
     snapshot_version: hash32(JSON.stringify([rules.snapshotVersion, rules.state.form])) || 1,
     commands: [...rules.commands.values()].map(signature),
     queries: [...rules.queries.values()].map(signature),
-    events: [...rules.events.values()].map(event),
+    events: [...rules.events.values()].map((one) => ({ ...shapes.event(one), ...release?.code.events.get(one.name) })),
     messages: shapes.messages,
     enums: shapes.enums,
     code: release?.code.all,
     label: release?.label,
   };
+}
+
+/** The part of the declaration that says how events are read. */
+export function declareEvents(rules: Rules): object {
+  const shapes = new Shapes(true);
+  const events = [...rules.events.values()].map((one) => shapes.event(one));
+  return { name: rules.name, events, messages: shapes.messages, enums: shapes.enums };
 }

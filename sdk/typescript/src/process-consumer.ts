@@ -128,7 +128,7 @@ export class ProcessConsumer extends Consumer {
 
   protected describe(): Writer {
     const { filter, tag, options } = this.manager;
-    const join = new Writer();
+    const join = this.manager.writeReads(new Writer(), this.member.served);
     for (const type of filter) join.bytes(2, type);
     return writeStart(join.bytes(3, tag).number(4, options.version).bytes(6, this.#code), options.start);
   }

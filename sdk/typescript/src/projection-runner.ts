@@ -103,6 +103,7 @@ class Writing extends Consumer {
     this.#problem = problem;
     const join = new Writer().number(1, 1).bytes(3, tag).number(4, version).bytes(6, code);
     for (const type of generations.projection.filter) join.bytes(2, type);
+    generations.projection.writeReads(join, this.member.served);
     join.bytes(5, generations.writes(generation) ? generation.source : source);
     // A rebuild begins where the first tables did.
     writeStart(join, start === "now" && generation.generation > 1 ? new Date(createdMs) : start);

@@ -1,7 +1,9 @@
 // What process managers and projections share: functions for the events of some aggregates.
 import { type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { declareEvents } from "./declare.js";
 import { digest } from "./digest.js";
 import { type Envelope, type RawEvent, dataOf } from "./events.js";
+import type { Writer } from "./protobuf.js";
 
 /** Functions for some events of an aggregate. They may be async. */
 export type Handlers<T extends Types, Tools> = {
@@ -37,6 +39,18 @@ export abstract class Subscriber<Tools> {
   /** @internal A digest of its functions. */
   get code(): string {
     return digest(...[...this.#sources.values()].map(({ handlers }) => handlers));
+  }
+
+  /** @internal Adds the field `reads` to a Join. `served` are the aggregates that the worker runs. */
+  writeReads(join: Writer, served: ReadonlySet<string>): Writer {
+    for (const [type, { target, handlers }] of this.#sources) {
+      if (typeof target === "string") continue;
+      const start = join.begin(23);
+      join.bytes(1, JSON.stringify(declareEvents(target.rules))).number(2, served.has(type));
+      for (const name of target.rules.events.keys()) if (!Object.hasOwn(handlers, name)) join.bytes(3, name);
+      join.end(start);
+    }
+    return join;
   }
 
   /** @internal False: the event is newer than this program, or does not fit its schema. */

@@ -1,5 +1,5 @@
 import { hostname } from "node:os";
-import type { Aggregate } from "./aggregate.js";
+import { type Aggregate, nameOf } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
 import { Credentials } from "./credentials.js";
 import { Unavailable } from "./errors.js";
@@ -38,7 +38,10 @@ export type Part = Aggregate | ProcessManager | View;
 
 /** A worker. It resolves when the worker has ended. */
 export interface Working extends Promise<void> {
-  /** Resolves when a node has accepted the worker's aggregates. Rejects if the worker ends before that. */
+  /**
+   * Resolves when a node has accepted the worker's aggregates, and its consumers with `start: "now"` have begun.
+   * Rejects if the worker ends before that.
+   */
   readonly ready: Promise<void>;
 }
 
@@ -54,6 +57,9 @@ interface Life {
 const OPTIONS = ["nodes", "token", "ca", "name", "patienceMs", "memoryMb", "signal", "log"];
 
 const rehearsalUrl = (): string => bare(process.env.TROUPE_REHEARSAL ?? "");
+
+const startsNow = (part: Part): boolean =>
+  !("rules" in part) && (part instanceof View ? part.projection : part).options.start === "now";
 
 function checkParts(parts: readonly Part[]): void {
   const seen = new Set<string>();
@@ -110,11 +116,11 @@ async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life):
  * @example await work([order, stock, fulfilment, orders.into(sqlite(db))])
  */
 export function work(parts: readonly Part[], options: WorkOptions = {}): Working {
-  let welcomed!: () => void;
+  let started!: () => void;
   let ended!: (error: unknown) => void;
-  const ready = new Promise<void>((resolve, reject) => ([welcomed, ended] = [resolve, reject]));
+  const ready = new Promise<void>((resolve, reject) => ([started, ended] = [resolve, reject]));
   ready.catch(() => undefined);
-  const running = run(parts, options, ready, welcomed).then(
+  const running = run(parts, options, ready, started).then(
     () => ended(new Unavailable("the worker was ended before a node had accepted it")),
     (error: unknown) => {
       ended(error);
@@ -134,7 +140,7 @@ async function run(
   parts: readonly Part[],
   options: WorkOptions,
   ready: Promise<void>,
-  welcomed: () => void,
+  started: () => void,
 ): Promise<void> {
   checkParts(parts);
   const { nodes, token, ca, log = standardError } = options;
@@ -149,10 +155,22 @@ async function run(
     end();
   };
   const worker = options.name ?? `${parts[0].name}@${hostname()}:${process.pid}`;
-  const member = { log, worker, leaseMs: patienceOf(options.patienceMs) };
+  const aggregates = parts.filter((part): part is Aggregate => "rules" in part);
+  const common = { log, worker, leaseMs: patienceOf(options.patienceMs), served: new Set(aggregates.map(nameOf)) };
+  const unjoined = new Set(rehearsalUrl() ? [] : parts.filter(startsNow));
+  let admit!: () => void;
+  const admitted = new Promise<void>((resolve) => (admit = resolve));
+  onAbort(ending.signal, admit);
+  const welcomed = (): void => {
+    admit();
+    if (unjoined.size === 0) started();
+  };
   // Each has a client of its own, so that commands which wait hold up no other.
   const follow = async (part: Part): Promise<void> => {
     if ("rules" in part || rehearsalUrl()) return;
+    await admitted; // A release that is rejected must not handle any event.
+    if (ending.signal.aborted) return;
+    const member = { ...common, joined: () => void (unjoined.delete(part) && welcomed()) };
     const client = new Client({ nodes, token, ca, timeoutMs: 10_000 });
     const running =
       part instanceof View
@@ -162,7 +180,6 @@ async function run(
   };
   const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);
   const keepAlive = setInterval(() => undefined, INT32_MAX);
-  const aggregates = parts.filter((part): part is Aggregate => "rules" in part);
   // The aggregates end last: what process managers have in flight may need them.
   const drained = new AbortController();
   const serving = serve(aggregates, options, { log, signal: drained.signal, fail, ready, welcomed }).catch(fail);
