@@ -153,8 +153,8 @@ struct ac_consumer_session {
 	struct ac_event_reader
 		*readers; /* one for each of join->reads; without a type: unchecked */
 	uint64_t reads_hash;
-	char *warning; /* for its next Work */
-	bool warned;
+	char *warning;          /* for its next Work */
+	bool warned, held_back; /* it has had a warning of each kind */
 
 	bool leaving; /* it finishes what it has, and gets nothing new */
 

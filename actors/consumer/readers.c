@@ -186,7 +186,7 @@ static void readers_warn(struct ac_consumer_session *session, const struct ac_me
 	pr_text_clear(&text);
 }
 
-static void readers_hold_back(const struct ac_consumer_session *session, struct ac_pending *pending,
+static void readers_hold_back(struct ac_consumer_session *session, struct ac_pending *pending,
 	const struct ac_message *event, const struct ac_fit *fit)
 {
 	struct pr_text text = {0};
@@ -196,6 +196,15 @@ static void readers_hold_back(const struct ac_consumer_session *session, struct 
 		ac_release_number(fit->writer), ac_type_aggregate(fit->writer)->name);
 	ac_consumers_keep_text(&pending->error, rt_bytes_of(text.data, text.size));
 	pr_text_clear(&text);
+	if (!session->held_back) {
+		char label[AC_CONSUMER_LABEL];
+		ac_pending_label(pending, label);
+		pr_text_printf(&text, "stops at %u:%llu, %s: %s", pending->event.shard,
+			(unsigned long long)pending->event.offset, label, pending->error);
+		ac_consumers_keep_text(&session->warning, rt_bytes_of(text.data, text.size));
+		pr_text_clear(&text);
+		session->held_back = true;
+	}
 }
 
 static bool readers_is_of(const struct ac_event_reader *reader, struct rt_bytes type)
