@@ -97,7 +97,8 @@ static bool schema_check_json(struct check *check, struct ac_walk *walk,
 		/* A worker may store an integer of any size. */
 		object = json_loadb(
 			check->payload.size > 0 ? (const char *)check->payload.data : "",
-			check->payload.size, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
+			check->payload.size,
+			JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, NULL);
 	}
 	bool good = ac_walk_json(walk, reader, writer, object);
 	if (good && walk->changed && check->arena != NULL) {
