@@ -279,6 +279,24 @@ static void errand_remember(struct errand *errand)
 	}
 }
 
+/* After a rollback the release that is shown has written beside the newest one, which may not read
+ * that. False: it was checked, or is the newest one. */
+static bool errand_check_shown(struct errand *errand, const struct ac_release *current)
+{
+	const struct ac_type *shown = ac_registry_known(
+		errand->node->registry, rt_bytes_str(ac_type_aggregate(errand->types[0])->name));
+	const struct ac_release *release = shown != NULL ? ac_release_of(shown) : NULL;
+	if (current == NULL || errand->check.before != current->type || release == NULL ||
+		release == current || release->dropped ||
+		ac_type_declaration(shown)->protobuf !=
+			ac_type_declaration(current->type)->protobuf) {
+		return false;
+	}
+	bool began = errand_check(errand, release, false);
+	errand->checked_against = current;
+	return began;
+}
+
 /* The first type is not entered yet. */
 static void errand_admit(struct errand *errand, enum ac_catalog_standing standing)
 {
@@ -297,10 +315,14 @@ static void errand_admit(struct errand *errand, enum ac_catalog_standing standin
 	} else if (!checked && slow->type == type && rt_clock_now_ms() > slow->since_ms + SLOW_MS) {
 		errand_end(errand, TROUPE__CODE__CODE_UNAVAILABLE,
 			"this release is being checked against the stored events");
-	} else if (checked || !errand_check(errand, current,
-				      standing != AC_CATALOG_CHANGED || current == NULL ||
-					      ac_type_declaration(current->type)->protobuf !=
-						      ac_type_declaration(type)->protobuf)) {
+	} else if (checked) {
+		if (!errand_check_shown(errand, current)) {
+			errand_write(errand, type);
+		}
+	} else if (!errand_check(errand, current,
+			   standing != AC_CATALOG_CHANGED || current == NULL ||
+				   ac_type_declaration(current->type)->protobuf !=
+					   ac_type_declaration(type)->protobuf)) {
 		errand_write(errand, type);
 	}
 }

@@ -69,6 +69,15 @@ class Admission(Releases):
         self.hand(**release("3", version=2, oldest=1, upcast_code=7))
         self.assertEqual([each["release"] for each in self.status()["releases"]], [4, 3, 2, 1])
 
+    def test_after_a_rollback_a_new_release_must_also_read_what_the_older_one_has_stored(self) -> None:
+        old = self.hand(**release("1", stored=[N, FEE]))
+        self.leave(self.hand(**release("2")))
+        self.by_hand(old, self.add(), outcome(event(b'{"n":1,"fee":10}')))
+        self.worker(**release("1", stored=[N, FEE]))
+        until(self, lambda: '"fee"' in json.dumps(self.client.types(self.type)))
+        self.assertIn("lacks field fee of event Added", self.rejection(release("3")))
+        self.hand(**release("3", stored=[N, FEE]))
+
     def test_a_pending_timer_or_schedule_keeps_its_command(self) -> None:
         timer = item(5, chunk(1, "t") + number(3, 10**9) + chunk(4, "Add") + chunk(5, '{"n":1,"fee":2}'))
         self.by_hand(self.hand(**release("1", [N, FEE])), self.add(), outcome(timer))
@@ -104,6 +113,13 @@ class Routing(Releases):
         self.assertEqual(answer.code, wire.UNAVAILABLE)
         self.assertIn("release 1 lacks field fee of command Add; start a worker of release 2", answer.error)
         self.assertEqual((self.status()["unservedCalls"], self.status()["lastUnserved"]), (1, answer.error))
+
+    def test_a_field_that_is_given_twice_is_malformed_during_a_deploy_too(self) -> None:
+        tags = {"name": "tags", "type": "string", "repeated": True, "optional": True}
+        self.worker(**release("1", [N, tags]))
+        self.leave(self.hand(**release("2", [N, tags, FEE])))
+        answer = self.do(self.add(b'{"n":1,"tags":1,"tags":["a"],"fee":0}'))
+        self.assertEqual(answer.code, wire.BAD_REQUEST, answer.error)
 
     def test_a_call_waits_for_its_release_and_holds_up_no_other(self) -> None:
         self.worker(**release("1"))
