@@ -5,7 +5,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define TYPES_MAX      16u
 #define LEASE_MS       3000u
 #define LEASE_MIN_MS   100u
 #define LEASE_MAX_MS   3600000u
@@ -119,10 +118,10 @@ static bool join_check_types(Troupe__Consumers__Join *join, struct ac_call *call
 		}
 	}
 	join->n_types = kept;
-	if (kept > TYPES_MAX) {
+	if (kept > AC_CONSUMER_TYPES_MAX) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field types: a consumer names %u types at most, found %zu", TYPES_MAX,
-			kept);
+			"field types: a consumer names %u types at most, found %zu",
+			AC_CONSUMER_TYPES_MAX, kept);
 	}
 	for (size_t i = 0; i < kept; i++) {
 		if (!ac_type_name_is_good(rt_bytes_str(join->types[i]))) {

@@ -86,6 +86,13 @@ static bool wait_fail_consumer(struct ac_waiter *waiter, struct ac_consumer *con
 		ac_pending_label(pending, label);
 	}
 	ac_consumer_update_state(consumer);
+	if (rt_bytes_equal(waiter->call->in.position, rt_bytes_str(AC_CONSUMERS_NO_DETAILS))) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
+			"process manager %s (%s) has not finished with %u:%llu; troupe process "
+			"list says why",
+			waiter->name, consumer->state, place.shard,
+			(unsigned long long)place.offset);
+	}
 	if (error == NULL && consumer->failing > 0) {
 		error = consumer->error;
 	}

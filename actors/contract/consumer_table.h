@@ -14,6 +14,9 @@
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"
+#define AC_CONSUMER_TYPES_MAX   16u /* that a Join names */
+/* The `position` of a Wait whose caller may not see other entities' ids and errors. */
+#define AC_CONSUMERS_NO_DETAILS "none"
 #define AC_CONSUMER_TABLE_TYPE  "troupe.consumers"
 #define AC_CONSUMER_TABLE_BYTES (768u * 1024u) /* of keys and values: one answer holds a table */
 

@@ -134,7 +134,7 @@ bool ac_positional_complain(struct ac_positional *positional, bool first, struct
 	return first;
 }
 
-static bool positional_is_order(const struct pr_call *in)
+bool ac_positional_is_order(const struct pr_call *in)
 {
 	struct ac_process_step event;
 	return in->settled && in->content == AC_CONTENT_GIVEN &&
@@ -147,7 +147,7 @@ void ac_positional_review(struct ac_positional *positional, struct ac_call *call
 {
 	if ((call->out.code != TROUPE__CODE__CODE_BAD_REQUEST &&
 		    call->out.code != TROUPE__CODE__CODE_TOO_LARGE) ||
-		!positional_is_order(&call->in) || !ac_id_is_good(call->in.id)) {
+		!ac_positional_is_order(&call->in) || !ac_id_is_good(call->in.id)) {
 		return;
 	}
 	char command[AC_ENTRY_TEXT];
@@ -367,7 +367,7 @@ static void positional_arrive(struct rt_worker *worker, struct rt_post *post)
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 {
 	const struct ac_deeds *sender = call->in.settled ? positional_sender(call) : NULL;
-	if ((sender != NULL && sender->is_built_in) || !positional_is_order(&call->in)) {
+	if ((sender != NULL && sender->is_built_in) || !ac_positional_is_order(&call->in)) {
 		return false;
 	}
 	struct rt_system *system = positional->options.system;

@@ -32,6 +32,8 @@ struct ac_positional *ac_positional_new(const struct ac_positional_options *opti
 /* When the workers have stopped; NULL is a no-op. */
 void ac_positional_free(struct ac_positional *positional);
 
+/* Is it a command with the id and the cause that a process manager gives? */
+bool ac_positional_is_order(const struct pr_call *in);
 /* False: the call needs no check, and is not taken. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
 /* For each answer. A process manager takes BAD_REQUEST and TOO_LARGE for a refusal, so a malformed

@@ -646,6 +646,30 @@ class Tokens(Calls, unittest.TestCase):
                              if "$consumers/ship Pause" in event.payload["what"]])
         self.assertEqual(node.terminate(), 0, node.log())
 
+    def test_a_caller_neither_writes_a_journal_nor_learns_of_other_entities(self):
+        node = self.enterContext(SafeNode(tls=False))
+        self.client = self.enterContext(node.client(node.token("root", "admin")))
+        token = node.token("caller", "command account/mine")
+        caller = self.enterContext(node.client(token))
+        opened, worker = self.open("secret"), Worker(self.client, "ship")
+        delivery, = worker.take()
+        id = base64.b64decode(worker.ask("Step", session=worker.session, ticket=delivery["ticket"], type="account",
+                                         id="mine", name="Open", json=True, payload="e30=")["command_id"])
+        worker.report(delivery, status="FAILED", error="card 4711")
+        wait = {"position": place(opened), "wait_ms": 1}
+        self.assertRegex(self.client.query(TYPE, "ship", "Wait", wait).error, "account/secret.*card 4711")
+        answer = caller.query(TYPE, "ship", "Wait", wait)
+        self.assertEqual(answer.code, TIMEOUT)
+        self.assertNotRegex(answer.error, "secret|4711")
+
+        def order(token):
+            call = wire.command("account", "mine", "Open", {}, command_id=id, depends_on=place(opened))
+            (_, body), = wire.fields(wire.encode_call(call, 1))
+            settled = wire.chunk(1, body + wire.number(15, 1) + wire.number(16, 1))
+            return wire.decode_answers(caller.link.ask(settled + wire.chunk(2, token)))[0]
+        self.assertEqual(order(token).code, FORBIDDEN)
+        self.assertEqual(order(node.token("manager", "command account/mine", "process ship")).code, OK)
+
 
 class Cluster(Calls, ClusterTest):
     def test_consumers_go_on_when_the_feeding_node_is_killed(self):

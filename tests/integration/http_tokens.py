@@ -425,6 +425,8 @@ class Loads(unittest.TestCase):
                 narrow = node.token("ledger", "feed account", "query account/ann")
                 self.assertEqual(events_by(views, narrow), [])
                 self.assertEqual(ask(views, narrow, "GET", "/v1/account/bob/Balance").status, 403)
+                join = "/v1/$consumers/copy/Join?kind=KIND_PROJECTION&database=d"
+                self.assertEqual(ask(views, narrow, "GET", join).status, 404)
                 until(self, lambda: ask(views, None, "GET", "/health/ready").status == 200)
                 node.revoke("admin")
                 until(self, lambda: b"tokens are not known" in ask(views, None, "GET", "/health/ready").text)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <troupe/client.h>
 
+#include "actors/contract/consumer_table.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
@@ -57,6 +58,14 @@ bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
 			in->kind != TROUPE__KIND__KIND_STATE &&
 			in->kind != TROUPE__KIND__KIND_FEED)) {
 		return false;
+	}
+	/* The session would belong to this node's token, which may read more than the caller's. */
+	if (ac_consumers_is_call(in) && !rt_bytes_equal(in->name, rt_bytes_str("List"))) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"this node only serves views; call " AC_CONSUMERS_TYPE
+			" at a node that has the events");
+		call->done(call);
+		return true;
 	}
 	uint64_t now_ms = rt_clock_now_ms();
 	struct name type = elsewhere_name_of(in->type), id = elsewhere_name_of(in->id),

@@ -274,6 +274,11 @@ static void admit_name_session_owner(const struct td_holder *holder, struct pr_c
 	bool reads = admit_is_consumers(in, "Join") || admit_is_consumers(in, "Poll");
 	in->by = holder != NULL ? holder->name : (struct rt_bytes){0};
 	in->position = holder != NULL && reads ? holder->feed_rights : (struct rt_bytes){0};
+	if (holder != NULL && admit_is_consumers(in, "Wait") &&
+		!td_holder_has(holder->some, AC_MAY_STATUS) &&
+		!td_holder_has(holder->some, AC_MAY_PROCESS)) {
+		in->position = rt_bytes_str(AC_CONSUMERS_NO_DETAILS);
+	}
 }
 
 struct ac_call *td_guard_admit(

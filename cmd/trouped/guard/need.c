@@ -8,6 +8,7 @@
 #include "actors/contract/copy.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/process/positional.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
 #include "proto/consumers.pb-c.h"
@@ -160,6 +161,19 @@ static bool need_of_search(const struct asking *asking)
 	return met && (got == 0 ? need_verb(asking, AC_MAY_EVENTS) : need_admin(asking));
 }
 
+/* A command with the id of a process manager's is entered in that manager's journal. */
+static bool need_of_journal(const struct asking *asking)
+{
+	const struct td_holder *holder = asking->holder;
+	bool runs = td_holder_has(holder->all, AC_MAY_WORK);
+	for (uint32_t i = 0; !runs && i < holder->right_count; i++) {
+		const struct ac_right *right = &holder->rights[i];
+		runs = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&
+		       need_is(right->parts[0].text, AC_PROGRESS_TYPE);
+	}
+	return runs || need_verb(asking, AC_MAY_PROCESS);
+}
+
 /* Of an application's entity. Who may have it make a request decides where the cluster's data and
  * secrets go, as a worker does. */
 static bool need_of_business(const struct asking *asking, const struct pr_call *in)
@@ -168,6 +182,9 @@ static bool need_of_business(const struct asking *asking, const struct pr_call *
 	enum ac_verb verb = need_verb_of(in);
 	if (ac_copy_is_command(in->name)) {
 		return need_admin(asking);
+	}
+	if (ac_positional_is_order(in) && !need_of_journal(asking)) {
+		return false;
 	}
 	return need_right(asking, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3) &&
 	       (verb != AC_MAY_COMMAND || !ac_effect_is_command(in->name) ||
