@@ -4,6 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "actors/contract/module_code.h"
 #include "actors/contract/progress.h"
 #include "cmd/applications.h"
 #include "cmd/troupe/commands.h"
@@ -180,6 +181,9 @@ static rt_err work_load(struct tr_work *work, const struct tr_options *options,
 		char path[PATH_MAX];
 		RT_TRY(td_value_path(options->work.modules.at[i], path, sizeof(path), info));
 		RT_TRY(ac_registry_load(work->registry, path, info));
+		uint64_t code;
+		RT_TRY(ac_module_digest(path, &code, info));
+		work->code += code;
 	}
 	work_declare(work, options, said);
 	bool shows = ac_registry_projection_count(work->registry) > 0;

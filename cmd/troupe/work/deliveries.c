@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "proto/client/relay.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -75,7 +76,7 @@ static void delivery_ask(const struct delivery *delivery, const char *name,
 {
 	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
 	const struct pr_call call = {.kind = TROUPE_QUERY,
-		.type = rt_bytes_str(TR_CONSUMERS_TYPE),
+		.type = rt_bytes_str(AC_CONSUMERS_TYPE),
 		.id = rt_bytes_str(delivery->home->deeds.process->name),
 		.name = rt_bytes_str(name),
 		.payload = rt_bytes_of(packed, protobuf_c_message_pack(message, packed))};
@@ -306,6 +307,16 @@ static void delivery_step(struct request *request)
 }
 
 /* ---- events ---- */
+/* A process manager with more types than a Join can name gets the events of all types. */
+static bool delivery_is_followed(const struct troupe_process *process, const char *type)
+{
+	const char *const *each = process->types;
+	while (*each != NULL && strcmp(*each, type) != 0) {
+		each++;
+	}
+	return *each != NULL;
+}
+
 static void delivery_begin(const struct arrival *arrival, const Troupe__Consumers__Delivery *given)
 {
 	struct delivery *delivery = RT_MUST(malloc(sizeof(*delivery)));
@@ -319,7 +330,7 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	rt_err err = ac_projection_page_read(&page, bytes, given->events.len);
 	if (err != RT_OK || page.count != 1) {
 		err = rt_errinfo_set(&delivery->why, RT_E_PROTO, "the delivery cannot be read");
-	} else {
+	} else if (delivery_is_followed(arrival->home->deeds.process, page.events[0].type)) {
 		delivery->shard = page.events[0].shard;
 		delivery->offset = page.events[0].offset;
 		err = ac_deed_react(

@@ -15,8 +15,6 @@
 #include "actors/process/deed.h"
 #include "proto/consumers.pb-c.h"
 
-#define TR_CONSUMERS_TYPE "$consumers"
-
 struct tr_deliveries {
 	struct ac_deeds deeds;
 	struct rt_worker *worker;

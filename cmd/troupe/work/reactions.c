@@ -5,12 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "actors/contract/consumer_table.h"
 #include "cmd/troupe/options.h"
 #include "cmd/troupe/work/deliveries.h"
 #include "cmd/troupe/work/hello.h"
 #include "cmd/troupe/work/work.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
 #define PAUSE_MS   100u
@@ -86,22 +86,6 @@ static struct troupe_client *reactions_connect(const struct tr_addresses *addres
 }
 
 /* ---- one session ---- */
-/* Sets `code` to a digest of the module's file. */
-static void consumer_digest(struct consumer *consumer)
-{
-	const char *module = ac_registry_module_of(consumer->deliveries.deeds.process);
-	uint8_t block[4096];
-	uint64_t hash = 0;
-	FILE *file = module != NULL ? fopen(module, "re") : NULL;
-	for (size_t size; file != NULL && (size = fread(block, 1, sizeof(block), file)) > 0;) {
-		hash = rt_hash_mix(hash + rt_hash(block, size));
-	}
-	if (file != NULL) {
-		(void)fclose(file);
-	}
-	snprintf(consumer->code, sizeof(consumer->code), "%016llx", (unsigned long long)hash);
-}
-
 /* The caller frees the answer. */
 static int consumer_call(const struct consumer *consumer, const char *name,
 	const ProtobufCMessage *message, struct troupe_answer *answer)
@@ -109,7 +93,7 @@ static int consumer_call(const struct consumer *consumer, const char *name,
 	bool leaves = message->descriptor == &troupe__consumers__report__descriptor;
 	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
 	const struct troupe_call call = {.kind = TROUPE_QUERY,
-		.type = TR_CONSUMERS_TYPE,
+		.type = AC_CONSUMERS_TYPE,
 		.id = consumer->deliveries.deeds.process->name,
 		.name = name,
 		.payload = packed,
@@ -180,6 +164,7 @@ static uint64_t consumer_join(struct consumer *consumer)
 	join.lease_ms = reactions.work->patience_ms;
 	join.replaces = *consumer->last_session;
 	consumer_add_reads(&join);
+	join.n_types = join.n_types <= AC_CONSUMER_TYPES_MAX ? join.n_types : 0;
 	if (consumer_call(consumer, "Join", &join.base, &answer) == TROUPE_OK) {
 		joined = troupe__consumers__joined__unpack(
 			NULL, answer.payload_size, answer.payload);
@@ -272,7 +257,7 @@ static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_
 	consumer->deliveries.client = reactions_connect(&work->notes->addresses);
 	consumer->polls = reactions_connect(&work->notes->addresses);
 	consumer->last_session = &work->notes->sessions[index];
-	consumer_digest(consumer);
+	snprintf(consumer->code, sizeof(consumer->code), "%016llx", (unsigned long long)work->code);
 	return uv_thread_create(&consumer->thread, consumer_serve, consumer) == 0;
 }
 
