@@ -97,7 +97,7 @@ static void workers_look_at_type(
 void td_workers_look_at_types(
 	struct td_worker_types *types, const json_t *list, struct td_findings *out)
 {
-	for (size_t i = 0; i < json_array_size(list) && i < AC_TYPES_MAX; i++) {
+	for (size_t i = 0; i < json_array_size(list) && i < AC_DECLARED_MAX; i++) {
 		workers_look_at_type(&types->all[i], json_array_get(list, i), out);
 	}
 }

@@ -8,7 +8,7 @@
 #ifndef CMD_TROUPED_TROUBLES_WORKERS_H
 #define CMD_TROUPED_TROUBLES_WORKERS_H
 
-#include "actors/contract/registry.h"
+#include "actors/contract/declared.h"
 #include "cmd/trouped/troubles/findings.h"
 
 /* All zero: nothing was seen yet. */
@@ -18,7 +18,7 @@ struct td_worker_types {
 		uint32_t waiting; /* looks in a row */
 		bool had_workers;
 		unsigned long long excused; /* unserved calls from when it had no worker at all */
-	} all[AC_TYPES_MAX];
+	} all[AC_DECLARED_MAX];
 };
 
 /* list: "workerTypes" of STATUS. */

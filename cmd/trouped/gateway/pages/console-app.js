@@ -21,7 +21,7 @@ export const hasApplication = ({status = {}} = node) =>
 const releaseName = ({release, label}) => `release ${release}${label ? ` (${label})` : ""}`;
 
 function releaseLines(releases) {
-	const used = releases.filter((one, i) => one.workers > 0 || i === releases.length - 1).reverse();
+	const used = releases.filter((one, i) => one.workers > 0 || i === 0);
 	const unused = releases.length - used.length;
 	return el("ul", {class: "lines"}, ...used.map((one) => el("li", null, releaseName(one),
 		el("span", {class: "quiet"}, ` · ${plural(one.workers, "worker")}${one.firstSeenMs ? ` · first seen ${time(one.firstSeenMs)}` : ""}`))),
