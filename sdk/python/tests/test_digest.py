@@ -161,6 +161,16 @@ class Digests(unittest.TestCase):
             first, second = (digests({BRANCHES: head + n + "\nTABLE = {}\nTABLE[Paid] = Cart.on_Paid\n"}) for n in "12")
             self.assertIn("Paid", changed(first, second))
 
+    def test_a_variable_that_looks_like_one_of_this_process_is_followed_to_its_inputs(self) -> None:
+        for body, variables in [
+            ("HANDLERS['Paid'](self)",
+             "def on_paid(cart):\n    cart.total = {}\nHANDLERS = {{Paid.__name__: on_paid}}"),
+            ("self.total = CUT.day", "from datetime import date, datetime, time\nDAY = date(2020, 1, {})\n"
+                                     "CUT = datetime.combine(DAY, time(12))")]:
+            with self.subTest(body):
+                first, second = (digests({BRANCHES: f"        {body}\n{variables.format(n)}\n"}) for n in "12")
+                self.assertIn("Paid", changed(first, second))
+
     def test_code_without_source_counts_too(self) -> None:
         run = "-c", "exec(open('app.py').read())"
         first = digests({}, *run)

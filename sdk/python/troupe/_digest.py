@@ -42,7 +42,7 @@ _SHOWN_BY_REPR = ("decimal", "datetime", "uuid", "fractions", "zoneinfo", "opera
 _WRAPPED = "__func__ __wrapped__ fget fset func args keywords pattern flags template format __supertype__".split()
 _LIBRARIES = (os.path.join(sysconfig.get_path("stdlib"), ""), "<frozen ")
 _IMPORTED = time.time()
-_CONTAINERS = (list, dict, set, collections.deque, bytearray)
+CONTAINERS = (list, dict, set, collections.deque, bytearray)
 
 
 def digest(*roots: object) -> bytes:
@@ -102,7 +102,16 @@ def _is_recent(moment: datetime) -> bool:
 
 
 def _mentions(nodes: Iterable[ast.AST]) -> set[str]:
-    return {getattr(node, "id", "") or getattr(node, "attr", "") for one in nodes for node in ast.walk(one)}
+    """Names and attributes. The `__name__` of a class is the same in every process, and that of a module is not."""
+    return {getattr(node, "id", "") or getattr(node, "attr", "") for one in nodes for node in ast.walk(one)
+            if getattr(node, "attr", "") != "__name__"}
+
+
+def _inputs(nodes: Iterable[ast.AST]) -> list[str]:
+    """The variables that these expressions read, other than to call them."""
+    walked = [node for one in nodes for node in ast.walk(one)]
+    called = [node.func for node in walked if isinstance(node, ast.Call)]
+    return sorted({node.id for node in walked if isinstance(node, ast.Name) and node not in called})
 
 
 class _Walk:
@@ -116,6 +125,7 @@ class _Walk:
         self._called: set[str] = set()  # attributes that may be commands or queries of an aggregate
         self._seen: dict[int, tuple[int, object]] = {}
         self._sliced: set[tuple[FunctionType, int]] = set()
+        self._expanded: set[tuple[int, str]] = set()  # variables whose inputs are in the text
         self._spaces: list[tuple[dict[str, Any], set[str]]] = []  # members of what was reached, and those written
 
     def run(self, evolve: tuple[type, type] | None) -> str:
@@ -173,18 +183,27 @@ class _Walk:
         return package in self._packages or bool(path) and not re.search(r"[/\\](site|dist)-packages[/\\]", path)
 
     def _variable(self, name: str, names: dict[str, Any]) -> str:
-        """A variable whose value is a matter of this process counts by the expressions that are assigned to it."""
+        """A variable whose value is a matter of this process counts by the expressions that are assigned to it,
+        and by the variables that those read."""
         value = names[name]
         if "__name__" in names and not callable(value) and type(value) is not ModuleType:
             homes = [names] + [vars(module) for _, module in sorted(sys.modules.copy().items())
                                if type(module) is ModuleType and vars(module).get(name, names) is value
                                and self._is_own(module)]
-            files = (file_of(home.get("__file__") or "", home) for home in homes)
-            assigned: list[ast.AST] = next((file.assignments[name] for file in files if name in file.assignments), [])
+            found = ((home, file_of(home.get("__file__") or "", home).assignments.get(name)) for home in homes)
+            home, assigned = next(((home, assigned) for home, assigned in found if assigned), (names, []))
             mentioned = _mentions(assigned) - ({"time"} if type(value).__name__ == "time" else set())  # datetime.time
             if name in self.mutated or name in ("__file__", "__name__") or VOLATILE & mentioned:
-                return "runtime" + dump(assigned)
+                return "runtime" + dump(assigned) + self._inputs_of(name, assigned, home)
         return self._value(value)
+
+    def _inputs_of(self, name: str, assigned: list[ast.AST], home: dict[str, Any]) -> str:
+        if (id(home), name) in self._expanded:
+            return ""
+        self._expanded.add((id(home), name))
+        inputs = [one for one in _inputs(assigned) if one in home and (
+            not isinstance(home[one], (ModuleType, type)) or self._is_own(home[one]))]
+        return "".join(f" {one}={self._variable(one, home)}" for one in inputs)
 
     def _value(self, value: Any) -> str:
         cls = type(value)
@@ -350,7 +369,7 @@ class _Walk:
                            [module, *(f"{module}.{one.name}".lstrip(".") for one in node.names)])
         self._attributes.update(getattr(node, "kwd_attrs", ()))  # of a class pattern
         if isinstance(changed, ast.Name) and changed.id in outer:
-            if isinstance({**function.__globals__, **cells_of(function)}.get(changed.id), _CONTAINERS):
+            if isinstance({**function.__globals__, **cells_of(function)}.get(changed.id), CONTAINERS):
                 self.mutated.add(changed.id)
         return ""
 

@@ -4,14 +4,12 @@ from __future__ import annotations
 import ast
 import enum
 import types
-from collections import deque
 from collections.abc import Iterable
 from typing import Any
 
-from ._digest import REFLECTION, Reach
+from ._digest import CONTAINERS, REFLECTION, Reach
 from ._source import bound_by, parameters_of
 
-CONTAINERS = (list, dict, set, deque, bytearray)
 _LEAVES = frozenset([str, int, float, bool, bytes, type(None)])
 # Every method of a container, and every function of the standard library, that changes an argument.
 _WRITERS = frozenset("""append appendleft extend extendleft insert remove pop popleft popitem clear sort reverse rotate

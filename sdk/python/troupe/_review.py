@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from . import _hints as hints
-from ._digest import Reach, reach_of
+from ._digest import CONTAINERS, Reach, reach_of
 from ._errors import Refused
-from ._guard import CONTAINERS, Watch, is_mutable, may_write
+from ._guard import Watch, is_mutable, may_write
 from ._source import cells_of, parameters_of, tree_of
 
 if TYPE_CHECKING:
