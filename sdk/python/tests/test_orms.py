@@ -96,6 +96,19 @@ class WithSqlite(Projected):
             own.execute(sa.text("UPDATE total SET n = 0"))
         self.assertEqual(self.sql("SELECT n FROM total"), [0])
 
+    async def test_waiting_leaves_the_callers_scoped_session_alone(self) -> None:
+        scoped, at = orm.scoped_session(orm.sessionmaker(self.engine())), await self.add(1)
+        await self.work(total := self.total(scoped, with_session))
+
+        def request() -> None:
+            scoped.add(Sum(id=2, n=5))
+            total.wait(at, 60)
+            scoped.commit()
+            scoped.remove()
+
+        await asyncio.to_thread(request)
+        self.assertEqual(self.sql("SELECT n FROM total ORDER BY id"), [1, 5])
+
     async def test_the_connect_of_an_engine(self) -> None:
         await self.counts_once(self.engine().connect)
 

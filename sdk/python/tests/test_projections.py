@@ -185,6 +185,12 @@ class WithSqlite(Projected):
         self.assertEqual(await self.verb("drop", "--all"), [{"dropped": 1}])
         self.assertEqual((self.rows(), await self.parked()), (of(1, 1, 2, 4), []))
 
+    async def test_an_exception_that_looks_like_a_code_of_the_database_is_the_events(self) -> None:
+        seen = self.seen(1, lambda n, db: {1: 0}[n], on_error="park")
+        await self.work(seen)
+        await seen.reached(await self.add(1, 5301, 400012), 60)
+        self.assertEqual(len(await self.parked()), 2)
+
     async def test_it_stops_at_an_event_until_that_is_skipped_and_pauses(self) -> None:
         seen = self.seen(1, lambda n, db: 1 / n)
         await self.work(seen)

@@ -26,7 +26,8 @@ def _said(error: BaseException | None, pattern: re.Pattern[str]) -> bool:
     for _ in range(10):
         if error is None:
             break
-        if pattern.match(str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or error)):
+        code = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
+        if (code or not str(error)[:1].isdigit()) and pattern.match(str(code or error)):  # KeyError(5301) has no code
             return True
         error = error.__cause__ or error.__context__
     return False
@@ -321,5 +322,6 @@ def borrow(given: Any) -> Connection:
 
 
 def open_connection(connect: Any) -> Connection:
+    connect = getattr(connect, "session_factory", connect)  # A scoped_session would give the caller's own Session.
     given = connect() if callable(connect) else connect
     return _own_django(given) if "django" in _library(given) else borrow(given)
