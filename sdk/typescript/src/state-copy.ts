@@ -98,9 +98,12 @@ class LazyCopy implements ProxyHandler<Struct> {
     if (items && !copyItem && SEARCHES.has(key)) return run(source);
     if (items && SCANS.has(key) && onlyReads(args[0]) && this.change() === undefined) {
       const item = (i: number) => (i < 0 ? undefined : this.get(target, String(i)));
-      if (key === "find") return item(run(source, "findIndex") as number);
-      if (key === "filter") return (run(source, "map") as unknown[]).flatMap((isKept, i) => (isKept ? [item(i)] : []));
-      const result = run(source);
+      // The function may compare items with those that were read before, which are copies.
+      const list = items.size === 0 ? source : ([...(source as unknown as unknown[])] as unknown as Struct);
+      for (const [at, copy] of items) list[at] = copy;
+      if (key === "find") return item(run(list, "findIndex") as number);
+      if (key === "filter") return (run(list, "map") as unknown[]).flatMap((isKept, i) => (isKept ? [item(i)] : []));
+      const result = run(list);
       if (key === "map" ? !(result as unknown[]).some(isReference) : !isReference(result)) return result;
     }
     return run(this.fill());

@@ -25,7 +25,7 @@ test("what decide and answer change by mistake reaches no state, small or large"
     },
     commands: { Fill: { count: t.int }, Renew: { rare: t.boolean } },
     events: { Filled: { n: t.int } },
-    queries: { Show: {}, Clone: {} },
+    queries: { Show: {}, Clone: {}, Without: {} },
     decide: {
       Fill: (_, { count }, { emit }) => range(count).forEach((n) => emit("Filled", { n })),
       Renew(state, { rare }) {
@@ -38,6 +38,10 @@ test("what decide and answer change by mistake reaches no state, small or large"
     answer: {
       Show: ({ until, n, lines }) => [until.getTime(), n, lines[0].n, (lines as { n: number }[]).reverse()[1].n],
       Clone: (state) => structuredClone(state).lines.length,
+      Without({ lines }) {
+        const line = lines.find(({ n }) => n === 1);
+        return [lines.findIndex((one) => one === line), lines.filter((one) => one !== line).length];
+      },
     },
   });
   await working([type], async (logged) => {
@@ -49,6 +53,7 @@ test("what decide and answer change by mistake reaches no state, small or large"
       );
       for (let i = 0; i < 2; i++) assert.deepEqual(await client.query(type, id, "Show"), [0, 0, 0, count - 2]);
       assert.equal(await client.query(type, id, "Clone"), count);
+      assert.deepEqual(await client.query(type, id, "Without"), [1, count - 1]);
     }
     await logged(/Renew changed the state \(field until\)/);
     await logged(/Show changed the state \(field lines\)/);
