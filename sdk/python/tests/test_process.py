@@ -234,6 +234,20 @@ class RecordedSteps(Case):
         lines = [self.log.get_nowait().message for _ in range(self.log.qsize())]
         self.assertEqual(sum("the bank is away" in line for line in lines), 1)
 
+    async def test_a_step_whose_result_cannot_be_stored_is_not_called_again(self) -> None:
+        source, runs, calls = await self.new_source(), asyncio.Queue[None](), list[str]()
+
+        @process(source)
+        async def mails(event: Stored[Added], send: Send, step: Step) -> None:
+            runs.put_nowait(None)
+            await step("mail", lambda key: (calls.append(key), object()))
+
+        await self.work(mails)
+        await self.client.send("a", source.add())
+        for _ in range(3):
+            await asyncio.wait_for(runs.get(), 30)
+        self.assertEqual(len(calls), 1)
+
     async def test_the_test_kit_runs_steps_once_or_takes_their_outcomes(self) -> None:
         numbers = itertools.count(7)
 

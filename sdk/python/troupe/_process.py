@@ -3,10 +3,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import inspect
 import logging
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol, TypeVar, overload
 
 from . import _hints as hints
@@ -24,6 +26,8 @@ T = TypeVar("T")
 log = logging.getLogger("troupe")
 _STEPS_MAX = 1000
 _RESULT_MAX = 128 << 10
+# Not the loop's own threads: a backlog of steps there would keep connections from resolving host names.
+_THREADS = ThreadPoolExecutor(32, "troupe-step")
 
 
 @functools.lru_cache(256)
@@ -59,7 +63,8 @@ class StepFunction:
         try:
             if inspect.iscoroutinefunction(self._function):
                 return await self._function(*arguments)
-            value = await asyncio.to_thread(self._function, *arguments)
+            value = await asyncio.get_running_loop().run_in_executor(
+                _THREADS, contextvars.copy_context().run, self._function, *arguments)
             return await value if inspect.isawaitable(value) else value
         except Refused as refusal:
             return refusal

@@ -64,13 +64,20 @@ class _NodePort:
             _, key, result = await self._ask("Step", wire.number(3, number) + wire.text(6, step.name))
             if result:
                 return result
+            if key in self._consumer.unstorable:
+                raise TypeError(self._consumer.unstorable[key])
             try:
                 value = await step.call(key.decode())
             except Exception as error:
                 await self._back_off(f"step {step.name!r}: {error!r}", failures + 3, 30, error)
             else:
                 break
-        return (await self._ask("Record", wire.number(3, number) + wire.blob(4, step.encode(value))))[2]
+        try:
+            stored = step.encode(value)
+        except (TypeError, ValueError) as error:
+            self._consumer.unstorable[key] = str(error)
+            raise
+        return (await self._ask("Record", wire.number(3, number) + wire.blob(4, stored)))[2]
 
     async def _ask(self, name: str, fields: bytes) -> list[bytes]:
         for failures in itertools.count():
@@ -103,6 +110,8 @@ class ProcessConsumer(Consumer):
         super().__init__(process.name, member)
         self._process = process
         self._logged: dict[tuple[object, int, str], None] = {}
+        # Why the result of a step could not be stored, by its key. Calling it again would only repeat its effect.
+        self.unstorable: dict[bytes, str] = {}
         function, interest = inspect.unwrap(process._function), process._interest
         self._join_fields = (b"".join(wire.text(2, name) for name in interest.models) + wire.text(3, interest.tag)
                              + wire.number(4, process.version) + start_fields(process._start)

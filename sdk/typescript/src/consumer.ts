@@ -5,7 +5,7 @@ import { BadRequest, NotFound, TroupeError } from "./errors.js";
 import { type RawEvent, readPage } from "./events.js";
 import { type Logger, textOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
-import { backoffMs, pause } from "./wait.js";
+import { atMost, backoffMs, pause } from "./wait.js";
 import { Kind, isDenial } from "./wire.js";
 
 /** Where a new process manager or projection begins. */
@@ -110,13 +110,6 @@ function readWork(from: Reader) {
   return work;
 }
 
-/** Resolves with the promise, or after `ms`. */
-async function within(ms: number, promise: Promise<unknown> | undefined): Promise<void> {
-  const over = new AbortController();
-  await Promise.race([promise, pause(ms, over.signal)]);
-  over.abort();
-}
-
 /** @internal One session, from Join until the node or the worker ends it. */
 export class Session {
   readonly #ending = new AbortController();
@@ -149,8 +142,8 @@ export class Session {
 
   /** Waits up to `ms` for the work in flight, and briefly for its results to be sent. */
   async drain(ms: number): Promise<void> {
-    await within(ms, Promise.all(this.#tasks));
-    await within(1000, this.#reporting);
+    await atMost(Promise.all(this.#tasks), ms);
+    if (this.#reporting) await atMost(this.#reporting, 1000);
   }
 
   end(): void {

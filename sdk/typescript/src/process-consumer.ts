@@ -57,6 +57,7 @@ class NodePort implements Port {
     for (let failures = 0; ; failures++) {
       const { key, result } = await this.#ask("Step", this.#fields(number).bytes(6, step.name));
       if (result) return result;
+      if (this.consumer.unstorable.has(key)) throw this.consumer.unstorable.get(key);
       let value;
       try {
         value = await step.call(key);
@@ -65,7 +66,14 @@ class NodePort implements Port {
         await this.#backOff(`step "${step.name}": ${textOf(error)}`, waitMs, error);
         continue;
       }
-      return (await this.#ask("Record", this.#fields(number).bytes(4, step.encode(value)))).result;
+      let stored;
+      try {
+        stored = step.encode(value);
+      } catch (error) {
+        this.consumer.unstorable.set(key, error);
+        throw error;
+      }
+      return (await this.#ask("Record", this.#fields(number).bytes(4, stored))).result;
     }
   }
 
@@ -105,6 +113,8 @@ class NodePort implements Port {
 
 /** @internal */
 export class ProcessConsumer extends Consumer {
+  /** Why the result of a step could not be stored, by its key. Calling it again would only repeat its effect. */
+  readonly unstorable = new Map<string, unknown>();
   readonly #logged = new Set<string>();
   readonly #code: string;
 

@@ -75,6 +75,16 @@ test("a step is retried under one key, and its outcome is replayed as it is read
   assert.deepEqual(keys, [keys[0], keys[0], keys[0], "nothing"]);
 });
 
+test("a step whose result cannot be stored is not called again", async () => {
+  let [runs, calls] = [0, 0];
+  const { parts, begin } = changing("mailing", ({ step }) => (runs++, step("mail", () => "x".repeat(++calls << 20))));
+  await working(parts, async () => {
+    await begin();
+    await until(() => runs >= 3);
+  });
+  assert.equal(calls, 1);
+});
+
 test("the test kit runs a step once, or takes its outcome", async () => {
   let next = 7;
   const manager = processManager("draws").on(target, {
@@ -161,9 +171,9 @@ test("it stops at a newer event until it is told to skip it", async () => {
   await working([counter("ahead", 2), manager], async (logged) => {
     await client.send("ahead", "a", "Add", { n: 1 });
     await client.send("ahead", "a", "Note", { size: 1 });
-    const [, cure] = await logged(/behind stops at .* version 2.*; troupe (.*) leaves/);
+    const [, place] = await logged(/behind: stops at (\S+), .* version 2/);
     assert.equal(seen.length, 0);
-    troupe(cure);
+    troupe(`process skip behind ${place}`);
     await until(() => seen.length > 0);
     assert.deepEqual(seen, ["Noted"]);
   });
