@@ -90,7 +90,7 @@ export class Projection extends Subscriber<ProjectionTools> {
  */
 export function projection(name: string, options: ProjectionOptions = {}): Projection {
   const place = `projection ${checkName("projection", name)}`;
-  checkOptions(place, options, OPTIONS, Object.keys(Object(options) as object));
+  checkOptions(place, options, OPTIONS, ["setup", "reset"]);
   const { create, drop, tables = [], onError = "stop" } = options;
   for (const [option, value] of Object.entries({ create, drop }))
     if (typeof (value ?? "") !== "string") throw new TypeError(`${place}: "${option}" is SQL, as one text`);

@@ -150,7 +150,7 @@ test("it stops at a newer event, and at a statement that fails without being awa
   await working([counter("early", 2), counter("lax"), early, lax], async (logged) => {
     const sent = await client.send("early", "a", "Add", { n: 1 });
     await client.send("lax", "a", "Note", { size: 1 });
-    await logged(/projection early: stops at .*early\/a event 1.* version 2/);
+    await logged(/early: stops at .*early\/a event 1.* version 2/);
     await logged(/projection lax: stops at .*nowhere/);
     await assert.rejects(early.reached(sent, { timeoutMs: 20 }), Timeout);
   });
@@ -175,7 +175,7 @@ test("a name is refused to a second projection", async () => {
 });
 
 test("options and parameters that would be misread are refused", async () => {
-  for (const options of [{ table: ["a"] }, { colour: 1 }, { onError: "skip" }, { tables: "a" }, { start: "end" }])
+  for (const options of [{ table: ["a"] }, { setup: "" }, { onError: "skip" }, { tables: "a" }, { start: "end" }])
     assert.throws(() => projection("wrong", options as ProjectionOptions), TypeError);
   const view = journal("values").into(database);
   await assert.rejects(view.sql`SELECT ${Promise.resolve(1)}`, { message: /a promise/ });
