@@ -67,7 +67,8 @@ static bool seats_has_capacity(const struct ac_session *newer, const struct ac_s
 		return seats_is_busy(older, now_ms) && newer->seats < older->seats &&
 		       newer->replayed < AC_REPLAY_BUDGET;
 	}
-	return older->recent_turns < LOADED_TURNS || newer->replayed < AC_REPLAY_BUDGET;
+	return older->recent_turns + newer->recent_turns < LOADED_TURNS ||
+	       newer->replayed < AC_REPLAY_BUDGET;
 }
 
 struct candidate {
@@ -125,9 +126,12 @@ struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes 
 	if (best.release > 1) {
 		older = seats_find(sessions, &search, -1, best.release);
 	}
-	struct ac_seat seat = seats_assign(
-		older.session != NULL && !seats_has_capacity(best.session, older.session) ? older
-											  : best);
+	if (older.session != NULL && seats_has_capacity(best.session, older.session)) {
+		best.session->replayed += MOVE_EVENTS; /* Many may come before a history is read. */
+	} else if (older.session != NULL) {
+		best = older;
+	}
+	struct ac_seat seat = seats_assign(best);
 	ac_sessions_unlock(sessions);
 	return seat;
 }

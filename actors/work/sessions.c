@@ -70,16 +70,26 @@ void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection)
 }
 
 /* ---- time ---- */
+/* The node reads the histories for all workers, so those that replay share one budget. */
+static uint64_t sessions_replay_share(const struct ac_sessions *sessions)
+{
+	const struct ac_session *session;
+	uint64_t count = 0;
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		count += session->replayed > 0 && !ac_session_is_outranked(session);
+	}
+	return AC_REPLAY_BUDGET / (count > 0 ? count : 1) + 1;
+}
+
 static void sessions_tick(struct rt_worker *thread, struct rt_timer *timer)
 {
 	struct ac_sessions *sessions = RT_CONTAINER(timer, struct ac_sessions, timer);
 	uv_mutex_lock(&sessions->mutex);
-	uint64_t now_ms = rt_clock_now_ms();
+	uint64_t now_ms = rt_clock_now_ms(), share = sessions_replay_share(sessions);
 	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
 		session = next) {
 		next = TAILQ_NEXT(session, place);
-		session->replayed -=
-			session->replayed < AC_REPLAY_BUDGET ? session->replayed : AC_REPLAY_BUDGET;
+		session->replayed -= session->replayed < share ? session->replayed : share;
 		session->recent_turns +=
 			session->turns - session->ticked_turns - (session->recent_turns + 31) / 32;
 		session->ticked_turns = session->turns;

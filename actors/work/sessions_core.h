@@ -14,9 +14,9 @@
 #include "actors/work/sessions.h"
 
 #define AC_APPETITE_FIRST 8u
-/* Events of history that a worker of a newer release gets in a tick of 50 ms, while an older one could
- * serve the load. A move counts twice, when it is decided and when it is sent: so 40,000 a second. */
-#define AC_REPLAY_BUDGET  4000u
+/* Events of history that the workers of newer releases get in a tick of 50 ms, while an older one could
+ * serve the load. A move counts twice, when it is decided and when it is sent: so 20,000 a second. */
+#define AC_REPLAY_BUDGET  2000u
 #define AC_FATAL_MAX      1024u
 
 STAILQ_HEAD(ac_turns, ac_turn);
@@ -41,9 +41,9 @@ struct ac_session {
 	uint64_t seats, last_key;
 	_Atomic bool outranked; /* another session has a newer release of one of its types */
 	uint64_t busy_since_ms; /* it has had a batch all the time */
-	uint64_t replayed;      /* events of history, less AC_REPLAY_BUDGET for each tick */
-	uint64_t recent_turns;  /* a sum that loses a 32nd with each tick */
-	uint64_t ticked_turns;  /* `turns` at the last tick */
+	uint64_t replayed; /* events of history, less its share of AC_REPLAY_BUDGET for each tick */
+	uint64_t recent_turns; /* a sum that loses a 32nd with each tick */
+	uint64_t ticked_turns; /* `turns` at the last tick */
 
 	struct ac_turns queue;           /* wait for a poll */
 	struct ac_calls polls;           /* wait for turns, until their held_until_ms */

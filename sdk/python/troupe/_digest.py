@@ -190,8 +190,8 @@ class _Walk:
             homes = [names] + [vars(module) for _, module in sorted(sys.modules.copy().items())
                                if type(module) is ModuleType and vars(module).get(name, names) is value
                                and self._is_own(module)]
-            found = ((home, file_of(home.get("__file__") or "", home).assignments.get(name)) for home in homes)
-            home, assigned = next(((home, assigned) for home, assigned in found if assigned), (names, []))
+            home = next((one for one in homes if name in file_of(one.get("__file__") or "", one).assignments), names)
+            assigned = file_of(home.get("__file__") or "", home).assignments.get(name, [])
             mentioned = _mentions(assigned) - ({"time"} if type(value).__name__ == "time" else set())  # datetime.time
             if name in self.mutated or name in ("__file__", "__name__") or VOLATILE & mentioned:
                 return "runtime" + dump(assigned) + self._inputs_of(name, assigned, home)
