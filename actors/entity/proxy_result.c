@@ -214,6 +214,11 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 		return rt_errinfo_set(
 			info, RT_E_PROTO, "only an accepted command has events, timers or effects");
 	}
+	if (code == TROUPE__CODE__CODE_BAD_REQUEST && call->in.kind == TROUPE__KIND__KIND_STATE) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "%s", why);
+		ac_proxy_answer(proxy, call, false);
+		return RT_OK;
+	}
 	if (code == TROUPE__CODE__CODE_BAD_REQUEST || code == TROUPE__CODE__CODE_INTERNAL) {
 		ac_call_fail(call, (uint32_t)code, "%s", why);
 		if (code == TROUPE__CODE__CODE_BAD_REQUEST) {

@@ -181,7 +181,7 @@ test("a state that is too large to read is no defect", async () => {
   });
   await working([type], async () => {
     await client.send(type, "a", "Grow");
-    await assert.rejects(client.state(type, "a"), /the state has \d+ bytes.*use a query/);
+    await assert.rejects(client.state(type, "a"), { name: "TooLarge", message: /has \d+ bytes.*use a query/ });
   });
 });
 
