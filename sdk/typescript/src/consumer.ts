@@ -98,7 +98,14 @@ function readOrder(from: Reader): Order {
 }
 
 function readWork(from: Reader) {
-  const work = { number: 0, deliveries: [] as Delivery[], orders: [] as Order[], caughtUp: false, gone: "", warning: "" };
+  const work = {
+    number: 0,
+    deliveries: [] as Delivery[],
+    orders: [] as Order[],
+    caughtUp: false,
+    gone: "",
+    warning: "",
+  };
   while (from.next()) {
     if (from.field === 1) work.number = from.number;
     else if (from.field === 2) work.deliveries.push(readDelivery(from.message()));

@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { dirname } from "node:path";
 import { test } from "node:test";
-import { BadRequest, Client, aggregate, refuse, t, versions, work } from "troupe";
+import { BadRequest, Client, aggregate, processManager, refuse, t, versions, work } from "troupe";
 import { all, counter, internal, range, setting, until, working } from "./bed.js";
 
 const client = new Client();
@@ -185,7 +185,7 @@ test("a state that is too large to read is no defect", async () => {
   });
 });
 
-test("a reader passes over fields of stored events that it does not know", async () => {
+test("a reader passes over fields of stored events that it does not know, and a consumer says so", async () => {
   const newer = aggregate("noted", {
     state: {},
     commands: { Do: {} },
@@ -195,6 +195,15 @@ test("a reader passes over fields of stored events that it does not know", async
   });
   await working([newer], () => client.send(newer, "a", "Do"));
   assert.deepEqual((await all(client.events(counter("noted"), "a")))[0].data, { n: 1 });
+  const seen: unknown[] = [];
+  await working(
+    [processManager("apart").on(counter("noted"), { Added: (data) => seen.push(data) })],
+    async (logged) => {
+      await logged(/apart: this program lacks field note of event Added/);
+      await until(() => seen.length > 0);
+    },
+  );
+  assert.deepEqual(seen[0], { n: 1 });
 });
 
 test("a node that rejects the fields of releases gets the declaration without them", async () => {
