@@ -228,7 +228,7 @@ class _Walk:
         return "(%s)" % ",".join(map(self._value, values))
 
     def _object(self, value: Any) -> str:
-        cls = type(value)
+        cls: Any = type(value)
         if cls is FunctionType:
             inner = self._values(vars(value).get(name) for name in ("__wrapped__", "registry"))
             return (self._function(value) if self._is_own(value) else self._library(value, value.__qualname__)) + inner
