@@ -233,8 +233,8 @@ static void errand_checked(void *arg, enum sh_check_result result, const char *t
 	errand_read(errand);
 }
 
-/* False: nothing has to be checked. */
-static bool errand_check(struct errand *errand, const struct ac_release *current, bool first)
+/* before NULL: the type is the first of its name and encoding. False: nothing has to be checked. */
+static bool errand_check(struct errand *errand, const struct ac_type *before)
 {
 	const struct ac_type *type = errand->types[0];
 	struct sh_slow_check *slow = &errand->node->catalog.check;
@@ -242,8 +242,8 @@ static bool errand_check(struct errand *errand, const struct ac_release *current
 		.language = errand->hello->language,
 		.done = errand_checked,
 		.arg = errand};
-	if (!first) {
-		check.before = current->type;
+	if (before != NULL) {
+		check.before = before;
 	} else if (ac_registry_has_events(
 			   errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name))) {
 		check.goal = SH_CHECK_ENCODING;
@@ -258,7 +258,6 @@ static bool errand_check(struct errand *errand, const struct ac_release *current
 		*slow = (struct sh_slow_check){.type = type, .since_ms = rt_clock_now_ms()};
 	}
 	errand->check = check;
-	errand->checked_against = current;
 	sh_release_check(errand->node, &check);
 	return true;
 }
@@ -292,9 +291,18 @@ static bool errand_check_shown(struct errand *errand, const struct ac_release *c
 			ac_type_declaration(current->type)->protobuf) {
 		return false;
 	}
-	bool began = errand_check(errand, release, false);
+	return errand_check(errand, shown);
+}
+
+/* False: nothing has to be checked. */
+static bool errand_check_current(
+	struct errand *errand, const struct ac_release *current, enum ac_catalog_standing standing)
+{
+	bool follows = standing == AC_CATALOG_CHANGED && current != NULL &&
+		       ac_type_declaration(current->type)->protobuf ==
+			       ac_type_declaration(errand->types[0])->protobuf;
 	errand->checked_against = current;
-	return began;
+	return errand_check(errand, follows ? current->type : NULL);
 }
 
 /* The first type is not entered yet. */
@@ -315,14 +323,8 @@ static void errand_admit(struct errand *errand, enum ac_catalog_standing standin
 	} else if (!checked && slow->type == type && rt_clock_now_ms() > slow->since_ms + SLOW_MS) {
 		errand_end(errand, TROUPE__CODE__CODE_UNAVAILABLE,
 			"this release is being checked against the stored events");
-	} else if (checked) {
-		if (!errand_check_shown(errand, current)) {
-			errand_write(errand, type);
-		}
-	} else if (!errand_check(errand, current,
-			   standing != AC_CATALOG_CHANGED || current == NULL ||
-				   ac_type_declaration(current->type)->protobuf !=
-					   ac_type_declaration(type)->protobuf)) {
+	} else if (checked ? !errand_check_shown(errand, current)
+			   : !errand_check_current(errand, current, standing)) {
 		errand_write(errand, type);
 	}
 }

@@ -41,8 +41,7 @@ struct tr_work {
 	uint32_t type_count; /* in it */
 	const struct troupe_process **processes;
 	uint32_t process_count, process_cap;
-	uint64_t
-		code; /* a digest of the modules as they were loaded; a deploy may replace the files */
+	uint64_t code; /* a digest of the modules at their load; a deploy may replace the files */
 	uint64_t memory_bytes;
 	uint32_t patience_ms;
 	char token[PR_SHOWN_TOKEN_MAX];
