@@ -207,9 +207,15 @@ class Abuse(unittest.TestCase):
 
     def test_one_connection_too_many_is_told_the_limit(self) -> None:
         with Node(args=["--connections", "2"]) as node:
-            first, second, third = (self.enterContext(t.TroupeClient(node.host, node.port)) for _ in range(3))
+            def admitted():
+                """The connection that asked whether the node is ready may still count at first."""
+                client = self.enterContext(t.TroupeClient(node.host, node.port))
+                until(self, lambda: client.query("account", "late", "Balance", {}).code != t.BUSY)
+                return client
+
+            first, _ = admitted(), admitted()
+            third = self.enterContext(t.TroupeClient(node.host, node.port))
             self.assertEqual(first.status()["rpc"]["connectionsMax"], 2)
-            self.assertTrue(second.ping())
             answer = third.command("account", "late", "Open", {})
             self.assertEqual((answer.code, answer.error),
                              (t.BUSY, "this node takes at most 2 connections (--connections)"))
