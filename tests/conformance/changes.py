@@ -87,7 +87,8 @@ CHANGES = [
     misread("field-retyped", "amount"),
     Change("field-required", "rejected", "waits", "fee"),
     misread("default-changed", "fee"),
-    Change("enum-value-added", "right", "waits", "voucher|field method"),
+    # The old release never meets the new value if all such events lie before a snapshot that it can use.
+    Change("enum-value-added", "right", "right|waits", "voucher|field method"),
     misread("enum-value-removed", "cash|field method"),
     Change("nested-field-added", "right", "waits", "duty"),
     misread("nested-field-renamed", "cents", protobuf=("right", "right")),
