@@ -1,4 +1,4 @@
-/* The catalog (actors/contract/catalog.h) is read and written by errands: each makes one call after
+/* The catalog (actors/contract/catalog.h) is read and written by jobs: each makes one call after
  * the other, and goes on where its answer comes. Many may run; a write expects the entries that it
  * was decided on.
  *
@@ -22,10 +22,10 @@
 #define REMEMBER_MS 15000u /* what a slow check has found */
 #define TICK_MS     1000u
 #define QUIET_TICKS 30u    /* between reads while the meta group's log stays as it is */
-#define CHECK_MS    60000u /* then a check is over, or its errand has failed */
+#define CHECK_MS    60000u /* then a check is over, or its job has failed */
 #define GONE_TICKS  5u     /* until a program without a worker is no longer the one that is shown */
 
-struct errand {
+struct catalog_job {
 	struct ac_call call; /* first */
 	struct sh_node *node;
 	struct ac_catalog_read read;
@@ -46,7 +46,7 @@ struct errand {
 	void *arg;
 };
 
-static void errand_read(struct errand *errand);
+static void catalog_job_read(struct catalog_job *job);
 
 static struct rt_worker *node_catalog_worker(struct sh_node *node)
 {
@@ -82,30 +82,29 @@ static struct present present_of(struct sh_node *node, const struct ac_type *typ
 	return present;
 }
 
-/* ---- errands ---- */
-static struct errand *errand_new(struct errand errand)
+/* ---- jobs ---- */
+static struct catalog_job *catalog_job_new(struct catalog_job job)
 {
-	return memcpy(RT_MUST(malloc(sizeof(errand))), &errand, sizeof(errand));
+	return memcpy(RT_MUST(malloc(sizeof(job))), &job, sizeof(job));
 }
 
-static void errand_end(struct errand *errand, uint32_t code, const char *why)
+static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *why)
 {
-	if (errand->declared != NULL) {
-		errand->declared(errand->arg, code, why);
-	} else if (errand->fresh != NULL) {
+	if (job->declared != NULL) {
+		job->declared(job->arg, code, why);
+	} else if (job->fresh != NULL) {
 		/* A release without a catalog leads the meta group: nothing is declared meanwhile. */
-		errand->fresh(
-			errand->arg, code == TROUPE__CODE__CODE_OK ||
-					     errand->call.out.code == TROUPE__CODE__CODE_NOT_FOUND);
+		job->fresh(job->arg, code == TROUPE__CODE__CODE_OK ||
+					     job->call.out.code == TROUPE__CODE__CODE_NOT_FOUND);
 	}
-	ac_call_clear(&errand->call);
-	free(errand->payload);
-	free(errand);
+	ac_call_clear(&job->call);
+	free(job->payload);
+	free(job);
 }
 
-static void errand_fail(struct errand *errand)
+static void catalog_job_fail(struct catalog_job *job)
 {
-	const struct pr_answer *out = &errand->call.out;
+	const struct pr_answer *out = &job->call.out;
 	struct rt_bytes error =
 		out->code == TROUPE__CODE__CODE_NOT_FOUND
 			? rt_bytes_str("the coordinator is of a release without workers")
@@ -113,82 +112,81 @@ static void errand_fail(struct errand *errand)
 	char why[RT_ERRINFO_TEXT];
 	snprintf(why, sizeof(why), "the cluster cannot take note of the types now: %.*s",
 		(int)error.size, error.size > 0 ? (const char *)error.data : "");
-	errand_end(errand, TROUPE__CODE__CODE_UNAVAILABLE, why);
+	catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE, why);
 }
 
-static void errand_say_recoded(struct errand *errand, const char *who)
+static void catalog_job_say_recoded(struct catalog_job *job, const char *who)
 {
-	const Troupe__Work__Type *said = ac_type_declaration(errand->types[0]);
-	snprintf(errand->why, sizeof(errand->why),
+	const Troupe__Work__Type *said = ac_type_declaration(job->types[0]);
+	snprintf(job->why, sizeof(job->why),
 		"type %s: this program uses %s, but %s %s, and neither reads the other; give the "
 		"type another name",
 		said->name, said->protobuf ? "protobuf" : "JSON", who,
 		said->protobuf ? "JSON" : "protobuf");
 }
 
-static void errand_call(
-	struct errand *errand, struct pr_call in, void (*done)(struct ac_call *call))
+static void catalog_job_call(
+	struct catalog_job *job, struct pr_call in, void (*done)(struct ac_call *call))
 {
 	in.type = rt_bytes_str(AC_CATALOG_TYPE);
 	in.id = rt_bytes_str(AC_CATALOG_ID);
-	ac_call_clear(&errand->call);
-	errand->call = (struct ac_call){.in = in,
+	ac_call_clear(&job->call);
+	job->call = (struct ac_call){.in = in,
 		.done = done,
-		.owner = &errand->node->catalog,
-		.deadline_ms =
-			rt_clock_now_ms() + (errand->declared != NULL ? DECLARE_MS : READ_MS)};
-	sh_node_submit(errand->node, &errand->call);
+		.owner = &job->node->catalog,
+		.deadline_ms = rt_clock_now_ms() + (job->declared != NULL ? DECLARE_MS : READ_MS)};
+	sh_node_submit(job->node, &job->call);
 }
 
-static struct rt_bytes errand_pack(struct errand *errand, const ProtobufCMessage *message)
+static struct rt_bytes catalog_job_pack(struct catalog_job *job, const ProtobufCMessage *message)
 {
-	free(errand->payload);
-	errand->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message)));
-	return rt_bytes_of(errand->payload, protobuf_c_message_pack(message, errand->payload));
+	free(job->payload);
+	job->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message)));
+	return rt_bytes_of(job->payload, protobuf_c_message_pack(message, job->payload));
 }
 
-static void errand_written(struct ac_call *call)
+static void catalog_job_written(struct ac_call *call)
 {
-	struct errand *errand = (struct errand *)call;
-	errand->show = NULL;
+	struct catalog_job *job = (struct catalog_job *)call;
+	job->show = NULL;
 	if (call->out.code == TROUPE__CODE__CODE_OK ||
 		call->out.code == TROUPE__CODE__CODE_CONFLICT) {
-		errand_read(errand);
+		catalog_job_read(job);
 	} else {
-		errand_fail(errand);
+		catalog_job_fail(job);
 	}
 }
 
-static void errand_write(struct errand *errand, const struct ac_type *type)
+static void catalog_job_write(struct catalog_job *job, const struct ac_type *type)
 {
 	Troupe__Work__Type declared = *ac_type_declaration(type);
 	Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
 	entry.time_ms = rt_clock_wall_ms();
-	entry.dropped = type == errand->drop;
+	entry.dropped = type == job->drop;
 	declared.catalog = &entry;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
 		.name = rt_bytes_str(AC_CATALOG_COMMAND),
-		.payload = errand_pack(errand, &declared.base),
-		.expected = errand->entries + 1};
-	errand_call(errand, in, errand_written);
+		.payload = catalog_job_pack(job, &declared.base),
+		.expected = job->entries + 1};
+	catalog_job_call(job, in, catalog_job_written);
 }
 
 /* ---- the check of a new release ---- */
-static bool errand_defines(const struct errand *errand, const char *name)
+static bool catalog_job_defines(const struct catalog_job *job, const char *name)
 {
-	bool found = errand->hello->n_defined == 0;
-	for (size_t i = 0; !found && i < errand->hello->n_defined; i++) {
-		found = strcmp(errand->hello->defined[i], name) == 0;
+	bool found = job->hello->n_defined == 0;
+	for (size_t i = 0; !found && i < job->hello->n_defined; i++) {
+		found = strcmp(job->hello->defined[i], name) == 0;
 	}
 	return found;
 }
 
 /* A type that the program no longer defines, from the same file and with no other events than the
  * new one: its class was probably renamed. NULL: there is none. */
-static const struct ac_type *errand_former_name(
-	const struct errand *errand, const struct ac_type *type)
+static const struct ac_type *catalog_job_former_name(
+	const struct catalog_job *job, const struct ac_type *type)
 {
-	const struct ac_registry *registry = errand->node->registry;
+	const struct ac_registry *registry = job->node->registry;
 	const char *source = ac_type_declaration(type)->source;
 	for (uint32_t i = 0; source[0] != '\0' && i < ac_registry_published_count(registry); i++) {
 		const char *name = ac_type_aggregate(ac_registry_published_at(registry, i))->name;
@@ -196,7 +194,7 @@ static const struct ac_type *errand_former_name(
 		const Troupe__Work__Type *other =
 			release != NULL ? ac_type_declaration(release->type) : NULL;
 		bool alike = other != NULL && other->n_events > 0 &&
-			     strcmp(other->source, source) == 0 && !errand_defines(errand, name);
+			     strcmp(other->source, source) == 0 && !catalog_job_defines(job, name);
 		for (size_t k = 0; alike && k < other->n_events; k++) {
 			alike = ac_type_event(type, rt_bytes_str(other->events[k]->name)) >= 0;
 		}
@@ -208,19 +206,19 @@ static const struct ac_type *errand_former_name(
 }
 
 /* Any thread. */
-static void errand_checked(void *arg, enum sh_check_result result, const char *text)
+static void catalog_job_checked(void *arg, enum sh_check_result result, const char *text)
 {
-	struct errand *errand = arg;
-	const char *name = ac_type_aggregate(errand->check.reader)->name;
-	errand->result = result;
+	struct catalog_job *job = arg;
+	const char *name = ac_type_aggregate(job->check.reader)->name;
+	job->result = result;
 	if (result == SH_CHECK_FAILED) {
-		snprintf(errand->why, sizeof(errand->why),
+		snprintf(job->why, sizeof(job->why),
 			"type %s cannot be checked against what is stored now: %s", name, text);
-	} else if (errand->check.goal == SH_CHECK_ENCODING) {
-		errand_say_recoded(errand, "its stored events are");
-	} else if (errand->check.goal == SH_CHECK_ANY) {
-		const char *former = ac_type_aggregate(errand->check.before)->name;
-		snprintf(errand->why, sizeof(errand->why),
+	} else if (job->check.goal == SH_CHECK_ENCODING) {
+		catalog_job_say_recoded(job, "its stored events are");
+	} else if (job->check.goal == SH_CHECK_ANY) {
+		const char *former = ac_type_aggregate(job->check.before)->name;
+		snprintf(job->why, sizeof(job->why),
 			"type %s looks like %s under a new name, and would begin without its "
 			"events (%s). To keep "
 			"them write name=\"%s\" among the bases of the class; for a new type run: "
@@ -228,28 +226,28 @@ static void errand_checked(void *arg, enum sh_check_result result, const char *t
 			"drop %s --force",
 			name, former, text, former, former);
 	} else {
-		snprintf(errand->why, sizeof(errand->why), "type %s: this release %s", name, text);
+		snprintf(job->why, sizeof(job->why), "type %s: this release %s", name, text);
 	}
-	errand_read(errand);
+	catalog_job_read(job);
 }
 
 /* before NULL: the type is the first of its name and encoding. False: nothing has to be checked. */
-static bool errand_check(struct errand *errand, const struct ac_type *before)
+static bool catalog_job_check(struct catalog_job *job, const struct ac_type *before)
 {
-	const struct ac_type *type = errand->types[0];
-	struct sh_slow_check *slow = &errand->node->catalog.check;
+	const struct ac_type *type = job->types[0];
+	struct sh_slow_check *slow = &job->node->catalog.check;
 	struct sh_check check = {.reader = type,
-		.language = errand->hello->language,
-		.done = errand_checked,
-		.arg = errand};
+		.language = job->hello->language,
+		.done = catalog_job_checked,
+		.arg = job};
 	if (before != NULL) {
 		check.before = before;
 	} else if (ac_registry_has_events(
-			   errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name))) {
+			   job->node->registry, rt_bytes_str(ac_type_aggregate(type)->name))) {
 		check.goal = SH_CHECK_ENCODING;
 	} else {
 		check.goal = SH_CHECK_ANY;
-		check.before = errand_former_name(errand, type);
+		check.before = catalog_job_former_name(job, type);
 	}
 	if (check.goal == SH_CHECK_ANY && check.before == NULL) {
 		return false;
@@ -257,22 +255,21 @@ static bool errand_check(struct errand *errand, const struct ac_type *before)
 	if (slow->type == NULL) {
 		*slow = (struct sh_slow_check){.type = type, .since_ms = rt_clock_now_ms()};
 	}
-	errand->check = check;
-	sh_release_check(errand->node, &check);
+	job->check = check;
+	sh_release_check(job->node, &check);
 	return true;
 }
 
 /* On the catalog's worker, after each read. */
-static void errand_remember(struct errand *errand)
+static void catalog_job_remember(struct catalog_job *job)
 {
-	struct sh_slow_check *slow = &errand->node->catalog.check;
+	struct sh_slow_check *slow = &job->node->catalog.check;
 	uint64_t now_ms = rt_clock_now_ms();
-	if (slow->type != NULL && slow->type == errand->check.reader && !slow->rejected) {
-		slow->rejected =
-			errand->result == SH_CHECK_FOUND && now_ms > slow->since_ms + SLOW_MS;
+	if (slow->type != NULL && slow->type == job->check.reader && !slow->rejected) {
+		slow->rejected = job->result == SH_CHECK_FOUND && now_ms > slow->since_ms + SLOW_MS;
 		slow->type = slow->rejected ? slow->type : NULL;
 		slow->since_ms = now_ms;
-		memcpy(slow->why, errand->why, sizeof(slow->why));
+		memcpy(slow->why, job->why, sizeof(slow->why));
 	} else if (now_ms > slow->since_ms + (slow->rejected ? REMEMBER_MS : CHECK_MS)) {
 		*slow = (struct sh_slow_check){0};
 	}
@@ -280,61 +277,61 @@ static void errand_remember(struct errand *errand)
 
 /* After a rollback the release that is shown has written beside the newest one, which may not read
  * that. False: it was checked, or is the newest one. */
-static bool errand_check_shown(struct errand *errand, const struct ac_release *current)
+static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_release *current)
 {
 	const struct ac_type *shown = ac_registry_known(
-		errand->node->registry, rt_bytes_str(ac_type_aggregate(errand->types[0])->name));
+		job->node->registry, rt_bytes_str(ac_type_aggregate(job->types[0])->name));
 	const struct ac_release *release = shown != NULL ? ac_release_of(shown) : NULL;
-	if (current == NULL || errand->check.before != current->type || release == NULL ||
+	if (current == NULL || job->check.before != current->type || release == NULL ||
 		release == current || release->dropped ||
 		ac_type_declaration(shown)->protobuf !=
 			ac_type_declaration(current->type)->protobuf) {
 		return false;
 	}
-	return errand_check(errand, shown);
+	return catalog_job_check(job, shown);
 }
 
 /* False: nothing has to be checked. */
-static bool errand_check_current(
-	struct errand *errand, const struct ac_release *current, enum ac_catalog_standing standing)
+static bool catalog_job_check_current(struct catalog_job *job, const struct ac_release *current,
+	enum ac_catalog_standing standing)
 {
 	bool follows = standing == AC_CATALOG_CHANGED && current != NULL &&
 		       ac_type_declaration(current->type)->protobuf ==
-			       ac_type_declaration(errand->types[0])->protobuf;
-	errand->checked_against = current;
-	return errand_check(errand, follows ? current->type : NULL);
+			       ac_type_declaration(job->types[0])->protobuf;
+	job->checked_against = current;
+	return catalog_job_check(job, follows ? current->type : NULL);
 }
 
 /* The first type is not entered yet. */
-static void errand_admit(struct errand *errand, enum ac_catalog_standing standing)
+static void catalog_job_admit(struct catalog_job *job, enum ac_catalog_standing standing)
 {
-	const struct ac_type *type = errand->types[0];
-	const struct sh_slow_check *slow = &errand->node->catalog.check;
+	const struct ac_type *type = job->types[0];
+	const struct sh_slow_check *slow = &job->node->catalog.check;
 	const struct ac_release *current = ac_release_current(
-		errand->node->registry, rt_bytes_str(ac_type_aggregate(type)->name));
-	bool checked = errand->check.reader == type && errand->checked_against == current;
-	if (checked && errand->result != SH_CHECK_CLEAN) {
-		errand_end(errand,
-			errand->result == SH_CHECK_FOUND ? TROUPE__CODE__CODE_BAD_REQUEST
-							 : TROUPE__CODE__CODE_UNAVAILABLE,
-			errand->why);
+		job->node->registry, rt_bytes_str(ac_type_aggregate(type)->name));
+	bool checked = job->check.reader == type && job->checked_against == current;
+	if (checked && job->result != SH_CHECK_CLEAN) {
+		catalog_job_end(job,
+			job->result == SH_CHECK_FOUND ? TROUPE__CODE__CODE_BAD_REQUEST
+						      : TROUPE__CODE__CODE_UNAVAILABLE,
+			job->why);
 	} else if (!checked && slow->type == type && slow->rejected) {
-		errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, slow->why);
+		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, slow->why);
 	} else if (!checked && slow->type == type && rt_clock_now_ms() > slow->since_ms + SLOW_MS) {
-		errand_end(errand, TROUPE__CODE__CODE_UNAVAILABLE,
+		catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE,
 			"this release is being checked against the stored events");
-	} else if (checked ? !errand_check_shown(errand, current)
-			   : !errand_check_current(errand, current, standing)) {
-		errand_write(errand, type);
+	} else if (checked ? !catalog_job_check_shown(job, current)
+			   : !catalog_job_check_current(job, current, standing)) {
+		catalog_job_write(job, type);
 	}
 }
 
 /* Passes the types that are entered, and says how the next one stands. */
-static enum ac_catalog_standing errand_advance(struct errand *errand)
+static enum ac_catalog_standing catalog_job_advance(struct catalog_job *job)
 {
-	for (; errand->count > 0; errand->count--, errand->types++) {
-		enum ac_catalog_standing standing = ac_catalog_standing_of(
-			errand->node->registry, errand->types[0], &errand->entries);
+	for (; job->count > 0; job->count--, job->types++) {
+		enum ac_catalog_standing standing =
+			ac_catalog_standing_of(job->node->registry, job->types[0], &job->entries);
 		if (standing != AC_CATALOG_SHOWN && standing != AC_CATALOG_ENTERED) {
 			return standing;
 		}
@@ -342,15 +339,15 @@ static enum ac_catalog_standing errand_advance(struct errand *errand)
 	return AC_CATALOG_SHOWN;
 }
 
-static void errand_declare(struct errand *errand)
+static void catalog_job_declare(struct catalog_job *job)
 {
-	const struct ac_registry *registry = errand->node->registry;
-	enum ac_catalog_standing standing = errand_advance(errand);
-	if (errand->count == 0) {
-		errand_end(errand, TROUPE__CODE__CODE_OK, "");
+	const struct ac_registry *registry = job->node->registry;
+	enum ac_catalog_standing standing = catalog_job_advance(job);
+	if (job->count == 0) {
+		catalog_job_end(job, TROUPE__CODE__CODE_OK, "");
 		return;
 	}
-	const struct ac_type *type = errand->types[0];
+	const struct ac_type *type = job->types[0];
 	const char *name = ac_type_aggregate(type)->name;
 	if (standing == AC_CATALOG_FIRST &&
 		ac_registry_published_count(registry) == AC_DECLARED_MAX) {
@@ -358,83 +355,84 @@ static void errand_declare(struct errand *errand)
 		snprintf(why, sizeof(why),
 			"type %s: workers have declared %u types, which is the most", name,
 			AC_DECLARED_MAX);
-		errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, why);
-	} else if (present_of(errand->node, type).recoded) {
-		errand_say_recoded(errand, "a worker that is connected uses");
-		errand_end(errand, TROUPE__CODE__CODE_BAD_REQUEST, errand->why);
+		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, why);
+	} else if (present_of(job->node, type).recoded) {
+		catalog_job_say_recoded(job, "a worker that is connected uses");
+		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, job->why);
 	} else {
-		errand_admit(errand, standing);
+		catalog_job_admit(job, standing);
 	}
 }
 
-static bool errand_is_entered(struct errand *errand, const struct ac_type *type, bool or_shown)
+static bool catalog_job_is_entered(
+	struct catalog_job *job, const struct ac_type *type, bool or_shown)
 {
 	enum ac_catalog_standing standing =
-		ac_catalog_standing_of(errand->node->registry, type, &errand->entries);
+		ac_catalog_standing_of(job->node->registry, type, &job->entries);
 	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 
-static void errand_has_read(struct ac_call *call)
+static void catalog_job_has_read(struct ac_call *call)
 {
-	struct errand *errand = (struct errand *)call;
-	struct sh_node *node = errand->node;
+	struct catalog_job *job = (struct catalog_job *)call;
+	struct sh_node *node = job->node;
 	if (call->out.code != TROUPE__CODE__CODE_OK) {
-		errand_fail(errand);
+		catalog_job_fail(job);
 		return;
 	}
 	struct rt_worker *worker = node_catalog_worker(node);
-	bool again = ac_catalog_read_end(
-		node->registry, &errand->read, call->out.payload, errand->stale);
+	bool again = ac_catalog_read_end(node->registry, &job->read, call->out.payload, job->stale);
 	RT_ASSERT(rt_worker_self() == worker); /* that of the call's shard */
 	sh_catalog_rows_save(rt_worker_data(worker), node->registry);
-	errand_remember(errand);
+	catalog_job_remember(job);
 	if (again) {
-		errand_read(errand);
-	} else if (errand->drop != NULL && errand_is_entered(errand, errand->drop, true)) {
-		errand_write(errand, errand->drop);
-	} else if (errand->show != NULL && errand_is_entered(errand, errand->show, false)) {
-		errand_write(errand, errand->show);
+		catalog_job_read(job);
+	} else if (job->drop != NULL && catalog_job_is_entered(job, job->drop, true)) {
+		catalog_job_write(job, job->drop);
+	} else if (job->show != NULL && catalog_job_is_entered(job, job->show, false)) {
+		catalog_job_write(job, job->show);
 	} else {
-		errand_declare(errand);
+		catalog_job_declare(job);
 	}
 }
 
-static void errand_read(struct errand *errand)
+static void catalog_job_read(struct catalog_job *job)
 {
-	errand->read = ac_catalog_read_begin(errand->node->registry);
+	job->read = ac_catalog_read_begin(job->node->registry);
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_EVENTS,
-		.payload = rt_bytes_of(errand->read.payload, errand->read.size),
-		.stale = errand->stale};
-	errand_call(errand, in, errand_has_read);
+		.payload = rt_bytes_of(job->read.payload, job->read.size),
+		.stale = job->stale};
+	catalog_job_call(job, in, catalog_job_has_read);
 }
 
 void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
 	const struct ac_type *const *types, void (*done)(void *arg, uint32_t code, const char *why),
 	void *arg)
 {
-	struct errand errand = {.node = node,
+	struct catalog_job job = {.node = node,
 		.hello = hello,
 		.types = types,
 		.count = hello->n_types,
 		.declared = done,
 		.arg = arg};
-	if (errand_advance(&errand) == AC_CATALOG_SHOWN) {
+	if (catalog_job_advance(&job) == AC_CATALOG_SHOWN) {
 		done(arg, TROUPE__CODE__CODE_OK, "");
 	} else {
-		errand_read(errand_new(errand));
+		catalog_job_read(catalog_job_new(job));
 	}
 }
 
 void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg)
 {
-	errand_read(errand_new(
-		(struct errand){.node = node, .drop = type, .declared = done, .arg = arg}));
+	catalog_job_read(catalog_job_new(
+		(struct catalog_job){.node = node, .drop = type, .declared = done, .arg = arg}));
 }
 
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg)
 {
-	errand_read(errand_new((struct errand){.node = node, .fresh = done, .arg = arg}));
+	catalog_job_read(
+		catalog_job_new((struct catalog_job){.node = node, .fresh = done, .arg = arg}));
 }
 
 /* ---- calls of the kind TYPES ---- */
@@ -477,8 +475,8 @@ static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 			*gone = 0;
 		} else if (++*gone == GONE_TICKS) {
 			*gone = 0;
-			errand_read(
-				errand_new((struct errand){.node = node, .show = present.other}));
+			catalog_job_read(catalog_job_new(
+				(struct catalog_job){.node = node, .show = present.other}));
 		}
 	}
 }
@@ -495,7 +493,8 @@ static void node_catalog_tick(struct rt_worker *worker, struct rt_timer *timer)
 	if (committed == 0 || committed != catalog->committed ||
 		++catalog->ticks % QUIET_TICKS == 0) {
 		catalog->committed = committed;
-		errand_read(errand_new((struct errand){.node = node, .stale = true}));
+		catalog_job_read(
+			catalog_job_new((struct catalog_job){.node = node, .stale = true}));
 	}
 	node_catalog_follow_workers(
 		node, sh_region_serves(rt_worker_data(worker), node->shard_count));

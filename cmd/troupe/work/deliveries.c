@@ -77,7 +77,7 @@ static void delivery_ask(const struct delivery *delivery, const char *name,
 	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
 	const struct pr_call call = {.kind = TROUPE_QUERY,
 		.type = rt_bytes_str(AC_CONSUMERS_TYPE),
-		.id = rt_bytes_str(delivery->home->deeds.process->name),
+		.id = rt_bytes_str(delivery->home->runner.process->name),
 		.name = rt_bytes_str(name),
 		.payload = rt_bytes_of(packed, protobuf_c_message_pack(message, packed))};
 	pr_client_relay(delivery->home->client, &call, CALL_MS,
@@ -173,7 +173,7 @@ static bool delivery_is_news(const struct delivery *delivery, bool failed)
 /* Its reason is in `why`. */
 static void delivery_fail(struct delivery *delivery)
 {
-	const char *name = delivery->home->deeds.process->name;
+	const char *name = delivery->home->runner.process->name;
 	delivery->failed = true;
 	if (delivery_is_news(delivery, true)) {
 		rt_log(RT_LOG_ERROR, "process",
@@ -189,7 +189,7 @@ static void delivery_fail(struct delivery *delivery)
 static void delivery_advance(struct delivery *delivery)
 {
 	struct ac_call *call;
-	while ((call = ac_calls_take(&delivery->home->deeds.fresh)) != NULL) {
+	while ((call = ac_calls_take(&delivery->home->runner.fresh)) != NULL) {
 		if (!delivery->failed) {
 			struct request *request =
 				delivery_request_new(delivery, (struct ac_order *)call);
@@ -235,7 +235,7 @@ static void delivery_retry_or_fail(struct request *request, bool is_final)
 	} else {
 		if (delivery_is_news(delivery, false)) {
 			rt_log(RT_LOG_WARN, "process", "%s retries at %s: %s",
-				delivery->home->deeds.process->name, request->order->cause,
+				delivery->home->runner.process->name, request->order->cause,
 				why.text);
 		}
 		delivery_send_result(delivery, TROUPE__CONSUMERS__STATUS__STATUS_RETRYING,
@@ -259,7 +259,7 @@ static void delivery_ordered(struct request *request)
 	ac_call_move_answer(&order->call, &request->call);
 	order->over = true;
 	if (!delivery->failed &&
-		ac_deed_tell(&delivery->home->deeds, delivery->deed, &delivery->why) != RT_OK) {
+		ac_deed_tell(&delivery->home->runner, delivery->deed, &delivery->why) != RT_OK) {
 		delivery_fail(delivery);
 	}
 	delivery_end_order(request);
@@ -330,11 +330,11 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	rt_err err = ac_projection_page_read(&page, bytes, given->events.len);
 	if (err != RT_OK || page.count != 1) {
 		err = rt_errinfo_set(&delivery->why, RT_E_PROTO, "the delivery cannot be read");
-	} else if (delivery_is_followed(arrival->home->deeds.process, page.events[0].type)) {
+	} else if (delivery_is_followed(arrival->home->runner.process, page.events[0].type)) {
 		delivery->shard = page.events[0].shard;
 		delivery->offset = page.events[0].offset;
 		err = ac_deed_react(
-			&arrival->home->deeds, &page.events[0], &delivery->deed, &delivery->why);
+			&arrival->home->runner, &page.events[0], &delivery->deed, &delivery->why);
 	}
 	if (err != RT_OK) {
 		delivery_fail(delivery);

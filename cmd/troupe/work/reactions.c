@@ -94,7 +94,7 @@ static int consumer_call(const struct consumer *consumer, const char *name,
 	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
 	const struct troupe_call call = {.kind = TROUPE_QUERY,
 		.type = AC_CONSUMERS_TYPE,
-		.id = consumer->deliveries.deeds.process->name,
+		.id = consumer->deliveries.runner.process->name,
 		.name = name,
 		.payload = packed,
 		.payload_size = protobuf_c_message_pack(message, packed),
@@ -109,7 +109,7 @@ static int consumer_call(const struct consumer *consumer, const char *name,
 /* Ends the child if trying again would not help. Otherwise it says why, once, and pauses. */
 static void consumer_fail(struct consumer *consumer, const struct troupe_answer *answer)
 {
-	const char *name = consumer->deliveries.deeds.process->name;
+	const char *name = consumer->deliveries.runner.process->name;
 	bool is_old = strncmp(answer->error, AC_NO_TYPE, strlen(AC_NO_TYPE)) == 0;
 	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
 		rt_log(RT_LOG_ERROR, "process", "the nodes do not take this worker's token: %s: %s",
@@ -149,7 +149,7 @@ static void consumer_add_reads(Troupe__Consumers__Join *join)
 /* Returns the session; 0: none. */
 static uint64_t consumer_join(struct consumer *consumer)
 {
-	const struct troupe_process *process = consumer->deliveries.deeds.process;
+	const struct troupe_process *process = consumer->deliveries.runner.process;
 	Troupe__Consumers__Join join = TROUPE__CONSUMERS__JOIN__INIT;
 	Troupe__Consumers__Joined *joined = NULL;
 	struct troupe_answer answer;
@@ -205,7 +205,7 @@ static void consumer_poll(struct consumer *consumer, uint64_t session)
 		}
 		if (work != NULL && work->warning[0] != '\0') {
 			rt_log(RT_LOG_WARN, "process", "%s: %s",
-				consumer->deliveries.deeds.process->name, work->warning);
+				consumer->deliveries.runner.process->name, work->warning);
 		}
 		if (is_new && !reactions.draining) {
 			tr_deliveries_start(&consumer->deliveries, work);
@@ -251,8 +251,8 @@ static void consumer_leave(struct consumer *consumer)
 static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_worker *worker)
 {
 	const struct tr_work *work = reactions.work;
-	ac_deeds_init(&consumer->deliveries.deeds, work->processes[index], work->registry, NULL);
-	consumer->deliveries.deeds.forbid = reactions_forbid;
+	ac_deeds_init(&consumer->deliveries.runner, work->processes[index], work->registry, NULL);
+	consumer->deliveries.runner.forbid = reactions_forbid;
 	consumer->deliveries.worker = worker;
 	consumer->deliveries.client = reactions_connect(&work->notes->addresses);
 	consumer->polls = reactions_connect(&work->notes->addresses);
