@@ -38,7 +38,8 @@ MAKEFLAGS += --no-builtin-rules
 .DELETE_ON_ERROR:
 comma := ,
 
-VERSION := 0.1.0
+# Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
+VERSION := 0.8.0
 PREFIX ?= /usr/local
 DESTDIR ?=
 # For tests and benchmarks the system's goes before a version manager's, which is seldom built as fast.
@@ -57,7 +58,7 @@ include $(MODULES:%=%/module.mk) cmd/module.mk tests/module.mk bench/module.mk
 
 # ---- flags ----------------------------------------------------------------------------------
 GEN      := $(B)/gen
-STD      := -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql -DTROUPE_VERSION='"$(VERSION)"'
+STD      := -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql
 WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
             -Wmissing-prototypes -Wold-style-definition -Wvla -Wundef -Wcast-align \
             -Wwrite-strings -Wformat=2 -Wimplicit-fallthrough -fno-common
@@ -132,6 +133,17 @@ $(B)/%.o: %.c $(B)/.flags | $(PB_HEADERS)
 	$(call say,CC)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CFLAGS) $(CHEAPER) $($*_CFLAGS) -MMD -MP -c $< -o $@
+
+# Version and commit are in one object each. Their files are rewritten only when the value changes.
+# COMMIT=hash names the commit of a tree that cannot tell it, such as the context of a container build.
+update = mkdir -p $(@D); echo $(1) | cmp -s - $@ || echo $(1) > $@
+$(GEN)/version.inc: FORCE
+	@$(call update,'#define TROUPE_VERSION "$(VERSION)"')
+$(GEN)/commit.inc: FORCE
+	@commit='$(if $(filter command line,$(origin COMMIT)),$(COMMIT))'; commit=$${commit:-$$(sh packaging/commit.sh)}; \
+	 [ -z "$$commit" -a -e $@ ] || { $(call update,"#define TROUPE_COMMIT \"$${commit:-unknown}\""); }
+$(B)/runtime/base/version.o: $(GEN)/version.inc
+$(B)/cmd/commit.o: $(GEN)/commit.inc
 
 # A module or a program is $(name)_SRCS and its own messages, $(name)_PROTOS; $(name)_LIBS adds to LIBS,
 # $(name)_LDFLAGS to the linker's flags.
@@ -259,7 +271,7 @@ lint: fmt-check layers names headers prefixes purity tidy cppcheck lint-python
 
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk $(cmd_LISTS) bench/module.mk | $(PB_HEADERS)
 	$(file >$@,[)
-	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql -DTROUPE_VERSION=0 -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
+	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
 	$(file >>$@,])
 
 include packaging/module.mk

@@ -55,14 +55,14 @@ cmd_LISTS := $(addprefix cmd/,troupe/module.mk trouped/gateway/module.mk trouped
 include $(cmd_LISTS)
 
 PROGRAMS += cmd/trouped/trouped
-cmd/trouped/trouped_SRCS := cmd/trouped/main.c
+cmd/trouped/trouped_SRCS := cmd/trouped/main.c cmd/commit.c
 cmd/trouped/trouped_LIBS := $(cmd_LIBS)
 # Modules find troupe_* in the program that loads them, and protobuf_c_* in its shared library. Nothing
 # else is shown: a module's own names would be taken for ours. What only modules call has to be asked for.
 cmd/trouped/trouped_LDFLAGS := -Wl,--export-dynamic-symbol='troupe_*',--undefined=troupe_effect
 
 PROGRAMS += cmd/troupe/troupe
-cmd/troupe/troupe_SRCS := cmd/troupe/main.c
+cmd/troupe/troupe_SRCS := cmd/troupe/main.c cmd/commit.c
 cmd/troupe/troupe_LIBS := -lunistring
 # `troupe work` loads the same modules. It links the built-in applications, and so all that modules call.
 cmd/troupe/troupe_LDFLAGS := $(cmd/trouped/trouped_LDFLAGS)

@@ -17,8 +17,7 @@
 #include "runtime/base/memory.h"
 
 #define FORMAT_JOURNAL  3u /* the newest records are in one, of which an older build knows nothing */
-#define FORMAT_TIMERS   4u /* have rows; an older build would index records without making them */
-#define FORMAT_VERSION  4u
+#define FORMAT_TIMERS   4u  /* have rows; an older build would index records without making them */
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
 #define FREE_LOW_BYTES  (256u * 1024u * 1024u)
 #define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */
@@ -113,7 +112,7 @@ static rt_err write_identity(
 	if (options->first_row != NULL) {
 		ps_meta_put(store, options->first_row);
 	}
-	return write_format(store, FORMAT_VERSION, shards_wanted(options), info);
+	return write_format(store, PS_STORE_FORMAT, shards_wanted(options), info);
 }
 
 static rt_err fill_new(struct ps_store *store, const char *dir,
@@ -166,16 +165,16 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 	RT_TRY(err);
 	uint32_t version = row.size >= 4 ? ps_get_u32(row.data) : 0;
 	*out_version = version;
-	if (version >= 1 && version <= FORMAT_VERSION && row.size == STORE_ROW_BYTES) {
+	if (version >= 1 && version <= PS_STORE_FORMAT && row.size == STORE_ROW_BYTES) {
 		store->shard_count = ps_get_u32(row.data + 4);
 		memcpy(store->id, row.data + 8, 32);
 	}
 	size_t size = row.size;
 	rt_bytes_free(row);
-	if (version > FORMAT_VERSION) {
+	if (version > PS_STORE_FORMAT) {
 		return rt_errinfo_set(info, RT_E_VERSION,
 			"%s has format %u, this build knows up to %u: use a newer build",
-			store->db_dir, version, FORMAT_VERSION);
+			store->db_dir, version, PS_STORE_FORMAT);
 	}
 	if (version == 0 || size != STORE_ROW_BYTES || store->shard_count == 0 ||
 		store->shard_count > SHARDS_MAX) {

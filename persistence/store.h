@@ -37,6 +37,10 @@ struct ps_store;
 struct ps_meta_row {
 	struct rt_bytes key, value;
 };
+
+/* The format that this build writes (docs/storage.md). */
+#define PS_STORE_FORMAT 4u
+
 struct ps_store_options {
 	const char *dir;
 	bool create;          /* make a new store when dir holds none */

@@ -18,6 +18,7 @@ runtime_SRCS := \
 	runtime/base/memory.c \
 	runtime/base/span.c \
 	runtime/base/text.c \
+	runtime/base/version.c \
 	runtime/base/words.c \
 	runtime/calendar/column.c \
 	runtime/calendar/pattern.c \

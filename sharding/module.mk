@@ -13,6 +13,7 @@ sharding_SRCS := \
 	sharding/cluster/coordinator_decide.c \
 	sharding/cluster/coordinator_push.c \
 	sharding/cluster/coordinator_status.c \
+	sharding/cluster/version.c \
 	sharding/node/catalog_rows.c \
 	sharding/node/doorbell.c \
 	sharding/feed/feed.c \

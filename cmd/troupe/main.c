@@ -5,6 +5,7 @@
 #include "cmd/troupe/access/reach.h"
 #include "cmd/troupe/options.h"
 #include "runtime/base/log.h"
+#include "sharding/cluster/version.h"
 
 static enum tr_exit cli_explain(const char *name)
 {
@@ -53,7 +54,7 @@ static enum tr_exit cli_run(struct tr_options *options)
 		return code == TR_DONE ? command->run(options) : code;
 	}
 	if (strcmp(command->name, "version") == 0) {
-		printf("troupe %s\n", TROUPE_VERSION);
+		sh_version_print("troupe");
 		return TR_DONE;
 	}
 	return cli_help(options);
@@ -76,7 +77,7 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN); /* a node that goes away is an answer, not our end */
 	rt_log_set_level(RT_LOG_WARN);
 	if (argc == 2 && strcmp(argv[1], "--version") == 0) {
-		printf("troupe %s\n", TROUPE_VERSION);
+		sh_version_print("troupe");
 		return TR_DONE;
 	}
 	struct tr_options options;

@@ -33,6 +33,7 @@
 #include "runtime/base/log.h"
 #include "runtime/base/random.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/cluster/version.h"
 
 #define EXIT_USAGE      2
 #define READY_WITHIN_MS 30000u
@@ -635,7 +636,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "trouped: %s\nTry trouped --help.\n", info.text);
 		code = EXIT_USAGE;
 	} else if (house.config.version) {
-		printf("trouped %s\n", TROUPE_VERSION);
+		sh_version_print("trouped");
 	} else if (house.config.print_config) {
 		td_config_print(&house.config, stdout);
 	} else {

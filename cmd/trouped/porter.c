@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "proto/call_kinds.h"
+#include "sharding/cluster/version.h"
 
 #define RETRY_MS 100u
 
@@ -34,9 +35,10 @@ static void porter_tell_status(struct td_porter *porter, struct ac_call *call)
 	struct pr_text text = {0};
 	uint64_t behind = 0;
 	bool views = porter->views != NULL, effects = porter->effects != NULL;
-	pr_text_printf(&text,
-		"{\"version\":\"%s\",\"roles\":[%s%s%s],\"instance\":", TROUPE_VERSION,
-		views ? "\"view\"" : "", views && effects ? "," : "", effects ? "\"effects\"" : "");
+	pr_text_str(&text, "{");
+	sh_version_add_json(&text);
+	pr_text_printf(&text, "\"roles\":[%s%s%s],\"instance\":", views ? "\"view\"" : "",
+		views && effects ? "," : "", effects ? "\"effects\"" : "");
 	pr_text_json_string(&text, rt_bytes_str(porter->instance));
 	pr_text_str(&text, ",\"commandsAt\":");
 	pr_text_json_string(&text, rt_bytes_str(porter->elsewhere));

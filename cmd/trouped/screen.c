@@ -9,6 +9,7 @@
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/value.h"
 #include "runtime/base/memory.h"
+#include "runtime/base/version.h"
 
 #define DEFAULT_URL  "tcp://127.0.0.1:7470"
 #define DEFAULT_DATA "./troupe-data"
@@ -235,7 +236,7 @@ static void print_try(const struct td_screen *screen, FILE *to)
 
 void td_screen_print(const struct td_screen *screen, FILE *to)
 {
-	fprintf(to, "Troupe %s\n", TROUPE_VERSION);
+	fprintf(to, "Troupe %s\n", rt_version());
 	if (screen->node != NULL) {
 		print_store(screen, to);
 	}

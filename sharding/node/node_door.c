@@ -7,6 +7,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "sharding/cluster/version.h"
 #include "sharding/node/node_core.h"
 
 #define RETRY_MS      500u
@@ -60,7 +61,9 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 static void node_door_status(const struct sh_node *node, struct ac_call *call, const char *why)
 {
 	struct pr_text text = {0};
-	pr_text_printf(&text, "{\"version\":\"%s\",\"serving\":false,\"why\":", TROUPE_VERSION);
+	pr_text_str(&text, "{");
+	sh_version_add_json(&text);
+	pr_text_str(&text, "\"serving\":false,\"why\":");
 	pr_text_json_string(&text, rt_bytes_str(why));
 	pr_text_str(&text, atomic_load(&node->door.stranded) ? ",\"stranded\":true}" : "}");
 	call->out.code = TROUPE__CODE__CODE_OK;

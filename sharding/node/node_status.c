@@ -6,6 +6,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "sharding/cluster/version.h"
 #include "sharding/node/node_core.h"
 
 #define STUCK_MS 4000u /* of silence: then a status does not wait for the workers, and lacks them */
@@ -172,8 +173,9 @@ static void status_glance(struct status_walk *walk)
 	struct sh_node *node = walk->node;
 	struct pr_text *text = &walk->text;
 	ac_crashes_complain(&walk->attention);
-	pr_text_printf(text, "{\"version\":\"%s\",\"cluster\":\"%s\",", TROUPE_VERSION,
-		node->self.cluster);
+	pr_text_str(text, "{");
+	sh_version_add_json(text);
+	pr_text_printf(text, "\"cluster\":\"%s\",", node->self.cluster);
 	NUMBER(text, "node", node->self.node);
 	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));

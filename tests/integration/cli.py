@@ -21,6 +21,9 @@ from node import Node, let_the_clock_move, ping, troupe, trouped  # noqa: E402
 DONE, REFUSED, USAGE, UNAVAILABLE = 0, 1, 2, 3
 
 
+VERSION = r"\d+\.\d+\.\d+ \(commit ([0-9a-f]{8}(-dirty)?|unknown), store format \d+\)$"
+
+
 class Result:
     def __init__(self, process):
         self.code = process.returncode
@@ -401,8 +404,8 @@ class Mistakes(OneNode):
                 result = run_troupe(*words)
                 self.assertEqual(result.code, DONE)
                 self.assertIn("Usage: troupe %s" % command, result.out)
-        self.assertRegex(run_troupe("version").out, r"^troupe \d+\.\d+\.\d+$")
-        self.assertRegex(run_troupe("--version").out, r"^troupe \d+\.\d+\.\d+$")
+        self.assertRegex(run_troupe("version").out, "^troupe " + VERSION)
+        self.assertRegex(run_troupe("--version").out, "^troupe " + VERSION)
         self.assertEqual(run_troupe("help", "nothing").code, USAGE)
 
     def test_nobody_there(self):
@@ -531,7 +534,7 @@ class Daemon(unittest.TestCase):
 
     def test_help_and_version(self):
         self.assertIn("--module", run_trouped("--help").out)
-        self.assertRegex(run_trouped("--version").out, r"^trouped \d+\.\d+\.\d+$")
+        self.assertRegex(run_trouped("--version").out, "^trouped " + VERSION)
 
     def test_a_config_file_is_used(self):
         socket = self.path("rpc.sock")

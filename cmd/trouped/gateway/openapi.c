@@ -12,6 +12,7 @@
 #include "cmd/trouped/gateway/typed.h"
 #include "cmd/trouped/gateway/upload.h"
 #include "runtime/base/crash.h"
+#include "runtime/base/version.h"
 
 #define REF(name)       "{\"$ref\":\"#/components/schemas/" name "\"}"
 #define HEADER(name)    "{\"$ref\":\"#/components/parameters/" name "\"}"
@@ -332,7 +333,7 @@ void td_openapi_show(struct td_request *request)
 	pr_text_printf(text,
 		"{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"Troupe\",\"version\":\"%s\"},"
 		"\"servers\":[{\"url\":\"/\"}],\"security\":[%s],\"paths\":{",
-		TROUPE_VERSION, document.guarded ? "{\"token\":[]}" : "");
+		rt_version(), document.guarded ? "{\"token\":[]}" : "");
 	/* Methods of one path follow one another. */
 	for (uint32_t i = 0; i < td_router_count(router); i++) {
 		const struct td_route *route = td_router_at(router, i);

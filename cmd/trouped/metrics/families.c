@@ -6,7 +6,9 @@
 
 #include "cmd/text.h"
 #include "cmd/trouped/metrics/metrics_core.h"
+#include "persistence/store.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/version.h"
 
 #define LABEL_CHARS 24u
 
@@ -341,8 +343,12 @@ static void families_expose_node(const json_t *status, struct td_exposition *out
 	if (node != NULL) {
 		snprintf(number, sizeof(number), "%.0f", json_number_value(node));
 	}
+	char format[LABEL_CHARS];
+	snprintf(format, sizeof(format), "%u", PS_STORE_FORMAT);
 	td_exposition_family(out, TD_INFO, "troupe_node_info", "Which node this is.");
-	td_exposition_label(out, "version", TROUPE_VERSION);
+	td_exposition_label(out, "version", rt_version());
+	td_exposition_label(out, "commit", rt_version_commit());
+	td_exposition_label(out, "store_format", format);
 	td_exposition_label(out, "cluster_id", cmd_text_of(status, "cluster"));
 	td_exposition_label(out, "node_id", number);
 	td_exposition_value(out, 1);

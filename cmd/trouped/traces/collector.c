@@ -5,9 +5,11 @@
 #include <unistd.h>
 
 #include "cmd/trouped/traces/otlp.h"
+#include "persistence/store.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
+#include "runtime/base/version.h"
 
 #define PATH    "/v1/traces"
 #define POST_MS 10000L /* as OpenTelemetry's own exporters */
@@ -190,9 +192,13 @@ static rt_err collector_describe(
 	free(service);
 	RT_TRY(collector_pairs(collector, "OTEL_RESOURCE_ATTRIBUTES", collector_resource, info));
 	collector_resource(collector, "service.name", "troupe");
-	char version[32];
-	snprintf(version, sizeof(version), "%s", TROUPE_VERSION);
-	collector_resource(collector, "service.version", version);
+	char value[64];
+	snprintf(value, sizeof(value), "%s", rt_version());
+	collector_resource(collector, "service.version", value);
+	snprintf(value, sizeof(value), "%s", rt_version_commit());
+	collector_resource(collector, "troupe.commit", value);
+	snprintf(value, sizeof(value), "%u", PS_STORE_FORMAT);
+	collector_resource(collector, "troupe.store_format", value);
 	collector_resource(collector, "service.instance.id", instance);
 	return RT_OK;
 }

@@ -1,0 +1,18 @@
+/*
+ * version.h - the version of this build, and the commit that it was built from.
+ *
+ * Only trouped and troupe are linked with the commit (cmd/commit.c), so that a new commit relinks
+ * no library and no test.
+ *
+ * Threads: any.
+ */
+#ifndef RT_VERSION_H
+#define RT_VERSION_H
+
+/* Returns "MAJOR.MINOR.PATCH": VERSION of the Makefile. */
+const char *rt_version(void);
+
+/* Returns the abbreviated hash, with "-dirty" if tracked files had changes, or "unknown". */
+const char *rt_version_commit(void);
+
+#endif
