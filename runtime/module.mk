@@ -10,13 +10,13 @@ runtime_SRCS := \
 	runtime/base/clock.c \
 	runtime/base/cores.c \
 	runtime/base/date.c \
+	runtime/base/duration.c \
 	runtime/base/err.c \
 	runtime/base/groups.c \
 	runtime/base/hist.c \
 	runtime/base/instant.c \
 	runtime/base/log.c \
 	runtime/base/memory.c \
-	runtime/base/span.c \
 	runtime/base/text.c \
 	runtime/base/version.c \
 	runtime/base/words.c \

@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "runtime/base/date.h"
-#include "runtime/base/span.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 #include "runtime/base/words.h"
 #include "runtime/calendar/column.h"
@@ -108,9 +108,14 @@ static rt_err phrase_read_every(const char *span, struct rt_phrase *phrase, stru
 			span, info);
 	}
 	const bool bare = strlen(span) > 2 && isalpha((uint8_t)span[0]) &&
-			  rt_span_read(one, &phrase->every_ms, NULL) == RT_OK; /* every hour */
-	if (!bare && rt_span_read(span, &phrase->every_ms, info) != RT_OK) {
+			  rt_duration_parse(rt_bytes_str(one), &rt_duration_long_ms,
+				  &phrase->every_ms, NULL) == RT_OK; /* every hour */
+	if (!bare && rt_duration_parse(rt_bytes_str(span), &rt_duration_long_ms, &phrase->every_ms,
+			     info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "every");
+	}
+	if (phrase->every_ms % 10 != 0) { /* The stored form has two decimals. */
+		return phrase_expected("every", "a multiple of 10ms", span, info);
 	}
 	phrase_print_every(phrase);
 	return RT_OK;

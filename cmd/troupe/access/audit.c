@@ -107,7 +107,8 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 	if (tr_span_read_day(options->from, &ms)) {
 		return audit_find(options, ms, out_seq);
 	}
-	if (rt_span_read(options->from, &ms, &info) != RT_OK) {
+	if (rt_duration_parse(rt_bytes_str(options->from), &rt_duration_long_ms, &ms, &info) !=
+		RT_OK) {
 		fprintf(stderr,
 			"troupe: --from: %s; or a date such as 2027-01-31, an entry's "
 			"number, or end\n",

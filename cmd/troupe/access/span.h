@@ -4,8 +4,8 @@
 #ifndef CMD_TROUPE_ACCESS_SPAN_H
 #define CMD_TROUPE_ACCESS_SPAN_H
 
+#include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
-#include "runtime/base/span.h"
 
 /* 2027-01-31, which begins in UTC, or a time of RFC 3339. False: it is neither. */
 bool tr_span_read_day(const char *text, uint64_t *out_ms);

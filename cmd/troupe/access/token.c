@@ -170,7 +170,8 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 			return false;
 		}
 		*out_ms = at_ms - now_ms;
-	} else if (rt_span_read(text, out_ms, &info) != RT_OK) {
+	} else if (rt_duration_parse(rt_bytes_str(text), &rt_duration_long_ms, out_ms, &info) !=
+		   RT_OK) {
 		fprintf(stderr, "troupe: --expires: %s; or a date such as 2027-01-31\n", info.text);
 		return false;
 	}

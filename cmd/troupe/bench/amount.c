@@ -32,10 +32,10 @@ static bool amount_has_group(struct rt_bytes text, size_t at)
 }
 
 /* Digits, with groups or not, and with a fraction or not. How many bytes; 0: there is none. */
-static size_t amount_decimal(struct rt_bytes text, bool groups, double *out)
+static size_t amount_decimal(struct rt_bytes text, double *out)
 {
 	size_t at = amount_digits(text, 0);
-	groups = groups && at > 0 && at <= 3 && text.data[0] != '0';
+	const bool groups = at > 0 && at <= 3 && text.data[0] != '0';
 	while (groups && amount_has_group(text, at)) {
 		at += 4;
 	}
@@ -53,7 +53,7 @@ static size_t amount_decimal(struct rt_bytes text, bool groups, double *out)
 rt_err tr_amount_number(struct rt_bytes *text, double *out, struct rt_errinfo *info)
 {
 	const struct rt_bytes all = *text;
-	size_t size = amount_decimal(all, true, out), whole = amount_digits(all, 0);
+	size_t size = amount_decimal(all, out), whole = amount_digits(all, 0);
 	if (size == 0) {
 		return rt_words_expected("a number", all, info);
 	}
@@ -74,49 +74,5 @@ rt_err tr_amount_number(struct rt_bytes *text, double *out, struct rt_errinfo *i
 	for (; power > 0; power--) {
 		*out *= 10;
 	}
-	return RT_OK;
-}
-
-/* Nanoseconds of the unit that stands first; 0: none does. */
-static uint64_t amount_unit(struct rt_bytes *text)
-{
-	static const struct {
-		uint64_t ms;
-		const char *names[6];
-	} units[] = {
-		{1, {"ms", "msec"}},
-		{1000, {"s", "sec", "secs", "second", "seconds"}},
-		{60000, {"m", "min", "mins", "minute", "minutes"}},
-		{3600000, {"h", "hour", "hours"}},
-	};
-	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-		for (const char *const *name = units[i].names; *name != NULL; name++) {
-			if (rt_words_skip(text, *name)) {
-				return units[i].ms * (TR_NS_PER_S / 1000);
-			}
-		}
-	}
-	return 0;
-}
-
-rt_err tr_amount_duration(struct rt_bytes *text, uint64_t *out_ns, struct rt_errinfo *info)
-{
-	const struct rt_bytes all = *text;
-	double sum = 0, number = 0;
-	uint64_t larger = UINT64_MAX;
-	do {
-		size_t size = amount_decimal(*text, false, &number);
-		*text = rt_words_behind(*text, size);
-		uint64_t unit = amount_unit(text);
-		if (size == 0 || unit >= larger || (unit == 0 && larger != UINT64_MAX)) {
-			return rt_words_expected("a time such as 30, 500ms or 1m30s", all, info);
-		}
-		sum += number * (double)(unit > 0 ? unit : TR_NS_PER_S);
-		larger = unit;
-	} while (isdigit(amount_at(*text, 0)));
-	if (sum > (double)TR_DURATION_MAX_NS) {
-		return rt_words_expected("at most 24 hours", all, info);
-	}
-	*out_ns = (uint64_t)(sum + 0.5);
 	return RT_OK;
 }

@@ -6,6 +6,7 @@
 #include "cmd/troupe/bench/amount.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 
 #define CALLERS_MAX  65536u
@@ -13,6 +14,7 @@
 #define RATE_MAX     10000000u
 #define SEED_MAX     ((UINT64_C(1) << 53) - 1) /* Every reader of JSON keeps it. */
 #define TIME_MIN_NS  (TR_NS_PER_S / 100)
+#define TIME_MAX_NS  (86400 * TR_NS_PER_S)
 
 enum setting {
 	SET_CALLERS,
@@ -78,14 +80,12 @@ static rt_err plan_whole(
 static rt_err plan_time(
 	struct rt_bytes text, bool may_be_none, uint64_t *out_ns, struct rt_errinfo *info)
 {
-	struct rt_bytes rest = text;
-	RT_TRY(tr_amount_duration(&rest, out_ns, info));
-	if (rest.size > 0) {
-		return rt_words_expected("a time such as 30, 0.5, 500ms or 1m30s", text, info);
-	}
-	return may_be_none || *out_ns >= TIME_MIN_NS
-		       ? RT_OK
-		       : rt_words_expected("at least 10 ms", text, info);
+	const struct rt_duration_limits limits = {.unit = RT_UNIT_NS,
+		.bare = RT_UNIT_S,
+		.min = may_be_none ? 0 : TIME_MIN_NS,
+		.max = TIME_MAX_NS,
+		.lenient = true};
+	return rt_duration_parse(text, &limits, out_ns, info);
 }
 
 /* Callers, or calls in a second, minute or hour: then *out_is_rate is set. */
@@ -129,10 +129,13 @@ static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_e
 			return rt_errinfo_set(
 				info, RT_E_INVAL, "at most %u of them", TR_STAGES_MAX);
 		}
-		RT_TRY(tr_amount_duration(&text, &duration_ns, info));
-		if (!rt_words_skip(&text, ":")) {
+		const uint8_t *colon = memchr(stage.data, ':', stage.size);
+		if (colon == NULL) {
 			return rt_words_expected("TIME:CALLERS or TIME:RATE/s", stage, info);
 		}
+		const size_t size = (size_t)(colon - stage.data);
+		RT_TRY(plan_time(rt_bytes_of(stage.data, size), true, &duration_ns, info));
+		text = rt_words_behind(stage, size + 1);
 		RT_TRY(plan_level(&text, &level, &draft->stages_of_rates, info));
 		tr_stages_add(&draft->stages, duration_ns, 0, level);
 	} while ((rt_words_skip(&text, ",") || rt_words_skip(&text, ";")) && text.size > 0);

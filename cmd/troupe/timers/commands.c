@@ -8,7 +8,7 @@
 #include "cmd/troupe/timers/table.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/span.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 
 #define PAGE_ITEMS  1000u /* the most of timers.proto */
@@ -92,7 +92,8 @@ static enum tr_exit timers_run(struct tr_asking *asking)
 		fprintf(stderr, "troupe: --clear needs TYPE/ID, and takes no --due\n");
 		return TR_USAGE;
 	}
-	if (due != NULL && rt_span_read(due, &asking->fields.within_ms, &info) != RT_OK) {
+	if (due != NULL && rt_duration_parse(rt_bytes_str(due), &rt_duration_long_ms,
+				   &asking->fields.within_ms, &info) != RT_OK) {
 		fprintf(stderr, "troupe: --due: %s\n", info.text);
 		return TR_USAGE;
 	}

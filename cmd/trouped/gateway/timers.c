@@ -10,7 +10,7 @@
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/span.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 
 #define ITEMS_MAX 1000u /* of timers.proto */
@@ -87,7 +87,8 @@ static bool timers_read_within(struct td_request *request, uint64_t *out_ms)
 {
 	const char *text = troupe_http_parameter(&request->http, "due");
 	struct rt_errinfo info = {0};
-	if (text != NULL && rt_span_read(text, out_ms, &info) != RT_OK) {
+	if (text != NULL && rt_duration_parse(rt_bytes_str(text), &rt_duration_long_ms, out_ms,
+				    &info) != RT_OK) {
 		troupe_http_invalid(&request->http, "due", "%s", info.text);
 		return false;
 	}

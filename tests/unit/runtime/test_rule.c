@@ -321,7 +321,7 @@ static void a_refusal_names_the_place_and_what_stood_there(void **state)
 		{"15m", "first word", "\"15m\""},
 		{"every", "every", "with its unit"},
 		{"every 15", "every", "\"15\""},
-		{"every 0.5s", "every", "a second at least"},
+		{"every 0.5s", "every", "at least 1s"},
 		{"every 5M", "every", "\"5M\""},
 		{"every 1 month", "every", "monthly"},
 		{"every year", "every", "monthly"},

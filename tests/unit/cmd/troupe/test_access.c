@@ -25,11 +25,15 @@ static void spans_are_read_as_people_type_them(void **state)
 	uint64_t ms = 0;
 	(void)state;
 	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
-		assert_err(rt_span_read(good[i].text, &ms, &info), RT_OK);
+		assert_err(rt_duration_parse(
+				   rt_bytes_str(good[i].text), &rt_duration_long_ms, &ms, &info),
+			RT_OK);
 		assert_int_equal(ms, good[i].seconds * 1000);
 	}
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-		assert_err(rt_span_read(bad[i], &ms, &info), RT_E_INVAL);
+		assert_err(
+			rt_duration_parse(rt_bytes_str(bad[i]), &rt_duration_long_ms, &ms, &info),
+			RT_E_INVAL);
 	}
 	char time[RT_INSTANT_CHARS];
 	assert_true(tr_span_read_day(" 2027-01-31\r", &ms));

@@ -96,8 +96,8 @@ static void refuses_what_could_mean_two_things_or_none(void **state)
 	BAD("no load", "--rate", "0");
 	BAD("found \"1,500\"", "--seconds", "1,500");
 	BAD("found \"1m30\"", "--seconds", "1m30");
-	BAD("at most 24 hours", "--seconds", "25h");
-	BAD("at least 10 ms", "--seconds", "0");
+	BAD("at most 1d", "--seconds", "25h");
+	BAD("at least 10ms", "--seconds", "0");
 	BAD("--callers: expected a whole number, 1 to 65536, found \"1.5\"", "--callers", "1.5");
 	BAD("a number, found \"-1\"", "--entities", "-1");
 	BAD("a share", "--keys", "hot:0.1:0.9");
