@@ -30,6 +30,7 @@ cmd_SRCS := \
 	cmd/given/views.c \
 	cmd/listing.c \
 	cmd/nearest.c \
+	cmd/option_help.c \
 	cmd/trouped/address.c \
 	cmd/trouped/assertion.c \
 	cmd/trouped/config.c \

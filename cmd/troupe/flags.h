@@ -14,7 +14,10 @@ enum tr_flag_kind {
 	TR_TEXT,
 	TR_TEXTS,
 	TR_NUMBER,
-	TR_SECONDS, /* with fractions, kept in milliseconds */
+	/* Durations. A bare number is seconds. */
+	TR_SECONDS,       /* 1ms to 10m, kept in milliseconds */
+	TR_DURATION,      /* 1ms to 1y, kept in milliseconds */
+	TR_WHOLE_SECONDS, /* kept in seconds, whose milliseconds fit 32 bits */
 	TR_EXPECT,
 	TR_POSITION, /* SHARD:OFFSET or OFFSET */
 	TR_MOMENT,   /* a sequence number or a time */

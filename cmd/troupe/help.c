@@ -1,6 +1,7 @@
 /* What troupe says of itself and of its commands. */
 #include <string.h>
 
+#include "cmd/option_help.h"
 #include "cmd/troupe/flags.h"
 
 static void options_print_summary(const struct tr_command *command, FILE *to)
@@ -23,7 +24,7 @@ void tr_help(FILE *to)
 	}
 	fprintf(to, "\n"
 		    "troupe COMMAND --help says more. All that call a node take --url URL and "
-		    "--timeout S.\n"
+		    "--timeout DURATION.\n"
 		    "Answers are JSON lines on standard output; messages go to standard error.\n"
 		    "Ends with 0 done, 1 refused by the aggregate, 2 wrong usage or input, 3 "
 		    "unavailable,\n4 not let in, or not trusted: see TROUPE_TOKEN and TROUPE_CA in "
@@ -45,13 +46,14 @@ void tr_command_help(const struct tr_command *command, FILE *to)
 {
 	fprintf(to, "Usage: troupe %s %s [OPTION]...\n%s.\n\n%s\n", command->name, command->words,
 		command->summary, command->about);
+	bool durations = false;
 	for (size_t i = 0; i < tr_flag_count; i++) {
 		if (tr_flag_find(tr_flags[i].name, strlen(tr_flags[i].name), command) ==
 			&tr_flags[i]) {
-			char left[40];
-			snprintf(left, sizeof(left), "--%s %s", tr_flags[i].name,
-				tr_flags[i].value != NULL ? tr_flags[i].value : "");
-			fprintf(to, "  %-22s %s\n", left, tr_flags[i].help);
+			const char *value = tr_flags[i].value;
+			cmd_option_help(to, 25, tr_flags[i].name, value, tr_flags[i].help);
+			durations = durations || (value != NULL && strcmp(value, "DURATION") == 0);
 		}
 	}
+	fputs(durations ? "\n" CMD_DURATION_HELP : "", to);
 }

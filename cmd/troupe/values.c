@@ -3,6 +3,7 @@
 
 #include "cmd/text.h"
 #include "cmd/troupe/flags.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
 
 /* A number from here on is a time: of 1973, while no entity comes to so many events. */
@@ -17,16 +18,20 @@ static rt_err set_number(uint64_t *field, const char *value, struct rt_errinfo *
 	return cmd_text_number(value, field) ? RT_OK : not_a("a number", value, info);
 }
 
-static rt_err set_seconds(uint64_t *field_ms, const char *value, struct rt_errinfo *info)
+static rt_err set_duration(
+	uint64_t *field, enum tr_flag_kind kind, const char *value, struct rt_errinfo *info)
 {
-	char *end = NULL;
-	double seconds = strtod(value, &end);
-	if (value[0] < '0' || value[0] > '9' || *end != '\0' || !(seconds > 0) || seconds > 600) {
-		return not_a("seconds, more than 0 and at most 600", value, info);
+	struct rt_duration_limits limits = {.unit = RT_UNIT_MS, .bare = RT_UNIT_S, .min = 1};
+	if (kind == TR_SECONDS) {
+		limits.max = UINT64_C(600) * 1000;
+		limits.bare_float = true;
+	} else if (kind == TR_DURATION) {
+		limits.max = UINT64_C(365) * 86400 * 1000;
+	} else {
+		limits = (struct rt_duration_limits){
+			.unit = RT_UNIT_S, .bare = RT_UNIT_S, .max = UINT32_MAX / 1000};
 	}
-	*field_ms = (uint64_t)(seconds * 1000 + 0.5);
-	*field_ms += *field_ms == 0 ? 1 : 0;
-	return RT_OK;
+	return rt_duration_parse(rt_bytes_str(value), &limits, field, info);
 }
 
 static rt_err set_position(struct tr_after *field, const char *value, struct rt_errinfo *info)
@@ -139,7 +144,9 @@ rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag, const
 	case TR_NUMBER:
 		return set_number(field, value, info);
 	case TR_SECONDS:
-		return set_seconds(field, value, info);
+	case TR_DURATION:
+	case TR_WHOLE_SECONDS:
+		return set_duration(field, flag->kind, value, info);
 	case TR_EXPECT:
 		RT_TRY(set_number(&number, value, info));
 		if (number > INT64_MAX) {

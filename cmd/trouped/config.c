@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cmd/nearest.h"
+#include "cmd/option_help.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/role.h"
@@ -17,6 +18,7 @@
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/text.h"
 
@@ -27,6 +29,8 @@ enum kind {
 	WORDS,  /* likewise, of words in lower case */
 	NUMBER,
 	BYTES,
+	SECONDS, /* a duration; the field, its limits and a bare number are seconds */
+	MILLIS,  /* likewise in milliseconds */
 	YES_NO,
 	LEVEL,
 	SWITCH /* yes or no in the file, without a value on the command line */
@@ -43,88 +47,95 @@ struct setting {
 
 #define AT(field) offsetof(struct td_config, field)
 static const struct setting settings[] = {
-	{"data", TEXT, false, AT(data), 0, 0, "DIR", "where the store is (./troupe-data)"},
+	{"data", TEXT, false, AT(data), 0, 0, "DIR", "where the store is (default: ./troupe-data)"},
 	{"rpc", LIST, false, AT(rpc), 0, 0, "URL",
-		"where clients call: tcp, tls+tcp, ws or ipc URL (tcp://127.0.0.1:7470); repeat "
-		"for more"},
+		"where clients call: tcp, tls+tcp, ws or ipc URL (default: tcp://127.0.0.1:7470); "
+		"repeat for more"},
 	{"http", TEXT, false, AT(http), 0, 0, "HOST:PORT",
-		"where HTTP is served, or none (rpc's host, its port + 10)"},
+		"where HTTP is served, or none (default: rpc's host, its port + 10)"},
 	{"connections", NUMBER, false, AT(connections), 0, 10000000, "N",
-		"clients of rpc at a time; one more is answered BUSY (0: what memory and "
+		"clients of rpc at a time; one more is answered BUSY (default: 0, what memory and "
 		"ulimit -n allow)"},
 	{"http-connections", NUMBER, false, AT(http_connections), 0, 10000000, "N",
-		"clients of HTTP at a time; one more is answered 503 (0: 10000, if memory allows)"},
+		"clients of HTTP at a time; one more is answered 503 (default: 0, 10000, if memory "
+		"allows)"},
 	{"module", LIST, false, AT(modules), 0, 0, "FILE",
 		"shared object with aggregates and projections, loaded at start; repeat for more"},
 	{"examples", YES_NO, false, AT(examples), 0, 0, "yes|no",
-		"run the applications that are built in as examples (yes)"},
+		"run the applications that are built in as examples (default: yes)"},
 	{"general-routes", YES_NO, false, AT(general_routes), 0, 0, "yes|no",
 		"HTTP for every aggregate and view, for operators and the pages; no: only the "
-		"routes of applications, /health and /openapi.json (yes)"},
+		"routes of applications, /health and /openapi.json (default: yes)"},
 	{"routes", WORDS, false, AT(routes), 0, 0, "GROUP,...",
-		"serve only these over HTTP: application, v1, operations, pages, examples (all)"},
-	{"workers", NUMBER, false, AT(node.workers), 0, 256, "N", "worker threads (0: cores - 1)"},
+		"serve only these over HTTP: application, v1, operations, pages, examples "
+		"(default: all)"},
+	{"workers", NUMBER, false, AT(node.workers), 0, 256, "N",
+		"worker threads (default: 0, cores - 1)"},
 	{"shards", NUMBER, false, AT(node.shards), 0, 4096, "N",
-		"shards of a new cluster, fixed for its life (0: 64)"},
+		"shards of a new cluster, fixed for its life (default: 0, 64)"},
 	{"memory", BYTES, false, AT(node.memory_bytes), 1, UINT64_MAX, "BYTES",
-		"budget of all entities in memory, with K, M or G (256M; an eighth of less than "
-		"2G)"},
-	{"passivate", NUMBER, false, AT(node.passivate_s), 1, 4000000, "SECONDS",
-		"an entity idle that long leaves memory (120)"},
+		"budget of all entities in memory, with K, M or G (default: 256M; an eighth of "
+		"less than 2G)"},
+	{"passivate", SECONDS, false, AT(node.passivate_s), 1, 4000000, "DURATION",
+		"an entity idle that long leaves memory (default: 120s)"},
 	{"snapshot-every", NUMBER, false, AT(node.snapshot_every), 1, 1000000, "N",
-		"events of an entity between snapshots (50)"},
+		"events of an entity between snapshots (default: 50)"},
 	{"journal", BYTES, false, AT(node.journal_bytes), 64u << 10, UINT64_C(4) << 30, "BYTES",
-		"how much moves from the journal into the store's tables at a time (256M)"},
+		"how much moves from the journal into the store's tables at a time (default: "
+		"256M)"},
 	{"create", YES_NO, false, AT(create), 0, 0, "yes|no",
-		"make the store when there is none (yes)"},
+		"make the store when there is none (default: yes)"},
 	{"join", COMMAS, false, AT(join), 0, 0, "URL,...",
 		"be a node of the cluster whose members serve clients there; repeat for more"},
 	{"name", TEXT, false, AT(name), 0, 0, "NAME", "what people call this node"},
 	{"cluster", TEXT, false, AT(cluster), 0, 0, "URL",
-		"where other nodes call: tcp or ipc URL (rpc's host, its port + 1)"},
+		"where other nodes call: tcp or ipc URL (default: rpc's host, its port + 1)"},
 	{"advertise-rpc", TEXT, false, AT(advertise_rpc), 0, 0, "URL",
-		"what clients are told to call (what was bound)"},
+		"what clients are told to call (default: what was bound)"},
 	{"advertise-cluster", TEXT, false, AT(advertise_cluster), 0, 0, "URL",
-		"what other nodes are told to call (what was bound)"},
+		"what other nodes are told to call (default: what was bound)"},
 	{"replication", NUMBER, false, AT(node.replication), 1, 5, "N",
-		"nodes that hold each shard of a new cluster (3)"},
-	{"election-ms", NUMBER, false, AT(node.election_ms), 10, 60000, "MS",
-		"a leader unheard so long is replaced; the same on all nodes (1000)"},
-	{"heartbeat-ms", NUMBER, false, AT(node.heartbeat_ms), 1, 30000, "MS",
-		"between two signs of life of a leader (a fifth of election-ms)"},
-	{"dead-after", NUMBER, false, AT(node.dead_after_s), 1, 86400, "SECONDS",
-		"a node of a new cluster unheard so long is replaced (60)"},
+		"nodes that hold each shard of a new cluster (default: 3)"},
+	{"election-ms", MILLIS, false, AT(node.election_ms), 10, 60000, "DURATION",
+		"a leader unheard so long is replaced; the same on all nodes (default: 1s)"},
+	{"heartbeat-ms", MILLIS, false, AT(node.heartbeat_ms), 1, 30000, "DURATION",
+		"between two signs of life of a leader (default: a fifth of election-ms)"},
+	{"dead-after", SECONDS, false, AT(node.dead_after_s), 1, 86400, "DURATION",
+		"a node of a new cluster unheard so long is replaced (default: 60s)"},
 	{"roles", WORDS, false, AT(roles), 0, 0, "ROLE,...",
-		"write: serve commands; view: run projections; effects: make HTTP requests (write; "
-		"view with --view, --projection or --feed; effects with --effects-allow)"},
+		"write: serve commands; view: run projections; effects: make HTTP requests "
+		"(default: write; view with --view, --projection or --feed; effects with "
+		"--effects-allow)"},
 	{"view", TEXT, false, AT(view), 0, 0, "URL",
-		"where views are kept: sqlite:DIR or postgresql://... (sqlite:DATA/views)"},
+		"where views are kept: sqlite:DIR or postgresql://... (default: "
+		"sqlite:DATA/views)"},
 	{"projection", WORDS, false, AT(projections), 0, 0, "NAME",
-		"run this one only, or none; repeat for more (all)"},
+		"run this one only, or none; repeat for more (default: all)"},
 	{"feed", COMMAS, false, AT(feed), 0, 0, "URL,...",
 		"nodes that projections read events from, and that a node without the write role "
-		"takes effects from (this one)"},
+		"takes effects from (default: this one)"},
 	{"effects-allow", LIST, false, AT(effects.allow), 0, 0, "HOST[:PORT],...",
 		"where effects may go: names, *.DOMAIN, addresses, networks; without a port 80 and "
-		"443 (nowhere)"},
+		"443 (default: nowhere)"},
 	{"effects-secrets", TEXT, false, AT(effects.secrets), 0, 0, "FILE",
 		"headers and signing keys for the destinations of effects"},
 	{"effects-ca", TEXT, false, AT(effects.authorities), 0, 0, "FILE",
-		"authorities that destinations of effects are trusted by (PEM; the system's)"},
+		"authorities that destinations of effects are trusted by (PEM; default: the "
+		"system's)"},
 	{"effects-limit", NUMBER, false, AT(effects.limit), 1, 256, "N",
-		"requests that this node has under way to one destination (16)"},
+		"requests that this node has under way to one destination (default: 16)"},
 	{"log-level", LEVEL, false, AT(log_level), 0, 0, "LEVEL",
-		"debug, info, warn, error or off (info)"},
+		"debug, info, warn, error or off (default: info)"},
 	{"otlp", TEXT, false, AT(otlp), 0, 0, "URL",
 		"send spans of traces to this collector, by OTLP over HTTP: http://HOST:4318"},
 	{"otlp-sample", NUMBER, false, AT(otlp_sample), 0, 1000000000, "N",
-		"one in so many requests without a traceparent begins a trace (0: none)"},
+		"one in so many requests without a traceparent begins a trace (default: 0, none)"},
 	{"tls", TEXT, false, AT(safety.tls), 0, 0, "auto",
 		"encrypt, with certificates that the cluster makes and renews itself"},
 	{"tls-name", WORDS, false, AT(safety.names), 0, 0, "HOST,...",
 		"other hosts that such a certificate is for, as of a load balancer"},
-	{"tls-lifetime", NUMBER, false, AT(safety.lifetime_s), 3, 398u * 86400, "SECONDS",
-		"of such a certificate; it is renewed after two thirds (7776000: 90 days)"},
+	{"tls-lifetime", SECONDS, false, AT(safety.lifetime_s), 3, 398u * 86400, "DURATION",
+		"of such a certificate; it is renewed after two thirds (default: 90d)"},
 	{"tls-cert", TEXT, false, AT(safety.certificate), 0, 0, "FILE",
 		"encrypt, with this certificate and its chain (PEM)"},
 	{"tls-key", TEXT, false, AT(safety.key), 0, 0, "FILE", "the key of that certificate (PEM)"},
@@ -133,7 +144,7 @@ static const struct setting settings[] = {
 	{"invite", TEXT, false, AT(safety.invite), 0, 0, "INVITATION",
 		"what lets this node join, as troupe cluster invite prints it (TROUPE_INVITE)"},
 	{"tokens", TEXT, false, AT(safety.tokens), 0, 0, "required|optional",
-		"whether callers need a token (required with TLS)"},
+		"whether callers need a token (default: required with TLS)"},
 	{"insecure-listen-anywhere", SWITCH, false, AT(listen_anywhere), 0, 0, NULL,
 		"let other machines call without encryption or a token"},
 	{"config", TEXT, true, AT(file), 0, 0, "FILE", "read settings from a file; flags win"},
@@ -174,6 +185,15 @@ static void config_suggest(const char *name, bool in_file, char *out, size_t roo
 	}
 }
 
+static rt_err config_set_duration(
+	const struct setting *setting, uint64_t *field, const char *value, struct rt_errinfo *info)
+{
+	const uint64_t unit = setting->kind == SECONDS ? RT_UNIT_S : RT_UNIT_MS;
+	const struct rt_duration_limits limits = {
+		.unit = unit, .bare = unit, .min = setting->min, .max = setting->max};
+	return rt_duration_parse(rt_bytes_str(value), &limits, field, info);
+}
+
 static rt_err config_set(struct td_config *config, const struct setting *setting, const char *value,
 	struct rt_errinfo *info)
 {
@@ -192,6 +212,9 @@ static rt_err config_set(struct td_config *config, const struct setting *setting
 	case NUMBER:
 	case BYTES:
 		return td_value_number(&range, field, value, info);
+	case SECONDS:
+	case MILLIS:
+		return config_set_duration(setting, field, value, info);
 	case YES_NO:
 	case SWITCH:
 		return td_value_yes_no(field, value, info);
@@ -532,6 +555,8 @@ static void config_print_value(const struct setting *setting, const void *field,
 		break;
 	case NUMBER:
 	case BYTES:
+	case SECONDS: /* without a unit, which every release reads */
+	case MILLIS:
 		fprintf(to, "%s = %llu\n", setting->name,
 			(unsigned long long)*(const uint64_t *)field);
 		break;
@@ -564,14 +589,11 @@ void td_config_help(FILE *to)
 		    "of\nall events for queries.\n"
 		    "\n");
 	for (size_t i = 0; i < SETTING_COUNT; i++) {
-		char flag[48];
-		snprintf(flag, sizeof(flag), "--%s %s", settings[i].name,
-			settings[i].value != NULL ? settings[i].value : "");
-		fprintf(to, "  %-27s %s\n", flag, settings[i].help);
+		cmd_option_help(to, 30, settings[i].name, settings[i].value, settings[i].help);
 	}
-	fprintf(to, "\n"
+	fprintf(to, "\n" CMD_DURATION_HELP
 		    "The file of --config holds `name = value` lines with the same names.\n"
-		    "Nodes of one machine take over sooner with --election-ms 300.\n"
+		    "Nodes of one machine take over sooner with --election-ms 300ms.\n"
 		    "Ends with 0 after SIGTERM or SIGINT, 2 when a setting is wrong, 70 when "
 		    "storage failed,\n"
 		    "1 when it cannot start for another reason.\n");

@@ -48,7 +48,7 @@ class Settings(unittest.TestCase):
     def test_what_is_not_called_an_example_is_the_default(self) -> None:
         plain = [part for part in text(SETTINGS).split("\n\n") if not re.search(r"^# .*(example|off by)", part, re.M)]
         lines = re.findall(r"^#([a-z-]+ = .*)", "\n".join(plain), re.M)
-        self.assertIn("passivate = 120", lines)
+        self.assertIn("passivate = 120s", lines)
         self.assertEqual(settings("\n".join([text(SETTINGS), *lines])), settings(text(SETTINGS), "--tokens=optional"))
 
     def test_every_value_is_one_that_a_node_takes(self) -> None:

@@ -225,7 +225,7 @@ static void refuses_values_that_make_no_sense(void **state)
 	assert_says("--data: a value is missing (DIR)");
 	assert_err(READ("--data="), RT_E_INVAL);
 	assert_err(READ("--passivate", "0"), RT_E_INVAL);
-	assert_says("--passivate: 0 is too small; at least 1");
+	assert_says("--passivate: expected at least 1s, found \"0\"");
 	assert_err(READ("--journal", "63K"), RT_E_INVAL);
 	assert_says("--journal: 63K is too small; at least 65536");
 	assert_err(READ("--journal", "64K"), RT_OK);

@@ -1,0 +1,17 @@
+/*
+ * option_help.h - prints one option of a --help text.
+ */
+#ifndef CMD_OPTION_HELP_H
+#define CMD_OPTION_HELP_H
+
+#include <stdio.h>
+
+/* What both programs say below their options if one of them is a duration. */
+#define CMD_DURATION_HELP                                                                  \
+	"A DURATION has a unit: 500ms, 5s, 1m30s, 12h, 90d. A bare number, where that is " \
+	"allowed, is\nseconds, or milliseconds for an option whose name ends in -ms.\n"
+
+/* Prints `--name value`, and the help from `column` on, wrapped at 100 columns. value may be NULL. */
+void cmd_option_help(FILE *to, int column, const char *name, const char *value, const char *help);
+
+#endif
