@@ -54,10 +54,12 @@ static const struct setting settings[] = {
 	{"http", TEXT, false, AT(http), 0, 0, "HOST:PORT",
 		"where HTTP is served, or none (default: rpc's host, its port + 10)"},
 	{"connections", NUMBER, false, AT(connections), 0, 10000000, "N",
-		"clients of rpc at a time; one more is answered BUSY (default: 0, what memory and "
+		"clients of rpc at a time; one more is answered BUSY (default: 0, meaning what "
+		"memory and "
 		"ulimit -n allow)"},
 	{"http-connections", NUMBER, false, AT(http_connections), 0, 10000000, "N",
-		"clients of HTTP at a time; one more is answered 503 (default: 0, 10000, if memory "
+		"clients of HTTP at a time; one more is answered 503 (default: 0, meaning 10000, "
+		"if memory "
 		"allows)"},
 	{"module", LIST, false, AT(modules), 0, 0, "FILE",
 		"shared object with aggregates and projections, loaded at start; repeat for more"},
@@ -70,9 +72,9 @@ static const struct setting settings[] = {
 		"serve only these over HTTP: application, v1, operations, pages, examples "
 		"(default: all)"},
 	{"workers", NUMBER, false, AT(node.workers), 0, 256, "N",
-		"worker threads (default: 0, cores - 1)"},
+		"worker threads (default: 0, meaning cores - 1)"},
 	{"shards", NUMBER, false, AT(node.shards), 0, 4096, "N",
-		"shards of a new cluster, fixed for its life (default: 0, 64)"},
+		"shards of a new cluster, fixed for its life (default: 0, meaning 64)"},
 	{"memory", BYTES, false, AT(node.memory_bytes), 1, UINT64_MAX, "BYTES",
 		"budget of all entities in memory, with K, M or G (default: 256M; an eighth of "
 		"less than 2G)"},
@@ -129,7 +131,8 @@ static const struct setting settings[] = {
 	{"otlp", TEXT, false, AT(otlp), 0, 0, "URL",
 		"send spans of traces to this collector, by OTLP over HTTP: http://HOST:4318"},
 	{"otlp-sample", NUMBER, false, AT(otlp_sample), 0, 1000000000, "N",
-		"one in so many requests without a traceparent begins a trace (default: 0, none)"},
+		"one in so many requests without a traceparent begins a trace (default: 0, for "
+		"none)"},
 	{"tls", TEXT, false, AT(safety.tls), 0, 0, "auto",
 		"encrypt, with certificates that the cluster makes and renews itself"},
 	{"tls-name", WORDS, false, AT(safety.names), 0, 0, "HOST,...",
