@@ -96,6 +96,11 @@ const struct tr_command tr_commands[] = {
 		"  troupe cluster status --watch\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_STATUS | TR_FLAG_WATCH | TR_FLAG_JSON,
 		tr_cluster_status},
+	{"cluster can-stop", "[NODE]", "say whether a node may be stopped now",
+		"Exit code 0: every group keeps a majority of caught-up replicas without NODE, or\n"
+		"without any one node. 1: not, and it says why. 3: the cluster does not answer.\n"
+		"  troupe cluster can-stop n2 --wait 10m && ssh n2 systemctl restart trouped\n",
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_CAN_STOP, tr_cluster_can_stop},
 	{"cluster drain", "NODE", "take all shards from a node; then it leaves",
 		"NODE is its number or name. It goes on serving until others have its shards.\n"
 		"Interrupting --wait does not stop the drain.\n"

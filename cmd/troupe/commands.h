@@ -44,6 +44,7 @@ enum tr_exit tr_restore(const struct tr_options *options);
 
 /* ---- cluster/ ---- */
 enum tr_exit tr_cluster_status(const struct tr_options *options);
+enum tr_exit tr_cluster_can_stop(const struct tr_options *options);
 enum tr_exit tr_cluster_drain(const struct tr_options *options);
 enum tr_exit tr_cluster_move(const struct tr_options *options);
 enum tr_exit tr_cluster_remove(const struct tr_options *options);

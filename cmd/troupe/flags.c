@@ -98,6 +98,8 @@ const struct tr_flag tr_flags[] = {
 		"a line for each shard as well"},
 	{"json", TR_SWITCH, AT(json), TR_FLAG_JSON, NULL, "as JSON, for programs"},
 	{"cancel", TR_SWITCH, AT(cluster.cancel), TR_FLAG_DRAIN, NULL, "let it stay"},
+	{"wait", TR_DURATION, AT(cluster.wait_ms), TR_FLAG_CAN_STOP, "DURATION",
+		"wait so long for the answer to become yes, as in 10m"},
 	{"wait", TR_SWITCH, AT(wait), TR_FLAG_WAIT, NULL, "say how far it is until it is done"},
 	{"to", TR_TEXT, AT(to), TR_FLAG_RESET, "WHERE",
 		"beginning, end, a position, or a time such as 2026-11-29T12:00:00Z"},

@@ -29,10 +29,12 @@ cmd_SRCS += \
 	cmd/troupe/client.c \
 	cmd/troupe/cluster/admin.c \
 	cmd/troupe/cluster/ask.c \
+	cmd/troupe/cluster/can_stop.c \
 	cmd/troupe/cluster/check.c \
 	cmd/troupe/cluster/child.c \
 	cmd/troupe/cluster/hashes.c \
 	cmd/troupe/cluster/ports.c \
+	cmd/troupe/cluster/quorum.c \
 	cmd/troupe/cluster/recover.c \
 	cmd/troupe/cluster/table.c \
 	cmd/troupe/cluster/up.c \

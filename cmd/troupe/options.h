@@ -102,7 +102,7 @@ struct tr_options {
 	} queue;
 	struct {
 		bool shards, cancel, accept_loss;
-		uint64_t replication, moves_max, dead_after_s;
+		uint64_t replication, moves_max, wait_ms, dead_after_s;
 	} cluster;
 	struct {
 		const char *dir, *trouped;
@@ -190,6 +190,7 @@ struct tr_command {
 #define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its own, and words behind "--" */
+#define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)  /* --wait DURATION */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The subcommands, ended by one without a name. */

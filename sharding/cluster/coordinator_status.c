@@ -41,16 +41,25 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 		seen != NULL && seen->space_low ? "true" : "false");
 }
 
-static void print_replicas(const struct sh_seen_group *seen, struct pr_text *out)
+/* led: the leader's report is current. Otherwise nobody knows when a replica was heard. */
+static void print_replicas(
+	const struct sh_seen_group *seen, bool led, uint64_t now_ms, struct pr_text *out)
 {
 	for (uint32_t i = 0; i < seen->actual.count; i++) {
 		uint64_t node = seen->actual.node[i];
 		uint64_t lag = node == seen->led_by || seen->match[i] > seen->last
 				       ? 0
 				       : seen->last - seen->match[i];
-		pr_text_printf(out, "%s{\"node\":%" PRIu64 ",\"voter\":%s,\"lag\":%" PRIu64 "}",
+		pr_text_printf(out, "%s{\"node\":%" PRIu64 ",\"voter\":%s,\"lag\":%" PRIu64,
 			i > 0 ? "," : "", node,
 			(seen->actual.voters >> i & 1) != 0 ? "true" : "false", lag);
+		if (led) {
+			uint64_t age_ms = now_ms > seen->led_at_ms ? now_ms - seen->led_at_ms : 0;
+			pr_text_printf(
+				out, ",\"heardMs\":%" PRIu64 "}", age_ms + seen->silent_ms[i]);
+		} else {
+			pr_text_str(out, ",\"heardMs\":null}");
+		}
 	}
 }
 
@@ -70,7 +79,8 @@ static void print_group(const struct sh_coordinator *coordinator, uint64_t now_m
 		",\"leader\":%" PRIu64 ",\"term\":%" PRIu64 ",\"commit\":%" PRIu64
 		",\"replicas\":[",
 		sh_reports_leader(&coordinator->reports, index, now_ms), seen->term, seen->commit);
-	print_replicas(seen, out);
+	print_replicas(
+		seen, sh_reports_led(&coordinator->reports, index, now_ms) != 0, now_ms, out);
 	pr_text_str(out, "],\"target\":[");
 	for (uint32_t i = 0; i < group.target.count; i++) {
 		pr_text_printf(out, "%s%" PRIu64, i > 0 ? "," : "", group.target.node[i]);

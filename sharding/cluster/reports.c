@@ -144,6 +144,9 @@ static void take_leading(struct sh_reports *reports, struct sh_seen_group *group
 	RT_ASSERT(valid);
 	for (uint32_t i = 0; i < group->actual.count; i++) {
 		group->match[i] = report->match[i];
+		group->silent_ms[i] = i < report->n_silent_ms && report->silent_ms[i] < UINT32_MAX
+					      ? report->silent_ms[i]
+					      : UINT32_MAX;
 	}
 }
 

@@ -35,6 +35,7 @@ struct sh_seen_group {
 	uint64_t commit, last;
 	struct sh_members actual; /* none: no leader was heard */
 	uint64_t match[SH_MEMBERS_MAX];
+	uint64_t silent_ms[SH_MEMBERS_MAX]; /* how long each had not answered, at led_at_ms */
 };
 
 struct sh_reports {

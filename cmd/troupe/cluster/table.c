@@ -3,7 +3,11 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define RANGES_MAX 8u
+#define RANGES_MAX        8u
+/* Under load every follower lacks the few records that are in flight. */
+#define IN_FLIGHT_RECORDS 1000u
+#define SILENT_MS         2000u
+#define VERSION_CHARS     48u
 
 static void add_age(uint64_t ms, struct pr_text *out)
 {
@@ -59,11 +63,42 @@ static int name_width(const struct tr_view *view)
 	return (int)(width > 64 ? 64 : width);
 }
 
+/* The records that a node lacks, over all groups. */
+static uint64_t member_lag(const struct tr_view *view, uint64_t node)
+{
+	uint64_t lag = 0;
+	for (size_t i = 0; i < view->group_count; i++) {
+		const struct tr_replica *replica = tr_group_replica(&view->groups[i], node);
+		lag += replica != NULL ? replica->lag : 0;
+	}
+	return lag;
+}
+
+/* "0.9.0 1a2b3c4d"; "unknown" where the node or the coordinator is too old to tell. */
+static int member_version(const struct tr_member *member, char out[VERSION_CHARS])
+{
+	return snprintf(out, VERSION_CHARS, "%.20s%s%.20s",
+		member->version[0] != '\0' ? member->version : "unknown",
+		member->commit[0] != '\0' ? " " : "", member->commit);
+}
+
+static int version_width(const struct tr_view *view)
+{
+	int width = (int)strlen("VERSION");
+	for (size_t i = 0; i < view->member_count; i++) {
+		char version[VERSION_CHARS];
+		int size = member_version(&view->members[i], version);
+		width = size > width ? size : width;
+	}
+	return width;
+}
+
 static void add_members(const struct tr_view *view, struct pr_text *out)
 {
-	int width = name_width(view);
-	pr_text_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %s\n", "NODE", width,
-		"NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD", "RPC");
+	int width = name_width(view), versions = version_width(view);
+	pr_text_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  %s\n", "NODE",
+		width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
+		"BEHIND", versions, "VERSION", "RPC");
 	for (size_t i = 0; i < view->member_count; i++) {
 		const struct tr_member *member = &view->members[i];
 		pr_text_printf(out,
@@ -76,7 +111,10 @@ static void add_members(const struct tr_view *view, struct pr_text *out)
 							  : "member",
 			member->replicas, member->leaders, member->reachable ? "yes" : "no");
 		add_age(member->heard_ms, out);
-		pr_text_printf(out, "  %s\n", member->rpc);
+		char version[VERSION_CHARS];
+		(void)member_version(member, version);
+		pr_text_printf(out, "  %8" PRIu64 "  %-*s  %s\n", member_lag(view, member->node),
+			versions, version, member->rpc);
 	}
 	pr_text_str(out, "\n");
 }
@@ -96,6 +134,23 @@ static bool is_short(const struct tr_view *view, const struct tr_group *group)
 {
 	return tr_group_sound(view, group) < group->target_count ||
 	       group->target_count < view->replication;
+}
+
+static bool replica_is_behind(const struct tr_replica *replica)
+{
+	bool silent = replica->has_heard_ms && replica->heard_ms >= SILENT_MS;
+	return replica->lag > (silent ? 0 : IN_FLIGHT_RECORDS);
+}
+
+static bool is_behind(const struct tr_view *view, const struct tr_group *group)
+{
+	(void)view;
+	for (size_t i = 0; i < group->replica_count; i++) {
+		if (replica_is_behind(&group->replicas[i])) {
+			return true;
+		}
+	}
+	return false;
 }
 
 static bool is_moving(const struct tr_view *view, const struct tr_group *group)
@@ -155,16 +210,39 @@ static void add_those(
 	}
 }
 
+static void add_members_behind(const struct tr_view *view, struct pr_text *out)
+{
+	for (size_t i = 0; i < view->member_count; i++) {
+		const struct tr_member *member = &view->members[i];
+		size_t groups = 0;
+		char name[80];
+		for (size_t g = 0; g < view->group_count; g++) {
+			const struct tr_replica *replica =
+				tr_group_replica(&view->groups[g], member->node);
+			groups += replica != NULL && replica_is_behind(replica);
+		}
+		if (groups > 0) {
+			tr_table_member(member, name, sizeof(name));
+			pr_text_printf(out, "%s is behind in %zu group%s, by %" PRIu64 " records\n",
+				name, groups, groups == 1 ? "" : "s",
+				member_lag(view, member->node));
+		}
+	}
+}
+
 static void add_summary(const struct tr_view *view, struct pr_text *out)
 {
-	pr_text_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving\n",
+	pr_text_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving%s\n",
 		view->group_count, view->group_count - cluster_table_count_groups(view, is_unled),
 		view->group_count - cluster_table_count_groups(view, is_short),
-		cluster_table_count_groups(view, is_moving));
+		cluster_table_count_groups(view, is_moving),
+		cluster_table_count_groups(view, is_behind) > 0 ? "; replicas are behind" : "");
 	add_those(view, "without a leader", is_unled, out);
 	add_those(view, "short of replicas", is_short, out);
 	add_those(view, "moving", is_moving, out);
 	add_those(view, "led by another", is_led_elsewhere, out);
+	add_those(view, "a replica behind", is_behind, out);
+	add_members_behind(view, out);
 }
 
 /* ---- a line for each ---- */
@@ -243,11 +321,33 @@ static void add_groups(const struct tr_view *view, struct pr_text *out)
 			 "behind\n");
 }
 
+static void add_features(const struct tr_view *view, struct pr_text *out)
+{
+	const json_t *features = json_object_get(view->root, "features");
+	const json_t *off = json_object_get(features, "off");
+	const json_t *held_by = json_object_get(features, "heldBackBy");
+	if (json_array_size(off) == 0) {
+		return;
+	}
+	for (size_t i = 0; i < json_array_size(off); i++) {
+		const char *name = json_string_value(json_array_get(off, i));
+		pr_text_printf(
+			out, "%s%s", i == 0 ? "features off: " : ", ", name != NULL ? name : "");
+	}
+	for (size_t i = 0; i < json_array_size(held_by); i++) {
+		pr_text_printf(out, "%s%lld", i == 0 ? "; held back by node " : ", ",
+			(long long)json_integer_value(json_array_get(held_by, i)));
+	}
+	pr_text_str(out,
+		json_array_size(held_by) > 0 ? "\n" : "; troupe cluster upgrade turns them on\n");
+}
+
 void tr_table_add(const struct tr_view *view, bool groups, struct pr_text *out)
 {
 	add_head(view, out);
 	add_members(view, out);
 	add_summary(view, out);
+	add_features(view, out);
 	if (groups) {
 		add_groups(view, out);
 	}

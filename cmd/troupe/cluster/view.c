@@ -57,6 +57,8 @@ static rt_err read_member(const json_t *object, struct tr_member *out, struct rt
 	RT_TRY(read_text(object, "rpc", &out->rpc, "a node", info));
 	RT_TRY(read_text(object, "peer", &out->peer, "a node", info));
 	RT_TRY(read_text(object, "state", &out->state, "a node", info));
+	out->version = cmd_text_of(object, "version");
+	out->commit = cmd_text_of(object, "commit");
 	out->space_low = json_is_true(json_object_get(object, "spaceLow"));
 	return read_bool(object, "reachable", &out->reachable, "a node", info);
 }
@@ -65,6 +67,9 @@ static rt_err read_replica(const json_t *object, struct tr_replica *out, struct 
 {
 	const struct number numbers[] = {{"node", &out->node}, {"lag", &out->lag}, {NULL, NULL}};
 	RT_TRY(read_numbers(object, numbers, "a replica", info));
+	const json_t *heard = json_object_get(object, "heardMs");
+	out->has_heard_ms = heard != NULL;
+	out->heard_ms = json_is_integer(heard) ? (uint64_t)json_integer_value(heard) : UINT64_MAX;
 	return read_bool(object, "voter", &out->voter, "a replica", info);
 }
 
@@ -306,6 +311,16 @@ static bool members_are_even(const struct tr_view *view, size_t nodes)
 	}
 	return up >= nodes && up > 0 && is_close(least_replicas, most_replicas) &&
 	       is_close(least_leaders, most_leaders);
+}
+
+bool tr_view_tells_heard(const struct tr_view *view)
+{
+	for (size_t i = 0; i < view->group_count; i++) {
+		if (view->groups[i].replica_count > 0) {
+			return view->groups[i].replicas[0].has_heard_ms;
+		}
+	}
+	return true;
 }
 
 uint64_t tr_view_copies(const struct tr_view *view, size_t nodes)

@@ -18,7 +18,8 @@
 struct tr_member {
 	uint64_t node;
 	const char *name, *rpc, *peer;
-	const char *state; /* up, draining, dead, left */
+	const char *state;            /* up, draining, dead, left */
+	const char *version, *commit; /* of its program; "": not known */
 	bool reachable;
 	bool space_low;    /* false also from nodes that do not say it */
 	uint64_t heard_ms; /* ago */
@@ -27,6 +28,9 @@ struct tr_member {
 
 struct tr_replica {
 	uint64_t node, lag;
+	uint64_t
+		heard_ms; /* since it last answered its leader; UINT64_MAX: no leader has reported */
+	bool has_heard_ms; /* false from a coordinator of an earlier release */
 	bool voter;
 };
 
@@ -74,6 +78,8 @@ bool tr_group_is_placed(const struct tr_group *group);
 /* Voters that can be reached. */
 size_t tr_group_sound(const struct tr_view *view, const struct tr_group *group);
 
+/* False: the coordinator is of a release that does not say when replicas were heard. */
+bool tr_view_tells_heard(const struct tr_view *view);
 /* How many replicas a group has with so many nodes. */
 uint64_t tr_view_copies(const struct tr_view *view, size_t nodes);
 /* So many nodes are up, each group is placed and has its preferred leader, and no node has much

@@ -1,0 +1,136 @@
+/* troupe cluster can-stop: asks for the cluster's status until it shows that a node may be stopped. */
+#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/cluster/quorum.h"
+#include "cmd/troupe/cluster/table.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/watch.h"
+#include "runtime/base/clock.h"
+
+#define POLL_MS     200u
+#define ROUND_MS    1600u /* three reports of every leader */
+#define PROGRESS_MS 10000u
+
+struct stop_check {
+	const struct tr_options *options;
+	struct troupe_client *client;
+	uint64_t deadline_ms;
+	char name[80]; /* of the node, for messages */
+	struct pr_text reasons;
+	bool hopeless; /* only an operator can change the answer */
+};
+
+/* While there is time left to wait, a cluster that does not answer is one more reason, and gives
+ * TR_REFUSED. Every other failure is reported on standard error. */
+static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_view *out)
+{
+	const struct troupe_call call = tr_cluster_call("status", "");
+	struct troupe_answer answer;
+	struct rt_errinfo info = {0};
+	answer.code = troupe_client_call(check->client, &call, &answer);
+	enum tr_exit code = tr_exit_of(answer.code);
+	if (code == TR_UNAVAILABLE && rt_clock_now_ms() < check->deadline_ms) {
+		check->reasons.size = 0;
+		pr_text_printf(&check->reasons,
+			"  the cluster does not answer: %s: ", troupe_code_name(answer.code));
+		tr_plain_add(&check->reasons, rt_bytes_str(answer.error));
+		pr_text_str(&check->reasons, "\n");
+		code = TR_REFUSED;
+	} else if (code != TR_DONE) {
+		code = tr_client_told(check->options, check->client, &call, &answer);
+	} else if (tr_view_read(rt_bytes_of(answer.payload, answer.payload_size), out, &info) !=
+		   RT_OK) {
+		fprintf(stderr, "troupe: %s\n", info.text);
+		code = TR_UNAVAILABLE;
+	}
+	troupe_answer_free(&answer);
+	return code;
+}
+
+static enum tr_exit stop_check_judge(
+	struct stop_check *check, const struct tr_quorum_evidence *evidence)
+{
+	const struct tr_member *member = NULL;
+	if (check->options->word_count > 0) {
+		struct rt_errinfo info = {0};
+		member = tr_view_find(evidence->later, check->options->words[0], &info);
+		if (member == NULL) {
+			fprintf(stderr, "troupe: %s\n", info.text);
+			return TR_USAGE;
+		}
+		tr_table_member(member, check->name, sizeof(check->name));
+	}
+	check->reasons.size = 0;
+	if (tr_quorum_survives(evidence, member != NULL ? member->node : 0, &check->reasons)) {
+		return TR_DONE;
+	}
+	size_t nodes = 0;
+	for (size_t i = 0; i < evidence->later->member_count; i++) {
+		nodes += !tr_member_is(&evidence->later->members[i], "left");
+	}
+	check->hopeless = (evidence->later->replication < 3 || nodes == 1) &&
+			  (member == NULL || (member->replicas > 0 && tr_member_is(member, "up")));
+	return TR_REFUSED;
+}
+
+/* Compares one status with those that follow it. Rounds are short, so that "caught up" never refers
+ * to a commit of long ago. */
+static enum tr_exit stop_check_round(struct stop_check *check)
+{
+	struct tr_view earlier, later;
+	enum tr_exit code = stop_check_fetch(check, &earlier);
+	if (code != TR_DONE) {
+		tr_pause_ms(code == TR_REFUSED ? POLL_MS : 0);
+		return code;
+	}
+	uint64_t began_ms = rt_clock_now_ms(), round_ms = ROUND_MS;
+	struct tr_quorum_evidence evidence = {.earlier = &earlier, .later = &later};
+	do {
+		tr_pause_ms(POLL_MS);
+		evidence.elapsed_ms = rt_clock_now_ms() - began_ms;
+		code = stop_check_fetch(check, &later);
+		if (code == TR_DONE) {
+			round_ms = tr_view_tells_heard(&later) ? ROUND_MS
+							       : TR_QUORUM_OLD_COORDINATOR_MS;
+			code = stop_check_judge(check, &evidence);
+			tr_view_done(&later);
+		}
+	} while (code == TR_REFUSED && evidence.elapsed_ms < round_ms);
+	tr_view_done(&earlier);
+	return code;
+}
+
+static void stop_check_say(const struct stop_check *check, const char *verdict)
+{
+	fprintf(stderr, "troupe: %s %s:\n%.*s", check->name, verdict, (int)check->reasons.size,
+		check->reasons.size > 0 ? check->reasons.data : "");
+}
+
+enum tr_exit tr_cluster_can_stop(const struct tr_options *options)
+{
+	struct stop_check check = {.options = options,
+		.client = tr_client_open(options),
+		.deadline_ms = rt_clock_now_ms() + options->cluster.wait_ms,
+		.name = "the next node"};
+	if (check.client == NULL) {
+		return TR_USAGE;
+	}
+	uint64_t progress_ms = 0;
+	enum tr_exit code;
+	while ((code = stop_check_round(&check)) == TR_REFUSED && !check.hopeless &&
+		rt_clock_now_ms() < check.deadline_ms) {
+		if (rt_clock_now_ms() >= progress_ms) {
+			progress_ms = rt_clock_now_ms() + PROGRESS_MS;
+			stop_check_say(&check, "may not be stopped yet, waiting");
+		}
+	}
+	if (code == TR_DONE) {
+		printf("%s may be stopped: every group keeps a caught-up majority\n",
+			options->word_count > 0 ? check.name : "any one node");
+	} else if (code == TR_REFUSED) {
+		stop_check_say(&check, "may not be stopped");
+	}
+	pr_text_clear(&check.reasons);
+	troupe_client_close(check.client);
+	return code;
+}

@@ -1,0 +1,188 @@
+#include "cmd/troupe/cluster/quorum.h"
+
+#include <inttypes.h>
+
+#include "cmd/troupe/cluster/table.h"
+
+#define REASONS_MAX 8u
+
+enum replica_state {
+	REPLICA_CAUGHT_UP,
+	REPLICA_MISSING,
+	REPLICA_UNREACHABLE,
+	REPLICA_NO_SPACE,
+	REPLICA_NOT_HEARD,
+	REPLICA_BEHIND
+};
+
+/* The memberships that a group has or may have next. They differ only while it moves. */
+enum membership {
+	MEMBERS_VOTERS,
+	MEMBERS_TARGET,
+	MEMBERS_BOTH,
+	MEMBERSHIPS
+};
+
+static bool quorum_is_reported(const struct tr_group *group)
+{
+	return group->leader != 0 && group->replica_count > 0;
+}
+
+static bool quorum_was_heard(const struct tr_quorum_evidence *evidence,
+	const struct tr_group *group, const struct tr_replica *replica)
+{
+	if (replica->has_heard_ms) {
+		return replica->heard_ms < evidence->elapsed_ms;
+	}
+	const struct tr_member *leader = tr_view_member(evidence->later, group->leader);
+	return evidence->elapsed_ms >= TR_QUORUM_OLD_COORDINATOR_MS && leader != NULL &&
+	       leader->reachable;
+}
+
+static bool quorum_has_records(const struct tr_quorum_evidence *evidence,
+	const struct tr_group *group, const struct tr_replica *replica)
+{
+	const struct tr_view *earlier = evidence->earlier;
+	if (replica->lag == 0) {
+		return true;
+	}
+	if (group->shard >= earlier->group_count ||
+		!quorum_is_reported(&earlier->groups[group->shard])) {
+		return false;
+	}
+	/* The lag counts from the leader's last record, which is not before its commit. */
+	return replica->lag <= group->commit &&
+	       group->commit - replica->lag >= earlier->groups[group->shard].commit;
+}
+
+static enum replica_state quorum_replica_state(
+	const struct tr_quorum_evidence *evidence, const struct tr_group *group, uint64_t node)
+{
+	const struct tr_member *member = tr_view_member(evidence->later, node);
+	const struct tr_replica *replica = tr_group_replica(group, node);
+	if (member == NULL || !member->reachable) {
+		return REPLICA_UNREACHABLE;
+	}
+	if (replica == NULL) {
+		return REPLICA_MISSING;
+	}
+	if (member->space_low) {
+		return REPLICA_NO_SPACE; /* It could not take commands as the next leader. */
+	}
+	if (!quorum_has_records(evidence, group, replica)) {
+		return REPLICA_BEHIND;
+	}
+	return quorum_was_heard(evidence, group, replica) ? REPLICA_CAUGHT_UP : REPLICA_NOT_HEARD;
+}
+
+static bool quorum_includes(const struct tr_group *group, enum membership which, uint64_t node)
+{
+	const struct tr_replica *replica = tr_group_replica(group, node);
+	return (which != MEMBERS_TARGET && replica != NULL && replica->voter) ||
+	       (which != MEMBERS_VOTERS && tr_group_targets(group, node));
+}
+
+/* Returns how many members there are, and in *out_left how many count without the stopped node. */
+static size_t quorum_count(const struct tr_quorum_evidence *evidence, const struct tr_group *group,
+	enum membership which, uint64_t stopped, size_t *out_left)
+{
+	const struct tr_view *view = evidence->later;
+	size_t voters = 0, known = 0;
+	*out_left = 0;
+	for (size_t i = 0; i < view->member_count; i++) {
+		uint64_t node = view->members[i].node;
+		if (quorum_includes(group, which, node)) {
+			known++;
+			*out_left += node != stopped && quorum_replica_state(evidence, group,
+								node) == REPLICA_CAUGHT_UP;
+		}
+	}
+	/* A voter that the cluster has forgotten still raises the majority. */
+	for (size_t i = 0; which != MEMBERS_TARGET && i < group->replica_count; i++) {
+		voters += group->replicas[i].voter &&
+			  tr_view_member(view, group->replicas[i].node) == NULL;
+	}
+	return known + voters;
+}
+
+static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
+	const struct tr_group *group, const struct tr_member *member, struct pr_text *out)
+{
+	static const char *const words[] = {[REPLICA_MISSING] = "has no replica yet",
+		[REPLICA_UNREACHABLE] = "is unreachable",
+		[REPLICA_NO_SPACE] = "has a full disk",
+		[REPLICA_NOT_HEARD] = "has not answered the leader lately"};
+	enum replica_state state = quorum_replica_state(evidence, group, member->node);
+	char name[80];
+	tr_table_member(member, name, sizeof(name));
+	if (state == REPLICA_BEHIND) {
+		pr_text_printf(out, "; %s is %" PRIu64 " records behind", name,
+			tr_group_replica(group, member->node)->lag);
+	} else if (state != REPLICA_CAUGHT_UP) {
+		pr_text_printf(out, "; %s %s", name, words[state]);
+	}
+}
+
+/* Returns false, and appends the reason, if the group has no majority without that node. */
+static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
+	const struct tr_group *group, const struct tr_member *stopped, struct pr_text *reason)
+{
+	const struct tr_view *view = evidence->later;
+	if (!quorum_is_reported(group)) {
+		pr_text_str(reason, "no leader has reported");
+		return false;
+	}
+	for (enum membership which = 0; which < MEMBERSHIPS; which++) {
+		size_t left = 0, all = quorum_count(evidence, group, which, stopped->node, &left);
+		if (left > all / 2) {
+			continue;
+		}
+		char name[80];
+		tr_table_member(stopped, name, sizeof(name));
+		pr_text_printf(reason,
+			"without %s, %zu of %zu replicas are caught up and %zu are needed%s", name,
+			left, all, all / 2 + 1, which != MEMBERS_VOTERS ? " during its move" : "");
+		for (size_t i = 0; i < view->member_count; i++) {
+			const struct tr_member *member = &view->members[i];
+			if (member != stopped && quorum_includes(group, which, member->node)) {
+				quorum_explain_replica(evidence, group, member, reason);
+			}
+		}
+		if (all < 3 && which == MEMBERS_VOTERS) {
+			pr_text_str(reason, "; a group needs three replicas to spare one");
+		}
+		return false;
+	}
+	return true;
+}
+
+bool tr_quorum_survives(
+	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_text *reasons)
+{
+	const struct tr_view *view = evidence->later;
+	size_t failed = 0;
+	if (view->group_count != view->shards + 1 || view->member_count == 0) {
+		pr_text_str(reasons, "  the coordinator does not know all groups yet\n");
+		return false;
+	}
+	for (size_t g = 0; g < view->group_count; g++) {
+		struct pr_text reason = {0};
+		bool survives = true;
+		for (size_t i = 0; survives && i < view->member_count; i++) {
+			const struct tr_member *member = &view->members[i];
+			bool asked =
+				node != 0 ? member->node == node : !tr_member_is(member, "left");
+			survives = !asked || quorum_group_survives(
+						     evidence, &view->groups[g], member, &reason);
+		}
+		if (!survives && failed++ < REASONS_MAX) {
+			pr_text_printf(reasons, "  shard %s: %.*s\n", view->groups[g].name,
+				(int)reason.size, reason.data);
+		}
+		pr_text_clear(&reason);
+	}
+	if (failed > REASONS_MAX) {
+		pr_text_printf(reasons, "  and %zu more\n", failed - REASONS_MAX);
+	}
+	return failed == 0;
+}
