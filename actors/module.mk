@@ -149,6 +149,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/timers/looks.c \
 	actors/timers/schedule.c \
 	actors/timers/schedule_edits.c \
+	actors/timers/skips.c \
 	actors/timers/timers.c \
 	actors/work/batches.c \
 	actors/work/seats.c \

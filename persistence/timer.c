@@ -21,7 +21,8 @@ enum {
 	TIMER_ERROR,
 	TIMER_SINCE,
 	TIMER_TRACE,
-	TIMER_SKIPS
+	TIMER_SKIPS,
+	TIMER_CONFLICT_RETRIES
 };
 
 static bool timer_text(const struct pr_field *field, size_t most, struct rt_bytes *out)
@@ -63,6 +64,8 @@ static bool timer_field(struct ps_timer *timer, const struct pr_field *field)
 		return timer_text(field, PS_TRACE_MAX, &timer->traceparent);
 	case TIMER_SKIPS:
 		return pr_field_bool(field, &timer->skips);
+	case TIMER_CONFLICT_RETRIES:
+		return pr_field_u32(field, &timer->conflict_retries);
 	default:
 		return true;
 	}
@@ -113,7 +116,8 @@ static size_t timer_body_size(const struct ps_timer *timer)
 	       pr_number_size(timer->json) + pr_bytes_size(timer->by) + pr_bytes_size(timer->to) +
 	       pr_bytes_size(timer->what) + pr_number_size(timer->tries) +
 	       pr_bytes_size(timer->error) + pr_number_size(timer->since_ms) +
-	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips);
+	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips) +
+	       pr_number_size(timer->conflict_retries);
 }
 
 size_t ps_timer_size(const struct ps_timer *timer)
@@ -139,5 +143,6 @@ uint8_t *ps_timer_put(uint8_t *at, const struct ps_timer *timer)
 	at = pr_bytes_put(at, TIMER_ERROR, timer->error);
 	at = pr_number_put(at, TIMER_SINCE, timer->since_ms);
 	at = pr_bytes_put(at, TIMER_TRACE, timer->traceparent);
-	return pr_number_put(at, TIMER_SKIPS, timer->skips);
+	at = pr_number_put(at, TIMER_SKIPS, timer->skips);
+	return pr_number_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
 }

@@ -22,7 +22,7 @@ struct ps_timer {
 	struct rt_bytes what, error, traceparent;
 	uint64_t due_ms; /* 0: the one of that name is cleared */
 	uint64_t since_ms;
-	uint32_t tries;
+	uint32_t tries, conflict_retries;
 	bool json, skips;
 };
 

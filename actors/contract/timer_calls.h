@@ -20,4 +20,19 @@ static inline bool ac_effect_is_command(struct rt_bytes name)
 	return rt_bytes_equal(name, rt_bytes_of(AC_EFFECT_COMMAND, sizeof(AC_EFFECT_COMMAND) - 1));
 }
 
+/* Returns the path and query of an effect's URL, as Skip.path of proto/timers.proto means them. */
+static inline struct rt_bytes ac_effect_path(struct rt_bytes url)
+{
+	size_t begin = 0, end = 0;
+	while (end < url.size && url.data[end] != '#') {
+		end++;
+	}
+	for (unsigned slashes = 0; begin < end && url.data[begin] != '?'; begin++) {
+		if (url.data[begin] == '/' && ++slashes == 3) {
+			break;
+		}
+	}
+	return rt_bytes_of(url.data + begin, end - begin);
+}
+
 #endif

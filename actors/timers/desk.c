@@ -5,6 +5,7 @@
 
 #include "actors/contract/declared.h"
 #include "actors/entity/reply.h"
+#include "actors/timers/skips.h"
 #include "actors/timers/timers_core.h"
 #include "proto/field.h"
 #include "proto/guard.h"
@@ -21,6 +22,9 @@
 #define TRIES_MAX    256u  /* of a report */
 #define PAUSE_MS     1000u /* doubles */
 #define PAUSE_MAX_MS 600000u
+
+#define STATUS_CONFLICT  409u
+#define CONFLICT_RETRIES 8u /* their pauses add up to three minutes or more */
 
 enum {
 	TASKS_TASK = 1,
@@ -43,7 +47,15 @@ struct ac_taker {
 	struct ac_call *call;
 	uint64_t id, until_ms;
 	uint32_t most;
+	struct ac_skips skips;
 };
+
+static void desk_remove_taker(struct ac_taker *taker)
+{
+	LIST_REMOVE(taker, place);
+	free(taker->skips.items);
+	free(taker);
+}
 
 Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_arena *arena)
 {
@@ -94,14 +106,17 @@ static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, ui
 		queue->of_taker = 0;
 	}
 	LIST_FOREACH (timer, &timers->held.lent, lent) {
-		timer->queue->of_taker += timer->taker == taker->id;
+		timer->queue->of_taker +=
+			timer->taker == taker->id &&
+			!ac_skips_cover_effect(ac_skips_of(taker->skips, timer->queue), timer);
 	}
 	for (uint32_t before = UINT32_MAX; before != count;) {
 		before = count;
 		TAILQ_FOREACH (queue, &timers->held.queues, place) {
 			if (queue->kind != AC_OF_EFFECTS || queue->count == 0 ||
 				queue->of_taker >= taker->most ||
-				ac_queue_first(queue)->at_ms > time_ms) {
+				!ac_skips_advance(ac_skips_of(taker->skips, queue), &timers->held,
+					queue, time_ms)) {
 				continue;
 			}
 			if (count++ == TASKS_MAX || out->size >= TASKS_BYTES) {
@@ -120,8 +135,7 @@ static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, ui
 static void desk_end_poll(struct ac_timers *timers, struct ac_taker *taker, struct pr_text *tasks)
 {
 	struct ac_call *call = taker->call;
-	LIST_REMOVE(taker, place);
-	free(taker);
+	desk_remove_taker(taker);
 	timers->taken_ms = ac_timers_now_ms(timers);
 	pr_text_varint(tasks, TASKS_SHARDS, timers->shard_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
@@ -131,6 +145,39 @@ static void desk_end_poll(struct ac_timers *timers, struct ac_taker *taker, stru
 	ac_answer(ac_timers_host(timers), call);
 }
 
+/* Keeps in memory only the queues that a waiting taker wants. */
+static void desk_apply_skips(struct ac_timers *timers, uint64_t time_ms)
+{
+	struct ac_queue *queue;
+	TAILQ_FOREACH (queue, &timers->held.queues, place) {
+		bool wanted = false, skipped = false;
+		for (const struct ac_taker *taker = LIST_FIRST(&timers->takers);
+			taker != NULL && queue->kind == AC_OF_EFFECTS;
+			taker = LIST_NEXT(taker, place)) {
+			const struct ac_skips skips = ac_skips_of(taker->skips, queue);
+			if (taker->most == 0 || ac_skips_cover_queue(skips)) {
+				skipped = true;
+			} else {
+				wanted = true;
+				ac_skips_review(skips, queue, time_ms);
+			}
+		}
+		if (wanted) {
+			queue->skipped_until_ms = 0;
+		} else if (skipped && !timers->looks.reading) {
+			ac_skips_unload(&timers->held, queue, time_ms);
+		}
+	}
+}
+
+/* The effect's taker is gone, and may have sent it. */
+static void desk_note_unreported(struct ac_timers *timers, const struct ac_timer *timer)
+{
+	if (timer->due.ticket >= timers->unreported) {
+		timers->unreported = timer->due.ticket + 1;
+	}
+}
+
 uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers), next_ms = UINT64_MAX;
@@ -138,9 +185,11 @@ uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms)
 		timer = next) {
 		next = LIST_NEXT(timer, lent);
 		if (timer->at_ms <= now_ms) {
+			desk_note_unreported(timers, timer);
 			ac_held_return(timer, timer->due.ms);
 		}
 	}
+	desk_apply_skips(timers, time_ms);
 	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
 		taker = next) {
 		struct pr_text tasks = {0};
@@ -178,6 +227,9 @@ static void desk_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 			continue;
 		}
 		timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
+		if (take->most == 0 && take->wait_ms == 0) { /* The taker is shutting down. */
+			desk_note_unreported(timers, timer);
+		}
 		if (take->n_holds == 0 ||
 			bsearch(&timer->due.ticket, take->holds, take->n_holds,
 				sizeof(*take->holds), desk_compare_tickets) == NULL) {
@@ -215,7 +267,8 @@ static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__T
 	*taker = (struct ac_taker){.call = call,
 		.id = take->taker,
 		.until_ms = now_ms + take->wait_ms,
-		.most = take->most};
+		.most = take->most,
+		.skips = ac_skips_copy(take)};
 	if (call->deadline_ms != 0 && call->deadline_ms < taker->until_ms) {
 		taker->until_ms = call->deadline_ms;
 	}
@@ -244,10 +297,9 @@ void ac_desk_end(struct ac_timers *timers, const char *why)
 			desk_end_poll(timers, taker, &(struct pr_text){0});
 			continue;
 		}
-		LIST_REMOVE(taker, place);
-		ac_hand_back(
-			ac_timers_host(timers), taker->call, TROUPE__CODE__CODE_UNAVAILABLE, why);
-		free(taker);
+		struct ac_call *call = taker->call;
+		desk_remove_taker(taker);
+		ac_hand_back(ac_timers_host(timers), call, TROUPE__CODE__CODE_UNAVAILABLE, why);
 	}
 }
 
@@ -319,18 +371,49 @@ static bool desk_is_handled(
 	return false;
 }
 
-static void desk_write_try(
-	struct ac_timers *timers, const struct ac_timer *timer, const Troupe__Timers__Try *try)
+/* True if the receiver may still be working on the request: it was sent, and no response came, or
+ * a gateway says that none came. A status of 3xx is that of a redirect before the failure. */
+static bool desk_is_unanswered(const Troupe__Timers__Try *try)
 {
+	return try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_AGAIN && !try->not_sent &&
+	       (try->status < 400 || try->status == 502 || try->status == 504);
+}
+
+/* A receiver answers 409 while it works on an earlier request with the same Idempotency-Key. Returns
+ * true if this response may mean that, and keeps count in effect->conflict_retries. */
+static bool desk_may_be_in_progress(const struct ac_timers *timers, const struct ac_timer *timer,
+	const Troupe__Timers__Try *try, struct ps_timer *effect)
+{
+	if (timer->due.ticket < timers->unreported || desk_is_unanswered(try)) {
+		effect->conflict_retries = CONFLICT_RETRIES;
+	}
+	if (try->status != STATUS_CONFLICT ||
+		try->verdict != TROUPE__TIMERS__VERDICT__VERDICT_FAILED ||
+		effect->conflict_retries == 0) {
+		return false;
+	}
+	effect->conflict_retries -= try->retry_after_ms == 0;
+	return true;
+}
+
+static void desk_write_try(
+	struct ac_timers *timers, const struct ac_timer *timer, const Troupe__Timers__Try *reported)
+{
+	Troupe__Timers__Try judged = *reported;
+	const Troupe__Timers__Try *try = &judged;
 	const struct ps_timer effect = ac_timer_open(timer);
 	struct ps_timer becomes = effect;
+	bool in_progress = desk_may_be_in_progress(timers, timer, try, &becomes);
+	judged.verdict = in_progress ? TROUPE__TIMERS__VERDICT__VERDICT_AGAIN : try->verdict;
 	bool untried = try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED;
 	struct rt_bytes said = ac_timers_cut(rt_bytes_str(try->error), AC_SAID_MAX);
 	struct rt_bytes before = ac_timers_cut(effect.error, untried ? AC_SAID_MAX : 0);
 	char error[2 * AC_SAID_MAX + 16];
 	snprintf(error, sizeof(error), "%.*s%s%.*s", (int)said.size, (const char *)said.data,
-		before.size > 0 ? "; before that: " : "", (int)before.size,
-		before.size > 0 ? (const char *)before.data : "");
+		in_progress       ? "; an earlier attempt got no response and may still succeed"
+		: before.size > 0 ? "; before that: "
+				  : "",
+		(int)before.size, before.size > 0 ? (const char *)before.data : "");
 	becomes.tries += !untried;
 	becomes.error = rt_bytes_str(error);
 	const struct ac_outcome outcome = {
@@ -339,7 +422,7 @@ static void desk_write_try(
 		.tries = becomes.tries,
 		.body = ac_timers_cut(rt_bytes_str(try->body), AC_ANSWER_BODY_MAX),
 		.error = becomes.error};
-	bool over = outcome.ok || desk_is_handled(timers, &effect, try->status);
+	bool over = outcome.ok || (!in_progress && desk_is_handled(timers, &effect, try->status));
 	if (!over && desk_goes_on(timers, &becomes, try)) {
 		ac_timers_write(timers, &becomes, 1);
 		return;

@@ -44,6 +44,10 @@ struct ac_queue {
 	struct ps_due again;     /* none before it has failed and left memory, */
 	uint64_t again_ms;       /* and from then on they are read again */
 	uint32_t rest_ms;        /* for so long they were left alone the last time */
+	/* For effects, set by skips.c. */
+	uint64_t skipped_until_ms; /* no page is read before this time */
+	uint64_t skips_hash;       /* of the skips for which effects were passed over */
+	uint64_t rescanned_ms;     /* when a change of the skips last caused a new read */
 	struct rt_bytes name;
 	uint8_t bytes[];
 };

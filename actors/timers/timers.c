@@ -64,7 +64,8 @@ static void timers_read_ahead(struct timers_turn *turn, struct ac_queue *queue)
 	if (queue->again.ms != UINT64_MAX) {
 		timers_wake_at(turn, queue->again_ms);
 	}
-	if (queue->front.ms == UINT64_MAX || (effects && !ac_desk_is_served(timers))) {
+	if (queue->front.ms == UINT64_MAX || queue->skipped_until_ms > turn->time_ms ||
+		(effects && !ac_desk_is_served(timers))) {
 		return;
 	}
 	if (queue->front.ms > turn->time_ms + AC_AHEAD_MS / 2) {
@@ -370,6 +371,7 @@ void ac_timers_lead(struct ac_timers *timers)
 	timers->leading = true;
 	timers->led_ms = ac_timers_now_ms(timers);
 	timers->taken_ms = 0;
+	timers->unreported = ps_ticket(shard->tail + 1, 0);
 	/* What it wrote as a leader before may have been cut off. */
 	shard->timers_offset =
 		shard->timers_offset < shard->tail ? shard->timers_offset : shard->tail;

@@ -96,6 +96,7 @@ struct ac_timers {
 	char error[AC_SAID_MAX + 1]; /* of the last that failed */
 
 	LIST_HEAD(, ac_taker) takers;
+	uint64_t unreported; /* effects with a lower ticket may have had an unrecorded attempt */
 	uint64_t led_ms, taken_ms; /* since when it leads; when a taker was here last, or 0 */
 };
 static inline struct ac_host *ac_timers_host(const struct ac_timers *timers)

@@ -1,0 +1,45 @@
+/*
+ * skips.h - the destinations and URLs for which a sending node wants no effects now: Take.skips of
+ * proto/timers.proto.
+ *
+ * A queue that every waiting node skips leaves memory and is not read. Effects for a skipped URL
+ * are passed over, so that the effects behind them in the queue are sent, and are read again when
+ * the skips change. Nothing is written for either.
+ *
+ * Threads: the shard's.
+ */
+#ifndef ACTORS_TIMERS_SKIPS_H
+#define ACTORS_TIMERS_SKIPS_H
+
+#include "actors/timers/held.h"
+#include "proto/timers.pb-c.h"
+
+struct ac_skip {
+	struct rt_bytes destination, path;
+	bool exact, breaker_open;
+};
+
+/* Sorted by destination, then by path. */
+struct ac_skips {
+	struct ac_skip *items;
+	size_t count;
+};
+
+/* Copies the skips of a Take into one allocation; free(result.items) releases it. */
+struct ac_skips ac_skips_copy(const Troupe__Timers__Take *take);
+/* Returns the skips of one queue's destination. The result borrows `all`. */
+struct ac_skips ac_skips_of(struct ac_skips all, const struct ac_queue *queue);
+
+/* In the functions below, `skips` is a result of ac_skips_of. */
+bool ac_skips_cover_queue(struct ac_skips skips);
+bool ac_skips_cover_effect(struct ac_skips skips, const struct ac_timer *effect);
+/* Passes over skipped effects. Returns true if the queue's first effect may be handed out now. */
+bool ac_skips_advance(
+	struct ac_skips skips, struct ac_held *held, struct ac_queue *queue, uint64_t time_ms);
+/* Schedules a new read of the effects that were passed over, if the skips have changed since. */
+void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t time_ms);
+/* Removes a queue's effects from memory until the first one expires. No page of the shard may be
+ * being read. */
+void ac_skips_unload(struct ac_held *held, struct ac_queue *queue, uint64_t time_ms);
+
+#endif
