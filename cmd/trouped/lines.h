@@ -1,9 +1,10 @@
 /*
  * lines.h - a settings file as people save it, one `name = value` after the other.
  *
- * A comment begins with # at the beginning of a line or behind a blank; between quotes ("..." or
- * '...') it is part of the value. Marks of UTF-8 and UTF-16, the last byte of DOS, line ends of any
- * system and blanks around names and values are not.
+ * A comment begins with # at the beginning of a line or behind a blank, or with ; at the beginning
+ * of a line or behind a closing quote. Between quotes ("...", '...' or typographic ones) both are
+ * part of the value. Marks of UTF-8 and UTF-16, the last byte of DOS, line ends of any system and
+ * blanks around names and values are not.
  *
  * Memory: what a line points to lives until done.
  */
@@ -19,6 +20,7 @@ struct td_line {
 	const char *name;  /* NULL: there are no more */
 	const char *value; /* without quotes and comment */
 	const char *raw;   /* with them */
+	bool quoted;
 };
 
 struct td_lines {
@@ -33,6 +35,12 @@ RT_NODISCARD rt_err td_lines_open(const char *path, struct td_lines *out, struct
 /* The next line that says something. RT_E_INVAL: it is no `name = value`. */
 RT_NODISCARD rt_err td_lines_next(
 	struct td_lines *lines, struct td_line *out, struct rt_errinfo *info);
+/* For a setting whose values have no semicolons: cuts off a comment that begins with a blank and ;
+ * as in INI files. Returns whether there was one. */
+bool td_lines_cut_semicolon(struct td_lines *lines, struct td_line *line);
+/* For a value that no grammar checks. RT_E_INVAL: it is not UTF-8, or it has no quotes and seems to
+ * end in a comment of another syntax. The message does not show the value. */
+RT_NODISCARD rt_err td_lines_check_value(const struct td_line *line, struct rt_errinfo *info);
 void td_lines_done(struct td_lines *lines);
 
 #endif

@@ -269,6 +269,19 @@ static struct rt_bytes plan_without_comment(const char *raw)
 	return rt_bytes_of(raw, (size_t)(at - raw));
 }
 
+/* A semicolon may separate stages, and stand in the JSON of an operation. */
+static rt_err plan_trim_value(
+	struct draft *draft, enum setting setting, struct td_line *line, struct rt_errinfo *info)
+{
+	if (setting != SET_STAGES && !plan_is_operation(setting)) {
+		(void)td_lines_cut_semicolon(&draft->plan->file, line);
+	}
+	const bool free_text = setting == SET_PREFIX || setting == SET_TYPE;
+	return !free_text || td_lines_check_value(line, info) == RT_OK
+		       ? RT_OK
+		       : rt_errinfo_wrap(info, RT_E_INVAL, "%s", names[setting]);
+}
+
 static rt_err plan_read_lines(struct draft *draft, struct td_line *line, struct rt_errinfo *info)
 {
 	for (;;) {
@@ -281,7 +294,8 @@ static rt_err plan_read_lines(struct draft *draft, struct td_line *line, struct 
 		if (draft->given[setting] != FROM_NOWHERE && !plan_is_operation(setting)) {
 			return rt_errinfo_set(info, RT_E_INVAL, "%s is set twice", names[setting]);
 		}
-		bool bare = plan_is_operation(setting) && strspn(line->raw, "'\"") == 0;
+		bool bare = plan_is_operation(setting) && !line->quoted;
+		RT_TRY(plan_trim_value(draft, setting, line, info));
 		RT_TRY(plan_set(draft, setting,
 			bare ? plan_without_comment(line->raw) : rt_bytes_str(line->value), info));
 	}
