@@ -10,9 +10,12 @@
 #include "runtime/base/hash.h"
 #include "runtime/calendar/rule.h"
 
-#define MISSED_MS   60000u
-#define CALL_MS     10000u
-#define CAUSE_CHARS 32u
+/* The longest that a run waits for clocks to agree: one that was missed, and one that must not be. */
+#define DEFER_MISSED_MS 600000u
+#define DEFER_DUE_MS    45000u
+#define DEFER_STEP_MS   1000u
+#define CALL_MS         10000u
+#define CAUSE_CHARS     32u
 
 struct sending {
 	struct ac_call call; /* first */
@@ -24,6 +27,8 @@ struct sending {
 	struct ac_timer *timer;
 	struct ps_timer set;
 	uint64_t time_ms;
+	uint64_t ahead_ms; /* the time by a clock that may be right too; 0: the clocks agree */
+	bool ambiguous;    /* that clock would lead to another decision */
 	uint64_t following_ms, next_ms; /* of the rule: after the one that is due; after time_ms */
 	rt_err err;
 	struct rt_errinfo info;
@@ -111,6 +116,18 @@ static void sending_send(struct sending *sending)
 	timers->port->submit(timers->shard, call);
 }
 
+/* After an outage a leader may know just two clocks, of which one has not been set yet. A schedule
+ * that caught up by the one that is behind would catch up again once that is corrected, and one
+ * that skips would send a run that was missed. Going by the one that is ahead could lose runs. So
+ * such a run waits for a third clock or for the correction, unless the rule is so frequent that
+ * waiting would itself miss runs. */
+static bool sending_is_ambiguous(const struct sending *sending, const struct rt_rule *rule)
+{
+	return sending->ahead_ms != 0 &&
+	       rt_rule_next(rule, sending->next_ms) > sending->next_ms + AC_MISSED_MS &&
+	       (sending->set.skips || sending->next_ms <= sending->ahead_ms);
+}
+
 static void sending_read_rule(struct ps_job *job, struct ps_store *store)
 {
 	struct sending *sending = RT_CONTAINER(job, struct sending, job);
@@ -120,20 +137,39 @@ static void sending_read_rule(struct ps_job *job, struct ps_store *store)
 	if (sending->err == RT_OK) {
 		sending->following_ms = rt_rule_next(rule, sending->set.due_ms);
 		sending->next_ms = rt_rule_next(rule, sending->time_ms);
+		sending->ambiguous = sending_is_ambiguous(sending, rule);
 	}
 	rt_rule_free(rule);
+}
+
+/* Returns true if the run has been put back, to be looked at again in a moment. */
+static bool sending_defer(struct sending *sending, bool late)
+{
+	struct ac_timers *timers = sending->timers;
+	uint64_t until_ms = timers->agreed_ms + (late ? DEFER_MISSED_MS : DEFER_DUE_MS);
+	if (!sending->ambiguous || ac_timers_now_ms(timers) >= until_ms) {
+		return false;
+	}
+	timers->sendings--;
+	if (ac_fire_is_back(timers, sending->timer)) {
+		ac_held_return(sending->timer, sending->time_ms + DEFER_STEP_MS);
+	}
+	free(sending);
+	return true;
 }
 
 static void sending_has_rule(struct ps_job *job)
 {
 	struct sending *sending = RT_CONTAINER(job, struct sending, job);
-	bool late = sending->time_ms > sending->set.due_ms + MISSED_MS;
+	bool late = sending->time_ms > sending->set.due_ms + AC_MISSED_MS;
 	bool several = sending->following_ms != sending->next_ms;
 	if (sending->err != RT_OK) {
 		sending_end(sending, rt_bytes_str(sending->info.text));
 	} else if (sending->firing.over || ((late || several) && sending->set.skips)) {
 		sending->set.due_ms = sending->next_ms;
 		sending_end(sending, (struct rt_bytes){0});
+	} else if (sending_defer(sending, late)) {
+		return;
 	} else if (late && several) {
 		/* They become one time first, so that the next leader too knows what a command is for. */
 		sending->set.due_ms = sending->time_ms;
@@ -155,13 +191,15 @@ rt_err ac_schedule_rule(
 void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer)
 {
 	struct ac_host *host = ac_timers_host(timers);
+	const struct ac_time *time = ac_host_time(host);
 	struct sending *sending = RT_MUST(malloc(sizeof(*sending)));
 	*sending = (struct sending){.job = {.work = sending_read_rule, .done = sending_has_rule},
 		.timers = timers,
 		.worker = host->worker,
 		.timer = timer,
 		.set = ac_timer_open(timer),
-		.time_ms = ac_host_time(host)->earliest_ms};
+		.time_ms = time->earliest_ms,
+		.ahead_ms = ac_timers_clocks_differ(time) ? time->latest_ms : 0};
 	timer->firing = &sending->firing;
 	timers->sendings++;
 	if (sending->set.what.size == 0) {

@@ -149,6 +149,10 @@ void ac_timers_tick(struct ac_timers *timers)
 		return;
 	}
 	ac_looks_end(timers, NULL);
+	const struct ac_time *time = ac_host_time(ac_timers_host(timers));
+	if (time->earliest_ms == 0 || !ac_timers_clocks_differ(time)) {
+		timers->agreed_ms = ac_timers_now_ms(timers);
+	}
 	if (!TAILQ_EMPTY(&timers->held.young) ||
 		(!TAILQ_EMPTY(&timers->held.queues) &&
 			llabs(timers_lead_ms(timers) - timers->lead_ms) > STEP_MS)) {
@@ -369,7 +373,7 @@ void ac_timers_lead(struct ac_timers *timers)
 	struct ac_shard *shard = timers->shard;
 	RT_ASSERT(!timers->leading && shard->leading);
 	timers->leading = true;
-	timers->led_ms = ac_timers_now_ms(timers);
+	timers->led_ms = timers->agreed_ms = ac_timers_now_ms(timers);
 	timers->taken_ms = 0;
 	timers->unreported = ps_ticket(shard->tail + 1, 0);
 	/* What it wrote as a leader before may have been cut off. */

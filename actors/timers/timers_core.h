@@ -18,7 +18,8 @@
 #define AC_SCHEDULES_PID "$timers|schedules"
 #define AC_RUN_MARK      ' '   /* behind a schedule's name: an extra run of it, which has no rule */
 #define AC_AHEAD_MS      2000u /* so long before its time a timer is read */
-#define AC_SAID_MAX      400u  /* bytes of an error that is kept */
+#define AC_MISSED_MS     60000u /* a run of a schedule that is later than this was missed */
+#define AC_SAID_MAX      400u   /* bytes of an error that is kept */
 
 /* ---- looks.c ---- */
 struct ac_look {
@@ -87,8 +88,9 @@ struct ac_timers {
 	bool recounts;      /* some have left that queue */
 
 	struct rt_timer wake;
-	bool soon;       /* it is set to now */
-	int64_t lead_ms; /* of the cluster's clock over the monotonic one, when it was set */
+	bool soon;          /* it is set to now */
+	int64_t lead_ms;    /* of the cluster's clock over the monotonic one, when it was set */
+	uint64_t agreed_ms; /* monotonic: when the clocks last agreed, or leadership began */
 
 	uint32_t firings, firings_most; /* under way, of earlier terms too */
 	uint32_t sendings;              /* of schedules, likewise */
@@ -106,6 +108,11 @@ static inline struct ac_host *ac_timers_host(const struct ac_timers *timers)
 static inline uint64_t ac_timers_now_ms(const struct ac_timers *timers)
 {
 	return rt_worker_now_ms(timers->shard->host->worker);
+}
+/* The clocks differ by more than AC_MISSED_MS, and no majority says which is right. */
+static inline bool ac_timers_clocks_differ(const struct ac_time *time)
+{
+	return time->latest_ms > time->earliest_ms + AC_MISSED_MS;
 }
 /* Something may have to be done. */
 void ac_timers_soon(struct ac_timers *timers);

@@ -209,6 +209,9 @@ bool sh_time_has_peers(struct ps_store *store); /* by the table that it keeps; b
 void sh_time_start(struct sh_region *region);
 void sh_time_link(struct sh_region *region, uint64_t node); /* it can be reached */
 void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body);
+/* For messages of the type SH_MSG_VOTE_RESULT, which carry the voter's wall clock. */
+struct sh_message sh_time_stamp_vote(const struct sh_message *vote);
+void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote);
 void sh_time_tick(struct sh_region *region); /* once a second */
 
 /* ---- fills.c: known command ids, read for one shard after the other ---- */

@@ -26,6 +26,9 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 			sh_region_nonsense(region);
 			return;
 		}
+		if (message.head.type == SH_MSG_VOTE_RESULT) {
+			sh_time_read_vote(region, &message);
+		}
 		if (sh_region_owns(region, message.shard)) {
 			struct sh_group *group = sh_region_group(region, message.shard);
 			sh_renew_heard(group);

@@ -87,6 +87,11 @@ static void port_send(void *arg, const struct sh_message *message)
 	if (head->type == SH_MSG_VOTE && (head->flags & SH_FLAG_TRANSFER) != 0) {
 		sh_serve_inherits(&group->serve, head->term);
 	}
+	struct sh_message stamped;
+	if (head->type == SH_MSG_VOTE_RESULT) {
+		stamped = sh_time_stamp_vote(message);
+		message = &stamped;
+	}
 	size_t size = sh_message_size(message);
 	uint8_t *at = (head->flags & SH_FLAG_TELL) != 0
 			      ? sh_notices_room(region, head->to, size)

@@ -74,12 +74,34 @@ void sh_time_link(struct sh_region *region, uint64_t node)
 	time_tell(region, node);
 }
 
+static void time_heard(struct sh_region *region, uint64_t from, uint64_t wall_ms)
+{
+	ac_clocks_heard(
+		&region->host.clocks, from, wall_ms, rt_worker_clock_ms(region->host.worker));
+	region->host.time.wall_ms = 0;
+}
+
 void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body)
 {
 	if (body.size >= TIME_BYTES) {
-		ac_clocks_heard(&region->host.clocks, from, rt_get_le(body.data, TIME_BYTES),
-			rt_worker_clock_ms(region->host.worker));
-		region->host.time.wall_ms = 0;
+		time_heard(region, from, rt_get_le(body.data, TIME_BYTES));
+	}
+}
+
+/* Clock frames travel on another connection than votes, and may arrive later or never. So a vote
+ * carries the voter's clock too: no node is elected by others without a second clock to check its
+ * own against. Raft does not use `hint` in a vote, and older releases leave it 0. */
+struct sh_message sh_time_stamp_vote(const struct sh_message *vote)
+{
+	struct sh_message stamped = *vote;
+	stamped.head.hint = rt_clock_wall_ms();
+	return stamped;
+}
+
+void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote)
+{
+	if (vote->head.hint != 0 && vote->head.hint >> (8 * TIME_BYTES) == 0) {
+		time_heard(region, vote->head.from, vote->head.hint);
 	}
 }
 

@@ -85,10 +85,14 @@ static void schedules_check(
 	}
 	/* The entity's leader may be another node, and not know yet that days have passed. */
 	time_ms = time_ms > due_ms ? time_ms : due_ms;
+	/* Or it knows just two clocks, and its own is ahead. */
+	time_ms = time_ms < cs_true_ms(cs) + slack_ms ? time_ms : cs_true_ms(cs) + slack_ms;
 	/* Only an outage makes it so late. */
 	CS_CHECK(cs, !schedule->skips || time_ms < due_ms / every_ms * every_ms + 2 * MISSED_MS,
 		"'%s' is to skip what it missed, and RINGS LATE", schedule->rule);
-	CS_CHECK(cs, time_ms / every_ms != schedule->rang_in,
+	/* The command that catches up may be decided just after the next time, which is not missed. */
+	bool on_time = due_ms % every_ms == 0 && time_ms <= due_ms + MISSED_MS;
+	CS_CHECK(cs, on_time || time_ms / every_ms != schedule->rang_in,
 		"'%s' rings MORE THAN ONCE for all that it missed", schedule->rule);
 	schedule->rang_in = time_ms / every_ms;
 	/* Before it has written the next time. */

@@ -1,0 +1,217 @@
+/* Schedules on one real shard. The test sets the clocks, commits the log, and stands in for the
+ * entities that get the commands. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "actors/timers/timers.h"
+#include "proto/troupe.pb-c.h"
+#include "tests/support/shardbed.h"
+#include "tests/support/test.h"
+
+#define HOUR_MS  UINT64_C(3600000)
+#define START_MS (500000 * HOUR_MS + HOUR_MS / 2) /* half past an hour */
+#define ROUNDS   6u /* of reading and committing: more than any run needs */
+
+static struct {
+	struct bed bed;
+	uint64_t wall_ms;
+	bool unserved; /* commands fail */
+	char sent
+		[512]; /* commands that got through, as "ENTITY PAYLOAD @MINUTES " since START_MS */
+	char answer[512];
+} the;
+
+static uint64_t wall_ms(void)
+{
+	return the.wall_ms;
+}
+
+static bool is_open(const struct ac_shard *shard)
+{
+	(void)shard;
+	return true;
+}
+
+static void submit(const struct ac_shard *shard, struct ac_call *call)
+{
+	char id[PR_COMMAND_ID_MAX + 1];
+	size_t at = strlen(the.sent);
+	(void)shard;
+	if (the.unserved) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "no worker");
+	} else {
+		snprintf(id, sizeof(id), "%.*s", (int)call->in.command_id.size,
+			(const char *)call->in.command_id.data);
+		snprintf(the.sent + at, sizeof(the.sent) - at, "%.*s %.*s @%" PRIu64 " ",
+			(int)call->in.id.size, (const char *)call->in.id.data,
+			(int)call->in.payload.size, (const char *)call->in.payload.data,
+			((uint64_t)strtoull(strrchr(id, ':') + 1, NULL, 10) - START_MS) / 60000);
+	}
+	call->done(call);
+}
+
+static const struct ac_timers_port port = {.is_open = is_open, .submit = submit};
+
+static void lead(struct bed *bed, void *arg)
+{
+	(void)arg;
+	bed->host.wall_clock_ms = wall_ms;
+	bed->host.planned = ac_timers_note;
+	bed->shard.timers = ac_timers_open(&bed->shard, 2, &port);
+	ac_timers_lead(bed->shard.timers);
+}
+
+static void leave(struct bed *bed, void *arg)
+{
+	(void)arg;
+	ac_timers_leave(bed->shard.timers, "the test is over");
+}
+
+static void committed(struct bed *bed, void *upto)
+{
+	ac_timers_committed(bed->shard.timers, *(const uint64_t *)upto);
+	ac_timers_tick(bed->shard.timers);
+}
+
+static void commit(void)
+{
+	bed_write(&the.bed);
+	uint64_t last = ps_store_last_offset(the.bed.host.store, the.bed.shard.index);
+	bed_commit(&the.bed, last);
+	bed_do(&the.bed, committed, &last);
+	bed_index(&the.bed);
+}
+
+static void call_timers(struct bed *bed, void *call)
+{
+	ac_timers_call(bed->shard.timers, call);
+}
+
+/* Returns the code, and leaves the JSON or the error in the.answer. */
+static uint32_t ask(uint32_t kind, const char *name, const char *json)
+{
+	struct bed_call call;
+	bed_call(&call, kind, AC_TIMERS_ALL, name, json);
+	bed_do(&the.bed, call_timers, &call);
+	do {
+		commit();
+	} while (!bed_is_over(&call));
+	uint32_t code = bed_wait(&call);
+	memcpy(the.answer, call.text, sizeof(the.answer));
+	bed_end(&call);
+	return code;
+}
+
+/* Returns what has been sent, once all that is due has had its turns. */
+static const char *settle(void)
+{
+	for (uint32_t i = 0; i < ROUNDS; i++) {
+		assert_int_equal(ask(TROUPE__KIND__KIND_QUERY, "Schedules", "{}"), 0);
+	}
+	return the.sent;
+}
+
+static void add(const char *rule, const char *id, int amount, const char *missed)
+{
+	char json[256];
+	snprintf(json, sizeof(json),
+		"{\"name\":\"s\",\"rule\":\"%s\",\"entity\":\"account/%s\",\"command\":\"Deposit\","
+		"\"payload\":\"{\\\"amount\\\":%d}\",\"missed\":\"%s\"}",
+		rule, id, amount, missed);
+	assert_int_equal(ask(TROUPE__KIND__KIND_COMMAND, "Add", json), 0);
+}
+
+struct clocks {
+	uint64_t own_ms, other_ms; /* other_ms 0: the node is alone */
+};
+
+static void apply_clocks(struct bed *bed, void *arg)
+{
+	const struct clocks *clocks = arg;
+	the.wall_ms = clocks->own_ms;
+	bed->host.clocks = (struct ac_clocks){0};
+	if (clocks->other_ms != 0) {
+		ac_clocks_heard(
+			&bed->host.clocks, 2, clocks->other_ms, rt_worker_now_ms(bed->worker));
+	}
+}
+
+static void set_clocks(uint64_t own_ms, uint64_t other_ms)
+{
+	bed_do(&the.bed, apply_clocks, &(struct clocks){own_ms, other_ms});
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	memset(&the, 0, sizeof(the));
+	the.wall_ms = START_MS;
+	bed_open(&the.bed);
+	bed_lead(&the.bed, 1);
+	bed_do(&the.bed, lead, NULL);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	struct ac_timers *timers = the.bed.shard.timers;
+	(void)settle();
+	bed_do(&the.bed, leave, NULL);
+	bed_close(&the.bed);
+	ac_timers_free(timers);
+	return 0;
+}
+
+/* ---- after an outage, with two clocks that differ ---- */
+static void catches_up_once_although_a_clock_was_behind(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "once");
+	set_clocks(START_MS + 9 * HOUR_MS, START_MS + 10 * HOUR_MS);
+	(void)settle();
+	set_clocks(START_MS + 10 * HOUR_MS, 0);
+	assert_string_equal(settle(), "a {\"amount\":1} @600 ");
+}
+
+static void skips_what_only_the_clock_that_was_behind_found_on_time(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "skip");
+	set_clocks(START_MS + HOUR_MS / 2, START_MS + HOUR_MS);
+	(void)settle();
+	set_clocks(START_MS + HOUR_MS, 0);
+	assert_string_equal(settle(), "");
+}
+
+static void loses_no_run_to_a_clock_that_was_ahead(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "skip");
+	set_clocks(START_MS + HOUR_MS / 2, START_MS + 100 * HOUR_MS);
+	(void)settle();
+	set_clocks(START_MS + HOUR_MS / 2 + 5000, 0);
+	assert_string_equal(settle(), "a {\"amount\":1} @30 ");
+}
+
+static void a_frequent_rule_does_not_wait_for_the_clocks(void **state)
+{
+	(void)state;
+	add("every 1m", "a", 1, "once");
+	set_clocks(START_MS + 60000, START_MS + HOUR_MS);
+	assert_string_equal(settle(), "a {\"amount\":1} @1 ");
+}
+
+#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		CASE(catches_up_once_although_a_clock_was_behind),
+		CASE(skips_what_only_the_clock_that_was_behind_found_on_time),
+		CASE(loses_no_run_to_a_clock_that_was_ahead),
+		CASE(a_frequent_rule_does_not_wait_for_the_clocks),
+	};
+	return cmocka_run_group_tests_name("actors/schedules", tests, NULL, NULL);
+}
