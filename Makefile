@@ -16,6 +16,7 @@
 #   make chaos      kill -9, partitions, power cuts, damaged disks
 #   make conformance  every kind of change to an application, as deploy and as rollback
 #   make sim        groups and whole clusters in one thread, from seeds: SEEDS=n SEED=s JOBS=n
+#   make campaign-build  the cluster simulator at its fastest, into build/campaign
 #   make explore    every order of events in small groups of the real core, DEPTH=n
 #   make spin       models of members and hand-off, every state; every planted fault is found
 #   make mutants    rules of consensus broken one by one, and the tests that notice

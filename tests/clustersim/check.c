@@ -186,9 +186,8 @@ static void check_replica(struct cs_node *node, uint32_t group)
 		seen->commit = raft->commit < seen->commit ? raft->commit : seen->commit;
 		compare_commit(node, group, raft);
 	}
-	bool serves = cs_node_serves(node, group);
-	CS_CHECK(cs, !serves || raft->role == SH_LEADER, "n%u g%u serves and does not lead",
-		node->id, group);
+	CS_CHECK(cs, raft->role == SH_LEADER || !cs_node_serves(node, group),
+		"n%u g%u serves and does not lead", node->id, group);
 }
 
 void cs_check_node(struct cs_node *node)

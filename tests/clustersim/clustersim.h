@@ -192,6 +192,9 @@ struct cs_node {
 	struct ps_reader *reader;
 	struct sh_region *regions[CS_WORKERS];
 	uint32_t worker_count;
+	/* By group, since the checks ask for each of them after every turn. */
+	const struct sh_region *region_of[CS_GROUPS];
+	const struct sh_replica *replicas[CS_GROUPS];
 	_Atomic uint64_t committed[CS_GROUPS], since[CS_GROUPS], calls;
 	struct sh_pace pace;
 	struct sh_tails *tails;
@@ -452,8 +455,15 @@ void cs_node_link(struct cs_node *node, uint32_t to, bool up);
 void cs_node_call(struct cs_node *node, struct ac_call *call);
 /* A read of the feed. */
 void cs_node_feed(struct cs_node *node, struct ac_call *call);
-const struct sh_replica *cs_node_replica(const struct cs_node *node, uint32_t group);
-bool cs_node_serves(const struct cs_node *node, uint32_t group);
+/* Both only while the node is up. */
+static inline const struct sh_replica *cs_node_replica(const struct cs_node *node, uint32_t group)
+{
+	return node->replicas[group];
+}
+static inline bool cs_node_serves(const struct cs_node *node, uint32_t group)
+{
+	return sh_region_serves(node->region_of[group], group);
+}
 
 /* ---- net.c ---- */
 void cs_net_want(struct cs_node *node, uint32_t to);

@@ -3,9 +3,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/entity/dedupe.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/budget.h"
 #include "runtime/base/log.h"
 #include "tests/clustersim/clustersim.h"
+
+/* Ample for the command ids of a seed. Clearing filters of the usual 1 MiB at every start of a node
+ * would take an eighth of the run. */
+#define FILTER_BYTES (32u * 1024u)
 
 static uint32_t minutes;
 static bool nights;
@@ -43,6 +49,7 @@ int main(int argc, char **argv)
 		argv[2] = argv[0];
 		return seeds_main(argc - 2, argv + 2, &program);
 	}
+	ac_filter_fit((uint32_t)(rt_budget(RT_BUDGET_IDS) / 2 / FILTER_BYTES));
 	if (argc > 1 && strcmp(argv[1], "nights") == 0) {
 		nights = true;
 		argv[1] = argv[0];

@@ -419,6 +419,10 @@ void cs_node_start(struct cs_node *node)
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		open_region(node, i);
 	}
+	for (uint32_t group = 0; group < cs_groups(cs); group++) {
+		node->region_of[group] = node->regions[group % node->worker_count];
+		node->replicas[group] = sh_region_replica(node->region_of[group], group);
+	}
 	open_feed(node);
 	cs_check_opened(node);
 	node->starting = node->worker_count;
@@ -507,6 +511,8 @@ static void take_apart(struct cs_node *node)
 		sh_region_free(node->regions[i]);
 		node->regions[i] = NULL;
 	}
+	memset(node->region_of, 0, sizeof(node->region_of));
+	memset(node->replicas, 0, sizeof(node->replicas));
 	sh_feed_free(node->feed);
 	node->feed = NULL;
 	rt_sim_free(node->sim);
@@ -581,14 +587,4 @@ void cs_node_free(struct cs_node *node)
 	}
 	mem_disk_free(node->disk);
 	node->disk = NULL;
-}
-
-const struct sh_replica *cs_node_replica(const struct cs_node *node, uint32_t group)
-{
-	return sh_region_replica(node->regions[group % node->worker_count], group);
-}
-
-bool cs_node_serves(const struct cs_node *node, uint32_t group)
-{
-	return sh_region_serves(node->regions[group % node->worker_count], group);
 }

@@ -417,16 +417,18 @@ static void end(struct cs *cs)
 	ac_registry_free(cs->registry);
 }
 
+/* Returns the node whose turn comes first, or NULL if the next event comes no later. The loop is
+ * written so that it compiles without branches, which no processor could predict here. */
 static struct cs_node *next_node(struct cs *cs)
 {
-	struct cs_node *first = NULL;
+	uint64_t first_at = cs->heap[0].at;
+	uint32_t first = 0;
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
-		struct cs_node *node = &cs->nodes[id];
-		if (node->up && (first == NULL || node->wake_at < first->wake_at)) {
-			first = node;
-		}
+		uint64_t at = cs->nodes[id].wake_at | ((uint64_t)cs->nodes[id].up - 1);
+		first = at < first_at ? id : first;
+		first_at = at < first_at ? at : first_at;
 	}
-	return first;
+	return first == 0 ? NULL : &cs->nodes[first];
 }
 
 void cs_run(struct cs *cs)
@@ -436,7 +438,7 @@ void cs_run(struct cs *cs)
 		CS_CHECK(cs, cs->event_seq < (uint64_t)EVENTS_MAX * (1 + cs->day.minutes / 100),
 			"more than %u events: somebody is busy with nothing", EVENTS_MAX);
 		struct cs_node *node = next_node(cs);
-		if (node != NULL && node->wake_at < cs->heap[0].at) {
+		if (node != NULL) {
 			cs->now = node->wake_at > cs->now ? node->wake_at : cs->now;
 			cs_node_run(node);
 			continue;
