@@ -11,13 +11,14 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define IDENTITY      "identity.pem"
-#define TEND_MS       500u
-#define HURRY_MS      20u /* between the first steps of a node that has not settled */
-#define HURRY_STEPS   8u
-#define QUIET_STEPS   (HURRY_STEPS + 6u) /* until it says what it waits for */
-#define HOUR_MS       UINT64_C(3600000)
-#define WARN_AGAIN_MS (24 * HOUR_MS)
+#define IDENTITY       "identity.pem"
+#define TEND_MS        500u
+#define HURRY_MS       20u /* between the first steps of a node that has not settled */
+#define HURRY_STEPS    8u
+#define QUIET_STEPS    (HURRY_STEPS + 6u) /* until it says what it waits for */
+#define HOUR_MS        UINT64_C(3600000)
+#define SAME_EXPIRY_MS 60000u /* certificates that one script has made for the same time */
+#define WARN_AGAIN_MS  (24 * HOUR_MS)
 
 /* ---- files ---- */
 
@@ -156,6 +157,26 @@ static void keys_when(uint64_t ms, char out[32])
 	(void)strftime(out, 32, "%Y-%m-%d %H:%M:%S UTC", &parts);
 }
 
+/* A short-lived authority that outlasts the certificate is replaced by the next renewal, so it is
+ * warned of in the last quarter of its life only. */
+static void keys_note_issuer(struct rt_tls *tls, struct td_shown *shown)
+{
+	struct rt_tls_facts issuer;
+	shown->issuer.until_ms = shown->issuer.warn_ms = UINT64_MAX;
+	if (!rt_tls_first_expiring_authority(tls, &issuer)) {
+		return;
+	}
+	uint64_t quarter_ms =
+		issuer.until_ms > issuer.from_ms ? (issuer.until_ms - issuer.from_ms) / 4 : 0;
+	bool outlasts = issuer.until_ms + SAME_EXPIRY_MS >= shown->until_ms;
+	uint64_t before_ms = outlasts && quarter_ms < TD_KEYS_WARN_BEFORE_MS
+				     ? quarter_ms
+				     : TD_KEYS_WARN_BEFORE_MS;
+	snprintf(shown->issuer.name, sizeof(shown->issuer.name), "%s", issuer.subject);
+	shown->issuer.until_ms = issuer.until_ms;
+	shown->issuer.warn_ms = issuer.until_ms > before_ms ? issuer.until_ms - before_ms : 0;
+}
+
 rt_err td_keys_show(struct td_keys *keys, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info)
 {
@@ -167,6 +188,7 @@ rt_err td_keys_show(struct td_keys *keys, const struct rt_tls_settings *settings
 		.warn_ms = own.until_ms > warn_before_ms ? own.until_ms - warn_before_ms : 0};
 	const struct rt_tls_facts top = keys_facts_of(RT_MUST(strdup(shown.ca)));
 	memcpy(shown.fingerprint, top.fingerprint, sizeof(shown.fingerprint));
+	keys_note_issuer(keys->tls, &shown);
 	uv_mutex_lock(&keys->lock);
 	keys->stands = keys->stands && strcmp(keys->shown.fingerprint, shown.fingerprint) == 0;
 	free(keys->shown.ca);
@@ -179,10 +201,46 @@ rt_err td_keys_show(struct td_keys *keys, const struct rt_tls_settings *settings
 	return RT_OK;
 }
 
+uint64_t td_keys_expires_ms(const struct td_keys *keys)
+{
+	const struct td_shown *shown = &keys->shown;
+	return shown->issuer.until_ms < shown->until_ms ? shown->issuer.until_ms : shown->until_ms;
+}
+
+static void keys_warn_of_issuer(const struct td_keys *keys, uint64_t now_ms, char *out, size_t room)
+{
+	const struct td_config_safety *safety = &keys->config->safety;
+	bool ended = now_ms >= keys->shown.issuer.until_ms;
+	char until[32];
+	struct td_word file = {"troupe cluster authority"};
+	keys_when(keys->shown.issuer.until_ms, until);
+	if (safety->certificate != NULL) {
+		td_word_of(safety->certificate, &file);
+	}
+	snprintf(out, room,
+		"the certificate of the authority '%s', on which that of this node rests, %s %s, "
+		"and "
+		"%snobody can connect; %s%.400s",
+		keys->shown.issuer.name, ended ? "has ended at" : "ends at", until,
+		ended ? "" : "then ",
+		safety->certificate != NULL
+			? "put a renewed one in its place, in --tls-ca and at the clients if it is "
+			  "there "
+			  "too; no restart is needed: cp NEW.pem "
+			: "change the cluster's authority as docs/tls.md says; which it is now: ",
+		file.text);
+}
+
 bool td_keys_warning(const struct td_keys *keys, char *out, size_t room)
 {
 	char until[32];
+	const struct td_shown *shown = &keys->shown;
 	uint64_t now_ms = rt_clock_wall_ms();
+	if (shown->ca != NULL && now_ms >= shown->issuer.warn_ms &&
+		(shown->issuer.until_ms <= shown->until_ms || now_ms < shown->warn_ms)) {
+		keys_warn_of_issuer(keys, now_ms, out, room);
+		return true;
+	}
 	keys_when(keys->shown.until_ms, until);
 	if (keys->shown.ca == NULL || now_ms < keys->shown.warn_ms) {
 		return false;
@@ -210,7 +268,7 @@ static void keys_warn(struct td_keys *keys)
 {
 	char text[TD_KEYS_WARNING];
 	uint64_t now_ms = rt_clock_wall_ms();
-	uint64_t until_ms = keys->shown.until_ms;
+	uint64_t until_ms = td_keys_expires_ms(keys);
 	bool ended = now_ms >= until_ms;
 	if ((now_ms >= keys->warned_ms + WARN_AGAIN_MS || (ended && keys->warned_ms < until_ms)) &&
 		td_keys_warning(keys, text, sizeof(text))) {
@@ -238,6 +296,10 @@ static void keys_tend(struct td_keys *keys)
 	}
 	if (err != RT_E_AGAIN) {
 		snprintf(keys->said, sizeof(keys->said), "%s", err == RT_OK ? "" : info.text);
+		uv_mutex_lock(&keys->lock);
+		snprintf(keys->renewal_error, sizeof(keys->renewal_error), "%s",
+			keys->shown.ca != NULL ? keys->said : "");
+		uv_mutex_unlock(&keys->lock);
 	}
 	keys_warn(keys);
 	uv_mutex_unlock(&keys->tending);

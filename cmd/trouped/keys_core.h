@@ -18,7 +18,8 @@
 #define TD_KEYS_CA        "ca.pem"
 #define TD_KEYS_NODE      "node.pem"
 
-#define TD_KEYS_WARNING 1024u /* bytes of the sentence about the end of a certificate */
+#define TD_KEYS_WARN_BEFORE_MS (UINT64_C(21) * 86400000)
+#define TD_KEYS_WARNING        1024u /* bytes of the sentence about the end of a certificate */
 
 enum {
 	TD_KEYS_CHAIN,
@@ -31,7 +32,12 @@ enum {
 struct td_shown {
 	char *ca; /* the certificate of the authority; NULL: there is none yet */
 	char fingerprint[RT_TLS_FINGERPRINT];
-	uint64_t until_ms, warn_ms; /* Unix time */
+	uint64_t until_ms, warn_ms; /* of the node's own certificate; Unix time */
+	/* The authority above it that expires first; until_ms is UINT64_MAX if none is known. */
+	struct {
+		char name[128];
+		uint64_t until_ms, warn_ms;
+	} issuer;
 };
 
 struct td_keys {
@@ -55,6 +61,7 @@ struct td_keys {
 	uv_mutex_t lock; /* of what follows; `tending` too, to write the first two */
 	char *authority; /* with its key */
 	struct td_shown shown;
+	char renewal_error[RT_ERRINFO_TEXT]; /* why what is shown was not replaced; "": no reason */
 	struct sh_node *node;
 	bool stands, stopping;
 	struct rt_errinfo trouble; /* why it is not settled */
@@ -75,7 +82,9 @@ struct rt_tls_facts td_keys_facts(struct rt_tls *tls);
 /* From now on this is shown, and it is warned of so long before its end. */
 RT_NODISCARD rt_err td_keys_show(struct td_keys *keys, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info);
-/* False: its end is not near. Under the lock. */
+/* The first expiry of the certificate and its authorities. Under the lock. */
+uint64_t td_keys_expires_ms(const struct td_keys *keys);
+/* False: no expiry is near. Under the lock. */
 bool td_keys_warning(const struct td_keys *keys, char *out, size_t room);
 
 /* ---- keys_auto.c, keys_files.c: all with `tending` held ---- */

@@ -25,7 +25,7 @@ static void desk_not_yet(struct ac_call *call)
 static void desk_describe(const struct td_keys *keys, struct pr_text *text)
 {
 	pr_text_printf(text, "{\"fingerprint\":\"%s\",\"expiresMs\":%" PRIu64,
-		keys->shown.fingerprint, keys->shown.until_ms);
+		keys->shown.fingerprint, td_keys_expires_ms(keys));
 }
 
 static void desk_authority(struct td_keys *keys, struct ac_call *call)
@@ -117,6 +117,19 @@ static bool desk_answer(void *arg, struct ac_call *call)
 	return true;
 }
 
+/* Under the lock. */
+static void desk_describe_expiry(const struct td_keys *keys, struct pr_text *fields)
+{
+	char name[160] = "the certificate of this node";
+	if (keys->shown.issuer.until_ms < keys->shown.until_ms) {
+		snprintf(name, sizeof(name), "the authority '%s'", keys->shown.issuer.name);
+	}
+	pr_text_str(fields, ",\"expiring\":");
+	pr_text_json_string(fields, rt_bytes_str(keys->shown.ca != NULL ? name : ""));
+	pr_text_str(fields, ",\"renewalError\":");
+	pr_text_json_string(fields, rt_bytes_str(keys->renewal_error));
+}
+
 static void desk_status(void *arg, struct pr_text *fields, struct pr_text *attention)
 {
 	struct td_keys *keys = arg;
@@ -124,9 +137,21 @@ static void desk_status(void *arg, struct pr_text *fields, struct pr_text *atten
 	uv_mutex_lock(&keys->lock);
 	pr_text_str(fields, "\"tls\":");
 	desk_describe(keys, fields);
+	desk_describe_expiry(keys, fields);
 	pr_text_printf(
 		fields, ",\"lenient\":%s},", keys->config->safety.lenient ? "true" : "false");
 	if (td_keys_warning(keys, warning, sizeof(warning))) {
+		pr_text_str(attention, attention->size > 0 ? "," : "");
+		pr_text_json_string(attention, rt_bytes_str(warning));
+	}
+	if (keys->renewal_error[0] != '\0') {
+		snprintf(warning, sizeof(warning),
+			"the certificate of this node was not renewed, and stays as it is (%s); it "
+			"is "
+			"tried again by itself when that is fixed, and the log has more: "
+			"journalctl -u "
+			"trouped -g module=tls",
+			keys->renewal_error);
 		pr_text_str(attention, attention->size > 0 ? "," : "");
 		pr_text_json_string(attention, rt_bytes_str(warning));
 	}

@@ -9,8 +9,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define WARN_BEFORE_MS (UINT64_C(21) * 86400000)
-#define TRY_STEPS      16u
+#define TRY_STEPS 16u
 
 /* RT_E_AGAIN: they are not as at the last look. */
 static rt_err files_look(struct td_keys *keys, struct rt_errinfo *info)
@@ -72,7 +71,7 @@ static rt_err files_take(struct td_keys *keys, struct rt_tls *trial,
 	const struct rt_tls_facts own = td_keys_facts(trial);
 	uint64_t now_ms = rt_clock_wall_ms();
 	bool fit = files_fit(trial, why, sizeof(why));
-	if (now_ms < keys->shown.until_ms && keys->fit && !fit) {
+	if (now_ms < td_keys_expires_ms(keys) && keys->fit && !fit) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would not take the new one: %s", why);
 	}
@@ -81,8 +80,8 @@ static rt_err files_take(struct td_keys *keys, struct rt_tls *trial,
 		return rt_errinfo_set(info, RT_E_INVAL, "other nodes would not take it: %s", why);
 	}
 	uint64_t quarter_ms = own.until_ms > own.from_ms ? (own.until_ms - own.from_ms) / 4 : 0;
-	RT_TRY(td_keys_show(
-		keys, settings, quarter_ms < WARN_BEFORE_MS ? quarter_ms : WARN_BEFORE_MS, info));
+	RT_TRY(td_keys_show(keys, settings,
+		quarter_ms < TD_KEYS_WARN_BEFORE_MS ? quarter_ms : TD_KEYS_WARN_BEFORE_MS, info));
 	if (!fit && keys->config->writes) {
 		rt_log(RT_LOG_WARN, "tls",
 			"other nodes would not take this certificate: %s. It has to be of "

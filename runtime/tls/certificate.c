@@ -119,6 +119,22 @@ X509 *rt_certificate_issuer(X509 *certificate, STACK_OF(X509) * among)
 	return NULL;
 }
 
+X509 *rt_certificate_latest_issuer(X509 *certificate, STACK_OF(X509) * among)
+{
+	X509 *latest = NULL;
+	for (int i = 0; i < sk_X509_num(among); i++) {
+		X509 *one = sk_X509_value(among, i);
+		if (X509_check_issued(one, certificate) == X509_V_OK &&
+			X509_cmp_current_time(X509_get0_notBefore(one)) < 0 &&
+			X509_verify(certificate, X509_get0_pubkey(one)) == 1 &&
+			(latest == NULL || ASN1_TIME_compare(X509_get0_notAfter(one),
+						   X509_get0_notAfter(latest)) > 0)) {
+			latest = one;
+		}
+	}
+	return latest;
+}
+
 /* Frees `memory`. */
 static char *certificate_text(BIO *memory, bool whole)
 {

@@ -23,7 +23,8 @@ struct rt_tls {
 	SSL_CTX *context;
 	char fingerprint[RT_TLS_FINGERPRINT];
 	bool has_store;
-	X509_STORE *system; /* read when it is first needed */
+	struct rt_tls_facts first_expiring; /* authority; all zero: none */
+	X509_STORE *system;                 /* read when it is first needed */
 };
 
 /* What the texts of the settings hold. */
@@ -196,6 +197,17 @@ static X509 *tls_own(const struct parts *parts)
 	return own;
 }
 
+/* Of several copies of an intermediate the newest is sent. A root stays the first that is listed,
+ * since clients may know it by its fingerprint. */
+static X509 *tls_issuer(X509 *certificate, STACK_OF(X509) * among)
+{
+	X509 *first = rt_certificate_issuer(certificate, among);
+	X509 *latest = first != NULL && X509_check_issued(first, first) != X509_V_OK
+			       ? rt_certificate_latest_issuer(certificate, among)
+			       : NULL;
+	return latest != NULL ? latest : first;
+}
+
 /* In the order that TLS 1.2 demands, each after the one that it signed. */
 static rt_err tls_show_issuers(
 	SSL_CTX *context, X509 *own, const struct parts *parts, struct rt_errinfo *info)
@@ -206,8 +218,8 @@ static rt_err tls_show_issuers(
 	long bytes = FRAME_BYTES + i2d_X509(own, NULL);
 	X509 *last = own;
 	for (int depth = 0; depth < RT_TLS_DEPTH; depth++) {
-		X509 *next = rt_certificate_issuer(last, parts->chain);
-		last = next != NULL ? next : rt_certificate_issuer(last, parts->trust);
+		X509 *next = tls_issuer(last, parts->chain);
+		last = next != NULL ? next : tls_issuer(last, parts->trust);
 		if (last == NULL) {
 			break;
 		}
@@ -258,6 +270,37 @@ static rt_err tls_fill(SSL_CTX *context, const struct parts *parts, struct rt_er
 	return parts->chain != NULL ? tls_show(context, parts, info) : RT_OK;
 }
 
+static X509 *tls_expires_first(X509 *one, X509 *other)
+{
+	if (one == NULL || other == NULL) {
+		return one != NULL ? one : other;
+	}
+	return ASN1_TIME_compare(X509_get0_notAfter(other), X509_get0_notAfter(one)) < 0 ? other
+											 : one;
+}
+
+/* The other side checks against its own copy of an authority, which may end before the copy that is
+ * sent along. Other nodes are taken to have the same `trust` as this one. */
+static struct rt_tls_facts tls_find_first_expiring(SSL_CTX *context, const struct parts *parts)
+{
+	struct rt_tls_facts facts = {0};
+	STACK_OF(X509) *above = NULL;
+	X509 *own = SSL_CTX_get0_certificate(context);
+	if (own == NULL || SSL_CTX_get0_chain_certs(context, &above) != 1) {
+		return facts;
+	}
+	X509 *first = rt_certificate_latest_issuer(own, parts->trust);
+	for (int i = 0; i < sk_X509_num(above); i++) {
+		X509 *sent = sk_X509_value(above, i);
+		first = tls_expires_first(first, sent);
+		first = tls_expires_first(first, rt_certificate_latest_issuer(sent, parts->trust));
+	}
+	if (first != NULL && X509_cmp(first, own) != 0) {
+		rt_certificate_facts(first, &facts);
+	}
+	return facts;
+}
+
 rt_err rt_tls_set(
 	struct rt_tls *tls, const struct rt_tls_settings *settings, struct rt_errinfo *info)
 {
@@ -269,7 +312,9 @@ rt_err rt_tls_set(
 		err = tls_fill(context, &parts, info);
 	}
 	if (err == RT_OK) {
+		const struct rt_tls_facts first_expiring = tls_find_first_expiring(context, &parts);
 		pthread_mutex_lock(&tls->lock);
+		tls->first_expiring = first_expiring;
 		SSL_CTX *before = tls->context;
 		tls->context = context;
 		tls->has_store = parts.trust != NULL;
@@ -291,6 +336,14 @@ bool rt_tls_is_set(struct rt_tls *tls)
 	const bool set = tls->context != NULL;
 	pthread_mutex_unlock(&tls->lock);
 	return set;
+}
+
+bool rt_tls_first_expiring_authority(struct rt_tls *tls, struct rt_tls_facts *out)
+{
+	pthread_mutex_lock(&tls->lock);
+	*out = tls->first_expiring;
+	pthread_mutex_unlock(&tls->lock);
+	return out->fingerprint[0] != '\0';
 }
 
 static char *tls_shown(struct rt_tls *tls, bool top)

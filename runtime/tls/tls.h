@@ -111,6 +111,9 @@ struct rt_tls_facts {
 	uint64_t from_ms, until_ms;     /* Unix time */
 	bool authority;
 };
+/* Finds the authority that expires first among those that the own certificate rests on: the ones that
+ * are sent along, and the ones in `trust` that signed any of these. False: there is none. */
+bool rt_tls_first_expiring_authority(struct rt_tls *tls, struct rt_tls_facts *out);
 /* Of the first certificate in a text. */
 RT_NODISCARD rt_err rt_tls_describe(
 	struct rt_bytes pem, struct rt_tls_facts *out, struct rt_errinfo *info);

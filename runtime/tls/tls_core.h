@@ -23,6 +23,9 @@ void rt_certificate_facts(X509 *certificate, struct rt_tls_facts *out);
 char *rt_certificate_pem(X509 *certificate);
 /* NULL: none of them is named as its issuer, or it is its own. */
 X509 *rt_certificate_issuer(X509 *certificate, STACK_OF(X509) * among);
+/* The same, but of several, as after a renewal that was appended, the one that lasts longest. A root
+ * counts as its own issuer. */
+X509 *rt_certificate_latest_issuer(X509 *certificate, STACK_OF(X509) * among);
 /* False, with "expired on ..." or the like: it is not valid now. */
 bool rt_certificate_is_current(X509 *certificate, char *why, size_t size);
 
