@@ -44,6 +44,7 @@ actors_DOMAIN_SRCS := \
 	actors/apps/notes/text.c \
 	actors/apps/notes/views.c
 actors_SRCS := $(actors_DOMAIN_SRCS) \
+	actors/access/backups.c \
 	actors/access/rights.c \
 	actors/access/tokens.c \
 	actors/access/trail.c \

@@ -1,6 +1,6 @@
 /*
- * access.h - the two entities that every cluster has for its safety: its tokens, and the trail of
- * who did what and who was refused. Their messages are those of access.proto.
+ * access.h - the entities that every cluster has for its safety: its tokens, the trail of who did
+ * what and who was refused, and the time of its last backup. Their messages are those of access.proto.
  *
  * Purity: that of aggregates.
  * Limits: below. A token that has ended is remembered until its place is needed, so that whoever
@@ -11,10 +11,12 @@
 
 #include <troupe/aggregate.h>
 
-#define AC_TOKENS_TYPE "troupe.access"
-#define AC_TOKENS_ID   "tokens"
-#define AC_TRAIL_TYPE  "troupe.audit"
-#define AC_TRAIL_ID    "trail"
+#define AC_TOKENS_TYPE  "troupe.access"
+#define AC_TOKENS_ID    "tokens"
+#define AC_TRAIL_TYPE   "troupe.audit"
+#define AC_TRAIL_ID     "trail"
+#define AC_BACKUPS_TYPE "troupe.backup"
+#define AC_BACKUPS_ID   "last"
 
 #define AC_TOKENS_MAX       2048u
 #define AC_TOKENS_BYTES     (768u * 1024u) /* of all of them: one answer holds the table */
@@ -27,5 +29,6 @@
 
 extern const struct troupe_aggregate ac_tokens_aggregate;
 extern const struct troupe_aggregate ac_trail_aggregate;
+extern const struct troupe_aggregate ac_backups_aggregate;
 
 #endif

@@ -351,6 +351,11 @@ static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
 		.aggregate = &ac_journal_aggregate, .name_size = sizeof(AC_JOURNAL_TYPE) - 1};
 	static const struct ac_type consumers = {.aggregate = &ac_consumer_table_aggregate,
 		.name_size = sizeof(AC_CONSUMER_TABLE_TYPE) - 1};
+	static const struct ac_type backups = {
+		.aggregate = &ac_backups_aggregate, .name_size = sizeof(AC_BACKUPS_TYPE) - 1};
+	if (rt_bytes_equal(name, rt_bytes_str(AC_BACKUPS_TYPE))) {
+		return &backups;
+	}
 	if (rt_bytes_equal(name, rt_bytes_str(AC_CONSUMER_TABLE_TYPE))) {
 		return &consumers;
 	}

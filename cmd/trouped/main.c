@@ -425,7 +425,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 		RT_TRY(make_views(house, info));
 	}
 	house->porter = (struct td_porter){house->keys, house->traces, house->views, &house->room,
-		house->effects, house->instance, house->feed};
+		house->effects, house->instance, house->feed, NULL};
 	if (config->writes) {
 		RT_TRY(make_node(house, info));
 	}
@@ -438,6 +438,7 @@ static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
 		.busy = count_busy,
 		.arg = house});
 	RT_TRY(open_guard(house, info));
+	house->porter.guard = house->guard;
 	RT_TRY(open_listener(house, info));
 	RT_TRY(open_gateway(house, info));
 	char url[URLS_MAX];

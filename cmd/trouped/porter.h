@@ -7,6 +7,7 @@
 #define CMD_TROUPED_PORTER_H
 
 #include "cmd/trouped/effects/effects.h"
+#include "cmd/trouped/guard/guard.h"
 #include "cmd/trouped/keys.h"
 #include "cmd/trouped/room.h"
 #include "cmd/trouped/traces/traces.h"
@@ -19,7 +20,8 @@ struct td_porter {
 	const struct td_room *room;
 	struct td_effects *effects; /* NULL: without that role */
 	const char *instance,
-		*elsewhere; /* of a process without a node: its name, and whom it asks */
+		*elsewhere;     /* of a process without a node: its name, and whom it asks */
+	struct td_guard *guard; /* set before the first call is taken */
 };
 
 struct sh_node_desk td_porter_desk(struct td_porter *porter);

@@ -66,6 +66,7 @@ static void add_shards(struct pr_text *text, const struct sh_node *node)
 	}
 	pr_text_str(text, "],");
 	NUMBER(text, "offsets", sum);
+	NUMBER(text, "metaOffset", atomic_load(&node->committed[node->shard_count]));
 }
 
 static void add_feeds(struct pr_text *text, const struct sh_feed *feed)

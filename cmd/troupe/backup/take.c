@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "actors/access/access.h"
+#include "actors/access/access.pb-c.h"
 #include "cmd/troupe/backup/burst.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"
@@ -330,6 +332,32 @@ static enum tr_exit taking_run(struct taking *taking)
 	return code == TR_DONE ? taking_add_part(taking) : code;
 }
 
+/* Tells the cluster, which shows the time in its status. The backup is good even if this fails. */
+static void taking_record(const struct taking *taking)
+{
+	Troupe__Access__Backup completed = TROUPE__ACCESS__BACKUP__INIT;
+	uint8_t packed[16];
+	struct troupe_answer answer;
+	completed.time_ms = taking->backup->parts[taking->backup->part_count - 1].time_ms;
+	const struct troupe_call call = {.kind = TROUPE_COMMAND,
+		.type = AC_BACKUPS_TYPE,
+		.id = AC_BACKUPS_ID,
+		.name = "Record",
+		.payload = packed,
+		.payload_size = troupe__access__backup__pack(&completed, packed),
+		.expected = -1};
+	int code = troupe_client_call(taking->client, &call, &answer);
+	if (code != TROUPE_OK) {
+		bool old = code == TROUPE_NOT_FOUND || code == TROUPE_FORBIDDEN;
+		fprintf(stderr,
+			"troupe: the backup is complete, but the cluster could not record its "
+			"time, so its "
+			"status and alerts do not count it: %s\n",
+			old ? "a node is older than 0.8.0" : troupe_code_name(code));
+	}
+	troupe_answer_free(&answer);
+}
+
 enum tr_exit tr_backup(const struct tr_options *options)
 {
 	struct taking taking = {.options = options,
@@ -341,6 +369,7 @@ enum tr_exit tr_backup(const struct tr_options *options)
 	enum tr_exit code = taking.client != NULL ? taking_run(&taking) : TR_USAGE;
 	if (code == TR_DONE) {
 		tr_backup_print(options, taking.backup, taking.backup->part_count - 1);
+		taking_record(&taking);
 	}
 	ps_backup_close(taking.backup);
 	if (taking.client != NULL) {

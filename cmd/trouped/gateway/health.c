@@ -95,7 +95,10 @@ static bool say_halted(struct td_request *request, const json_t *status)
 				troupe_http_fail(&request->http, 503,
 					"the process manager %s has stopped: %s",
 					cmd_text_of(process, "name"),
-					cmd_text_of(process, "halted"));
+					td_guard_may_see_process(
+						&request->who.caller, cmd_text_of(process, "name"))
+						? cmd_text_of(process, "halted")
+						: "a token with the role operate is told why");
 				return true;
 			}
 		}

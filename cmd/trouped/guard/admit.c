@@ -116,6 +116,7 @@ static void admit_done(struct ac_call *call)
 {
 	admit_leave(call->guarded.holder, &call->in);
 	admit_withhold(call->guarded.holder, call);
+	td_redact_answer(call->guarded.holder, call);
 	call->done = call->guarded.done;
 	admit_answer(call);
 }
@@ -166,6 +167,7 @@ static void escort_reader_done(struct ac_call *call)
 		td_sieve_page(holder, call);
 	}
 	admit_withhold(holder, call);
+	td_redact_answer(holder, call);
 	escort_deliver(call);
 }
 
@@ -275,8 +277,7 @@ static void admit_name_session_owner(const struct td_holder *holder, struct pr_c
 	in->by = holder != NULL ? holder->name : (struct rt_bytes){0};
 	in->position = holder != NULL && reads ? holder->feed_rights : (struct rt_bytes){0};
 	if (holder != NULL && admit_is_consumers(in, "Wait") &&
-		!td_holder_has(holder->some, AC_MAY_STATUS) &&
-		!td_holder_has(holder->some, AC_MAY_PROCESS)) {
+		!td_holder_covers(holder, AC_MAY_PROCESS, &in->id, 1)) {
 		in->position = rt_bytes_str(AC_CONSUMERS_NO_DETAILS);
 	}
 }
@@ -308,7 +309,8 @@ struct ac_call *td_guard_admit(
 		if (admit_may_wait(in) && holder != guard->local) {
 			return escort_reader(caller, call);
 		}
-		if (holder->calls_max != 0 || in->kind == TROUPE__KIND__KIND_WORK) {
+		if (holder->calls_max != 0 || in->kind == TROUPE__KIND__KIND_WORK ||
+			(in->kind != TROUPE__KIND__KIND_COMMAND && td_redact_applies(holder, in))) {
 			call->guarded.holder = holder;
 			call->guarded.done = call->done;
 			call->done = admit_done;

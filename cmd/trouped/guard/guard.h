@@ -82,6 +82,14 @@ RT_NODISCARD struct ac_call *td_guard_admit(
 	struct td_guard *guard, const struct td_caller *caller, struct ac_call *call);
 /* Would it be admitted, limits aside? For what is offered, and what is served without a call. */
 bool td_guard_may(struct td_guard *guard, const struct td_caller *caller, const struct pr_call *in);
+/* Replaces the users' text in a node's whole STATUS that the caller has no permission for. Calls that
+ * were admitted are redacted by the guard; a STATUS is not, since its listener adds to it. */
+void td_guard_redact_status(const struct td_caller *caller, struct pr_text *status);
+/* May the caller be told why this process manager has stopped? */
+bool td_guard_may_see_process(const struct td_caller *caller, const char *name);
+/* Appends "tokens":{"expiresMs":...,"expiringSoon":[...]} and a comma; nothing while this node has no
+ * copy of the tokens. */
+void td_guard_status(struct td_guard *guard, struct pr_text *fields);
 /* A refusal that admit has not seen goes into the trail. Texts are copied, and cut. */
 void td_guard_note(struct td_guard *guard, const struct td_caller *caller, const char *what,
 	const struct pr_answer *refusal);

@@ -8,6 +8,7 @@
  *   need.c     which right a call needs
  *   admit.c    the way of a call through the guard: limits, and reads that are ended
  *   sieve.c    a feed shows what its reader may see
+ *   redact.c   a status shows no users' text that its reader may not see
  *   notes.c    entries on their way into the audit trail
  *
  * A command of a connection that has shown its token before takes no lock and reads no clock, unless
@@ -188,6 +189,11 @@ size_t td_sieve_narrow(
 	const struct td_holder *holder, struct rt_bytes request, uint8_t out[TD_SIEVE_BYTES]);
 /* Takes what the holder may not see out of the call's answer. */
 void td_sieve_page(const struct td_holder *holder, struct ac_call *call);
+
+/* ---- redact.c ---- */
+/* Does the answer to this call need td_redact_answer? */
+bool td_redact_applies(const struct td_holder *holder, const struct pr_call *in);
+void td_redact_answer(const struct td_holder *holder, struct ac_call *call);
 
 /* ---- notes.c ---- */
 /* What a caller wrote, fit to be kept and shown: UTF-8 without control characters and tokens, cut. */

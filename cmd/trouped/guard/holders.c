@@ -7,6 +7,9 @@
 #include "runtime/base/clock.h"
 
 #define TELL_EVERY_MS 60000u
+#define NOTICE_MIN_MS UINT64_C(3600000)
+#define NOTICE_MAX_MS (UINT64_C(14) * 86400000)
+#define NOTICES_MAX   4u
 
 static void holder_print_feed_rights(struct td_holder *holder)
 {
@@ -215,6 +218,57 @@ struct pr_answer td_holder_refusal(const struct td_holder *holder)
 							   : "the token was revoked";
 	return (struct pr_answer){
 		.code = TROUPE__CODE__CODE_UNAUTHENTICATED, .error = rt_bytes_str(why)};
+}
+
+/* The notice is the last quarter of a token's life, within bounds. It lasts as long again after the
+ * expiry, so that the alert does not end just when callers are locked out. */
+static bool holder_needs_notice(const struct td_holder *holder, uint64_t wall_ms)
+{
+	const Troupe__Access__Token *token = holder->token;
+	uint64_t notice_ms =
+		token->expires_ms > token->added_ms ? (token->expires_ms - token->added_ms) / 4 : 0;
+	notice_ms = notice_ms < NOTICE_MIN_MS   ? NOTICE_MIN_MS
+		    : notice_ms > NOTICE_MAX_MS ? NOTICE_MAX_MS
+						: notice_ms;
+	if (token->expires_ms > wall_ms) {
+		return token->expires_ms - wall_ms <= notice_ms;
+	}
+	return wall_ms - token->expires_ms <= notice_ms &&
+	       td_holders_named(holder->guard, holder->name)->standing != TD_VALID;
+}
+
+void td_guard_status(struct td_guard *guard, struct pr_text *fields)
+{
+	uint64_t wall_ms = rt_clock_wall_ms(), next_ms = 0;
+	uint32_t notices = 0;
+	if (guard == NULL) {
+		return;
+	}
+	uv_mutex_lock(&guard->lock);
+	if (!guard->tokens.loaded) {
+		uv_mutex_unlock(&guard->lock);
+		return;
+	}
+	pr_text_str(fields, "\"tokens\":{\"expiringSoon\":[");
+	for (size_t i = 0; i < guard->tokens.count; i++) {
+		const struct td_holder *holder = guard->tokens.by_hash[i];
+		uint64_t expires_ms = holder->token->expires_ms;
+		bool invitation = holder->token->nodes > 0;
+		if (expires_ms == 0 || invitation || holder->standing == TD_REVOKED) {
+			continue;
+		}
+		if (expires_ms > wall_ms && (next_ms == 0 || expires_ms < next_ms)) {
+			next_ms = expires_ms;
+		}
+		if (notices < NOTICES_MAX && holder_needs_notice(holder, wall_ms)) {
+			pr_text_str(fields, notices++ > 0 ? ",{\"name\":" : "{\"name\":");
+			pr_text_json_string(fields, holder->name);
+			pr_text_printf(fields, ",\"expiresMs\":%" PRIu64 ",\"expired\":%s}",
+				expires_ms, expires_ms > wall_ms ? "false" : "true");
+		}
+	}
+	uv_mutex_unlock(&guard->lock);
+	pr_text_printf(fields, "],\"expiresMs\":%" PRIu64 "},", next_ms);
 }
 
 const char *td_caller_name(const struct td_caller *caller)

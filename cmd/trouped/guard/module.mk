@@ -7,4 +7,5 @@ cmd_SRCS += \
 	cmd/trouped/guard/need.c \
 	cmd/trouped/guard/notes.c \
 	cmd/trouped/guard/pass.c \
+	cmd/trouped/guard/redact.c \
 	cmd/trouped/guard/sieve.c

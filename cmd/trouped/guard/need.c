@@ -368,7 +368,7 @@ static bool need_of_own_entity(const struct asking *asking)
 	if (need_is(in->type, AC_TRAIL_TYPE)) {
 		return need_verb(asking, writes ? AC_MAY_GATE : AC_MAY_AUDIT);
 	}
-	if (sh_log_is_call(in)) {
+	if (sh_log_is_call(in) || need_is(in->type, AC_BACKUPS_TYPE)) {
 		return need_verb(asking, AC_MAY_BACKUP);
 	}
 	return need_is(in->type, AC_CATALOG_TYPE) ? need_of_catalog(asking, writes)

@@ -287,7 +287,8 @@ static void door_call_done(struct ac_call *call)
 }
 
 /* Adds the numbers of the listener to those of the node, and what is wrong in front. */
-static void door_add_stats(struct td_listener *listener, struct ac_call *call)
+static void door_add_stats(
+	struct td_listener *listener, const struct td_caller *caller, struct ac_call *call)
 {
 	struct rt_bytes node = call->out.payload;
 	if (node.size < 2 || node.data[node.size - 1] != '}') {
@@ -315,8 +316,11 @@ static void door_add_stats(struct td_listener *listener, struct ac_call *call)
 	struct pr_text told = {.failed = text.failed};
 	td_troubles_tell(listener->options.troubles, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
+	td_guard_redact_status(caller, &told);
 	if (told.failed) {
 		pr_text_clear(&told);
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "the status is too large");
+		call->out.payload = (struct rt_bytes){0};
 	} else {
 		ac_call_payload_take(call, (uint8_t *)told.data, told.size);
 	}
@@ -325,7 +329,7 @@ static void door_add_stats(struct td_listener *listener, struct ac_call *call)
 static void door_status_done(struct ac_call *call)
 {
 	struct message *message = call->owner;
-	door_add_stats(message->listener, call);
+	door_add_stats(message->listener, &message->caller, call);
 	door_drop(message, 1);
 }
 

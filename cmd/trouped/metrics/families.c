@@ -35,6 +35,8 @@ static const struct place top = {{NULL}, NULL, NULL};
 static const struct place store = {{"store"}, NULL, NULL};
 static const struct place memory = {{"memory"}, NULL, NULL};
 static const struct place tls = {{"tls"}, NULL, NULL};
+static const struct place tokens = {{"tokens"}, NULL, NULL};
+static const struct place backup = {{"backup"}, NULL, NULL};
 static const struct place feeds = {{"feeds"}, NULL, NULL};
 static const struct place peers = {{"nodes"}, "peer", "node"};
 static const struct place clocks = {{"peers"}, "peer", "node"};
@@ -106,6 +108,9 @@ static const struct family families[] = {
 		"Shards with events that only a newer program can read.")},
 	{FAMILY("replica_lag_records", followers, "lagRecords",
 		"Records that a peer lacks of the shards which this node leads.")},
+	{FAMILY("replicas_behind", followers, "behindShards",
+		"Shards led here in which the peer votes and lacks what was committed a second "
+		"ago.")},
 	{FAMILY("replica_silence_seconds", followers, "silentMs",
 		 "How long a peer has not answered in a shard which this node leads."),
 		.most = true},
@@ -193,8 +198,16 @@ static const struct family families[] = {
 	{FAMILY("memory_block_cache_bytes", store, "blockCacheBytes", "The cache of the store.")},
 
 	{FAMILY("certificate_expiry_timestamp_seconds", tls, "expiresMs",
-		 "When the certificate of this node ends."),
+		 "When this node's certificate expires, or an authority above it if that is "
+		 "earlier."),
 		.positive = true},
+	{FAMILY("certificate_renewal_failed", tls, "renewalError",
+		"1: a new certificate was rejected, or could not be made.")},
+	{FAMILY("token_expiry_timestamp_seconds", tokens, "expiresMs",
+		 "When the next token expires that is valid now."),
+		.positive = true},
+	{FAMILY("backup_last_timestamp_seconds", backup, "lastMs",
+		"When the cluster's last completed backup began; 0: it has had none.")},
 };
 #define FAMILIES (sizeof(families) / sizeof(families[0]))
 

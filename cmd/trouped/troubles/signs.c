@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "runtime/base/instant.h"
 
 static bool signs_begins(const char *text, const char *with)
 {
@@ -123,6 +124,37 @@ static void signs_quarantined(
 		subject->on, word.text, more, cmd_text_of(first, "reason"), word.text);
 }
 
+/* Every node has the same tokens, so the sentence names no node and is said once. */
+static void signs_tokens(const json_t *tokens, struct td_findings *out)
+{
+	const json_t *list = json_object_get(tokens, "expiringSoon");
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const json_t *token = json_array_get(list, i);
+		char when[RT_INSTANT_CHARS];
+		struct td_word name;
+		td_word_of(cmd_text_of(token, "name"), &name);
+		rt_instant_print(td_count_of(token, "expiresMs"), when);
+		td_findings_add(out, TD_TOKEN_EXPIRING,
+			"The token %s %s at %.10s %.8s UTC, and %s refused; give them a new one "
+			"(troupe "
+			"token add), then: troupe token revoke %s",
+			name.text, td_flag_of(token, "expired") ? "has expired" : "expires", when,
+			when + 11,
+			td_flag_of(token, "expired") ? "its callers are" : "then its callers are",
+			name.text);
+	}
+}
+
+static void signs_versions(const json_t *others, struct td_findings *out)
+{
+	if (json_array_size(others) > 0) {
+		td_findings_add(out, TD_VERSIONS_DIFFER,
+			"The nodes run different versions, which is meant for the time of an "
+			"upgrade only; "
+			"finish that; which node runs which: troupe cluster status");
+	}
+}
+
 void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out)
 {
 	const json_t *views = json_object_get(status, "projections");
@@ -135,4 +167,6 @@ void td_signs_find(const json_t *status, const struct td_subject *subject, struc
 		signs_projection(json_array_get(views, i), subject, out);
 	}
 	signs_quarantined(json_object_get(status, "workers"), subject, out);
+	signs_tokens(json_object_get(status, "tokens"), out);
+	signs_versions(json_object_get(status, "otherVersions"), out);
 }

@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "cmd/trouped/consumers/consumers.h"
+#include "cmd/trouped/troubles/last_backup.h"
 #include "cmd/trouped/troubles/neighbours.h"
 #include "cmd/trouped/troubles/signs.h"
 #include "cmd/trouped/troubles/spells.h"
@@ -33,6 +34,7 @@ struct td_troubles {
 	uv_thread_t thread;
 	bool running;
 	_Atomic uint64_t silent_ms;
+	struct td_last_backup last_backup;
 
 	/* The thread's. */
 	struct td_spells spells;
@@ -116,6 +118,7 @@ static void troubles_gather(struct td_troubles *troubles, json_t *status, struct
 	td_findings_add_all(all, &troubles->lasting);
 	pr_text_add(fields, troubles->peers.data, troubles->peers.size);
 	uv_mutex_unlock(&troubles->lock);
+	td_last_backup_print(&troubles->last_backup, fields);
 	if (troubles->options.consumers != NULL) {
 		troubles_tell_consumers(troubles->options.consumers, status, all, fields);
 	}
@@ -319,6 +322,10 @@ static void troubles_look(struct td_troubles *troubles)
 		td_consumers_refresh(options->consumers);
 	}
 	json_t *status = troubles_status(troubles);
+	if (json_object_get(status, "workers") != NULL) {
+		td_last_backup_refresh(
+			&troubles->last_backup, options->node, td_count_of(status, "metaOffset"));
+	}
 	atomic_store(&troubles->silent_ms, td_count_of(status, "silentMs"));
 	troubles_add_projections(troubles, status);
 	troubles_hear(troubles, status);

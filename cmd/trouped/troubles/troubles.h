@@ -29,7 +29,9 @@ enum td_trouble_kind {
 	TD_EFFECTS_UNSENT,
 	TD_EFFECTS_PARKED,
 	TD_CERTIFICATE_ENDING,
+	TD_TOKEN_EXPIRING,
 	TD_CLOCK_OFF,
+	TD_VERSIONS_DIFFER,
 	TD_TROUBLE_KINDS
 };
 extern const char *const td_trouble_kinds[TD_TROUBLE_KINDS]; /* "majority_lost", ... */

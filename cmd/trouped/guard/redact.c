@@ -1,0 +1,331 @@
+/* Takes users' text out of what describes a node: its status, and the lists of projections, consumers
+ * and releases. Errors quote entity ids, payloads, URLs and passwords, and the permission `status`
+ * covers none of those.
+ *
+ * It fails closed. Numbers and booleans pass. A string passes only if its key is listed here, or if
+ * the caller has the permission for the section that it stands in. So a field, a section or a kind of
+ * alert that is added elsewhere is hidden until it is named in this file. */
+#include <jansson.h>
+
+#include "actors/contract/catalog.h"
+#include "actors/contract/consumer_table.h"
+#include "cmd/text.h"
+#include "cmd/trouped/guard/guard_core.h"
+#include "proto/consumers.pb-c.h"
+#include "proto/guard.h"
+#include "runtime/base/assert.h"
+
+#define HIDDEN    "(hidden)"
+#define DEPTH_MAX 16u
+
+/* Keys whose strings come from Troupe, from settings or from the declarations of programs. */
+static const char *const plain_keys[] = {"name", "state", "kind", "version", "commit", "cluster",
+	"roles", "instance", "commandsAt", "fingerprint", "expiring", "renewalError", "runsIn",
+	"type", "types", "tag", "position", "stoppedAt", "stopped_at", "haltedAt", "label", "code",
+	"worker", "source", "off", "fullest", NULL};
+/* Where users choose the names too. */
+static const char *const strict_keys[] = {"state", "verdict", "breaker", NULL};
+
+struct section {
+	const char *key;
+	enum ac_verb verb;
+	bool by_name; /* the permission is about the "name" of each element */
+	bool strict;
+};
+
+/* Any other text needs the permission `cluster`. */
+static const struct section sections[] = {
+	{"timers", AC_MAY_TIMERS, false, true}, {"effects", AC_MAY_TIMERS, false, true},
+	{"quarantined", AC_MAY_EVENTS, false, true}, {"tokens", AC_MAY_TOKENS, false, true},
+	{"processes", AC_MAY_PROCESS, true, false}, {"projections", AC_MAY_PROJECTION, true, false},
+	{"consumers", AC_MAY_PROJECTION, true, false}, /* or `process`, by their "kind" */
+	{"workerTypes", AC_MAY_EVENTS, true, false},
+	{"types", AC_MAY_EVENTS, true, false}, /* the same in the list of releases */
+};
+
+/* Alerts by their kind. Without a summary the sentence has only Troupe's own words. */
+static const struct {
+	const char *kind, *summary;
+	enum ac_verb verb;
+} alerts[] = {
+	{"majority_lost", NULL, AC_MAY_STATUS},
+	{"disk_full", NULL, AC_MAY_STATUS},
+	{"node_down", NULL, AC_MAY_STATUS},
+	{"node_slow", NULL, AC_MAY_STATUS},
+	{"overloaded", NULL, AC_MAY_STATUS},
+	{"worker_missing", NULL, AC_MAY_STATUS},
+	{"certificate_ending", NULL, AC_MAY_STATUS},
+	{"clock_off", NULL, AC_MAY_STATUS},
+	{"versions_differ", NULL, AC_MAY_STATUS},
+	{"catalog_filling", NULL, AC_MAY_STATUS},
+	{"calls_unserved", "Calls wait or fail, since no connected worker can read them",
+		AC_MAY_EVENTS},
+	{"process_stopped", "A process manager has stopped or stalls", AC_MAY_PROCESS},
+	{"projection_stuck", "A projection has stopped, stalls or lacks events", AC_MAY_PROJECTION},
+	{"quarantined", "An entity is quarantined", AC_MAY_EVENTS},
+	{"timers_stuck", "Timers or schedules fail or are late", AC_MAY_TIMERS},
+	{"effects_unsent", "Effects are due and are not sent", AC_MAY_TIMERS},
+	{"effects_parked", "Effects have failed for good and are parked", AC_MAY_TIMERS},
+	{"token_expiring", "A token expires soon, or has expired", AC_MAY_TOKENS},
+};
+
+static bool redact_is_listed(const char *key, const char *const *keys)
+{
+	for (; *keys != NULL; keys++) {
+		if (strcmp(key, *keys) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* name NULL: the permission must cover everything. Those who operate the cluster have to know which
+ * entity, worker or token needs repair, so `cluster` stands in for `events` and `tokens`. */
+static bool redact_may_see(const struct td_holder *holder, enum ac_verb verb, const char *name)
+{
+	const struct rt_bytes parts[] = {
+		rt_bytes_str(name != NULL ? name : "*"), rt_bytes_str("*")};
+	if ((verb == AC_MAY_EVENTS || verb == AC_MAY_TOKENS) &&
+		td_holder_has(holder->some, AC_MAY_CLUSTER)) {
+		return true;
+	}
+	if (verb == AC_MAY_EVENTS && name != NULL &&
+		td_holder_covers(holder, AC_MAY_WORK, parts, 1)) {
+		return true;
+	}
+	return name == NULL ? td_holder_has(holder->all, verb)
+			    : td_holder_covers(holder, verb, parts, verb == AC_MAY_EVENTS ? 2 : 1);
+}
+
+static bool redact_may_see_consumer(
+	const struct td_holder *holder, const char *kind, const char *name)
+{
+	return redact_may_see(
+		holder, strcmp(kind, "process") == 0 ? AC_MAY_PROCESS : AC_MAY_PROJECTION, name);
+}
+
+/* ---- JSON ---- */
+
+struct walk {
+	const struct td_holder *holder;
+	const struct section *section; /* NULL: outside of all */
+	bool permitted;
+	uint32_t depth;
+};
+
+static struct walk redact_enter(struct walk walk, const char *key, const json_t *value)
+{
+	for (size_t i = 0; walk.section == NULL && i < sizeof(sections) / sizeof(sections[0]);
+		i++) {
+		if (strcmp(key, sections[i].key) == 0) {
+			const char *name = sections[i].by_name ? cmd_text_of(value, "name") : NULL;
+			walk.section = &sections[i];
+			walk.permitted =
+				strcmp(key, "consumers") == 0
+					? redact_may_see_consumer(
+						  walk.holder, cmd_text_of(value, "kind"), name)
+					: redact_may_see(walk.holder, sections[i].verb, name);
+		}
+	}
+	return walk;
+}
+
+/* Elements of an array count as values of the array's key. */
+/* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX bounds it */
+static void redact_value(struct walk walk, const char *key, json_t *value)
+{
+	const char *inner_key;
+	json_t *inner;
+	size_t i;
+	if (++walk.depth > DEPTH_MAX) {
+		(void)json_array_clear(value);
+		(void)json_object_clear(value);
+	}
+	json_array_foreach(value, i, inner)
+	{
+		redact_value(walk, key, inner);
+	}
+	if (json_is_array(value)) {
+		return;
+	}
+	walk = redact_enter(walk, key, value);
+	json_object_foreach(value, inner_key, inner)
+	{
+		/* These two are the node's own words, under keys that mean users' text elsewhere. */
+		bool own = (walk.depth == 1 && strcmp(inner_key, "why") == 0 &&
+				   walk.section == NULL) ||
+			   (strcmp(key, "store") == 0 && strcmp(inner_key, "id") == 0);
+		if (!own) {
+			redact_value(walk, inner_key, inner);
+		}
+	}
+	bool strict = walk.section != NULL && walk.section->strict;
+	if (json_string_length(value) > 0 && !walk.permitted &&
+		!redact_is_listed(key, strict ? strict_keys : plain_keys)) {
+		int failed = json_string_set(value, HIDDEN);
+		RT_ASSERT(failed == 0);
+	}
+}
+
+/* Returns the alert's sentence as this caller may read it; the caller owns it. */
+static json_t *redact_sentence(const struct td_holder *holder, json_t *alert)
+{
+	const char *kind = cmd_text_of(alert, "kind"), *summary = kind;
+	enum ac_verb verb = AC_MAY_CLUSTER;
+	for (size_t i = 0; i < sizeof(alerts) / sizeof(alerts[0]); i++) {
+		if (strcmp(kind, alerts[i].kind) == 0) {
+			summary = alerts[i].summary;
+			verb = alerts[i].verb;
+		}
+	}
+	if (summary == NULL || redact_may_see(holder, verb, NULL)) {
+		return json_string(cmd_text_of(alert, "text"));
+	}
+	return json_sprintf(
+		"%s; a token with the role operate is told more: troupe status", summary);
+}
+
+/* Builds "attention" and "troubles" anew from the alerts, each sentence once. */
+static void redact_alerts(const struct td_holder *holder, const json_t *given, json_t *status)
+{
+	json_t *attention = RT_MUST(json_array()), *troubles = RT_MUST(json_array()), *alert;
+	json_t *said = RT_MUST(json_object());
+	size_t i;
+	json_array_foreach(given, i, alert)
+	{
+		json_t *sentence = RT_MUST(redact_sentence(holder, alert));
+		if (json_object_get(said, json_string_value(sentence)) == NULL) {
+			(void)json_object_set_new(said, json_string_value(sentence), json_true());
+			(void)json_array_append(attention, sentence);
+			(void)json_array_append_new(
+				troubles, json_pack("{s:s,s:O}", "kind", cmd_text_of(alert, "kind"),
+						  "text", sentence));
+		}
+		json_decref(sentence);
+	}
+	json_decref(said);
+	(void)json_object_set_new(status, "attention", attention);
+	(void)json_object_set_new(status, "troubles", troubles);
+}
+
+/* A text that is not JSON becomes {}. */
+static void redact_json(const struct td_holder *holder, struct rt_bytes text, struct pr_text *out)
+{
+	json_t *root = json_loadb((const char *)text.data, text.size, JSON_ALLOW_NUL, NULL);
+	json_t *given = json_deep_copy(json_object_get(root, "troubles"));
+	redact_value((struct walk){.holder = holder,
+			     .permitted = td_holder_has(holder->some, AC_MAY_CLUSTER)},
+		json_object_get(root, "name") != NULL ? "projections" /* one of them */ : "", root);
+	if (given != NULL) {
+		redact_alerts(holder, given, root);
+	}
+	char *printed = json_dumps(root, JSON_COMPACT | JSON_REAL_PRECISION(15));
+	pr_text_str(out, printed != NULL ? printed : "{}");
+	free(printed);
+	json_decref(given);
+	json_decref(root);
+}
+
+/* ---- protobuf ---- */
+
+/* Empties the strings of a consumer that are not listed. Those of its owners are all listed. */
+static void redact_consumer(Troupe__Consumers__Consumer *consumer)
+{
+	const ProtobufCMessageDescriptor *type = consumer->base.descriptor;
+	for (const ProtobufCFieldDescriptor *field = type->fields;
+		field < type->fields + type->n_fields; field++) {
+		if (field->type != PROTOBUF_C_TYPE_STRING ||
+			redact_is_listed(field->name, plain_keys)) {
+			continue;
+		}
+		void *place = (char *)consumer + field->offset;
+		bool repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
+		char **texts = repeated ? *(char ***)place : place;
+		size_t count =
+			repeated ? *(size_t *)(void *)((char *)consumer + field->quantifier_offset)
+				 : 1;
+		for (size_t i = 0; i < count; i++) {
+			if (texts[i][0] != '\0') {
+				texts[i][0] = '\0';
+			}
+		}
+	}
+}
+
+static void redact_listing(const struct td_holder *holder, struct ac_call *call)
+{
+	Troupe__Consumers__Listing *listing =
+		pr_guard_unpack(&troupe__consumers__listing__descriptor, NULL, call->out.payload);
+	if (listing == NULL) {
+		ac_call_fail(
+			call, TROUPE__CODE__CODE_INTERNAL, "the list of consumers cannot be read");
+		call->out.payload = (struct rt_bytes){0};
+		return;
+	}
+	for (size_t i = 0; i < listing->n_consumers; i++) {
+		Troupe__Consumers__Consumer *consumer = listing->consumers[i];
+		if (!redact_may_see_consumer(holder, consumer->kind, consumer->name)) {
+			redact_consumer(consumer);
+		}
+	}
+	uint8_t *packed = RT_MUST(malloc(troupe__consumers__listing__get_packed_size(listing) + 1));
+	ac_call_payload_take(call, packed, troupe__consumers__listing__pack(listing, packed));
+	troupe__consumers__listing__free_unpacked(listing, NULL);
+}
+
+/* ---- calls ---- */
+
+static bool redact_is_admin(const struct td_holder *holder)
+{
+	return holder == NULL || holder->all == (1u << AC_VERBS) - 1;
+}
+
+bool td_redact_applies(const struct td_holder *holder, const struct pr_call *in)
+{
+	if (in->kind == TROUPE__KIND__KIND_PROJECTION) {
+		return !redact_is_admin(holder) &&
+		       (rt_bytes_equal(in->name, rt_bytes_str("list")) ||
+			       rt_bytes_equal(in->name, rt_bytes_str("status")));
+	}
+	if (in->kind == TROUPE__KIND__KIND_COMMAND || redact_is_admin(holder)) {
+		return false;
+	}
+	if (ac_consumers_is_call(in)) {
+		/* A node without the write role keeps a copy, and redacts it for its own callers. */
+		return rt_bytes_equal(in->name, rt_bytes_str("List")) &&
+		       !td_holder_has(holder->some, AC_MAY_GATE);
+	}
+	return rt_bytes_equal(in->type, rt_bytes_str(AC_CATALOG_TYPE)) &&
+	       rt_bytes_equal(in->name, rt_bytes_str(AC_CATALOG_RELEASES));
+}
+
+void td_redact_answer(const struct td_holder *holder, struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	struct pr_text text = {0};
+	if (call->out.code != TROUPE__CODE__CODE_OK || !td_redact_applies(holder, in)) {
+		return;
+	}
+	if (in->kind != TROUPE__KIND__KIND_PROJECTION && ac_consumers_is_call(in) && !in->json) {
+		redact_listing(holder, call);
+		return;
+	}
+	redact_json(holder, call->out.payload, &text);
+	RT_ASSERT(!text.failed);
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+}
+
+void td_guard_redact_status(const struct td_caller *caller, struct pr_text *status)
+{
+	if (!redact_is_admin(caller->holder) && !status->failed) {
+		struct pr_text redacted = {0};
+		redact_json(caller->holder, rt_bytes_of(status->data, status->size), &redacted);
+		pr_text_clear(status);
+		*status = redacted;
+	}
+}
+
+bool td_guard_may_see_process(const struct td_caller *caller, const char *name)
+{
+	return caller->holder == NULL || redact_may_see(caller->holder, AC_MAY_PROCESS, name);
+}

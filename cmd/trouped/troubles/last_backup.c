@@ -1,0 +1,70 @@
+#include "cmd/trouped/troubles/last_backup.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "actors/access/access.h"
+#include "actors/access/access.pb-c.h"
+#include "actors/contract/registry.h"
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/clock.h"
+
+#define QUERY_MS   1000u
+/* A node without a replica of the meta group does not see its log grow. */
+#define REFRESH_MS 30000u
+
+/* An old release leads the meta group, and does not know the entity's type. */
+static bool last_backup_is_unknown_type(const struct pr_answer *answer)
+{
+	const size_t size = sizeof(AC_NO_TYPE) - 1;
+	return answer->error.size >= size && memcmp(answer->error.data, AC_NO_TYPE, size) == 0;
+}
+
+/* Runs on any thread. */
+static void last_backup_answered(struct ac_call *call)
+{
+	struct td_last_backup *last = (struct td_last_backup *)call;
+	const struct pr_answer *answer = &call->out;
+	bool missing = answer->code == TROUPE__CODE__CODE_NOT_FOUND;
+	Troupe__Access__Backup *backup =
+		answer->code == TROUPE__CODE__CODE_OK
+			? pr_guard_unpack(
+				  &troupe__access__backup__descriptor, NULL, answer->payload)
+			: NULL;
+	if (backup != NULL || (missing && !last_backup_is_unknown_type(answer))) {
+		last->time_ms = backup != NULL ? backup->time_ms : 0;
+		last->known = true;
+	}
+	last->failed = backup == NULL && !missing;
+	troupe__access__backup__free_unpacked(backup, NULL);
+	ac_call_clear(call);
+	last->in_flight = false;
+}
+
+void td_last_backup_refresh(struct td_last_backup *last, struct sh_node *node, uint64_t meta_offset)
+{
+	uint64_t now_ms = rt_clock_now_ms();
+	if (last->in_flight ||
+		(!last->failed && meta_offset == last->meta_offset && now_ms < last->due_ms)) {
+		return;
+	}
+	last->meta_offset = meta_offset;
+	last->due_ms = now_ms + REFRESH_MS;
+	last->in_flight = true;
+	last->call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_QUERY,
+					      .type = rt_bytes_str(AC_BACKUPS_TYPE),
+					      .id = rt_bytes_str(AC_BACKUPS_ID),
+					      .name = rt_bytes_str("Last")},
+		.deadline_ms = now_ms + QUERY_MS,
+		.done = last_backup_answered};
+	sh_node_submit(node, &last->call);
+}
+
+void td_last_backup_print(const struct td_last_backup *last, struct pr_text *fields)
+{
+	if (last->known) {
+		pr_text_printf(
+			fields, "\"backup\":{\"lastMs\":%" PRIu64 "},", (uint64_t)last->time_ms);
+	}
+}
