@@ -142,6 +142,7 @@ $(GEN)/version.inc: FORCE
 	@$(call update,'#define TROUPE_VERSION "$(VERSION)"')
 $(GEN)/commit.inc: FORCE
 	@commit='$(if $(filter command line,$(origin COMMIT)),$(COMMIT))'; commit=$${commit:-$$(sh packaging/commit.sh)}; \
+	 commit=$$(echo "$$commit" | tr -cd 'A-Za-z0-9.+-' | cut -c1-48); \
 	 [ -z "$$commit" -a -e $@ ] || { $(call update,"#define TROUPE_COMMIT \"$${commit:-unknown}\""); }
 $(B)/runtime/base/version.o: $(GEN)/version.inc
 $(B)/cmd/commit.o: $(GEN)/commit.inc

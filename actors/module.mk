@@ -86,6 +86,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/describe.c \
 	actors/entity/entity.c \
 	actors/contract/exchange.c \
+	actors/contract/features.c \
 	actors/contract/heap.c \
 	actors/contract/effect.c \
 	actors/contract/module_code.c \

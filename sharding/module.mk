@@ -9,6 +9,7 @@ sharding_SRCS := \
 	sharding/cluster/cluster.c \
 	sharding/cluster/cluster_place.c \
 	sharding/cluster/cluster_state.c \
+	sharding/cluster/cluster_upgrade.c \
 	sharding/cluster/coordinator.c \
 	sharding/cluster/coordinator_decide.c \
 	sharding/cluster/coordinator_push.c \
@@ -46,6 +47,7 @@ sharding_SRCS := \
 	sharding/node/release_check.c \
 	sharding/node/node_door.c \
 	sharding/node/node_enter.c \
+	sharding/node/node_features.c \
 	sharding/node/node_place.c \
 	sharding/replica/outbox.c \
 	sharding/transport/outgoing.c \

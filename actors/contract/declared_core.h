@@ -26,6 +26,7 @@ struct ac_type {
 /* ---- registry.c ---- */
 struct ac_declared *ac_registry_declared(const struct ac_registry *registry);
 struct ac_catalog *ac_registry_catalog(const struct ac_registry *registry);
+_Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry);
 bool ac_message_name_is_good(const char *name);
 
 /* ---- catalog.c ---- */

@@ -24,7 +24,8 @@ struct stored {
 };
 
 struct ac_registry {
-	struct stored *stored; /* its content changes before workers start */
+	_Atomic uint32_t feature_level; /* features.h */
+	struct stored *stored;          /* its content changes before workers start */
 	struct ac_declared *declared;
 	struct ac_catalog *catalog;
 	struct ac_type types[AC_TYPES_MAX];
@@ -57,6 +58,11 @@ struct ac_declared *ac_registry_declared(const struct ac_registry *registry)
 struct ac_catalog *ac_registry_catalog(const struct ac_registry *registry)
 {
 	return registry->catalog;
+}
+
+_Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry)
+{
+	return (_Atomic uint32_t *)(uintptr_t)&registry->feature_level;
 }
 
 void ac_registry_free(struct ac_registry *registry)

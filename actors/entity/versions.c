@@ -12,7 +12,6 @@
 
 /* "event", 0, type, 0, manifest, 0, version as u32. No part holds a NUL (record.h). */
 static const char prefix[] = "event"; /* with its NUL */
-#define KEY_MAX (sizeof(prefix) + PS_PID_MAX + 1u + PS_MANIFEST_MAX + 1u + 4u)
 
 /* Versions that a worker remembers. Every event of a further one writes its row again. */
 #define COUNT_MAX 16384u
@@ -38,13 +37,20 @@ static uint8_t *versions_put(uint8_t *at, struct rt_bytes part)
 	return at + part.size + 1;
 }
 
-static struct rt_bytes versions_key_of(uint8_t key[KEY_MAX], const struct event_name *name)
+static struct rt_bytes versions_key_of(
+	uint8_t key[AC_VERSIONS_KEY_BYTES], const struct event_name *name)
 {
 	RT_ASSERT(name->type.size <= PS_PID_MAX && name->manifest.size <= PS_MANIFEST_MAX);
 	memcpy(key, prefix, sizeof(prefix));
 	uint8_t *at = versions_put(versions_put(key + sizeof(prefix), name->type), name->manifest);
 	at = ps_put_u32(at, name->version);
 	return rt_bytes_of(key, (size_t)(at - key));
+}
+
+struct rt_bytes ac_versions_key(uint8_t key[AC_VERSIONS_KEY_BYTES], struct rt_bytes type,
+	struct rt_bytes manifest, uint32_t version)
+{
+	return versions_key_of(key, &(struct event_name){type, manifest, version});
 }
 
 /* ---- while events are written ---- */
@@ -132,7 +138,7 @@ static rt_err versions_readable(
 static rt_err versions_note(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
 {
-	uint8_t bytes[KEY_MAX];
+	uint8_t bytes[AC_VERSIONS_KEY_BYTES];
 	struct rt_bytes key = versions_key_of(bytes, name);
 	uint64_t hash = rt_hash(key.data, key.size);
 	const struct ac_version *known = versions_place_of(versions, key, hash);
@@ -186,7 +192,7 @@ rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 	while (ps_record_next_event(&rest, &event)) {
 		const struct event_name name = {
 			versions_type_of(record->pid), event.manifest, event.version};
-		uint8_t bytes[KEY_MAX];
+		uint8_t bytes[AC_VERSIONS_KEY_BYTES];
 		const struct ps_meta_row row = {versions_key_of(bytes, &name), rt_bytes_of("", 1)};
 		uint64_t hash = rt_hash(row.key.data, row.key.size);
 		const struct ac_version *known = versions_place_of(versions, row.key, hash);

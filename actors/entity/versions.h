@@ -36,7 +36,12 @@ RT_NODISCARD rt_err ac_versions_add(struct ac_versions *versions, struct ps_roun
 RT_NODISCARD rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, struct rt_bytes record, struct rt_errinfo *info);
 
-/* The same for a store without a writer, which is being filled. */
+/* Returns the key of an event type's row, in `key`. The row's value is one zero byte. */
+#define AC_VERSIONS_KEY_BYTES (sizeof("event") + PS_PID_MAX + 1u + PS_MANIFEST_MAX + 1u + 4u)
+struct rt_bytes ac_versions_key(uint8_t key[AC_VERSIONS_KEY_BYTES], struct rt_bytes type,
+	struct rt_bytes manifest, uint32_t version);
+
+/* Like ac_versions_add, for a store without a writer, which is being filled. */
 RT_NODISCARD rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 	const struct ps_record *record, struct rt_errinfo *info);
 

@@ -116,6 +116,11 @@ const struct tr_command tr_commands[] = {
 	{"cluster configure", "", "change a cluster's settings",
 		"  troupe cluster configure --replication 5\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_CONFIGURE, tr_cluster_configure},
+	{"cluster upgrade", "", "turn on the features of the version that all nodes run",
+		"The last step of an upgrade, also of a single node. It cannot be undone: older "
+		"versions\n"
+		"are refused from then on. Exit code 1: a node is older, or cannot be reached.\n",
+		0, 0, TR_FLAG_CLIENT, tr_cluster_upgrade},
 	{"cluster check", "", "compare the replicas of all shards",
 		"Asks every node for a hash of what it holds, up to where the shortest replica "
 		"ends.\n"

@@ -49,6 +49,7 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options);
 enum tr_exit tr_cluster_move(const struct tr_options *options);
 enum tr_exit tr_cluster_remove(const struct tr_options *options);
 enum tr_exit tr_cluster_configure(const struct tr_options *options);
+enum tr_exit tr_cluster_upgrade(const struct tr_options *options);
 enum tr_exit tr_cluster_check(const struct tr_options *options);
 enum tr_exit tr_cluster_recover(const struct tr_options *options);
 enum tr_exit tr_cluster_up(const struct tr_options *options);

@@ -38,6 +38,7 @@ cmd_SRCS += \
 	cmd/troupe/cluster/recover.c \
 	cmd/troupe/cluster/table.c \
 	cmd/troupe/cluster/up.c \
+	cmd/troupe/cluster/upgrade.c \
 	cmd/troupe/cluster/view.c \
 	cmd/troupe/commands.c \
 	cmd/troupe/flags.c \

@@ -3,7 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/contract/features.h"
 #include "sharding/cluster/cluster_state.h"
+#include "sharding/cluster/version.h"
 
 enum {
 	FOUND,
@@ -15,7 +17,8 @@ enum {
 	SET_ALIVE,
 	PLACE,
 	MOVE,
-	CONFIGURE
+	CONFIGURE,
+	UPGRADE
 };
 
 /* ---- what is valid ---- */
@@ -148,10 +151,15 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	if (!refuse_settings(out, event.replication, event.moves_max, event.dead_after_ms) ||
 		!refuse_node(out, founder.key, founder.name) ||
 		!refuse_urls(out, founder.rpc, founder.peer) ||
-		!refuse_identity(NULL, founder.identity, out)) {
+		!refuse_identity(NULL, founder.identity, out) ||
+		!sh_cluster_admit_build(NULL, founder.build, out)) {
 		return false;
 	}
 	troupe_emit(out, &event.base);
+	uint32_t level = sh_build_level(founder.build);
+	if (level > 0) {
+		sh_cluster_emit_upgraded(level < AC_FEATURE_LEVEL ? level : AC_FEATURE_LEVEL, out);
+	}
 	return true;
 }
 
@@ -169,8 +177,12 @@ static void emit_announced(const Troupe__Cluster__Member *member,
 	if (strcmp(member->authority, news->authority) != 0) {
 		event.authority = news->authority;
 	}
-	if (strcmp(member->rpc, news->rpc) != 0 || strcmp(member->peer, news->peer) != 0 ||
-		event.identity[0] != '\0' || event.authority[0] != '\0') {
+	if (news->build != NULL && !sh_build_equal(member->build, news->build)) {
+		event.build = news->build;
+	}
+	if (event.build != NULL || strcmp(member->rpc, news->rpc) != 0 ||
+		strcmp(member->peer, news->peer) != 0 || event.identity[0] != '\0' ||
+		event.authority[0] != '\0') {
 		troupe_emit(out, &event.base);
 	}
 }
@@ -198,6 +210,8 @@ static void reply_joined(const Troupe__Cluster__ClusterState *state,
 	reply.cluster = state->cluster;
 	reply.node = joined->node;
 	reply.shard_count = state->shard_count;
+	reply.feature_level = state->feature_level;
+	reply.needed_version = state->needed_version;
 	troupe_reply(out, &reply.base);
 }
 
@@ -236,7 +250,8 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 		return troupe_refuse(out, "this is cluster %s", state->cluster);
 	}
 	if (!refuse_node(out, command->key, command->name) ||
-		!refuse_urls(out, command->rpc, command->peer)) {
+		!refuse_urls(out, command->rpc, command->peer) ||
+		!sh_cluster_admit_build(state, command->build, out)) {
 		return false;
 	}
 	for (size_t i = 0; i < state->n_members; i++) {
@@ -258,6 +273,7 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 	member.rpc = command->rpc;
 	member.peer = command->peer;
 	member.identity = command->identity;
+	member.build = command->build;
 	event.member = &member;
 	troupe_emit(out, &event.base);
 	reply_joined(state, &member, out);
@@ -290,7 +306,8 @@ static bool decide_announce(const Troupe__Cluster__ClusterState *state,
 {
 	const Troupe__Cluster__Member *member = sh_cluster_present(state, command->node, out);
 	if (member == NULL || !refuse_urls(out, command->rpc, command->peer) ||
-		!refuse_authority(state, command, out)) {
+		!refuse_authority(state, command, out) ||
+		!sh_cluster_admit_build(NULL, command->build, out)) {
 		return false;
 	}
 	if (command->identity[0] != '\0' && strcmp(member->identity, command->identity) != 0) {
@@ -464,6 +481,8 @@ static bool cluster_decide(
 		return sh_cluster_decide_move(at, message, out);
 	case CONFIGURE:
 		return decide_configure(at, message, out);
+	case UPGRADE:
+		return sh_cluster_decide_upgrade(at, message, out);
 	default:
 		return troupe_refuse(out, "unknown command");
 	}
@@ -482,6 +501,7 @@ static const struct troupe_command_type commands[] = {
 	[PLACE] = {"Place", &troupe__cluster__place__descriptor, NULL},
 	[MOVE] = {"Move", &troupe__cluster__move__descriptor, NULL},
 	[CONFIGURE] = {"Configure", &troupe__cluster__configure__descriptor, NULL},
+	[UPGRADE] = {"Upgrade", &troupe__cluster__upgrade__descriptor, NULL},
 	{0},
 };
 static const struct troupe_event_type events[] = {
@@ -496,6 +516,8 @@ static const struct troupe_event_type events[] = {
 		NULL},
 	[SH_CLUSTER_CONFIGURED] = {"ClusterConfigured", 1,
 		&troupe__cluster__cluster_configured__descriptor, NULL},
+	[SH_CLUSTER_UPGRADED] = {SH_UPGRADED_EVENT, 1,
+		&troupe__cluster__cluster_upgraded__descriptor, NULL},
 	{0},
 };
 static const struct troupe_query_type queries[] = {

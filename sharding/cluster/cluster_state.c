@@ -262,6 +262,10 @@ static bool apply_announced(
 	if (event->authority[0] != '\0') {
 		set_text(&member->authority, event->authority);
 	}
+	if (event->build != NULL) {
+		cluster_state_drop(member->build);
+		member->build = cluster_state_copy_of(&event->build->base);
+	}
 	return true;
 }
 
@@ -311,6 +315,17 @@ static bool apply_configured(
 	return true;
 }
 
+static bool apply_upgraded(
+	Troupe__Cluster__ClusterState *at, const Troupe__Cluster__ClusterUpgraded *event)
+{
+	if (event->feature_level <= at->feature_level) {
+		return false;
+	}
+	at->feature_level = event->feature_level;
+	set_text(&at->needed_version, event->needed_version);
+	return true;
+}
+
 bool sh_cluster_evolve(void *state, const struct troupe_event *event)
 {
 	struct sh_cluster *cluster = state;
@@ -332,6 +347,8 @@ bool sh_cluster_evolve(void *state, const struct troupe_event *event)
 		return apply_placed(cluster->at, message);
 	case SH_CLUSTER_CONFIGURED:
 		return apply_configured(cluster->at, message);
+	case SH_CLUSTER_UPGRADED:
+		return apply_upgraded(cluster->at, message);
 	default:
 		return false;
 	}

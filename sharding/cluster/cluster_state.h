@@ -3,6 +3,7 @@
  *
  *   cluster.c        commands about nodes and settings: what is allowed, which events come of it
  *   cluster_place.c  commands about placements, likewise
+ *   cluster_upgrade.c  commands about versions and the feature level, likewise
  *   cluster_state.c  what is valid, events, snapshots
  */
 #ifndef SHARDING_CLUSTER_CLUSTER_STATE_H
@@ -20,7 +21,8 @@ enum { /* In the table of events. */
 	SH_CLUSTER_ANNOUNCED,
 	SH_CLUSTER_STATE_CHANGED,
 	SH_CLUSTER_PLACED,
-	SH_CLUSTER_CONFIGURED
+	SH_CLUSTER_CONFIGURED,
+	SH_CLUSTER_UPGRADED
 };
 
 bool sh_cluster_id_valid(const char *text);
@@ -34,6 +36,14 @@ bool sh_cluster_decide_place(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Place *command, struct troupe_out *out);
 bool sh_cluster_decide_move(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Move *command, struct troupe_out *out);
+
+bool sh_cluster_decide_upgrade(const Troupe__Cluster__ClusterState *state,
+	const Troupe__Cluster__Upgrade *command, struct troupe_out *out);
+/* Emits the event that raises the level, which is from 1 to AC_FEATURE_LEVEL. */
+void sh_cluster_emit_upgraded(uint32_t level, struct troupe_out *out);
+/* Returns false after a refusal: the build is malformed, or supports less than the cluster's level. */
+bool sh_cluster_admit_build(const Troupe__Cluster__ClusterState *state,
+	const Troupe__Cluster__Build *build, struct troupe_out *out);
 
 void sh_cluster_done(void *state);
 bool sh_cluster_evolve(void *state, const struct troupe_event *event);

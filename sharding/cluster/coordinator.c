@@ -174,6 +174,7 @@ static void coordinator_found(struct sh_coordinator *coordinator)
 	founder.rpc = (char *)(uintptr_t)options->rpc;
 	founder.peer = (char *)(uintptr_t)options->peer;
 	founder.identity = (char *)(uintptr_t)options->identity;
+	founder.build = options->build;
 	message.cluster = (char *)(uintptr_t)options->cluster;
 	message.shard_count = options->shard_count;
 	message.replication = options->replication;

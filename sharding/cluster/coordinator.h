@@ -18,6 +18,7 @@
 #include "runtime/base/err.h"
 
 struct sh_coordinator;
+struct Troupe__Cluster__Build;
 
 struct sh_coordinator_port {
 	/* A command, or a query (command false), to the entity, as protobuf. expected: its sequence
@@ -37,6 +38,9 @@ struct sh_coordinator_options {
 	 * Borrowed until the coordinator is freed; all after key may be NULL. */
 	const char *cluster, *key, *name, *rpc, *peer, *identity;
 	uint32_t shard_count, replication, dead_after_ms; /* 0: as in cluster.h */
+	/* What this node runs, also for its reports; borrowed likewise. NULL: it reports none, and
+	 * founds a cluster with all features off. */
+	struct Troupe__Cluster__Build *build;
 };
 
 RT_NODISCARD rt_err sh_coordinator_new(

@@ -61,6 +61,24 @@ static bool decide_urls(struct sh_coordinator *coordinator, const Troupe__Cluste
 	return sh_coordinator_command(coordinator, "Announce", &message.base);
 }
 
+static bool decide_build(struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
+{
+	const struct sh_seen_node *seen = sh_reports_node(&coordinator->reports, member->node);
+	if (seen == NULL) {
+		return false;
+	}
+	Troupe__Cluster__Build build = sh_reports_build(seen);
+	if (sh_build_equal(&build, member->build)) {
+		return false;
+	}
+	Troupe__Cluster__Announce message = TROUPE__CLUSTER__ANNOUNCE__INIT;
+	message.node = member->node;
+	message.rpc = member->rpc;
+	message.peer = member->peer;
+	message.build = &build;
+	return sh_coordinator_command(coordinator, "Announce", &message.base);
+}
+
 /* No group has the node as a member or is to have it. Every group's leader must have said so with
  * the newest table in its hands: with an older one it may be about to make the node a member, or to
  * hand the group over to it. */
@@ -102,6 +120,7 @@ static bool decide_nodes(struct sh_coordinator *coordinator)
 		const Troupe__Cluster__Member *member = state->members[i];
 		if (member->state != SH_NODE_LEFT && (decide_alive(coordinator, member, up) ||
 							     decide_urls(coordinator, member) ||
+							     decide_build(coordinator, member) ||
 							     decide_leave(coordinator, member))) {
 			return true;
 		}

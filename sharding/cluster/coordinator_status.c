@@ -1,5 +1,6 @@
 #include <inttypes.h>
 
+#include "actors/contract/features.h"
 #include "sharding/cluster/coordinator_core.h"
 
 static const char *const states[] = {"up", "draining", "dead", "left"};
@@ -8,6 +9,46 @@ static void coordinator_status_print_text(struct pr_text *out, const char *name,
 {
 	pr_text_printf(out, ",\"%s\":", name);
 	pr_text_json_string(out, rt_bytes_str(text));
+}
+
+static void print_build(const Troupe__Cluster__Build *build, struct pr_text *out)
+{
+	if (build != NULL && build->version[0] != '\0') {
+		coordinator_status_print_text(out, "version", build->version);
+		coordinator_status_print_text(out, "commit", build->commit);
+		pr_text_printf(out, ",\"storeFormat\":%" PRIu32 ",\"featureLevel\":%" PRIu32,
+			build->store_format, build->feature_level);
+	}
+}
+
+/* A member that is not heard holds features back whatever it ran last: an operator may have stopped
+ * it to go back to the older version. */
+static bool holds_features_back(const struct sh_coordinator *coordinator, uint64_t now_ms,
+	const Troupe__Cluster__Member *member)
+{
+	const struct sh_seen_node *seen = sh_reports_node(&coordinator->reports, member->node);
+	return member->state != SH_NODE_LEFT &&
+	       coordinator->state->feature_level < AC_FEATURE_LEVEL &&
+	       (sh_build_level(member->build) < AC_FEATURE_LEVEL ||
+		       !sh_reports_reachable(&coordinator->reports, member->node, now_ms) ||
+		       seen->build.feature_level < AC_FEATURE_LEVEL);
+}
+
+static void print_features(
+	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_text *out)
+{
+	const Troupe__Cluster__ClusterState *state = coordinator->state;
+	const char *separator = "";
+	pr_text_str(out, "\"features\":{");
+	ac_features_add_json(state->feature_level, out);
+	pr_text_str(out, ",\"heldBackBy\":[");
+	for (size_t i = 0; i < state->n_members; i++) {
+		if (holds_features_back(coordinator, now_ms, state->members[i])) {
+			pr_text_printf(out, "%s%" PRIu64, separator, state->members[i]->node);
+			separator = ",";
+		}
+	}
+	pr_text_str(out, "]}");
 }
 
 static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms,
@@ -27,6 +68,7 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 	coordinator_status_print_text(out, "rpc", member->rpc);
 	coordinator_status_print_text(out, "peer", member->peer);
 	coordinator_status_print_text(out, "state", states[member->state]);
+	print_build(member->build, out);
 	if (member->identity[0] != '\0') {
 		coordinator_status_print_text(out, "identity", member->identity);
 	}
@@ -129,6 +171,8 @@ rt_err sh_coordinator_status(
 		pr_text_str(out, i > 0 ? "," : "");
 		print_group(coordinator, now_ms, i, out);
 	}
-	pr_text_str(out, "]}");
+	pr_text_str(out, "],");
+	print_features(coordinator, now_ms, out);
+	pr_text_str(out, "}");
 	return out->failed ? RT_E_TOOLARGE : RT_OK;
 }

@@ -47,6 +47,16 @@ struct sh_seen_node *sh_reports_node(const struct sh_reports *reports, uint64_t 
 	return NULL;
 }
 
+Troupe__Cluster__Build sh_reports_build(const struct sh_seen_node *seen)
+{
+	Troupe__Cluster__Build build = TROUPE__CLUSTER__BUILD__INIT;
+	build.version = (char *)(uintptr_t)seen->build.version;
+	build.commit = (char *)(uintptr_t)seen->build.commit;
+	build.store_format = seen->build.store_format;
+	build.feature_level = seen->build.feature_level;
+	return build;
+}
+
 uint64_t sh_reports_whom(uint64_t self, uint64_t named, uint64_t leader)
 {
 	/* If the table names the node itself, it is of when this node was the coordinator. Another
@@ -102,7 +112,7 @@ static bool report_valid(const Troupe__Cluster__ClusterState *state,
 {
 	if (report->node != from || report->workers > REPORT_WORKERS ||
 		report->worker >= report->workers || strlen(report->rpc) > SH_CLUSTER_URL_MAX ||
-		strlen(report->peer) > SH_CLUSTER_URL_MAX ||
+		strlen(report->peer) > SH_CLUSTER_URL_MAX || !sh_build_valid(report->build) ||
 		report->n_replicas > (size_t)state->shard_count + 1) {
 		return false;
 	}
@@ -191,6 +201,17 @@ static struct sh_seen_node *reports_add(
 	return &reports->nodes[at];
 }
 
+static void reports_take_build(struct sh_seen_node *seen, const Troupe__Cluster__Build *build)
+{
+	memset(&seen->build, 0, sizeof(seen->build));
+	if (build != NULL) {
+		memcpy(seen->build.version, build->version, strlen(build->version));
+		memcpy(seen->build.commit, build->commit, strlen(build->commit));
+		seen->build.store_format = build->store_format;
+		seen->build.feature_level = build->feature_level;
+	}
+}
+
 static void reports_take(struct sh_reports *reports, const Troupe__Cluster__ClusterState *state,
 	uint64_t now_ms, const Troupe__Cluster__NodeReport *report)
 {
@@ -204,6 +225,7 @@ static void reports_take(struct sh_reports *reports, const Troupe__Cluster__Clus
 	seen->at_ms = now_ms;
 	seen->version = report->version;
 	seen->space_low = report->space_low;
+	reports_take_build(seen, report->build);
 	memcpy(seen->rpc, report->rpc, strlen(report->rpc) + 1);
 	memcpy(seen->peer, report->peer, strlen(report->peer) + 1);
 	for (size_t i = 0; i < report->n_replicas; i++) {

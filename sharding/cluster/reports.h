@@ -14,6 +14,7 @@
 
 #include "runtime/base/arena.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/cluster/version.h"
 
 #define SH_REACH_MS 2000u /* a node that is silent for so long is not reachable */
 
@@ -23,6 +24,10 @@ struct sh_seen_node {
 	uint64_t version;
 	bool space_low;
 	char rpc[SH_CLUSTER_URL_MAX + 1], peer[SH_CLUSTER_URL_MAX + 1];
+	struct {
+		char version[SH_BUILD_TEXT_MAX + 1], commit[SH_BUILD_TEXT_MAX + 1];
+		uint32_t store_format, feature_level;
+	} build; /* zeroes: it reports none */
 };
 
 struct sh_seen_group {
@@ -63,6 +68,8 @@ uint64_t sh_reports_whom(uint64_t self, uint64_t named, uint64_t leader);
 
 /* NULL: never heard. */
 struct sh_seen_node *sh_reports_node(const struct sh_reports *reports, uint64_t node);
+/* Returns what the node runs; the strings are borrowed from `seen`. */
+Troupe__Cluster__Build sh_reports_build(const struct sh_seen_node *seen);
 bool sh_reports_reachable(const struct sh_reports *reports, uint64_t node, uint64_t now_ms);
 /* The leader that a node named within SH_REACH_MS; 0: none. */
 uint64_t sh_reports_leader(const struct sh_reports *reports, uint32_t group, uint64_t now_ms);

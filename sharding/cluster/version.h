@@ -1,5 +1,10 @@
 /*
- * version.h - how a program reports its version, its commit and the store format that it writes.
+ * version.h - the version of this program, and which versions a cluster admits.
+ *
+ * The entity "cluster" records the Build of each member, and the cluster's feature level
+ * (actors/contract/features.h). It raises the level only if every member that has not left supports
+ * the new one. A node that supports less is then refused in three places: when it joins
+ * (cluster.c), when it connects (node/peers.c) and when it opens a store (node/node_features.c).
  *
  * Threads: any.
  */
@@ -7,11 +12,31 @@
 #define SH_VERSION_H
 
 #include "proto/json.h"
+#include "sharding/cluster/cluster.pb-c.h"
+
+#define SH_BUILD_TEXT_MAX 48u  /* bytes of a version or a commit */
+#define SH_MISMATCH_BYTES 320u /* of sh_version_explain */
+
+/* The event that raises the level. Nodes up to 0.7.0 have no gate, but refuse a store with an event
+ * that they do not know, and print its name: so the name has to tell the operator what to do. */
+#define SH_UPGRADED_EVENT "NeedsTroupe0.8.0OrLater"
 
 /* Appends the JSON members "version", "commit" and "storeFormat", each with its comma. */
 void sh_version_add_json(struct pr_text *text);
-
 /* Prints the line of --version to standard output. */
 void sh_version_print(const char *program);
+
+/* Returns this program's Build. Its strings are static. */
+Troupe__Cluster__Build sh_version_build(void);
+
+/* In these, NULL is the same as an empty Build: that of a node which reports none. */
+bool sh_build_valid(const Troupe__Cluster__Build *build);
+bool sh_build_equal(const Troupe__Cluster__Build *one, const Troupe__Cluster__Build *other);
+uint32_t sh_build_level(const Troupe__Cluster__Build *build);
+/* Returns the version for a message: "0.7.0 or older" if there is none. */
+const char *sh_build_version(const Troupe__Cluster__Build *build);
+
+/* Writes why a node of version `found` is refused by a cluster that needs version `needed`. */
+void sh_version_explain(const char *needed, const char *found, char out[SH_MISMATCH_BYTES]);
 
 #endif

@@ -10,6 +10,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/tls/authority.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/cluster/version.h"
 
 #define TRY_MS 10000u /* then the cluster is asked again */
 
@@ -121,6 +122,8 @@ static void join_pack(struct sh_joining *joining, const struct sh_joiner *who)
 	Troupe__Cluster__Enter enter = TROUPE__CLUSTER__ENTER__INIT;
 	char proof[RT_PROOF_CHARS + 1];
 	const struct rt_identity *identity = who->keys.identity;
+	Troupe__Cluster__Build build = sh_version_build();
+	enter.build = join.build = &build;
 	enter.key = join.key = (char *)(uintptr_t)who->key; /* protobuf-c only reads it */
 	enter.name = join.name = (char *)(uintptr_t)who->name;
 	if (identity != NULL) {

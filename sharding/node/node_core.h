@@ -7,6 +7,7 @@
  *   node_releases.c what operators ask about that
  *   node_door.c    calls that come while the node does not serve; who it is; whether it is ready
  *   node_enter.c   newcomers with an invitation
+ *   node_features.c the feature gate
  *   node_stand.c   what the cluster records of its own keys
  *   node_place.c   its place among other nodes: how it gets there, and where the others are
  *   newcomer.c     without data: how it comes into a cluster (newcomer.h)
@@ -56,6 +57,7 @@ struct sh_node_place {
 	char founder[SH_ID_CHARS + 1]; /* without data: key of the node that is to found the
 					* cluster; under the node's mutex */
 	struct sh_coordinator_options coordinator;
+	Troupe__Cluster__Build build;
 	_Atomic bool heard;           /* a table has come since the start */
 	struct sh_presences *seeking; /* asks where the others are, if they have new addresses */
 	uint32_t rounds;              /* of these questions */
@@ -167,6 +169,12 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call);
 /* ---- node_enter.c ---- */
 /* Answers an admitted CLUSTER "enter". */
 void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
+
+/* ---- node_features.c ---- */
+/* Takes the feature level from the store. RT_E_VERSION: it is higher than this build supports. */
+RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info);
+/* On worker 0, with each new table. */
+void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_place.c ---- */
 /* Listens for other nodes, before there is anything to say to them. */

@@ -11,6 +11,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/authority.h"
+#include "sharding/cluster/version.h"
 #include "sharding/node/join.h"
 #include "sharding/node/node_core.h"
 
@@ -110,6 +111,7 @@ static void entry_join(struct ac_call *step)
 	join.key = entry->said->key;
 	join.name = entry->said->name;
 	join.identity = entry->said->identity;
+	join.build = entry->said->build;
 	entry_ask_cluster(entry, TROUPE__KIND__KIND_COMMAND, "Join", &join.base, entry_joined);
 }
 
@@ -153,8 +155,16 @@ static void entry_looked(struct ac_call *step)
 		state == NULL ? NULL : sh_cluster_node(state, entry->node->self.node);
 	bool stands = self != NULL && self->identity[0] != '\0';
 	bool member = stands && entry_is_member(entry, state);
+	/* Join would refuse the node too, but only after its invitation is used up. */
+	char mismatch[SH_MISMATCH_BYTES] = "";
+	if (stands && sh_build_level(entry->said->build) < state->feature_level) {
+		sh_version_explain(
+			state->needed_version, sh_build_version(entry->said->build), mismatch);
+	}
 	troupe__cluster__cluster_state__free_unpacked(state, NULL);
-	if (!stands) {
+	if (mismatch[0] != '\0') {
+		entry_fail(entry, TROUPE__CODE__CODE_REFUSED, rt_bytes_str(mismatch));
+	} else if (!stands) {
 		entry_fail(entry, TROUPE__CODE__CODE_UNAVAILABLE,
 			rt_bytes_str("the cluster has not recorded the identity of this node yet"));
 	} else if (entry->call->in.by.size > 0) {

@@ -10,6 +10,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/cluster/version.h"
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/newcomer.h"
 #include "sharding/node/node_core.h"
@@ -71,6 +72,8 @@ static rt_err write_members(
 	struct pr_text text = {0};
 	state.members = joined->members;
 	state.n_members = joined->n_members;
+	state.feature_level = joined->feature_level;
+	state.needed_version = joined->needed_version;
 	table.state = &state;
 	pr_json_print_message(&table.base, &text);
 	pr_text_add(&text, "", 1);
@@ -147,6 +150,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	}
 	RT_TRY(sh_self_open(node->store, &node->self, info));
 	RT_TRY(keep_members(node, info));
+	RT_TRY(sh_node_open_features(node, info));
 	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
 	RT_TRY(ac_versions_check(node->store, node->registry, info));
 	if (ps_store_shard_count(node->store) > SH_SHARDS_MAX) {
@@ -195,7 +199,7 @@ static void read_table(struct sh_node *node)
 	Troupe__Cluster__ClusterTable *table =
 		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
 	if (table != NULL && table->state != NULL) {
-		sh_peers_nodes(node->place.peers, table->state->members, table->state->n_members);
+		sh_peers_nodes(node->place.peers, table->state);
 	}
 	troupe__cluster__cluster_table__free_unpacked(table, NULL);
 	rt_bytes_free(row);
@@ -250,7 +254,9 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		snprintf(place->name, sizeof(place->name), "n%llu",
 			(unsigned long long)node->self.node);
 	}
+	place->build = sh_version_build();
 	place->coordinator = (struct sh_coordinator_options){.cluster = node->self.cluster,
+		.build = &place->build,
 		.key = node->self.key,
 		.name = place->name,
 		.identity = keys->identity == NULL ? NULL : rt_identity_public(keys->identity),
@@ -284,8 +290,9 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 		((const Troupe__Cluster__ClusterTable *)got)->state;
 	const Troupe__Cluster__Member *self = sh_cluster_node(state, node->self.node);
 	(void)packed;
+	sh_node_take_features(node, state);
 	if (node->place.peers != NULL) {
-		sh_peers_nodes(node->place.peers, state->members, state->n_members);
+		sh_peers_nodes(node->place.peers, state);
 	}
 	sh_node_tell_workers(node, state);
 	atomic_store_explicit(&node->place.heard, true, memory_order_relaxed);

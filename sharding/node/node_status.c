@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "actors/contract/crashes.h"
+#include "actors/contract/features.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -178,6 +179,11 @@ static void status_glance(struct status_walk *walk)
 	sh_version_add_json(text);
 	pr_text_printf(text, "\"cluster\":\"%s\",", node->self.cluster);
 	NUMBER(text, "node", node->self.node);
+	pr_text_str(text, "\"features\":{");
+	ac_features_add_json(ac_features_level(node->registry), text);
+	pr_text_str(text, "},\"otherVersions\":");
+	sh_peers_add_versions(node->place.peers, text);
+	pr_text_str(text, ",");
 	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));
 	NUMBER(text, "silentMs", status_silent_ms(node));

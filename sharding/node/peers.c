@@ -4,10 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/features.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
+#include "runtime/base/version.h"
+#include "sharding/cluster/version.h"
 #include "sharding/node/last_words.h"
 #include "sharding/region/region.h"
 #include "sharding/transport/handshake.h"
@@ -27,7 +30,9 @@ struct known {
 	char identity[RT_IDENTITY_CHARS + 1]; /* empty: none is recorded */
 	char url[TEXT_MAX];                   /* where it is dialled */
 	char told[TEXT_MAX];                  /* by the newest table */
-	bool left, up;
+	char version[SH_BUILD_TEXT_MAX + 1];  /* by the newest table; empty: it has none */
+	uint32_t feature_level;               /* of its last handshake, if `greeted` */
+	bool greeted, hung_up, left, up;
 	struct sh_bulletin bulletin; /* owns its text */
 };
 
@@ -60,6 +65,8 @@ struct sh_peers {
 	uint32_t up_count;         /* nodes that are connected */
 	uint64_t refused_since_ms; /* 0: no node refuses this one, or one is connected */
 	bool refused_said;
+	uint32_t feature_level; /* of the cluster; it never falls */
+	char needed_version[SH_BUILD_TEXT_MAX + 1];
 };
 
 static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
@@ -311,6 +318,22 @@ static bool on_believed(void *arg, uint64_t node, const char *identity)
 	return believed;
 }
 
+static bool peers_admit_level(const struct sh_peers *peers, struct known *known, uint32_t level)
+{
+	known->greeted = true;
+	known->feature_level = level;
+	return level >= peers->feature_level;
+}
+
+/* The handshake counts first: under an old coordinator the table has no versions, or stale ones. */
+static const char *peers_version_of(const struct known *known)
+{
+	if (known->greeted && known->feature_level == 0) {
+		return sh_build_version(NULL);
+	}
+	return known->version;
+}
+
 static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t room)
 {
 	struct sh_peers *peers = arg;
@@ -333,12 +356,19 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 				? "has another identity than the member of that number"
 				: "has no identity in the cluster's table: that is recorded while "
 				  "nodes run with TLS and --insecure-listen-anywhere");
+	} else if (!peers_admit_level(peers, known, who->feature_level)) {
+		char text[SH_MISMATCH_BYTES];
+		const char *last = ac_features_first_version(who->feature_level);
+		sh_version_explain(
+			peers->needed_version, last != NULL ? last : sh_build_version(NULL), text);
+		snprintf(why, room, "%s", text);
 	} else {
 		good = true;
 		/* Unless the node is connected: then a copy of it may say so. */
 		moved = !known->up && who->peer != NULL && who->peer[0] != '\0' &&
-			strcmp(known->url, who->peer) != 0;
+			(known->hung_up || strcmp(known->url, who->peer) != 0);
 		if (moved) {
+			known->hung_up = false;
 			snprintf(known->url, sizeof(known->url), "%s", who->peer);
 		}
 	}
@@ -400,7 +430,7 @@ static const struct sh_transport_port port = {
 	.stranger = on_stranger,
 };
 
-/* True: it is to be dialled at this URL; "": it has left. */
+/* True: it is to be dialled at this URL; "": hang up. */
 static bool peers_take_node(
 	struct sh_peers *peers, const Troupe__Cluster__Member *member, char url[TEXT_MAX])
 {
@@ -413,6 +443,8 @@ static bool peers_take_node(
 	snprintf(known->key, sizeof(known->key), "%s", member->key);
 	snprintf(known->bulletin.name, sizeof(known->bulletin.name), "%s", member->name);
 	known->bulletin.dead = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_DEAD;
+	snprintf(known->version, sizeof(known->version), "%s",
+		member->build != NULL ? member->build->version : "");
 	/* Both are for good, also if a table comes that is older, or of an earlier release. */
 	if (known->identity[0] == '\0') {
 		snprintf(known->identity, sizeof(known->identity), "%s", member->identity);
@@ -422,13 +454,25 @@ static bool peers_take_node(
 		snprintf(known->told, sizeof(known->told), "%s", member->peer);
 		snprintf(known->url, sizeof(known->url), "%s", member->peer);
 	}
-	snprintf(url, TEXT_MAX, "%s", known->left ? "" : known->url);
-	return member->node != peers->options.self.node && (known->left || url[0] != '\0');
+	/* A node that went back to an older version just before the upgrade may be connected. It is
+	 * dialled again with the next table, or when it has called with a newer version. */
+	bool hang_up = known->left || (known->up && known->feature_level < peers->feature_level);
+	known->hung_up = hang_up;
+	snprintf(url, TEXT_MAX, "%s", hang_up ? "" : known->url);
+	return member->node != peers->options.self.node && (hang_up || url[0] != '\0');
 }
 
-void sh_peers_nodes(struct sh_peers *peers, Troupe__Cluster__Member *const *members, size_t count)
+void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state)
 {
-	for (size_t i = 0; i < count; i++) {
+	Troupe__Cluster__Member *const *members = state->members;
+	uv_mutex_lock(&peers->lock);
+	if (state->feature_level > peers->feature_level) {
+		peers->feature_level = state->feature_level;
+		snprintf(peers->needed_version, sizeof(peers->needed_version), "%s",
+			state->needed_version);
+	}
+	uv_mutex_unlock(&peers->lock);
+	for (size_t i = 0; i < state->n_members; i++) {
 		char url[TEXT_MAX];
 		uv_mutex_lock(&peers->lock);
 		bool connect = peers_take_node(peers, members[i], url);
@@ -454,6 +498,27 @@ void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url)
 			url);
 		dial_later(peers, node, url);
 	}
+}
+
+void sh_peers_add_versions(struct sh_peers *peers, struct pr_text *text)
+{
+	const char *separator = "";
+	pr_text_str(text, "[");
+	if (peers != NULL) {
+		uv_mutex_lock(&peers->lock);
+		for (uint32_t i = 0; i < peers->known_count; i++) {
+			const struct known *known = &peers->known[i];
+			const char *version = peers_version_of(known);
+			if (!known->left && known->node != peers->options.self.node &&
+				version[0] != '\0' && strcmp(version, rt_version()) != 0) {
+				pr_text_printf(text, "%s{\"node\":%llu,\"version\":\"%s\"}",
+					separator, (unsigned long long)known->node, version);
+				separator = ",";
+			}
+		}
+		uv_mutex_unlock(&peers->lock);
+	}
+	pr_text_str(text, "]");
 }
 
 /* ---- wire ---- */
@@ -543,6 +608,7 @@ rt_err sh_peers_open(
 		.self = {.node = options->self.node,
 			.instance = peers->instance,
 			.incarnation = options->self.incarnation,
+			.feature_level = AC_FEATURE_LEVEL,
 			.rpc = options->rpc,
 			.peer = options->advertise}};
 	memcpy(transport.self.cluster, options->self.cluster, sizeof(transport.self.cluster));

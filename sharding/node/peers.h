@@ -7,6 +7,7 @@
 #ifndef SHARDING_NODE_PEERS_H
 #define SHARDING_NODE_PEERS_H
 
+#include "proto/json.h"
 #include "runtime/sched/worker.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/bulletins.h"
@@ -45,8 +46,11 @@ RT_NODISCARD rt_err sh_peers_open(
 void sh_peers_close(struct sh_peers *peers);
 void sh_peers_free(struct sh_peers *peers); /* after the system is freed; NULL is a no-op */
 
-/* The nodes of the cluster: dials new ones, and hangs up on those that have left. */
-void sh_peers_nodes(struct sh_peers *peers, Troupe__Cluster__Member *const *members, size_t count);
+/* The nodes of the cluster: dials new ones, and hangs up on those that have left or that lack its
+ * features. */
+void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state);
+/* Appends a JSON array of the members that are known to run another version. NULL peers: []. */
+void sh_peers_add_versions(struct sh_peers *peers, struct pr_text *text);
 /* The node says that it is at this URL: dials it there unless it is connected. */
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);
 /* On a worker: frames of consensus that still wait go to its region now. */

@@ -3,9 +3,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/features.h"
+#include "persistence/record.h"
+#include "proto/guard.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
+#include "runtime/base/version.h"
+#include "sharding/cluster/cluster.h"
+#include "sharding/cluster/version.h"
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/recover_access.h"
 #include "sharding/node/recover_places.h"
@@ -99,6 +105,46 @@ static rt_err look_at_all(
 		}
 	}
 	return RT_OK;
+}
+
+static bool recover_find_upgrade(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	char *mismatch = arg;
+	struct ps_record record;
+	struct ps_event event;
+	(void)offset;
+	if (ps_record_decode(bytes, &record) != RT_OK ||
+		!rt_bytes_equal(record.pid, rt_bytes_str(SH_CLUSTER_TYPE "|" SH_CLUSTER_TYPE))) {
+		return true;
+	}
+	while (ps_record_next_event(&record.events, &event)) {
+		if (rt_bytes_equal(event.manifest, rt_bytes_str(SH_UPGRADED_EVENT))) {
+			Troupe__Cluster__ClusterUpgraded *upgraded =
+				pr_guard_unpack(&troupe__cluster__cluster_upgraded__descriptor,
+					NULL, event.payload);
+			if (upgraded != NULL && upgraded->feature_level > AC_FEATURE_LEVEL) {
+				sh_version_explain(
+					upgraded->needed_version, rt_version(), mismatch);
+			}
+			troupe__cluster__cluster_upgraded__free_unpacked(upgraded, NULL);
+		}
+	}
+	return true;
+}
+
+/* The new cluster gets this build's feature level, so the data must not be of a higher one. A
+ * restored store has the level in the meta group's log; a node without that log has it in its table. */
+static rt_err recover_check_features(struct recovery *recovery, struct rt_errinfo *info)
+{
+	char mismatch[SH_MISMATCH_BYTES] = "";
+	struct group *meta = &recovery->groups[recovery->group_count - 1];
+	uint32_t level;
+	RT_TRY(sh_self_feature_level(recovery->store, &level, info));
+	if (meta->last > 0) {
+		RT_TRY(recover_scan(
+			meta, recover_first(meta), recover_find_upgrade, mismatch, info));
+	}
+	return mismatch[0] == '\0' ? RT_OK : rt_errinfo_set(info, RT_E_VERSION, "%s", mismatch);
 }
 
 /* ---- what is to be ---- */
@@ -226,6 +272,7 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 	recovery.last = RT_MUST(calloc(recovery.group_count, sizeof(*recovery.last)));
 	recovery.meta = RT_MUST(calloc(2u * recovery.group_count + 2, sizeof(*recovery.meta)));
 	rt_err err = look_at_all(&recovery, out, info);
+	err = err == RT_OK ? recover_check_features(&recovery, info) : err;
 	if (err == RT_OK && out->missing_count > 0 && !accept_missing) {
 		err = rt_errinfo_set(info, RT_E_NOTFOUND,
 			"this node has no whole replica of %u of %u shards", out->missing_count,

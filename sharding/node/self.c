@@ -5,8 +5,12 @@
 #include <string.h>
 #include <uv.h>
 
+#include "actors/contract/features.h"
 #include "persistence/files.h"
+#include "proto/guard.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/version.h"
+#include "sharding/cluster/version.h"
 
 #define VERSION 1u
 
@@ -106,4 +110,27 @@ rt_err sh_self_open(struct ps_store *store, struct sh_self *out, struct rt_errin
 	RT_TRY(self_write_row(store, &self, info));
 	*out = self;
 	return RT_OK;
+}
+
+rt_err sh_self_feature_level(struct ps_store *store, uint32_t *out, struct rt_errinfo *info)
+{
+	struct rt_bytes row = {0};
+	*out = SH_NO_TABLE;
+	if (ps_store_meta_get(store, rt_bytes_str("table"), &row, NULL) != RT_OK) {
+		return RT_OK;
+	}
+	Troupe__Cluster__ClusterTable *table =
+		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+	rt_err err = RT_OK;
+	if (table != NULL && table->state != NULL) {
+		*out = table->state->feature_level;
+		if (*out > AC_FEATURE_LEVEL) {
+			char why[SH_MISMATCH_BYTES];
+			sh_version_explain(table->state->needed_version, rt_version(), why);
+			err = rt_errinfo_set(info, RT_E_VERSION, "%s", why);
+		}
+	}
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
+	rt_bytes_free(row);
+	return err;
 }

@@ -41,5 +41,10 @@ RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
  * read. */
 RT_NODISCARD rt_err sh_self_open(
 	struct ps_store *store, struct sh_self *out, struct rt_errinfo *info);
+/* Reads the cluster's feature level from the newest table in the store. *out is SH_NO_TABLE if there
+ * is none. RT_E_VERSION: the level is higher than this build supports; info names both versions. */
+#define SH_NO_TABLE UINT32_MAX
+RT_NODISCARD rt_err sh_self_feature_level(
+	struct ps_store *store, uint32_t *out, struct rt_errinfo *info);
 
 #endif

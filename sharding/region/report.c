@@ -187,6 +187,9 @@ static void report_fill(struct sh_region *region, struct report_paper *paper)
 	paper->report.version = region->report.table == NULL ? 0 : region->report.table->version;
 	paper->report.instance = region->options.instance;
 	paper->report.space_low = region->host.read_only;
+	if (region->options.coordinator != NULL) {
+		paper->report.build = region->options.coordinator->build;
+	}
 	paper->report.rpc = (char *)(uintptr_t)rpc; /* protobuf-c only reads it */
 	paper->report.peer = (char *)(uintptr_t)peer;
 }

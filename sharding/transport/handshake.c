@@ -21,6 +21,7 @@ enum {
 	F_TEXT,
 	F_IDENTITY,
 	F_PROOF,
+	F_FEATURE_LEVEL,
 	FIELDS
 };
 
@@ -106,6 +107,9 @@ size_t sh_handshake_encode(const struct sh_handshake *handshake, uint8_t out[SH_
 		at = pr_bytes_put(at, F_IDENTITY, rt_bytes_str(handshake->who.identity));
 		at = pr_bytes_put(at, F_PROOF, rt_bytes_str(handshake->proof));
 	}
+	if (handshake->kind != SH_REFUSAL) {
+		at = pr_number_put(at, F_FEATURE_LEVEL, handshake->who.feature_level);
+	}
 	size_t body = (size_t)(at - out) - SH_HANDSHAKE_HEAD;
 	memcpy(out, magic, sizeof(magic));
 	out[4] = (uint8_t)handshake->kind;
@@ -168,9 +172,11 @@ static bool who_of(const struct parts *parts, struct sh_handshake *out)
 	who->node = parts->number[F_NODE];
 	who->instance = parts->number[F_INSTANCE];
 	who->incarnation = parts->number[F_INCARNATION];
+	who->feature_level = (uint32_t)parts->number[F_FEATURE_LEVEL];
 	who->rpc = out->rpc;
 	who->peer = out->peer;
-	return cluster && key && rpc && peer && sh_identity_valid(who);
+	return cluster && key && rpc && peer && parts->number[F_FEATURE_LEVEL] <= UINT32_MAX &&
+	       sh_identity_valid(who);
 }
 
 /* Text for people. Whoever shows it escapes control characters, as rt_log does. */

@@ -42,6 +42,7 @@ struct sh_identity {
 	char key[33];           /* of this node's data, as the cluster's table has it */
 	uint64_t instance;      /* random, of this process */
 	uint64_t incarnation;   /* how often the data was opened by a node */
+	uint32_t feature_level; /* the highest that its program supports */
 	const char *rpc, *peer; /* URLs for clients and for nodes; peer NULL: what was bound */
 	char identity[RT_IDENTITY_CHARS + 1]; /* that another node has proven; empty: none */
 };

@@ -398,7 +398,8 @@ class Mistakes(OneNode):
         self.assertIn("describe", run_troupe("--help").out)
         for command in ("send", "query", "events", "state", "feed", "types", "describe", "status", "verify", "bench",
                         "cluster", "cluster status", "cluster drain", "cluster move", "cluster remove",
-                        "cluster configure", "cluster check", "cluster recover", "cluster up", "cluster invite",
+                        "cluster configure", "cluster upgrade",
+                        "cluster check", "cluster recover", "cluster up", "cluster invite",
                         "cluster authority", "token", "token add", "token list", "token revoke", "whoami", "audit"):
             for words in ([*command.split(), "--help"], ["help", *command.split()]):
                 result = run_troupe(*words)

@@ -347,7 +347,7 @@ static bool need_of_own_entity(const struct asking *asking)
 	if (need_is(in->type, SH_CLUSTER_TYPE)) {
 		bool operates = !writes || need_is(in->name, "Drain") ||
 				need_is(in->name, "Move") || need_is(in->name, "Remove") ||
-				need_is(in->name, "Configure");
+				need_is(in->name, "Configure") || need_is(in->name, "Upgrade");
 		return operates ? need_verb(asking, AC_MAY_CLUSTER) : need_admin(asking);
 	}
 	if (need_is(in->type, AC_PROGRESS_TYPE)) {

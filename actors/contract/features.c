@@ -1,0 +1,55 @@
+#include "actors/contract/features.h"
+
+#include <stdatomic.h>
+
+#include "actors/contract/declared_core.h"
+
+/* docs/upgrade.md has the same table for operators. */
+static const struct {
+	const char *name;
+	uint32_t level;
+	const char *version;
+} features[AC_FEATURES] = {
+	[AC_FEATURE_VERSION_CHECKS] = {"version-checks", 1, "0.8.0"},
+};
+
+uint32_t ac_features_level(const struct ac_registry *registry)
+{
+	return atomic_load_explicit(ac_registry_feature_level(registry), memory_order_relaxed);
+}
+
+bool ac_feature_is_on(const struct ac_registry *registry, enum ac_feature feature)
+{
+	return ac_features_level(registry) >= features[feature].level;
+}
+
+void ac_features_raise(const struct ac_registry *registry, uint32_t level)
+{
+	_Atomic uint32_t *current = ac_registry_feature_level(registry);
+	uint32_t seen = atomic_load(current);
+	while (seen < level && !atomic_compare_exchange_weak(current, &seen, level)) {
+	}
+}
+
+const char *ac_features_first_version(uint32_t level)
+{
+	for (size_t i = 0; i < AC_FEATURES; i++) {
+		if (features[i].level == level) {
+			return features[i].version;
+		}
+	}
+	return NULL;
+}
+
+void ac_features_add_json(uint32_t level, struct pr_text *text)
+{
+	const char *separator = "";
+	pr_text_printf(text, "\"level\":%u,\"supported\":%u,\"off\":[", level, AC_FEATURE_LEVEL);
+	for (size_t i = 0; i < AC_FEATURES; i++) {
+		if (features[i].level > level) {
+			pr_text_printf(text, "%s\"%s\"", separator, features[i].name);
+			separator = ",";
+		}
+	}
+	pr_text_str(text, "]");
+}

@@ -1,0 +1,52 @@
+/* The node's side of the feature gate (cluster/version.h): it learns the cluster's level from the
+ * tables, keeps the level in its store, and does not run if it supports less. */
+#include "actors/contract/features.h"
+#include "actors/entity/versions.h"
+#include "runtime/base/log.h"
+#include "runtime/base/version.h"
+#include "sharding/cluster/version.h"
+#include "sharding/node/node_core.h"
+
+rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info)
+{
+	uint32_t level;
+	RT_TRY(sh_self_feature_level(node->store, &level, info));
+	if (level != SH_NO_TABLE) {
+		ac_features_raise(node->registry, level);
+	} else if (node->self.founder) {
+		/* The node is about to found a cluster, and serves commands before the first table. */
+		ac_features_raise(node->registry, AC_FEATURE_LEVEL);
+	}
+	return RT_OK;
+}
+
+/* A node without a replica of the meta group never stores the event that raised the level. It gets
+ * the event's row all the same, so that a version without the gate refuses this store too. */
+static void features_mark_store(struct sh_node *node)
+{
+	uint8_t key[AC_VERSIONS_KEY_BYTES];
+	sh_region_keep(node->regions[0],
+		ac_versions_key(
+			key, rt_bytes_str(SH_CLUSTER_TYPE), rt_bytes_str(SH_UPGRADED_EVENT), 1),
+		rt_bytes_of("", 1));
+}
+
+void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state)
+{
+	if (state->feature_level > AC_FEATURE_LEVEL) {
+		char why[SH_MISMATCH_BYTES];
+		sh_version_explain(state->needed_version, rt_version(), why);
+		if (node->options.cluster.refused != NULL) {
+			node->options.cluster.refused(node->options.arg, why);
+		}
+		return;
+	}
+	if (state->feature_level > ac_features_level(node->registry)) {
+		rt_log(RT_LOG_INFO, "node", "the cluster has turned on the features of version %s",
+			state->needed_version);
+		ac_features_raise(node->registry, state->feature_level);
+	}
+	if (state->feature_level > 0) {
+		features_mark_store(node);
+	}
+}
