@@ -31,6 +31,7 @@ cmd_SRCS := \
 	cmd/listing.c \
 	cmd/nearest.c \
 	cmd/option_help.c \
+	cmd/path.c \
 	cmd/trouped/address.c \
 	cmd/trouped/assertion.c \
 	cmd/trouped/config.c \

@@ -36,8 +36,8 @@ static bool path_is_remote(const char *path)
 
 static bool path_is_of_windows(const char *path)
 {
-	return (isalpha((uint8_t)path[0]) && path[1] == ':' && (path[2] == '\\' || path[2] == '/') &&
-		       strncmp(path + 1, "://", 3) != 0) ||
+	return (isalpha((uint8_t)path[0]) && path[1] == ':' &&
+		       (path[2] == '\\' || path[2] == '/') && strncmp(path + 1, "://", 3) != 0) ||
 	       path[0] == '\\' || strncmp(path, ".\\", 2) == 0 || strncmp(path, "..\\", 3) == 0;
 }
 

@@ -305,6 +305,7 @@ const struct tr_command tr_commands[] = {
 		"Adds what is new since the last backup there. A new name with an ending is a "
 		"file,\n"
 		"any other a folder. It rests between its reads while the node is busy.\n"
+		"The path is local: copy it to an object store with rclone. It is not encrypted.\n"
 		"See also backup list, backup verify and restore.\n"
 		"  troupe backup /backup/shop\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},

@@ -13,6 +13,7 @@
 enum tr_flag_kind {
 	TR_TEXT,
 	TR_TEXTS,
+	TR_NEW_PATH, /* where a file or directory is created, unless it exists */
 	TR_NUMBER,
 	/* Durations. A bare number is seconds. */
 	TR_SECONDS,       /* 1ms to 10m, kept in milliseconds */

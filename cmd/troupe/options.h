@@ -136,7 +136,7 @@ struct tr_options {
 	struct {
 		const char *at, *only, *as;
 		uint64_t number;
-		bool hurry;
+		bool hurry, moved;
 	} backup;
 	struct {
 		const char *backup, *against, *sample;
@@ -181,7 +181,7 @@ struct tr_command {
 #define TR_FLAG_TOKEN     0x1000000u           /* --may --role --expires --rate --calls --readers */
 #define TR_FLAG_INVITE    0x2000000u           /* --nodes --expires --loopback */
 #define TR_FLAG_AUDIT     0x4000000u           /* --from */
-#define TR_FLAG_BACKUP    0x8000000u           /* --hurry */
+#define TR_FLAG_BACKUP    0x8000000u           /* --hurry --moved */
 #define TR_FLAG_RESTORE   0x10000000u          /* --data --at --backup --only --as */
 #define TR_FLAG_TIMERS    UINT64_C(0x20000000) /* --due --clear --limit */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000) /* --missed */

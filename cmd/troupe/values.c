@@ -1,6 +1,8 @@
 /* The values of options, from their text. */
 #include <string.h>
+#include <unistd.h>
 
+#include "cmd/path.h"
 #include "cmd/text.h"
 #include "cmd/troupe/flags.h"
 #include "runtime/base/duration.h"
@@ -139,6 +141,9 @@ rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag, const
 	case TR_TEXT:
 		*(const char **)field = value;
 		break;
+	case TR_NEW_PATH:
+		*(const char **)field = value;
+		return access(value, F_OK) == 0 ? RT_OK : cmd_path_check(value, NULL, info);
 	case TR_TEXTS:
 		return options_add_text(field, value, info);
 	case TR_NUMBER:

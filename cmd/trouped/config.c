@@ -9,6 +9,7 @@
 
 #include "cmd/nearest.h"
 #include "cmd/option_help.h"
+#include "cmd/path.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/role.h"
@@ -227,13 +228,16 @@ static rt_err config_set(struct td_config *config, const struct setting *setting
 	return td_value_level(field, value, info);
 }
 
+static const char *without_sqlite(const char *value)
+{
+	return value + (strncmp(value, "sqlite:", 7) == 0 ? 7 : 0);
+}
+
 /* Blanks, quotes and comments are no part of a name, but a folder may have been made with them:
  * which one is meant is not for us to say. */
 static rt_err check_meant(const char *raw, const char *value, struct rt_errinfo *info)
 {
-	static const char sqlite[] = "sqlite:";
-	size_t head = strncmp(raw, sqlite, sizeof(sqlite) - 1) == 0 ? sizeof(sqlite) - 1 : 0;
-	if (strcmp(raw, value) == 0 || access(raw + head, F_OK) != 0) {
+	if (strcmp(raw, value) == 0 || access(without_sqlite(raw), F_OK) != 0) {
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
@@ -247,6 +251,24 @@ static bool is_path(const struct setting *setting)
 	const char *takes = setting->value == NULL ? "" : setting->value;
 	return strcmp(takes, "DIR") == 0 || strcmp(takes, "FILE") == 0 ||
 	       strcmp(setting->name, "view") == 0;
+}
+
+/* The node creates the directories of `data` and `view`. One that exists is opened whatever its
+ * name, since it may hold the only copy of the events. */
+static rt_err check_local(const struct setting *setting, const char *value, struct rt_errinfo *info)
+{
+	const bool data = strcmp(setting->name, "data") == 0;
+	const char *path = data ? value : without_sqlite(value);
+	if ((!data && (strcmp(setting->name, "view") != 0 || path == value)) ||
+		access(path, F_OK) == 0) {
+		return RT_OK;
+	}
+	if (!data && strncmp(path, "//", 2) == 0 && path[2] != '/') {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"sqlite: takes no host; write sqlite:%.100s or sqlite:/%.100s", path + 2,
+			path + 2);
+	}
+	return cmd_path_check(path, "name a directory on a disk of this machine", info);
 }
 
 /* raw: as it was given, value: what of it counts. */
@@ -267,6 +289,7 @@ static rt_err config_apply(struct td_config *config, const struct setting *setti
 	if (is_path(setting)) {
 		RT_TRY(td_value_path(value, path, sizeof(path), info));
 		value = path;
+		RT_TRY(check_local(setting, path, info));
 	}
 	if (setting->kind == TEXT || setting->kind == LIST) {
 		RT_TRY(check_meant(raw, value, info));
@@ -355,8 +378,23 @@ struct seen {
 	const char *value;
 };
 
-static rt_err apply_line(struct td_config *config, const struct td_line *line, struct seen *seen,
-	struct rt_errinfo *info)
+/* A value that names an existing file is taken as it stands. */
+static rt_err trim_value(const struct setting *setting, struct td_lines *lines,
+	struct td_line *line, struct rt_errinfo *info)
+{
+	if (is_path(setting) && access(without_sqlite(line->value), F_OK) == 0) {
+		return RT_OK;
+	}
+	if (td_lines_cut_semicolon(lines, line) && is_list(setting)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"; may begin a comment or another item: write # before a comment, and a "
+			"line for each item");
+	}
+	return td_lines_check_value(line, info);
+}
+
+static rt_err apply_line(struct td_config *config, struct td_lines *lines, struct td_line *line,
+	struct seen *seen, struct rt_errinfo *info)
 {
 	const struct setting *setting = config_find(line->name, strlen(line->name));
 	if (setting == NULL || setting->flag_only) {
@@ -364,6 +402,9 @@ static rt_err apply_line(struct td_config *config, const struct td_line *line, s
 		config_suggest(line->name, true, hint, sizeof(hint));
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "unknown key \"%.60s\"%s", line->name, hint);
+	}
+	if (trim_value(setting, lines, line, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "%s", setting->name);
 	}
 	struct seen *before = &seen[setting - settings];
 	if (!is_list(setting) && before->line > 0 && strcmp(before->value, line->value) != 0) {
@@ -386,7 +427,7 @@ static rt_err apply_file(struct td_config *config, const char *path, struct rt_e
 	while (err == RT_OK && line.name != NULL) {
 		err = td_lines_next(&lines, &line, info);
 		if (err == RT_OK && line.name != NULL) {
-			err = apply_line(config, &line, seen, info);
+			err = apply_line(config, &lines, &line, seen, info);
 		}
 		if (err != RT_OK) {
 			err = rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
@@ -532,7 +573,7 @@ void td_config_done(struct td_config *config)
 static void config_print_text(const struct setting *setting, const char *text, FILE *to)
 {
 	bool plain =
-		text == NULL || (strchr("\"'#", text[0]) == NULL && strstr(text, " #") == NULL);
+		text == NULL || (strchr("\"'#", text[0]) == NULL && strpbrk(text, "#; ") == NULL);
 	const char *quote = plain ? "" : strchr(text, '"') == NULL ? "\"" : "'";
 	fprintf(to, "%s%s = %s%s%s\n", text == NULL ? "# " : "", setting->name, quote,
 		text == NULL ? setting->value : text, quote);

@@ -51,6 +51,7 @@ struct ps_backup {
 	uint32_t log_count; /* the shards, and behind them the cluster's own */
 	struct ps_backup_part *parts;
 	uint32_t part_count, part_cap;
+	uint32_t absent; /* so many of the first parts were not read, and are zeroes */
 	bool unfinished; /* behind them is one that is being written, or was given up */
 	struct ps_backup_files *files;
 };
@@ -78,6 +79,11 @@ RT_NODISCARD rt_err ps_backup_verify(
 /* Opens a backup to add to it. Where there is none it is made: a file if the name has an ending,
  * else a folder. RT_E_FENCED: another process is at it. */
 RT_NODISCARD rt_err ps_backup_lock(
+	const char *path, struct ps_backup **out, struct rt_errinfo *info);
+/* Likewise for a directory from which all files but the newest may have been moved: a new part
+ * needs only the head and table of the one before. Nothing but adding may be done with it.
+ * RT_E_NOTFOUND: it has no part. */
+RT_NODISCARD rt_err ps_backup_lock_newest(
 	const char *path, struct ps_backup **out, struct rt_errinfo *info);
 /* The first part decides on cluster and logs. */
 RT_NODISCARD rt_err ps_backup_begin(

@@ -131,8 +131,8 @@ static bool layout_take_block(const uint8_t **at, uint32_t log_count, struct ps_
 	return true;
 }
 
-bool ps_part_table_decode(
-	struct rt_bytes table, const struct ps_part_head *head, struct ps_backup_part *part)
+bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
+	struct ps_backup_part *part)
 {
 	const uint8_t *ends = table.data + table.size - ps_part_table_size(head);
 	const uint8_t *at = ends + (size_t)head->log_count * END_BYTES;
@@ -145,8 +145,10 @@ bool ps_part_table_decode(
 		struct ps_backup_end *end = &part->ends[i];
 		end->first_asked = layout_take(&ends, 8);
 		end->second_asked = layout_take(&ends, 8);
-		good = layout_take(&ends, 8) == end->offset &&
-		       end->first_asked <= end->second_asked && end->second_asked <= end->offset;
+		const uint64_t offset = layout_take(&ends, 8);
+		good = (alone ? offset >= end->offset : offset == end->offset) &&
+		       end->first_asked <= end->second_asked && end->second_asked <= offset;
+		end->offset = offset;
 		end->hash = layout_take(&ends, 8);
 	}
 	part->bytes += table.size;

@@ -47,14 +47,16 @@ uint64_t ps_part_table_size(const struct ps_part_head *head);
 /* malloc'd, and filled up. part->bytes: head and blocks. */
 struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count);
 /* part: with its ends as those of the part before, which become its own. False: it contradicts
- * them, or the head. */
-bool ps_part_table_decode(
-	struct rt_bytes table, const struct ps_part_head *head, struct ps_backup_part *part);
+ * them, or the head. alone: the part before is unknown and the ends are zeroes; then the offsets of
+ * its blocks mean nothing. */
+bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
+	struct ps_backup_part *part);
 
 /* ---- open.c ---- */
 struct ps_backup *ps_backup_new(const char *path, bool is_folder);
 RT_NODISCARD rt_err ps_backup_load(
 	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_backup_load_newest(struct ps_backup *backup, struct rt_errinfo *info);
 /* The part behind those that there are, without blocks. */
 struct ps_backup_part ps_backup_next_part(const struct ps_backup *backup);
 void ps_backup_part_done(struct ps_backup_part *part);

@@ -72,7 +72,7 @@ void ps_backup_close(struct ps_backup *backup)
 
 static const struct ps_backup_part *backup_last(const struct ps_backup *backup)
 {
-	return backup->part_count > 0 ? &backup->parts[backup->part_count - 1] : NULL;
+	return backup->part_count > backup->absent ? &backup->parts[backup->part_count - 1] : NULL;
 }
 
 static struct ps_backup_end *backup_copy_ends(const struct ps_backup *backup)
@@ -162,7 +162,8 @@ static rt_err finding_read_table(struct finding *finding, struct rt_errinfo *inf
 	rt_err err = ps_file_read_at(finding->fd, part->path, end - size, bytes, size, info);
 	if (err == RT_OK && ps_part_crc(table) != head->table_crc) {
 		err = rt_errinfo_set(info, RT_E_CORRUPT, "its table fails its checksum");
-	} else if (err == RT_OK && !ps_part_table_decode(table, head, part)) {
+	} else if (err == RT_OK &&
+		   !ps_part_table_decode(table, head, finding->backup->absent > 0, part)) {
 		err = rt_errinfo_set(info, RT_E_CORRUPT, "its table contradicts itself");
 	}
 	free(bytes);
@@ -175,7 +176,7 @@ static rt_err finding_read(struct finding *finding, struct rt_errinfo *info)
 	struct ps_backup_part *part = &finding->part;
 	RT_TRY(finding_read_head(finding, info));
 	RT_TRY(finding_check_head(finding, info));
-	if (backup->part_count == 0) {
+	if (backup_last(backup) == NULL) {
 		backup->log_count = finding->head.log_count;
 		memcpy(backup->cluster, finding->head.cluster, sizeof(backup->cluster));
 		free(part->ends);
@@ -250,10 +251,31 @@ rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo
 	}
 	if (err == RT_E_AGAIN && highest > backup->part_count) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"%s/%06u" PS_PART_ENDING " is missing, and those behind it rest on it",
+			"%s/%06u" PS_PART_ENDING " is missing, and those behind it rest on it. If "
+						 "it was moved on purpose, troupe "
+			"backup takes --moved; all other commands need it back",
 			backup->path, backup->part_count + 1);
 	}
 	return err == RT_E_AGAIN ? RT_OK : err;
+}
+
+rt_err ps_backup_load_newest(struct ps_backup *backup, struct rt_errinfo *info)
+{
+	uint64_t highest = 0;
+	RT_TRY(backup_count_files(backup, &highest, info));
+	rt_err err = RT_E_AGAIN;
+	if (highest > 0) {
+		RT_ARRAY_GROW(backup->parts, backup->part_cap, (uint32_t)highest);
+		memset(backup->parts, 0, highest * sizeof(*backup->parts));
+		backup->part_count = backup->absent = (uint32_t)highest - 1;
+		err = backup_find_part(backup, info);
+	}
+	return err != RT_E_AGAIN
+		       ? err
+		       : rt_errinfo_set(info, RT_E_NOTFOUND,
+				 "%s has no backup file: copy the newest one back, or leave out "
+				 "--moved to begin a new backup",
+				 backup->path);
 }
 
 rt_err ps_backup_open(

@@ -55,6 +55,23 @@ static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
 	return err;
 }
 
+/* Takes the backup over, also when it fails. */
+static rt_err writing_open(
+	struct ps_backup *backup, bool only_newest, struct ps_backup **out, struct rt_errinfo *info)
+{
+	rt_err err = writing_lock(backup, info);
+	if (err == RT_OK) {
+		err = only_newest ? ps_backup_load_newest(backup, info)
+				  : ps_backup_load(backup, UINT32_MAX, info);
+	}
+	if (err != RT_OK) {
+		ps_backup_close(backup);
+		return err;
+	}
+	*out = backup;
+	return RT_OK;
+}
+
 rt_err ps_backup_lock(const char *path, struct ps_backup **out, struct rt_errinfo *info)
 {
 	struct stat file;
@@ -65,14 +82,18 @@ rt_err ps_backup_lock(const char *path, struct ps_backup **out, struct rt_errinf
 	}
 	struct ps_backup *backup =
 		ps_backup_new(path, there ? S_ISDIR(file.st_mode) : !writing_names_a_file(path));
-	rt_err err = writing_lock(backup, info);
-	err = err == RT_OK ? ps_backup_load(backup, UINT32_MAX, info) : err;
-	if (err != RT_OK) {
-		ps_backup_close(backup);
-		return err;
+	return writing_open(backup, false, out, info);
+}
+
+rt_err ps_backup_lock_newest(const char *path, struct ps_backup **out, struct rt_errinfo *info)
+{
+	struct stat file;
+	if (stat(path, &file) != 0 || !S_ISDIR(file.st_mode)) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"%s is no directory with a backup; the first run goes without --moved",
+			path);
 	}
-	*out = backup;
-	return RT_OK;
+	return writing_open(ps_backup_new(path, true), true, out, info);
 }
 
 /* ---- the part ---- */

@@ -20,7 +20,7 @@ from typing import Any
 
 from cli import DONE, REFUSED, UNAVAILABLE, USAGE, Result, run_troupe
 from cluster import ClusterTest
-from node import ROOT, Node, let_the_clock_move, troupe, until
+from node import ROOT, Node, let_the_clock_move, troupe, trouped, until
 from safe import TRAIL, SafeNode
 from work_module import BARE, BUILT, Worker
 
@@ -216,9 +216,20 @@ class Moments(Case):
         self.run_it("restore", self.place, code=USAGE, says="needs --data DIR")
         self.run_it("restore", self.place, "--data", self.node.data, code=USAGE, says="never replaces")
         self.run_it("restore", self.node.data, "--data", data, code=USAGE, says="has no backup")
-        client, _ = self.restored("--at", "2001-01-01T00:00:00Z")
+        client, _ = self.restored("--at", position([0] * SHARDS))
         self.assertEqual(all_events(client), [])
         self.assertEqual(client.command("account", "new", "Open").code, wire.OK)
+
+    def test_a_time_before_the_first_event_is_refused(self) -> None:
+        self.open()
+        self.accounts(3)
+        self.backup()
+        first_ms, data = min(event.time_ms for event in all_events(self.client)), self.folder + "/none"
+        for at in "2001-01-01T00:00:00Z", str(first_ms - 1):
+            self.run_it("restore", self.place, "--data", data, "--at", at, code=USAGE,
+                        says="is before the first event, of 20")
+            self.assertFalse(os.path.exists(data))
+        self.restore("--at", str(first_ms))
 
 
 class Causes(Case):
@@ -297,7 +308,7 @@ class Files(Case):
     def test_the_next_one_has_only_what_is_new(self) -> None:
         for name in ("shop", "shop.backup"):
             self.open()
-            place = os.path.join(self.folder, "deep", name)
+            place = os.path.join(self.folder, name)
             made = self.three(place)
             self.assertEqual(os.path.isfile(place), "." in name)
             self.assertEqual(self.run_it("backup", "list", place, "--json").lines, made)
@@ -330,6 +341,56 @@ class Files(Case):
         self.run_it("backup", "list", made[1]["file"], code=USAGE, says="only what was new in backup 2")
         os.remove(made[1]["file"])
         self.run_it("backup", self.place, code=REFUSED, says="000002.backup is missing")
+
+    def test_with_moved_a_run_needs_only_the_newest_file(self) -> None:
+        self.open()
+        ann, _, _ = self.accounts(3)
+        away = os.path.join(self.folder, "away")
+        os.mkdir(away)
+        self.run_it("backup", away, "--moved", code=USAGE, says="has no backup file")
+        newest = self.backup()["file"]
+        for number in 2, 3, 4:
+            self.do(ann, "Deposit", amount=1)
+            if number > 2:
+                self.run_it("backup", self.place, code=REFUSED, says="000001.backup is missing.*--moved")
+            made = self.run_it("backup", self.place, "--moved", "--json").answer
+            self.assertEqual(made["backup"], number)
+            shutil.move(newest, away)
+            newest = made["file"]
+        self.run_it("backup", "verify", self.place, code=REFUSED, says="000001.backup is missing")
+        shutil.copy(newest, away)
+        client = self.enterContext(wire.RetryingClient(self.enterContext(Node(data=self.restore(place=away)[0])).url))
+        self.assertEqual(all_events(client), all_events(self.client))
+        self.open()
+        self.run_it("backup", self.place, "--moved", code=USAGE, says="is of cluster")
+
+    def test_a_word_for_another_place_creates_nothing(self) -> None:
+        """tests/unit/cmd/test_path.c has all forms; here are all options."""
+        self.open()
+        self.backup()
+        here = os.path.join(self.folder, "here")
+        os.mkdir(here)
+
+        def run(*words: str) -> "subprocess.CompletedProcess[str]":
+            return subprocess.run(words, cwd=here, env=dict(os.environ, TROUPE_URL=self.node.url), text=True,
+                                  capture_output=True, timeout=60)
+        self.assertIn("rclone", run(troupe(), "backup", "s3://bucket/shop").stderr)
+        for word in "s3://bucket/shop", "ann@host:shop", "~ann", "$HOME":
+            for words in ([troupe(), "backup", word], [troupe(), "backup", "verify", word],
+                          [troupe(), "restore", word, "--data", "new"],
+                          [troupe(), "restore", self.place, "--data", word],
+                          [troupe(), "cluster", "up", "1", "--dir", word],
+                          [troupe(), "queue", "--listen", "ipc://queue", "--state", word],
+                          [trouped(), "--print-config", "--data", word],
+                          [trouped(), "--print-config", "--view", "sqlite:" + word]):
+                done = run(*words)
+                self.assertEqual((done.returncode, os.listdir(here)), (USAGE, []), words)
+                self.assertIn(word, done.stderr)
+        here = os.path.realpath(here)
+        done = run(troupe(), "backup", "bakups/shop")
+        self.assertIn(f" {here}/bakups/shop/000001.backup", done.stdout)
+        self.assertIn(f"{here}/bakups does not exist, and is created", done.stderr)
+        self.assertIn(f"{here}/new has ", run(troupe(), "restore", "bakups/shop", "--data", "./new").stdout)
 
     def test_one_of_format_1_is_restored(self) -> None:
         """The file is never written again."""

@@ -321,7 +321,7 @@ static void token_add_row(const json_t *token, int width, struct pr_text *out)
 		tr_span_print_time(token_number(token, "used_ms"), used));
 	token_add_rights(json_object_get(token, "rights"), out);
 	if (token_number(token, "nodes") > 0) {
-		pr_text_printf(out, "an invitation: %zu of %" PRIu64 " joined",
+		pr_text_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
 			json_array_size(json_object_get(token, "keys")),
 			token_number(token, "nodes"));
 	}

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "cmd/path.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/position.h"
@@ -16,6 +17,27 @@ enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info)
 	}
 	fprintf(stderr, "troupe: %s\n", info->text[0] != '\0' ? info->text : rt_err_text(err));
 	return err == RT_E_EXISTS ? TR_USAGE : tr_exit_of_store(err);
+}
+
+const char *tr_backup_path(const char *word, char out[PATH_MAX])
+{
+	struct rt_errinfo info = {0};
+	if (cmd_path_check(word,
+		    "a backup is a local directory; copy it there and back with rclone copy "
+		    "--immutable or rsync (see backup.md)",
+		    &info) != RT_OK) {
+		fprintf(stderr, "troupe: %s\n", info.text);
+		return NULL;
+	}
+	return cmd_path_absolute(word, out);
+}
+
+void tr_backup_warn_of_parents(const char *path)
+{
+	struct rt_errinfo warning = {0};
+	if (cmd_path_lacks_parent(path, &warning)) {
+		fprintf(stderr, "troupe: %s\n", warning.text);
+	}
 }
 
 void tr_backup_add_position(struct pr_text *text, const uint64_t *offsets, uint32_t shard_count)
@@ -74,7 +96,12 @@ enum tr_exit tr_backup_list(const struct tr_options *options)
 {
 	struct ps_backup *backup = NULL;
 	struct rt_errinfo info = {0};
-	rt_err err = ps_backup_open(options->words[0], UINT32_MAX, &backup, &info);
+	char buffer[PATH_MAX];
+	const char *path = tr_backup_path(options->words[0], buffer);
+	if (path == NULL) {
+		return TR_USAGE;
+	}
+	rt_err err = ps_backup_open(path, UINT32_MAX, &backup, &info);
 	if (err == RT_OK) {
 		for (uint32_t i = 0; i < backup->part_count; i++) {
 			tr_backup_print(options, backup, i);
@@ -91,7 +118,12 @@ enum tr_exit tr_backup_verify(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	uint64_t records = 0;
 	uint32_t sound = 0;
-	rt_err err = ps_backup_open(options->words[0], UINT32_MAX, &backup, &info);
+	char buffer[PATH_MAX];
+	const char *path = tr_backup_path(options->words[0], buffer);
+	if (path == NULL) {
+		return TR_USAGE;
+	}
+	rt_err err = ps_backup_open(path, UINT32_MAX, &backup, &info);
 	while (err == RT_OK && sound < backup->part_count &&
 		(err = ps_backup_verify(backup, sound, &info)) == RT_OK) {
 		records += backup->parts[sound++].records;

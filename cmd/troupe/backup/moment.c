@@ -77,8 +77,53 @@ static void moment_set_time(const struct ps_backup *backup, uint64_t time_ms, st
 	}
 }
 
-static rt_err moment_read_time(const struct ps_backup *backup, uint64_t time_ms,
-	struct tr_moment *out, struct rt_errinfo *info)
+/* The first event of a shard. */
+struct first_event {
+	uint64_t offset, time_ms; /* 0: there is none */
+};
+
+static bool moment_find_event(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0 ||
+		moment_time_of(&record) == 0) {
+		return true;
+	}
+	*(struct first_event *)arg = (struct first_event){offset, moment_time_of(&record)};
+	return false;
+}
+
+/* A time before all events is a slip in the date: nobody restores in order to have nothing. */
+static rt_err moment_check_not_empty(
+	struct ps_backup *backup, const struct tr_moment *moment, struct rt_errinfo *info)
+{
+	char wanted[RT_INSTANT_CHARS], begin[RT_INSTANT_CHARS];
+	uint64_t begin_ms = UINT64_MAX;
+	for (uint32_t shard = 0; shard + 1 < backup->log_count; shard++) {
+		const struct ps_backup_span all = {
+			.log = shard, .from = 1, .last = backup->part_count - 1};
+		struct first_event first = {0};
+		RT_TRY(ps_backup_read(backup, &all, moment_find_event, &first, info));
+		if (first.offset == 0) {
+			continue;
+		}
+		if (first.offset <= moment->least[shard] || first.time_ms <= moment->time_ms) {
+			return RT_OK;
+		}
+		begin_ms = first.time_ms < begin_ms ? first.time_ms : begin_ms;
+	}
+	if (begin_ms == UINT64_MAX) {
+		return RT_OK;
+	}
+	rt_instant_print(moment->time_ms, wanted);
+	rt_instant_print(begin_ms, begin);
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"%s is before the first event, of %s: nothing would be restored; check the date",
+		wanted, begin);
+}
+
+static rt_err moment_read_time(
+	struct ps_backup *backup, uint64_t time_ms, struct tr_moment *out, struct rt_errinfo *info)
 {
 	char wanted[RT_INSTANT_CHARS], end[RT_INSTANT_CHARS];
 	uint64_t end_ms = backup->parts[backup->part_count - 1].time_ms;
@@ -90,7 +135,7 @@ static rt_err moment_read_time(const struct ps_backup *backup, uint64_t time_ms,
 			backup->part_count, end);
 	}
 	moment_set_time(backup, time_ms, out);
-	return RT_OK;
+	return moment_check_not_empty(backup, out, info);
 }
 
 /* Behind the second asking a backup may lack causes. */

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "actors/entity/versions.h"
+#include "cmd/path.h"
 #include "cmd/troupe/backup/copy.h"
 #include "cmd/troupe/backup/cut.h"
 #include "cmd/troupe/backup/list.h"
@@ -146,6 +147,7 @@ static rt_err restoring_clear(const struct restoring *restoring, struct rt_errin
 static rt_err restoring_run(struct restoring *restoring)
 {
 	struct rt_errinfo *info = restoring->info;
+	tr_backup_warn_of_parents(restoring->dir);
 	RT_TRY(ps_dir_make(restoring->dir, info));
 	int lock = open(restoring->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (lock < 0) {
@@ -226,8 +228,10 @@ static enum tr_exit restore_data(
 	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment)
 {
 	struct rt_errinfo info = {0};
-	struct restoring restoring = {.dir = options->reach.data,
-		.beside = ps_path(options->reach.data, BESIDE),
+	char buffer[PATH_MAX];
+	const char *dir = cmd_path_absolute(options->reach.data, buffer);
+	struct restoring restoring = {.dir = dir,
+		.beside = ps_path(dir, BESIDE),
 		.cut = {.backup = backup,
 			.moment = moment,
 			.take = restoring_take,
@@ -249,8 +253,8 @@ static enum tr_exit restore_data(
 	return tr_backup_end(err, &info);
 }
 
-static rt_err restore_open(const struct tr_options *options, struct ps_backup **out_backup,
-	struct tr_moment *out_moment, struct rt_errinfo *info)
+static rt_err restore_open(const struct tr_options *options, const char *path,
+	struct ps_backup **out_backup, struct tr_moment *out_moment, struct rt_errinfo *info)
 {
 	uint64_t number = options->backup.number;
 	bool whole = options->backup.only == NULL;
@@ -260,12 +264,16 @@ static rt_err restore_open(const struct tr_options *options, struct ps_backup **
 			"restore needs --data DIR for a node, or --only TYPE/ID (and --as) for one "
 			"entity");
 	}
-	RT_TRY(ps_backup_open(options->words[0],
+	if (whole && cmd_path_check(options->reach.data, "restore on the machine of the node",
+			     info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "--data");
+	}
+	RT_TRY(ps_backup_open(path,
 		number > 0 && number < UINT32_MAX ? (uint32_t)number : UINT32_MAX, out_backup,
 		info));
 	if (number > (*out_backup)->part_count) {
 		return rt_errinfo_set(info, RT_E_INVAL, "--backup: %s has 1 to %u, found %" PRIu64,
-			options->words[0], (*out_backup)->part_count, number);
+			path, (*out_backup)->part_count, number);
 	}
 	RT_TRY(tr_moment_read(*out_backup, options->backup.at, out_moment, info));
 	if (whole && out_moment->seq != 0) {
@@ -283,7 +291,13 @@ enum tr_exit tr_restore(const struct tr_options *options)
 	struct ps_backup *backup = NULL;
 	struct tr_moment moment = {0};
 	struct rt_errinfo info = {0};
-	enum tr_exit code = tr_backup_end(restore_open(options, &backup, &moment, &info), &info);
+	char buffer[PATH_MAX];
+	const char *path = tr_backup_path(options->words[0], buffer);
+	if (path == NULL) {
+		return TR_USAGE;
+	}
+	enum tr_exit code =
+		tr_backup_end(restore_open(options, path, &backup, &moment, &info), &info);
 	if (code == TR_DONE && backup != NULL) {
 		code = options->backup.only != NULL ? tr_copy_entity(options, backup, &moment)
 						    : restore_data(options, backup, &moment);

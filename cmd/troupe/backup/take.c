@@ -42,6 +42,7 @@ struct pace {
 
 struct taking {
 	const struct tr_options *options;
+	const char *path;
 	struct troupe_client *client;
 	struct ps_backup *backup;
 	char cluster[PS_BACKUP_CLUSTER + 1];
@@ -306,14 +307,22 @@ static enum tr_exit taking_add_part(struct taking *taking)
 					 &info);
 }
 
+static rt_err taking_lock(struct taking *taking, struct rt_errinfo *info)
+{
+	if (taking->options->backup.moved) {
+		return ps_backup_lock_newest(taking->path, &taking->backup, info);
+	}
+	tr_backup_warn_of_parents(taking->path);
+	return ps_backup_lock(taking->path, &taking->backup, info);
+}
+
 /* The node is asked first, so that a wrong address leaves no empty folder. */
 static enum tr_exit taking_run(struct taking *taking)
 {
 	struct rt_errinfo info = {0};
 	enum tr_exit code = taking_ask_end(taking, 0);
 	if (code == TR_DONE) {
-		code = tr_backup_end(
-			ps_backup_lock(taking->options->words[0], &taking->backup, &info), &info);
+		code = tr_backup_end(taking_lock(taking, &info), &info);
 	}
 	if (code != TR_DONE) {
 		return code;
@@ -360,7 +369,13 @@ static void taking_record(const struct taking *taking)
 
 enum tr_exit tr_backup(const struct tr_options *options)
 {
+	char buffer[PATH_MAX];
+	const char *path = tr_backup_path(options->words[0], buffer);
+	if (path == NULL) {
+		return TR_USAGE;
+	}
 	struct taking taking = {.options = options,
+		.path = path,
 		.client = tr_client_open(options),
 		.ends = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*taking.ends))),
 		.asked = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*taking.asked))),
