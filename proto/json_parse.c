@@ -5,6 +5,7 @@
 #include "proto/guard.h"
 #include "proto/json.h"
 #include "proto/json_bits.h"
+#include "proto/json_errors.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"
 
@@ -18,19 +19,27 @@ struct parse {
 	char path[PATH_MAX_BYTES];
 	size_t path_size;
 	rt_err err;
+	pr_json_error_fn *report; /* NULL: the first error ends the parse */
+	void *arg;
+	bool reported;
 };
 
-static bool put_message(
-	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object);
+static bool put_message(struct parse *parse, const ProtobufCMessageDescriptor *descriptor,
+	json_t *object, bool top);
 
 /* ---- the path in messages ------------------------------------------------------------------ */
 
 static size_t path_push(struct parse *parse, const char *name)
 {
 	size_t before = parse->path_size;
-	size_t room = sizeof(parse->path) - before;
-	int wrote = snprintf(parse->path + before, room, "%s%s", before > 0 ? "." : "", name);
-	parse->path_size += wrote < 0 ? 0 : (size_t)wrote < room ? (size_t)wrote : room - 1;
+	size_t at = before;
+	if (at > 0 && at + 1 < sizeof(parse->path)) {
+		parse->path[at++] = '.';
+	}
+	size_t size = strnlen(name, sizeof(parse->path) - 1 - at);
+	memcpy(parse->path + at, name, size);
+	parse->path_size = at + size;
+	parse->path[parse->path_size] = '\0';
 	return before;
 }
 
@@ -55,6 +64,21 @@ static bool parse_fail(struct parse *parse, const char *why)
 		parse->path_size > 0 ? "field " : "", parse->path, parse->path_size > 0 ? ": " : "",
 		why);
 	return false;
+}
+
+/* Reports the error of a top-level field. Returns true if the parse goes on with the next field. */
+static bool parse_recover(struct parse *parse)
+{
+	if (parse->report == NULL) {
+		return false;
+	}
+	parse->reported = true;
+	if (!parse->report(parse->arg, parse->info->text)) {
+		return false;
+	}
+	parse->err = RT_OK;
+	path_pop(parse, 0);
+	return true;
 }
 
 static bool fail_type(struct parse *parse, const char *expected, const json_t *found)
@@ -181,7 +205,7 @@ static bool put_run(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 		}
 		put_tag(parse, field, PR_WIRE_BYTES);
 		size_t start = parse->packed.size;
-		if (!put_message(parse, field->descriptor, value)) {
+		if (!put_message(parse, field->descriptor, value, false)) {
 			return false;
 		}
 		put_length_before(parse, start);
@@ -300,6 +324,7 @@ static json_t *member_of(
 		second = json_object_get(object, parse_camel(field->name, other, sizeof(other)));
 	}
 	if (value != NULL && second != NULL) {
+		*used += 2;
 		parse_fail(parse, "given twice");
 		return NULL;
 	}
@@ -328,10 +353,12 @@ static bool oneof_taken(struct parse *parse, const ProtobufCMessageDescriptor *d
 	return false;
 }
 
-/* Some member of the object has no field: name it. */
+/* Names the members of the object that have no field. Returns false if the parse ends. */
 static bool fail_unknown(
-	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object)
+	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object, bool top)
 {
+	char why[160];
+	snprintf(why, sizeof(why), "%s has no such field", descriptor->short_name);
 	const char *key;
 	json_t *value;
 	json_object_foreach(object, key, value)
@@ -347,59 +374,86 @@ static bool fail_unknown(
 			char name[64];
 			snprintf(name, sizeof(name), "%.60s", key);
 			path_push(parse, name);
-			break;
+			parse_fail(parse, why);
+			if (!top || !parse_recover(parse)) {
+				return false;
+			}
 		}
 	}
-	char why[160];
-	snprintf(why, sizeof(why), "%s has no such field", descriptor->short_name);
-	return parse_fail(parse, why);
+	return (top && parse->reported) || parse_fail(parse, why);
+}
+
+static bool put_member(struct parse *parse, const ProtobufCMessageDescriptor *descriptor,
+	unsigned index, json_t *object, size_t *used)
+{
+	const ProtobufCFieldDescriptor *field = &descriptor->fields[index];
+	json_t *value = member_of(parse, field, object, used);
+	if (parse->err != RT_OK) {
+		return false;
+	}
+	if (value == NULL || json_is_null(value)) {
+		return field->label != PROTOBUF_C_LABEL_REQUIRED || parse_fail(parse, "missing");
+	}
+	return oneof_taken(parse, descriptor, index, object)
+		       ? parse_fail(parse, "only one of its oneof may be given")
+		       : put_field(parse, field, value);
 }
 
 /* Recursion is bounded: the text's depth was checked before it was parsed. */
 static bool put_message(
-	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object)
+	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object, bool top)
 {
 	size_t used = 0;
 	for (unsigned i = 0; i < descriptor->n_fields; i++) {
-		const ProtobufCFieldDescriptor *field = &descriptor->fields[i];
-		size_t before = path_push(parse, field->name);
-		json_t *value = member_of(parse, field, object, &used);
-		if (parse->err != RT_OK) {
-			return false;
-		}
-		if (value == NULL || json_is_null(value)) {
-			if (field->label == PROTOBUF_C_LABEL_REQUIRED) {
-				return parse_fail(parse, "missing");
-			}
-		} else if (oneof_taken(parse, descriptor, i, object)) {
-			return parse_fail(parse, "only one of its oneof may be given");
-		} else if (!put_field(parse, field, value)) {
+		size_t before = path_push(parse, descriptor->fields[i].name);
+		if (!put_member(parse, descriptor, i, object, &used) &&
+			(!top || !parse_recover(parse))) {
 			return false;
 		}
 		path_pop(parse, before);
 	}
-	return used == json_object_size(object) || fail_unknown(parse, descriptor, object);
+	return used == json_object_size(object) || fail_unknown(parse, descriptor, object, top);
+}
+
+static rt_err parse_text(struct parse *parse, const ProtobufCMessageDescriptor *descriptor,
+	struct rt_bytes json, struct rt_bytes *out)
+{
+	json_t *root = NULL;
+	RT_TRY(pr_json_load(json, &root, parse->info));
+	parse->packed.limit = PR_JSON_MAX;
+	if (!json_is_object(root)) {
+		fail_type(parse, "an object", root);
+	} else if (put_message(parse, descriptor, root, true) && parse->packed.failed) {
+		parse->err = rt_errinfo_set(parse->info, RT_E_NOMEM, "out of memory");
+	}
+	json_decref(root);
+	parse->err = parse->reported ? RT_E_INVAL : parse->err;
+	if (parse->err != RT_OK) {
+		pr_text_clear(&parse->packed);
+		return parse->err;
+	}
+	if (parse->packed.data == NULL) { /* an empty message, but still the caller's to free */
+		parse->packed.data = RT_MUST(malloc(1));
+	}
+	*out = rt_bytes_of(parse->packed.data, parse->packed.size);
+	return RT_OK;
 }
 
 rt_err pr_json_parse(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes json,
 	struct rt_bytes *out, struct rt_errinfo *info)
 {
-	json_t *root = NULL;
-	RT_TRY(pr_json_load(json, &root, info));
-	struct parse parse = {.info = info, .packed = {.limit = PR_JSON_MAX}};
-	if (!json_is_object(root)) {
-		fail_type(&parse, "an object", root);
-	} else if (put_message(&parse, descriptor, root) && parse.packed.failed) {
-		parse.err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
+	struct parse parse = {.info = info};
+	return parse_text(&parse, descriptor, json, out);
+}
+
+rt_err pr_json_parse_reporting(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes json,
+	struct rt_bytes *out, pr_json_error_fn *report, void *arg)
+{
+	struct rt_errinfo info = {0};
+	struct parse parse = {.info = &info, .report = report, .arg = arg};
+	rt_err err = parse_text(&parse, descriptor, json, out);
+	if (err != RT_OK && !parse.reported) {
+		(void)report(arg, info.text);
 	}
-	json_decref(root);
-	if (parse.err != RT_OK) {
-		pr_text_clear(&parse.packed);
-		return parse.err;
-	}
-	if (parse.packed.data == NULL) { /* an empty message, but still the caller's to free */
-		parse.packed.data = RT_MUST(malloc(1));
-	}
-	*out = rt_bytes_of(parse.packed.data, parse.packed.size);
-	return RT_OK;
+	return err;
 }

@@ -12,6 +12,7 @@
 #include "cmd/path.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/lines.h"
+#include "cmd/trouped/listener/origins.h"
 #include "cmd/trouped/role.h"
 #include "cmd/trouped/safety.h"
 #include "cmd/trouped/traces/traces.h"
@@ -149,6 +150,13 @@ static const struct setting settings[] = {
 		"what lets this node join, as troupe cluster invite prints it (TROUPE_INVITE)"},
 	{"tokens", TEXT, false, AT(safety.tokens), 0, 0, "required|optional",
 		"whether callers need a token (default: required with TLS)"},
+	{"allowed-hosts", WORDS, false, AT(allowed_hosts), 0, 0, "HOST,...",
+		"names that HTTP and ws answer to, besides localhost, addresses and the node's "
+		"own; "
+		"*.DOMAIN or * (default: any if tokens are required)"},
+	{"allowed-origins", WORDS, false, AT(allowed_origins), 0, 0, "ORIGIN,...",
+		"web pages that may call this node and get CORS, such as http://localhost:5173 "
+		"(default: none)"},
 	{"insecure-listen-anywhere", SWITCH, false, AT(listen_anywhere), 0, 0, NULL,
 		"let other machines call without encryption or a token"},
 	{"config", TEXT, true, AT(file), 0, 0, "FILE", "read settings from a file; flags win"},
@@ -499,11 +507,34 @@ static rt_err config_check_traces(const struct td_config *config, struct rt_erri
 	return config->otlp != NULL ? td_traces_check(config->otlp, info) : RT_OK;
 }
 
+static rt_err config_check_origins(struct td_config *config, struct rt_errinfo *info)
+{
+	for (size_t i = 0; i < config->allowed_hosts.count; i++) {
+		if (td_origins_parse_host(config->allowed_hosts.items[i], info) != RT_OK) {
+			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-hosts");
+		}
+	}
+	for (size_t i = 0; i < config->allowed_origins.count; i++) {
+		char *origin = config->allowed_origins.items[i];
+		if (td_origins_parse_origin(origin, info) != RT_OK) {
+			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-origins");
+		}
+		if (strcmp(origin, "*") == 0 && !config->safety.required) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"allowed-origins: * would let every web page command this node; "
+				"list "
+				"the origins, or add --tokens required");
+		}
+	}
+	return RT_OK;
+}
+
 static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 {
 	RT_TRY(check_timing(config, info));
 	RT_TRY(config_check_traces(config, info));
 	RT_TRY(config_check_name(config->name, info));
+	RT_TRY(config_check_origins(config, info));
 	RT_TRY(td_role_check(config, info));
 	return td_address_check(config, info);
 }

@@ -58,6 +58,7 @@ struct house {
 	struct td_consumers *consumers;
 	struct td_guard *guard;
 	struct td_troubles *troubles;
+	struct rt_names own_names; /* the hosts in its addresses */
 	struct td_listener *listener;
 	struct td_local *local;              /* NULL: an open node */
 	struct td_gateway *gateway;          /* NULL: no HTTP */
@@ -232,8 +233,19 @@ static void own_url(const struct house *house, char out[URLS_MAX])
 		out, URLS_MAX);
 }
 
+static struct td_origins origins_of(const struct house *house)
+{
+	const struct td_config *config = &house->config;
+	return (struct td_origins){.hosts = config->allowed_hosts.items,
+		.host_count = config->allowed_hosts.count,
+		.origins = config->allowed_origins.items,
+		.origin_count = config->allowed_origins.count,
+		.own = &house->own_names};
+}
+
 static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 {
+	td_address_names(&house->config, &house->own_names);
 	const struct td_listener_options options = {
 		.urls = (const char *const *)house->config.rpc.items,
 		.url_count = house->config.rpc.count,
@@ -244,6 +256,7 @@ static rt_err open_listener(struct house *house, struct rt_errinfo *info)
 		.troubles = house->troubles,
 		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
+		.origins = origins_of(house),
 		.connections_max = (uint32_t)house->config.connections,
 		.calls_max = (uint32_t)(rt_budget(RT_BUDGET_CALLS) / RT_BUDGET_CALL_BYTES),
 		.descriptors_wanted = td_room_http_connections(&house->config),
@@ -282,6 +295,7 @@ static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
 		.troubles = house->troubles,
 		.tls = td_keys_tls(house->keys),
 		.lenient = house->config.safety.lenient,
+		.origins = origins_of(house),
 		.routes = house->config.routes.count > 0 ? house->routes : NULL,
 		.settled = house->views != NULL ? have_views_settled : NULL,
 		.spool_dir = house->config.data,

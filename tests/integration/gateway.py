@@ -339,7 +339,7 @@ class Abuse(Gateway):
         self.refuses(GET + b"Host: a\r\nX: " + b"x" * 9000 + b"\r\n\r\n", ((431,),))
         self.refuses(POST + b"Host: a\r\nContent-Length: 100000000\r\n\r\n", ((413,),))
         self.refuses(POST + b"Host: a\r\nTransfer-Encoding: chunked\r\n\r\n" +
-                     (b"10000\r\n" + b"x" * 65536 + b"\r\n") * 140, ((),))
+                     (b"10000\r\n" + b"x" * 65536 + b"\r\n") * 140, ((413,),))
 
     def test_too_large_says_how_large(self):
         for path, size, limit in (("/accounts/a/deposits", 600_000, 524_288),

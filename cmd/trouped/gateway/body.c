@@ -5,6 +5,7 @@
 #include <strings.h>
 #include <zlib.h>
 
+#include "cmd/trouped/gateway/limits.h"
 #include "cmd/trouped/gateway/server.h"
 #include "cmd/trouped/gateway/upload.h"
 #include "runtime/base/assert.h"
@@ -30,8 +31,8 @@ void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit
 			sent, limit);
 	} else {
 		troupe_http_fail(&request->http, 413,
-			"the body is too large: this path takes %" PRIu64 " bytes, unpacked",
-			limit);
+			"the body is too large: this path takes %" PRIu64 " bytes%s", limit,
+			request->body.gzip != NULL ? ", unpacked" : "");
 	}
 }
 
@@ -51,23 +52,28 @@ static bool is_gzip(const char *coding)
 	return strcasecmp(coding, "gzip") == 0 || strcasecmp(coding, "x-gzip") == 0;
 }
 
-/* A route that needs no token takes no body, and strangers are to fill no memory. */
+/* The body of a route that reads none is neither kept nor unpacked. */
 static bool body_is_wanted(const struct td_request *request)
 {
 	const struct td_route *route = request->routed.route;
-	return request->http.want == AC_EXCHANGE_NOTHING &&
-	       (route->native == NULL || !route->native->open);
+	if (request->http.want != AC_EXCHANGE_NOTHING) {
+		return false;
+	}
+	return route->native != NULL   ? route->native->takes_fields || route->native->takes != NULL
+	       : route->upload != NULL ? route->upload->bytes_max > 0
+				       : route->route->body != NULL;
 }
 
 void td_body_begin(struct td_request *request)
 {
-	const char *coding = td_request_header(request, "Content-Encoding");
+	const char *coding = request->front.known[TD_HEADER_CONTENT_ENCODING];
 	const struct td_route *route = request->routed.route;
 	bool coded = coding != NULL && strcasecmp(coding, "identity") != 0;
 	if (!body_is_wanted(request)) {
 		return;
 	}
-	if (route->upload != NULL && route->upload->bytes_max > 0 && !coded) {
+	request->body.owner = td_share_owner(&request->who.caller);
+	if (route->upload != NULL && !coded) {
 		td_files_begin(request);
 	} else if (coded && is_gzip(coding) && route->upload == NULL) {
 		begin_gzip(request);
@@ -84,6 +90,8 @@ static void body_keep(struct td_request *request, const char *data, size_t size)
 		troupe_http_header(&request->http, "Retry-After", "1");
 		td_request_fail(
 			request, 503, "too many bodies are under way: this node holds 512 MiB");
+	} else if (!td_share_take(request->body.owner, TD_SHARE_BODY_BYTES, size, TD_HELD_MAX)) {
+		td_limits_reject_share(request, "memory for bodies");
 	} else {
 		request->gateway->body_bytes += size;
 		request->body.held += size;
@@ -120,11 +128,13 @@ bool td_body_take(struct td_request *request, const char *data, size_t size)
 	uint64_t limit = td_body_limit(request);
 	request->body.size += size;
 	request->client->body_bytes += size;
-	if (request->body.size > limit) {
-		request->body.too_large = true; /* answered when it is known how large */
+	request->body.too_large = request->body.size > limit;
+	if (request->body.too_large && request->front.chunked) {
+		td_body_too_large(request, 0, limit);
+		return false;
 	}
 	if (!body_is_wanted(request) || request->body.too_large) {
-		return request->body.size <= limit + TD_DRAIN_MAX;
+		return true; /* A body that has a length is read to its end, which is near. */
 	}
 	if (request->body.files != NULL) {
 		td_files_take(request, data, size);
@@ -156,6 +166,7 @@ void td_body_free(struct td_request *request)
 	}
 	request->body.unpacked = false;
 	request->gateway->body_bytes -= request->body.held;
+	td_share_release(request->body.owner, TD_SHARE_BODY_BYTES, request->body.held);
 	request->body.held = 0;
 	td_files_free(request);
 }

@@ -16,7 +16,7 @@ uint64_t td_body_limit(const struct td_request *request);
 void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit);
 /* The header is there and the route is found. What cannot be taken is answered in the end. */
 void td_body_begin(struct td_request *request);
-/* False: so much of it that the connection had better end. */
+/* False: the response is made and must be sent now, since the rest of the body may have no end. */
 RT_NODISCARD bool td_body_take(struct td_request *request, const char *data, size_t size);
 void td_body_end(struct td_request *request);
 void td_body_free(struct td_request *request);

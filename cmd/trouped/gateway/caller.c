@@ -19,7 +19,7 @@
 /* Cookies know no ports, and the node at another port may be of another cluster. */
 static void cookie_name(const struct td_request *request, bool secure, char out[COOKIE_CHARS])
 {
-	const char *host = td_request_header(request, "Host");
+	const char *host = request->front.known[TD_HEADER_HOST];
 	const char *port = host == NULL ? NULL : strrchr(host, ':');
 	size_t digits = port == NULL ? 0 : strspn(port + 1, "0123456789");
 	bool has = digits > 0 && digits <= 5 && port[1 + digits] == '\0';
@@ -72,10 +72,13 @@ static void caller_find_token(struct td_request *request)
 		bool bearer = strncasecmp(at->value, "Bearer ", 7) == 0;
 		struct rt_bytes text = rt_bytes_str(at->value + (bearer ? 7 : 0));
 		if (pr_token_is_meant(text)) {
+			who->ambiguous |= who->token.size > 0 && !rt_bytes_equal(who->token, text);
 			who->token = text;
-			return;
 		}
 		other = bearer ? text : other;
+	}
+	if (who->token.size > 0) {
+		return;
 	}
 	who->token = cookie_find(request, true);
 	if (who->token.size == 0 && request->client->tls == NULL) {
@@ -87,7 +90,7 @@ static void caller_find_token(struct td_request *request)
 
 /* ---- what applications see ---- */
 /* NULL: there are none. */
-static const char *caller_other_cookies(struct td_request *request, const char *rest)
+static char *caller_other_cookies(struct td_request *request, const char *rest)
 {
 	char *others = RT_MUST(rt_arena_alloc(&request->arena, 2 * strlen(rest) + 1));
 	size_t size = 0;
@@ -102,19 +105,26 @@ static const char *caller_other_cookies(struct td_request *request, const char *
 	return size == 0 ? NULL : others + 2;
 }
 
+/* Lines that differ are joined, as RFC 9110, 5.3 says; lines that hold a token are left out. */
 const char *td_caller_header(struct td_request *request, const char *name)
 {
+	bool cookie = strcasecmp(name, "Cookie") == 0, differ = false;
+	struct td_field *lines = NULL, **end = &lines;
 	for (const struct td_field *at = request->front.headers; at != NULL; at = at->next) {
-		const char *value = strcasecmp(at->name, name) == 0 ? at->value : NULL;
-		if (value != NULL && strcasecmp(name, "Cookie") == 0 &&
-			strstr(value, COOKIE) != NULL) {
+		char *value = strcasecmp(at->name, name) == 0 ? at->value : NULL;
+		if (value != NULL && cookie && strstr(value, COOKIE) != NULL) {
 			value = caller_other_cookies(request, value);
 		}
 		if (value != NULL && pr_token_find(value, PR_TOKEN_DIGITS) == NULL) {
-			return value;
+			*end = RT_MUST(rt_arena_alloc(&request->arena, sizeof(**end)));
+			**end = (struct td_field){.name = at->name, .value = value};
+			end = &(*end)->next;
+			differ = differ || strcmp(lines->value, value) != 0;
 		}
 	}
-	return NULL;
+	return differ          ? td_front_join(lines, name, cookie ? "; " : ", ", &request->arena)
+	       : lines != NULL ? lines->value
+			       : NULL;
 }
 
 /* ---- refusals ---- */
@@ -171,11 +181,10 @@ bool td_caller_may(const struct td_request *request, uint32_t kind, const char *
  * known to come from a page of somebody else, or writes and does not say. */
 static bool caller_check_page(struct td_request *request)
 {
-	const char *site = td_request_header(request, "Sec-Fetch-Site");
-	const char *origin = td_request_header(request, "Origin");
-	const char *host = td_request_header(request, "Host");
-	const char *from = origin == NULL ? NULL : strstr(origin, "://");
-	bool ours = from != NULL && host != NULL && strcasecmp(from + 3, host) == 0 &&
+	const char *site = request->front.known[TD_HEADER_FETCH_SITE];
+	const char *origin = request->front.known[TD_HEADER_ORIGIN];
+	const char *host = request->front.known[TD_HEADER_HOST];
+	bool ours = origin != NULL && td_origins_same(origin, host) &&
 		    (request->client->tls == NULL || strncmp(origin, "https:", 6) == 0);
 	const char *method = request->front.method;
 	request->who.vouched = site != NULL ? strcmp(site, "same-origin") == 0 : ours;
@@ -221,6 +230,12 @@ bool td_caller_identify(struct td_request *request)
 	bool required = td_guard_required(request->gateway->options.guard);
 	if (!who->awaits) {
 		caller_find_token(request);
+	}
+	if (who->ambiguous) {
+		ac_exchange_begin(&request->http);
+		td_request_fail(request, 400,
+			"the header Authorization is given twice, with different tokens");
+		return false;
 	}
 	if (caller_ask_guard(request, &refusal)) {
 		return true;
@@ -269,7 +284,7 @@ static void session_set_cookie(struct td_request *request, const char *token, bo
 
 static bool session_is_secure(const struct td_request *request)
 {
-	const char *origin = td_request_header(request, "Origin");
+	const char *origin = request->front.known[TD_HEADER_ORIGIN];
 	return (request->client != NULL && request->client->tls != NULL) ||
 	       (origin != NULL && strncmp(origin, "https:", 6) == 0);
 }

@@ -26,7 +26,8 @@ struct td_who {
 	struct rt_bytes token; /* as it came; empty: none */
 	const char *refusal;   /* on a route that needs none: why the token does not count */
 	bool by_cookie;
-	bool vouched; /* by a header that no page of another site can send */
+	bool ambiguous; /* it shows two different tokens */
+	bool vouched;   /* by a header that no page of another site can send */
 	bool awaits;
 };
 

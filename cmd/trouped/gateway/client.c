@@ -16,6 +16,7 @@
 #define BODY_RATE      16u    /* a millisecond for so many bytes of it */
 #define RETRY_MS       1000u  /* the least that Retry-After can say */
 #define STRANGER_BYTES 4096u  /* of one read */
+#define LINGER_MS      10000u /* at most, for a client that sends its whole body before it reads */
 #define ENDING_MS      1000u  /* of each step, once the gateway closes */
 
 /* The same for all of a state, so its list is in the order in which their time is up. */
@@ -201,6 +202,7 @@ void td_client_sent(struct td_client *client)
 	} else if (!client->ends) {
 		td_client_enter(client, TD_CLIENT_IDLE);
 	} else if (client->lingers && client_say_no_more(client)) {
+		client->linger_until_ms = client->gateway->now_ms + LINGER_MS;
 		td_client_enter(client, TD_CLIENT_LINGERING);
 	} else {
 		td_client_close(client);
@@ -291,6 +293,10 @@ static void client_read(struct td_client *client)
 		client->stranger.origin != NULL ? STRANGER_BYTES : sizeof(client->gateway->heard));
 	if (got < 0) {
 		td_client_close(client);
+	}
+	if (got > 0 && client->state == TD_CLIENT_LINGERING && !client->gateway->ending &&
+		client->gateway->now_ms < client->linger_until_ms) {
+		td_client_enter(client, TD_CLIENT_LINGERING); /* its time begins anew */
 	}
 	if (got <= 0 || client->state == TD_CLIENT_LINGERING) {
 		return;
@@ -444,6 +450,7 @@ uint64_t td_client_sweep(struct td_gateway *gateway)
 		if (client->request != NULL) {
 			td_request_left(client->request);
 		}
+		td_share_release(client->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
 		pr_text_clear(&client->in);
 		free(client);
 		client = after;

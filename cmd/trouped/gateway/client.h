@@ -56,6 +56,7 @@ struct td_client {
 	struct td_request *request; /* NULL: between two */
 	struct rt_tls_stream *tls;  /* NULL: plain, or not begun */
 	struct td_pass pass;
+	struct td_holder *owner; /* the token whose share the connection counts for, or NULL */
 	int fd;
 	uint32_t events; /* that epoll is asked for */
 	enum td_client_state state;
@@ -66,6 +67,7 @@ struct td_client {
 	bool unread;       /* TLS has more for us, or has to write before it reads */
 	bool has_had_turn; /* as a stranger: its next request waits for another */
 	uint64_t since_ms;
+	uint64_t linger_until_ms;               /* while it goes on sending */
 	uint64_t limited_ms;                    /* it was last told to wait; 0: never */
 	uint64_t came_ms, heard_ms, body_bytes; /* it, or its body, began; was last heard of */
 	struct pr_text in, out;

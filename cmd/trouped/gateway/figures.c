@@ -156,7 +156,7 @@ static void figures_serve(struct td_request *request, enum td_metrics_form form)
 
 void td_figures_metrics(struct td_request *request)
 {
-	figures_serve(request, td_metrics_form_of(td_request_header(request, "Accept")));
+	figures_serve(request, td_metrics_form_of(request->front.known[TD_HEADER_ACCEPT]));
 }
 
 void td_figures_history(struct td_request *request)

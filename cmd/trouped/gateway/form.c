@@ -89,6 +89,10 @@ static bool form_begin_part(struct td_form *form)
 	char filename[1024];
 	const char *disposition = form_line(form, "\r\ncontent-disposition:");
 	const char *type = form_line(form, "\r\ncontent-type:");
+	if (strcasestr(disposition, "\r\ncontent-disposition:") != NULL ||
+		strcasestr(type, "\r\ncontent-type:") != NULL) {
+		return false;
+	}
 	if (form->outer[0] == '\0') {
 		form_parameter(disposition, "name", form->name, sizeof(form->name));
 		if (strncasecmp(type, "multipart/mixed", 15) == 0) {

@@ -1,11 +1,40 @@
 #include "cmd/trouped/gateway/front.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
 #include "runtime/base/assert.h"
 
 #define LINE_END "a line of the header does not end with CR LF, or is continued"
+
+#define NAME(text)                     \
+	{                              \
+		text, sizeof(text) - 1 \
+	}
+static const struct {
+	const char *name;
+	size_t size;
+} front_headers[TD_HEADERS] = {
+	[TD_HEADER_HOST] = NAME("Host"),
+	[TD_HEADER_ORIGIN] = NAME("Origin"),
+	[TD_HEADER_FETCH_SITE] = NAME("Sec-Fetch-Site"),
+	[TD_HEADER_FETCH_DEST] = NAME("Sec-Fetch-Dest"),
+	[TD_HEADER_CORS_METHOD] = NAME("Access-Control-Request-Method"),
+	[TD_HEADER_CONTENT_TYPE] = NAME("Content-Type"),
+	[TD_HEADER_IDEMPOTENCY_KEY] = NAME("Idempotency-Key"),
+	[TD_HEADER_LAST_EVENT_ID] = NAME("Last-Event-ID"),
+	[TD_HEADER_ACCEPT] = NAME("Accept"),
+	[TD_HEADER_USER_AGENT] = NAME("User-Agent"),
+	[TD_HEADER_CORS_HEADERS] = NAME("Access-Control-Request-Headers"),
+	[TD_HEADER_CONTENT_ENCODING] = NAME("Content-Encoding"),
+	[TD_HEADER_EXPECT] = NAME("Expect"),
+	[TD_HEADER_IF_MATCH] = NAME("If-Match"),
+	[TD_HEADER_IF_NONE_MATCH] = NAME("If-None-Match"),
+	[TD_HEADER_POSITION] = NAME("X-Position"),
+	[TD_HEADER_DEPENDS_ON] = NAME("X-Depends-On"),
+};
+#undef NAME
 
 /* What is known while the header is read. */
 struct reading {
@@ -170,6 +199,47 @@ static void front_judge(struct reading *reading)
 	}
 }
 
+static enum td_header front_classify(const char *name)
+{
+	size_t size = strlen(name);
+	enum td_header header = 0;
+	while (header < TD_HEADERS && (front_headers[header].size != size ||
+					      strcasecmp(front_headers[header].name, name) != 0)) {
+		header++;
+	}
+	return header;
+}
+
+static void front_reject_twice(struct reading *reading, enum td_header header)
+{
+	char text[120];
+	int size = snprintf(text, sizeof(text),
+		"the header %s is given twice, with different values", front_headers[header].name);
+	front_wrong(reading->front, RT_MUST(rt_arena_copy(reading->arena, text, (size_t)size)));
+}
+
+/* Fills front->known. Each list is joined once, however many lines it has. */
+static void front_collect(struct reading *reading)
+{
+	struct td_front *front = reading->front;
+	uint32_t joined = 0;
+	for (const struct td_field *line = front->headers; line != NULL; line = line->next) {
+		enum td_header header = front_classify(line->name);
+		if (header == TD_HEADERS || (joined >> header & 1) != 0) {
+			continue;
+		}
+		if (front->known[header] == NULL) {
+			front->known[header] = line->value;
+		} else if (header >= TD_HEADER_ACCEPT) {
+			joined |= 1u << header;
+			front->known[header] =
+				td_front_join(front->headers, line->name, ", ", reading->arena);
+		} else if (front->wrong == NULL && strcmp(front->known[header], line->value) != 0) {
+			front_reject_twice(reading, header);
+		}
+	}
+}
+
 /* How the body comes, of headers that were found good. */
 static void front_frame(struct reading *reading, size_t size)
 {
@@ -198,8 +268,9 @@ static void front_frame(struct reading *reading, size_t size)
 	if (size > TD_HEADER_MAX) {
 		front_refuse(front, 431, "the header is larger than 8 KiB");
 	}
-	const char *expect = front->whole ? NULL : td_front_value(front->headers, "expect");
-	front->expects = expect != NULL && !front->old && strcasecmp(expect, "100-continue") == 0;
+	const char *expect = front->whole ? NULL : front->known[TD_HEADER_EXPECT];
+	front->expects =
+		expect != NULL && !front->old && strcasestr(expect, "100-continue") != NULL;
 }
 
 static void front_split_url(struct reading *reading)
@@ -207,13 +278,16 @@ static void front_split_url(struct reading *reading)
 	struct td_front *front = reading->front;
 	struct td_field **end = &front->parameters;
 	char *rest = front->path, *name;
+	uint32_t count = 0;
 	rest[reading->path_size] = '\0';
 	if (strchr(rest, '\t') != NULL) {
 		front_wrong(front, "there is a blank in the path");
 	}
 	(void)strsep(&rest, "?");
 	while ((name = strsep(&rest, "&")) != NULL) {
-		if (name[0] != '\0') {
+		if (name[0] != '\0' && ++count > TD_PARAMETERS_MAX) {
+			front_refuse(front, 414, "the URL has more than 256 parameters");
+		} else if (name[0] != '\0') {
 			*end = RT_MUST(rt_arena_alloc(reading->arena, sizeof(**end)));
 			**end = (struct td_field){.value = name};
 			(*end)->name = strsep(&(*end)->value, "=");
@@ -256,6 +330,7 @@ void td_front_read(struct td_front *front, struct rt_arena *arena, const char *b
 	(void)http_parser_execute(&front->parser, &settings, "POST ", 5);
 	(void)http_parser_execute(&front->parser, &settings, text + method + 1, size - method - 1);
 	front_judge(&reading);
+	front_collect(&reading);
 	if (front->wrong == NULL) {
 		front_frame(&reading, size - (size_t)(line_end - bytes));
 		front_split_url(&reading);
@@ -298,6 +373,26 @@ const char *td_front_value(const struct td_field *fields, const char *name)
 		}
 	}
 	return NULL;
+}
+
+const char *td_front_join(const struct td_field *fields, const char *name, const char *separator,
+	struct rt_arena *arena)
+{
+	size_t size = 0;
+	for (const struct td_field *at = fields; at != NULL; at = at->next) {
+		size += strcasecmp(at->name, name) == 0 ? strlen(at->value) + strlen(separator) : 0;
+	}
+	if (size == 0) {
+		return NULL;
+	}
+	char *joined = RT_MUST(rt_arena_alloc(arena, size)), *end = joined;
+	*end = '\0';
+	for (const struct td_field *at = fields; at != NULL; at = at->next) {
+		if (at->value[0] != '\0' && strcasecmp(at->name, name) == 0) {
+			end = stpcpy(stpcpy(end, end > joined ? separator : ""), at->value);
+		}
+	}
+	return joined;
 }
 
 const char *td_front_path(const struct td_front *front)

@@ -7,6 +7,9 @@
  * no host or several, and when a line of its header or around a chunk is continued, or ends with
  * anything but CR LF.
  *
+ * Several lines of a header that is a list are joined. A header that the node reads as one value is
+ * rejected if its lines differ.
+ *
  * Threads: any.
  * Memory:  all texts are copies in the arena.
  */
@@ -19,8 +22,31 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/bytes.h"
 
-#define TD_HEADER_MAX 8192u  /* bytes, besides positions */
-#define TD_FRONT_MAX  32768u /* with those of 1,024 shards */
+#define TD_HEADER_MAX     8192u  /* bytes, besides positions */
+#define TD_FRONT_MAX      32768u /* with those of 1,024 shards */
+#define TD_PARAMETERS_MAX 256u
+
+/* The headers that the node reads itself, except Authorization, Cookie and traceparent. */
+enum td_header {
+	TD_HEADER_HOST,
+	TD_HEADER_ORIGIN,
+	TD_HEADER_FETCH_SITE,
+	TD_HEADER_FETCH_DEST,
+	TD_HEADER_CORS_METHOD,
+	TD_HEADER_CONTENT_TYPE,
+	TD_HEADER_IDEMPOTENCY_KEY,
+	TD_HEADER_LAST_EVENT_ID,
+	TD_HEADER_ACCEPT, /* the first of the lists */
+	TD_HEADER_USER_AGENT,
+	TD_HEADER_CORS_HEADERS,
+	TD_HEADER_CONTENT_ENCODING,
+	TD_HEADER_EXPECT,
+	TD_HEADER_IF_MATCH,
+	TD_HEADER_IF_NONE_MATCH,
+	TD_HEADER_POSITION,
+	TD_HEADER_DEPENDS_ON,
+	TD_HEADERS
+};
 
 struct td_field {
 	char *name, *value; /* value NULL: a parameter without = */
@@ -34,6 +60,7 @@ struct td_front {
 	const char *method;
 	char *path;                            /* escaped, as it came */
 	struct td_field *headers, *parameters; /* in their order; parameters are escaped too */
+	const char *known[TD_HEADERS];         /* their values; NULL: absent */
 	uint64_t content_length;
 	bool chunked;
 	bool old;     /* HTTP/1.0 */
@@ -57,6 +84,9 @@ size_t td_front_body(
 	struct td_front *front, const char *bytes, size_t size, struct rt_bytes *out_piece);
 /* Without scheme and host: proxies may send the whole URL where others send the path. */
 const char *td_front_path(const struct td_front *front);
+/* Joins the values of all fields of that name, leaving out empty ones. NULL: there is no such field. */
+const char *td_front_join(const struct td_field *fields, const char *name, const char *separator,
+	struct rt_arena *arena);
 /* Of the first of that name, in any letter case; NULL: there is none. */
 const char *td_front_value(const struct td_field *fields, const char *name);
 

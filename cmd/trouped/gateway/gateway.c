@@ -217,9 +217,19 @@ void td_server_call(struct td_request *request, bool own)
 		/* An application may write at a GET, which any page can have a browser send. */
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
 		gateway_finished(call);
-	} else if ((call = td_guard_admit(gateway->options.guard,
-			    own ? &gateway->itself : &request->who.caller, call)) != NULL) {
-		gateway_pass_on(gateway, call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && request->cors.foreign &&
+		   request->who.caller.holder == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
+			"a link on a page of another origin may not send a command; see "
+			"--allowed-origins");
+		gateway_finished(call);
+	} else {
+		call = td_guard_admit(gateway->options.guard,
+			own ? &gateway->itself : &request->who.caller, call);
+		request->who.caller.prepaid &= own;
+		if (call != NULL) {
+			gateway_pass_on(gateway, call);
+		}
 	}
 }
 

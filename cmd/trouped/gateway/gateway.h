@@ -33,6 +33,7 @@ struct td_gateway_options {
 	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
 	struct rt_tls *tls;           /* NULL: plain HTTP */
 	bool lenient;                 /* plain HTTP beside TLS */
+	struct td_origins origins;    /* the host names and web origins that are allowed */
 	const char *const *routes;    /* groups that are served, ending with NULL; NULL: all */
 	bool (*settled)(void *arg);   /* have the views caught up? arg: of views; NULL: no views */
 	const char *elsewhere;        /* URLs of nodes that have the events, without a node here */

@@ -47,7 +47,8 @@ static bool say_shut(struct td_request *request)
 
 static bool health_may_see(const struct td_request *request)
 {
-	return td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "");
+	return !request->cors.unknown_host &&
+	       td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "");
 }
 
 /* Why not is for those who may see how the node stands. */
@@ -58,6 +59,12 @@ static void health_keep_reasons(struct td_request *request)
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 503, "not now; a token with the right status is told why");
 	}
+}
+
+bool td_health_is_path(const char *path)
+{
+	return strcmp(path, "/health/started") == 0 || strcmp(path, "/health/live") == 0 ||
+	       strcmp(path, "/health/ready") == 0;
 }
 
 void td_health_started(struct td_request *request)

@@ -12,6 +12,8 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
+#define LOOKUPS_PER_CALL 16u /* so many count as one call against the token's rate */
+
 static bool lookup_may_know(const struct td_request *request, const struct td_position *position)
 {
 	static const uint32_t kinds[] = {
@@ -37,6 +39,9 @@ static void lookup_ask(struct td_request *request, bool rests)
 			(const char *)position->id.data);
 		td_caller_forbid(request, right);
 		return;
+	}
+	if (++request->places.lookups % LOOKUPS_PER_CALL == 0) {
+		td_guard_charge(&request->who.caller);
 	}
 	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 	read.from_seq = position->seq;
@@ -72,7 +77,7 @@ static bool lookup_go_on(struct td_request *request, const char *header, struct 
 	case TD_POSITION_MALFORMED:
 		ac_exchange_invalid(&request->http, header,
 			"needs TYPE|ID:SEQ as a write answered it, SHARD:OFFSET or a feed's "
-			"position; several with commas");
+			"position (up to 64 of those); several with commas");
 		return true;
 	default:
 		lookup_end(request, out);
@@ -86,7 +91,9 @@ static bool lookup_begin(struct td_request *request, const char *header, struct 
 		return false;
 	}
 	if (request->places.looking == NULL) {
-		const char *text = td_request_header(request, header);
+		const char *text =
+			request->front.known[out == &request->places.sees ? TD_HEADER_POSITION
+									  : TD_HEADER_DEPENDS_ON];
 		if (text == NULL) {
 			*out = rt_bytes_str("");
 			return false;

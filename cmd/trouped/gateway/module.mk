@@ -4,6 +4,7 @@ cmd_SRCS += \
 	cmd/trouped/gateway/body.c \
 	cmd/trouped/gateway/caller.c \
 	cmd/trouped/gateway/client.c \
+	cmd/trouped/gateway/cors.c \
 	cmd/trouped/gateway/elsewhere.c \
 	cmd/trouped/gateway/entities.c \
 	cmd/trouped/gateway/figures.c \
@@ -13,12 +14,14 @@ cmd_SRCS += \
 	cmd/trouped/gateway/groups.c \
 	cmd/trouped/gateway/health.c \
 	cmd/trouped/gateway/keys.c \
+	cmd/trouped/gateway/limits.c \
 	cmd/trouped/gateway/lookup.c \
 	cmd/trouped/gateway/message.c \
 	cmd/trouped/gateway/models.c \
 	cmd/trouped/gateway/natives.c \
 	cmd/trouped/gateway/openapi.c \
 	cmd/trouped/gateway/pages.c \
+	cmd/trouped/gateway/parameters.c \
 	cmd/trouped/gateway/position.c \
 	cmd/trouped/gateway/processes.c \
 	cmd/trouped/gateway/request.c \

@@ -6,7 +6,7 @@
 static const struct troupe_http_field events_parameters[] = {
 	{"from", "sequence number of the first event; 1 when it is not given"},
 	{"limit", "events at most"},
-	{"wait", "milliseconds to wait when there is none yet, up to 25000"},
+	{"wait", "how long to wait when there is none yet, up to 25s; a bare number is ms"},
 	{0},
 };
 static const struct troupe_http_field feed_parameters[] = {
@@ -16,7 +16,7 @@ static const struct troupe_http_field feed_parameters[] = {
 	{"id", "of one entity of that type only"},
 	{"tag", "events with this tag only"},
 	{"limit", "events at most"},
-	{"wait", "milliseconds to wait when there is none yet, up to 25000"},
+	{"wait", "how long to wait when there is none yet, up to 25s; a bare number is ms"},
 	{"announce",
 		"of a stream: \"true\" for the event caught-up when all that there was is told"},
 	{0},

@@ -56,6 +56,7 @@ void td_timers_serve_effects(struct td_request *request);
 void td_timers_add_schedule(struct td_request *request);
 
 /* ---- health.c ---- */
+bool td_health_is_path(const char *path);
 void td_health_started(struct td_request *request);
 void td_health_live(struct td_request *request);
 void td_health_ready(struct td_request *request);

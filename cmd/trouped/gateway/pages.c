@@ -101,7 +101,7 @@ bool td_pages_show(struct td_request *request, const char *path)
 	troupe_http_header(http, "Content-Security-Policy", POLICY);
 	troupe_http_header(http, "X-Content-Type-Options", "nosniff");
 	troupe_http_header(http, "Referrer-Policy", "no-referrer");
-	const char *has = td_request_header(request, "If-None-Match");
+	const char *has = request->front.known[TD_HEADER_IF_NONE_MATCH];
 	if (has != NULL && strstr(has, tag) != NULL) {
 		troupe_http_respond(http, 304, NULL);
 	} else {

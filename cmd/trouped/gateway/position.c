@@ -4,6 +4,8 @@
 
 #include "cmd/trouped/gateway/router.h"
 
+#define TOKENS_MAX 64u
+
 /* ---- written ---- */
 
 /* What stands in a header and in a list as it is; a colon is where the number begins. */
@@ -55,10 +57,11 @@ void td_position_add(struct td_position *position, struct pr_place place)
 
 static struct rt_bytes without_blanks(struct rt_bytes item)
 {
-	while (item.size > 0 && item.data[0] == ' ') {
+	while (item.size > 0 && (item.data[0] == ' ' || item.data[0] == '\t')) {
 		item = rt_bytes_of(item.data + 1, item.size - 1);
 	}
-	while (item.size > 0 && item.data[item.size - 1] == ' ') {
+	while (item.size > 0 &&
+		(item.data[item.size - 1] == ' ' || item.data[item.size - 1] == '\t')) {
 		item.size--;
 	}
 	return item;
@@ -78,19 +81,20 @@ static size_t number_at(struct rt_bytes item)
  * the comma is one of its id: so it was written once. */
 static size_t item_size(struct rt_bytes text)
 {
-	const uint8_t *comma = text.data;
-	const uint8_t *end = text.data + text.size;
-	do {
-		comma += comma > text.data ? 1 : 0;
-		comma = memchr(comma, ',', (size_t)(end - comma));
-		comma = comma == NULL ? end : comma;
-		struct rt_bytes item =
-			without_blanks(rt_bytes_of(text.data, (size_t)(comma - text.data)));
-		if (memchr(item.data, '|', item.size) == NULL || number_at(item) < item.size) {
-			break;
+	bool entity = false;
+	size_t begin = 0;
+	for (size_t i = 0; i < text.size; i++) {
+		entity = entity || text.data[i] == '|';
+		if (text.data[i] == ',') {
+			struct rt_bytes last =
+				without_blanks(rt_bytes_of(text.data + begin, i - begin));
+			if (!entity || number_at(last) < last.size) {
+				return i;
+			}
+			begin = i + 1;
 		}
-	} while (comma < end);
-	return (size_t)(comma - text.data);
+	}
+	return text.size;
 }
 
 static struct rt_bytes xposition_take_item(struct rt_bytes *rest)
@@ -143,7 +147,7 @@ static bool add_token(struct td_position *position, struct rt_bytes item)
 	uint64_t offsets[SH_SHARDS_MAX];
 	uint32_t marks[SH_SHARDS_MAX];
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
-	if (item.size >= sizeof(token)) {
+	if (item.size >= sizeof(token) || ++position->tokens > TOKENS_MAX) {
 		return false;
 	}
 	memcpy(token, item.data, item.size);

@@ -22,6 +22,7 @@ struct td_position {
 	uint64_t offsets[SH_SHARDS_MAX]; /* the highest that was named of each shard */
 	uint32_t marks[SH_SHARDS_MAX];   /* of the history it is in; 0: not said */
 	struct rt_bytes rest;            /* of the text */
+	uint32_t tokens;                 /* of feeds so far; each costs a pass over all shards */
 	/* The event to look up. */
 	struct rt_bytes type, id;
 	uint64_t seq;

@@ -3,12 +3,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/content.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/gateway/body.h"
+#include "cmd/trouped/gateway/limits.h"
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/pages.h"
 #include "cmd/trouped/gateway/server.h"
@@ -17,7 +17,6 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/hash.h"
 
 /* ---- life ---- */
 void td_request_reset(struct td_request *request)
@@ -47,48 +46,9 @@ void td_request_free(struct td_request *request)
 	free(request);
 }
 
-const char *td_request_header(const struct td_request *request, const char *name)
-{
-	return td_front_value(request->front.headers, name);
-}
-
-static const char *request_parameter(void *arg, const char *name)
-{
-	struct td_request *request = arg;
-	for (const struct td_field *each = request->front.parameters; each != NULL;
-		each = each->next) {
-		const char *read =
-			strpbrk(each->name, "%+") == NULL
-				? each->name
-				: td_decode(&request->arena, each->name, strlen(each->name), true);
-		if (read != NULL && strcasecmp(read, name) == 0) {
-			return each->value == NULL ? NULL
-						   : td_decode(&request->arena, each->value,
-							     strlen(each->value), true);
-		}
-	}
-	return NULL;
-}
-
 static const char *request_header(void *arg, const char *name)
 {
 	return td_caller_header(arg, name);
-}
-
-/* What cannot be read is not taken for what was not given. */
-static bool check_parameter(struct td_request *request, const char *name, const char *value)
-{
-	const char *read = td_decode(&request->arena, name, strlen(name), true);
-	if (read == NULL ||
-		(value != NULL && td_decode(&request->arena, value, strlen(value), true) == NULL)) {
-		ac_exchange_invalid(&request->http, read == NULL ? "" : read,
-			"expected UTF-8, with %XX for what has a meaning in URLs");
-		return false;
-	}
-	/* Another value is another request. */
-	request->content = rt_hash_mix(request->content ^ rt_hash(read, strlen(read)) ^
-				       (value == NULL ? 0 : rt_hash(value, strlen(value)) << 1));
-	return read[0] == '\0' || ac_exchange_declares(&request->http, read);
 }
 
 void td_request_end(struct td_request *request)
@@ -96,9 +56,12 @@ void td_request_end(struct td_request *request)
 	struct td_client *client = request->client;
 	td_span_end(request);
 	request->gateway->streams -= request->waits ? 1 : 0;
+	td_share_release(request->stream_owner, TD_SHARE_STREAMS, 1);
 	if (client != NULL) {
 		client->request = NULL;
 		if (request->waits) {
+			client->owner = request->stream_owner;
+			td_share_add(client->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
 			td_seats_move(client, TD_SEAT_REQUESTS);
 		}
 	}
@@ -114,10 +77,15 @@ void td_request_left(struct td_request *request)
 }
 
 /* ---- room ---- */
-static bool request_follows(const struct td_request *request)
+bool td_request_follows(const struct td_request *request)
 {
-	const char *accept = td_request_header(request, "Accept");
-	return accept != NULL && strstr(accept, "text/event-stream") != NULL;
+	const char *accept = request->front.known[TD_HEADER_ACCEPT];
+	if (accept == NULL || strcmp(request->front.method, "GET") != 0) {
+		return false;
+	}
+	/* A client that accepts JSON too would take the 200 that puts a stream off for a success. */
+	return strcmp(request->path, "/v1/feed") == 0 ? strstr(accept, "text/event-stream") != NULL
+						      : strcmp(accept, "text/event-stream") == 0;
 }
 
 static void request_put_off(struct td_request *request, bool follows, const char *why)
@@ -142,9 +110,19 @@ bool td_request_wait(struct td_request *request, bool follows)
 		request_put_off(request, follows, why);
 		return false;
 	}
+	if (request->stream_owner == NULL) {
+		struct td_holder *owner = td_share_owner(&request->who.caller);
+		if (!td_share_take(owner, TD_SHARE_STREAMS, 1, most)) {
+			td_limits_reject_share(request, "streams");
+			return false;
+		}
+		request->stream_owner = owner;
+	}
 	gateway->streams += request->waits ? 0 : 1;
 	request->waits = true;
 	if (request->client != NULL) {
+		td_share_release(request->client->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
+		request->client->owner = NULL;
 		td_seats_move(request->client, TD_SEAT_STREAM);
 	}
 	return true;
@@ -163,10 +141,10 @@ static bool request_find_room(struct td_request *request)
 		snprintf(why, sizeof(why), "too many requests are under way: this node takes %u",
 			most);
 	}
-	bool follows = request_follows(request);
+	bool follows = td_request_follows(request);
 	request->client->ends = true;
 	if (td_seats_can_stay(request->client) && strcmp(request->front.method, "GET") == 0 &&
-		(follows || request_parameter(request, "wait") != NULL)) {
+		(follows || td_parameters_find(request, "wait") != NULL)) {
 		return td_request_wait(request, follows);
 	}
 	request_put_off(request, follows, why);
@@ -410,6 +388,9 @@ static bool has_a_slash_too_many(struct td_request *request, const char *path)
 static bool find_route(struct td_request *request, const char *method, const char *path)
 {
 	struct td_routed *routed = &request->routed;
+	if (method[0] == 'O' && strcmp(method, "OPTIONS") == 0 && td_health_is_path(path)) {
+		method = "GET"; /* HAProxy's default for a health check */
+	}
 	td_router_find(request->gateway->router, method, path, &request->arena, routed);
 	bool reads = strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
 	if (reads && routed->route == NULL && !routed->malformed && td_pages_show(request, path)) {
@@ -431,7 +412,7 @@ static bool find_route(struct td_request *request, const char *method, const cha
 	} else if (routed->route == NULL) {
 		td_request_fail(request, 404, "there is nothing at this path");
 	} else if ((routed->route->route->body != NULL || routed->route->native != NULL) &&
-		   !td_message_is_json(td_request_header(request, "Content-Type"))) {
+		   !td_message_is_json(request->front.known[TD_HEADER_CONTENT_TYPE])) {
 		td_request_fail(request, 415, "send JSON, with Content-Type: application/json");
 	}
 	return true;
@@ -446,6 +427,8 @@ static struct td_request *request_new(struct td_client *client)
 	request->waits = request->headed = request->limited = false;
 	request->routed.route = NULL;
 	request->who = (struct td_who){0};
+	request->stream_owner = request->body.owner = NULL;
+	request->places.lookups = 0;
 	request->body.size = 0;
 	request->body.too_large = false;
 	request->kind = 0;
@@ -465,7 +448,7 @@ static struct td_request *request_new(struct td_client *client)
 	struct pr_text text = request->http.text;
 	request->http = (struct troupe_http){.text = text,
 		.arena = &request->arena,
-		.parameter = request_parameter,
+		.parameter = td_parameters_find,
 		.header = request_header,
 		.arg = request};
 	memset(request->keep, 0, sizeof(request->keep));
@@ -498,11 +481,8 @@ static void request_serve(struct td_request *request)
 	const struct td_route *route = request->routed.route;
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
 		request->http.route = route->route;
-		bool checks = !td_terms_useless(request) &&
-			      (route->native == NULL || !route->native->any_parameters);
-		const struct td_field *each = checks ? request->front.parameters : NULL;
-		while (each != NULL && check_parameter(request, each->name, each->value)) {
-			each = each->next;
+		if (!td_terms_useless(request)) {
+			td_parameters_check(request);
 		}
 	}
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
@@ -528,7 +508,7 @@ static void request_take_body(struct td_request *request)
 	static char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
 	struct td_client *client = request->client;
 	const struct td_front *front = &request->front;
-	if (front->content_length > td_body_limit(request) + TD_DRAIN_MAX) {
+	if (front->content_length > td_body_limit(request) + (front->expects ? 0 : TD_DRAIN_MAX)) {
 		ac_exchange_begin(&request->http);
 		td_body_too_large(request, front->content_length, td_body_limit(request));
 		request_refuse_at_once(request);
@@ -550,19 +530,28 @@ static void request_take_body(struct td_request *request)
 	}
 }
 
-/* Of the body of one that is refused nothing is kept, and only a small one is waited for. */
-static void request_admit(struct td_request *request)
+/* The response is made. Nothing of the body is kept, and only a small one is waited for. */
+static void request_reject(struct td_request *request)
 {
 	const struct td_front *front = &request->front;
-	bool good = td_caller_identify(request);
-	if (request->state == TD_CALLING) {
-		td_client_enter(request->client, TD_CLIENT_WAITING);
-	} else if ((good && td_files_allowed(request)) ||
-		   (!front->chunked && !front->expects && front->content_length <= TD_BODY_MAX)) {
-		request->http.caller = td_caller_name(&request->who.caller);
+	if (!front->chunked && !front->expects && front->content_length <= TD_BODY_MAX) {
 		request_take_body(request);
 	} else {
 		request_refuse_at_once(request);
+	}
+}
+
+static void request_admit(struct td_request *request)
+{
+	bool good = td_caller_identify(request);
+	if (request->state == TD_CALLING) {
+		td_client_enter(request->client, TD_CLIENT_WAITING);
+	} else if (td_limits_admit(request, good) && td_files_allowed(request) &&
+		   td_cors_admit_write(request)) {
+		request->http.caller = td_caller_name(&request->who.caller);
+		request_take_body(request);
+	} else {
+		request_reject(request);
 	}
 }
 
@@ -574,6 +563,7 @@ void td_request_begin(struct td_client *client, const char *data, size_t size)
 	td_front_read(front, &request->arena, data, size);
 	request->path = front->wrong == NULL ? td_front_path(front) : "";
 	td_span_begin(request);
+	td_cors_begin(request);
 	request->heads = strcmp(front->method, "HEAD") == 0;
 	if (options->tls != NULL && client->tls == NULL && !options->lenient) {
 		td_request_fail(request, 400, "this port speaks TLS: use https://");
@@ -583,6 +573,8 @@ void td_request_begin(struct td_client *client, const char *data, size_t size)
 		request_refuse_at_once(request);
 	} else if (!request_find_room(request)) {
 		request_refuse_at_once(request);
+	} else if (!td_cors_admit(request)) {
+		request_reject(request);
 	} else if (find_route(request, front->method, request->path)) {
 		request_admit(request);
 	} else {
@@ -601,7 +593,7 @@ size_t td_request_take(struct td_request *request, const char *data, size_t size
 		request->client->ends = true;
 		td_response_send(request);
 	} else if (piece.size > 0 && !td_body_take(request, (const char *)piece.data, piece.size)) {
-		td_client_close(request->client);
+		request_refuse_at_once(request);
 	} else if (front->whole) {
 		request_serve(request);
 	}

@@ -14,11 +14,13 @@
 #include "actors/contract/call.h"
 #include "actors/contract/exchange.h"
 #include "cmd/trouped/gateway/caller.h"
+#include "cmd/trouped/gateway/cors.h"
 #include "cmd/trouped/gateway/front.h"
 #include "cmd/trouped/gateway/position.h"
 #include "cmd/trouped/gateway/router.h"
 #include "cmd/trouped/gateway/span.h"
 #include "cmd/trouped/gateway/terms.h"
+#include "cmd/trouped/guard/share.h"
 
 #define TD_BODY_MAX    (512u * 1024u)       /* JSON */
 #define TD_DRAIN_MAX   (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */
@@ -44,6 +46,7 @@ enum td_request_state {
 struct td_body {
 	struct pr_text text;
 	size_t held;             /* of gateway->body_bytes */
+	struct td_holder *owner; /* the token whose share `held` and `files` count for, or NULL */
 	uint64_t size;           /* that came, kept or not */
 	struct z_stream_s *gzip; /* unpacks it; NULL: nothing to unpack */
 	bool unpacked;           /* to the end of a member */
@@ -56,6 +59,7 @@ struct td_places {
 	struct rt_bytes sees, rests_on;
 	struct td_position *looking; /* one of them is being looked up */
 	bool blind;                  /* the caller must not learn whether that event is there */
+	uint32_t lookups;            /* made so far */
 	bool seeks_end; /* where the feed ends is being asked: the view has to be there */
 };
 
@@ -64,7 +68,8 @@ struct td_request {
 	struct td_gateway *gateway;
 	struct td_client *client; /* NULL: it has left */
 	enum td_request_state state;
-	bool waits; /* for events: it is counted as a stream */
+	bool waits;                     /* for events: it is counted as a stream */
+	struct td_holder *stream_owner; /* the token whose share that counts for, or NULL */
 
 	uint64_t began_ns, called_ns; /* the turns of its header and its last call; 0: counted */
 
@@ -72,6 +77,7 @@ struct td_request {
 	const char *path; /* escaped, without scheme and host */
 	struct td_routed routed;
 	struct td_who who;
+	struct td_cors cors;
 	struct rt_arena arena;
 	struct td_body body;
 
@@ -123,8 +129,14 @@ void td_request_call(struct td_request *request, uint32_t within_ms);
 void td_request_call_own(struct td_request *request, uint32_t within_ms);
 /* Responds so, unless there is a response already. */
 void td_request_fail(struct td_request *request, int status, const char *text);
-/* A header of the request; NULL: there is none. */
-const char *td_request_header(const struct td_request *request, const char *name);
+/* Tells whether the client asks for server-sent events. */
+bool td_request_follows(const struct td_request *request);
+
+/* ---- parameters.c ---- */
+/* Returns the decoded value of a query parameter, or NULL; `arg` is the request. */
+const char *td_parameters_find(void *arg, const char *name);
+/* Responds with 400 if a parameter is malformed, unknown, or given twice with different values. */
+void td_parameters_check(struct td_request *request);
 
 /* ---- response.c ---- */
 /* Sends what was responded, or the stream's page. The request may have ended afterwards. */

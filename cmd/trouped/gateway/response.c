@@ -61,7 +61,9 @@ static void response_add_given(struct td_request *request, struct pr_text *said)
 		const char *name = header->name;
 		if (strcasecmp(name, "Connection") == 0) {
 			request->client->ends |= strcasestr(header->value, "close") != NULL;
-		} else if (hushed && strcasecmp(name, "Cache-Control") == 0) {
+		} else if ((hushed && strcasecmp(name, "Cache-Control") == 0) ||
+			   (request->cors.allowed != NULL &&
+				   strcasecmp(name, "Access-Control-Allow-Origin") == 0)) {
 			continue;
 		} else if (name[0] != '\0' && strpbrk(name, " \t:") == NULL &&
 			   header->value[0] != '\0' && strcasecmp(name, "Content-Length") != 0 &&
@@ -92,6 +94,7 @@ static bool response_head(struct td_request *request, struct pr_text *said)
 	pr_text_str(said, http_status_str((enum http_status)status));
 	pr_text_str(said, "\r\n");
 	response_add_given(request, said);
+	td_cors_add_headers(request, said);
 	if (request->stream != NULL) {
 		pr_text_str(said, "Content-Type: text/event-stream\r\nCache-Control: no-store\r\n"
 				  "X-Accel-Buffering: no\r\n"); /* for nginx */

@@ -81,7 +81,7 @@ void td_stream_put_off(struct td_request *request, const char *why)
 void td_stream_start(struct td_request *request, const char *position)
 {
 	struct td_gateway *gateway = request->gateway;
-	const char *last = td_request_header(request, "Last-Event-ID");
+	const char *last = request->front.known[TD_HEADER_LAST_EVENT_ID];
 	if (last != NULL && last[0] != '\0') {
 		position = last;
 	}

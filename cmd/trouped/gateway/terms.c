@@ -36,7 +36,7 @@ static bool says_something(const char *key)
 
 static void terms_identify(struct td_request *request, const char *method, const char *path)
 {
-	const char *key = td_request_header(request, "Idempotency-Key");
+	const char *key = request->front.known[TD_HEADER_IDEMPOTENCY_KEY];
 	struct rt_random *random = &request->gateway->random;
 	uint64_t words[2] = {rt_random_next(random), rt_random_next(random)};
 	uint8_t version = 0x40; /* random */
@@ -104,8 +104,8 @@ static bool read_versions(struct td_terms *terms, const char *text)
 static void read_match(struct td_request *request)
 {
 	struct td_terms *terms = &request->terms;
-	const char *match = td_request_header(request, "If-Match");
-	const char *none = td_request_header(request, "If-None-Match");
+	const char *match = request->front.known[TD_HEADER_IF_MATCH];
+	const char *none = request->front.known[TD_HEADER_IF_NONE_MATCH];
 	terms->exists = match != NULL && strcmp(match, "*") == 0;
 	terms->is_new = terms->writes && none != NULL && strcmp(none, "*") == 0;
 	if (match != NULL && !terms->exists && !read_versions(terms, match)) {
@@ -157,35 +157,10 @@ bool td_terms_allow(const struct td_terms *terms, uint64_t seq, uint64_t *expect
 	return false;
 }
 
-/* ---- whose page sends it ---- */
-
-/* A page of another site may send requests from the browser of somebody who can reach this node.
- * The browser says whose page it is. */
-static void check_origin(struct td_request *request)
-{
-	const char *origin = td_request_header(request, "Origin");
-	const char *host = td_request_header(request, "Host");
-	if (origin == NULL || !request->terms.writes || request->http.want != AC_EXCHANGE_NOTHING) {
-		return;
-	}
-	const char *from = strstr(origin, "://");
-	if (from == NULL || host == NULL || strcasecmp(from + 3, host) != 0) {
-		troupe_http_fail(&request->http, 403,
-			"a page of %s may not write here, which is Host %s; if a proxy stands "
-			"between, "
-			"let it pass on the Host that the browser sent, with its port (nginx: "
-			"proxy_set_header Host $http_host)",
-			origin, host == NULL ? "(none)" : host);
-	}
-}
-
 void td_terms_read(struct td_request *request, const char *method, const char *path)
 {
 	request->terms = (struct td_terms){
 		.writes = strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0};
-	check_origin(request);
-	if (request->http.want == AC_EXCHANGE_NOTHING) {
-		terms_identify(request, method, path);
-		read_match(request);
-	}
+	terms_identify(request, method, path);
+	read_match(request);
 }

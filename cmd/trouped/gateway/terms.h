@@ -1,7 +1,6 @@
 /*
  * terms.h - on which terms a request is to be carried out: what makes it the same as an earlier one
- * (Idempotency-Key), how the entity of its first command has to stand (If-Match, If-None-Match),
- * and whose page sends it (Origin).
+ * (Idempotency-Key), and how the entity of its first command has to stand (If-Match, If-None-Match).
  *
  * Threads: the gateway's.
  */

@@ -13,6 +13,7 @@
 
 #include "cmd/trouped/gateway/body.h"
 #include "cmd/trouped/gateway/form.h"
+#include "cmd/trouped/gateway/limits.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -68,6 +69,12 @@ static struct td_upload_part *begin_part(
 	if (files->count == TD_UPLOAD_PARTS) {
 		td_request_fail(request, 400, "the form has more than 8 parts");
 		return NULL;
+	}
+	for (uint32_t i = 0; i < files->count; i++) {
+		if (strcmp(files->parts[i].name, name) == 0) {
+			ac_exchange_invalid(&request->http, name, "is given twice in the form");
+			return NULL;
+		}
 	}
 	const char *dir = request->gateway->options.spool_dir;
 	dir = dir == NULL ? "/tmp" : dir;
@@ -133,10 +140,14 @@ bool td_files_allowed(struct td_request *request)
 void td_files_begin(struct td_request *request)
 {
 	struct td_gateway *gateway = request->gateway;
-	const char *type = td_request_header(request, "Content-Type");
+	const char *type = request->front.known[TD_HEADER_CONTENT_TYPE];
 	if (gateway->uploads == TD_UPLOADS_MAX) {
 		troupe_http_header(&request->http, "Retry-After", "5");
 		td_request_fail(request, 503, "too many files are being sent");
+		return;
+	}
+	if (!td_share_take(request->body.owner, TD_SHARE_UPLOADS, 1, TD_UPLOADS_MAX)) {
+		td_limits_reject_share(request, "uploads");
 		return;
 	}
 	struct td_files *files = RT_MUST(calloc(1, sizeof(*files)));
@@ -195,6 +206,7 @@ void td_files_free(struct td_request *request)
 	free(files);
 	request->body.files = NULL;
 	request->gateway->uploads--;
+	td_share_release(request->body.owner, TD_SHARE_UPLOADS, 1);
 }
 
 int td_upload_keep(struct td_upload_part *part)

@@ -10,6 +10,7 @@
 #include "cmd/trouped/gateway/natives.h"
 #include "cmd/trouped/gateway/server.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
 
 #define WAIT_MAX_MS 25000u
@@ -228,6 +229,21 @@ bool td_v1_number(struct td_request *request, const char *name, uint64_t most, u
 	return true;
 }
 
+static bool v1_read_wait(struct td_request *request, uint64_t *out_ms)
+{
+	static const struct rt_duration_limits limits = {
+		.unit = RT_UNIT_MS, .bare = RT_UNIT_MS, .max = WAIT_MAX_MS};
+	const char *text = troupe_http_parameter(&request->http, "wait");
+	struct rt_errinfo info = {0};
+	*out_ms = 0;
+	if (text != NULL &&
+		rt_duration_parse(rt_bytes_str(text), &limits, out_ms, &info) != RT_OK) {
+		ac_exchange_invalid(&request->http, "wait", info.text);
+		return false;
+	}
+	return true;
+}
+
 bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms)
 {
 	const char *text = troupe_http_parameter(&request->http, name);
@@ -295,7 +311,7 @@ void td_v1_events(struct td_request *request)
 	}
 	if (td_v1_number(request, "from", UINT64_MAX / 2, &from) &&
 		td_v1_number(request, "limit", UINT32_MAX, &limit) &&
-		td_v1_number(request, "wait", WAIT_MAX_MS, &wait_ms) &&
+		v1_read_wait(request, &wait_ms) &&
 		(wait_ms == 0 || td_request_wait(request, false))) {
 		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 		read.from_seq = from;
@@ -335,7 +351,7 @@ static bool read_announce(struct td_request *request)
 void td_v1_feed(struct td_request *request)
 {
 	uint64_t limit = 0, wait_ms = 0;
-	const char *accept = td_request_header(request, "Accept");
+	const char *accept = request->front.known[TD_HEADER_ACCEPT];
 	const char *type = troupe_http_parameter(&request->http, "type");
 	if (td_v1_learns(request, td_v1_is_type(request, type) ? NULL : type)) {
 		return;
@@ -356,8 +372,7 @@ void td_v1_feed(struct td_request *request)
 		v1_follow(request);
 		return;
 	}
-	if (td_v1_number(request, "limit", UINT32_MAX, &limit) &&
-		td_v1_number(request, "wait", WAIT_MAX_MS, &wait_ms) &&
+	if (td_v1_number(request, "limit", UINT32_MAX, &limit) && v1_read_wait(request, &wait_ms) &&
 		(wait_ms == 0 || td_request_wait(request, false))) {
 		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 		read.marked = true;

@@ -1,6 +1,8 @@
 /* Most calls go on as they are. One that may wait long, or that the trail is to tell of, is replaced
  * by an escort, a copy that comes back here first. The caller of a waiting read can then be answered
  * when its token ends, wherever in the cluster the copy waits; that is thrown away when it comes. */
+#include <stdio.h>
+
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/guard/guard_core.h"
@@ -12,6 +14,7 @@
 #define BURST_CALLS     100u /* at once: those of a second up to so many, then of a tenth */
 #define RETRY_MS        50u  /* at least, so that callers come back in batches */
 #define READER_RETRY_MS 500u
+#define OVER_RATE       "the token %s may make %u calls a second"
 
 struct td_escort {
 	struct ac_call call;   /* first */
@@ -51,6 +54,48 @@ static uint32_t admit_pace(struct td_holder *holder)
 	return 0;
 }
 
+uint32_t td_guard_prepay(struct td_caller *caller, char why[TD_RATE_TEXT])
+{
+	struct td_holder *holder = caller->holder;
+	uint32_t wait_ms = holder != NULL && holder->rate != 0 ? admit_pace(holder) : 0;
+	if (wait_ms > 0) {
+		(void)snprintf(why, TD_RATE_TEXT, OVER_RATE, holder->token->name, holder->rate);
+	}
+	caller->prepaid = wait_ms == 0;
+	return wait_ms;
+}
+
+void td_guard_charge(const struct td_caller *caller)
+{
+	struct td_holder *holder = caller->holder;
+	if (holder != NULL && holder->rate != 0 && admit_pace(holder) != 0) {
+		atomic_fetch_add_explicit(
+			&holder->due_ns, NS_PER_S / holder->rate, memory_order_relaxed);
+	}
+}
+
+static bool admit_asks_who_calls(const struct pr_call *in)
+{
+	return in->kind == TROUPE__KIND__KIND_CLUSTER &&
+	       rt_bytes_equal(in->name, rt_bytes_str("caller"));
+}
+
+/* The rate counts before the permission, whose check may parse the payload, so forbidden calls count
+ * too. Returns false, having failed the call, if the token is over its rate. */
+static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
+{
+	struct td_holder *holder = caller->holder;
+	if (holder == NULL || holder->rate == 0 || caller->prepaid ||
+		call->in.kind == TROUPE__KIND__KIND_PING || admit_asks_who_calls(&call->in) ||
+		atomic_load_explicit(&holder->standing, memory_order_relaxed) != TD_VALID ||
+		(call->out.retry_after_ms = admit_pace(holder)) == 0) {
+		return true;
+	}
+	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, OVER_RATE, holder->token->name, holder->rate);
+	call->guarded.limited = true;
+	return false;
+}
+
 static bool admit_is_consumers(const struct pr_call *in, const char *query)
 {
 	return in->kind == TROUPE__KIND__KIND_QUERY && ac_consumers_is_call(in) &&
@@ -86,17 +131,13 @@ static bool admit_enter(struct td_holder *holder, struct ac_call *call)
 	const char *name = holder->token->name;
 	uint32_t most = admit_most(holder, &call->in);
 	bool reads = admit_reads_events(&call->in);
-	if (most != 0 && atomic_fetch_add_explicit(admit_under_way(holder, &call->in), 1,
-				 memory_order_relaxed) >= most) {
-		call->out.retry_after_ms = reads ? READER_RETRY_MS : RETRY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the token %s may have %u %s at a time",
-			name, most, reads ? "readers" : "calls under way");
-	} else if (holder->rate != 0 && (call->out.retry_after_ms = admit_pace(holder)) != 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
-			"the token %s may make %u calls a second", name, holder->rate);
-	} else {
+	if (most == 0 || atomic_fetch_add_explicit(admit_under_way(holder, &call->in), 1,
+				 memory_order_relaxed) < most) {
 		return true;
 	}
+	call->out.retry_after_ms = reads ? READER_RETRY_MS : RETRY_MS;
+	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the token %s may have %u %s at a time", name,
+		most, reads ? "readers" : "calls under way");
 	admit_leave(holder, &call->in);
 	call->guarded.limited = true;
 	return false;
@@ -245,8 +286,7 @@ bool td_guard_may(struct td_guard *guard, const struct td_caller *caller, const 
 	       td_need_met(holder, in, NULL);
 }
 
-static void admit_refuse(
-	struct td_guard *guard, const struct td_caller *caller, struct ac_call *call)
+void td_guard_deny(struct td_guard *guard, const struct td_caller *caller, struct ac_call *call)
 {
 	const struct td_holder *holder = caller->holder;
 	if (holder == NULL || holder->standing != TD_VALID) {
@@ -293,10 +333,11 @@ struct ac_call *td_guard_admit(
 		admit_name_session_owner(holder, &call->in);
 	}
 	call->guarded.limited = false;
-	if (!td_guard_may(guard, caller, in)) {
-		admit_refuse(guard, caller, call);
-	} else if (in->kind == TROUPE__KIND__KIND_CLUSTER &&
-		   rt_bytes_equal(in->name, rt_bytes_str("caller"))) {
+	if (!admit_rate(caller, call)) {
+		/* It has its response. */
+	} else if (!td_guard_may(guard, caller, in)) {
+		td_guard_deny(guard, caller, call);
+	} else if (admit_asks_who_calls(in)) {
 		struct pr_text text = {0};
 		td_guard_describe(guard, caller, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);

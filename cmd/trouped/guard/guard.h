@@ -43,6 +43,7 @@ struct td_caller {
 	struct td_holder *holder; /* NULL: has shown no token */
 	uint8_t address[16]; /* IPv6, or IPv4 mapped into it; zeros: a socket of this machine */
 	bool local;          /* came by the node's own socket */
+	bool prepaid;        /* its next call is already counted against the rate */
 };
 
 /* What the guard knows of one connection, so that the same token is not hashed again. */
@@ -68,6 +69,7 @@ enum td_found td_guard_identify(struct td_guard *guard, struct td_pass *pass, st
  * tokens and a caller who guesses has waited for that. Only call->done and ->owner are looked at. */
 void td_guard_await(struct td_guard *guard, const struct td_pass *pass, struct ac_call *call);
 
+bool td_caller_is_loopback(const struct td_caller *caller);
 /* The name of the caller's token; NULL: has none. */
 const char *td_caller_name(const struct td_caller *caller);
 /* Appends {"name":...,"required":...,"rights":[...],"may":[...],"expiresMs":...}: `may` has roles
@@ -80,6 +82,15 @@ void td_guard_describe(struct td_guard *guard, const struct td_caller *caller, s
  * maybe from inside. Either way call->done runs once. */
 RT_NODISCARD struct ac_call *td_guard_admit(
 	struct td_guard *guard, const struct td_caller *caller, struct ac_call *call);
+#define TD_RATE_TEXT 160u
+/* Counts one call against the token's rate before the work that leads to the call, and sets
+ * caller->prepaid, which the caller clears after that call. Returns 0; or, over the rate, the
+ * milliseconds to wait, with the reason in `why`. */
+uint32_t td_guard_prepay(struct td_caller *caller, char why[TD_RATE_TEXT]);
+/* Counts one call against the token's rate even if that is exceeded. */
+void td_guard_charge(const struct td_caller *caller);
+/* Fails a call that td_guard_may has rejected, as td_guard_admit would, but does not call `done`. */
+void td_guard_deny(struct td_guard *guard, const struct td_caller *caller, struct ac_call *call);
 /* Would it be admitted, limits aside? For what is offered, and what is served without a call. */
 bool td_guard_may(struct td_guard *guard, const struct td_caller *caller, const struct pr_call *in);
 /* Replaces the users' text in a node's whole STATUS that the caller has no permission for. Calls that

@@ -7,6 +7,7 @@
  *   pass.c     a text becomes a caller; who guesses waits
  *   need.c     which right a call needs
  *   admit.c    the way of a call through the guard: limits, and reads that are ended
+ *   share.c    no token takes all connections, streams or buffers
  *   sieve.c    a feed shows what its reader may see
  *   redact.c   a status shows no users' text that its reader may not see
  *   notes.c    entries on their way into the audit trail
@@ -24,6 +25,7 @@
 #include "actors/access/access.pb-c.h"
 #include "actors/access/rights.h"
 #include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/guard/share.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 
@@ -54,6 +56,7 @@ struct td_holder {
 	_Alignas(RT_CACHELINE) _Atomic bool used;
 	_Atomic uint64_t due_ns; /* when its calls so far would have been made, at its rate */
 	_Atomic uint32_t calls, readers;
+	_Atomic uint64_t shares[TD_SHARES];
 };
 
 /* A call of the guard's own. */
@@ -128,6 +131,8 @@ struct td_guard {
 	struct td_entries entries[TD_SORTS];
 	uint64_t refusals_ms; /* when they were last written */
 	struct td_guesser guessers[TD_GUESSERS];
+
+	_Atomic uint64_t shares[TD_SHARES]; /* of all tokens together; without the lock */
 };
 
 static inline bool td_holder_has(uint32_t verbs, enum ac_verb verb)

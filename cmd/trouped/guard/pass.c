@@ -56,6 +56,12 @@ static bool pass_is_ipv4(const struct td_caller *caller)
 	return memcmp(caller->address, mapped, sizeof(mapped)) == 0;
 }
 
+bool td_caller_is_loopback(const struct td_caller *caller)
+{
+	return pass_is_ipv4(caller) ? caller->address[sizeof(mapped)] == 127
+				    : memcmp(caller->address, &in6addr_loopback, 16) == 0;
+}
+
 void td_caller_address(const struct td_caller *caller, char *out, size_t room)
 {
 	static const uint8_t none[16];

@@ -37,6 +37,7 @@ struct message {
 	uint32_t size, count;
 	uint64_t came_ns;
 	bool polls;            /* counted in listener.polls */
+	bool shared;           /* its calls and bytes are counted in its token's share */
 	struct rt_bytes token; /* a view of the body */
 	struct td_caller caller;
 	_Atomic uint32_t remaining;
@@ -96,7 +97,7 @@ static RT_PRINTF(4, 5) void door_refuse_calls(const struct request *request, uin
 	uint32_t retry_after_ms, const char *format, ...)
 {
 	struct td_peer *peer = request->peer;
-	char text[160];
+	char text[200];
 	va_list args;
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
@@ -163,8 +164,53 @@ static void door_refuse_guest(const struct request *request)
 	}
 }
 
+/* Shares are counted only in the upper half of the node's capacity, which spares the usual load the
+ * counters. Returns false if the token has its share. */
+static bool door_take_share(struct message *message, uint32_t calls, uint64_t bytes)
+{
+	uint32_t half = message->listener->options.calls_max / 2;
+	if (calls + message->count <= half && bytes + message->size <= BYTES_MAX / 2) {
+		return true;
+	}
+	struct td_holder *owner = td_share_owner(&message->caller);
+	if (!td_share_take(owner, TD_SHARE_CALLS, message->count, half)) {
+		return false;
+	}
+	message->shared =
+		td_share_take(owner, TD_SHARE_MESSAGE_BYTES, message->size, BYTES_MAX / 2);
+	if (!message->shared) {
+		td_share_release(owner, TD_SHARE_CALLS, message->count);
+	}
+	return message->shared;
+}
+
+static void door_release_shares(const struct message *message)
+{
+	struct td_holder *owner = td_share_owner(&message->caller);
+	td_share_release(owner, TD_SHARE_POLLS, message->polls);
+	td_share_release(owner, TD_SHARE_CALLS, message->shared ? message->count : 0);
+	td_share_release(owner, TD_SHARE_MESSAGE_BYTES, message->shared ? message->size : 0);
+}
+
+/* A connection counts for the first token that it shows. Returns false if that has its share. */
+static bool door_own_connection(struct td_peer *peer, const struct td_caller *caller)
+{
+	const struct td_listener *listener = peer->listener;
+	if (peer->trusted || peer->closed) {
+		return true;
+	}
+	struct td_holder *owner = td_share_owner(caller);
+	if (!td_share_has_descriptor(owner, (uint64_t)listener->entrance.descriptor_max) ||
+		!td_share_take(
+			owner, TD_SHARE_RPC_CONNECTIONS, 1, listener->options.connections_max)) {
+		return false;
+	}
+	peer->owner = owner;
+	return true;
+}
+
 /* True: the message is over a limit, and was told which. */
-static bool door_refuse_excess(const struct request *request, const struct message *message)
+static bool door_refuse_excess(const struct request *request, struct message *message)
 {
 	const struct td_peer *peer = request->peer;
 	const struct td_listener *listener = peer->listener;
@@ -190,6 +236,9 @@ static bool door_refuse_excess(const struct request *request, const struct messa
 			"too many calls of this connection are under way: at most %u, in %u "
 			"messages and %zu MiB",
 			options->client_calls_max, PEER_MESSAGES_MAX, PEER_BYTES_MAX / MIB);
+	} else if (!works && !door_take_share(message, calls, bytes)) {
+		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
+			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "calls in flight");
 	} else {
 		return false;
 	}
@@ -244,6 +293,9 @@ static void door_answer(struct message *message)
 	atomic_fetch_sub_explicit(&listener->bytes, message->size, memory_order_relaxed);
 	if (message->polls) {
 		atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
+	}
+	if (message->polls || message->shared) {
+		door_release_shares(message);
 	}
 	door_rest(peer, rest_ms);
 	peer->carrier->send(peer, &message->route);
@@ -340,14 +392,20 @@ static bool door_refuse_poll(struct message *message, struct ac_call *call)
 {
 	struct td_listener *listener = message->listener;
 	uint32_t most = listener->options.polls_max;
-	if (message->polls ||
-		atomic_fetch_add_explicit(&listener->polls, 1, memory_order_relaxed) < most) {
+	if (message->polls) {
+		return false;
+	}
+	if (atomic_fetch_add_explicit(&listener->polls, 1, memory_order_relaxed) >= most) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
+			"too many readers wait for events: at most %u", most);
+	} else if (!td_share_take(td_share_owner(&message->caller), TD_SHARE_POLLS, 1, most)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, TD_SHARE_EXCEEDED,
+			td_caller_name(&message->caller), "waiting readers");
+	} else {
 		message->polls = true;
 		return false;
 	}
 	atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
-	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "too many readers wait for events: at most %u",
-		most);
 	call->out.retry_after_ms = LATER_MS;
 	return true;
 }
@@ -536,7 +594,11 @@ static void door_judge(const struct request *request, struct message *message, b
 	struct pr_answer refusal;
 	enum td_found found = td_guard_identify(
 		guard, &peer->pass, message->token, waited, &message->caller, &refusal);
-	if (found == TD_FOUND_GOOD) {
+	if (found == TD_FOUND_GOOD && !door_own_connection(peer, &message->caller)) {
+		/* The connection stays unauthenticated, so it gives way to the next one. */
+		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, LATER_MS, TD_SHARE_EXCEEDED,
+			td_caller_name(&message->caller), "connections");
+	} else if (found == TD_FOUND_GOOD) {
 		peer->trusted |= message->caller.holder != NULL || !td_guard_required(guard);
 		if (!door_refuse_excess(request, message)) {
 			door_admit(message);
@@ -587,6 +649,9 @@ void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_
 
 void td_door_hung_up(struct td_peer *peer)
 {
+	td_share_release(peer->owner, TD_SHARE_RPC_CONNECTIONS, 1);
+	peer->owner = NULL;
+	peer->closed = true;
 	if (peer->works && !atomic_load(&peer->listener->stopping)) {
 		sh_node_hung_up(peer->listener->options.node, peer->id);
 	}

@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 #include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/listener/origins.h"
 #include "cmd/trouped/metrics/tally.h"
 #include "cmd/trouped/troubles/troubles.h"
 #include "proto/json.h"
@@ -46,8 +47,9 @@ struct td_listener_options {
 	struct td_listener_views views;
 	struct td_guard *guard;
 	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
-	struct rt_tls *tls; /* taken on tcp:// too, never on ws://; NULL: none is spoken */
-	bool lenient;       /* tls+tcp:// takes plain connections too */
+	struct rt_tls *tls;        /* taken on tcp:// too, never on ws://; NULL: none is spoken */
+	bool lenient;              /* tls+tcp:// takes plain connections too */
+	struct td_origins origins; /* the pages that may connect to ws:// */
 	/* It is the node's own socket beside this one, whose numbers it tells; NULL: it is not. */
 	const struct td_listener *beside;
 	/* 0: as many as memory and descriptors allow. An eighth of the descriptors always stays for

@@ -7,6 +7,7 @@
  *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire, channel.c their TLS
  *   strangers.c   those of them that nobody knows yet
  *   ws.c          the same by nng, for ws
+ *   origins.c     the host names and web origins that are allowed
  *   door.c        a message becomes calls, and their answers a message
  *
  * A hall is the listener's part of one thread. The lobby is the hall of its own thread, which is
@@ -24,6 +25,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "cmd/trouped/guard/share.h"
 #include "cmd/trouped/listener/frames.h"
 #include "cmd/trouped/listener/listener.h"
 #include "proto/client/url.h"
@@ -61,6 +63,8 @@ struct td_peer {
 	bool trusted;             /* the guard has let a message through */
 	uint32_t doubted;         /* messages that wait for the guard */
 	struct td_pass pass;
+	struct td_holder *owner; /* the token whose share the connection counts for, or NULL */
+	bool closed;
 	bool works; /* it may have sessions, which end with it */
 };
 

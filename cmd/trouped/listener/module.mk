@@ -6,6 +6,7 @@ cmd_SRCS += \
 	cmd/trouped/listener/entrance.c \
 	cmd/trouped/listener/frames.c \
 	cmd/trouped/listener/listener.c \
+	cmd/trouped/listener/origins.c \
 	cmd/trouped/listener/ports.c \
 	cmd/trouped/listener/strangers.c \
 	cmd/trouped/listener/url.c \

@@ -10,6 +10,7 @@
 #include "cmd/trouped/listener/listener_core.h"
 #include "proto/client/now.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
@@ -18,6 +19,7 @@
 #define RECEIVERS       4u
 #define SEND_WITHIN_MS  250
 #define CLOSE_WITHIN_MS 1000u
+#define WARN_EVERY_MS   10000u
 
 struct ws_client {
 	struct td_peer peer;
@@ -49,8 +51,9 @@ struct td_ws {
 	struct td_listener *listener;
 	nng_socket socket;
 	sem_t closed;
-	_Atomic uint32_t count;  /* of clients */
-	_Atomic uint32_t unsent; /* answers */
+	_Atomic uint32_t count;     /* of clients */
+	_Atomic uint32_t unsent;    /* answers */
+	_Atomic uint64_t warned_ms; /* when a rejected page was last logged */
 
 	/* The lobby's. */
 	LIST_HEAD(, ws_client) clients[BUCKETS];
@@ -263,13 +266,60 @@ static void ws_went(struct rt_worker *worker, struct rt_post *post)
 	free(event);
 }
 
+/* Returns the setting that would let the page in, or NULL if it may connect. Some clients that are no
+ * browsers send the address that they dial as their origin. */
+static const char *ws_check_page(const struct td_ws *ws, const char *origin, const char *host)
+{
+	const struct td_listener_options *options = &ws->listener->options;
+	const struct td_sender sender = {
+		.browser = true, .verified = td_guard_required(options->guard)};
+	if (host == NULL || !td_origins_allow_host(&options->origins, host, sender)) {
+		return "--allowed-hosts";
+	}
+	return sender.verified || td_origins_same(origin, host) ||
+			       td_origins_find(&options->origins, origin) != NULL
+		       ? NULL
+		       : "--allowed-origins";
+}
+
+static const char *ws_printable(char *text)
+{
+	for (char *at = text; at != NULL && *at != '\0'; at++) {
+		*at = (char)(*at >= ' ' && *at < 0x7f ? *at : '?');
+	}
+	return text != NULL ? text : "(none)";
+}
+
+/* Browsers let any page open a WebSocket to any address, and always name the page in Origin. nng has
+ * finished the handshake by now, so only the log can say why the connection ends. */
+static bool ws_admit(struct td_ws *ws, nng_pipe pipe)
+{
+	char *origin = NULL, *host = NULL;
+	int failed = nng_pipe_get_string(pipe, NNG_OPT_WS_REQUEST_HEADER "Origin", &origin);
+	if (failed != 0) {
+		return failed == NNG_ENOENT || failed == NNG_ENOTSUP; /* the latter for inproc */
+	}
+	(void)nng_pipe_get_string(pipe, NNG_OPT_WS_REQUEST_HEADER "Host", &host);
+	const char *setting = ws_check_page(ws, origin, host);
+	uint64_t now_ms = rt_clock_now_ms(), warned_ms = atomic_load(&ws->warned_ms);
+	if (setting != NULL && (warned_ms == 0 || now_ms >= warned_ms + WARN_EVERY_MS)) {
+		atomic_store(&ws->warned_ms, now_ms);
+		rt_log(RT_LOG_WARN, "listener",
+			"rejected a WebSocket from a page of %.100s to the host %.100s; see %s",
+			ws_printable(origin), ws_printable(host), setting);
+	}
+	nng_strfree(origin);
+	nng_strfree(host);
+	return setting == NULL;
+}
+
 /* A thread of nng. No message of a connection is received before it was announced here. */
 static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
 {
 	struct td_ws *ws = arg;
 	bool comes = what == NNG_PIPE_EV_ADD_PRE;
 	if (comes && (atomic_fetch_add(&ws->count, 1) >= CLIENTS_MAX ||
-			     atomic_load(&ws->listener->stopping))) {
+			     atomic_load(&ws->listener->stopping) || !ws_admit(ws, pipe))) {
 		atomic_fetch_sub(&ws->count, 1);
 		atomic_fetch_add_explicit(&ws->listener->refused, 1, memory_order_relaxed);
 		nng_pipe_close(pipe);
