@@ -7,9 +7,6 @@ cmd_SRCS += \
 	cmd/trouped/guard/need.c \
 	cmd/trouped/guard/notes.c \
 	cmd/trouped/guard/pass.c \
-<<<<<<< Updated upstream
 	cmd/trouped/guard/redact.c \
-=======
 	cmd/trouped/guard/share.c \
->>>>>>> Stashed changes
 	cmd/trouped/guard/sieve.c
