@@ -34,13 +34,12 @@ spec:
   replicas: 3
   # No node of a stopped cluster is ready before a majority runs. Updates still go one by one.
   podManagementPolicy: Parallel
-  # Time for a node that is back to catch up, before an update takes the next.
-  minReadySeconds: 30
   selector: {matchLabels: {app: troupe}}
   template:
     metadata: {labels: {app: troupe}}
     spec:
-      terminationGracePeriodSeconds: 30
+      # The wait of the preStop hook, and a minute to hand the shards over.
+      terminationGracePeriodSeconds: 660
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -71,17 +70,23 @@ spec:
             - {name: rpc, containerPort: 7470}
             - {name: nodes, containerPort: 7471}
             - {name: http, containerPort: 7480}
+          # A node goes on serving until the others have caught up and can do without it.
+          lifecycle:
+            preStop:
+              exec: {command: [sh, -c, 'troupe cluster can-stop "$POD" --data /data --wait 10m']}
           # Ten minutes to replay the journal. Then "live" is for restarts, "ready" for traffic.
           startupProbe:
             httpGet: {path: /health/started, port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: {path: /health/live, port: http, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: {path: /health/ready, port: http, scheme: HTTPS}
             periodSeconds: 5

@@ -1,19 +1,36 @@
 # Alerts for Prometheus. A job is one cluster, and its name begins with "troupe". The nodes judge for
 # themselves, and `troupe status` says which node it is and the command that helps. The rules add what
-# a node cannot say: that it is gone, what its disk will do, and how many calls fail.
+# a node cannot say or judge: that it cannot be scraped, what its disk will do, how many calls fail, how
+# long a replica may be behind, and how old the last backup may be.
 groups:
   - name: troupe
     rules:
       - alert: TroupeMajorityLost
-        expr: |
-          max by (job) (troupe_trouble{kind="majority_lost"}) == 1
-          or max by (job) (up{job=~"troupe.*"}) == 0
+        expr: max by (job) (troupe_trouble{kind="majority_lost"}) == 1
         for: 30s
         labels:
           severity: critical
         annotations:
           summary: "Shards of {{ $labels.job }} have no majority: they serve nothing."
           runbook: docs/operate.md#troupemajoritylost
+      - alert: TroupeScrapeFailing
+        expr: max by (job) (up{job=~"troupe.*"}) == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of {{ $labels.job }} can be scraped, so no other alert can fire."
+          runbook: docs/operate.md#troupescrapefailing
+      - alert: TroupeScrapeFailing
+        expr: |
+          up{job=~"troupe.*"} == 0
+          and on (job) max by (job) (up) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} cannot be scraped."
+          runbook: docs/operate.md#troupescrapefailing
       - alert: TroupeDiskFull
         expr: |
           max by (job) (troupe_trouble{kind="disk_full"}) == 1
@@ -27,15 +44,21 @@ groups:
           summary: "A disk of {{ $labels.job }} is full, or will be within four hours."
           runbook: docs/operate.md#troupediskfull
       - alert: TroupeNodeDown
-        expr: |
-          max by (job) (troupe_trouble{kind="node_down"}) == 1
-          or min by (job) (up{job=~"troupe.*"}) == 0
+        expr: max by (job) (troupe_trouble{kind="node_down"}) == 1
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "A node of {{ $labels.job }} does not answer."
           runbook: docs/operate.md#troupenodedown
+      - alert: TroupeReplicaBehind
+        expr: sum by (job, peer) (troupe_replicas_behind) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.peer }} of {{ $labels.job }} is behind: stop no other node."
+          runbook: docs/operate.md#troupereplicabehind
       - alert: TroupeNodeSlow
         expr: max by (job) (troupe_trouble{kind="node_slow"}) == 1
         for: 5m
@@ -136,8 +159,25 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A certificate of {{ $labels.job }} ends soon, or has ended."
+          summary: "A certificate of {{ $labels.job }} ends soon, has ended, or was not renewed."
           runbook: docs/operate.md#troupecertificateending
+      - alert: TroupeTokenExpiring
+        expr: max by (job) (troupe_trouble{kind="token_expiring"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A token of {{ $labels.job }} expires soon, or has expired."
+          runbook: docs/operate.md#troupetokenexpiring
+      # For a daily backup; set it a little above your own interval.
+      - alert: TroupeBackupOld
+        expr: time() - max by (job) (troupe_backup_last_timestamp_seconds) > 26 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has completed no backup in the last 26 hours."
+          runbook: docs/operate.md#troupebackupold
       - alert: TroupeClockOff
         expr: max by (job) (troupe_trouble{kind="clock_off"}) == 1
         for: 5m
@@ -146,3 +186,11 @@ groups:
         annotations:
           summary: "The clocks of {{ $labels.job }} disagree."
           runbook: docs/operate.md#troupeclockoff
+      - alert: TroupeVersionsDiffer
+        expr: max by (job) (troupe_trouble{kind="versions_differ"}) == 1
+        for: 6h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The nodes of {{ $labels.job }} have run different versions for six hours."
+          runbook: docs/operate.md#troupeversionsdiffer

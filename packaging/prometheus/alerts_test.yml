@@ -158,7 +158,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "A certificate of troupe ends soon, or has ended."
+              summary: "A certificate of troupe ends soon, has ended, or was not renewed."
               runbook: docs/operate.md#troupecertificateending
       - {alertname: TroupeClockOff, eval_time: 92m}
       - {alertname: TroupeClockOff, eval_time: 100m}
@@ -170,7 +170,7 @@ tests:
               summary: "The clocks of troupe disagree."
               runbook: docs/operate.md#troupeclockoff
 
-  - name: nodes that are gone say nothing themselves; a restart and other jobs are no alert
+  - name: a failed scrape is an alert of its own, and no lost majority; a restart and other jobs are no alert
     interval: 1m
     input_series:
       - series: up{job="troupe",instance="a"}
@@ -180,23 +180,25 @@ tests:
       - series: up{job="other",instance="c"}
         values: 0x20
     alert_rule_test:
-      - {alertname: TroupeNodeDown, eval_time: 1m30s}
-      - {alertname: TroupeNodeDown, eval_time: 4m}
+      - {alertname: TroupeScrapeFailing, eval_time: 1m30s}
+      - {alertname: TroupeScrapeFailing, eval_time: 4m}
+      - {alertname: TroupeNodeDown, eval_time: 10m}
       - {alertname: TroupeMajorityLost, eval_time: 10m}
-      - alertname: TroupeNodeDown
+      - {alertname: TroupeMajorityLost, eval_time: 19m}
+      - alertname: TroupeScrapeFailing
         eval_time: 10m
         exp_alerts:
-          - exp_labels: {job: troupe, severity: warning}
+          - exp_labels: {job: troupe, severity: warning, instance: "a"}
             exp_annotations:
-              summary: "A node of troupe does not answer."
-              runbook: docs/operate.md#troupenodedown
-      - alertname: TroupeMajorityLost
+              summary: "a of troupe cannot be scraped."
+              runbook: docs/operate.md#troupescrapefailing
+      - alertname: TroupeScrapeFailing
         eval_time: 16m
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "Shards of troupe have no majority: they serve nothing."
-              runbook: docs/operate.md#troupemajoritylost
+              summary: "No node of troupe can be scraped, so no other alert can fire."
+              runbook: docs/operate.md#troupescrapefailing
 
   - name: a disk that will be full in four hours; not one that has days, nor in the first hour
     interval: 1m
@@ -301,3 +303,87 @@ tests:
             exp_annotations:
               summary: "More than 5 % of the calls to troupe fail, and not by the callers' fault."
               runbook: docs/operate.md#trouperequestsfailing
+
+  - name: a replica that stays behind; not one that catches up after a restart
+    interval: 1m
+    input_series:
+      - series: troupe_replicas_behind{job="troupe",instance="a",peer="3"}
+        values: 0 4 4 0x6 2x10 0x5
+      - series: troupe_replicas_behind{job="troupe",instance="b",peer="3"}
+        values: 0 5 0x25
+      - series: troupe_replicas_behind{job="troupe",instance="a",peer="2"}
+        values: 0x27
+    alert_rule_test:
+      - {alertname: TroupeReplicaBehind, eval_time: 2m30s}
+      - {alertname: TroupeReplicaBehind, eval_time: 8m}
+      - {alertname: TroupeReplicaBehind, eval_time: 24m}
+      - alertname: TroupeReplicaBehind
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning, peer: "3"}
+            exp_annotations:
+              summary: "Node 3 of troupe is behind: stop no other node."
+              runbook: docs/operate.md#troupereplicabehind
+
+  - name: backups that have stopped; a node that knows of an older one does not count
+    interval: 5m
+    input_series:
+      - series: troupe_backup_last_timestamp_seconds{job="troupe",instance="a"}
+        values: 60x240 72000x600
+      - series: troupe_backup_last_timestamp_seconds{job="troupe",instance="b"}
+        values: 60x840
+    alert_rule_test:
+      - {alertname: TroupeBackupOld, eval_time: 30h}
+      - {alertname: TroupeBackupOld, eval_time: 45h}
+      - alertname: TroupeBackupOld
+        eval_time: 47h
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "troupe has completed no backup in the last 26 hours."
+              runbook: docs/operate.md#troupebackupold
+
+  - name: a cluster that never had a backup
+    interval: 5m
+    input_series:
+      - series: troupe_backup_last_timestamp_seconds{job="troupe",instance="a"}
+        values: 0x340
+    alert_rule_test:
+      - alertname: TroupeBackupOld
+        eval_time: 27h
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "troupe has completed no backup in the last 26 hours."
+              runbook: docs/operate.md#troupebackupold
+
+  - name: a token about to expire, until it is revoked
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="token_expiring"}
+        values: 0 1x5 0x5
+    alert_rule_test:
+      - {alertname: TroupeTokenExpiring, eval_time: 1m30s}
+      - {alertname: TroupeTokenExpiring, eval_time: 9m}
+      - alertname: TroupeTokenExpiring
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A token of troupe expires soon, or has expired."
+              runbook: docs/operate.md#troupetokenexpiring
+
+  - name: an upgrade that is not finished; not one that is in progress
+    interval: 5m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="versions_differ"}
+        values: 1x90
+    alert_rule_test:
+      - {alertname: TroupeVersionsDiffer, eval_time: 1h}
+      - alertname: TroupeVersionsDiffer
+        eval_time: 7h
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "The nodes of troupe have run different versions for six hours."
+              runbook: docs/operate.md#troupeversionsdiffer

@@ -401,6 +401,9 @@ struct sh_group {
 	struct sh_serve serve;
 	struct sh_hand_over hand_over;
 	struct sh_leader leader;
+	struct { /* report.c: the commit at two moments, half a second apart */
+		uint64_t older, newer, at_ms;
+	} past_commit;
 	struct sh_call_list held;      /* calls.c: until a node is known to lead */
 	struct sh_snapshot *snapshots; /* snapshots.c */
 };

@@ -39,6 +39,7 @@ struct followers {
 	struct follower {
 		uint64_t node, silent_ms, lag_records;
 		uint64_t voter_lag_records; /* without groups in which it is still being filled */
+		uint32_t behind_shards;     /* likewise */
 	} all[SH_UP_MAX];
 };
 
@@ -55,6 +56,7 @@ static void region_status_add_follower(struct followers *followers, struct follo
 		sum->silent_ms = one.silent_ms > sum->silent_ms ? one.silent_ms : sum->silent_ms;
 		sum->lag_records += one.lag_records;
 		sum->voter_lag_records += one.voter_lag_records;
+		sum->behind_shards += one.behind_shards;
 	}
 }
 
@@ -73,9 +75,9 @@ static uint32_t region_status_look(const struct sh_group *group, struct follower
 		bool votes = (members->voters >> i & 1) != 0;
 		answering += votes && silent_ms <= raft->settings.election_ms;
 		if (!self) {
-			region_status_add_follower(
-				followers, (struct follower){members->node[i], silent_ms, lag,
-						   votes ? lag : 0});
+			region_status_add_follower(followers,
+				(struct follower){members->node[i], silent_ms, lag, votes ? lag : 0,
+					votes && peer->match < group->past_commit.older});
 		}
 	}
 	return answering;
@@ -119,9 +121,10 @@ void sh_region_status(const struct sh_region *region, struct pr_text *out)
 		const struct follower *follower = &followers.all[i];
 		pr_text_printf(out,
 			"%s{\"node\":%" PRIu64 ",\"lagRecords\":%" PRIu64
-			",\"voterLagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64 "}",
+			",\"voterLagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64
+			",\"behindShards\":%" PRIu32 "}",
 			i == 0 ? "" : ",", follower->node, follower->lag_records,
-			follower->voter_lag_records, follower->silent_ms);
+			follower->voter_lag_records, follower->silent_ms, follower->behind_shards);
 	}
 	pr_text_str(out, "]");
 }

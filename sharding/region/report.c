@@ -265,11 +265,25 @@ static void report_send(struct sh_region *region, uint64_t to, enum sh_frame_kin
 	free(bytes);
 }
 
+/* For the status: a follower is behind if it lacks what was committed a while ago. */
+static void report_note_commits(struct sh_region *region, uint64_t now_ms)
+{
+	for (uint32_t i = 0; i < region->count; i++) {
+		struct sh_group *group = &region->groups[i];
+		if (now_ms >= group->past_commit.at_ms + REPORT_MS) {
+			group->past_commit.older = group->past_commit.newer;
+			group->past_commit.newer = group->serve.committed;
+			group->past_commit.at_ms = now_ms;
+		}
+	}
+}
+
 void sh_report_tick(struct sh_region *region, uint64_t now_ms)
 {
 	if (region->report.soon || now_ms >= region->report.at_ms) {
 		region->report.soon = false;
 		region->report.at_ms = now_ms + REPORT_MS;
+		report_note_commits(region, now_ms);
 		struct report_paper paper;
 		report_fill(region, &paper);
 		report_send(

@@ -304,7 +304,7 @@ class Cluster(cluster.ClusterTest):
             web.get("/v1/status")
             with safe.client(None) as client:
                 client.command("account", "a", "Open", {})
-            names = scrape(safe, safe.token("scraper", "status")).names()
+            names = scrape(safe, safe.token("scraper", "status", lasts_ms=10**10)).names()
         page = read("docs", "metrics.md")
         explained = {name for row in re.findall(r"^\| (`.*?) \|", page, re.M) for name in NAME.findall(row)}
 
