@@ -6,8 +6,10 @@
 #include "actors/apps/flight/leg.h"
 #include "cmd/flight/minima.h"
 #include "cmd/flight/report.h"
+#include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/date.h"
 
 #define BAR_CHARS     30u
@@ -42,7 +44,7 @@ static void show_progress(void *arg, const struct ld_numbers *numbers)
 	uint32_t all = progress->commands > 0 ? progress->commands : 1;
 	if (progress->terminal) {
 		int full = (int)((uint64_t)numbers->commands * BAR_CHARS / all);
-		fprintf(stderr, "\r[%.*s%.*s] %3u %%  %.0f commands/s ", full,
+		tr_terminal_progress("[%.*s%.*s] %3u %%  %.0f commands/s ", full,
 			"##############################", (int)BAR_CHARS - full,
 			"                              ",
 			(unsigned)((uint64_t)numbers->commands * 100 / all), rate);
@@ -70,7 +72,10 @@ static void print_diagnostics(const struct tr_options *options, const struct ld_
 			flight_code_severity(d->code) == FLIGHT_WARNING ? "warning" : "error",
 			flight_code_name(d->code));
 		ld_kind_print(&text, kind);
-		fprintf(stderr, "%.*s\n", (int)text.size, text.data);
+		struct pr_text plain = {0};
+		tr_plain_add(&plain, rt_bytes_of(text.data, text.size));
+		fprintf(stderr, "%.*s\n", (int)plain.size, plain.data);
+		pr_text_clear(&plain);
 		pr_text_clear(&text);
 	}
 	if (plan->kinds.others > 0) {
@@ -156,15 +161,15 @@ static enum tr_exit ssim_load_carry_out(
 	fprintf(stderr, "%stroupe: %u commands in %.2f s, %.0f/s\n", progress.terminal ? "\n" : "",
 		numbers->commands, numbers->seconds, numbers->commands / numbers->seconds);
 	if (code != TROUPE_OK) {
+		tr_terminal_error("%s: %s: %s", options->url, troupe_code_name(code), error);
 		fprintf(stderr,
-			"troupe: %s: %s: %s\nThe same command with --resume %s goes on where this "
-			"one has ended.\n",
-			options->url, troupe_code_name(code), error, id);
+			"The same command with --resume %s goes on where this one has ended.\n",
+			id);
 		return tr_exit_of(code);
 	}
 	if (numbers->refused > 0) {
-		fprintf(stderr, "troupe: %u commands refused, first %s\n", numbers->refused,
-			numbers->refusal);
+		tr_terminal_error(
+			"%u commands refused, first %s", numbers->refused, numbers->refusal);
 		return TR_REFUSED;
 	}
 	return TR_DONE;

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "cmd/nearest.h"
-#include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -35,8 +35,7 @@ bool tr_entity_of(const char *word, char **out_type, const char **out_id)
 {
 	const char *slash = strchr(word, '/');
 	if (slash == NULL || slash == word || slash[1] == '\0') {
-		fprintf(stderr, "troupe: expected TYPE/ID such as account/alice, found \"%s\"\n",
-			word);
+		tr_terminal_error("expected TYPE/ID such as account/alice, found \"%s\"", word);
 		return false;
 	}
 	char *copy = RT_MUST(strdup(word));
@@ -145,11 +144,7 @@ static void cli_call_suggest(const struct tr_options *options, struct troupe_cli
 
 void tr_client_denied(int code, const char *why)
 {
-	struct pr_text line = {0};
-	tr_plain_add(&line, rt_bytes_str(why));
-	pr_text_add(&line, "", 1);
-	fprintf(stderr, "troupe: %s: %s\n", troupe_code_name(code), line.failed ? "" : line.data);
-	pr_text_clear(&line);
+	tr_terminal_error("%s: %s", troupe_code_name(code), why);
 	if (strstr(why, "tls+tcp://") == NULL) { /* else it is the URL that is wrong */
 		fprintf(stderr, "troupe: %s\n", tr_reach_cure(code));
 	}
@@ -161,7 +156,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 	char hint[128] = "";
 	const char *text = answer->error != NULL ? answer->error : "";
 	if (answer->code == TROUPE_E_CONNECT && strncmp(text, "tls+", 4) == 0) {
-		fprintf(stderr, "troupe: no node answered: %s\n", text);
+		tr_terminal_error("no node answered: %s", text);
 		return;
 	}
 	if (answer->code == TROUPE_E_CONNECT) {
@@ -182,7 +177,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 	for (char *c = strchr(name, '_'); c != NULL; c = strchr(c, '_')) {
 		*c = ' ';
 	}
-	fprintf(stderr, "troupe: %s%s%s%s\n", name, text[0] != '\0' ? ": " : "", text, hint);
+	tr_terminal_error("%s%s%s%s", name, text[0] != '\0' ? ": " : "", text, hint);
 }
 
 enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_client *client,

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "cmd/troupe/access/plain.h"
+
 #define HOME        "\033[H"
 #define TO_LINE_END "\033[K"
 #define TO_THE_END  "\033[J"
@@ -21,7 +23,7 @@ static void add_lines(const struct pr_text *text, size_t most, struct pr_text *o
 		const char *line = text->data + at;
 		const char *end = memchr(line, '\n', text->size - at);
 		size_t size = end != NULL ? (size_t)(end - line) : text->size - at;
-		pr_text_add(out, line, size);
+		tr_plain_add(out, rt_bytes_of(line, size));
 		pr_text_str(out, TO_LINE_END "\r\n");
 		at += size + 1;
 	}

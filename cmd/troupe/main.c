@@ -4,6 +4,7 @@
 
 #include "cmd/troupe/access/reach.h"
 #include "cmd/troupe/options.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/version.h"
 
@@ -82,10 +83,17 @@ int main(int argc, char **argv)
 	}
 	struct tr_options options;
 	struct rt_errinfo info = {0};
-	if (tr_options_read(argc, (const char *const *)argv, &options, &info) != RT_OK) {
+	const rt_err err = tr_options_read(argc, (const char *const *)argv, &options, &info);
+	/* The modules of troupe work own their output, and the worker itself only logs. */
+	if (err != RT_OK || options.command == NULL ||
+		(options.command->flags & TR_FLAG_WORK) == 0) {
+		tr_terminal_filter();
+	}
+	if (err != RT_OK) {
 		const char *name = options.command != NULL ? options.command->name : options.group;
-		fprintf(stderr, "troupe: %s\nTry troupe %s%s--help.\n", info.text,
-			name != NULL ? name : "", name != NULL ? " " : "");
+		tr_terminal_error("%s", info.text);
+		fprintf(stderr, "Try troupe %s%s--help.\n", name != NULL ? name : "",
+			name != NULL ? " " : "");
 		return TR_USAGE;
 	}
 	return (int)cli_run(&options);

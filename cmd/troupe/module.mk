@@ -68,6 +68,7 @@ cmd_SRCS += \
 	cmd/troupe/rehearse/subprocess.c \
 	cmd/troupe/release.c \
 	cmd/troupe/send.c \
+	cmd/troupe/terminal.c \
 	cmd/troupe/timers/ask.c \
 	cmd/troupe/timers/commands.c \
 	cmd/troupe/timers/table.c \

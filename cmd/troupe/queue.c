@@ -7,6 +7,7 @@
 #include "cmd/troupe/access/reach.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/client/url.h"
 #include "proto/queue/sender.h"
 
@@ -108,7 +109,7 @@ static enum tr_exit cli_queue_look(const struct senders *senders)
 			return TR_DENIED;
 		}
 		if (stats.failed != RT_OK) {
-			fprintf(stderr, "troupe: %s\n", stats.error);
+			tr_terminal_error("%s", stats.error);
 			return TR_USAGE;
 		}
 	}

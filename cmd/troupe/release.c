@@ -7,6 +7,7 @@
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/instant.h"
 
 #define CODE_SHOWN 12
@@ -101,7 +102,7 @@ enum tr_exit tr_release_drop(const struct tr_options *options)
 	if (exit == TR_DONE) {
 		tr_print_payload(&answer);
 	} else if (answer.code == TROUPE_REFUSED) {
-		fprintf(stderr, "troupe: %s\n", answer.error);
+		tr_terminal_error("%s", answer.error);
 	}
 	troupe_answer_free(&answer);
 	pr_text_clear(&json);

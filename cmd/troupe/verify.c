@@ -3,12 +3,13 @@
 
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "persistence/store.h"
 
 static void print_progress(void *arg, const char *line)
 {
 	(void)arg;
-	fprintf(stderr, "troupe: %s\n", line);
+	tr_terminal_error("%s", line);
 }
 
 enum tr_exit tr_verify(const struct tr_options *options)
@@ -17,7 +18,7 @@ enum tr_exit tr_verify(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	rt_err err = ps_store_verify(options->words[0], print_progress, NULL, &report, &info);
 	if (err != RT_OK) {
-		fprintf(stderr, "troupe: %s: %s\n", options->words[0],
+		tr_terminal_error("%s: %s", options->words[0],
 			info.text[0] != '\0' ? info.text : rt_err_text(err));
 	}
 	if (err != RT_OK && err != RT_E_CORRUPT) {

@@ -9,6 +9,7 @@
 
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/frame.h"
+#include "cmd/troupe/terminal.h"
 
 /* One answer as JSON or as text. */
 static bool watch_add_answer(const struct tr_options *options, const struct tr_watch *watch,
@@ -134,7 +135,9 @@ static bool watch_show(const struct tr_options *options, bool terminal,
 	} else {
 		fprintf(stderr, "troupe: %.*s", (int)trouble->size, trouble->data);
 	}
-	bool good = tr_print_text(&out);
+	bool good = terminal ? !out.failed &&
+				       tr_terminal_control(stdout, rt_bytes_of(out.data, out.size))
+			     : tr_print_text(&out);
 	pr_text_clear(&out);
 	return good;
 }
@@ -149,7 +152,7 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 	struct pr_text picture = {0}, trouble = {0};
 	watch_catch_leaving(terminal);
 	if (terminal) {
-		fputs(HIDE_CURSOR "\033[2J", stdout);
+		(void)tr_terminal_control(stdout, rt_bytes_str(HIDE_CURSOR "\033[2J"));
 	}
 	bool admitted;
 	while ((admitted = watch_look(options, client, watch, &picture, &trouble)) &&
@@ -157,7 +160,7 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 		tr_pause_ms(1000);
 	}
 	if (terminal) {
-		fputs(SHOW_CURSOR, stdout);
+		(void)tr_terminal_control(stdout, rt_bytes_str(SHOW_CURSOR));
 	}
 	pr_text_clear(&picture);
 	pr_text_clear(&trouble);

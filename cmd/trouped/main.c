@@ -11,6 +11,8 @@
 #include "cmd/applications.h"
 #include "cmd/flight/loads.h"
 #include "cmd/nearest.h"
+#include "cmd/path.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/consumers/consumers.h"
@@ -588,6 +590,14 @@ static int daemon_serve(struct house *house)
 	return td_ending_await();
 }
 
+/* The text may quote a file, a module or another node. */
+static void daemon_print_error(const char *text)
+{
+	FILE *filtered = tr_terminal_open(stderr);
+	fprintf(filtered, "trouped: %s\n", text);
+	(void)fclose(filtered);
+}
+
 static int daemon_run(struct house *house)
 {
 	rt_log_set_level(house->config.log_level);
@@ -603,6 +613,10 @@ static int daemon_run(struct house *house)
 	}
 	allow_many_files();
 	struct rt_errinfo info = {0};
+	struct rt_errinfo warning = {0};
+	if (house->config.create && cmd_path_lacks_parent(house->config.data, &warning)) {
+		rt_log(RT_LOG_INFO, "trouped", "%s", warning.text);
+	}
 	td_ending_watch();
 	rt_err err = daemon_start(house, &info);
 	td_ending_started();
@@ -610,8 +624,7 @@ static int daemon_run(struct house *house)
 	if (err == RT_E_CLOSED && td_ending_has_come(NULL)) {
 		code = td_ending_await();
 	} else if (err != RT_OK) {
-		fprintf(stderr, "trouped: %s\n",
-			info.text[0] != '\0' ? info.text : rt_err_text(err));
+		daemon_print_error(info.text[0] != '\0' ? info.text : rt_err_text(err));
 	} else {
 		code = daemon_serve(house);
 	}
@@ -648,7 +661,8 @@ int main(int argc, char **argv)
 		td_screen_exposed(&house.config, (const char *const *)argv, info.text, stderr);
 		code = EXIT_USAGE;
 	} else if (err != RT_OK) {
-		fprintf(stderr, "trouped: %s\nTry trouped --help.\n", info.text);
+		daemon_print_error(info.text);
+		fputs("Try trouped --help.\n", stderr);
 		code = EXIT_USAGE;
 	} else if (house.config.version) {
 		sh_version_print("trouped");

@@ -8,6 +8,7 @@
 
 #include "runtime/base/clock.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/printable.h"
 
 #define TEXT_MAX   1000u
 #define LINE_BYTES (TEXT_MAX * 4 + 160) /* every byte may become \xNN */
@@ -46,7 +47,7 @@ static int put_time(char *out, size_t room, uint64_t wall_ms)
 	return snprintf(out, room, "ts=%s ", instant);
 }
 
-/* Length of the well-formed UTF-8 sequence at s, 0 if there is none. */
+/* Length of the well-formed UTF-8 sequence of a printable character at s, 0 if there is none. */
 static size_t utf8_length(const unsigned char *s)
 {
 	size_t n = s[0] < 0x80                   ? 1
@@ -56,15 +57,16 @@ static size_t utf8_length(const unsigned char *s)
 	if (n == 4 && (s[0] < 0xf0 || s[0] > 0xf4)) {
 		return 0;
 	}
+	uint32_t code = n == 1 ? s[0] : s[0] & (0x7fu >> n);
 	for (size_t i = 1; i < n; i++) {
 		if ((s[i] & 0xc0) != 0x80) {
 			return 0;
 		}
+		code = code << 6 | (s[i] & 0x3fu);
 	}
 	bool overlong = (s[0] == 0xe0 && s[1] < 0xa0) || (s[0] == 0xf0 && s[1] < 0x90);
 	bool outside = (s[0] == 0xed && s[1] > 0x9f) || (s[0] == 0xf4 && s[1] > 0x8f);
-	bool control = n == 2 && s[0] == 0xc2 && s[1] < 0xa0;
-	return overlong || outside || control ? 0 : n;
+	return overlong || outside || !rt_is_printable(code) ? 0 : n;
 }
 
 static char *put_escaped(char *out, const char *text)
@@ -80,7 +82,7 @@ static char *put_escaped(char *out, const char *text)
 			*out++ = '\\';
 			*out++ = 'n';
 			s++;
-		} else if (n == 0 || *s < 0x20 || *s == 0x7f) {
+		} else if (n == 0) {
 			*out++ = '\\';
 			*out++ = 'x';
 			*out++ = hex[*s >> 4];

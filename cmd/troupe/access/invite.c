@@ -7,6 +7,7 @@
 #include "cmd/troupe/access/token.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/tls.h"
 
@@ -21,7 +22,7 @@ static enum tr_exit invite_ask_authority(
 	json_t *json =
 		code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
 	if (code == TR_REFUSED) {
-		fprintf(stderr, "troupe: %s\n", answer.error);
+		tr_terminal_error("%s", answer.error);
 	} else if (code == TR_DONE && (rt_tls_fingerprint_parse(cmd_text_of(json, "fingerprint"),
 					       fingerprint, &info) != RT_OK ||
 					      rt_tls_clean(rt_bytes_str(cmd_text_of(json, "pem")),

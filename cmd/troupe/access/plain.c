@@ -1,15 +1,9 @@
 #include "cmd/troupe/access/plain.h"
 
 #include "proto/utf8.h"
+#include "runtime/base/printable.h"
 
 #define REPLACEMENT 0xfffdu
-
-static bool plain_is_harmless(uint32_t code)
-{
-	return code >= 0x20 && (code < 0x7f || code >= 0xa0) && code != 0x61c && code != 0x200e &&
-	       code != 0x200f && (code < 0x2028 || code > 0x202e) &&
-	       (code < 0x2066 || code > 0x2069);
-}
 
 /* How many bytes the first character has; 0: it is none. */
 static size_t plain_first(struct rt_bytes text, uint32_t *out)
@@ -31,7 +25,7 @@ void tr_plain_add(struct pr_text *out, struct rt_bytes text)
 	while (text.size > 0) {
 		uint32_t code = REPLACEMENT;
 		size_t size = plain_first(text, &code);
-		if (size > 0 && plain_is_harmless(code)) {
+		if (size > 0 && rt_is_printable(code)) {
 			pr_text_add(out, (const char *)text.data, size);
 		} else {
 			pr_text_printf(out, "\\u%04x", code);

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cmd/troupe/access/known.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/client/lines.h"
 #include "proto/client/link.h"
 #include "runtime/base/assert.h"
@@ -138,7 +139,7 @@ static bool trust_visit_nodes(
 
 static enum tr_exit trust_give_up(const struct trust_visit *visit, const char *urls)
 {
-	fprintf(stderr, "troupe: %s%s%s: %s\n",
+	tr_terminal_error("%s%s%s: %s",
 		visit->hopeless ? "" : "no node answered: ", visit->url != NULL ? visit->url : urls,
 		visit->hopeless ? PR_NOT_TRUSTED : "",
 		visit->url != NULL ? visit->why : "no word within --timeout");

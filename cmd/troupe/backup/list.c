@@ -6,6 +6,7 @@
 #include "cmd/path.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
@@ -15,7 +16,7 @@ enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info)
 	if (err == RT_OK) {
 		return TR_DONE;
 	}
-	fprintf(stderr, "troupe: %s\n", info->text[0] != '\0' ? info->text : rt_err_text(err));
+	tr_terminal_error("%s", info->text[0] != '\0' ? info->text : rt_err_text(err));
 	return err == RT_E_EXISTS ? TR_USAGE : tr_exit_of_store(err);
 }
 

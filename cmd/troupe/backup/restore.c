@@ -14,6 +14,7 @@
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "persistence/files.h"
 #include "persistence/fill.h"
 #include "runtime/base/assert.h"
@@ -45,8 +46,9 @@ static rt_err restoring_take(void *arg, const struct tr_stored *stored, struct r
 	struct restoring *restoring = arg;
 	restoring->terms[stored->shard] = stored->record.term;
 	if (++restoring->records % SAY_EVERY == 0 && isatty(STDERR_FILENO)) {
-		fprintf(stderr, "shard %u, %" PRIu64 " records so far\033[K\r", stored->shard,
-			restoring->records);
+		tr_terminal_progress(
+			"shard %u, %" PRIu64 " records so far", stored->shard, restoring->records);
+		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
 	}
 	RT_TRY(ac_versions_store(&restoring->versions, restoring->store, &stored->record, info));
 	return ps_fill_add(restoring->fill, stored->shard, stored->bytes, info);

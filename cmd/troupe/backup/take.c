@@ -9,6 +9,7 @@
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/field.h"
 #include "proto/guard.h"
 #include "runtime/base/assert.h"
@@ -195,7 +196,8 @@ static void taking_rest(struct taking *taking, uint64_t began_ns)
 	struct pace *pace = &taking->pace;
 	uint64_t now_ms = rt_clock_now_ms();
 	if (now_ms >= taking->said_ms + SAY_MS && isatty(STDERR_FILENO)) {
-		fprintf(stderr, "%" PRIu64 " records to go\033[K\r", taking->left);
+		tr_terminal_progress("%" PRIu64 " records to go", taking->left);
+		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
 		taking->said_ms = now_ms;
 	}
 	pace->owed_ms += pace->rest * (double)(rt_clock_now_ns() - began_ns) / 1e6;

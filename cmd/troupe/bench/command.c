@@ -7,12 +7,13 @@
 #include "cmd/troupe/bench/run.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
 static enum tr_exit bench_refuse(const char *why)
 {
-	fprintf(stderr, "troupe: %s\n", why);
+	tr_terminal_error("%s", why);
 	return TR_USAGE;
 }
 

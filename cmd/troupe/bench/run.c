@@ -12,6 +12,7 @@
 
 #include "cmd/troupe/bench/amount.h"
 #include "cmd/troupe/client.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
@@ -236,7 +237,11 @@ static void run_print_progress(const struct pr_text *line, bool stays)
 		size >= terminal.ws_col) {
 		size = terminal.ws_col - 1u; /* A line that wraps cannot be overwritten. */
 	}
-	fprintf(stderr, stays ? "%.*s\n" : "\r%.*s\033[K", (int)size, line->data);
+	if (stays) {
+		fprintf(stderr, "%.*s\n", (int)size, line->data);
+	} else {
+		tr_terminal_progress("%.*s", (int)size, line->data);
+	}
 }
 
 /* With --progress line after line; else, on a terminal, one over the other. */
@@ -327,7 +332,7 @@ static void run_phase(struct run *run, uint64_t number, uint64_t end_number, uin
 	}
 	pthread_mutex_unlock(&run->lock);
 	if (run->live && run->plan->progress_ns == 0 && run->told_ns > 0) {
-		fputs("\r\033[K", stderr);
+		tr_terminal_clear_progress();
 	}
 }
 

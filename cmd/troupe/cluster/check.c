@@ -8,6 +8,7 @@
 #include "cmd/troupe/cluster/hashes.h"
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 
 struct check {
@@ -24,7 +25,7 @@ static void say_not_compared(const struct tr_member *member, const char *why)
 {
 	char name[80];
 	tr_table_member(member, name, sizeof(name));
-	fprintf(stderr, "troupe: %s %s; its replicas were not compared\n", name, why);
+	tr_terminal_error("%s %s; its replicas were not compared", name, why);
 }
 
 /* Asks one node. What it does not answer is said on standard error. */

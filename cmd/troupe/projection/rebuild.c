@@ -7,6 +7,7 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/projection/ask.h"
 #include "cmd/troupe/projection/table.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"
 
 #define LOOK_EVERY_MS 250u
@@ -51,11 +52,11 @@ static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebui
 	struct pr_text line = {0};
 	if (waiting->terminal) {
 		tr_projection_bar(rebuild, BAR, &line);
-		fprintf(stderr, "\r%.*s\033[K", (int)line.size, line.data);
+		tr_terminal_progress("%.*s", (int)line.size, line.data);
 	} else if (waiting->looks % SAY_EVERY == 0) {
 		tr_projection_progress(rebuild, &line);
-		fprintf(stderr, "troupe: %s: %.*s\n", waiting->options->words[0], (int)line.size,
-			line.data);
+		tr_terminal_error(
+			"%s: %.*s", waiting->options->words[0], (int)line.size, line.data);
 	}
 	fflush(stderr);
 	pr_text_clear(&line);
@@ -65,10 +66,11 @@ static enum tr_exit cli_rebuild_ended(
 	const struct waiting *waiting, const struct tr_standing *standing)
 {
 	const char *name = waiting->options->words[0];
-	fputs(waiting->terminal ? "\r\033[K" : "", stderr);
+	if (waiting->terminal) {
+		tr_terminal_clear_progress();
+	}
 	if (standing->rebuild.failed) {
-		fprintf(stderr, "troupe: %s: the rebuild ended: %s\n", name,
-			standing->rebuild.last);
+		tr_terminal_error("%s: the rebuild ended: %s", name, standing->rebuild.last);
 		return TR_REFUSED;
 	}
 	if (standing->generation <= waiting->before) {

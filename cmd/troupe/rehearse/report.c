@@ -7,6 +7,7 @@
 
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/client.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
@@ -35,7 +36,7 @@ void tr_report_done(struct tr_report *report)
 void tr_report_clear_progress(struct tr_report *report)
 {
 	if (report->bar_shown) {
-		fputs("\r\033[K", stderr);
+		tr_terminal_clear_progress();
 		report->bar_shown = false;
 	}
 }
@@ -51,8 +52,8 @@ static void report_draw_bar(struct tr_report *report, uint64_t percent, const ch
 	const int filled = (int)percent * BAR_COLUMNS / 100;
 	(void)ioctl(STDERR_FILENO, TIOCGWINSZ, &window);
 	const int room = (window.ws_col > 0 ? window.ws_col : 100) - BAR_COLUMNS - 4;
-	fprintf(stderr, "\r[%.*s%*s] %.*s\033[K", filled, "####################",
-		BAR_COLUMNS - filled, "", room > 0 ? room : 0, text);
+	tr_terminal_progress("[%.*s%*s] %.*s", filled, "####################", BAR_COLUMNS - filled,
+		"", room > 0 ? room : 0, text);
 	report->bar_shown = true;
 }
 

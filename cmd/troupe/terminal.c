@@ -1,0 +1,162 @@
+#include "cmd/troupe/terminal.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "cmd/troupe/access/plain.h"
+#include "runtime/base/assert.h"
+
+struct filter {
+	FILE *to;
+	struct pr_text out;
+	uint8_t character[4]; /* the bytes so far of one that is not ASCII; a write may end in it */
+	size_t size;
+	bool in_string, after_backslash; /* if the line is JSON */
+};
+
+static FILE *raw_stdout, *raw_stderr; /* NULL: they are not filtered */
+
+static void filter_end_character(struct filter *filter)
+{
+	tr_plain_add(&filter->out, rt_bytes_of(filter->character, filter->size));
+	filter->size = 0;
+}
+
+static void filter_add_high_byte(struct filter *filter, uint8_t byte)
+{
+	if (byte >= 0xc0) {
+		filter_end_character(filter);
+	}
+	filter->character[filter->size++] = byte;
+	const uint8_t first = filter->character[0];
+	if (filter->size == (first < 0xc0 ? 1u : first < 0xe0 ? 2u : first < 0xf0 ? 3u : 4u)) {
+		filter_end_character(filter);
+	}
+}
+
+/* Between the tokens of JSON a tab or a carriage return is white space, and an escape is an error. */
+static void filter_add_control(struct filter *filter, uint8_t byte)
+{
+	if (byte == '\n') {
+		pr_text_str(&filter->out, "\n");
+		filter->in_string = false;
+	} else if ((byte == '\t' || byte == '\r') && !filter->in_string) {
+		pr_text_str(&filter->out, " ");
+	} else {
+		tr_plain_add(&filter->out, rt_bytes_of(&byte, 1));
+	}
+}
+
+/* Takes printable ASCII, and returns how many bytes that are. */
+static size_t filter_add_ascii(struct filter *filter, const char *data, size_t size)
+{
+	size_t count = 0;
+	for (; count < size && (uint8_t)data[count] >= 0x20 && (uint8_t)data[count] < 0x7f;
+		count++) {
+		if (data[count] == '"' && !filter->after_backslash) {
+			filter->in_string = !filter->in_string;
+		}
+		filter->after_backslash = data[count] == '\\' && !filter->after_backslash;
+	}
+	pr_text_add(&filter->out, data, count);
+	return count;
+}
+
+/* Returns 0 on failure, as fopencookie(3) asks. */
+static ssize_t filter_write(void *arg, const char *data, size_t size)
+{
+	struct filter *filter = arg;
+	for (size_t at = 0; at < size;) {
+		const uint8_t byte = (uint8_t)data[at];
+		if (byte >= 0x80) {
+			filter_add_high_byte(filter, byte);
+		} else {
+			filter_end_character(filter);
+			if (byte >= 0x20 && byte < 0x7f) {
+				at += filter_add_ascii(filter, data + at, size - at);
+				continue;
+			}
+			filter_add_control(filter, byte);
+		}
+		filter->after_backslash = false;
+		at++;
+	}
+	const size_t count = filter->out.size;
+	filter->out.size = 0;
+	const bool written = count == 0 || fwrite(filter->out.data, 1, count, filter->to) == count;
+	return written && !filter->out.failed ? (ssize_t)size : 0;
+}
+
+static int filter_close(void *arg)
+{
+	struct filter *filter = arg;
+	pr_text_clear(&filter->out);
+	free(filter);
+	return 0;
+}
+
+FILE *tr_terminal_open(FILE *to)
+{
+	struct filter *filter = RT_MUST(calloc(1, sizeof(*filter)));
+	filter->to = to;
+	return RT_MUST(fopencookie(filter, "w",
+		(cookie_io_functions_t){.write = filter_write, .close = filter_close}));
+}
+
+/* The new streams buffer as the old ones did, and the old ones no longer do. The GNU C library
+ * documents that stdout and stderr may be assigned to. */
+void tr_terminal_filter(void)
+{
+	raw_stdout = stdout;
+	raw_stderr = stderr;
+	(void)setvbuf(raw_stdout, NULL, _IONBF, 0);
+	stdout = tr_terminal_open(raw_stdout);
+	stderr = tr_terminal_open(raw_stderr);
+	(void)setvbuf(stdout, NULL, isatty(STDOUT_FILENO) == 1 ? _IOLBF : _IOFBF, BUFSIZ);
+	(void)setvbuf(stderr, NULL, _IONBF, 0);
+}
+
+bool tr_terminal_control(FILE *stream, struct rt_bytes sequences)
+{
+	FILE *raw = raw_stdout == NULL ? stream : stream == stdout ? raw_stdout : raw_stderr;
+	return fflush(stream) == 0 &&
+	       fwrite(sequences.data, 1, sequences.size, raw) == sequences.size && fflush(raw) == 0;
+}
+
+static RT_PRINTF(3, 0) void terminal_print_line(
+	const char *before, const char *after, const char *format, va_list args)
+{
+	struct pr_text line = {0};
+	char *text = NULL;
+	RT_ASSERT(vasprintf(&text, format, args) >= 0);
+	pr_text_str(&line, before);
+	tr_plain_add(&line, rt_bytes_str(text));
+	pr_text_str(&line, after);
+	if (!line.failed) {
+		(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));
+	}
+	pr_text_clear(&line);
+	free(text);
+}
+
+void tr_terminal_progress(const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	terminal_print_line("\r", "\033[K", format, args);
+	va_end(args);
+}
+
+void tr_terminal_clear_progress(void)
+{
+	(void)tr_terminal_control(stderr, rt_bytes_str("\r\033[K"));
+}
+
+void tr_terminal_error(const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	terminal_print_line("troupe: ", "\n", format, args);
+	va_end(args);
+}
