@@ -117,7 +117,7 @@ static size_t timer_body_size(const struct ps_timer *timer)
 	       pr_bytes_size(timer->what) + pr_number_size(timer->tries) +
 	       pr_bytes_size(timer->error) + pr_number_size(timer->since_ms) +
 	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips) +
-	       pr_number_size(timer->conflict_retries);
+	       pr_number_size(timer->conflict_retries) + (timer->conflict_retries != 0);
 }
 
 size_t ps_timer_size(const struct ps_timer *timer)
@@ -144,5 +144,9 @@ uint8_t *ps_timer_put(uint8_t *at, const struct ps_timer *timer)
 	at = pr_number_put(at, TIMER_SINCE, timer->since_ms);
 	at = pr_bytes_put(at, TIMER_TRACE, timer->traceparent);
 	at = pr_number_put(at, TIMER_SKIPS, timer->skips);
-	return pr_number_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
+	if (timer->conflict_retries != 0) { /* From field 16 on, a tag takes two bytes. */
+		at = pr_varint_put(at, TIMER_CONFLICT_RETRIES << 3 | PR_WIRE_VARINT);
+		at = pr_varint_put(at, timer->conflict_retries);
+	}
+	return at;
 }
