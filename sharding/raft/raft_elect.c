@@ -68,12 +68,14 @@ bool sh_core_may_campaign(const struct sh_raft *raft)
 }
 
 /* A member without a vote never stands. But it asks for pre-votes when it hears from no leader: if
- * it was removed, an answer tells. Else it would take its old state for the newest for ever. */
+ * it was removed, an answer tells. Else it would take its old state for the newest for ever. So
+ * does a node whose log does not name it: it may have been removed while it fetched the log. */
 static bool may_ask(const struct sh_raft *raft)
 {
 	return sh_core_may_campaign(raft) ||
 	       (!raft->removed && !raft->install.running &&
-		       sh_members_find(&sh_raft_members(raft)->members, raft->settings.node) >= 0 &&
+		       (raft->last > 0 || sh_members_find(&sh_raft_members(raft)->members,
+						  raft->settings.node) >= 0) &&
 		       !sh_core_votes(raft, raft->settings.node));
 }
 
@@ -133,7 +135,8 @@ rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node)
 {
 	rt_err err = sh_core_begin(raft, now, 1);
 	if (err == RT_OK && !sh_core_may_campaign(raft) && may_ask(raft) &&
-		raft->now - raft->contact > raft->settings.election_ms) {
+		raft->now - raft->contact > raft->settings.election_ms &&
+		(raft->role != SH_PRE_CANDIDATE || raft->now >= raft->deadline)) {
 		sh_core_campaign(raft, true); /* no timer does that for a member without a vote */
 	}
 	if (err == RT_OK && raft->role == SH_PRE_CANDIDATE && !sh_core_votes(raft, node)) {
@@ -282,6 +285,17 @@ void sh_core_on_timeout_now(struct sh_raft *raft, const struct sh_raft_message *
 	raft->transfer_vote = false;
 }
 
+/* Whether the leader's committed set at `index`, which lacks this node, is as new as what is known
+ * to be committed here. Later sets in this log do not count: another leader may have replaced them,
+ * and then no set of the group need ever reach their index. */
+static bool removal_is_current(const struct sh_raft *raft, uint64_t index)
+{
+	const struct sh_raft_set *committed = sh_raft_members_at(raft, raft->commit);
+	return index > committed->index ||
+	       (index == committed->index &&
+		       sh_members_find(&committed->members, raft->settings.node) < 0);
+}
+
 /* Believed only as the answer to the campaign under way: an older message may be about a removal
  * after which this node was added again. A node that has not asked does so now, with a pre-vote,
  * which disturbs no leader [D 9.6]. */
@@ -295,8 +309,7 @@ void sh_core_on_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	}
 	if (raft->role != SH_PRE_CANDIDATE || m->round != raft->round ||
 		m->stamp != raft->round_at || m->term < raft->term ||
-		m->index <= (removal_in_log(raft) ? set_before(raft)->index
-						  : sh_raft_members(raft)->index)) {
+		!removal_is_current(raft, m->index)) {
 		return;
 	}
 	sh_core_follow(raft, raft->term, 0, 0);

@@ -90,15 +90,15 @@ static void reconcile_step(
 }
 
 /* A replica that was removed while it could not be told, and whose other voters do not lead,
- * would look for a leader for ever; one without a vote never looks for one. It speaks to the node
- * that leads now, as others say, and is told by it. */
+ * would look for a leader for ever; one without a vote, or whose log does not name it, never looks
+ * for one. It speaks to the node that leads now, as others say, and is told by it. */
 static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	const struct sh_members *members = &sh_raft_members(raft)->members;
 	uint64_t leader = sh_leader_of(group);
 	int at = sh_members_find(members, raft->settings.node);
-	bool stands_by = at >= 0 && (members->voters >> at & 1) == 0;
+	bool stands_by = at >= 0 ? (members->voters >> at & 1) == 0 : raft->last > 0;
 	bool lost = raft->role == SH_PRE_CANDIDATE && !sh_members_votes(members, leader);
 	if ((stands_by || lost) && leader != 0 && leader != raft->settings.node) {
 		if (lost) {

@@ -244,6 +244,44 @@ static void who_has_no_vote_hears_that_it_was_removed(void **state)
 	}
 }
 
+/* Node 4 has a set that adds it, or gives it a vote, which the next leader lacks. The group's set is
+ * then older than the last one in its log. */
+static void a_node_named_by_a_set_that_was_lost_hears_that_it_is_no_member(void **state)
+{
+	(void)state;
+	for (int promoted = 0; promoted < 2; promoted++) {
+		struct bed *bed = bed_new(promoted ? "1 2 3 4s" : "1 2 3");
+		if (!promoted) {
+			bed_boot(bed, 4);
+		}
+		bed_elect(bed, 1);
+		bed_run(bed, 250);
+		for (uint64_t node = 2; node <= 3; node++) {
+			bed_cut(bed, 1, node);
+			bed_cut(bed, 4, node);
+		}
+		bed_write(bed, 1, 5);
+		bed_change(bed, 1, promoted ? "1 2 3 4" : "1 2 3 4s");
+		bed_run(bed, 250);
+		assert_true(bed_uses(bed, 4, promoted ? "1 2 3 4" : "1 2 3 4s"));
+		bed_crash(bed, 1);
+		bed_elect(bed, 2);
+		bed_run(bed, 250);
+		if (promoted) {
+			bed_change(bed, 2, "1 2 3");
+			bed_run(bed, 250);
+		}
+		bed_heal(bed);
+		bed->nodes[4].timers = true;
+		bed_run(bed, 3000);
+		bed_ask_removed(bed, 4, 2);
+		bed_settle(bed);
+		assert_true(bed_raft(bed, 4)->removed);
+		assert_true(bed_leads(bed, 2));
+		bed_free(bed);
+	}
+}
+
 /* Its log is the longest, so nobody else can win: it has to stand once more to hand the entry
  * on. */
 static void who_is_removed_by_an_entry_that_nobody_else_has_stands(void **state)
@@ -343,6 +381,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(who_knows_nobody_of_the_group_any_more_is_told_at_the_door),
 		cmocka_unit_test(who_knows_the_leader_without_a_vote_is_told_at_the_door),
 		cmocka_unit_test(who_has_no_vote_hears_that_it_was_removed),
+		cmocka_unit_test(a_node_named_by_a_set_that_was_lost_hears_that_it_is_no_member),
 		cmocka_unit_test(who_is_removed_by_an_entry_that_nobody_else_has_stands),
 		cmocka_unit_test(a_leader_that_gives_up_its_vote_steps_down),
 		cmocka_unit_test(a_new_member_gets_the_whole_log),
