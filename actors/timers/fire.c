@@ -10,8 +10,7 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-#define AGAIN_MS      50u /* doubles */
-#define AGAIN_MAX_MS  10000u
+#define AGAIN_MS      50u  /* doubles */
 #define FAILING_MAX   256u /* of a shard in memory */
 #define FAILURES_SAID 6u   /* about 3 s */
 #define CALL_MS       30000u
@@ -30,10 +29,10 @@ static void fire_put_off(struct ac_timers *timers, struct ac_timer *timer, uint6
 	struct ac_queue *queue = timer->queue;
 	if (queue->again.ms == UINT64_MAX) {
 		uint32_t rest_ms =
-			time_ms > queue->again_ms + AGAIN_MAX_MS ? 0 : 2 * queue->rest_ms;
-		queue->rest_ms = rest_ms == 0             ? AGAIN_MS
-				 : rest_ms < AGAIN_MAX_MS ? rest_ms
-							  : AGAIN_MAX_MS;
+			time_ms > queue->again_ms + AC_BACKOFF_MAX_MS ? 0 : 2 * queue->rest_ms;
+		queue->rest_ms = rest_ms == 0                  ? AGAIN_MS
+				 : rest_ms < AC_BACKOFF_MAX_MS ? rest_ms
+							       : AC_BACKOFF_MAX_MS;
 		queue->again_ms = time_ms + queue->rest_ms;
 	}
 	queue->again = ps_due_before(timer->due, queue->again) ? timer->due : queue->again;
@@ -81,7 +80,7 @@ void ac_fire_failed(struct ac_timers *timers, struct ac_timer *timer, struct rt_
 		fire_put_off(timers, timer, time_ms);
 		return;
 	}
-	time_ms += wait_ms < AGAIN_MAX_MS ? wait_ms : AGAIN_MAX_MS;
+	time_ms += wait_ms < AC_BACKOFF_MAX_MS ? wait_ms : AC_BACKOFF_MAX_MS;
 	ac_held_return(timer, time_ms > timer->due.ms ? time_ms : timer->due.ms);
 }
 

@@ -111,7 +111,29 @@ void ac_held_return(struct ac_timer *timer, uint64_t at_ms)
 	RT_ASSERT(timer->state == AC_TIMER_AWAY && timer->firing == NULL);
 	held_end_away(timer);
 	timer->at_ms = at_ms;
+	if (at_ms > timer->due.ms && at_ms > timer->queue->retry_ms) {
+		timer->queue->retry_ms = at_ms;
+	}
 	heap_add(timer->queue, timer);
+}
+
+void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms)
+{
+	/* For effects, again_ms is when one expires. */
+	if (queue->kind != AC_OF_EFFECTS && queue->again_ms > time_ms + AC_BACKOFF_MAX_MS) {
+		queue->again_ms = time_ms;
+	}
+	if (queue->retry_ms <= time_ms + AC_BACKOFF_MAX_MS) {
+		return;
+	}
+	uint32_t count = queue->count;
+	queue->retry_ms = 0;
+	queue->count = 0;
+	for (uint32_t i = 0; i < count; i++) {
+		struct ac_timer *timer = queue->heap[i];
+		timer->at_ms = timer->due.ms;
+		heap_settle(queue, queue->count++, timer);
+	}
 }
 
 /* ---- queues ---- */

@@ -19,6 +19,8 @@
 #include "actors/contract/call.h"
 #include "persistence/timer_rows.h"
 
+#define AC_BACKOFF_MAX_MS 10000u /* between two attempts to fire a timer */
+
 #define AC_NOWHERE ((struct ps_due){UINT64_MAX, UINT64_MAX})
 
 /* Queues that are no destination; that of entities' timers has no name. */
@@ -43,6 +45,7 @@ struct ac_queue {
 	struct ps_due front;     /* no row before it is unread */
 	struct ps_due again;     /* none before it has failed and left memory, */
 	uint64_t again_ms;       /* and from then on they are read again */
+	uint64_t retry_ms;       /* no retry in the heap is later */
 	uint32_t rest_ms;        /* for so long they were left alone the last time */
 	/* For effects, set by skips.c. */
 	uint64_t skipped_until_ms; /* no page is read before this time */
@@ -116,5 +119,8 @@ static inline struct ac_timer *ac_queue_first(const struct ac_queue *queue)
 struct ac_timer *ac_held_take(struct ac_held *held, struct ac_queue *queue);
 /* One that was away waits again. */
 void ac_held_return(struct ac_timer *timer, uint64_t at_ms);
+/* Backoffs count by the cluster's time, which may be set back. If one would now last longer than any
+ * backoff does, all of the queue end. No timer becomes due before its own time. */
+void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms);
 
 #endif

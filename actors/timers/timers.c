@@ -95,6 +95,7 @@ static void timers_turn_queues(struct timers_turn *turn)
 	for (struct ac_queue *queue = TAILQ_FIRST(&timers->held.queues), *next; queue != NULL;
 		queue = next) {
 		next = TAILQ_NEXT(queue, place);
+		ac_queue_limit_backoffs(queue, turn->time_ms);
 		if (queue->kind != AC_OF_EFFECTS) {
 			timers_fire_due(turn, queue);
 		}

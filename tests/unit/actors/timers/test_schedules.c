@@ -203,6 +203,32 @@ static void a_frequent_rule_does_not_wait_for_the_clocks(void **state)
 	assert_string_equal(settle(), "a {\"amount\":1} @1 ");
 }
 
+/* ---- retries, which timers and schedules share ---- */
+static void a_backoff_does_not_grow_when_the_clock_is_set_back(void **state)
+{
+	(void)state;
+	add("every 1d", "a", 1, "once");
+	the.unserved = true;
+	set_clocks(START_MS + 20 * HOUR_MS, 0);
+	assert_string_equal(settle(), "");
+	assert_non_null(strstr(the.answer, "no worker"));
+	the.unserved = false;
+	set_clocks(START_MS + 19 * HOUR_MS, 0);
+	assert_string_equal(settle(), "a {\"amount\":1} @930 ");
+}
+
+static void a_retry_is_not_early_when_the_clock_is_set_back(void **state)
+{
+	(void)state;
+	add("every 1d", "a", 1, "once");
+	the.unserved = true;
+	set_clocks(START_MS + 20 * HOUR_MS, 0);
+	(void)settle();
+	the.unserved = false;
+	set_clocks(START_MS + HOUR_MS, 0);
+	assert_string_equal(settle(), "");
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -212,6 +238,8 @@ int main(void)
 		CASE(skips_what_only_the_clock_that_was_behind_found_on_time),
 		CASE(loses_no_run_to_a_clock_that_was_ahead),
 		CASE(a_frequent_rule_does_not_wait_for_the_clocks),
+		CASE(a_backoff_does_not_grow_when_the_clock_is_set_back),
+		CASE(a_retry_is_not_early_when_the_clock_is_set_back),
 	};
 	return cmocka_run_group_tests_name("actors/schedules", tests, NULL, NULL);
 }
