@@ -86,6 +86,14 @@ class Declarations(unittest.TestCase):
         with mock.patch.dict(os.environ, TROUPE_PATIENCE="long"):
             self.assertRaisesRegex(ValueError, "TROUPE_PATIENCE: expected .* found long", Worker, Plan)
 
+    def test_the_patience_of_the_environment_takes_a_unit(self) -> None:
+        for text, ms in ("500ms", 500), ("1.5s", 1500), ("1m30s", 90000), ("10 Minutes", 600000), ("1e1s", 10000):
+            with mock.patch.dict(os.environ, TROUPE_PATIENCE=text):
+                self.assertEqual(Worker(Plan)._hello["patience_ms"], ms)
+        for text in "5M", "1,5s", "-5s", "1m30", "50ms", "1d", "5 parsecs":
+            with mock.patch.dict(os.environ, TROUPE_PATIENCE=text):
+                self.assertRaisesRegex(ValueError, "TROUPE_PATIENCE: expected .* found " + text, Worker, Plan)
+
 
 class Lives(Bed):
     async def example(self, *arguments: str) -> asyncio.subprocess.Process:

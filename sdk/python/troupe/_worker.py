@@ -18,6 +18,7 @@ from ._aggregate import Aggregate
 from ._client import AsyncClient
 from ._consumer import Member
 from ._credentials import Authority, Credentials
+from ._duration import parse_seconds
 from ._errors import Error, Unavailable
 from ._link import Nodes, addresses, cancel
 from ._model import model_of
@@ -34,9 +35,9 @@ def _patience(given: float | None) -> float:
     if given is None:
         source, found = "TROUPE_PATIENCE", os.environ.get("TROUPE_PATIENCE", "").strip() or "3"
     with contextlib.suppress(ValueError):
-        if .1 <= (seconds := float(found.removesuffix("s"))) <= 3600:
+        if .1 <= (seconds := parse_seconds(found)) <= 3600:
             return seconds
-    raise ValueError(f"{source}: expected 0.1 to 3600 seconds, found {found}")
+    raise ValueError(f"{source}: expected 0.1 to 3600 seconds or a duration such as 500ms or 10m, found {found}")
 
 
 def _defined(base: type[Aggregate]) -> set[str]:

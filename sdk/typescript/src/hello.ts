@@ -16,13 +16,33 @@ export interface Hello {
   slips: string[];
 }
 
+const UNITS: [RegExp, number][] = [
+  [/^(ms|msecs?|millis|milliseconds?)$/i, 1],
+  [/^(s|secs?|seconds?)$/i, 1000],
+  [/^(m|mins?|minutes?)$/i, 60_000],
+  [/^(h|hrs?|hours?)$/i, 3_600_000],
+  [/^(d|days?)$/i, 86_400_000],
+];
+
+/** 500ms, 1.5s, 1m30s, or a bare number of seconds. NaN for all else, also for 5M: minutes or months. */
+function parseDurationMs(text: string): number {
+  if (/^\d*\.?\d+$/.test(text)) return Number(text) * 1000;
+  const part = /(\d*\.?\d+)\s*([a-z]+)\s*/gi;
+  if (text.replace(part, "") !== "") return NaN;
+  let ms = 0;
+  for (const [, number, unit] of text.matchAll(part))
+    ms += Number(number) * (UNITS.find(([names]) => unit !== "M" && names.test(unit))?.[1] ?? NaN);
+  return ms;
+}
+
 export function patienceOf(patienceMs: number | undefined): number {
   const text = bare(process.env.TROUPE_PATIENCE ?? "");
   if (!text) return whole("patienceMs", patienceMs ?? 3000, 100, 3_600_000);
-  const match = /^(\d*\.?\d+) ?(ms|s|m|h)?$/.exec(text);
-  const ms = match ? Math.round(Number(match[1]) * ({ ms: 1, m: 60_000, h: 3_600_000 }[match[2]] ?? 1000)) : NaN;
+  const ms = Math.round(parseDurationMs(text));
   if (ms >= 100 && ms <= 3_600_000) return ms;
-  throw new RangeError(`TROUPE_PATIENCE: expected seconds from 0.1 to 3600, found ${JSON.stringify(text)}`);
+  throw new RangeError(
+    `TROUPE_PATIENCE: expected seconds from 0.1 to 3600 or a duration such as 500ms, found ${JSON.stringify(text)}`,
+  );
 }
 
 /** The value of TROUPE_RELEASE. */

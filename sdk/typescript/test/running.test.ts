@@ -253,6 +253,8 @@ test("a rehearsal overrides the nodes and the token, and bad settings and a reje
     await worker.ready; console.log("ready"); process.exit();`;
   const TROUPE_REHEARSAL = setting("TROUPE_URL");
   assert.deepEqual(program(body, { TROUPE_REHEARSAL, TROUPE_PATIENCE: "600", TROUPE_RELEASE: "v2" }), ["ready", null]);
+  assert.deepEqual(program(body, { TROUPE_REHEARSAL, TROUPE_PATIENCE: "9 min 30S" }), ["ready", null]);
+  assert.match(program(body, { TROUPE_REHEARSAL, TROUPE_PATIENCE: "5M" })[0], /TROUPE_PATIENCE: expected seconds/);
   assert.match(program(body, { TROUPE_REHEARSAL, TROUPE_PATIENCE: "long" })[0], /TROUPE_PATIENCE: expected seconds/);
   assert.match(program(`await work([counter("account")]);`)[0], /BadRequest: .*account/);
 });
