@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs every test stage and ends with one line "N passed, N failed".
 
-    tests/run.py [--list] [--only STAGE,STAGE] [--seconds-per-fuzzer N] [--jobs N]
+    tests/run.py [--list] [--only STAGE,STAGE] [--seconds-per-fuzzer N] [--jobs N] [--first-seed N]
 
 A stage builds what it needs, runs its programs and reports test cases by name. A case counts once,
 however many builds (debug, release, asan, tsan) run it, and passes when it passes in all of them. A
@@ -17,6 +17,7 @@ import concurrent.futures
 import contextlib
 import glob
 import os
+import random
 import re
 import resource
 import signal
@@ -365,9 +366,10 @@ def simulate(driver, what, program, seeds, seconds):
     kept = os.path.join(os.path.dirname(program), "seeds.txt")
     twice = [driver.execute([binary, "-s", "1", "-n", "20", "-d"], log + "digest-%d" % i, 120) for i in (1, 2)]
     same = twice[0].code == 0 and len(twice[0].text()) > 0 and twice[0].text() == twice[1].text()
+    new = [binary, jobs, "-s", str(driver.args.first_seed), "-n", str(seeds)]
+    driver.say("  sim of %s, new seeds: %s" % (what, " ".join(new)))
     runs = {"sim of %s: seeds that failed once" % what: driver.execute([binary, jobs, "-f", kept], log + "kept", 120),
-            "sim of %s: %d seeds" % (what, seeds): driver.execute([binary, jobs, "-n", str(seeds)], log + "new",
-                                                                  seconds)}
+            "sim of %s: %d seeds" % (what, seeds): driver.execute(new, log + "new", seconds)}
     if what == "clusters":
         nights = [binary, "nights", jobs, "-n", str(NIGHTS)]
         runs["sim of clusters: nights when clocks change"] = driver.execute(nights, log + "nights", 300)
@@ -494,6 +496,8 @@ def arguments():
     parser.add_argument("--only", default="", metavar="STAGE,STAGE", help="run just these")
     parser.add_argument("--seconds-per-fuzzer", type=int, default=3, metavar="N")
     parser.add_argument("--jobs", type=int, default=max(2, os.cpu_count() or 2), metavar="N")
+    parser.add_argument("--first-seed", type=int, default=random.SystemRandom().randrange(1 << 32, 1 << 48),
+                        metavar="N", help="of the simulators' new seeds (default: drawn for each run)")
     return parser.parse_args()
 
 
