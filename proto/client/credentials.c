@@ -101,6 +101,14 @@ rt_err pr_credentials_token_file(
 	rt_err err = text.size > 0 ? credentials_clean(text, source, out, info)
 				   : rt_errinfo_set(
 					     info, RT_E_INVAL, "%s: %.200s is empty", source, path);
+	if (err != RT_OK && text.size > PR_TOKEN_CHARS + 2 &&
+		credentials_have(text, PR_TOKEN_PREFIX)) {
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"%s: %.200s must hold the token alone, without a name, a comment, "
+			"typographic quotes or a second token; a token has 55 characters, and this "
+			"has more",
+			source, path);
+	}
 	rt_bytes_free(file);
 	return err;
 }
