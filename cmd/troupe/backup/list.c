@@ -27,7 +27,7 @@ const char *tr_backup_path(const char *word, char out[PATH_MAX])
 		    "a backup is a local directory; copy it there and back with rclone copy "
 		    "--immutable or rsync (see backup.md)",
 		    &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
+		tr_terminal_error("%s", info.text);
 		return NULL;
 	}
 	return cmd_path_absolute(word, out);
@@ -37,7 +37,7 @@ void tr_backup_warn_of_parents(const char *path)
 {
 	struct rt_errinfo warning = {0};
 	if (cmd_path_lacks_parent(path, &warning)) {
-		fprintf(stderr, "troupe: %s\n", warning.text);
+		tr_terminal_error("%s", warning.text);
 	}
 }
 

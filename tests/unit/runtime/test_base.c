@@ -147,6 +147,8 @@ static void log_lines_cannot_be_forged(void **state)
 		strstr(seen, " level=warn module=store msg=\"opened a\\\"\\nlevel=error\\x1b[31m "
 			     "\xc3\xa4 \\xff\\xc2\\x9b\"\n"));
 	assert_ptr_equal(strchr(seen, '\n'), seen + strlen(seen) - 1);
+	rt_log(RT_LOG_WARN, "store", "%s", "a\xe2\x80\xae\xe2\x81\xa6\xe2\x80\xa8");
+	assert_non_null(strstr(seen, "a\\xe2\\x80\\xae\\xe2\\x81\\xa6\\xe2\\x80\\xa8\"\n"));
 	char longer[3000];
 	memset(longer, 1, sizeof(longer) - 1);
 	longer[sizeof(longer) - 1] = '\0';

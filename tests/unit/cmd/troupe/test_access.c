@@ -9,32 +9,10 @@
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 
-#define DAY_S 86400u
-
-static void spans_are_read_as_people_type_them(void **state)
+static void a_date_is_its_first_moment_in_utc(void **state)
 {
-	static const struct {
-		const char *text;
-		uint64_t seconds;
-	} good[] = {{"90d", 90 * DAY_S}, {" 90 Days\r", 90 * DAY_S}, {"1h30m", 5400},
-		{"1 hour 30 min", 5400}, {"1.5H", 5400}, {"2w", 14 * DAY_S},
-		{"6 Months", 180 * DAY_S}, {"1y", 365 * DAY_S}, {"45s", 45}};
-	static const char *const bad[] = {"", "90", "d", "6M", "1,5h", "1.500d", "-1d", "0d",
-		"101y", "5ms", "1h30", "90dd", "1e3s", "1d,", "99999999999999999999999d"};
-	struct rt_errinfo info = {0};
 	uint64_t ms = 0;
 	(void)state;
-	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
-		assert_err(rt_duration_parse(
-				   rt_bytes_str(good[i].text), &rt_duration_long_ms, &ms, &info),
-			RT_OK);
-		assert_int_equal(ms, good[i].seconds * 1000);
-	}
-	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-		assert_err(
-			rt_duration_parse(rt_bytes_str(bad[i]), &rt_duration_long_ms, &ms, &info),
-			RT_E_INVAL);
-	}
 	char time[RT_INSTANT_CHARS];
 	assert_true(tr_span_read_day(" 2027-01-31\r", &ms));
 	assert_string_equal(tr_span_print_time(ms, time), "2027-01-31T00:00:00Z");
@@ -106,7 +84,7 @@ static void a_worker_is_not_led_out_of_tls(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(spans_are_read_as_people_type_them),
+		cmocka_unit_test(a_date_is_its_first_moment_in_utc),
 		cmocka_unit_test(no_control_character_reaches_the_terminal),
 		cmocka_unit_test(an_invitation_names_the_nodes_that_others_reach_as_one_word),
 		cmocka_unit_test(a_worker_is_not_led_out_of_tls),

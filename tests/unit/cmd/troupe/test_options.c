@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/flags.h"
 #include "cmd/troupe/options.h"
 #include "tests/support/test.h"
 
@@ -123,7 +124,7 @@ static void refuses_values_that_make_no_sense(void **state)
 	assert_err(READ("send", "a/b", "C", "--timeout", "0"), RT_E_INVAL);
 	assert_err(READ("send", "a/b", "C", "--timeout", "nan"), RT_E_INVAL);
 	assert_err(READ("send", "a/b", "C", "--timeout"), RT_E_INVAL);
-	assert_says("--timeout: a value is missing (SECONDS)");
+	assert_says("--timeout: a value is missing (DURATION)");
 	assert_err(READ("send", "a/b", "C", "--command-id", ""), RT_E_INVAL);
 	assert_err(READ("send", "a/b", "C", "--command-id",
 			   "12345678901234567890123456789012345678901234567890123456789012345"),
@@ -237,10 +238,33 @@ static void a_read_can_name_the_position_it_must_include(void **state)
 	assert_err(READ("send", "a/b", "C", "--stale"), RT_E_INVAL);
 }
 
+static void every_duration_means_the_same_with_a_unit_as_in_seconds(void **state)
+{
+	unsigned count = 0;
+	(void)state;
+	for (const struct tr_flag *flag = tr_flags; flag < tr_flags + tr_flag_count; flag++) {
+		if (flag->kind != TR_SECONDS && flag->kind != TR_DURATION &&
+			flag->kind != TR_WHOLE_SECONDS) {
+			continue;
+		}
+		static const char *const texts[] = {"90", "90s", "1m30s", "1.5 min", "90000ms"};
+		uint64_t *field = (uint64_t *)(void *)((char *)&options + flag->at);
+		for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+			*field = 0;
+			assert_err(tr_flag_set(&options, flag, texts[i], &info), RT_OK);
+			assert_int_equal(*field, flag->kind == TR_WHOLE_SECONDS ? 90 : 90000);
+		}
+		assert_string_equal(flag->value, "DURATION");
+		count++;
+	}
+	assert_true(count >= 4);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(mixes_words_and_flags),
+		cmocka_unit_test(every_duration_means_the_same_with_a_unit_as_in_seconds),
 		cmocka_unit_test(reads_the_filters_of_a_feed),
 		cmocka_unit_test(takes_the_url_from_flag_environment_or_default),
 		cmocka_unit_test(suggests_what_was_meant),

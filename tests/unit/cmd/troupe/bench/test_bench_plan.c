@@ -176,6 +176,22 @@ static void reads_a_file_however_it_was_saved(void **state)
 	BAD(":1: keys: expected uniform", "--plan", SAVED("keys ="));
 }
 
+static void comments_and_quotes_do_not_become_part_of_the_ids(void **state)
+{
+	(void)state;
+	GOOD("--plan", SAVED("; a plan\nprefix = a- ; of ids\nrate = 9 ; a second\n"
+			     "stages = 1s:9 ; 2s:5\n"));
+	assert_string_equal(plan->mix.prefix, "a-");
+	assert_stage(2, 3 * S, 9, 5);
+	GOOD("--plan",
+		SAVED("prefix = \u201ca-\u201d\nquery = \u2018Get {\"a\":\" ; \"}\u2019 ; all"));
+	assert_string_equal(plan->mix.prefix, "a-");
+	assert_true(
+		rt_bytes_equal(plan->mix.load.at[0].payload.text, rt_bytes_str("{\"a\":\" ; \"}")));
+	BAD(":1: prefix: the value has \" //\"", "--plan", SAVED("prefix = a- // of ids"));
+	BAD(":2: prefix: it is not UTF-8", "--plan", SAVED("# caf\xe9\nprefix = caf\xe9"));
+}
+
 /* Whatever is accepted gives calls within their room, at times within the stages. */
 static void assert_can_be_run(void)
 {
@@ -232,6 +248,7 @@ int main(void)
 		cmocka_unit_test(refuses_what_could_mean_two_things_or_none),
 		cmocka_unit_test(stages_go_on_from_where_the_last_ended),
 		cmocka_unit_test(reads_a_file_however_it_was_saved),
+		cmocka_unit_test(comments_and_quotes_do_not_become_part_of_the_ids),
 		cmocka_unit_test(a_damaged_file_is_a_plan_or_a_message),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
