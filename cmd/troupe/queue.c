@@ -17,6 +17,7 @@
 struct senders {
 	struct pr_sender *list[SENDERS_MAX];
 	uint32_t count;
+	bool distrusted; /* it has been said that the node is not trusted */
 };
 
 /* FILE for the first receiver, FILE.2 for the next one. */
@@ -99,11 +100,17 @@ static bool cli_queue_open_all(
 }
 
 /* TR_DONE: all senders run. */
-static enum tr_exit cli_queue_look(const struct senders *senders)
+static enum tr_exit cli_queue_look(struct senders *senders)
 {
 	struct pr_sender_stats stats;
+	bool distrusted = false;
 	for (uint32_t i = 0; i < senders->count; i++) {
 		pr_sender_stats(senders->list[i], &stats);
+		if (stats.distrust[0] != '\0' && !distrusted && !senders->distrusted) {
+			fprintf(stderr, "troupe: %s; trying again (TROUPE_CA says whom to trust)\n",
+				stats.distrust);
+		}
+		distrusted = distrusted || stats.distrust[0] != '\0';
 		if (stats.denied != 0) {
 			tr_client_denied(stats.denied, stats.error);
 			return TR_DENIED;
@@ -113,6 +120,7 @@ static enum tr_exit cli_queue_look(const struct senders *senders)
 			return TR_USAGE;
 		}
 	}
+	senders->distrusted = distrusted;
 	return TR_DONE;
 }
 
@@ -128,7 +136,7 @@ static void print_stats(struct pr_sender *sender)
 }
 
 /* Unless it is TR_DONE, a sender cannot go on, and has said why. */
-static enum tr_exit wait_for_end(const struct senders *senders, const sigset_t *signals)
+static enum tr_exit wait_for_end(struct senders *senders, const sigset_t *signals)
 {
 	const struct timespec turn = {.tv_nsec = 200000000};
 	enum tr_exit code = TR_DONE;

@@ -149,9 +149,10 @@ void pr_pending_finish_expired(struct pr_pending *pending, const char *trouble)
 					     "answered");
 	} else if (pending->outcome_known && pending->flight == NULL && pending->last_code != 0) {
 		bool said = pending->last_error != NULL;
-		snprintf(text, sizeof(text), "the node was %s until the deadline%s%s",
+		snprintf(text, sizeof(text), "the node was %s until the deadline%s%s%s%s",
 			pending->last_code == TROUPE_BUSY ? "busy" : "unavailable",
-			said ? ": " : "", said ? pending->last_error : "");
+			said ? ": " : "", said ? pending->last_error : "",
+			trouble[0] != '\0' ? "; " : "", trouble);
 		pr_pending_finish_own(pending, pending->last_code, text);
 	} else {
 		snprintf(text, sizeof(text), "no answer before the deadline%s%s",

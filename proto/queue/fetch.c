@@ -1,5 +1,6 @@
 #include "proto/queue/fetch.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,8 @@ static void fetch_answered(void *arg, const struct troupe_answer *answer)
 {
 	struct pr_fetch *fetch = arg;
 	fetch->code = answer->code;
+	snprintf(fetch->error, sizeof(fetch->error), "%s",
+		answer->code != TROUPE_OK ? answer->error : "");
 	if (answer->code == TROUPE_OK && answer->payload_size > 0) {
 		uint8_t *page = malloc(answer->payload_size);
 		if (page != NULL) {

@@ -20,6 +20,7 @@ struct pr_fetch {
 	void *owner;
 	struct pr_entity *entity;
 	int code;             /* enum troupe_code */
+	char error[256];      /* unless the code is TROUPE_OK */
 	struct rt_bytes page; /* an EventPage */
 };
 

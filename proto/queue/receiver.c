@@ -44,6 +44,7 @@ struct troupe_queue {
 	nng_msg *message;
 	struct pr_fetch *answers;
 	struct troupe_queue_stats shown;
+	char last_error[sizeof(((struct pr_fetch *)0)->error)];
 
 	/* The thread's. */
 	struct pr_sequence sequence;
@@ -73,6 +74,7 @@ static void receiver_fetched(struct pr_fetch *fetch)
 {
 	struct troupe_queue *q = fetch->owner;
 	pthread_mutex_lock(&q->lock);
+	memcpy(q->last_error, fetch->error, sizeof(q->last_error));
 	fetch->next = q->answers;
 	q->answers = fetch;
 	pthread_cond_signal(&q->wake);
@@ -580,5 +582,12 @@ void troupe_queue_stats(struct troupe_queue *q, struct troupe_queue_stats *out)
 {
 	pthread_mutex_lock(&q->lock);
 	*out = q->shown;
+	pthread_mutex_unlock(&q->lock);
+}
+
+void troupe_queue_last_error(struct troupe_queue *q, char *out, size_t size)
+{
+	pthread_mutex_lock(&q->lock);
+	snprintf(out, size, "%s", q->last_error);
 	pthread_mutex_unlock(&q->lock);
 }

@@ -12,6 +12,7 @@
 #include <sys/random.h>
 #include <troupe/client.h>
 
+#include "proto/client/credentials.h"
 #include "proto/client/now.h"
 #include "proto/field.h"
 #include "proto/queue/cursor.h"
@@ -250,6 +251,7 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 	s->reading = false;
 	if (code == TROUPE_OK) {
 		s->pause_ms = 0;
+		s->stats.distrust[0] = '\0';
 		sender_take_page(s, answer);
 	} else if (code == TROUPE_GONE) {
 		stop_gone(s, answer);
@@ -261,6 +263,11 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 		s->stats.denied = code;
 		sender_stop(s, RT_E_INVAL, answer);
 	} else {
+		if (answer.size > 0 && memmem(answer.data, answer.size, PR_NOT_TRUSTED,
+					       strlen(PR_NOT_TRUSTED)) != NULL) {
+			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%.*s",
+				(int)answer.size, (const char *)answer.data);
+		}
 		s->pause_ms = pr_longer_pause_ms(s->pause_ms);
 		s->next_read_ms = pr_now_ms() + s->pause_ms;
 	}

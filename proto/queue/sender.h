@@ -48,6 +48,8 @@ struct pr_sender_stats {
 	rt_err failed; /* RT_OK: it runs. Else it has stopped, for good */
 	int denied;    /* the code, if that is since the node would not have the token; else 0 */
 	char error[RT_ERRINFO_TEXT];
+	char distrust
+		[RT_ERRINFO_TEXT]; /* why the node is not trusted, while that fails reads; else "" */
 };
 
 RT_NODISCARD rt_err pr_sender_open(

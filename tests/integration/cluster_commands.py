@@ -72,7 +72,7 @@ class Status(ClusterTest):
     def test_a_table_for_people(self):
         cluster = self.cluster()
         out = self.call(cluster, "cluster", "status").out
-        self.assertRegex(out, r"\n +1  n1 +up +coordinator +3 +0  yes +0.0 s  tcp://127.0.0.1:\d+\n")
+        self.assertRegex(out, r"\n +1  n1 +up +coordinator +3 +0  yes +0.0 s +0  unknown  tcp://127.0.0.1:\d+\n")
         self.assertIn("3 groups: 3 led, 0 with all replicas, 0 moving", out)
         self.assertNotIn("SHARD", out)
         self.assertRegex(self.call(cluster, "cluster", "status", "--shards").out, r"\n meta +1 +3 +10  1 +1 +-\n")

@@ -51,6 +51,7 @@ struct session {
 	uint64_t due_ms;  /* CLOSED: of the next try; else of an answer */
 	uint32_t pause_ms;
 	bool rejected;     /* for its types or its token, since the last welcome */
+	bool distrusted;   /* the last try failed for the node's certificate */
 	bool keeps_timers; /* the node, as its welcome says */
 	struct session_poll polls[POLLS];
 	struct session_poll *sending; /* has the link until its last piece is sent */
@@ -75,11 +76,15 @@ static void sessions_leave(struct sessions *all)
 	}
 }
 
-/* why NULL: as it was meant to. Of tries that fail in a row the first is logged. */
+/* why NULL: as it was meant to. Of tries that fail in a row the first is logged, and the first at which
+ * the node is not trusted: after a restart that follows a refused connection. */
 static void session_close(struct session *session, const char *why)
 {
 	struct sessions *all = session->all;
 	bool had_states = session->stage >= WORKING;
+	bool distrusted = session->link.hopeless && session->link.tls != NULL;
+	bool news = session->pause_ms == 0 || (distrusted && !session->distrusted);
+	session->distrusted = distrusted;
 	session->stage = CLOSED;
 	if (tr_fault_text() != NULL) {
 		return; /* The heap is left alone. */
@@ -87,11 +92,11 @@ static void session_close(struct session *session, const char *why)
 	if (pr_link_trust_again(&session->link, &all->ca_file)) {
 		rt_log(RT_LOG_INFO, "work", "%s has changed, and is trusted as it is now",
 			all->ca_file.path);
-	} else if (why != NULL && session->pause_ms == 0 && all->leave_ms == 0) {
-		rt_log(RT_LOG_WARN, "work", "%s: %s; trying again%s", session->url, why,
-			session->link.hopeless && session->link.tls != NULL
-				? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)"
-				: "");
+	} else if (why != NULL && news && all->leave_ms == 0) {
+		rt_log(RT_LOG_WARN, "work", "%s%s: %s; trying again%s", session->url,
+			distrusted ? PR_NOT_TRUSTED : "", why,
+			distrusted ? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)"
+				   : "");
 	}
 	pr_link_close(&session->link);
 	for (uint32_t i = 0; i < POLLS; i++) {

@@ -106,6 +106,9 @@ struct troupe_queue *troupe_queue_open_with(const struct troupe_queue_options *o
 /* Waits for a callback that runs. What was not taken then comes again from `load` on. */
 void troupe_queue_close(struct troupe_queue *queue);
 void troupe_queue_stats(struct troupe_queue *queue, struct troupe_queue_stats *out);
+/* Copies why the last read from the node failed, such as that the node is not trusted; "" if it did
+ * not fail. Log it when fetches_failed grows. */
+void troupe_queue_last_error(struct troupe_queue *queue, char *out, size_t size);
 
 #ifdef __cplusplus
 }
