@@ -10,6 +10,7 @@ runtime_SRCS := \
 	runtime/base/clock.c \
 	runtime/base/cores.c \
 	runtime/base/date.c \
+	runtime/base/descriptors.c \
 	runtime/base/duration.c \
 	runtime/base/err.c \
 	runtime/base/groups.c \

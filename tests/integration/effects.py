@@ -6,17 +6,21 @@
 """
 import base64
 import contextlib
+import gzip
 import http.client
 import itertools
 import os
 import re
+import resource
 import signal
+import socket
 import sqlite3
 import subprocess
 import sys
 import tempfile
 import threading
 import unittest
+import zlib
 from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -26,7 +30,7 @@ import cluster  # noqa: E402
 import troupe_client as t  # noqa: E402
 from manual import Page  # noqa: E402
 from node import ROOT, Node, trouped, until  # noqa: E402
-from receiver import HANG, Receiver  # noqa: E402
+from receiver import CLOSE, HANG, Receiver  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from scrape import scrape  # noqa: E402
 
@@ -36,6 +40,19 @@ KEY = "whsec_" + base64.b64encode(b"a key that has 24 bytes.").decode()
 TOKEN = "hush-7f3a9c1e5b2d"
 LONG = unittest.skipUnless(os.environ.get("EFFECTS_LONG"), "waits for a lease")
 NUMBERS = itertools.count(1)
+HANGING_RESOLVER = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <string.h>
+#include <unistd.h>
+int getaddrinfo(const char *name, const char *service, const void *hints, void *found)
+{
+    int (*real)(const char *, const char *, const void *, void *) = dlsym(RTLD_NEXT, "getaddrinfo");
+    while (name != NULL && strstr(name, ".invalid") != NULL)
+        pause();
+    return real(name, service, hints, found);
+}
+"""
 
 
 def ask(client: Any, url: str, body: bytes = b"", **more: Any) -> str:
@@ -124,6 +141,66 @@ class OneNode(Case):
             name = ask(self.client, receiver.url("/%d" % status), handled=[409, 503])
             self.assert_fails(name, status, 1, str(status))
             self.assertEqual(len(self.listed(entity="alarm/" + name)), parked)
+
+    def test_409_is_retried_only_after_an_attempt_without_a_response(self) -> None:
+        def script(*answers: Any, **more: Any) -> str:
+            return ask(self.client, self.receiver(lambda request: answers[request.number - 1]).url(), **more)
+        paid = [script(HANG, 409, 200, timeout_ms=1000), script(CLOSE, 409, 200, handled=[409]), script(504, 409, 200)]
+        refused, spent = [script(409), script(503, 409)], script(CLOSE, 409, tries=2, handled=[409])
+        parked = script(CLOSE, 404, 409, 200)
+        self.assertEqual(self.client.command("$timers", "all", "Retry", {"key": self.outcome(parked)["key"]}).code, t.OK)
+        self.assertEqual([self.outcome(name)["status"] for name in paid + refused], [200, 200, 200, 409, 409])
+        self.assert_fails(spent, 409, 2, "an earlier attempt got no response and may still succeed")
+        self.assertTrue(self.outcome(parked, 2)["ok"])
+
+    def test_one_attempt_is_one_request_on_a_kept_connection_too(self) -> None:
+        together = threading.Barrier(4)
+        receiver = self.receiver(lambda request: CLOSE if request.number > 4 else together.wait(60) * 0 + 200)
+        for name in [ask(self.client, receiver.url(f"/{n}")) for n in range(4)]:
+            self.outcome(name)
+        self.assert_fails(ask(self.client, receiver.url(), tries=1), 0, 1, "no answer")
+        self.assert_fails(ask(self.client, receiver.url(), within_ms=500), 0, 1, "no answer")
+        self.assertEqual(len(receiver.requests), 6)
+
+    def test_a_body_is_decompressed_and_decoded(self) -> None:
+        text, receiver = "Grüße, 5 €", self.receiver()
+        self.keep_secrets_for(receiver)
+        for body, coding, charset, expected in (
+                (gzip.compress(text.encode()), "gzip", "UTF-8", text),
+                (gzip.compress(zlib.compress(text.encode())), ["deflate", "gzip"], "nonsense", text),
+                (text.encode("cp1252"), [], "iso-8859-1", text), (text.encode("iso-8859-15"), [], '"ISO-8859-15"', text),
+                (text.encode("utf-8-sig"), [], "", text), ("注文".encode("shift_jis"), [], "Shift_JIS", "注文"),
+                (gzip.compress(TOKEN.encode("utf-16")), "gzip", "utf-16", "*" * len(TOKEN)),
+                (b"\xfc" * 20000, [], "latin1", "ü" * 8192),
+                (gzip.compress(b"x" * (8 << 20))[:-100] + b"broken" * 9, "gzip", "", "x" * 16384),
+                (b"not compressed at all", "gzip", "", "")):
+            answer = 200, body, {"Content-Encoding": coding, "Content-Type": "text/plain; charset=" + charset}
+            receiver.answer = lambda _: answer
+            outcome = self.outcome(ask(self.client, receiver.url(), tries=1))
+            self.assertEqual((outcome["ok"], outcome["body"]), (True, expected))
+            self.assertEqual("Content-Encoding" in outcome["error"], not expected)
+
+    def test_repeated_header_lines_all_count(self) -> None:
+        receiver = self.receiver(lambda _: (503, b"", {"Retry-After": [7200, 1]}))
+        save(self.secrets, f"to = {receiver.destination}\nheader = X-One: first\nheader = X-Two: second\n")
+        name = ask(self.client, receiver.url(), headers=["Accept: a/b", "X-Tag: 1", "accept: c/d", "X-Tag: 2"])
+        item, = until(self, lambda: [item for item in self.listed(entity="alarm/" + name) if item.get("tries")])
+        self.assertGreaterEqual(item["due_ms"] - item["asked_ms"], 7200_000)
+        self.assertEqual([receiver.requests[0].headers.get_all(name) for name in ("Accept", "X-Tag", "X-One", "X-Two")],
+                         [["a/b", "c/d"], ["1", "2"], ["first"], ["second"]])
+
+    def test_a_failing_url_holds_up_no_other_of_its_host(self) -> None:
+        """The effects for the sound URL are behind the others in the queue of every shard."""
+        receiver = self.receiver(lambda request: HANG if "hang" in request.path else 503 if "down" in request.path
+                                 else 200)
+        names = [ask(self.client, receiver.url(path), timeout_ms=300000) for n in range(60)
+                 for path in (f"/hang/{n}", "/hook?tenant=down")]
+        for name in [ask(self.client, receiver.url("/hook?tenant=sound")) for _ in range(8)]:
+            self.assertTrue(self.outcome(name)["ok"])
+        self.assertLessEqual(self.shown(receiver)["underWay"], 16)
+        receiver.answer = lambda _: 200
+        receiver.release()
+        self.assertTrue(all(self.outcome(name)["ok"] for name in names))
 
     def test_a_request_arrives_as_it_was_asked_for(self) -> None:
         receiver, body = self.receiver(lambda _: (201, b"made \xff\0")), bytes(range(256)) * 400
@@ -274,6 +351,55 @@ class OneNode(Case):
         silent.wait(8, 10)
 
 
+class Capacity(Case):
+    def start(self, descriptors: int, *allow: str, **env: str) -> Node:
+        node = self.enterContext(Node(
+            args=["--module", ALARM, "--shards", "16", "--effects-allow", ",".join(("127.0.0.1:*", *allow))], env=env,
+            preexec=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))))
+        self.client = self.enterContext(t.TroupeClient(node.host, node.port))
+        return node
+
+    def effects(self) -> Any:
+        return self.client.status()["effects"]
+
+    def test_an_open_breaker_holds_one_effect_at_most(self) -> None:
+        self.start(1024)
+        down, busy, sound = self.receiver(start=False), self.receiver(lambda _: 503), self.receiver()
+        for receiver in [down, busy] * 40:
+            ask(self.client, receiver.url(), b"x" * 20000)
+        until(self, lambda: (now := self.effects())["breakersOpen"] == 2 and now["held"] <= 2)
+        self.assertTrue(self.outcome(ask(self.client, sound.url()))["ok"])
+
+    def test_receivers_that_hang_leave_descriptors_to_the_store_and_to_sound_receivers(self) -> None:
+        """libcurl itself takes all names below localhost for loopback, and asks nobody."""
+        node, sound = self.start(512, "*.localhost:*"), self.receiver()
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0), backlog=1024))
+        self.assertTrue(self.outcome(ask(self.client, sound.url()))["ok"])
+        for n in range(600):
+            ask(self.client, f"http://h{n}.localhost:{silent.getsockname()[1]}/", timeout_ms=300000)
+        until(self, lambda: self.effects()["held"] == 600)
+        assert node.process is not None
+        self.assertLess(len(os.listdir(f"/proc/{node.process.pid}/fd")), 512 - 128)
+        self.assertGreater(scrape(node).one("troupe_effects_waiting_for_capacity"), 0)
+        self.assertTrue(self.outcome(ask(self.client, sound.url()))["ok"])
+
+    def test_name_lookups_that_outlive_their_attempts_are_limited(self) -> None:
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", folder + "/resolver.so"], check=True, text=True,
+                       input=HANGING_RESOLVER)
+        node = self.start(1024, "*.invalid", LD_PRELOAD=folder + "/resolver.so",
+                          ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+        assert node.process is not None
+        threads = f"/proc/{node.process.pid}/task"
+        before = len(os.listdir(threads))
+        names = [ask(self.client, f"http://h{n}.invalid/", timeout_ms=50, tries=1) for n in range(100)]
+        self.assert_fails(names[0], 0, 1, "timed out")
+        until(self, lambda: (now := self.effects())["held"] + now["tries"][1]["count"] >= 100)
+        self.assertLess(len(os.listdir(threads)) - before, 50)
+        self.assertTrue(self.outcome(ask(self.client, self.receiver().url()))["ok"])
+        self.assertEqual(node.terminate(), 0)
+
+
 class Starts(Case):
     def test_settings_that_say_nothing_are_refused(self) -> None:
         folder = self.enterContext(tempfile.TemporaryDirectory())
@@ -359,9 +485,13 @@ class Ends(Case):
     def test_what_a_killed_node_had_under_way_is_sent_again(self) -> None:
         node = self.store(*LOOPBACK)
         receiver, names = self.hang(3)
+        busy = self.receiver(lambda request: (HANG, 409, 200)[request.number - 1])
+        paid = ask(self.client, busy.url(), timeout_ms=300000)
+        busy.wait(1)
         node.kill9()
         node.start()
         self.assert_sent_twice(receiver, names)
+        self.assertTrue(self.outcome(paid)["ok"], "a 409 after the restart is retried")
 
     def test_a_sender_alone_outlives_its_leader_and_sends_nothing_twice(self) -> None:
         node = self.store()
@@ -383,6 +513,16 @@ class Ends(Case):
         with t.TroupeClient(sender.host, sender.port) as client:
             self.assertIn("role effects only", client.command("alarm", "a", "Clear", {}).error)
         self.assertEqual(sender.terminate(), 0)
+
+    def test_409_is_retried_after_another_sender_broke_off(self) -> None:
+        node = self.store()
+        receiver = self.receiver(lambda request: (HANG, 409, 200)[request.number - 1])
+        with Sender(args=["--feed", node.url]) as first:
+            name = ask(self.client, receiver.url(), timeout_ms=300000)
+            receiver.wait(1)
+            self.enterContext(Sender(args=["--feed", node.url]))
+            first.terminate()
+        self.assertTrue(self.outcome(name)["ok"])
 
     def test_a_sender_of_a_safe_cluster_needs_the_right(self) -> None:
         node = self.enterContext(SafeNode(args=["--module", ALARM, "--shards", "2"]))

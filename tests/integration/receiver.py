@@ -5,7 +5,7 @@
         ... r.url("/mail") ...
         r.wait(1)[0].key                              # .method, .path, .headers, .body, .at
 
-    Receiver(lambda request: 500)                     # or (status, body), (status, body, headers), or HANG
+    Receiver(lambda request: 500)                     # or (status, body), (status, body, headers), HANG or CLOSE
     Receiver(start=False)                             # its port is taken, and refuses connections until r.start()
 
 Standard library only.
@@ -23,6 +23,7 @@ import time
 from typing import Any, Callable
 
 HANG = object()  # accepts, reads, and says nothing until release() or the end
+CLOSE = object()  # reads the request and closes the connection
 
 
 @dataclasses.dataclass
@@ -64,13 +65,14 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         size = int(self.headers.get("Content-Length", 0))
         body = self.rfile.read(size)
         said = self.server.receiver._take(self.command, self.path, self.headers, body) if len(body) == size else HANG
-        if said is HANG:
+        if said is HANG or said is CLOSE:
             self.close_connection = True
             return
         status, text, headers = (said, b"", {}) if isinstance(said, int) else (*said, {})[:3]
         self.send_response(status)
         for name, value in {"Content-Length": len(text), **headers}.items():
-            self.send_header(name, str(value))
+            for line in value if isinstance(value, list) else [value]:
+                self.send_header(name, str(line))
         self.end_headers()
         self.wfile.write(b"" if self.command == "HEAD" else text)
 

@@ -63,10 +63,25 @@ void td_board_count(struct td_board *board, struct td_row *row, const struct td_
 	uv_mutex_unlock(&board->lock);
 }
 
-void td_board_note(struct td_board *board, struct rt_errinfo *place, const char *text)
+void td_board_note_leaders(struct td_board *board, const char *text)
 {
 	uv_mutex_lock(&board->lock);
-	snprintf(place->text, sizeof(place->text), "%s", text);
+	snprintf(board->leaders.text, sizeof(board->leaders.text), "%s", text);
+	uv_mutex_unlock(&board->lock);
+}
+
+void td_board_note_secrets(struct td_board *board, const struct td_secrets_file *file)
+{
+	uv_mutex_lock(&board->lock);
+	board->secrets = file->wrong;
+	board->secrets_warning = file->warning;
+	uv_mutex_unlock(&board->lock);
+}
+
+void td_board_note_memory(struct td_board *board, bool full)
+{
+	uv_mutex_lock(&board->lock);
+	board->full_ms = !full ? 0 : board->full_ms != 0 ? board->full_ms : rt_clock_now_ms();
 	uv_mutex_unlock(&board->lock);
 }
 
@@ -76,6 +91,7 @@ static void board_print_row(const struct td_row *row, struct pr_text *out)
 	pr_text_json_string(out, rt_bytes_str(row->destination));
 	pr_text_printf(out, ",\"underWay\":%u,\"held\":%u,\"breaker\":\"%s\"", row->now.under_way,
 		row->now.held, row->now.open ? "open" : "closed");
+	pr_text_printf(out, ",\"waitingForCapacity\":%u", row->now.blocked);
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
 		pr_text_printf(out, ",\"%s\":%" PRIu64, verdicts[i], row->verdicts[i]);
 	}
@@ -101,16 +117,26 @@ static void board_print_rows(const struct td_board *board, struct pr_text *out)
 
 void td_board_print(struct td_board *board, struct pr_text *fields)
 {
-	uint32_t under_way = 0, held = 0, open = 0;
+	uint32_t under_way = 0, held = 0, open = 0, blocked = 0;
 	uv_mutex_lock(&board->lock);
+	uint64_t bytes = 0, now_ms = rt_clock_now_ms();
+	uint64_t since_ms = board->full_ms != 0 ? board->full_ms : now_ms;
 	for (const struct td_row *row = board->rows; row != NULL; row = row->next) {
 		under_way += row->now.under_way;
 		held += row->now.held;
 		open += row->now.open;
+		blocked += row->now.blocked;
+		bytes += row->now.bytes;
+		if (row->now.blocked_ms != 0 && row->now.blocked_ms < since_ms) {
+			since_ms = row->now.blocked_ms;
+		}
 	}
-	pr_text_printf(fields,
-		"\"effects\":{\"underWay\":%u,\"held\":%u,\"breakersOpen\":%u,\"tries\":[",
+	pr_text_printf(fields, "\"effects\":{\"underWay\":%u,\"held\":%u,\"breakersOpen\":%u,",
 		under_way, held, open);
+	pr_text_printf(fields,
+		"\"heldBytes\":%" PRIu64 ",\"memoryFull\":%s,\"waitingForCapacity\":%u,"
+		"\"waitingMs\":%" PRIu64 ",\"tries\":[",
+		bytes, board->full_ms != 0 ? "true" : "false", blocked, now_ms - since_ms);
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
 		pr_text_printf(fields, "%s{\"verdict\":\"%s\",\"count\":%" PRIu64 "}",
 			i > 0 ? "," : "", verdicts[i], board->verdicts[i]);
@@ -119,6 +145,8 @@ void td_board_print(struct td_board *board, struct pr_text *fields)
 	pr_text_json_string(fields, rt_bytes_str(board->leaders.text));
 	pr_text_str(fields, ",\"secretsError\":");
 	pr_text_json_string(fields, rt_bytes_str(board->secrets.text));
+	pr_text_str(fields, ",\"secretsWarning\":");
+	pr_text_json_string(fields, rt_bytes_str(board->secrets_warning.text));
 	pr_text_str(fields, ",\"destinations\":[");
 	board_print_rows(board, fields);
 	pr_text_str(fields, "]},");

@@ -13,6 +13,9 @@
 
 struct td_row_now {
 	uint32_t under_way, held;
+	uint32_t blocked;    /* tasks that wait for the node's capacity */
+	uint64_t blocked_ms; /* since when, on the monotonic clock; 0: none does */
+	uint64_t bytes;
 	bool open;
 };
 
@@ -31,6 +34,8 @@ struct td_board {
 	struct td_row *rows;
 	uint64_t verdicts[TD_VERDICTS];
 	struct rt_errinfo leaders, secrets; /* what is wrong with them; empty: nothing */
+	struct rt_errinfo secrets_warning;
+	uint64_t full_ms; /* since when memory is full, on the monotonic clock; 0: it is not */
 };
 
 void td_board_init(struct td_board *board);
@@ -41,8 +46,9 @@ void td_board_add(struct td_board *board, struct td_row *row, const char *destin
 void td_board_remove(struct td_board *board, struct td_row *row);
 void td_board_set(struct td_board *board, struct td_row *row, struct td_row_now now);
 void td_board_count(struct td_board *board, struct td_row *row, const struct td_tried *tried);
-/* place: leaders or secrets. */
-void td_board_note(struct td_board *board, struct rt_errinfo *place, const char *text);
+void td_board_note_leaders(struct td_board *board, const char *text);
+void td_board_note_secrets(struct td_board *board, const struct td_secrets_file *file);
+void td_board_note_memory(struct td_board *board, bool full);
 
 /* Appends the field, with a comma behind it. */
 void td_board_print(struct td_board *board, struct pr_text *fields);

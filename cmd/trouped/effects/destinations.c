@@ -3,13 +3,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/timer_calls.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-#define UNDER_WAY_SHARED 512u
-#define UNDER_WAY_MAX    2048u
-#define IDLE_MAX         256u
+#define IDLE_MAX        256u
+#define IDLE_OPEN_MAX   4096u
+#define RESPONSIVE_MS   1000u
+#define DEFER_MS        100u
+#define STALL_MS        2000u
+#define STALL_LATENCIES 4u
+#define STALL_CHECK_MS  250u
 
 static void destination_on_time(uv_timer_t *timer);
 
@@ -18,15 +22,31 @@ static void destination_on_time(uv_timer_t *timer);
 static void destination_show(struct td_destination *destination)
 {
 	td_board_set(destination->all->board, &destination->row,
-		(struct td_row_now){.under_way = destination->breaker.under_way,
+		(struct td_row_now){.under_way = destination->root.in_flight,
 			.held = destination->held,
-			.open = td_breaker_is_open(&destination->breaker)});
+			.bytes = destination->bytes,
+			.blocked = destination->blocked,
+			.blocked_ms = destination->blocked > 0 ? destination->blocked_ms : 0,
+			.open = destination->root.open > 0});
+}
+
+static void destination_charge(struct td_task *task, size_t bytes)
+{
+	struct td_destination *destination = task->destination;
+	destination->bytes += bytes;
+	destination->all->bytes += bytes;
+	destination->all->probe_bytes += task->probe ? bytes : 0;
 }
 
 static void destination_end(struct td_task *task)
 {
 	struct td_destination *destination = task->destination;
+	size_t body_bytes = task->tried.body != NULL ? strlen(task->tried.body) : 0;
 	task->state = TD_TASK_ENDED;
+	task->bytes += body_bytes;
+	destination_charge(task, body_bytes);
+	td_path_release(&destination->all->paths, task->path);
+	task->path = NULL;
 	td_board_count(destination->all->board, &destination->row, &task->tried);
 	destination->all->ended(task);
 }
@@ -34,75 +54,158 @@ static void destination_end(struct td_task *task)
 static void destination_learn(struct td_task *task, enum td_sign sign)
 {
 	struct td_destination *destination = task->destination;
-	bool was_open = td_breaker_is_open(&destination->breaker);
-	td_breaker_end(&destination->breaker, task->probe, task->url, sign,
-		uv_now(destination->all->loop));
-	destination->all->under_way--;
+	struct td_destinations *all = destination->all;
+	bool was_open = destination->root.open > 0;
+	td_path_end(&all->paths, task->path, task, sign, task->sent_ms, uv_now(all->loop));
+	TAILQ_REMOVE(&destination->sent, task, queue);
+	all->under_way--;
 	task->attempt = NULL;
-	if (!was_open && td_breaker_is_open(&destination->breaker)) {
+	if (sign != TD_SIGN_NONE) {
+		destination->sound = sign == TD_SIGN_WELL;
+		destination->blocked_ms = 0;
+	}
+	if (!was_open && destination->root.open > 0) {
 		rt_log(RT_LOG_WARN, "effects",
-			"effects for %s wait, and one is tried at a time: %s", destination->name,
-			task->tried.error);
-	} else if (was_open && !td_breaker_is_open(&destination->breaker)) {
+			"effects for %s%s wait, and one is tried at a time: %s",
+			td_breaker_is_open(&destination->root.breaker) ? "" : "some URLs of ",
+			destination->name, task->tried.error);
+	} else if (was_open && destination->root.open == 0 && sign == TD_SIGN_WELL) {
 		rt_log(RT_LOG_INFO, "effects", "%s answers again", destination->name);
+	}
+}
+
+bool td_destination_is_responsive(const struct td_destination *destination)
+{
+	return destination->root.response_ms != 0 &&
+	       uv_now(destination->all->loop) - destination->root.response_ms < RESPONSIVE_MS;
+}
+
+/* The less is known in a request's favour, the earlier it has to wait for a connection. So
+ * receivers that hang cannot take the connections of those that respond. */
+static bool destination_has_connection(const struct td_destination *destination, bool probe)
+{
+	const struct td_destinations *all = destination->all;
+	bool first = destination->root.in_flight == 0;
+	uint32_t sixteenths = probe                                       ? 8
+			      : first && destination->sound               ? 16
+			      : td_destination_is_responsive(destination) ? 15
+			      : first                                     ? 14
+									  : 4;
+	return all->under_way * 16 < all->tries->connections_max * sixteenths &&
+	       uv_now(all->loop) >= destination->not_before_ms;
+}
+
+/* Requests that hang at a stalled path do not count, up to the limit once more. */
+static uint32_t destination_limit(const struct td_destination *destination)
+{
+	uint32_t limit = destination->all->limit, stalled = 0;
+	for (const struct td_task *task = TAILQ_FIRST(&destination->sent);
+		task != NULL && stalled < limit && !LIST_EMPTY(&destination->all->paths.restricted);
+		task = TAILQ_NEXT(task, queue)) {
+		stalled += td_path_is_stalled(task->path);
+	}
+	return limit + stalled;
+}
+
+static bool destination_path_hangs(
+	const struct td_destination *destination, const struct td_path *path, uint64_t now_ms)
+{
+	uint64_t usual_ms = path->latency_ms > destination->root.latency_ms
+				    ? path->latency_ms
+				    : destination->root.latency_ms;
+	return path->counted >= 2 && path->counted >= destination->all->limit / 4 &&
+	       now_ms - path->progress_ms >= STALL_MS + STALL_LATENCIES * usual_ms;
+}
+
+/* Marks as stalled the longest path at which a quarter of the limit hangs, if there is one. */
+static void destination_find_stall(struct td_destination *destination, uint64_t now_ms)
+{
+	struct td_path *found = NULL;
+	struct td_task *task;
+	TAILQ_FOREACH (task, &destination->sent, queue) {
+		bool counts = !td_path_is_stalled(task->path);
+		for (struct td_path *path = task->path; counts && path->parent != NULL;
+			path = path->parent) {
+			path->counted++;
+			if (destination_path_hangs(destination, path, now_ms) &&
+				(found == NULL || strlen(path->text) + path->exact >
+							  strlen(found->text) + found->exact)) {
+				found = path;
+			}
+		}
+	}
+	TAILQ_FOREACH (task, &destination->sent, queue) {
+		for (struct td_path *path = task->path; path != NULL; path = path->parent) {
+			path->counted = 0;
+		}
+	}
+	if (found != NULL) {
+		td_path_stall(&destination->all->paths, found);
 	}
 }
 
 static void destination_tried(void *arg);
 
-static bool destination_admits(const struct td_destination *destination, const struct td_task *task)
-{
-	const struct td_destinations *all = destination->all;
-	return !all->stopping &&
-	       all->under_way <
-		       (destination->breaker.under_way == 0 ? UNDER_WAY_MAX : UNDER_WAY_SHARED) &&
-	       td_breaker_admits(&destination->breaker, task->url, all->limit, uv_now(all->loop));
-}
-
 static void destination_send(struct td_destination *destination, struct td_task *task)
 {
 	struct td_destinations *all = destination->all;
 	TAILQ_REMOVE(&destination->waiting, task, queue);
+	TAILQ_INSERT_TAIL(&destination->sent, task, queue);
 	task->state = TD_TASK_SENT;
-	task->probe = td_breaker_begin(&destination->breaker);
+	task->sent_ms = uv_now(all->loop);
+	td_path_begin(task->path, task, task->sent_ms);
 	all->under_way++;
-	task->attempt =
-		td_try_start(all->tries, task->given, &task->tried, destination_tried, task);
-	td_board_note(all->board, &all->board->secrets, all->tries->secrets.wrong.text);
+	task->attempt = td_try_start(
+		all->tries, task->given, destination->sound, &task->tried, destination_tried, task);
+	td_board_note_secrets(all->board, &all->tries->secrets);
 }
 
 static void destination_give_up(struct td_destination *destination, struct td_task *task)
 {
-	bool open = td_breaker_is_open(&destination->breaker);
 	TAILQ_REMOVE(&destination->waiting, task, queue);
 	td_tried_say(&task->tried, TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED,
 		"its time ran out while it waited for %s%s", destination->name,
-		open ? ", whose breaker is open" : "");
+		td_path_is_open(task->path) ? ", whose breaker is open" : "");
 	destination_end(task);
+}
+
+static void destination_wake_by(uint64_t *next_ms, uint64_t time_ms, uint64_t now_ms)
+{
+	*next_ms = time_ms > now_ms && time_ms < *next_ms ? time_ms : *next_ms;
 }
 
 /* Begins what may begin, ends what is over, and comes again when time alone changes that. */
 static void destination_tend(struct td_destination *destination)
 {
-	const struct td_breaker *breaker = &destination->breaker;
 	uint64_t now_ms = uv_now(destination->all->loop), next_ms = UINT64_MAX;
-	bool open = td_breaker_is_open(breaker);
+	if (now_ms >= destination->stall_check_ms) {
+		destination->stall_check_ms = now_ms + STALL_CHECK_MS;
+		destination_find_stall(destination, now_ms);
+	}
+	uint32_t limit = destination->all->stopping ? 0 : destination_limit(destination);
+	destination->blocked = 0;
 	for (struct td_task *task = TAILQ_FIRST(&destination->waiting), *next; task != NULL;
 		task = next) {
 		uint64_t over_ms = task->came_ms + task->given->left_ms;
+		bool open = td_path_is_open(task->path);
 		next = TAILQ_NEXT(task, queue);
 		if (over_ms <= now_ms && (task->given->tries > 0 || open)) {
 			destination_give_up(destination, task);
-		} else if (destination_admits(destination, task)) {
+		} else if (destination->root.in_flight >= limit ||
+			   !td_path_admits(task->path, now_ms)) {
+			destination_wake_by(&next_ms, over_ms, now_ms);
+		} else if (destination_has_connection(destination, open)) {
 			destination_send(destination, task);
-		} else if (over_ms > now_ms && over_ms < next_ms) {
-			next_ms = over_ms;
+		} else {
+			destination->blocked++;
 		}
 	}
-	if (open && breaker->probe_ms > now_ms && breaker->probe_ms < next_ms) {
-		next_ms = breaker->probe_ms;
+	if (destination->blocked > 0 && destination->blocked_ms == 0) {
+		destination->blocked_ms = now_ms;
 	}
-	if (next_ms == UINT64_MAX || TAILQ_EMPTY(&destination->waiting)) {
+	destination_wake_by(&next_ms, destination->not_before_ms, now_ms);
+	destination_wake_by(&next_ms, destination->stall_check_ms, now_ms);
+	if (destination->root.tasks == 0) {
 		(void)uv_timer_stop(&destination->timer);
 	} else {
 		(void)uv_timer_start(&destination->timer, destination_on_time, next_ms - now_ms, 0);
@@ -119,12 +222,23 @@ static void destination_tried(void *arg)
 {
 	struct td_task *task = arg;
 	struct td_destination *destination = task->destination, *other;
-	bool crowded = destination->all->under_way >= UNDER_WAY_SHARED;
+	struct td_destinations *all = destination->all;
 	destination_learn(task, task->tried.sign);
-	destination_end(task);
-	for (other = TAILQ_FIRST(&destination->all->list); crowded && other != NULL;
-		other = TAILQ_NEXT(other, list)) {
-		if (other != destination && !TAILQ_EMPTY(&other->waiting)) {
+	if (task->tried.deferred) {
+		task->tried = (struct td_tried){0};
+		task->state = TD_TASK_WAITS;
+		TAILQ_INSERT_HEAD(&destination->waiting, task, queue);
+		destination->not_before_ms = uv_now(all->loop) + DEFER_MS;
+	} else {
+		destination_end(task);
+	}
+	/* The connection that has become free goes to the others first. */
+	for (other = TAILQ_LAST(&all->list, td_destination_list);
+		other != NULL && all->under_way + 1 >= all->tries->connections_max / 4;
+		other = TAILQ_PREV(other, td_destination_list, list)) {
+		if (other != destination && other->blocked > 0 &&
+			destination_has_connection(
+				other, td_breaker_is_open(&other->root.breaker))) {
 			destination_tend(other);
 		}
 	}
@@ -141,10 +255,21 @@ static void destination_free(uv_handle_t *timer)
 static void destinations_forget(struct td_destination *destination)
 {
 	RT_ASSERT(destination->held == 0);
-	destination->all->idle--;
+	td_path_root_done(&destination->all->paths, &destination->root);
 	TAILQ_REMOVE(&destination->all->list, destination, list);
 	td_board_remove(destination->all->board, &destination->row);
 	uv_close((uv_handle_t *)&destination->timer, destination_free);
+}
+
+static void destinations_trim(struct td_destinations *all, uint32_t idle_max, uint32_t open_max)
+{
+	uint32_t idle = 0, open = 0;
+	for (struct td_destination *at = TAILQ_FIRST(&all->list), *next; at != NULL; at = next) {
+		next = TAILQ_NEXT(at, list);
+		if (at->held == 0 && (at->root.open > 0 ? ++open > open_max : ++idle > idle_max)) {
+			destinations_forget(at);
+		}
+	}
 }
 
 static struct td_destination *destinations_make(struct td_destinations *all, const char *name)
@@ -154,58 +279,54 @@ static struct td_destination *destinations_make(struct td_destinations *all, con
 	memcpy(destination->name, name, size);
 	destination->all = all;
 	TAILQ_INIT(&destination->waiting);
+	TAILQ_INIT(&destination->sent);
+	td_path_root_init(&destination->root);
 	(void)uv_timer_init(all->loop, &destination->timer);
 	destination->timer.data = destination;
 	td_board_add(all->board, &destination->row, destination->name);
-	all->idle++;
 	return destination;
 }
 
-static struct td_destination *destinations_find(struct td_destinations *all, const char *name)
+struct td_destination *td_destinations_find(const struct td_destinations *all, const char *name)
 {
 	struct td_destination *destination = TAILQ_FIRST(&all->list);
 	while (destination != NULL && strcmp(destination->name, name) != 0) {
 		destination = TAILQ_NEXT(destination, list);
 	}
-	if (destination != NULL) {
-		TAILQ_REMOVE(&all->list, destination, list);
-	} else {
-		destination = destinations_make(all, name);
-	}
-	TAILQ_INSERT_HEAD(&all->list, destination, list);
 	return destination;
-}
-
-static void destinations_trim(struct td_destinations *all, uint32_t idle_max)
-{
-	uint32_t idle = 0;
-	for (struct td_destination *at = TAILQ_FIRST(&all->list), *next;
-		at != NULL && all->idle > idle_max; at = next) {
-		next = TAILQ_NEXT(at, list);
-		if (at->held == 0 && ++idle > idle_max) {
-			destinations_forget(at);
-		}
-	}
 }
 
 void td_destinations_init(struct td_destinations *all)
 {
 	TAILQ_INIT(&all->list);
+	td_paths_init(&all->paths);
 }
 
 void td_destinations_done(struct td_destinations *all)
 {
-	destinations_trim(all, 0);
+	destinations_trim(all, 0, 0);
 	RT_ASSERT(TAILQ_EMPTY(&all->list));
 }
 
 void td_destinations_add(struct td_destinations *all, struct td_task *task)
 {
-	struct td_destination *destination = destinations_find(all, task->given->destination);
-	const char *url = task->given->effect->url;
-	all->idle -= destination->held++ == 0;
+	struct td_destination *destination = td_destinations_find(all, task->given->destination);
+	if (destination != NULL) {
+		TAILQ_REMOVE(&all->list, destination, list);
+	} else {
+		destinations_trim(all, IDLE_MAX - 1, IDLE_OPEN_MAX);
+		destination = destinations_make(all, task->given->destination);
+	}
+	TAILQ_INSERT_HEAD(&all->list, destination, list);
+	destination->held++;
 	task->destination = destination;
-	task->url = rt_hash(url, strcspn(url, "?#")) | 1;
+	task->path = td_path_acquire(&all->paths, &destination->root,
+		ac_effect_path(rt_bytes_str(task->given->effect->url)), task->given->tries == 0);
+	for (struct td_path *path = task->path; path != NULL; path = path->parent) {
+		path->shard = task->shard;
+	}
+	task->probe = td_path_is_open(task->path);
+	destination_charge(task, task->bytes);
 	if (td_try_may(&all->tries->allow, task->given, &task->tried)) {
 		task->state = TD_TASK_WAITS;
 		TAILQ_INSERT_TAIL(&destination->waiting, task, queue);
@@ -213,18 +334,25 @@ void td_destinations_add(struct td_destinations *all, struct td_task *task)
 		destination_end(task);
 	}
 	destination_tend(destination);
-	destinations_trim(all, IDLE_MAX);
 }
 
 void td_destinations_remove(struct td_task *task)
 {
 	struct td_destination *destination = task->destination;
+	struct td_destinations *all = destination->all;
 	if (task->state == TD_TASK_WAITS) {
 		TAILQ_REMOVE(&destination->waiting, task, queue);
 	} else if (task->state == TD_TASK_SENT) {
 		td_try_cancel(task->attempt);
 		destination_learn(task, TD_SIGN_NONE);
 	}
-	destination->all->idle += --destination->held == 0;
+	if (task->path != NULL) {
+		td_path_release(&all->paths, task->path);
+	}
+	destination->held--;
+	destination->bytes -= task->bytes;
+	all->bytes -= task->bytes;
+	all->probe_bytes -= task->probe ? task->bytes : 0;
+	destination->blocked = TAILQ_EMPTY(&destination->waiting) ? 0 : destination->blocked;
 	destination_show(destination);
 }

@@ -29,7 +29,7 @@ struct td_effects {
 
 static void effects_close(struct td_effects *effects)
 {
-	td_transfers_close(&effects->tries.transfers);
+	td_tries_close(&effects->tries);
 	if (effects->takes.way != NULL) {
 		effects->takes.way->close(effects->takes.way);
 	}
@@ -103,7 +103,9 @@ static rt_err effects_settle(struct td_effects *effects, const struct td_effects
 	for (size_t i = 0; i < options->allow_count; i++) {
 		RT_TRY(td_allow_add(&effects->tries.allow, options->allow[i], info));
 	}
-	RT_TRY(td_secrets_file_init(&effects->tries.secrets, options->secrets, info));
+	RT_TRY(td_secrets_file_init(
+		&effects->tries.secrets, options->secrets, &effects->tries.allow, info));
+	td_board_note_secrets(&effects->board, &effects->tries.secrets);
 	effects->tries.authorities = options->authorities != NULL
 					     ? options->authorities
 					     : curl_version_info(CURLVERSION_NOW)->cainfo;
@@ -135,7 +137,7 @@ rt_err td_effects_new(
 	RT_ASSERT(made);
 	effects->bell.data = effects->ending.data = effects;
 	td_board_init(&effects->board);
-	td_transfers_open(&effects->tries.transfers, &effects->loop);
+	td_tries_open(&effects->tries, &effects->loop);
 	rt_err err = effects_settle(effects, options, info);
 	if (err != RT_OK) {
 		td_effects_free(effects);

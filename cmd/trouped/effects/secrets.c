@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "cmd/trouped/effects/headers.h"
-#include "cmd/trouped/lines.h"
+#include "cmd/trouped/effects/secret_value.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
@@ -53,8 +53,9 @@ static const char *secrets_read_key(const char *text, struct td_secret *out)
 	return NULL;
 }
 
-static const char *secrets_read_header(const char *text, struct td_secret *out)
+static const char *secrets_read_header(const struct td_line *line, struct td_secret *out)
 {
+	const char *text = line->value;
 	const char *wrong = td_header_check(text);
 	if (wrong != NULL) {
 		return wrong;
@@ -63,6 +64,10 @@ static const char *secrets_read_header(const char *text, struct td_secret *out)
 	struct rt_bytes value = rt_text_trim(rt_bytes_str(text + name + 1));
 	if (value.size == 0 || value.size > HEADER_MAX) {
 		return "the value of a header has 1 to 8,192 bytes";
+	}
+	wrong = td_secret_value_check(line);
+	if (wrong != NULL) {
+		return wrong;
 	}
 	int size = asprintf(
 		&out->text, "%.*s: %.*s", name, text, (int)value.size, (const char *)value.data);
@@ -82,14 +87,21 @@ static const char *secrets_read_item(struct td_secrets *secrets, const struct td
 	}
 	for (uint32_t i = 0; !key && i < secrets->count; i++) {
 		if (td_header_is(secrets->items[i].text, line->value)) {
-			return "this destination has a header of that name already";
+			return "this destination has a header of that name already; join the "
+			       "values in one line";
+		}
+	}
+	for (uint32_t i = 0; key && i < secrets->count; i++) {
+		if (secrets->items[i].key_size > 0 &&
+			strcmp(secrets->items[i].text, line->value) == 0) {
+			return NULL; /* The same key twice signs once. */
 		}
 	}
 	RT_ARRAY_GROW(secrets->items, secrets->cap, secrets->count + 1);
 	struct td_secret *item = &secrets->items[secrets->count];
 	*item = (struct td_secret){0};
 	const char *wrong =
-		key ? secrets_read_key(line->value, item) : secrets_read_header(line->value, item);
+		key ? secrets_read_key(line->value, item) : secrets_read_header(line, item);
 	secrets->count += wrong == NULL;
 	return wrong;
 }
@@ -134,6 +146,9 @@ static rt_err secrets_read_line(struct td_lines *lines, struct td_line *line,
 	if (line->name == NULL) {
 		return RT_OK;
 	}
+	if (strcasecmp(line->name, "header") != 0) {
+		(void)td_lines_cut_semicolon(lines, line);
+	}
 	if (strcasecmp(line->name, "to") == 0) {
 		return secrets_read_to(first, line, info);
 	}
@@ -173,6 +188,50 @@ static void secrets_release_all(struct td_secrets *first)
 	}
 }
 
+static void secrets_warn(
+	struct td_secrets_file *file, const struct td_secrets *secrets, const char *what)
+{
+	char text[RT_ERRINFO_TEXT];
+	snprintf(text, sizeof(text), "%s:%u: %s", file->path, secrets->line, what);
+	rt_log(RT_LOG_WARN, "effects", "%s", text);
+	memcpy(file->warning.text, text, sizeof(text));
+}
+
+static bool secrets_can_be_sent(const struct td_secrets *secrets, const struct td_allow *allow)
+{
+	struct td_target target = secrets->to;
+	for (uint32_t i = 0; i < allow->count; i++) {
+		const uint32_t ports[] = {80, 443, secrets->to.port, allow->patterns[i].port};
+		for (size_t k = 0; k < sizeof(ports) / sizeof(ports[0]); k++) {
+			target.port = ports[k];
+			if (target.port != TD_PORT_WEB && target.port != TD_PORT_ANY &&
+				td_target_covers(&secrets->to, &target) &&
+				td_target_covers(&allow->patterns[i], &target)) {
+				return true;
+			}
+		}
+	}
+	return false;
+}
+
+/* The destination is not shown: a secret in the wrong line can look like a host name. */
+static void secrets_warn_of_unreachable(struct td_secrets_file *file)
+{
+	file->warning = (struct rt_errinfo){0};
+	for (const struct td_secrets *at = file->first; at != NULL; at = at->next) {
+		if (!secrets_can_be_sent(at, file->allow)) {
+			secrets_warn(file, at,
+				at->to.port == TD_PORT_WEB
+					? "these secrets are never sent: --effects-allow does not "
+					  "have this host with port 80 or 443; write host and port "
+					  "as in the effect's URL"
+					: "these secrets are never sent: --effects-allow does not "
+					  "have this host and port; write them as in the effect's "
+					  "URL");
+		}
+	}
+}
+
 static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info)
 {
 	if (stat(file->path, &file->seen) != 0) {
@@ -196,12 +255,16 @@ static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info
 	}
 	secrets_release_all(err == RT_OK ? file->first : first);
 	file->first = err == RT_OK ? first : file->first;
+	if (err == RT_OK) {
+		secrets_warn_of_unreachable(file);
+	}
 	return err;
 }
 
-rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path, struct rt_errinfo *info)
+rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
+	const struct td_allow *allow, struct rt_errinfo *info)
 {
-	*file = (struct td_secrets_file){.path = path};
+	*file = (struct td_secrets_file){.path = path, .allow = allow};
 	rt_err err = path != NULL ? secrets_load(file, info) : RT_OK;
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "effects-secrets");
 }
@@ -240,8 +303,25 @@ void td_secrets_file_refresh(struct td_secrets_file *file)
 
 /* ---- those of a destination ---- */
 
-struct td_secrets *td_secrets_acquire(
-	const struct td_secrets_file *file, const struct td_target *target)
+/* Under an entry such as HOST:* the forgotten port shows only when a request is made. */
+static void secrets_warn_of_other_port(struct td_secrets_file *file, const struct td_target *target)
+{
+	for (struct td_secrets *at = file->first; at != NULL; at = at->next) {
+		if (!at->warned && at->to.port == TD_PORT_WEB &&
+			strcmp(at->to.name, target->name) == 0 &&
+			memcmp(&at->to.ip, &target->ip, sizeof(target->ip)) == 0) {
+			char what[160];
+			snprintf(what, sizeof(what),
+				"a request to port %u of this host went without these secrets, "
+				"which are for ports 80 and 443; if it needs them, add :%u",
+				target->port, target->port);
+			secrets_warn(file, at, what);
+			at->warned = true;
+		}
+	}
+}
+
+struct td_secrets *td_secrets_acquire(struct td_secrets_file *file, const struct td_target *target)
 {
 	struct td_secrets *secrets = file->first;
 	/* An address in another form, of NAT64 or 6to4, leads over other machines. */
@@ -252,6 +332,8 @@ struct td_secrets *td_secrets_acquire(
 	}
 	if (secrets != NULL) {
 		secrets->users++;
+	} else {
+		secrets_warn_of_other_port(file, target);
 	}
 	return secrets;
 }

@@ -14,7 +14,7 @@
 
 #include <sys/stat.h>
 
-#include "cmd/trouped/effects/target.h"
+#include "cmd/trouped/effects/allow.h"
 #include "runtime/base/err.h"
 
 #define TD_SECRET_KEY_BYTES 64u
@@ -31,6 +31,7 @@ struct td_secrets {
 	uint32_t users;
 	struct td_target to;
 	unsigned line;
+	bool warned; /* that its host was called at another port */
 	struct td_secret *items;
 	uint32_t count, cap;
 };
@@ -38,21 +39,23 @@ struct td_secrets {
 /* All zero: there is no file. */
 struct td_secrets_file {
 	const char *path;
+	const struct td_allow *allow;
 	struct stat seen;
 	struct td_secrets *first;
-	struct rt_errinfo wrong; /* with the file as it is now; empty: nothing */
+	struct rt_errinfo wrong;   /* with the file as it is now; empty: nothing */
+	struct rt_errinfo warning; /* the last about secrets that are not sent; empty: none */
 };
 
-/* RT_E_IO: it cannot be read, or others can. RT_E_INVAL. Call done in any case. */
-RT_NODISCARD rt_err td_secrets_file_init(
-	struct td_secrets_file *file, const char *path, struct rt_errinfo *info);
+/* RT_E_IO: it cannot be read, or others can. RT_E_INVAL. Call done in any case. Secrets for a
+ * destination that is not in `allow`, which is borrowed, cause a warning. */
+RT_NODISCARD rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
+	const struct td_allow *allow, struct rt_errinfo *info);
 void td_secrets_file_done(struct td_secrets_file *file);
 /* Reads it again if it has changed. If that fails, what it said before still counts. */
 void td_secrets_file_refresh(struct td_secrets_file *file);
 
 /* NULL: there are none, which the others take too. */
-struct td_secrets *td_secrets_acquire(
-	const struct td_secrets_file *file, const struct td_target *target);
+struct td_secrets *td_secrets_acquire(struct td_secrets_file *file, const struct td_target *target);
 void td_secrets_release(struct td_secrets *secrets);
 /* Writes stars over them in a text, also where they are escaped as in JSON or a URL. cut: the text
  * went on, so it may end with the beginning of one. True: one was there. */

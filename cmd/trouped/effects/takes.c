@@ -6,31 +6,32 @@
 
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
+#include "cmd/trouped/effects/shares.h"
 #include "proto/guard.h"
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define IDLE_WAIT_MS    20000u
-#define HOLD_WAIT_MS    2000u
-#define ANSWER_MS       5000u /* beyond the wait; both stay within the 10 s of a lease */
-#define STALE_MS        10000u
-#define PAUSE_MIN_MS    50u
-#define PAUSE_MAX_MS    2000u
-#define PAUSE_OLDER_MS  30000u /* the leader is of a release without effects */
-#define FAILURES_QUIET  5u     /* as many as an election may cause */
-#define TASKS_MAX       16384u
-#define SHARDS_MAX      4096u
-#define REPORT_TRIES    256u
-#define REPORT_BYTES    ((size_t)192 * 1024)
-#define TRY_FIXED_BYTES (TD_TRIED_ERROR + 64u)
+#define IDLE_WAIT_MS     20000u
+#define HOLD_WAIT_MS     2000u
+#define ANSWER_MS        5000u /* beyond the wait; both stay within the 10 s of a lease */
+#define STALE_MS         10000u
+#define PAUSE_MIN_MS     50u
+#define PAUSE_MAX_MS     2000u
+#define PAUSE_OLDER_MS   30000u /* the leader is of a release without effects */
+#define FAILURES_QUIET   5u     /* as many as an election may cause */
+#define TASK_BYTES_MIN   4096u
+#define REFUSALS_QUICK   3u
+#define REFUSAL_PAUSE_MS 200u
+#define SHARDS_MAX       4096u
+#define REPORT_TRIES     256u
+#define REPORT_BYTES     ((size_t)192 * 1024)
+#define TRY_FIXED_BYTES  (TD_TRIED_ERROR + 64u)
 
 struct held {
 	struct td_task task;
 	TAILQ_ENTRY(held) list;
 	struct td_taken_shard *shard;
-	size_t bytes;
-	bool spare;    /* it is about to be given back */
 	bool reported; /* with its ticket of now, in the Report that is under way */
 };
 
@@ -46,7 +47,8 @@ struct td_taken_shard {
 	uint32_t index;
 	uint32_t most; /* 0: as few as all shards give */
 	TAILQ_HEAD(, held) held;
-	uint32_t ended; /* of these */
+	uint32_t ended;    /* of these */
+	uint32_t refusals; /* Takes in a row that brought only tasks which were refused */
 	struct errand take, report;
 	uv_timer_t timer;
 };
@@ -84,8 +86,7 @@ static void takes_add_shards(struct td_takes *takes, uint32_t count)
 /* Takes that are under way may still bring some, so asking ends before taking does. */
 static bool takes_have_room(const struct td_takes *takes, uint32_t quarters)
 {
-	return takes->bytes < TD_EFFECTS_BYTES / 4 * quarters &&
-	       takes->tasks < TASKS_MAX / 4 * quarters;
+	return takes->destinations.bytes < TD_EFFECTS_BYTES / 4 * quarters;
 }
 
 static void takes_drop(struct held *held)
@@ -95,7 +96,6 @@ static void takes_drop(struct held *held)
 	shard->ended -= held->task.state == TD_TASK_ENDED;
 	td_destinations_remove(&held->task);
 	TAILQ_REMOVE(&shard->held, held, list);
-	takes->bytes -= held->bytes;
 	takes->tasks--;
 	protobuf_c_message_free_unpacked(&held->task.given->base, NULL);
 	free(held->task.tried.body);
@@ -120,9 +120,6 @@ static void takes_drop_all(struct td_taken_shard *shard)
 static void takes_ended(struct td_task *task)
 {
 	struct held *held = RT_CONTAINER(task, struct held, task);
-	size_t more = task->tried.body != NULL ? strlen(task->tried.body) : 0;
-	held->bytes += more;
-	held->shard->takes->bytes += more;
 	held->shard->ended++;
 	takes_wake(held->shard);
 }
@@ -152,16 +149,19 @@ static struct held *takes_hold(struct td_taken_shard *shard, Troupe__Timers__Tas
 		held->task.given->ticket = given->ticket;
 		return held;
 	}
-	if (given->effect == NULL || takes->destinations.stopping || !takes_have_room(takes, 4)) {
+	if (given->effect == NULL || takes->destinations.stopping || !takes_have_room(takes, 4) ||
+		!td_shares_accept(&takes->destinations, given)) {
 		return NULL;
 	}
 	*place = NULL;
+	size_t bytes = sizeof(*held) + protobuf_c_message_get_packed_size(&given->base);
 	held = RT_MUST(malloc(sizeof(*held)));
-	*held = (struct held){.task = {.given = given, .came_ms = takes_now_ms(takes)},
-		.shard = shard,
-		.bytes = sizeof(*held) + protobuf_c_message_get_packed_size(&given->base)};
+	*held = (struct held){.task = {.given = given,
+				      .came_ms = takes_now_ms(takes),
+				      .shard = shard->index,
+				      .bytes = bytes > TASK_BYTES_MIN ? bytes : TASK_BYTES_MIN},
+		.shard = shard};
 	TAILQ_INSERT_TAIL(&shard->held, held, list);
-	takes->bytes += held->bytes;
 	takes->tasks++;
 	td_destinations_add(&takes->destinations, &held->task);
 	return held;
@@ -198,7 +198,7 @@ static bool takes_are_too_few(const struct td_taken_shard *shard)
 		struct td_destination *destination = held->task.destination;
 		few = few || (++destination->counted >= takes_most(shard) &&
 				     destination->held < 2 * shard->takes->destinations.limit &&
-				     !td_breaker_is_open(&destination->breaker));
+				     !td_breaker_is_open(&destination->root.breaker));
 	}
 	takes_clear_counts(shard);
 	return few;
@@ -207,10 +207,16 @@ static bool takes_are_too_few(const struct td_taken_shard *shard)
 static void takes_take_in(struct td_taken_shard *shard, Troupe__Timers__Tasks *tasks)
 {
 	uint32_t limit = shard->takes->destinations.limit, most = takes_most(shard);
-	bool plenty = true;
+	bool plenty = true, progress = tasks->n_tasks == 0;
 	for (size_t i = 0; i < tasks->n_tasks; i++) {
 		const struct held *held = takes_hold(shard, &tasks->tasks[i]);
 		plenty = plenty && (held == NULL || held->task.destination->held > 4 * limit);
+		progress = progress || held != NULL;
+	}
+	/* A leader of an earlier release ignores skips, and offers the same tasks again at once. */
+	shard->refusals = progress ? 0 : shard->refusals + 1;
+	if (shard->refusals >= REFUSALS_QUICK) {
+		shard->take.not_before_ms = takes_now_ms(shard->takes) + REFUSAL_PAUSE_MS;
 	}
 	if (tasks->n_tasks == 0) {
 		shard->most = 0;
@@ -225,22 +231,20 @@ static void takes_take_in(struct td_taken_shard *shard, Troupe__Timers__Tasks *t
 static void takes_give_back(struct td_taken_shard *shard)
 {
 	const struct td_takes *takes = shard->takes;
-	struct held *held, *next;
-	TAILQ_FOREACH (held, &shard->held, list) {
+	for (struct held *held = TAILQ_FIRST(&shard->held), *next; held != NULL; held = next) {
 		struct td_destination *destination = held->task.destination;
 		bool surplus = destination->counted >= takes_most(shard) &&
 			       destination->held > 4 * takes->destinations.limit;
-		held->spare = held->task.state == TD_TASK_WAITS &&
-			      (surplus || takes_now_ms(takes) - held->task.came_ms >= STALE_MS);
-		destination->counted += !held->spare;
-	}
-	takes_clear_counts(shard);
-	for (held = TAILQ_FIRST(&shard->held); held != NULL; held = next) {
 		next = TAILQ_NEXT(held, list);
-		if (held->spare) {
+		if (held->task.state == TD_TASK_WAITS &&
+			(surplus || takes_now_ms(takes) - held->task.came_ms >= STALE_MS ||
+				td_shares_is_surplus(&held->task))) {
 			takes_drop(held);
+		} else {
+			destination->counted++;
 		}
 	}
+	takes_clear_counts(shard);
 }
 
 /* ---- calls ---- */
@@ -274,7 +278,7 @@ static void takes_complain(struct td_takes *takes, const struct pr_answer *answe
 	snprintf(text, sizeof(text), "%s: %.*s", troupe_code_name((int)answer->code),
 		(int)answer->error.size,
 		answer->error.size > 0 ? (const char *)answer->error.data : "");
-	td_board_note(board, &board->leaders, text);
+	td_board_note_leaders(board, text);
 	if (takes->failing++ == 0) {
 		rt_log(RT_LOG_WARN, "effects", "effects wait, since a leader cannot be asked: %s",
 			text);
@@ -298,7 +302,7 @@ static void takes_note(
 		return;
 	}
 	if (errand->failures >= FAILURES_QUIET && --takes->failing == 0) {
-		td_board_note(takes->destinations.board, &takes->destinations.board->leaders, "");
+		td_board_note_leaders(takes->destinations.board, "");
 		rt_log(RT_LOG_INFO, "effects", "all leaders can be asked again");
 	}
 	errand->failures = 0;
@@ -331,6 +335,8 @@ static void takes_take(struct td_taken_shard *shard)
 	takes_give_back(shard);
 	bool room = takes_have_room(takes, 3) && !takes->destinations.stopping;
 	takes->starved = takes->starved || !room;
+	td_board_note_memory(takes->destinations.board,
+		!takes_have_room(takes, 3) || td_shares_probes_wait(&takes->destinations));
 	if (!room && TAILQ_EMPTY(&shard->held) && !takes->leaving) {
 		return;
 	}
@@ -345,7 +351,13 @@ static void takes_take(struct td_taken_shard *shard)
 	take.wait_ms = takes->leaving || !takes->counted ? 0
 		       : take.n_holds > 0                ? HOLD_WAIT_MS
 							 : IDLE_WAIT_MS;
+	struct td_skips skips;
+	td_skips_init(&skips, &takes->destinations, shard->index);
+	take.skips = skips.pointers;
+	take.n_skips = skips.count;
+	take.wait_ms = take.wait_ms < skips.valid_ms ? take.wait_ms : skips.valid_ms;
 	takes_ask(shard, &take.base, take.wait_ms, takes_taken);
+	td_skips_done(&skips);
 	free(take.holds);
 }
 
@@ -384,6 +396,7 @@ static void takes_report(struct td_taken_shard *shard)
 		one->body = tried->body != NULL ? tried->body : one->body;
 		one->error = tried->error;
 		one->retry_after_ms = tried->retry_after_ms;
+		one->not_sent = tried->not_sent;
 		bytes += strlen(one->body) + TRY_FIXED_BYTES;
 		report.n_tries++;
 		held->reported = true;

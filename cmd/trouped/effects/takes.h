@@ -6,8 +6,9 @@
  * shards there are. It is asked for more while that is too few to keep a destination busy.
  *
  * Threads: the loop's.
- * Limits:  TD_EFFECTS_BYTES and 16,384 tasks in all. A task that has waited for 10 s is given back,
- *          since only its leader knows whether it was dropped meanwhile.
+ * Limits:  TD_EFFECTS_BYTES, of which a task takes 4 KiB at least; shares.h divides them. A task that
+ *          has waited for 10 s is given back, since only its leader knows whether it was
+ *          dropped meanwhile.
  */
 #ifndef CMD_TROUPED_EFFECTS_TAKES_H
 #define CMD_TROUPED_EFFECTS_TAKES_H
@@ -24,7 +25,6 @@ struct td_takes {
 	struct td_taken_shard **shards;
 	uint32_t shard_count, shard_cap;
 	bool counted; /* that is all of them */
-	uint64_t bytes;
 	uint32_t tasks;
 	bool starved; /* a shard is not asked for lack of room */
 	bool leaving;

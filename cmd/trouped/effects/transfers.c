@@ -4,8 +4,6 @@
 
 #include "runtime/base/assert.h"
 
-#define KEPT_CONNECTIONS 256L
-
 struct td_socket {
 	uv_poll_t poll;
 	struct td_socket *next, **link;
@@ -105,7 +103,7 @@ static int transfers_watch(CURL *easy, curl_socket_t fd, int what, void *arg, vo
 	return 0;
 }
 
-void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop)
+void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop, uint32_t kept_max)
 {
 	*transfers = (struct td_transfers){.multi = RT_MUST(curl_multi_init())};
 	(void)uv_timer_init(loop, &transfers->timer);
@@ -114,7 +112,7 @@ void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop)
 	curl_multi_setopt(transfers->multi, CURLMOPT_SOCKETDATA, transfers);
 	curl_multi_setopt(transfers->multi, CURLMOPT_TIMERFUNCTION, transfers_set_time);
 	curl_multi_setopt(transfers->multi, CURLMOPT_TIMERDATA, transfers);
-	curl_multi_setopt(transfers->multi, CURLMOPT_MAXCONNECTS, KEPT_CONNECTIONS);
+	curl_multi_setopt(transfers->multi, CURLMOPT_MAXCONNECTS, (long)kept_max);
 }
 
 void td_transfers_close(struct td_transfers *transfers)

@@ -22,7 +22,8 @@ struct td_transfer {
 	void (*done)(struct td_transfer *transfer, CURLcode code);
 };
 
-void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop);
+/* kept_max: idle connections; at least 1. */
+void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop, uint32_t kept_max);
 /* None is under way. The loop has to run once more. */
 void td_transfers_close(struct td_transfers *transfers);
 

@@ -1,21 +1,31 @@
 #include "cmd/trouped/effects/try.h"
 
+#include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/trouped/effects/charset.h"
 #include "cmd/trouped/effects/headers.h"
 #include "proto/json.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
+#include "runtime/base/descriptors.h"
 
 #define REDIRECTS_MAX   5u
 #define BODY_KEPT       16384u
-#define BODY_READ       (1u << 20) /* a longer one is not worth its connection */
+#define BODY_UNDECODED  ((size_t)2 * BODY_KEPT + 2) /* UTF-16 shrinks to half */
+#define BODY_READ       (1u << 20)                  /* a longer one is not worth its connection */
 #define HEAD_READ       (128u << 10)
 #define RETRY_AFTER_MAX (INT64_C(30) * 86400)
+
+#define CONNECTIONS_MAX    2048u
+#define KEPT_MAX           256u
+#define LOOKUPS_MAX        256u
+#define LOOKUP_DESCRIPTORS 3 /* libcurl's socket pair, and the resolver's socket */
+#define NEVER_MS           (24L * 3600 * 1000)
 
 #define DONE    TROUPE__TIMERS__VERDICT__VERDICT_DONE
 #define AGAIN   TROUPE__TIMERS__VERDICT__VERDICT_AGAIN
@@ -29,6 +39,9 @@ struct hop {
 	bool tls;
 	struct curl_slist *headers;
 	bool dialled, connected;
+	bool repeated; /* libcurl set about sending the request a second time */
+	bool starved;  /* the node had no descriptor or thread for it */
+	curl_off_t retry_after_s;
 	bool barred; /* an address was, and that is it: */
 	struct td_ip barred_ip;
 	bool exposed; /* secrets would have crossed the internet in the clear */
@@ -43,9 +56,11 @@ struct td_try {
 	const Troupe__Timers__Task *task;
 	struct td_secrets *secrets; /* of the task's destination */
 	struct td_tried *tried;
-	void (*done)(void *arg);
+	void (*done)(void *arg); /* NULL: it is over, and only its lookup is not */
 	void *arg;
-	uint64_t end_ms;
+	uv_timer_t timeout;
+	LIST_ENTRY(td_try) lookup;
+	bool looks_up, preferred;
 	uint32_t redirects;
 	bool elsewhere, bodiless; /* as in headers.h; neither is taken back */
 	struct hop hop;
@@ -146,12 +161,71 @@ bool td_try_may(
 
 /* ---- what libcurl asks and tells ---- */
 
+static void try_end_lookup(struct td_try *attempt)
+{
+	if (attempt->looks_up) {
+		LIST_REMOVE(attempt, lookup);
+		attempt->tries->lookup_count--;
+		attempt->looks_up = false;
+	}
+}
+
+/* When a kept connection closes without a response, libcurl sends the request again by itself, up
+ * to five times. Each callback that comes before a request stops that. */
+static bool try_is_repeat(struct hop *hop)
+{
+	hop->repeated = hop->connected;
+	return hop->repeated;
+}
+
+static bool try_may_look_up(const struct td_try *attempt)
+{
+	const struct td_tries *tries = attempt->tries;
+	const struct td_try *other;
+	LIST_FOREACH (other, &tries->lookups, lookup) {
+		/* The other lookup fills libcurl's cache. A redirect cannot wait for that. */
+		if (attempt->redirects == 0 &&
+			try_is_same(&other->hop.target, &attempt->hop.target)) {
+			return false;
+		}
+	}
+	return tries->lookup_count <
+		       tries->lookups_max - (attempt->preferred ? 0 : tries->lookups_max / 4) &&
+	       rt_descriptors_available(LOOKUP_DESCRIPTORS);
+}
+
+/* Runs for a host that is not in libcurl's cache, also if it is an address. Returns 0 to go on. */
+static int try_begin_lookup(void *resolver, void *reserved, void *arg)
+{
+	struct td_try *attempt = arg;
+	struct hop *hop = &attempt->hop;
+	(void)resolver;
+	(void)reserved;
+	if (try_is_repeat(hop)) {
+		return 1;
+	}
+	if (hop->target.name[0] == '\0' || attempt->looks_up) {
+		return 0;
+	}
+	hop->starved = !try_may_look_up(attempt);
+	if (!hop->starved) {
+		LIST_INSERT_HEAD(&attempt->tries->lookups, attempt, lookup);
+		attempt->tries->lookup_count++;
+		attempt->looks_up = true;
+	}
+	return hop->starved;
+}
+
 static curl_socket_t try_open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
 {
 	struct td_try *attempt = arg;
 	struct hop *hop = &attempt->hop;
 	struct td_ip ip = {0};
 	(void)purpose;
+	try_end_lookup(attempt);
+	if (attempt->done == NULL || try_is_repeat(hop)) {
+		return CURL_SOCKET_BAD;
+	}
 	if (!td_ip_of_socket(&address->addr, &ip) ||
 		!td_allow_has_address(&attempt->tries->allow, &hop->target, &ip)) {
 		hop->barred_ip = hop->barred ? hop->barred_ip : ip;
@@ -159,7 +233,9 @@ static curl_socket_t try_open_socket(void *arg, curlsocktype purpose, struct cur
 		return CURL_SOCKET_BAD;
 	}
 	hop->dialled = true;
-	return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+	int fd = rt_descriptors_socket(address->family, address->socktype, address->protocol);
+	hop->starved = hop->starved || (fd < 0 && (errno == EMFILE || errno == ENFILE));
+	return fd;
 }
 
 static bool try_has_secret_headers(const struct td_try *attempt)
@@ -183,6 +259,9 @@ static int try_connected(void *arg, char *address, char *own_address, int port, 
 	(void)own_address;
 	(void)port;
 	(void)own_port;
+	if (try_is_repeat(hop)) {
+		return CURL_PREREQFUNC_ABORT;
+	}
 	hop->connected = true;
 	hop->exposed = !hop->tls && try_has_secret_headers(attempt) &&
 		       (!td_ip_read(address, &ip) || td_ip_is_public(&ip));
@@ -192,8 +271,13 @@ static int try_connected(void *arg, char *address, char *own_address, int port, 
 /* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
 static size_t try_take_head(char *data, size_t one, size_t size, void *arg)
 {
-	struct hop *hop = arg;
+	struct td_try *attempt = arg;
+	struct hop *hop = &attempt->hop;
+	curl_off_t after_s = 0;
 	(void)data;
+	/* libcurl keeps only the last Retry-After. Of several, the longest counts. */
+	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RETRY_AFTER, &after_s);
+	hop->retry_after_s = after_s > hop->retry_after_s ? after_s : hop->retry_after_s;
 	hop->head_bytes += one * size;
 	return hop->head_bytes <= HEAD_READ ? size : 0;
 }
@@ -201,7 +285,7 @@ static size_t try_take_head(char *data, size_t one, size_t size, void *arg)
 static size_t try_take_body(char *data, size_t one, size_t size, void *arg)
 {
 	struct hop *hop = arg;
-	size_t room = BODY_KEPT - hop->body.size;
+	size_t room = BODY_UNDECODED - hop->body.size;
 	pr_text_add(&hop->body, data, size < room ? size : room);
 	hop->body_bytes += one * size;
 	return hop->body_bytes <= BODY_READ ? size : 0;
@@ -212,22 +296,29 @@ static size_t try_take_body(char *data, size_t one, size_t size, void *arg)
 static void try_set_bounds(struct td_try *attempt)
 {
 	CURL *easy = attempt->transfer.easy;
-	uint64_t now_ms = rt_clock_now_ms();
+	const Troupe__Timers__Task *task = attempt->task;
 	curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
 	curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* whatever the environment says */
+	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_FUNCTION, try_begin_lookup);
+	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_DATA, attempt);
 	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, try_open_socket);
 	curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, attempt);
 	curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, try_connected);
 	curl_easy_setopt(easy, CURLOPT_PREREQDATA, attempt);
 	curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, try_take_head);
-	curl_easy_setopt(easy, CURLOPT_HEADERDATA, &attempt->hop);
+	curl_easy_setopt(easy, CURLOPT_HEADERDATA, attempt);
 	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, try_take_body);
 	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &attempt->hop);
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
-	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS,
-		attempt->end_ms > now_ms ? (long)(attempt->end_ms - now_ms) : 1L);
+	/* Any value makes libcurl decompress whatever the receiver has compressed. */
+	curl_easy_setopt(easy, CURLOPT_ACCEPT_ENCODING, "identity");
+	/* The receiver may be closing a kept connection just now; the last try cannot risk that. */
+	curl_easy_setopt(
+		easy, CURLOPT_FRESH_CONNECT, (long)(task->tries + 1 == task->effect->tries));
+	/* The try has its own timer: libcurl's would abandon a lookup without telling when it ends. */
+	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, NEVER_MS);
 	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-	/* Else the whole loop waits for a name that is still being looked up when time is over. */
+	/* Else the whole loop waits for a name that is still being looked up when the node stops. */
 	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
 	/* A connection for each request, so that one which hangs holds up no other. */
 	curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -298,10 +389,16 @@ static void try_judge_silence(struct td_try *attempt, CURLcode code)
 			"%s%s has an address that is not public, and %s:%u is not in "
 			"--effects-allow",
 			after, target, ip, hop->target.port);
+	} else if (hop->starved && !hop->connected && code != CURLE_OPERATION_TIMEDOUT) {
+		tried->deferred = first;
+		td_tried_say(tried, AGAIN, "%sthe node has no descriptor or thread to call %s",
+			after, target);
 	} else {
+		tried->not_sent = first && !hop->connected;
 		tried->sign = first && !hop->connected ? TD_SIGN_UNREACHED : TD_SIGN_UNWELL;
 		td_tried_say(tried, AGAIN, "%sno answer from %s: %s", after, target,
 			hop->head_bytes > HEAD_READ ? "its headers are over 128 KiB"
+			: hop->repeated             ? "it closed the connection"
 			: hop->why[0] != '\0'       ? hop->why
 						    : curl_easy_strerror(code));
 	}
@@ -320,13 +417,13 @@ static bool try_is_done(const Troupe__Work__Effect *effect, uint32_t status)
 static void try_judge_status(struct td_try *attempt, uint32_t status)
 {
 	struct td_tried *tried = attempt->tried;
-	curl_off_t after_s = 0;
+	curl_off_t after_s = attempt->hop.retry_after_s;
 	bool again = status == 408 || status == 425 || status == 429 || status / 100 == 5;
 	if (status == 429 || (status >= 502 && status <= 504)) {
 		tried->sign = TD_SIGN_UNWELL;
 	}
-	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RETRY_AFTER, &after_s);
-	if (again && after_s > 0) {
+	/* The leader decides whether a 409 is retried: it knows the earlier tries. */
+	if ((again || status == 409) && after_s > 0) {
 		tried->retry_after_ms =
 			(uint64_t)(after_s < RETRY_AFTER_MAX ? after_s : RETRY_AFTER_MAX) * 1000;
 	}
@@ -406,45 +503,101 @@ static bool try_judge_answer(struct td_try *attempt)
 static void try_keep_body(struct td_try *attempt)
 {
 	const struct pr_text *body = &attempt->hop.body;
-	if (body->size > 0) {
-		char *text = attempt->tried->body = RT_MUST(calloc(1, body->size + 1));
-		memcpy(text, body->data, body->size);
-		(void)td_secrets_blot(
-			attempt->secrets, text, body->size, attempt->hop.body_bytes > body->size);
-		try_make_text(text, body->size);
+	const char *type = NULL;
+	bool cut = attempt->hop.body_bytes > body->size;
+	char text[BODY_KEPT];
+	if (body->size == 0) {
+		return;
 	}
+	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_CONTENT_TYPE, &type);
+	size_t size = td_charset_to_utf8(
+		type, rt_bytes_of(body->data, body->size), text, sizeof(text), &cut);
+	(void)td_secrets_blot(attempt->secrets, text, size, cut);
+	try_make_text(text, size);
+	attempt->tried->body = RT_MUST(strndup(text, size));
+}
+
+/* ---- life ---- */
+
+static void try_on_closed(uv_handle_t *timer)
+{
+	free(timer->data);
 }
 
 static void try_free(struct td_try *attempt)
 {
+	td_transfer_stop(&attempt->tries->transfers, &attempt->transfer);
+	try_end_lookup(attempt);
 	curl_easy_cleanup(attempt->transfer.easy);
 	try_hop_done(&attempt->hop);
 	td_secrets_release(attempt->secrets);
-	free(attempt);
+	uv_close((uv_handle_t *)&attempt->timeout, try_on_closed);
 }
 
-static void try_transferred(struct td_transfer *transfer, CURLcode code)
+void td_try_cancel(struct td_try *attempt)
 {
-	struct td_try *attempt = RT_CONTAINER(transfer, struct td_try, transfer);
-	char *error = attempt->tried->error;
-	if (code != CURLE_OK && attempt->hop.body_bytes <= BODY_READ) {
-		try_judge_silence(attempt, code);
-	} else if (try_judge_answer(attempt)) {
-		try_keep_body(attempt);
-	} else {
-		return;
+	(void)uv_timer_stop(&attempt->timeout);
+	attempt->done = NULL;
+	attempt->task = NULL;
+	attempt->tried = NULL;
+	if (!attempt->looks_up) {
+		try_free(attempt);
 	}
+}
+
+static void try_finish(struct td_try *attempt)
+{
+	char *error = attempt->tried->error;
 	(void)td_secrets_blot(
 		attempt->secrets, error, strlen(error), strlen(error) == TD_TRIED_ERROR - 1);
 	try_make_text(error, strlen(error));
 	void (*done)(void *arg) = attempt->done;
 	void *arg = attempt->arg;
-	try_free(attempt);
+	td_try_cancel(attempt);
 	done(arg);
 }
 
+static void try_on_timeout(uv_timer_t *timer)
+{
+	struct td_try *attempt = timer->data;
+	struct hop *hop = &attempt->hop;
+	snprintf(hop->why, sizeof(hop->why), "timed out after %u ms%s",
+		attempt->task->effect->timeout_ms,
+		attempt->looks_up ? " while its name was looked up"
+		: !hop->connected ? " while connecting"
+				  : "");
+	try_judge_silence(attempt, CURLE_OPERATION_TIMEDOUT);
+	try_finish(attempt);
+}
+
+static void try_transferred(struct td_transfer *transfer, CURLcode code)
+{
+	struct td_try *attempt = RT_CONTAINER(transfer, struct td_try, transfer);
+	struct td_tried *tried = attempt->tried;
+	/* The status counts all the same: sending the request again would not help. */
+	bool garbled = code == CURLE_BAD_CONTENT_ENCODING;
+	try_end_lookup(attempt);
+	if (attempt->done == NULL) {
+		try_free(attempt);
+		return;
+	}
+	if (code != CURLE_OK && !garbled && attempt->hop.body_bytes <= BODY_READ) {
+		try_judge_silence(attempt, code);
+	} else if (!try_judge_answer(attempt)) {
+		return;
+	} else if (garbled) {
+		size_t size = strlen(tried->error);
+		snprintf(tried->error + size, sizeof(tried->error) - size,
+			"%sthe body is left out: it cannot be decoded as its Content-Encoding says",
+			size > 0 ? "; " : "");
+	} else {
+		try_keep_body(attempt);
+	}
+	try_finish(attempt);
+}
+
 struct td_try *td_try_start(struct td_tries *tries, const Troupe__Timers__Task *task,
-	struct td_tried *out, void (*done)(void *arg), void *arg)
+	bool preferred, struct td_tried *out, void (*done)(void *arg), void *arg)
 {
 	struct td_try *attempt = RT_MUST(malloc(sizeof(*attempt)));
 	*attempt = (struct td_try){.transfer.done = try_transferred,
@@ -453,7 +606,10 @@ struct td_try *td_try_start(struct td_tries *tries, const Troupe__Timers__Task *
 		.tried = out,
 		.done = done,
 		.arg = arg,
-		.end_ms = rt_clock_now_ms() + task->effect->timeout_ms};
+		.preferred = preferred};
+	(void)uv_timer_init(tries->transfers.timer.loop, &attempt->timeout);
+	attempt->timeout.data = attempt;
+	(void)uv_timer_start(&attempt->timeout, try_on_timeout, task->effect->timeout_ms, 0);
 	bool aimed = try_aim(&attempt->hop, task->effect->url);
 	RT_ASSERT(aimed);
 	td_secrets_file_refresh(&tries->secrets);
@@ -462,8 +618,23 @@ struct td_try *td_try_start(struct td_tries *tries, const Troupe__Timers__Task *
 	return attempt;
 }
 
-void td_try_cancel(struct td_try *attempt)
+static uint32_t tries_clamp(uint32_t count, uint32_t max)
 {
-	td_transfer_stop(&attempt->tries->transfers, &attempt->transfer);
-	try_free(attempt);
+	return count < 1 ? 1 : count < max ? count : max;
+}
+
+void td_tries_open(struct td_tries *tries, uv_loop_t *loop)
+{
+	uint32_t budget = (uint32_t)rt_descriptors_ceiling() / 2;
+	tries->connections_max = tries_clamp(budget - budget / 8, CONNECTIONS_MAX);
+	tries->lookups_max = tries_clamp(budget / 4 / LOOKUP_DESCRIPTORS, LOOKUPS_MAX);
+	td_transfers_open(&tries->transfers, loop, tries_clamp(budget / 8, KEPT_MAX));
+}
+
+void td_tries_close(struct td_tries *tries)
+{
+	while (!LIST_EMPTY(&tries->lookups)) {
+		try_free(LIST_FIRST(&tries->lookups));
+	}
+	td_transfers_close(&tries->transfers);
 }

@@ -3,10 +3,16 @@
  *
  * Threads: the loop's.
  * Limits:  5 redirects, all within the effect's timeout. Of an answer 16 KiB are kept and 1 MiB is
- *          read.
+ *          read, both counted after decompression. Connections take at most half of the descriptors
+ *          that are not the store's.
+ *
+ * libcurl looks up each name in a thread that cannot be cancelled. A try that times out meanwhile
+ * is reported at once, but stays in `lookups` until the thread ends, so that threads are counted.
  */
 #ifndef CMD_TROUPED_EFFECTS_TRY_H
 #define CMD_TROUPED_EFFECTS_TRY_H
+
+#include <sys/queue.h>
 
 #include "cmd/trouped/effects/allow.h"
 #include "cmd/trouped/effects/breaker.h"
@@ -21,13 +27,18 @@ struct td_tries {
 	struct td_transfers transfers;
 	struct td_allow allow;
 	struct td_secrets_file secrets;
-	const char *authorities; /* a file; NULL: libcurl knows of none */
+	const char *authorities;  /* a file; NULL: libcurl knows of none */
+	uint32_t connections_max; /* for the caller to keep: tries in flight */
+	LIST_HEAD(, td_try) lookups;
+	uint32_t lookup_count, lookups_max;
 };
 
 /* Texts are UTF-8, and without secrets. */
 struct td_tried {
 	Troupe__Timers__Verdict verdict;
 	enum td_sign sign;
+	bool deferred; /* it could not begin for lack of a descriptor or a thread: no verdict */
+	bool not_sent;
 	uint32_t status;
 	uint64_t retry_after_ms;
 	char *body; /* owned; NULL: none */
@@ -36,13 +47,18 @@ struct td_tried {
 
 struct td_try;
 
+/* Sets up `transfers` and the limits. */
+void td_tries_open(struct td_tries *tries, uv_loop_t *loop);
+/* No try is in flight. The loop has to run once more. */
+void td_tries_close(struct td_tries *tries);
+
 /* False: it may not be sent, and *out says why. */
 bool td_try_may(
 	const struct td_allow *allow, const Troupe__Timers__Task *task, struct td_tried *out);
 /* For a task that may. It and *out are borrowed until done, which runs once and later; the try
- * is gone then. */
+ * is gone then. preferred: it may use the last quarter of the lookup threads. */
 struct td_try *td_try_start(struct td_tries *tries, const Troupe__Timers__Task *task,
-	struct td_tried *out, void (*done)(void *arg), void *arg);
+	bool preferred, struct td_tried *out, void (*done)(void *arg), void *arg);
 /* In place of done. */
 void td_try_cancel(struct td_try *attempt);
 

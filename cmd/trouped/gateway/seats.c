@@ -10,20 +10,18 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "cmd/trouped/gateway/server.h"
 #include "runtime/base/container.h"
+#include "runtime/base/descriptors.h"
 #include "runtime/base/log.h"
 
 #define BACKLOG     65535 /* the kernel takes net.core.somaxconn at most */
 #define ACCEPTS     128u  /* in a turn */
 #define STANDING_MS 250u
 #define DEAF_MS     10u
-#define RESERVE_MIN 128u /* descriptors for the store: an eighth, within these */
-#define RESERVE_MAX 4096u
 
 /* ---- the socket ---- */
 static rt_err seats_listen_at(
@@ -99,11 +97,8 @@ static rt_err seats_open_socket(struct td_gateway *gateway, int *out_fd, struct 
 
 static void seats_count(struct td_seats *seats, uint32_t wanted)
 {
-	struct rlimit limit = {.rlim_cur = 1024};
-	(void)getrlimit(RLIMIT_NOFILE, &limit);
-	uint64_t all = limit.rlim_cur < INT32_MAX ? limit.rlim_cur : INT32_MAX;
-	uint64_t reserve = all / 8 < RESERVE_MIN ? RESERVE_MIN : all / 8;
-	reserve = reserve > RESERVE_MAX ? RESERVE_MAX : reserve > all / 2 ? all / 2 : reserve;
+	uint64_t all = (uint64_t)rt_descriptors_limit();
+	uint64_t reserve = all - (uint64_t)rt_descriptors_ceiling();
 	uint64_t room = (all - reserve) * 2 / 3;
 	uint32_t most = room < wanted ? (uint32_t)room : wanted;
 	seats->descriptors = all;

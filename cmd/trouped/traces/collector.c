@@ -2,19 +2,24 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "cmd/trouped/traces/otlp.h"
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/descriptors.h"
 #include "runtime/base/text.h"
 #include "runtime/base/version.h"
 
-#define PATH    "/v1/traces"
-#define POST_MS 10000L /* as OpenTelemetry's own exporters */
-#define LOOK_MS 100
-#define TOKEN   "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define PATH              "/v1/traces"
+#define POST_MS           10000L /* as OpenTelemetry's own exporters */
+#define LOOK_MS           100
+#define RETRY_AFTER_MAX_S 3600
+#define GRPC_PORT         "4317"
+#define GRPC_HINT         "Troupe sends OTLP over HTTP, which collectors take on port 4318"
+#define TOKEN             "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 /* ---- the URL ---- */
 
@@ -79,6 +84,9 @@ static rt_err collector_aim(
 	CURLU *url = RT_MUST(curl_url());
 	rt_err err = collector_read_url(url, text, info);
 	if (err == RT_OK) {
+		char *port = collector_part(url, CURLUPART_PORT);
+		collector->grpc_port = port != NULL && strcmp(port, GRPC_PORT) == 0;
+		curl_free(port);
 		collector->shown = RT_MUST(collector_part(url, CURLUPART_URL));
 		curl_easy_setopt(collector->easy, CURLOPT_URL, collector->shown); /* copies */
 		collector->shown[strcspn(collector->shown, "?")] = '\0';
@@ -229,6 +237,27 @@ static size_t collector_discard(char *data, size_t size, size_t count, void *arg
 	return size * count;
 }
 
+/* This and the next keep the connection and its name lookup out of the store's descriptors. */
+static curl_socket_t collector_open_socket(
+	void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+{
+	(void)arg;
+	(void)purpose;
+	return rt_descriptors_socket(address->family, address->socktype, address->protocol);
+}
+
+static int collector_begin_lookup(void *resolver, void *reserved, void *arg)
+{
+	struct td_collector *collector = arg;
+	(void)resolver;
+	(void)reserved;
+	if (rt_descriptors_available(3)) {
+		return 0;
+	}
+	collector->starved = true;
+	return 1;
+}
+
 rt_err td_collector_init(struct td_collector *collector, const struct td_traces_options *options,
 	struct rt_errinfo *info)
 {
@@ -248,6 +277,9 @@ rt_err td_collector_init(struct td_collector *collector, const struct td_traces_
 	curl_easy_setopt(easy, CURLOPT_HTTPHEADER, collector->headers);
 	curl_easy_setopt(easy, CURLOPT_USERAGENT, "troupe");
 	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, collector_discard);
+	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, collector_open_socket);
+	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_FUNCTION, collector_begin_lookup);
+	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_DATA, collector);
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, collector->why);
 	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, POST_MS);
 	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
@@ -288,10 +320,56 @@ static CURLcode collector_transfer(struct td_collector *collector)
 	return code;
 }
 
+static void collector_explain_failure(struct td_collector *collector, CURLcode code)
+{
+	char cause[CURL_ERROR_SIZE];
+	snprintf(cause, sizeof(cause), "%s",
+		collector->starved          ? "the node has no descriptor to spare (ulimit -n)"
+		: collector->why[0] != '\0' ? collector->why
+					    : curl_easy_strerror(code));
+	/* A gRPC server opens with a frame of HTTP/2, which libcurl takes for HTTP/0.9. */
+	const char *hint = code == CURLE_UNSUPPORTED_PROTOCOL || code == CURLE_WEIRD_SERVER_REPLY
+				   ? "; this looks like a gRPC port. " GRPC_HINT
+			   : collector->grpc_port ? "; port " GRPC_PORT " is for gRPC. " GRPC_HINT
+						  : "";
+	snprintf(collector->why, sizeof(collector->why), "%.150s%s", cause, hint);
+}
+
+static rt_err collector_judge_response(struct td_collector *collector)
+{
+	long status = 0;
+	const char *type = NULL;
+	curl_off_t after_s = 0;
+	curl_easy_getinfo(collector->easy, CURLINFO_RESPONSE_CODE, &status);
+	curl_easy_getinfo(collector->easy, CURLINFO_CONTENT_TYPE, &type);
+	curl_easy_getinfo(collector->easy, CURLINFO_RETRY_AFTER, &after_s);
+	/* Over TLS libcurl speaks HTTP/2, and gRPC reports even errors with the status 200. */
+	bool grpc = type != NULL && strncasecmp(type, "application/grpc", 16) == 0;
+	snprintf(collector->why, sizeof(collector->why), "it answers with HTTP status %ld%s",
+		status,
+		grpc                   ? "; this is a gRPC port. " GRPC_HINT
+		: collector->grpc_port ? "; port " GRPC_PORT " is for gRPC. " GRPC_HINT
+				       : "");
+	if (status >= 200 && status < 300 && !grpc) {
+		return RT_OK;
+	}
+	/* No others may be repeated, says OTLP. */
+	if (status != 429 && (status < 502 || status > 504)) {
+		return status == 413 ? RT_E_TOOLARGE : RT_E_PROTO;
+	}
+	if (after_s > 0) {
+		collector->retry_after_ms =
+			(uint32_t)(after_s < RETRY_AFTER_MAX_S ? after_s : RETRY_AFTER_MAX_S) *
+			1000;
+	}
+	return RT_E_AGAIN;
+}
+
 rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans)
 {
 	struct pr_text *request = &collector->request;
-	long status = 0;
+	collector->retry_after_ms = 0;
+	collector->starved = false;
 	request->size = 0;
 	request->failed = false;
 	collector->why[0] = '\0';
@@ -301,19 +379,10 @@ rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans)
 	curl_easy_setopt(collector->easy, CURLOPT_POSTFIELDS, request->data);
 	CURLcode code = request->failed ? CURLE_OUT_OF_MEMORY : collector_transfer(collector);
 	if (code != CURLE_OK) {
-		if (collector->why[0] == '\0') {
-			snprintf(collector->why, sizeof(collector->why), "%s",
-				curl_easy_strerror(code));
-		}
+		collector_explain_failure(collector, code);
 		return RT_E_AGAIN;
 	}
-	curl_easy_getinfo(collector->easy, CURLINFO_RESPONSE_CODE, &status);
-	snprintf(collector->why, sizeof(collector->why), "it answers with HTTP status %ld", status);
-	if (status >= 200 && status < 300) {
-		return RT_OK;
-	}
-	/* No others may be repeated, says OTLP. */
-	return status == 429 || (status >= 502 && status <= 504) ? RT_E_AGAIN : RT_E_PROTO;
+	return collector_judge_response(collector);
 }
 
 void td_collector_wait(struct td_collector *collector, uint32_t ms)

@@ -19,6 +19,9 @@ struct td_collector {
 	char *shown; /* the URL without its query, for the log */
 	struct pr_text resource, request;
 	char why[CURL_ERROR_SIZE];   /* the last post failed */
+	uint32_t retry_after_ms;     /* as the last response asked */
+	bool grpc_port;              /* the URL has the port on which collectors take gRPC */
+	bool starved;                /* the last post found no descriptor */
 	_Atomic uint64_t give_up_ms; /* on the clock of rt_clock_now_ms; 0: not yet known */
 };
 
@@ -27,7 +30,8 @@ RT_NODISCARD rt_err td_collector_init(struct td_collector *collector,
 	const struct td_traces_options *options, struct rt_errinfo *info);
 void td_collector_done(struct td_collector *collector);
 
-/* spans: of td_otlp_span. RT_E_AGAIN: they may be sent again later. RT_E_PROTO: they are refused. */
+/* spans: of td_otlp_span. RT_E_AGAIN: they may be sent again later. RT_E_TOOLARGE: fewer may be taken.
+ * RT_E_PROTO: they are refused. */
 RT_NODISCARD rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans);
 /* So long, or until it is woken. */
 void td_collector_wait(struct td_collector *collector, uint32_t ms);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 
+#include "cmd/trouped/traces/otlp.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -13,6 +14,7 @@
 #define PAUSE_MAX_MS 8000u
 #define CLOSE_MS     1000u
 #define DUE_BYTES    (TD_TRACES_BYTES / 4) /* go without waiting for their time */
+#define POST_BYTES   ((size_t)512 * 1024)  /* nginx takes bodies of 1 MiB by default */
 
 void td_export_add(struct td_traces *traces, struct rt_bytes span)
 {
@@ -34,15 +36,15 @@ void td_export_add(struct td_traces *traces, struct rt_bytes span)
 }
 
 /* Each change is said once. */
-static void export_note(struct td_traces *traces, rt_err err)
+static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 {
 	const struct td_collector *collector = &traces->collector;
 	uv_mutex_lock(&traces->lock);
 	bool failed_before = traces->failing;
 	traces->failing = err != RT_OK;
 	if (err != RT_E_AGAIN) {
-		*(err == RT_OK ? &traces->sent : &traces->dropped) += traces->sending.count;
-		traces->sending.size = traces->sending.count = 0;
+		*(err == RT_OK ? &traces->sent : &traces->dropped) += count;
+		traces->sending.count -= count;
 	}
 	uint64_t dropped = traces->dropped;
 	uv_mutex_unlock(&traces->lock);
@@ -70,16 +72,31 @@ static rt_err export_once(struct td_traces *traces)
 	if (sending->count == 0) {
 		struct td_batch empty = *sending;
 		uv_mutex_lock(&traces->lock);
+		empty.size = traces->sending_at = 0;
 		*sending = traces->waiting;
 		traces->waiting = empty;
 		uv_mutex_unlock(&traces->lock);
 	}
-	if (sending->count == 0) {
-		return RT_OK;
+	rt_err err = RT_OK;
+	while (sending->count > 0 && err != RT_E_AGAIN) {
+		uint32_t count = 0;
+		const struct rt_bytes part =
+			td_otlp_first_spans(rt_bytes_of(sending->bytes + traces->sending_at,
+						    sending->size - traces->sending_at),
+				traces->post_bytes, &count);
+		err = td_collector_post(&traces->collector, part);
+		if (err == RT_E_TOOLARGE && count > 1) {
+			traces->post_bytes = part.size / 2;
+			continue;
+		}
+		export_note(traces, err, count);
+		traces->sending_at += err != RT_E_AGAIN ? (uint32_t)part.size : 0;
+		/* A collector that refuses even one span would get a post for each. */
+		if (err == RT_E_TOOLARGE) {
+			export_note(traces, err, sending->count);
+			traces->post_bytes = POST_BYTES;
+		}
 	}
-	rt_err err =
-		td_collector_post(&traces->collector, rt_bytes_of(sending->bytes, sending->size));
-	export_note(traces, err);
 	return err;
 }
 
@@ -102,10 +119,14 @@ static void export_run(void *arg)
 	uint32_t pause_ms = EVERY_MS;
 	(void)prctl(PR_SET_NAME, "traces");
 	while (!export_closes(traces)) {
-		uint64_t end_ms = rt_clock_now_ms() + pause_ms;
+		uint32_t asked_ms = traces->collector.retry_after_ms;
+		uint64_t end_ms = rt_clock_now_ms() + (pause_ms > asked_ms ? pause_ms : asked_ms);
 		for (uint64_t now_ms;
 			!export_is_due(traces) && (now_ms = rt_clock_now_ms()) < end_ms;) {
 			td_collector_wait(&traces->collector, (uint32_t)(end_ms - now_ms));
+		}
+		if (export_closes(traces) && traces->collector.retry_after_ms > 0) {
+			return;
 		}
 		if (export_once(traces) == RT_OK) {
 			pause_ms = EVERY_MS;
@@ -125,6 +146,7 @@ rt_err td_traces_open(
 	int failed = uv_mutex_init(&traces->lock);
 	RT_ASSERT(failed == 0);
 	traces->sample = options->sample;
+	traces->post_bytes = POST_BYTES;
 	traces->waiting.bytes = RT_MUST(malloc(TD_TRACES_BYTES));
 	traces->sending.bytes = RT_MUST(malloc(TD_TRACES_BYTES));
 	rt_err err = td_collector_init(&traces->collector, options, info);

@@ -29,6 +29,8 @@ struct td_traces {
 	/* The thread's. */
 	struct td_collector collector;
 	struct td_batch sending;
+	uint32_t sending_at; /* the bytes before it are sent or dropped */
+	size_t post_bytes;   /* of spans in one post; halved by each 413 */
 	bool said_full;
 };
 

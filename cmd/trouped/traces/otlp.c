@@ -100,10 +100,25 @@ struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t room[TD_OT
 		at = otlp_attribute(at, SPAN_ATTRIBUTE, each);
 	}
 	if (span->failed) {
-		uint8_t *end = otlp_text(at + HEAD_BYTES, STATUS_MESSAGE, span->why, TD_OTLP_TEXT);
+		uint8_t *end = otlp_text(at + HEAD_BYTES, STATUS_MESSAGE,
+			rt_bytes_str(span->why != NULL ? span->why : ""), TD_OTLP_TEXT);
 		at = otlp_close(at, SPAN_STATUS, pr_number_put(end, STATUS_CODE, STATUS_ERROR));
 	}
 	return rt_bytes_of(room, (size_t)(otlp_close(room, SCOPE_SPANS_SPAN, at) - room));
+}
+
+struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uint32_t *out_count)
+{
+	struct rt_bytes rest = spans;
+	struct pr_field span;
+	size_t size = 0;
+	*out_count = 0;
+	while (pr_field_next(&rest, &span) == 1 &&
+		(size == 0 || spans.size - rest.size <= max_bytes)) {
+		size = spans.size - rest.size;
+		++*out_count;
+	}
+	return rt_bytes_of(spans.data, size);
 }
 
 void td_otlp_resource_add(struct pr_text *resource, const struct td_attribute *attribute)

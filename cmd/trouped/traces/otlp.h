@@ -33,12 +33,14 @@ struct td_otlp_span {
 	enum td_otlp_kind kind;
 	struct rt_bytes name;
 	bool failed;
-	struct rt_bytes why;
+	const char *why; /* NULL, or a constant: an error's text may quote users' data */
 	struct td_attribute attributes[TD_OTLP_ATTRIBUTES + 1];
 };
 
 /* One that ends now, as a field of ScopeSpans; it lies in `room`. */
 struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t room[TD_OTLP_SPAN]);
+/* Returns the first of these spans: as many as fit into max_bytes, but at least one. */
+struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uint32_t *out_count);
 /* Appends a field of Resource. */
 void td_otlp_resource_add(struct pr_text *resource, const struct td_attribute *attribute);
 /* Appends a whole request. */

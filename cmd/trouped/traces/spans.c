@@ -131,7 +131,7 @@ static void spans_call_done(struct ac_call *call)
 		.kind = kinds[followed->trace.maker],
 		.name = rt_bytes_str(name),
 		.failed = spans_failed(out->code),
-		.why = out->error,
+		.why = troupe_code_name((int)out->code),
 		.attributes = {{.key = "troupe.kind", .text = rt_bytes_str(spans_kind(in->kind))},
 			{.key = "troupe.type", .text = in->type},
 			{.key = "troupe.id", .text = in->id},

@@ -14,10 +14,12 @@
 #define OTHER_SIGNATURE "v1,v75fmAztvMo2J3BuT8nCAERzTYL/zRa9z/kPrMJMWw0="
 
 #define OF_NODE "Idempotency-Key: key-1\nwebhook-id: key-1\nwebhook-timestamp: 1700000000\n"
+#define TO      "to = mail.example\n"
 #define MAIL    "to = mail.example\nheader = Authorization: Bearer hush/hush+1234\n"
 
 static char path[64];
 static struct td_secrets_file file;
+static struct td_allow allow;
 static struct rt_errinfo info;
 
 static int begin(void **state)
@@ -32,6 +34,7 @@ static int end(void **state)
 {
 	(void)state;
 	td_secrets_file_done(&file);
+	td_allow_done(&allow);
 	(void)unlink(path);
 	return 0;
 }
@@ -48,7 +51,7 @@ static rt_err load(const char *text)
 {
 	save(text);
 	td_secrets_file_done(&file);
-	return td_secrets_file_init(&file, path, &info);
+	return td_secrets_file_init(&file, path, &allow, &info);
 }
 
 static struct td_secrets *secrets_for(const char *destination)
@@ -114,6 +117,43 @@ static void a_file_is_taken_as_people_save_it(void **state)
 		"X-Token: a #b\nwebhook-signature: " SIGNATURE "\n" OF_NODE);
 }
 
+static void comments_with_a_semicolon_and_a_repeated_key_change_nothing(void **state)
+{
+	(void)state;
+	assert_err(load("; mail\nto = mail.example ; ours\nkey = " KEY " ; new\nkey = " KEY "\n"
+			"header = Cookie: a=1; b=$2a\nheader = 'X: \"${a}\" ; b' ; as typed\n"),
+		RT_OK);
+	assert_string_equal(headers_for("mail.example:443", NULL),
+		"Cookie: a=1; b=$2a\nX: \"${a}\" ; b\nwebhook-signature: " SIGNATURE "\n" OF_NODE);
+}
+
+static void secrets_that_are_never_sent_get_a_warning_with_their_line(void **state)
+{
+	static const struct {
+		const char *to;
+		bool warns;
+	} cases[] = {{"localhost", true}, {"127.0.0.1:81", true}, {"localhost:82", true},
+		{"mial.example", true}, {"mail.example:81", true}, {"localhost:81", false},
+		{"localhost:*", false}, {"mail.example:443", false}, {"a.b.example", false},
+		{"10.1.2.3:9", false}};
+	char text[80];
+	(void)state;
+	assert_err(
+		td_allow_add(&allow, "localhost:81,mail.example,*.b.example,10.0.0.0/8:*", &info),
+		RT_OK);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		snprintf(text, sizeof(text), "\nto = %s\nheader = X: hush", cases[i].to);
+		assert_err(load(text), RT_OK);
+		if ((strstr(file.warning.text, ":2: these secrets are never sent") != NULL) !=
+			cases[i].warns) {
+			fail_msg("%s: %s", cases[i].to, file.warning.text);
+		}
+	}
+	assert_err(load("to = 10.1.2.3\nheader = X: hush"), RT_OK);
+	assert_null(secrets_for("10.1.2.3:8080"));
+	assert_non_null(strstr(file.warning.text, ":1: a request to port 8080"));
+}
+
 static void a_mistake_is_named_by_its_line_and_never_shown(void **state)
 {
 	static const char *const cases[][2] = {
@@ -125,6 +165,28 @@ static void a_mistake_is_named_by_its_line_and_never_shown(void **state)
 		{MAIL "header = X:", ":3: the value of a header"},
 		{MAIL "header = Host: hush", ":3: a header of that name is set by the node"},
 		{MAIL "header = AUTHORIZATION: hush", ":3: this destination has a header of that"},
+		{TO "header = Authorization: Bearer hush ; prod",
+			":2: the header seems to end in a comment"},
+		{TO "header = X-Key: hush; prod", ":2: the header seems to end in a comment"},
+		{TO "header = X-Key: hush;", ":2: the header seems to end in a comment"},
+		{TO "header = X-Key: hush // prod", ":2: the header seems to end in a comment"},
+		{TO "header = X-Key: hush# prod", ":2: the header seems to end in a comment"},
+		{TO "header = Authorization: Bearer ${hush}", ":2: the header has a variable"},
+		{TO "header = \"X-Key: ${hush}\"", ":2: the header has a variable"},
+		{TO "header = X-Key: $API_KEY", ":2: the header has a variable"},
+		{TO "header = X-Key: %API_KEY%", ":2: the header has a variable"},
+		{TO "header = X-Key: {{ hush }}", ":2: the header has a variable"},
+		{TO "header = Authorization: Bearer <your hush>", ":2: the header has a variable"},
+		{TO "header = Authorization: Bearer\u00a0hush",
+			":2: the header has a no-break space"},
+		{TO "header = X-Key: hush\u200bhush", ":2: the header has a no-break space"},
+		{TO "header = X-Key: hush\xa0", ":2: the header is not UTF-8"},
+		{TO "header = X-Key: \u201chush\u201d", ":2: the header has a typographic"},
+		{TO "header = X-Key: \"hush\"", ":2: the header's value has quotes"},
+		{TO "header = X-Key: hush\"", ":2: the header's value has quotes"},
+		{TO "header = Authorization: Bearer \"hush\"", ":2: expected one token"},
+		{TO "header = Authorization: Bearer Bearer hush", ":2: expected one token"},
+		{TO "header = Authorization: Bearer #hush", ":2: expected one token"},
 		{MAIL "key = hush", ":3: a key is whsec_"},
 		{MAIL "key = whsec_hush", ":3: a key is whsec_"},
 		{MAIL "key = " KEY "!hush", ":3: a key is whsec_"},
@@ -212,6 +274,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_file_is_taken_as_people_save_it, begin, end),
 		cmocka_unit_test_setup_teardown(
 			a_mistake_is_named_by_its_line_and_never_shown, begin, end),
+		cmocka_unit_test_setup_teardown(
+			comments_with_a_semicolon_and_a_repeated_key_change_nothing, begin, end),
+		cmocka_unit_test_setup_teardown(
+			secrets_that_are_never_sent_get_a_warning_with_their_line, begin, end),
 		cmocka_unit_test_setup_teardown(a_file_that_all_can_read_is_refused, begin, end),
 		cmocka_unit_test_setup_teardown(a_change_counts_unless_it_is_wrong, begin, end),
 		cmocka_unit_test_setup_teardown(

@@ -1,0 +1,126 @@
+#include "cmd/trouped/effects/shares.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/timer_calls.h"
+#include "cmd/trouped/effects/effects.h"
+#include "runtime/base/array.h"
+#include "runtime/base/container.h"
+
+/* The node stops asking at three quarters of TD_EFFECTS_BYTES. The pools end well before that, so
+ * the rest is left for the first effects of destinations that hold nothing. */
+#define GUARANTEED_BYTES      (32u * 1024u)
+#define POOL_BYTES            (TD_EFFECTS_BYTES / 8 * 2)
+#define POOL_RESPONSIVE_BYTES (TD_EFFECTS_BYTES / 8 * 5)
+#define PROBE_BYTES           (TD_EFFECTS_BYTES / 8)
+
+#define VALID_MS            1000u
+#define VALID_RESPONSIVE_MS 50u
+#define PREFETCH_MS         (VALID_MS + 200u)
+#define SKIPS_MAX           6000u /* of five fields each; a message may have 32,768 */
+#define SKIPS_BYTES         ((size_t)384 * 1024)
+
+static bool shares_is_used_up(const struct td_destination *destination)
+{
+	if (destination->bytes < GUARANTEED_BYTES) {
+		return false;
+	}
+	uint64_t pool =
+		td_destination_is_responsive(destination) ? POOL_RESPONSIVE_BYTES : POOL_BYTES;
+	return destination->all->bytes + 4 * destination->bytes >= pool;
+}
+
+bool td_shares_probes_wait(const struct td_destinations *all)
+{
+	return all->probe_bytes >= PROBE_BYTES;
+}
+
+/* early_ms: how long before the end of the pause a probe may be taken. */
+static bool shares_path_refuses(
+	const struct td_destinations *all, const struct td_path *path, uint64_t early_ms)
+{
+	return path->stalled ||
+	       (td_breaker_is_open(&path->breaker) &&
+		       (path->tasks > 0 || td_shares_probes_wait(all) ||
+			       uv_now(all->loop) + early_ms < path->breaker.probe_ms));
+}
+
+bool td_shares_accept(struct td_destinations *all, const Troupe__Timers__Task *given)
+{
+	struct td_destination *destination = td_destinations_find(all, given->destination);
+	if (destination == NULL) {
+		return true;
+	}
+	const struct td_path *path = td_path_find(
+		&all->paths, &destination->root, ac_effect_path(rt_bytes_str(given->effect->url)));
+	if (given->left_ms == 0 && td_path_is_open(path)) {
+		return true; /* It is parked at once. */
+	}
+	while (path != NULL && !shares_path_refuses(all, path, PREFETCH_MS)) {
+		path = path->parent;
+	}
+	return path == NULL && !shares_is_used_up(destination);
+}
+
+bool td_shares_is_surplus(const struct td_task *task)
+{
+	const struct td_path *path = task->path;
+	while (path != NULL && !path->stalled &&
+		!(td_breaker_is_open(&path->breaker) && (path->tasks > 1 || !task->probe))) {
+		path = path->parent;
+	}
+	return path != NULL;
+}
+
+/* A skip that does not fit is left out. The effects that it is about are then offered and refused. */
+static void skips_add(struct td_skips *skips, struct td_path *path, uint32_t valid_ms)
+{
+	struct td_destination *destination =
+		RT_CONTAINER(td_path_root_of(path), struct td_destination, root);
+	skips->valid_ms = valid_ms < skips->valid_ms ? valid_ms : skips->valid_ms;
+	skips->bytes += strlen(destination->name) + strlen(path->text);
+	if (skips->count == SKIPS_MAX || skips->bytes > SKIPS_BYTES) {
+		return;
+	}
+	RT_ARRAY_GROW(skips->items, skips->cap, skips->count + 1);
+	Troupe__Timers__Skip *skip = &skips->items[skips->count++];
+	troupe__timers__skip__init(skip);
+	skip->destination = destination->name;
+	skip->path = (char *)(uintptr_t)path->text; /* protobuf-c only reads what it packs. */
+	skip->exact = path->exact;
+	skip->breaker_open = td_breaker_is_open(&path->breaker);
+}
+
+void td_skips_init(struct td_skips *skips, struct td_destinations *all, uint32_t shard)
+{
+	struct td_destination *destination;
+	struct td_path *path;
+	*skips = (struct td_skips){.valid_ms = UINT32_MAX};
+	TAILQ_FOREACH (destination, &all->list, list) {
+		if (shares_is_used_up(destination)) {
+			skips_add(skips, &destination->root,
+				td_destination_is_responsive(destination) ? VALID_RESPONSIVE_MS
+									  : VALID_MS);
+		}
+	}
+	/* The shard that gave the last effect is asked for the probe first. If it has one, the other
+	 * shards need not read theirs. */
+	LIST_FOREACH (path, &all->paths.restricted, restricted) {
+		if (shares_path_refuses(all, path, path->shard == shard ? PREFETCH_MS : 0)) {
+			skips_add(skips, path, VALID_MS);
+		}
+	}
+	if (skips->count > 0) {
+		skips->pointers = RT_MUST(calloc(skips->count, sizeof(Troupe__Timers__Skip *)));
+	}
+	for (size_t i = 0; i < skips->count; i++) {
+		skips->pointers[i] = &skips->items[i];
+	}
+}
+
+void td_skips_done(struct td_skips *skips)
+{
+	free(skips->items);
+	free(skips->pointers);
+}
