@@ -81,7 +81,7 @@ void td_board_note_secrets(struct td_board *board, const struct td_secrets_file 
 void td_board_note_memory(struct td_board *board, bool full)
 {
 	uv_mutex_lock(&board->lock);
-	board->full_ms = !full ? 0 : board->full_ms != 0 ? board->full_ms : rt_clock_now_ms();
+	board->memory_full = full;
 	uv_mutex_unlock(&board->lock);
 }
 
@@ -119,24 +119,20 @@ void td_board_print(struct td_board *board, struct pr_text *fields)
 {
 	uint32_t under_way = 0, held = 0, open = 0, blocked = 0;
 	uv_mutex_lock(&board->lock);
-	uint64_t bytes = 0, now_ms = rt_clock_now_ms();
-	uint64_t since_ms = board->full_ms != 0 ? board->full_ms : now_ms;
+	uint64_t bytes = 0;
 	for (const struct td_row *row = board->rows; row != NULL; row = row->next) {
 		under_way += row->now.under_way;
 		held += row->now.held;
 		open += row->now.open;
 		blocked += row->now.blocked;
 		bytes += row->now.bytes;
-		if (row->now.blocked_ms != 0 && row->now.blocked_ms < since_ms) {
-			since_ms = row->now.blocked_ms;
-		}
 	}
 	pr_text_printf(fields, "\"effects\":{\"underWay\":%u,\"held\":%u,\"breakersOpen\":%u,",
 		under_way, held, open);
 	pr_text_printf(fields,
 		"\"heldBytes\":%" PRIu64 ",\"memoryFull\":%s,\"waitingForCapacity\":%u,"
-		"\"waitingMs\":%" PRIu64 ",\"tries\":[",
-		bytes, board->full_ms != 0 ? "true" : "false", blocked, now_ms - since_ms);
+		"\"tries\":[",
+		bytes, board->memory_full ? "true" : "false", blocked);
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
 		pr_text_printf(fields, "%s{\"verdict\":\"%s\",\"count\":%" PRIu64 "}",
 			i > 0 ? "," : "", verdicts[i], board->verdicts[i]);

@@ -13,8 +13,7 @@
 
 struct td_row_now {
 	uint32_t under_way, held;
-	uint32_t blocked;    /* tasks that wait for the node's capacity */
-	uint64_t blocked_ms; /* since when, on the monotonic clock; 0: none does */
+	uint32_t blocked; /* tasks that wait for the node's capacity */
 	uint64_t bytes;
 	bool open;
 };
@@ -35,7 +34,7 @@ struct td_board {
 	uint64_t verdicts[TD_VERDICTS];
 	struct rt_errinfo leaders, secrets; /* what is wrong with them; empty: nothing */
 	struct rt_errinfo secrets_warning;
-	uint64_t full_ms; /* since when memory is full, on the monotonic clock; 0: it is not */
+	bool memory_full;
 };
 
 void td_board_init(struct td_board *board);

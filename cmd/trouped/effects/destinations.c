@@ -26,7 +26,6 @@ static void destination_show(struct td_destination *destination)
 			.held = destination->held,
 			.bytes = destination->bytes,
 			.blocked = destination->blocked,
-			.blocked_ms = destination->blocked > 0 ? destination->blocked_ms : 0,
 			.open = destination->root.open > 0});
 }
 
@@ -62,7 +61,6 @@ static void destination_learn(struct td_task *task, enum td_sign sign)
 	task->attempt = NULL;
 	if (sign != TD_SIGN_NONE) {
 		destination->sound = sign == TD_SIGN_WELL;
-		destination->blocked_ms = 0;
 	}
 	if (!was_open && destination->root.open > 0) {
 		rt_log(RT_LOG_WARN, "effects",
@@ -199,9 +197,6 @@ static void destination_tend(struct td_destination *destination)
 		} else {
 			destination->blocked++;
 		}
-	}
-	if (destination->blocked > 0 && destination->blocked_ms == 0) {
-		destination->blocked_ms = now_ms;
 	}
 	destination_wake_by(&next_ms, destination->not_before_ms, now_ms);
 	destination_wake_by(&next_ms, destination->stall_check_ms, now_ms);

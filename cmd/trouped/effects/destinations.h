@@ -51,7 +51,6 @@ struct td_destination {
 	struct td_path root;
 	bool sound;             /* the last request that ended got a sound response */
 	uint32_t blocked;       /* tasks that wait for the node's capacity */
-	uint64_t blocked_ms;    /* since when some do; 0: none does */
 	uint64_t not_before_ms; /* after a try could not begin */
 	uint64_t stall_check_ms;
 	uv_timer_t timer;

@@ -166,6 +166,12 @@ static const struct family families[] = {
 		"Requests of effects that this node has under way.")},
 	{FAMILY("effect_breakers_open", effects, "breakersOpen",
 		"Destinations that this node only probes.")},
+	{FAMILY("effects_waiting_for_capacity", effects, "waitingForCapacity",
+		"Effects that wait for a connection or a name lookup of this node.")},
+	{FAMILY("effects_held_bytes", effects, "heldBytes",
+		"Memory of the effects that this node holds.")},
+	{FAMILY("effects_memory_full", effects, "memoryFull",
+		"1 while effects wait because the memory for them is used up.")},
 
 	{FAMILY("timers_fired_total", timers, "fired", "Timers that have fired here.")},
 	{FAMILY("timers_failing", timers, "failing", "Timers whose commands do not get through.")},

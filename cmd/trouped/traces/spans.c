@@ -76,7 +76,8 @@ void td_traces_served(
 		.attributes = {{.key = "http.request.method", .text = rt_bytes_str(served->method)},
 			{.key = "http.route", .text = rt_bytes_str(route)},
 			{.key = "url.scheme", .text = rt_bytes_str(served->scheme)},
-			{.key = "url.path", .text = rt_bytes_str(served->path)},
+			{.key = "url.path",
+				.text = rt_bytes_of(served->path, strcspn(served->path, "?#;"))},
 			{.key = "http.response.status_code", .number = (uint64_t)served->status}}};
 	spans_end(traces, &said);
 }

@@ -15,6 +15,7 @@
 #define BUSY_LOOKS       4u
 #define LARGE_LOOKS      5u
 #define STILL_LOOKS      6u
+#define CAPACITY_LOOKS   30u
 #define TIMER_LOOKS      6u
 #define BLIND_LOOKS      2u
 #define PAUSED_LOOKS     600u
@@ -270,6 +271,22 @@ static void spells_effects(const struct td_timer_signs *signs, struct td_finding
 	}
 }
 
+static void spells_effect_capacity(struct td_spells *spells, const json_t *effects,
+	const struct td_subject *subject, struct td_findings *out)
+{
+	bool full = json_is_true(json_object_get(effects, "memoryFull"));
+	if (td_spell_lasts(&spells->effects_wait,
+		    full || td_count_of(effects, "waitingForCapacity") > 0, CAPACITY_LOOKS)) {
+		td_findings_add(out, TD_EFFECTS_UNSENT,
+			"%sEffects wait, because receivers that hang or fail take up the node's "
+			"%s; fix those "
+			"that effects.destinations of the status shows, or %sadd a node with the "
+			"role effects",
+			subject->on, full ? "memory for effects" : "connections or name lookups",
+			full ? "" : "raise ulimit -n, or ");
+	}
+}
+
 void td_spells_look(struct td_spells *spells, const json_t *status, uint64_t busy,
 	const struct td_subject *subject, struct td_findings *out)
 {
@@ -284,6 +301,7 @@ void td_spells_look(struct td_spells *spells, const json_t *status, uint64_t bus
 	}
 	spells_timers(spells, subject, out);
 	spells_effects(&spells->timers, out);
+	spells_effect_capacity(spells, json_object_get(status, "effects"), subject, out);
 	/* Without leaders no view gets events, and that has its own sentence. */
 	for (size_t i = 0; i < json_array_size(views) && i < TD_SPELL_VIEWS; i++) {
 		spells_view(&spells->views[i], json_array_get(views, i), spells->leaderless == 0,

@@ -30,6 +30,7 @@ struct td_timer_signs {
 struct td_spells {
 	bool led; /* every shard has had a leader since the start */
 	uint32_t leaderless, slow, idle, silent, busy, calm, large, failing, late;
+	uint32_t effects_wait;
 	struct td_timer_signs timers;
 	unsigned long long syncs, sync_ns, sync_ms, turned_away, busy_rate;
 	struct td_view_spell views[TD_SPELL_VIEWS];
