@@ -181,6 +181,21 @@ static void a_store_of_format_3_gets_the_rows_that_it_did_not_make(void **state)
 	rt_bytes_free(row);
 }
 
+/* It is the first field whose tag takes two bytes. */
+static void conflict_retries_are_read_as_they_were_written(void **state)
+{
+	const struct ps_timer timer = {.name = rt_bytes_str("t"), .conflict_retries = 3};
+	struct ps_timer read;
+	struct rt_bytes packed;
+	uint8_t bytes[32];
+	(void)state;
+	struct rt_bytes rest = rt_bytes_of(bytes, (size_t)(ps_timer_put(bytes, &timer) - bytes));
+	assert_int_equal(rest.size, ps_timer_size(&timer));
+	assert_true(ps_timers_check(rest));
+	assert_true(ps_timers_next(&rest, &packed, &read));
+	assert_int_equal(read.conflict_retries, 3);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -189,6 +204,7 @@ int main(void)
 			tear_down),
 		cmocka_unit_test_setup_teardown(
 			a_store_of_format_3_gets_the_rows_that_it_did_not_make, set_up, tear_down),
+		cmocka_unit_test(conflict_retries_are_read_as_they_were_written),
 	};
 	return cmocka_run_group_tests_name("persistence/timer_rows", tests, NULL, NULL);
 }
