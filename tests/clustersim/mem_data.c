@@ -306,6 +306,7 @@ size_t mem_disk_bytes(const struct mem_disk *disk)
 		const struct mem_log *synced = &disk->image.logs[i];
 		bytes += log_bytes(synced, NULL);
 		bytes += disk->store != NULL ? log_bytes(&disk->store->logs[i], synced) : 0;
+		bytes += disk->store != NULL ? mem_block_bytes(disk->store->timers[i].rows) : 0;
 	}
 	return bytes;
 }

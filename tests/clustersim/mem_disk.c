@@ -329,7 +329,8 @@ static struct mem_store *store_new(struct mem_disk *disk)
 	store->base.log_count = disk->log_count;
 	store->base.shards = calloc(disk->log_count, sizeof(*store->base.shards));
 	store->logs = calloc(disk->log_count, sizeof(*store->logs));
-	RT_ASSERT(store->base.shards != NULL && store->logs != NULL);
+	store->timers = calloc(disk->log_count, sizeof(*store->timers));
+	RT_ASSERT(store->base.shards != NULL && store->logs != NULL && store->timers != NULL);
 	for (uint32_t i = 0; i < disk->log_count; i++) {
 		load_shard(store, i);
 	}
@@ -388,6 +389,7 @@ void ps_store_close(struct ps_store *base)
 	}
 	RT_ASSERT(store->news == 0 && store->reads == 0);
 	for (uint32_t i = 0; i < disk->log_count; i++) {
+		mem_timers_done(&store->timers[i]);
 		mem_log_done(&store->logs[i]);
 	}
 	mem_rows_done(&store->meta);
@@ -395,6 +397,7 @@ void ps_store_close(struct ps_store *base)
 	mem_ops_done(&store->unsynced);
 	free(store->marks);
 	free(store->heap);
+	free(store->timers);
 	free(store->logs);
 	free(base->shards);
 	free(store);

@@ -2,6 +2,7 @@
 #ifndef TESTS_CLUSTERSIM_MEM_INSIDE_H
 #define TESTS_CLUSTERSIM_MEM_INSIDE_H
 
+#include "persistence/timer_rows.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/mem.h"
 
@@ -69,6 +70,15 @@ void mem_snapshots_wipe(struct mem_snapshots *list, uint32_t shard);
 void mem_snapshots_copy(struct mem_snapshots *to, const struct mem_snapshots *from);
 void mem_snapshots_done(struct mem_snapshots *list);
 
+struct mem_timers { /* The rows of a log up to an offset, by name; they point into its records. */
+	struct ps_timer_row *rows;
+	size_t count, cap;
+	uint64_t upto;
+	struct mem_record
+		*last; /* at upto, with a reference: if the log has another, it was wiped */
+};
+void mem_timers_done(struct mem_timers *timers);
+
 /* What a round did, until it is in the image. */
 struct mem_op {
 	enum {
@@ -130,7 +140,8 @@ struct mem_store {
 	struct ps_store base; /* first: the catch-up looks into it */
 	struct mem_disk *disk;
 	bool crashed;
-	struct mem_log *logs; /* as written */
+	struct mem_log *logs;      /* as written */
+	struct mem_timers *timers; /* of each log */
 	struct mem_rows meta;
 	struct mem_snapshots snapshots;
 	struct mem_ops unsynced;

@@ -1,4 +1,4 @@
-/* The rows of timers, computed from the log up to the watermark whenever they are read. */
+/* The rows of timers, computed from the log up to the watermark when they are read. */
 #include <stdlib.h>
 
 #include "persistence/timer_rows.h"
@@ -6,7 +6,7 @@
 
 struct table {
 	struct ps_timer_row *rows;
-	size_t count, cap;
+	size_t count;
 };
 
 static int compare_text(struct rt_bytes a, struct rt_bytes b)
@@ -20,13 +20,6 @@ static int compare_names(const struct ps_timer_row *a, const struct ps_timer_row
 {
 	int order = compare_text(a->timer.pid, b->timer.pid);
 	return order != 0 ? order : compare_text(a->timer.name, b->timer.name);
-}
-
-static int by_name(const void *left, const void *right)
-{
-	const struct ps_timer_row *a = left, *b = right;
-	int order = compare_names(a, b);
-	return order != 0 ? order : (a->ticket > b->ticket) - (a->ticket < b->ticket);
 }
 
 static struct ps_due due_of(const struct ps_timer_row *row)
@@ -43,40 +36,76 @@ static int by_due(const void *left, const void *right)
 		       : ps_due_before(due_of(b), due_of(a)) - ps_due_before(due_of(a), due_of(b));
 }
 
-static void sort(struct table *table, int (*compare)(const void *, const void *))
+/* Sets or clears the row of that name. */
+static void apply_row(struct mem_timers *timers, const struct ps_timer_row *row)
 {
-	if (table->count > 1) {
-		qsort(table->rows, table->count, sizeof(*table->rows), compare);
+	size_t at = 0;
+	for (size_t end = timers->count; at < end;) {
+		size_t middle = (at + end) / 2;
+		if (compare_names(&timers->rows[middle], row) < 0) {
+			at = middle + 1;
+		} else {
+			end = middle;
+		}
+	}
+	size_t old = at < timers->count && compare_names(&timers->rows[at], row) == 0;
+	size_t set = row->timer.due_ms != 0;
+	RT_ARRAY_GROW(timers->rows, timers->cap, timers->count + 1);
+	if (old != set) {
+		memmove(&timers->rows[at + set], &timers->rows[at + old],
+			(timers->count - at - old) * sizeof(*row));
+		timers->count = timers->count + set - old;
+	}
+	if (set) {
+		timers->rows[at] = *row;
 	}
 }
 
-/* By name. */
-static struct table table_of(const struct ps_timer_walk *walk)
+void mem_timers_done(struct mem_timers *timers)
 {
-	const struct mem_log *log = &mem_store_of(walk->store)->logs[walk->shard];
+	mem_record_drop(timers->last);
+	free(timers->rows);
+	*timers = (struct mem_timers){0};
+}
+
+/* Brings the shard's rows up to the watermark; from the start if the log is another one by now. */
+static const struct mem_timers *rows_by_name(const struct ps_timer_walk *walk)
+{
+	struct mem_store *store = mem_store_of(walk->store);
+	const struct mem_log *log = &store->logs[walk->shard];
+	struct mem_timers *timers = &store->timers[walk->shard];
 	uint64_t watermark = ps_store_index_watermark(walk->store, walk->shard);
-	struct table table = {0};
-	for (uint32_t at = 0; at < log->count && log->first + at <= watermark; at++) {
-		const struct ps_record *head = &log->items[at]->head;
+	if (timers->last == NULL || timers->upto > watermark ||
+		mem_log_at(log, timers->upto) != timers->last) {
+		mem_timers_done(timers);
+		timers->upto = log->first - 1;
+	}
+	while (timers->upto < watermark && timers->upto < mem_log_last(log)) {
+		mem_record_drop(timers->last);
+		timers->last = mem_log_at(log, ++timers->upto);
+		timers->last->refs++;
+		const struct ps_record *head = &timers->last->head;
 		struct rt_bytes rest = head->timers;
 		struct ps_timer_row row;
 		for (uint32_t i = 0; ps_timers_next(&rest, &row.packed, &row.timer); i++) {
-			row.ticket = ps_ticket(log->first + at, i);
+			row.ticket = ps_ticket(timers->upto, i);
 			row.timer.pid = row.timer.pid.size > 0 ? row.timer.pid : head->pid;
-			RT_ARRAY_GROW(table.rows, table.cap, table.count + 1);
-			table.rows[table.count++] = row;
+			apply_row(timers, &row);
 		}
 	}
-	sort(&table, by_name);
-	size_t kept = 0;
-	for (size_t i = 0; i < table.count; i++) {
-		const struct ps_timer_row *row = &table.rows[i];
-		if (row->timer.due_ms != 0 &&
-			(i + 1 == table.count || compare_names(row, row + 1) != 0)) {
-			table.rows[kept++] = *row;
-		}
+	return timers;
+}
+
+/* A copy, for end() to free. */
+static struct table rows_by_due(const struct ps_timer_walk *walk)
+{
+	const struct mem_timers *timers = rows_by_name(walk);
+	struct table table = {.count = timers->count};
+	if (table.count > 0) {
+		table.rows = RT_MUST(malloc(table.count * sizeof(*table.rows)));
+		memcpy(table.rows, timers->rows, table.count * sizeof(*table.rows));
+		qsort(table.rows, table.count, sizeof(*table.rows), by_due);
 	}
-	table.count = kept;
 	return table;
 }
 
@@ -91,9 +120,8 @@ static rt_err end(const struct ps_timer_walk *walk, struct table *table)
 
 rt_err ps_timers_due(const struct ps_timer_walk *walk, struct rt_bytes queue, struct ps_due from)
 {
-	struct table table = table_of(walk);
+	struct table table = rows_by_due(walk);
 	bool go = true;
-	sort(&table, by_due);
 	for (size_t i = 0; go && i < table.count; i++) {
 		const struct ps_timer_row *row = &table.rows[i];
 		if (rt_bytes_equal(row->timer.queue, queue) && !ps_due_before(due_of(row), from)) {
@@ -105,9 +133,8 @@ rt_err ps_timers_due(const struct ps_timer_walk *walk, struct rt_bytes queue, st
 
 rt_err ps_timers_fronts(const struct ps_timer_walk *walk)
 {
-	struct table table = table_of(walk);
+	struct table table = rows_by_due(walk);
 	bool go = true;
-	sort(&table, by_due);
 	for (size_t i = 0; go && i < table.count; i++) {
 		const struct ps_timer_row *row = &table.rows[i];
 		if (i == 0 || !rt_bytes_equal(row->timer.queue, row[-1].timer.queue)) {
@@ -119,10 +146,11 @@ rt_err ps_timers_fronts(const struct ps_timer_walk *walk)
 
 rt_err ps_timers_named(const struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes from)
 {
-	struct table table = table_of(walk);
+	const struct mem_timers *timers = rows_by_name(walk);
+	struct table table = {0};
 	bool go = true;
-	for (size_t i = 0; go && i < table.count; i++) {
-		const struct ps_timer_row *row = &table.rows[i];
+	for (size_t i = 0; go && i < timers->count; i++) {
+		const struct ps_timer_row *row = &timers->rows[i];
 		if (rt_bytes_equal(row->timer.pid, pid) &&
 			compare_text(row->timer.name, from) >= 0) {
 			go = walk->visit(walk->arg, row);
