@@ -84,6 +84,18 @@ static rt_err greeting_unpack(struct greeting *greeting, struct rt_errinfo *info
 		       : err;
 }
 
+/* GET /v1/views/VIEW/QUERY hides the queries and events of a type of that name. A cluster that already
+ * has such a type keeps it. */
+static rt_err greeting_check_name(
+	const struct ac_registry *registry, const char *name, struct rt_errinfo *info)
+{
+	if (strcmp(name, "views") != 0 || ac_registry_has_events(registry, rt_bytes_str(name))) {
+		return RT_OK;
+	}
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"type views: the name is taken by the HTTP route /v1/views; choose another");
+}
+
 static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 {
 	const Troupe__Work__Hello *hello = greeting->hello;
@@ -102,6 +114,7 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 			AC_TYPES_MAX, hello->n_types);
 	}
 	for (size_t i = 0; i < hello->n_types; i++) {
+		RT_TRY(greeting_check_name(greeting->node->registry, hello->types[i]->name, info));
 		RT_TRY(ac_registry_declare(
 			greeting->node->registry, hello->types[i], &greeting->types[i], info));
 		for (size_t k = 0; k < i; k++) {

@@ -159,6 +159,17 @@ class OneNode(unittest.TestCase):
         echoed(self.node, program(), "POST", "/v1/meter/m/Set", {"n": 3})
         self.assert_refused(program(protobuf=False), "uses JSON, but its stored events are protobuf")
 
+    def test_a_new_type_cannot_take_a_name_that_a_route_hides(self) -> None:
+        with Web(self.node) as web:
+            paths = web.get("/openapi.json")["paths"]
+        hidden = {parts[2] for path, operations in paths.items() for method, operation in operations.items()
+                  if operation["tags"] == ["troupe"] and "." not in operation["operationId"]
+                  for parts in [path.split("/")] if parts[1] == "v1" and parts[2] != "{type}"
+                  and (len(parts) == 5 or (len(parts) == 4 and method == "get"))}
+        self.assertIn("views", hidden)
+        for name in hidden:
+            self.assert_refused(program(name=name), "the name is taken")
+
     def test_a_type_moves_from_the_node_to_workers_and_back(self) -> None:
         account = dict(program(name="account"), events=[{"name": "AccountOpened", "message": "M"}])
         self.assertEqual(run_troupe("send", "account/a", "Open", url=self.node.url).code, DONE)

@@ -188,6 +188,9 @@ class Table(unittest.TestCase):
                                       self.body_of(operation)))
             taken = {method.upper() for other, all_ in self.document["paths"].items() for method in all_
                      if re.fullmatch(re.sub("{.*?}", "[^/]+", other), filled)}
+            if path.startswith("/health/"):
+                taken.add("OPTIONS")
+                doors.append(Door("OPTIONS", path, self.rows["GET " + path], ()))
             doors += [Door(method, filled, self.rows["any other method"], ()) for method in METHODS
                       if method not in taken and not typed]
         return doors

@@ -26,9 +26,12 @@ void td_cors_begin(struct td_request *request)
 	const char *origin = front->known[TD_HEADER_ORIGIN];
 	struct td_cors *cors = &request->cors;
 	*cors = (struct td_cors){0};
-	if (origin == NULL) { /* Images, scripts, frames and links send none. */
+	if (origin == NULL) {
+		/* Images, scripts, frames and links send none. A prefetch may not even name its site. */
 		cors->foreign = cors_header_is(front, TD_HEADER_FETCH_SITE, "cross-site") ||
-				cors_header_is(front, TD_HEADER_FETCH_SITE, "same-site");
+				cors_header_is(front, TD_HEADER_FETCH_SITE, "same-site") ||
+				(cors_header_is(front, TD_HEADER_FETCH_SITE, "none") &&
+					td_front_value(front->headers, "Sec-Purpose") != NULL);
 		return;
 	}
 	/* Behind a proxy that replaces Host, only the browser knows that a page is the node's. */

@@ -292,6 +292,12 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 		gateway->groups &= TD_GROUP_APPLICATION | TD_GROUP_EXAMPLES;
 	}
 	RT_TRY(add_applications(gateway, info));
+	if (ac_registry_find(gateway->options.registry, rt_bytes_str("views")) != NULL) {
+		rt_log(RT_LOG_WARN, "http",
+			"a module has an aggregate named views: its queries and events cannot be "
+			"read "
+			"under /v1, since /v1/views is the route of views");
+	}
 	for (const struct td_native *native = td_natives; native->route.method != NULL; native++) {
 		const struct td_route given = {.route = &native->route, .native = native};
 		rt_err err = (gateway->groups & native->group) == native->group

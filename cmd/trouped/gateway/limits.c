@@ -102,6 +102,7 @@ bool td_limits_admit(struct td_request *request, bool identified)
 	if (request->who.caller.holder == NULL || (!identified && request->http.status != 403)) {
 		return identified;
 	}
-	return limits_admit_connection(request) && limits_admit_rate(request) && identified &&
+	/* A foreign page must not use up the rate of the cookie that the browser adds. */
+	return limits_admit_connection(request) && identified && limits_admit_rate(request) &&
 	       limits_admit_command(request);
 }

@@ -60,6 +60,7 @@ void td_request_end(struct td_request *request)
 	if (client != NULL) {
 		client->request = NULL;
 		if (request->waits) {
+			td_share_release(client->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
 			client->owner = request->stream_owner;
 			td_share_add(client->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
 			td_seats_move(client, TD_SEAT_REQUESTS);

@@ -31,7 +31,7 @@ struct td_files {
 
 static const char *upload_word(struct td_request *request, const char *text)
 {
-	const char *copy = text == NULL ? NULL : rt_arena_copy(&request->arena, text, strlen(text));
+	const char *copy = rt_arena_copy(&request->arena, text, strlen(text));
 	return copy == NULL ? "" : copy;
 }
 
@@ -75,6 +75,12 @@ static struct td_upload_part *begin_part(
 			ac_exchange_invalid(&request->http, name, "is given twice in the form");
 			return NULL;
 		}
+	}
+	if (files->count > 0 && request->routed.route->upload->parts == NULL &&
+		filename[0] != '\0') {
+		ac_exchange_invalid(
+			&request->http, name, "this path takes one file, as the first part");
+		return NULL;
 	}
 	const char *dir = request->gateway->options.spool_dir;
 	dir = dir == NULL ? "/tmp" : dir;
@@ -162,7 +168,7 @@ void td_files_begin(struct td_request *request)
 				request, 415, "expected multipart/form-data with a boundary");
 		}
 	} else {
-		(void)begin_part(files, "", NULL);
+		(void)begin_part(files, "", "");
 	}
 }
 

@@ -69,10 +69,13 @@ static char *listener_dialable(const char *url, int port)
 {
 	char *text = NULL;
 	size_t length = strlen(url);
-	if (port == 0 || length <= 2 || strcmp(url + length - 2, ":0") != 0) {
+	if (strncmp(url, "ws://", 5) == 0) {
+		length = 5 + strcspn(url + 5, "/"); /* A path may follow the port. */
+	}
+	if (port == 0 || length <= 2 || strncmp(url + length - 2, ":0", 2) != 0) {
 		return RT_MUST(strdup(url));
 	}
-	RT_ASSERT(asprintf(&text, "%.*s:%d", (int)(length - 2), url, port) > 0);
+	RT_ASSERT(asprintf(&text, "%.*s:%d%s", (int)(length - 2), url, port, url + length) > 0);
 	return text;
 }
 

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "cmd/trouped/address.h"
+#include "cmd/trouped/listener/origins.h"
 #include "tests/support/test.h"
 
 #define ZEROS      "0000000000000000"
@@ -119,6 +120,53 @@ static void a_wildcard_stands_for_the_machine(void **state)
 	assert_int_equal(names.count, count + 1);
 }
 
+static void hosts_and_origins_that_would_never_match_are_rejected(void **state)
+{
+	(void)state;
+	static const char *const hosts[] = {"shop.example:7480", "https://shop.example",
+		"shop.*.example", "*example", ".example", "a.example/", "b\xc3\xbc.example"};
+	static const char *const origins[] = {"shop.example", "localhost:3000", "null", "https://",
+		"https://a.example/app", "https://*.example", "http://a:", "http://a:70000",
+		"ws://a.example", "https://me@a.example"};
+	for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+		assert_refused(READ("--allowed-hosts", hosts[i]), "allowed-hosts: expected");
+	}
+	for (size_t i = 0; i < sizeof(origins) / sizeof(origins[0]); i++) {
+		assert_refused(READ("--allowed-origins", origins[i]), "allowed-origins: expected");
+	}
+	assert_refused(READ("--allowed-origins", "*"), "--tokens required");
+	assert_err(READ("--allowed-origins", "*", "--tokens", "required"), RT_OK);
+	assert_err(READ("--allowed-origins", "HTTP://A.example:80/, http://[::1]:443",
+			   "--allowed-hosts", "Shop.Example."),
+		RT_OK);
+	assert_string_equal(config.allowed_origins.items[0], "http://a.example");
+	assert_string_equal(config.allowed_origins.items[1], "http://[::1]:443");
+	assert_string_equal(config.allowed_hosts.items[0], "shop.example");
+}
+
+static void programs_of_other_machines_use_any_name_until_names_are_listed(void **state)
+{
+	(void)state;
+	static const char service[] = "troupe.shop.svc:7480";
+	const struct td_sender program = {0}, browser = {.browser = true};
+	struct rt_names own = {0};
+	assert_err(READ("--insecure-listen-anywhere", "--http", "n1.example:7480",
+			   "--allowed-hosts", "*.shop.example"),
+		RT_OK);
+	td_address_names(&config, &own);
+	struct td_origins settings = {.own = &own, .hosts = config.allowed_hosts.items};
+	assert_true(td_origins_allow_host(&settings, service, program));
+	assert_false(td_origins_allow_host(&settings, service, browser));
+	assert_true(td_origins_allow_host(&settings, "n1.example:7480", browser));
+	assert_false(td_origins_allow_host(&settings, "[::ffff:7f00:1]", browser));
+	settings.host_count = 1;
+	assert_false(td_origins_allow_host(&settings, service, program));
+	assert_false(
+		td_origins_allow_host(&settings, service, (struct td_sender){.verified = true}));
+	assert_true(td_origins_allow_host(&settings, "WWW.shop.example:1", browser));
+	assert_false(td_origins_allow_host(&settings, "myshop.example", browser));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -126,6 +174,8 @@ int main(void)
 		cmocka_unit_test(other_machines_need_both_encryption_and_tokens),
 		cmocka_unit_test(a_lenient_node_tells_clients_what_all_of_them_speak),
 		cmocka_unit_test(a_wildcard_stands_for_the_machine),
+		cmocka_unit_test(hosts_and_origins_that_would_never_match_are_rejected),
+		cmocka_unit_test(programs_of_other_machines_use_any_name_until_names_are_listed),
 	};
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
 	td_config_done(&config);

@@ -67,6 +67,7 @@ static void serves_every_kind_of_url(void **state)
 	expect_served("tcp://*:0", "tcp://127.0.0.1");
 	expect_served("tcp://:0", "tcp://127.0.0.1");
 	expect_served("ws://127.0.0.1:0", NULL);
+	expect_served("ws://127.0.0.1:0/troupe", NULL);
 	expect_served("inproc://door", NULL);
 	expect_served(ipc, NULL);
 	assert_int_not_equal(access(path, F_OK), 0);
