@@ -41,7 +41,7 @@ static const char *minima_check_name(enum ld_minima_of of, const char *name)
 	return flight_registration_valid(name) ? NULL : "a registration without blanks and |";
 }
 
-/* What stands last in the file for a name holds. */
+/* RT_E_EXISTS: the name has other minutes already. */
 static rt_err minima_put(
 	struct ld_minima *minima, struct ld_names *names, const char *name, uint32_t minutes)
 {
@@ -52,6 +52,8 @@ static rt_err minima_put(
 			return RT_E_NOMEM;
 		}
 		minima->list[minima->count++].name = RT_MUST(strdup(name));
+	} else if (minima->list[number].minutes != minutes) {
+		return RT_E_EXISTS;
 	}
 	RT_ASSERT(number < minima->count);
 	minima->list[number].minutes = minutes;
@@ -80,9 +82,18 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 		return RT_OK;
 	}
 	uint32_t before = minima->count;
-	RT_TRY(minima_put(minima, names, name, minutes));
+	rt_err err = minima_put(minima, names, name, minutes);
 	minima->names += minima->count - before;
-	return other && name != capitals ? minima_put(minima, names, capitals, minutes) : RT_OK;
+	if (err == RT_OK && other && name != capitals) {
+		err = minima_put(minima, names, capitals, minutes);
+	}
+	if (err == RT_E_EXISTS) {
+		*out_good = false;
+		ld_fault_set(out_fault, minima->of == LD_AIRPORTS ? "code" : "airplane",
+			"a name that no earlier row gives other minutes", cells[0]);
+		return RT_OK;
+	}
+	return err;
 }
 
 /* All that is wrong, each kind once. */

@@ -403,6 +403,33 @@ void ld_fault_set(
 	memcpy(fault->found, found, size);
 }
 
+/* CSV has no comments, but people write them. The first cell of a row that was commented out would
+ * be taken for a name with the mark in front. */
+static bool csv_begins_as_comment(const struct ld_table *table)
+{
+	const struct rt_bytes text = csv_trimmed(table, &table->cells[0]);
+	return !table->cells[0].quoted && text.size > 0 &&
+	       (text.data[0] == '#' || text.data[0] == ';');
+}
+
+/* NULL, or what was expected in place of a comment or of quotes that CSV does not have. */
+static const char *csv_check_marks(const struct ld_table *table, uint32_t column, const char *text)
+{
+	static const char *const quotes[] = {"'", "\u201c", "\u201e", "\u2018", "\u00ab"};
+	if (table->cells[column].quoted) {
+		return NULL;
+	}
+	for (size_t i = 0; i < sizeof(quotes) / sizeof(quotes[0]); i++) {
+		if (strncmp(text, quotes[i], strlen(quotes[i])) == 0) {
+			return "no quotes but straight double ones around a cell";
+		}
+	}
+	const bool comment = strstr(text, " # ") != NULL || strstr(text, " ; ") != NULL;
+	return comment && column + 1 == table->count
+		       ? "no comment after a row, or quotes around a cell with # or ;"
+		       : NULL;
+}
+
 enum ld_got ld_table_next(
 	struct ld_table *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault)
 {
@@ -412,7 +439,11 @@ enum ld_got ld_table_next(
 			return LD_END;
 		}
 		wrong = cut_row(table, table->separator, true);
-	} while (wrong == NULL && csv_is_empty(table));
+	} while (wrong == NULL &&
+		 (csv_is_empty(table) || (table->count == 1 && csv_begins_as_comment(table))));
+	if (wrong == NULL && csv_begins_as_comment(table)) {
+		wrong = "no # or ; before a row: delete the row, or put its first cell in quotes";
+	}
 	if (wrong != NULL) {
 		ld_fault_set(out_fault, NULL, wrong, "");
 		return LD_FAULTY;
@@ -423,6 +454,8 @@ enum ld_got ld_table_next(
 		if (table->column[i] < table->count) {
 			cells[i] = table->values + used;
 			wrong = read_cell(table, &table->cells[table->column[i]], &used);
+			wrong = wrong != NULL ? wrong
+					      : csv_check_marks(table, table->column[i], cells[i]);
 		}
 		if (wrong != NULL) {
 			ld_fault_set(out_fault, table->names[i], wrong, cells[i]);

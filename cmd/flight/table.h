@@ -3,7 +3,8 @@
  *
  * The separator is a comma, a semicolon or a tab: that with which a line names all columns that are
  * wanted, in any letter case and order. What stands above this line, other columns and rows without
- * any value are passed over. A cell may stand in quotes, with "" for one in it, and go over lines.
+ * any value are passed over, and so is a line that begins with # or ; and has no separator. A cell
+ * may stand in quotes, with "" for one in it, and go over lines.
  *
  * Cells come as UTF-8 without control characters or blanks around them, letters in one spelling
  * (NFC); one that is not text, and a row that does not fit below its header, is a fault.

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/flight/minima.h"
 #include "cmd/flight/plan.h"
 #include "tests/support/test.h"
 
@@ -165,6 +166,42 @@ static void columns_are_found_by_name_and_fields_may_be_quoted(void **state)
 	ld_plan_free(plan);
 }
 
+static void comments_and_other_quotes_do_not_become_part_of_a_name(void **state)
+{
+	(void)state;
+	struct ld_plan *plan = make_rows("ssim-made/b00-good.ssim",
+		"carrier,flight,suffix,dep,day,arr,std,airplane,rotation\n"
+		"# June\n"
+		"; by Ann\n"
+		"ZZ,1,,FRA,2026-06-01,LHR,0800,,Rotation #1\n"
+		"ZZ,1,,FRA,2026-06-02,LHR,0800,,\"'R' # 2\"\n"
+		"ZZ,1,,FRA,2026-06-03,LHR,0800,,R # the third\n"
+		"ZZ,1,,FRA,2026-06-04,LHR,0800,,\u201cR\u201d\n");
+	assert_int_equal(plan->row_count, 2);
+	assert_string_equal(plan->rotations[0].label, "Rotation #1");
+	assert_string_equal(plan->rotations[1].label, "'R' # 2");
+	then_diagnostic(plan, 0, "E_ASSIGNMENT_ROW", 6);
+	then_diagnostic(plan, 1, "E_ASSIGNMENT_ROW", 7);
+	ld_plan_free(plan);
+}
+
+static void minima_that_contradict_each_other_are_refused(void **state)
+{
+	static const char text[] = "code,min_ground_minutes\nFRA,30\nFRA,30\nLIS,20\nfra,50\n";
+	char path[] = "/tmp/test-plan-XXXXXX";
+	struct ld_minima *minima = NULL;
+	struct rt_errinfo info = {0};
+	(void)state;
+	int fd = mkstemp(path);
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+	close(fd);
+	const rt_err err = ld_minima_read(LD_AIRPORTS, path, &minima, &info);
+	unlink(path);
+	assert_err(err, RT_E_INVAL);
+	assert_string_equal(info.text, "line 5, column code: expected a name that no earlier row "
+				       "gives other minutes, found \"fra\"");
+}
+
 static void rows_that_say_nothing_are_rejected(void **state)
 {
 	(void)state;
@@ -176,7 +213,8 @@ static void rows_that_say_nothing_are_rejected(void **state)
 		"R,,ZZ,1,,FRA,2026-06-01,LHR,0860", "R,,ZZ,1,,FRA,2026-06-01,LHR,2400",
 		"\"R,,ZZ,1,,FRA,2026-06-01,LHR,0800", "\"R\"x,,ZZ,1,,FRA,2026-06-01,LHR,0800",
 		"R,P|1,ZZ,1,,FRA,2026-06-01,LHR,0800", "R,P 1,ZZ,1,,FRA,2026-06-01,LHR,0800",
-		"R\xff,,ZZ,1,,FRA,2026-06-01,LHR,0800"};
+		"#R,,ZZ,1,,FRA,2026-06-01,LHR,0800", "; R,,ZZ,1,,FRA,2026-06-01,LHR,0800",
+		"'R',,ZZ,1,,FRA,2026-06-01,LHR,0800", "R\xff,,ZZ,1,,FRA,2026-06-01,LHR,0800"};
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		char text[256];
 		snprintf(text, sizeof(text), HEADER "%s\nR,,ZZ,1,,FRA,2026-06-02,LHR,0800\n",
@@ -238,6 +276,8 @@ int main(void)
 		cmocka_unit_test(real_schedules_give_the_known_numbers),
 		cmocka_unit_test(a_leg_is_taken_once_and_the_first_one_first),
 		cmocka_unit_test(columns_are_found_by_name_and_fields_may_be_quoted),
+		cmocka_unit_test(comments_and_other_quotes_do_not_become_part_of_a_name),
+		cmocka_unit_test(minima_that_contradict_each_other_are_refused),
 		cmocka_unit_test(rows_that_say_nothing_are_rejected),
 		cmocka_unit_test(says_which_file_cannot_be_read),
 		cmocka_unit_test(half_of_a_compressed_file_is_no_schedule),
