@@ -360,3 +360,12 @@ void pr_client_relay_batched(
 {
 	client_relay(client, call, false, 0, done, arg);
 }
+
+void pr_client_distrust(struct troupe_client *client, char *out, size_t size)
+{
+	pthread_mutex_lock(&client->lock);
+	if (!pr_nodes_trouble(&client->nodes, out, size)) {
+		out[0] = '\0';
+	}
+	pthread_mutex_unlock(&client->lock);
+}

@@ -19,4 +19,8 @@ void pr_client_relay(struct troupe_client *client, const struct pr_call *call, u
 void pr_client_relay_batched(struct troupe_client *client, const struct pr_call *call,
 	troupe_answer_fn *done, void *arg);
 
+/* Copies why none of the client's nodes is trusted, or "". A call that was sent before tells that only
+ * at its deadline, which for a long poll is far off. */
+void pr_client_distrust(struct troupe_client *client, char *out, size_t size);
+
 #endif

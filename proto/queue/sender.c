@@ -12,8 +12,8 @@
 #include <sys/random.h>
 #include <troupe/client.h>
 
-#include "proto/client/credentials.h"
 #include "proto/client/now.h"
+#include "proto/client/relay.h"
 #include "proto/field.h"
 #include "proto/queue/cursor.h"
 #include "proto/queue/delivery.h"
@@ -263,11 +263,6 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 		s->stats.denied = code;
 		sender_stop(s, RT_E_INVAL, answer);
 	} else {
-		if (answer.size > 0 && memmem(answer.data, answer.size, PR_NOT_TRUSTED,
-					       strlen(PR_NOT_TRUSTED)) != NULL) {
-			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%.*s",
-				(int)answer.size, (const char *)answer.data);
-		}
 		s->pause_ms = pr_longer_pause_ms(s->pause_ms);
 		s->next_read_ms = pr_now_ms() + s->pause_ms;
 	}
@@ -352,6 +347,14 @@ static void sender_turn(struct pr_sender *s, const struct news *news)
 	if (news->answered) {
 		sender_take_answer(s, news->code, rt_bytes_of(news->answer, news->size));
 		free(news->answer);
+	}
+	if (!news->answered || news->code != TROUPE_OK) {
+		char why[sizeof(s->stats.distrust)];
+		pr_client_distrust(s->client, why, sizeof(why));
+		if (why[0] !=
+			'\0') { /* It stays until a read succeeds, also during the next try. */
+			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%s", why);
+		}
 	}
 }
 

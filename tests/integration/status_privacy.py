@@ -44,7 +44,7 @@ class Privacy(unittest.TestCase):
             self.assertIn(status, (200, 503), path)
         with self.node.client(token) as client:
             read: dict[str, Any] = {"status": client.status(), "cluster": client.cluster(), "list": client.projection()}
-            for name in ("jobs", "picky"):
+            for name in ("jobs", "strict"):
                 read[name] = client.projection("status", name)
             for name, answer in {"consumers": client.query("$consumers", "all", "List", {}),
                                  "protobuf": client.query("$consumers", "all", "List", json=False),
@@ -76,7 +76,7 @@ class Privacy(unittest.TestCase):
         told = self.everything(operator)
         for where in ("/v1/status", "status"):
             self.assertEqual([text for text in PLANTED if text not in told[where]], [])
-        for where in ("list", "jobs", "picky", "consumers", "protobuf", "releases"):
+        for where in ("list", "jobs", "strict", "consumers", "protobuf", "releases"):
             self.assertIn(MARKER, told[where], where)
         self.assertEqual([where for where, text in told.items() if "(hidden)" in text], [])
 
