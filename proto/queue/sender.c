@@ -351,8 +351,8 @@ static void sender_turn(struct pr_sender *s, const struct news *news)
 	if (!news->answered || news->code != TROUPE_OK) {
 		char why[sizeof(s->stats.distrust)];
 		pr_client_distrust(s->client, why, sizeof(why));
-		if (why[0] !=
-			'\0') { /* It stays until a read succeeds, also during the next try. */
+		/* The reason stays until a read succeeds, also during the next try. */
+		if (why[0] != '\0') {
 			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%s", why);
 		}
 	}

@@ -6,6 +6,7 @@
 import contextlib
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -76,12 +77,13 @@ class Privacy(unittest.TestCase):
         told = self.everything(operator)
         for where in ("/v1/status", "status"):
             self.assertEqual([text for text in PLANTED if text not in told[where]], [])
-        for where in ("list", "jobs", "strict", "consumers", "protobuf", "releases"):
+        for where in ("list", "jobs", "strict", "consumers", "protobuf"):
             self.assertIn(MARKER, told[where], where)
+        self.assertIn("Fail failed", told["releases"])
         self.assertEqual([where for where, text in told.items() if "(hidden)" in text], [])
 
         seen = self.everything(scraper)
-        self.assertEqual([where for where, text in seen.items() if MARKER in text or "greedy" in text], [])
+        self.assertEqual([where for where, text in seen.items() if re.search(MARKER + "|greedy|Fail failed", text)], [])
         status = json.loads(seen["/v1/status"])
         self.assertLessEqual({"process_stopped", "projection_stuck"}, {one["kind"] for one in status["troubles"]})
         self.assertEqual({one["state"] for one in status["consumers"] if one["name"] in ("follow", "jobs")},
