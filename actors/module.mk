@@ -75,6 +75,8 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/contract/call.c \
 	actors/contract/catalog.c \
 	actors/contract/catalog_fetch.c \
+	actors/contract/catalog_limits.c \
+	actors/contract/catalog_load.c \
 	actors/contract/codec.c \
 	actors/contract/content.c \
 	actors/entity/copy.c \

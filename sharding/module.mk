@@ -16,6 +16,7 @@ sharding_SRCS := \
 	sharding/cluster/coordinator_status.c \
 	sharding/cluster/version.c \
 	sharding/node/catalog_rows.c \
+	sharding/node/check_queue.c \
 	sharding/node/doorbell.c \
 	sharding/feed/feed.c \
 	sharding/feed/feed_away.c \

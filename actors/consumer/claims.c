@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
+#include "actors/contract/share.h"
 #include "proto/guard.h"
 #include "runtime/base/log.h"
 
@@ -13,6 +14,7 @@
 #define DESCRIPTION   1200u
 /* What the table has beyond this is left for new releases of known consumers. */
 #define NEW_BYTES_MAX (AC_CONSUMER_TABLE_BYTES / 2)
+#define REMOVE_ADVICE "remove unused ones with troupe process remove or troupe projection remove"
 
 static void *claims_copy(const ProtobufCMessage *message)
 {
@@ -293,6 +295,34 @@ static void claims_inherit(struct ac_consumer *consumer)
 	consumer->dirty = true;
 }
 
+/* Of the registry, and of one token in it. */
+struct usage {
+	uint64_t bytes, own_bytes, own_count;
+};
+
+static struct usage claims_usage(const struct ac_consumers *host, const char *by)
+{
+	const struct ac_consumer *consumer;
+	struct usage usage = {0};
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		size_t bytes = troupe__consumer__registration__get_packed_size(consumer->entry);
+		usage.bytes += bytes;
+		if (by[0] != '\0' && strcmp(consumer->entry->by, by) == 0) {
+			usage.own_bytes += bytes;
+			usage.own_count++;
+		}
+	}
+	return usage;
+}
+
+/* A token beyond its share of the registry keeps fewer old releases, so that others can register. */
+static bool claims_is_over_share(const struct ac_consumer *consumer)
+{
+	struct usage usage = claims_usage(consumer->host, consumer->entry->by);
+	return usage.own_bytes > 0 &&
+	       usage.own_bytes >= ac_share_of(usage.own_bytes, usage.bytes, NEW_BYTES_MAX);
+}
+
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join)
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
@@ -316,7 +346,7 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 	}
 	if (!is_known) {
 		release.number++;
-		if (entry->n_releases >= RELEASES_MAX) {
+		if (entry->n_releases >= RELEASES_MAX || claims_is_over_share(consumer)) {
 			claims_trim(consumer);
 		}
 		claims_append(entry, &release);
@@ -359,14 +389,26 @@ static void claims_reject(const struct ac_consumer *consumer,
 		ac_claims_newest(consumer->entry)->version + 1);
 }
 
-static bool claims_have_room(const struct ac_consumers *host)
+/* Returns false, with the call failed, if the registry or the token's share of it is full. */
+static bool claims_admit_new(const struct ac_consumers *host,
+	const Troupe__Consumer__Registration *key, struct ac_call *call)
 {
-	const struct ac_consumer *consumer;
-	size_t bytes = 0;
-	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
-		bytes += troupe__consumer__registration__get_packed_size(consumer->entry);
+	struct usage usage = claims_usage(host, key->by);
+	if (host->consumer_count >= AC_CONSUMERS_MAX || usage.bytes >= NEW_BYTES_MAX) {
+		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"cannot add \"%s\": the registry is full with %u consumers; " REMOVE_ADVICE,
+			key->name, host->consumer_count);
 	}
-	return host->consumer_count < AC_CONSUMERS_MAX && bytes < NEW_BYTES_MAX;
+	if (usage.own_count >=
+			ac_share_of(usage.own_count, host->consumer_count, AC_CONSUMERS_MAX) ||
+		usage.own_bytes >= ac_share_of(usage.own_bytes, usage.bytes, NEW_BYTES_MAX)) {
+		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"cannot add \"%s\": the token %s has registered %llu consumers, which is "
+			"its "
+			"share; " REMOVE_ADVICE,
+			key->name, key->by, (unsigned long long)usage.own_count);
+	}
+	return true;
 }
 
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
@@ -374,6 +416,10 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 {
 	const Troupe__Consumer__Release claim = claims_release_of(join);
 	Troupe__Consumer__Registration key = TROUPE__CONSUMER__REGISTRATION__INIT;
+	char by[PR_NAME_MAX + 1];
+	(void)snprintf(by, sizeof(by), "%.*s", (int)call->in.by.size,
+		call->in.by.size > 0 ? (const char *)call->in.by.data : "");
+	key.by = by;
 	key.name = (char *)(uintptr_t)name;
 	key.projection = join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
 	if (key.projection) {
@@ -405,12 +451,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		}
 		found = same ? consumer : found;
 	}
-	if (found == NULL && !claims_have_room(host)) {
-		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
-			"cannot add \"%s\": the registry is full with %u consumers; remove unused "
-			"ones with troupe process remove or troupe projection remove",
-			name, host->consumer_count);
-	} else if (found == NULL) {
+	if (found == NULL && claims_admit_new(host, &key, call)) {
 		found = ac_consumer_new(host, claims_copy(&key.base));
 		found->created = host->calls;
 		found->process.start_now = join->start_now;

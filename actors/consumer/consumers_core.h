@@ -40,11 +40,12 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/random.h"
 
-#define AC_CONSUMERS_MAX         256u
-#define AC_CONSUMER_SESSIONS_MAX 64u            /* of one consumer */
-#define AC_CONSUMER_STALL_MS     5000u          /* a delivery that takes longer is stalled */
-#define AC_CONSUMER_WORK_BYTES   (512u * 1024u) /* of events in one Work, and one record more */
-#define AC_CONSUMER_LABEL        320u
+#define AC_CONSUMERS_MAX           256u
+#define AC_CONSUMER_SESSIONS_MAX   128u           /* of one consumer */
+#define AC_CONSUMER_TOKEN_SESSIONS 64u            /* of those with one token, or without any */
+#define AC_CONSUMER_STALL_MS       5000u          /* a delivery that takes longer is stalled */
+#define AC_CONSUMER_WORK_BYTES     (512u * 1024u) /* of events in one Work, and one record more */
+#define AC_CONSUMER_LABEL          320u
 
 struct ac_consumer;
 struct ac_consumer_session;
@@ -457,6 +458,7 @@ void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__
 /* Returns false, with the call failed, if a declaration cannot be parsed. */
 bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
 void ac_readers_init(struct ac_consumer_session *session);
+void ac_readers_done(struct ac_consumer_session *session);
 /* Does the node know the release that wrote each queued event? If not, it reads the catalog, and
  * wakes the consumer afterwards. */
 bool ac_readers_are_ready(struct ac_consumer *consumer);

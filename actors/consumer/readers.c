@@ -93,14 +93,23 @@ void ac_readers_init(struct ac_consumer_session *session)
 	for (size_t i = 0; i < join->n_reads; i++) {
 		struct rt_errinfo info = {0};
 		Troupe__Work__Type *type = RT_MUST(readers_parse(join->reads[i], &info));
-		rt_err err = ac_registry_declare(session->consumer->host->options.registry, type,
-			&session->readers[i].type, &info);
+		rt_err err = ac_registry_hold(session->consumer->host->options.registry, type,
+			session->by, &session->readers[i].type, &info);
 		if (err != RT_OK && err != RT_E_EXISTS) {
 			(void)rt_errinfo_wrap(&info, err, "gets events unchecked");
 			ac_consumers_keep_text(&session->warning, rt_bytes_str(info.text));
 		}
 		troupe__work__type__free_unpacked(type, NULL);
 	}
+}
+
+void ac_readers_done(struct ac_consumer_session *session)
+{
+	for (size_t i = 0; i < session->join->n_reads; i++) {
+		ac_registry_release(
+			session->consumer->host->options.registry, session->readers[i].type);
+	}
+	free(session->readers);
 }
 
 /* ---- the catalog ---- */

@@ -1,5 +1,6 @@
 /* Sessions of workers: Join, Poll and Report, their leases, and who gets the events of which shard. */
 #include "actors/consumer/consumers_core.h"
+#include "actors/contract/share.h"
 #include "persistence/record.h"
 #include "proto/field.h"
 #include "runtime/base/clock.h"
@@ -60,10 +61,10 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	consumer->owner_count = 0;
 	ac_consumer_wake(consumer);
 	ac_selection_done(&session->selection);
+	ac_readers_done(session);
 	troupe__consumers__join__free_unpacked(session->join, NULL);
 	rt_bytes_free(session->by);
 	rt_bytes_free(session->work);
-	free(session->readers);
 	free(session->warning);
 	free(session->flight);
 	free(session);
@@ -199,6 +200,17 @@ static struct ac_consumer_session *session_new(
 	return session;
 }
 
+static bool join_has_capacity(const struct ac_consumer *consumer, struct rt_bytes by)
+{
+	const struct ac_consumer_session *session;
+	uint32_t own = 0;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		own += rt_bytes_equal(session->by, by);
+	}
+	return own < AC_CONSUMER_TOKEN_SESSIONS &&
+	       own < ac_share_of(own, consumer->session_count, AC_CONSUMER_SESSIONS_MAX);
+}
+
 static bool join_has_writer(const struct ac_consumer *consumer)
 {
 	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
@@ -250,7 +262,7 @@ bool ac_consumer_join(struct ac_waiter *waiter)
 	}
 	ac_consumer_hear(consumer);
 	consumer->joining = true;
-	if (consumer->session_count >= AC_CONSUMER_SESSIONS_MAX) {
+	if (!join_has_capacity(consumer, call->in.by)) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY, "%s has %u workers already",
 			waiter->name, consumer->session_count);
 		call->out.retry_after_ms = POLL_MS;

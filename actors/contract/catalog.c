@@ -1,8 +1,7 @@
 #include "actors/contract/catalog.h"
 
-#include <pthread.h>
-
-#include "actors/contract/declared_core.h"
+#include "actors/contract/catalog_core.h"
+#include "actors/contract/releases.h"
 #include "proto/event_page.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
@@ -42,21 +41,6 @@ const struct ac_type ac_catalog_type = {
 	.aggregate = &catalog_aggregate, .name_size = sizeof(AC_CATALOG_TYPE) - 1};
 
 /* ---- the copy ---- */
-struct catalog_entry {
-	struct rt_bytes packed;     /* malloc'd */
-	const struct ac_type *type; /* NULL: an aggregate here has its name, or it cannot be read */
-	bool shown;                 /* from here to the next such entry of its name */
-	bool dropped;
-};
-
-struct ac_catalog {
-	pthread_mutex_t mutex;
-	struct catalog_entry *entries;
-	size_t count, cap;
-	size_t saved; /* entries, with the empty one behind them */
-	struct ac_releases *releases;
-};
-
 struct ac_catalog *ac_catalog_new(void)
 {
 	struct ac_catalog *catalog = RT_MUST(calloc(1, sizeof(*catalog)));
@@ -74,7 +58,10 @@ static void catalog_forget(struct ac_catalog *catalog)
 {
 	while (catalog->count > 0) {
 		rt_bytes_free(catalog->entries[--catalog->count].packed);
+		free(catalog->entries[catalog->count].by);
 	}
+	free(catalog->sums);
+	catalog->sums = NULL;
 	catalog->saved = 0;
 	ac_releases_forget(catalog->releases);
 }
@@ -88,14 +75,14 @@ void ac_catalog_free(struct ac_catalog *catalog)
 	free(catalog);
 }
 
-static struct ac_catalog *catalog_lock(const struct ac_registry *registry)
+struct ac_catalog *ac_catalog_lock(const struct ac_registry *registry)
 {
 	struct ac_catalog *catalog = ac_registry_catalog(registry);
 	pthread_mutex_lock(&catalog->mutex);
 	return catalog;
 }
 
-static bool catalog_is_namesake(const struct catalog_entry *entry, const struct ac_type *type)
+static bool catalog_is_namesake(const struct ac_catalog_entry *entry, const struct ac_type *type)
 {
 	return entry->type != NULL &&
 	       strcmp(entry->type->aggregate->name, type->aggregate->name) == 0;
@@ -107,7 +94,7 @@ static enum ac_catalog_standing catalog_standing(const struct ac_catalog *catalo
 	const struct ac_type *shown = NULL;
 	bool entered = false;
 	for (size_t i = 0; i < catalog->count; i++) {
-		const struct catalog_entry *entry = &catalog->entries[i];
+		const struct ac_catalog_entry *entry = &catalog->entries[i];
 		entered = entered || (entry->type == type && !entry->dropped);
 		shown = entry->shown && catalog_is_namesake(entry, type) ? entry->type : shown;
 	}
@@ -124,7 +111,7 @@ static enum ac_catalog_standing catalog_standing(const struct ac_catalog *catalo
 enum ac_catalog_standing ac_catalog_standing_of(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count)
 {
-	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	const struct ac_type *shown;
 	enum ac_catalog_standing standing = catalog_standing(catalog, type, &shown);
 	*out_count = catalog->count;
@@ -153,9 +140,9 @@ static void catalog_drop(
 	const struct ac_registry *registry, struct ac_catalog *catalog, const struct ac_type *type)
 {
 	const struct ac_type *shown;
-	struct catalog_entry *last = NULL;
+	struct ac_catalog_entry *last = NULL;
 	bool was_shown = catalog_standing(catalog, type, &shown) == AC_CATALOG_SHOWN;
-	for (struct catalog_entry *entry = catalog->entries;
+	for (struct ac_catalog_entry *entry = catalog->entries;
 		entry < catalog->entries + catalog->count; entry++) {
 		if (entry->type == type) {
 			entry->dropped = true;
@@ -170,15 +157,19 @@ static void catalog_drop(
 	}
 }
 
-static void catalog_append(
-	const struct ac_registry *registry, struct ac_catalog *catalog, struct rt_bytes packed)
+void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packed, uint64_t stub)
 {
+	struct ac_catalog *catalog = ac_registry_catalog(registry);
 	void *copy = memcpy(RT_MUST(malloc(packed.size)), packed.data, packed.size);
-	struct catalog_entry entry = {.packed = rt_bytes_of(copy, packed.size)};
+	struct ac_catalog_entry entry = {
+		.packed = rt_bytes_of(copy, packed.size), .stub = stub != 0};
 	struct rt_errinfo info = {.text = "it is malformed"};
 	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
-	rt_err err = said == NULL ? RT_E_CORRUPT
-				  : ac_registry_declare(registry, said, &entry.type, &info);
+	rt_err err = RT_E_CORRUPT;
+	if (said != NULL) {
+		err = entry.stub ? ac_catalog_declare_stub(registry, said, stub, &entry.type, &info)
+				 : ac_registry_declare(registry, said, &entry.type, &info);
+	}
 	entry.dropped = err == RT_OK && said->catalog != NULL && said->catalog->dropped;
 	if (entry.dropped) {
 		catalog_drop(registry, catalog, entry.type);
@@ -190,8 +181,15 @@ static void catalog_append(
 			catalog->count + 1, info.text);
 	}
 	if (err == RT_OK) {
+		const struct ac_release *known = ac_release_of(entry.type);
+		ac_catalog_weigh(registry, &entry, known != NULL && !known->dropped);
 		ac_releases_enter(registry, entry.type, said->catalog, catalog->count + 1);
+		if (said->catalog != NULL && said->catalog->by[0] != '\0') {
+			entry.by = RT_MUST(strdup(said->catalog->by));
+		}
 	}
+	free(catalog->sums);
+	catalog->sums = NULL;
 	troupe__work__type__free_unpacked(said, NULL);
 	RT_ARRAY_GROW(catalog->entries, catalog->cap, catalog->count + 1);
 	catalog->entries[catalog->count++] = entry;
@@ -199,9 +197,9 @@ static void catalog_append(
 
 bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt_bytes entry)
 {
-	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	if (seq == catalog->count + 1 && entry.size > 0) {
-		catalog_append(registry, catalog, entry);
+		ac_catalog_append(registry, entry, 0);
 	}
 	bool same = seq == 0 || seq > catalog->count ||
 		    rt_bytes_equal(catalog->entries[seq - 1].packed, entry);
@@ -211,7 +209,7 @@ bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt
 
 struct ac_catalog_read ac_catalog_read_begin(const struct ac_registry *registry)
 {
-	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	struct ac_catalog_read read = {.had = catalog->count};
 	pthread_mutex_unlock(&catalog->mutex);
 	Troupe__ReadEvents request = TROUPE__READ_EVENTS__INIT;
@@ -232,7 +230,7 @@ bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_cat
 	while (same && pr_page_next(&page, &event) == 1) {
 		same = ac_catalog_take(registry, event.seq, event.payload);
 	}
-	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	if (!same) {
 		catalog_forget(catalog);
 	}
@@ -244,7 +242,7 @@ bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_cat
 void ac_catalog_save(const struct ac_registry *registry,
 	void (*keep)(void *arg, uint64_t seq, struct rt_bytes entry), void *arg)
 {
-	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	if (keep != NULL && catalog->saved <= catalog->count) {
 		for (size_t seq = catalog->saved == 0 ? 1 : catalog->saved; seq <= catalog->count;
 			seq++) {
@@ -265,9 +263,10 @@ static const struct ac_type *catalog_next(const struct ac_registry *registry,
 		return type;
 	}
 	const struct ac_type *found = NULL;
-	struct ac_catalog *catalog = catalog_lock(registry);
+	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	while (found == NULL && type->declaration != NULL && *cursor <= catalog->count) {
-		const struct catalog_entry *entry = &catalog->entries[catalog->count - (*cursor)++];
+		const struct ac_catalog_entry *entry =
+			&catalog->entries[catalog->count - (*cursor)++];
 		if (entry->type != type && (dropped_too || !entry->dropped) &&
 			catalog_is_namesake(entry, type) &&
 			entry->type->declaration->protobuf == type->declaration->protobuf) {
@@ -323,7 +322,13 @@ const ProtobufCMessageDescriptor *ac_catalog_message(const struct ac_registry *r
 	}
 	while ((each = catalog_next(registry, shown, &cursor, true)) != NULL) {
 		int index;
-		if (ac_type_reads(each, manifest, version, &index, NULL) == RT_OK) {
+		if (ac_type_reads(each, manifest, version, &index, NULL) != RT_OK) {
+			continue;
+		}
+		const struct ac_release *release = ac_release_of(each);
+		each = release != NULL && release->dropped ? ac_catalog_whole(registry, each)
+							   : each;
+		if (each != NULL) {
 			const struct troupe_event_type *event = &each->aggregate->events[index];
 			return version == event->version
 				       ? event->message

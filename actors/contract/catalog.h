@@ -29,6 +29,11 @@
 /* Copies the entry if it is the next one. False: the copy has another one there. */
 bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt_bytes entry);
 
+/* Takes the first `count` entries at once, at the start of a node. Declarations that they drop take
+ * next to no memory. */
+void ac_catalog_load(
+	const struct ac_registry *registry, const struct rt_bytes *entries, size_t count);
+
 /* A call of the kind EVENTS. It begins at the last entry of the copy, to see that this is still
  * the cluster's: a store may have been put back. */
 struct ac_catalog_read {
@@ -47,6 +52,17 @@ bool ac_catalog_fetch(const struct ac_registry *registry, struct troupe_client *
  * keep NULL: they are kept already. */
 void ac_catalog_save(const struct ac_registry *registry,
 	void (*keep)(void *arg, uint64_t seq, struct rt_bytes entry), void *arg);
+
+/* ---- limits (docs/protocol.md) ---- */
+/* Is there capacity for all of these types that are not entered yet? by: the worker's token, or
+ * empty. RT_E_FULL says which limit is reached, and what to do. */
+RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
+	const struct ac_type *const *types, size_t count, struct rt_bytes by,
+	struct rt_errinfo *info);
+/* Is there capacity to enter a release again, so that it is shown? */
+bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);
+/* Appends a JSON object with the catalog's size, and with the limit that is nearest. */
+void ac_catalog_status(const struct ac_registry *registry, struct pr_text *out);
 
 /* ---- what it says ---- */
 enum ac_catalog_standing {

@@ -2,33 +2,43 @@
 #include <stdatomic.h>
 
 #include "actors/contract/declared_core.h"
+#include "actors/contract/share.h"
 #include "proto/guard.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/memory.h"
 
-/* Other threads may hold a type at any time, so none is freed. */
-#define MEMORY_MAX (256u * 1024u * 1024u)
+#define BUDGET_PARTS 32u /* the budget is one of so many parts of the memory limit */
+#define BUDGET_MIN   (UINT64_C(16) << 20)
+#define BUDGET_MAX   (UINT64_C(256) << 20)
 
 struct declared_type {
-	struct ac_type type;
+	struct ac_type type; /* first */
 	struct troupe_aggregate aggregate;
 	struct rt_bytes packed; /* after the check, so that the order of messages does not count */
 	_Atomic(const struct ac_release *) release;
 	struct rt_arena arena;
 	struct declared_type *next;
+	bool permanent; /* other threads may use it at any time, without a hold */
+	uint32_t holds;
+	struct rt_bytes by; /* the token of the first hold */
 };
 
 struct ac_declared {
 	pthread_mutex_t mutex; /* of all who write */
 	struct declared_type *all;
-	size_t memory_bytes;
+	uint64_t budget_bytes;
 	_Atomic uint32_t count; /* grows after the entry is there */
-	_Atomic(const struct ac_type *) published[AC_DECLARED_MAX];
+	_Atomic(const struct ac_type *) published[AC_PUBLISHED_MAX];
 };
 
 struct ac_declared *ac_declared_new(void)
 {
 	struct ac_declared *declared = RT_MUST(calloc(1, sizeof(*declared)));
 	pthread_mutex_init(&declared->mutex, NULL);
+	uint64_t part = rt_memory_limit() / BUDGET_PARTS;
+	declared->budget_bytes = part < BUDGET_MIN   ? BUDGET_MIN
+				 : part < BUDGET_MAX ? part
+						     : BUDGET_MAX;
 	return declared;
 }
 
@@ -138,26 +148,66 @@ static rt_err declared_build(
 	return declared_pack(one, said, info);
 }
 
-/* The same declaration if it is there, else `one`, which is kept then. NULL: no room. */
+uint64_t ac_declared_budget(const struct ac_registry *registry)
+{
+	return ac_registry_declared(registry)->budget_bytes;
+}
+
+void ac_declared_set_budget(const struct ac_registry *registry, uint64_t bytes)
+{
+	ac_registry_declared(registry)->budget_bytes = bytes;
+}
+
+static struct declared_type *declared_type_of(const struct ac_type *type)
+{
+	return (struct declared_type *)(uintptr_t)type;
+}
+
+uint64_t ac_declared_bytes(const struct ac_type *type)
+{
+	const struct rt_arena *arena = &declared_type_of(type)->arena;
+	return arena->used_bytes + arena->block_bytes;
+}
+
+/* Under the lock. */
+static bool declared_may_hold(const struct ac_declared *declared, struct rt_bytes by)
+{
+	uint64_t all = 0, own = 0;
+	for (const struct declared_type *each = declared->all; each != NULL; each = each->next) {
+		uint64_t bytes = each->permanent ? 0 : ac_declared_bytes(&each->type);
+		all += bytes;
+		own += rt_bytes_equal(each->by, by) ? bytes : 0;
+	}
+	return by.size > 0 ? own < ac_share_of(own, all, declared->budget_bytes)
+			   : all < declared->budget_bytes;
+}
+
+/* Returns the same declaration if it is there, else `one`, which is kept then. NULL: it is only to be
+ * held, and its token holds enough. */
 static const struct declared_type *declared_intern(
 	struct ac_declared *declared, struct declared_type *one)
 {
 	pthread_mutex_lock(&declared->mutex);
-	const struct declared_type *same = declared->all;
+	struct declared_type *same = declared->all;
 	while (same != NULL && !rt_bytes_equal(same->packed, one->packed)) {
 		same = same->next;
 	}
-	if (same == NULL && declared->memory_bytes < MEMORY_MAX) {
-		declared->memory_bytes += one->arena.used_bytes + one->arena.block_bytes;
+	if (same == NULL && (one->permanent || declared_may_hold(declared, one->by))) {
 		one->next = declared->all;
 		same = declared->all = one;
+	}
+	if (same != NULL) {
+		same->permanent = same->permanent || one->permanent;
+		same->holds += !same->permanent;
 	}
 	pthread_mutex_unlock(&declared->mutex);
 	return same;
 }
 
-rt_err ac_registry_declare(const struct ac_registry *registry,
-	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info)
+/* by NULL: the type is permanent. */
+static rt_err declared_add(const struct ac_registry *registry,
+	const Troupe__Work__Type *declaration, const struct rt_bytes *by,
+	const struct ac_type **out, struct rt_errinfo *info)
 {
 	const char *name = declaration->name;
 	if (!ac_type_name_is_good(rt_bytes_str(name))) {
@@ -175,6 +225,11 @@ rt_err ac_registry_declare(const struct ac_registry *registry,
 	}
 	struct declared_type *one = RT_MUST(calloc(1, sizeof(*one)));
 	rt_arena_init(&one->arena, 2048, 0);
+	one->permanent = by == NULL;
+	if (by != NULL && by->size > 0) {
+		one->by = rt_bytes_of(
+			RT_MUST(rt_arena_copy(&one->arena, by->data, by->size)), by->size);
+	}
 	rt_err err = declared_build(one, declaration, info);
 	const struct declared_type *kept =
 		err == RT_OK ? declared_intern(ac_registry_declared(registry), one) : NULL;
@@ -185,12 +240,66 @@ rt_err ac_registry_declare(const struct ac_registry *registry,
 		return rt_errinfo_wrap(info, err, "type %s", name);
 	}
 	if (kept == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"type %s: all declarations together have reached their limit of %u bytes",
-			name, MEMORY_MAX);
+		return rt_errinfo_set(info, RT_E_FULL,
+			"type %s: declarations that are not in the catalog take this caller's "
+			"share of "
+			"memory",
+			name);
 	}
 	*out = &kept->type;
 	return RT_OK;
+}
+
+rt_err ac_registry_declare(const struct ac_registry *registry,
+	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info)
+{
+	return declared_add(registry, declaration, NULL, out, info);
+}
+
+rt_err ac_registry_hold(const struct ac_registry *registry, const Troupe__Work__Type *declaration,
+	struct rt_bytes by, const struct ac_type **out, struct rt_errinfo *info)
+{
+	return declared_add(registry, declaration, &by, out, info);
+}
+
+void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type)
+{
+	struct ac_declared *declared = ac_registry_declared(registry);
+	struct declared_type *one = declared_type_of(type);
+	pthread_mutex_lock(&declared->mutex);
+	one->holds += !one->permanent;
+	pthread_mutex_unlock(&declared->mutex);
+}
+
+void ac_registry_release(const struct ac_registry *registry, const struct ac_type *type)
+{
+	if (type == NULL) {
+		return;
+	}
+	struct ac_declared *declared = ac_registry_declared(registry);
+	struct declared_type *one = declared_type_of(type);
+	pthread_mutex_lock(&declared->mutex);
+	if (!one->permanent && --one->holds == 0) {
+		struct declared_type **at = &declared->all;
+		while (*at != one) {
+			at = &(*at)->next;
+		}
+		*at = one->next;
+		declared_type_free(one);
+	}
+	pthread_mutex_unlock(&declared->mutex);
+}
+
+uint64_t ac_registry_declared_bytes(const struct ac_registry *registry)
+{
+	struct ac_declared *declared = ac_registry_declared(registry);
+	uint64_t bytes = 0;
+	pthread_mutex_lock(&declared->mutex);
+	for (const struct declared_type *each = declared->all; each != NULL; each = each->next) {
+		bytes += ac_declared_bytes(&each->type);
+	}
+	pthread_mutex_unlock(&declared->mutex);
+	return bytes;
 }
 
 uint32_t ac_registry_published_count(const struct ac_registry *registry)
@@ -224,7 +333,7 @@ void ac_registry_publish(const struct ac_registry *registry, const struct ac_typ
 	uint32_t index = ac_registry_published_index(registry, rt_bytes_str(type->aggregate->name));
 	if (index != UINT32_MAX) {
 		declared->published[index] = type;
-	} else if (declared->count < AC_DECLARED_MAX) {
+	} else if (declared->count < AC_PUBLISHED_MAX) {
 		declared->published[declared->count] = type;
 		declared->count++;
 	}

@@ -8,7 +8,7 @@
  * for structs of its own.
  *
  * Threads: any, at any time.
- * Memory:  a type never changes, and stays until the registry is freed.
+ * Memory:  a type never changes. It stays until the registry is freed, unless it is only held.
  */
 #ifndef ACTORS_CONTRACT_DECLARED_H
 #define ACTORS_CONTRACT_DECLARED_H
@@ -16,13 +16,26 @@
 #include "actors/contract/registry.h"
 #include "proto/work.pb-c.h"
 
-#define AC_DECLARED_MAX    1024u          /* names that are published */
+#define AC_DECLARED_MAX    1024u          /* names with a release that is not dropped */
+#define AC_PUBLISHED_MAX   4096u          /* names that are published, with dropped ones */
 #define AC_DECLARATION_MAX (128u * 1024u) /* one Type, packed */
 
 /* The type as one program knows it; the same declaration gives the same type. RT_E_INVAL says what
  * is wrong with it; RT_E_EXISTS: an aggregate in the node has that name. */
 RT_NODISCARD rt_err ac_registry_declare(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info);
+/* The same for a declaration that a caller has only sent. The type is freed with the last
+ * ac_registry_release, unless ac_registry_declare has returned it meanwhile. by: the caller's token,
+ * or empty. RT_E_FULL: such types take the token's share of memory (share.h). */
+RT_NODISCARD rt_err ac_registry_hold(const struct ac_registry *registry,
+	const Troupe__Work__Type *declaration, struct rt_bytes by, const struct ac_type **out,
+	struct rt_errinfo *info);
+/* Adds a hold on a type that the caller holds. */
+void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type);
+void ac_registry_release(
+	const struct ac_registry *registry, const struct ac_type *type); /* NULL is a no-op */
+/* Returns the bytes of all declared types in memory, held ones and dropped ones too. */
+uint64_t ac_registry_declared_bytes(const struct ac_registry *registry);
 /* From now on ac_registry_known gives this one for its name. */
 void ac_registry_publish(const struct ac_registry *registry, const struct ac_type *type);
 /* An aggregate in the node, or a published one; NULL: neither. Takes no lock. */

@@ -46,6 +46,11 @@ void ac_releases_enter(const struct ac_registry *registry, const struct ac_type 
 /* ---- declared.c ---- */
 struct ac_declared *ac_declared_new(void);
 void ac_declared_free(struct ac_declared *declared);
+/* Returns the bytes that the catalog's releases may take; types that are only held may take as many. */
+uint64_t ac_declared_budget(const struct ac_registry *registry);
+/* Replaces the budget that follows from the machine's memory; before other threads run. */
+void ac_declared_set_budget(const struct ac_registry *registry, uint64_t bytes);
+uint64_t ac_declared_bytes(const struct ac_type *type);
 /* Zeroed, and one more than asked for: the end of a table. */
 void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);
 

@@ -24,6 +24,9 @@
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores of the wrong level. */
 	AC_FEATURE_VERSION_CHECKS,
+	/* Dropped types do not count toward AC_DECLARED_MAX. Older nodes would not list a type that
+	 * is declared after 1,024 names. */
+	AC_FEATURE_DROPPED_TYPES,
 	AC_FEATURES
 };
 

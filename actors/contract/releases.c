@@ -24,7 +24,7 @@ struct release {
 
 struct ac_releases {
 	struct release *all;
-	struct lineage lineages[AC_DECLARED_MAX]; /* by the index of the published name */
+	struct lineage lineages[AC_PUBLISHED_MAX]; /* by the index of the published name */
 };
 
 static struct release *release_of(const struct ac_release *said)
@@ -46,7 +46,7 @@ uint32_t ac_release_number(const struct ac_type *type)
 static struct lineage *release_lineage(const struct ac_registry *registry, struct rt_bytes name)
 {
 	uint32_t index = ac_registry_published_index(registry, name);
-	return index < AC_DECLARED_MAX ? &ac_catalog_releases(registry)->lineages[index] : NULL;
+	return index < AC_PUBLISHED_MAX ? &ac_catalog_releases(registry)->lineages[index] : NULL;
 }
 
 const struct ac_release *ac_release_newest(const struct ac_registry *registry, struct rt_bytes name)

@@ -1,6 +1,7 @@
 #include <inttypes.h>
 
 #include "actors/contract/releases.h"
+#include "actors/contract/share.h"
 #include "actors/work/sessions_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -28,6 +29,7 @@ void ac_session_free_if_unused(struct ac_session *session)
 		pr_text_clear(&session->forget);
 		free(session->unfit_why);
 		free(session->name);
+		free(session->by);
 		free(session);
 	}
 }
@@ -157,6 +159,8 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	session->id = options->id;
 	session->connection = options->connection;
 	session->name = RT_MUST(strdup(options->name));
+	session->by = RT_MUST(strndup(
+		options->by.size > 0 ? (const char *)options->by.data : "", options->by.size));
 	session->patience_ms = options->patience_ms;
 	session->appetite = AC_APPETITE_FIRST;
 	session->begun_ms = session->owes_since_ms = rt_clock_now_ms();
@@ -177,10 +181,41 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	rt_log(RT_LOG_INFO, "work", "worker %s has come", session->name);
 }
 
-rt_err ac_sessions_add(struct ac_sessions *sessions, const struct ac_session_options *options)
+/* Under the lock. */
+static rt_err sessions_admit(
+	const struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info)
+{
+	const struct ac_session *session;
+	uint32_t own = 0;
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		own += rt_bytes_equal(rt_bytes_str(session->by), by);
+	}
+	if (own < AC_SESSIONS_PER_TOKEN &&
+		own < ac_share_of(own, sessions->count, AC_SESSIONS_MAX)) {
+		return RT_OK;
+	}
+	if (by.size == 0 || own == 0) {
+		return rt_errinfo_set(
+			info, RT_E_FULL, "%u workers are connected already", sessions->count);
+	}
+	return rt_errinfo_set(info, RT_E_FULL,
+		"%u workers are connected already with the token %.*s, which is its share", own,
+		(int)by.size, (const char *)by.data);
+}
+
+rt_err ac_sessions_admit(struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info)
 {
 	uv_mutex_lock(&sessions->mutex);
-	rt_err err = sessions->count == AC_SESSIONS_MAX ? RT_E_FULL : RT_OK;
+	rt_err err = sessions_admit(sessions, by, info);
+	ac_sessions_unlock(sessions);
+	return err;
+}
+
+rt_err ac_sessions_add(struct ac_sessions *sessions, const struct ac_session_options *options,
+	struct rt_errinfo *info)
+{
+	uv_mutex_lock(&sessions->mutex);
+	rt_err err = sessions_admit(sessions, options->by, info);
 	err = sessions->stopped ? RT_E_CLOSED : err;
 	if (err == RT_OK) {
 		session_begin(sessions, options);

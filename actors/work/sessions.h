@@ -18,8 +18,9 @@
 #include "actors/contract/call.h"
 #include "actors/contract/declared.h"
 
-#define AC_SESSIONS_MAX 128u
-#define AC_POLL_MS      1000u /* then a poll is answered without turns */
+#define AC_SESSIONS_MAX       256u
+#define AC_SESSIONS_PER_TOKEN 128u  /* or of all workers without one */
+#define AC_POLL_MS            1000u /* then a poll is answered without turns */
 
 struct ac_sessions;
 struct ac_session;
@@ -57,13 +58,17 @@ void ac_sessions_free(struct ac_sessions *sessions); /* no thread runs; NULL is 
 struct ac_session_options {
 	uint64_t id, connection;
 	const char *name;
+	struct rt_bytes by; /* the worker's token; empty: none */
 	uint32_t patience_ms;
 	const struct ac_type *const *types;
 	size_t type_count;
 };
-/* Copies the options. RT_E_FULL, RT_E_CLOSED. */
-RT_NODISCARD rt_err ac_sessions_add(
-	struct ac_sessions *sessions, const struct ac_session_options *options);
+/* RT_E_FULL: the token can have no further session now. */
+RT_NODISCARD rt_err ac_sessions_admit(
+	struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info);
+/* Copies the options. RT_E_FULL likewise; RT_E_CLOSED. */
+RT_NODISCARD rt_err ac_sessions_add(struct ac_sessions *sessions,
+	const struct ac_session_options *options, struct rt_errinfo *info);
 /* The calls "work" and "bye". call->done runs once, on any thread, maybe from inside. */
 void ac_sessions_work(struct ac_sessions *sessions, struct ac_call *call);
 void ac_sessions_bye(struct ac_sessions *sessions, struct ac_call *call);

@@ -35,6 +35,7 @@ struct ac_session {
 	TAILQ_ENTRY(ac_session) place;
 	uint64_t id, connection;
 	char *name;
+	char *by; /* its token; empty: none */
 	uint32_t patience_ms;
 	_Atomic bool ended;
 	_Atomic uint32_t appetite;

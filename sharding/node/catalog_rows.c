@@ -10,17 +10,38 @@
 /* With its NUL; then the sequence number as u64. Rows behind an empty one are of another past. */
 static const char prefix[] = "catalog";
 
+struct rows {
+	struct rt_bytes *at; /* malloc'd, and each of them */
+	size_t count, cap;
+};
+
 static bool catalog_rows_take(void *arg, struct rt_bytes key, struct rt_bytes value)
 {
-	return key.size == sizeof(prefix) + 8 &&
-	       ac_catalog_take(arg, ps_get_u64(key.data + sizeof(prefix)), value);
+	struct rows *rows = arg;
+	if (key.size != sizeof(prefix) + 8 || value.size == 0 ||
+		ps_get_u64(key.data + sizeof(prefix)) != rows->count + 1) {
+		return false;
+	}
+	RT_ARRAY_GROW(rows->at, rows->cap, rows->count + 1);
+	rows->at[rows->count++] = rt_bytes_of(
+		memcpy(RT_MUST(malloc(value.size)), value.data, value.size), value.size);
+	return true;
 }
 
 static rt_err catalog_rows_scan(
 	struct ps_store *store, const struct ac_registry *registry, struct rt_errinfo *info)
 {
-	return ps_store_meta_scan(store, rt_bytes_of(prefix, sizeof(prefix)), catalog_rows_take,
-		(void *)(uintptr_t)registry, info);
+	struct rows rows = {0};
+	rt_err err = ps_store_meta_scan(
+		store, rt_bytes_of(prefix, sizeof(prefix)), catalog_rows_take, &rows, info);
+	if (err == RT_OK) {
+		ac_catalog_load(registry, rows.at, rows.count);
+	}
+	while (rows.count > 0) {
+		rt_bytes_free(rows.at[--rows.count]);
+	}
+	free(rows.at);
+	return err;
 }
 
 rt_err sh_catalog_rows_load(

@@ -387,6 +387,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	atomic_store(&node->door.state, SH_DOOR_OPENING);
 	node_set_defaults(&node->options);
 	uv_mutex_init(&node->mutex);
+	sh_check_queue_init(&node->catalog.checks);
 	uv_cond_init(&node->changed);
 	rt_err err = sh_node_take_place(node, info);
 	if (err != RT_OK) {
@@ -517,6 +518,7 @@ void sh_node_close(struct sh_node *node)
 	free(node->committed);
 	free(node->since);
 	uv_cond_destroy(&node->changed);
+	sh_check_queue_done(&node->catalog.checks);
 	uv_mutex_destroy(&node->mutex);
 	free(node);
 }

@@ -5,6 +5,9 @@
  *   read --> next type that is not entered --> check it (release_check.h) --> read --> write, or reject
  *    ^                                                                                   |
  *    `-----------------------------------------------------------------------------------'
+ *
+ * A hello's types go through this twice, the first time without the writes. So a hello of which one
+ * type is rejected leaves nothing in the catalog.
  */
 #include <stdio.h>
 
@@ -33,9 +36,17 @@ struct catalog_job {
 	bool stale;
 	const struct ac_type *const *types; /* that are left to declare */
 	size_t count;
-	uint64_t entries;           /* of the catalog when the first of them was looked at */
-	const struct ac_type *show; /* is to be entered again */
-	const struct ac_type *drop; /* is to be dropped */
+	struct rt_bytes by; /* the hello's token */
+	bool writing;       /* all types have passed their checks */
+	/* For each type of the hello: it has passed, and the current release of its name then. */
+	struct catalog_verdict {
+		bool passed;
+		const struct ac_release *against;
+	} * verdicts;
+	struct sh_check_ticket ticket; /* runs from the job's first check to its end */
+	uint64_t entries;              /* of the catalog when the first of them was looked at */
+	const struct ac_type *show;    /* is to be entered again */
+	const struct ac_type *drop;    /* is to be dropped */
 	const Troupe__Work__Hello *hello;
 	struct sh_check check; /* the last one */
 	const struct ac_release *checked_against;
@@ -90,6 +101,7 @@ static struct catalog_job *catalog_job_new(struct catalog_job job)
 
 static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *why)
 {
+	sh_check_queue_leave(&job->node->catalog.checks, &job->ticket);
 	if (job->declared != NULL) {
 		job->declared(job->arg, code, why);
 	} else if (job->fresh != NULL) {
@@ -98,6 +110,7 @@ static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *
 					     job->call.out.code == TROUPE__CODE__CODE_NOT_FOUND);
 	}
 	ac_call_clear(&job->call);
+	free(job->verdicts);
 	free(job->payload);
 	free(job);
 }
@@ -161,6 +174,10 @@ static void catalog_job_write(struct catalog_job *job, const struct ac_type *typ
 {
 	Troupe__Work__Type declared = *ac_type_declaration(type);
 	Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
+	char by[PR_NAME_MAX + 1];
+	snprintf(by, sizeof(by), "%.*s", (int)job->by.size,
+		job->by.size > 0 ? (const char *)job->by.data : "");
+	entry.by = by;
 	entry.time_ms = rt_clock_wall_ms();
 	entry.dropped = type == job->drop;
 	declared.catalog = &entry;
@@ -231,6 +248,27 @@ static void catalog_job_checked(void *arg, enum sh_check_result result, const ch
 	catalog_job_read(job);
 }
 
+static void catalog_job_retry(struct sh_check_ticket *ticket)
+{
+	catalog_job_read(RT_CONTAINER(ticket, struct catalog_job, ticket));
+}
+
+/* False: the job waits for other checks and begins again after one of them, or it has ended. */
+static bool catalog_job_may_check(struct catalog_job *job)
+{
+	if (job->ticket.running) {
+		return true;
+	}
+	job->ticket = (struct sh_check_ticket){
+		.declaration = job->types[0], .by = job->by, .retry = catalog_job_retry};
+	rt_err err = sh_check_queue_enter(&job->node->catalog.checks, &job->ticket);
+	if (err == RT_E_FULL) {
+		catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE,
+			"too many new releases of this caller wait for their checks");
+	}
+	return err == RT_OK;
+}
+
 /* before NULL: the type is the first of its name and encoding. False: nothing has to be checked. */
 static bool catalog_job_check(struct catalog_job *job, const struct ac_type *before)
 {
@@ -252,7 +290,11 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 	if (check.goal == SH_CHECK_ANY && check.before == NULL) {
 		return false;
 	}
+	if (!catalog_job_may_check(job)) {
+		return true;
+	}
 	if (slow->type == NULL) {
+		ac_registry_retain(job->node->registry, type);
 		*slow = (struct sh_slow_check){.type = type, .since_ms = rt_clock_now_ms()};
 	}
 	job->check = check;
@@ -264,6 +306,7 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 static void catalog_job_remember(struct catalog_job *job)
 {
 	struct sh_slow_check *slow = &job->node->catalog.check;
+	const struct ac_type *held = slow->type;
 	uint64_t now_ms = rt_clock_now_ms();
 	if (slow->type != NULL && slow->type == job->check.reader && !slow->rejected) {
 		slow->rejected = job->result == SH_CHECK_FOUND && now_ms > slow->since_ms + SLOW_MS;
@@ -272,6 +315,9 @@ static void catalog_job_remember(struct catalog_job *job)
 		memcpy(slow->why, job->why, sizeof(slow->why));
 	} else if (now_ms > slow->since_ms + (slow->rejected ? REMEMBER_MS : CHECK_MS)) {
 		*slow = (struct sh_slow_check){0};
+	}
+	if (slow->type == NULL) {
+		ac_registry_release(job->node->registry, held);
 	}
 }
 
@@ -302,14 +348,19 @@ static bool catalog_job_check_current(struct catalog_job *job, const struct ac_r
 	return catalog_job_check(job, follows ? current->type : NULL);
 }
 
-/* The first type is not entered yet. */
-static void catalog_job_admit(struct catalog_job *job, enum ac_catalog_standing standing)
+/* The first type is not entered yet. Returns true if it has passed its checks; else the job goes on
+ * elsewhere, or has ended. */
+static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_standing standing)
 {
 	const struct ac_type *type = job->types[0];
 	const struct sh_slow_check *slow = &job->node->catalog.check;
 	const struct ac_release *current = ac_release_current(
 		job->node->registry, rt_bytes_str(ac_type_aggregate(type)->name));
 	bool checked = job->check.reader == type && job->checked_against == current;
+	struct catalog_verdict *verdict = &job->verdicts[job->hello->n_types - job->count];
+	if (verdict->passed && verdict->against == current) {
+		return true;
+	}
 	if (checked && job->result != SH_CHECK_CLEAN) {
 		catalog_job_end(job,
 			job->result == SH_CHECK_FOUND ? TROUPE__CODE__CODE_BAD_REQUEST
@@ -322,8 +373,10 @@ static void catalog_job_admit(struct catalog_job *job, enum ac_catalog_standing 
 			"this release is being checked against the stored events");
 	} else if (checked ? !catalog_job_check_shown(job, current)
 			   : !catalog_job_check_current(job, current, standing)) {
-		catalog_job_write(job, type);
+		*verdict = (struct catalog_verdict){true, current};
+		return true;
 	}
+	return false;
 }
 
 /* Passes the types that are entered, and says how the next one stands. */
@@ -339,28 +392,49 @@ static enum ac_catalog_standing catalog_job_advance(struct catalog_job *job)
 	return AC_CATALOG_SHOWN;
 }
 
+/* Returns false if the job has ended: a limit of the catalog is reached. */
+static bool catalog_job_fits(struct catalog_job *job)
+{
+	struct rt_errinfo info = {0};
+	if (ac_catalog_admit(job->node->registry, job->types, job->count, job->by, &info) !=
+		RT_OK) {
+		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, info.text);
+		return false;
+	}
+	return true;
+}
+
 static void catalog_job_declare(struct catalog_job *job)
 {
-	const struct ac_registry *registry = job->node->registry;
-	enum ac_catalog_standing standing = catalog_job_advance(job);
-	if (job->count == 0) {
-		catalog_job_end(job, TROUPE__CODE__CODE_OK, "");
+	if (job->hello != NULL && !catalog_job_fits(job)) {
 		return;
 	}
-	const struct ac_type *type = job->types[0];
-	const char *name = ac_type_aggregate(type)->name;
-	if (standing == AC_CATALOG_FIRST &&
-		ac_registry_published_count(registry) == AC_DECLARED_MAX) {
-		char why[128];
-		snprintf(why, sizeof(why),
-			"type %s: workers have declared %u types, which is the most", name,
-			AC_DECLARED_MAX);
-		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, why);
-	} else if (present_of(job->node, type).recoded) {
-		catalog_job_say_recoded(job, "a worker that is connected uses");
-		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, job->why);
-	} else {
-		catalog_job_admit(job, standing);
+	for (;;) {
+		enum ac_catalog_standing standing = catalog_job_advance(job);
+		if (job->count == 0 && (job->hello == NULL || job->writing)) {
+			catalog_job_end(job, TROUPE__CODE__CODE_OK, "");
+			return;
+		}
+		if (job->count == 0) {
+			job->writing = true;
+			job->count = job->hello->n_types;
+			job->types -= job->count;
+			continue;
+		}
+		if (present_of(job->node, job->types[0]).recoded) {
+			catalog_job_say_recoded(job, "a worker that is connected uses");
+			catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, job->why);
+			return;
+		}
+		if (!catalog_job_admit(job, standing)) {
+			return;
+		}
+		if (job->writing) {
+			catalog_job_write(job, job->types[0]);
+			return;
+		}
+		job->types++;
+		job->count--;
 	}
 }
 
@@ -406,18 +480,20 @@ static void catalog_job_read(struct catalog_job *job)
 }
 
 void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
-	const struct ac_type *const *types, void (*done)(void *arg, uint32_t code, const char *why),
-	void *arg)
+	const struct ac_type *const *types, struct rt_bytes by,
+	void (*done)(void *arg, uint32_t code, const char *why), void *arg)
 {
 	struct catalog_job job = {.node = node,
 		.hello = hello,
 		.types = types,
 		.count = hello->n_types,
+		.by = by,
 		.declared = done,
 		.arg = arg};
 	if (catalog_job_advance(&job) == AC_CATALOG_SHOWN) {
 		done(arg, TROUPE__CODE__CODE_OK, "");
 	} else {
+		job.verdicts = RT_MUST(calloc(hello->n_types, sizeof(*job.verdicts)));
 		catalog_job_read(catalog_job_new(job));
 	}
 }
@@ -471,7 +547,8 @@ static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 		if (coordinates) {
 			present = present_of(node, ac_registry_published_at(node->registry, i));
 		}
-		if (present.same || present.other == NULL) {
+		if (present.same || present.other == NULL ||
+			!ac_catalog_may_repeat(node->registry, present.other)) {
 			*gone = 0;
 		} else if (++*gone == GONE_TICKS) {
 			*gone = 0;

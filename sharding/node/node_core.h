@@ -25,6 +25,7 @@
 #include "persistence/indexer.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/feed/feed.h"
+#include "sharding/node/check_queue.h"
 #include "sharding/node/node.h"
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
@@ -71,15 +72,16 @@ struct sh_catalog {
 	struct rt_timer timer;
 	uint64_t committed; /* of the meta group, at the last read */
 	uint32_t ticks;
-	uint8_t gone_ticks[AC_DECLARED_MAX]; /* of each published type: only other programs run */
+	uint8_t gone_ticks[AC_PUBLISHED_MAX]; /* of each published type: only other programs run */
 	/* The check of a release may take longer than a worker waits for its hello. The worker is then
 	 * told at its next one. */
 	struct sh_slow_check {
-		const struct ac_type *type; /* NULL: none */
+		const struct ac_type *type; /* held; NULL: none */
 		uint64_t since_ms;
 		bool rejected;
 		char why[SH_REJECTION_TEXT];
 	} check;
+	struct sh_check_queue checks;
 };
 
 struct sh_node {
@@ -135,13 +137,14 @@ void sh_node_return(struct ac_call *call);
 void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- node_catalog.c ---- */
-/* Makes the types of a worker (ac_registry_declare) known in the cluster. Any thread. A new release
- * is checked first (release_check.h). The hello, and the array of its types, are
+/* Makes the types of a worker (ac_registry_hold) known in the cluster. Any thread. A new release
+ * is checked first (release_check.h). Nothing is written unless all pass.
+ * The hello, the array of its types and the name of its token are
  * borrowed until `done`, which runs once, on any thread, maybe from inside, also when the node
  * closes. code: a troupe.Code; why: borrowed for the call. */
 void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
-	const struct ac_type *const *types, void (*done)(void *arg, uint32_t code, const char *why),
-	void *arg);
+	const struct ac_type *const *types, struct rt_bytes by,
+	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
 /* Writes that this release is dropped; `done` likewise. */
 void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);

@@ -196,6 +196,8 @@ static void status_glance(struct status_walk *walk)
 	add_feeds(text, node->feed);
 	pr_text_str(text, ",\"sessions\":");
 	ac_sessions_status(node->sessions, text);
+	pr_text_str(text, ",\"catalog\":");
+	ac_catalog_status(node->registry, text);
 	pr_text_str(text, ",\"workerTypes\":");
 	ac_sessions_types(node->sessions, node->registry, false, text);
 }

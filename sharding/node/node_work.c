@@ -19,6 +19,12 @@ struct greeting {
 	const struct ac_type *types[AC_TYPES_MAX];
 };
 
+static void greeting_say_busy(struct ac_call *call, const struct rt_errinfo *info)
+{
+	call->out.retry_after_ms = 1000;
+	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%s", info->text);
+}
+
 static void greeting_welcome(const struct greeting *greeting)
 {
 	const Troupe__Work__Hello *hello = greeting->hello;
@@ -27,6 +33,7 @@ static void greeting_welcome(const struct greeting *greeting)
 	const struct ac_session_options options = {.id = sh_node_random() >> 12 | 1,
 		.connection = greeting->connection,
 		.name = hello->name[0] != '\0' ? hello->name : "without a name",
+		.by = call->in.by,
 		.patience_ms = hello->patience_ms != 0 ? hello->patience_ms : PATIENCE_MS,
 		.types = greeting->types,
 		.type_count = hello->n_types};
@@ -34,11 +41,10 @@ static void greeting_welcome(const struct greeting *greeting)
 	welcome.timers = true;
 	welcome.session = options.id;
 	welcome.node = greeting->node->self.node;
-	rt_err err = ac_sessions_add(greeting->node->sessions, &options);
+	struct rt_errinfo info = {0};
+	rt_err err = ac_sessions_add(greeting->node->sessions, &options, &info);
 	if (err == RT_E_FULL) {
-		call->out.retry_after_ms = 1000;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%u workers are connected already",
-			AC_SESSIONS_MAX);
+		greeting_say_busy(call, &info);
 	} else if (err != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 	} else if (call->in.json) {
@@ -52,6 +58,17 @@ static void greeting_welcome(const struct greeting *greeting)
 	}
 }
 
+/* The call has its answer. The types of a session are the catalog's, and need no hold. */
+static void greeting_free(struct greeting *greeting)
+{
+	for (size_t i = 0; i < AC_TYPES_MAX; i++) {
+		ac_registry_release(greeting->node->registry, greeting->types[i]);
+	}
+	troupe__work__hello__free_unpacked(greeting->hello, NULL);
+	sh_node_answered(greeting->node, greeting->call);
+	free(greeting);
+}
+
 static void greeting_end(void *arg, uint32_t code, const char *why)
 {
 	struct greeting *greeting = arg;
@@ -61,9 +78,7 @@ static void greeting_end(void *arg, uint32_t code, const char *why)
 		ac_call_refuse(
 			greeting->call, code, why, (struct rt_bytes){0}); /* It may be long. */
 	}
-	troupe__work__hello__free_unpacked(greeting->hello, NULL);
-	sh_node_answered(greeting->node, greeting->call);
-	free(greeting);
+	greeting_free(greeting);
 }
 
 static rt_err greeting_unpack(struct greeting *greeting, struct rt_errinfo *info)
@@ -115,8 +130,8 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 	}
 	for (size_t i = 0; i < hello->n_types; i++) {
 		RT_TRY(greeting_check_name(greeting->node->registry, hello->types[i]->name, info));
-		RT_TRY(ac_registry_declare(
-			greeting->node->registry, hello->types[i], &greeting->types[i], info));
+		RT_TRY(ac_registry_hold(greeting->node->registry, hello->types[i],
+			greeting->call->in.by, &greeting->types[i], info));
 		for (size_t k = 0; k < i; k++) {
 			if (strcmp(hello->types[k]->name, hello->types[i]->name) == 0) {
 				return rt_errinfo_set(info, RT_E_INVAL,
@@ -133,9 +148,15 @@ static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t 
 	struct rt_errinfo info = {0};
 	*greeting = (struct greeting){.node = node, .call = call, .connection = connection};
 	atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed);
-	if (greeting_unpack(greeting, &info) == RT_OK && greeting->hello != NULL &&
-		greeting_check(greeting, &info) == RT_OK) {
-		sh_catalog_declare(node, greeting->hello, greeting->types, greeting_end, greeting);
+	rt_err err = ac_sessions_admit(node->sessions, call->in.by, &info);
+	err = err == RT_OK ? greeting_unpack(greeting, &info) : err;
+	err = err == RT_OK && greeting->hello != NULL ? greeting_check(greeting, &info) : err;
+	if (err == RT_OK && greeting->hello != NULL) {
+		sh_catalog_declare(node, greeting->hello, greeting->types, call->in.by,
+			greeting_end, greeting);
+	} else if (err == RT_E_FULL) {
+		greeting_say_busy(call, &info);
+		greeting_free(greeting);
 	} else {
 		greeting_end(greeting, TROUPE__CODE__CODE_BAD_REQUEST, info.text);
 	}
