@@ -180,7 +180,7 @@ ALL_SRCS := $(sort $(foreach x,$(MODULES) cmd $(ALL_PROGRAMS),$($(x)_SRCS)))
 -include $(ALL_SRCS:%.c=$(B)/%.d) $(UNIT_TESTS:%=$(B)/%.uses)
 
 # ---- what people type -----------------------------------------------------------------------
-.PHONY: all tools check-build check stress t fuzz sim bench coverage lint fmt-check fmt headers layers names prefixes \
+.PHONY: all tools check-build check stress t fuzz sim bench coverage lint fmt-check fmt headers layers names versions prefixes \
 	purity tidy cppcheck clean help FORCE
 all: $(notdir $(PROGRAMS))
 define short_name
@@ -243,6 +243,8 @@ layers:
 	$(Q)awk -v order="$(MODULES)" -f tests/lint/layers.awk $(C_FILES)
 names:
 	$(Q)awk -f tests/lint/names.awk $(filter-out tests/% bench/%,$(C_FILES))
+versions:
+	$(Q)$(PYTHON) tests/lint/versions.py
 $(B)/%.h.ok: %.h $(B)/.flags | $(PB_HEADERS)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CFLAGS) -fsyntax-only -x c $< && touch $@
@@ -269,7 +271,7 @@ cppcheck: | $(PB_HEADERS)
 	  --enable=warning,portability,performance --inline-suppr --quiet \
 	  --error-exitcode=1 -I. -Iproto/include \
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h)) $(filter-out tests/% bench/%,$(ALL_SRCS))
-lint: fmt-check layers names headers prefixes purity tidy cppcheck lint-python
+lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint-python
 
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk $(cmd_LISTS) bench/module.mk | $(PB_HEADERS)
 	$(file >$@,[)

@@ -281,7 +281,7 @@ def stage_lint(driver):
     """One case per check; the guards themselves have to go red on planted faults."""
     count = 0
     for check in ("fmt-check", "layers", "names", "headers", "prefixes", "purity", "tidy", "cppcheck", "lint-python",
-                  "lint-typescript"):
+                  "lint-typescript", "versions"):
         run = driver.execute(["make", "--no-print-directory", "-j%d" % driver.args.jobs, check],
                              "lint-" + check, 1800)
         if run.code == 0:

@@ -48,8 +48,7 @@ static size_t limits_find_token(const struct ac_catalog_sums *sums, struct rt_by
 }
 
 /* Under the lock. A name counts for the token of its oldest release. */
-static const struct ac_catalog_sums *limits_sum(
-	const struct ac_registry *registry, struct ac_catalog *catalog)
+static const struct ac_catalog_sums *limits_sum(struct ac_catalog *catalog)
 {
 	if (catalog->sums != NULL) {
 		return catalog->sums;
@@ -176,7 +175,7 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 	size_t count, struct rt_bytes by, struct rt_errinfo *info)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
-	const struct ac_catalog_sums *sums = limits_sum(registry, catalog);
+	const struct ac_catalog_sums *sums = limits_sum(catalog);
 	struct demand demand = {0};
 	const char *first = NULL;
 	rt_err err = RT_OK;
@@ -202,7 +201,7 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
-	const struct ac_catalog_sums *sums = limits_sum(registry, catalog);
+	const struct ac_catalog_sums *sums = limits_sum(catalog);
 	uint32_t index = limits_index(registry, type);
 	bool may = index != UINT32_MAX && sums->bytes < ac_declared_budget(registry) &&
 		   sums->type_bytes[index] < 2 * ac_declared_budget(registry) / TYPE_PARTS;
@@ -229,7 +228,7 @@ static void fullest_note(
 void ac_catalog_status(const struct ac_registry *registry, struct pr_text *out)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
-	const struct ac_catalog_sums *sums = limits_sum(registry, catalog);
+	const struct ac_catalog_sums *sums = limits_sum(catalog);
 	uint64_t budget = ac_declared_budget(registry);
 	uint32_t names = ac_registry_published_count(registry);
 	struct fullest fullest = {0, "all", " types"};
@@ -259,5 +258,5 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_text *out)
 		sums->bytes, budget, sums->types, AC_DECLARED_MAX, fullest.percent);
 	pthread_mutex_unlock(&catalog->mutex);
 	pr_text_json_string(out, rt_bytes_str(text));
-	pr_text_str(out, "}");
+	pr_text_printf(out, ",\"memoryBytes\":%" PRIu64 "}", ac_registry_declared_bytes(registry));
 }

@@ -194,3 +194,11 @@ groups:
         annotations:
           summary: "The nodes of {{ $labels.job }} have run different versions for six hours."
           runbook: docs/operate.md#troupeversionsdiffer
+      - alert: TroupeCatalogFilling
+        expr: max by (job) (troupe_trouble{kind="catalog_filling"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The catalog of {{ $labels.job }} is near a limit, at which new releases of workers are refused."
+          runbook: docs/operate.md#troupecatalogfilling

@@ -387,3 +387,17 @@ tests:
             exp_annotations:
               summary: "The nodes of troupe have run different versions for six hours."
               runbook: docs/operate.md#troupeversionsdiffer
+  - name: the catalog fills
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="catalog_filling"}
+        values: 0x5 1x20
+    alert_rule_test:
+      - {alertname: TroupeCatalogFilling, eval_time: 5m}
+      - alertname: TroupeCatalogFilling
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "The catalog of troupe is near a limit, at which new releases of workers are refused."
+              runbook: docs/operate.md#troupecatalogfilling

@@ -419,6 +419,9 @@ static void catalog_job_declare(struct catalog_job *job)
 			job->writing = true;
 			job->count = job->hello->n_types;
 			job->types -= job->count;
+			if (!catalog_job_fits(job)) {
+				return;
+			}
 			continue;
 		}
 		if (present_of(job->node, job->types[0]).recoded) {

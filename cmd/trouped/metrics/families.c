@@ -37,6 +37,8 @@ static const struct place memory = {{"memory"}, NULL, NULL};
 static const struct place tls = {{"tls"}, NULL, NULL};
 static const struct place tokens = {{"tokens"}, NULL, NULL};
 static const struct place backup = {{"backup"}, NULL, NULL};
+static const struct place catalog = {{"catalog"}, NULL, NULL};
+static const struct place features = {{"features"}, NULL, NULL};
 static const struct place feeds = {{"feeds"}, NULL, NULL};
 static const struct place peers = {{"nodes"}, "peer", "node"};
 static const struct place clocks = {{"peers"}, "peer", "node"};
@@ -67,6 +69,13 @@ static const struct family families[] = {
 		"1: not every worker thread has answered for this scrape; their numbers are old.")},
 	{FAMILY("requests_in_flight", top, "callsUnderWay",
 		"Calls under way in the node, those of other nodes too.")},
+	{FAMILY("features_off", features, "off",
+		"Features of this version that wait for troupe cluster upgrade.")},
+	{FAMILY("catalog_bytes", catalog, "bytes",
+		"What the releases of workers count toward the catalog's budget.")},
+	{FAMILY("catalog_max_bytes", catalog, "bytesMax", "The catalog's budget on this node.")},
+	{FAMILY("catalog_used_percent", catalog, "usedPercent",
+		"Of the nearest limit of the catalog: a type's share, a token's, or the whole.")},
 	{FAMILY("requests_held", groups, "held", "Calls that wait for a shard to have a leader.")},
 	{FAMILY("feed_readers_waiting", feeds, "waiting", "Reads that wait for the next event.")},
 	{FAMILY("sessions", top, "sessions", "Programs that run aggregates for this node.")},

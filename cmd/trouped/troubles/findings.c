@@ -12,7 +12,7 @@
 const char *const td_trouble_kinds[TD_TROUBLE_KINDS] = {"majority_lost", "disk_full", "node_down",
 	"node_slow", "overloaded", "worker_missing", "calls_unserved", "process_stopped",
 	"projection_stuck", "quarantined", "timers_stuck", "effects_unsent", "effects_parked",
-	"certificate_ending", "token_expiring", "clock_off", "versions_differ"};
+	"certificate_ending", "token_expiring", "clock_off", "versions_differ", "catalog_filling"};
 
 #define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
 

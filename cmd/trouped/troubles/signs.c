@@ -155,6 +155,23 @@ static void signs_versions(const json_t *others, struct td_findings *out)
 	}
 }
 
+/* Every node has the same catalog, so the sentence names no node. */
+static void signs_catalog(const json_t *catalog, struct td_findings *out)
+{
+	enum {
+		WARN_PERCENT = 80
+	};
+	unsigned long long percent = td_count_of(catalog, "usedPercent");
+	if (percent >= WARN_PERCENT) {
+		td_findings_add(out, TD_CATALOG_FILLING,
+			"The catalog of workers' releases is at %llu %% of its limit for %s, and "
+			"at the "
+			"limit new releases are refused; drop unused ones (troupe release drop) "
+			"from: troupe release list",
+			percent, cmd_text_of(catalog, "fullest"));
+	}
+}
+
 void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out)
 {
 	const json_t *views = json_object_get(status, "projections");
@@ -169,4 +186,5 @@ void td_signs_find(const json_t *status, const struct td_subject *subject, struc
 	signs_quarantined(json_object_get(status, "workers"), subject, out);
 	signs_tokens(json_object_get(status, "tokens"), out);
 	signs_versions(json_object_get(status, "otherVersions"), out);
+	signs_catalog(json_object_get(status, "catalog"), out);
 }

@@ -32,6 +32,7 @@ enum td_trouble_kind {
 	TD_TOKEN_EXPIRING,
 	TD_CLOCK_OFF,
 	TD_VERSIONS_DIFFER,
+	TD_CATALOG_FILLING,
 	TD_TROUBLE_KINDS
 };
 extern const char *const td_trouble_kinds[TD_TROUBLE_KINDS]; /* "majority_lost", ... */

@@ -2,7 +2,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "actors/contract/features.h"
 #include "persistence/files.h"
+#include "runtime/base/version.h"
+#include "sharding/cluster/cluster.pb-c.h"
+#include "sharding/node/recover.h"
 #include "sharding/node/self.h"
 #include "tests/support/test.h"
 
@@ -101,6 +105,32 @@ static void a_damaged_key_is_replaced(void **state)
 	remove_dir(dir);
 }
 
+static void a_store_with_features_of_a_later_version_is_refused(void **state)
+{
+	(void)state;
+	char dir[] = "/tmp/troupe-test-XXXXXX", version[] = "99.0.0";
+	assert_non_null(mkdtemp(dir));
+	Troupe__Cluster__ClusterState cluster = TROUPE__CLUSTER__CLUSTER_STATE__INIT;
+	Troupe__Cluster__ClusterTable table = TROUPE__CLUSTER__CLUSTER_TABLE__INIT;
+	cluster.feature_level = AC_FEATURE_LEVEL + 1;
+	cluster.needed_version = version;
+	table.state = &cluster;
+	uint8_t row[64];
+	const struct ps_meta_row first = {rt_bytes_str("table"),
+		rt_bytes_of(row, troupe__cluster__cluster_table__pack(&table, row))};
+	struct ps_store *store = open_store(dir, &first);
+	struct rt_errinfo info = {0};
+	struct sh_recovered recovered;
+	uint32_t level;
+	assert_err(sh_self_feature_level(store, &level, &info), RT_E_VERSION);
+	assert_non_null(strstr(info.text, version));
+	assert_non_null(strstr(info.text, rt_version()));
+	assert_err(sh_recover(store, true, &recovered, &info), RT_E_VERSION);
+	free(recovered.missing);
+	ps_store_close(store);
+	remove_dir(dir);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -108,6 +138,7 @@ int main(void)
 		cmocka_unit_test(a_new_store_is_a_cluster_of_its_own),
 		cmocka_unit_test(who_joins_keeps_its_key_until_it_has_a_store),
 		cmocka_unit_test(a_damaged_key_is_replaced),
+		cmocka_unit_test(a_store_with_features_of_a_later_version_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+"""The feature gate, from a store that an earlier release wrote. An old node is played by the bytes that
+it sends: a Join and a handshake without a feature level."""
+import os
+import socket
+import struct
+import sys
+import tarfile
+import unittest
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
+
+import cluster  # noqa: E402
+import troupe_client as wire  # noqa: E402
+from cli import REFUSED, run_troupe  # noqa: E402
+
+OLD_STORE = os.path.join(HERE, "..", "compat", "d7cc8208", "stores", "killed.tar.gz")
+MISMATCH = "features of Troupe 0.8.0, which version 0.7.0 or older lacks"
+WELCOME, REFUSAL = 2, 3
+
+
+def old_handshake(target: cluster.Member, state: dict, node: int) -> tuple[int, bytes]:
+    """Calls node 1 as a member that runs 0.7.0; the kind and the body of the answer."""
+    member = state["members"][node - 1]
+    body = (wire.number(1, 1) + wire.number(2, 1) + wire.number(4, 1) + wire.chunk(5, state["cluster"]) +
+            wire.number(6, node) + wire.chunk(7, member["key"]) + wire.number(8, 1) + wire.number(9, 1) +
+            wire.chunk(11, "tcp://127.0.0.1:1"))
+    host, port = target.peer.removeprefix("tcp://").split(":")
+    with socket.create_connection((host, int(port)), timeout=60) as link, link.makefile("rb") as answer:
+        link.sendall(b"TRPN" + struct.pack("<HH", 1, len(body)) + body)
+        kind, size = struct.unpack("<4xHH", answer.read(8))
+        return kind, answer.read(size)
+
+
+class Gate(cluster.ClusterTest):
+    def features(self, node: cluster.Member) -> dict:
+        return run_troupe("status", "--json", url=node.url).answer["features"]
+
+    def state(self) -> dict:
+        return self.call("query", "cluster/cluster", "State").answer["reply"]
+
+    def test_features_stay_off_until_no_member_is_older_and_then_for_good(self) -> None:
+        with tarfile.open(OLD_STORE) as archive:
+            archive.extractall(self.directory)
+        first = cluster.Member(self.directory, "data")
+        self.addCleanup(first.close)
+        self.nodes.append(first)
+        self.assertEqual(self.features(first)["level"], 0)
+        self.send("cluster/cluster", "Join", {"key": "old"})
+        self.assertEqual(self.wait_status(lambda status: status["features"]["heldBackBy"] == [2] and
+                                          len(status["nodes"]) == 2, "node 2 held back")["features"]["level"], 0)
+        self.wait_for(lambda kind: kind == WELCOME, lambda: old_handshake(first, self.state(), 2)[0])
+        self.assertEqual(run_troupe("status", "--json", url=first.url).answer["otherVersions"],
+                         [{"node": 2, "version": "0.7.0 or older"}])
+        self.assertIn("node 2 cannot be reached", self.call("cluster", "upgrade", code=REFUSED).err)
+        self.assertIn("node 2 ran 0.7.0 or older",
+                      str(self.send("cluster/cluster", "Upgrade", {"feature_level": 1}, code=REFUSED)))
+
+        # The member is upgraded, and goes back at the moment at which the features are turned on.
+        self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.8.0", "feature_level": 1}})
+        self.send("cluster/cluster", "Upgrade", {"feature_level": 1})
+        self.wait_for(lambda features: features["level"] == 1, lambda: self.features(first))
+        first.terminate()
+        first.start()
+        self.assertEqual(self.features(first)["level"], 1)
+        kind, body = old_handshake(first, self.state(), 2)
+        self.assertEqual(kind, REFUSAL)
+        self.assertIn(MISMATCH.encode(), body)
+
+    def test_a_new_cluster_has_all_features_and_shows_the_version_of_each_member(self) -> None:
+        first, second = self.add("n1"), self.add("n2")
+        self.assertEqual([self.features(node)["off"] for node in (first, second)], [[], []])
+        printed = run_troupe("--version").out
+        for member in self.wait_status(lambda status: len(status["nodes"]) == 2, "two members")["nodes"]:
+            self.assertIn("%(version)s (commit %(commit)s, store format %(storeFormat)d)" % member, printed)
+        self.assertIn(MISMATCH, str(self.send("cluster/cluster", "Join", {"key": "old"}, code=REFUSED)))
+        self.call("cluster", "upgrade")
+
+
+if __name__ == "__main__":
+    unittest.main()
