@@ -124,11 +124,8 @@ class Open(unittest.TestCase):
         self.assertTrue(ws_answers(self.node, "Origin: http://127.0.0.1:%d" % port_of(self.node, "ws")))
 
     def test_the_tcp_and_peer_ports_hang_up_on_http(self) -> None:
-        with Web(self.node) as web:
-            ports = {int(port) for port in re.findall(r"tcp://127\.0\.0\.1:(\d+)", repr(web.get("/v1/cluster")))}
-        self.assertEqual(len(ports), 2)
         body = b"\0SP\0\0\x30\0\0" + len(PING).to_bytes(8, "big") + PING
-        for port in ports:
+        for port in (self.node.port, port_of(self.node, "nodes call +tcp")):
             for head in (upgrade(port), b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % len(body)):
                 with socket.create_connection((self.node.host, port), 60) as sock, sock.makefile("rb") as stream:
                     sock.sendall(head + body)
