@@ -69,6 +69,7 @@ class Alone(SafeCluster):
         shown = node.shows()
         self.assertEqual(said["expiresMs"], ssl.cert_time_to_seconds(shown["notAfter"]) * 1000)
         self.assertEqual(node.status()["tls"], {"fingerprint": said["fingerprint"], "expiresMs": said["expiresMs"],
+                                                "expiring": "the certificate of this node", "renewalError": "",
                                                 "lenient": False})
         self.assertIn(("DNS", "127.0.0.1"), shown["subjectAltName"])
         for host in ("localhost", "troupe.example", "192.0.2.7"):

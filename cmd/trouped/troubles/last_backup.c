@@ -55,7 +55,8 @@ void td_last_backup_refresh(struct td_last_backup *last, struct sh_node *node, u
 	last->call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_QUERY,
 					      .type = rt_bytes_str(AC_BACKUPS_TYPE),
 					      .id = rt_bytes_str(AC_BACKUPS_ID),
-					      .name = rt_bytes_str("Last")},
+					      .name = rt_bytes_str("Last"),
+					      .trace.maker = PR_TRACE_NODE},
 		.deadline_ms = now_ms + QUERY_MS,
 		.done = last_backup_answered};
 	sh_node_submit(node, &last->call);
