@@ -64,6 +64,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/consumer/stream.c \
 	actors/consumer/wait.c \
 	actors/contract/consumer_table.c \
+	actors/contract/sender.c \
 	actors/entity/after.c \
 	actors/entity/ahead.c \
 	actors/entity/ask_effect.c \

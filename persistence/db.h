@@ -186,7 +186,7 @@ struct rt_bytes ps_iter_value(const struct ps_iter *iter);
 /* Destroys the iterator and says whether it ended for a reason other than its bounds. */
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what);
 
-/* The record of an entity's command id at or below the index watermark, malloc'd. RT_E_NOTFOUND:
+/* The newest record of an entity's command id at or below the index watermark, malloc'd. RT_E_NOTFOUND:
  * never seen, or older than the window. */
 struct ps_found {
 	uint64_t offset;

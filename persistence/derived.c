@@ -323,12 +323,23 @@ static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t 
 	ps_iter_init(&iter, store, PS_DEDUPE, &range);
 	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
 	rt_err err = RT_E_NOTFOUND;
-	for (; err == RT_E_NOTFOUND && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; (err == RT_OK || err == RT_E_NOTFOUND) && ps_iter_valid(&iter);
+		rocksdb_iter_next(iter.it)) {
 		uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 8);
 		bool plain = ps_iter_value(&iter).size == 0;
-		if (plain == ((hash & PS_DEDUPE_PLAIN) != 0) &&
-			in_window(store, id->shard, offset, mark)) {
-			err = derived_take_record(store, id, offset, out, info);
+		if (plain != ((hash & PS_DEDUPE_PLAIN) != 0) ||
+			(id->below != 0 && offset >= id->below) ||
+			!in_window(store, id->shard, offset, mark)) {
+			continue;
+		}
+		struct ps_found newer;
+		rt_err taken = derived_take_record(store, id, offset, &newer, info);
+		if (taken != RT_E_NOTFOUND) {
+			if (err == RT_OK) {
+				rt_bytes_free(out->record);
+			}
+			err = taken;
+			*out = taken == RT_OK ? newer : (struct ps_found){0};
 		}
 	}
 	rt_err ended = ps_iter_done(&iter, info, "look up command id");

@@ -201,8 +201,8 @@ void ps_lookup_run(struct ps_lookup *lookup, struct ps_store *store)
 		lookup->err = ps_store_get(
 			store, lookup->shard, lookup->offset, &found.record, &lookup->info);
 	} else {
-		struct ps_id id = {
-			lookup->shard, lookup->pid, rt_bytes_of(lookup->id, lookup->id_size)};
+		struct ps_id id = {lookup->shard, lookup->pid,
+			rt_bytes_of(lookup->id, lookup->id_size), lookup->below};
 		lookup->err = ps_dedupe_find(store, &id, &found, &lookup->info);
 	}
 	if (lookup->err == RT_OK) {

@@ -72,6 +72,7 @@ struct ps_lookup {
 	uint8_t id[PS_COMMAND_ID_MAX];
 	uint64_t offset; /* in: non-zero when the offset is known already and only the record is
 			    wanted */
+	uint64_t below;  /* in: the newest record below this offset is wanted; 0: the newest */
 	rt_err err;
 	struct rt_errinfo info;
 	bool found;

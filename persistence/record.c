@@ -20,7 +20,9 @@ enum {
 	REC_BY,
 	REC_TRACE,
 	REC_TIMERS,
+	REC_SENDER,
 };
+#define SENDER_BYTES 12u
 enum {
 	EV_MANIFEST = 1,
 	EV_VERSION,
@@ -196,6 +198,13 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_REFUSAL:
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
+	case REC_SENDER:
+		if (f->wire != PR_WIRE_BYTES || f->bytes.size != SENDER_BYTES) {
+			return false;
+		}
+		record->permissions = (uint32_t)rt_get_le(f->bytes.data, 4);
+		record->fingerprint = rt_get_le(f->bytes.data + 4, 8);
+		return record->permissions != 0;
 	case REC_CONTENT:
 		if (f->wire != PR_WIRE_32) {
 			return false;
@@ -381,7 +390,7 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_bytes_size(head->answer) + pr_bytes_size(head->depends_on) +
 		      pr_bytes_size(head->refusal) + (head->content == 0 ? 0 : 5) +
 		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent) +
-		      pr_bytes_size(head->timers);
+		      pr_bytes_size(head->timers) + (head->permissions == 0 ? 0 : 2 + SENDER_BYTES);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -431,6 +440,11 @@ uint8_t *ps_record_encode(
 	at = pr_bytes_put(at, REC_BY, head->by);
 	at = pr_bytes_put(at, REC_TRACE, head->traceparent);
 	at = pr_bytes_put(at, REC_TIMERS, head->timers);
+	if (head->permissions != 0) {
+		*at++ = (uint8_t)(REC_SENDER << 3 | PR_WIRE_BYTES);
+		*at++ = SENDER_BYTES;
+		at = rt_put_le(rt_put_le(at, head->permissions, 4), head->fingerprint, 8);
+	}
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

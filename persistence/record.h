@@ -59,7 +59,9 @@ struct ps_record {
 	struct rt_bytes by;         /* the name of the token that caused it; size 0: none */
 	struct rt_bytes traceparent; /* text; size 0: the command was in no trace */
 	struct rt_bytes timers;      /* encoded: timer.h */
-	uint32_t content; /* stands for what the command said; 0: of a record that has none */
+	uint32_t content;     /* stands for what the command said; 0: of a record that has none */
+	uint32_t permissions; /* a hash of the sender's; 0: the record does not say */
+	uint64_t fingerprint; /* of the command; stored only with permissions */
 };
 
 /* Checks the whole record, events and tags too, so that walking it cannot fail afterwards. */

@@ -143,6 +143,7 @@ struct ps_offsets {
 struct ps_id {
 	uint32_t shard;
 	struct rt_bytes pid, bytes;
+	uint64_t below; /* with bytes: only records below this offset count; 0: all */
 };
 /* Offsets, ascending, of the records of one entity that hold events >= from_seq; at most out->max.
  * Only what is at or below the index watermark. */

@@ -3,10 +3,12 @@
 #include "proto/field.h"
 
 /* Batch and Answers have the same shape: this field, repeated. Others are from the future. */
-#define ITEM        1u
-#define BATCH_TOKEN 2u
-#define CALL_BY     18u
-#define CALL_TRACE  19u
+#define ITEM             1u
+#define BATCH_TOKEN      2u
+#define CALL_BY          18u
+#define CALL_TRACE       19u
+#define CALL_PERMISSIONS 20u
+#define CALL_FINGERPRINT 21u
 
 static bool call_trace(const struct pr_field *field, struct pr_trace *out)
 {
@@ -59,6 +61,10 @@ static bool call_field(const struct pr_field *field, struct pr_call *out)
 		return pr_field_text(field, &out->by);
 	case CALL_TRACE:
 		return call_trace(field, &out->trace);
+	case CALL_PERMISSIONS:
+		return pr_field_u32(field, &out->permissions);
+	case CALL_FINGERPRINT:
+		return pr_field_u64(field, &out->fingerprint);
 	default:
 		return true;
 	}
@@ -184,7 +190,8 @@ size_t pr_call_body_size(const struct pr_call *call)
 	       pr_number_size(call->after) + pr_bytes_size(call->depends_on) +
 	       pr_bytes_size(call->position) + pr_number_size(call->settled) +
 	       long_size(call->content) + long_size(call->made) + long_size(call->by.size) +
-	       call->by.size + (call->trace.given ? 3 + PR_TRACE_CHARS : 0);
+	       call->by.size + (call->trace.given ? 3 + PR_TRACE_CHARS : 0) +
+	       long_size(call->permissions) + long_size(call->fingerprint);
 }
 
 static size_t wire_answer_size(const struct pr_answer *answer)
@@ -240,7 +247,8 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 		at = pr_varint_put(at, PR_TRACE_CHARS);
 		at += pr_trace_print(&call->trace, at).size;
 	}
-	return at;
+	at = long_put(at, CALL_PERMISSIONS, call->permissions);
+	return long_put(at, CALL_FINGERPRINT, call->fingerprint);
 }
 
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)

@@ -17,12 +17,6 @@
 /* A number that the call brought is odd, one that was worked out is even; 0: not known. */
 #define AC_CONTENT_GIVEN 1u
 
-/* False: surely two commands. Numbers of different kinds tell nothing. */
-static inline bool ac_content_may_be(uint32_t one, uint32_t other)
-{
-	return one == 0 || other == 0 || one == other || ((one ^ other) & AC_CONTENT_GIVEN) != 0;
-}
-
 /* message: what the call's payload was unpacked to. What it takes from the arena stays there. */
 uint32_t ac_content_of(
 	struct rt_arena *arena, const struct pr_call *call, const ProtobufCMessage *message);

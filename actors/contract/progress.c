@@ -5,9 +5,14 @@
 #include "actors/contract/progress.pb-c.h"
 #include "runtime/base/hash.h"
 
+uint32_t ac_process_key_of(struct rt_bytes name)
+{
+	return (uint32_t)rt_hash(name.data, name.size);
+}
+
 uint32_t ac_process_key(const char *name)
 {
-	return (uint32_t)rt_hash(name, strlen(name));
+	return ac_process_key_of(rt_bytes_str(name));
 }
 
 struct skip {

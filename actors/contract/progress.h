@@ -10,12 +10,15 @@
 
 #include <troupe/aggregate.h>
 
+#include "runtime/base/bytes.h"
+
 #define AC_PROGRESS_TYPE   "process"
 #define AC_PROGRESS_SHARDS 65536u
 #define AC_PROGRESS_SKIPS  1024u /* ahead of where it is */
 
 /* What a process manager's name is in command ids. */
 uint32_t ac_process_key(const char *name);
+uint32_t ac_process_key_of(struct rt_bytes name);
 
 extern const struct troupe_aggregate ac_progress_aggregate;
 

@@ -160,6 +160,8 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.refusal = rt_bytes_str(decision->refusal != NULL ? decision->refusal : ""),
 		.content = decision->content,
 		.by = call->in.by,
+		.permissions = call->in.permissions,
+		.fingerprint = call->in.fingerprint,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
 		.depends_on = depends_on(call, places),
 		.timers = decision->timers};
@@ -208,10 +210,23 @@ bool ac_decision_is_expected(struct ac_call *call, uint64_t seq)
 	return true;
 }
 
-uint64_t ac_decision_random(const struct ac_call *call)
+/* Whoever sends the same id to the same entity, as another token or in another command, learns
+ * nothing about this number. */
+uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call)
 {
-	return rt_hash_mix(
-		call->hash ^ rt_hash(call->in.command_id.data, call->in.command_id.size));
+	const struct pr_call *in = &call->in;
+	const struct rt_bytes parts[] = {in->type, in->id, in->name, in->by, in->command_id};
+	uint8_t text[1 + sizeof(parts) / sizeof(parts[0]) * (1 + PR_ID_MAX)], *at = text;
+	*at++ = in->permissions != 0;
+	for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+		size_t size = parts[i].size < PR_ID_MAX ? parts[i].size : PR_ID_MAX;
+		*at++ = (uint8_t)size;
+		if (size > 0) {
+			memcpy(at, parts[i].data, size);
+			at += size;
+		}
+	}
+	return rt_hash_secret(shard->secret, text, (size_t)(at - text));
 }
 
 /* Applies the events to the state, and writes them. */
@@ -312,7 +327,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		.command_id = call->in.command_id.data,
 		.command_id_size = call->in.command_id.size,
 		.time_ms = ac_call_time_ms(call, ac_host_wall_ms(host)),
-		.random = ac_decision_random(call)};
+		.random = ac_decision_random(entity->shard, call)};
 	ac_out_begin(&host->out, entity->aggregate);
 	ac_blame_call("decide", entity->aggregate, &call->in, entity->seq);
 	bool accepted = entity->aggregate->decide(entity->state, &command, &host->out);
@@ -327,27 +342,14 @@ static bool decision_take_repeat(
 {
 	struct ac_shard *shard = entity->shard;
 	uint64_t offset = 0;
-	bool looked = call->out.repeated;
+	bool looked = call->out.repeated; /* No record with this id is the call's. */
 	call->out.repeated = false;
-	switch (ac_dedupe_find(&shard->dedupe, key, &offset)) {
-	case AC_SEEN_NEVER:
-		return false;
-	case AC_SEEN_RECENT:
-		if (offset > shard->committed) {
-			ac_shard_hold(shard, AC_PENDING_REPEAT, offset, entity, call);
-		} else {
-			ac_repeat_lookup(entity, call, offset);
-		}
-		return true;
-	case AC_SEEN_PERHAPS:
-		if (looked) { /* The disk was asked and does not have it. */
-			return false;
-		}
-		ac_count(&shard->host->count.id_lookups, 1);
-		ac_repeat_lookup(entity, call, 0);
-		return true;
+	enum ac_seen seen = looked ? AC_SEEN_NEVER : ac_dedupe_find(&shard->dedupe, key, &offset);
+	if (seen != AC_SEEN_NEVER) {
+		ac_count(&shard->host->count.id_lookups, seen == AC_SEEN_PERHAPS);
+		ac_repeat_lookup(entity, call, offset);
 	}
-	return false;
+	return seen != AC_SEEN_NEVER;
 }
 
 static void decision_query(struct ac_entity *entity, struct ac_call *call)

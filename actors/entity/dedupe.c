@@ -192,6 +192,19 @@ enum ac_seen ac_dedupe_find(
 	return AC_SEEN_NEVER;
 }
 
+uint64_t ac_dedupe_find_older(
+	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t below)
+{
+	for (uint32_t i = dedupe->order_count; i-- > 0;) {
+		const struct ac_recent *recent =
+			&dedupe->order[(dedupe->order_head + i) & dedupe->order_mask];
+		if (recent->offset < below && memcmp(recent->key, key->bytes, AC_KEY_BYTES) == 0) {
+			return recent->offset;
+		}
+	}
+	return 0;
+}
+
 /* Fills zeroed slots. Of two entries with one key the newer one counts. */
 static void place_all(struct ac_dedupe *dedupe)
 {

@@ -77,6 +77,9 @@ void ac_dedupe_expect(const struct ac_dedupe *dedupe, const struct ac_key *key);
 /* *out_offset is set for AC_SEEN_RECENT only. */
 enum ac_seen ac_dedupe_find(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t *out_offset);
+/* The newest exact entry of the key below that offset, or 0. As slow as the table is long. */
+uint64_t ac_dedupe_find_older(
+	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t below);
 /* Offsets ascend, but for what was cut. */
 void ac_dedupe_add(struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t offset);
 /* Forgets the exact entries at or below the index watermark; the filter still knows them. */

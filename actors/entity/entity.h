@@ -115,7 +115,7 @@ RT_NODISCARD rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_c
 bool ac_decision_is_outdated(struct ac_call *call);
 /* False: the call has failed with CONFLICT. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
-uint64_t ac_decision_random(const struct ac_call *call);
+uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call);
 /* Does it get a record? */
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision);
 /* Appends the record to the shard's log; the answer waits for the commit. NULL, or why nothing was
@@ -145,7 +145,8 @@ void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity);
 void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped);
 /* Ends waits for an event and for an offset, the node is closing. */
 void ac_stream_cut(struct ac_shard *shard, const char *why);
-/* repeat.c: the first answer of a command id that was seen, from its record. */
+/* repeat.c: answers a command from the record of its first attempt, or has it handled as new. offset:
+ * of the newest record with its id; 0: the disk is asked. */
 void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset);
 
 #endif

@@ -85,7 +85,8 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 }
 
 /* ---- calls ---- */
-static void turn_put_ask(struct pr_text *text, const struct ac_call *call, struct rt_bytes payload)
+static void turn_put_ask(struct pr_text *text, const struct ac_shard *shard,
+	const struct ac_call *call, struct rt_bytes payload)
 {
 	const struct pr_call *in = &call->in;
 	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
@@ -97,7 +98,7 @@ static void turn_put_ask(struct pr_text *text, const struct ac_call *call, struc
 	pr_text_bytes(text, ASK_PAYLOAD, payload);
 	if (command) {
 		pr_text_bytes(text, ASK_COMMAND_ID, in->command_id);
-		pr_text_fixed64(text, ASK_RANDOM, ac_decision_random(call));
+		pr_text_fixed64(text, ASK_RANDOM, ac_decision_random(shard, call));
 	}
 }
 
@@ -174,7 +175,7 @@ static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
 		struct rt_bytes payload = {0};
 		if (call->in.kind == TROUPE__KIND__KIND_STATE ||
 			turn_check_payload(proxy, call, &fit, &payload)) {
-			turn_put_ask(text, call, payload);
+			turn_put_ask(text, proxy->shard, call, payload);
 			ac_calls_add(&proxy->asked, call);
 			moving = moving || call->in.kind == TROUPE__KIND__KIND_COMMAND;
 		} else {

@@ -1,12 +1,17 @@
+/* A command id that may have been seen. The entity is paused while the records with that id are
+ * read, the newest first, until one of them is the call's (sender.h) or none is left. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/contract/content.h"
 #include "actors/contract/declared.h"
+#include "actors/contract/sender.h"
+#include "actors/contract/timer_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
 
@@ -14,39 +19,10 @@ struct repeat {
 	struct ps_lookup lookup; /* first */
 	struct ac_entity *entity;
 	struct ac_call *call;
-	bool paused; /* the entity waits for the result */
 };
 
-/* Is the call the command of the record? False: its id is used twice, and the call has failed. */
-static bool says_the_same(struct ac_entity *entity, struct ac_call *call,
-	const struct troupe_command_type *command, const struct ps_record *record)
-{
-	struct ac_host *host = entity->shard->host;
-	struct rt_bytes payload;
-	call->content = 0;
-	if (record->content != 0 && command != NULL) {
-		bool good = ac_payload_check(&host->codec, call, command->message, &payload);
-		rt_arena_reset(&host->codec.arena);
-		if (!good) {
-			return false;
-		}
-	}
-	/* Since an upgrade there may be no command of this name, and its content cannot be worked
-	 * out: then the call passes for a repeat only if it names its content itself. */
-	bool known = command != NULL || record->content == 0 || call->in.content != 0;
-	if (known && ac_content_may_be(record->content, call->content) &&
-		rt_bytes_equal(record->pid, ac_entity_pid(entity)) &&
-		rt_bytes_equal(record->command_id, call->in.command_id)) {
-		return true;
-	}
-	char when[RT_INSTANT_CHARS];
-	rt_instant_print(record->time_ms, when);
-	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-		"field commandId: the command id was used before, at %s, with other content; "
-		"another command needs an id of its own",
-		when);
-	return false;
-}
+static void repeat_read(
+	struct ac_entity *entity, struct ac_call *call, uint64_t offset, uint64_t below);
 
 /* NULL: there is none of that name. The worker that has the entity may be older than the one that
  * decided. */
@@ -60,16 +36,29 @@ static const struct troupe_command_type *repeat_command_of(
 	return index < 0 ? NULL : &ac_type_aggregate(type)->commands[index];
 }
 
-/* The record's answer, as the first caller got it. */
-static void answer_from(struct repeat *repeat, const struct ps_record *record)
+/* Sets call->content. False: the payload is malformed, and the call has failed. */
+static bool repeat_compute_content(
+	struct ac_entity *entity, struct ac_call *call, const struct troupe_command_type *command)
 {
-	struct ac_entity *entity = repeat->entity;
-	struct ac_call *call = repeat->call;
-	struct ac_host *host = entity->shard->host;
-	const struct troupe_command_type *command = repeat_command_of(entity, call);
-	if (!says_the_same(entity, call, command, record)) {
-		return;
+	struct ac_codec *codec = &entity->shard->host->codec;
+	struct rt_bytes payload;
+	/* Since an upgrade there may be no command of this name: then only a named content is known. */
+	call->content = call->in.content != 0 ? ac_content_of_hash(&call->in, 0) : 0;
+	bool good = true;
+	if (command != NULL) {
+		good = ac_payload_check(codec, call, command->message, &payload);
+	} else if (call->content == 0 && ac_effect_is_command(call->in.name)) {
+		good = ac_payload_check(codec, call, &troupe__work__effect__descriptor, &payload);
 	}
+	rt_arena_reset(&codec->arena);
+	return good;
+}
+
+/* The record's answer, as the first caller got it. */
+static void answer_from(struct repeat *repeat, const struct troupe_command_type *command,
+	const struct ps_record *record)
+{
+	struct ac_call *call = repeat->call;
 	call->out.code = TROUPE__CODE__CODE_OK;
 	call->out.repeated = true;
 	call->out.offset = repeat->lookup.offset;
@@ -83,48 +72,96 @@ static void answer_from(struct repeat *repeat, const struct ps_record *record)
 	}
 	ac_reply_put(call, command == NULL ? NULL : command->reply, record->answer,
 		refused ? why : NULL);
-	ac_count(&host->count.repeated, 1);
+	ac_count(&repeat->entity->shard->host->count.repeated, 1);
 }
 
-/* The disk does not have the id, which `repeated` tells decide.c. The call is handled before those
- * that came later. */
-static void handle_new(struct ac_entity *entity, struct ac_call *call)
+/* True: the call has its answer. False: the record is another sender's. */
+static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 {
-	call->out.repeated = true;
-	ac_calls_add_first(&entity->waiting, call);
+	struct ac_entity *entity = repeat->entity;
+	struct ac_call *call = repeat->call;
+	/* The table in memory knows hashes only, and a caller can make those collide. */
+	if (!rt_bytes_equal(record->pid, ac_entity_pid(entity)) ||
+		!rt_bytes_equal(record->command_id, call->in.command_id)) {
+		return false;
+	}
+	const struct troupe_command_type *command = repeat_command_of(entity, call);
+	call->content = 0;
+	if (record->content != 0 && !repeat_compute_content(entity, call, command)) {
+		return true;
+	}
+	enum ac_sender_match match = ac_sender_compare(&call->in, call->content, record);
+	if (match == AC_SENDER_REPEAT) {
+		answer_from(repeat, command, record);
+	} else if (match == AC_SENDER_REUSED) {
+		char when[RT_INSTANT_CHARS];
+		rt_instant_print(record->time_ms, when);
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field commandId: the command id was used before, at %s, with other "
+			"content; "
+			"another command needs an id of its own",
+			when);
+	}
+	return match != AC_SENDER_OTHER;
+}
+
+static void repeat_resume(struct ac_entity *entity)
+{
+	if (entity->status == AC_PAUSED && !entity->leaving) {
+		ac_entity_resume(entity);
+	} else {
+		ac_entity_settle(entity);
+	}
+}
+
+/* True: an older record is being read, and the entity stays paused. */
+static bool repeat_take(struct repeat *repeat)
+{
+	struct ac_entity *entity = repeat->entity;
+	struct ac_call *call = repeat->call;
+	struct ac_host *host = entity->shard->host;
+	const struct ps_lookup *lookup = &repeat->lookup;
+	struct ps_record record;
+	bool found = lookup->err == RT_OK && lookup->found &&
+		     ps_record_decode(lookup->record, &record) == RT_OK;
+	if (found && repeat_match(repeat, &record)) {
+		/* The record is committed, so this is the answer whichever node leads by now. */
+		ac_answer(host, call);
+	} else if (entity->leaving || entity->status != AC_PAUSED) {
+		ac_hand_back(host, call, TROUPE__CODE__CODE_UNKNOWN,
+			"the shard is no longer served here");
+	} else if (found) {
+		const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
+		repeat_read(entity, call,
+			ac_dedupe_find_older(&entity->shard->dedupe, &key, lookup->offset),
+			lookup->offset);
+		return true;
+	} else if (lookup->err == RT_OK && !lookup->found) {
+		RT_ASSERT(
+			lookup->offset == 0); /* A committed record stays while this node leads. */
+		/* `repeated` tells decide.c that the id is new. The call goes before later ones. */
+		call->out.repeated = true;
+		ac_calls_add_first(&entity->waiting, call);
+	} else {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN,
+			"the first answer cannot be read: %s", lookup->info.text);
+		ac_answer(host, call);
+	}
+	return false;
 }
 
 static void repeat_looked_up(struct ps_job *job)
 {
 	struct repeat *repeat = (struct repeat *)job;
 	struct ac_entity *entity = repeat->entity;
-	struct ac_call *call = repeat->call;
-	struct ac_host *host = entity->shard->host;
-	bool paused = repeat->paused;
-	struct ps_record record;
-	if (repeat->lookup.err == RT_OK && repeat->lookup.found &&
-		ps_record_decode(repeat->lookup.record, &record) == RT_OK) {
-		/* The record is committed, so this is the answer whichever node leads by now. */
-		answer_from(repeat, &record);
-		ac_answer(host, call);
-	} else if (entity->leaving) {
-		ac_hand_back(host, call, TROUPE__CODE__CODE_UNKNOWN,
-			"the shard is no longer served here");
-	} else if (repeat->lookup.err == RT_OK && !repeat->lookup.found) {
-		RT_ASSERT(paused); /* A committed record stays while this node leads. */
-		handle_new(entity, call);
-	} else {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN,
-			"the first answer cannot be read: %s", repeat->lookup.info.text);
-		ac_answer(host, call);
-	}
+	bool reading = repeat_take(repeat);
 	ps_lookup_clear(&repeat->lookup);
 	free(repeat);
 	entity->pending--;
-	if (paused && !entity->leaving) {
-		ac_entity_resume(entity);
-	} else {
+	if (reading) {
 		ac_entity_settle(entity);
+	} else {
+		repeat_resume(entity);
 	}
 }
 
@@ -133,29 +170,43 @@ static void repeat_work(struct ps_job *job, struct ps_store *store)
 	ps_lookup_run((struct ps_lookup *)job, store);
 }
 
-void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset)
+/* Reads the record at `offset`, or if that is 0 the newest on disk below `below`. The caller keeps
+ * the entity from being freed. */
+static void repeat_read(
+	struct ac_entity *entity, struct ac_call *call, uint64_t offset, uint64_t below)
 {
 	struct ac_host *host = entity->shard->host;
 	struct repeat *repeat = RT_MUST(calloc(1, sizeof(*repeat)));
 	repeat->entity = entity;
 	repeat->call = call;
-	repeat->paused = offset == 0;
 	repeat->lookup.shard = entity->shard->index;
 	repeat->lookup.offset = offset;
+	repeat->lookup.below = below;
 	repeat->lookup.pid = ac_entity_pid(entity);
 	repeat->lookup.id_size = (uint8_t)call->in.command_id.size;
 	memcpy(repeat->lookup.id, call->in.command_id.data, call->in.command_id.size);
 	repeat->lookup.job.work = repeat_work;
 	repeat->lookup.job.done = repeat_looked_up;
-	if (ac_host_read(host, &repeat->lookup.job) != RT_OK) {
-		free(repeat);
-		call->out.retry_after_ms = 50;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "too many reads wait");
-		ac_answer(host, call);
+	if (ac_host_read(host, &repeat->lookup.job) == RT_OK) {
+		entity->pending++;
+		entity->status = entity->status == AC_READY ? AC_PAUSED : entity->status;
 		return;
 	}
-	entity->pending++;
-	if (repeat->paused) {
+	free(repeat);
+	call->out.retry_after_ms = 50;
+	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "too many reads wait");
+	ac_answer(host, call);
+	if (entity->status == AC_PAUSED && !entity->leaving) {
+		ac_entity_resume(entity);
+	}
+}
+
+void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset)
+{
+	if (offset > entity->shard->committed) {
 		entity->status = AC_PAUSED;
+		ac_shard_hold(entity->shard, AC_PENDING_REPEAT, offset, entity, call);
+	} else {
+		repeat_read(entity, call, offset, 0);
 	}
 }

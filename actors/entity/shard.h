@@ -136,6 +136,7 @@ struct ac_shard {
 	uint64_t noted;           /* while it leads: last record that `unindexed` was told of */
 	uint64_t timers_offset;   /* no later record that it wrote or followed has timers */
 	struct ac_timers *timers; /* for host->planned */
+	uint64_t secret[2];       /* the key of ac_decision_random; set before it leads */
 
 	/* Records of the open round. */
 	struct ac_shard *touched_next;

@@ -221,6 +221,7 @@ static rt_err open_guard(struct house *house, struct rt_errinfo *info)
 		.node = config->name != NULL            ? config->name
 			: config->advertise_rpc != NULL ? config->advertise_rpc
 							: config->rpc.items[0],
+		.registry = house->registry,
 		.ask = house->node != NULL ? ask_node : NULL,
 		.arg = house->node,
 		.elsewhere = house->feed};

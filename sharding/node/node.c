@@ -269,6 +269,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.election_ms = o->cluster.election_ms,
 			.heartbeat_ms = o->cluster.heartbeat_ms,
 			.seed = sh_node_random(),
+			.secret = {sh_node_random(), sh_node_random()},
 			.instance = sh_peers_instance(node->place.peers),
 			.wire = sh_peers_wire(node->place.peers),
 			.coordinator = coordinates ? &node->place.coordinator : NULL,

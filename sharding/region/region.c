@@ -78,11 +78,16 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	group->region = region;
 	ac_shard_init(&group->shard, &region->host, shard);
 	sh_serve_open(group);
+	for (uint32_t i = 0; i < 2; i++) { /* It counts until the log shows an older one. */
+		const uint32_t name[2] = {shard, i};
+		group->shard.secret[i] = rt_hash_secret(options->secret, name, sizeof(name));
+	}
 	struct sh_replica_options replica = {.shard = shard,
 		.raft = {.node = options->node,
 			.election_ms = options->election_ms,
 			.heartbeat_ms = options->heartbeat_ms,
 			.seed = rt_hash_mix(options->seed + options->node * 1024 + shard)},
+		.secret = group->shard.secret,
 		.queue = &region->outs,
 		.mark_every = options->mark_every,
 		.cache_bytes = options->cache_bytes,

@@ -49,6 +49,7 @@ struct sh_region_options {
 	uint32_t election_ms, heartbeat_ms; /* 0: 1,000 and 100 */
 	uint32_t mark_every, cache_bytes;   /* see replica.h */
 	uint64_t seed, instance;
+	uint64_t secret[2];         /* random, and used for nothing but the secrets of shards */
 	const struct sh_wire *wire; /* NULL: a node alone */
 	/* For the owner of the meta group; NULL: no coordinator. */
 	const struct sh_coordinator_options *coordinator;

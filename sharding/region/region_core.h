@@ -203,6 +203,18 @@ void sh_serve_cannot_read(struct sh_group *group, const char *why);
 /* At the end of each turn: feeds hear of new commits. */
 void sh_serve_turn(struct sh_region *region);
 
+/* ---- secret.c: the secret behind the `random` of commands ---- */
+struct sh_secret {
+	struct ps_job job;
+	uint32_t shard;
+	bool searching;
+	uint64_t term, upto; /* in which term it was searched last, and how far */
+	bool found;          /* this and the words are the job's while it searches */
+	uint64_t words[2];
+};
+/* Of a group that is about to serve. False: sh_serve_prepare is called when the log has been searched. */
+bool sh_secret_is_ready(struct sh_group *group);
+
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;
 bool sh_time_has_peers(struct ps_store *store); /* by the table that it keeps; blocks */
@@ -399,6 +411,7 @@ struct sh_group {
 	bool renew_now;       /* renew.c: and a peer spoke to it since */
 	struct sh_group *next_changed; /* timeouts.c */
 	struct sh_serve serve;
+	struct sh_secret secret;
 	struct sh_hand_over hand_over;
 	struct sh_leader leader;
 	struct { /* report.c: the commit at two moments, half a second apart */

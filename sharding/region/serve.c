@@ -186,7 +186,7 @@ void sh_serve_prepare(struct sh_group *group)
 	const struct sh_serve *serve = &group->serve;
 	if (serve->state == SH_PREPARING && !serve->catching && !sh_region_is_dropped(region) &&
 		raft->lead.transferee == 0 && serve->staged >= raft->last &&
-		serve->unread[0] == '\0') {
+		serve->unread[0] == '\0' && sh_secret_is_ready(group)) {
 		serve_begin(group);
 	}
 }

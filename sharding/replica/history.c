@@ -110,6 +110,14 @@ static rt_err history_find(
 	return RT_OK;
 }
 
+rt_err sh_history_first_record(struct ps_store *store, uint32_t shard, uint64_t offset,
+	struct rt_bytes *out, struct rt_errinfo *info)
+{
+	struct sh_history_place place = {.shard = shard, .upto = offset};
+	RT_TRY(history_find(store, &place, info));
+	return ps_store_get(store, shard, place.first, out, info);
+}
+
 static void history_work(struct ps_job *job, struct ps_store *store)
 {
 	struct sh_history_read *read = (struct sh_history_read *)job;

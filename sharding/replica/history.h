@@ -43,6 +43,10 @@ enum sh_history_answer sh_history_mark(
 /* The mark of all places in the term that begins with this record. */
 uint32_t sh_history_mark_of(struct rt_bytes record);
 
+/* Reads the first record of the term that holds the offset; the caller frees it. Blocks. */
+RT_NODISCARD rt_err sh_history_first_record(struct ps_store *store, uint32_t shard, uint64_t offset,
+	struct rt_bytes *out, struct rt_errinfo *info);
+
 /* Marks to be read from the log. */
 struct sh_history_place {
 	uint32_t shard;

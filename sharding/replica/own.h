@@ -4,6 +4,7 @@
 #ifndef SHARDING_REPLICA_OWN_H
 #define SHARDING_REPLICA_OWN_H
 
+#include "runtime/base/bytes.h"
 #include "sharding/raft/members.h"
 
 #define SH_OWN_BYTES 160u
@@ -11,10 +12,14 @@
 struct sh_own {
 	uint64_t term, time_ms;
 	uint64_t salt; /* random: no other history has this first record of a term (history.h) */
+	const uint64_t
+		*secret; /* two words for the first record of a term (region/secret.c), or NULL */
 	const struct sh_members *members; /* NULL: the first record of a term */
 };
 
 /* Returns the size. */
 size_t sh_own_encode(const struct sh_own *own, uint8_t out[SH_OWN_BYTES]);
+/* False, and `out` is unchanged: the record begins no term, or holds no secret. */
+bool sh_own_secret(struct rt_bytes record, uint64_t out[2]);
 
 #endif

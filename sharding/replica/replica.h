@@ -87,7 +87,9 @@ struct sh_replica_options {
 	uint32_t cache_bytes;         /* of records for peers; 0: 1 MiB */
 	uint32_t mark_every;          /* commits between two marks; 0: 4,096 */
 	uint32_t runs_max;            /* term changes kept above the floor; 0: 128 */
-	struct sh_out_queue *queue;   /* of the thread, empty between calls */
+	const uint64_t
+		*secret; /* for the first record of each term (own.h); outlives the replica */
+	struct sh_out_queue *queue; /* of the thread, empty between calls */
 	const struct sh_replica_port *port;
 	void *arg;
 };

@@ -73,6 +73,7 @@ static rt_err write_own(
 	const struct sh_own own = {.term = term,
 		.time_ms = replica->now,
 		.salt = rt_hash_mix(replica->raft.settings.seed + index),
+		.secret = replica->secret,
 		.members = members};
 	size_t size = sh_own_encode(&own, bytes);
 	RT_TRY(sh_cache_reserve(&replica->cache, 1, size));

@@ -258,18 +258,18 @@ rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_
 {
 	(void)info;
 	uint64_t hash = ps_dedupe_hash(rt_hash(id->pid.data, id->pid.size), id->bytes);
-	const struct mem_record *record;
+	const struct mem_record *record, *newest = NULL;
 	for (uint64_t at = shard_of(store, id->shard)->first;
-		(record = indexed(store, id->shard, at)) != NULL; at++) {
+		at != id->below && (record = indexed(store, id->shard, at)) != NULL; at++) {
 		if (record->id_hash == hash && record->head.kind == PS_KIND_COMMAND &&
 			in_window(store, id->shard, at) &&
 			rt_bytes_equal(record->head.command_id, id->bytes) &&
 			rt_bytes_equal(record->head.pid, id->pid)) {
 			out->offset = at;
-			return copied(bytes_of(record), &out->record);
+			newest = record;
 		}
 	}
-	return RT_E_NOTFOUND;
+	return newest != NULL ? copied(bytes_of(newest), &out->record) : RT_E_NOTFOUND;
 }
 
 rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,

@@ -3,23 +3,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "runtime/base/hash.h"
+
 struct td_keys {
 	struct {
 		uint64_t id, content;
 	} at[TD_KEYS_MAX];
 };
 
-/* The id is a hash with some bits of its own at the 7th and 9th byte. */
-static uint64_t keys_word_of(const uint8_t *command_id)
+uint64_t td_keys_id(const char *token, const uint8_t *command_id)
 {
-	uint64_t word;
-	memcpy(&word, command_id, sizeof(word));
-	return word;
+	const uint64_t key[2] = {rt_hash_word(command_id), rt_hash_word(command_id + 8)};
+	return rt_hash_secret(key, token, token != NULL ? strlen(token) : 0);
 }
 
-void td_keys_note(struct td_keys **keys, const uint8_t *command_id, uint64_t content)
+void td_keys_note(struct td_keys **keys, uint64_t id, uint64_t content)
 {
-	uint64_t id = keys_word_of(command_id);
 	*keys = *keys != NULL ? *keys : calloc(1, sizeof(**keys));
 	if (*keys != NULL) {
 		(*keys)->at[id % TD_KEYS_MAX].id = id;
@@ -27,9 +26,8 @@ void td_keys_note(struct td_keys **keys, const uint8_t *command_id, uint64_t con
 	}
 }
 
-enum td_key td_keys_look(const struct td_keys *keys, const uint8_t *command_id, uint64_t content)
+enum td_key td_keys_look(const struct td_keys *keys, uint64_t id, uint64_t content)
 {
-	uint64_t id = keys_word_of(command_id);
 	if (keys == NULL || keys->at[id % TD_KEYS_MAX].id != id) {
 		return TD_KEY_UNKNOWN;
 	}

@@ -3,7 +3,7 @@
  *
  * An entity refuses a command id that it knows with other content, but another content may be for
  * another entity (the account that a transfer is from), or be a file. So the node that took a write
- * remembers what was sent with its key. A newer key may take the place of an older one.
+ * remembers what each token sent with its key. A newer key may take the place of an older one.
  *
  * Threads: one.
  * Memory:  1 MiB from the first key on.
@@ -19,13 +19,15 @@
 
 struct td_keys; /* NULL: none yet; free() releases it */
 
-/* command_id: 16 bytes that follow from method, path and key. content: a hash. */
-void td_keys_note(struct td_keys **keys, const uint8_t *command_id, uint64_t content);
+/* Combines a token's name (NULL: none) with the 16 bytes that follow from method, path and key. */
+uint64_t td_keys_id(const char *token, const uint8_t *command_id);
+/* content: a hash. */
+void td_keys_note(struct td_keys **keys, uint64_t id, uint64_t content);
 enum td_key {
 	TD_KEY_UNKNOWN,
 	TD_KEY_SAME,
 	TD_KEY_DIFFERS
 };
-enum td_key td_keys_look(const struct td_keys *keys, const uint8_t *command_id, uint64_t content);
+enum td_key td_keys_look(const struct td_keys *keys, uint64_t id, uint64_t content);
 
 #endif

@@ -461,8 +461,9 @@ static struct td_request *request_new(struct td_client *client)
 static bool is_another(struct td_request *request)
 {
 	if (!request->terms.keyed || request->routed.route->native != NULL ||
-		td_keys_look(request->gateway->keys, request->command_id, request->content) !=
-			TD_KEY_DIFFERS) {
+		td_keys_look(request->gateway->keys,
+			td_keys_id(td_caller_name(&request->who.caller), request->command_id),
+			request->content) != TD_KEY_DIFFERS) {
 		return false;
 	}
 	if (request->who.caller.holder != NULL && request->routed.route->upload == NULL) {

@@ -131,7 +131,9 @@ static void response_note_key(struct td_request *request)
 	const struct td_terms *terms = &request->terms;
 	if (terms->keyed && (terms->done > 0 || (request->http.status < 300 &&
 							request->routed.route->upload != NULL))) {
-		td_keys_note(&request->gateway->keys, request->command_id, request->content);
+		td_keys_note(&request->gateway->keys,
+			td_keys_id(td_caller_name(&request->who.caller), request->command_id),
+			request->content);
 	}
 }
 

@@ -4,17 +4,21 @@
 #include <stdio.h>
 
 #include "actors/contract/consumer_table.h"
+#include "actors/contract/content.h"
+#include "actors/contract/sender.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/process/positional.h"
 #include "cmd/trouped/guard/guard_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define NS_PER_S        UINT64_C(1000000000)
-#define BURST_CALLS     100u /* at once: those of a second up to so many, then of a tenth */
-#define RETRY_MS        50u  /* at least, so that callers come back in batches */
-#define READER_RETRY_MS 500u
-#define OVER_RATE       "the token %s may make %u calls a second"
+#define NS_PER_S             UINT64_C(1000000000)
+#define BURST_CALLS          100u /* at once: those of a second up to so many, then of a tenth */
+#define RETRY_MS             50u  /* at least, so that callers come back in batches */
+#define READER_RETRY_MS      500u
+#define OVER_RATE            "the token %s may make %u calls a second"
+#define NO_TOKEN_PERMISSIONS 2u /* those of tokens are odd */
 
 struct td_escort {
 	struct ac_call call;   /* first */
@@ -322,6 +326,19 @@ static void admit_name_session_owner(const struct td_holder *holder, struct pr_c
 	}
 }
 
+/* Callers without a token are one sender, and are marked only if they could pass for a schedule. All
+ * that may run a process manager share its ids, which need.c has checked. */
+static void admit_mark_sender(const struct td_holder *holder, struct pr_call *in)
+{
+	in->permissions = 0;
+	in->fingerprint = 0;
+	if (in->kind == TROUPE__KIND__KIND_COMMAND &&
+		(holder != NULL || in->content == AC_CONTENT_GIVEN) &&
+		!ac_positional_is_order(in)) {
+		ac_sender_mark(in, holder != NULL ? holder->permissions : NO_TOKEN_PERMISSIONS);
+	}
+}
+
 struct ac_call *td_guard_admit(
 	struct td_guard *guard, const struct td_caller *caller, struct ac_call *call)
 {
@@ -342,8 +359,10 @@ struct ac_call *td_guard_admit(
 		td_guard_describe(guard, caller, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else if (holder == NULL || in->kind == TROUPE__KIND__KIND_PING) {
+		admit_mark_sender(holder, &call->in);
 		return call;
 	} else if (admit_enter(holder, call)) {
+		admit_mark_sender(holder, &call->in);
 		if (td_need_is_audited(in)) {
 			return &escort_new(caller, call, 0)->call;
 		}

@@ -18,10 +18,12 @@
 
 struct td_guard; /* NULL is one that lets everybody do everything */
 struct td_holder;
+struct ac_registry;
 
 struct td_guard_options {
-	bool required;    /* false: who shows no token may do everything */
-	const char *node; /* its name in the trail; copied */
+	bool required;                      /* false: who shows no token may do everything */
+	const char *node;                   /* its name in the trail; copied */
+	const struct ac_registry *registry; /* for the names of process managers; may be NULL */
 	/* Takes a call to the cluster, as sh_node_submit does. */
 	void (*ask)(void *arg, struct ac_call *call);
 	void *arg;

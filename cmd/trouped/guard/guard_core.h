@@ -47,7 +47,8 @@ struct td_holder {
 	struct ac_right *rights;
 	uint32_t right_count;
 	struct rt_bytes feed_rights; /* owned; one a line; empty if they cover every event */
-	uint32_t some, all; /* a bit for each verb: it has a right with it; about everything */
+	uint32_t some, all;   /* a bit for each verb: it has a right with it; about everything */
+	uint32_t permissions; /* a hash of the rights in any order; never 0 */
 	uint32_t rate, calls_max, readers_max;
 
 	_Atomic int standing; /* enum td_standing; it never becomes valid again */

@@ -5,6 +5,7 @@
 #include "cmd/trouped/guard/guard_core.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
 
 #define TELL_EVERY_MS 60000u
 #define NOTICE_MIN_MS UINT64_C(3600000)
@@ -23,6 +24,18 @@ static void holder_print_feed_rights(struct td_holder *holder)
 	}
 	RT_ASSERT(!text.failed);
 	holder->feed_rights = rt_bytes_of(text.data, text.size);
+}
+
+/* Roles are spelled out, so `read` and its four rights have the same hash. */
+static uint32_t holder_hash_permissions(const struct td_holder *holder)
+{
+	uint64_t sum = 0;
+	for (uint32_t i = 0; i < holder->right_count; i++) {
+		char right[AC_RIGHT_TEXT];
+		ac_right_print(&holder->rights[i], right);
+		sum += rt_hash(right, strlen(right));
+	}
+	return (uint32_t)sum | 1;
 }
 
 struct td_holder *td_holder_new(struct td_guard *guard, const Troupe__Access__Token *token)
@@ -49,6 +62,7 @@ struct td_holder *td_holder_new(struct td_guard *guard, const Troupe__Access__To
 			holder->rights[holder->right_count++] = *right;
 		}
 	}
+	holder->permissions = holder_hash_permissions(holder);
 	if (!td_holder_has(holder->all, AC_MAY_FEED)) {
 		holder_print_feed_rights(holder);
 	}

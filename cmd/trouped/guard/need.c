@@ -7,9 +7,11 @@
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/copy.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/registry.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/guard/guard_core.h"
+#include "persistence/key.h"
 #include "proto/call_kinds.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/field.h"
@@ -161,17 +163,50 @@ static bool need_of_search(const struct asking *asking)
 	return met && (got == 0 ? need_verb(asking, AC_MAY_EVENTS) : need_admin(asking));
 }
 
-/* A command with the id of a process manager's is entered in that manager's journal. */
-static bool need_of_journal(const struct asking *asking)
+/* The process manager in this node whose command ids hold the key, or NULL. */
+static const char *need_process_in_node(const struct ac_registry *registry, uint32_t key)
+{
+	for (uint32_t i = 0; registry != NULL && i < ac_registry_application_count(registry); i++) {
+		const struct troupe_process *const *process =
+			ac_registry_application_at(registry, i)->processes;
+		for (; process != NULL && *process != NULL; process++) {
+			if (ac_process_key((*process)->name) == key) {
+				return (*process)->name;
+			}
+		}
+	}
+	return NULL;
+}
+
+/* The names of process managers that the right lets its token run; NULL: none. */
+static const struct ac_pattern *need_process_pattern(const struct ac_right *right)
+{
+	bool names_progress = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&
+			      need_is(right->parts[0].text, AC_PROGRESS_TYPE);
+	return right->verb == AC_MAY_PROCESS ? &right->parts[0]
+	       : names_progress              ? &right->parts[1]
+					     : NULL;
+}
+
+/* A process manager's command ids are for tokens that may run it. An id holds only a hash of the
+ * name, so a pattern with a `*` covers every process manager that is not in this node. */
+static bool need_of_process_id(const struct asking *asking, const struct pr_call *in)
 {
 	const struct td_holder *holder = asking->holder;
-	bool runs = td_holder_has(holder->all, AC_MAY_WORK);
+	uint32_t key = ps_get_u32(in->command_id.data);
+	const char *name = need_process_in_node(holder->guard->options.registry, key);
+	bool runs = name == NULL && td_holder_has(holder->all, AC_MAY_WORK);
 	for (uint32_t i = 0; !runs && i < holder->right_count; i++) {
-		const struct ac_right *right = &holder->rights[i];
-		runs = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&
-		       need_is(right->parts[0].text, AC_PROGRESS_TYPE);
+		const struct ac_pattern *pattern = need_process_pattern(&holder->rights[i]);
+		runs = pattern != NULL &&
+		       (name != NULL ? ac_pattern_covers(pattern, rt_bytes_str(name))
+				     : pattern->open || ac_process_key_of(pattern->text) == key);
 	}
-	return runs || need_verb(asking, AC_MAY_PROCESS);
+	if (!runs && asking->lacks != NULL) {
+		(void)snprintf(
+			asking->lacks, AC_RIGHT_TEXT, "process %s", name != NULL ? name : "*");
+	}
+	return runs;
 }
 
 /* Of an application's entity. Who may have it make a request decides where the cluster's data and
@@ -183,7 +218,7 @@ static bool need_of_business(const struct asking *asking, const struct pr_call *
 	if (ac_copy_is_command(in->name)) {
 		return need_admin(asking);
 	}
-	if (ac_positional_is_order(in) && !need_of_journal(asking)) {
+	if (ac_positional_is_order(in) && !need_of_process_id(asking, in)) {
 		return false;
 	}
 	return need_right(asking, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3) &&
@@ -380,6 +415,9 @@ static bool need_of_entity(const struct asking *asking)
 	const struct pr_call *in = asking->in;
 	if (!need_is_own_type(in->type)) {
 		return need_of_business(asking, in);
+	}
+	if (ac_positional_is_order(in) && !need_of_process_id(asking, in)) {
+		return false;
 	}
 	return ac_copy_is_command(in->name) || ac_effect_is_command(in->name)
 		       ? need_admin(asking)

@@ -1,0 +1,94 @@
+#include "actors/contract/sender.h"
+
+#include "actors/contract/content.h"
+#include "runtime/base/hash.h"
+
+#define PROCESS_ID_BYTES 16u
+
+/* The 31 bits of a content are easily made to collide, so they count only among equal permissions.
+ * The key is no secret: it makes each command id a search of its own. */
+void ac_sender_mark(struct pr_call *in, uint32_t permissions)
+{
+	const uint64_t zero[2] = {0};
+	const uint64_t key[2] = {rt_hash_secret(zero, in->name.data, in->name.size),
+		rt_hash(in->command_id.data, in->command_id.size)};
+	in->permissions = permissions;
+	in->fingerprint = rt_hash_secret(key, in->payload.data, in->payload.size);
+}
+
+static bool sender_id_begins(struct rt_bytes id, const char *prefix)
+{
+	return id.size > strlen(prefix) && memcmp(id.data, prefix, strlen(prefix)) == 0;
+}
+
+/* timer:SHARD:OFFSET:INDEX */
+static bool sender_is_timer_id(struct rt_bytes id)
+{
+	unsigned colons = 0;
+	if (!sender_id_begins(id, "timer:")) {
+		return false;
+	}
+	for (size_t i = strlen("timer:"); i < id.size; i++) {
+		colons += id.data[i] == ':';
+		if (id.data[i] != ':' && (id.data[i] < '0' || id.data[i] > '9')) {
+			return false;
+		}
+	}
+	return colons == 2;
+}
+
+/* Is an unmarked command that of a timer, a schedule or a process manager? Commands without a token,
+ * and those of earlier releases, are unmarked too. */
+static bool sender_is_derived(struct rt_bytes id, uint32_t content, struct rt_bytes depends_on)
+{
+	return sender_is_timer_id(id) ||
+	       (content == AC_CONTENT_GIVEN &&
+		       (sender_id_begins(id, "schedule:") ||
+			       (id.size == PROCESS_ID_BYTES && depends_on.size > 0)));
+}
+
+static enum ac_sender_match sender_compare_marked(
+	const struct pr_call *in, uint32_t content, const struct ps_record *record)
+{
+	bool identical = in->fingerprint == record->fingerprint;
+	if (in->permissions != record->permissions) {
+		/* A refusal that another token has provoked must not stand in for this command. */
+		return identical && record->refusal.size == 0 ? AC_SENDER_REPEAT : AC_SENDER_OTHER;
+	}
+	/* A caller that names two different contents means two commands, whatever their bytes. */
+	bool named = (content & record->content & AC_CONTENT_GIVEN) != 0;
+	if ((identical && !named) || (content != 0 && content == record->content)) {
+		return AC_SENDER_REPEAT;
+	}
+	return rt_bytes_equal(in->by, record->by) ? AC_SENDER_REUSED : AC_SENDER_OTHER;
+}
+
+enum ac_sender_match ac_sender_compare(
+	const struct pr_call *in, uint32_t content, const struct ps_record *record)
+{
+	if (in->permissions != 0 && record->permissions != 0) {
+		return sender_compare_marked(in, content, record);
+	}
+	if (record->content == 0 && record->permissions == 0) {
+		return AC_SENDER_REPEAT; /* Format 1 kept nothing to compare. */
+	}
+	bool call_derived =
+		in->permissions == 0 && sender_is_derived(in->command_id, content, in->depends_on);
+	bool record_derived =
+		record->permissions == 0 &&
+		sender_is_derived(record->command_id, record->content, record->depends_on);
+	/* The node reads a process manager's journal with derived ids, but names no cause then. */
+	bool reads_journal = in->permissions == 0 && content == AC_CONTENT_GIVEN;
+	if (call_derived ? !record_derived : record_derived && !reads_journal) {
+		return AC_SENDER_OTHER;
+	}
+	if (content != 0 && content == record->content) {
+		return AC_SENDER_REPEAT;
+	}
+	if (!rt_bytes_equal(in->by, record->by)) {
+		return AC_SENDER_OTHER;
+	}
+	/* A content that was named and one that was computed say nothing about each other. */
+	bool comparable = ((content ^ record->content) & AC_CONTENT_GIVEN) == 0;
+	return content == 0 || comparable ? AC_SENDER_REUSED : AC_SENDER_REPEAT;
+}

@@ -1,0 +1,63 @@
+/* The secret of a shard, from which the `random` of its commands is derived.
+ *
+ * Every leader puts a secret into the first record of its term. The shard's is the oldest of them,
+ * so it is the same on every replica, after a restart and after a restore. Terms of earlier
+ * releases have none, and a binary search finds where they end. Its steps do not depend on the length
+ * of the log, so it finds the same term even if releases took turns during an upgrade. */
+#include "runtime/base/container.h"
+#include "sharding/region/region_core.h"
+#include "sharding/replica/history.h"
+#include "sharding/replica/own.h"
+
+#define OFFSETS_END (UINT64_C(1) << 48)
+
+/* Does the term at the offset have a secret? It is kept then. Terms still to come will have one. */
+static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint64_t offset)
+{
+	struct rt_bytes bytes;
+	struct rt_errinfo info;
+	if (offset > secret->upto ||
+		sh_history_first_record(store, secret->shard, offset, &bytes, &info) != RT_OK) {
+		return true;
+	}
+	bool has = sh_own_secret(bytes, secret->words);
+	secret->found = secret->found || has;
+	rt_bytes_free(bytes);
+	return has;
+}
+
+static void secret_search(struct ps_job *job, struct ps_store *store)
+{
+	struct sh_secret *secret = RT_CONTAINER(job, struct sh_secret, job);
+	uint64_t low = 1;
+	uint64_t high = secret_probe(secret, store, low) ? low : OFFSETS_END;
+	while (low + 1 < high) {
+		uint64_t middle = low + (high - low) / 2;
+		*(secret_probe(secret, store, middle) ? &high : &low) = middle;
+	}
+}
+
+static void secret_searched(struct ps_job *job)
+{
+	struct sh_group *group = RT_CONTAINER(job, struct sh_group, secret.job);
+	struct sh_secret *secret = &group->secret;
+	secret->searching = false;
+	if (secret->found) {
+		memcpy(group->shard.secret, secret->words, sizeof(secret->words));
+	}
+	sh_serve_prepare(group);
+}
+
+bool sh_secret_is_ready(struct sh_group *group)
+{
+	struct sh_secret *secret = &group->secret;
+	if (secret->searching || secret->found || secret->term == group->serve.term) {
+		return !secret->searching;
+	}
+	*secret = (struct sh_secret){.job = {.work = secret_search, .done = secret_searched},
+		.shard = group->shard.index,
+		.term = group->serve.term,
+		.upto = group->serve.committed};
+	secret->searching = ac_host_read(&group->region->host, &secret->job) == RT_OK;
+	return !secret->searching;
+}
