@@ -20,7 +20,7 @@ struct declared_type {
 	struct declared_type *next;
 	bool permanent; /* other threads may use it at any time, without a hold */
 	uint32_t holds;
-	struct rt_bytes by; /* the token of the first hold */
+	struct rt_bytes by; /* the token of the first hold; malloc'd */
 };
 
 struct ac_declared {
@@ -45,6 +45,7 @@ struct ac_declared *ac_declared_new(void)
 static void declared_type_free(struct declared_type *one)
 {
 	rt_arena_done(&one->arena);
+	rt_bytes_free(one->by);
 	free(one);
 }
 
@@ -134,10 +135,11 @@ static rt_err declared_build(
 	struct declared_type *one, const Troupe__Work__Type *given, struct rt_errinfo *info)
 {
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &one->arena};
-	RT_TRY(declared_pack(one, given, info));
+	Troupe__Work__Type bare = *given;
+	bare.catalog = NULL;
+	RT_TRY(declared_pack(one, &bare, info));
 	Troupe__Work__Type *said =
 		RT_MUST(troupe__work__type__unpack(&allocator, one->packed.size, one->packed.data));
-	said->catalog = NULL;
 	RT_TRY(ac_declared_check(said, info));
 	one->aggregate = declared_aggregate(&one->arena, said);
 	one->type = (struct ac_type){.aggregate = &one->aggregate,
@@ -228,7 +230,7 @@ static rt_err declared_add(const struct ac_registry *registry,
 	one->permanent = by == NULL;
 	if (by != NULL && by->size > 0) {
 		one->by = rt_bytes_of(
-			RT_MUST(rt_arena_copy(&one->arena, by->data, by->size)), by->size);
+			memcpy(RT_MUST(malloc(by->size)), by->data, by->size), by->size);
 	}
 	rt_err err = declared_build(one, declaration, info);
 	const struct declared_type *kept =

@@ -387,6 +387,7 @@ tests:
             exp_annotations:
               summary: "The nodes of troupe have run different versions for six hours."
               runbook: docs/operate.md#troupeversionsdiffer
+
   - name: the catalog fills
     interval: 1m
     input_series:
