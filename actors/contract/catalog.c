@@ -161,14 +161,16 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 {
 	struct ac_catalog *catalog = ac_registry_catalog(registry);
 	void *copy = memcpy(RT_MUST(malloc(packed.size)), packed.data, packed.size);
-	struct ac_catalog_entry entry = {
-		.packed = rt_bytes_of(copy, packed.size), .stub = stub != 0};
+	struct ac_catalog_entry entry = {.packed = rt_bytes_of(copy, packed.size)};
 	struct rt_errinfo info = {.text = "it is malformed"};
 	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_err err = RT_E_CORRUPT;
-	if (said != NULL) {
-		err = entry.stub ? ac_catalog_declare_stub(registry, said, stub, &entry.type, &info)
-				 : ac_registry_declare(registry, said, &entry.type, &info);
+	if (said != NULL && stub != 0) {
+		err = ac_catalog_declare_stub(registry, said, stub, &entry.type, &info);
+		entry.stub = err == RT_OK;
+	}
+	if (said != NULL && !entry.stub) {
+		err = ac_registry_declare(registry, said, &entry.type, &info);
 	}
 	entry.dropped = err == RT_OK && said->catalog != NULL && said->catalog->dropped;
 	if (entry.dropped) {
@@ -325,9 +327,7 @@ const ProtobufCMessageDescriptor *ac_catalog_message(const struct ac_registry *r
 		if (ac_type_reads(each, manifest, version, &index, NULL) != RT_OK) {
 			continue;
 		}
-		const struct ac_release *release = ac_release_of(each);
-		each = release != NULL && release->dropped ? ac_catalog_whole(registry, each)
-							   : each;
+		each = ac_catalog_whole(registry, each);
 		if (each != NULL) {
 			const struct troupe_event_type *event = &each->aggregate->events[index];
 			return version == event->version

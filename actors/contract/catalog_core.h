@@ -45,8 +45,8 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 RT_NODISCARD rt_err ac_catalog_declare_stub(const struct ac_registry *registry,
 	const Troupe__Work__Type *said, uint64_t number, const struct ac_type **out,
 	struct rt_errinfo *info);
-/* Returns the whole declaration if `type` is a stub (NULL: it is malformed), else `type`. Takes the
- * lock. */
+/* Returns the whole declaration if `type` is a stub, else `type`. NULL: the copy no longer has it.
+ * May take the lock. */
 const struct ac_type *ac_catalog_whole(
 	const struct ac_registry *registry, const struct ac_type *type);
 

@@ -9,8 +9,9 @@
 #include "proto/guard.h"
 #include "runtime/base/assert.h"
 
-#define CATALOG_FIELD 12u /* of Type */
-#define DROPPED_FIELD 2u  /* of CatalogEntry */
+#define CATALOG_FIELD 12u        /* of Type */
+#define DROPPED_FIELD 2u         /* of CatalogEntry */
+#define STUB_CODE     "dropped-" /* and a number */
 
 /* An entry, split at its CatalogEntry. */
 struct parts {
@@ -87,7 +88,7 @@ rt_err ac_catalog_declare_stub(const struct ac_registry *registry, const Troupe_
 	Troupe__Work__Shape shape = TROUPE__WORK__SHAPE__INIT, *shapes = &shape;
 	Troupe__Work__Type stub = TROUPE__WORK__TYPE__INIT;
 	rt_arena_init(&arena, 0, 0);
-	snprintf(code, sizeof(code), "dropped-%" PRIu64, number);
+	snprintf(code, sizeof(code), STUB_CODE "%" PRIu64, number);
 	shape.name = shape_name;
 	stub.name = said->name;
 	stub.protobuf = said->protobuf;
@@ -115,6 +116,9 @@ rt_err ac_catalog_declare_stub(const struct ac_registry *registry, const Troupe_
 const struct ac_type *ac_catalog_whole(
 	const struct ac_registry *registry, const struct ac_type *type)
 {
+	if (strncmp(type->declaration->code, STUB_CODE, sizeof(STUB_CODE) - 1) != 0) {
+		return type;
+	}
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	struct ac_catalog_entry *entry = catalog->entries, *end = entry + catalog->count;
 	while (entry < end && entry->type != type) {
@@ -129,7 +133,7 @@ const struct ac_type *ac_catalog_whole(
 		}
 		troupe__work__type__free_unpacked(said, NULL);
 	}
-	type = entry < end && entry->stub ? entry->whole : type;
+	type = entry == end ? NULL : entry->stub ? entry->whole : type;
 	pthread_mutex_unlock(&catalog->mutex);
 	return type;
 }

@@ -1,10 +1,14 @@
 /* The rules of the feature gate in the aggregate "cluster". */
+#include <stdio.h>
+
 #include "actors/contract/features.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 #include "tests/support/given.h"
 
 #define TEXT(x) ((char *)(uintptr_t)(x))
+#define RAN_OLD \
+	"ran 0.7.0 or older when it was last heard: start it with 0.8.0 or later, or remove it"
 
 static struct troupe_test *t;
 static Troupe__Cluster__Build current, old = TROUPE__CLUSTER__BUILD__INIT;
@@ -44,13 +48,32 @@ static void upgrade(uint32_t level)
 	troupe_when(t, &command.base);
 }
 
+static void then_refused_as_old(const char *needed)
+{
+	char text[256];
+	snprintf(text, sizeof(text),
+		"the cluster uses features of Troupe %s, which version 0.7.0 or older lacks: "
+		"install %s or later on the node",
+		needed, needed);
+	troupe_then_refused(t, text);
+}
+
+static void upgrade_in_vain(uint32_t level)
+{
+	char text[64];
+	snprintf(text, sizeof(text), "feature_level must be 1 to %u, found %u", AC_FEATURE_LEVEL,
+		level);
+	upgrade(level);
+	troupe_then_refused(t, text);
+}
+
 static void a_new_cluster_refuses_an_old_node_and_names_both_versions(void **state)
 {
 	(void)state;
 	found(&current);
 	troupe_then_accepted(t, 2);
 	join("key2", NULL);
-	troupe_then_refused(t, "which version 0.7.0 or older lacks: install 0.");
+	then_refused_as_old(ac_features_first_version(AC_FEATURE_LEVEL));
 	join("key2", &current);
 	troupe_then_accepted(t, 1);
 	upgrade(AC_FEATURE_LEVEL);
@@ -70,12 +93,12 @@ static void an_old_member_holds_the_upgrade_back_until_it_is_removed(void **stat
 	announce(1, &current);
 	troupe_when(t, &dead.base);
 	upgrade(1);
-	troupe_then_refused(t, "node 2 ran 0.7.0 or older");
+	troupe_then_refused(t, "node 2 " RAN_OLD);
 	troupe_when(t, &remove.base);
 	upgrade(1);
 	troupe_then_accepted(t, 1);
 	join("key3", NULL);
-	troupe_then_refused(t, "features of Troupe 0.8.0");
+	then_refused_as_old("0.8.0");
 }
 
 static void a_member_that_has_gone_back_holds_it_back_again(void **state)
@@ -89,20 +112,18 @@ static void a_member_that_has_gone_back_holds_it_back_again(void **state)
 	announce(1, &old);
 	troupe_then_accepted(t, 1);
 	upgrade(1);
-	troupe_then_refused(t, "node 1 ran 0.7.0 or older");
+	troupe_then_refused(t, "node 1 " RAN_OLD);
 }
 
 static void a_level_that_this_build_lacks_and_a_malformed_version_are_refused(void **state)
 {
 	(void)state;
 	found(&current);
-	upgrade(0);
-	troupe_then_refused(t, "feature_level must be 1 to");
-	upgrade(AC_FEATURE_LEVEL + 1);
-	troupe_then_refused(t, "feature_level must be 1 to");
+	upgrade_in_vain(0);
+	upgrade_in_vain(AC_FEATURE_LEVEL + 1);
 	current.version = TEXT("1\"");
 	announce(1, &current);
-	troupe_then_refused(t, "version and commit must be");
+	troupe_then_refused(t, "version and commit must be at most 48 letters, digits and . + -");
 }
 
 static void features_are_off_until_the_level_rises_and_then_stay_on(void **state)
