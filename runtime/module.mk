@@ -22,10 +22,13 @@ runtime_SRCS := \
 	runtime/base/version.c \
 	runtime/base/words.c \
 	runtime/calendar/column.c \
+	runtime/calendar/interval.c \
 	runtime/calendar/pattern.c \
 	runtime/calendar/phrase.c \
+	runtime/calendar/pitfalls.c \
 	runtime/calendar/rule.c \
 	runtime/calendar/seasons.c \
+	runtime/calendar/spelling.c \
 	runtime/calendar/tzif.c \
 	runtime/calendar/zone.c \
 	runtime/sched/actor.c \

@@ -114,6 +114,12 @@ static rt_err column_add(
 		*set |= RT_PATTERN_LAST_DAY;
 		return RT_OK;
 	}
+	if (column == RT_COLUMN_WEEKDAY && memchr(item.data, '#', item.size) != NULL) {
+		return rt_words_expected(
+			"mon to sun without # (for the first Monday of a month, fire "
+			"on days 1-7 and let the command look at the weekday)",
+			item, info);
+	}
 	struct column_range range;
 	RT_TRY(column_read_range(kind, item, &range, info));
 	for (int value = range.first; value <= range.last; value += range.step) {

@@ -1,51 +1,26 @@
 #include "runtime/calendar/phrase.h"
 
 #include <ctype.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
 
 #include "runtime/base/date.h"
-#include "runtime/base/duration.h"
-#include "runtime/base/text.h"
 #include "runtime/base/words.h"
 #include "runtime/calendar/column.h"
+#include "runtime/calendar/interval.h"
+#include "runtime/calendar/pitfalls.h"
+#include "runtime/calendar/spelling.h"
 
-#define KINDS "every, daily, weekly, monthly or the five fields of cron"
+#define KINDS                                                                                     \
+	"every, daily, weekly, monthly or the five fields of cron, as in \"every 15m\", \"daily " \
+	"09:00\", \"weekly mon-fri 09:00\", \"@hourly\" or \"@yearly\""
+#define DIGITS "0123456789"
 
 /* Words with one space between them, and none around a comma. */
 struct phrase_line {
 	char text[RT_RULE_MAX + 1];
 	char *rest;
 };
-
-static rt_err phrase_line_init(struct phrase_line *line, const char *text, struct rt_errinfo *info)
-{
-	struct rt_bytes rest = rt_text_trim(rt_text_body(rt_bytes_str(text)));
-	if (rest.size > RT_RULE_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "a rule has %u bytes at most, this one %zu",
-			RT_RULE_MAX, rest.size);
-	}
-	*line = (struct phrase_line){.rest = line->text};
-	for (size_t size = 0; rest.size > 0;) {
-		const bool apart = rt_text_blank(rest) > 0;
-		rest = rt_text_trim(rest);
-		const uint8_t c = rest.size > 0 ? rest.data[0] : ' ';
-		if (c < ' ' || c > '~') {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"behind \"%s\": expected letters, digits and signs of ASCII, found "
-				"the "
-				"byte 0x%02x",
-				line->text, c);
-		}
-		if (apart && size > 0 && c != ',' && line->text[size - 1] != ',') {
-			line->text[size++] = ' ';
-		}
-		line->text[size++] = (char)c;
-		rest = rt_bytes_of(rest.data + 1, rest.size - 1);
-	}
-	return RT_OK;
-}
 
 /* Empty at the end. */
 static const char *phrase_take(struct phrase_line *line)
@@ -65,74 +40,51 @@ static rt_err phrase_expected(
 		info, rt_words_expected(what, rt_bytes_str(found), info), "%s", place);
 }
 
-static bool phrase_has_months(const char *span)
+/* Returns the hours that "am" or "pm" adds to 0 to 11, and takes it off *size; -1: there is neither. */
+static int phrase_half_day(const char *word, size_t *size)
 {
-	for (const char *at = span; *at != '\0'; at++) {
-		if ((at == span || !isalpha((uint8_t)at[-1])) &&
-			(strncasecmp(at, "mo", 2) == 0 || strncasecmp(at, "y", 1) == 0)) {
-			return true;
+	static const char *const suffixes[] = {"am", "pm", "a.m.", "p.m."};
+	for (size_t i = 0; i < sizeof(suffixes) / sizeof(suffixes[0]); i++) {
+		const size_t length = strlen(suffixes[i]);
+		if (*size > length && strcasecmp(word + *size - length, suffixes[i]) == 0) {
+			*size -= length;
+			return i % 2 == 0 ? 0 : 12;
 		}
 	}
-	return false;
+	return -1;
 }
 
-static void phrase_print_every(struct rt_phrase *phrase)
+static rt_err phrase_refuse_time(const char *word, struct rt_errinfo *info)
 {
-	static const struct {
-		uint64_t ms;
-		char name;
-	} units[] = {{86400000, 'd'}, {3600000, 'h'}, {60000, 'm'}, {1000, 's'}};
-	const uint64_t ms = phrase->every_ms;
-	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-		if (ms % units[i].ms == 0) {
-			snprintf(phrase->text, sizeof(phrase->text), "every %" PRIu64 "%c",
-				ms / units[i].ms, units[i].name);
-			return;
-		}
-	}
-	/* A span has two decimals at most. */
-	snprintf(phrase->text, sizeof(phrase->text), "every %" PRIu64 ".%02" PRIu64 "s", ms / 1000,
-		ms % 1000 / 10);
-}
-
-static rt_err phrase_read_every(const char *span, struct rt_phrase *phrase, struct rt_errinfo *info)
-{
-	char one[RT_RULE_MAX + 2];
-	snprintf(one, sizeof(one), "1%s", span);
-	/* A span takes a month for 30 days, which nobody means here. */
-	if (phrase_has_months(span) || strpbrk(span, ":/") != NULL) {
-		return phrase_expected("every",
-			"seconds, minutes, hours, days or weeks alone (daily, weekly, monthly and "
-			"cron "
-			"know the calendar and zones)",
-			span, info);
-	}
-	const bool bare = strlen(span) > 2 && isalpha((uint8_t)span[0]) &&
-			  rt_duration_parse(rt_bytes_str(one), &rt_duration_long_ms,
-				  &phrase->every_ms, NULL) == RT_OK; /* every hour */
-	if (!bare && rt_duration_parse(rt_bytes_str(span), &rt_duration_long_ms, &phrase->every_ms,
-			     info) != RT_OK) {
-		return rt_errinfo_wrap(info, RT_E_INVAL, "every");
-	}
-	if (phrase->every_ms % 10 != 0) { /* The stored form has two decimals. */
-		return phrase_expected("every", "a multiple of 10ms", span, info);
-	}
-	phrase_print_every(phrase);
-	return RT_OK;
+	const bool several = strchr(word, ':') != strrchr(word, ':') && strpbrk(word, ",-") != NULL;
+	return phrase_expected("time of day",
+		several ? "one time (for several write \"cron 30 9,17 * * *\", or add a schedule "
+			  "for "
+			  "each)"
+		: isalpha((uint8_t)word[0]) ? "00:00 to 23:59 (days are listed with commas, as in "
+					      "\"weekly mon,thu 09:30\")"
+					    : "00:00 to 23:59, as in 09:30, 09:30:15 or 9:30pm",
+		word, info);
 }
 
 /* Behind the words that phrase->text has. */
 static rt_err phrase_read_time(const char *word, struct rt_phrase *phrase, struct rt_errinfo *info)
 {
-	const size_t digits = strcspn(word, ":"), size = strlen(word);
-	const int hour = digits == 1 || digits == 2 ? rt_date_digits(word, digits) : -1;
+	size_t size = strlen(word);
+	const int half = phrase_half_day(word, &size);
+	const size_t digits = strspn(word, DIGITS);
+	int hour = digits == 1 || digits == 2 ? rt_date_digits(word, digits) : -1;
 	const bool seconds = size == digits + 6 && word[digits + 3] == ':';
-	const int minute =
-		seconds || size == digits + 3 ? rt_date_digits(word + digits + 1, 2) : -1;
+	const int minute = half >= 0 && size == digits ? 0
+			   : word[digits] == ':' && (seconds || size == digits + 3)
+				   ? rt_date_digits(word + digits + 1, 2)
+				   : -1;
 	const int second = seconds ? rt_date_digits(word + digits + 4, 2) : 0;
+	if (half >= 0) {
+		hour = hour >= 1 && hour <= 12 ? hour % 12 + half : -1;
+	}
 	if (hour < 0 || hour > 23 || minute < 0 || minute > 59 || second < 0 || second > 59) {
-		return phrase_expected(
-			"time of day", "00:00 to 23:59, or with seconds", word, info);
+		return phrase_refuse_time(word, info);
 	}
 	phrase->pattern.hours = UINT64_C(1) << hour;
 	phrase->pattern.minutes = UINT64_C(1) << minute;
@@ -149,19 +101,30 @@ static rt_err phrase_read_days(struct phrase_line *line, enum rt_column column,
 	const bool weekly = column == RT_COLUMN_WEEKDAY;
 	uint64_t *set = weekly ? &phrase->pattern.weekdays : &phrase->pattern.days;
 	char days[RT_COLUMN_CHARS];
-	RT_TRY(rt_column_read(column, phrase_take(line), set, info));
+	const char *word = phrase_take(line);
+	if (strchr(word, ':') != NULL) {
+		return phrase_expected(weekly ? "weekday" : "day",
+			weekly ? "days before the time, as in \"weekly mon 09:00\""
+			       : "days before the time, as in \"monthly 1 09:00\"",
+			word, info);
+	}
+	RT_TRY(rt_column_read(column, word, set, info));
+	rt_pitfalls_of_days(column, word, *set, phrase->warning);
 	rt_column_print(column, *set, days);
 	snprintf(phrase->text, sizeof(phrase->text), "%s %s", weekly ? "weekly" : "monthly", days);
 	return phrase_read_time(phrase_take(line), phrase, info);
 }
 
 static rt_err phrase_read_columns(
-	const char *const words[RT_COLUMN_COUNT], struct rt_phrase *phrase, struct rt_errinfo *info)
+	const char *const typed[RT_COLUMN_COUNT], struct rt_phrase *phrase, struct rt_errinfo *info)
 {
+	const char *words[RT_COLUMN_COUNT];
 	struct rt_pattern *pattern = &phrase->pattern;
 	uint64_t *const sets[RT_COLUMN_COUNT] = {&pattern->minutes, &pattern->hours, &pattern->days,
 		&pattern->months, &pattern->weekdays};
 	for (enum rt_column i = 0; i < RT_COLUMN_COUNT; i++) {
+		const bool of_days = i == RT_COLUMN_DAY || i == RT_COLUMN_WEEKDAY;
+		words[i] = of_days && strcmp(typed[i], "?") == 0 ? "*" : typed[i];
 		RT_TRY(rt_column_read(i, words[i], sets[i], info));
 	}
 	phrase->any_hour = words[RT_COLUMN_HOUR][0] == '*';
@@ -176,6 +139,7 @@ static rt_err phrase_read_columns(
 			"day: the rule never fires: month \"%s\" has no day \"%s\"",
 			words[RT_COLUMN_MONTH], words[RT_COLUMN_DAY]);
 	}
+	rt_pitfalls_of_cron(typed, pattern, phrase->warning);
 	return RT_OK;
 }
 
@@ -212,12 +176,15 @@ static rt_err phrase_read_cron(const char *first, struct phrase_line *line,
 		words[i] = phrase_take(line);
 	}
 	/* Other crons have seconds in front or a year behind: the five would mean something else. */
+	char sixth[RT_RULE_MAX + 1];
 	uint64_t set;
-	if (isdigit((uint8_t)*line->rest) || *line->rest == '?' || *line->rest == '*' ||
-		rt_column_read(RT_COLUMN_WEEKDAY, line->rest, &set, NULL) == RT_OK) {
-		return phrase_expected("cron",
-			"a zone behind five fields (there is none for seconds or years)",
-			line->rest, info);
+	snprintf(sixth, sizeof(sixth), "%.*s", (int)strcspn(line->rest, " #"), line->rest);
+	if (isdigit((uint8_t)sixth[0]) || sixth[0] == '?' || sixth[0] == '*' ||
+		rt_column_read(RT_COLUMN_WEEKDAY, sixth, &set, NULL) == RT_OK) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cron: expected five fields (minute, hour, day, month, weekday), found a "
+			"sixth, \"%s\"; leave out the one for seconds or years",
+			sixth);
 	}
 	return phrase_read_columns(words, phrase, info);
 }
@@ -227,6 +194,9 @@ static rt_err phrase_read_times(const char *kind, struct phrase_line *line,
 {
 	phrase->pattern =
 		(struct rt_pattern){.days = 0xfffffffe, .months = 0x1ffe, .weekdays = 0x7f};
+	if (isalpha((uint8_t)kind[0]) && strcasecmp(kind, "cron") != 0) {
+		rt_spelling_drop_fillers(line->rest);
+	}
 	if (strcasecmp(kind, "daily") == 0) {
 		snprintf(phrase->text, sizeof(phrase->text), "daily");
 		return phrase_read_time(phrase_take(line), phrase, info);
@@ -241,24 +211,68 @@ static rt_err phrase_read_times(const char *kind, struct phrase_line *line,
 		return phrase_read_cron(phrase_take(line), line, phrase, info);
 	}
 	if (kind[0] == '*' || kind[0] == '@' ||
-		(isdigit((uint8_t)kind[0]) && *line->rest != '\0')) {
+		(isdigit((uint8_t)kind[0]) && strchr(line->rest, ' ') != NULL &&
+			strchr(kind, ':') == NULL)) {
 		return phrase_read_cron(kind, line, phrase, info);
 	}
 	return phrase_expected("first word", KINDS, kind, info);
 }
 
+/* Says what was probably meant, if the words behind a rule are more times or days. */
+static rt_err phrase_check_zone(const char *words, struct rt_errinfo *info)
+{
+	char first[RT_RULE_MAX + 1];
+	uint64_t set;
+	snprintf(first, sizeof(first), "%.*s", (int)strcspn(words, " "), words);
+	if (isdigit((uint8_t)first[0])) {
+		return phrase_expected("zone",
+			"a name such as Europe/Berlin (one time of day is \"daily 09:30\", several "
+			"are "
+			"\"cron 30 9,17 * * *\")",
+			words, info);
+	}
+	if (rt_column_read(RT_COLUMN_WEEKDAY, first, &set, NULL) == RT_OK) {
+		return phrase_expected("zone",
+			"a name such as Europe/Berlin (days come first, as in \"weekly mon-fri "
+			"09:30\")",
+			words, info);
+	}
+	return RT_OK;
+}
+
+/* Other crons name the zone in front: CRON_TZ=Europe/Berlin. Returns NULL if none stands there. */
+static const char *phrase_take_zone(struct phrase_line *line)
+{
+	if (strncasecmp(line->rest, "CRON_TZ=", 8) != 0 && strncasecmp(line->rest, "TZ=", 3) != 0) {
+		return NULL;
+	}
+	return strchr(phrase_take(line), '=') + 1;
+}
+
 rt_err rt_phrase_read(const char *text, struct rt_phrase *out, struct rt_errinfo *info)
 {
-	struct phrase_line line;
+	struct phrase_line line = {.rest = line.text};
 	struct rt_phrase phrase = {0};
-	RT_TRY(phrase_line_init(&line, text, info));
+	RT_TRY(rt_spelling_clean(text, line.text, info));
+	const char *zone = phrase_take_zone(&line);
 	const char *kind = phrase_take(&line);
-	if (strcasecmp(kind, "every") == 0) {
-		RT_TRY(phrase_read_every(line.rest, &phrase, info));
+	if (strcasecmp(kind, "every") == 0 || strcasecmp(kind, "@every") == 0) {
+		if (zone != NULL) {
+			return phrase_expected(
+				"every", "no zone, since an interval has none", zone, info);
+		}
+		if (rt_interval_read(line.rest, &phrase, info) != RT_OK) {
+			return rt_errinfo_wrap(info, RT_E_INVAL, "every");
+		}
 	} else {
 		RT_TRY(phrase_read_times(kind, &line, &phrase, info));
-		snprintf(phrase.zone, sizeof(phrase.zone), "%s",
-			*line.rest != '\0' ? line.rest : "UTC");
+		RT_TRY(phrase_check_zone(line.rest, info));
+		if (zone != NULL && *line.rest != '\0') {
+			return phrase_expected(
+				"zone", "one, in front of the rule or behind it", line.rest, info);
+		}
+		zone = zone != NULL ? zone : *line.rest != '\0' ? line.rest : "UTC";
+		snprintf(phrase.zone, sizeof(phrase.zone), "%s", zone);
 	}
 	*out = phrase;
 	return RT_OK;

@@ -7,12 +7,15 @@
 #include "runtime/calendar/pattern.h"
 #include "runtime/calendar/rule.h"
 
+#define RT_WARNING_CHARS 280u
+
 struct rt_phrase {
 	uint64_t every_ms; /* 0: pattern and zone count */
 	struct rt_pattern pattern;
 	bool any_hour; /* the hour of a cron rule begins with a star */
 	char zone[RT_RULE_MAX + 1];
-	char text[RT_RULE_MAX + 16]; /* in the one spelling, without the zone */
+	char text[RT_RULE_MAX + 16];    /* in the one spelling, without the zone */
+	char warning[RT_WARNING_CHARS]; /* about the times; empty: none */
 };
 
 /* RT_E_INVAL: info names the place, what was expected and what was found. */

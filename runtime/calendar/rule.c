@@ -3,7 +3,9 @@
 #include <stdio.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/instant.h"
 #include "runtime/calendar/phrase.h"
+#include "runtime/calendar/pitfalls.h"
 #include "runtime/calendar/zone.h"
 
 #define END_S  INT64_C(253402300800) /* 10000-01-01 */
@@ -13,6 +15,7 @@ struct rt_rule {
 	struct rt_phrase phrase;
 	struct rt_zone zone;
 	char text[RT_RULE_MAX + 1];
+	char zone_warning[RT_WARNING_CHARS];
 };
 
 static rt_err rule_fill(struct rt_rule *rule, const char *text, struct rt_errinfo *info)
@@ -23,6 +26,7 @@ static rt_err rule_fill(struct rt_rule *rule, const char *text, struct rt_errinf
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "zone");
 	}
+	rt_pitfalls_of_zone(rule->zone.name, rule->zone_warning);
 	const int size = snprintf(rule->text, sizeof(rule->text), "%s%s%s", rule->phrase.text,
 		zoned ? " " : "", rule->zone.name);
 	if (size > (int)RT_RULE_MAX) {
@@ -59,6 +63,32 @@ void rt_rule_free(struct rt_rule *rule)
 const char *rt_rule_text(const struct rt_rule *rule)
 {
 	return rule->text;
+}
+
+const char *rt_rule_warning(const struct rt_rule *rule, uint32_t index)
+{
+	const char *const all[RT_RULE_WARNINGS] = {rule->phrase.warning, rule->zone_warning};
+	for (size_t i = 0; i < RT_RULE_WARNINGS; i++) {
+		if (all[i][0] != '\0' && index-- == 0) {
+			return all[i];
+		}
+	}
+	return NULL;
+}
+
+bool rt_rule_local(const struct rt_rule *rule, uint64_t ms, char out[RT_RULE_LOCAL_CHARS])
+{
+	if (rule->zone.file == NULL || ms >= END_MS) {
+		return false;
+	}
+	const int64_t time_s = (int64_t)(ms / 1000);
+	const int64_t offset_s = rt_tzif_at(&rule->zone.tzif, time_s).offset_s;
+	const unsigned minutes = (unsigned)((offset_s < 0 ? -offset_s : offset_s) / 60);
+	char wall[RT_INSTANT_CHARS];
+	rt_instant_print(time_s + offset_s > 0 ? (uint64_t)(time_s + offset_s) * 1000 : 0, wall);
+	snprintf(out, RT_RULE_LOCAL_CHARS, "%.19s%c%02u:%02u", wall, offset_s < 0 ? '-' : '+',
+		minutes / 60 % 100, minutes % 60);
+	return true;
 }
 
 /* The first moment from from_s on at which the zone's clocks show a reading of the pattern. */

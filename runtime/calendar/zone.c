@@ -21,7 +21,8 @@ static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
 	if (strspn(name, LETTERS) == 0 || strspn(name, LETTERS "0123456789/_+-") != all.size ||
 		all.size > RT_ZONE_NAME_MAX || strstr(name, "//") != NULL ||
 		name[all.size - 1] == '/') {
-		return rt_words_expected("a name such as Europe/Berlin or UTC", all, info);
+		return rt_words_expected(
+			"a name such as Europe/Berlin, America/New_York or UTC", all, info);
 	}
 	if (strncasecmp(name, "right/", strlen("right/")) == 0) {
 		return rt_words_expected(
@@ -86,8 +87,9 @@ static rt_err zone_failed(int error, struct rt_errinfo *info)
 	char text[128];
 	if (error == ENOENT || error == ENOTDIR || error == EISDIR) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"no such zone; names are like Europe/Berlin, and come with the package "
-			"tzdata");
+			"no such zone; write a place such as Europe/Berlin or America/New_York, "
+			"not an "
+			"abbreviation or an offset (the names come with the package tzdata)");
 	}
 	return rt_errinfo_set(info, RT_E_IO, "%s", strerror_r(error, text, sizeof(text)));
 }

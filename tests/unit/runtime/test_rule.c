@@ -6,6 +6,7 @@
 
 #include "runtime/base/instant.h"
 #include "runtime/base/random.h"
+#include "runtime/calendar/pitfalls.h"
 #include "runtime/calendar/rule.h"
 #include "tests/support/test.h"
 
@@ -292,6 +293,32 @@ static void the_stored_spelling_is_one_and_is_read_as_itself(void **state)
 		{"30  2 * JAN Mon-Fri america/new_york",
 			"cron 30 2 * jan mon-fri America/New_York"},
 		{"CRON @Monthly", "cron 0 0 1 * * UTC"},
+		{"every 33h", "every 33h"},
+		{"every 2010m", "every 2010m"},
+		{"every 1d12h", "every 36h"},
+		{"@every 1h30m", "every 90m"},
+		{"every 15m # quarters\r\n", "every 15m"},
+		{"\xe2\x80\x98"
+		 "daily 09:00\xe2\x80\x99",
+			"daily 09:00 UTC"},
+		{"\"0 9 * * *\"\t#B\xc3\xbcro", "cron 0 9 * * * UTC"},
+		{"Daily at 9:00 pm in Europe/Berlin", "daily 21:00 Europe/Berlin"},
+		{"daily 9\xe2\x80\xaf"
+		 "AM",
+			"daily 09:00 UTC"},
+		{"daily 12am", "daily 00:00 UTC"},
+		{"daily 12:30:15 p.m.", "daily 12:30:15 UTC"},
+		{"weekly mon\xe2\x80\x93"
+		 "fri 2:30pm",
+			"weekly mon-fri 14:30 UTC"},
+		{"weekly mon - wed 09:00", "weekly mon-wed 09:00 UTC"},
+		{"weekly on Monday to Wednesday and Friday at 09:00",
+			"weekly mon-wed,fri 09:00 UTC"},
+		{"monthly on the 1st and the 22nd at 06:00", "monthly 1,22 06:00 UTC"},
+		{"CRON_TZ=Europe/Berlin 0 9 * * *", "cron 0 9 * * * Europe/Berlin"},
+		{"TZ=America/New_York @daily", "cron 0 0 * * * America/New_York"},
+		{"0 9 ? * MON", "cron 0 9 * * mon UTC"},
+		{"0 9 1 * ?", "cron 0 9 1 * * UTC"},
 	};
 	(void)state;
 	for (size_t i = 0; i < 2 * COUNT(spellings); i++) {
@@ -332,16 +359,15 @@ static void a_refusal_names_the_place_and_what_stood_there(void **state)
 		{"daily 2:3", "time of day", "\"2:3\""},
 		{"daily 02:60", "time of day", "\"02:60\""},
 		{"daily 02:30:60", "time of day", "\"02:30:60\""},
-		{"daily 2:30pm", "time of day", "\"2:30pm\""},
+		{"daily 14:30 pm", "time of day", "\"14:30pm\""},
+		{"daily 0:30am", "time of day", "\"0:30am\""},
 		{"daily 02:30,14:30", "time of day", "\"02:30,14:30\""},
 		{"daily 02:30 +01:00", "zone", "\"+01:00\""},
 		{"daily 02:30 Europe/Berlin now", "zone", "\"Europe/Berlin now\""},
 		{"weekly 09:00", "weekday", "\"09:00\""},
 		{"weekly mo 09:00", "weekday", "\"mo\""},
 		{"weekly mon,,tue 09:00", "weekday", "\"mon,,tue\""},
-		{"weekly mon\xe2\x80\x93"
-		 "fri 09:00",
-			"behind \"weekly mon\"", "0xe2"},
+		{"weekly m\xc3\xa4r 09:00", "behind \"weekly m\"", "0xc3"},
 		{"daily \x1b[2J", "behind \"daily\"", "0x1b"},
 		{"monthly 0 06:00", "day", "\"0\""},
 		{"monthly 1,32 06:00", "day", "\"32\""},
@@ -365,6 +391,119 @@ static void a_refusal_names_the_place_and_what_stood_there(void **state)
 		expect_refusal(bad[i][0], RT_E_INVAL, bad[i][1], bad[i][2]);
 	}
 	expect_refusal("daily 02:30 Europe/Bonn", RT_E_NOTFOUND, "zone", "\"Europe/Bonn\"");
+}
+
+static void a_refusal_names_the_rule_that_was_probably_meant(void **state)
+{
+	static const char *const bad[][2] = {
+		{"every day 9h", "\"daily 09:00\", or \"every 33h\""},
+		{"every day 9h30m", "\"daily 09:30\""},
+		{"every day9h", "\"daily 09:00\""},
+		{"Every 1 Day 9 Hours", "\"daily 09:00\""},
+		{"every 1d 9h", "\"daily 09:00\""},
+		{"every 2 days 9h", "\"every 57h\""},
+		{"every 24h 9h", "\"daily 09:00\""},
+		{"every week 9h", "\"weekly mon 09:00\""},
+		{"every hour 15m", "\"cron 15 * * * *\""},
+		{"@every day 9h", "\"daily 09:00\""},
+		{"every day 9h30", "\"daily 09:00 ZONE\""},
+		{"every day at 9pm Europe/Berlin", "write \"daily 21:00 Europe/Berlin\""},
+		{"every Monday 9:00", "write \"weekly mon 09:00 UTC\""},
+		{"every weekday at 9:00", "write \"weekly mon-fri 09:00 UTC\""},
+		{"every month on the 1st at 9:00", "write \"monthly 1 09:00 UTC\""},
+		{"every 3 months", "*/3"},
+		{"every 1,5h", "1.5h"},
+		{"hourly", "\"@hourly\""},
+		{"09:00 every day", "\"daily 09:00\""},
+		{"daily 9h", "09:30"},
+		{"daily 9.30", "09:30"},
+		{"daily 09:00 and 17:00", "cron 30 9,17"},
+		{"daily 09:00 17:00", "cron 30 9,17"},
+		{"daily 09:00 mon-fri", "weekly mon-fri"},
+		{"@daily 09:00", "daily 09:30"},
+		{"weekly mon thu 09:00", "mon,thu"},
+		{"monthly 09:00", "monthly 1 09:00"},
+		{"0 0 9 * * MON Europe/Berlin", "a sixth, \"MON\""},
+		{"0 9 ? * MON *", "a sixth"},
+		{"0 9 * * mon#1", "1-7"},
+		{"0 9 * * mon #2", "\"#2\""},
+		{"daily 09:00 # first\ndaily 17:00", "zone"},
+		{"CRON_TZ=UTC 0 9 * * * Europe/Berlin", "in front of the rule or behind it"},
+		{"CRON_TZ= 0 9 * * *", "zone"},
+		{"TZ=Europe/Berlin every 1d", "no zone"},
+	};
+	(void)state;
+	for (size_t i = 0; i < COUNT(bad); i++) {
+		expect_refusal(bad[i][0], RT_E_INVAL, "", bad[i][1]);
+	}
+}
+
+static void only_a_rule_that_probably_means_something_else_has_a_warning(void **state)
+{
+	static const char *const rules[][2] = {
+		{"monthly 1/15 09:00", "fires on 1,16,31"},
+		{"weekly mon/2 09:00", "fires on mon,wed,fri"},
+		{"monthly 31 09:00", "\"last\""},
+		{"0 9 15,30 * *", "\"last\""},
+		{"0 9 */2 * mon", "only when both"},
+		{"0 9 1-7 * mon", "and also"},
+		{"0 9 */10 * *", "fires on 1,11,21,31"},
+		{"0 9 ? * 2", "Quartz"},
+		{"* 9 * * *", "each minute"},
+		{"* */2 * * *", "each minute"},
+		{"*/45 * * * *", "every 45m"},
+		{"0 */5 * * *", "every 5h"},
+		{"every 1d9h", "daily"},
+		{"every 1.30h", "1h30m"},
+		{"every week", "Thursdays"},
+		{"every 30d", "monthly"},
+		{"every day", NULL},
+		{"every 1.25h", NULL},
+		{"every 33h", NULL},
+		{"monthly 1,15,last 09:00 Europe/Berlin", NULL},
+		{"weekly mon-fri 09:00", NULL},
+		{"* * * * *", NULL},
+		{"*/15 8-18 * * 1-5", NULL},
+		{"0 0 31 12 *", NULL},
+		{"0 9 ? * mon", NULL},
+		{"@yearly", NULL},
+	};
+	(void)state;
+	for (size_t i = 0; i < COUNT(rules); i++) {
+		struct rt_rule *rule = parsed(rules[i][0]);
+		const char *said = rt_rule_warning(rule, 0), *expected = rules[i][1];
+		if (expected == NULL ? said != NULL : said == NULL || !strstr(said, expected)) {
+			fail_msg("\"%s\": %s", rules[i][0], said != NULL ? said : "no warning");
+		}
+		assert_null(rt_rule_warning(rule, 1));
+		rt_rule_free(rule);
+	}
+}
+
+static void a_zone_without_summer_time_or_with_a_reversed_sign_has_a_warning(void **state)
+{
+	static const char *const zones[][2] = {{"EST", "America/New_York"},
+		{"Etc/GMT+2", "is UTC-2"}, {"Etc/GMT-10", "is UTC+10"}, {"Etc/GMT", ""},
+		{"UTC", ""}, {"EST5EDT", ""}};
+	(void)state;
+	for (size_t i = 0; i < COUNT(zones); i++) {
+		char said[RT_WARNING_CHARS] = "";
+		rt_pitfalls_of_zone(zones[i][0], said);
+		assert_non_null(strstr(said, zones[i][1]));
+		assert_int_equal(said[0] == '\0', zones[i][1][0] == '\0');
+	}
+}
+
+static void a_time_is_shown_as_the_clocks_of_the_zone_show_it(void **state)
+{
+	char local[RT_RULE_LOCAL_CHARS];
+	struct rt_rule *york = parsed("daily 21:00 America/New_York"), *utc = parsed("daily 21:00");
+	(void)state;
+	assert_true(rt_rule_local(york, instant("2027-07-01 01:00Z"), local));
+	assert_string_equal(local, "2027-06-30T21:00:00-04:00");
+	assert_false(rt_rule_local(utc, instant("2027-07-01 21:00Z"), local));
+	rt_rule_free(york);
+	rt_rule_free(utc);
 }
 
 static void what_is_accepted_fits_the_limit_as_it_is_stored(void **state)
@@ -404,7 +543,8 @@ static void a_mistyped_rule_is_refused_or_stored_with_the_same_times(void **stat
 {
 	static const char *const rules[] = {"every 1h30m", "every 2.25 s", "daily 02:30:15",
 		"weekly 1-3,sat 09:00", "monthly 1,15-20,last 23:00", "*/5 1-3,7 */2 1-12/3 0-7",
-		"cron 0 * 29,L 2 * Europe/Berlin", "30 2 * * 5 Australia/Lord_Howe"};
+		"cron 0 * 29,L 2 * Europe/Berlin", "30 2 * * 5 Australia/Lord_Howe",
+		"monthly 1st and 2nd at 9 pm # x", "TZ=UTC 0 9 ? * 1 - 5"};
 	struct rt_random random;
 	size_t accepted = 0;
 	(void)state;
@@ -456,6 +596,10 @@ int main(void)
 		CASE(every_counts_from_1970_and_keeps_its_distance),
 		CASE(the_stored_spelling_is_one_and_is_read_as_itself),
 		CASE(a_refusal_names_the_place_and_what_stood_there),
+		CASE(a_refusal_names_the_rule_that_was_probably_meant),
+		CASE(only_a_rule_that_probably_means_something_else_has_a_warning),
+		CASE(a_zone_without_summer_time_or_with_a_reversed_sign_has_a_warning),
+		CASE(a_time_is_shown_as_the_clocks_of_the_zone_show_it),
 		CASE(what_is_accepted_fits_the_limit_as_it_is_stored),
 		CASE(a_mistyped_rule_is_refused_or_stored_with_the_same_times),
 	};

@@ -1,0 +1,20 @@
+/*
+ * pitfalls.h - warnings about valid rules that probably mean something other than their author thinks.
+ *
+ * Each function writes one sentence to `out`, or leaves it as it is. Pure.
+ */
+#ifndef RUNTIME_CALENDAR_PITFALLS_H
+#define RUNTIME_CALENDAR_PITFALLS_H
+
+#include "runtime/calendar/column.h"
+#include "runtime/calendar/phrase.h"
+
+/* words: the fields as they were typed. */
+void rt_pitfalls_of_cron(const char *const words[RT_COLUMN_COUNT], const struct rt_pattern *pattern,
+	char out[RT_WARNING_CHARS]);
+/* For the days of a weekly or monthly rule: as typed, and the set that they were read as. */
+void rt_pitfalls_of_days(
+	enum rt_column column, const char *word, uint64_t set, char out[RT_WARNING_CHARS]);
+void rt_pitfalls_of_zone(const char *name, char out[RT_WARNING_CHARS]);
+
+#endif
