@@ -154,6 +154,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/timers/looks.c \
 	actors/timers/schedule.c \
 	actors/timers/schedule_edits.c \
+	actors/timers/selection.c \
 	actors/timers/skips.c \
 	actors/timers/timers.c \
 	actors/work/batches.c \

@@ -32,6 +32,17 @@ static void listing_add_payload(struct pr_text *text, const char *payload)
 	}
 }
 
+static void listing_add_texts(
+	struct pr_text *text, const char *name, char *const *values, size_t count)
+{
+	pr_text_printf(text, ",\"%s\":[", name);
+	for (size_t i = 0; i < count; i++) {
+		pr_text_str(text, i > 0 ? "," : "");
+		pr_text_json_string(text, rt_bytes_str(values[i]));
+	}
+	pr_text_str(text, "]");
+}
+
 static void listing_add_schedule(struct pr_text *text, const Troupe__Timers__Item *item)
 {
 	listing_add_text(text, "rule", item->rule);
@@ -42,6 +53,8 @@ static void listing_add_schedule(struct pr_text *text, const Troupe__Timers__Ite
 		pr_text_printf(text, "%s%" PRIu64, i > 0 ? "," : "", item->next_ms[i]);
 	}
 	pr_text_str(text, "]");
+	listing_add_texts(text, "nextLocal", item->next_local, item->n_next_local);
+	listing_add_texts(text, "warnings", item->warnings, item->n_warnings);
 }
 
 void cmd_listing_add(struct pr_text *text, enum cmd_listed sort, const Troupe__Timers__Item *item)

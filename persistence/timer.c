@@ -22,7 +22,8 @@ enum {
 	TIMER_SINCE,
 	TIMER_TRACE,
 	TIMER_SKIPS,
-	TIMER_CONFLICT_RETRIES
+	TIMER_CONFLICT_RETRIES,
+	TIMER_CARRIED
 };
 
 static bool timer_text(const struct pr_field *field, size_t most, struct rt_bytes *out)
@@ -66,6 +67,8 @@ static bool timer_field(struct ps_timer *timer, const struct pr_field *field)
 		return pr_field_bool(field, &timer->skips);
 	case TIMER_CONFLICT_RETRIES:
 		return pr_field_u32(field, &timer->conflict_retries);
+	case TIMER_CARRIED:
+		return pr_field_bool(field, &timer->carried);
 	default:
 		return true;
 	}
@@ -108,6 +111,18 @@ bool ps_timers_next(struct rt_bytes *cursor, struct rt_bytes *out_packed, struct
 	return true;
 }
 
+/* From field 16 on, a tag takes two bytes. */
+static size_t timer_wide_size(uint64_t value)
+{
+	return pr_number_size(value) + (value != 0);
+}
+
+static uint8_t *timer_wide_put(uint8_t *at, uint32_t number, uint64_t value)
+{
+	return value == 0 ? at
+			  : pr_varint_put(pr_varint_put(at, number << 3 | PR_WIRE_VARINT), value);
+}
+
 static size_t timer_body_size(const struct ps_timer *timer)
 {
 	return pr_bytes_size(timer->name) + pr_number_size(timer->due_ms) +
@@ -117,7 +132,7 @@ static size_t timer_body_size(const struct ps_timer *timer)
 	       pr_bytes_size(timer->what) + pr_number_size(timer->tries) +
 	       pr_bytes_size(timer->error) + pr_number_size(timer->since_ms) +
 	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips) +
-	       pr_number_size(timer->conflict_retries) + (timer->conflict_retries != 0);
+	       timer_wide_size(timer->conflict_retries) + timer_wide_size(timer->carried);
 }
 
 size_t ps_timer_size(const struct ps_timer *timer)
@@ -144,9 +159,6 @@ uint8_t *ps_timer_put(uint8_t *at, const struct ps_timer *timer)
 	at = pr_number_put(at, TIMER_SINCE, timer->since_ms);
 	at = pr_bytes_put(at, TIMER_TRACE, timer->traceparent);
 	at = pr_number_put(at, TIMER_SKIPS, timer->skips);
-	if (timer->conflict_retries != 0) { /* From field 16 on, a tag takes two bytes. */
-		at = pr_varint_put(at, TIMER_CONFLICT_RETRIES << 3 | PR_WIRE_VARINT);
-		at = pr_varint_put(at, timer->conflict_retries);
-	}
-	return at;
+	at = timer_wide_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
+	return timer_wide_put(at, TIMER_CARRIED, timer->carried);
 }

@@ -23,7 +23,7 @@ struct ps_timer {
 	uint64_t due_ms; /* 0: the one of that name is cleared */
 	uint64_t since_ms;
 	uint32_t tries, conflict_retries;
-	bool json, skips;
+	bool json, skips, carried;
 };
 
 /* Tells a timer from every other of its log, and says which was set first. */

@@ -107,14 +107,17 @@ static bool ask_is_entity(const char *text)
 /* The timers of outcomes have names of the node's. */
 static bool ask_is_name(enum ac_ask_verb verb, const char *name)
 {
-	return verb == AC_ASK_CLEAR && name[0] == '$' ? strlen(name) <= PS_TIMER_NAME_MAX
-						      : ac_timer_name_is_good(rt_bytes_str(name));
+	return (verb == AC_ASK_CLEAR || verb == AC_ASK_TIMERS) && name[0] == '$'
+		       ? strlen(name) <= PS_TIMER_NAME_MAX
+		       : ac_timer_name_is_good(rt_bytes_str(name));
 }
 
 static bool ask_check_texts(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timers__Ask *ask)
 {
-	bool needs_entity = verb == AC_ASK_CLEAR || verb == AC_ASK_ADD;
-	bool needs_name = verb == AC_ASK_CLEAR || verb >= AC_ASK_ADD;
+	bool clears_one = verb == AC_ASK_CLEAR && !ask->all;
+	bool needs_entity = clears_one || verb == AC_ASK_ADD;
+	bool needs_name = clears_one || verb >= AC_ASK_ADD;
+	bool of_timers = verb == AC_ASK_TIMERS || verb == AC_ASK_CLEAR;
 	if ((needs_entity || ask->entity[0] != '\0') && !ask_is_entity(ask->entity)) {
 		return ask_refuse(call, "entity", "TYPE/ID", ask->entity);
 	}
@@ -131,7 +134,13 @@ static bool ask_check_texts(struct ac_call *call, enum ac_ask_verb verb, Troupe_
 	if (strlen(ask->after) > PS_TIMER_NAME_MAX) {
 		return ask_refuse(call, "after", "`next` of this listing", ask->after);
 	}
-	if (!ask_is_one_of(ask->state, "waiting", "parked")) {
+	if (ask->type[0] != '\0' && !ac_type_name_is_good(rt_bytes_str(ask->type))) {
+		return ask_refuse(call, "type", "the name of an aggregate type", ask->type);
+	}
+	if (of_timers && !ask_is_one_of(ask->state, "failing", "failing")) {
+		return ask_refuse(call, "state", "failing", ask->state);
+	}
+	if (!of_timers && !ask_is_one_of(ask->state, "waiting", "parked")) {
 		return ask_refuse(call, "state", "waiting or parked", ask->state);
 	}
 	return ask_is_one_of(ask->missed, "once", "skip") ||
@@ -142,6 +151,7 @@ static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timer
 {
 	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
 	int which = (ask->key[0] != '\0') + (ask->destination[0] != '\0') + (ask->all != 0);
+	bool narrowed = ask->type[0] != '\0' || ask->state[0] != '\0';
 	if (ask->limit > LIMIT_MAX) {
 		ac_call_fail(
 			call, bad, "field limit: is %u, and %u at most", ask->limit, LIMIT_MAX);
@@ -150,6 +160,12 @@ static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timer
 			call, bad, "field times: is %u, and %u at most", ask->times, TIMES_MAX);
 	} else if ((verb == AC_ASK_RETRY || verb == AC_ASK_DROP) && which != 1) {
 		ac_call_fail(call, bad, "needs one of the fields key, destination and all");
+	} else if (verb == AC_ASK_CLEAR && ask->all && !narrowed && ask->entity[0] == '\0' &&
+		   ask->name[0] == '\0') {
+		ac_call_fail(
+			call, bad, "needs one of the fields entity, type, name and state with all");
+	} else if (verb == AC_ASK_CLEAR && !ask->all && narrowed) {
+		ac_call_fail(call, bad, "the fields type and state need the field all");
 	} else {
 		return ask_check_texts(call, verb, ask);
 	}
@@ -181,7 +197,7 @@ Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_rea
 	}
 	ask->limit = ask->limit != 0 ? ask->limit : LIMIT_USUAL;
 	ask->times = ask->times != 0 ? ask->times : 1;
-	bool of_entity = verb == AC_ASK_CLEAR || (verb <= AC_ASK_EFFECTS && ask->entity[0] != '\0');
+	bool of_entity = (verb == AC_ASK_CLEAR || verb <= AC_ASK_EFFECTS) && ask->entity[0] != '\0';
 	*out_reach = verb == AC_ASK_SCHEDULES || verb >= AC_ASK_ADD ? AC_REACH_SCHEDULES
 		     : of_entity                                    ? AC_REACH_ENTITY
 								    : AC_REACH_ALL;

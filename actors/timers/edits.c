@@ -1,5 +1,6 @@
 /* The commands Clear, Retry and Drop of one shard. */
 #include "actors/timers/timers_core.h"
+#include "runtime/base/assert.h"
 
 #define EDITS_MAX 1000u
 
@@ -60,6 +61,67 @@ static void edits_clear(struct ac_look *look)
 		return;
 	}
 	ac_timers_answer_later(look->timers, look->call);
+}
+
+/* ---- many timers ---- */
+struct clearing {
+	struct ac_look *look;
+	bool by_due;  /* the order of the rows */
+	bool untried; /* some that are due may still turn out to fail */
+};
+
+/* The outcome of an effect is delivered by a timer with a name of the node's. Such a timer is cleared
+ * only by its name, or because it is failing. */
+static bool edits_visit_selected(void *arg, const struct ps_timer_row *row)
+{
+	struct clearing *clearing = arg;
+	struct ac_look *look = clearing->look;
+	const enum ac_selected selected = ac_selection_judge(look, row);
+	const bool spared = row->timer.name.data[0] == '$' && look->ask->name[0] == '\0' &&
+			    look->failures == NULL;
+	clearing->untried = clearing->untried || selected == AC_SELECTED_UNTRIED;
+	if (selected == AC_SELECTED_YES && !spared && row->timer.queue.size == 0) {
+		return ac_look_keep(look, row);
+	}
+	return selected != AC_SELECTED_TOO_LATE || !clearing->by_due;
+}
+
+static rt_err edits_read_selected(struct ac_look *look, struct ps_timer_walk *walk)
+{
+	uint8_t pid[PS_PID_MAX];
+	struct clearing clearing = {.look = look, .by_due = look->ask->entity[0] == '\0'};
+	struct ps_timer_walk own = *walk;
+	own.visit = edits_visit_selected;
+	own.arg = &clearing;
+	look->most = EDITS_MAX;
+	rt_err err = clearing.by_due
+			     ? ps_timers_due(&own, (struct rt_bytes){0}, (struct ps_due){0})
+			     : ps_timers_named(&own, ac_ask_pid(look->ask, pid), rt_bytes_str(""));
+	look->more = look->more || clearing.untried;
+	return err;
+}
+
+static void edits_clear_selected(struct ac_look *look)
+{
+	struct ac_timers *timers = look->timers;
+	if (!ac_timers_may_write(timers, look->call)) {
+		ac_answer(ac_timers_host(timers), look->call);
+		return;
+	}
+	struct ps_timer *ends = RT_MUST(calloc(look->count + 1, sizeof(*ends)));
+	uint32_t count = 0;
+	for (const struct ac_timer *row = look->rows; row != NULL; row = row->next) {
+		/* One that has fired or was set anew since its row was written is left alone. */
+		const struct ac_timer *newer = ac_held_find(&timers->held, row->pid, row->name);
+		if (newer == NULL || newer->due.ticket == row->due.ticket) {
+			ends[count++] = (struct ps_timer){.pid = row->pid, .name = row->name};
+		}
+	}
+	if (count > 0) {
+		ac_timers_write(timers, ends, count);
+	}
+	free(ends);
+	ac_edits_answer(look, count, NULL);
 }
 
 /* ---- effects ---- */
@@ -147,6 +209,12 @@ static void edits_change_effects(struct ac_look *look)
 void ac_edits_begin(struct ac_look *look)
 {
 	bool clears = ac_ask_verb_of(&look->call->in) == AC_ASK_CLEAR;
+	if (clears && look->ask->all) {
+		ac_selection_begin(look);
+		look->read = edits_read_selected;
+		look->done = edits_clear_selected;
+		return;
+	}
 	look->read = clears ? edits_read_timer : edits_read_effects;
 	look->done = clears ? edits_clear : edits_change_effects;
 }

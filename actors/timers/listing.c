@@ -13,7 +13,8 @@
 #define ANSWER_BYTES  (512u * 1024u)
 #define ANSWER_FIELDS 30000u /* what the guard of a reader lets pass */
 #define ITEM_FIELDS   20u
-#define PLACE_CHARS   36u /* due, ticket and shard in hex */
+#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* of the rule, and one about an Add */
+#define PLACE_CHARS   36u                    /* due, ticket and shard in hex */
 #define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
 
 struct gathering {
@@ -80,6 +81,17 @@ static void listing_fill_effect(
 	}
 }
 
+void ac_listing_warn(struct ac_look *look, Troupe__Timers__Item *item, const char *sentence)
+{
+	if (item->warnings == NULL) {
+		item->warnings =
+			RT_MUST(rt_arena_alloc(&look->arena, WARNINGS_MAX * sizeof(char *)));
+	}
+	if (item->n_warnings < WARNINGS_MAX) {
+		item->warnings[item->n_warnings++] = listing_word(look, sentence);
+	}
+}
+
 static void listing_fill_schedule(
 	struct ac_look *look, const struct ps_timer *schedule, Troupe__Timers__Item *item)
 {
@@ -95,9 +107,20 @@ static void listing_fill_schedule(
 	bool paused = ac_queue_kind_of(schedule->queue) == AC_OF_RESTING;
 	uint64_t next_ms = paused ? rt_rule_next(rule, look->now_ms) : schedule->due_ms;
 	item->next_ms = RT_MUST(rt_arena_alloc(&look->arena, look->ask->times * sizeof(next_ms)));
+	item->next_local = RT_MUST(rt_arena_alloc(&look->arena, look->ask->times * sizeof(char *)));
 	while (next_ms != 0 && item->n_next_ms < look->ask->times) {
+		char local[RT_RULE_LOCAL_CHARS];
+		if (rt_rule_local(rule, next_ms, local)) {
+			item->next_local[item->n_next_local++] = listing_word(look, local);
+		}
 		item->next_ms[item->n_next_ms++] = next_ms;
 		next_ms = rt_rule_next(rule, next_ms > look->now_ms ? next_ms : look->now_ms);
+	}
+	for (uint32_t i = 0; i < RT_RULE_WARNINGS; i++) {
+		const char *warning = rt_rule_warning(rule, i);
+		if (warning != NULL) {
+			ac_listing_warn(look, item, warning);
+		}
 	}
 	rt_rule_free(rule);
 }
@@ -156,17 +179,16 @@ static void gathering_trim(struct gathering *gathering)
 	}
 }
 
-static bool gathering_wants(const Troupe__Timers__Ask *ask, const struct ps_timer *timer)
+static Troupe__Timers__Item *gathering_add(
+	struct gathering *gathering, const struct ps_timer *timer)
 {
-	struct rt_bytes type, id;
-	bool wanted = ask->type[0] == '\0';
-	for (size_t i = 0; !wanted && i < ask->n_commands; i++) {
-		if (rt_bytes_equal(timer->command, rt_bytes_str(ask->commands[i]))) {
-			ac_pid_split(timer->to.size > 0 ? timer->to : timer->pid, &type, &id);
-			wanted = rt_bytes_equal(type, rt_bytes_str(ask->type));
-		}
+	struct ac_look *look = gathering->look;
+	Troupe__Timers__Item *item = ac_listing_item(look, timer);
+	if (look->failures != NULL) { /* Also one that has left memory, and its error with it. */
+		item->state = listing_word(look, "failing");
 	}
-	return wanted;
+	gathering->items[gathering->count++] = item;
+	return item;
 }
 
 static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
@@ -179,11 +201,10 @@ static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 	if (only[0] != '\0' && !rt_bytes_equal(name, rt_bytes_str(only))) {
 		return false;
 	}
-	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) && gathering_wants(ask, &row->timer) &&
+	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) &&
 		memchr(name.data, AC_RUN_MARK, name.size) == NULL &&
-		(ask->within_ms == 0 || row->timer.due_ms <= look->now_ms ||
-			row->timer.due_ms - look->now_ms <= ask->within_ms)) {
-		gathering->items[gathering->count++] = ac_listing_item(look, &row->timer);
+		ac_selection_judge(look, row) == AC_SELECTED_YES) {
+		(void)gathering_add(gathering, &row->timer);
 	}
 	return gathering->count <= ask->limit;
 }
@@ -195,14 +216,13 @@ static bool gathering_visit_due(void *arg, const struct ps_timer_row *row)
 	const Troupe__Timers__Ask *ask = look->ask;
 	uint64_t due_ms = row->timer.due_ms;
 	char place[PLACE_CHARS + 1];
-	if (!gathering_wants(ask, &row->timer)) {
-		return true;
+	const enum ac_selected selected = ac_selection_judge(look, row);
+	if (selected != AC_SELECTED_YES) {
+		return selected != AC_SELECTED_TOO_LATE;
 	}
 	snprintf(place, sizeof(place), "%016" PRIx64 "%016" PRIx64 "%04x", due_ms, row->ticket,
 		(uint16_t)look->shard);
-	if ((gathering->beyond != NULL && strcmp(place, gathering->beyond) >= 0) ||
-		(ask->within_ms != 0 && due_ms > look->now_ms &&
-			due_ms - look->now_ms > ask->within_ms)) {
+	if (gathering->beyond != NULL && strcmp(place, gathering->beyond) >= 0) {
 		return false;
 	}
 	rt_arena_reset(&gathering->scratch);
@@ -213,9 +233,7 @@ static bool gathering_visit_due(void *arg, const struct ps_timer_row *row)
 	if (gathering->count == 2 * ask->limit + 2) {
 		gathering_trim(gathering);
 	}
-	Troupe__Timers__Item *item = ac_listing_item(look, &row->timer);
-	item->place = listing_word(look, place);
-	gathering->items[gathering->count++] = item;
+	gathering_add(gathering, &row->timer)->place = listing_word(look, place);
 	return ++gathering->of_queue <= ask->limit;
 }
 
@@ -328,7 +346,8 @@ void ac_timers_answer(struct ac_call *call, Troupe__Timers__Listing *listing, ui
 	size_t count = 0, size = 0, fields = 3 * listing->n_missed;
 	for (; count < listing->n_items && count < limit; count++) {
 		size += troupe__timers__item__get_packed_size(listing->items[count]);
-		fields += ITEM_FIELDS + listing->items[count]->n_next_ms;
+		fields += ITEM_FIELDS + WARNINGS_MAX + listing->items[count]->n_next_ms +
+			  listing->items[count]->n_next_local;
 		if (size > ANSWER_BYTES || fields > ANSWER_FIELDS) {
 			break;
 		}
@@ -360,6 +379,7 @@ static void listing_done(struct ac_look *look)
 
 void ac_listing_begin(struct ac_look *look)
 {
+	ac_selection_begin(look);
 	look->read = listing_read;
 	look->done = listing_done;
 }

@@ -42,6 +42,7 @@ static void sending_write(struct sending *sending)
 	const struct pr_answer *out = &sending->call.out;
 	const struct ps_timer none = {.name = sending->set.name, .pid = sending->set.pid};
 	char cause[CAUSE_CHARS] = "";
+	sending->set.carried = false;
 	if (out->offset != 0) {
 		snprintf(cause, sizeof(cause), "%" PRIu32 ":%" PRIu64, out->shard, out->offset);
 	}
@@ -135,8 +136,10 @@ static void sending_read_rule(struct ps_job *job, struct ps_store *store)
 	(void)store;
 	sending->err = ac_schedule_rule(&sending->set, &rule, &sending->info);
 	if (sending->err == RT_OK) {
-		sending->following_ms = rt_rule_next(rule, sending->set.due_ms);
 		sending->next_ms = rt_rule_next(rule, sending->time_ms);
+		sending->following_ms = sending->set.carried
+						? sending->next_ms
+						: rt_rule_next(rule, sending->set.due_ms);
 		sending->ambiguous = sending_is_ambiguous(sending, rule);
 	}
 	rt_rule_free(rule);

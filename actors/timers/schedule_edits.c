@@ -1,4 +1,5 @@
 /* The commands Add, Pause, Resume, Run and Remove. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,24 +9,79 @@
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/instant.h"
 #include "runtime/calendar/rule.h"
 
 /* What the reader's thread has worked out. */
 struct redraft {
 	struct ps_timer schedule; /* as it is to be, but for a pause */
 	Troupe__Timers__Item *item;
-	uint64_t ticket; /* of the row that it was made of */
+	uint64_t ticket; /* of the row that it was made of; 0: there is none */
 	uint8_t to[PS_PID_MAX];
 };
 
-static rt_err redraft_add(struct ac_look *look, struct redraft *redraft)
+static bool schedule_is_paused(const struct ps_timer *schedule)
+{
+	return ac_queue_kind_of(schedule->queue) == AC_OF_RESTING;
+}
+
+static bool schedule_is_due(const struct ps_timer *schedule, uint64_t now_ms)
+{
+	return !schedule_is_paused(schedule) && schedule->due_ms <= now_ms;
+}
+
+static size_t schedule_skip_blanks(struct rt_bytes json, size_t at)
+{
+	while (at < json.size && isspace(json.data[at])) {
+		at++;
+	}
+	return at;
+}
+
+/* Compares valid JSON without the blanks between its tokens. An empty payload is {}. */
+static bool schedule_payloads_equal(struct rt_bytes one, struct rt_bytes other)
+{
+	bool quoted = false, escaped = false;
+	one = one.size > 0 ? one : rt_bytes_str("{}");
+	other = other.size > 0 ? other : rt_bytes_str("{}");
+	for (size_t i = 0, k = 0;; i++, k++) {
+		if (!quoted) {
+			i = schedule_skip_blanks(one, i);
+			k = schedule_skip_blanks(other, k);
+		}
+		if (i == one.size || k == other.size || one.data[i] != other.data[k]) {
+			return i == one.size && k == other.size;
+		}
+		quoted = quoted != (one.data[i] == '"' && !escaped);
+		escaped = !escaped && one.data[i] == '\\';
+	}
+}
+
+static bool schedule_is_unchanged(const struct ps_timer *added, const struct ps_timer *old)
+{
+	return rt_bytes_equal(added->what, old->what) && rt_bytes_equal(added->to, old->to) &&
+	       rt_bytes_equal(added->command, old->command) &&
+	       schedule_payloads_equal(added->payload, old->payload) && added->skips == old->skips;
+}
+
+/* An Add replaces the definition of a schedule, and keeps its progress: the pause, the last run, and a
+ * run that is due. That run keeps its time, and with it its command id. */
+static struct ps_timer schedule_merge(
+	struct ps_timer added, const struct ps_timer *old, uint64_t now_ms)
+{
+	added.since_ms = old->since_ms;
+	if (schedule_is_paused(old)) {
+		added.queue = rt_bytes_str(AC_QUEUE_PAUSED);
+	} else if (schedule_is_due(old, now_ms) || rt_bytes_equal(added.what, old->what)) {
+		added.due_ms = old->due_ms;
+		added.carried = old->carried || !rt_bytes_equal(added.what, old->what);
+	}
+	return added;
+}
+
+static rt_err redraft_add(struct ac_look *look, struct redraft *redraft, const struct rt_rule *rule)
 {
 	const Troupe__Timers__Ask *ask = look->ask;
-	struct rt_rule *rule = NULL;
-	rt_err err = rt_rule_parse(ask->rule, &rule, &look->info);
-	if (err != RT_OK) {
-		return rt_errinfo_wrap(&look->info, RT_E_INVAL, "field rule");
-	}
 	const char *text = rt_rule_text(rule);
 	struct ps_timer *schedule = &redraft->schedule;
 	schedule->queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
@@ -36,10 +92,34 @@ static rt_err redraft_add(struct ac_look *look, struct redraft *redraft)
 	schedule->json = true;
 	schedule->by = look->call->in.by;
 	schedule->skips = strcmp(ask->missed, "skip") == 0;
+	if (schedule->due_ms == 0) {
+		return rt_errinfo_set(&look->info, RT_E_INVAL, "field rule: has no next time");
+	}
+	struct ps_timer shown = *schedule;
+	if (redraft->ticket != 0) {
+		const struct ps_timer old = ac_timer_open(look->rows);
+		shown = schedule_is_unchanged(schedule, &old)
+				? old
+				: schedule_merge(*schedule, &old, look->now_ms);
+	}
+	redraft->item = ac_listing_item(look, &shown);
+	redraft->item->n_warnings =
+		0; /* The rule as it was typed tells more than the stored one. */
+	for (uint32_t i = 0; rt_rule_warning(rule, i) != NULL; i++) {
+		ac_listing_warn(look, redraft->item, rt_rule_warning(rule, i));
+	}
+	return RT_OK;
+}
+
+static rt_err redraft_read_rule(struct ac_look *look, struct redraft *redraft)
+{
+	struct rt_rule *rule = NULL;
+	if (rt_rule_parse(look->ask->rule, &rule, &look->info) != RT_OK) {
+		return rt_errinfo_wrap(&look->info, RT_E_INVAL, "field rule");
+	}
+	rt_err err = redraft_add(look, redraft, rule);
 	rt_rule_free(rule);
-	return schedule->due_ms != 0
-		       ? RT_OK
-		       : rt_errinfo_set(&look->info, RT_E_INVAL, "field rule: has no next time");
+	return err;
 }
 
 static rt_err redraft_resume(struct ac_look *look, struct ps_timer *schedule)
@@ -48,6 +128,7 @@ static rt_err redraft_resume(struct ac_look *look, struct ps_timer *schedule)
 	RT_TRY(ac_schedule_rule(schedule, &rule, &look->info));
 	schedule->queue = rt_bytes_str(AC_QUEUE_SCHEDULES);
 	schedule->due_ms = rt_rule_next(rule, look->now_ms);
+	schedule->carried = false;
 	rt_rule_free(rule);
 	return schedule->due_ms != 0
 		       ? RT_OK
@@ -69,19 +150,20 @@ static rt_err redraft_read(struct ac_look *look, struct ps_timer_walk *walk)
 	struct redraft *redraft = look->result;
 	struct ps_timer *schedule = &redraft->schedule;
 	enum ac_ask_verb verb = ac_ask_verb_of(&look->call->in);
-	if (verb == AC_ASK_ADD) {
-		RT_TRY(redraft_add(look, redraft));
-	} else {
-		walk->visit = redraft_visit;
-		RT_TRY(ps_timers_named(walk, schedule->pid, schedule->name));
-		look->more = false;
-		if (look->rows == NULL || !rt_bytes_equal(look->rows->name, schedule->name)) {
-			return RT_OK;
-		}
-		*schedule = ac_timer_open(look->rows);
+	walk->visit = redraft_visit;
+	RT_TRY(ps_timers_named(walk, schedule->pid, schedule->name));
+	look->more = false;
+	if (look->rows != NULL && rt_bytes_equal(look->rows->name, schedule->name)) {
 		redraft->ticket = look->rows->due.ticket;
 	}
-	if (verb == AC_ASK_RESUME && ac_queue_kind_of(schedule->queue) == AC_OF_RESTING) {
+	if (verb == AC_ASK_ADD) {
+		return redraft_read_rule(look, redraft);
+	}
+	if (redraft->ticket == 0) {
+		return RT_OK;
+	}
+	*schedule = ac_timer_open(look->rows);
+	if (verb == AC_ASK_RESUME && schedule_is_paused(schedule)) {
 		RT_TRY(redraft_resume(look, schedule));
 	}
 	redraft->item = ac_listing_item(look, schedule);
@@ -121,12 +203,54 @@ static void redraft_write(struct ac_look *look, struct redraft *redraft)
 	ac_edits_answer(look, 1, redraft->item);
 }
 
+/* Says what an Add that replaces `old` does to a pause, or to a run that is due. */
+static void redraft_warn(
+	struct ac_look *look, struct redraft *redraft, const struct ps_timer *old, uint64_t now_ms)
+{
+	char due[RT_INSTANT_CHARS], text[AC_SAID_MAX];
+	const struct ps_timer *added = &redraft->schedule;
+	if (schedule_is_paused(old)) {
+		ac_listing_warn(
+			look, redraft->item, "the schedule stays paused until it is resumed");
+	} else if (schedule_is_due(old, now_ms) && !schedule_is_unchanged(added, old)) {
+		rt_instant_print(old->due_ms, due);
+		snprintf(text, sizeof(text), "the run that was due at %.19sZ %s%s", due,
+			added->skips ? "is skipped unless it is still on time"
+				     : "is still sent, as the schedule is now",
+			rt_bytes_equal(added->to, old->to)
+				? ""
+				: "; an attempt in flight may reach the former entity too");
+		ac_listing_warn(look, redraft->item, text);
+	}
+}
+
+/* The merge is made anew, since the schedule may have fired after its row was read. */
+static void redraft_replace(
+	struct ac_look *look, struct redraft *redraft, const struct ac_timer *now)
+{
+	const struct ps_timer old = ac_timer_open(now);
+	const uint64_t now_ms = ac_host_wall_ms(ac_timers_host(look->timers));
+	redraft_warn(look, redraft, &old, now_ms);
+	if (schedule_is_unchanged(&redraft->schedule, &old)) {
+		ac_edits_answer(look, 0, redraft->item);
+	} else if (ac_timers_may_write(look->timers, look->call)) {
+		redraft->schedule = schedule_merge(redraft->schedule, &old, now_ms);
+		redraft_write(look, redraft);
+	} else {
+		ac_timers_answer_later(look->timers, look->call);
+	}
+}
+
 static void redraft_done(struct ac_look *look)
 {
 	struct redraft *redraft = look->result;
 	const struct ps_timer *schedule = &redraft->schedule;
 	const struct ac_timer *now = ac_edits_current(look, schedule->pid, schedule->name);
 	enum ac_ask_verb verb = ac_ask_verb_of(&look->call->in);
+	if (verb == AC_ASK_ADD && now != NULL) {
+		redraft_replace(look, redraft, now);
+		return;
+	}
 	if (verb != AC_ASK_ADD && now == NULL) {
 		ac_call_fail(look->call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no schedule \"%s\"", look->ask->name);

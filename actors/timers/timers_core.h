@@ -48,6 +48,8 @@ struct ac_look {
 	struct ac_call *call; /* NULL: the shard's own; else done answers it */
 	Troupe__Timers__Ask *ask;
 	void *result; /* in the arena */
+	struct ac_failures
+		*failures; /* selection.c, in the arena; NULL: the state does not matter */
 };
 struct ac_looks {
 	TAILQ_HEAD(, ac_look) waiting;
@@ -185,10 +187,24 @@ struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX
 bool ac_ask_covers(
 	const Troupe__Timers__Ask *ask, const struct ps_timer *effect, struct rt_arena *arena);
 
+/* ---- selection.c ---- */
+enum ac_selected {
+	AC_SELECTED_YES,
+	AC_SELECTED_NO,
+	AC_SELECTED_UNTRIED, /* failing timers are asked for; this one is due and has not failed yet */
+	AC_SELECTED_TOO_LATE /* no, and neither is any that is due later */
+};
+/* Before the look is added. */
+void ac_selection_begin(struct ac_look *look);
+/* By the fields type, commands, name, state and within_ms. On the reader's thread. */
+enum ac_selected ac_selection_judge(struct ac_look *look, const struct ps_timer_row *row);
+
 /* ---- listing.c, edits.c, schedule_edits.c: they fill in read and done ---- */
 void ac_listing_begin(struct ac_look *look);
 /* In the look's arena; on any thread. */
 Troupe__Timers__Item *ac_listing_item(struct ac_look *look, const struct ps_timer *timer);
+/* Appends a sentence to the warnings of a schedule's item. */
+void ac_listing_warn(struct ac_look *look, Troupe__Timers__Item *item, const char *sentence);
 void ac_listing_pause(struct ac_look *look, Troupe__Timers__Item *item);
 void ac_edits_begin(struct ac_look *look);
 /* What the name stands for by now, of which the look may have a row; NULL: nothing. */

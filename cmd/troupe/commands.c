@@ -261,19 +261,22 @@ const struct tr_command tr_commands[] = {
 		"Those of all entities come the soonest first. Times are UTC.\n"
 		"  troupe timers order/17\n"
 		"  troupe timers --due 1h\n"
-		"  troupe timers order/17 --clear remind\n",
+		"  troupe timers order/17 --clear remind\n"
+		"  troupe timers --type order --failing --clear-all\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON, tr_timers},
 	{"schedule add", "NAME RULE TYPE/ID COMMAND [JSON]", "send a command again and again",
 		"RULE stands in quotes: 'every 15m', 'daily 02:30 ZONE', 'weekly mon-fri 09:00 "
 		"ZONE',\n"
 		"'monthly 1,last 06:00 ZONE' or 'cron 30 2 * * 1-5 ZONE'; without a zone it is "
 		"UTC.\n"
-		"JSON as for send. A schedule of that name is replaced.\n"
+		"JSON as for send. A schedule of that name is replaced; it keeps its pause and a "
+		"run that is due.\n"
 		"  troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n",
 		4, 5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_schedule_add},
 	{"schedule list", "", "show the schedules, and when each fires next", "Times are UTC.\n", 0,
 		0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_list},
-	{"schedule next", "NAME", "show the next times of a schedule", "Times are UTC.\n", 1, 1,
+	{"schedule next", "NAME", "show the next times of a schedule",
+		"In UTC, and in the rule's zone.\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_schedule_next},
 	{"schedule pause", "NAME", "let a schedule send nothing until it is resumed", "", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},

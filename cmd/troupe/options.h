@@ -116,8 +116,8 @@ struct tr_options {
 		bool clear, keep;
 	} projection;
 	struct {
-		const char *due, *clear, *missed;
-		bool parked;
+		const char *due, *clear, *name, *missed;
+		bool parked, failing, clear_all;
 	} timers;
 	struct {
 		const char *assign, *airports, *airplanes, *horizon, *resume;

@@ -18,6 +18,7 @@ from typing import Any
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
 import troupe_client as wire  # noqa: E402
+from cli import run_troupe  # noqa: E402
 from node import ROOT, Node, program, until  # noqa: E402
 from troupe_client import chunk, number  # noqa: E402
 from troupe_worker import Counter, Json, Message, Session, item  # noqa: E402
@@ -186,13 +187,25 @@ class InWorkers(Clocked):
         self.assertEqual([turn.number(4) + len(turn.all[6]) for turn in self.turns.messages(2)], [3])  # anew
         self.assertEqual([event.payload["n"] for event in self.events("1", "Added", "counter")], [1, 2, 4])
 
-    def test_those_without_a_worker_wait_and_keep_no_others_waiting(self) -> None:
+    def set_and_leave(self, timers: dict[str, int]) -> None:
         self.begin()
-        self.post("1", n=1, timers={"t%d" % i: HOUR * 1000 for i in range(1000)})
+        self.post("1", n=1, timers=timers)
         self.next_asks()
         self.session.call("bye", number(1, self.session.id) + number(2, self.turns.number(1))
                           + chunk(3, self.session.results(self.turns)))
         self.caller.receive()
+
+    def test_all_that_fail_are_cleared_although_memory_holds_few_of_them(self) -> None:
+        self.set_and_leave({"later": DAY * 1000, **{"t%d" % i: HOUR * 1000 for i in range(999)}})
+        self.send("1", "Set", name="sound", after_ms=HOUR * 1000)
+        self.set_clock(2 * HOUR)
+        until(self, lambda: self.rung("1") and self.listed(state="failing", limit=1000)[600:])
+        cleared = run_troupe("timers", "--failing", "--clear-all", url=self.node.url)
+        self.assertEqual((cleared.code, cleared.out), (0, "999 cleared\n"))
+        self.assertEqual([one["name"] for one in self.listed()], ["later"])
+
+    def test_those_without_a_worker_wait_and_keep_no_others_waiting(self) -> None:
+        self.set_and_leave({"t%d" % i: HOUR * 1000 for i in range(1000)})
         for id_ in "123456":
             self.send(id_, "Set", name="t", after_ms=(HOUR + 1) * 1000)
         self.outage(2 * HOUR)
@@ -218,7 +231,8 @@ class Schedules(Clocked):
     def test_after_an_outage_once_or_not_at_all(self) -> None:
         past = -int(time.time()) % HOUR + HOUR // 2  # half past
         self.set_clock(past)
-        until(self, lambda: self.add("once")["due_ms"] > (time.time() + past) * 1000)
+        until(self, lambda: self.done(self.client.query("$timers", "all", "Schedules", {}))["now_ms"]
+              > (time.time() + past - 60) * 1000)
         due_ms = self.add("once")["due_ms"]
         self.add("skip", missed="skip")
         self.add("paused")

@@ -170,6 +170,42 @@ class Operator(unittest.TestCase):
         second = self.web.get("/v1/timers?due=3h&after=" + first["next"])
         self.assertEqual(first["timers"] + second["timers"], listed[:130])
 
+    def test_many_timers_are_cleared_by_type_name_or_entity(self) -> None:
+        for i in range(12):
+            for name in ("nag", "stay"):
+                self.send("alarm/bulk-%d" % i, "Set", name=name, after_ms=50 * DAY_MS)
+        self.send("alarm/bulk", "SetMany", count=1000, after_ms=50 * DAY_MS)
+        self.send("alarm/bulk", "Set", name="one-more", after_ms=50 * DAY_MS)
+
+        def count(*words: str) -> int:
+            return len(self.troupe("timers", "--json", *words).lines)
+        self.assertEqual([count("--type", "alarm", "--name", "nag"), count("--type", "account"), count("--failing")],
+                         [12, 0, 0])
+        for query in ("all=true", "name=nag", "entity=&name=nag", "type=alarm", "all=true&type=alarm&state=parked"):
+            self.assertEqual(self.web.post("/v1/timers/clear?" + query).status, 400)
+        self.troupe("timers", "alarm/bulk", "--clear-all", code=DENIED,
+                    token=self.node.token("bulk-reader", "events alarm/bulk"))
+        for words, said in [(["--name", "nag", "--type", "account"], 0), (["--name", "nag", "--failing"], 0),
+                            (["--name", "nag", "--due", "1d"], 0), (["--name", "nag"], 12), (["alarm/bulk"], 1001)]:
+            self.assertEqual(self.troupe("timers", "--clear-all", *words).out, "%d cleared\n" % said)
+        self.assertEqual((count("--name", "nag"), count("alarm/bulk"), count("--name", "stay")), (0, 0, 12))
+        self.assertEqual(self.web.post("/v1/timers/clear?all=true&type=alarm&name=stay")["changed"], 12)
+
+    def test_a_schedule_that_is_added_again_stays_paused_and_doubtful_rules_get_a_warning(self) -> None:
+        new = {"name": "again", "rule": "monthly 1/15 09:00 America/New_York", "entity": "account/a", "command": "Open"}
+        self.assertRegex(self.troupe("schedule", "add", *new.values()).err, "^troupe: warning: .* fires on 1,16,31;")
+        self.assertRegex(self.troupe("schedule", "next", "again").out,
+                         r"^\S+T1[34]:00:00Z .*  [A-Z][a-z]{2} \S+T09:00:00-0[45]:00 America/New_York\n")
+        same = self.web.post("/v1/schedules/add", new)
+        self.assertEqual((same["changed"], len(same["schedules"][0]["warnings"])), (0, 1))
+        self.assertEqual([self.web.post("/v1/schedules/add", dict(new, command="Deposit", payload=payload))["changed"]
+                          for payload in ({"ref": '" a'}, '{ "ref": "\\" a" }', {"ref": '"a'})], [1, 0, 1])
+        self.troupe("schedule", "pause", "again")
+        other = self.troupe("schedule", "add", *dict(new, rule="daily at 9 pm").values(), "--json")
+        self.assertEqual((other.answer["state"], other.answer["rule"], other.err), (
+            "paused", "daily 21:00 UTC", "troupe: warning: the schedule stays paused until it is resumed\n"))
+        self.troupe("schedule", "remove", "again")
+
     def test_a_schedule_from_the_command_line(self) -> None:
         self.send("account/rent", "Open")
         payload = '\ufeff{"amount": 5,\r\n "ref": "März"}\r\n'.encode("utf-16-le")
@@ -250,6 +286,9 @@ class Operator(unittest.TestCase):
         for words, said in [
                 (["timers", "--due", "soon"], '--due: expected .*found "soon"'), (["timers", ""], "TYPE/ID is empty"),
                 (["timers", "ann" + NASTY + "x"], "expected TYPE/ID"), (["timers", "--clear", "x"], "needs TYPE/ID"),
+                (["timers", "--clear-all"], "needs TYPE/ID, --type"),
+                (["timers", "--clear-all", "--type", ""], "empty"),
+                ([*add, "every day 9h", "account/a", "Open"], 'not a time of day; .*"daily 09:00"'),
                 (["effects", "drop"], "needs one of"), (["effects", "drop", "k", "--all"], "needs one of"),
                 (["effects", "drop", "--to", " "], "--to is empty"), (["effects", "retry", NASTY + "k"], "key|effect"),
                 ([*add, "every", "15m", "account/a", "Open"], "in quotes"),

@@ -2,18 +2,33 @@
 #include "cmd/troupe/commands.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "cmd/text.h"
+#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/timers/ask.h"
 #include "cmd/troupe/timers/table.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/date.h"
 #include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 
-#define PAGE_ITEMS  1000u /* the most of timers.proto */
-#define TIMES_MAX   100u
-#define TIMES_SHOWN 5u
+#define PAGE_ITEMS   1000u /* the most of timers.proto */
+#define TIMES_MAX    100u
+#define TIMES_SHOWN  5u
+#define POLL_US      500000u /* while timers that are due have not been tried yet */
+#define MOMENT_CHARS 33u     /* of a time and its distance, and the gap behind them */
+
+static void timers_print_warnings(const Troupe__Timers__Listing *listing)
+{
+	for (size_t i = 0; i < listing->n_items; i++) {
+		for (size_t k = 0; k < listing->items[i]->n_warnings; k++) {
+			tr_terminal_error("warning: %s", listing->items[i]->warnings[k]);
+		}
+	}
+}
 
 /* All pages, up to --limit. */
 static enum tr_exit timers_list(struct tr_asking *asking, enum cmd_listed sort)
@@ -64,6 +79,12 @@ static enum tr_exit timers_order(struct tr_asking *asking, const char *name, con
 			if (done == NULL) {
 				(void)tr_timetable_print(&table, answer);
 			}
+			if (strcmp(name, "Add") == 0) {
+				timers_print_warnings(answer);
+			}
+			if (more && answer->changed == 0) {
+				usleep(POLL_US);
+			}
 		}
 		troupe__timers__listing__free_unpacked(answer, NULL);
 	}
@@ -79,26 +100,53 @@ static enum tr_exit timers_order(struct tr_asking *asking, const char *name, con
 
 /* ---- timers ---- */
 
+/* Returns what is wrong with the options that clear timers, or NULL. */
+static const char *timers_check_clear(const struct tr_options *options)
+{
+	const bool selects =
+		options->type != NULL || options->timers.name != NULL || options->timers.failing;
+	if (options->timers.clear != NULL) {
+		return options->word_count == 0 || selects || options->timers.clear_all ||
+				       options->timers.due != NULL
+			       ? "--clear needs TYPE/ID, and takes no other filter; to end many "
+				 "timers, "
+				 "write --clear-all with --type, --name or --failing"
+			       : NULL;
+	}
+	if (!options->timers.clear_all) {
+		return NULL;
+	}
+	return !selects && options->word_count == 0
+		       ? "--clear-all needs TYPE/ID, --type, --name or --failing"
+	       : options->limit > 0 ? "--clear-all takes no --limit"
+				    : NULL;
+}
+
 static enum tr_exit timers_run(struct tr_asking *asking)
 {
 	const struct tr_options *options = asking->options;
 	const char *due = options->timers.due, *clear = options->timers.clear;
+	const char *wrong = timers_check_clear(options);
 	struct rt_errinfo info = {0};
 	if (!tr_asking_entity(asking, options->words[0]) ||
-		!tr_asking_word(asking, "--clear", clear, &asking->fields.name)) {
+		!tr_asking_word(asking, "--type", options->type, &asking->fields.type) ||
+		!tr_asking_word(asking, clear != NULL ? "--clear" : "--name",
+			clear != NULL ? clear : options->timers.name, &asking->fields.name)) {
 		return TR_USAGE;
 	}
-	if (clear != NULL && (options->word_count == 0 || due != NULL)) {
-		fprintf(stderr, "troupe: --clear needs TYPE/ID, and takes no --due\n");
+	if (wrong != NULL) {
+		fprintf(stderr, "troupe: %s\n", wrong);
 		return TR_USAGE;
 	}
+	asking->fields.state = cmd_text_field(options->timers.failing ? "failing" : NULL);
+	asking->fields.all = options->timers.clear_all;
 	if (due != NULL && rt_duration_parse(rt_bytes_str(due), &rt_duration_long_ms,
 				   &asking->fields.within_ms, &info) != RT_OK) {
 		fprintf(stderr, "troupe: --due: %s\n", info.text);
 		return TR_USAGE;
 	}
-	return clear != NULL ? timers_order(asking, "Clear", "cleared")
-			     : timers_list(asking, CMD_TIMERS);
+	return clear != NULL || options->timers.clear_all ? timers_order(asking, "Clear", "cleared")
+							  : timers_list(asking, CMD_TIMERS);
 }
 
 static enum tr_exit timers_with(
@@ -180,6 +228,22 @@ enum tr_exit tr_schedule_list(const struct tr_options *options)
 	return timers_with(options, schedule_list);
 }
 
+/* Appends "Mon 2027-01-04T09:00:00+01:00 Europe/Berlin" as a column. A stored rule ends with its zone. */
+static void schedule_add_local(struct pr_text *line, const char *local, const char *rule)
+{
+	static const char *const weekdays[] = {"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"};
+	const char *zone = strrchr(rule, ' ');
+	int32_t day = 0;
+	if (zone == NULL || strlen(local) < RT_DATE_CHARS || !rt_date_parse(local, &day)) {
+		return;
+	}
+	pr_text_printf(line, "%*s%s ",
+		line->size < MOMENT_CHARS ? (int)(MOMENT_CHARS - line->size) : 2, "",
+		weekdays[rt_date_weekday(day) - 1]);
+	tr_plain_add(line, rt_bytes_str(local));
+	tr_plain_add(line, rt_bytes_str(zone));
+}
+
 static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_ms)
 {
 	struct pr_text line = {0};
@@ -188,6 +252,9 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 	}
 	for (size_t i = 0; i < item->n_next_ms; i++) {
 		tr_timetable_add_moment(&line, item->next_ms[i], now_ms);
+		if (i < item->n_next_local) {
+			schedule_add_local(&line, item->next_local[i], item->rule);
+		}
 		(void)tr_print_line(&line);
 	}
 	pr_text_clear(&line);
@@ -212,6 +279,7 @@ static enum tr_exit schedule_next(struct tr_asking *asking)
 		(void)tr_timetable_print(&table, answer);
 	} else if (answer != NULL && answer->n_items > 0) {
 		schedule_print_times(answer->items[0], answer->now_ms);
+		timers_print_warnings(answer);
 	} else if (answer != NULL && !asking->incomplete) {
 		fprintf(stderr, "troupe: there is no such schedule; see troupe schedule list\n");
 		code = TR_USAGE;

@@ -70,6 +70,9 @@ static const struct troupe_http_field place_parameters[] = {
 	}
 static const struct troupe_http_field timers_parameters[] = {
 	{"entity", "TYPE/ID: of this one only"},
+	{"type", "of this aggregate type only"},
+	{"name", "of this name only"},
+	{"state", "\"failing\": only those whose command does not get through"},
 	{"due", "only those that are due so soon, such as 90s or 1h, or overdue"},
 	PAGING,
 	{0},
@@ -77,6 +80,11 @@ static const struct troupe_http_field timers_parameters[] = {
 static const struct troupe_http_field timer_parameters[] = {
 	{"entity", "TYPE/ID"},
 	{"name", "of its timer"},
+	{"all", "\"true\": every timer that matches entity, name, type, state and due"},
+	{"type", "with all: of this aggregate type only"},
+	{"state", "with all: \"failing\" for only those"},
+	{"due", "with all: only those that are due so soon, or overdue"},
+	{"until", "while the answer says `more`: `nowMs` of the first answer"},
 	{0},
 };
 static const struct troupe_http_field schedules_parameters[] = {
@@ -205,7 +213,7 @@ const struct td_native td_natives[] = {
 		.handle = td_models_standings, OPERATIONS, .yields = true},
 	{ROUTE("GET", "/v1/timers", "The timers of an entity, or of all, the soonest first."),
 		TIMERS(td_timers_serve, timers_parameters)},
-	{ROUTE("POST", "/v1/timers/clear", "Ends a timer."),
+	{ROUTE("POST", "/v1/timers/clear", "Ends a timer, or many."),
 		TIMERS(td_timers_serve, timer_parameters)},
 	{ROUTE("GET", "/v1/schedules", "The schedules, with their next times."),
 		TIMERS(td_timers_serve_schedules, schedules_parameters)},

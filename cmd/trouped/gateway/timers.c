@@ -138,6 +138,7 @@ static void timers_ask(struct td_request *request)
 	ask.times = (uint32_t)times;
 	ask.entity = timers_parameter(request, "entity");
 	ask.name = timers_parameter(request, "name");
+	ask.type = timers_parameter(request, "type");
 	ask.after = timers_parameter(request, "after");
 	ask.state = timers_parameter(request, "state");
 	ask.destination = timers_parameter(request, "destination");

@@ -11,7 +11,7 @@
 
 #define HOUR_MS  UINT64_C(3600000)
 #define START_MS (500000 * HOUR_MS + HOUR_MS / 2) /* half past an hour */
-#define ROUNDS   6u /* of reading and committing: more than any run needs */
+#define ROUNDS   12u /* of reading and committing: more than any run needs */
 
 static struct {
 	struct bed bed;
@@ -229,6 +229,73 @@ static void a_retry_is_not_early_when_the_clock_is_set_back(void **state)
 	assert_string_equal(settle(), "");
 }
 
+/* ---- a schedule is added again ---- */
+static void add_and_miss_a_run_for_lack_of_a_worker(void)
+{
+	add("every 1h", "a", 1, "once");
+	the.unserved = true;
+	set_clocks(START_MS + HOUR_MS * 3 / 4, 0);
+	assert_string_equal(settle(), "");
+}
+
+static const char *serve(void)
+{
+	the.unserved = false;
+	set_clocks(the.wall_ms + 20000, 0); /* beyond any backoff */
+	return settle();
+}
+
+static void an_unchanged_add_writes_nothing_and_keeps_the_run_that_is_due(void **state)
+{
+	(void)state;
+	add_and_miss_a_run_for_lack_of_a_worker();
+	uint64_t last = ps_store_last_offset(the.bed.host.store, the.bed.shard.index);
+	add("Every 60 min", "a", 1, "once");
+	assert_int_equal(ps_store_last_offset(the.bed.host.store, the.bed.shard.index), last);
+	assert_string_equal(serve(), "a {\"amount\":1} @30 ");
+}
+
+static void a_new_payload_and_target_keep_the_run_that_is_due(void **state)
+{
+	(void)state;
+	add_and_miss_a_run_for_lack_of_a_worker();
+	add("every 1h", "b", 2, "once");
+	assert_string_equal(serve(), "b {\"amount\":2} @30 ");
+}
+
+static void a_new_rule_keeps_the_run_that_is_due_and_then_counts(void **state)
+{
+	(void)state;
+	add_and_miss_a_run_for_lack_of_a_worker();
+	add("10 * * * *", "a", 1, "once");
+	assert_string_equal(serve(), "a {\"amount\":1} @30 ");
+	set_clocks(START_MS + 100 * 60000, 0);
+	assert_string_equal(settle(), "a {\"amount\":1} @30 a {\"amount\":1} @100 ");
+}
+
+static void a_new_rule_replaces_a_time_that_has_not_come(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "once");
+	add("10 * * * *", "a", 1, "once");
+	set_clocks(START_MS + 40 * 60000, 0);
+	assert_string_equal(settle(), "a {\"amount\":1} @40 ");
+}
+
+static void a_paused_schedule_stays_paused_when_it_is_added_again(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "once");
+	assert_int_equal(ask(TROUPE__KIND__KIND_COMMAND, "Pause", "{\"name\":\"s\"}"), 0);
+	add("every 1h", "a", 1, "once");
+	add("every 30m", "a", 2, "skip");
+	set_clocks(START_MS + HOUR_MS, 0);
+	assert_string_equal(settle(), "");
+	assert_int_equal(ask(TROUPE__KIND__KIND_COMMAND, "Resume", "{\"name\":\"s\"}"), 0);
+	set_clocks(START_MS + 90 * 60000, 0);
+	assert_string_equal(settle(), "a {\"amount\":2} @90 ");
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -240,6 +307,11 @@ int main(void)
 		CASE(a_frequent_rule_does_not_wait_for_the_clocks),
 		CASE(a_backoff_does_not_grow_when_the_clock_is_set_back),
 		CASE(a_retry_is_not_early_when_the_clock_is_set_back),
+		CASE(an_unchanged_add_writes_nothing_and_keeps_the_run_that_is_due),
+		CASE(a_new_payload_and_target_keep_the_run_that_is_due),
+		CASE(a_new_rule_keeps_the_run_that_is_due_and_then_counts),
+		CASE(a_new_rule_replaces_a_time_that_has_not_come),
+		CASE(a_paused_schedule_stays_paused_when_it_is_added_again),
 	};
 	return cmocka_run_group_tests_name("actors/schedules", tests, NULL, NULL);
 }

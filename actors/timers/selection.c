@@ -1,0 +1,98 @@
+/* Which timers an operator means by type, name and state: those that Timers lists, and Clear ends.
+ *
+ * Only memory knows that a timer is failing, and rows are read on another thread. So the worker notes
+ * what it knows just before the read. */
+#include "actors/timers/timers_core.h"
+#include "runtime/base/assert.h"
+
+struct known {
+	uint64_t ticket;
+	bool failed;
+};
+
+struct ac_failures {
+	struct known *known; /* the timers in memory that are due */
+	size_t count;
+	bool sorted;
+	/* A timer between these that is not in memory has left it because it failed (fire.c). */
+	struct ps_due from, to;
+	uint64_t due_ms; /* no later timer counts */
+};
+
+static int selection_compare(const void *left, const void *right)
+{
+	const struct known *a = left, *b = right;
+	return (a->ticket > b->ticket) - (a->ticket < b->ticket);
+}
+
+static void selection_note_failures(struct ac_look *look)
+{
+	const struct ac_held *held = &look->timers->held;
+	const uint64_t time_ms = ac_timers_due_now(look->timers), until_ms = look->ask->until_ms;
+	struct ac_failures *failures = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*failures)));
+	const struct ac_queue *queue;
+	*failures = (struct ac_failures){.known = RT_MUST(rt_arena_alloc(&look->arena,
+						 (held->count + 1) * sizeof(struct known))),
+		.due_ms = until_ms != 0 && until_ms < time_ms ? until_ms : time_ms};
+	TAILQ_FOREACH (queue, &held->queues, place) {
+		if (queue->kind == AC_OF_TIMERS) {
+			failures->from = queue->again;
+			failures->to = queue->front;
+		}
+	}
+	for (uint32_t i = 0; held->buckets != NULL && i <= held->mask; i++) {
+		for (const struct ac_timer *timer = held->buckets[i]; timer != NULL;
+			timer = timer->next) {
+			if (timer->due.ms != 0 && timer->due.ms <= failures->due_ms) {
+				failures->known[failures->count++] =
+					(struct known){timer->due.ticket, timer->error != NULL};
+			}
+		}
+	}
+	look->failures = failures;
+}
+
+void ac_selection_begin(struct ac_look *look)
+{
+	if (strcmp(look->ask->state, "failing") == 0) {
+		look->begin = selection_note_failures;
+	}
+}
+
+static bool selection_has_failed(struct ac_failures *failures, const struct ps_timer_row *row)
+{
+	const struct ps_due due = {row->timer.due_ms, row->ticket};
+	if (!failures->sorted) {
+		qsort(failures->known, failures->count, sizeof(struct known), selection_compare);
+		failures->sorted = true;
+	}
+	const struct known *known = bsearch(&(struct known){.ticket = row->ticket}, failures->known,
+		failures->count, sizeof(struct known), selection_compare);
+	return known != NULL
+		       ? known->failed
+		       : !ps_due_before(due, failures->from) && ps_due_before(due, failures->to);
+}
+
+enum ac_selected ac_selection_judge(struct ac_look *look, const struct ps_timer_row *row)
+{
+	const Troupe__Timers__Ask *ask = look->ask;
+	const struct ps_timer *timer = &row->timer;
+	struct rt_bytes type, id;
+	if ((look->failures != NULL && timer->due_ms > look->failures->due_ms) ||
+		(ask->within_ms != 0 && timer->due_ms > look->now_ms &&
+			timer->due_ms - look->now_ms > ask->within_ms)) {
+		return AC_SELECTED_TOO_LATE;
+	}
+	ac_pid_split(timer->to.size > 0 ? timer->to : timer->pid, &type, &id);
+	bool sends = ask->n_commands == 0;
+	for (size_t i = 0; !sends && i < ask->n_commands; i++) {
+		sends = rt_bytes_equal(timer->command, rt_bytes_str(ask->commands[i]));
+	}
+	if ((ask->type[0] != '\0' && (!sends || !rt_bytes_equal(type, rt_bytes_str(ask->type)))) ||
+		(ask->name[0] != '\0' && !rt_bytes_equal(timer->name, rt_bytes_str(ask->name)))) {
+		return AC_SELECTED_NO;
+	}
+	return look->failures == NULL || selection_has_failed(look->failures, row)
+		       ? AC_SELECTED_YES
+		       : AC_SELECTED_UNTRIED;
+}
