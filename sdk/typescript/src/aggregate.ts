@@ -56,11 +56,11 @@ export interface CommandContext<Events = Types["emitted"]> extends Context {
   /** As it was sent, or in hexadecimal if it is no text. */
   readonly commandId: string;
   /**
-   * From 0 to below 1, the same on every run of this command. Use it instead of `Math.random`. It is not secret: it
-   * follows from the entity and the command id. Make passwords and tokens in the caller, and send them in the command.
+   * From 0 to below 1, the same on every run of this command. Use it instead of `Math.random`. Callers cannot work it
+   * out, but its 53 bits are too few for a password.
    */
   readonly random: number;
-  /** A new UUID at each call, and the same ones on every run of this command. Like `random`, it is not secret. */
+  /** A new UUID at each call, and the same ones on every run of this command. They follow from `random`. */
   readonly uuid: () => string;
   /** Adds an event. All are written together once `decide` has returned; feeds can filter by `tags`. */
   readonly emit: <K extends Name<Events>>(event: K, ...args: Args<Events[K], { tags?: readonly string[] }>) => void;
