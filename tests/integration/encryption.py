@@ -165,7 +165,7 @@ class Strangers(WithCertificates):
             token = node.token("shop", "write")
 
             def gets_in(name: str) -> wire.TroupeClient:
-                client: wire.TroupeClient = self.enterContext(node.client(token))
+                client: wire.TroupeClient = self.enterContext(node.client(node.token(name, "write")))
                 until(self, lambda: client.command("account", name, "Open").code == wire.OK)
                 return client
 

@@ -150,7 +150,7 @@ class Seats(Case):
         strangers[3].sendall(b"GET /health/live HTTP/1.1\r\nHost: h\r\n\r\n")
         strangers[4].sendall(b"POST /accounts HTTP/1.1\r\nHost: h\r\nContent-Length: 100\r\n\r\n")
         strangers[5].sendall(self.request("GET /v1/status", token="troupe_" + "0" * 48))
-        known = [self.enterContext(Web(self.node, token=self.token)) for _ in range(9)]
+        known = [self.enterContext(Web(self.node, token=self.node.token("t%d" % i, "status"))) for i in range(9)]
         self.assertEqual([web.get("/v1/status").status for web in known[:8]], [200] * 8)
         self.assertTrue(all(map(has_ended, strangers)))
         self.assertEqual(known[8].get("/v1/status").body, {"error": "too many connections: this node takes 8"})
