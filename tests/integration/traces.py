@@ -22,6 +22,7 @@ import troupe_client as wire  # noqa: E402
 
 PARENT = "00f067aa0ba902b7"
 INTERNAL, SERVER, CONSUMER = 1, 2, 5
+ALARM = os.path.join(os.path.dirname(trouped()), "..", "..", "tests", "fixtures", "alarm", "alarm.so")
 DIRECT = {"no_proxy": "*"}
 
 
@@ -73,7 +74,7 @@ def spans_of(request: bytes) -> list[Span]:
 
 
 class Collector(http.server.ThreadingHTTPServer):
-    """Answers with `status`. While `open` is clear it answers nobody."""
+    """Answers with `status`. While `open` is clear it answers nobody. A body over `limit` gets 413."""
 
     def __init__(self, test: unittest.TestCase, tls: ssl.SSLContext | None = None) -> None:
         super().__init__(("127.0.0.1", 0), Receiver)
@@ -81,6 +82,8 @@ class Collector(http.server.ThreadingHTTPServer):
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         self.test, self.status, self.open = test, 200, threading.Event()
+        self.limit = 1 << 20
+        self.reply_headers: dict[str, str] = {}
         self.posts: list[tuple[str, Any, bytes]] = []
         self.spans: list[Span] = []
         self.open.set()
@@ -106,13 +109,14 @@ class Receiver(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        status = self.server.status
+        status = self.server.status if len(body) <= self.server.limit else 413
         self.server.posts.append((self.path, self.headers, body))
         self.server.open.wait()
         if status == 200:
             self.server.spans += spans_of(body)
         self.send_response(status)
-        self.send_header("Content-Length", "0")
+        for name, value in {"Content-Length": "0", **self.server.reply_headers}.items():
+            self.send_header(name, value)
         self.end_headers()
 
     def log_message(self, *_: Any) -> None:
@@ -237,6 +241,39 @@ class Exported(unittest.TestCase):
         self.assertEqual(self.node.log().count("HTTP status 503"), 1)
         self.assertNotIn("secret", self.node.log())
         until(self, lambda: web.get("/v1/status")["traces"] == {"sent": 2, "dropped": 0, "failing": False})
+
+    def test_spans_have_no_text_of_an_error_and_no_query(self) -> None:
+        collector, trace = Collector(self), new_trace()
+        web = self.start(collector.url, "--module", ALARM)
+        web.get("/v1/status?note=hush", traceparent=trace)
+        failed = web.post("/v1/alarm/a/Call", {"url": "http://ann:hush@a/"}, traceparent=trace)
+        self.assertIn("user or password", str(failed.body))
+        self.assertTrue(collector.of(trace, 3)["alarm Call"].failed)
+        self.assertNotRegex(b"".join(body for _, _, body in collector.posts), b"hush|user or password")
+
+    def test_retry_after_is_obeyed_to_the_end(self) -> None:
+        collector = Collector(self)
+        collector.status, collector.reply_headers = 429, {"Retry-After": "3000"}
+        self.start(collector.url).get("/v1/status", traceparent=new_trace())
+        until(self, lambda: "HTTP status 429" in self.node.log())
+        self.assertEqual(self.node.terminate(), 0)
+        self.assertEqual(len(collector.posts), 1)
+
+    def test_a_batch_that_is_too_large_is_sent_in_parts(self) -> None:
+        collector = Collector(self)
+        collector.limit = 20000
+        self.start(collector.url, "--otlp-sample", "1")
+        with wire.TroupeClient(self.node.host, self.node.port) as client:
+            client.send_batch([wire.query("account", "x" * 128, "Balance")] * 1000)
+        until(self, lambda: len(collector.spans) >= 1000)
+        self.assertEqual(len({span.id for span in collector.spans}), len(collector.spans))
+
+    def test_a_grpc_port_is_named_as_such(self) -> None:
+        grpc = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        grpc.settimeout(60)
+        self.start(f"http://127.0.0.1:{grpc.getsockname()[1]}").get("/v1/status", traceparent=new_trace())
+        self.enterContext(grpc.accept()[0]).sendall(bytes.fromhex("000006040000000000000500004000"))  # SETTINGS
+        until(self, lambda: "gRPC port" in self.node.log() and "4318" in self.node.log())
 
     def test_a_collector_that_hangs_holds_up_neither_calls_nor_the_end(self) -> None:
         collector = Collector(self)

@@ -179,6 +179,7 @@ static void destination_tend(struct td_destination *destination)
 	if (now_ms >= destination->stall_check_ms) {
 		destination->stall_check_ms = now_ms + STALL_CHECK_MS;
 		destination_find_stall(destination, now_ms);
+		td_path_root_expire(&destination->all->paths, &destination->root, now_ms);
 	}
 	uint32_t limit = destination->all->stopping ? 0 : destination_limit(destination);
 	destination->blocked = 0;

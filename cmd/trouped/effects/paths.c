@@ -8,7 +8,8 @@
 
 #define PREFIXES_MAX 5u
 #define IDLE_MAX     4096u
-#define SOUND_MS     60000u /* how long a response speaks for the prefixes of its URL */
+#define UNUSED_MS    900000u /* longer than the pause between two tries of an effect */
+#define SOUND_MS     60000u  /* how long a response speaks for the prefixes of its URL */
 
 /* ---- the tree ---- */
 
@@ -248,6 +249,19 @@ void td_path_end(struct td_paths *paths, struct td_path *path, const void *reque
 		path->in_flight--;
 		path->stalled = path->stalled && sign != TD_SIGN_WELL && path->in_flight > 0;
 		path_update_lists(paths, path);
+	}
+}
+
+void td_path_root_expire(struct td_paths *paths, const struct td_path *root, uint64_t now_ms)
+{
+	for (struct td_path *path = LIST_FIRST(&paths->restricted), *next;
+		path != NULL && root->open > 0; path = next) {
+		next = LIST_NEXT(path, restricted);
+		if (path != root && path->tasks == 0 &&
+			now_ms >= path->breaker.probe_ms + UNUSED_MS &&
+			td_path_root_of(path) == root) {
+			path_close_breaker(paths, path);
+		}
 	}
 }
 

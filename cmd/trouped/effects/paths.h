@@ -82,6 +82,8 @@ void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms);
 void td_path_end(struct td_paths *paths, struct td_path *path, const void *request,
 	enum td_sign sign, uint64_t began_ms, uint64_t now_ms);
 
+/* Closes the breakers below a root that have had nothing to probe with for a quarter of an hour. */
+void td_path_root_expire(struct td_paths *paths, const struct td_path *root, uint64_t now_ms);
 /* The path admits no request until one gets a response or all have ended. */
 void td_path_stall(struct td_paths *paths, struct td_path *path);
 

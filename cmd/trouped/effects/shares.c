@@ -15,11 +15,11 @@
 #define POOL_RESPONSIVE_BYTES (TD_EFFECTS_BYTES / 8 * 5)
 #define PROBE_BYTES           (TD_EFFECTS_BYTES / 8)
 
-#define VALID_MS            1000u
-#define VALID_RESPONSIVE_MS 50u
-#define PREFETCH_MS         (VALID_MS + 200u)
-#define SKIPS_MAX           6000u /* of five fields each; a message may have 32,768 */
-#define SKIPS_BYTES         ((size_t)384 * 1024)
+#define VALID_MS        1000u
+#define VALID_MOVING_MS 50u
+#define PREFETCH_MS     (VALID_MS + 200u)
+#define SKIPS_MAX       6000u /* of five fields each; a message may have 32,768 */
+#define SKIPS_BYTES     ((size_t)384 * 1024)
 
 static bool shares_is_used_up(const struct td_destination *destination)
 {
@@ -99,9 +99,9 @@ void td_skips_init(struct td_skips *skips, struct td_destinations *all, uint32_t
 	*skips = (struct td_skips){.valid_ms = UINT32_MAX};
 	TAILQ_FOREACH (destination, &all->list, list) {
 		if (shares_is_used_up(destination)) {
-			skips_add(skips, &destination->root,
-				td_destination_is_responsive(destination) ? VALID_RESPONSIVE_MS
-									  : VALID_MS);
+			/* While its requests are young or get responses, memory may be free soon. */
+			bool moving = uv_now(all->loop) - destination->root.progress_ms < VALID_MS;
+			skips_add(skips, &destination->root, moving ? VALID_MOVING_MS : VALID_MS);
 		}
 	}
 	/* The shard that gave the last effect is asked for the probe first. If it has one, the other

@@ -4,7 +4,6 @@
 #include <time.h>
 #include <troupe/client.h>
 
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "cmd/trouped/traces/export.h"
 #include "cmd/trouped/traces/otlp.h"
@@ -12,6 +11,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/random.h"
+
+#define OWN_TYPES "troupe."
 
 /* Of a call, until it is done. */
 struct followed {
@@ -153,12 +154,13 @@ static void spans_call_done(struct ac_call *call)
 }
 
 /* A request has had its chance, an order follows its event, reads of events are mostly polls,
- * and the catalog, the consumers and the progress of process managers are nobody's request. */
+ * and Troupe's own types and the progress of process managers are nobody's request. */
 static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&
 	       in->type.size > 0 && in->type.data[0] != '$' &&
-	       !rt_bytes_equal(in->type, rt_bytes_str(AC_CONSUMER_TABLE_TYPE)) &&
+	       !(in->type.size > strlen(OWN_TYPES) &&
+		       memcmp(in->type.data, OWN_TYPES, strlen(OWN_TYPES)) == 0) &&
 	       !rt_bytes_equal(in->type, rt_bytes_str(AC_PROGRESS_TYPE));
 }
 

@@ -181,6 +181,16 @@ static void sound_urls_are_forgotten_before_an_open_breaker(void **state)
 	assert_false(admits("/bad"));
 }
 
+static void the_breaker_of_a_url_that_is_no_longer_used_closes(void **state)
+{
+	(void)state;
+	request(5, "/bad", TD_SIGN_UNWELL);
+	td_path_root_expire(&paths, &root, now_ms + 600000);
+	assert_int_equal(root.open, 1);
+	td_path_root_expire(&paths, &root, now_ms + 1000000);
+	assert_int_equal(root.open, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -196,6 +206,7 @@ int main(void)
 		TEST(a_connection_ends_the_pause_of_a_host_that_was_down),
 		TEST(a_stalled_url_admits_nothing_until_its_requests_end),
 		TEST(sound_urls_are_forgotten_before_an_open_breaker),
+		TEST(the_breaker_of_a_url_that_is_no_longer_used_closes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
