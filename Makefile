@@ -138,14 +138,14 @@ $(B)/%.o: %.c $(B)/.flags | $(PB_HEADERS)
 # Version and commit are in one object each. Their files are rewritten only when the value changes.
 # COMMIT=hash names the commit of a tree that cannot tell it, such as the context of a container build.
 update = mkdir -p $(@D); echo $(1) | cmp -s - $@ || echo $(1) > $@
-$(GEN)/version.inc: FORCE
+$(GEN)/runtime/base/version.inc: FORCE
 	@$(call update,'#define TROUPE_VERSION "$(VERSION)"')
-$(GEN)/commit.inc: FORCE
+$(GEN)/cmd/commit.inc: FORCE
 	@commit='$(if $(filter command line,$(origin COMMIT)),$(COMMIT))'; commit=$${commit:-$$(sh packaging/commit.sh)}; \
 	 commit=$$(echo "$$commit" | tr -cd 'A-Za-z0-9.+-' | cut -c1-48); \
 	 [ -z "$$commit" -a -e $@ ] || { $(call update,"#define TROUPE_COMMIT \"$${commit:-unknown}\""); }
-$(B)/runtime/base/version.o: $(GEN)/version.inc
-$(B)/cmd/commit.o: $(GEN)/commit.inc
+$(B)/runtime/base/version.o: $(GEN)/runtime/base/version.inc
+$(B)/cmd/commit.o: $(GEN)/cmd/commit.inc
 
 # A module or a program is $(name)_SRCS and its own messages, $(name)_PROTOS; $(name)_LIBS adds to LIBS,
 # $(name)_LDFLAGS to the linker's flags.

@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-#include "version.inc"
+#include "runtime/base/version.inc"
 
 /* Weak: its address is NULL in a program that is linked without cmd/commit.c. */
 extern const char rt_version_linked_commit[] __attribute__((weak));

@@ -62,7 +62,7 @@ class Settings(unittest.TestCase):
 class Files(unittest.TestCase):
     def test_their_options_exist(self) -> None:
         others = {"--from", "--gid", "--uid", "--home-dir", "--shell", "--no-install-recommends", "--interval",
-                  "--start-period"}
+                  "--start-period", "--build-arg"}
         for name in ("container/Containerfile", "container/troupe-member", "container/compose.yaml",
                      "container/kubernetes.yaml", "trouped.service.in", "trouped.conf"):
             self.assertEqual(set(options(text("packaging/" + name).replace(" -- ", " "), *helps().values())) - others,

@@ -40,12 +40,45 @@ static enum tr_exit admin_send(const struct tr_options *options, const char *nam
 
 /* ---- status ---- */
 
+static void admin_set_version(struct tr_view *view, const json_t *of)
+{
+	const char *version = json_string_value(json_object_get(of, "version"));
+	const char *commit = json_string_value(json_object_get(of, "commit"));
+	uint64_t node = (uint64_t)json_integer_value(json_object_get(of, "node"));
+	for (size_t i = 0; version != NULL && i < view->member_count; i++) {
+		if (view->members[i].node == node && view->members[i].version[0] == '\0') {
+			view->members[i].version = version;
+			view->members[i].commit = commit != NULL ? commit : "";
+		}
+	}
+}
+
+/* A coordinator of 0.7.0 or older records no versions. A newer node that is asked knows its own, and
+ * which of its peers are older. The view borrows from the result, which may be NULL. */
+static json_t *admin_learn_versions(const struct tr_options *options, struct tr_view *view)
+{
+	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
+	json_t *status = json_object_get(view->root, "features") == NULL
+				 ? tr_cluster_try_call(options, &call)
+				 : NULL;
+	const json_t *others = json_object_get(status, "otherVersions");
+	if (others != NULL) {
+		admin_set_version(view, status);
+	}
+	for (size_t i = 0; i < json_array_size(others); i++) {
+		admin_set_version(view, json_array_get(others, i));
+	}
+	return status;
+}
+
 static rt_err admin_add_table(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	struct tr_view view;
 	RT_TRY(tr_view_read(json, &view, info));
+	json_t *status = admin_learn_versions(options, &view);
 	tr_table_add(&view, options->cluster.shards, out);
+	json_decref(status);
 	tr_view_done(&view);
 	return RT_OK;
 }

@@ -44,12 +44,17 @@ enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *o
 json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload)
 {
 	const struct troupe_call call = tr_cluster_call(name, payload);
+	return tr_cluster_try_call(options, &call);
+}
+
+json_t *tr_cluster_try_call(const struct tr_options *options, const struct troupe_call *call)
+{
 	struct troupe_answer answer;
 	struct troupe_client *client = tr_client_open(options);
 	if (client == NULL) {
 		return NULL;
 	}
-	json_t *json = troupe_client_call(client, &call, &answer) == TROUPE_OK
+	json_t *json = troupe_client_call(client, call, &answer) == TROUPE_OK
 			       ? json_loadb(answer.payload, answer.payload_size, 0, NULL)
 			       : NULL;
 	troupe_answer_free(&answer);

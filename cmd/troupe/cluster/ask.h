@@ -20,5 +20,6 @@ enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *o
 
 /* The answer to a question that may as well fail: then NULL, and nothing is said. */
 json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload);
+json_t *tr_cluster_try_call(const struct tr_options *options, const struct troupe_call *call);
 
 #endif
