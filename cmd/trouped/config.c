@@ -5,11 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "cmd/nearest.h"
 #include "cmd/option_help.h"
-#include "cmd/path.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/listener/origins.h"
@@ -236,47 +234,11 @@ static rt_err config_set(struct td_config *config, const struct setting *setting
 	return td_value_level(field, value, info);
 }
 
-static const char *without_sqlite(const char *value)
-{
-	return value + (strncmp(value, "sqlite:", 7) == 0 ? 7 : 0);
-}
-
-/* Blanks, quotes and comments are no part of a name, but a folder may have been made with them:
- * which one is meant is not for us to say. */
-static rt_err check_meant(const char *raw, const char *value, struct rt_errinfo *info)
-{
-	if (strcmp(raw, value) == 0 || access(without_sqlite(raw), F_OK) != 0) {
-		return RT_OK;
-	}
-	return rt_errinfo_set(info, RT_E_INVAL,
-		"\"%s\" is meant, but there is also one called \"%s\": rename that, or write the "
-		"one that is meant between quotes in a file of --config",
-		value, raw);
-}
-
 static bool is_path(const struct setting *setting)
 {
 	const char *takes = setting->value == NULL ? "" : setting->value;
 	return strcmp(takes, "DIR") == 0 || strcmp(takes, "FILE") == 0 ||
 	       strcmp(setting->name, "view") == 0;
-}
-
-/* The node creates the directories of `data` and `view`. One that exists is opened whatever its
- * name, since it may hold the only copy of the events. */
-static rt_err check_local(const struct setting *setting, const char *value, struct rt_errinfo *info)
-{
-	const bool data = strcmp(setting->name, "data") == 0;
-	const char *path = data ? value : without_sqlite(value);
-	if ((!data && (strcmp(setting->name, "view") != 0 || path == value)) ||
-		access(path, F_OK) == 0) {
-		return RT_OK;
-	}
-	if (!data && strncmp(path, "//", 2) == 0 && path[2] != '/') {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"sqlite: takes no host; write sqlite:%.100s or sqlite:/%.100s", path + 2,
-			path + 2);
-	}
-	return cmd_path_check(path, "name a directory on a disk of this machine", info);
 }
 
 /* raw: as it was given, value: what of it counts. */
@@ -297,10 +259,14 @@ static rt_err config_apply(struct td_config *config, const struct setting *setti
 	if (is_path(setting)) {
 		RT_TRY(td_value_path(value, path, sizeof(path), info));
 		value = path;
-		RT_TRY(check_local(setting, path, info));
+	}
+	if (strcmp(setting->name, "data") == 0) {
+		RT_TRY(td_value_check_data(value, info));
+	} else if (strcmp(setting->name, "view") == 0) {
+		RT_TRY(td_value_check_view(value, info));
 	}
 	if (setting->kind == TEXT || setting->kind == LIST) {
-		RT_TRY(check_meant(raw, value, info));
+		RT_TRY(td_value_check_meant(raw, value, info));
 	}
 	return config_set(config, setting, value, info);
 }
@@ -390,7 +356,7 @@ struct seen {
 static rt_err trim_value(const struct setting *setting, struct td_lines *lines,
 	struct td_line *line, struct rt_errinfo *info)
 {
-	if (is_path(setting) && access(without_sqlite(line->value), F_OK) == 0) {
+	if (is_path(setting) && td_value_exists(line->value)) {
 		return RT_OK;
 	}
 	if (td_lines_cut_semicolon(lines, line) && is_list(setting)) {
@@ -472,32 +438,6 @@ static rt_err check_timing(const struct td_config *config, struct rt_errinfo *in
 	return RT_OK;
 }
 
-#define NAME_MAX_BYTES 64u
-
-/* People say a node's name or its number in the same places, so a name is no number. */
-static rt_err config_check_name(const char *name, struct rt_errinfo *info)
-{
-	bool digits = true;
-	size_t size = 0;
-	for (; name != NULL && name[size] != '\0'; size++) {
-		char c = name[size];
-		bool digit = c >= '0' && c <= '9';
-		digits = digits && digit;
-		if (!digit && !(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') &&
-			strchr("._-", c) == NULL) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"name: letters, digits, dots, dashes and underscores only, found "
-				"\"%.80s\"",
-				name);
-		}
-	}
-	if (name != NULL && (digits || size > NAME_MAX_BYTES)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "name: %s, found \"%.80s\"",
-			digits ? "not a number" : "at most 64 bytes", name);
-	}
-	return RT_OK;
-}
-
 static rt_err config_check_traces(const struct td_config *config, struct rt_errinfo *info)
 {
 	if (config->otlp == NULL && config->otlp_sample != 0) {
@@ -533,7 +473,7 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 {
 	RT_TRY(check_timing(config, info));
 	RT_TRY(config_check_traces(config, info));
-	RT_TRY(config_check_name(config->name, info));
+	RT_TRY(td_value_check_name(config->name, info));
 	RT_TRY(config_check_origins(config, info));
 	RT_TRY(td_role_check(config, info));
 	return td_address_check(config, info);

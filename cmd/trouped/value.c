@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "cmd/path.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
@@ -132,6 +133,76 @@ rt_err td_value_path(const char *value, char *out, size_t room, struct rt_errinf
 	}
 	int size = snprintf(out, room, "%.*s%s%s", (int)head, value, home, path);
 	return size < (int)room ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "a path is too long");
+}
+
+static const char *without_sqlite(const char *value)
+{
+	return value + (strncmp(value, "sqlite:", 7) == 0 ? 7 : 0);
+}
+
+bool td_value_exists(const char *value)
+{
+	return access(without_sqlite(value), F_OK) == 0;
+}
+
+/* Blanks, quotes and comments are no part of a name, but a folder may have been made with them:
+ * which one is meant is not for us to say. */
+rt_err td_value_check_meant(const char *raw, const char *value, struct rt_errinfo *info)
+{
+	if (strcmp(raw, value) == 0 || !td_value_exists(raw)) {
+		return RT_OK;
+	}
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"\"%s\" is meant, but there is also one called \"%s\": rename that, or write the "
+		"one that is meant between quotes in a file of --config",
+		value, raw);
+}
+
+rt_err td_value_check_data(const char *path, struct rt_errinfo *info)
+{
+	return access(path, F_OK) == 0
+		       ? RT_OK
+		       : cmd_path_check(path, "name a directory on a disk of this machine", info);
+}
+
+rt_err td_value_check_view(const char *url, struct rt_errinfo *info)
+{
+	const char *path = without_sqlite(url);
+	if (path == url || td_value_exists(url)) {
+		return RT_OK;
+	}
+	if (strncmp(path, "//", 2) == 0 && path[2] != '/') {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"sqlite: takes no host; write sqlite:%.100s or sqlite:/%.100s", path + 2,
+			path + 2);
+	}
+	return td_value_check_data(path, info);
+}
+
+#define NAME_MAX_BYTES 64u
+
+/* People say a node's name or its number in the same places, so a name is no number. */
+rt_err td_value_check_name(const char *name, struct rt_errinfo *info)
+{
+	bool digits = true;
+	size_t size = 0;
+	for (; name != NULL && name[size] != '\0'; size++) {
+		char c = name[size];
+		bool digit = c >= '0' && c <= '9';
+		digits = digits && digit;
+		if (!digit && !(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') &&
+			strchr("._-", c) == NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"name: letters, digits, dots, dashes and underscores only, found "
+				"\"%.80s\"",
+				name);
+		}
+	}
+	if (name != NULL && (digits || size > NAME_MAX_BYTES)) {
+		return rt_errinfo_set(info, RT_E_INVAL, "name: %s, found \"%.80s\"",
+			digits ? "not a number" : "at most 64 bytes", name);
+	}
+	return RT_OK;
 }
 
 /* Appends the parameters behind a ? that say where, and for whom. */

@@ -26,6 +26,17 @@ RT_NODISCARD rt_err td_value_level(
  * it. What begins with a variable is refused unless such a file is there. */
 RT_NODISCARD rt_err td_value_path(
 	const char *value, char *out, size_t room, struct rt_errinfo *info);
+/* Whether a path, maybe behind sqlite:, names something. */
+bool td_value_exists(const char *value);
+/* Refuses a value whose raw text, with its blanks, quotes or comment, names a file too. */
+RT_NODISCARD rt_err td_value_check_meant(
+	const char *raw, const char *value, struct rt_errinfo *info);
+/* The node creates these directories, so a word that means another place (cmd/path.h) is refused.
+ * One that exists is accepted whatever its name, since it may hold the only copy of the events. */
+RT_NODISCARD rt_err td_value_check_data(const char *path, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_value_check_view(const char *url, struct rt_errinfo *info);
+/* Of a node; NULL is none, and passes. */
+RT_NODISCARD rt_err td_value_check_name(const char *name, struct rt_errinfo *info);
 /* Where views are kept, for people and logs: what stands in front of an @ but the user's name, and
  * all parameters but the harmless ones, may be secret. */
 void td_value_show_view(const char *url, char *out, size_t room);
