@@ -163,6 +163,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/work/sessions.c \
 	actors/entity/read.c \
 	actors/entity/recover.c \
+	actors/entity/reserve.c \
 	actors/contract/registry.c \
 	actors/contract/registry_load.c \
 	actors/entity/repeat.c \

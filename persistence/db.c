@@ -38,6 +38,10 @@ static const char *const family_names[PS_FAMILIES] = {
 	"compaction_style=kCompactionStyleUniversal;level0_slowdown_writes_trigger=64;" \
 	"level0_stop_writes_trigger=96;"
 
+/* RocksDB gives every family a ttl of 30 days, which for a universal one means that it is rewritten
+ * whole. That frees nothing where no row expires. */
+#define NEVER_EXPIRES "ttl=0;periodic_compaction_seconds=0;"
+
 static const char *const family_options[PS_FAMILIES] = {
 	[PS_TIMERS] = COMMON "write_buffer_size=4194304;memtable_whole_key_filtering=true;"
 			     "memtable_prefix_bloom_size_ratio=0.02",
@@ -50,11 +54,12 @@ static const char *const family_options[PS_FAMILIES] = {
 	"level0_slowdown_writes_trigger=4096;level0_stop_writes_trigger=8192;compression=kZSTD;"
 	"max_bytes_for_level_base=536870912;max_bytes_for_level_multiplier=1000",
 	/* Many small additions, merged by age: levels would rewrite everything for each few. */
-	[PS_INDEX] =
-		COMMON BY_AGE "write_buffer_size=67108864;level0_file_num_compaction_trigger=8",
+	[PS_INDEX] = COMMON BY_AGE NEVER_EXPIRES
+	"write_buffer_size=67108864;level0_file_num_compaction_trigger=8",
 	[PS_DEDUPE] =
 		COMMON BY_AGE "write_buffer_size=4194304;level0_file_num_compaction_trigger=32",
-	[PS_TAGS] = COMMON BY_AGE "write_buffer_size=4194304;level0_file_num_compaction_trigger=16",
+	[PS_TAGS] = COMMON BY_AGE NEVER_EXPIRES
+	"write_buffer_size=4194304;level0_file_num_compaction_trigger=16",
 	[PS_SNAPSHOTS] = COMMON BY_SHARD
 	"write_buffer_size=33554432;enable_blob_files=true;min_blob_size=4096;"
 	"blob_compression_type=kLZ4Compression;enable_blob_garbage_collection=true",

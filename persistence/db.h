@@ -118,8 +118,8 @@ struct ps_store {
 	char manifest[64]; /* the name of that found at open, before it was replaced */
 	char id[33];
 	uint32_t shard_count;
-	uint32_t log_count; /* shard_count + 1 */
-	uint64_t free_low;
+	uint32_t log_count;         /* shard_count + 1 */
+	uint64_t free_low;          /* as in the options */
 	uint64_t slow_read_ns;      /* a record that takes so long has come from the disk */
 	struct ps_shard *shards;    /* log_count */
 	struct ps_journal *journal; /* NULL: one of an older format is looked at */
@@ -132,7 +132,7 @@ struct ps_store {
 
 	/* Any thread. */
 	struct ps_counts counts;
-	_Atomic uint64_t free_space;
+	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* of table files in tmp_dir */
 	_Atomic bool space_low;
 	_Atomic bool index_waits; /* for room on the disk: the writer does not wait for it */

@@ -19,7 +19,6 @@
 #define FORMAT_JOURNAL  3u /* the newest records are in one, of which an older build knows nothing */
 #define FORMAT_TIMERS   4u  /* have rows; an older build would index records without making them */
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
-#define FREE_LOW_BYTES  (256u * 1024u * 1024u)
 #define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */
 #define DIR_MAX         400u   /* bytes of its path */
 #define SHARDS_MAX      65535u
@@ -35,8 +34,7 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 		     uv_mutex_init(&store->tails) | uv_cond_init(&store->room) |
 		     uv_cond_init(&store->settling.wake);
 	RT_ASSERT(failed == 0);
-	store->free_low =
-		options->free_space_low_bytes == 0 ? FREE_LOW_BYTES : options->free_space_low_bytes;
+	store->free_low = options->free_space_low_bytes;
 	store->dir = RT_MUST(strdup(options->dir));
 	store->db_dir = ps_path(options->dir, "db");
 	store->tmp_dir = ps_path(options->dir, "tmp");

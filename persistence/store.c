@@ -55,6 +55,25 @@ bool ps_store_space_low(const struct ps_store *store)
 	return atomic_load_explicit(&store->space_low, memory_order_relaxed);
 }
 
+/* A universal compaction may rewrite a whole family before it frees the old files. */
+static uint64_t store_reserve(const struct ps_store *store)
+{
+	static const int universal[] = {PS_INDEX, PS_DEDUPE, PS_TAGS};
+	uint64_t most = 0;
+	if (store->free_low != 0) {
+		return store->free_low;
+	}
+	for (size_t i = 0; i < sizeof(universal) / sizeof(universal[0]); i++) {
+		uint64_t bytes = 0;
+		if (rocksdb_property_int_cf(store->rocks.db, store->rocks.family[universal[i]],
+			    "rocksdb.live-sst-files-size", &bytes) == 0 &&
+			bytes > most) {
+			most = bytes;
+		}
+	}
+	return PS_RESERVE_BYTES + most;
+}
+
 void ps_store_update_space(struct ps_store *store)
 {
 	struct statvfs fs;
@@ -63,8 +82,10 @@ void ps_store_update_space(struct ps_store *store)
 	}
 	uint64_t space = (uint64_t)fs.f_bavail * fs.f_frsize;
 	atomic_store_explicit(&store->free_space, space, memory_order_relaxed);
-	atomic_store_explicit(&store->space_low, space < store->free_low, memory_order_relaxed);
-	ps_settle_fit(store, space > store->free_low ? space - store->free_low : 0);
+	uint64_t reserve = store_reserve(store);
+	atomic_store_explicit(&store->reserve, reserve, memory_order_relaxed);
+	atomic_store_explicit(&store->space_low, space < reserve, memory_order_relaxed);
+	ps_settle_fit(store, space > reserve ? space - reserve : 0);
 }
 
 /* NOLINTNEXTLINE(readability-function-size): a range and its visitor */
@@ -116,6 +137,7 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		.memtable_bytes = property_sum(store, "rocksdb.cur-size-all-mem-tables"),
 		.block_cache_bytes = rocksdb_cache_get_usage(store->rocks.cache),
 		.free_space_bytes = store_load(&store->free_space),
+		.reserve_bytes = store_load(&store->reserve),
 		.syncs = store_load(&store->counts.syncs),
 		.appended_records = store_load(&store->counts.appended_records),
 		.appended_bytes = store_load(&store->counts.appended_bytes),

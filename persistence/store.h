@@ -41,14 +41,18 @@ struct ps_meta_row {
 /* The format that this build writes (docs/storage.md). */
 #define PS_STORE_FORMAT 4u
 
+#define PS_RESERVE_BYTES (UINT64_C(256) << 20)
+
 struct ps_store_options {
 	const char *dir;
 	bool create;          /* make a new store when dir holds none */
 	uint32_t shard_count; /* for a new store, 0 is 64; an existing one must agree or 0 */
 	const struct ps_meta_row *first_row; /* a new store is never there without it; NULL: none */
-	uint64_t free_space_low_bytes; /* refuse proposals below this much free disk; 0: 256 MiB */
-	uint64_t journal_bytes;        /* how much moves into RocksDB at a time; 0: the usual */
-	bool look_only;  /* nothing is written or indexed: one of an older format stays so */
+	/* The reserve: refuse proposals below this much free disk. 0: PS_RESERVE_BYTES plus the size of
+	 * the largest index. */
+	uint64_t free_space_low_bytes;
+	uint64_t journal_bytes; /* how much moves into RocksDB at a time; 0: the usual */
+	bool look_only;         /* nothing is written or indexed: one of an older format stays so */
 	bool leave_tail; /* records above the index watermark may be uncommitted: leave them without
 			  * rows; whoever learns that they are committed runs catchup.h */
 };
@@ -202,7 +206,7 @@ RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg,
 
 /* Numbers for status pages. Any thread. */
 struct ps_store_stats {
-	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes;
+	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes, reserve_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
 	struct rt_durations_read sync_times;
 	uint64_t syncing_ms; /* the sync that is under way has taken so long */

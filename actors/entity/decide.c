@@ -386,7 +386,9 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 			/* The call was taken. That of a timer is no repeat while the timer is there. */
 		} else if (ac_decision_is_outdated(call)) {
 			ac_answer(host, call);
-		} else if (host->read_only) {
+		} else if (host->read_only &&
+			   !ac_reserve_take(&host->reserve, ac_reserve_use_of(&call->in),
+				   call->in.payload.size)) {
 			call->out.retry_after_ms = 1000;
 			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 				"disk space is low%s: the node only reads; nothing was written",

@@ -20,6 +20,7 @@
 #include "actors/contract/codec.h"
 #include "actors/entity/clocks.h"
 #include "actors/entity/dedupe.h"
+#include "actors/entity/reserve.h"
 #include "actors/entity/unindexed.h"
 #include "actors/entity/versions.h"
 #include "persistence/indexer.h"
@@ -104,9 +105,10 @@ struct ac_host {
 	struct ac_clocks clocks;
 	struct ac_time time; /* wall_ms 0: to be worked out anew */
 	uint64_t time_asked_ms;
-	bool read_only; /* disk space is low */
-	char space[64]; /* then: what is free and what commands need */
-	bool failed;    /* a write failed: nothing is served any more */
+	bool read_only;            /* disk space is low */
+	char space[64];            /* then: what is free and what commands need */
+	bool failed;               /* a write failed: nothing is served any more */
+	struct ac_reserve reserve; /* what may be written although space is low */
 
 	struct ac_proxies proxies;
 	struct ac_counters count;

@@ -195,8 +195,15 @@ void ac_timers_committed(struct ac_timers *timers, uint64_t upto)
 
 bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call)
 {
-	const struct ac_host *host = ac_timers_host(timers);
+	struct ac_host *host = ac_timers_host(timers);
 	if (host->read_only && call != NULL) {
+		enum ac_ask_verb verb = ac_ask_verb_of(&call->in);
+		bool stops = verb == AC_ASK_CLEAR || verb == AC_ASK_DROP || verb == AC_ASK_PAUSE ||
+			     verb == AC_ASK_REMOVE;
+		if (stops &&
+			ac_reserve_take(&host->reserve, AC_RESERVE_TIMERS, call->in.payload.size)) {
+			return true;
+		}
 		call->out.retry_after_ms = 1000;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"disk space is low%s: the node only reads; nothing was written",

@@ -85,6 +85,10 @@ static const struct setting settings[] = {
 	{"journal", BYTES, false, AT(node.journal_bytes), 64u << 10, UINT64_C(4) << 30, "BYTES",
 		"how much moves from the journal into the store's tables at a time (default: "
 		"256M)"},
+	{"disk-reserve", BYTES, false, AT(node.reserve_bytes), 16u << 20, UINT64_C(1) << 44,
+		"BYTES",
+		"with less free disk space the node takes only operators' commands (default: 256M "
+		"plus the size of the largest index)"},
 	{"create", YES_NO, false, AT(create), 0, 0, "yes|no",
 		"make the store when there is none (default: yes)"},
 	{"join", COMMAS, false, AT(join), 0, 0, "URL,...",

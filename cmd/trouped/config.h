@@ -30,7 +30,7 @@ struct td_list {
 /* Numbers that the node is given as they are. */
 struct td_config_node {
 	uint64_t workers, shards; /* 0: the node's own */
-	uint64_t memory_bytes, passivate_s, snapshot_every, journal_bytes;
+	uint64_t memory_bytes, passivate_s, snapshot_every, journal_bytes, reserve_bytes;
 	uint64_t replication, election_ms, heartbeat_ms, dead_after_s;
 };
 

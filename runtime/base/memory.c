@@ -6,13 +6,23 @@
 
 #include "runtime/base/groups.h"
 
-static uint64_t memory_limit_of(const char *folder, int version)
+static uint64_t memory_read(const char *folder, const char *name)
 {
 	char text[64];
-	rt_group_read(folder, version == 2 ? "memory.max" : "memory.limit_in_bytes", text);
+	rt_group_read(folder, name, text);
 	char *end = text;
 	uint64_t limit = strtoull(text, &end, 10);
 	return end == text ? UINT64_MAX : limit; /* no such file, or "max" */
+}
+
+/* Above memory.high the kernel throttles the process, so that is a limit too. */
+static uint64_t memory_limit_of(const char *folder, int version)
+{
+	if (version != 2) {
+		return memory_read(folder, "memory.limit_in_bytes");
+	}
+	uint64_t max = memory_read(folder, "memory.max"), high = memory_read(folder, "memory.high");
+	return high < max ? high : max;
 }
 
 uint64_t rt_memory_of_groups(const char *groups, const char *mount)

@@ -258,7 +258,6 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.since = node->since,
 			.calls = &node->calls,
 			.pace = &node->pace,
-			.free_space_low_bytes = SH_FREE_SPACE_LOW,
 			.cache_bytes = (uint32_t)cache_bytes,
 			.tails = node->tails,
 			.processes = node->processes[i],

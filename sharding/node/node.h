@@ -69,6 +69,7 @@ struct sh_node_options {
 	uint32_t passivate_after_ms;  /* idle; 0: 120,000 */
 	uint32_t snapshot_every;      /* events; 0: 50 */
 	uint64_t journal_bytes;       /* that move into RocksDB at a time; 0: the store's own */
+	uint64_t reserve_bytes;       /* of the disk; 0: the store's own */
 	bool last_words;              /* keeps notes of crashes; the only node of its process */
 	struct sh_node_cluster cluster;
 	struct sh_node_keys keys;

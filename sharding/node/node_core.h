@@ -32,8 +32,7 @@
 #include "sharding/node/self.h"
 #include "sharding/region/region.h"
 
-#define SH_WORKERS_MAX    64u
-#define SH_FREE_SPACE_LOW (256u * 1024u * 1024u) /* below it the node takes no commands */
+#define SH_WORKERS_MAX 64u
 
 enum sh_door_state {
 	SH_DOOR_OPEN,

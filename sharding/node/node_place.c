@@ -165,7 +165,7 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 	const struct sh_node_options *o = &node->options;
 	struct ps_store_options store = {.dir = o->dir,
 		.shard_count = o->shard_count,
-		.free_space_low_bytes = SH_FREE_SPACE_LOW,
+		.free_space_low_bytes = o->reserve_bytes,
 		.journal_bytes = o->journal_bytes,
 		.leave_tail = true};
 	rt_err err = ps_store_open(&store, &node->store, info);

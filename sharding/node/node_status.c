@@ -34,7 +34,7 @@ static void add_store(struct pr_text *text, const struct sh_node *node)
 	pr_text_str(text, ",");
 	NUMBER(text, "diskBytes", stats.disk_bytes);
 	NUMBER(text, "freeBytes", stats.free_space_bytes);
-	NUMBER(text, "lowBytes", SH_FREE_SPACE_LOW);
+	NUMBER(text, "lowBytes", stats.reserve_bytes);
 	NUMBER(text, "memtableBytes", stats.memtable_bytes);
 	NUMBER(text, "blockCacheBytes", stats.block_cache_bytes);
 	NUMBER(text, "syncs", stats.syncs);

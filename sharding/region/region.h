@@ -38,7 +38,6 @@ struct sh_region_options {
 	_Atomic uint64_t *since;
 	_Atomic uint64_t *calls;        /* under way on the node: forwarded ones count too */
 	struct sh_pace *pace;           /* of the node: how fast logs are read for peers */
-	uint64_t free_space_low_bytes;  /* as the store has it, to be told */
 	struct sh_tails *tails;         /* of the node: committed records for its feeds */
 	struct ac_processes *processes; /* of this worker; NULL: none */
 	struct ac_consumers *consumers; /* if this worker has the meta group; NULL: none */

@@ -28,7 +28,8 @@ static void space_measure(struct sh_region *region)
 	ps_store_stats(region->host.store, &stats);
 	(void)snprintf(region->host.space, sizeof(region->host.space),
 		" (%" PRIu64 " MiB are free, commands need %" PRIu64 ")",
-		stats.free_space_bytes / MIB, region->options.free_space_low_bytes / MIB);
+		stats.free_space_bytes / MIB, stats.reserve_bytes / MIB);
+	ac_reserve_fit(&region->host.reserve, stats.reserve_bytes, stats.free_space_bytes);
 }
 
 void sh_space_tick(struct sh_region *region)
@@ -42,6 +43,7 @@ void sh_space_tick(struct sh_region *region)
 	}
 	if (low != region->host.read_only) {
 		region->host.read_only = low;
+		ac_reserve_reset(&region->host.reserve);
 		space_say(region, low);
 	}
 	if (cramped != region->space.cramped) {

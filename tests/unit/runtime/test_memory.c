@@ -63,6 +63,15 @@ static void the_least_of_a_group_and_those_above_it(void **state)
 	assert_int_equal(limit(&tree), 536870912);
 }
 
+static void memory_high_is_a_limit_too(void **state)
+{
+	(void)state;
+	struct tree tree = make("0::/a\n");
+	put(&tree, "a/memory.max", "max\n");
+	put(&tree, "a/memory.high", "536870912\n");
+	assert_int_equal(limit(&tree), 536870912);
+}
+
 static void version_1_beside_others(void **state)
 {
 	(void)state;
@@ -135,6 +144,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_least_of_a_group_and_those_above_it),
+		cmocka_unit_test(memory_high_is_a_limit_too),
 		cmocka_unit_test(version_1_beside_others),
 		cmocka_unit_test(a_container_sees_its_own_group_at_the_top),
 		cmocka_unit_test(no_group_is_no_limit),

@@ -1,0 +1,76 @@
+#include "actors/entity/reserve.h"
+
+#include <string.h>
+
+#include "actors/access/access.h"
+#include "actors/contract/catalog.h"
+#include "actors/contract/consumer_table.h"
+#include "actors/contract/progress.h"
+#include "proto/guard.h"
+#include "proto/wire.h"
+#include "proto/work.pb-c.h"
+
+#define CLUSTER_TYPE "cluster" /* the aggregate of sharding/cluster/ */
+#define RECORD_BYTES 256u      /* beside the payload: names, ids and index rows */
+#define SHARE        32u       /* of the reserve, for each use; RocksDB keeps the rest */
+/* The journal has prepared files for this much, even where the disk has no free byte. */
+#define LEAST_BYTES  (64u << 10)
+
+void ac_reserve_fit(struct ac_reserve *reserve, uint64_t reserve_bytes, uint64_t free_bytes)
+{
+	uint64_t bytes = (free_bytes < reserve_bytes ? free_bytes : reserve_bytes) / SHARE;
+	reserve->budget_bytes = bytes > LEAST_BYTES ? bytes : LEAST_BYTES;
+}
+
+void ac_reserve_reset(struct ac_reserve *reserve)
+{
+	memset(reserve->spent_bytes, 0, sizeof(reserve->spent_bytes));
+}
+
+static bool reserve_is(struct rt_bytes name, const char *word)
+{
+	return rt_bytes_equal(name, rt_bytes_str(word));
+}
+
+/* The catalog has one command for what workers declare and what operators drop. */
+static bool reserve_drops_release(struct rt_bytes payload)
+{
+	Troupe__Work__Type *type = pr_guard_unpack(&troupe__work__type__descriptor, NULL, payload);
+	if (type == NULL) {
+		return false;
+	}
+	bool drops = type->catalog != NULL && type->catalog->dropped;
+	troupe__work__type__free_unpacked(type, NULL);
+	return drops;
+}
+
+enum ac_reserve_use ac_reserve_use_of(const struct pr_call *in)
+{
+	if (reserve_is(in->type, AC_TOKENS_TYPE)) {
+		/* Every caller moves the time of its token's last use. */
+		return reserve_is(in->name, "Use") ? AC_RESERVE_NONE : AC_RESERVE_OPERATOR;
+	}
+	if (reserve_is(in->type, AC_CATALOG_TYPE)) {
+		return reserve_drops_release(in->payload) ? AC_RESERVE_OPERATOR : AC_RESERVE_NONE;
+	}
+	if (reserve_is(in->type, AC_CONSUMER_TABLE_TYPE) ||
+		reserve_is(in->type, AC_PROGRESS_TYPE)) {
+		return AC_RESERVE_CONSUMERS;
+	}
+	if (reserve_is(in->type, AC_BACKUPS_TYPE)) {
+		return AC_RESERVE_BACKUPS;
+	}
+	return reserve_is(in->type, CLUSTER_TYPE)    ? AC_RESERVE_OPERATOR
+	       : reserve_is(in->type, AC_TRAIL_TYPE) ? AC_RESERVE_AUDIT
+						     : AC_RESERVE_NONE;
+}
+
+bool ac_reserve_take(struct ac_reserve *reserve, enum ac_reserve_use use, uint64_t payload_bytes)
+{
+	uint64_t bytes = payload_bytes + RECORD_BYTES;
+	if (use == AC_RESERVE_NONE || reserve->spent_bytes[use] + bytes > reserve->budget_bytes) {
+		return false;
+	}
+	reserve->spent_bytes[use] += bytes;
+	return true;
+}
