@@ -126,6 +126,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/projection/model_ask.c \
 	actors/projection/model_status.c \
 	actors/projection/moment.c \
+	actors/projection/owner.c \
 	actors/projection/page.c \
 	actors/projection/parameters.c \
 	actors/projection/poison.c \
@@ -137,6 +138,7 @@ actors_SRCS := $(actors_DOMAIN_SRCS) \
 	actors/projection/runner.c \
 	actors/projection/runner_feed.c \
 	actors/projection/runner_history.c \
+	actors/projection/runner_slot.c \
 	actors/projection/runner_view.c \
 	actors/projection/source.c \
 	actors/projection/status.c \

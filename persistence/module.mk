@@ -45,6 +45,7 @@ persistence_SRCS := \
 	persistence/view/declare.c \
 	persistence/view/fold.c \
 	persistence/view/meta.c \
+	persistence/view/owner.c \
 	persistence/view/parked.c \
 	persistence/view/postgres.c \
 	persistence/view/postgres_catalog.c \

@@ -183,12 +183,44 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 
 static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
 {
-	if (runner->shard_count == 0) {
-		return rt_errinfo_set(&mail->info, RT_E_AGAIN, "the projection is starting");
+	if (runner->placing.stored == NULL) { /* It has no slot yet. */
+		return ac_projection_need_view(runner, &mail->info);
 	}
-	RT_TRY(ac_projection_runner_build(runner, &mail->info));
+	RT_TRY(ac_projection_runner_build(runner, runner->placing.slot, &mail->info));
 	note_rebuild(runner, "1");
 	return RT_OK;
+}
+
+static rt_err control_take_over(
+	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+{
+	RT_TRY(ac_projection_need_view(runner, &mail->info));
+	if (runner->placing.slot == 0) {
+		return rt_errinfo_set(&mail->info, RT_E_EXISTS,
+			"the view %s belongs to this cluster already",
+			runner->options.projection->name);
+	}
+	RT_TRY(ac_projection_runner_may_take_over(runner, &mail->info));
+	return ac_projection_runner_build(runner, 0, &mail->info);
+}
+
+static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+{
+	const struct ac_projection_order *order = ((struct ac_projection_verb_mail *)mail)->order;
+	RT_TRY(ac_projection_need_view(runner, &mail->info));
+	ac_projection_runner_reap(runner);
+	rt_err err = runner->rebuild.builder != NULL ? RT_E_AGAIN
+						     : ps_view_drop_old(runner->view, &mail->info);
+	if (err == RT_E_AGAIN) {
+		return rt_errinfo_set(&mail->info, RT_E_EXISTS,
+			"%s is being rebuilt, or its old generation is in use; try again later",
+			runner->options.projection->name);
+	}
+	if (err == RT_OK && json_is_true(json_object_get(order->args, "all"))) {
+		err = ac_projection_runner_drop_slots(runner, &mail->info);
+	}
+	ac_projection_runner_measure(runner);
+	return err;
 }
 
 static rt_err abort_build(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
@@ -241,7 +273,8 @@ static const struct verb {
 	{"skip", control_skip, false}, {"reset", control_reset, false},
 	{"parked", ac_projection_verb_parked, true}, {"redrive", ac_projection_verb_redrive, true},
 	{"drop", ac_projection_verb_drop, true}, {"rebuild", control_rebuild, false},
-	{"abort", abort_build, false}, {"swap-back", control_swap_back, false}};
+	{"abort", abort_build, false}, {"swap-back", control_swap_back, false},
+	{"take-over", control_take_over, false}, {"drop-old", control_drop_old, false}};
 
 static const struct verb *find_verb(const char *name)
 {

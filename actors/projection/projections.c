@@ -39,6 +39,10 @@ static rt_err projections_add(struct ac_projections *projections,
 		.feed_url = projections->feed_url,
 		.instance = projections->instance,
 		.shard_count = options->shard_count,
+		.control = projections->source,
+		.reserve_bytes = options->reserve_bytes,
+		.home = options->home,
+		.is_private = options->is_private,
 		.moved = options->moved,
 		.arg = options->arg};
 	struct one *one = &projections->all[projections->count];
@@ -199,6 +203,20 @@ bool ac_projections_settled(struct ac_projections *projections)
 	return all;
 }
 
+uint64_t ac_projections_disk_bytes(struct ac_projections *projections)
+{
+	uint64_t sum = 0;
+	for (uint32_t i = 0; ps_view_is_on_disk(projections->view_url) && i < projections->count;
+		i++) {
+		struct ac_projection_runner *runner = projections->all[i].runner;
+		const struct ps_view_sizes *sizes = &runner->standing.sizes;
+		uv_mutex_lock(&runner->lock);
+		sum += sizes->live + sizes->old + sizes->building + sizes->others;
+		uv_mutex_unlock(&runner->lock);
+	}
+	return sum;
+}
+
 static const struct one *projections_find(
 	const struct ac_projections *projections, const char *name)
 {
@@ -291,6 +309,9 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 			.args = args,
 			.out = out};
 		err = ac_projection_order_run(&order, info);
+		if (strcmp(name, "drop-old") == 0) {
+			ac_projection_queries_trim(one->queries);
+		}
 	}
 	json_decref(args);
 	return err;

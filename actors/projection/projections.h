@@ -20,6 +20,9 @@ struct ac_projections_options {
 	const char *instance;     /* unique among the processes that share a view */
 	uint32_t shard_count;     /* 0: asked of the feed */
 	const char *const *names; /* of projections and models; ends with NULL. NULL: all */
+	uint64_t home;            /* a hash of the host and the data directory */
+	bool is_private;          /* the views lie in that directory */
+	uint64_t reserve_bytes;   /* of their disk; rebuilds leave half of it free */
 	void (*moved)(void *arg); /* a view has got on: on a runner's thread; or NULL */
 	void *arg;
 };
@@ -42,7 +45,8 @@ void ac_projections_close(struct ac_projections *projections);
  *   parked      {limit}             {"parked":[...]}
  *   redrive     {shard,offset,index} or all that are parked: {"applied":n,"failed":n}
  *   drop        {shard,offset,index} or {all:true}: {"dropped":n}
- *   rebuild abort swap-back         status
+ *   rebuild abort swap-back take-over   status
+ *   drop-old    {all}               status
  *
  * A model in memory has list and status only.
  *
@@ -62,6 +66,8 @@ void ac_projections_learn(struct ac_projections *projections);
 /* Appends a short status of each, [{...},...], without asking anybody: as good as what was learnt
  * last. Returns the events that they are behind by, all together. */
 uint64_t ac_projections_brief(struct ac_projections *projections, struct pr_text *out);
+/* What the views take on this machine, in SQLite, as measured last. */
+uint64_t ac_projections_disk_bytes(struct ac_projections *projections);
 /* Has every projection been where the feed's end was when it began to run, or does it not run:
  * paused, stopped, or of another version? */
 bool ac_projections_settled(struct ac_projections *projections);

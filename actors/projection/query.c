@@ -23,6 +23,8 @@ struct ac_projection_queries {
 	uv_cond_t given_back;
 	struct ps_view_reader *free[AC_PROJECTION_READERS];
 	uint32_t free_count, open_count;
+	/* Under the runner's lock: offsets and marks that the feed has confirmed to a query. */
+	struct ac_projection_owner verified;
 };
 
 struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_runner *runner)
@@ -40,12 +42,30 @@ void ac_projection_queries_close(struct ac_projection_queries *queries)
 	for (uint32_t i = 0; i < queries->free_count; i++) {
 		ps_view_reader_close(queries->free[i]);
 	}
+	ac_projection_owner_done(&queries->verified);
 	uv_cond_destroy(&queries->given_back);
 	uv_mutex_destroy(&queries->lock);
 	free(queries);
 }
 
 /* ---- readers ---- */
+void ac_projection_queries_trim(struct ac_projection_queries *queries)
+{
+	struct ps_view_reader *idle[AC_PROJECTION_READERS];
+	uv_mutex_lock(&queries->lock);
+	uint32_t count = queries->free_count;
+	for (uint32_t i = 0; i < count; i++) {
+		idle[i] = queries->free[i];
+	}
+	queries->free_count = 0;
+	queries->open_count -= count;
+	uv_cond_broadcast(&queries->given_back);
+	uv_mutex_unlock(&queries->lock);
+	for (uint32_t i = 0; i < count; i++) {
+		ps_view_reader_close(idle[i]);
+	}
+}
+
 static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_ns,
 	struct ps_view_reader **out, struct rt_errinfo *info)
 {
@@ -77,6 +97,8 @@ static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_
 		queries->open_count--;
 		uv_cond_signal(&queries->given_back);
 		uv_mutex_unlock(&queries->lock);
+	} else {
+		ps_view_reader_move(*out, queries->runner->placing.slot);
 	}
 	return err;
 }
@@ -229,13 +251,14 @@ static rt_err query_glance(
 	return err;
 }
 
-/* With the runner's lock: has the feed yet to say whether the view is of its history? While the
- * feed or the database is away the view passes for what it was. */
+/* With the runner's lock: has the feed yet to say whether the view is of its history? Once it has,
+ * the view passes for what it was while the feed or the database is away. */
 static bool is_unsure(const struct ac_projection_runner *runner)
 {
 	const struct ac_projection_standing *standing = &runner->standing;
-	return !standing->confirmed && !standing->gone && !standing->feed_waits &&
-	       !standing->database_waits && standing->state != AC_PROJECTION_STOPPED &&
+	bool unknown = !standing->placed ||
+		       (!standing->confirmed && !standing->gone && !standing->feed_waits);
+	return unknown && !standing->database_waits && standing->state != AC_PROJECTION_STOPPED &&
 	       standing->state != AC_PROJECTION_ENDED && !runner->closing;
 }
 
@@ -253,6 +276,9 @@ static rt_err check_history(
 		err = query_fail_gone(runner, RT_E_UNAVAILABLE, info);
 	} else if (is_unsure(runner)) {
 		err = rt_errinfo_set(info, RT_E_TIMEOUT, "the projection is starting");
+	} else if (!runner->standing.placed) {
+		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "the view is not open: %.400s",
+			runner->standing.error);
 	}
 	uv_mutex_unlock(&runner->lock);
 	return err;
@@ -348,6 +374,72 @@ static void query_add_position(struct seen *seen, uint32_t count, struct pr_text
 	free(token);
 }
 
+/* With the runner's lock: leaves in the position only what this node cannot vouch for, and says
+ * whether there is any. It can for shards that it writes itself, and for the feed's current terms. */
+static bool query_keep_unknown(const struct ac_projection_queries *queries,
+	const struct ps_view_position *at, uint32_t count)
+{
+	const struct ac_projection_runner *runner = queries->runner;
+	const struct ac_projection_owner *known = &queries->verified;
+	bool any = false;
+	for (uint32_t i = 0; i < count; i++) {
+		bool current = at->marks[i] != 0 && at->marks[i] == runner->published.terms[i];
+		bool verified = known->shard_count > 0 && at->marks[i] == known->marks[i] &&
+				at->offsets[i] <= known->offsets[i];
+		if (at->mine[i] || current || verified) {
+			at->offsets[i] = at->marks[i] = 0;
+		}
+		any = any || at->offsets[i] != 0;
+	}
+	return any;
+}
+
+/* With the runner's lock. */
+static void query_remember(
+	struct ac_projection_queries *queries, const struct ps_view_position *at, uint32_t count)
+{
+	struct ac_projection_owner *known = &queries->verified;
+	if (known->shard_count == 0) {
+		ac_projection_owner_init(known, count);
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		if (at->offsets[i] != 0) {
+			known->offsets[i] = at->offsets[i];
+			known->marks[i] = at->marks[i];
+		}
+	}
+}
+
+/* Checks that the snapshot which a query has read is of this history, whoever has written it and
+ * whatever has become live meanwhile. RT_E_AGAIN: it is not, and the runner looks for its own. */
+static rt_err query_verify(const struct asked *asked, const struct ps_view_position *at,
+	uint32_t count, struct rt_errinfo *info)
+{
+	struct ac_projection_runner *runner = asked->queries->runner;
+	const struct ac_projection_ask ask = {.position = at->offsets,
+		.marks = at->marks,
+		.shard_count = count,
+		.timeout_ms = left_ms(asked->until_ns) + 1};
+	bool ours = false;
+	uv_mutex_lock(&runner->lock);
+	bool unknown = query_keep_unknown(asked->queries, at, count);
+	uv_mutex_unlock(&runner->lock);
+	if (!unknown) {
+		return RT_OK;
+	}
+	RT_TRY(ac_projection_feed_has(runner->options.control, &ask, &ours, info));
+	uv_mutex_lock(&runner->lock);
+	if (ours) {
+		query_remember(asked->queries, at, count);
+	} else {
+		runner->standing.placed = false;
+		runner->placing.doubted = true;
+		ac_projection_runner_nudge(runner);
+	}
+	uv_mutex_unlock(&runner->lock);
+	return ours ? RT_OK : query_fail_gone(runner, RT_E_AGAIN, info);
+}
+
 static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct pr_text *out,
 	struct rt_errinfo *info)
 {
@@ -356,15 +448,23 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 	struct ac_rows rows = {.out = out, .first = true};
 	RT_TRY(take_reader(queries, asked->until_ns, &reader, info));
 	struct seen seen = {.offsets = RT_MUST(calloc(2 * (size_t)shard_count, sizeof(uint64_t)))};
+	const struct ps_view_position at = {.offsets = seen.offsets + shard_count,
+		.marks = RT_MUST(calloc(shard_count, sizeof(*at.marks))),
+		.mine = RT_MUST(calloc(shard_count, sizeof(*at.mine)))};
 	query_see(queries->runner, &seen, shard_count);
+	ps_view_reader_report(reader, &at);
 	out->size = 0;
 	pr_text_str(out, "{\"rows\":[");
 	rt_err err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
-		left_ms(asked->until_ns), ac_rows_add, &rows, seen.offsets + shard_count, info);
+		left_ms(asked->until_ns), ac_rows_add, &rows, NULL, info);
+	ps_view_reader_report(reader, NULL);
 	give_reader(queries, reader);
 	if (err == RT_OK) {
 		query_add_position(&seen, shard_count, out);
+		err = query_verify(asked, &at, shard_count, info);
 	}
+	free(at.marks);
+	free(at.mine);
 	free(seen.offsets);
 	return err != RT_OK || !out->failed
 		       ? err

@@ -21,6 +21,8 @@ struct ac_projection_queries;
 struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_runner *runner);
 /* When nobody asks any more. */
 void ac_projection_queries_close(struct ac_projection_queries *queries);
+/* Closes idle readers. A file that one of them has open keeps its disk space although it is dropped. */
+void ac_projection_queries_trim(struct ac_projection_queries *queries);
 
 /* Is the view there already? RT_E_AGAIN: no, and info says where it is, or that it is starting.
  * Blocks for a look into the database only, where other instances write. "": it has started.

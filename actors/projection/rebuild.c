@@ -51,8 +51,19 @@ static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projec
 static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_mail *mail)
 {
 	struct ac_projection_runner *builder = ((struct handover *)mail)->builder;
-	RT_TRY(builder->takeover.gone ? ps_view_replace(builder->view, &mail->info)
-				      : ps_view_swap(builder->view, &mail->info));
+	bool takes_over = builder->options.takes_over;
+	if (takes_over) {
+		RT_TRY(ac_projection_runner_may_take_over(live, &mail->info));
+	} else if (builder->options.slot != live->placing.slot) {
+		return rt_errinfo_set(&mail->info, RT_E_FENCED, "another cluster has the view now");
+	}
+	RT_TRY(ac_projection_runner_claim_built(live, builder->view, &mail->info));
+	RT_TRY(builder->takeover.gone || takes_over ? ps_view_replace(builder->view, &mail->info)
+						    : ps_view_swap(builder->view, &mail->info));
+	if (takes_over && live->view != NULL && !live->outdated) {
+		rt_err err = ps_view_leave(live->view, NULL);
+		RT_MAYBE(err != RT_OK); /* Then its share of the other slot expires. */
+	}
 	ps_view_close(builder->view); /* Only one runner writes a generation. */
 	builder->view = builder->apply.view = NULL;
 	return rebuild_let_go(live, mail);
@@ -191,7 +202,8 @@ void ac_projection_runner_build_step(struct ac_projection_runner *runner)
 	}
 }
 
-rt_err ac_projection_runner_build(struct ac_projection_runner *runner, struct rt_errinfo *info)
+rt_err ac_projection_runner_build(
+	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info)
 {
 	struct ac_projection_runner *builder = NULL;
 	ac_projection_runner_reap(runner);
@@ -201,7 +213,10 @@ rt_err ac_projection_runner_build(struct ac_projection_runner *runner, struct rt
 	}
 	struct ac_projection_options options = runner->options;
 	options.shard_count = runner->shard_count;
-	options.instead_of = runner->view != NULL ? ps_view_generation(runner->view) : 0;
+	options.slot = slot;
+	options.takes_over = slot != runner->placing.slot;
+	options.instead_of =
+		runner->view != NULL && !options.takes_over ? ps_view_generation(runner->view) : 0;
 	RT_TRY(ac_projection_runner_open(&options, runner, &builder, info));
 	uv_mutex_lock(&runner->lock);
 	runner->rebuild.builder = builder;

@@ -350,6 +350,9 @@ static void runner_turn(struct ac_projection_runner *runner)
 	if (!ac_projection_runner_prepare(runner)) {
 		return;
 	}
+	if (runner->live == NULL && !ac_projection_runner_keep_slot(runner)) {
+		return;
+	}
 	ac_projection_runner_build_anew(runner);
 	ac_projection_runner_heartbeat(runner);
 	if (runner->restart && !runner->outdated) {
@@ -422,6 +425,9 @@ static void free_runner(struct ac_projection_runner *runner)
 	free(runner->share.mine);
 	free(runner->published.offsets);
 	free(runner->published.mine);
+	free(runner->published.terms);
+	free(runner->placing.stored);
+	ac_projection_owner_done(&runner->placing.self);
 	free(runner->takeover.target);
 	free(runner->takeover.marks);
 	uv_cond_destroy(&runner->news);
@@ -456,6 +462,7 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	struct ac_projection_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->options = *options;
 	runner->live = live;
+	runner->placing.slot = options->slot;
 	runner->shard_count = options->shard_count;
 	TAILQ_INIT(&runner->mail.queue);
 	runner->restart = true;

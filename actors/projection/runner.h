@@ -15,6 +15,9 @@
  * was put back from a copy, recovered or made anew. Then a builder replaces the view, as it does
  * one of another version, and nobody is answered from the old one.
  *
+ * A view that another cluster owns is left alone: the runner keeps its own in another slot of the
+ * database (runner_slot.c).
+ *
  * Threads:  open, close, tell, nudge, look from any thread; the rest is the runner's. tell runs a
  *           function on the runner's thread, between transactions.
  * Blocking: everything may; nothing here is for workers.
@@ -27,6 +30,7 @@
 #include <uv.h>
 
 #include "actors/projection/apply.h"
+#include "actors/projection/owner.h"
 #include "actors/projection/source.h"
 
 #define AC_PROJECTION_GONE_TEXT                                                                  \
@@ -50,6 +54,13 @@ struct ac_projection_options {
 	const char *view_url, *feed_url, *instance; /* borrowed for its life */
 	uint32_t shard_count;                       /* 0: the feed's node is asked */
 	uint64_t instead_of;                        /* a builder's: the generation it replaces */
+	uint32_t slot;                              /* a builder's: where it builds */
+	/* For blocking calls from any thread: the runner's own client may be busy with long polls. */
+	struct ac_projection_source *control;
+	uint64_t reserve_bytes; /* of the disk; a backlog is not written into its last half */
+	bool takes_over;        /* a builder's: that slot is another cluster's */
+	uint64_t home;          /* a hash of this node's host and data directory */
+	bool is_private;        /* the view lies in that directory */
 	/* The view has got on. Called on the runner's thread, without a lock. NULL: nobody asks. */
 	void (*moved)(void *arg);
 	void *arg;
@@ -73,6 +84,10 @@ struct ac_projection_standing {
 	bool caught_up; /* has been where the feed's end was when it began to run, or went on */
 	bool gone;      /* the live generation is of another history */
 	bool confirmed; /* the feed has said that it has what the view has */
+	bool placed;    /* it has found its slot, and opened the view there */
+	uint32_t slot;
+	char neighbor[AC_PROJECTION_ID_MAX]; /* the cluster that has slot 0, if known */
+	struct ps_view_sizes sizes;
 };
 
 struct ac_projection_runner;
@@ -94,6 +109,7 @@ struct ac_projection_mailbox {
 struct ac_projection_published {
 	uint64_t *offsets; /* of shards that are mine */
 	bool *mine;
+	uint32_t *terms; /* marks of the feed's end: whatever has them is of this history */
 };
 
 /* What a live runner knows of its builder, which its thread makes and frees. */
@@ -130,6 +146,17 @@ struct ac_projection_sharing {
 	uint64_t renew_ns;
 };
 
+/* runner_slot.c: which slot is this cluster's. */
+struct ac_projection_placing {
+	struct ac_projection_owner self;
+	char *stored;         /* the owner of the open generation, as last verified */
+	bool must_build;      /* the slot was chosen although it lacks this history's rows */
+	uint64_t unproven_ns; /* since when it waits for a slot's writer to show its cluster */
+	uint64_t renew_ns, measure_ns;
+	_Atomic uint32_t slot; /* any thread may read it */
+	_Atomic bool doubted;  /* set by a query that found rows of another history */
+};
+
 /* rebuild.c: a builder on its way to being the live view. */
 struct ac_projection_takeover {
 	bool sealed, live_held;
@@ -159,6 +186,7 @@ struct ac_projection_runner {
 	struct ac_projection_reading feed;
 	struct ac_projection_apply apply;
 	struct ac_projection_sharing share;
+	struct ac_projection_placing placing;
 	struct ac_projection_takeover takeover;
 	struct ps_view *view;
 	bool outdated;     /* the view is of another version: it is not written */
@@ -236,6 +264,28 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner);
 /* Is the transaction to be committed now although more might come? */
 bool ac_projection_runner_is_full(void *runner);
 
+/* ---- runner_slot.c, of a live runner ---- */
+/* Chooses the slot to open. False: not now, and the runner has been told when to try again. */
+bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner);
+/* Stores this cluster as the owner of the generation that was just opened. False: as above. */
+bool ac_projection_runner_claim(struct ac_projection_runner *runner);
+/* Now and then: renews the claim, notices another owner, and measures the view. False: the view was
+ * closed. */
+bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner);
+/* Renews the claim at once. False: the owner has changed or the database fails, and the view was
+ * closed. */
+bool ac_projection_runner_reclaim(struct ac_projection_runner *runner);
+void ac_projection_runner_measure(struct ac_projection_runner *runner);
+/* RT_E_EXISTS: another cluster writes slot 0. */
+RT_NODISCARD rt_err ac_projection_runner_may_take_over(
+	struct ac_projection_runner *runner, struct rt_errinfo *info);
+/* Stores this cluster as the owner of a generation that is about to be live. */
+RT_NODISCARD rt_err ac_projection_runner_claim_built(
+	struct ac_projection_runner *runner, struct ps_view *built, struct rt_errinfo *info);
+/* Drops the slots above 0 that no instance uses. */
+RT_NODISCARD rt_err ac_projection_runner_drop_slots(
+	struct ac_projection_runner *runner, struct rt_errinfo *info);
+
 /* ---- runner_feed.c ---- */
 /* Applies one page, or waits for one. */
 void ac_projection_runner_work(struct ac_projection_runner *runner);
@@ -262,9 +312,10 @@ void ac_projection_runner_build_end(struct ac_projection_runner *runner);
 void ac_projection_runner_build_over(struct ac_projection_runner *runner);
 
 /* ---- rebuild.c, of a live runner ---- */
-/* Starts a builder beside this one. RT_E_EXISTS: there is one. */
+/* Starts a builder in that slot: the runner's own, or 0 to take that over. RT_E_EXISTS: there is a
+ * builder. */
 RT_NODISCARD rt_err ac_projection_runner_build(
-	struct ac_projection_runner *runner, struct rt_errinfo *info);
+	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
 /* Frees a builder that is over. */
 void ac_projection_runner_reap(struct ac_projection_runner *runner);
 /* Makes this instance the only one that writes: others are told through the view to give up their

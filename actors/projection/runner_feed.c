@@ -11,6 +11,7 @@
 #define HELD_LOOK_MS     10u
 #define HELD_LOOK_MAX_MS 250u
 #define HELD_BOUND_MS    30000u
+#define SPACE_LOOK_MS    1000u
 #define LIVE_PAGE        (512u << 10)
 #define BUILD_PAGE       (2u << 20)
 #define NEAR_RECORDS     4096u /* to the feed's end: then the live runner is held */
@@ -231,6 +232,24 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 	ac_projection_runner_wait(runner, until, true);
 }
 
+/* A rebuild or a long backlog can fill any disk, and a full disk fails the store beside it. */
+static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
+{
+	static const char text[] =
+		"disk space is low: it goes on when half of --disk-reserve is free";
+	const struct ac_projection_options *options = &runner->options;
+	bool low = runner->feed.more &&
+		   ps_view_free_bytes(options->view_url) < options->reserve_bytes / 2;
+	if (low != (strcmp(runner->standing.error, text) == 0)) { /* Only this thread writes it. */
+		ac_projection_runner_enter(runner, runner->state, low ? text : "");
+	}
+	if (low && ac_projection_runner_settle(runner)) {
+		ac_projection_runner_wait(
+			runner, rt_clock_now_ns() + SPACE_LOOK_MS * RT_NS_PER_MS, false);
+	}
+	return low;
+}
+
 void ac_projection_runner_work(struct ac_projection_runner *runner)
 {
 	if (!runner->feed.has_page) {
@@ -243,6 +262,9 @@ void ac_projection_runner_work(struct ac_projection_runner *runner)
 		if (!runner->feed.has_page) {
 			return;
 		}
+	}
+	if (runner_feed_waits_for_space(runner)) {
+		return;
 	}
 	enum ac_projection_end end =
 		ac_projection_apply_page(&runner->apply, &runner->feed.page, rt_clock_now_ns());

@@ -59,6 +59,9 @@ void ac_projection_runner_gone(struct ac_projection_runner *runner)
 		return;
 	}
 	ac_projection_runner_drop_page(runner);
+	if (!ac_projection_runner_reclaim(runner)) {
+		return;
+	}
 	/* Other instances learn it from the view: their shards may lack nothing. */
 	if (ps_view_setting_put(runner->view, "gone", "1", &info) != RT_OK) {
 		ac_projection_runner_database_trouble(runner, info.text);
@@ -153,7 +156,7 @@ void ac_projection_runner_build_anew(struct ac_projection_runner *runner)
 		runner->rebuild.swapped_back = true; /* An outdated view is built by itself once. */
 	}
 	runner->rebuild.after_ns = now + REBUILD_MS * RT_NS_PER_MS;
-	if (ac_projection_runner_build(runner, &info) != RT_OK) {
+	if (ac_projection_runner_build(runner, runner->placing.slot, &info) != RT_OK) {
 		ac_projection_runner_enter(runner, AC_PROJECTION_STOPPED, info.text);
 	}
 }

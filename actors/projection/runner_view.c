@@ -42,7 +42,11 @@ static void runner_view_allocate(struct ac_projection_runner *runner)
 	runner->share.mine = RT_MUST(calloc(count, sizeof(bool)));
 	uint64_t *published = RT_MUST(calloc(count, sizeof(uint64_t)));
 	bool *published_mine = RT_MUST(calloc(count, sizeof(bool)));
+	uint32_t *terms = RT_MUST(calloc(count, sizeof(uint32_t)));
+	ac_projection_owner_init(&runner->placing.self, count);
+	runner->placing.self.home = options->home;
 	uv_mutex_lock(&runner->lock);
+	runner->published.terms = terms;
 	runner->published.offsets = published;
 	runner->published.mine = published_mine;
 	runner->standing.shard_count = count;
@@ -74,7 +78,8 @@ struct ps_view_options ac_projection_runner_view_options(const struct ac_project
 		.projection = runner->options.projection,
 		.shard_count = runner->shard_count,
 		.instance = runner->options.instance,
-		.instead_of = runner->options.instead_of};
+		.instead_of = runner->options.instead_of,
+		.slot = runner->placing.slot};
 }
 
 /* Is the setting there, and not empty? */
@@ -95,7 +100,7 @@ static void resume_build(struct ac_projection_runner *runner)
 	bool wanted;
 	if (runner->live == NULL && runner->rebuild.builder == NULL &&
 		runner_view_flag(runner, "rebuild", &wanted, &info) == RT_OK && wanted &&
-		ac_projection_runner_build(runner, &info) != RT_OK) {
+		ac_projection_runner_build(runner, runner->placing.slot, &info) != RT_OK) {
 		rt_log(RT_LOG_WARN, "projection", "%s: its rebuild does not go on: %s",
 			runner->options.projection->name, info.text);
 	}
@@ -154,6 +159,16 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 		   runner->state == AC_PROJECTION_OUTDATED) {
 		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
 	}
+	if (runner->live == NULL) {
+		/* Before the first query may run. */
+		if (state != PS_VIEW_NEWER && runner->placing.must_build) {
+			ac_projection_runner_hear_gone(runner, true);
+		}
+		uv_mutex_lock(&runner->lock);
+		runner->standing.placed = true;
+		uv_cond_broadcast(&runner->news);
+		uv_mutex_unlock(&runner->lock);
+	}
 	if (state == PS_VIEW_READY && runner->live == NULL) {
 		try_queries(runner);
 		resume_build(runner);
@@ -163,11 +178,17 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 static bool runner_view_open(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
+	if (runner->live == NULL && !ac_projection_runner_choose_slot(runner)) {
+		return false;
+	}
 	const struct ps_view_options options = ac_projection_runner_view_options(runner);
 	enum ps_view_state state = PS_VIEW_READY;
 	rt_err err = runner->live != NULL ? ps_view_build(&options, &runner->view, &info)
 					  : ps_view_open(&options, &runner->view, &state, &info);
 	if (err == RT_OK) {
+		if (runner->live == NULL && !ac_projection_runner_claim(runner)) {
+			return false;
+		}
 		runner_view_opened(runner, state);
 		return true;
 	}

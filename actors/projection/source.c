@@ -273,7 +273,8 @@ int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_ask *ask, struct troupe_answer *out)
 {
 	struct rt_bytes packed = source_pack(ask);
-	const uint32_t timeout_ms = ask->wait_ms + CALL_MS;
+	const uint32_t timeout_ms =
+		ask->wait_ms + (ask->timeout_ms != 0 ? ask->timeout_ms : CALL_MS);
 	struct troupe_call call = call_of(packed, timeout_ms);
 	int code = troupe_client_call(source->client, &call, out);
 	if (code == TROUPE_BAD_REQUEST && without_marks(&packed)) {
@@ -331,8 +332,9 @@ uint64_t *ac_projection_source_head(
 	return head;
 }
 
-rt_err ac_projection_source_shards(
-	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info)
+/* *out is NULL if the answer is no JSON. */
+static rt_err source_status(
+	struct ac_projection_source *source, json_t **out, struct rt_errinfo *info)
 {
 	const struct troupe_call call = {
 		.kind = TROUPE_STATUS, .expected = -1, .timeout_ms = CALL_MS};
@@ -342,16 +344,36 @@ rt_err ac_projection_source_shards(
 		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
 			troupe_code_name(answer.code), answer.error);
 	} else {
-		json_t *status = json_loadb(answer.payload, answer.payload_size, 0, NULL);
-		size_t shards = json_array_size(json_object_get(status, "shards"));
-		json_decref(status);
-		if (shards < 1 || shards > UINT16_MAX) {
-			err = rt_errinfo_set(info, RT_E_PROTO,
-				"feed: the node does not say how many shards there are");
-		} else {
-			*out = (uint32_t)shards;
-		}
+		*out = json_loadb(answer.payload, answer.payload_size, 0, NULL);
 	}
 	troupe_answer_free(&answer);
 	return err;
+}
+
+rt_err ac_projection_source_cluster(struct ac_projection_source *source,
+	char out[AC_PROJECTION_ID_MAX], struct rt_errinfo *info)
+{
+	json_t *status = NULL;
+	RT_TRY(source_status(source, &status, info));
+	const char *id = json_string_value(json_object_get(status, "cluster"));
+	bool serves = json_array_size(json_object_get(status, "shards")) > 0;
+	snprintf(out, AC_PROJECTION_ID_MAX, "%s", id != NULL ? id : "");
+	json_decref(status);
+	return serves ? RT_OK
+		      : rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: the node is starting");
+}
+
+rt_err ac_projection_source_shards(
+	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info)
+{
+	json_t *status = NULL;
+	RT_TRY(source_status(source, &status, info));
+	size_t shards = json_array_size(json_object_get(status, "shards"));
+	json_decref(status);
+	if (shards < 1 || shards > UINT16_MAX) {
+		return rt_errinfo_set(
+			info, RT_E_PROTO, "feed: the node does not say how many shards there are");
+	}
+	*out = (uint32_t)shards;
+	return RT_OK;
 }

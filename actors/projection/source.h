@@ -23,6 +23,8 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
+#define AC_PROJECTION_ID_MAX 40u
+
 struct ac_projection_source;
 
 enum ac_projection_lane {
@@ -45,6 +47,7 @@ struct ac_projection_ask {
 	const char *type, *tag;   /* NULL: all */
 	const char *const *types; /* likewise, several; ends with NULL */
 	uint32_t limit, wait_ms, max_bytes;
+	uint32_t timeout_ms; /* of a blocking read, beyond wait_ms; 0: 5,000 */
 };
 /* With the lock. Drops the one before it. */
 void ac_projection_source_ask(struct ac_projection_source *source, enum ac_projection_lane lane,
@@ -83,6 +86,9 @@ RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source
 /* The same, malloc'd. NULL: the feed cannot be asked, or shard_count is 0. */
 uint64_t *ac_projection_source_head(
 	struct ac_projection_source *source, uint32_t shard_count, struct rt_errinfo *info);
+/* The id of the cluster; "" if its nodes are too old to tell. */
+RT_NODISCARD rt_err ac_projection_source_cluster(struct ac_projection_source *source,
+	char out[AC_PROJECTION_ID_MAX], struct rt_errinfo *info);
 /* How many shards the cluster has. */
 RT_NODISCARD rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info);

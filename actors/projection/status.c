@@ -135,6 +135,19 @@ static void status_add_position(struct pr_text *out, const struct view_of *view)
 	free(token);
 }
 
+/* The slot that the view has in its database, and what it takes there. */
+static void status_add_storage(struct pr_text *out, const struct ac_projection_standing *standing)
+{
+	const struct ps_view_sizes *sizes = &standing->sizes;
+	pr_text_printf(out,
+		",\"bytes\":%" PRIu64 ",\"oldBytes\":%" PRIu64 ",\"rebuildBytes\":%" PRIu64
+		",\"otherBytes\":%" PRIu64 ",\"slot\":%u",
+		sizes->live, sizes->old, sizes->building, sizes->others, standing->slot);
+	if (standing->slot > 0) {
+		add_text(out, "otherCluster", standing->neighbor);
+	}
+}
+
 static const char *status_state_of(const struct ac_projection_standing *standing)
 {
 	bool runs = standing->state == AC_PROJECTION_RUNNING ||
@@ -217,6 +230,7 @@ uint64_t ac_projection_brief(struct ac_projection_runner *runner, const uint64_t
 		status_offsets(&view), standing->held_shards, view.rebuilding ? "true" : "false");
 	add_text(out, "error", standing->error);
 	add_text(out, "waits", standing->held);
+	status_add_storage(out, standing);
 	pr_text_str(out, "}");
 	status_forget(&view);
 	return events;
@@ -252,6 +266,7 @@ void ac_projection_status(struct ac_projection_runner *runner, struct ac_project
 		standing->error[0] != '\0'  ? standing->error
 		: standing->held[0] != '\0' ? standing->held
 					    : standing->query);
+	status_add_storage(out, standing);
 	add_rebuild(out, runner, source);
 	pr_text_str(out, "}");
 	status_forget(&view);

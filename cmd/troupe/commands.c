@@ -228,6 +228,18 @@ const struct tr_command tr_commands[] = {
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_order},
 	{"projection swap-back", "NAME", "put the view from before the last rebuild in place", "",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_order},
+	{"projection drop-old", "NAME", "free the space of the view from before the last rebuild",
+		"Also of an aborted rebuild. swap-back is no longer possible then.\n"
+		"--all also drops the views that other clusters, which do not run now, have built\n"
+		"beside it, as trial restores do.\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection_drop_old},
+	{"projection take-over", "NAME", "take a view from a cluster that is gone for good",
+		"After a restore, the database still holds the view of the lost cluster. This "
+		"puts\n"
+		"this cluster's in its place. It is refused while the other cluster runs.\n"
+		"  troupe projection take-over account_list --wait\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
+		tr_projection_rebuild},
 	{"projection remove", "NAME", "forget a projection whose workers have gone for good",
 		"Its tables stay in their database. A worker that has it makes it known again.\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_remove},

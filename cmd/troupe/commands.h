@@ -68,6 +68,7 @@ enum tr_exit tr_projection_list(const struct tr_options *options);
 enum tr_exit tr_projection_status(const struct tr_options *options);
 enum tr_exit tr_projection_rebuild(const struct tr_options *options);
 
+enum tr_exit tr_projection_drop_old(const struct tr_options *options);
 /* pause, resume, skip, abort, swap-back: the verb is the command's second word. */
 enum tr_exit tr_projection_order(const struct tr_options *options);
 enum tr_exit tr_projection_reset(const struct tr_options *options);

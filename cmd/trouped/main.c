@@ -28,6 +28,7 @@
 #include "cmd/trouped/screen.h"
 #include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/views.h"
+#include "persistence/store.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
@@ -117,6 +118,7 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 		.passivate_after_ms = (uint32_t)(config->node.passivate_s * 1000),
 		.snapshot_every = (uint32_t)config->node.snapshot_every,
 		.journal_bytes = config->node.journal_bytes,
+		.reserve_bytes = config->node.reserve_bytes,
 		.cluster = {.listen = config->cluster,
 			.advertise = config->advertise_cluster,
 			.name = config->name,
@@ -368,6 +370,10 @@ static rt_err make_views(struct house *house, struct rt_errinfo *info)
 {
 	const struct td_views_options options = {.registry = house->registry,
 		.view_url = house->config.view,
+		.data = house->config.data,
+		.reserve_bytes = house->config.node.reserve_bytes != 0
+					 ? house->config.node.reserve_bytes
+					 : PS_RESERVE_BYTES,
 		.names = house->config.projections.count > 0 ? house->projections : NULL,
 		.instance = house->instance,
 		.elsewhere = house->config.writes ? NULL : house->feed};

@@ -23,6 +23,7 @@ static void porter_status(void *arg, struct pr_text *fields, struct pr_text *att
 	td_traces_status(porter->traces, fields);
 	td_effects_status(porter->effects, fields);
 	td_guard_status(porter->guard, fields);
+	td_views_add_bytes(porter->views, fields);
 	td_room_status(porter->room, fields);
 }
 
@@ -48,6 +49,7 @@ static void porter_tell_status(struct td_porter *porter, struct ac_call *call)
 	td_traces_status(porter->traces, &text);
 	td_effects_status(porter->effects, &text);
 	td_guard_status(porter->guard, &text);
+	td_views_add_bytes(porter->views, &text);
 	td_room_status(porter->room, &text);
 	text.data[text.size - 1] = '}';
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);

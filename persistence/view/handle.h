@@ -8,6 +8,8 @@
 #include "persistence/view/sql.h"
 #include "persistence/view/tx.h"
 
+#define PS_SLOT_NAME_MAX 56u
+
 /*   (new) -> BUILDING --seal--> SEALED --swap--> LIVE
  *   (open) -> LIVE               ^ (build, when one was left sealed) */
 enum ps_view_phase {
@@ -20,6 +22,7 @@ struct ps_view {
 	const struct ps_view_backend *backend;
 	const struct troupe_projection *projection;
 	char *url, *instance;
+	char name[PS_SLOT_NAME_MAX]; /* of the slot */
 	uint32_t shard_count;
 	struct ps_view_schema schema;
 
@@ -44,7 +47,11 @@ struct ps_view {
 
 struct ps_view_reader {
 	const struct ps_view_backend *backend;
-	char *url, *name;
+	char *url, *projection, *instance;
+	char name[PS_SLOT_NAME_MAX]; /* of the slot */
+	uint32_t slot;
+	bool empty; /* the last snapshot failed because the slot has no generation */
+	struct ps_view_position report;
 	uint32_t shard_count;
 	struct ps_sql *sql; /* NULL: not open, or lost */
 	uint64_t generation;
@@ -69,6 +76,12 @@ struct ps_view_backend {
 	rt_err (*seal)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*swap)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*swap_back)(const struct ps_view_options *options, struct rt_errinfo *info);
+	rt_err (*sizes)(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
+	rt_err (*drop_old)(struct ps_view *view, struct rt_errinfo *info);
+	rt_err (*drop_slot)(struct ps_view *view, const char *name, struct rt_errinfo *info);
+	/* In a snapshot: does another instance write the generation? */
+	rt_err (*in_use)(
+		struct ps_view_reader *reader, uint32_t ttl_ms, bool *out, struct rt_errinfo *info);
 	/* A transaction on a snapshot of the live generation, in which statements only read and end
 	 * at the deadline. RT_E_AGAIN: swapped meanwhile. */
 	rt_err (*snapshot)(
@@ -81,6 +94,12 @@ extern const struct ps_view_backend ps_backend_sqlite, ps_backend_postgres;
 /* Of a URL; NULL with RT_E_INVAL in info when it is none. */
 const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *info);
 
+/* "NAME" for slot 0, else "NAME@<slot>". No projection has such a name. */
+void ps_view_slot_name(char out[PS_SLOT_NAME_MAX], const char *projection, uint32_t slot);
+/* Reads the position of the reader's snapshot. any_layout: the column of marks may be missing. */
+rt_err ps_view_read_position(struct ps_view_reader *reader, bool any_layout,
+	const struct ps_view_position *position, struct rt_errinfo *info);
+
 /* ---- tables of a generation (meta.c) ---- */
 /* A mark with the offset that it is of: programs that do not know marks move the offset alone.
  * 0: none. */
@@ -89,6 +108,12 @@ static inline int64_t ps_meta_mark(uint64_t offset, uint32_t mark)
 	return mark == 0
 		       ? 0
 		       : (int64_t)((offset & ((UINT64_C(1) << 39) - 1)) << 24 | (mark & 0xffffffu));
+}
+/* The mark of a row of troupe_offsets; 0 if it is of another offset. */
+static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
+{
+	uint32_t mark = (uint32_t)(stored & 0xffffff);
+	return ps_meta_mark(offset, mark) == stored ? mark : 0;
 }
 /* Makes them, empty. In a transaction. */
 rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info);

@@ -329,10 +329,8 @@ static bool take_mark(void *arg, const struct ps_view_row *row)
 	struct marks *into = arg;
 	uint64_t shard = (uint64_t)row->values[0].integer;
 	if (shard < into->shard_count) {
-		uint32_t mark = (uint32_t)(row->values[2].integer & 0xffffff);
-		bool fits = ps_meta_mark((uint64_t)row->values[1].integer, mark) ==
-			    row->values[2].integer;
-		into->marks[shard] = fits ? mark : 0;
+		into->marks[shard] =
+			ps_meta_unmark((uint64_t)row->values[1].integer, row->values[2].integer);
 	}
 	return true;
 }

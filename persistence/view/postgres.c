@@ -15,8 +15,8 @@ static const char *const state_words[] = {
 
 static rt_err connect_for(struct ps_view *view, struct rt_errinfo *info)
 {
-	char purpose[64];
-	snprintf(purpose, sizeof(purpose), "troupe %s", view->projection->name);
+	char purpose[PS_SLOT_NAME_MAX + 16];
+	snprintf(purpose, sizeof(purpose), "troupe %s", view->name);
 	return ps_postgres_connect(view->url, purpose, &view->sql, info);
 }
 
@@ -35,7 +35,7 @@ static void postgres_close_view(struct ps_view *view)
 static rt_err next_generation(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t number = 0;
-	struct troupe_value values[] = {troupe_text(view->projection->name)};
+	struct troupe_value values[] = {troupe_text(view->name)};
 	rt_err err = ps_sql_ask(view->sql,
 		"SELECT coalesce(max(generation), 0) + 1 FROM troupe.generations "
 		"WHERE projection = $1",
@@ -48,7 +48,7 @@ static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 {
 	char schema[PS_SCHEMA_MAX];
 	char text[PS_SCHEMA_MAX + 32];
-	const char *name = view->projection->name;
+	const char *name = view->name;
 	RT_TRY(next_generation(view, info));
 	ps_catalog_schema(schema, name, view->generation);
 	snprintf(text, sizeof(text), "CREATE SCHEMA \"%s\"", schema);
@@ -59,16 +59,16 @@ static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 		view->sql, name, view->generation, state_words[view->phase], info);
 }
 
-static rt_err postgres_drop(struct ps_view *view, uint64_t generation, struct rt_errinfo *info)
+static rt_err postgres_drop(
+	struct ps_sql *sql, const char *name, uint64_t generation, struct rt_errinfo *info)
 {
 	char schema[PS_SCHEMA_MAX];
 	char text[PS_SCHEMA_MAX + 48];
-	ps_catalog_schema(schema, view->projection->name, generation);
+	ps_catalog_schema(schema, name, generation);
 	snprintf(text, sizeof(text), "DROP SCHEMA IF EXISTS \"%s\" CASCADE", schema);
-	RT_TRY(ps_sql_script(view->sql, text, info));
-	struct troupe_value values[] = {
-		troupe_text(view->projection->name), troupe_integer((int64_t)generation)};
-	return ps_sql_change(view->sql,
+	RT_TRY(ps_sql_script(sql, text, info));
+	struct troupe_value values[] = {troupe_text(name), troupe_integer((int64_t)generation)};
+	return ps_sql_change(sql,
 		"DELETE FROM troupe.generations WHERE projection = $1 AND generation = $2", values,
 		2, info);
 }
@@ -76,7 +76,7 @@ static rt_err postgres_drop(struct ps_view *view, uint64_t generation, struct rt
 static rt_err find_or_create(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t live = 0;
-	RT_TRY(ps_catalog_find(view->sql, view->projection->name, "live", &live, info));
+	RT_TRY(ps_catalog_find(view->sql, view->name, "live", &live, info));
 	view->generation = (uint64_t)live;
 	return live == 0 ? postgres_create(view, info) : RT_OK;
 }
@@ -93,7 +93,7 @@ static rt_err postgres_in_catalog(struct ps_view *view,
  * dies may take the last transactions back, offsets and rows together. */
 static rt_err postgres_set_session(struct ps_view *view, struct rt_errinfo *info)
 {
-	RT_TRY(ps_catalog_enter(view->sql, view->projection->name, view->generation, false, info));
+	RT_TRY(ps_catalog_enter(view->sql, view->name, view->generation, false, info));
 	return view->phase == PS_PHASE_BUILDING
 		       ? ps_sql_script(view->sql, "SET synchronous_commit = off", info)
 		       : RT_OK;
@@ -111,7 +111,7 @@ static rt_err postgres_open_view(struct ps_view *view, struct rt_errinfo *info)
 /* The connection holds the lock, so it ends with a builder that dies. */
 static rt_err lock_build(struct ps_view *view, struct rt_errinfo *info)
 {
-	const char *name = view->projection->name;
+	const char *name = view->name;
 	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
 	int64_t locked = 0;
 	RT_TRY(ps_sql_ask(view->sql, "SELECT pg_try_advisory_lock($1)", values, 1, &locked, info));
@@ -122,17 +122,18 @@ static rt_err lock_build(struct ps_view *view, struct rt_errinfo *info)
 
 static rt_err unlock_build(struct ps_view *view, struct rt_errinfo *info)
 {
-	const char *name = view->projection->name;
+	const char *name = view->name;
 	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
 	int64_t unlocked = 0;
 	return ps_sql_ask(view->sql, "SELECT pg_advisory_unlock($1)", values, 1, &unlocked, info);
 }
 
-static rt_err postgres_drop_kept(struct ps_view *view, struct rt_errinfo *info)
+static rt_err postgres_drop_state(
+	struct ps_sql *sql, const char *name, const char *state, struct rt_errinfo *info)
 {
-	int64_t kept = 0;
-	RT_TRY(ps_catalog_find(view->sql, view->projection->name, "kept", &kept, info));
-	return kept != 0 ? postgres_drop(view, (uint64_t)kept, info) : RT_OK;
+	int64_t found = 0;
+	RT_TRY(ps_catalog_find(sql, name, state, &found, info));
+	return found != 0 ? postgres_drop(sql, name, (uint64_t)found, info) : RT_OK;
 }
 
 /* Goes on with a generation that was begun, if it is of this declaration; else drops it. */
@@ -140,7 +141,7 @@ static rt_err postgres_resume(
 	struct ps_view *view, enum ps_view_phase phase, bool *out_resumed, struct rt_errinfo *info)
 {
 	int64_t begun = 0;
-	const char *name = view->projection->name;
+	const char *name = view->name;
 	*out_resumed = false;
 	RT_TRY(ps_catalog_find(view->sql, name, state_words[phase], &begun, info));
 	if (begun == 0) {
@@ -150,7 +151,7 @@ static rt_err postgres_resume(
 	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
 	RT_TRY(ps_meta_same(view, out_resumed, info));
 	if (!*out_resumed) {
-		return postgres_drop(view, view->generation, info);
+		return postgres_drop(view->sql, name, view->generation, info);
 	}
 	view->phase = phase;
 	return ps_meta_own(view, info);
@@ -160,9 +161,9 @@ static rt_err begin_build(struct ps_view *view, struct rt_errinfo *info)
 {
 	bool resumed = false;
 	int64_t live = 0;
-	RT_TRY(ps_catalog_find(view->sql, view->projection->name, "live", &live, info));
+	RT_TRY(ps_catalog_find(view->sql, view->name, "live", &live, info));
 	RT_TRY(ps_view_still_wanted(view, (uint64_t)live, info));
-	RT_TRY(postgres_drop_kept(view, info));
+	RT_TRY(postgres_drop_state(view->sql, view->name, "kept", info));
 	RT_TRY(postgres_resume(view, PS_PHASE_SEALED, &resumed, info));
 	if (!resumed) {
 		RT_TRY(postgres_resume(view, PS_PHASE_BUILDING, &resumed, info));
@@ -201,7 +202,7 @@ static rt_err postgres_check(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t found = 0;
 	const char *state = state_words[view->phase];
-	RT_TRY(ps_catalog_find(view->sql, view->projection->name, state, &found, info));
+	RT_TRY(ps_catalog_find(view->sql, view->name, state, &found, info));
 	if ((uint64_t)found != view->generation) {
 		return rt_errinfo_set(info, RT_E_FENCED, "generation %" PRIu64 " is no longer %s",
 			view->generation, state);
@@ -242,7 +243,7 @@ static rt_err postgres_advance(struct ps_view *view, struct rt_errinfo *info)
 	snprintf(version, sizeof(version), "%u", view->projection->version);
 	struct troupe_value values[] = {troupe_bytes(TROUPE_TEXT, shards.data, shards.size),
 		troupe_bytes(TROUPE_TEXT, offsets.data, offsets.size), troupe_text(view->instance),
-		troupe_text(view->projection->name), troupe_integer((int64_t)view->generation),
+		troupe_text(view->name), troupe_integer((int64_t)view->generation),
 		troupe_text(state_words[view->phase]), troupe_text(version),
 		troupe_bytes(TROUPE_TEXT, marks.data, marks.size)};
 	struct ps_sql_query query = {.text = advance_text,
@@ -277,8 +278,8 @@ static rt_err postgres_finish(struct ps_view *view, struct rt_errinfo *info)
 			view->schema.tables[i].declared->name);
 		RT_TRY(ps_sql_script(view->sql, text, info));
 	}
-	return ps_catalog_set_state(view->sql, view->projection->name, view->generation,
-		state_words[PS_PHASE_SEALED], info);
+	return ps_catalog_set_state(
+		view->sql, view->name, view->generation, state_words[PS_PHASE_SEALED], info);
 }
 
 /* Commits of the build did not wait for the disk. This one does, and thereby for all of them. */
@@ -293,7 +294,7 @@ static rt_err postgres_compare_with(struct ps_view *view, int64_t live, struct r
 	char schema[PS_SCHEMA_MAX];
 	char table[PS_SCHEMA_MAX + 24];
 	char lock[PS_SCHEMA_MAX + 64];
-	ps_catalog_schema(schema, view->projection->name, (uint64_t)live);
+	ps_catalog_schema(schema, view->name, (uint64_t)live);
 	snprintf(table, sizeof(table), "\"%s\".troupe_offsets", schema);
 	/* Waits for transactions that write the live generation; later ones are fenced. */
 	snprintf(lock, sizeof(lock), "LOCK TABLE %s IN SHARE MODE", table);
@@ -322,7 +323,7 @@ static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection
 /* Only one generation can be live, so the old one changes its state first. */
 static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 {
-	const char *name = view->projection->name;
+	const char *name = view->name;
 	int64_t live = 0;
 	RT_TRY(ps_catalog_find(view->sql, name, "live", &live, info));
 	if (live != 0 && !view->apart) {
@@ -363,14 +364,100 @@ static rt_err postgres_swap_back(const struct ps_view_options *options, struct r
 	RT_TRY(ps_postgres_connect(options->url, "troupe", &sql, info));
 	rt_err err = ps_catalog_begin(sql, info);
 	if (err == RT_OK) {
-		err = postgres_exchange(sql, options->projection->name, info);
+		char name[PS_SLOT_NAME_MAX];
+		ps_view_slot_name(name, options->projection->name, options->slot);
+		err = postgres_exchange(sql, name, info);
 	}
 	err = ps_sql_end(sql, err, info);
 	ps_sql_close(&sql);
 	return err;
 }
 
+/* ---- sizes, and dropping what is old ---- */
+static bool postgres_take_size(void *arg, const struct ps_view_row *row)
+{
+	*(struct ps_view_sizes *)arg =
+		(struct ps_view_sizes){.live = (uint64_t)row->values[0].integer,
+			.old = (uint64_t)row->values[1].integer,
+			.building = (uint64_t)row->values[2].integer,
+			.others = (uint64_t)row->values[3].integer};
+	return true;
+}
+
+/* pg_total_relation_size counts a table's indexes and TOAST data too. */
+static const char sizes_text[] =
+	"SELECT coalesce(sum(size) FILTER (WHERE own AND state = 'live'), 0), "
+	"coalesce(sum(size) FILTER (WHERE own AND state = 'kept'), 0), "
+	"coalesce(sum(size) FILTER (WHERE own AND state IN ('building', 'sealed')), 0), "
+	"coalesce(sum(size) FILTER (WHERE NOT own), 0) "
+	"FROM (SELECT g.projection = $1 AS own, g.state, pg_total_relation_size(c.oid) AS size "
+	"FROM troupe.generations g "
+	"JOIN pg_namespace n ON n.nspname = g.projection || '_' || g.generation "
+	"JOIN pg_class c ON c.relnamespace = n.oid AND c.relkind IN ('r', 'm') "
+	"WHERE split_part(g.projection, '@', 1) = $2) AS tables";
+
+static rt_err postgres_sizes(
+	struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info)
+{
+	struct troupe_value values[] = {
+		troupe_text(view->name), troupe_text(view->projection->name)};
+	struct ps_sql_query query = {.text = sizes_text,
+		.parameters = values,
+		.count = 2,
+		.each = postgres_take_size,
+		.arg = out};
+	/* Measuring locks each table, and the projection must not wait for a lock on an old one. */
+	rt_err err = ps_sql_script(view->sql, "BEGIN; SET LOCAL lock_timeout = 100", info);
+	return ps_sql_end(
+		view->sql, err == RT_OK ? ps_sql_run(view->sql, &query, info) : err, info);
+}
+
+/* Drops the generations of a slot that are not live; with_live: all of them. */
+static rt_err postgres_drop_states(
+	struct ps_sql *sql, const char *name, bool with_live, struct rt_errinfo *info)
+{
+	static const char *const states[] = {"kept", "building", "sealed", "live"};
+	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
+	int64_t locked = 0;
+	RT_TRY(ps_catalog_begin(sql, info));
+	RT_TRY(ps_sql_ask(sql, "SELECT pg_try_advisory_xact_lock($1)", values, 1, &locked, info));
+	if (locked == 0) {
+		return rt_errinfo_set(
+			info, RT_E_AGAIN, "another instance is building a view of %s", name);
+	}
+	for (size_t i = 0; i < (with_live ? 4u : 3u); i++) {
+		RT_TRY(postgres_drop_state(sql, name, states[i], info));
+	}
+	return RT_OK;
+}
+
+static rt_err postgres_drop_old(struct ps_view *view, struct rt_errinfo *info)
+{
+	return ps_sql_end(
+		view->sql, postgres_drop_states(view->sql, view->name, false, info), info);
+}
+
+static rt_err postgres_drop_slot(struct ps_view *view, const char *name, struct rt_errinfo *info)
+{
+	return ps_sql_end(view->sql, postgres_drop_states(view->sql, name, true, info), info);
+}
+
 /* ---- reading ---- */
+static rt_err postgres_in_use(
+	struct ps_view_reader *reader, uint32_t ttl_ms, bool *out, struct rt_errinfo *info)
+{
+	char text[256];
+	int64_t count = 0;
+	struct troupe_value values[] = {troupe_text(reader->instance), troupe_integer(ttl_ms)};
+	snprintf(text, sizeof(text),
+		"SELECT count(*) FROM troupe_instances WHERE name <> $1 AND abs(seen_ms - %s) <= "
+		"$2",
+		reader->sql->ops->now_ms);
+	rt_err err = ps_sql_ask(reader->sql, text, values, 2, &count, info);
+	*out = count > 0;
+	return err;
+}
+
 static rt_err begin_reading(
 	struct ps_view_reader *reader, uint32_t timeout_ms, struct rt_errinfo *info)
 {
@@ -389,7 +476,8 @@ static rt_err postgres_follow(struct ps_view_reader *reader, struct rt_errinfo *
 {
 	int64_t live = 0;
 	rt_err err = ps_catalog_find(reader->sql, reader->name, "live", &live, info);
-	if (err == RT_E_INVAL || (err == RT_OK && live == 0)) {
+	reader->empty = err == RT_E_INVAL || (err == RT_OK && live == 0);
+	if (reader->empty) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "there is no view of it yet");
 	}
 	if (err == RT_OK && (uint64_t)live != reader->generation) {
@@ -412,8 +500,9 @@ static void postgres_release_reader(struct ps_view_reader *reader)
 static rt_err postgres_snapshot(
 	struct ps_view_reader *reader, uint32_t timeout_ms, struct rt_errinfo *info)
 {
-	char purpose[64];
+	char purpose[PS_SLOT_NAME_MAX + 16];
 	snprintf(purpose, sizeof(purpose), "troupe %s reader", reader->name);
+	reader->empty = false;
 	if (reader->sql == NULL) {
 		RT_TRY(ps_postgres_connect(reader->url, purpose, &reader->sql, info));
 	}
@@ -442,6 +531,10 @@ const struct ps_view_backend ps_backend_postgres = {
 	.seal = postgres_seal,
 	.swap = postgres_swap,
 	.swap_back = postgres_swap_back,
+	.sizes = postgres_sizes,
+	.drop_old = postgres_drop_old,
+	.drop_slot = postgres_drop_slot,
+	.in_use = postgres_in_use,
 	.snapshot = postgres_snapshot,
 	.release = postgres_release_reader,
 };

@@ -72,9 +72,29 @@ rt_err ps_view_reader_open(
 	reader->backend = backend;
 	reader->shard_count = options->shard_count;
 	reader->url = RT_MUST(strdup(options->url));
-	reader->name = RT_MUST(strdup(options->projection->name));
+	reader->projection = RT_MUST(strdup(options->projection->name));
+	reader->instance = RT_MUST(strdup(options->instance != NULL ? options->instance : ""));
+	reader->slot = options->slot;
+	ps_view_slot_name(reader->name, reader->projection, reader->slot);
 	*out = reader;
 	return RT_OK;
+}
+
+void ps_view_reader_move(struct ps_view_reader *reader, uint32_t slot)
+{
+	if (slot == reader->slot) {
+		return;
+	}
+	reader->slot = slot;
+	ps_view_slot_name(reader->name, reader->projection, slot);
+	reader->generation = reader->stamp = 0;
+	free(reader->dir);
+	reader->dir = NULL;
+}
+
+void ps_view_reader_report(struct ps_view_reader *reader, const struct ps_view_position *position)
+{
+	reader->report = position != NULL ? *position : (struct ps_view_position){0};
 }
 
 void ps_view_reader_close(struct ps_view_reader *reader)
@@ -85,7 +105,8 @@ void ps_view_reader_close(struct ps_view_reader *reader)
 	ps_sql_close(&reader->sql);
 	free(reader->dir);
 	free(reader->url);
-	free(reader->name);
+	free(reader->projection);
+	free(reader->instance);
 	free(reader);
 }
 
@@ -94,14 +115,18 @@ void ps_view_reader_close(struct ps_view_reader *reader)
 static rt_err view_query_snapshot(struct ps_view_reader *reader, uint32_t timeout_ms,
 	uint64_t *out_offsets, struct rt_errinfo *info)
 {
+	struct ps_view_position position = reader->report;
+	position.offsets = out_offsets != NULL ? out_offsets : position.offsets;
 	rt_err err = RT_E_AGAIN;
 	for (int i = 0; i < ATTEMPTS && err == RT_E_AGAIN; i++) {
 		err = reader->backend->snapshot(reader, timeout_ms, info);
-		if (err != RT_OK || out_offsets == NULL) {
+		if (err != RT_OK || position.offsets == NULL) {
 			continue;
 		}
-		err = ps_meta_offsets(
-			reader->sql, "troupe_offsets", out_offsets, reader->shard_count, info);
+		err = position.marks != NULL || position.mine != NULL
+			      ? ps_view_read_position(reader, false, &position, info)
+			      : ps_meta_offsets(reader->sql, "troupe_offsets", position.offsets,
+					reader->shard_count, info);
 		if (err == RT_E_INVAL) {
 			reader->backend->release(reader);
 			err = RT_E_AGAIN;

@@ -3,6 +3,7 @@
 #include "persistence/view/sqlite.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "persistence/files.h"
@@ -93,7 +94,7 @@ static rt_err in_directory(struct ps_view *view,
 
 static rt_err sqlite_open_view(struct ps_view *view, struct rt_errinfo *info)
 {
-	view->dir = ps_view_dir(view->url, view->projection->name);
+	view->dir = ps_view_dir(view->url, view->name);
 	view->phase = PS_PHASE_LIVE;
 	RT_TRY(ps_dir_make(view->dir, info));
 	return in_directory(view, open_live, info);
@@ -166,7 +167,7 @@ static rt_err build_live(struct ps_view *view, struct ps_current *current, struc
 
 static rt_err sqlite_build_view(struct ps_view *view, struct rt_errinfo *info)
 {
-	view->dir = ps_view_dir(view->url, view->projection->name);
+	view->dir = ps_view_dir(view->url, view->name);
 	view->phase = PS_PHASE_BUILDING;
 	RT_TRY(ps_dir_make(view->dir, info));
 	return in_directory(view, build_live, info);
@@ -254,13 +255,81 @@ static rt_err sqlite_exchange(const char *dir, struct rt_errinfo *info)
 static rt_err sqlite_swap_back(const struct ps_view_options *options, struct rt_errinfo *info)
 {
 	int lock = -1;
-	char *dir = ps_view_dir(options->url, options->projection->name);
+	char name[PS_SLOT_NAME_MAX];
+	ps_view_slot_name(name, options->projection->name, options->slot);
+	char *dir = ps_view_dir(options->url, name);
 	rt_err err = ps_dir_make(dir, info);
 	if (err == RT_OK) {
 		err = ps_view_lock(dir, 0, &lock, info);
 	}
 	if (err == RT_OK) {
 		err = sqlite_exchange(dir, info);
+	}
+	sqlite_release(&lock);
+	free(dir);
+	return err;
+}
+
+/* ---- sizes, and dropping what is old ---- */
+static rt_err sqlite_sizes(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info)
+{
+	struct ps_current current;
+	RT_TRY(ps_current_read(view->dir, &current, info));
+	ps_view_measure(view->dir, &current, out);
+	for (uint32_t slot = 0; slot < PS_VIEW_SLOTS; slot++) {
+		char name[PS_SLOT_NAME_MAX];
+		struct ps_view_sizes other = {0};
+		ps_view_slot_name(name, view->projection->name, slot);
+		if (strcmp(name, view->name) != 0) {
+			char *dir = ps_view_dir(view->url, name);
+			ps_view_measure(dir, &(struct ps_current){0}, &other);
+			out->others += other.building;
+			free(dir);
+		}
+	}
+	return RT_OK;
+}
+
+/* A builder holds the lock of the highest generation, or of the unfinished one. */
+static rt_err sqlite_drop_unused(
+	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
+{
+	struct ps_view_files found;
+	RT_TRY(ps_current_read(view->dir, current, info));
+	RT_TRY(ps_view_scan(view->dir, current, &found, info));
+	uint64_t begun = found.unfinished != 0 ? found.unfinished : found.highest;
+	if (current->live == 0 || (begun != current->live && ps_view_is_locked(view->dir, begun))) {
+		return rt_errinfo_set(
+			info, RT_E_AGAIN, "another instance is building a view of %s", view->name);
+	}
+	RT_TRY(sqlite_drop_kept(view->dir, current, info));
+	return ps_view_clean(view->dir, current, current->live, info);
+}
+
+static rt_err sqlite_drop_old(struct ps_view *view, struct rt_errinfo *info)
+{
+	return in_directory(view, sqlite_drop_unused, info);
+}
+
+/* The lock files stay, so that an instance which opens the slot meanwhile waits for this. */
+static rt_err sqlite_empty_slot(const char *dir, struct rt_errinfo *info)
+{
+	struct ps_current current;
+	RT_TRY(ps_current_read(dir, &current, info));
+	if (current.live != 0 && ps_view_is_locked(dir, current.live)) {
+		return rt_errinfo_set(info, RT_E_AGAIN, "%s: another instance is writing it", dir);
+	}
+	RT_TRY(ps_file_remove(dir, "CURRENT", info));
+	return ps_view_clean(dir, &(struct ps_current){0}, 0, info);
+}
+
+static rt_err sqlite_drop_slot(struct ps_view *view, const char *name, struct rt_errinfo *info)
+{
+	int lock = -1;
+	char *dir = ps_view_dir(view->url, name);
+	rt_err err = ps_view_lock(dir, 0, &lock, info);
+	if (err == RT_OK) {
+		err = sqlite_empty_slot(dir, info);
 	}
 	sqlite_release(&lock);
 	free(dir);
@@ -338,7 +407,8 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 	}
 	ps_sql_close(&reader->sql);
 	RT_TRY(ps_current_read(reader->dir, &current, info));
-	if (current.live == 0) {
+	reader->empty = current.live == 0;
+	if (reader->empty) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "%s: there is no view yet", reader->dir);
 	}
 	rt_err err =
@@ -355,9 +425,18 @@ static rt_err sqlite_snapshot(
 	if (reader->dir == NULL) {
 		reader->dir = ps_view_dir(reader->url, reader->name);
 	}
+	reader->empty = false;
 	RT_TRY(sqlite_follow(reader, info));
 	RT_TRY(ps_sql_script(reader->sql, "BEGIN", info));
 	ps_sqlite_guard(reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);
+	return RT_OK;
+}
+
+static rt_err sqlite_in_use(
+	struct ps_view_reader *reader, uint32_t ttl_ms, bool *out, struct rt_errinfo *info)
+{
+	(void)ttl_ms, (void)info;
+	*out = ps_view_is_locked(reader->dir, reader->generation);
 	return RT_OK;
 }
 
@@ -383,6 +462,10 @@ const struct ps_view_backend ps_backend_sqlite = {
 	.seal = sqlite_seal,
 	.swap = sqlite_swap,
 	.swap_back = sqlite_swap_back,
+	.sizes = sqlite_sizes,
+	.drop_old = sqlite_drop_old,
+	.drop_slot = sqlite_drop_slot,
+	.in_use = sqlite_in_use,
 	.snapshot = sqlite_snapshot,
 	.release = sqlite_release_reader,
 };

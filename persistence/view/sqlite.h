@@ -52,5 +52,10 @@ rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo
  * back by close(), also when the process is killed. The latter waits, for a generation RT_E_AGAIN
  * is the answer when another has it. */
 rt_err ps_view_lock(const char *dir, uint64_t generation, int *out_file, struct rt_errinfo *info);
+/* Does a handle, of this process or another, have the right to write that generation? */
+bool ps_view_is_locked(const char *dir, uint64_t generation);
+/* Adds the bytes of all generations, with their logs. A missing directory has none. */
+void ps_view_measure(
+	const char *dir, const struct ps_current *current, struct ps_view_sizes *sizes);
 
 #endif

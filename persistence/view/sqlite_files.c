@@ -11,6 +11,7 @@
 
 #include "persistence/files.h"
 #include "persistence/view/sqlite.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
 #define CURRENT_TEXT 128
@@ -256,4 +257,51 @@ rt_err ps_view_lock(const char *dir, uint64_t generation, int *out_file, struct 
 	}
 	free(path);
 	return err;
+}
+
+bool ps_view_is_locked(const char *dir, uint64_t generation)
+{
+	char name[48];
+	snprintf(name, sizeof(name), "view-%" PRIu64 ".lock", generation);
+	char *path = ps_path(dir, name);
+	int file = open(path, O_RDONLY | O_CLOEXEC);
+	free(path);
+	if (file < 0) {
+		return false;
+	}
+	bool locked = flock(file, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+	close(file);
+	return locked;
+}
+
+/* ---- sizes ---- */
+struct measure {
+	const char *dir;
+	const struct ps_current *current;
+	struct ps_view_sizes *sizes;
+};
+
+static rt_err sqlite_files_measure(void *arg, const char *kind, uint64_t number)
+{
+	static const char *const ends[] = {"", "-wal", "-shm"};
+	const struct measure *measure = arg;
+	uint64_t *sum = number == measure->current->live   ? &measure->sizes->live
+			: number == measure->current->kept ? &measure->sizes->old
+							   : &measure->sizes->building;
+	char *path = ps_view_file(measure->dir, kind, number);
+	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+		struct stat file;
+		char *one = ps_joined(path, ends[i]);
+		*sum += stat(one, &file) == 0 ? (uint64_t)file.st_size : 0;
+		free(one);
+	}
+	free(path);
+	return RT_OK;
+}
+
+void ps_view_measure(const char *dir, const struct ps_current *current, struct ps_view_sizes *sizes)
+{
+	struct measure measure = {dir, current, sizes};
+	rt_err err = each_file(dir, sqlite_files_measure, &measure, NULL);
+	RT_MAYBE(err != RT_OK); /* The directory is missing. */
 }

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 #include "persistence/view/handle.h"
 #include "runtime/base/assert.h"
@@ -22,6 +23,19 @@ const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *
 	return NULL;
 }
 
+bool ps_view_is_on_disk(const char *url)
+{
+	return ps_backend_of(url, NULL) == &ps_backend_sqlite;
+}
+
+uint64_t ps_view_free_bytes(const char *url)
+{
+	struct statvfs disk;
+	return ps_view_is_on_disk(url) && statvfs(strchr(url, ':') + 1, &disk) == 0
+		       ? (uint64_t)disk.f_bavail * disk.f_frsize
+		       : UINT64_MAX;
+}
+
 /* ---- opening ---- */
 static rt_err view_load(void *arg, uint32_t table, const struct troupe_value *key,
 	struct troupe_value *values, bool *out_found, struct rt_errinfo *info);
@@ -35,6 +49,7 @@ static struct ps_view *view_make(
 	view->shard_count = options->shard_count;
 	view->instead_of = options->instead_of;
 	view->lock = -1;
+	ps_view_slot_name(view->name, options->projection->name, options->slot);
 	view->url = RT_MUST(strdup(options->url));
 	view->instance = RT_MUST(strdup(options->instance));
 	view->advanced = RT_MUST(calloc(options->shard_count, sizeof(*view->advanced)));
@@ -421,4 +436,28 @@ rt_err ps_view_swap_back(const struct ps_view_options *options, struct rt_errinf
 	RT_TRY(check_options(options, info));
 	const struct ps_view_backend *backend = ps_backend_of(options->url, info);
 	return backend == NULL ? RT_E_INVAL : backend->swap_back(options, info);
+}
+
+rt_err ps_view_sizes(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info)
+{
+	RT_ASSERT(!view->begun);
+	*out = (struct ps_view_sizes){0};
+	RT_TRY(ps_view_connect(view, info));
+	return view->backend->sizes(view, out, info);
+}
+
+rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info)
+{
+	RT_ASSERT(!view->begun && view->phase == PS_PHASE_LIVE);
+	RT_TRY(ps_view_connect(view, info));
+	return view->backend->drop_old(view, info);
+}
+
+rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info)
+{
+	char name[PS_SLOT_NAME_MAX];
+	ps_view_slot_name(name, view->projection->name, slot);
+	RT_ASSERT(!view->begun && strcmp(name, view->name) != 0);
+	RT_TRY(ps_view_connect(view, info));
+	return view->backend->drop_slot(view, name, info);
 }

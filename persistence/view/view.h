@@ -11,6 +11,9 @@
  *   PostgreSQL  schema NAME_<n>, and a row in troupe.generations. Several processes may write, each
  *               for shards of its own.
  *
+ * Clusters with different histories may be pointed at one database, as in a trial restore. Each then
+ * has a slot with generations of its own. Slot 0 is called NAME; the others NAME@1, NAME@2 and so on.
+ *
  * Threads:    one handle, one thread at a time. Handles are independent.
  * Blocking:   everything blocks: for threads of projections only, never for workers.
  * Durability: a commit survives a killed process; a power cut may take the last ones back, offsets
@@ -30,6 +33,8 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
+#define PS_VIEW_SLOTS 8u
+
 struct ps_view;
 
 struct ps_view_options {
@@ -38,11 +43,17 @@ struct ps_view_options {
 	uint32_t shard_count;
 	const char *instance; /* name among the instances that share the shards; unique */
 	uint64_t instead_of;  /* of a build: the live generation that it is for; 0: any */
+	uint32_t slot;        /* below PS_VIEW_SLOTS */
 };
 
 /* Checks names, columns and rules. RT_E_INVAL says what is wrong. */
 RT_NODISCARD rt_err ps_view_check(
 	const struct troupe_projection *projection, struct rt_errinfo *info);
+
+/* Is the URL that of files on this machine? */
+bool ps_view_is_on_disk(const char *url);
+/* Free bytes on their disk. UINT64_MAX: not known, as for a server. */
+uint64_t ps_view_free_bytes(const char *url);
 
 /* ---- opening ---- */
 enum ps_view_state {
@@ -126,6 +137,49 @@ RT_NODISCARD rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *inf
 RT_NODISCARD rt_err ps_view_swap_back(
 	const struct ps_view_options *options, struct rt_errinfo *info);
 
+/* Bytes that a projection takes in its database. */
+struct ps_view_sizes {
+	uint64_t live;
+	uint64_t old;      /* the kept generation */
+	uint64_t building; /* a generation that is being built, or whose build was aborted */
+	uint64_t others;   /* all other slots */
+};
+RT_NODISCARD rt_err ps_view_sizes(
+	struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
+/* Drops the kept generation and what an aborted build has left. RT_E_AGAIN: an instance is building.
+ * Call it outside a transaction, on the live generation. */
+RT_NODISCARD rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info);
+/* Drops all generations of another slot. The caller has seen that no instance uses that slot. */
+RT_NODISCARD rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info);
+
+/* ---- whose a generation is ---- */
+/* The owner is a text that this module stores with a generation and does not interpret. *out is
+ * malloc'd, and "" if none was stored. */
+RT_NODISCARD rt_err ps_view_owner_get(struct ps_view *view, char **out, struct rt_errinfo *info);
+/* Stores owner if the stored one is expected, else returns RT_E_FENCED. expected NULL: any. */
+RT_NODISCARD rt_err ps_view_owner_put(
+	struct ps_view *view, const char *expected, const char *owner, struct rt_errinfo *info);
+
+/* Where a snapshot stands. Each array has shard_count items and is the caller's; NULL: not wanted. */
+struct ps_view_position {
+	uint64_t *offsets;
+	uint32_t *marks;
+	bool *mine; /* the shard belongs to the instance of the reader's options */
+};
+
+/* What the live generation of a slot says about itself. */
+struct ps_view_probe {
+	struct ps_view_position position; /* in: the arrays. Not filled if shard_count differs */
+	uint64_t generation;              /* 0: the slot is empty */
+	uint32_t shard_count;
+	bool in_use; /* another instance writes it, or did so within ttl_ms */
+	char *owner; /* malloc'd; NULL if the slot is empty, or on an error */
+};
+struct ps_view_reader;
+/* Looks at the reader's slot and writes nothing. Errors are those of ps_view_query. */
+RT_NODISCARD rt_err ps_view_probe(struct ps_view_reader *reader, uint32_t ttl_ms,
+	struct ps_view_probe *probe, struct rt_errinfo *info);
+
 /* ---- parked events and settings, of the generation ---- */
 struct ps_view_parked {
 	uint32_t shard;
@@ -163,11 +217,14 @@ RT_NODISCARD rt_err ps_view_setting_get(
 /* ---- reading ---- */
 /* Would the projection's queries run? RT_E_INVAL: info names the first one that would not. */
 RT_NODISCARD rt_err ps_view_try_queries(struct ps_view *view, struct rt_errinfo *info);
-struct ps_view_reader;
 /* Follows swaps: every query sees one generation, the live one of that moment. */
 RT_NODISCARD rt_err ps_view_reader_open(const struct ps_view_options *options,
 	struct ps_view_reader **out, struct rt_errinfo *info);
 void ps_view_reader_close(struct ps_view_reader *reader);
+/* Points the reader at a slot, for the queries that follow. */
+void ps_view_reader_move(struct ps_view_reader *reader, uint32_t slot);
+/* Makes each later query fill these arrays from its snapshot. NULL: no longer. */
+void ps_view_reader_report(struct ps_view_reader *reader, const struct ps_view_position *position);
 struct ps_view_row {
 	size_t count;
 	const char *const *names;

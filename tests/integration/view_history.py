@@ -3,6 +3,7 @@
 
     python3 tests/integration/view_history.py      TROUPED and TROUPE name the programs, else build/release
 """
+import json
 import os
 import shutil
 import subprocess
@@ -13,7 +14,7 @@ import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
-from cli import DONE, USAGE, run_troupe  # noqa: E402
+from cli import DONE, REFUSED, USAGE, run_troupe  # noqa: E402
 from node import Node, let_the_clock_move, until  # noqa: E402
 from postgres import Absent, Postgres  # noqa: E402
 from troupe_client import CallFailed, OK, TroupeClient  # noqa: E402
@@ -55,7 +56,7 @@ class Views(unittest.TestCase):
         with TroupeClient(node.host, node.port) as client:
             return client.projection("status", "account_list")
 
-    def fill(self):
+    def fill(self, pause=False):
         """A copy of the store, and what happened after it was taken, in the views too."""
         with self.node() as node:
             self.do(node, "Open", 0)
@@ -64,6 +65,8 @@ class Views(unittest.TestCase):
             for _ in range(3):
                 last = self.do(node, amount=7)
             self.assertEqual(self.row(node, last), (21, 4))
+            if pause:
+                self.assertEqual(run_troupe("projection", "pause", "account_list", url=node.url).code, DONE)
         shutil.rmtree(self.data)
 
     def put_back(self):
@@ -113,12 +116,8 @@ class History(Views):
             self.assertEqual(self.row(node, account="c"), (0, 1))
 
     def test_a_pause_stays(self):
-        self.fill()
+        self.fill(pause=True)
         self.put_back()
-        with Node(data=os.path.join(self.directory, "other"), args=[*ARGS, "--view", self.views]) as node:
-            until(self, lambda: self.standing(node)["state"] == "running")
-            with TroupeClient(node.host, node.port) as client:
-                client.projection("pause", "account_list")
         with self.node() as node:
             until(self, lambda: self.standing(node)["rebuild"] == "done")
             until(self, lambda: self.standing(node)["state"] == "paused")
@@ -131,6 +130,97 @@ class History(Views):
             self.assertEqual(late.code, USAGE, late)
             self.assertIn("field to: shard 0: offset 999", late.err)
             self.assertEqual(self.row(node, opened), (0, 1))
+
+
+class Neighbors(Views):
+    """Clusters with different histories that are given the same --view."""
+
+    def beside(self, data):
+        node = Node(data=data, args=[*ARGS, "--view", self.views])
+        self.addCleanup(node.close)
+        return node
+
+    def settles_at(self, node, wanted):
+        """The view may refuse while it is built, and its first answer is the right one."""
+        def asked():
+            try:
+                return [self.row(node)]
+            except CallFailed as failed:
+                self.assertIn("it is being built anew", str(failed))
+                return None
+        self.assertEqual(until(self, asked), [wanted])
+
+    def verb(self, node, *words):
+        return run_troupe("projection", words[0], "account_list", *words[1:], url=node.url)
+
+    def attention(self, node):
+        return " ".join(json.loads(run_troupe("status", "--json", url=node.url).out).get("attention", []))
+
+    def test_a_trial_restore_leaves_the_view_to_production_until_it_is_told_to_take_it(self):
+        production, restored = self.node(), os.path.join(self.directory, "restored")
+        self.do(production, "Open", 0)
+        self.do(production, amount=100)
+        self.assertEqual(run_troupe("backup", self.backup, url=production.url).code, DONE)
+        self.assertEqual(self.row(production, self.do(production, amount=900)), (1000, 3))
+        self.assertEqual(run_troupe("restore", self.backup, "--data", restored).code, DONE)
+        trial = self.beside(restored)
+        self.settles_at(trial, (100, 2))
+        refused = self.verb(trial, "take-over")
+        self.assertEqual(refused.code, REFUSED, refused)
+        self.assertIn("which is running", refused.err)
+
+        production.terminate()
+        trial.terminate()
+        trial.start()
+        self.assertEqual(self.verb(trial, "rebuild", "--wait").code, DONE)
+        self.assertEqual(self.row(trial, self.do(trial, amount=1)), (101, 3))
+        self.assertEqual(self.verb(trial, "pause").code, DONE)
+        production.start()
+        self.assertEqual(self.row(production), (1000, 3))
+        self.assertEqual(self.row(production, self.do(production, amount=1)), (1001, 4))
+        kept = self.standing(production)
+        self.assertEqual((kept["generation"], kept["slot"]), (1, 0))
+        self.assertGreater(kept["otherBytes"], 0)
+        self.assertNotIn("another", production.log())
+        until(self, lambda: "troupe projection take-over account_list" in self.attention(trial))
+
+        production.terminate()  # for good
+        self.assertEqual(self.verb(trial, "take-over", "--wait").code, DONE)
+        self.assertEqual(self.standing(trial)["slot"], 0)
+        self.assertEqual(self.row(trial, self.do(trial, amount=1)), (102, 4))
+        before = self.standing(trial)
+        self.assertTrue(before["bytes"] > 0 and before["oldBytes"] > 0 and before["otherBytes"] > 0, before)
+        after = json.loads(self.verb(trial, "drop-old", "--json").out)
+        self.assertEqual((after["oldBytes"], after["otherBytes"] > 0), (0, True))
+        self.assertEqual(json.loads(self.verb(trial, "drop-old", "--all", "--json").out)["otherBytes"], 0)
+        self.assertIn("is kept", self.verb(trial, "swap-back").err)
+        self.assertEqual(self.row(trial), (102, 4))
+
+    def test_a_copied_directory_and_an_unrelated_cluster_do_not_share_the_view(self):
+        """The copy has production's cluster id, and all the events that the view has."""
+        with self.node() as production:
+            self.assertEqual(self.row(production, self.do(production, "Open", 0)), (0, 1))
+        shutil.copytree(self.data, self.backup)
+        production = self.node()
+        self.assertEqual(self.row(production), (0, 1))
+        copy, unrelated = self.beside(self.backup), self.beside(os.path.join(self.directory, "unrelated"))
+        self.settles_at(copy, (0, 1))
+        self.settles_at(unrelated, None)
+        self.assertEqual(self.row(copy, self.do(copy, amount=5)), (5, 2))
+        self.assertEqual(self.row(production, self.do(production, amount=7)), (7, 2))
+        self.assertEqual((self.row(copy), self.row(unrelated)), ((5, 2), None))
+        self.assertEqual(self.standing(production)["generation"], 1)
+
+
+class Recovered(Views):
+    def test_a_recovery_that_loses_nothing_keeps_the_view(self):
+        with self.node() as node:
+            self.assertEqual(self.row(node, self.do(node, "Open", 0)), (0, 1))
+        recovered = run_troupe("cluster", "recover", self.data)
+        self.assertEqual(recovered.code, DONE, recovered)
+        with self.node() as node:
+            self.assertEqual(self.row(node, self.do(node, amount=3)), (3, 2))
+            self.assertEqual((self.standing(node)["generation"], self.standing(node)["slot"]), (1, 0))
 
 
 CLOCK = """
@@ -173,7 +263,7 @@ class ClockSetBack(Views):
                 self.assertEqual(client.view("bank_totals", "totals", position=last)[0]["total"], 5)
 
 
-class Shared(History):
+class Shared(History, Neighbors):
     """In PostgreSQL, by two nodes that go on while the store is replaced."""
 
     def setUp(self):
@@ -183,7 +273,17 @@ class Shared(History):
         except Absent as absent:
             self.skipTest(str(absent))
         self.addCleanup(server.close)
-        self.views = server.url("views")
+        self.server, self.views = server, server.url("views")
+
+    def test_no_answer_comes_from_rows_that_another_history_has_written(self):
+        """As a node of a release that knows no owners does, when it is given a shard."""
+        with self.node() as node:
+            opened = self.do(node, "Open", 0)
+            self.assertEqual(self.row(node, opened), (0, 1))
+            self.server.sql("UPDATE account_list_1.accounts SET balance = 666; UPDATE account_list_1.troupe_offsets "
+                            "SET owner = 'other', pos = pos + 9, mark = (pos + 9) << 24 | 1 WHERE shard = "
+                            + opened.split(":")[0], "views")
+            self.settles_at(node, (0, 1))
 
     def test_nodes_that_share_a_view_agree(self):
         store = Node(data=self.data, args=["--shards", "4"])

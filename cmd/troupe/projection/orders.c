@@ -55,6 +55,15 @@ enum tr_exit tr_projection_order(const struct tr_options *options)
 	return cli_orders_show(options, verb, tr_order_args(options), cli_orders_add_standings);
 }
 
+enum tr_exit tr_projection_drop_old(const struct tr_options *options)
+{
+	json_t *args = tr_order_args(options);
+	if (options->all) {
+		json_object_set_new(args, "all", json_true());
+	}
+	return cli_orders_show(options, "drop-old", args, cli_orders_add_details);
+}
+
 static rt_err cli_orders_add_removed(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {

@@ -20,7 +20,8 @@ struct waiting {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	bool terminal;
-	uint64_t before; /* generation that was live */
+	const char *verb; /* rebuild or take-over */
+	uint64_t before;  /* generation that was live */
 	uint32_t looks, ended_looks;
 	bool done;
 };
@@ -47,6 +48,15 @@ static void cli_rebuild_catch_leaving(void)
 }
 
 /* ---- telling ---- */
+/* Each slot numbers its generations anew. A projection in workers has no slots. */
+static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_standing *standing)
+{
+	if (strcmp(waiting->verb, "take-over") == 0) {
+		return standing->slot == 0 && strcmp(standing->state, "starting") != 0;
+	}
+	return standing->generation > waiting->before;
+}
+
 static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebuild *rebuild)
 {
 	struct pr_text line = {0};
@@ -73,7 +83,7 @@ static enum tr_exit cli_rebuild_ended(
 		tr_terminal_error("%s: the rebuild ended: %s", name, standing->rebuild.last);
 		return TR_REFUSED;
 	}
-	if (standing->generation <= waiting->before) {
+	if (!cli_rebuild_is_live(waiting, standing)) {
 		fprintf(stderr, "troupe: %s: the rebuild was aborted\n", name);
 		return TR_REFUSED;
 	}
@@ -91,7 +101,7 @@ static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_sta
 		return TR_DONE;
 	}
 	/* The live one opens the new generation a moment after the builder is gone. */
-	if (!rebuild->failed && standing->generation <= waiting->before &&
+	if (!rebuild->failed && !cli_rebuild_is_live(waiting, standing) &&
 		++waiting->ended_looks < SETTLE) {
 		return TR_DONE;
 	}
@@ -142,7 +152,7 @@ static enum tr_exit rebuild_and_wait(struct waiting *waiting)
 	if (code == TR_DONE) {
 		waiting->before = standings.items[0].generation;
 		tr_standings_done(&standings);
-		code = cli_rebuild_ask(waiting, "rebuild", &standings);
+		code = cli_rebuild_ask(waiting, waiting->verb, &standings);
 	}
 	if (code != TR_DONE) {
 		return code;
@@ -159,6 +169,7 @@ enum tr_exit tr_projection_rebuild(const struct tr_options *options)
 	}
 	struct waiting waiting = {.options = options,
 		.client = tr_client_open(options),
+		.verb = strchr(options->command->name, ' ') + 1,
 		.terminal = isatty(STDERR_FILENO) == 1};
 	if (waiting.client == NULL) {
 		return TR_USAGE;

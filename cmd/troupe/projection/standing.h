@@ -25,6 +25,7 @@ struct tr_standing {
 	const char *name, *state, *error, *instance, *position;
 	uint64_t version, generation, instances, shards, shard_count;
 	uint64_t lag_events, lag_ms, applied, parked;
+	uint64_t slot, bytes, old_bytes, rebuild_bytes, other_bytes;
 	double rate;
 	bool lag_known, caught_up;
 	struct tr_rebuild rebuild;

@@ -113,6 +113,11 @@ static void add_below(const struct tr_standing *standing, struct pr_text *out)
 	if (standing->database[0] != '\0') {
 		add_wrapped("  in workers, for ", standing->database, out);
 	}
+	if (standing->slot > 0) {
+		pr_text_printf(out,
+			"  stored as %s@%" PRIu64 ", beside the view of another cluster\n",
+			standing->name, standing->slot);
+	}
 	if (standing->stopped_event[0] != '\0') {
 		add_wrapped("  at: ", standing->stopped_event, out);
 	}
@@ -178,6 +183,13 @@ void tr_projection_table(const struct tr_standings *standings, struct pr_text *o
 	}
 }
 
+static void projection_table_add_size(const char *what, uint64_t bytes, struct pr_text *out)
+{
+	if (bytes > 0) {
+		pr_text_printf(out, "  %-12s%.1f MiB\n", what, (double)bytes / (1 << 20));
+	}
+}
+
 static void projection_table_add_own(const struct tr_standing *standing, struct pr_text *out)
 {
 	pr_text_printf(out,
@@ -189,6 +201,10 @@ static void projection_table_add_own(const struct tr_standing *standing, struct 
 		projection_table_with_commas(standing->applied).text,
 		projection_table_with_commas(standing->parked).text, standing->generation,
 		standing->shards, standing->shard_count, standing->instance, standing->instances);
+	projection_table_add_size("size", standing->bytes, out);
+	projection_table_add_size("old size", standing->old_bytes, out);
+	projection_table_add_size("new size", standing->rebuild_bytes, out);
+	projection_table_add_size("other slots", standing->other_bytes, out);
 }
 
 static void projection_table_add_workers(const struct tr_standing *standing, struct pr_text *out)

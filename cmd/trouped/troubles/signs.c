@@ -77,6 +77,19 @@ static void signs_projection(
 			"%sThe view %s stands still (%s); if those will never come, go on without "
 			"them: troupe projection skip %s%s",
 			subject->on, name, waits, name, subject->url);
+	} else if (parked == 0 && td_count_of(view, "slot") > 0) {
+		const char *other = cmd_text_of(view, "otherCluster");
+		td_findings_add(out, TD_PROJECTION_STUCK,
+			"%sThe view %s in this node's --view belongs to another cluster%s%s%s, so "
+			"this "
+			"one answers from its own, %s@%llu, which programs that read the database "
+			"do "
+			"not see. A trial restore needs nothing, or another --view. Only if the "
+			"other "
+			"cluster is gone for good: troupe projection take-over %s%s",
+			subject->on, name, other[0] != '\0' ? " (" : "", other,
+			other[0] != '\0' ? ")" : "", name, td_count_of(view, "slot"), name,
+			subject->url);
 	} else if (parked > 0) {
 		td_findings_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s lacks %llu event%s that it could not apply (troupe "

@@ -1,10 +1,14 @@
 #include "cmd/trouped/views/views.h"
 
+#include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "actors/contract/catalog.h"
 #include "actors/projection/projections.h"
@@ -13,6 +17,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
 
 #define VIEW_THREADS    6u
 #define ORDER_THREADS   2u
@@ -242,6 +247,18 @@ void td_views_status(struct td_views *views, struct pr_text *out)
 	pthread_mutex_unlock(&views->lock);
 }
 
+void td_views_add_bytes(struct td_views *views, struct pr_text *fields)
+{
+	if (views == NULL) {
+		return;
+	}
+	pthread_mutex_lock(&views->lock);
+	uint64_t bytes =
+		views->projections != NULL ? ac_projections_disk_bytes(views->projections) : 0;
+	pthread_mutex_unlock(&views->lock);
+	pr_text_printf(fields, "\"viewBytes\":%" PRIu64 ",", bytes);
+}
+
 bool td_views_settled(struct td_views *views, uint64_t *out_behind)
 {
 	struct pr_text ignored = {0};
@@ -287,6 +304,28 @@ rt_err td_views_new(
 	return RT_OK;
 }
 
+/* Tells a store that was replaced in its place from a copy that runs elsewhere. */
+static uint64_t views_home(const char *data)
+{
+	char place[HOST_NAME_MAX + PATH_MAX + 2] = "";
+	if (gethostname(place, HOST_NAME_MAX) != 0) {
+		place[0] = '\0';
+	}
+	char *path = realpath(data, NULL);
+	size_t size = strlen(place);
+	snprintf(place + size, sizeof(place) - size, ":%s", path != NULL ? path : data);
+	free(path);
+	return rt_hash(place, strlen(place));
+}
+
+/* Are the views in DATA/views, so that they are copied and moved with the store? */
+static bool views_are_private(const struct td_views_options *options)
+{
+	char url[PATH_MAX + 16];
+	snprintf(url, sizeof(url), "sqlite:%s/views", options->data);
+	return strcmp(url, options->view_url) == 0;
+}
+
 rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_errinfo *info)
 {
 	const struct ac_projections_options options = {.registry = views->options.registry,
@@ -294,6 +333,9 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 		.feed_url = feed_url,
 		.instance = views->options.instance,
 		.names = views->options.names,
+		.reserve_bytes = views->options.reserve_bytes,
+		.home = views_home(views->options.data),
+		.is_private = views_are_private(&views->options),
 		.moved = on_moved,
 		.arg = views};
 	struct ac_projections *projections = NULL;

@@ -22,6 +22,8 @@ struct td_views;
 struct td_views_options {
 	const struct ac_registry *registry; /* outlives it */
 	const char *view_url;
+	const char *data;         /* the node's data directory */
+	uint64_t reserve_bytes;   /* of the disk */
 	const char *const *names; /* of projections, ends with NULL; NULL: all */
 	const char *instance;     /* unique among the processes that share the views */
 	const char *elsewhere;    /* nodes with commands, where this one has none; NULL: it has */
@@ -42,6 +44,8 @@ void td_views_free(struct td_views *views); /* stops; NULL is a no-op */
 void td_views_take(struct td_views *views, struct ac_call *call);
 /* Appends [{"name":...},...]. */
 void td_views_status(struct td_views *views, struct pr_text *out);
+/* Appends "viewBytes":N and a comma: what the views take on this machine. NULL appends nothing. */
+void td_views_add_bytes(struct td_views *views, struct pr_text *fields);
 /* Has every projection that is not paused or stopped been where the events ended when it started?
  * *out_behind: events. */
 bool td_views_settled(struct td_views *views, uint64_t *out_behind);
