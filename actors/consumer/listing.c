@@ -71,16 +71,17 @@ static const char *listing_state_of(const struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	const struct ac_consumer_session *session;
-	bool writes = false, current = false, stalled = false;
+	bool writes = false, current = false, stalled = false, others = false;
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
 		writes = writes ||
 			 (ac_consumer_session_can_write(session) && session->failures == 0);
+		others = others || session->join->other_cluster;
 		current = current || !session->join->outdated;
 		stalled = stalled ||
 			  (session->ticket != 0 && now - session->sent_ms >= AC_CONSUMER_STALL_MS);
 	}
 	uint64_t failing_ms = consumer->stream.failing_ms;
-	if (consumer->stream.gone != NULL) {
+	if (consumer->stream.gone != NULL || others) {
 		return "another history";
 	}
 	if (consumer->entry->paused) {

@@ -19,7 +19,7 @@ static const struct verb {
 } verbs[] = {{"status", NULL, false}, {"pause", "Pause", false}, {"resume", "Resume", false},
 	{"skip", "Skip", false}, {"remove", "Remove", false}, {"rebuild", "Order", false},
 	{"abort", "Order", false}, {"parked", "Order", true}, {"redrive", "Order", true},
-	{"drop", "Order", true}};
+	{"drop", "Order", true}, {"take-over", "Order", false}};
 
 static bool verbs_is(const struct ac_call *call, const char *name)
 {

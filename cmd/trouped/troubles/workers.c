@@ -245,8 +245,8 @@ static bool workers_say_unwritten(
 	} else if (workers_is(one, "state", "another history")) {
 		td_findings_add(out, w->kind,
 			"%s has rows of another history than the cluster's, and is not written "
-			"(%s); "
-			"build it anew: troupe projection rebuild %s",
+			"(%s); in a trial restore give its workers another database; else build "
+			"it anew: troupe projection rebuild %s",
 			w->who, w->error.text, w->name.text);
 	} else {
 		return false;

@@ -9,6 +9,7 @@ import unittest
 from typing import Any
 
 import troupe
+from cli import run_troupe
 from node import Node
 from projected import SEEN, Projected, ProjectedToPostgres, postgres
 from tally import Added, Tally
@@ -245,6 +246,21 @@ class WithSqlite(Projected):
         await self.verb("rebuild")
         await seen.reached(at, 60)
         self.assertEqual(self.rows(), of(1, 1))
+
+    async def test_a_worker_of_another_cluster_leaves_the_tables_alone(self) -> None:
+        seen = self.seen()
+        await self.work(seen)
+        await seen.reached(await self.add(1), 60)
+        await seen.reached(await self.add(2), 60)
+        with Node(args=["--shards", "4"]) as trial:
+            async with await self.work(self.seen(version=2), nodes=trial.url):
+                await self.logged("its tables belong to the cluster")
+                listed = await asyncio.to_thread(run_troupe, "projection", "list", url=trial.url)
+                self.assertIn("another history", listed.out)
+                taken = await asyncio.to_thread(run_troupe, "projection", "rebuild", self.name, url=trial.url)
+                self.assertIn("a worker of another cluster writes the tables", taken.err)
+                await seen.reached(await self.add(3), 60)
+        self.assertEqual(self.rows(), of(1, 1, 2, 3))
 
 
 class WithPostgres(WithSqlite, ProjectedToPostgres):

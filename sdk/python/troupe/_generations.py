@@ -101,7 +101,8 @@ class Generations:
     Its state, in troupe_projections: `id`, random; `live` and `next`, each a `generation` and its claim; `last`, the
     highest generation so far; `createdMs`; `aborted`, a version that does not start a rebuild by itself; and `gone`,
     the position that is of another history, with the reason. `next` also has `place`, the name of its shadow, and
-    `awaited`, which makes `wait` wait for it.
+    `awaited`, which makes `wait` wait for it. `cluster` is the id of the cluster that fills the tables, once that is
+    known.
     """
 
     def __init__(self, definition: Definition, db: Connection) -> None:
@@ -232,17 +233,21 @@ class Generations:
             self._inspect()
             return self._load()
 
-    def prepare(self, first: bool = False) -> Json:
+    def prepare(self, first: bool = False, cluster: str | None = None) -> Json:
         """Makes the tables, and starts the rebuild that this version needs. Returns the state.
 
         `first`: the program is starting. Raises BadRequest if the name belongs to another projection.
+        Tables that belong to another cluster than `cluster` are not rebuilt.
         """
+        def wanted(state: Json) -> bool:
+            return state.get("cluster") in (None, cluster) and self._must_rebuild(state, first)
+
         self._create_layout()
         with self.db.transaction():
             state, position = self._load()
-            settled = position is not None and state == self._stored_state() and not self._must_rebuild(state, first)
+            settled = position is not None and state == self._stored_state() and not wanted(state)
         if not settled:
-            state = self._rebuild(lambda state: self._must_rebuild(state, first))
+            state = self._rebuild(wanted)
         if first:
             self._check_claim(state)
             if state["last"] > 1:
@@ -309,6 +314,8 @@ class Generations:
                 raise ValueError(f"projection {self.name}: its tables are of version {newest}, and this program has "
                                  f"{self.definition.version}; to go back, run: troupe projection rebuild {self.name}")
             self._check_claim(state)
+            if not ordered:  # The program does not know its cluster here. The one that fills the new tables says so.
+                state["cluster"] = None
             return True
 
         self._create_layout()
@@ -393,6 +400,12 @@ class Generations:
     def restart(self, next: Json) -> None:
         """Begins a rebuild again whose shadow is of another history."""
         self._rebuild(lambda state: bool(state["next"] == next), next["awaited"])
+
+    def belong_to(self, cluster: str, take: bool = False) -> None:
+        """Notes the cluster that fills the tables; without `take`, only if none is noted."""
+        with self._changing() as state:
+            if take or not state.get("cluster"):
+                state["cluster"] = cluster or None
 
     def note_gone(self, why: str) -> None:
         """Tells `wait`, in any process."""

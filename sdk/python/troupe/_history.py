@@ -14,9 +14,10 @@ _TIMEOUT_SECONDS = 1
 _clients: dict[object, Client] = {}
 
 
-def why_gone(interest: Interest, position: str) -> str:
-    """The reason; "" if a cluster knows the position, or none answers."""
-    why, clusters = "", dict(called)
+def why_gone(interest: Interest, position: str) -> str | None:
+    """The reason; "" if a cluster knows the position, and None if none answers."""
+    why: str | None = None
+    clusters = dict(called)
     for key in _clients.keys() - clusters.keys():
         _clients.pop(key, None)
     for key, (nodes, credentials) in reversed(clusters.items()):

@@ -60,8 +60,9 @@ class Projection:
         at, noted = Cursor(position), state.get("gone") or {}
         why = ", ".join(f"it is at {one}:{at[one]} of {to}" for one, to in wanted.items() if at[one] < to)
         gone = noted["why"] if noted.get("position") == position else ""
-        if not gone and position and (not why or slow):
-            gone = why_gone(self._interest, position)
+        # A worker of another cluster may have left the note, so an answer of the cluster counts more.
+        if position and (gone or not why or slow) and (said := why_gone(self._interest, position)) is not None:
+            gone = said
         if gone and not next:
             raise Gone(f"projection {self.name} needs a rebuild: its tables are of another history than the "
                        f"cluster's ({gone}); run: troupe projection rebuild {self.name}")

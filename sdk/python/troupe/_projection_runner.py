@@ -13,10 +13,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple, TypeVar
 
 from . import _wire as wire
+from ._client import _checked
 from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Member, Order, start_fields
 from ._database import is_contention, is_violation, open_connection
 from ._digest import digest
-from ._errors import BadRequest, Error, Refused, Unreadable
+from ._errors import BadRequest, Error, NotFound, Refused, Unreadable
 from ._generations import Json, Stale
 from ._link import cancel
 from ._projection import Projection
@@ -27,6 +28,9 @@ T = TypeVar("T")
 log = logging.getLogger("troupe")
 _LOOK_SECONDS = .5  # between looks at the database's state, which other programs change
 _SUSPEND_SECONDS = 5  # after a swap that has failed
+_NOTE_SECONDS = 30  # between notes that the tables are of another history, which workers of that history remove
+_CHALLENGE_SECONDS = 3  # in which such a worker has removed the note
+_QUIET_POLLS = 3  # after which the cluster has accepted the position, although it has delivered nothing
 _PATIENT_SWAPS = 2  # tries of a swap that give way to live tables which are further
 
 
@@ -104,6 +108,8 @@ class _Session(Consumer):
         self._problem, self._suspended_until = plan.problem, 0.
         self.caught_up, self.swaps = False, 0
         self.gone: str | None = None
+        self.accepted = 0  # polls since the Join in which the cluster has not objected to the position
+        self.noted_until = 0.
         self.task = asyncio.create_task(self._run())
 
     async def _run(self) -> None:
@@ -141,7 +147,9 @@ class _Session(Consumer):
 
     async def describe(self) -> bytes:
         projection, plan = self._runner.projection, self.plan
-        position, self._problem = await self._progress()
+        await self._runner.identify()
+        self.accepted, foreign = 0, self._runner.foreign()
+        position, self._problem = ("", foreign) if foreign else await self._progress()
         claim = projection._definition.claim
         source = plan.generation["source"] if projection._definition.writes(plan.generation) else claim["source"]
         start = start_fields(projection._start)
@@ -152,12 +160,14 @@ class _Session(Consumer):
                 + wire.text(13, plan.database) + wire.number(14, plan.generation["generation"])
                 + wire.number(15, self._rebuilding) + wire.text(16, position)
                 + wire.number(17, max(1, round(projection._patience * 1000))) + wire.number(18, projection._parks)
-                + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated))
+                + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated)
+                + wire.number(24, bool(foreign)))
 
     async def polled(self, caught_up: bool, gone: str) -> None:
         if caught_up or gone != (self.gone or ""):
             self._runner.wake.set()
         self.caught_up, self.gone = caught_up, gone
+        self.accepted = 0 if gone or self._problem else self.accepted + 1
 
     def suspend(self, problem: str) -> None:
         """Shows a problem in the cluster for a while."""
@@ -194,6 +204,7 @@ class _Session(Consumer):
         for index, text, _ in delivery.park:
             log.warning("projection %s parks the event at %s: %s", self.name, delivery.events[index].position, text)
         runner.recover(self)
+        await runner.claim()
         self.report(delivery.ticket, DONE, more=wire.number(7, self._parked))
 
     def _fail(self, delivery: Delivery, error: Exception) -> None:
@@ -208,10 +219,16 @@ class _Session(Consumer):
         self.report(delivery.ticket, FAILED, _text(error), wire.number(4, index + 1))
 
     async def order(self, order: Order) -> None:
+        runner, foreign = self._runner, self._runner.foreign()
+
         def obey(tables: Tables) -> tuple[Json, int]:
             arguments, reply = json.loads(order.arguments or "{}"), {}
-            if order.verb == "rebuild":
-                tables.rebuild(ordered=True)
+            if order.verb in ("rebuild", "take-over"):
+                if order.verb == "rebuild":
+                    tables.rebuild(ordered=True)
+                tables.belong_to(runner.cluster or "", take=True)
+            elif foreign and order.verb != "parked":
+                raise Refused(foreign)
             elif order.verb == "abort":
                 tables.abort()
             elif order.verb == "parked":
@@ -230,6 +247,8 @@ class _Session(Consumer):
             return reply, self._parked if self._rebuilding else tables.parked(0)["count"]
 
         try:
+            if order.verb in ("rebuild", "take-over") and (foreign or self.gone):
+                await runner.challenge(foreign or self.gone or "")
             reply, self._parked = await self._runner.live.call(obey)
             self.report(order.ticket, DONE, more=wire.text(6, json.dumps(reply)) + wire.number(7, self._parked))
         except Exception as error:
@@ -247,6 +266,48 @@ class _Runner:
         self._said: dict[object, str] = {}
         self._database = ("", "")  # the id in the state, and the identity that was made of it
         self._first = True
+        self.cluster: str | None = None  # its id; "": the nodes are too old to tell
+        self._owner = ""  # the cluster that fills the tables, as the database said last
+
+    async def identify(self, timeout: float = 10) -> None:
+        """Asks which cluster this is. It may be another one at each Join, at the same addresses."""
+        try:
+            answer = await self.member.client._calls.call(wire.CLUSTER, wire.text(4, "presence"), timeout, json=False)
+            cluster = wire.parse(_checked(answer).payload, [b""])[0].decode()
+        except (BadRequest, NotFound):
+            cluster = ""
+        else:
+            if not cluster:
+                raise Error("the node has not joined a cluster yet")
+        if cluster != self.cluster:
+            self.cluster = cluster
+            self.wake.set()
+
+    def foreign(self) -> str:
+        """Why the tables are not this cluster's to write; "" if they are."""
+        if not self._owner or self.cluster in (None, "", self._owner):
+            return ""
+        name = _consumer_name(self.projection.name)
+        return (f"its tables belong to the cluster {self._owner}, and this is {self.cluster}. In a trial restore, give "
+                f"the worker another database. If that cluster is gone for good, run `troupe projection rebuild "
+                f"{name}`, or if no event was lost, `troupe projection take-over {name}`")
+
+    async def claim(self) -> None:
+        """The cluster has accepted the position of tables that belong to none yet."""
+        if not self._owner and (cluster := self.cluster):
+            with contextlib.suppress(Exception):  # It is tried again.
+                await self.live.call(lambda tables: tables.belong_to(cluster))
+                self._owner = cluster
+
+    async def challenge(self, why: str) -> None:
+        """Raises if a worker of another cluster writes the tables. Such a worker removes this note at once."""
+        await self.live.call(lambda tables: tables.note_gone(why))
+        for session in self._sessions:
+            session.noted_until = time.monotonic() + _NOTE_SECONDS
+        await asyncio.sleep(_CHALLENGE_SECONDS)
+        if not (await self.live.call(Tables.read))[0].get("gone"):
+            raise Refused(f"a worker of another cluster writes the tables of {self.projection.name}; stop it first, or "
+                          "give the workers of this cluster another database")
 
     def complain(self, error: Exception, who: object = None) -> None:
         if self._said.get(who) != _text(error):
@@ -261,7 +322,7 @@ class _Runner:
     def _look(self, tables: Tables) -> Json:
         if not self._database[0]:
             tables.forget_layout()
-        state = tables.prepare(self._first)
+        state = tables.prepare(self._first, self._owner if self.cluster == "" else self.cluster)
         self._first = False
         if self._database[0] != state["id"]:
             self._database = state["id"], tables.identity(state)
@@ -270,6 +331,11 @@ class _Runner:
     def _plans(self, state: Json) -> list[_Plan]:
         definition, live, next = self.projection._definition, state["live"], state["next"]
         plan, name, plans = _Plan(self._database[1], live, state["createdMs"]), self.projection.name, []
+        if self._owner and self.cluster is None:
+            return [plan._replace(problem="it has yet to ask which cluster this is")]
+        if foreign := self.foreign():
+            self._note(f"projection {name} stops: {foreign}")
+            return [plan._replace(problem=foreign)]
         if definition.builds(next):
             plans.append(plan._replace(generation=next))
         rebuild = f"run: troupe projection rebuild {_consumer_name(name)}"
@@ -314,9 +380,14 @@ class _Runner:
         """Does what the cluster's last answer to a session asks for."""
         generation, gone = session.plan.generation, session.gone
         await session.check()
+        if session.accepted >= _QUIET_POLLS:
+            await self.claim()
         if "place" not in generation:
-            if gone is not None and bool(gone) != bool(state.get("gone")) and not session.plan.outdated:
-                await self.live.call(lambda tables: tables.note_gone(gone or ""))
+            note = self.foreign() or gone
+            if note is not None and bool(note) != bool(state.get("gone")) and not session.plan.outdated and (
+                    time.monotonic() >= session.noted_until if note else not session.plan.problem):
+                await self.live.call(lambda tables: tables.note_gone(note or ""))
+                session.noted_until = time.monotonic() + _NOTE_SECONDS * bool(note)
             if gone:
                 self._note(f"projection {session.name} stops and needs a rebuild: {gone}; run: "
                            f"troupe projection rebuild {session.name}")
@@ -337,8 +408,12 @@ class _Runner:
         try:
             while True:
                 self.wake.clear()
+                if self.cluster is None:
+                    with contextlib.suppress(Error):  # The session says why.
+                        await self.identify(1)
                 try:
                     state = await self.live.call(self._look)
+                    self._owner = state.get("cluster") or ""
                     plans = self._plans(state)
                     for session in self._sessions:
                         if session.plan in plans:

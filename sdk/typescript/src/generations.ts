@@ -76,11 +76,12 @@ export class Generations {
 
   /**
    * Makes the tables, and starts the rebuild that this version needs. `isFirst`: the program is starting, and gets
-   * BadRequest if the name belongs to another projection.
+   * BadRequest if the name belongs to another projection. Tables of another cluster than `cluster` are not rebuilt.
    */
-  async prepare(isFirst: boolean): Promise<State> {
+  async prepare(isFirst: boolean, cluster?: string): Promise<State> {
     await this.layout.create();
-    const mustRebuild = (state: State, db: Statements) => this.#mustRebuild(state, db, isFirst);
+    const mustRebuild = (state: State, db: Statements) =>
+      (!state.cluster || state.cluster === cluster) && this.#mustRebuild(state, db, isFirst);
     const settled = await this.layout.run("read", async (db) => {
       const { state, isStored } = await this.layout.load(db, this.claim);
       return isStored && !(await mustRebuild(state, db)) ? state : undefined;
@@ -150,6 +151,8 @@ export class Generations {
         const advice = `to end that, run: troupe projection abort ${this.name}`;
         throw new Error(`${this.name} is being rebuilt already, to version ${next.version}; ${advice}`);
       }
+      // The program does not know its cluster here. The one that fills the new tables says so.
+      if (!isOrdered) state.cluster = null;
       if (isOrdered || newest <= this.claim.version) return true;
       throw new Error(
         `its tables are of version ${newest}, and this program has ${this.claim.version}; to go back, run: ` +
@@ -246,6 +249,13 @@ export class Generations {
   /** Begins a rebuild again whose shadow is of another history. */
   async restart({ place, awaited }: Generation): Promise<void> {
     await this.#rebuild((state) => state.next?.place === place, awaited);
+  }
+
+  /** Notes the cluster that fills the tables; without `takes`, only if none is noted. */
+  async belongTo(cluster: string, takes = false): Promise<void> {
+    await this.#change((state) => {
+      if (takes || !state.cluster) state.cluster = cluster || null;
+    });
   }
 
   /** Tells `reached`, in any process. */

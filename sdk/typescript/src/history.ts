@@ -28,9 +28,9 @@ export function noteCluster(addresses: string, open: () => Client): void {
   }
 }
 
-/** @internal The reason; "" if a cluster knows the position, or none answers. */
-export async function whyGone(types: string[], position: string): Promise<string> {
-  let why = "";
+/** @internal The reason; "" if a cluster knows the position, and undefined if none answers. */
+export async function whyGone(types: string[], position: string): Promise<string | undefined> {
+  let why: string | undefined;
   for (const [key, cluster] of [...clusters].reverse()) {
     try {
       isOpening = true;
@@ -40,7 +40,7 @@ export async function whyGone(types: string[], position: string): Promise<string
       return "";
     } catch (error) {
       isOpening = false;
-      if (error instanceof Gone) why ||= error.message;
+      if (error instanceof Gone) why ??= error.message;
       if (!isDenial(error)) continue;
       cluster.client?.close();
       clusters.delete(key);

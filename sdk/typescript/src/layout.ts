@@ -38,6 +38,8 @@ export interface State {
   next: (Generation & { place: string }) | null;
   /** A version that does not start a rebuild by itself. */
   aborted?: number;
+  /** The id of the cluster that fills the tables, once that is known. */
+  cluster?: string | null;
   /** The position that is of another history, with the reason. */
   gone?: { position: string; why: string } | null;
 }

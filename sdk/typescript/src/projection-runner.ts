@@ -3,21 +3,28 @@ import { isDeepStrictEqual } from "node:util";
 import type { Client } from "./client.js";
 import { Consumer, type Delivery, type Member, type Order, type Session, Status, writeStart } from "./consumer.js";
 import { isContention, isOutage, isViolation } from "./database.js";
-import { BadRequest } from "./errors.js";
+import { BadRequest, NotFound, Unavailable } from "./errors.js";
 import type { Generations } from "./generations.js";
 import type { Generation, State } from "./layout.js";
 import { textOf, traceOf } from "./log.js";
 import { whole } from "./options.js";
 import type { Projection } from "./projection.js";
-import { Writer } from "./protobuf.js";
+import { Reader, Writer } from "./protobuf.js";
 import { CannotShadow } from "./shadow.js";
 import { EventFailed, Replaced, Stale, Tables } from "./tables.js";
 import { onAbort, pause } from "./wait.js";
+import { Kind } from "./wire.js";
 
 /** Between looks at the database's state, which other programs change. */
 const LOOK_MS = 500;
 /** After a swap that has failed. */
 const SUSPEND_MS = 5000;
+/** Between notes that the tables are of another history, which workers of that history remove. */
+const NOTE_MS = 30_000;
+/** In which such a worker has removed the note. */
+const CHALLENGE_MS = 3000;
+/** After which the cluster has accepted the position, although it has delivered nothing. */
+const QUIET_POLLS = 3;
 /** Tries of a swap that give way to live tables which are further. */
 const PATIENT_SWAPS = 2;
 
@@ -49,6 +56,9 @@ class Writing extends Consumer {
   #swaps = 0;
   #isCaughtUp = false;
   #gone: string | undefined;
+  /** Polls since the Join in which the cluster has not objected to the position. */
+  #accepted = 0;
+  #notedUntil = 0;
 
   constructor(
     private readonly runner: Runner,
@@ -99,8 +109,10 @@ class Writing extends Consumer {
     const { database, generation, createdMs, outdated } = this.plan;
     const { start, causeWaitMs = 5000, onError } = generations.projection.options;
     const { version, tag, source } = generations.claim;
-    const { position, problem } = await this.#progress();
-    this.#problem = problem;
+    await this.runner.identify(this.#ending.signal);
+    const { foreign } = this.runner;
+    const { position, problem } = foreign ? { position: "", problem: foreign } : await this.#progress();
+    [this.#problem, this.#accepted] = [problem, 0];
     const join = new Writer().number(1, 1).bytes(3, tag).number(4, version).bytes(6, code);
     for (const type of generations.projection.filter) join.bytes(2, type);
     generations.projection.writeReads(join, this.member.served);
@@ -109,12 +121,13 @@ class Writing extends Consumer {
     writeStart(join, start === "now" && generation.generation > 1 ? new Date(createdMs) : start);
     join.bytes(13, database).number(14, generation.generation).number(15, !!generation.place).bytes(16, position);
     join.number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000))).number(18, onError === "park");
-    return join.number(19, this.#parked).bytes(20, problem).number(21, outdated);
+    return join.number(19, this.#parked).bytes(20, problem).number(21, outdated).number(24, !!foreign);
   }
 
   protected override polled(caughtUp: boolean, gone: string): void {
     if (caughtUp || gone !== (this.#gone ?? "")) this.runner.wake();
     [this.#isCaughtUp, this.#gone] = [caughtUp, gone];
+    this.#accepted = gone || this.#problem ? 0 : this.#accepted + 1;
   }
 
   /** Does what the cluster's last answer asks for, and joins again when a problem has gone. */
@@ -123,8 +136,11 @@ class Writing extends Consumer {
     const { generation, outdated } = this.plan;
     const gone = this.#gone;
     if (this.#problem && (await this.#progress()).problem !== this.#problem) this.rejoin();
+    if (this.#accepted >= QUIET_POLLS) await this.runner.claim();
     if (!generation.place) {
-      if (gone !== undefined && !gone !== !state.gone && !outdated) await generations.noteGone(gone);
+      const note = this.runner.foreign || gone;
+      const mayNote = note ? performance.now() >= this.#notedUntil : !this.plan.problem;
+      if (note !== undefined && !note !== !state.gone && !outdated && mayNote) await this.#note(note);
       if (gone) this.runner.note(`: it must be rebuilt: ${gone}; run: troupe projection rebuild ${this.name}`);
     } else if (gone) {
       await generations.restart(generation);
@@ -141,6 +157,23 @@ class Writing extends Consumer {
         this.rejoin();
       }
     }
+  }
+
+  async #note(why: string): Promise<void> {
+    await this.runner.generations.noteGone(why);
+    this.#notedUntil = why ? performance.now() + NOTE_MS : 0;
+  }
+
+  /** Throws if a worker of another cluster writes the tables. Such a worker removes this note at once. */
+  async #challenge(why: string): Promise<void> {
+    await this.#note(why);
+    await pause(CHALLENGE_MS, this.#ending.signal);
+    this.#ending.signal.throwIfAborted();
+    if ((await this.runner.generations.read()).state.gone) return;
+    throw new Error(
+      `a worker of another cluster writes the tables of ${this.name}; stop it first, or give the workers of this ` +
+        "cluster another database",
+    );
   }
 
   protected async deliver(delivery: Delivery, session: Session): Promise<void> {
@@ -170,6 +203,7 @@ class Writing extends Consumer {
       runner.member.log.warn(`projection ${this.name} parks the event at ${shard}:${offset}: ${error}`);
     }
     runner.recover(this);
+    await runner.claim();
     session.report({ ticket, parked: this.#parked });
   }
 
@@ -189,7 +223,13 @@ class Writing extends Consumer {
     const { live } = (await generations.read()).state;
     const tables = new Tables(generations, live);
     let reply = {};
-    if (verb === "rebuild") await generations.rebuild(true);
+    const { foreign, cluster = "" } = this.runner;
+    if (verb === "rebuild" || verb === "take-over") {
+      const why = foreign || this.#gone;
+      if (why) await this.#challenge(why);
+      if (verb === "rebuild") await generations.rebuild(true);
+      await generations.belongTo(cluster, true);
+    } else if (foreign && verb !== "parked") throw new Error(foreign);
     else if (verb === "abort") await generations.abort();
     else if (verb === "parked") reply = await tables.parked(Math.min(whole("limit", fields.limit ?? 100), 1000));
     else if (verb === "redrive" && generations.writes(live)) reply = await tables.redrive(whichOf(fields));
@@ -212,6 +252,10 @@ export class Runner {
   #waking = new AbortController();
   #identity = { id: "", text: "" };
   #isFirst = true;
+  /** The id of this cluster; "" if its nodes are too old to tell. */
+  cluster: string | undefined;
+  /** The cluster that fills the tables, as the database said last. */
+  #owner = "";
 
   constructor(
     readonly generations: Generations,
@@ -223,6 +267,42 @@ export class Runner {
 
   wake(): void {
     this.#waking.abort();
+  }
+
+  /** Asks which cluster this is. It may be another one at each Join, at the same addresses. */
+  async identify(signal: AbortSignal, timeoutMs = 10_000): Promise<void> {
+    let cluster = "";
+    try {
+      const call = { kind: Kind.cluster, name: "presence", binary: true };
+      const said = new Reader((await this.client.call(call, { timeoutMs, signal })).payload);
+      while (said.next()) if (said.field === 1) cluster = said.buffer.toString(undefined, said.start, said.at);
+      if (!cluster) throw new Unavailable("the node has not joined a cluster yet");
+    } catch (error) {
+      if (!(error instanceof BadRequest || error instanceof NotFound)) throw error;
+    }
+    if (cluster !== this.cluster) this.wake();
+    this.cluster = cluster;
+  }
+
+  /** Why the tables are not this cluster's to write; "" if they are. */
+  get foreign(): string {
+    if (!this.#owner || !this.cluster || this.cluster === this.#owner) return "";
+    const { name } = this.generations;
+    return (
+      `its tables belong to the cluster ${this.#owner}, and this is ${this.cluster}. In a trial restore, give the ` +
+      `worker another database. If that cluster is gone for good, run \`troupe projection rebuild ${name}\`, or if ` +
+      `no event was lost, \`troupe projection take-over ${name}\``
+    );
+  }
+
+  /** The cluster has accepted the position of tables that belong to none yet. A failure is tried again. */
+  async claim(): Promise<void> {
+    const { cluster } = this;
+    if (this.#owner || !cluster) return;
+    await this.generations.belongTo(cluster).then(
+      () => (this.#owner = cluster),
+      () => undefined,
+    );
   }
 
   fail(error: unknown): void {
@@ -255,6 +335,11 @@ export class Runner {
     const { generations } = this;
     const { version } = generations.claim;
     const plan = { database: this.#identity.text, generation: live, createdMs };
+    if (this.#owner && this.cluster === undefined) return [{ ...plan, problem: "it has yet to ask which cluster this is" }];
+    if (this.foreign) {
+      this.note(` stops: ${this.foreign}`);
+      return [{ ...plan, problem: this.foreign }];
+    }
     const rebuild = next && generations.builds(next) ? [{ ...plan, generation: next }] : [];
     if (generations.writes(live)) return [...rebuild, plan];
     if (rebuild.length > 0) return rebuild;
@@ -273,7 +358,10 @@ export class Runner {
 
   async #look(signal: AbortSignal): Promise<Plan[]> {
     const { generations } = this;
-    const state = await generations.prepare(this.#isFirst);
+    // If that fails, the session says why.
+    if (this.cluster === undefined) await this.identify(signal, 1000).catch(() => undefined);
+    const state = await generations.prepare(this.#isFirst, this.cluster === "" ? this.#owner : this.cluster);
+    this.#owner = state.cluster ?? "";
     this.#isFirst = false;
     if (this.#identity.id !== state.id)
       this.#identity = { id: state.id, text: await generations.layout.identity(state) };

@@ -70,7 +70,8 @@ export class View {
     const saved = offsetsOf(position);
     const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
     let gone = state.gone?.position === position ? state.gone.why : "";
-    if (!gone && position && (!lacking || isSlow)) gone = await whyGone(this.projection.filter, position);
+    // A worker of another cluster may have left the note, so an answer of the cluster counts more.
+    if (position && (gone || !lacking || isSlow)) gone = (await whyGone(this.projection.filter, position)) ?? gone;
     if (gone && next) return "it is being rebuilt";
     if (!gone) return lacking ? `it lacks ${lacking.join(":")}` : "";
     throw new Gone(

@@ -182,3 +182,22 @@ test("options and parameters that would be misread are refused", async () => {
   await assert.rejects(view.sql`SELECT ${{ getSQL: () => "1" }}`, { message: /a fragment/ });
   await assert.rejects(view.sql`SELECT 1 WHERE 'a' IN (${["a", "b"]})`, { message: /a list/ });
 });
+
+test("tables of another cluster are neither written nor rebuilt until they are taken over", async () => {
+  const view = journal("owned").into(database);
+  await working([counter("owned"), view], async () => {
+    await view.reached(await add("owned", 1));
+    await view.reached(await add("owned", 2));
+  });
+  await script(`UPDATE troupe_projections SET state = replace(state, '"cluster":"', '"cluster":"ff') WHERE name = 'owned'`);
+  const newer = journal("owned", { version: 2 }).into(another);
+  await working([counter("owned"), newer], async (logged) => {
+    await logged(/its tables belong to the cluster ff/);
+    const sent = await add("owned", 3);
+    await until(async () => (await verb("status", "owned")).includes('"another history"'));
+    assert.deepEqual(await rows(view), [1, 2]);
+    await verb("take-over", "owned");
+    await newer.reached(sent);
+    assert.deepEqual(await rows(newer), [2, 4, 6]);
+  });
+});
