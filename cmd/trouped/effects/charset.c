@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "proto/utf8.h"
+
 #define NAME_BYTES 40u
 #define NAME_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:"
 
@@ -84,4 +86,15 @@ size_t td_charset_to_utf8(
 	memcpy(out, body.data, size);
 	*cut = *cut || size < body.size;
 	return size;
+}
+
+void td_charset_sanitize(char *text, size_t size)
+{
+	for (size_t at = 0; at < size;) {
+		size_t length = pr_utf8_length(rt_bytes_of(text + at, size - at));
+		if (length == 0) {
+			text[at] = '?';
+		}
+		at += length == 0 ? 1 : length;
+	}
 }

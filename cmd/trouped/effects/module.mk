@@ -16,5 +16,6 @@ cmd_SRCS += \
 	cmd/trouped/effects/target.c \
 	cmd/trouped/effects/transfers.c \
 	cmd/trouped/effects/try.c \
+	cmd/trouped/effects/url.c \
 	cmd/trouped/effects/way_far.c \
 	cmd/trouped/effects/way_near.c

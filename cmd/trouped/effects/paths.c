@@ -72,7 +72,7 @@ static void path_note_idle(struct td_paths *paths, struct td_path *path)
 /* Frees a path without children. */
 static void path_free(struct td_paths *paths, struct td_path *path)
 {
-	RT_ASSERT(path->tasks == 0 && !path->stalled);
+	RT_ASSERT(path->parent != NULL && path->tasks == 0 && !path->stalled);
 	path_leave_idle(path);
 	td_breaker_close(&path->breaker);
 	path_update_lists(paths, path);
@@ -170,6 +170,7 @@ struct td_path *td_path_acquire(
 
 void td_path_release(struct td_paths *paths, struct td_path *path)
 {
+	RT_ASSERT(path != NULL);
 	for (struct td_path *each = path; each != NULL; each = each->parent) {
 		each->tasks--;
 	}

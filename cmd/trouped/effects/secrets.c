@@ -109,8 +109,7 @@ static const char *secrets_read_item(struct td_secrets *secrets, const struct td
 static bool secrets_overlap(const struct td_target *one, const struct td_target *other)
 {
 	return td_target_covers(one, other) || td_target_covers(other, one) ||
-	       (one->port == other->port && strcmp(one->name, other->name) == 0 &&
-		       memcmp(&one->ip, &other->ip, sizeof(one->ip)) == 0);
+	       td_target_equal(one, other);
 }
 
 static rt_err secrets_read_to(

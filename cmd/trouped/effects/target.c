@@ -133,6 +133,12 @@ bool td_target_covers(const struct td_target *pattern, const struct td_target *t
 					: td_ip_is_in(&target->ip, &pattern->ip, pattern->bits);
 }
 
+bool td_target_equal(const struct td_target *one, const struct td_target *other)
+{
+	return one->port == other->port && strcmp(one->name, other->name) == 0 &&
+	       memcmp(&one->ip, &other->ip, sizeof(one->ip)) == 0;
+}
+
 void td_target_print(const struct td_target *target, char out[TD_TARGET_TEXT])
 {
 	char ip[TD_IP_TEXT];

@@ -31,6 +31,7 @@ const char *td_target_read(struct rt_bytes text, struct td_target *out);
 bool td_target_is_one_host(const struct td_target *pattern);
 /* target: one host and one port. */
 bool td_target_covers(const struct td_target *pattern, const struct td_target *target);
+bool td_target_equal(const struct td_target *one, const struct td_target *other);
 void td_target_print(const struct td_target *target, char out[TD_TARGET_TEXT]);
 
 #endif

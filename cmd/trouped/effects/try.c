@@ -7,8 +7,8 @@
 
 #include "cmd/trouped/effects/charset.h"
 #include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/effects/url.h"
 #include "proto/json.h"
-#include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -68,65 +68,22 @@ struct td_try {
 
 /* ---- texts ---- */
 
-static void try_make_text(char *text, size_t size)
-{
-	for (size_t at = 0; at < size;) {
-		size_t length = pr_utf8_length(rt_bytes_of(text + at, size - at));
-		if (length == 0) {
-			text[at] = '?';
-		}
-		at += length == 0 ? 1 : length;
-	}
-}
-
 void td_tried_say(struct td_tried *tried, Troupe__Timers__Verdict verdict, const char *format, ...)
 {
 	va_list args;
 	va_start(args, format);
 	vsnprintf(tried->error, sizeof(tried->error), format, args);
 	va_end(args);
-	try_make_text(tried->error, strlen(tried->error));
+	td_charset_sanitize(tried->error, strlen(tried->error));
 	tried->verdict = verdict;
 }
 
 /* ---- URLs ---- */
 
-static bool try_url_has(CURLU *url, CURLUPart which)
-{
-	char *part = NULL;
-	bool has = curl_url_get(url, which, &part, 0) == CURLUE_OK;
-	curl_free(part);
-	return has;
-}
-
-/* False: it is no URL of http or https with one host, or it has a user. */
 static bool try_aim(struct hop *hop, const char *text)
 {
-	char *scheme = NULL, *host = NULL, *port = NULL, both[TD_TARGET_TEXT + 1];
-	CURLU *url = hop->url = RT_MUST(curl_url());
-	bool good = curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK &&
-		    curl_url_get(url, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
-		    curl_url_get(url, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
-		    curl_url_get(url, CURLUPART_PORT, &port, CURLU_DEFAULT_PORT) == CURLUE_OK &&
-		    !try_url_has(url, CURLUPART_USER) && !try_url_has(url, CURLUPART_PASSWORD) &&
-		    !try_url_has(url, CURLUPART_ZONEID);
-	if (good) {
-		snprintf(both, sizeof(both), "%s:%s", host, port);
-		hop->tls = strcmp(scheme, "https") == 0;
-		good = (hop->tls || strcmp(scheme, "http") == 0) &&
-		       td_target_read(rt_bytes_str(both), &hop->target) == NULL &&
-		       td_target_is_one_host(&hop->target);
-	}
-	curl_free(scheme);
-	curl_free(host);
-	curl_free(port);
-	return good;
-}
-
-static bool try_is_same(const struct td_target *one, const struct td_target *other)
-{
-	return one->port == other->port && strcmp(one->name, other->name) == 0 &&
-	       memcmp(&one->ip, &other->ip, sizeof(one->ip)) == 0;
+	hop->url = RT_MUST(curl_url());
+	return td_url_read(text, hop->url, &hop->target, &hop->tls);
 }
 
 static void try_hop_done(struct hop *hop)
@@ -147,7 +104,7 @@ bool td_try_may(
 	}
 	if (!try_aim(&hop, task->effect->url) ||
 		td_target_read(rt_bytes_str(task->destination), &said) != NULL ||
-		!try_is_same(&hop.target, &said)) {
+		!td_target_equal(&hop.target, &said)) {
 		td_tried_say(out, UNTRIED, "the URL is malformed, or does not plainly lead to %s",
 			task->destination);
 	} else if (!td_allow_has(allow, &hop.target)) {
@@ -185,7 +142,7 @@ static bool try_may_look_up(const struct td_try *attempt)
 	LIST_FOREACH (other, &tries->lookups, lookup) {
 		/* The other lookup fills libcurl's cache. A redirect cannot wait for that. */
 		if (attempt->redirects == 0 &&
-			try_is_same(&other->hop.target, &attempt->hop.target)) {
+			td_target_equal(&other->hop.target, &attempt->hop.target)) {
 			return false;
 		}
 	}
@@ -442,7 +399,7 @@ static const char *try_check_redirect(
 	if (attempt->hop.tls && !next->tls) {
 		return "it leads from https to http";
 	}
-	if (!try_is_same(&attempt->hop.target, &next->target) &&
+	if (!td_target_equal(&attempt->hop.target, &next->target) &&
 		td_secrets_blot(attempt->secrets, location, strlen(location), false)) {
 		return "its URL has a secret in it";
 	}
@@ -471,7 +428,8 @@ static bool try_redirect(struct td_try *attempt, uint32_t status, const char *lo
 		return false;
 	}
 	attempt->redirects++;
-	attempt->elsewhere = attempt->elsewhere || !try_is_same(&attempt->hop.target, &next.target);
+	attempt->elsewhere =
+		attempt->elsewhere || !td_target_equal(&attempt->hop.target, &next.target);
 	attempt->bodiless = attempt->bodiless || status == 303;
 	curl_easy_cleanup(attempt->transfer.easy);
 	try_hop_done(&attempt->hop);
@@ -513,7 +471,7 @@ static void try_keep_body(struct td_try *attempt)
 	size_t size = td_charset_to_utf8(
 		type, rt_bytes_of(body->data, body->size), text, sizeof(text), &cut);
 	(void)td_secrets_blot(attempt->secrets, text, size, cut);
-	try_make_text(text, size);
+	td_charset_sanitize(text, size);
 	attempt->tried->body = RT_MUST(strndup(text, size));
 }
 
@@ -550,7 +508,7 @@ static void try_finish(struct td_try *attempt)
 	char *error = attempt->tried->error;
 	(void)td_secrets_blot(
 		attempt->secrets, error, strlen(error), strlen(error) == TD_TRIED_ERROR - 1);
-	try_make_text(error, strlen(error));
+	td_charset_sanitize(error, strlen(error));
 	void (*done)(void *arg) = attempt->done;
 	void *arg = attempt->arg;
 	td_try_cancel(attempt);
