@@ -1,7 +1,9 @@
 /* The gateway with a node that answers what it is told: files that are sent, answers that come
  * late, a stop in the middle. */
 #include <arpa/inet.h>
+#include <jansson.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -259,6 +261,32 @@ static void *let_go(void *arg)
 	return NULL;
 }
 
+static _Atomic size_t json_allocations;
+
+static void *count_json_allocation(size_t size)
+{
+	json_allocations++;
+	return malloc(size);
+}
+
+static void parses_a_body_with_many_wrong_fields_once(void **state)
+{
+	(void)state;
+	struct pr_text body = {0};
+	for (int i = 0; i < 1000; i++) {
+		pr_text_printf(&body, "%s\"f%d\":1", i == 0 ? "{" : ",", i);
+	}
+	pr_text_str(&body, "}");
+	json_allocations = 0;
+	json_decref(json_loadb(body.data, body.size, 0, NULL));
+	size_t one_parse = atomic_exchange(&json_allocations, 0);
+	const char *response = ask("POST /accounts/a/deposits", "", body.data, body.size);
+	assert_non_null(strstr(response, "HTTP/1.1 400 "));
+	assert_non_null(strstr(response, "\"f14\""));
+	assert_in_range(json_allocations, one_parse, 2 * one_parse - 1);
+	pr_text_clear(&body);
+}
+
 static void answers_what_is_under_way_before_it_closes(void **state)
 {
 	(void)state;
@@ -293,7 +321,9 @@ int main(void)
 		TEST(waits_for_an_answer_from_elsewhere),
 		TEST(refuses_what_is_too_much_at_once),
 		TEST(lets_an_event_source_come_again),
+		TEST(parses_a_body_with_many_wrong_fields_once),
 		TEST(answers_what_is_under_way_before_it_closes),
 	};
+	json_set_alloc_funcs(count_json_allocation, free);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
