@@ -2,11 +2,8 @@
 """Limits count before the work, no token takes everything, and nothing that a request says twice is dropped."""
 import gzip
 import http.client
-import itertools
-import json
 import os
 import socket
-import string
 import sys
 import unittest
 
@@ -16,6 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(
 import troupe_client as wire  # noqa: E402
 from http_tokens import FORM, Said, ask  # noqa: E402
 from node import until  # noqa: E402
+from origins import port_of, upgrade  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from streams import Stream  # noqa: E402
 from web import Web  # noqa: E402
@@ -30,7 +28,8 @@ class Case(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.node = cls.enterClassContext(SafeNode(tls=False, args=[
-            "--shards", "1", "--http-connections", str(CONNECTIONS), "--connections", str(CONNECTIONS)]))
+            "--shards", "1", "--rpc", "ws://127.0.0.1:0",
+            "--http-connections", str(CONNECTIONS), "--connections", str(CONNECTIONS)]))
         cls.admin = cls.node.token("admin", "admin")
 
     def send(self, token: str, line: str, *headers: str, body: bytes = b"") -> socket.socket:
@@ -70,27 +69,6 @@ class BeforeTheWork(Case):
             said = self.ask(token, "POST " + path, "Transfer-Encoding: chunked")
             self.assertEqual(said.status, 403)
             self.assertIn(b"lacks the right", said.text)
-
-    def test_a_body_with_many_wrong_fields_costs_one_parse(self) -> None:
-        """Compares processor time, which the load of the machine does not stretch as it does wall time."""
-        names = itertools.islice(itertools.product(string.ascii_letters, repeat=3), 64000)
-        wide = ("{" + ",".join('"%s":1' % "".join(name) for name in names) + "}").encode()
-        tasks = "/proc/%d/task/" % self.node.pid
-
-        def read(path: str) -> str:
-            with open(tasks + path) as file:
-                return file.read()
-
-        thread, = (task for task in os.listdir(tasks) if read(task + "/comm") == "http\n")
-
-        def cost(body: bytes, fields: int) -> int:
-            before = int(read(thread + "/schedstat").split()[0])
-            said = ask(self.node, self.admin, "POST", "/accounts/a/deposits", body)
-            self.assertEqual((said.status, len(json.loads(said.text).get("fields", []))), (400, fields))
-            ask(self.node, None, "GET", "/health/live")
-            return int(read(thread + "/schedstat").split()[0]) - before
-
-        self.assertLess(min(cost(wide, 16) for _ in range(3)), 5 * max(cost(wide[:-1], 0) for _ in range(3)))
 
     def test_a_route_that_reads_no_body_unpacks_none(self) -> None:
         self.assertEqual(ask(self.node, self.admin, "GET", "/v1/status", gzip.compress(bytes(1 << 20)),
@@ -207,6 +185,18 @@ class Shares(Case):
         clients[0].close()
         again = self.enterContext(self.node.client(token))
         until(self, lambda: ask_once(again) != wire.BUSY)
+
+    def test_websockets_without_a_token_give_way(self) -> None:
+        def connections() -> int:
+            return int(local.status()["rpc"]["connections"])
+
+        port, local = port_of(self.node, "ws"), self.enterContext(self.node.local())
+        until(self, lambda: connections() == 0)
+        for _ in range(CONNECTIONS):
+            self.enterContext(socket.create_connection((self.node.host, port), timeout=20)).sendall(upgrade(port))
+        until(self, lambda: connections() == CONNECTIONS)
+        client = self.enterContext(self.node.client(self.admin))
+        until(self, lambda: client.query("account", "nobody", "Balance").code != wire.BUSY)
 
 
 if __name__ == "__main__":

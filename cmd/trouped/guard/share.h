@@ -19,7 +19,8 @@
 enum td_share {
 	TD_SHARE_RPC_CONNECTIONS,
 	TD_SHARE_HTTP_CONNECTIONS,
-	TD_SHARE_STREAMS, /* each of these three is a descriptor too */
+	TD_SHARE_STREAMS,    /* each of these three is a descriptor too */
+	TD_SHARE_WS_CLIENTS, /* these are RPC connections as well */
 	TD_SHARE_UPLOADS,
 	TD_SHARE_BODY_BYTES,
 	TD_SHARE_POLLS,

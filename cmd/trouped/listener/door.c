@@ -1,68 +1,28 @@
 /* The way of one message: it is taken apart into its calls, each call is answered here or handed
  * on, and one message with all answers goes back. */
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/listener/listener_core.h"
+#include "cmd/trouped/listener/admission.h"
 #include "proto/call_kinds.h"
 #include "proto/json.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 
-#define MIB               ((size_t)1 << 20)
-#define ANSWERS_MAX       (32 * MIB)                                  /* of one message */
-#define BYTES_MAX         ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* of messages under way in all */
-#define PEER_BYTES_MAX    (32 * MIB)
-#define PEER_MESSAGES_MAX 256u
-#define WORKERS_CALLS     4096u     /* beyond the limit, */
-#define WORKERS_BYTES     BYTES_MAX /* likewise */
-#define DEADLINE_MS       30000u    /* of a call that names none */
-#define DEADLINE_MAX_MS   (10u * 60u * 1000u)
-#define REST_MS           50u        /* of a connection that is over its token's limit, */
-#define REST_REFUSED_MS   10u        /* or has no right to what it asks */
-#define DOUBTED_MAX       16u        /* messages of a connection that wait for the guard, */
-#define DOUBTED_BYTES     (32 * MIB) /* and of all */
-#define LATER_MS          (10 * TD_BUSY_RETRY_MS)
-
-/* One allocation: this, the calls, and the body that they are views of. */
-struct message {
-	struct td_peer *peer;
-	struct td_listener *listener;
-	struct td_route route;
-	struct rt_post post; /* to the hall of its peer */
-	uint32_t size, count;
-	uint64_t came_ns;
-	bool polls;            /* counted in listener.polls */
-	bool shared;           /* its calls and bytes are counted in its token's share */
-	struct rt_bytes token; /* a view of the body */
-	struct td_caller caller;
-	_Atomic uint32_t remaining;
-	struct ac_call calls[];
-};
-
-/* A message as it has come. */
-struct request {
-	struct td_peer *peer;
-	const struct td_route *route;
-	struct rt_bytes body, token;
-};
+#define ANSWERS_MAX     (32u << 20) /* of one message */
+#define DEADLINE_MS     30000u      /* of a call that names none */
+#define DEADLINE_MAX_MS (10u * 60u * 1000u)
+#define REST_MS         50u         /* of a connection that is over its token's limit */
+#define DOUBTED_MAX     16u         /* messages of a connection that wait for the guard, */
+#define DOUBTED_BYTES   (32u << 20) /* and of all */
 
 static void door_count(_Atomic uint64_t *counter, uint64_t by)
 {
 	atomic_fetch_add_explicit(counter, by, memory_order_relaxed);
 }
 
-/* In the peer's hall. */
-static struct td_sheet *door_sheet(const struct td_peer *peer)
-{
-	return atomic_load_explicit(&peer->hall, memory_order_relaxed)->sheet;
-}
-
-/* ---- refusals ---- */
+/* ---- answers ---- */
 
 /* So a client that does not listen to a refusal takes little from the others. */
 static void door_rest(struct td_peer *peer, uint32_t ms)
@@ -76,178 +36,10 @@ static uint32_t door_rest_after(const struct ac_call *call)
 {
 	bool refused = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
 		       call->out.code == TROUPE__CODE__CODE_FORBIDDEN;
-	return call->guarded.limited ? REST_MS : refused ? REST_REFUSED_MS : 0;
+	return call->guarded.limited ? REST_MS : refused ? TD_REST_REFUSED_MS : 0;
 }
 
-/* One answer to a message that cannot be taken apart. */
-static void door_refuse_message(const struct request *request, uint32_t code, const char *text)
-{
-	struct td_peer *peer = request->peer;
-	const struct pr_answer one = {.code = code, .error = rt_bytes_str(text)};
-	door_count(&peer->listener->malformed, 1);
-	uint8_t *at = peer->carrier->room(peer, request->route, pr_answer_size(&one));
-	if (at != NULL) {
-		pr_answer_put(at, &one);
-	}
-	peer->carrier->send(peer, request->route);
-}
-
-/* The same answer to every call of a message, without taking room for calls. */
-static RT_PRINTF(4, 5) void door_refuse_calls(const struct request *request, uint32_t code,
-	uint32_t retry_after_ms, const char *format, ...)
-{
-	struct td_peer *peer = request->peer;
-	char text[200];
-	va_list args;
-	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
-	va_end(args);
-	struct pr_answer one = {
-		.code = code, .error = rt_bytes_str(text), .retry_after_ms = retry_after_ms};
-	struct pr_call call;
-	size_t size = 0;
-	for (struct rt_bytes cursor = request->body; pr_batch_next(&cursor, &call) == 1;) {
-		one.call_id = call.call_id;
-		size += pr_answer_size(&one);
-		td_sheet_refusal(door_sheet(peer), &call, code);
-	}
-	door_count(&peer->listener->busy,
-		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE);
-	uint8_t *at = peer->carrier->room(peer, request->route, size);
-	for (struct rt_bytes cursor = request->body;
-		at != NULL && pr_batch_next(&cursor, &call) == 1;) {
-		one.call_id = call.call_id;
-		at = pr_answer_put(at, &one);
-	}
-	door_rest(peer, code == TROUPE__CODE__CODE_UNAUTHENTICATED ? REST_REFUSED_MS : 0);
-	peer->carrier->send(peer, request->route);
-}
-
-/* True: the message cannot be taken apart, and was told where and why. */
-static bool door_refuse_malformed(const struct request *request, uint32_t count)
-{
-	struct rt_errinfo info;
-	rt_err err = RT_OK;
-	if (request->body.size > PR_FRAME_MAX) {
-		err = rt_errinfo_set(
-			&info, RT_E_TOOLARGE, "a message holds at most %u bytes", PR_FRAME_MAX);
-	} else {
-		info.text[0] = '\0';
-		err = pr_guard_check(&troupe__batch__descriptor, request->body, &info);
-	}
-	if (err == RT_OK && count > PR_CALLS_MAX) {
-		err = rt_errinfo_set(
-			&info, RT_E_TOOLARGE, "a message holds at most %u calls", PR_CALLS_MAX);
-	}
-	if (err != RT_OK) {
-		door_refuse_message(request,
-			err == RT_E_TOOLARGE ? TROUPE__CODE__CODE_TOO_LARGE
-					     : TROUPE__CODE__CODE_BAD_REQUEST,
-			info.text);
-	}
-	return err != RT_OK;
-}
-
-static void door_refuse_guest(const struct request *request)
-{
-	const struct td_listener *listener = request->peer->listener;
-	uint32_t now = atomic_load(&listener->connections);
-	if (now < listener->options.connections_max) {
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, LATER_MS,
-			"this node has %u connections, and its limit of open files (ulimit -n) "
-			"allows no more",
-			now);
-	} else {
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, LATER_MS,
-			"this node takes at most %u connections (--connections)",
-			listener->options.connections_max);
-	}
-}
-
-/* Shares are counted only in the upper half of the node's capacity, which spares the usual load the
- * counters. Returns false if the token has its share. */
-static bool door_take_share(struct message *message, uint32_t calls, uint64_t bytes)
-{
-	uint32_t half = message->listener->options.calls_max / 2;
-	if (calls + message->count <= half && bytes + message->size <= BYTES_MAX / 2) {
-		return true;
-	}
-	struct td_holder *owner = td_share_owner(&message->caller);
-	if (!td_share_take(owner, TD_SHARE_CALLS, message->count, half)) {
-		return false;
-	}
-	message->shared =
-		td_share_take(owner, TD_SHARE_MESSAGE_BYTES, message->size, BYTES_MAX / 2);
-	if (!message->shared) {
-		td_share_release(owner, TD_SHARE_CALLS, message->count);
-	}
-	return message->shared;
-}
-
-static void door_release_shares(const struct message *message)
-{
-	struct td_holder *owner = td_share_owner(&message->caller);
-	td_share_release(owner, TD_SHARE_POLLS, message->polls);
-	td_share_release(owner, TD_SHARE_CALLS, message->shared ? message->count : 0);
-	td_share_release(owner, TD_SHARE_MESSAGE_BYTES, message->shared ? message->size : 0);
-}
-
-/* A connection counts for the first token that it shows. Returns false if that has its share. */
-static bool door_own_connection(struct td_peer *peer, const struct td_caller *caller)
-{
-	const struct td_listener *listener = peer->listener;
-	if (peer->trusted || peer->closed) {
-		return true;
-	}
-	struct td_holder *owner = td_share_owner(caller);
-	if (!td_share_has_descriptor(owner, (uint64_t)listener->entrance.descriptor_max) ||
-		!td_share_take(
-			owner, TD_SHARE_RPC_CONNECTIONS, 1, listener->options.connections_max)) {
-		return false;
-	}
-	peer->owner = owner;
-	return true;
-}
-
-/* True: the message is over a limit, and was told which. */
-static bool door_refuse_excess(const struct request *request, struct message *message)
-{
-	const struct td_peer *peer = request->peer;
-	const struct td_listener *listener = peer->listener;
-	const struct td_listener_options *options = &listener->options;
-	/* Calls that fill the node may all wait for what a worker brings. */
-	bool works = message->count == 1 && message->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
-	uint32_t calls = atomic_load_explicit(&listener->open_calls, memory_order_relaxed);
-	uint64_t bytes = atomic_load_explicit(&listener->bytes, memory_order_relaxed);
-	if (atomic_load(&listener->stopping)) {
-		door_refuse_calls(request, TROUPE__CODE__CODE_UNAVAILABLE, LATER_MS,
-			"the node is shutting down");
-	} else if (!peer->admitted) {
-		door_refuse_guest(request);
-	} else if (calls + message->count > options->calls_max + (works ? WORKERS_CALLS : 0) ||
-		   bytes + message->size > BYTES_MAX + (works ? WORKERS_BYTES : 0)) {
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
-			"too many calls are under way on this node: at most %u, and %zu MiB",
-			options->calls_max, BYTES_MAX / MIB);
-	} else if (peer->messages == PEER_MESSAGES_MAX ||
-		   peer->calls + message->count > options->client_calls_max ||
-		   peer->bytes + message->size > PEER_BYTES_MAX) {
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
-			"too many calls of this connection are under way: at most %u, in %u "
-			"messages and %zu MiB",
-			options->client_calls_max, PEER_MESSAGES_MAX, PEER_BYTES_MAX / MIB);
-	} else if (!works && !door_take_share(message, calls, bytes)) {
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
-			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "calls in flight");
-	} else {
-		return false;
-	}
-	return true;
-}
-
-/* ---- answers ---- */
-
-static size_t door_answers_size(struct message *message)
+static size_t door_answers_size(struct td_message *message)
 {
 	size_t size = 0;
 	for (uint32_t i = 0; i < message->count; i++) {
@@ -269,12 +61,12 @@ static size_t door_answers_size(struct message *message)
 }
 
 /* All calls are done: one message with their answers, in the order of the calls. */
-static void door_answer(struct message *message)
+static void door_answer(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
 	struct td_listener *listener = message->listener;
 	size_t size = door_answers_size(message);
-	td_sheet_calls(door_sheet(peer), message->calls, message->count,
+	td_sheet_calls(td_peer_sheet(peer), message->calls, message->count,
 		rt_clock_now_ns() - message->came_ns);
 	uint8_t *begin = peer->carrier->room(peer, &message->route, size);
 	uint8_t *at = begin;
@@ -295,7 +87,7 @@ static void door_answer(struct message *message)
 		atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
 	}
 	if (message->polls || message->shared) {
-		door_release_shares(message);
+		td_admission_release_shares(message);
 	}
 	door_rest(peer, rest_ms);
 	peer->carrier->send(peer, &message->route);
@@ -305,7 +97,7 @@ static void door_answer(struct message *message)
 
 /* To the thread of its peer. While `posting` is counted the hall that was read stays, and so does the
  * listener. */
-static void door_post(struct message *message, void (*run)(struct rt_worker *, struct rt_post *))
+static void door_post(struct td_message *message, void (*run)(struct rt_worker *, struct rt_post *))
 {
 	struct td_listener *listener = message->listener;
 	atomic_fetch_add(&listener->posting, 1);
@@ -317,7 +109,7 @@ static void door_post(struct message *message, void (*run)(struct rt_worker *, s
 /* On any thread, until it is that of the peer, which may move meanwhile. */
 static void door_deliver(struct rt_worker *here, struct rt_post *post)
 {
-	struct message *message = RT_CONTAINER(post, struct message, post);
+	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
 	if (atomic_load(&message->peer->hall)->worker == here) {
 		door_answer(message);
 	} else {
@@ -326,7 +118,7 @@ static void door_deliver(struct rt_worker *here, struct rt_post *post)
 }
 
 /* Release: the answer is written before the count falls; acquire: the last one sees all answers. */
-static void door_drop(struct message *message, uint32_t count)
+static void door_drop(struct td_message *message, uint32_t count)
 {
 	if (atomic_fetch_sub_explicit(&message->remaining, count, memory_order_acq_rel) == count) {
 		door_deliver(rt_worker_self(), &message->post);
@@ -380,38 +172,15 @@ static void door_add_stats(
 
 static void door_status_done(struct ac_call *call)
 {
-	struct message *message = call->owner;
+	struct td_message *message = call->owner;
 	door_add_stats(message->listener, &message->caller, call);
 	door_drop(message, 1);
 }
 
 /* ---- handing calls on ---- */
 
-/* Long polls are looked at again with every commit. */
-static bool door_refuse_poll(struct message *message, struct ac_call *call)
-{
-	struct td_listener *listener = message->listener;
-	uint32_t most = listener->options.polls_max;
-	if (message->polls) {
-		return false;
-	}
-	if (atomic_fetch_add_explicit(&listener->polls, 1, memory_order_relaxed) >= most) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
-			"too many readers wait for events: at most %u", most);
-	} else if (!td_share_take(td_share_owner(&message->caller), TD_SHARE_POLLS, 1, most)) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, TD_SHARE_EXCEEDED,
-			td_caller_name(&message->caller), "waiting readers");
-	} else {
-		message->polls = true;
-		return false;
-	}
-	atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
-	call->out.retry_after_ms = LATER_MS;
-	return true;
-}
-
 /* True: answered here. */
-static bool door_answer_at_once(struct message *message, struct ac_call *call)
+static bool door_answer_at_once(struct td_message *message, struct ac_call *call)
 {
 	const struct pr_kind *kind = pr_kind_of(call->in.kind);
 	if (kind->by == PR_BY_DOOR) {
@@ -426,18 +195,18 @@ static bool door_answer_at_once(struct message *message, struct ac_call *call)
 		call->out.code = TROUPE__CODE__CODE_UNAVAILABLE;
 		call->out.error = rt_bytes_str("this node has the write role only; ask one that "
 					       "runs projections");
-		call->out.retry_after_ms = LATER_MS;
+		call->out.retry_after_ms = TD_LATER_MS;
 		call->out.lasting = true;
 		return true;
 	}
 	return (kind->waits == PR_WAITS_FOR_EVENTS ||
 		       (kind->waits == PR_WAITS_FOR_POSITION && call->in.position.size > 0)) &&
-	       door_refuse_poll(message, call);
+	       td_admission_reject_poll(message, call);
 }
 
 /* Hands the calls to the node as one chain. The message holds one count of its own until this has
  * returned, because the last answer frees it. */
-static void door_submit(struct message *message)
+static void door_submit(struct td_message *message)
 {
 	const struct td_listener_options *options = &message->listener->options;
 	struct ac_call *chain = NULL;
@@ -473,10 +242,10 @@ static void door_submit(struct message *message)
 /* ---- taking apart ---- */
 
 /* NULL: no memory. */
-static struct message *door_message_new(const struct request *request, uint32_t count)
+static struct td_message *door_message_new(const struct td_incoming *request, uint32_t count)
 {
-	size_t head = sizeof(struct message) + count * sizeof(struct ac_call);
-	struct message *message = malloc(head + request->body.size);
+	size_t head = sizeof(struct td_message) + count * sizeof(struct ac_call);
+	struct td_message *message = malloc(head + request->body.size);
 	if (message == NULL) {
 		return NULL;
 	}
@@ -496,7 +265,7 @@ static struct message *door_message_new(const struct request *request, uint32_t 
 }
 
 /* False: malformed. */
-static bool door_take_apart(struct message *message)
+static bool door_take_apart(struct td_message *message)
 {
 	struct rt_bytes body = rt_bytes_of(&message->calls[message->count], message->size);
 	message->came_ns = rt_clock_now_ns();
@@ -516,7 +285,7 @@ static bool door_take_apart(struct message *message)
 	return true;
 }
 
-static void door_admit(struct message *message)
+static void door_admit(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
 	struct td_listener *listener = message->listener;
@@ -531,9 +300,9 @@ static void door_admit(struct message *message)
 
 /* ---- who calls ---- */
 
-static void door_judge(const struct request *request, struct message *message, bool waited);
+static void door_judge(const struct td_incoming *request, struct td_message *message, bool waited);
 
-static size_t door_doubted_bytes(const struct message *message)
+static size_t door_doubted_bytes(const struct td_message *message)
 {
 	return sizeof(*message) + message->count * sizeof(struct ac_call) + message->size;
 }
@@ -541,7 +310,7 @@ static size_t door_doubted_bytes(const struct message *message)
 /* On any thread, until it is that of the peer; as door_deliver. */
 static void door_resume(struct rt_worker *here, struct rt_post *post)
 {
-	struct message *message = RT_CONTAINER(post, struct message, post);
+	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
 	struct td_listener *listener = message->listener;
 	struct td_peer *peer = message->peer;
 	if (atomic_load(&peer->hall)->worker != here) {
@@ -549,7 +318,7 @@ static void door_resume(struct rt_worker *here, struct rt_post *post)
 		return;
 	}
 	const struct td_route route = message->route;
-	const struct request request = {peer, &route,
+	const struct td_incoming request = {peer, &route,
 		rt_bytes_of(&message->calls[message->count], message->size), message->token};
 	peer->messages--;
 	peer->doubted--;
@@ -562,17 +331,17 @@ static void door_resume(struct rt_worker *here, struct rt_post *post)
 
 static void door_waited(struct ac_call *call)
 {
-	door_resume(rt_worker_self(), &((struct message *)call->owner)->post);
+	door_resume(rt_worker_self(), &((struct td_message *)call->owner)->post);
 }
 
 /* Such messages have room of their own: anybody can send them. False: there is none. */
-static bool door_wait(struct message *message)
+static bool door_wait(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
 	struct td_listener *listener = message->listener;
 	size_t bytes = door_doubted_bytes(message);
 	if (message->count == 0 || peer->doubted == DOUBTED_MAX ||
-		peer->messages == PEER_MESSAGES_MAX ||
+		peer->messages == TD_PEER_MESSAGES_MAX ||
 		atomic_load_explicit(&listener->doubted_bytes, memory_order_relaxed) + bytes >
 			DOUBTED_BYTES) {
 		return false;
@@ -587,20 +356,20 @@ static bool door_wait(struct message *message)
 }
 
 /* Takes the message. */
-static void door_judge(const struct request *request, struct message *message, bool waited)
+static void door_judge(const struct td_incoming *request, struct td_message *message, bool waited)
 {
 	struct td_peer *peer = request->peer;
 	struct td_guard *guard = peer->listener->options.guard;
 	struct pr_answer refusal;
 	enum td_found found = td_guard_identify(
 		guard, &peer->pass, message->token, waited, &message->caller, &refusal);
-	if (found == TD_FOUND_GOOD && !door_own_connection(peer, &message->caller)) {
+	if (found == TD_FOUND_GOOD && !td_admission_own_connection(peer, &message->caller)) {
 		/* The connection stays unauthenticated, so it gives way to the next one. */
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, LATER_MS, TD_SHARE_EXCEEDED,
-			td_caller_name(&message->caller), "connections");
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "connections");
 	} else if (found == TD_FOUND_GOOD) {
 		peer->trusted |= message->caller.holder != NULL || !td_guard_required(guard);
-		if (!door_refuse_excess(request, message)) {
+		if (!td_admission_reject_excess(request, message)) {
 			door_admit(message);
 			return;
 		}
@@ -609,12 +378,12 @@ static void door_judge(const struct request *request, struct message *message, b
 			td_guard_note_call(
 				guard, &message->caller, &message->calls[0].in, &refusal);
 		}
-		door_refuse_calls(request, refusal.code, refusal.retry_after_ms, "%.*s",
+		td_admission_reject_calls(request, refusal.code, refusal.retry_after_ms, "%.*s",
 			(int)refusal.error.size, (const char *)refusal.error.data);
 	} else if (door_wait(message)) {
 		return;
 	} else {
-		door_refuse_calls(request, TROUPE__CODE__CODE_BUSY, LATER_MS,
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
 			"too many messages wait for their tokens to be looked up");
 	}
 	free(message);
@@ -622,25 +391,26 @@ static void door_judge(const struct request *request, struct message *message, b
 
 void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_bytes body)
 {
-	struct request request = {.peer = peer, .route = route, .body = body};
+	struct td_incoming request = {.peer = peer, .route = route, .body = body};
 	uint32_t count = 0;
 	door_count(&peer->listener->messages, 1);
 	/* What is taken apart passes the guard too, unless it has too many fields, of two bytes at
 	 * least. So the guard looks only at large messages, and finds the words for bad ones. */
 	bool plain = pr_batch_count(body, &count, &request.token) && count <= PR_CALLS_MAX &&
 		     body.size <= (size_t)2 * PR_FIELDS_MAX;
-	if (!plain && door_refuse_malformed(&request, count)) {
+	if (!plain && td_admission_reject_malformed(&request, count)) {
 		return;
 	}
 	door_count(&peer->listener->calls, count);
-	struct message *message = door_message_new(&request, count);
+	struct td_message *message = door_message_new(&request, count);
 	if (message == NULL) {
-		door_refuse_calls(&request, TROUPE__CODE__CODE_BUSY, LATER_MS,
+		td_admission_reject_calls(&request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
 			"this node has no memory left");
 	} else if (!door_take_apart(message)) {
 		free(message);
-		if (!door_refuse_malformed(&request, count)) {
-			door_refuse_message(&request, TROUPE__CODE__CODE_BAD_REQUEST, "malformed");
+		if (!td_admission_reject_malformed(&request, count)) {
+			td_admission_reject_message(
+				&request, TROUPE__CODE__CODE_BAD_REQUEST, "malformed");
 		}
 	} else {
 		door_judge(&request, message, false);
@@ -649,8 +419,7 @@ void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_
 
 void td_door_hung_up(struct td_peer *peer)
 {
-	td_share_release(peer->owner, TD_SHARE_RPC_CONNECTIONS, 1);
-	peer->owner = NULL;
+	td_admission_release_connection(peer);
 	peer->closed = true;
 	if (peer->works && !atomic_load(&peer->listener->stopping)) {
 		sh_node_hung_up(peer->listener->options.node, peer->id);

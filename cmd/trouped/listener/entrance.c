@@ -73,10 +73,11 @@ static bool entrance_oust_stranger(const struct td_peer *peer)
 {
 	const struct td_entrance *entrance = &peer->listener->entrance;
 	return td_guard_required(peer->listener->options.guard) &&
-	       td_strangers_dismiss(
-		       peer, entrance->crowd.count > entrance->guest_count + entrance->guests_max
-				     ? 0
-				     : GUEST_MS);
+	       (td_strangers_dismiss(
+			peer, entrance->crowd.count > entrance->guest_count + entrance->guests_max
+				      ? 0
+				      : GUEST_MS) ||
+		       td_ws_evict(peer->listener->ws, peer, GUEST_MS));
 }
 
 static bool entrance_has_place(const struct td_listener *listener)

@@ -8,6 +8,7 @@
  *   strangers.c   those of them that nobody knows yet
  *   ws.c          the same by nng, for ws
  *   origins.c     the host names and web origins that are allowed
+ *   admission.c   the limits of the node, a connection and a token
  *   door.c        a message becomes calls, and their answers a message
  *
  * A hall is the listener's part of one thread. The lobby is the hall of its own thread, which is
@@ -32,10 +33,11 @@
 #include "runtime/base/annot.h"
 #include "runtime/tls/crowd.h"
 
-#define TD_PORTS_MAX     (TD_URLS_MAX * PR_ADDRESSES_MAX)
-#define TD_SPARES        8u
-#define TD_READ_BYTES    (64u * 1024u) /* of one connection, before the others have their turn */
-#define TD_BUSY_RETRY_MS 20u
+#define TD_PORTS_MAX      (TD_URLS_MAX * PR_ADDRESSES_MAX)
+#define TD_SPARES         8u
+#define TD_READ_BYTES     (64u * 1024u) /* of one connection, before the others have their turn */
+#define TD_BUSY_RETRY_MS  20u
+#define TD_WS_CLIENTS_MAX 1024u /* nng keeps up to a message for each, for as long as it likes */
 
 struct td_peer;
 struct td_connection;
@@ -49,6 +51,7 @@ struct td_carrier {
 	void (*send)(struct td_peer *peer, const struct td_route *route);
 	/* It is not read for so long; answers still go out. Before the `send` of a message. */
 	void (*rest)(struct td_peer *peer, uint32_t ms);
+	bool is_ws;
 };
 
 /* A client, and how much of the node it uses right now. */
@@ -186,6 +189,9 @@ bool td_strangers_dismiss(const struct td_peer *favoured, uint64_t age_ms);
 /* Listens by nng. port: the one that was taken, if it has one. */
 RT_NODISCARD rt_err td_ws_listen(
 	struct td_listener *listener, const char *url, int *port, struct rt_errinfo *info);
+/* In the lobby. Closes the oldest admitted client that has shown no token, or only one that is over its
+ * share, unless that is `favoured` or younger than age_ms. Returns false if there is none; ws may be NULL. */
+bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_ms);
 bool td_ws_has_unsent(const struct td_ws *ws);
 /* False: nng does not come to an end. Its threads may still come back then, and all that they know
  * must stay. */

@@ -1,5 +1,6 @@
 # cmd/trouped/listener: the door for clients of nng.
 cmd_SRCS += \
+	cmd/trouped/listener/admission.c \
 	cmd/trouped/listener/channel.c \
 	cmd/trouped/listener/connection.c \
 	cmd/trouped/listener/door.c \

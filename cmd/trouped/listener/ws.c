@@ -14,7 +14,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define CLIENTS_MAX     1024u /* nng keeps up to a message for each, for as long as it likes */
+#define CLIENTS_SPARE   32u /* places that unauthenticated clients must leave free */
 #define BUCKETS         256u
 #define RECEIVERS       4u
 #define SEND_WITHIN_MS  250
@@ -25,6 +25,7 @@ struct ws_client {
 	struct td_peer peer;
 	LIST_ENTRY(ws_client) in_bucket;
 	nng_pipe pipe;
+	uint64_t came_ms;
 	bool gone;
 };
 
@@ -103,6 +104,48 @@ static void ws_cut_off(struct td_ws *ws, nng_pipe pipe)
 	if (client != NULL) {
 		ws_forget(ws, client);
 		nng_pipe_close(pipe);
+	}
+}
+
+/* NULL: every client but `favoured` is authenticated. */
+static struct ws_client *ws_oldest_unauthenticated(
+	struct td_ws *ws, const struct td_peer *favoured, bool only_admitted)
+{
+	struct ws_client *oldest = NULL, *client;
+	for (uint32_t i = 0; i < BUCKETS; i++) {
+		LIST_FOREACH (client, &ws->clients[i], in_bucket) {
+			const struct td_peer *peer = &client->peer;
+			if (!peer->trusted && peer != favoured &&
+				(peer->admitted || !only_admitted) &&
+				(oldest == NULL || peer->id < oldest->peer.id)) {
+				oldest = client;
+			}
+		}
+	}
+	return oldest;
+}
+
+bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_ms)
+{
+	struct ws_client *oldest =
+		ws != NULL ? ws_oldest_unauthenticated(ws, favoured, true) : NULL;
+	if (oldest == NULL ||
+		oldest->came_ms + age_ms > rt_worker_now_ms(ws->listener->lobby->worker)) {
+		return false;
+	}
+	ws_cut_off(ws, oldest->pipe);
+	return true;
+}
+
+/* nng's threads reject a client when all places are taken, so places are freed before that. */
+static void ws_keep_spare_places(struct td_ws *ws, const struct td_peer *newcomer)
+{
+	if (atomic_load(&ws->count) > TD_WS_CLIENTS_MAX - CLIENTS_SPARE &&
+		td_guard_required(ws->listener->options.guard)) {
+		const struct ws_client *oldest = ws_oldest_unauthenticated(ws, newcomer, false);
+		if (oldest != NULL) {
+			ws_cut_off(ws, oldest->pipe);
+		}
 	}
 }
 
@@ -242,15 +285,16 @@ static void ws_read_on(struct td_peer *peer, uint32_t ms)
 static void ws_came(struct rt_worker *worker, struct rt_post *post)
 {
 	static const struct td_carrier carrier = {
-		.room = ws_room, .send = ws_send, .rest = ws_read_on};
+		.room = ws_room, .send = ws_send, .rest = ws_read_on, .is_ws = true};
 	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
 	struct td_ws *ws = event->ws;
 	struct ws_client *client = RT_MUST(calloc(1, sizeof(*client)));
-	(void)worker;
 	client->pipe = event->pipe;
+	client->came_ms = rt_worker_now_ms(worker);
 	client->peer.carrier = &carrier;
 	td_entrance_greet(ws->listener, &client->peer);
 	LIST_INSERT_HEAD(&ws->clients[event->pipe.id % BUCKETS], client, in_bucket);
+	ws_keep_spare_places(ws, &client->peer);
 	ws_receive(ws);
 	free(event);
 }
@@ -318,7 +362,7 @@ static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
 {
 	struct td_ws *ws = arg;
 	bool comes = what == NNG_PIPE_EV_ADD_PRE;
-	if (comes && (atomic_fetch_add(&ws->count, 1) >= CLIENTS_MAX ||
+	if (comes && (atomic_fetch_add(&ws->count, 1) >= TD_WS_CLIENTS_MAX ||
 			     atomic_load(&ws->listener->stopping) || !ws_admit(ws, pipe))) {
 		atomic_fetch_sub(&ws->count, 1);
 		atomic_fetch_add_explicit(&ws->listener->refused, 1, memory_order_relaxed);

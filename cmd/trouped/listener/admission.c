@@ -1,0 +1,213 @@
+#include "cmd/trouped/listener/admission.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/budget.h"
+
+#define MIB            ((size_t)1 << 20)
+#define BYTES_MAX      ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* of all messages in flight */
+#define PEER_BYTES_MAX (32 * MIB)
+#define WORKERS_CALLS  4096u     /* beyond the limit, */
+#define WORKERS_BYTES  BYTES_MAX /* likewise */
+
+void td_admission_reject_message(const struct td_incoming *request, uint32_t code, const char *text)
+{
+	struct td_peer *peer = request->peer;
+	const struct pr_answer one = {.code = code, .error = rt_bytes_str(text)};
+	atomic_fetch_add_explicit(&peer->listener->malformed, 1, memory_order_relaxed);
+	uint8_t *at = peer->carrier->room(peer, request->route, pr_answer_size(&one));
+	if (at != NULL) {
+		pr_answer_put(at, &one);
+	}
+	peer->carrier->send(peer, request->route);
+}
+
+void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
+	uint32_t retry_after_ms, const char *format, ...)
+{
+	struct td_peer *peer = request->peer;
+	char text[200];
+	va_list args;
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	struct pr_answer one = {
+		.code = code, .error = rt_bytes_str(text), .retry_after_ms = retry_after_ms};
+	struct pr_call call;
+	size_t size = 0;
+	for (struct rt_bytes cursor = request->body; pr_batch_next(&cursor, &call) == 1;) {
+		one.call_id = call.call_id;
+		size += pr_answer_size(&one);
+		td_sheet_refusal(td_peer_sheet(peer), &call, code);
+	}
+	atomic_fetch_add_explicit(&peer->listener->busy,
+		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE,
+		memory_order_relaxed);
+	uint8_t *at = peer->carrier->room(peer, request->route, size);
+	for (struct rt_bytes cursor = request->body;
+		at != NULL && pr_batch_next(&cursor, &call) == 1;) {
+		one.call_id = call.call_id;
+		at = pr_answer_put(at, &one);
+	}
+	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED) {
+		peer->carrier->rest(peer, TD_REST_REFUSED_MS);
+	}
+	peer->carrier->send(peer, request->route);
+}
+
+bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t count)
+{
+	struct rt_errinfo info;
+	rt_err err = RT_OK;
+	if (request->body.size > PR_FRAME_MAX) {
+		err = rt_errinfo_set(
+			&info, RT_E_TOOLARGE, "a message holds at most %u bytes", PR_FRAME_MAX);
+	} else {
+		info.text[0] = '\0';
+		err = pr_guard_check(&troupe__batch__descriptor, request->body, &info);
+	}
+	if (err == RT_OK && count > PR_CALLS_MAX) {
+		err = rt_errinfo_set(
+			&info, RT_E_TOOLARGE, "a message holds at most %u calls", PR_CALLS_MAX);
+	}
+	if (err != RT_OK) {
+		td_admission_reject_message(request,
+			err == RT_E_TOOLARGE ? TROUPE__CODE__CODE_TOO_LARGE
+					     : TROUPE__CODE__CODE_BAD_REQUEST,
+			info.text);
+	}
+	return err != RT_OK;
+}
+
+static void admission_reject_guest(const struct td_incoming *request)
+{
+	const struct td_listener *listener = request->peer->listener;
+	uint32_t now = atomic_load(&listener->connections);
+	if (now < listener->options.connections_max) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+			"this node has %u connections, and its limit of open files (ulimit -n) "
+			"allows no more",
+			now);
+	} else {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+			"this node takes at most %u connections (--connections)",
+			listener->options.connections_max);
+	}
+}
+
+/* Shares are counted only in the upper half of the node's capacity, which spares the usual load the
+ * counters. Returns false if the token has its share. */
+static bool admission_take_share(struct td_message *message, uint32_t calls, uint64_t bytes)
+{
+	uint32_t half = message->listener->options.calls_max / 2;
+	if (calls + message->count <= half && bytes + message->size <= BYTES_MAX / 2) {
+		return true;
+	}
+	struct td_holder *owner = td_share_owner(&message->caller);
+	if (!td_share_take(owner, TD_SHARE_CALLS, message->count, half)) {
+		return false;
+	}
+	message->shared =
+		td_share_take(owner, TD_SHARE_MESSAGE_BYTES, message->size, BYTES_MAX / 2);
+	if (!message->shared) {
+		td_share_release(owner, TD_SHARE_CALLS, message->count);
+	}
+	return message->shared;
+}
+
+void td_admission_release_shares(const struct td_message *message)
+{
+	struct td_holder *owner = td_share_owner(&message->caller);
+	td_share_release(owner, TD_SHARE_POLLS, message->polls);
+	td_share_release(owner, TD_SHARE_CALLS, message->shared ? message->count : 0);
+	td_share_release(owner, TD_SHARE_MESSAGE_BYTES, message->shared ? message->size : 0);
+}
+
+bool td_admission_own_connection(struct td_peer *peer, const struct td_caller *caller)
+{
+	const struct td_listener *listener = peer->listener;
+	if (peer->trusted || peer->closed) {
+		return true;
+	}
+	struct td_holder *owner = td_share_owner(caller);
+	if (!td_share_has_descriptor(owner, (uint64_t)listener->entrance.descriptor_max) ||
+		!td_share_take(
+			owner, TD_SHARE_RPC_CONNECTIONS, 1, listener->options.connections_max)) {
+		return false;
+	}
+	if (peer->carrier->is_ws &&
+		!td_share_take(owner, TD_SHARE_WS_CLIENTS, 1, TD_WS_CLIENTS_MAX)) {
+		td_share_release(owner, TD_SHARE_RPC_CONNECTIONS, 1);
+		return false;
+	}
+	peer->owner = owner;
+	return true;
+}
+
+void td_admission_release_connection(struct td_peer *peer)
+{
+	td_share_release(peer->owner, TD_SHARE_RPC_CONNECTIONS, 1);
+	td_share_release(peer->owner, TD_SHARE_WS_CLIENTS, peer->carrier->is_ws);
+	peer->owner = NULL;
+}
+
+bool td_admission_reject_excess(const struct td_incoming *request, struct td_message *message)
+{
+	const struct td_peer *peer = request->peer;
+	const struct td_listener *listener = peer->listener;
+	const struct td_listener_options *options = &listener->options;
+	/* Calls that fill the node may all wait for what a worker brings. */
+	bool works = message->count == 1 && message->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
+	uint32_t calls = atomic_load_explicit(&listener->open_calls, memory_order_relaxed);
+	uint64_t bytes = atomic_load_explicit(&listener->bytes, memory_order_relaxed);
+	if (atomic_load(&listener->stopping)) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_UNAVAILABLE, TD_LATER_MS,
+			"the node is shutting down");
+	} else if (!peer->admitted) {
+		admission_reject_guest(request);
+	} else if (calls + message->count > options->calls_max + (works ? WORKERS_CALLS : 0) ||
+		   bytes + message->size > BYTES_MAX + (works ? WORKERS_BYTES : 0)) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
+			"too many calls are under way on this node: at most %u, and %zu MiB",
+			options->calls_max, BYTES_MAX / MIB);
+	} else if (peer->messages == TD_PEER_MESSAGES_MAX ||
+		   peer->calls + message->count > options->client_calls_max ||
+		   peer->bytes + message->size > PEER_BYTES_MAX) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
+			"too many calls of this connection are under way: at most %u, in %u "
+			"messages and %zu MiB",
+			options->client_calls_max, TD_PEER_MESSAGES_MAX, PEER_BYTES_MAX / MIB);
+	} else if (!works && !admission_take_share(message, calls, bytes)) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
+			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "calls in flight");
+	} else {
+		return false;
+	}
+	return true;
+}
+
+/* Long polls are looked at again with every commit. */
+bool td_admission_reject_poll(struct td_message *message, struct ac_call *call)
+{
+	struct td_listener *listener = message->listener;
+	uint32_t most = listener->options.polls_max;
+	if (message->polls) {
+		return false;
+	}
+	if (atomic_fetch_add_explicit(&listener->polls, 1, memory_order_relaxed) >= most) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
+			"too many readers wait for events: at most %u", most);
+	} else if (!td_share_take(td_share_owner(&message->caller), TD_SHARE_POLLS, 1, most)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, TD_SHARE_EXCEEDED,
+			td_caller_name(&message->caller), "waiting readers");
+	} else {
+		message->polls = true;
+		return false;
+	}
+	atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
+	call->out.retry_after_ms = TD_LATER_MS;
+	return true;
+}
