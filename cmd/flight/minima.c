@@ -51,13 +51,10 @@ static rt_err minima_put(
 			!RT_ARRAY_RESERVE(minima->list, minima->cap, number + 1)) {
 			return RT_E_NOMEM;
 		}
-		minima->list[minima->count++].name = RT_MUST(strdup(name));
-	} else if (minima->list[number].minutes != minutes) {
-		return RT_E_EXISTS;
+		minima->list[minima->count++] = (struct minimum){RT_MUST(strdup(name)), minutes};
 	}
-	RT_ASSERT(number < minima->count);
-	minima->list[number].minutes = minutes;
-	return RT_OK;
+	RT_ASSERT(number < minima->count && minima->list != NULL);
+	return minima->list[number].minutes == minutes ? RT_OK : RT_E_EXISTS;
 }
 
 /* A registration has no letter case, but was kept as it was written: minutes are for both ways. */
