@@ -78,6 +78,12 @@ static rt_err interval_refuse_offset(struct term first, uint64_t sum_ms, struct 
 	const char *offset = first.end + strspn(first.end, " ");
 	char sum[RT_DURATION_CHARS], cure[64];
 	uint64_t ms = 0;
+	if (first.unit_ms < HOUR_MS) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"\"%s\" would be added to the interval; write \"every %s\" if that is "
+			"meant",
+			offset, rt_duration_format(sum_ms, RT_UNIT_MS, sum));
+	}
 	if (rt_duration_parse(rt_bytes_str(offset), &rt_duration_long_ms, &ms, NULL) != RT_OK) {
 		ms = 0;
 	}

@@ -195,7 +195,7 @@ static rt_err phrase_read_times(const char *kind, struct phrase_line *line,
 	phrase->pattern =
 		(struct rt_pattern){.days = 0xfffffffe, .months = 0x1ffe, .weekdays = 0x7f};
 	if (isalpha((uint8_t)kind[0]) && strcasecmp(kind, "cron") != 0) {
-		rt_spelling_drop_fillers(line->rest);
+		rt_spelling_drop_fillers(line->rest, strcasecmp(kind, "monthly") == 0);
 	}
 	if (strcasecmp(kind, "daily") == 0) {
 		snprintf(phrase->text, sizeof(phrase->text), "daily");

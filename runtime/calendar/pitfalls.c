@@ -11,11 +11,13 @@
 #define ALL_MONTHS   UINT64_C(0x1ffe)
 #define ALL_WEEKDAYS UINT64_C(0x7f)
 
-/* Returns the step of a field that is a star with a step, or 0. */
+/* Returns the step of a field such as 0/15, also with a star for the 0, or 0. */
 static long pitfalls_step(const char *word)
 {
 	char *end = NULL;
-	const long step = word[0] == '*' && word[1] == '/' ? strtol(word + 2, &end, 10) : 0;
+	const long step = (word[0] == '*' || word[0] == '0') && word[1] == '/'
+				  ? strtol(word + 2, &end, 10)
+				  : 0;
 	return step > 0 && *end == '\0' ? step : 0;
 }
 

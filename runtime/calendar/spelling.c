@@ -103,7 +103,7 @@ static bool spelling_is_ordinal(const char *at)
 	       !isalnum((uint8_t)at[2]);
 }
 
-void rt_spelling_drop_fillers(char *words)
+void rt_spelling_drop_fillers(char *words, bool ordinals)
 {
 	char copy[RT_RULE_MAX + 1];
 	size_t size = 0;
@@ -122,7 +122,8 @@ void rt_spelling_drop_fillers(char *words)
 		}
 		while (at < end) {
 			words[size++] = *at++;
-			at += isdigit((uint8_t)at[-1]) && spelling_is_ordinal(at) ? 2 : 0;
+			at += ordinals && isdigit((uint8_t)at[-1]) && spelling_is_ordinal(at) ? 2
+											      : 0;
 		}
 	}
 	words[size] = '\0';

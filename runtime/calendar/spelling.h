@@ -13,7 +13,7 @@ RT_NODISCARD rt_err rt_spelling_clean(
 	const char *text, char out[RT_RULE_MAX + 1], struct rt_errinfo *info);
 
 /* Rewrites cleaned words in place, for the rules that read as English: "on the 1st and 15th at 9 p.m."
- * becomes "1,15 9pm". The text never grows. */
-void rt_spelling_drop_fillers(char *words);
+ * becomes "1,15 9pm". Without `ordinals`, "1st" stays. The text never grows. */
+void rt_spelling_drop_fillers(char *words, bool ordinals);
 
 #endif

@@ -288,7 +288,7 @@ static void a_paused_schedule_stays_paused_when_it_is_added_again(void **state)
 	add("every 1h", "a", 1, "once");
 	assert_int_equal(ask(TROUPE__KIND__KIND_COMMAND, "Pause", "{\"name\":\"s\"}"), 0);
 	add("every 1h", "a", 1, "once");
-	add("every 30m", "a", 2, "skip");
+	add("every 30m", "a", 2, "once");
 	set_clocks(START_MS + HOUR_MS, 0);
 	assert_string_equal(settle(), "");
 	assert_int_equal(ask(TROUPE__KIND__KIND_COMMAND, "Resume", "{\"name\":\"s\"}"), 0);
