@@ -237,7 +237,7 @@ static void survey_note_parked(struct ac_look *look)
 	}
 }
 
-static void survey_done(struct ac_look *look)
+static void looks_take_survey(struct ac_look *look)
 {
 	survey_note_parked(look);
 	for (const struct front *front = look->result; front != NULL; front = front->next) {
@@ -253,7 +253,7 @@ void ac_looks_survey(struct ac_timers *timers)
 {
 	struct ac_look *look = ac_look_new(timers, NULL, NULL);
 	look->read = survey_read;
-	look->done = survey_done;
+	look->done = looks_take_survey;
 	ac_looks_add(look);
 }
 
