@@ -23,8 +23,6 @@ struct ac_projection_queries {
 	uv_cond_t given_back;
 	struct ps_view_reader *free[AC_PROJECTION_READERS];
 	uint32_t free_count, open_count;
-	/* Under the runner's lock: offsets and marks that the feed has confirmed to a query. */
-	struct ac_projection_owner verified;
 };
 
 struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_runner *runner)
@@ -42,7 +40,6 @@ void ac_projection_queries_close(struct ac_projection_queries *queries)
 	for (uint32_t i = 0; i < queries->free_count; i++) {
 		ps_view_reader_close(queries->free[i]);
 	}
-	ac_projection_owner_done(&queries->verified);
 	uv_cond_destroy(&queries->given_back);
 	uv_mutex_destroy(&queries->lock);
 	free(queries);
@@ -375,18 +372,19 @@ static void query_add_position(struct seen *seen, uint32_t count, struct pr_text
 }
 
 /* With the runner's lock: leaves in the position only what this node cannot vouch for, and says
- * whether there is any. It can for shards that it writes itself, and for the feed's current terms. */
+ * whether there is any. It can for the feed's current terms, for what the feed has confirmed, and for
+ * offsets without a mark in shards that it writes itself. */
 static bool query_keep_unknown(const struct ac_projection_queries *queries,
 	const struct ps_view_position *at, uint32_t count)
 {
 	const struct ac_projection_runner *runner = queries->runner;
-	const struct ac_projection_owner *known = &queries->verified;
+	const struct ac_projection_owner *known = &queries->runner->published.verified;
 	bool any = false;
 	for (uint32_t i = 0; i < count; i++) {
 		bool current = at->marks[i] != 0 && at->marks[i] == runner->published.terms[i];
-		bool verified = known->shard_count > 0 && at->marks[i] == known->marks[i] &&
-				at->offsets[i] <= known->offsets[i];
-		if (at->mine[i] || current || verified) {
+		bool verified =
+			at->marks[i] == known->marks[i] && at->offsets[i] <= known->offsets[i];
+		if ((at->mine[i] && at->marks[i] == 0) || current || verified) {
 			at->offsets[i] = at->marks[i] = 0;
 		}
 		any = any || at->offsets[i] != 0;
@@ -398,10 +396,7 @@ static bool query_keep_unknown(const struct ac_projection_queries *queries,
 static void query_remember(
 	struct ac_projection_queries *queries, const struct ps_view_position *at, uint32_t count)
 {
-	struct ac_projection_owner *known = &queries->verified;
-	if (known->shard_count == 0) {
-		ac_projection_owner_init(known, count);
-	}
+	struct ac_projection_owner *known = &queries->runner->published.verified;
 	for (uint32_t i = 0; i < count; i++) {
 		if (at->offsets[i] != 0) {
 			known->offsets[i] = at->offsets[i];

@@ -426,6 +426,7 @@ static void free_runner(struct ac_projection_runner *runner)
 	free(runner->published.offsets);
 	free(runner->published.mine);
 	free(runner->published.terms);
+	ac_projection_owner_done(&runner->published.verified);
 	free(runner->placing.stored);
 	ac_projection_owner_done(&runner->placing.self);
 	free(runner->takeover.target);

@@ -110,6 +110,8 @@ struct ac_projection_published {
 	uint64_t *offsets; /* of shards that are mine */
 	bool *mine;
 	uint32_t *terms; /* marks of the feed's end: whatever has them is of this history */
+	struct ac_projection_owner
+		verified; /* offsets and marks that the feed has given or confirmed */
 };
 
 /* What a live runner knows of its builder, which its thread makes and frees. */

@@ -72,6 +72,21 @@ static uint32_t poll_ms(const struct ac_projection_runner *runner)
 	return behind ? POLL_BEHIND_MS : POLL_MS;
 }
 
+/* Tells queries that the end of the page is of this history, so that they need not ask the feed. */
+static void runner_feed_vouch(struct ac_projection_runner *runner)
+{
+	const struct ac_projection_page *page = &runner->feed.page;
+	struct ac_projection_owner *verified = &runner->published.verified;
+	uv_mutex_lock(&runner->lock);
+	for (uint32_t i = 0; i < runner->shard_count; i++) {
+		if (ac_projection_track_usable(&runner->apply.track, page->from, i)) {
+			verified->offsets[i] = page->upto[i];
+			verified->marks[i] = page->marks[i];
+		}
+	}
+	uv_mutex_unlock(&runner->lock);
+}
+
 /* Makes the answer the page at hand. */
 static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_projection_lane lane)
 {
@@ -90,6 +105,7 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	memcpy(page->from, runner->feed.asked_from[lane],
 		runner->shard_count * sizeof(*page->from));
 	ac_projection_track_mark(&runner->apply.track, page->from, page->upto, page->marks);
+	runner_feed_vouch(runner);
 	ac_projection_runner_confirm(runner);
 	runner->feed.has_page = true;
 	runner->feed.more = page->more;

@@ -27,7 +27,7 @@ struct survey {
 	struct rt_errinfo info;
 };
 
-static void survey_done(struct survey *survey)
+static void slot_survey_done(struct survey *survey)
 {
 	for (uint32_t i = 0; i < PS_VIEW_SLOTS; i++) {
 		free(survey->probes[i].owner);
@@ -75,7 +75,7 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 	return err;
 }
 
-/* The caller calls survey_done, also after an error. */
+/* The caller calls slot_survey_done, also after an error. */
 static rt_err survey_take(
 	struct ac_projection_runner *runner, uint32_t count, struct survey *survey)
 {
@@ -206,7 +206,7 @@ bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner)
 {
 	struct survey survey;
 	bool chosen = slot_choose(runner, &survey);
-	survey_done(&survey);
+	slot_survey_done(&survey);
 	return chosen;
 }
 
@@ -324,7 +324,7 @@ static bool slot_first_is_ours(struct ac_projection_runner *runner)
 	struct survey survey;
 	bool ours = survey_take(runner, 1, &survey) == RT_OK && survey.slots[0].proven &&
 		    !survey.slots[0].rows_foreign;
-	survey_done(&survey);
+	slot_survey_done(&survey);
 	return ours;
 }
 
@@ -393,7 +393,7 @@ rt_err ac_projection_runner_may_take_over(
 			cluster[0] != '\0' ? "the cluster " : "another cluster", cluster,
 			IN_USE_MS / 1000);
 	}
-	survey_done(&survey);
+	slot_survey_done(&survey);
 	return err;
 }
 
@@ -410,6 +410,6 @@ rt_err ac_projection_runner_drop_slots(struct ac_projection_runner *runner, stru
 	if (err != RT_OK) {
 		rt_errinfo_set(info, err, "%s", survey.info.text);
 	}
-	survey_done(&survey);
+	slot_survey_done(&survey);
 	return err;
 }

@@ -47,6 +47,7 @@ static void runner_view_allocate(struct ac_projection_runner *runner)
 	runner->placing.self.home = options->home;
 	uv_mutex_lock(&runner->lock);
 	runner->published.terms = terms;
+	ac_projection_owner_init(&runner->published.verified, count);
 	runner->published.offsets = published;
 	runner->published.mine = published_mine;
 	runner->standing.shard_count = count;

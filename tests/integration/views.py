@@ -14,7 +14,7 @@ import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
-from node import Node  # noqa: E402
+from node import Node, until  # noqa: E402
 from troupe_client import (CallFailed, NOT_FOUND, OK, REFUSED, TIMEOUT, TroupeClient, UNAVAILABLE,  # noqa: E402
                            command)
 
@@ -44,7 +44,7 @@ class OneNode(unittest.TestCase):
                                              position=position)), 101)
             statuses = client.projection("list")["projections"]
             self.assertLessEqual({"bank_totals", "account_list", "event_browser"}, {s["name"] for s in statuses})
-            self.assertTrue(all(s["lagEvents"] == 0 for s in statuses), statuses)
+            until(self, lambda: all(s["lagEvents"] == 0 for s in client.projection("list")["projections"]))
 
     def test_says_what_is_wrong(self):
         with Node(args=BOTH) as node, TroupeClient(node.host, node.port) as client:
