@@ -294,7 +294,8 @@ class _Runner:
 
     async def claim(self) -> None:
         """The cluster has accepted the position of tables that belong to none yet."""
-        if not self._owner and (cluster := self.cluster):
+        cluster = self.cluster or ""
+        if not self._owner and cluster:
             with contextlib.suppress(Exception):  # It is tried again.
                 await self.live.call(lambda tables: tables.belong_to(cluster))
                 self._owner = cluster
