@@ -5,6 +5,8 @@
 
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
+#include "proto/guard.h"
+#include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"
 
@@ -18,8 +20,13 @@
 #define VALID_MS        1000u
 #define VALID_MOVING_MS 50u
 #define PREFETCH_MS     (VALID_MS + 200u)
-#define SKIPS_MAX       6000u /* of five fields each; a message may have 32,768 */
-#define SKIPS_BYTES     ((size_t)384 * 1024)
+
+/* Upper bounds for the parts of a packed Take. A leader refuses one that is too large. */
+#define TAKE_BYTES  32u
+#define TAKE_FIELDS 3u
+#define HOLD_BYTES  11u
+#define SKIP_BYTES  13u /* without its two texts */
+#define SKIP_FIELDS 5u
 
 static bool shares_is_used_up(const struct td_destination *destination)
 {
@@ -79,10 +86,12 @@ static void skips_add(struct td_skips *skips, struct td_path *path, uint32_t val
 	struct td_destination *destination =
 		RT_CONTAINER(td_path_root_of(path), struct td_destination, root);
 	skips->valid_ms = valid_ms < skips->valid_ms ? valid_ms : skips->valid_ms;
-	skips->bytes += strlen(destination->name) + strlen(path->text);
-	if (skips->count == SKIPS_MAX || skips->bytes > SKIPS_BYTES) {
+	size_t bytes = skips->bytes + SKIP_BYTES + strlen(destination->name) + strlen(path->text);
+	if (bytes > PR_PAYLOAD_MAX || skips->fields + SKIP_FIELDS > PR_FIELDS_MAX) {
 		return;
 	}
+	skips->bytes = bytes;
+	skips->fields += SKIP_FIELDS;
 	RT_ARRAY_GROW(skips->items, skips->cap, skips->count + 1);
 	Troupe__Timers__Skip *skip = &skips->items[skips->count++];
 	troupe__timers__skip__init(skip);
@@ -92,11 +101,14 @@ static void skips_add(struct td_skips *skips, struct td_path *path, uint32_t val
 	skip->breaker_open = td_breaker_is_open(&path->breaker);
 }
 
-void td_skips_init(struct td_skips *skips, struct td_destinations *all, uint32_t shard)
+void td_skips_init(
+	struct td_skips *skips, struct td_destinations *all, uint32_t shard, size_t holds)
 {
 	struct td_destination *destination;
 	struct td_path *path;
-	*skips = (struct td_skips){.valid_ms = UINT32_MAX};
+	*skips = (struct td_skips){.bytes = TAKE_BYTES + holds * HOLD_BYTES,
+		.fields = TAKE_FIELDS + holds,
+		.valid_ms = UINT32_MAX};
 	TAILQ_FOREACH (destination, &all->list, list) {
 		if (shares_is_used_up(destination)) {
 			/* While its requests are young or get responses, memory may be free soon. */

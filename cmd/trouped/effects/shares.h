@@ -16,8 +16,9 @@
 /* The skips of one Take. The texts are borrowed until a task is added or removed. */
 struct td_skips {
 	Troupe__Timers__Skip *items, **pointers;
-	size_t count, cap, bytes;
-	uint32_t valid_ms; /* the Take should wait no longer; UINT32_MAX: there are no skips */
+	size_t count, cap;
+	size_t bytes, fields; /* of the Take so far, at most */
+	uint32_t valid_ms;    /* the Take should wait no longer; UINT32_MAX: there are no skips */
 };
 
 /* Returns true if the node takes a task that a leader offers. */
@@ -27,8 +28,10 @@ bool td_shares_is_surplus(const struct td_task *task);
 /* Returns true if probes wait because the memory for them is used up. */
 bool td_shares_probes_wait(const struct td_destinations *all);
 
-/* Lists what td_shares_accept would refuse from a shard. */
-void td_skips_init(struct td_skips *skips, struct td_destinations *all, uint32_t shard);
+/* Lists what td_shares_accept would refuse from a shard, as far as it fits into a Take that also
+ * names `holds` tickets. */
+void td_skips_init(
+	struct td_skips *skips, struct td_destinations *all, uint32_t shard, size_t holds);
 void td_skips_done(struct td_skips *skips);
 
 #endif

@@ -352,7 +352,7 @@ static void takes_take(struct td_taken_shard *shard)
 		       : take.n_holds > 0                ? HOLD_WAIT_MS
 							 : IDLE_WAIT_MS;
 	struct td_skips skips;
-	td_skips_init(&skips, &takes->destinations, shard->index);
+	td_skips_init(&skips, &takes->destinations, shard->index, take.n_holds);
 	take.skips = skips.pointers;
 	take.n_skips = skips.count;
 	take.wait_ms = take.wait_ms < skips.valid_ms ? take.wait_ms : skips.valid_ms;

@@ -364,6 +364,18 @@ static void timers_are_stuck_if_it_lasts_and_effects_at_once(void **state)
 	expect(TD_EFFECTS_PARKED, ": troupe effects retry --all");
 }
 
+static void effects_that_wait_for_capacity_are_said_after_30_s(void **state)
+{
+	const char *calm = "{'effects':{'held':900,'waitingForCapacity':0,'memoryFull':false}}";
+	(void)state;
+	assert_int_equal(said_at(calm), NEVER);
+	assert_int_equal(said_at("{'effects':{'waitingForCapacity':1,'memoryFull':false}}"), 30);
+	expect(TD_EFFECTS_UNSENT, "raise ulimit -n");
+	assert_int_equal(look_at(calm, 0), 0);
+	assert_int_equal(said_at("{'effects':{'waitingForCapacity':0,'memoryFull':true}}"), 30);
+	expect(TD_EFFECTS_UNSENT, "memory for effects");
+}
+
 /* ---- workers ---- */
 
 static uint32_t look_at_workers(const char *status)
@@ -448,6 +460,7 @@ int main(void)
 		CASE(a_view_stands_still_only_if_it_has_work_and_could_do_it),
 		CASE(a_node_of_views_alone_misses_its_feed_soon),
 		CASE(timers_are_stuck_if_it_lasts_and_effects_at_once),
+		CASE(effects_that_wait_for_capacity_are_said_after_30_s),
 		CASE(a_node_that_may_be_back_soon_has_a_minute),
 		CASE(a_command_cannot_be_taken_for_another_node),
 		CASE(what_a_node_says_holds_while_it_is_heard),
