@@ -10,7 +10,7 @@
 #define BLANKS   " \t"
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 #define VARIABLE CAPITALS "0123456789"
-#define AS_TYPED "; to send it as typed, put all that follows the = between single quotes"
+#define AS_TYPED "; if it is right as typed, put all that follows the = between single quotes"
 
 static bool value_has_any(const char *value, const char *const *parts)
 {
@@ -79,27 +79,40 @@ static bool value_has_stray_quotes(const char *value)
 	return count % 2 == 1 || strchr("\"'`", value[0]) != NULL;
 }
 
-/* The credentials of these two schemes are one word (RFC 9110, 11.2). */
-static const char *value_check_scheme(const char *header, const char *value)
+/* The credentials of these two schemes are one word of few characters (RFC 9110, 11.2). */
+static bool value_is_token(const char *header, const char *value)
 {
 	size_t scheme = strcspn(value, BLANKS);
-	const char *token = value + scheme + strspn(value + scheme, BLANKS);
-	if (!td_header_is(header, "Authorization") ||
-		!((scheme == 6 && strncasecmp(value, "Bearer", scheme) == 0) ||
-			(scheme == 5 && strncasecmp(value, "Basic", scheme) == 0))) {
-		return NULL;
-	}
+	return td_header_is(header, "Authorization") &&
+	       ((scheme == 6 && strncasecmp(value, "Bearer", scheme) == 0) ||
+		       (scheme == 5 && strncasecmp(value, "Basic", scheme) == 0));
+}
+
+static const char *value_check_token(const char *value)
+{
+	const char *token = value + strcspn(value, BLANKS);
+	token += strspn(token, BLANKS);
 	size_t size = strcspn(token, BLANKS "\"'`");
 	return size == 0 || token[size + strspn(token + size, BLANKS)] != '\0'
 		       ? "expected one token without quotes after Bearer or Basic" AS_TYPED
 		       : NULL;
 }
 
-const char *td_secret_value_check(const struct td_line *line)
+/* Finds ${NAME} with its closing brace. */
+static bool value_has_variable(const char *value)
+{
+	const char *open = strstr(value, "${");
+	size_t name = open != NULL ? strspn(open + 2, VARIABLE "abcdefghijklmnopqrstuvwxyz") : 0;
+	return name > 0 && open[2 + name] == '}';
+}
+
+const char *td_secret_value_check(const struct td_line *line, bool *certain)
 {
 	const char *header = line->value;
 	const char *value = (const char *)rt_text_trim(rt_bytes_str(strchr(header, ':') + 1)).data;
 	const char *wrong = value_check_characters(value);
+	bool token = value_is_token(header, value);
+	*certain = wrong != NULL || token || value_has_variable(value);
 	if (wrong != NULL || line->raw[0] == '\'') {
 		return wrong;
 	}
@@ -112,7 +125,8 @@ const char *td_secret_value_check(const struct td_line *line)
 		       "#" AS_TYPED;
 	}
 	if (!line->quoted && value_has_stray_quotes(value)) {
-		return "the header's value has quotes that would be sent; remove them" AS_TYPED;
+		return "the header's value has quotes, which count as part of it; remove "
+		       "them" AS_TYPED;
 	}
-	return value_check_scheme(header, value);
+	return token ? value_check_token(value) : NULL;
 }

@@ -9,7 +9,8 @@
 
 #include "cmd/trouped/lines.h"
 
-/* The line's value is "Name: value". Returns NULL, or what is wrong without any of the text. */
-const char *td_secret_value_check(const struct td_line *line);
+/* Returns what looks wrong with a line `header = Name: value`, without any of its text, or NULL.
+ * *certain is false if a correct value can look so too, as a generated password or an ETag does. */
+const char *td_secret_value_check(const struct td_line *line, bool *certain);
 
 #endif

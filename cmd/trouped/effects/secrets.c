@@ -65,9 +65,11 @@ static const char *secrets_read_header(const struct td_line *line, struct td_sec
 	if (value.size == 0 || value.size > HEADER_MAX) {
 		return "the value of a header has 1 to 8,192 bytes";
 	}
-	wrong = td_secret_value_check(line);
-	if (wrong != NULL) {
-		return wrong;
+	bool certain = false;
+	out->line = line->number;
+	out->doubt = td_secret_value_check(line, &certain);
+	if (out->doubt != NULL && certain) {
+		return out->doubt;
 	}
 	int size = asprintf(
 		&out->text, "%.*s: %.*s", name, text, (int)value.size, (const char *)value.data);
@@ -187,11 +189,10 @@ static void secrets_release_all(struct td_secrets *first)
 	}
 }
 
-static void secrets_warn(
-	struct td_secrets_file *file, const struct td_secrets *secrets, const char *what)
+static void secrets_warn(struct td_secrets_file *file, unsigned line, const char *what)
 {
 	char text[RT_ERRINFO_TEXT];
-	snprintf(text, sizeof(text), "%s:%u: %s", file->path, secrets->line, what);
+	snprintf(text, sizeof(text), "%s:%u: %s", file->path, line, what);
 	rt_log(RT_LOG_WARN, "effects", "%s", text);
 	memcpy(file->warning.text, text, sizeof(text));
 }
@@ -214,12 +215,17 @@ static bool secrets_can_be_sent(const struct td_secrets *secrets, const struct t
 }
 
 /* The destination is not shown: a secret in the wrong line can look like a host name. */
-static void secrets_warn_of_unreachable(struct td_secrets_file *file)
+static void secrets_warn_of_slips(struct td_secrets_file *file)
 {
 	file->warning = (struct rt_errinfo){0};
 	for (const struct td_secrets *at = file->first; at != NULL; at = at->next) {
+		for (uint32_t i = 0; i < at->count; i++) {
+			if (at->items[i].doubt != NULL) {
+				secrets_warn(file, at->items[i].line, at->items[i].doubt);
+			}
+		}
 		if (!secrets_can_be_sent(at, file->allow)) {
-			secrets_warn(file, at,
+			secrets_warn(file, at->line,
 				at->to.port == TD_PORT_WEB
 					? "these secrets are never sent: --effects-allow does not "
 					  "have this host with port 80 or 443; write host and port "
@@ -255,7 +261,7 @@ static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info
 	secrets_release_all(err == RT_OK ? file->first : first);
 	file->first = err == RT_OK ? first : file->first;
 	if (err == RT_OK) {
-		secrets_warn_of_unreachable(file);
+		secrets_warn_of_slips(file);
 	}
 	return err;
 }
@@ -314,7 +320,7 @@ static void secrets_warn_of_other_port(struct td_secrets_file *file, const struc
 				"a request to port %u of this host went without these secrets, "
 				"which are for ports 80 and 443; if it needs them, add :%u",
 				target->port, target->port);
-			secrets_warn(file, at, what);
+			secrets_warn(file, at->line, what);
 			at->warned = true;
 		}
 	}

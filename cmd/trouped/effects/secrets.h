@@ -23,6 +23,8 @@ struct td_secret {
 	char *text; /* "Name: value", or whsec_... */
 	uint8_t key[TD_SECRET_KEY_BYTES];
 	uint32_t key_size; /* 0: it is a header */
+	unsigned line;
+	const char *doubt; /* why the header may have a slip; NULL: no reason */
 };
 
 /* Those of one destination. */
@@ -42,8 +44,9 @@ struct td_secrets_file {
 	const struct td_allow *allow;
 	struct stat seen;
 	struct td_secrets *first;
-	struct rt_errinfo wrong;   /* with the file as it is now; empty: nothing */
-	struct rt_errinfo warning; /* the last about secrets that are not sent; empty: none */
+	struct rt_errinfo wrong; /* with the file as it is now; empty: nothing */
+	struct rt_errinfo
+		warning; /* the last about secrets that are not sent or look wrong; empty: none */
 };
 
 /* RT_E_IO: it cannot be read, or others can. RT_E_INVAL. Call done in any case. Secrets for a

@@ -154,6 +154,23 @@ static void secrets_that_are_never_sent_get_a_warning_with_their_line(void **sta
 	assert_non_null(strstr(file.warning.text, ":1: a request to port 8080"));
 }
 
+static void a_header_that_may_be_right_is_sent_as_typed_with_a_warning(void **state)
+{
+	static const char *const values[] = {"hush; prod", "hush;", "hush // prod", "hush# prod",
+		"$API_KEY", "%API_KEY%", "{{ hush }}", "\"hush\"", "hush\"", "hush$(7",
+		"Shop (hush; x64)", "Ann <hush@mail.example>"};
+	char text[128];
+	(void)state;
+	assert_err(td_allow_add(&allow, "mail.example", &info), RT_OK);
+	for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
+		snprintf(text, sizeof(text), TO "header = X-Key: %s", values[i]);
+		assert_err(load(text), RT_OK);
+		assert_non_null(strstr(file.warning.text, ":2: the header"));
+		assert_null(strstr(file.warning.text, "hush"));
+		assert_non_null(strstr(headers_for("mail.example:443", NULL), values[i]));
+	}
+}
+
 static void a_mistake_is_named_by_its_line_and_never_shown(void **state)
 {
 	static const char *const cases[][2] = {
@@ -167,23 +184,14 @@ static void a_mistake_is_named_by_its_line_and_never_shown(void **state)
 		{MAIL "header = AUTHORIZATION: hush", ":3: this destination has a header of that"},
 		{TO "header = Authorization: Bearer hush ; prod",
 			":2: the header seems to end in a comment"},
-		{TO "header = X-Key: hush; prod", ":2: the header seems to end in a comment"},
-		{TO "header = X-Key: hush;", ":2: the header seems to end in a comment"},
-		{TO "header = X-Key: hush // prod", ":2: the header seems to end in a comment"},
-		{TO "header = X-Key: hush# prod", ":2: the header seems to end in a comment"},
 		{TO "header = Authorization: Bearer ${hush}", ":2: the header has a variable"},
 		{TO "header = \"X-Key: ${hush}\"", ":2: the header has a variable"},
-		{TO "header = X-Key: $API_KEY", ":2: the header has a variable"},
-		{TO "header = X-Key: %API_KEY%", ":2: the header has a variable"},
-		{TO "header = X-Key: {{ hush }}", ":2: the header has a variable"},
 		{TO "header = Authorization: Bearer <your hush>", ":2: the header has a variable"},
 		{TO "header = Authorization: Bearer\u00a0hush",
 			":2: the header has a no-break space"},
 		{TO "header = X-Key: hush\u200bhush", ":2: the header has a no-break space"},
 		{TO "header = X-Key: hush\xa0", ":2: the header is not UTF-8"},
 		{TO "header = X-Key: \u201chush\u201d", ":2: the header has a typographic"},
-		{TO "header = X-Key: \"hush\"", ":2: the header's value has quotes"},
-		{TO "header = X-Key: hush\"", ":2: the header's value has quotes"},
 		{TO "header = Authorization: Bearer \"hush\"", ":2: expected one token"},
 		{TO "header = Authorization: Bearer Bearer hush", ":2: expected one token"},
 		{TO "header = Authorization: Bearer #hush", ":2: expected one token"},
@@ -278,6 +286,8 @@ int main(void)
 			comments_with_a_semicolon_and_a_repeated_key_change_nothing, begin, end),
 		cmocka_unit_test_setup_teardown(
 			secrets_that_are_never_sent_get_a_warning_with_their_line, begin, end),
+		cmocka_unit_test_setup_teardown(
+			a_header_that_may_be_right_is_sent_as_typed_with_a_warning, begin, end),
 		cmocka_unit_test_setup_teardown(a_file_that_all_can_read_is_refused, begin, end),
 		cmocka_unit_test_setup_teardown(a_change_counts_unless_it_is_wrong, begin, end),
 		cmocka_unit_test_setup_teardown(
