@@ -38,16 +38,19 @@ ALARM = os.path.join(os.path.dirname(trouped()), "..", "..", "tests", "fixtures"
 LOOPBACK = ["--effects-allow", "127.0.0.1:*"]
 KEY = "whsec_" + base64.b64encode(b"a key that has 24 bytes.").decode()
 TOKEN = "hush-7f3a9c1e5b2d"
-LONG = unittest.skipUnless(os.environ.get("EFFECTS_LONG"), "waits for a lease")
+LONG = unittest.skipUnless(os.environ.get("EFFECTS_LONG"), "waits for a lease or a time-out")
 NUMBERS = itertools.count(1)
-HANGING_RESOLVER = """
+RESOLVER = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <netdb.h>
 #include <string.h>
 #include <unistd.h>
-int getaddrinfo(const char *name, const char *service, const void *hints, void *found)
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found)
 {
     int (*real)(const char *, const char *, const void *, void *) = dlsym(RTLD_NEXT, "getaddrinfo");
+    if (name != NULL && strcmp(name, "two.test") == 0)
+        return real("127.0.0.2", service, hints, found) || real("127.0.0.1", service, hints, &(*found)->ai_next);
     while (name != NULL && strstr(name, ".invalid") != NULL)
         pause();
     return real(name, service, hints, found);
@@ -179,6 +182,7 @@ class OneNode(Case):
                 (gzip.compress(TOKEN.encode("utf-16")), "gzip", "utf-16", "*" * len(TOKEN)),
                 (b"\xfc" * 20000, [], "latin1", "ü" * 8192),
                 (gzip.compress(b"x" * (8 << 20))[:-100] + b"broken" * 9, "gzip", "", "x" * 16384),
+                (text.encode(), "UTF-8", "", text),
                 (b"not compressed at all", "gzip", "", "")):
             answer = 200, body, {"Content-Encoding": coding, "Content-Type": "text/plain; charset=" + charset}
             receiver.answer = lambda _: answer
@@ -203,7 +207,7 @@ class OneNode(Case):
                  for path in (f"/hang/{n}", "/hook?tenant=down")]
         for name in [ask(self.client, receiver.url("/hook?tenant=sound")) for _ in range(8)]:
             self.assertTrue(self.outcome(name)["ok"])
-        self.assertLessEqual(self.shown(receiver)["underWay"], 16)
+        self.assertLessEqual(sum("hang" in request.path for request in receiver.requests), 16)
         receiver.answer = lambda _: 200
         receiver.release()
         self.assertTrue(all(self.outcome(name)["ok"] for name in names))
@@ -389,12 +393,25 @@ class Capacity(Case):
         self.assertGreater(scrape(node).one("troupe_effects_waiting_for_capacity"), 0)
         self.assertTrue(self.outcome(ask(self.client, sound.url()))["ok"])
 
-    def test_name_lookups_that_outlive_their_attempts_are_limited(self) -> None:
+    def start_with_resolver(self, *allow: str) -> Node:
+        """Lookups below .invalid never end, and two.test has two addresses."""
         folder = self.enterContext(tempfile.TemporaryDirectory())
         subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", folder + "/resolver.so"], check=True, text=True,
-                       input=HANGING_RESOLVER)
-        node = self.start(1024, "*.invalid", LD_PRELOAD=folder + "/resolver.so",
+                       input=RESOLVER)
+        return self.start(1024, *allow, LD_PRELOAD=folder + "/resolver.so",
                           ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0")
+
+    @LONG
+    def test_an_address_that_is_silent_leaves_time_for_the_next_one(self) -> None:
+        """A listener whose backlog is full drops SYNs."""
+        self.start_with_resolver("two.test:*", "127.0.0.2:*")
+        receiver = self.receiver()
+        self.enterContext(socket.create_server(("127.0.0.2", receiver.port), backlog=0))
+        self.enterContext(socket.create_connection(("127.0.0.2", receiver.port)))
+        self.assertEqual(self.outcome(ask(self.client, receiver.url(host="two.test"), tries=1))["error"], "")
+
+    def test_name_lookups_that_outlive_their_attempts_are_limited(self) -> None:
+        node = self.start_with_resolver("*.invalid")
         assert node.process is not None
         threads = f"/proc/{node.process.pid}/task"
         before = len(os.listdir(threads))

@@ -44,6 +44,20 @@ const char *td_header_check(const char *line)
 		       : NULL;
 }
 
+bool td_header_is_false_coding(struct rt_bytes line)
+{
+	static const char *const codings[] = {
+		"gzip", "deflate", "br", "zstd", "compress", "identity", NULL};
+	char text[128] = "";
+	snprintf(text, sizeof(text), "%.*s", (int)line.size, (const char *)line.data);
+	bool found = td_header_is(text, "Content-Encoding") &&
+		     text[17 + strspn(text + 17, " \t\r\n")] != '\0';
+	for (const char *const *coding = codings; found && *coding != NULL; coding++) {
+		found = strcasestr(text, *coding) == NULL;
+	}
+	return found;
+}
+
 static RT_PRINTF(2, 3) void headers_add(struct curl_slist **list, const char *format, ...)
 {
 	char *line = NULL;

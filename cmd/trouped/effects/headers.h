@@ -29,5 +29,7 @@ struct curl_slist *td_headers_new(const struct td_headers *headers);
 const char *td_header_check(const char *line);
 /* Has the line that name? name: also a whole line. */
 bool td_header_is(const char *line, const char *name);
+/* Returns true for a response's line Content-Encoding that names no compression, such as "UTF-8". */
+bool td_header_is_false_coding(struct rt_bytes line);
 
 #endif

@@ -1,8 +1,12 @@
 #include "cmd/trouped/effects/transfers.h"
 
+#include <netinet/tcp.h>
 #include <stdlib.h>
 
 #include "runtime/base/assert.h"
+
+#define SWEEP_MS        250u
+#define SYN_RETRIES_MAX 6 /* Linux's default */
 
 struct td_socket {
 	uv_poll_t poll;
@@ -11,10 +15,9 @@ struct td_socket {
 	curl_socket_t fd;
 };
 
-static void transfers_act(struct td_transfers *transfers, curl_socket_t fd, int events)
+static void transfers_collect(struct td_transfers *transfers)
 {
 	int count = 0;
-	(void)curl_multi_socket_action(transfers->multi, fd, events, &count);
 	for (CURLMsg *message;
 		(message = curl_multi_info_read(transfers->multi, &count)) != NULL;) {
 		void *own = NULL;
@@ -24,6 +27,26 @@ static void transfers_act(struct td_transfers *transfers, curl_socket_t fd, int 
 		td_transfer_stop(transfers, transfer);
 		transfer->done(transfer, code);
 	}
+}
+
+static void transfers_act(struct td_transfers *transfers, curl_socket_t fd, int events)
+{
+	int running = 0;
+	(void)curl_multi_socket_action(transfers->multi, fd, events, &running);
+	transfers_collect(transfers);
+}
+
+/* When one address of a name has failed, libcurl 7.88 sets no timer for calling the next one, and
+ * watches no socket. So all transfers are run now and then. */
+static void transfers_on_sweep(uv_timer_t *timer)
+{
+	struct td_transfers *transfers = timer->data;
+	int running = 0;
+	CURL_IGNORE_DEPRECATION((void)curl_multi_socket_all(transfers->multi, &running);)
+	if (running == 0) {
+		(void)uv_timer_stop(timer);
+	}
+	transfers_collect(transfers);
 }
 
 static void transfers_on_time(uv_timer_t *timer)
@@ -107,7 +130,8 @@ void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop, uint32_t
 {
 	*transfers = (struct td_transfers){.multi = RT_MUST(curl_multi_init())};
 	(void)uv_timer_init(loop, &transfers->timer);
-	transfers->timer.data = transfers;
+	(void)uv_timer_init(loop, &transfers->sweep);
+	transfers->timer.data = transfers->sweep.data = transfers;
 	curl_multi_setopt(transfers->multi, CURLMOPT_SOCKETFUNCTION, transfers_watch);
 	curl_multi_setopt(transfers->multi, CURLMOPT_SOCKETDATA, transfers);
 	curl_multi_setopt(transfers->multi, CURLMOPT_TIMERFUNCTION, transfers_set_time);
@@ -122,6 +146,7 @@ void td_transfers_close(struct td_transfers *transfers)
 		transfers_forget(transfers->sockets);
 	}
 	uv_close((uv_handle_t *)&transfers->timer, NULL);
+	uv_close((uv_handle_t *)&transfers->sweep, NULL);
 }
 
 void td_transfer_start(struct td_transfers *transfers, struct td_transfer *transfer)
@@ -129,9 +154,22 @@ void td_transfer_start(struct td_transfers *transfers, struct td_transfer *trans
 	curl_easy_setopt(transfer->easy, CURLOPT_PRIVATE, transfer);
 	CURLMcode code = curl_multi_add_handle(transfers->multi, transfer->easy);
 	RT_ASSERT(code == CURLM_OK);
+	if (!uv_is_active((uv_handle_t *)&transfers->sweep)) {
+		(void)uv_timer_start(&transfers->sweep, transfers_on_sweep, SWEEP_MS, SWEEP_MS);
+	}
 }
 
 void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transfer)
 {
 	(void)curl_multi_remove_handle(transfers->multi, transfer->easy);
+}
+
+/* The kernel doubles its pauses from 1 s, so with n retries it gives up after 2^(n+1) - 1 s. */
+void td_transfer_limit_connect(curl_socket_t fd, uint64_t ms)
+{
+	int retries = 1;
+	while (retries < SYN_RETRIES_MAX && ((UINT64_C(4) << retries) - 1) * 1000 <= ms) {
+		retries++;
+	}
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &retries, sizeof(retries));
 }

@@ -12,7 +12,7 @@
 
 struct td_transfers {
 	CURLM *multi;
-	uv_timer_t timer;
+	uv_timer_t timer, sweep;
 	struct td_socket *sockets;
 };
 
@@ -30,5 +30,9 @@ void td_transfers_close(struct td_transfers *transfers);
 void td_transfer_start(struct td_transfers *transfers, struct td_transfer *transfer);
 /* Its done does not run. Harmless if it is not under way. */
 void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transfer);
+
+/* Makes a new socket give up connecting within about `ms`, but 3 s at the least. libcurl then goes on
+ * to the name's next address. */
+void td_transfer_limit_connect(curl_socket_t fd, uint64_t ms);
 
 #endif

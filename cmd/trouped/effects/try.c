@@ -192,6 +192,10 @@ static curl_socket_t try_open_socket(void *arg, curlsocktype purpose, struct cur
 	hop->dialled = true;
 	int fd = rt_descriptors_socket(address->family, address->socktype, address->protocol);
 	hop->starved = hop->starved || (fd < 0 && (errno == EMFILE || errno == ENFILE));
+	/* libcurl gives an address half of its own time limit, which is NEVER_MS. */
+	if (fd >= 0 && hop->target.name[0] != '\0') {
+		td_transfer_limit_connect(fd, uv_timer_get_due_in(&attempt->timeout) / 2);
+	}
 	return fd;
 }
 
@@ -231,7 +235,9 @@ static size_t try_take_head(char *data, size_t one, size_t size, void *arg)
 	struct td_try *attempt = arg;
 	struct hop *hop = &attempt->hop;
 	curl_off_t after_s = 0;
-	(void)data;
+	if (td_header_is_false_coding(rt_bytes_of(data, size))) {
+		curl_easy_setopt(attempt->transfer.easy, CURLOPT_HTTP_CONTENT_DECODING, 0L);
+	}
 	/* libcurl keeps only the last Retry-After. Of several, the longest counts. */
 	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RETRY_AFTER, &after_s);
 	hop->retry_after_s = after_s > hop->retry_after_s ? after_s : hop->retry_after_s;
