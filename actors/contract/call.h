@@ -108,8 +108,8 @@ static inline uint64_t ac_call_time_ms(const struct ac_call *call, uint64_t now_
 static inline bool ac_call_is_of_process(const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
-	return in->settled && in->content == 1 && in->command_id.size == 16 &&
-	       in->depends_on.size > 0;
+	return in->permissions == 0 && in->settled && in->content == 1 &&
+	       in->command_id.size == 16 && in->depends_on.size > 0;
 }
 
 /* The persistence id "type|id" of whom the call is for, in `at`: PS_PID_MAX bytes. */

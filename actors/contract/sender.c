@@ -51,16 +51,20 @@ static enum ac_sender_match sender_compare_marked(
 	const struct pr_call *in, uint32_t content, const struct ps_record *record)
 {
 	bool identical = in->fingerprint == record->fingerprint;
+	bool same_name = rt_bytes_equal(in->by, record->by);
+	bool same_content = content != 0 && content == record->content;
 	if (in->permissions != record->permissions) {
 		/* A refusal that another token has provoked must not stand in for this command. */
-		return identical && record->refusal.size == 0 ? AC_SENDER_REPEAT : AC_SENDER_OTHER;
+		return (identical && record->refusal.size == 0) || (same_name && same_content)
+			       ? AC_SENDER_REPEAT
+			       : AC_SENDER_OTHER;
 	}
 	/* A caller that names two different contents means two commands, whatever their bytes. */
 	bool named = (content & record->content & AC_CONTENT_GIVEN) != 0;
-	if ((identical && !named) || (content != 0 && content == record->content)) {
+	if ((identical && !named) || same_content) {
 		return AC_SENDER_REPEAT;
 	}
-	return rt_bytes_equal(in->by, record->by) ? AC_SENDER_REUSED : AC_SENDER_OTHER;
+	return same_name ? AC_SENDER_REUSED : AC_SENDER_OTHER;
 }
 
 enum ac_sender_match ac_sender_compare(

@@ -210,14 +210,14 @@ bool ac_decision_is_expected(struct ac_call *call, uint64_t seq)
 	return true;
 }
 
-/* Whoever sends the same id to the same entity, as another token or in another command, learns
+/* Whoever sends the same id to the same entity, as another token or with another command, learns
  * nothing about this number. */
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
 	const struct rt_bytes parts[] = {in->type, in->id, in->name, in->by, in->command_id};
-	uint8_t text[1 + sizeof(parts) / sizeof(parts[0]) * (1 + PR_ID_MAX)], *at = text;
-	*at++ = in->permissions != 0;
+	uint8_t text[8 + sizeof(parts) / sizeof(parts[0]) * (1 + PR_ID_MAX)], *at = text;
+	at = rt_put_le(at, in->fingerprint, 8);
 	for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
 		size_t size = parts[i].size < PR_ID_MAX ? parts[i].size : PR_ID_MAX;
 		*at++ = (uint8_t)size;

@@ -207,13 +207,15 @@ void sh_serve_turn(struct sh_region *region);
 struct sh_secret {
 	struct ps_job job;
 	uint32_t shard;
-	bool searching;
+	bool searching, postponed;
 	uint64_t term, upto; /* in which term it was searched last, and how far */
 	bool found;          /* this and the words are the job's while it searches */
 	uint64_t words[2];
 };
 /* Of a group that is about to serve. False: sh_serve_prepare is called when the log has been searched. */
 bool sh_secret_is_ready(struct sh_group *group);
+/* Repeats the searches that the readers had no capacity for. */
+void sh_secret_tick(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;

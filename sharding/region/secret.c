@@ -56,8 +56,19 @@ bool sh_secret_is_ready(struct sh_group *group)
 	}
 	*secret = (struct sh_secret){.job = {.work = secret_search, .done = secret_searched},
 		.shard = group->shard.index,
-		.term = group->serve.term,
 		.upto = group->serve.committed};
-	secret->searching = ac_host_read(&group->region->host, &secret->job) == RT_OK;
-	return !secret->searching;
+	rt_err err = ac_host_read(&group->region->host, &secret->job);
+	secret->searching = err == RT_OK;
+	secret->postponed = err == RT_E_FULL;
+	secret->term = secret->postponed ? 0 : group->serve.term;
+	return !secret->searching && !secret->postponed;
+}
+
+void sh_secret_tick(struct sh_region *region)
+{
+	for (uint32_t i = 0; i < region->count; i++) {
+		if (region->groups[i].secret.postponed) {
+			sh_serve_prepare(&region->groups[i]);
+		}
+	}
 }

@@ -13,6 +13,7 @@ static void upkeep_slow(struct rt_worker *worker, struct rt_timer *timer)
 	ac_host_trim_idle(&region->host, rt_worker_now_ms(worker));
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
+	sh_secret_tick(region);
 	atomic_store_explicit(
 		&region->host.count.memory, region->host.memory, memory_order_relaxed);
 	rt_timer_start(worker, timer, SLOW_MS);

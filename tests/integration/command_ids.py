@@ -316,6 +316,8 @@ class Ids(unittest.TestCase):
             self.ok(send(new, bob, "Deposit", {"amount": 7}, "named", content=9), repeated=True)
             self.assertEqual(send(new, bob, "WithdrawAtm", {"amount": 20}, "refused").code, REFUSED)
         self.ok(send(self.narrow, bob, "Deposit", {"amount": 5}, "plain"), repeated=True)
+        self.node.revoke("shop")
+        self.ok(send(self.client("shop", "write"), bob, "Deposit", {"amount": 7}, "named", content=9), repeated=True)
         self.assertEqual(self.balance(bob), 111)
 
 

@@ -13,7 +13,8 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 	*out = (struct tr_order){.shard = stored->shard,
 		.offset = stored->offset,
 		.time_ms = stored->record.time_ms};
-	if (!ac_order_is(stored->record.command_id, stored->record.depends_on, &out->event)) {
+	if (stored->record.permissions != 0 ||
+		!ac_order_is(stored->record.command_id, stored->record.depends_on, &out->event)) {
 		return false;
 	}
 	/* The journal's entry for a command has the same id, and comes just before the command. */
