@@ -234,7 +234,8 @@ class Ids(unittest.TestCase):
             ran = b"schedule:%016x:0" % murmur(("%s %016x" % (name, murmur(run))).encode())
             for id in timed + [ran]:
                 self.ok(self.take(client, bob, id, disguises()[index]))
-            add = {"name": name, "rule": "every 1s", "entity": bob, "command": "Deposit", "payload": json.dumps(deposit)}
+            add = {"name": name, "rule": "every 1s", "entity": bob, "command": "Deposit",
+                   "payload": json.dumps(deposit)}
             self.ok(self.admin.command(*TIMERS, "Add", add))
             self.ok(self.admin.command(*TIMERS, "Run", {"name": name}, command_id=run))
             schedules.append((name, bob, timed, ran))
