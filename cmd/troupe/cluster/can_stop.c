@@ -1,4 +1,5 @@
 /* troupe cluster can-stop: asks for the cluster's status until it shows that a node may be stopped. */
+#include "cmd/text.h"
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/quorum.h"
@@ -17,7 +18,8 @@ struct stop_check {
 	uint64_t deadline_ms;
 	char name[80]; /* of the node, for messages */
 	struct pr_text reasons;
-	bool hopeless; /* only an operator can change the answer */
+	bool hopeless;   /* only an operator can change the answer */
+	bool unanswered; /* the last request for the status failed */
 };
 
 /* While there is time left to wait, a cluster that does not answer is one more reason, and gives
@@ -29,7 +31,8 @@ static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_view *o
 	struct rt_errinfo info = {0};
 	answer.code = troupe_client_call(check->client, &call, &answer);
 	enum tr_exit code = tr_exit_of(answer.code);
-	if (code == TR_UNAVAILABLE && rt_clock_now_ms() < check->deadline_ms) {
+	check->unanswered = code == TR_UNAVAILABLE;
+	if (check->unanswered && rt_clock_now_ms() < check->deadline_ms) {
 		check->reasons.size = 0;
 		pr_text_printf(&check->reasons,
 			"  the cluster does not answer: %s: ", troupe_code_name(answer.code));
@@ -51,24 +54,33 @@ static enum tr_exit stop_check_judge(
 	struct stop_check *check, const struct tr_quorum_evidence *evidence)
 {
 	const struct tr_member *member = NULL;
+	bool by_name = false;
 	if (check->options->word_count > 0) {
+		uint64_t number = 0;
 		struct rt_errinfo info = {0};
 		member = tr_view_find(evidence->later, check->options->words[0], &info);
 		if (member == NULL) {
 			fprintf(stderr, "troupe: %s\n", info.text);
 			return TR_USAGE;
 		}
-		tr_table_member(member, check->name, sizeof(check->name));
+		by_name = !cmd_text_number(check->options->words[0], &number);
+		if (by_name) {
+			snprintf(check->name, sizeof(check->name), "%s", member->name);
+		} else {
+			tr_table_member(member, check->name, sizeof(check->name));
+		}
 	}
 	check->reasons.size = 0;
-	if (tr_quorum_survives(evidence, member != NULL ? member->node : 0, &check->reasons)) {
+	uint64_t node = member != NULL ? member->node : 0;
+	if (by_name ? tr_quorum_survives_name(evidence, member->name, &check->reasons)
+		    : tr_quorum_survives(evidence, node, &check->reasons)) {
 		return TR_DONE;
 	}
 	size_t nodes = 0;
 	for (size_t i = 0; i < evidence->later->member_count; i++) {
 		nodes += !tr_member_is(&evidence->later->members[i], "left");
 	}
-	check->hopeless = (evidence->later->replication < 3 || nodes == 1) &&
+	check->hopeless = (evidence->later->replication < 3 || nodes < 3) &&
 			  (member == NULL || (member->replicas > 0 && tr_member_is(member, "up")));
 	return TR_REFUSED;
 }
@@ -129,6 +141,7 @@ enum tr_exit tr_cluster_can_stop(const struct tr_options *options)
 			options->word_count > 0 ? check.name : "any one node");
 	} else if (code == TR_REFUSED) {
 		stop_check_say(&check, "may not be stopped");
+		code = check.unanswered ? TR_UNAVAILABLE : code;
 	}
 	pr_text_clear(&check.reasons);
 	troupe_client_close(check.client);

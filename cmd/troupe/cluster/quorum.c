@@ -1,6 +1,7 @@
 #include "cmd/troupe/cluster/quorum.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "cmd/troupe/cluster/table.h"
 
@@ -185,4 +186,17 @@ bool tr_quorum_survives(
 		pr_text_printf(reasons, "  and %zu more\n", failed - REASONS_MAX);
 	}
 	return failed == 0;
+}
+
+bool tr_quorum_survives_name(
+	const struct tr_quorum_evidence *evidence, const char *name, struct pr_text *reasons)
+{
+	const struct tr_view *view = evidence->later;
+	for (size_t i = view->member_count; i-- > 0;) {
+		if (strcmp(view->members[i].name, name) == 0 &&
+			!tr_quorum_survives(evidence, view->members[i].node, reasons)) {
+			return false;
+		}
+	}
+	return true;
 }

@@ -22,7 +22,7 @@
 static const char *const plain_keys[] = {"name", "state", "kind", "version", "commit", "cluster",
 	"roles", "instance", "commandsAt", "fingerprint", "expiring", "renewalError", "runsIn",
 	"type", "types", "tag", "position", "stoppedAt", "stopped_at", "haltedAt", "label", "code",
-	"worker", "source", "off", "fullest", NULL};
+	"worker", "source", "off", "fullest", "otherCluster", NULL};
 /* Where users choose the names too. */
 static const char *const strict_keys[] = {"state", "verdict", "breaker", NULL};
 

@@ -72,6 +72,23 @@ static void only_the_node_that_is_behind_may_be_stopped(void **state)
 	assert_verdict(0, "without node 1");
 }
 
+static void a_name_stands_for_the_node_that_has_joined_again_too(void **state)
+{
+	(void)state;
+	cluster_of(3);
+	const struct tr_quorum_evidence evidence = {&earlier.view, &later.view, elapsed_ms};
+	struct pr_text text = {0};
+	later.members[1].name = later.members[3].name = "n2";
+	later.members[1].state = "dead";
+	later.members[1].reachable = false;
+	later.replicas[1].node = later.target[1] = 4;
+	assert_true(tr_quorum_survives_name(&evidence, "n2", &text));
+	later.replicas[2].lag = 1;
+	assert_verdict(2, NULL);
+	assert_false(tr_quorum_survives_name(&evidence, "n2", &text));
+	pr_text_clear(&text);
+}
+
 static void records_in_flight_are_no_lag(void **state)
 {
 	(void)state;
@@ -153,6 +170,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_the_node_that_is_behind_may_be_stopped),
+		cmocka_unit_test(a_name_stands_for_the_node_that_has_joined_again_too),
 		cmocka_unit_test(records_in_flight_are_no_lag),
 		cmocka_unit_test(what_was_heard_before_the_question_does_not_count),
 		cmocka_unit_test(an_old_coordinator_is_believed_when_its_old_reports_have_lapsed),
