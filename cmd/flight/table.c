@@ -419,7 +419,11 @@ static const char *csv_check_marks(const struct ld_table *table, uint32_t column
 	if (table->cells[column].quoted) {
 		return NULL;
 	}
-	for (size_t i = 0; i < sizeof(quotes) / sizeof(quotes[0]); i++) {
+	/* The apostrophe of 's-Hertogenbosch or '26 opens no quote. */
+	const bool apostrophe =
+		text[0] == '\'' && strchr(text + 1, '\'') == NULL &&
+		((text[1] >= 'a' && text[1] <= 'z') || (text[1] >= '0' && text[1] <= '9'));
+	for (size_t i = 0; i < sizeof(quotes) / sizeof(quotes[0]) && !apostrophe; i++) {
 		if (strncmp(text, quotes[i], strlen(quotes[i])) == 0) {
 			return "no quotes but straight double ones around a cell";
 		}

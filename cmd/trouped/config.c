@@ -356,12 +356,15 @@ struct seen {
 	const char *value;
 };
 
-/* A value that names an existing file is taken as it stands. */
+/* A value that names an existing file is taken as it stands, and so is a password. */
 static rt_err trim_value(const struct setting *setting, struct td_lines *lines,
 	struct td_line *line, struct rt_errinfo *info)
 {
 	if (is_path(setting) && td_value_exists(line->value)) {
 		return RT_OK;
+	}
+	if (strcmp(setting->name, "view") == 0) {
+		line->literal = td_value_password_end(line->value);
 	}
 	if (td_lines_cut_semicolon(lines, line) && is_list(setting)) {
 		return rt_errinfo_set(info, RT_E_INVAL,

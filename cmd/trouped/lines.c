@@ -109,8 +109,11 @@ static struct rt_bytes lines_trim(const char *from, const char *to)
 static const char *comment_of(const char *text, const char *end, char mark)
 {
 	for (const char *at = text; at < end; at++) {
-		if (*at == mark &&
-			(at == text || lines_trim(text, at).size < (size_t)(at - text))) {
+		if (*at != mark) {
+			continue;
+		}
+		const struct rt_bytes before = lines_trim(text, at);
+		if (before.size == 0 || (const char *)before.data + before.size < at) {
 			return at;
 		}
 	}
@@ -223,7 +226,8 @@ rt_err td_lines_next(struct td_lines *lines, struct td_line *out, struct rt_erri
 bool td_lines_cut_semicolon(struct td_lines *lines, struct td_line *line)
 {
 	const char *end = line->value + strlen(line->value);
-	const char *comment = line->quoted ? end : comment_of(line->value, end, ';');
+	const char *comment =
+		line->quoted ? end : comment_of(line->value + line->literal, end, ';');
 	if (comment < end) {
 		const struct rt_bytes value = lines_trim(line->value, comment);
 		lines->parts[(size_t)(line->value - lines->parts) + value.size] = '\0';
@@ -234,19 +238,19 @@ bool td_lines_cut_semicolon(struct td_lines *lines, struct td_line *line)
 rt_err td_lines_check_value(const struct td_line *line, struct rt_errinfo *info)
 {
 	static const char *const marks[] = {"; ", "# ", " //", " /*", " -- "};
-	const size_t size = strlen(line->value);
-	if (!pr_utf8_valid(rt_bytes_of(line->value, size))) {
+	const char *text = line->value + line->literal;
+	const size_t size = strlen(text);
+	if (!pr_utf8_valid(rt_bytes_of(text, size))) {
 		return rt_errinfo_set(info, RT_E_INVAL, "it is not UTF-8; save the file as UTF-8");
 	}
-	const char *mark = size > 0 && line->value[size - 1] == ';' ? ";" : NULL;
+	const char *mark = size > 0 && text[size - 1] == ';' ? ";" : NULL;
 	for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
-		mark = strstr(line->value, marks[i]) != NULL ? marks[i] : mark;
+		mark = strstr(text, marks[i]) != NULL ? marks[i] : mark;
 	}
 	if (mark != NULL && !line->quoted) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"the value has \"%s\": begin a comment with a blank and #, or put the "
-			"value "
-			"between quotes",
+			"value between quotes",
 			mark);
 	}
 	return RT_OK;

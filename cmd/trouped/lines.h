@@ -21,6 +21,7 @@ struct td_line {
 	const char *value; /* without quotes and comment */
 	const char *raw;   /* with them */
 	bool quoted;
+	size_t literal; /* the caller may set it: so many first bytes of the value hold no comment */
 };
 
 struct td_lines {

@@ -179,6 +179,26 @@ rt_err td_value_check_view(const char *url, struct rt_errinfo *info)
 	return td_value_check_data(path, info);
 }
 
+/* As for libpq, user and password end at an @ that stands before any slash. */
+size_t td_value_password_end(const char *url)
+{
+	const char *host = strstr(url, "://");
+	if (host == NULL || strncmp(url, "postgres", 8) != 0) {
+		return 0;
+	}
+	host += 3;
+	const char *end = host + strcspn(host, "@/");
+	const bool has_password = *end == '@' && host[strcspn(host, ":@ \t")] == ':';
+	size_t offset = has_password ? (size_t)(end - url) : 0;
+	const char *rest = has_password ? end : host;
+	for (const char *at = rest; (at = strstr(at, "password=")) != NULL; at++) {
+		if (at < rest + strcspn(rest, " \t")) {
+			offset = (size_t)(at - url) + strcspn(at, "& \t");
+		}
+	}
+	return offset;
+}
+
 #define NAME_MAX_BYTES 64u
 
 /* People say a node's name or its number in the same places, so a name is no number. */

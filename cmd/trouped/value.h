@@ -35,6 +35,8 @@ RT_NODISCARD rt_err td_value_check_meant(
  * One that exists is accepted whatever its name, since it may hold the only copy of the events. */
 RT_NODISCARD rt_err td_value_check_data(const char *path, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_value_check_view(const char *url, struct rt_errinfo *info);
+/* Returns the offset behind the last password in a PostgreSQL URL, or 0 if it has none. */
+size_t td_value_password_end(const char *url);
 /* Of a node; NULL is none, and passes. */
 RT_NODISCARD rt_err td_value_check_name(const char *name, struct rt_errinfo *info);
 /* Where views are kept, for people and logs: what stands in front of an @ but the user's name, and

@@ -176,8 +176,10 @@ static void comments_and_other_quotes_do_not_become_part_of_a_name(void **state)
 		"ZZ,1,,FRA,2026-06-01,LHR,0800,,Rotation #1\n"
 		"ZZ,1,,FRA,2026-06-02,LHR,0800,,\"'R' # 2\"\n"
 		"ZZ,1,,FRA,2026-06-03,LHR,0800,,R # the third\n"
-		"ZZ,1,,FRA,2026-06-04,LHR,0800,,\u201cR\u201d\n");
-	assert_int_equal(plan->row_count, 2);
+		"ZZ,1,,FRA,2026-06-04,LHR,0800,,\u201cR\u201d\n"
+		"ZZ,1,,FRA,2026-06-05,LHR,0800,,'t Gooi\n");
+	assert_int_equal(plan->row_count, 3);
+	assert_string_equal(plan->rotations[2].label, "'t Gooi");
 	assert_string_equal(plan->rotations[0].label, "Rotation #1");
 	assert_string_equal(plan->rotations[1].label, "'R' # 2");
 	then_diagnostic(plan, 0, "E_ASSIGNMENT_ROW", 6);

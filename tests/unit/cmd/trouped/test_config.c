@@ -473,6 +473,25 @@ static void no_password_is_shown(void **state)
 	assert_says("found \"postgress://u:***@db/x\"");
 }
 
+static void a_password_keeps_what_looks_like_a_comment(void **state)
+{
+	static const char *const views[] = {"postgresql://u:a ;b@db/x",
+		"postgresql://u:a; b# c@db/x", "postgresql://u:caf\xe9@db/x",
+		"postgres://db/x?user=u&password=a;", "postgres://db/x?password=a b;c",
+		"postgresql://db:5432/x"};
+	char text[200];
+	(void)state;
+	for (size_t i = 0; i < 2 * sizeof(views) / sizeof(views[0]); i++) {
+		snprintf(text, sizeof(text), "view = %s%s\n", views[i / 2],
+			i % 2 == 0 ? "" : " ; ask ann@corp for password=");
+		write_file(text);
+		assert_err(READ("--config", path), RT_OK);
+		assert_string_equal(config.view, views[i / 2]);
+	}
+	write_file("view = postgresql://u:a@db/x;\n");
+	assert_err(READ("--config", path), RT_E_INVAL);
+}
+
 static void prints_what_reads_back_the_same(void **state)
 {
 	(void)state;
@@ -526,6 +545,7 @@ int main(void)
 		cmocka_unit_test(a_node_has_views_when_something_is_said_of_them),
 		cmocka_unit_test(a_view_node_is_told_where_events_come_from),
 		cmocka_unit_test(no_password_is_shown),
+		cmocka_unit_test(a_password_keeps_what_looks_like_a_comment),
 		cmocka_unit_test(prints_what_reads_back_the_same),
 	};
 	return cmocka_run_group_tests(tests, make_file, remove_file);
