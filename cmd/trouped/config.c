@@ -579,6 +579,10 @@ static void config_print_value(const struct setting *setting, const void *field,
 	case BYTES:
 	case SECONDS: /* without a unit, which every release reads */
 	case MILLIS:
+		if (*(const uint64_t *)field < setting->min) { /* not set; the node works it out */
+			config_print_text(setting, NULL, to);
+			break;
+		}
 		fprintf(to, "%s = %llu\n", setting->name,
 			(unsigned long long)*(const uint64_t *)field);
 		break;

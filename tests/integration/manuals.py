@@ -24,7 +24,7 @@ from words import wrong_words  # noqa: E402
 PAGES = ["README.md", "ARCHITECTURE.md"] + sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 # What takes minutes, or changes the machine.
 NOT_RUN = re.compile(r"make (test|bench|chaos|spin|sim|explore|mutants|fuzz|check|lint|interop\S*)\b|python3 bench/|"
-                     r"(sudo|apt-get|docker|kubectl|nginx)\b")
+                     r"make (-j\d+ )?campaign-build|build/campaign/|(sudo|apt-get|docker|kubectl|nginx)\b")
 # Their commands need packages, a running shop or three machines: tests/interop and other tests here type them.
 TYPED_ELSEWHERE = {"docs/security.md", "docs/python.md", "docs/typescript.md", "docs/shop.md"}
 MAKE_RUN = "trouped --data run/data --roles write,view"
