@@ -52,7 +52,7 @@ def in_make(words):
     for word in words[1:]:
         name, is_variable, _ = word.partition("=")
         known = r"\b%s\b" if is_variable else r"^%s:"
-        if re.match(r"[\w-]+$", name) and not re.search(known % re.escape(name), make_database(), re.M):
+        if re.match(r"\w[\w-]*$", name) and not re.search(known % re.escape(name), make_database(), re.M):
             wrong.append(name)
     return wrong
 
