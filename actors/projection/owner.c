@@ -102,11 +102,14 @@ static enum ac_projection_verdict owner_verdict(const struct facts *facts)
 		/* After a crash the instance that seems to live is this node's last process. */
 		return !facts->in_use || facts->same_home ? AC_SLOT_OURS : AC_SLOT_UNPROVEN;
 	}
-	if (facts->same_home && !facts->in_use) {
-		/* A recovery that lost nothing gives the same history another cluster id. */
-		return facts->rows_known ? AC_SLOT_OURS : AC_SLOT_ABANDONED;
+	if (!facts->same_home) {
+		return AC_SLOT_FOREIGN;
 	}
-	return AC_SLOT_FOREIGN;
+	if (facts->in_use) {
+		return AC_SLOT_UNPROVEN; /* If the writer is a killed process, it expires soon. */
+	}
+	/* A recovery that lost nothing gives the same history another cluster id. */
+	return facts->rows_known ? AC_SLOT_OURS : AC_SLOT_ABANDONED;
 }
 
 static rt_err owner_ask_feed(struct ac_projection_source *source,
@@ -148,6 +151,7 @@ rt_err ac_projection_owner_judge(const struct ac_projection_owner *self, bool is
 	facts.proven = facts.same_cluster && facts.owner_known && (by_owner || by_rows);
 	out->verdict = owner_verdict(&facts);
 	out->proven = facts.proven;
+	out->claimed = facts.claimed;
 	out->rows_foreign = !facts.rows_known;
 	for (uint32_t i = 0; facts.claimed && i < owner.shard_count; i++) {
 		out->recency += owner.offsets[i];

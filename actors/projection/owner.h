@@ -44,7 +44,7 @@ RT_NODISCARD rt_err ac_projection_feed_has(struct ac_projection_source *source,
 enum ac_projection_verdict {
 	AC_SLOT_EMPTY,
 	AC_SLOT_OURS,
-	/* Its rows are of this history, but who writes them has not shown to be of this cluster. */
+	/* It would be ours or abandoned, but has a writer that has not shown to be of this cluster. */
 	AC_SLOT_UNPROVEN,
 	/* Of another history, and left behind: this node's store has replaced the one that filled it. */
 	AC_SLOT_ABANDONED,
@@ -54,6 +54,7 @@ enum ac_projection_verdict {
 struct ac_projection_judgement {
 	enum ac_projection_verdict verdict;
 	bool proven;       /* this running cluster has claimed it or writes it */
+	bool claimed;      /* it has an owner; releases before owners stored none */
 	bool rows_foreign; /* its offsets are not in this history */
 	uint64_t recency;  /* the sum of the owner's offsets, which grows from claim to claim */
 	char cluster[AC_PROJECTION_ID_MAX]; /* of its owner; "": not known */

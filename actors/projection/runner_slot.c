@@ -118,7 +118,11 @@ static uint32_t survey_find(const struct survey *survey, enum ac_projection_verd
 
 static uint32_t survey_best(const struct survey *survey)
 {
-	uint32_t slot = survey->slots[0].proven ? 0 : survey_find(survey, AC_SLOT_OURS);
+	/* In a rolling upgrade, old nodes that write nothing cannot show their cluster, so new nodes
+	 * build beside them. The last node to be upgraded claims slot 0, and the others follow it. */
+	const struct ac_projection_judgement *first = &survey->slots[0];
+	bool first_wins = first->proven || (first->verdict == AC_SLOT_OURS && !first->claimed);
+	uint32_t slot = first_wins ? 0 : survey_find(survey, AC_SLOT_OURS);
 	slot = slot < PS_VIEW_SLOTS ? slot : survey_find(survey, AC_SLOT_ABANDONED);
 	return slot < PS_VIEW_SLOTS ? slot : survey_find(survey, AC_SLOT_EMPTY);
 }

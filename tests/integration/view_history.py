@@ -3,9 +3,12 @@
 
     python3 tests/integration/view_history.py      TROUPED and TROUPE name the programs, else build/release
 """
+import contextlib
+import itertools
 import json
 import os
 import shutil
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -212,12 +215,15 @@ class Neighbors(Views):
         self.assertEqual(self.standing(production)["generation"], 1)
 
 
-class Recovered(Views):
-    def test_a_recovery_that_loses_nothing_keeps_the_view(self):
+class Upgraded(Views):
+    def test_the_view_of_old_nodes_is_used_again_when_the_last_of_them_has_stopped(self):
+        """A release before owners has filled slot 0, and upgraded nodes have built beside it meanwhile."""
         with self.node() as node:
             self.assertEqual(self.row(node, self.do(node, "Open", 0)), (0, 1))
-        recovered = run_troupe("cluster", "recover", self.data)
-        self.assertEqual(recovered.code, DONE, recovered)
+        first = os.path.join(self.directory, "views", "account_list")
+        shutil.copytree(first, first + "@1")
+        with contextlib.closing(sqlite3.connect(os.path.join(first, "view-1.db"))) as db, db:
+            self.assertEqual(db.execute("DELETE FROM troupe_view WHERE name = 'owner'").rowcount, 1)
         with self.node() as node:
             self.assertEqual(self.row(node, self.do(node, amount=3)), (3, 2))
             self.assertEqual((self.standing(node)["generation"], self.standing(node)["slot"]), (1, 0))
@@ -266,14 +272,37 @@ class ClockSetBack(Views):
 class Shared(History, Neighbors):
     """In PostgreSQL, by two nodes that go on while the store is replaced."""
 
+    # Telling a copy from its original does not depend on the database.
+    test_a_copied_directory_and_an_unrelated_cluster_do_not_share_the_view = None
+    databases = ("views%d" % number for number in itertools.count())
+
+    @classmethod
+    def setUpClass(cls):
+        try:
+            cls.server = Postgres(durable=False)
+        except Absent as absent:
+            raise unittest.SkipTest(str(absent))
+        cls.addClassCleanup(cls.server.close)
+
     def setUp(self):
         super().setUp()
-        try:
-            server = Postgres(durable=False)
-        except Absent as absent:
-            self.skipTest(str(absent))
-        self.addCleanup(server.close)
-        self.server, self.views = server, server.url("views")
+        self.database = next(self.databases)
+        self.views = self.server.url(self.database)
+
+    def test_a_recovery_right_after_a_crash_keeps_the_view_if_it_loses_nothing(self):
+        node = self.node()
+        self.assertEqual(self.row(node, self.do(node, "Open", 0)), (0, 1))
+        killed = self.standing(node)["instance"]
+        node.kill9()
+        recovered = run_troupe("cluster", "recover", self.data)
+        self.assertEqual(recovered.code, DONE, recovered)
+        node.start()
+        with TroupeClient(node.host, node.port) as client, contextlib.suppress(CallFailed):
+            client.view("account_list", "account", {"id": "b"}, timeout_ms=300)  # The node meets the killed writer.
+        self.server.sql("UPDATE account_list_1.troupe_instances SET seen_ms = 0 WHERE name = '%s'" % killed,
+                        self.database)
+        self.assertEqual(self.row(node, self.do(node, amount=3)), (3, 2))
+        self.assertEqual((self.standing(node)["generation"], self.standing(node)["slot"]), (1, 0))
 
     def test_no_answer_comes_from_rows_that_another_history_has_written(self):
         """As a node of a release that knows no owners does, when it is given a shard."""
@@ -282,7 +311,7 @@ class Shared(History, Neighbors):
             self.assertEqual(self.row(node, opened), (0, 1))
             self.server.sql("UPDATE account_list_1.accounts SET balance = 666; UPDATE account_list_1.troupe_offsets "
                             "SET owner = 'other', pos = pos + 9, mark = (pos + 9) << 24 | 1 WHERE shard = "
-                            + opened.split(":")[0], "views")
+                            + opened.split(":")[0], self.database)
             self.settles_at(node, (0, 1))
 
     def test_nodes_that_share_a_view_agree(self):

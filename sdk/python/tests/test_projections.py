@@ -7,6 +7,7 @@ import sqlite3
 import threading
 import unittest
 from typing import Any
+from unittest import mock
 
 import troupe
 from cli import run_troupe
@@ -257,7 +258,9 @@ class WithSqlite(Projected):
                 await self.logged("its tables belong to the cluster")
                 listed = await asyncio.to_thread(run_troupe, "projection", "list", url=trial.url)
                 self.assertIn("another history", listed.out)
-                taken = await asyncio.to_thread(run_troupe, "projection", "rebuild", self.name, url=trial.url)
+                with mock.patch("troupe._projection_runner._CHALLENGE_SECONDS", 60):  # however slow the machine is
+                    taken = await asyncio.to_thread(run_troupe, "projection", "rebuild", self.name, "--timeout", "60s",
+                                                    url=trial.url)
                 self.assertIn("a worker of another cluster writes the tables", taken.err)
                 await seen.reached(await self.add(3), 60)
         self.assertEqual(self.rows(), of(1, 1, 2, 3))

@@ -30,6 +30,7 @@ _LOOK_SECONDS = .5  # between looks at the database's state, which other program
 _SUSPEND_SECONDS = 5  # after a swap that has failed
 _NOTE_SECONDS = 30  # between notes that the tables are of another history, which workers of that history remove
 _CHALLENGE_SECONDS = 3  # in which such a worker has removed the note
+_CHALLENGE_LOOK_SECONDS = .1
 _QUIET_POLLS = 3  # after which the cluster has accepted the position, although it has delivered nothing
 _PATIENT_SWAPS = 2  # tries of a swap that give way to live tables which are further
 
@@ -305,10 +306,12 @@ class _Runner:
         await self.live.call(lambda tables: tables.note_gone(why))
         for session in self._sessions:
             session.noted_until = time.monotonic() + _NOTE_SECONDS
-        await asyncio.sleep(_CHALLENGE_SECONDS)
-        if not (await self.live.call(Tables.read))[0].get("gone"):
-            raise Refused(f"a worker of another cluster writes the tables of {self.projection.name}; stop it first, or "
-                          "give the workers of this cluster another database")
+        # Other workers of this cluster put the note back, so one look at the end could miss its removal.
+        for _ in range(round(_CHALLENGE_SECONDS / _CHALLENGE_LOOK_SECONDS)):
+            await asyncio.sleep(_CHALLENGE_LOOK_SECONDS)
+            if not (await self.live.call(Tables.read))[0].get("gone"):
+                raise Refused(f"a worker of another cluster writes the tables of {self.projection.name}; stop it "
+                              "first, or give the workers of this cluster another database")
 
     def complain(self, error: Exception, who: object = None) -> None:
         if self._said.get(who) != _text(error):

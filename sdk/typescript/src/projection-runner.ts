@@ -23,6 +23,7 @@ const SUSPEND_MS = 5000;
 const NOTE_MS = 30_000;
 /** In which such a worker has removed the note. */
 const CHALLENGE_MS = 3000;
+const CHALLENGE_LOOK_MS = 100;
 /** After which the cluster has accepted the position, although it has delivered nothing. */
 const QUIET_POLLS = 3;
 /** Tries of a swap that give way to live tables which are further. */
@@ -167,13 +168,16 @@ class Writing extends Consumer {
   /** Throws if a worker of another cluster writes the tables. Such a worker removes this note at once. */
   async #challenge(why: string): Promise<void> {
     await this.#note(why);
-    await pause(CHALLENGE_MS, this.#ending.signal);
-    this.#ending.signal.throwIfAborted();
-    if ((await this.runner.generations.read()).state.gone) return;
-    throw new Error(
-      `a worker of another cluster writes the tables of ${this.name}; stop it first, or give the workers of this ` +
-        "cluster another database",
-    );
+    // Other workers of this cluster put the note back, so one look at the end could miss its removal.
+    for (let waited = 0; waited < CHALLENGE_MS; waited += CHALLENGE_LOOK_MS) {
+      await pause(CHALLENGE_LOOK_MS, this.#ending.signal);
+      this.#ending.signal.throwIfAborted();
+      if ((await this.runner.generations.read()).state.gone) continue;
+      throw new Error(
+        `a worker of another cluster writes the tables of ${this.name}; stop it first, or give the workers of this ` +
+          "cluster another database",
+      );
+    }
   }
 
   protected async deliver(delivery: Delivery, session: Session): Promise<void> {
