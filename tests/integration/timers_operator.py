@@ -181,7 +181,8 @@ class Operator(unittest.TestCase):
             return len(self.troupe("timers", "--json", *words).lines)
         self.assertEqual([count("--type", "alarm", "--name", "nag"), count("--type", "account"), count("--failing")],
                          [12, 0, 0])
-        for query in ("all=true", "name=nag", "entity=&name=nag", "type=alarm", "all=true&type=alarm&state=parked"):
+        for query in ("all=true", "name=nag", "entity=&name=nag", "type=alarm", "all=true&type=alarm&state=parked",
+                      "all=true&state=any", "all=true&type=alarm&name=", "all=true&name=nag&entity=%20"):
             self.assertEqual(self.web.post("/v1/timers/clear?" + query).status, 400)
         self.troupe("timers", "alarm/bulk", "--clear-all", code=DENIED,
                     token=self.node.token("bulk-reader", "events alarm/bulk"))

@@ -107,6 +107,21 @@ static bool timers_read_all(struct td_request *request, protobuf_c_boolean *out)
 	return true;
 }
 
+/* An empty filter, as from a variable that is not set, would widen what is cleared. */
+static bool timers_check_filters(struct td_request *request)
+{
+	static const char *const filters[] = {"entity", "type", "name", "state"};
+	for (size_t i = 0; i < sizeof(filters) / sizeof(filters[0]); i++) {
+		const char *text = troupe_http_parameter(&request->http, filters[i]);
+		if (text != NULL && timers_bare(request, text)[0] == '\0') {
+			troupe_http_invalid(&request->http, filters[i],
+				"is empty; with all=true give it a value, or leave it out");
+			return false;
+		}
+	}
+	return true;
+}
+
 static void timers_call(
 	struct td_request *request, const char *name, const Troupe__Timers__Ask *ask)
 {
@@ -131,7 +146,8 @@ static void timers_ask(struct td_request *request)
 		!td_v1_number(request, "times", TIMES_MAX, &times) ||
 		!td_v1_number(request, "until", UINT64_MAX / 2, &ask.until_ms) ||
 		!timers_read_within(request, &ask.within_ms) ||
-		!timers_read_all(request, &ask.all)) {
+		!timers_read_all(request, &ask.all) ||
+		(ask.all && !timers_check_filters(request))) {
 		return;
 	}
 	ask.limit = (uint32_t)limit;
