@@ -17,6 +17,7 @@
 struct term {
 	uint64_t unit_ms; /* 0: the text is no term */
 	bool numbered;
+	bool spelled; /* "day", not "d" */
 	const char *end;
 };
 
@@ -32,6 +33,7 @@ static struct term interval_term(const char *at)
 	for (term.end = at; isalpha((uint8_t)*term.end);) {
 		term.end++;
 	}
+	term.spelled = term.end - at > 1;
 	snprintf(one, sizeof(one), "1%.*s", (int)(term.end - at), at);
 	if (rt_duration_parse(rt_bytes_str(one), &any, &term.unit_ms, NULL) != RT_OK) {
 		term.unit_ms = 0;
@@ -101,13 +103,14 @@ static rt_err interval_refuse_offset(struct term first, uint64_t sum_ms, struct 
 		offset, cure, rt_duration_format(sum_ms, RT_UNIT_MS, sum));
 }
 
-/* A sum has numbers, its units descend, and no blank follows its days or weeks. */
+/* A sum has numbers, and its units descend. "1d 12h" and "1 day 12 hours" are sums, but in "1 day 9h"
+ * the change of style marks a time of day. */
 static bool interval_is_sum(const char *words)
 {
 	for (struct term term = interval_term(words); *term.end != '\0';) {
 		const struct term next = interval_term(term.end);
 		if (!term.numbered || next.unit_ms == 0 || next.unit_ms >= term.unit_ms ||
-			(term.unit_ms >= DAY_MS && *term.end == ' ')) {
+			(term.unit_ms >= DAY_MS && term.spelled && !next.spelled)) {
 			return false;
 		}
 		term = next;
