@@ -6,9 +6,12 @@
 
 #include "proto/wire.h"
 
-#define AC_TIMERS_TYPE    "$timers"
-#define AC_TIMERS_ALL     "all"     /* the id for operators; others are numbers of shards */
-#define AC_EFFECT_COMMAND "$Effect" /* of every entity; the payload is an Effect of work.proto */
+#define AC_TIMERS_TYPE      "$timers"
+#define AC_TIMERS_ALL       "all"     /* the id for operators; others are numbers of shards */
+#define AC_EFFECT_COMMAND   "$Effect" /* of every entity; the payload is an Effect of work.proto */
+/* In Ask.state, the same as none. Nodes older than 0.8.0 refuse it, so it goes with the filters that
+ * they would ignore. */
+#define AC_TIMERS_ANY_STATE "any"
 
 static inline bool ac_timers_is_call(const struct pr_call *in)
 {

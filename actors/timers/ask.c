@@ -191,6 +191,9 @@ Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_rea
 	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
 		ask_tidy(words[i]);
 	}
+	if (strcmp(ask->state, AC_TIMERS_ANY_STATE) == 0) {
+		ask->state[0] = '\0';
+	}
 	if (!ask_check(call, verb, ask)) {
 		troupe__timers__ask__free_unpacked(ask, NULL);
 		return NULL;

@@ -36,10 +36,15 @@ bool sh_node_is_timers(const struct ac_call *call)
 	       rt_bytes_equal(call->in.id, rt_bytes_str(AC_TIMERS_ALL));
 }
 
+static bool share_error_begins(const struct share *share, const char *prefix)
+{
+	const struct rt_bytes error = share->call.out.error;
+	return error.size >= strlen(prefix) && memcmp(error.data, prefix, strlen(prefix)) == 0;
+}
+
 static void share_read(struct share *share)
 {
 	const struct pr_answer *out = &share->call.out;
-	const size_t size = sizeof(AC_NO_TYPE) - 1;
 	if (out->code == TROUPE__CODE__CODE_OK) {
 		share->listing =
 			pr_guard_unpack(&troupe__timers__listing__descriptor, NULL, out->payload);
@@ -50,7 +55,11 @@ static void share_read(struct share *share)
 	if (out->error.size == 0) {
 		ac_call_fail(
 			&share->call, TROUPE__CODE__CODE_INTERNAL, "the answer cannot be read");
-	} else if (out->error.size >= size && memcmp(out->error.data, AC_NO_TYPE, size) == 0) {
+	} else if (share_error_begins(share, AC_NO_TYPE) ||
+		   share_error_begins(share, "field state: expected") ||
+		   share_error_begins(share, "field entity: expected") ||
+		   share_error_begins(share, "field name: expected")) {
+		/* This node has checked the fields, so only an older leader refuses one. */
 		ac_call_fail(&share->call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the leader of shard %u is of an older release", share->missed.shard);
 	}
@@ -153,13 +162,29 @@ static uint32_t canvass_shard_of(const struct sh_node *node, const char *entity)
 	return call.shard % node->shard_count; /* The cluster's own entities have no timers. */
 }
 
+/* Would a leader older than 0.8.0 accept this, and ignore or misread a filter? */
+static bool canvass_has_new_filters(const struct pr_call *in, const Troupe__Timers__Ask *ask)
+{
+	if (rt_bytes_equal(in->name, rt_bytes_str("Clear"))) {
+		return ask->all;
+	}
+	return rt_bytes_equal(in->name, rt_bytes_str("Timers")) &&
+	       ((ask->type[0] != '\0' && ask->n_commands == 0) ||
+		       (ask->name[0] != '\0' && ask->entity[0] == '\0'));
+}
+
 static void canvass_send(struct canvass *canvass, uint32_t first)
 {
 	const struct pr_call *in = &canvass->call->in;
+	char any[] = AC_TIMERS_ANY_STATE;
+	Troupe__Timers__Ask ask = *canvass->ask;
+	if (ask.state[0] == '\0' && canvass_has_new_filters(in, &ask)) {
+		ask.state = any;
+	}
 	size_t size = canvass->count * sizeof(*canvass->shares);
 	canvass->shares = memset(RT_MUST(aligned_alloc(_Alignof(struct share), size)), 0, size);
-	canvass->payload = RT_MUST(malloc(troupe__timers__ask__get_packed_size(canvass->ask) + 1));
-	size = troupe__timers__ask__pack(canvass->ask, canvass->payload);
+	canvass->payload = RT_MUST(malloc(troupe__timers__ask__get_packed_size(&ask) + 1));
+	size = troupe__timers__ask__pack(&ask, canvass->payload);
 	for (uint32_t i = 0; i < canvass->count; i++) {
 		struct share *share = &canvass->shares[i];
 		share->canvass = canvass;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "actors/contract/timer_calls.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/plain.h"
 #include "cmd/troupe/terminal.h"
@@ -138,7 +139,11 @@ static enum tr_exit timers_run(struct tr_asking *asking)
 		fprintf(stderr, "troupe: %s\n", wrong);
 		return TR_USAGE;
 	}
-	asking->fields.state = cmd_text_field(options->timers.failing ? "failing" : NULL);
+	const bool filters =
+		options->timers.clear_all || options->type != NULL || options->timers.name != NULL;
+	asking->fields.state = cmd_text_field(options->timers.failing ? "failing"
+					      : filters               ? AC_TIMERS_ANY_STATE
+								      : NULL);
 	asking->fields.all = options->timers.clear_all;
 	if (due != NULL && rt_duration_parse(rt_bytes_str(due), &rt_duration_long_ms,
 				   &asking->fields.within_ms, &info) != RT_OK) {
