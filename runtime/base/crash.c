@@ -12,7 +12,7 @@
 #define LINE_SECONDS 3
 
 /* How glibc runs destructors of thread_local objects; no header declares it. */
-/* NOLINTNEXTLINE(bugprone-reserved-identifier) */
+/* NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
 int __cxa_thread_atexit_impl(void (*run)(void *), void *arg, void *in_object);
 
 _Thread_local struct rt_doing rt_doing;
