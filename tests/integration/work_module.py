@@ -8,6 +8,7 @@ import functools
 import glob
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -69,8 +70,8 @@ class Worker:
 
 
 class Case(unittest.TestCase):
-    def open(self, *args: str) -> Node:
-        node = self.enterContext(Node(args=BARE + list(args)))
+    def open(self, *args: str, data: str | None = None) -> Node:
+        node = self.enterContext(Node(data, args=BARE + list(args)))
         self.client = self.enterContext(RetryingClient(node.url))
         return node
 
@@ -119,9 +120,14 @@ class Aggregates(Case):
         return told
 
     def test_a_store_moves_from_the_node_to_a_worker_and_back(self) -> None:
-        self.open("--module", module(ROUGH))
+        first = self.open("--module", module(ROUGH))
+        self.assertEqual(self.count("a"), 0)  # Its shard has a secret now, so a copy has the same `random`.
+        self.assertEqual(first.terminate(), 0)
+        copy = shutil.copytree(first.data, os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "data"),
+                               ignore=shutil.ignore_patterns("*.sock"))
+        first.start()
         expected = [self.story(round) for round in range(3)]
-        node = self.open()
+        node = self.open(data=copy)
         for round, story in enumerate(expected):
             self.move(node, *(["--module", module(ROUGH)] if round == 1 else []))
             worker = Worker(self, node.url) if round != 1 else None
