@@ -199,12 +199,12 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
 	case REC_SENDER:
-		if (f->wire != PR_WIRE_BYTES || f->bytes.size != SENDER_BYTES) {
-			return false;
+		/* Another form is a later release's, and is skipped like an unknown field. */
+		if (f->wire == PR_WIRE_BYTES && f->bytes.size == SENDER_BYTES) {
+			record->permissions = (uint32_t)rt_get_le(f->bytes.data, 4);
+			record->fingerprint = rt_get_le(f->bytes.data + 4, 8);
 		}
-		record->permissions = (uint32_t)rt_get_le(f->bytes.data, 4);
-		record->fingerprint = rt_get_le(f->bytes.data + 4, 8);
-		return record->permissions != 0;
+		return true;
 	case REC_CONTENT:
 		if (f->wire != PR_WIRE_32) {
 			return false;

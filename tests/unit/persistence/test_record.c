@@ -40,6 +40,8 @@ static struct ps_record sample_head(void)
 		.depends_on = text("3:17,8:2"),
 		.by = text("shop"),
 		.traceparent = text("00-4bf9-00f0-01"),
+		.permissions = 0x81020304,
+		.fingerprint = UINT64_C(0x8102030405060708),
 		.content = 0x01020380};
 }
 
@@ -77,6 +79,8 @@ static void what_is_encoded_is_decoded(void **state)
 	assert_true(rt_bytes_equal(got.by, head.by));
 	assert_true(rt_bytes_equal(got.traceparent, head.traceparent));
 	assert_int_equal(got.content, 0x01020380);
+	assert_int_equal(got.permissions, 0x81020304);
+	assert_int_equal(got.fingerprint, UINT64_C(0x8102030405060708));
 	assert_int_equal(got.event_count, 2);
 	struct ps_event event;
 	assert_true(ps_record_next_event(&got.events, &event));
