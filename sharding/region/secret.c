@@ -60,6 +60,9 @@ bool sh_secret_is_ready(struct sh_group *group)
 	rt_err err = ac_host_read(&group->region->host, &secret->job);
 	secret->searching = err == RT_OK;
 	secret->postponed = err == RT_E_FULL;
+	if (secret->postponed) {
+		sh_upkeep_soon(group->region);
+	}
 	secret->term = secret->postponed ? 0 : group->serve.term;
 	return !secret->searching && !secret->postponed;
 }

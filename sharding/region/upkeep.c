@@ -13,7 +13,6 @@ static void upkeep_slow(struct rt_worker *worker, struct rt_timer *timer)
 	ac_host_trim_idle(&region->host, rt_worker_now_ms(worker));
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
-	sh_secret_tick(region);
 	atomic_store_explicit(
 		&region->host.count.memory, region->host.memory, memory_order_relaxed);
 	rt_timer_start(worker, timer, SLOW_MS);
@@ -43,6 +42,7 @@ static void upkeep_run(struct rt_worker *worker, struct rt_timer *timer)
 		return;
 	}
 	upkeep->wanted = region->hand_overs.count > 0;
+	sh_secret_tick(region);
 	sh_renew(region, now_ms);
 	sh_reconcile(region, now_ms);
 	sh_report_tick(region, now_ms);
