@@ -157,6 +157,16 @@ static void catalog_drop(
 	}
 }
 
+const char *ac_catalog_first_token(const struct ac_catalog *catalog, const struct ac_type *type)
+{
+	for (size_t i = 0; i < catalog->count; i++) {
+		if (catalog->entries[i].type == type && !catalog->entries[i].dropped) {
+			return catalog->entries[i].by;
+		}
+	}
+	return NULL;
+}
+
 void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packed, uint64_t stub)
 {
 	struct ac_catalog *catalog = ac_registry_catalog(registry);
@@ -186,8 +196,11 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 		const struct ac_release *known = ac_release_of(entry.type);
 		ac_catalog_weigh(registry, &entry, known != NULL && !known->dropped);
 		ac_releases_enter(registry, entry.type, said->catalog, catalog->count + 1);
-		if (said->catalog != NULL && said->catalog->by[0] != '\0') {
-			entry.by = RT_MUST(strdup(said->catalog->by));
+		const char *by = said->catalog != NULL && said->catalog->by[0] != '\0'
+					 ? said->catalog->by
+					 : ac_catalog_first_token(catalog, entry.type);
+		if (by != NULL) {
+			entry.by = RT_MUST(strdup(by));
 		}
 	}
 	free(catalog->sums);

@@ -16,7 +16,7 @@
 struct ac_catalog_entry {
 	struct rt_bytes packed;     /* malloc'd */
 	const struct ac_type *type; /* NULL: an aggregate here has its name, or it cannot be read */
-	char *by;                   /* the token that entered it; malloc'd; NULL: none */
+	char *by;                   /* the token that it counts toward; malloc'd; NULL: none */
 	uint64_t bytes;             /* that it counts toward the limits */
 	uint32_t name_index;        /* among the published names; UINT32_MAX: it has none */
 	bool shown;                 /* from here to the next such entry of its name */
@@ -39,6 +39,9 @@ struct ac_catalog *ac_catalog_lock(const struct ac_registry *registry);
 /* Under the lock; copies the entry. stub: 0, or the sequence number of the entry that drops this
  * declaration for good. */
 void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packed, uint64_t stub);
+/* Under the lock. Returns the token that entered the release first, or NULL. The coordinator enters
+ * a release again without a token, and such an entry counts toward the first token. */
+const char *ac_catalog_first_token(const struct ac_catalog *catalog, const struct ac_type *type);
 
 /* ---- catalog_load.c ---- */
 /* Like ac_registry_declare, for a stub of `said`. The number tells stubs apart. */

@@ -197,7 +197,8 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 	return err;
 }
 
-/* A rollback is to be shown even when the type has used its share, but not without end. */
+/* A rollback is to be shown even when the type has used its share, but not without end.
+ * The token's share may be crossed by one entry. */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
@@ -205,6 +206,12 @@ bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_t
 	uint32_t index = limits_index(registry, type);
 	bool may = index != UINT32_MAX && sums->bytes < ac_declared_budget(registry) &&
 		   sums->type_bytes[index] < 2 * ac_declared_budget(registry) / TYPE_PARTS;
+	const char *by = ac_catalog_first_token(catalog, type);
+	size_t at = by != NULL ? limits_find_token(sums, rt_bytes_str(by)) : sums->token_count;
+	if (may && at < sums->token_count) {
+		uint64_t held = sums->tokens[at].bytes;
+		may = held < ac_share_of(held, sums->bytes, ac_declared_budget(registry));
+	}
 	pthread_mutex_unlock(&catalog->mutex);
 	return may;
 }

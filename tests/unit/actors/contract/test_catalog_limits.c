@@ -143,6 +143,41 @@ static void one_token_cannot_fill_the_catalog_with_many_types(void **state)
 	assert_true(hello("other", "job", 0, 50));
 }
 
+/* As the coordinator shows a release again: its entry names no token. */
+static bool repeat(const char *name, unsigned number, unsigned fields)
+{
+	const struct ac_type *type = NULL;
+	struct rt_bytes packed = pack(name, number, fields, "{\"timeMs\":3}");
+	assert_err(hold("", packed, &type), RT_OK);
+	bool admitted = ac_catalog_may_repeat(registry, type);
+	if (admitted) {
+		append(packed);
+	} else {
+		rt_bytes_free(packed);
+	}
+	ac_registry_release(registry, type);
+	return admitted;
+}
+
+static void one_token_cannot_fill_the_catalog_with_rollbacks(void **state)
+{
+	(void)state;
+	for (unsigned i = 0; i < 12; i++) {
+		assert_true(hello("wide", numbered(i / 2), i % 2, 50));
+	}
+	assert_true(repeat("t5", 0, 50));
+	for (unsigned i = 0; i < 6; i++) {
+		for (unsigned count = 0; repeat(numbered(i), count % 2, 50); count++) {
+			assert_true(count < 1000);
+		}
+	}
+	assert_true(hello("other", "job", 0, 50));
+	restart();
+	assert_false(repeat("t5", 1, 50));
+	assert_true(hello("other", "job", 1, 50));
+	assert_true(repeat("job", 0, 50));
+}
+
 static void one_token_cannot_take_all_names_and_dropped_ones_are_free(void **state)
 {
 	(void)state;
@@ -244,6 +279,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		CASE(a_type_that_has_used_its_share_shuts_out_no_other),
 		CASE(one_token_cannot_fill_the_catalog_with_many_types),
+		CASE(one_token_cannot_fill_the_catalog_with_rollbacks),
 		CASE(one_token_cannot_take_all_names_and_dropped_ones_are_free),
 		CASE(a_drop_returns_the_share_at_once_and_the_memory_at_the_next_start),
 		CASE(events_of_a_dropped_release_stay_readable_after_a_start),
