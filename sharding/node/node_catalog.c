@@ -15,13 +15,15 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
+#include "runtime/base/log.h"
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/release_check.h"
 
 #define READ_MS     500u   /* clients take a second of silence for a node that is gone */
 #define DECLARE_MS  1500u  /* of each call; less than a node that stops waits for it */
-#define SLOW_MS     3000u  /* of a check; workers wait 5 s for the answer to a hello */
+#define HELLO_MS    5000u  /* workers wait so long for the answer to a hello */
+#define SLOW_MS     3000u  /* of a check or a hello; then its worker may miss the answer */
 #define REMEMBER_MS 15000u /* what a slow check has found */
 #define TICK_MS     1000u
 #define QUIET_TICKS 30u    /* between reads while the meta group's log stays as it is */
@@ -37,6 +39,7 @@ struct catalog_job {
 	const struct ac_type *const *types; /* that are left to declare */
 	size_t count;
 	struct rt_bytes by; /* the hello's token */
+	uint64_t since_ms;  /* when the hello came */
 	bool writing;       /* all types have passed their checks */
 	/* For each type of the hello: it has passed, and the current release of its name then. */
 	struct catalog_verdict {
@@ -259,6 +262,12 @@ static bool catalog_job_may_check(struct catalog_job *job)
 	if (job->ticket.running) {
 		return true;
 	}
+	bool waited = job->ticket.retry != NULL;
+	if (waited && rt_clock_now_ms() > job->since_ms + HELLO_MS) {
+		catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE,
+			"this release has waited too long for the checks of other releases");
+		return false;
+	}
 	job->ticket = (struct sh_check_ticket){
 		.declaration = job->types[0], .by = job->by, .retry = catalog_job_retry};
 	rt_err err = sh_check_queue_enter(&job->node->catalog.checks, &job->ticket);
@@ -309,7 +318,8 @@ static void catalog_job_remember(struct catalog_job *job)
 	const struct ac_type *held = slow->type;
 	uint64_t now_ms = rt_clock_now_ms();
 	if (slow->type != NULL && slow->type == job->check.reader && !slow->rejected) {
-		slow->rejected = job->result == SH_CHECK_FOUND && now_ms > slow->since_ms + SLOW_MS;
+		bool late = now_ms > slow->since_ms + SLOW_MS || now_ms > job->since_ms + SLOW_MS;
+		slow->rejected = job->result == SH_CHECK_FOUND && late;
 		slow->type = slow->rejected ? slow->type : NULL;
 		slow->since_ms = now_ms;
 		memcpy(slow->why, job->why, sizeof(slow->why));
@@ -404,9 +414,27 @@ static bool catalog_job_fits(struct catalog_job *job)
 	return true;
 }
 
+/* Returns true if a slow check has rejected any type of the hello. The worker must learn that before
+ * its other types are searched again, which may take longer than it waits. */
+static bool catalog_job_was_rejected(const struct catalog_job *job)
+{
+	const struct sh_slow_check *slow = &job->node->catalog.check;
+	for (size_t i = 0; slow->rejected && job->check.reader == NULL && i < job->count; i++) {
+		if (job->types[i] == slow->type) {
+			const struct ac_release *release = ac_release_of(slow->type);
+			return release == NULL || release->dropped;
+		}
+	}
+	return false;
+}
+
 static void catalog_job_declare(struct catalog_job *job)
 {
 	if (job->hello != NULL && !catalog_job_fits(job)) {
+		return;
+	}
+	if (catalog_job_was_rejected(job)) {
+		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, job->node->catalog.check.why);
 		return;
 	}
 	for (;;) {
@@ -466,7 +494,8 @@ static void catalog_job_has_read(struct ac_call *call)
 		catalog_job_read(job);
 	} else if (job->drop != NULL && catalog_job_is_entered(job, job->drop, true)) {
 		catalog_job_write(job, job->drop);
-	} else if (job->show != NULL && catalog_job_is_entered(job, job->show, false)) {
+	} else if (job->show != NULL && catalog_job_is_entered(job, job->show, false) &&
+		   ac_catalog_may_repeat(node->registry, job->show)) {
 		catalog_job_write(job, job->show);
 	} else {
 		catalog_job_declare(job);
@@ -491,6 +520,7 @@ void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
 		.types = types,
 		.count = hello->n_types,
 		.by = by,
+		.since_ms = rt_clock_now_ms(),
 		.declared = done,
 		.arg = arg};
 	if (catalog_job_advance(&job) == AC_CATALOG_SHOWN) {
@@ -550,13 +580,21 @@ static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 		if (coordinates) {
 			present = present_of(node, ac_registry_published_at(node->registry, i));
 		}
-		if (present.same || present.other == NULL ||
-			!ac_catalog_may_repeat(node->registry, present.other)) {
+		if (present.same || present.other == NULL) {
 			*gone = 0;
-		} else if (++*gone == GONE_TICKS) {
+		} else if (*gone + 1u < GONE_TICKS) {
+			++*gone;
+		} else if (ac_catalog_may_repeat(node->registry, present.other)) {
 			*gone = 0;
 			catalog_job_read(catalog_job_new(
 				(struct catalog_job){.node = node, .show = present.other}));
+		} else if (*gone < GONE_TICKS) {
+			*gone = GONE_TICKS; /* so that the warning is logged once */
+			rt_log(RT_LOG_WARN, "catalog",
+				"type %s: cannot show the commands and queries of the release that "
+				"runs: the type, its token or the catalog is at its limit; drop "
+				"unused releases with `troupe release drop`",
+				ac_type_aggregate(present.other)->name);
 		}
 	}
 }
