@@ -16,7 +16,7 @@
 
 #define KINDS        (sizeof(pr_kinds) / sizeof(pr_kinds[0])) /* the last: no kind at all */
 #define TYPED_KINDS  (TROUPE__KIND__KIND_STATE + 1u)          /* those of entities come first */
-#define TYPES        (AC_TYPES_MAX + AC_DECLARED_MAX)
+#define TYPES        (AC_TYPES_MAX + AC_PUBLISHED_MAX)
 #define CODES        32u
 #define LIMITED      (CODES - 1) /* BUSY for the limit of a token, which is no want of the node */
 #define STATUS_FIRST 200
