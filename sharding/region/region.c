@@ -87,7 +87,6 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 			.election_ms = options->election_ms,
 			.heartbeat_ms = options->heartbeat_ms,
 			.seed = rt_hash_mix(options->seed + options->node * 1024 + shard)},
-		.secret = group->shard.secret,
 		.queue = &region->outs,
 		.mark_every = options->mark_every,
 		.cache_bytes = options->cache_bytes,

@@ -139,6 +139,12 @@ static void port_members(void *arg, const struct sh_raft_set *set, bool removed)
 	}
 }
 
+static const uint64_t *port_secret(void *arg)
+{
+	const struct sh_group *group = arg;
+	return group->shard.secret;
+}
+
 const struct sh_replica_port sh_region_port = {
 	.write = port_write,
 	.read = sh_fetches_add,
@@ -146,6 +152,7 @@ const struct sh_replica_port sh_region_port = {
 	.meta = port_meta,
 	.scan = port_scan,
 	.send = port_send,
+	.secret = port_secret,
 	.lead = port_lead,
 	.follow = port_follow,
 	.committed = port_committed,

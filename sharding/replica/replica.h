@@ -65,6 +65,8 @@ struct sh_replica_port {
 	/* The message and its records are borrowed for the call. Delivery may fail. */
 	void (*send)(void *arg, const struct sh_message *message);
 	/* ---- the owner ---- */
+	/* Returns two words for the first record of a term (own.h). May be NULL. */
+	const uint64_t *(*secret)(void *arg);
 	/* Leads from now on; the log ends at last, all of it committed. */
 	void (*lead)(void *arg, uint64_t term, uint64_t last);
 	/* Does not lead (any more); leader 0: not known. Also when the known leader changes. */
@@ -87,9 +89,7 @@ struct sh_replica_options {
 	uint32_t cache_bytes;         /* of records for peers; 0: 1 MiB */
 	uint32_t mark_every;          /* commits between two marks; 0: 4,096 */
 	uint32_t runs_max;            /* term changes kept above the floor; 0: 128 */
-	const uint64_t
-		*secret; /* for the first record of each term (own.h); outlives the replica */
-	struct sh_out_queue *queue; /* of the thread, empty between calls */
+	struct sh_out_queue *queue;   /* of the thread, empty between calls */
 	const struct sh_replica_port *port;
 	void *arg;
 };

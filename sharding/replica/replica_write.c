@@ -73,7 +73,8 @@ static rt_err write_own(
 	const struct sh_own own = {.term = term,
 		.time_ms = replica->now,
 		.salt = rt_hash_mix(replica->raft.settings.seed + index),
-		.secret = replica->secret,
+		.secret =
+			replica->port->secret != NULL ? replica->port->secret(replica->arg) : NULL,
 		.members = members};
 	size_t size = sh_own_encode(&own, bytes);
 	RT_TRY(sh_cache_reserve(&replica->cache, 1, size));
