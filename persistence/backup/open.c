@@ -252,7 +252,7 @@ rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo
 	if (err == RT_E_AGAIN && highest > backup->part_count) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"%s/%06u" PS_PART_ENDING " is missing, and those behind it rest on it. If "
-						 "it was moved on purpose, troupe "
+			"it was moved on purpose, troupe "
 			"backup takes --moved; all other commands need it back",
 			backup->path, backup->part_count + 1);
 	}
