@@ -139,6 +139,7 @@ static void check_leader(struct cs_node *node, uint32_t group, const struct sh_r
 		"TWO LEADERS of g%u in term %" PRIu64 ": n%u and n%u", group, raft->term, node->id,
 		other);
 	truth->leader_of[raft->term] = (uint8_t)node->id;
+	truth->elected_at = cs->now;
 	CS_TRACE(cs, "n%u g%u leads term %" PRIu64, node->id, group, raft->term);
 	cs->stats->elections++;
 	cs_kill_by(cs, node, cs->shape.crash_lead, CS_MS(30));

@@ -294,6 +294,7 @@ struct cs_truth {                  /* What is known for good of one group. */
 	uint64_t count, cap;
 	uint8_t *leader_of; /* by term */
 	uint64_t term_cap;
+	uint64_t elected_at; /* when its newest leader was elected */
 };
 
 /* ---- a world ---- */

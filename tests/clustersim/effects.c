@@ -40,6 +40,7 @@ void cs_effects_asked(struct cs *cs, const char *body, uint64_t time_ms)
 	CS_CHECK(cs, !effect->asked, "effect '%s' is asked for TWICE", body);
 	effect->asked = true;
 	effect->asked_ms = time_ms;
+	effect->asked_at = cs->now;
 	cs->stats->effects++;
 }
 
@@ -161,7 +162,10 @@ void cs_effects_answered(struct cs *cs, const Alarm__Answered *outcome)
 	CS_CHECK(cs, outcome->tries <= effect->requests && (most == 0 || outcome->tries <= most),
 		"effect '%s' has TOO MANY TRIES: %u of %u requests", outcome->sent, outcome->tries,
 		effect->requests);
-	bool undisturbed = cs->shape.calm && !cs->admin.moved &&
+	/* The coordinator moves leaders without a fault, and a new one hands out what is pending. */
+	uint32_t shard = cs->timed->shard[cs_timed_order(cs, hold.mark)->alarm];
+	bool one_leader = cs->truth[shard].elected_at + CS_MS(100) < effect->asked_at;
+	bool undisturbed = cs->shape.calm && !cs->admin.moved && one_leader &&
 			   effect->drops + effect->retries == 0 &&
 			   effect->asked_ms > cs->wall.begin_ms + 3000;
 	CS_CHECK(cs, !undisturbed || effect->handed <= outcome->tries + 1,

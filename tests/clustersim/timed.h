@@ -49,6 +49,7 @@ struct cs_effect {
 	char key[64];
 	bool asked;        /* by a record */
 	uint64_t asked_ms; /* the time of that */
+	uint64_t asked_at; /* and the simulator's, when it was committed */
 	uint64_t ticket;   /* of the last task, */
 	uint32_t tries;    /* and its tries that had failed */
 	uint32_t handed;   /* to takers */
