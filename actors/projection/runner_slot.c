@@ -61,16 +61,17 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 	uint32_t slot, struct survey *survey)
 {
 	struct ps_view_probe *probe = &survey->probes[slot];
+	struct ac_projection_judgement *judgement = &survey->slots[slot];
 	ps_view_reader_move(reader, slot);
 	rt_err err = ps_view_probe(reader, IN_USE_MS, probe, &survey->info);
 	if (err != RT_OK && slot > 0 && !slot_is_outage(err)) {
-		survey->slots[slot].verdict =
-			AC_SLOT_FOREIGN; /* It is damaged, or not ours to read. */
+		/* It is damaged, or not ours to read. */
+		judgement->verdict = AC_SLOT_FOREIGN;
 		return RT_OK;
 	}
 	RT_TRY(err);
 	err = ac_projection_owner_judge(&runner->placing.self, runner->options.is_private,
-		runner->options.control, probe, &survey->slots[slot], &survey->info);
+		runner->options.control, probe, judgement, &survey->info);
 	survey->feed_failed = err != RT_OK;
 	return err;
 }

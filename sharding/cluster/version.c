@@ -39,7 +39,7 @@ static bool build_text_valid(const char *text)
 {
 	size_t size =
 		strspn(text, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.+-");
-	return text[size] == '\0' && size <= SH_BUILD_TEXT_MAX;
+	return size <= SH_BUILD_TEXT_MAX && text[size] == '\0';
 }
 
 bool sh_build_valid(const Troupe__Cluster__Build *build)

@@ -42,7 +42,10 @@ static void transfers_on_sweep(uv_timer_t *timer)
 {
 	struct td_transfers *transfers = timer->data;
 	int running = 0;
-	CURL_IGNORE_DEPRECATION((void)curl_multi_socket_all(transfers->multi, &running);)
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+	(void)curl_multi_socket_all(transfers->multi, &running);
+#pragma GCC diagnostic pop
 	if (running == 0) {
 		(void)uv_timer_stop(timer);
 	}

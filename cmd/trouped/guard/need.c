@@ -218,7 +218,8 @@ static bool need_of_business(const struct asking *asking, const struct pr_call *
 	if (ac_copy_is_command(in->name)) {
 		return need_admin(asking);
 	}
-	if (ac_positional_is_order(in) && !need_of_process_id(asking, in)) {
+	if (in->command_id.data != NULL && ac_positional_is_order(in) &&
+		!need_of_process_id(asking, in)) {
 		return false;
 	}
 	return need_right(asking, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3) &&
