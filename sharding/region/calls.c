@@ -96,7 +96,7 @@ void sh_calls_link(struct sh_region *region, uint64_t node, bool up)
 	for (uint32_t i = 0; i < region->count; i++) {
 		struct sh_group *group = &region->groups[i];
 		if (!up) {
-			sh_leader_moved(group, node, 0);
+			sh_leader_moved(group, node, 0, 0);
 		} else {
 			sh_calls_wake(group);
 		}

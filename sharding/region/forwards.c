@@ -156,7 +156,7 @@ static void forwards_moved(struct sh_region *region, struct ac_call *call, uint6
 	if (answer->node != 0) {
 		sh_leader_told(group, answer->node, answer->seq);
 	}
-	sh_leader_moved(group, from, answer->node);
+	sh_leader_moved(group, from, answer->node, answer->seq);
 	uint64_t leader = sh_leader_of(group);
 	if (leader != 0 && leader != from && call->moves < MOVES_MAX) {
 		call->moves++;

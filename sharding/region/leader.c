@@ -60,15 +60,21 @@ uint64_t sh_leader_whom(struct sh_group *group)
 }
 
 /* ---- what is heard ---- */
-void sh_leader_set(struct sh_group *group, uint64_t node)
+/* A late message may name the leader of an older term. The term then goes back with the node.
+ * Otherwise that node would pass for the leader of the newer term, and sh_leader_told would ignore
+ * the real one until the next election. */
+void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term)
 {
 	group->leader.node = node;
+	if (node != 0 && term < group->leader.term) {
+		group->leader.term = term;
+	}
 }
 
-void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node)
+void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term)
 {
 	if (group->leader.node == from) {
-		group->leader.node = node;
+		sh_leader_set(group, node, term);
 	}
 }
 

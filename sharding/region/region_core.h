@@ -101,7 +101,7 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 /* ---- leader.c: which node leads a group ---- */
 struct sh_leader {
 	uint64_t node;  /* said to lead; 0: not known. A member knows it from its replica */
-	uint64_t term;  /* of the newest word about it from outside */
+	uint64_t term;  /* as told from outside; never newer than the term in which `node` led */
 	uint32_t guess; /* which of the group's nodes to ask next */
 };
 /* This node is a member of the group and has its log, or had it a moment ago: good enough for a
@@ -112,10 +112,10 @@ uint64_t sh_leader_of(const struct sh_group *group);
 uint64_t sh_leader_term(const struct sh_group *group);
 /* The node that a call is to be sent to; 0: none, or this one. */
 uint64_t sh_leader_whom(struct sh_group *group);
-/* The replica of this node says so. */
-void sh_leader_set(struct sh_group *group, uint64_t node);
-/* If `from` was believed to lead, `node` is now. 0: nobody is known to. */
-void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node);
+/* The replica of this node says that `node` leads `term`. Node 0: nobody is known to lead. */
+void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);
+/* Does the same, but only if `from` was believed to lead. */
+void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 /* Another node says so. */
 void sh_leader_told(struct sh_group *group, uint64_t node, uint64_t term);
 
@@ -186,7 +186,7 @@ static inline void sh_serve_inherits(struct sh_serve *serve, uint64_t term)
 	serve->heir_term = term;
 }
 void sh_serve_lead(struct sh_group *group, uint64_t term);
-void sh_serve_follow(struct sh_group *group, uint64_t leader, const char *why);
+void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, const char *why);
 void sh_serve_committed(struct sh_group *group, uint64_t upto);
 void sh_serve_wiped(struct sh_group *group, uint64_t first);
 /* What is here counts as nothing from now on; the log is wiped later. */

@@ -109,8 +109,7 @@ static void port_lead(void *arg, uint64_t term, uint64_t last)
 
 static void port_follow(void *arg, uint64_t term, uint64_t leader)
 {
-	(void)term;
-	sh_serve_follow(arg, leader,
+	sh_serve_follow(arg, term, leader,
 		"this node no longer leads the shard; the outcome is unknown, repeat with the "
 		"same command id");
 }

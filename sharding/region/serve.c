@@ -156,7 +156,7 @@ static void serve_begin(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
 	group->serve.state = SH_SERVING;
-	sh_leader_set(group, region->options.node);
+	sh_leader_set(group, region->options.node, group->serve.term);
 	sh_hand_over_settle(group);
 	ac_shard_lead(&group->shard, group->serve.term, group->serve.staged);
 	sh_report_soon(region);
@@ -199,7 +199,7 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 		term != group->serve.heir_term && sh_members_voter_count(members) > 1;
 	group->serve.state = SH_PREPARING;
 	group->serve.term = term;
-	sh_leader_set(group, group->region->options.node);
+	sh_leader_set(group, group->region->options.node, term);
 	sh_serve_prepare(group);
 }
 
@@ -231,15 +231,15 @@ static void serve_stop(struct sh_group *group, const char *why)
 	sh_hand_over_end(group);
 }
 
-void sh_serve_follow(struct sh_group *group, uint64_t leader, const char *why)
+void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, const char *why)
 {
 	serve_stop(group, why);
 	group->serve.state = SH_ASLEEP;
 	/* That nobody leads as far as the replica knows does not make what others said untrue. */
 	if (leader == 0) {
-		sh_leader_moved(group, group->region->options.node, 0);
+		sh_leader_moved(group, group->region->options.node, 0, 0);
 	} else {
-		sh_leader_set(group, leader);
+		sh_leader_set(group, leader, term);
 		sh_region_led(group);
 	}
 	sh_report_soon(group->region);
@@ -253,7 +253,7 @@ void sh_serve_refused(struct sh_group *group, const char *why)
 	group->serve.state =
 		sh_raft_leads(sh_replica_raft(group->replica)) ? SH_PREPARING : SH_ASLEEP;
 	if (group->serve.state == SH_ASLEEP) {
-		sh_leader_set(group, 0);
+		sh_leader_set(group, 0, 0);
 	}
 }
 
