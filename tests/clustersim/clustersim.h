@@ -173,6 +173,7 @@ struct cs_node {
 	bool exists, up;
 	bool gone;            /* for good */
 	bool drained;         /* an operator wants it to hold nothing */
+	bool left;            /* a table has said that it left the cluster */
 	bool muted;           /* is being taken apart: nothing leaves any more */
 	bool failing;         /* its store failed: a crash follows */
 	bool leaving;         /* hands over, then stops */

@@ -220,6 +220,8 @@ static void dial_members(struct cs_node *node, const Troupe__Cluster__ClusterSta
 	for (size_t i = 0; i < state->n_members; i++) {
 		if (state->members[i]->state != TROUPE__CLUSTER__NODE_STATE__NODE_LEFT) {
 			cs_net_want(node, (uint32_t)state->members[i]->node);
+		} else {
+			node->cs->nodes[state->members[i]->node].left = true;
 		}
 	}
 }

@@ -7,14 +7,15 @@
 #include "sharding/cluster/cluster.h"
 #include "tests/clustersim/clustersim.h"
 
-#define FAULTS_AT   CS_MS(1500)
-#define HEAL_AFTER  CS_S(14) /* the start, or the end of a day */
-#define QUIET_AFTER CS_S(2)  /* healing */
-#define BOUND       CS_S(60) /* from quiet to all agree */
-#define POLL_EVERY  CS_MS(250)
-#define EVENTS_MAX  3000000u /* and as many again in 100 minutes of a day */
-#define WALL_MS     UINT64_C(1700000000000)
-#define OUTAGE_MS   (2u * 24u * 3600000u)
+#define FAULTS_AT    CS_MS(1500)
+#define HEAL_AFTER   CS_S(14) /* the start, or the end of a day */
+#define QUIET_AFTER  CS_S(2)  /* healing */
+#define BOUND        CS_S(60) /* from quiet to all agree */
+#define LEFT_RUNS_ON CS_S(20) /* of BOUND, before a refused node that has left is stopped */
+#define POLL_EVERY   CS_MS(250)
+#define EVENTS_MAX   3000000u /* and as many again in 100 minutes of a day */
+#define WALL_MS      UINT64_C(1700000000000)
+#define OUTAGE_MS    (2u * 24u * 3600000u)
 
 extern const struct troupe_application troupe_application; /* tests/fixtures/alarm/ */
 
@@ -179,8 +180,38 @@ static void heal(struct cs *cs)
 	}
 }
 
+static bool is_refused_by_a_member(const struct cs *cs, uint32_t id)
+{
+	for (uint32_t other = 1; other <= CS_NODES; other++) {
+		const struct cs_node *member = &cs->nodes[other];
+		if (member->up && !member->left && !member->out[id].wanted) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* In the product, every member hangs up on a node that has left, and that node stops when it is
+ * refused (sharding/node/peers.c). Here it runs on, as one more source of stale messages. But a
+ * member that has restarted or joined since refuses it, so it may never hear from a leader that its
+ * replica was removed, while the other members still read feeds from it. Such a node is stopped. */
+static void stop_refused_nodes(struct cs *cs)
+{
+	for (uint32_t id = 1; id <= CS_NODES; id++) {
+		struct cs_node *node = &cs->nodes[id];
+		if (node->up && node->left && is_refused_by_a_member(cs, id)) {
+			CS_TRACE(cs, "n%u has left the cluster and is refused", id);
+			node->gone = true;
+			cs_node_crash(node);
+		}
+	}
+}
+
 static bool poll(struct cs *cs)
 {
+	if (cs->now > heal_at(cs) + QUIET_AFTER + LEFT_RUNS_ON) {
+		stop_refused_nodes(cs);
+	}
 	const char *why = cs_client_idle(cs) ? cs_check_converged(cs) : "calls are under way";
 	why = why == NULL ? cs_reader_lacks(cs) : why;
 	why = why == NULL ? cs_timed_lacks(cs) : why;
