@@ -2,6 +2,7 @@
 
 #define CLOSE_MS  500   /* clocks agree */
 #define AHEAD_MS  30000 /* no frame is under way for so long */
+#define APART_MS  60000 /* one clock does not confirm the other */
 #define WINDOW_MS 900u  /* a reading counts for one to two of these */
 #define EXPECT_MS 2000u
 #define FORGET_MS 600000u
@@ -69,11 +70,26 @@ static int64_t clocks_nth(const struct ac_clocks *clocks, uint32_t index, int64_
 									 : own_ms;
 }
 
+/* A middle clock that no other confirms may be the wrong one. When the nodes resume after a suspend,
+ * the readings from before it are behind, and can put a wrong clock in the middle. An even number
+ * of clocks has two in the middle, whose difference shows in earliest_ms and latest_ms. */
+static uint64_t clocks_rival_ms(const struct ac_clocks *clocks, int64_t own_ms, int64_t now_ms)
+{
+	if (clocks->count % 2 != 0) {
+		return 0;
+	}
+	const int64_t below = clocks_nth(clocks, clocks->count / 2 - 1, own_ms - now_ms);
+	const int64_t middle = clocks_nth(clocks, clocks->count / 2, own_ms - now_ms);
+	const int64_t above = clocks_nth(clocks, clocks->count / 2 + 1, own_ms - now_ms);
+	const bool confirmed = middle - below <= APART_MS || above - middle <= APART_MS;
+	return confirmed ? 0 : (uint64_t)(now_ms + above);
+}
+
 struct ac_time ac_clocks_time(const struct ac_clocks *clocks, uint64_t own_ms, uint64_t now_ms)
 {
 	if (clocks->count == 0) {
 		return (struct ac_time){
-			own_ms, now_ms < clocks->unsure_until_ms ? 0 : own_ms, own_ms};
+			own_ms, now_ms < clocks->unsure_until_ms ? 0 : own_ms, own_ms, 0};
 	}
 	const int64_t own = (int64_t)own_ms, now = (int64_t)now_ms;
 	const int64_t low = now + clocks_nth(clocks, clocks->count / 2, own - now);
@@ -83,5 +99,6 @@ struct ac_time ac_clocks_time(const struct ac_clocks *clocks, uint64_t own_ms, u
 						      : ahead ? high
 							      : own),
 		.earliest_ms = (uint64_t)(behind || own > low + CLOSE_MS ? low : own),
-		.latest_ms = (uint64_t)(ahead || own < high - CLOSE_MS ? high + CLOSE_MS : own)};
+		.latest_ms = (uint64_t)(ahead || own < high - CLOSE_MS ? high + CLOSE_MS : own),
+		.rival_ms = clocks_rival_ms(clocks, own, now)};
 }

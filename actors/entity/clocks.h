@@ -16,11 +16,13 @@
 
 #define AC_CLOCKS_MAX 64u
 
-/* Unix milliseconds. All three are the node's own while that agrees with the others. */
+/* Unix milliseconds. The first three are the node's own while that agrees with the others. */
 struct ac_time {
 	uint64_t wall_ms;     /* the time of commands */
 	uint64_t earliest_ms; /* it is no earlier: timers fire by this; 0: not known for a moment */
 	uint64_t latest_ms;   /* it is no later: `after` counts from this */
+	/* If the middle clock is over a minute from every other, the next one ahead of it; else 0. */
+	uint64_t rival_ms;
 };
 
 /* All zero: a node alone. */

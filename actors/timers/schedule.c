@@ -121,7 +121,7 @@ static void sending_send(struct sending *sending)
  * that caught up by the one that is behind would catch up again once that is corrected, and one
  * that skips would send a run that was missed. Going by the one that is ahead could lose runs. So
  * such a run waits for a third clock or for the correction, unless the rule is so frequent that
- * waiting would itself miss runs. */
+ * waiting would itself miss runs. The same holds for a middle clock that no other confirms. */
 static bool sending_is_ambiguous(const struct sending *sending, const struct rt_rule *rule)
 {
 	return sending->ahead_ms != 0 &&
@@ -202,7 +202,7 @@ void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer)
 		.timer = timer,
 		.set = ac_timer_open(timer),
 		.time_ms = time->earliest_ms,
-		.ahead_ms = ac_timers_clocks_differ(time) ? time->latest_ms : 0};
+		.ahead_ms = ac_timers_ahead_ms(time)};
 	timer->firing = &sending->firing;
 	timers->sendings++;
 	if (sending->set.what.size == 0) {

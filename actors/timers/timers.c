@@ -151,7 +151,7 @@ void ac_timers_tick(struct ac_timers *timers)
 	}
 	ac_looks_end(timers, NULL);
 	const struct ac_time *time = ac_host_time(ac_timers_host(timers));
-	if (time->earliest_ms == 0 || !ac_timers_clocks_differ(time)) {
+	if (time->earliest_ms == 0 || ac_timers_ahead_ms(time) == 0) {
 		timers->agreed_ms = ac_timers_now_ms(timers);
 	}
 	if (!TAILQ_EMPTY(&timers->held.young) ||

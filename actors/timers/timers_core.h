@@ -111,10 +111,14 @@ static inline uint64_t ac_timers_now_ms(const struct ac_timers *timers)
 {
 	return rt_worker_now_ms(timers->shard->host->worker);
 }
-/* The clocks differ by more than AC_MISSED_MS, and no majority says which is right. */
-static inline bool ac_timers_clocks_differ(const struct ac_time *time)
+/* Returns the time by a clock that is more than AC_MISSED_MS ahead of the one that timers fire by, if
+ * no majority says which is right. Returns 0 otherwise. */
+static inline uint64_t ac_timers_ahead_ms(const struct ac_time *time)
 {
-	return time->latest_ms > time->earliest_ms + AC_MISSED_MS;
+	if (time->rival_ms != 0) {
+		return time->rival_ms;
+	}
+	return time->latest_ms > time->earliest_ms + AC_MISSED_MS ? time->latest_ms : 0;
 }
 /* Something may have to be done. */
 void ac_timers_soon(struct ac_timers *timers);

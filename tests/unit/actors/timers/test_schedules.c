@@ -123,7 +123,7 @@ static void add(const char *rule, const char *id, int amount, const char *missed
 }
 
 struct clocks {
-	uint64_t own_ms, other_ms; /* other_ms 0: the node is alone */
+	uint64_t own_ms, others_ms[2]; /* 0: there is no such node */
 };
 
 static void apply_clocks(struct bed *bed, void *arg)
@@ -131,15 +131,20 @@ static void apply_clocks(struct bed *bed, void *arg)
 	const struct clocks *clocks = arg;
 	the.wall_ms = clocks->own_ms;
 	bed->host.clocks = (struct ac_clocks){0};
-	if (clocks->other_ms != 0) {
-		ac_clocks_heard(
-			&bed->host.clocks, 2, clocks->other_ms, rt_worker_now_ms(bed->worker));
+	for (uint32_t i = 0; i < 2 && clocks->others_ms[i] != 0; i++) {
+		ac_clocks_heard(&bed->host.clocks, 2 + i, clocks->others_ms[i],
+			rt_worker_now_ms(bed->worker));
 	}
+}
+
+static void set_three_clocks(uint64_t own_ms, uint64_t second_ms, uint64_t third_ms)
+{
+	bed_do(&the.bed, apply_clocks, &(struct clocks){own_ms, {second_ms, third_ms}});
 }
 
 static void set_clocks(uint64_t own_ms, uint64_t other_ms)
 {
-	bed_do(&the.bed, apply_clocks, &(struct clocks){own_ms, other_ms});
+	set_three_clocks(own_ms, other_ms, 0);
 }
 
 static int setup(void **state)
@@ -201,6 +206,35 @@ static void a_frequent_rule_does_not_wait_for_the_clocks(void **state)
 	add("every 1m", "a", 1, "once");
 	set_clocks(START_MS + 60000, START_MS + HOUR_MS);
 	assert_string_equal(settle(), "a {\"amount\":1} @1 ");
+}
+
+/* ---- the nodes were suspended: one reading is from before, and another clock is wrong ---- */
+static void catches_up_once_although_the_middle_clock_was_wrong(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "once");
+	set_three_clocks(START_MS + 10 * HOUR_MS, START_MS, START_MS + HOUR_MS);
+	(void)settle();
+	set_three_clocks(START_MS + 10 * HOUR_MS, START_MS + 10 * HOUR_MS, START_MS + HOUR_MS);
+	assert_string_equal(settle(), "a {\"amount\":1} @600 ");
+}
+
+static void skips_what_only_the_middle_clock_found_on_time(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "skip");
+	set_three_clocks(START_MS + HOUR_MS / 2, START_MS, START_MS + HOUR_MS);
+	(void)settle();
+	set_three_clocks(START_MS + HOUR_MS / 2, START_MS + HOUR_MS, START_MS + HOUR_MS);
+	assert_string_equal(settle(), "");
+}
+
+static void one_clock_of_three_that_is_ahead_delays_no_run(void **state)
+{
+	(void)state;
+	add("every 1h", "a", 1, "skip");
+	set_three_clocks(START_MS + 100 * HOUR_MS, START_MS + HOUR_MS / 2, START_MS + HOUR_MS / 2);
+	assert_string_equal(settle(), "a {\"amount\":1} @30 ");
 }
 
 /* ---- retries, which timers and schedules share ---- */
@@ -305,6 +339,9 @@ int main(void)
 		CASE(skips_what_only_the_clock_that_was_behind_found_on_time),
 		CASE(loses_no_run_to_a_clock_that_was_ahead),
 		CASE(a_frequent_rule_does_not_wait_for_the_clocks),
+		CASE(catches_up_once_although_the_middle_clock_was_wrong),
+		CASE(skips_what_only_the_middle_clock_found_on_time),
+		CASE(one_clock_of_three_that_is_ahead_delays_no_run),
 		CASE(a_backoff_does_not_grow_when_the_clock_is_set_back),
 		CASE(a_retry_is_not_early_when_the_clock_is_set_back),
 		CASE(an_unchanged_add_writes_nothing_and_keeps_the_run_that_is_due),
