@@ -337,6 +337,8 @@ struct cs_day {
 
 struct cs_wall {
 	uint64_t begin_ms, leapt_ms; /* Unix time of the start; what has passed beside `now` */
+	uint64_t last_leap_ms;
+	uint64_t drifted_ms; /* the most that drift has put a reading of a right clock ahead */
 	uint32_t leaps;
 	uint32_t victim; /* the first node whose clock went wrong; 0: none has */
 	bool doubted;    /* more than a minority did */
@@ -426,6 +428,7 @@ uint64_t cs_wall_slack_ms(const struct cs *cs);
 uint64_t cs_wall_late_ms(const struct cs *cs); /* and the times of commands after it */
 void cs_wall_jump(struct cs *cs, struct cs_node *node);
 void cs_wall_leads_alone(struct cs_node *node, uint32_t group); /* after each such turn */
+void cs_wall_note_drift(struct cs_node *node);                  /* before each turn */
 void cs_wall_heal(struct cs *cs);
 /* The true time goes forward, and every wall clock with it. */
 void cs_wall_leap(struct cs *cs, uint64_t ms);

@@ -458,6 +458,7 @@ void cs_node_run(struct cs_node *node)
 		return;
 	}
 	cs_clock_node = node;
+	cs_wall_note_drift(node);
 	mem_disk_run(node->disk);
 	bool settled = rt_sim_settle(node->sim, 1 + cs_below(cs, BURST_MAX));
 	cs->stats->slices++;

@@ -72,6 +72,15 @@ static void schedules_note(struct cs *cs, struct cs_schedule *schedule, uint64_t
 	schedule->rung |= bit;
 }
 
+/* The days at the end pass while the nodes run. A run that the leader sent on time, before it knew of
+ * them, was not missed, although its entity may decide the command days later. */
+static bool schedules_was_sent_before_leap(const struct cs *cs, uint64_t every_ms, uint64_t due_ms)
+{
+	uint64_t before_ms = cs_true_ms(cs) - cs->wall.last_leap_ms;
+	return cs->wall.ended && due_ms % every_ms == 0 &&
+	       due_ms <= before_ms + cs_wall_late_ms(cs) && before_ms <= due_ms + MISSED_MS;
+}
+
 static void schedules_check(
 	struct cs *cs, struct cs_schedule *schedule, uint64_t due_ms, uint64_t time_ms)
 {
@@ -87,6 +96,7 @@ static void schedules_check(
 	time_ms = time_ms > due_ms ? time_ms : due_ms;
 	/* Or it knows just two clocks, and its own is ahead. */
 	time_ms = time_ms < cs_true_ms(cs) + slack_ms ? time_ms : cs_true_ms(cs) + slack_ms;
+	time_ms = schedules_was_sent_before_leap(cs, every_ms, due_ms) ? due_ms : time_ms;
 	/* Only an outage makes it so late. */
 	CS_CHECK(cs, !schedule->skips || time_ms < due_ms / every_ms * every_ms + 2 * MISSED_MS,
 		"'%s' is to skip what it missed, and RINGS LATE", schedule->rule);
