@@ -89,6 +89,7 @@ sharding_SRCS := \
 	sharding/cluster/reports.c \
 	sharding/replica/restore.c \
 	sharding/node/self.c \
+	sharding/region/gossip.c \
 	sharding/region/secret.c \
 	sharding/region/serve.c \
 	sharding/region/snapshots.c \

@@ -5,8 +5,7 @@
 #include "runtime/base/assert.h"
 #include "sharding/cluster/coordinator_core.h"
 
-#define PUSH_AGAIN_MS 500u   /* to a node whose report says that it did not get it */
-#define PUSH_EVER_MS  10000u /* to every node: changed leaders do not change the version */
+#define PUSH_AGAIN_MS 500u /* to a node whose report says that it did not get it */
 
 static struct sh_told *push_told(struct sh_coordinator *coordinator, uint64_t node)
 {
@@ -44,7 +43,7 @@ static bool push_is_due(const struct sh_coordinator *coordinator,
 	}
 	return told->version != coordinator->version ||
 	       told->routes != coordinator->reports.routes || push_is_behind(coordinator, told) ||
-	       coordinator->now >= told->at_ms + PUSH_EVER_MS;
+	       coordinator->now >= told->at_ms + SH_TABLE_EVERY_MS;
 }
 
 /* malloc'd; data NULL: no memory. */

@@ -16,7 +16,9 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 
-#define SH_REACH_MS 2000u /* a node that is silent for so long is not reachable */
+#define SH_REACH_MS       2000u /* a node that is silent for so long is not reachable */
+/* The coordinator sends every node its table this often: changed leaders do not change the version. */
+#define SH_TABLE_EVERY_MS 10000u
 
 struct sh_seen_node {
 	uint64_t node, instance;

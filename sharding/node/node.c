@@ -279,6 +279,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.feed = i == 0 ? feed_frame : NULL,
 			.drain = node->place.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
+			.members = sh_node_take_members,
 			.submit = node_submit,
 			.catalog = sh_catalog_refresh,
 			.arg = node};

@@ -283,6 +283,14 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 	return RT_OK;
 }
 
+void sh_node_take_members(void *arg, const void *state)
+{
+	struct sh_node *node = arg;
+	if (node->place.peers != NULL) {
+		sh_peers_nodes(node->place.peers, state);
+	}
+}
+
 void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 {
 	struct sh_node *node = arg;
@@ -291,9 +299,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	const Troupe__Cluster__Member *self = sh_cluster_node(state, node->self.node);
 	(void)packed;
 	sh_node_take_features(node, state);
-	if (node->place.peers != NULL) {
-		sh_peers_nodes(node->place.peers, state);
-	}
+	sh_node_take_members(node, state);
 	sh_node_tell_workers(node, state);
 	atomic_store_explicit(&node->place.heard, true, memory_order_relaxed);
 	if (self != NULL && self->state == SH_NODE_LEFT) {

@@ -128,6 +128,7 @@ rt_err sh_region_open(
 	region->options = *options;
 	region->had_peers = options->wire != NULL && sh_time_has_peers(options->host.store);
 	sh_region_host_init(region);
+	sh_gossip_open(region);
 	region->outgoing =
 		(struct sh_outgoing){.wire = options->wire, .lost = sh_region_lost, .arg = region};
 	sh_upkeep_open(&region->upkeep);
@@ -164,6 +165,7 @@ void sh_region_free(struct sh_region *region)
 	sh_outgoing_done(&region->outgoing);
 	sh_forwards_done(&region->forwards);
 	sh_report_done(region);
+	sh_gossip_done(region);
 	sh_ask_done(region);
 	free(region->groups);
 	sh_out_queue_done(&region->outs);

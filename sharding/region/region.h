@@ -71,6 +71,9 @@ struct sh_region_options {
 	/* A newer table has come: packed and unpacked, borrowed. Only the region of worker 0 says
 	 * so. */
 	void (*table)(void *arg, const void *table, struct rt_bytes packed);
+	/* Another node knows of a newer ClusterState, which is borrowed. Only its members count.
+	 * Called by the region of worker 0. */
+	void (*members)(void *arg, const void *state);
 	/* A call of a schedule, for any entity; its done runs once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *call);
 	/* Reads the catalog; done runs once, on any thread. NULL: workers declare no types. */

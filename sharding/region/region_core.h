@@ -384,6 +384,20 @@ void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes re
 const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *region, uint32_t shard);
 void sh_report_done(struct sh_region *region);
 
+/* ---- gossip.c: the members, from node to node while there is no coordinator ---- */
+struct sh_gossip {
+	struct rt_bytes frame; /* with the newest table; malloc'd */
+	uint64_t version;      /* of that table; 0: there is none */
+	uint64_t send_at_ms;   /* 0: before the first tick */
+};
+/* Reads the table that the store has. Blocks. */
+void sh_gossip_open(struct sh_region *region);
+void sh_gossip_done(struct sh_region *region);
+/* Notes a table that the region has accepted. */
+void sh_gossip_table(struct sh_region *region, uint64_t version, struct rt_bytes packed);
+void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed);
+void sh_gossip_tick(struct sh_region *region, uint64_t now_ms);
+
 /* ---- ask.c: the coordinator, on the worker that owns the meta group ---- */
 struct sh_ask {
 	struct sh_coordinator *coordinator; /* NULL: on another worker */
@@ -453,6 +467,7 @@ struct sh_region {
 	struct sh_rounds rounds;
 	struct sh_frames frames;
 	struct sh_strangers strangers;
+	struct sh_gossip gossip;
 	struct sh_calls calls;
 	struct sh_forwards forwards;
 	uint32_t remote_count; /* remote.c: calls under way */

@@ -65,6 +65,9 @@ void sh_region_frame(
 		sh_report_relay(region, from, body);
 		sh_ask_report(region, from, body);
 		return;
+	case SH_FRAME_MEMBERS:
+		sh_gossip_frame(region, body);
+		return;
 	case SH_FRAME_SNAPSHOTS:
 		sh_snapshots_frame(region, body);
 		return;
@@ -149,6 +152,7 @@ static uint64_t frame_workers(enum sh_lane lane, struct rt_bytes frame, uint32_t
 		return UINT64_C(1) << shard_count % worker_count;
 	case SH_FRAME_FEED:
 	case SH_FRAME_PAGES:
+	case SH_FRAME_MEMBERS:
 		return 1;
 	default:
 		return all;

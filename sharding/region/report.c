@@ -84,14 +84,18 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		       region->report.table->term != table->term;
 	sh_report_done(region);
 	region->report.table = table;
+	sh_gossip_table(region, table->version, packed);
 	report_take_routes(region);
 	report_look_at_nodes(region);
 	if (changed) {
 		sh_report_soon(region);
 	}
 	if (changed && rt_worker_index(region->host.worker) == 0) {
-		/* So that a node which starts knows whom to look for. */
-		sh_region_keep(region, rt_bytes_str("table"), packed);
+		/* So that a node which starts knows whom to look for. After a start, another node may
+		 * relay a table that is older than the stored one. */
+		if (table->version >= region->gossip.version) {
+			sh_region_keep(region, rt_bytes_str("table"), packed);
+		}
 		region->options.table(region->options.arg, table, packed);
 	}
 }
@@ -284,6 +288,7 @@ void sh_report_tick(struct sh_region *region, uint64_t now_ms)
 		region->report.soon = false;
 		region->report.at_ms = now_ms + REPORT_MS;
 		report_note_commits(region, now_ms);
+		sh_gossip_tick(region, now_ms);
 		struct report_paper paper;
 		report_fill(region, &paper);
 		report_send(

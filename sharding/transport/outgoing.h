@@ -33,7 +33,8 @@ enum sh_frame_kind {
 	SH_FRAME_PAGES,     /* troupe.Answers to them */
 	SH_FRAME_CRASHES,   /* notes of crashes: last_words.h */
 	SH_FRAME_BULLETIN,  /* how a node is: bulletins.h */
-	SH_FRAME_CLOCK      /* its time: region_time.c */
+	SH_FRAME_CLOCK,     /* its time: region_time.c */
+	SH_FRAME_MEMBERS    /* troupe.cluster.ClusterTable, for its members only: gossip.c */
 };
 
 #define SH_ANSWERS_KEPT 65536u

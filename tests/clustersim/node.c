@@ -233,6 +233,11 @@ static void take_table(void *arg, const void *table, struct rt_bytes packed)
 	dial_members(arg, unpacked->state);
 }
 
+static void take_members(void *arg, const void *state)
+{
+	dial_members(arg, state);
+}
+
 static void submit(void *arg, struct ac_call *call)
 {
 	cs_node_call(arg, call);
@@ -295,6 +300,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.to_worker = to_worker,
 		.feed = i == 0 ? feed_frame : NULL,
 		.table = take_table,
+		.members = take_members,
 		.submit = submit,
 		.arg = node};
 	struct rt_errinfo info = {0};

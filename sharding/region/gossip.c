@@ -1,0 +1,103 @@
+/* Tells other nodes who the members are, while there is no coordinator to do so.
+ *
+ * A node refuses connections from members that joined after its newest table. If such a member needs
+ * its vote in the meta group, no coordinator can be elected, and so no newer table comes. A node that
+ * has had no table for a while therefore sends its newest one, which may be from its store, to all
+ * that it can reach. They take only the members from it: its leaders and targets may be long out of
+ * date.
+ *
+ * Threads: worker 0. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/guard.h"
+#include "runtime/base/assert.h"
+#include "sharding/cluster/reports.h"
+#include "sharding/region/region_core.h"
+
+#define SILENCE_MS (SH_TABLE_EVERY_MS + SH_REACH_MS)
+#define REPEAT_MS  2000u
+
+static void gossip_remember(struct sh_gossip *gossip, uint64_t version, struct rt_bytes packed)
+{
+	if (version <= gossip->version) {
+		return;
+	}
+	uint8_t *frame = RT_MUST(malloc(1 + packed.size));
+	frame[0] = SH_FRAME_MEMBERS;
+	memcpy(frame + 1, packed.data, packed.size);
+	rt_bytes_free(gossip->frame);
+	gossip->frame = rt_bytes_of(frame, 1 + packed.size);
+	gossip->version = version;
+}
+
+/* Returns the table if it is the newest so far, else NULL. The caller frees it. */
+static Troupe__Cluster__ClusterTable *gossip_take(struct sh_gossip *gossip, struct rt_bytes packed)
+{
+	Troupe__Cluster__ClusterTable *table =
+		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
+	if (table == NULL || table->state == NULL || table->version <= gossip->version) {
+		troupe__cluster__cluster_table__free_unpacked(table, NULL);
+		return NULL;
+	}
+	gossip_remember(gossip, table->version, packed);
+	return table;
+}
+
+static bool gossip_runs_in(const struct sh_region *region)
+{
+	return region->options.wire != NULL && rt_worker_index(region->host.worker) == 0;
+}
+
+void sh_gossip_open(struct sh_region *region)
+{
+	struct ps_store *store = region->options.host.store;
+	struct rt_bytes row = {0};
+	if (gossip_runs_in(region) &&
+		ps_store_meta_get(store, rt_bytes_str("table"), &row, NULL) == RT_OK) {
+		troupe__cluster__cluster_table__free_unpacked(
+			gossip_take(&region->gossip, row), NULL);
+		rt_bytes_free(row);
+	}
+}
+
+void sh_gossip_done(struct sh_region *region)
+{
+	rt_bytes_free(region->gossip.frame);
+}
+
+void sh_gossip_table(struct sh_region *region, uint64_t version, struct rt_bytes packed)
+{
+	if (gossip_runs_in(region)) {
+		gossip_remember(&region->gossip, version, packed);
+		region->gossip.send_at_ms = sh_region_now_ms(region) + SILENCE_MS;
+	}
+}
+
+void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed)
+{
+	Troupe__Cluster__ClusterTable *table =
+		gossip_runs_in(region) ? gossip_take(&region->gossip, packed) : NULL;
+	if (table != NULL) {
+		sh_region_keep(region, rt_bytes_str("table"), packed);
+		region->options.members(region->options.arg, table->state);
+		troupe__cluster__cluster_table__free_unpacked(table, NULL);
+	}
+}
+
+void sh_gossip_tick(struct sh_region *region, uint64_t now_ms)
+{
+	struct sh_gossip *gossip = &region->gossip;
+	const struct sh_wire *wire = region->options.wire;
+	if (gossip->send_at_ms == 0) {
+		gossip->send_at_ms = now_ms + SILENCE_MS;
+	}
+	if (gossip->version == 0 || now_ms < gossip->send_at_ms) {
+		return;
+	}
+	gossip->send_at_ms = now_ms + REPEAT_MS;
+	for (uint32_t i = 0; i < region->report.up_count; i++) {
+		/* If it is lost, the next one makes up for it. */
+		(void)wire->send(wire->arg, region->report.up[i], SH_LANE_CALL, gossip->frame);
+	}
+}
