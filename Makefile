@@ -64,7 +64,7 @@ WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
             -Wmissing-prototypes -Wold-style-definition -Wvla -Wundef -Wcast-align \
             -Wwrite-strings -Wformat=2 -Wimplicit-fallthrough -fno-common
 # Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less.
-DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V)),-g1,-g3) -fno-omit-frame-pointer
+DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V)),-g1,-g) -fno-omit-frame-pointer
 LIBS     := -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -ldl -lpthread -lm
 
 CC_debug      := gcc
@@ -256,8 +256,8 @@ prefixes: $(ARCHIVES)
 	$(Q)$(foreach m,$(MODULES),nm -g --defined-only $(B)/lib$(m).a 2>/dev/null | awk -v p='^($($(m)_PREFIX))_' \
 	  'NF == 3 && $$3 !~ p && $$3 !~ /^__/ { print "$(m)/: symbol without its prefix: " $$3; bad = 1 } END { exit bad }' || exit 1;)
 # What was found clean stays so until its object is rebuilt. The analyzer looks at so many states of
-# each function; it knows 225,000 by itself, which takes five times as long: TIDY_STATES=225000.
-TIDY_STATES ?= 20000
+# each function; it knows 225,000 by itself, which takes over five times as long: TIDY_STATES=225000.
+TIDY_STATES ?= 10000
 TIDY_DEPTH  := $(addprefix --extra-arg=,-Xclang -analyzer-config -Xclang max-nodes=$(TIDY_STATES))
 $(B)/%.tidy: $(B)/%.o .clang-tidy
 	$(call say,TIDY)

@@ -324,7 +324,7 @@ def stage_tsan(driver):
 
 
 # Those that take a minute begin first, so that none of them runs on alone at the end.
-LONG = r"manuals|cluster|projections|bank|test_rig|load|notes|calc\."
+LONG = r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|pages"
 
 
 def stage_integration(driver):

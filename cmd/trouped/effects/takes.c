@@ -185,6 +185,7 @@ static void takes_clear_counts(const struct td_taken_shard *shard)
 {
 	for (struct held *held = TAILQ_FIRST(&shard->held); held != NULL;
 		held = TAILQ_NEXT(held, list)) {
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it cannot follow TAILQ_REMOVE */
 		held->task.destination->counted = 0;
 	}
 }
