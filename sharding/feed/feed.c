@@ -444,6 +444,8 @@ struct sh_feed *sh_feed_open(const struct sh_feed_options *options)
 	memset(feed, 0, sizeof(*feed));
 	feed->post.run = sh_feed_committed_more;
 	feed->options = *options;
+	/* Other nodes may still answer long polls of this node's previous process. */
+	feed->part_ids = rt_hash_mix(options->instance);
 	rt_timer_init(&feed->quiet, go_quiet);
 	rt_timer_init(&feed->tick, sh_parts_tick);
 	const struct sh_history_options past = {.shard_count = options->shard_count,

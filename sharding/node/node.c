@@ -200,6 +200,7 @@ static void open_feed(struct sh_node *node)
 		.since = node->since,
 		.tails = node->tails,
 		.wire = sh_peers_wire(node->place.peers),
+		.instance = sh_peers_instance(node->place.peers),
 		.place = node_place,
 		.calls = &node->calls};
 	node->feed = sh_feed_open(&options);

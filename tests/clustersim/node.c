@@ -322,6 +322,7 @@ static void open_feed(struct cs_node *node)
 		.since = node->since,
 		.tails = node->tails,
 		.wire = &node->wire,
+		.instance = node->instance,
 		.place = place,
 		.calls = &node->calls};
 	node->feed = sh_feed_open(&options);

@@ -29,6 +29,7 @@ struct desk {
 	uint32_t held;          /* bit i: shard i */
 	bool cut, deaf;         /* nothing is sent to it; what is sent to it is lost */
 	_Atomic uint32_t asked; /* frames with questions that it got */
+	uint64_t first_id;      /* of the first question that it sent */
 	_Atomic uint64_t committed[SHARDS], since[SHARDS];
 };
 
@@ -102,9 +103,14 @@ static void deliver(struct rt_worker *worker, struct rt_post *post)
 
 static rt_err send_frame(void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
 {
-	const struct desk *from = arg;
-	struct desk *to = &bed.desks[node - 1];
+	struct desk *from = arg, *to = &bed.desks[node - 1];
+	struct rt_bytes batch = rt_bytes_of(frame.data + 1, frame.size - 1);
+	struct pr_call call;
 	RT_ASSERT(lane == SH_LANE_CALL && node >= 1 && node <= DESKS);
+	if (from->first_id == 0 && frame.data[0] == SH_FRAME_FEED &&
+		pr_batch_next(&batch, &call) == 1) {
+		from->first_id = call.call_id;
+	}
 	if (to->cut) {
 		return RT_E_CLOSED;
 	}
@@ -163,6 +169,7 @@ static void open_desks(void *arg)
 			.since = desk->since,
 			.tails = node->tails,
 			.wire = &desk->wire,
+			.instance = desk->number,
 			.place = place,
 			.calls = &node->calls};
 		desk->feed = sh_feed_open(&options);
@@ -558,6 +565,19 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 	end();
 }
 
+/* The first and the last desk stand for one node before and after a restart. */
+static void a_new_process_does_not_ask_under_the_ids_of_the_last(void **state)
+{
+	(void)state;
+	static const uint32_t held[DESKS] = {0x0f, 0xf0, 0, 0x0f};
+	begin(held);
+	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	(void)read_all(bed.desks[0].feed, &request);
+	(void)read_all(bed.desks[3].feed, &request);
+	assert_int_not_equal(bed.desks[0].first_id, bed.desks[3].first_id);
+	end();
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -568,6 +588,7 @@ int main(void)
 		cmocka_unit_test(two_nodes_do_not_send_each_other_for_a_shard),
 		cmocka_unit_test(another_node_answers_when_one_is_lost),
 		cmocka_unit_test(who_waits_has_one_poll_at_each_node),
+		cmocka_unit_test(a_new_process_does_not_ask_under_the_ids_of_the_last),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
