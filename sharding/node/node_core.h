@@ -186,7 +186,8 @@ RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *
 RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
 /* A newer table of the cluster has come: region.h. */
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
-void sh_node_take_members(void *arg, const void *state);
+/* Lets the members of a ClusterState connect, and dials them: `members` of region.h. */
+void sh_node_take_members(void *node, const void *state);
 void sh_node_leave_place(struct sh_node *node); /* closes what the peers do not own */
 
 /* ---- node_work.c ---- */

@@ -565,7 +565,7 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 	end();
 }
 
-/* The first and the last desk stand for one node before and after a restart. */
+/* The first and the last feed stand for one node before and after a restart. */
 static void a_new_process_does_not_ask_under_the_ids_of_the_last(void **state)
 {
 	(void)state;
