@@ -205,6 +205,9 @@ void cs_admin_answered(struct cs *cs, const struct cs_answer *answer)
 		cs->admin.made--;
 	} else if (strcmp(cs->admin.name, "Move") != 0) {
 		bool removes = strcmp(cs->admin.name, "Remove") == 0;
+		/* The network may deliver a request twice. If the first copy is refused and the
+		 * second accepted, the operator learns of the success only from this refusal. */
+		good = good || strstr(answer->error, "has left the cluster") != NULL;
 		cs->losing = cs->losing && !(removes && good);
 		if (!good) { /* Not dead yet, or dead just now. Its place is free again. */
 			bool again = enqueue(cs, cs->admin.name, cs->admin.node, 0);
