@@ -49,6 +49,9 @@ PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 # Bottom to top. A module may include headers of the modules to its left, never to its right.
 MODULES := runtime proto persistence actors sharding
 
+# Every C file in a module's directories is compiled into that module.
+sources_in = $(sort $(wildcard $(foreach d,$(1),$(d)/*.c $(d)/*/*.c $(d)/*/*/*.c $(d)/*/*/*/*.c)))
+
 PROGRAMS :=
 UNIT_TESTS :=
 STRESS_TESTS :=
@@ -273,7 +276,8 @@ cppcheck: | $(PB_HEADERS)
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h)) $(filter-out tests/% bench/%,$(ALL_SRCS))
 lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint-python
 
-compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk $(cmd_LISTS) bench/module.mk | $(PB_HEADERS)
+compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk bench/module.mk \
+		$(sort $(dir $(ALL_SRCS))) | $(PB_HEADERS)
 	$(file >$@,[)
 	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
 	$(file >>$@,])
