@@ -10,7 +10,7 @@
  *   limited   the same with a limit on its rate and on its calls under way
  *   changing  each message has another token than the one before, as from a proxy
  */
-#include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/auth/guard.h"
 
 #include <stdio.h>
 #include <time.h>

@@ -6,8 +6,8 @@
 #ifndef CMD_TROUPED_PORTER_H
 #define CMD_TROUPED_PORTER_H
 
+#include "cmd/trouped/auth/guard.h"
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/guard/guard.h"
 #include "cmd/trouped/keys.h"
 #include "cmd/trouped/room.h"
 #include "cmd/trouped/traces/traces.h"

@@ -19,7 +19,7 @@
 #include <sys/queue.h>
 #include <sys/uio.h>
 
-#include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/auth/guard.h"
 #include "proto/json.h"
 #include "runtime/tls/crowd.h"
 #include "runtime/tls/tls.h"

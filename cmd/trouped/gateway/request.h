@@ -13,6 +13,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/exchange.h"
+#include "cmd/trouped/auth/share.h"
 #include "cmd/trouped/gateway/caller.h"
 #include "cmd/trouped/gateway/cors.h"
 #include "cmd/trouped/gateway/front.h"
@@ -20,7 +21,6 @@
 #include "cmd/trouped/gateway/router.h"
 #include "cmd/trouped/gateway/span.h"
 #include "cmd/trouped/gateway/terms.h"
-#include "cmd/trouped/guard/share.h"
 
 #define TD_BODY_MAX    (512u * 1024u)       /* JSON */
 #define TD_DRAIN_MAX   (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */

@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/auth/guard.h"
 #include "cmd/trouped/listener/origins.h"
 #include "cmd/trouped/metrics/tally.h"
 #include "cmd/trouped/troubles/troubles.h"

@@ -26,7 +26,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
-#include "cmd/trouped/guard/share.h"
+#include "cmd/trouped/auth/share.h"
 #include "cmd/trouped/listener/frames.h"
 #include "cmd/trouped/listener/listener.h"
 #include "proto/client/url.h"

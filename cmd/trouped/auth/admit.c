@@ -8,7 +8,7 @@
 #include "actors/contract/sender.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/process/positional.h"
-#include "cmd/trouped/guard/guard_core.h"
+#include "cmd/trouped/auth/guard_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -7,7 +7,7 @@
 #include <troupe/client.h>
 
 #include "actors/contract/registry.h"
-#include "cmd/trouped/guard/guard_core.h"
+#include "cmd/trouped/auth/guard_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

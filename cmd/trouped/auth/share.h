@@ -7,10 +7,10 @@
  *
  * Threads: any. Takers that race may each pass the limit by their own amount.
  */
-#ifndef CMD_TROUPED_GUARD_SHARE_H
-#define CMD_TROUPED_GUARD_SHARE_H
+#ifndef CMD_TROUPED_AUTH_SHARE_H
+#define CMD_TROUPED_AUTH_SHARE_H
 
-#include "cmd/trouped/guard/guard.h"
+#include "cmd/trouped/auth/guard.h"
 
 /* The text of a rejection; its arguments are the token's name and the resource. */
 #define TD_SHARE_EXCEEDED \

@@ -15,8 +15,8 @@
  * A command of a connection that has shown its token before takes no lock and reads no clock, unless
  * the token has limits.
  */
-#ifndef CMD_TROUPED_GUARD_GUARD_CORE_H
-#define CMD_TROUPED_GUARD_GUARD_CORE_H
+#ifndef CMD_TROUPED_AUTH_GUARD_CORE_H
+#define CMD_TROUPED_AUTH_GUARD_CORE_H
 
 #include <stdatomic.h>
 #include <sys/queue.h>
@@ -24,8 +24,8 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/rights.h"
-#include "cmd/trouped/guard/guard.h"
-#include "cmd/trouped/guard/share.h"
+#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/auth/share.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 

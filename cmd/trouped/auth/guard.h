@@ -9,8 +9,8 @@
  * Memory:   a holder lives as long as the guard, so a caller may be copied and kept.
  * Blocking: only stop.
  */
-#ifndef CMD_TROUPED_GUARD_GUARD_H
-#define CMD_TROUPED_GUARD_GUARD_H
+#ifndef CMD_TROUPED_AUTH_GUARD_H
+#define CMD_TROUPED_AUTH_GUARD_H
 
 #include "actors/contract/call.h"
 #include "proto/json.h"
