@@ -4,8 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cmd/trouped/alerts/troubles.h"
 #include "cmd/trouped/keys_core.h"
-#include "cmd/trouped/troubles/troubles.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -18,10 +18,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cmd/trouped/alerts/troubles.h"
 #include "cmd/trouped/auth/guard.h"
 #include "cmd/trouped/listener/origins.h"
 #include "cmd/trouped/metrics/tally.h"
-#include "cmd/trouped/troubles/troubles.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"
 #include "runtime/tls/tls.h"

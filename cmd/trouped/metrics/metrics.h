@@ -12,8 +12,8 @@
 #ifndef CMD_TROUPED_METRICS_METRICS_H
 #define CMD_TROUPED_METRICS_METRICS_H
 
+#include "cmd/trouped/alerts/troubles.h"
 #include "cmd/trouped/metrics/tally.h"
-#include "cmd/trouped/troubles/troubles.h"
 #include "sharding/node/node.h"
 
 struct td_metrics;

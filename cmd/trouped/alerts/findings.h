@@ -3,12 +3,12 @@
  *
  * A sentence says what is wrong and what it costs, and ends with a colon and the command that helps.
  */
-#ifndef CMD_TROUPED_TROUBLES_FINDINGS_H
-#define CMD_TROUPED_TROUBLES_FINDINGS_H
+#ifndef CMD_TROUPED_ALERTS_FINDINGS_H
+#define CMD_TROUPED_ALERTS_FINDINGS_H
 
 #include <jansson.h>
 
-#include "cmd/trouped/troubles/troubles.h"
+#include "cmd/trouped/alerts/troubles.h"
 
 #define TD_RESTART "systemctl restart trouped"
 #define TD_DRAIN \

@@ -1,8 +1,8 @@
 /* signs.h - the troubles that one STATUS of a node shows. */
-#ifndef CMD_TROUPED_TROUBLES_SIGNS_H
-#define CMD_TROUPED_TROUBLES_SIGNS_H
+#ifndef CMD_TROUPED_ALERTS_SIGNS_H
+#define CMD_TROUPED_ALERTS_SIGNS_H
 
-#include "cmd/trouped/troubles/findings.h"
+#include "cmd/trouped/alerts/findings.h"
 
 /* What the status lacks counts as well. */
 void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out);

@@ -1,4 +1,4 @@
-#include "cmd/trouped/troubles/last_backup.h"
+#include "cmd/trouped/alerts/last_backup.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "cmd/trouped/troubles/spells.h"
+#include "cmd/trouped/alerts/spells.h"
 
 #include <stdio.h>
 #include <string.h>

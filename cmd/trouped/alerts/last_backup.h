@@ -7,8 +7,8 @@
  * Threads: refresh from one thread; print from any.
  * Memory:  a query may be in flight until the node is closed; the struct must live that long.
  */
-#ifndef CMD_TROUPED_TROUBLES_LAST_BACKUP_H
-#define CMD_TROUPED_TROUBLES_LAST_BACKUP_H
+#ifndef CMD_TROUPED_ALERTS_LAST_BACKUP_H
+#define CMD_TROUPED_ALERTS_LAST_BACKUP_H
 
 #include <stdatomic.h>
 

@@ -1,10 +1,10 @@
-#include "cmd/trouped/troubles/workers.h"
+#include "cmd/trouped/alerts/workers.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "cmd/text.h"
-#include "cmd/trouped/troubles/spells.h"
+#include "cmd/trouped/alerts/spells.h"
 #include "runtime/base/hash.h"
 
 #define ABSENT_MS     5000u /* a restart of a worker, or a new leader, passes unsaid */

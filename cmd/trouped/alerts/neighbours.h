@@ -6,10 +6,10 @@
  *
  * Threads: one. Time is counted in looks, as in spells.h.
  */
-#ifndef CMD_TROUPED_TROUBLES_NEIGHBOURS_H
-#define CMD_TROUPED_TROUBLES_NEIGHBOURS_H
+#ifndef CMD_TROUPED_ALERTS_NEIGHBOURS_H
+#define CMD_TROUPED_ALERTS_NEIGHBOURS_H
 
-#include "cmd/trouped/troubles/findings.h"
+#include "cmd/trouped/alerts/findings.h"
 #include "sharding/node/bulletins.h"
 
 #define TD_NEIGHBOURS_MAX 64u

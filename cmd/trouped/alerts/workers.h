@@ -5,11 +5,11 @@
  *
  * Threads: one. Time is counted in looks, as in spells.h.
  */
-#ifndef CMD_TROUPED_TROUBLES_WORKERS_H
-#define CMD_TROUPED_TROUBLES_WORKERS_H
+#ifndef CMD_TROUPED_ALERTS_WORKERS_H
+#define CMD_TROUPED_ALERTS_WORKERS_H
 
 #include "actors/contract/declared.h"
-#include "cmd/trouped/troubles/findings.h"
+#include "cmd/trouped/alerts/findings.h"
 
 /* All zero: nothing was seen yet. */
 struct td_worker_types {

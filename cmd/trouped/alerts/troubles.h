@@ -8,8 +8,8 @@
  * Order:    start after the node has started; stop before it hands over; free after it is closed.
  * Blocking: only stop, for a moment.
  */
-#ifndef CMD_TROUPED_TROUBLES_TROUBLES_H
-#define CMD_TROUPED_TROUBLES_TROUBLES_H
+#ifndef CMD_TROUPED_ALERTS_TROUBLES_H
+#define CMD_TROUPED_ALERTS_TROUBLES_H
 
 #include "proto/json.h"
 

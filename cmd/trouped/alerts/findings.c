@@ -1,4 +1,4 @@
-#include "cmd/trouped/troubles/findings.h"
+#include "cmd/trouped/alerts/findings.h"
 
 #include <stdarg.h>
 #include <stdio.h>

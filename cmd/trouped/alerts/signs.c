@@ -1,4 +1,4 @@
-#include "cmd/trouped/troubles/signs.h"
+#include "cmd/trouped/alerts/signs.h"
 
 #include <stdio.h>
 #include <string.h>

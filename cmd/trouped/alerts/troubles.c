@@ -1,4 +1,4 @@
-#include "cmd/trouped/troubles/troubles.h"
+#include "cmd/trouped/alerts/troubles.h"
 
 #include <stdatomic.h>
 #include <stdio.h>
@@ -7,12 +7,12 @@
 #include <sys/prctl.h>
 #include <uv.h>
 
+#include "cmd/trouped/alerts/last_backup.h"
+#include "cmd/trouped/alerts/neighbours.h"
+#include "cmd/trouped/alerts/signs.h"
+#include "cmd/trouped/alerts/spells.h"
+#include "cmd/trouped/alerts/workers.h"
 #include "cmd/trouped/consumers/consumers.h"
-#include "cmd/trouped/troubles/last_backup.h"
-#include "cmd/trouped/troubles/neighbours.h"
-#include "cmd/trouped/troubles/signs.h"
-#include "cmd/trouped/troubles/spells.h"
-#include "cmd/trouped/troubles/workers.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -5,10 +5,10 @@
  *
  * Threads: one.
  */
-#ifndef CMD_TROUPED_TROUBLES_SPELLS_H
-#define CMD_TROUPED_TROUBLES_SPELLS_H
+#ifndef CMD_TROUPED_ALERTS_SPELLS_H
+#define CMD_TROUPED_ALERTS_SPELLS_H
 
-#include "cmd/trouped/troubles/findings.h"
+#include "cmd/trouped/alerts/findings.h"
 
 #define TD_SPELL_VIEWS 256u
 #define TD_SPELL_ERROR 512u
