@@ -6,8 +6,8 @@
 #include <strings.h>
 
 #include "cmd/text.h"
-#include "cmd/trouped/listener/listener.h"
 #include "cmd/trouped/machine.h"
+#include "cmd/trouped/rpc/listener.h"
 #include "cmd/trouped/value.h"
 #include "proto/client/url.h"
 #include "runtime/base/assert.h"

@@ -56,7 +56,7 @@ struct td_config {
 	bool examples;         /* the applications that are built in run */
 	bool general_routes;   /* over HTTP: of every aggregate and view, for operators, pages */
 	struct td_list routes; /* groups of them; none: all */
-	struct td_list allowed_hosts, allowed_origins; /* listener/origins.h */
+	struct td_list allowed_hosts, allowed_origins; /* rpc/origins.h */
 	bool listen_anywhere;
 	struct td_config_safety safety;
 	enum rt_log_level log_level;

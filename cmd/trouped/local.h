@@ -10,7 +10,7 @@
 #define CMD_TROUPED_LOCAL_H
 
 #include "cmd/trouped/config.h"
-#include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/rpc/listener.h"
 
 struct td_local;
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/rpc/listener.h"
 #include "cmd/trouped/value.h"
 #include "runtime/base/assert.h"
 

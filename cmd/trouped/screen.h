@@ -9,7 +9,7 @@
 #include "actors/contract/registry.h"
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/keys.h"
-#include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/rpc/listener.h"
 #include "sharding/node/node.h"
 
 struct td_screen {

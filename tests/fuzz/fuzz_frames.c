@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/listener/frames.h"
+#include "cmd/trouped/rpc/frames.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/wire.h"
 #include "runtime/base/assert.h"

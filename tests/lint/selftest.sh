@@ -78,7 +78,7 @@ layers 'the receiver has a socket' 0 proto/queue/receiver.c '#include <nng/nng.h
 layers 'what it sorts with has none' 1 proto/queue/sequence.c '#include <nng/nng.h>'
 layers 'nor a clock' 1 proto/queue/heads.c '#include <time.h>'
 layers 'product reads tests' 1 cmd/troupe/a.c '#include "tests/support/test.h"'
-layers 'tests read everything' 0 tests/unit/cmd/a.c '#include "cmd/trouped/listener/listener.h"'
+layers 'tests read everything' 0 tests/unit/cmd/a.c '#include "cmd/trouped/rpc/listener.h"'
 layers 'stand-alone fence' 1 runtime/sched/a.c 'atomic_thread_fence(memory_order_acquire);'
 
 printf 'static int answer(void)\n{\n}\n' > "$copy/a.c"

@@ -1,7 +1,7 @@
 /*
  * cors.h - requests from browsers: the Host check, pages of other origins, and CORS.
  *
- * listener/origins.h has the settings. An allowed origin never gets credentials: its pages send a
+ * rpc/origins.h has the settings. An allowed origin never gets credentials: its pages send a
  * token in Authorization, and the cookie stays with the node's own pages.
  *
  * Threads: the gateway's.

@@ -11,7 +11,7 @@
 #define CMD_TROUPED_GATEWAY_GATEWAY_H
 
 #include "actors/contract/registry.h"
-#include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/rpc/listener.h"
 #include "runtime/base/err.h"
 #include "sharding/node/node.h"
 

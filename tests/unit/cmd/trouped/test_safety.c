@@ -2,7 +2,7 @@
 #include <unistd.h>
 
 #include "cmd/trouped/address.h"
-#include "cmd/trouped/listener/origins.h"
+#include "cmd/trouped/rpc/origins.h"
 #include "tests/support/test.h"
 
 #define ZEROS      "0000000000000000"

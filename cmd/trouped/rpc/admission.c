@@ -1,4 +1,4 @@
-#include "cmd/trouped/listener/admission.h"
+#include "cmd/trouped/rpc/admission.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Connections in the lobby that nobody knows yet: their turns, and who goes when room is short. */
-#include "cmd/trouped/listener/connection.h"
+#include "cmd/trouped/rpc/connection.h"
 #include "runtime/base/container.h"
 
 static struct td_connection *strangers_connection(struct rt_stranger *stranger)

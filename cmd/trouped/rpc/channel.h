@@ -5,8 +5,8 @@
  * Memory:   the caller's, zeroed but for `fd` and `offer`. An idle one has no buffer.
  * Blocking: never.
  */
-#ifndef CMD_TROUPED_LISTENER_CHANNEL_H
-#define CMD_TROUPED_LISTENER_CHANNEL_H
+#ifndef CMD_TROUPED_RPC_CHANNEL_H
+#define CMD_TROUPED_RPC_CHANNEL_H
 
 #include "runtime/tls/tls.h"
 

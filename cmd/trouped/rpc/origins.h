@@ -7,8 +7,8 @@
  *
  * Threads: any; the settings do not change once the node runs.
  */
-#ifndef CMD_TROUPED_LISTENER_ORIGINS_H
-#define CMD_TROUPED_LISTENER_ORIGINS_H
+#ifndef CMD_TROUPED_RPC_ORIGINS_H
+#define CMD_TROUPED_RPC_ORIGINS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -7,11 +7,11 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "cmd/trouped/listener/frames.h"
+#include "cmd/trouped/rpc/frames.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/certificates.h"
 #include "tests/support/test.h"
-#include "tests/unit/cmd/trouped/listener/house.h"
+#include "tests/unit/cmd/trouped/rpc/house.h"
 
 #define OK       TROUPE__CODE__CODE_OK
 #define COMMAND  TROUPE__KIND__KIND_COMMAND

@@ -1,4 +1,4 @@
-#include "cmd/trouped/listener/frames.h"
+#include "cmd/trouped/rpc/frames.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,10 +5,10 @@
  *
  * Threads: that of the peer's hall.
  */
-#ifndef CMD_TROUPED_LISTENER_ADMISSION_H
-#define CMD_TROUPED_LISTENER_ADMISSION_H
+#ifndef CMD_TROUPED_RPC_ADMISSION_H
+#define CMD_TROUPED_RPC_ADMISSION_H
 
-#include "cmd/trouped/listener/listener_core.h"
+#include "cmd/trouped/rpc/listener_core.h"
 
 #define TD_PEER_MESSAGES_MAX 256u
 #define TD_REST_REFUSED_MS   10u /* how long a connection is not read after it lacked a permission */

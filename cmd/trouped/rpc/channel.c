@@ -1,4 +1,4 @@
-#include "cmd/trouped/listener/channel.h"
+#include "cmd/trouped/rpc/channel.h"
 
 #include <errno.h>
 #include <sys/socket.h>

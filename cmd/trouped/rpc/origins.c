@@ -1,4 +1,4 @@
-#include "cmd/trouped/listener/origins.h"
+#include "cmd/trouped/rpc/origins.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

@@ -6,8 +6,8 @@
  *         buffer that grows with what has come, not with what is announced.
  * Limits: TD_FRAME_BYTES_MAX. As in nng, a request that has made too many hops is passed over.
  */
-#ifndef CMD_TROUPED_LISTENER_FRAMES_H
-#define CMD_TROUPED_LISTENER_FRAMES_H
+#ifndef CMD_TROUPED_RPC_FRAMES_H
+#define CMD_TROUPED_RPC_FRAMES_H
 
 #include <stdbool.h>
 #include <stdint.h>

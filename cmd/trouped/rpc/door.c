@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/listener/admission.h"
+#include "cmd/trouped/rpc/admission.h"
 #include "proto/call_kinds.h"
 #include "proto/json.h"
 #include "runtime/base/assert.h"

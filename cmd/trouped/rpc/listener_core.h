@@ -20,15 +20,15 @@
  *
  * So clients that come, go, shake hands, guess or stall cost the workers nothing.
  */
-#ifndef CMD_TROUPED_LISTENER_LISTENER_CORE_H
-#define CMD_TROUPED_LISTENER_LISTENER_CORE_H
+#ifndef CMD_TROUPED_RPC_LISTENER_CORE_H
+#define CMD_TROUPED_RPC_LISTENER_CORE_H
 
 #include <stdatomic.h>
 #include <sys/queue.h>
 
 #include "cmd/trouped/auth/share.h"
-#include "cmd/trouped/listener/frames.h"
-#include "cmd/trouped/listener/listener.h"
+#include "cmd/trouped/rpc/frames.h"
+#include "cmd/trouped/rpc/listener.h"
 #include "proto/client/url.h"
 #include "runtime/base/annot.h"
 #include "runtime/tls/crowd.h"

@@ -12,16 +12,16 @@
  *           newcomers: runtime/tls/crowd.h.
  * Blocking: close waits for the calls under way; the node must still answer them or have done so.
  */
-#ifndef CMD_TROUPED_LISTENER_LISTENER_H
-#define CMD_TROUPED_LISTENER_LISTENER_H
+#ifndef CMD_TROUPED_RPC_LISTENER_H
+#define CMD_TROUPED_RPC_LISTENER_H
 
 #include <stddef.h>
 #include <stdint.h>
 
 #include "cmd/trouped/alerts/troubles.h"
 #include "cmd/trouped/auth/guard.h"
-#include "cmd/trouped/listener/origins.h"
 #include "cmd/trouped/metrics/tally.h"
+#include "cmd/trouped/rpc/origins.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"
 #include "runtime/tls/tls.h"

@@ -1,6 +1,6 @@
 /* A connection over tcp or ipc, on the loop of its hall. All that has come is read at once, and all
  * answers of a turn are written at once. An idle one has no buffer. */
-#include "cmd/trouped/listener/connection.h"
+#include "cmd/trouped/rpc/connection.h"
 
 #include <stdlib.h>
 #include <string.h>
