@@ -17,9 +17,9 @@ cmd/troupe/troupe_LIBS := -lunistring
 cmd/troupe/troupe_LDFLAGS := $(cmd/trouped/trouped_LDFLAGS)
 
 # Files served as they are, compiled in: pages.c.
-cmd_PAGES := $(sort $(wildcard cmd/trouped/gateway/pages/*.*))
-$(B)/gen/cmd/trouped/gateway/pages.inc: $(cmd_PAGES) cmd/trouped/gateway/pages cmd/module.mk
+cmd_PAGES := $(sort $(wildcard cmd/trouped/http/web/*.*))
+$(B)/gen/cmd/trouped/http/pages.inc: $(cmd_PAGES) cmd/trouped/http/web cmd/module.mk
 	@mkdir -p $(@D)
 	@i=0; for page in $(notdir $(cmd_PAGES)); do \
 	  echo "PAGE($$i, \"$$page\")"; i=$$((i + 1)); done > $@
-$(B)/cmd/trouped/gateway/pages.o: $(B)/gen/cmd/trouped/gateway/pages.inc
+$(B)/cmd/trouped/http/pages.o: $(B)/gen/cmd/trouped/http/pages.inc

@@ -4,7 +4,7 @@
 
 #include "actors/apps/flight/leg.h"
 #include "cmd/flight/report.h"
-#include "cmd/trouped/gateway/upload.h"
+#include "cmd/trouped/http/upload.h"
 #include "proto/client/now.h"
 #include "runtime/base/log.h"
 

@@ -9,7 +9,7 @@
 #include "actors/apps/flight/leg.h"
 #include "cmd/flight/job.h"
 #include "cmd/flight/report.h"
-#include "cmd/trouped/gateway/upload.h"
+#include "cmd/trouped/http/upload.h"
 #include "proto/client/now.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/date.h"

@@ -3,7 +3,7 @@
 #include <strings.h>
 
 #include "cmd/given/test.h"
-#include "cmd/trouped/gateway/router.h"
+#include "cmd/trouped/http/router.h"
 #include "proto/troupe.pb-c.h"
 
 #define STEPS_MAX 256u /* the gateway has one byte for the step in a command id */

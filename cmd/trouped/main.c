@@ -18,7 +18,7 @@
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/ending.h"
-#include "cmd/trouped/gateway/gateway.h"
+#include "cmd/trouped/http/gateway.h"
 #include "cmd/trouped/keys.h"
 #include "cmd/trouped/local.h"
 #include "cmd/trouped/porter.h"

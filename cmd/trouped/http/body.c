@@ -1,0 +1,172 @@
+#include "cmd/trouped/http/body.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <zlib.h>
+
+#include "cmd/trouped/http/limits.h"
+#include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/upload.h"
+#include "runtime/base/assert.h"
+
+#define GZIP_WINDOW  (15 + 16)
+#define UNPACK_BYTES 16384u
+
+uint64_t td_body_limit(const struct td_request *request)
+{
+	const struct td_route *route = request->routed.route;
+	bool files = route != NULL && route->upload != NULL && route->upload->bytes_max > 0;
+	return files ? route->upload->bytes_max : TD_BODY_MAX;
+}
+
+void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit)
+{
+	if (request->http.want != AC_EXCHANGE_NOTHING) {
+		return;
+	}
+	if (sent > 0) {
+		troupe_http_fail(&request->http, 413,
+			"the body is too large: it has %" PRIu64 " bytes, this path takes %" PRIu64,
+			sent, limit);
+	} else {
+		troupe_http_fail(&request->http, 413,
+			"the body is too large: this path takes %" PRIu64 " bytes%s", limit,
+			request->body.gzip != NULL ? ", unpacked" : "");
+	}
+}
+
+static void begin_gzip(struct td_request *request)
+{
+	request->body.gzip = RT_MUST(calloc(1, sizeof(*request->body.gzip)));
+	if (inflateInit2(request->body.gzip, GZIP_WINDOW) != Z_OK) {
+		free(request->body.gzip);
+		request->body.gzip = NULL;
+		td_request_fail(request, 503, "no memory to unpack the body");
+	}
+}
+
+/* Two names of the same. */
+static bool is_gzip(const char *coding)
+{
+	return strcasecmp(coding, "gzip") == 0 || strcasecmp(coding, "x-gzip") == 0;
+}
+
+/* The body of a route that reads none is neither kept nor unpacked. */
+static bool body_is_wanted(const struct td_request *request)
+{
+	const struct td_route *route = request->routed.route;
+	if (request->http.want != AC_EXCHANGE_NOTHING) {
+		return false;
+	}
+	return route->native != NULL   ? route->native->takes_fields || route->native->takes != NULL
+	       : route->upload != NULL ? route->upload->bytes_max > 0
+				       : route->route->body != NULL;
+}
+
+void td_body_begin(struct td_request *request)
+{
+	const char *coding = request->front.known[TD_HEADER_CONTENT_ENCODING];
+	const struct td_route *route = request->routed.route;
+	bool coded = coding != NULL && strcasecmp(coding, "identity") != 0;
+	if (!body_is_wanted(request)) {
+		return;
+	}
+	request->body.owner = td_share_owner(&request->who.caller);
+	if (route->upload != NULL && !coded) {
+		td_files_begin(request);
+	} else if (coded && is_gzip(coding) && route->upload == NULL) {
+		begin_gzip(request);
+	} else if (coded) {
+		td_request_fail(request, 415, "Content-Encoding is not one that this path takes");
+	}
+}
+
+static void body_keep(struct td_request *request, const char *data, size_t size)
+{
+	if (request->body.text.size + size > TD_BODY_MAX) {
+		td_body_too_large(request, 0, TD_BODY_MAX);
+	} else if (request->gateway->body_bytes + size > TD_HELD_MAX) {
+		troupe_http_header(&request->http, "Retry-After", "1");
+		td_request_fail(
+			request, 503, "too many bodies are under way: this node holds 512 MiB");
+	} else if (!td_share_take(request->body.owner, TD_SHARE_BODY_BYTES, size, TD_HELD_MAX)) {
+		td_limits_reject_share(request, "memory for bodies");
+	} else {
+		request->gateway->body_bytes += size;
+		request->body.held += size;
+		pr_text_add(&request->body.text, data, size);
+	}
+}
+
+static void body_unpack(struct td_request *request, const char *data, size_t size)
+{
+	struct z_stream_s *gzip = request->body.gzip;
+	char out[UNPACK_BYTES];
+	int got = Z_OK;
+	gzip->next_in = (Bytef *)(uintptr_t)data;
+	gzip->avail_in = (uInt)size;
+	do {
+		if (request->body.unpacked) { /* another member follows */
+			(void)inflateReset(gzip);
+		}
+		gzip->next_out = (Bytef *)out;
+		gzip->avail_out = sizeof(out);
+		got = inflate(gzip, Z_NO_FLUSH);
+		body_keep(request, out, sizeof(out) - gzip->avail_out);
+		request->body.unpacked = got == Z_STREAM_END;
+	} while (((got == Z_OK && gzip->avail_out == 0) ||
+			 (got == Z_STREAM_END && gzip->avail_in > 0)) &&
+		 request->http.want == AC_EXCHANGE_NOTHING);
+	if (got != Z_OK && got != Z_BUF_ERROR && !request->body.unpacked) {
+		td_request_fail(request, 400, "the body is not what gzip writes");
+	}
+}
+
+bool td_body_take(struct td_request *request, const char *data, size_t size)
+{
+	uint64_t limit = td_body_limit(request);
+	request->body.size += size;
+	request->client->body_bytes += size;
+	request->body.too_large = request->body.size > limit;
+	if (request->body.too_large && request->front.chunked) {
+		td_body_too_large(request, 0, limit);
+		return false;
+	}
+	if (!body_is_wanted(request) || request->body.too_large) {
+		return true; /* A body that has a length is read to its end, which is near. */
+	}
+	if (request->body.files != NULL) {
+		td_files_take(request, data, size);
+	} else if (request->body.gzip != NULL) {
+		body_unpack(request, data, size);
+	} else {
+		body_keep(request, data, size);
+	}
+	return true;
+}
+
+void td_body_end(struct td_request *request)
+{
+	if (request->body.too_large) {
+		td_body_too_large(request, request->body.size, td_body_limit(request));
+	} else if (request->body.gzip != NULL && !request->body.unpacked) {
+		td_request_fail(request, 400, "the body ends in the middle of what gzip wrote");
+	} else if (request->body.files != NULL) {
+		td_files_end(request);
+	}
+}
+
+void td_body_free(struct td_request *request)
+{
+	if (request->body.gzip != NULL) {
+		inflateEnd(request->body.gzip);
+		free(request->body.gzip);
+		request->body.gzip = NULL;
+	}
+	request->body.unpacked = false;
+	request->gateway->body_bytes -= request->body.held;
+	td_share_release(request->body.owner, TD_SHARE_BODY_BYTES, request->body.held);
+	request->body.held = 0;
+	td_files_free(request);
+}

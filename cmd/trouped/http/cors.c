@@ -1,0 +1,161 @@
+#include "cmd/trouped/http/cors.h"
+
+#include <string.h>
+
+#include "cmd/trouped/http/natives.h"
+#include "cmd/trouped/http/server.h"
+
+/* The wildcard covers the headers of applications; the names are for browsers that lack it. */
+#define EXPOSED                                                                        \
+	"ETag, Location, Allow, Retry-After, WWW-Authenticate, X-Position, X-Parked, " \
+	"Idempotent-Replayed, *"
+
+static bool cors_header_is(const struct td_front *front, enum td_header header, const char *value)
+{
+	return front->known[header] != NULL && strcmp(front->known[header], value) == 0;
+}
+
+static bool cors_reads(const struct td_front *front)
+{
+	return strcmp(front->method, "GET") == 0 || strcmp(front->method, "HEAD") == 0;
+}
+
+void td_cors_begin(struct td_request *request)
+{
+	const struct td_front *front = &request->front;
+	const char *origin = front->known[TD_HEADER_ORIGIN];
+	struct td_cors *cors = &request->cors;
+	*cors = (struct td_cors){0};
+	if (origin == NULL) {
+		/* Images, scripts, frames and links send none. A prefetch may not even name its site. */
+		cors->foreign = cors_header_is(front, TD_HEADER_FETCH_SITE, "cross-site") ||
+				cors_header_is(front, TD_HEADER_FETCH_SITE, "same-site") ||
+				(cors_header_is(front, TD_HEADER_FETCH_SITE, "none") &&
+					td_front_value(front->headers, "Sec-Purpose") != NULL);
+		return;
+	}
+	/* Behind a proxy that replaces Host, only the browser knows that a page is the node's. */
+	bool own =
+		td_origins_same(origin, front->known[TD_HEADER_HOST]) ||
+		(cors_reads(front) && cors_header_is(front, TD_HEADER_FETCH_SITE, "same-origin"));
+	cors->allowed = td_origins_find(&request->gateway->options.origins, origin);
+	cors->foreign = !own && cors->allowed == NULL;
+}
+
+/* Every browser names Gecko in User-Agent; programs that only say "Mozilla" do not. */
+static bool cors_is_browser(const struct td_front *front)
+{
+	const char *agent = front->known[TD_HEADER_USER_AGENT];
+	return front->known[TD_HEADER_ORIGIN] != NULL ||
+	       front->known[TD_HEADER_FETCH_SITE] != NULL ||
+	       (agent != NULL && strstr(agent, "Gecko") != NULL);
+}
+
+static bool cors_admit_host(struct td_request *request, const char *host)
+{
+	const struct td_gateway_options *options = &request->gateway->options;
+	const struct td_sender sender = {.browser = cors_is_browser(&request->front),
+		.loopback = td_caller_is_loopback(&request->client->pass.caller),
+		.verified = request->client->tls != NULL || td_guard_required(options->guard)};
+	if (host == NULL || td_origins_allow_host(&options->origins, host, sender)) {
+		return true;
+	}
+	/* Load balancers probe under names of their own. */
+	if (!sender.browser && td_health_is_path(request->path)) {
+		request->cors.unknown_host = true;
+		return true;
+	}
+	troupe_http_fail(&request->http, 403,
+		"the host \"%.200s\" is not allowed; if it is a name of this node, add it without "
+		"its port to --allowed-hosts",
+		host);
+	return false;
+}
+
+/* A target in absolute form names the host a second time (RFC 9112, 3.2.2). */
+static const char *cors_target_host(struct td_request *request)
+{
+	const char *target = request->front.path;
+	const char *host = target == request->path ? NULL : strstr(target, "://");
+	return host == NULL ? NULL
+			    : rt_arena_copy(&request->arena, host + 3, strcspn(host + 3, "/"));
+}
+
+static bool cors_reject(struct td_request *request)
+{
+	const char *origin = request->front.known[TD_HEADER_ORIGIN];
+	const char *host = request->front.known[TD_HEADER_HOST];
+	troupe_http_fail(&request->http, 403,
+		"a page of %.100s may not %s here, which is Host %.100s; add its origin to "
+		"--allowed-origins%s",
+		origin != NULL ? origin : "another origin",
+		cors_reads(&request->front) ? "read" : "write", host != NULL ? host : "(none)",
+		origin == NULL
+			? ", and let it use CORS (fetch, or the attribute crossorigin)"
+			: ", or let a proxy in between pass on the Host that the browser sent, "
+			  "with its port (nginx: proxy_set_header Host $http_host)");
+	return false;
+}
+
+static void cors_preflight(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	const char *headers = request->front.known[TD_HEADER_CORS_HEADERS];
+	if (request->cors.allowed == NULL) {
+		troupe_http_fail(http, 403,
+			"the origin %.200s is not allowed; add it to --allowed-origins",
+			request->front.known[TD_HEADER_ORIGIN]);
+		return;
+	}
+	troupe_http_header(
+		http, "Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE");
+	troupe_http_header(http, "Access-Control-Allow-Headers", headers != NULL ? headers : "");
+	troupe_http_header(http, "Access-Control-Max-Age", "600");
+	troupe_http_header(http, "Vary", "Access-Control-Request-Headers");
+	if (td_front_value(request->front.headers, "Access-Control-Request-Private-Network") !=
+		NULL) {
+		troupe_http_header(http, "Access-Control-Allow-Private-Network", "true");
+	}
+	troupe_http_respond(http, 204, NULL);
+}
+
+bool td_cors_admit(struct td_request *request)
+{
+	const struct td_front *front = &request->front;
+	if (!cors_admit_host(request, front->known[TD_HEADER_HOST]) ||
+		(front->path != request->path &&
+			!cors_admit_host(request, cors_target_host(request)))) {
+		return false;
+	}
+	if (front->known[TD_HEADER_CORS_METHOD] != NULL && front->known[TD_HEADER_ORIGIN] != NULL &&
+		strcmp(front->method, "OPTIONS") == 0) {
+		cors_preflight(request);
+		return false;
+	}
+	if (!request->cors.foreign || td_guard_required(request->gateway->options.guard)) {
+		return true;
+	}
+	/* A link may lead here: its page cannot read the response, and td_server_call lets it send
+	 * no command. */
+	return (cors_reads(front) && cors_header_is(front, TD_HEADER_FETCH_DEST, "document")) ||
+	       cors_reject(request);
+}
+
+bool td_cors_admit_write(struct td_request *request)
+{
+	return !request->cors.foreign || request->http.want != AC_EXCHANGE_NOTHING ||
+	       request->front.known[TD_HEADER_ORIGIN] == NULL || cors_reads(&request->front) ||
+	       cors_reject(request);
+}
+
+void td_cors_add_headers(const struct td_request *request, struct pr_text *out)
+{
+	if (request->gateway->options.origins.origin_count > 0) {
+		pr_text_str(out, "Vary: Origin\r\n");
+	}
+	if (request->cors.allowed != NULL) {
+		pr_text_str(out, "Access-Control-Allow-Origin: ");
+		pr_text_str(out, request->cors.allowed);
+		pr_text_str(out, "\r\nAccess-Control-Expose-Headers: " EXPOSED "\r\n");
+	}
+}

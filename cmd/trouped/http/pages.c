@@ -1,0 +1,111 @@
+#include "cmd/trouped/http/pages.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/applications.h"
+#include "cmd/trouped/http/groups.h"
+#include "cmd/trouped/http/server.h"
+#include "runtime/base/hash.h"
+
+#define PAGES "cmd/trouped/http/web/"
+
+/* Pages show what anybody may have written, so they run and load nothing but each other. */
+#define POLICY                                                                      \
+	"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " \
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+/* pages.inc is made by the build: a line PAGE(number, "name") for each file. */
+#define PAGE(number, name)                                                                  \
+	__asm__(".section .rodata\n.balign 16\ntd_page_" #number ":\n.incbin \"" PAGES name \
+		"\"\ntd_page_end_" #number ":\n.byte 0\n.previous\n");                      \
+	extern const char td_page_##number[], td_page_end_##number[];
+#include "cmd/trouped/http/pages.inc"
+#undef PAGE
+
+struct page {
+	const char *name, *begin, *end;
+};
+static const struct page pages[] = {
+#define PAGE(number, name) {name, td_page_##number, td_page_end_##number},
+#include "cmd/trouped/http/pages.inc"
+#undef PAGE
+	{NULL, NULL, NULL},
+};
+
+static const char *pages_type_of(const char *name)
+{
+	static const char *const known[][2] = {{".html", "text/html; charset=utf-8"},
+		{".css", "text/css; charset=utf-8"}, {".js", "text/javascript; charset=utf-8"},
+		{".svg", "image/svg+xml"}, {".json", "application/json"}, {".png", "image/png"},
+		{".txt", "text/plain; charset=utf-8"}};
+	const char *dot = strrchr(name, '.');
+	for (size_t i = 0; dot != NULL && i < sizeof(known) / sizeof(known[0]); i++) {
+		if (strcmp(dot, known[i][0]) == 0) {
+			return known[i][1];
+		}
+	}
+	return "application/octet-stream";
+}
+
+/* With --routes alone their pages stay, and say why they cannot be used. */
+bool td_pages_have_examples(const struct td_gateway *gateway)
+{
+	const struct ac_registry *registry = gateway->options.registry;
+	bool have = false;
+	for (uint32_t i = 0; !have && i < ac_registry_application_count(registry); i++) {
+		have = cmd_applications_is_example(ac_registry_application_at(registry, i));
+	}
+	return have;
+}
+
+static bool pages_is_of_example(const struct page *page)
+{
+	static const char *const beginnings[] = {
+		"bank.", "calculator.", "example", "gantt.", "notes.", "schedule."};
+	bool is = false;
+	for (size_t i = 0; !is && i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
+		is = strncmp(page->name, beginnings[i], strlen(beginnings[i])) == 0;
+	}
+	return is;
+}
+
+static const struct page *pages_find(const char *path)
+{
+	const char *name = path + 1; /* behind the slash */
+	name = name[0] == '\0' ? "index" : name;
+	size_t size = strlen(name);
+	for (const struct page *page = pages; page->name != NULL; page++) {
+		if (strncmp(page->name, name, size) == 0 &&
+			(page->name[size] == '\0' || strcmp(page->name + size, ".html") == 0)) {
+			return page;
+		}
+	}
+	return NULL;
+}
+
+bool td_pages_show(struct td_request *request, const char *path)
+{
+	struct troupe_http *http = &request->http;
+	const struct page *page =
+		(request->gateway->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
+	if (page == NULL ||
+		(pages_is_of_example(page) && !td_pages_have_examples(request->gateway))) {
+		return false;
+	}
+	char tag[24];
+	size_t size = (size_t)(page->end - page->begin);
+	snprintf(tag, sizeof(tag), "\"%016llx\"", (unsigned long long)rt_hash(page->begin, size));
+	troupe_http_header(http, "ETag", tag);
+	troupe_http_header(http, "Cache-Control", "no-cache"); /* ask whether it has changed */
+	troupe_http_header(http, "Content-Security-Policy", POLICY);
+	troupe_http_header(http, "X-Content-Type-Options", "nosniff");
+	troupe_http_header(http, "Referrer-Policy", "no-referrer");
+	const char *has = request->front.known[TD_HEADER_IF_NONE_MATCH];
+	if (has != NULL && strstr(has, tag) != NULL) {
+		troupe_http_respond(http, 304, NULL);
+	} else {
+		troupe_http_respond_text(http, 200, pages_type_of(page->name), page->begin, size);
+	}
+	return true;
+}
