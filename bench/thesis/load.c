@@ -1,5 +1,5 @@
 /*
- * The two scenarios of docs/thesis.md against nodes of this machine; run.py starts it.
+ * The two scenarios of docs/flight-benchmark.md against nodes of this machine; run.py starts it.
  *
  *   load write USERS LEGS FIRST STEP_USERS STEP_S PORT...
  *   load read RATE RAMP_S HOLD_S COUNTED_S FOLDER PORT...

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The load test of the flight system over HTTP, on nodes of this machine: docs/thesis.md.
+"""The load test of the flight system over HTTP, on nodes of this machine: docs/flight-benchmark.md.
 
 Without options it is the published protocol, which takes hours. Results are added to those of earlier
 runs in the same folder, and always say what was shortened. Ends with 1 if a run does not count.
@@ -24,7 +24,7 @@ from plots import plots  # noqa: E402
 from scenarios import FOLDER, ROOT, Nodes, Reading, Schedule, Writing  # noqa: E402
 from tables import Result, count_of, key, markdown, number, title  # noqa: E402
 
-PAGE = os.path.join(ROOT, "docs", "thesis.md")
+PAGE = os.path.join(ROOT, "docs", "flight-benchmark.md")
 BEGIN, END = "<!-- bench/thesis/run.py writes from here -->\n", "<!-- to here -->\n"
 SOURCE = ("2015: Dębski and Szczepanik, *Scalable Architecture of Cloud Application Based on CQRS and Event Sourcing* "
           "(AGH, 2015), on virtual machines of that year with 4 cores a node, over a network. Troupe: all nodes and "
@@ -61,7 +61,7 @@ def options() -> argparse.Namespace:
     add("--all-views", action="store_true", help="the read models of the other applications are not paused")
     where = parser.add_mutually_exclusive_group().add_argument
     where("--out", default=os.path.join(ROOT, "build", "thesis"), metavar="FOLDER", help="default: build/thesis")
-    where("--publish", action="store_true", help="into docs/thesis.md and docs/thesis/")
+    where("--publish", action="store_true", help="into docs/flight-benchmark.md and docs/thesis/")
     add = parser.add_argument_group("write").add_argument
     add("--load", type=load, nargs="+", default=published.LOADS, metavar="USERSxLEGS",
         help="default: 1250x750 1500x1000")

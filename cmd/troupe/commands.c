@@ -346,7 +346,7 @@ const struct tr_command tr_commands[] = {
 		"them.\n"
 		"In JSON stand {{id}}, {{key}}, {{other}}, {{n}}, {{uuid}}, {{1..100}}, {{text "
 		"20}}, {{a|b}}.\n"
-		"At a --rate latency counts from when a call was due. More: docs/load.md.\n"
+		"At a --rate latency counts from when a call was due. More: docs/load-testing.md.\n"
 		"  troupe bench --rate 5000 --seconds 1m --keys zipf >> before.json\n"
 		"  troupe bench --setup Open --command '9 Deposit {\"amount\": {{1..100}}}' "
 		"--query Balance\n"

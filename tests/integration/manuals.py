@@ -107,7 +107,7 @@ class Manuals(unittest.TestCase):
                           for wrong in [wrong_words(code)] if wrong], [])
 
     def test_the_tutorial_shows_the_files_of_its_folder(self):
-        shown = {name: content for _, content, name in Page("docs/tutorial.md").blocks if name}
+        shown = {name: content for _, content, name in Page("docs/c-tutorial.md").blocks if name}
         self.assertEqual(set(shown), set(os.listdir(os.path.join(ROOT, "docs", "tutorial"))))
         for name, content in shown.items():
             with open(os.path.join(ROOT, "docs", "tutorial", name)) as file:

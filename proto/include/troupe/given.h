@@ -8,7 +8,7 @@
  *     troupe_then_refused(t, "only 3 left");
  *     troupe_test_free(t);
  *
- * Steps may follow each other in any number. docs/testing.md lists what is checked unasked.
+ * Steps may follow each other in any number. docs/c-testing.md lists what is checked unasked.
  *
  * Threads: one.
  * Memory:  arguments are copied; what is returned lasts until troupe_test_free.

@@ -7,7 +7,7 @@
  *             .events = &shop__order_event__descriptor, .decide = decide, .evolve = evolve);
  *
  * `&order.aggregate` stands in the list of a troupe_module or troupe_application. The functions are
- * those of aggregate.h, and as pure. docs/tutorial.md builds one.
+ * those of aggregate.h, and as pure. docs/c-tutorial.md builds one.
  *
  * Memory: evolve assigns and never frees. The state may point to string literals, to any part of
  *         the event, and to what TROUPE_NEW, TROUPE_APPEND, troupe_format and troupe_keep give; not
