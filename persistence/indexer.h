@@ -15,7 +15,7 @@
 #include "persistence/record.h"
 #include "persistence/store.h"
 #include "runtime/base/budget.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 
 #define PS_CHUNK_RECORDS   (PS_BACKLOG_RECORDS / 4)
 #define PS_CHUNK_MS        1500u

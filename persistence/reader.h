@@ -16,7 +16,7 @@
 
 #include "persistence/record.h"
 #include "persistence/store.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 
 #define PS_READS_MAX 65536u
 

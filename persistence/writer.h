@@ -21,7 +21,7 @@
 #define PERSISTENCE_WRITER_H
 
 #include "persistence/store.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 
 struct ps_writer;
 

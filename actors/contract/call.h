@@ -14,7 +14,7 @@
 
 #include "proto/wire.h"
 #include "runtime/base/bytes.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 
 #define AC_ANSWER_INLINE 48u
 

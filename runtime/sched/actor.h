@@ -11,7 +11,7 @@
 #define RUNTIME_SCHED_ACTOR_H
 
 #include "runtime/sched/envelope.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 
 struct rt_actor;
 

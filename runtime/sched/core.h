@@ -17,8 +17,8 @@
 #include "runtime/sched/call.h"
 #include "runtime/sched/lane.h"
 #include "runtime/sched/stats.h"
+#include "runtime/sched/thread.h"
 #include "runtime/sched/wake.h"
-#include "runtime/sched/worker.h"
 
 #define RT_SLAB_CELLS    1024u
 #define RT_CELL_STATE    64u

@@ -10,7 +10,7 @@
 #define RUNTIME_SCHED_SIM_H
 
 #include "runtime/base/random.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 
 struct rt_sim;
 

@@ -8,7 +8,7 @@
 #define SHARDING_NODE_PEERS_H
 
 #include "proto/json.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/bulletins.h"
 #include "sharding/node/self.h"

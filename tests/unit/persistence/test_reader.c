@@ -1,6 +1,6 @@
 /* Which job comes next. */
 #include "persistence/reader.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 #include "tests/support/test.h"
 
 #define JOBS 40u

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "runtime/base/clock.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 #include "tests/support/test.h"
 
 #define HOUR_S 3600

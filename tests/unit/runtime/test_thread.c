@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "runtime/sched/actor.h"
-#include "runtime/sched/worker.h"
+#include "runtime/sched/thread.h"
 #include "tests/support/test.h"
 
 static struct rt_system *new_system(struct rt_system_options options)

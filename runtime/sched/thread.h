@@ -1,13 +1,13 @@
 /*
- * worker.h - the node's worker threads: one libuv loop each, actors pinned to one of them, and the
+ * thread.h - the node's worker threads: one libuv loop each, actors pinned to one of them, and the
  * door for threads that are not workers.
  *
  * Threads: rt_system_* anywhere; rt_worker_* on that worker unless said otherwise.
  * Order:   posts of one thread to one worker run in order.
  * Limits:  none for posts: they are completions of work that was itself bounded.
  */
-#ifndef RUNTIME_SCHED_WORKER_H
-#define RUNTIME_SCHED_WORKER_H
+#ifndef RUNTIME_SCHED_THREAD_H
+#define RUNTIME_SCHED_THREAD_H
 
 #include <stdbool.h>
 #include <stdint.h>
