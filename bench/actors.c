@@ -70,7 +70,7 @@ static void die(const char *what)
 static struct rt_ref spawn(uint32_t worker, const struct rt_behaviour *behaviour, void *arg)
 {
 	struct rt_ref ref;
-	if (rt_spawn(rt_system_worker(run.system, worker), behaviour, arg, &ref) != RT_OK) {
+	if (rt_spawn(rt_system_thread(run.system, worker), behaviour, arg, &ref) != RT_OK) {
 		die("cannot spawn");
 	}
 	return ref;
@@ -290,7 +290,7 @@ static enum rt_turn on_answer(struct rt_actor *self, struct rt_envelope *env, vo
 static enum rt_turn ask_once(struct rt_actor *self)
 {
 	struct sender *s = rt_actor_state(self);
-	struct rt_worker *worker = rt_actor_worker(self);
+	struct rt_thread *worker = rt_actor_thread(self);
 	struct rt_envelope *env = rt_envelope_new(worker, QUESTION);
 	if (env == NULL) {
 		die("out of memory");
@@ -334,7 +334,7 @@ static enum rt_turn spawner_turn(struct rt_actor *self, struct rt_envelope *env)
 		if (i == 64) {
 			return RT_AGAIN;
 		}
-		if (rt_spawn(rt_actor_worker(self), &tiny, NULL, &made) != RT_OK ||
+		if (rt_spawn(rt_actor_thread(self), &tiny, NULL, &made) != RT_OK ||
 			!tell(self, made, WORK, 0, 0)) {
 			die("cannot spawn");
 		}
@@ -356,11 +356,11 @@ struct starter {
 	uint32_t count;
 };
 
-static void post_starts(struct rt_worker *worker, struct rt_post *post)
+static void post_starts(struct rt_thread *worker, struct rt_post *post)
 {
 	struct starter *starter = (struct starter *)post;
 	for (uint32_t i = 0; i < starter->count; i++) {
-		if (rt_worker_tell(worker, starter->ref[i], START, NULL, 0) != RT_OK) {
+		if (rt_thread_tell(worker, starter->ref[i], START, NULL, 0) != RT_OK) {
 			die("cannot start");
 		}
 	}
@@ -372,13 +372,13 @@ static double start_and_wait(const struct rt_ref *ref, uint32_t count)
 	static struct starter starters[8];
 	memset(starters, 0, sizeof(starters));
 	for (uint32_t i = 0; i < count; i++) {
-		struct starter *starter = &starters[rt_ref_worker(ref[i])];
+		struct starter *starter = &starters[rt_ref_thread(ref[i])];
 		starter->ref[starter->count++] = ref[i];
 	}
 	uint64_t begin = rt_clock_now_ns();
 	for (uint32_t i = 0; i < run.workers; i++) {
 		starters[i].post.run = post_starts;
-		rt_worker_post_always(rt_system_worker(run.system, i), &starters[i].post);
+		rt_thread_post(rt_system_thread(run.system, i), &starters[i].post);
 	}
 	uv_sem_wait(&run.done);
 	return (double)(rt_clock_now_ns() - begin) * 1e-9;

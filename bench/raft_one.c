@@ -35,7 +35,7 @@ struct spell {
 
 struct one {
 	struct rt_post start;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct ps_writer *writer;
 	struct ps_round *round; /* being filled */
 	struct sh_replica *replica;
@@ -120,7 +120,7 @@ static void round_done(struct ps_round *round, rt_err err)
 	raft_check("commit", err);
 	if (one->kind == REPLICA || one->starting) {
 		raft_check("durable", sh_replica_durable(one->replica,
-					      rt_worker_now_ms(one->worker), one->written));
+					      rt_thread_now_ms(one->worker), one->written));
 		if (one->committed != one->expected) {
 			raft_fail("replica", "not committed");
 		}
@@ -271,7 +271,7 @@ static const struct sh_replica_port port = {.write = port_write,
 	.members = port_members};
 
 /* ---- one run ---- */
-static void begin(struct rt_worker *worker, struct rt_post *post)
+static void begin(struct rt_thread *worker, struct rt_post *post)
 {
 	struct one *one = (struct one *)(void *)post;
 	struct rt_errinfo info = {0};
@@ -288,7 +288,7 @@ static void begin(struct rt_worker *worker, struct rt_post *post)
 	if (sh_replica_open(&options, &one->replica, &info) != RT_OK) {
 		raft_fail("open", info.text);
 	}
-	raft_check("start", sh_replica_start(one->replica, rt_worker_now_ms(worker)));
+	raft_check("start", sh_replica_start(one->replica, rt_thread_now_ms(worker)));
 	one->written = sh_replica_written(one->replica);
 	ps_writer_submit(one->writer, one->round);
 }
@@ -376,7 +376,7 @@ void raft_bench_one(const char *dir, uint32_t batch, double seconds)
 	one->batch = batch;
 	one->end_ns = rt_clock_now_ns() + (uint64_t)(seconds * 1e9);
 	one->start.run = begin;
-	rt_worker_post_always(rt_system_worker(system, 0), &one->start);
+	rt_thread_post(rt_system_thread(system, 0), &one->start);
 	while (sem_wait(&one->finished) != 0) {
 		/* A signal. */
 	}

@@ -73,7 +73,7 @@ struct feeder {
 	const struct options *options;
 	struct ps_writer *writer;
 	struct ps_stage *stage;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	sem_t finished;
 	uint64_t made, done, seed, bytes;
 	uint64_t offset[BENCH_SHARDS];
@@ -128,7 +128,7 @@ static void submit(struct feeder *feeder)
 	ps_writer_submit(feeder->writer, round);
 }
 
-static void begin(struct rt_worker *worker, struct rt_post *post)
+static void begin(struct rt_thread *worker, struct rt_post *post)
 {
 	struct feeder *feeder = (struct feeder *)(void *)post;
 	feeder->worker = worker;
@@ -151,7 +151,7 @@ static double run(struct feeder *feeder, struct ps_store *store)
 	bench_check("workers", rt_system_start(system, &info), &info);
 	feeder->start.run = begin;
 	uint64_t start = rt_clock_now_ns();
-	rt_worker_post_always(rt_system_worker(system, 0), &feeder->start);
+	rt_thread_post(rt_system_thread(system, 0), &feeder->start);
 	sem_wait(&feeder->finished);
 	double durable = seconds_since(start);
 	ps_writer_stop(feeder->writer);

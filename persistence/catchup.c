@@ -5,14 +5,14 @@
 #include "runtime/base/container.h"
 
 static void wait_then(
-	struct ps_catchup *catchup, void (*run)(struct rt_worker *worker, struct rt_post *post))
+	struct ps_catchup *catchup, void (*run)(struct rt_thread *worker, struct rt_post *post))
 {
 	catchup->barrier.post.run = run;
 	catchup->barrier.worker = catchup->worker;
 	ps_stage_barrier(catchup->stage, &catchup->barrier);
 }
 
-static void catchup_finish(struct rt_worker *worker, struct rt_post *post)
+static void catchup_finish(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ps_catchup *catchup = RT_CONTAINER(post, struct ps_catchup, barrier.post);
 	(void)worker;
@@ -25,7 +25,7 @@ static void catchup_end(struct ps_catchup *catchup, rt_err err)
 	wait_then(catchup, catchup_finish);
 }
 
-static void catchup_read_page(struct rt_worker *worker, struct rt_post *post);
+static void catchup_read_page(struct rt_thread *worker, struct rt_post *post);
 
 /* A record without rows moves the watermark over what the page skipped. */
 static void stage_page(struct ps_catchup *catchup)
@@ -80,7 +80,7 @@ static void page_work(struct ps_job *job, struct ps_store *store)
 	ps_scan_run(RT_CONTAINER(job, struct ps_scan, job), store);
 }
 
-static void catchup_read_page(struct rt_worker *worker, struct rt_post *post)
+static void catchup_read_page(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ps_catchup *catchup = RT_CONTAINER(post, struct ps_catchup, barrier.post);
 	rt_err err = catchup->stopped

@@ -385,7 +385,7 @@ static void release_barriers(struct ps_indexer *indexer)
 		struct ps_barrier *barrier = indexer->waiting;
 		indexer->waiting = barrier->next; /* posted, it is the worker's */
 		barrier->post.next = NULL;
-		rt_worker_post_always(barrier->worker, &barrier->post);
+		rt_thread_post(barrier->worker, &barrier->post);
 	}
 }
 

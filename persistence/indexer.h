@@ -43,7 +43,7 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
  * would read an index with holes. */
 struct ps_barrier {
 	struct rt_post post;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct ps_barrier *next;
 };
 void ps_stage_barrier(struct ps_stage *stage, struct ps_barrier *barrier);

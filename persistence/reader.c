@@ -25,7 +25,7 @@ struct ps_reader {
 	bool stopping;
 };
 
-static void reader_run_done(struct rt_worker *worker, struct rt_post *post)
+static void reader_run_done(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ps_job *job = (struct ps_job *)(void *)post; /* post is the first member */
 	(void)worker;
@@ -65,11 +65,11 @@ static void reader_run(void *arg)
 	struct ps_job *job;
 	while ((job = reader_take(reader)) != NULL) {
 		job->work(job, reader->store);
-		rt_worker_post_always(job->worker, &job->post);
+		rt_thread_post(job->worker, &job->post);
 	}
 }
 
-rt_err ps_reader_submit(struct ps_reader *reader, struct rt_worker *worker, struct ps_job *job)
+rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job)
 {
 	RT_ASSERT(job->work != NULL && job->done != NULL);
 	job->worker = worker;

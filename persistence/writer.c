@@ -60,7 +60,7 @@ static void writer_free(struct ps_writer *writer)
 
 /* ---- rounds, on workers ---- */
 
-struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_worker *worker)
+struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *worker)
 {
 	uv_mutex_lock(&writer->lock);
 	struct ps_round *round = writer->idle;
@@ -196,7 +196,7 @@ static void writer_count_wipes(const struct ps_round *round)
 	}
 }
 
-static void writer_run_done(struct rt_worker *worker, struct rt_post *post)
+static void writer_run_done(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ps_round *round = (struct ps_round *)(void *)post; /* post is the first member */
 	(void)worker;
@@ -305,8 +305,8 @@ static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *roun
  * again at once, so it leaves the list first. */
 static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err err)
 {
-	for (uint32_t i = 0; rounds != NULL && i < rt_system_worker_count(writer->system); i++) {
-		struct rt_worker *worker = rt_system_worker(writer->system, i);
+	for (uint32_t i = 0; rounds != NULL && i < rt_system_thread_count(writer->system); i++) {
+		struct rt_thread *worker = rt_system_thread(writer->system, i);
 		struct rt_post *first = NULL;
 		struct rt_post **last = &first;
 		struct ps_round *rest = NULL;
@@ -325,7 +325,7 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 		*tail = NULL;
 		rounds = rest;
 		if (first != NULL) {
-			rt_worker_post_always(worker, first);
+			rt_thread_post(worker, first);
 		}
 	}
 	RT_ASSERT(rounds == NULL); /* every round belongs to a worker of this system */

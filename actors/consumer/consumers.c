@@ -271,7 +271,7 @@ static void consumers_run_one(struct ac_consumer *consumer)
 	ac_stream_run(consumer);
 }
 
-static void consumers_loop(struct rt_worker *worker, struct rt_post *post)
+static void consumers_loop(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ac_consumers *host = RT_CONTAINER(post, struct ac_consumers, post);
 	struct ac_consumer *consumer;
@@ -305,7 +305,7 @@ void ac_consumers_wake(struct ac_consumers *host)
 	if (!host->posted && host->leading) {
 		host->posted = true;
 		host->post = (struct rt_post){.run = consumers_loop};
-		rt_worker_post_always(host->options.worker, &host->post);
+		rt_thread_post(host->options.worker, &host->post);
 	}
 }
 
@@ -315,10 +315,10 @@ void ac_consumer_wake(struct ac_consumer *consumer)
 	ac_consumers_wake(consumer->host);
 }
 
-static void consumers_tick(struct rt_worker *worker, struct rt_timer *timer)
+static void consumers_tick(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct ac_consumers *host = RT_CONTAINER(timer, struct ac_consumers, timer);
-	uint64_t now = rt_worker_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(worker);
 	host->ticking = false;
 	for (struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers), *next; consumer != NULL;
 		consumer = next) {

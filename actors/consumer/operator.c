@@ -215,7 +215,7 @@ static void operator_continue_submit(void *arg, struct ac_call *chain)
 	continuing->host->options.submit(continuing->host->options.arg, chain);
 }
 
-static void operator_continue_finish(struct rt_worker *worker, struct rt_post *post)
+static void operator_continue_finish(struct rt_thread *worker, struct rt_post *post)
 {
 	struct operator_continuing *continuing =
 		RT_CONTAINER(post, struct operator_continuing, post);
@@ -239,7 +239,7 @@ static void operator_continue_answered(void *arg, struct ac_call *call)
 	struct operator_continuing *continuing = arg;
 	continuing->call = call;
 	continuing->post.run = operator_continue_finish;
-	rt_worker_post_always(continuing->port.worker, &continuing->post);
+	rt_thread_post(continuing->port.worker, &continuing->post);
 }
 
 bool ac_consumer_continue(struct ac_waiter *waiter)

@@ -30,7 +30,7 @@ static struct ac_call *after_end(struct ac_after *after)
 	return call;
 }
 
-static void after_time_is_up(struct rt_worker *worker, struct rt_timer *timer)
+static void after_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct ac_after *after = RT_CONTAINER(timer, struct ac_after, timer);
 	struct ac_shard *shard = after->shard;
@@ -44,7 +44,7 @@ static void after_time_is_up(struct rt_worker *worker, struct rt_timer *timer)
 
 bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale)
 {
-	struct rt_worker *worker = shard->host->worker;
+	struct rt_thread *worker = shard->host->worker;
 	if (is_ripe(shard, call) || call->in.kind == TROUPE__KIND__KIND_COMMAND) {
 		return false;
 	}
@@ -53,7 +53,7 @@ bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale)
 	after->call = call;
 	after->stale = stale;
 	TAILQ_INSERT_TAIL(&shard->afters, after, place);
-	uint64_t now = rt_worker_now_ms(worker), wait_ms = AC_AFTER_MS;
+	uint64_t now = rt_thread_now_ms(worker), wait_ms = AC_AFTER_MS;
 	if (call->deadline_ms != 0 && call->deadline_ms < now + wait_ms) {
 		wait_ms = call->deadline_ms > now ? call->deadline_ms - now : 0;
 	}

@@ -67,7 +67,7 @@ static void entity_take(struct ac_entity *entity, struct ac_call *call)
 static void entity_touch(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
-	entity->used_ms = rt_worker_now_ms(host->worker);
+	entity->used_ms = rt_thread_now_ms(host->worker);
 	if (TAILQ_FIRST(&host->uses) != entity) {
 		TAILQ_REMOVE(&host->uses, entity, use);
 		TAILQ_INSERT_HEAD(&host->uses, entity, use);
@@ -90,7 +90,7 @@ static enum rt_turn entity_turn(struct rt_actor *self, struct rt_envelope *env)
 
 void ac_entity_tell(struct ac_entity *entity, struct ac_call *call)
 {
-	rt_err err = rt_worker_tell(entity->shard->host->worker, entity->actor,
+	rt_err err = rt_thread_tell(entity->shard->host->worker, entity->actor,
 		TROUPE__KIND__KIND_COMMAND, &call, sizeof(call));
 	if (err == RT_OK) {
 		entity->queued++;

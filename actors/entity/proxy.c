@@ -257,7 +257,7 @@ static void proxy_take_own(struct ac_proxy *proxy)
 
 static void proxy_step(struct ac_proxy *proxy)
 {
-	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
+	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->worker);
 	if (now_ms < proxy->rests_until_ms) {
 		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 		return;
@@ -300,7 +300,7 @@ void ac_proxies_run(struct ac_proxies *proxies)
 	}
 }
 
-static void proxies_sweep(struct rt_worker *thread, struct rt_timer *timer)
+static void proxies_sweep(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_proxies *proxies = RT_CONTAINER(timer, struct ac_proxies, sweep);
 	(void)thread;

@@ -135,6 +135,6 @@ void ac_proxy_read(struct ac_proxy *proxy); /* the next page of the history */
 void ac_proxy_end_read(struct ac_proxy *proxy);
 void ac_proxy_ask(struct ac_proxy *proxy); /* a turn without history */
 /* proxy_result.c: the post of a turn. */
-void ac_proxy_turn_is_back(struct rt_worker *thread, struct rt_post *post);
+void ac_proxy_turn_is_back(struct rt_thread *thread, struct rt_post *post);
 
 #endif

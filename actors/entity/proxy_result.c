@@ -348,7 +348,7 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 	ac_proxy_unseat(proxy);
 }
 
-void ac_proxy_turn_is_back(struct rt_worker *thread, struct rt_post *post)
+void ac_proxy_turn_is_back(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_turn *turn = (struct ac_turn *)post;
 	struct ac_proxy *proxy = turn->owner;
@@ -358,7 +358,7 @@ void ac_proxy_turn_is_back(struct rt_worker *thread, struct rt_post *post)
 		if (turn->fate == AC_TURN_DONE) {
 			result_take(proxy, rt_bytes_of(turn->result, turn->result_size));
 		} else if (turn->fate == AC_TURN_LOST) {
-			result_lost(proxy, rt_worker_now_ms(thread));
+			result_lost(proxy, rt_thread_now_ms(thread));
 		} else {
 			ac_proxy_unseat(proxy);
 		}

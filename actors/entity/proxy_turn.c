@@ -165,7 +165,7 @@ static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
 	size_t end = text->size + TURN_BYTES;
 	struct ac_fit fit;
 	bool moving = false;
-	uint64_t now_ms = rt_worker_now_ms(proxy->shard->host->worker);
+	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->worker);
 	while (proxy->calls.count > 0 && proxy->asked.count < most && text->size < end &&
 		turn_may_have(proxy, proxy->calls.first, moving) &&
 		ac_sessions_fatal_ms(proxy->shard->host->proxies.sessions, proxy->seat.type,

@@ -27,7 +27,7 @@ rt_err ac_host_read(struct ac_host *host, struct ps_job *job)
 
 const struct ac_time *ac_host_time(struct ac_host *host)
 {
-	uint64_t now_ms = rt_worker_now_ms(host->worker);
+	uint64_t now_ms = rt_thread_now_ms(host->worker);
 	if (host->wall_clock_ms != NULL) {
 		host->time = ac_clocks_time(&host->clocks, host->wall_clock_ms(), now_ms);
 	} else if (host->time.wall_ms == 0 || host->time_asked_ms != now_ms) {

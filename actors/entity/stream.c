@@ -166,7 +166,7 @@ static void events_read(struct ac_waiter *waiter)
 	}
 }
 
-static void stream_time_is_up(struct rt_worker *worker, struct rt_timer *timer)
+static void stream_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
 {
 	(void)worker;
 	struct ac_waiter *waiter = RT_CONTAINER(timer, struct ac_waiter, timer);

@@ -64,12 +64,12 @@ struct ac_positional {
 struct ac_positional *ac_positional_new(const struct ac_positional_options *options)
 {
 	struct ac_positional *positional = RT_MUST(calloc(1, sizeof(*positional)));
-	uint32_t workers = rt_system_worker_count(options->system);
+	uint32_t workers = rt_system_thread_count(options->system);
 	positional->options = *options;
 	positional->tables = RT_MUST(calloc(workers, sizeof(*positional->tables)));
 	for (uint32_t i = 0; i < workers; i++) {
 		positional->tables[i].port =
-			(struct ac_steps_port){.worker = rt_system_worker(options->system, i),
+			(struct ac_steps_port){.worker = rt_system_thread(options->system, i),
 				.submit = options->submit,
 				.arg = options->arg};
 	}
@@ -285,7 +285,7 @@ static void check_decide(struct check *check, const struct command *command)
 
 static void check_advance(struct ac_journal *journal);
 
-static void check_begin(struct rt_worker *worker, struct rt_post *post)
+static void check_begin(struct rt_thread *worker, struct rt_post *post)
 {
 	struct check *check = RT_CONTAINER(post, struct check, post);
 	(void)worker;
@@ -305,7 +305,7 @@ static void check_schedule(struct check *check, const struct ac_steps_port *port
 	ac_journal_init(
 		&check->journal, port, check->waiting.first->in.command_id.data, check_advance);
 	check->post = (struct rt_post){.run = check_begin};
-	rt_worker_post_always(port->worker, &check->post);
+	rt_thread_post(port->worker, &check->post);
 }
 
 static void check_advance(struct ac_journal *journal)
@@ -340,10 +340,10 @@ static void check_advance(struct ac_journal *journal)
 }
 
 /* ---- calls ---- */
-static void positional_arrive(struct rt_worker *worker, struct rt_post *post)
+static void positional_arrive(struct rt_thread *worker, struct rt_post *post)
 {
 	struct arrival arrival = *(struct arrival *)post;
-	struct table *table = &arrival.positional->tables[rt_worker_index(worker)];
+	struct table *table = &arrival.positional->tables[rt_thread_index(worker)];
 	const uint8_t *id = arrival.call->in.command_id.data;
 	struct check **bucket = &table->buckets[(rt_hash(id, EVENT_BYTES) >> 32) % BUCKETS];
 	struct check *check = *bucket;
@@ -375,8 +375,7 @@ bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 	struct arrival *arrival = RT_MUST(malloc(sizeof(*arrival)));
 	*arrival = (struct arrival){
 		.post.run = positional_arrive, .positional = positional, .call = call};
-	rt_worker_post_always(
-		rt_system_worker(system, (uint32_t)(hash % rt_system_worker_count(system))),
+	rt_thread_post(rt_system_thread(system, (uint32_t)(hash % rt_system_thread_count(system))),
 		&arrival->post);
 	return true;
 }

@@ -24,7 +24,7 @@
 /* ---- time ---- */
 uint64_t ac_process_now_ms(const struct ac_process_runner *runner)
 {
-	return rt_worker_now_ms(runner->options.worker);
+	return rt_thread_now_ms(runner->options.worker);
 }
 
 void ac_process_soon(struct ac_process_runner *runner)
@@ -32,7 +32,7 @@ void ac_process_soon(struct ac_process_runner *runner)
 	if (!runner->posted && !runner->stopped) {
 		runner->posted = true;
 		runner->post.next = NULL;
-		rt_worker_post_always(runner->options.worker, &runner->post);
+		rt_thread_post(runner->options.worker, &runner->post);
 	}
 }
 
@@ -47,7 +47,7 @@ static void wake_at(struct ac_process_runner *runner, uint64_t at_ms)
 }
 
 /* ---- calls ---- */
-static void errand_back(struct rt_worker *worker, struct rt_post *post)
+static void errand_back(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ac_errand *errand = (struct ac_errand *)RT_CONTAINER(post, struct ac_call, post);
 	(void)worker;
@@ -60,10 +60,10 @@ static void errand_back(struct rt_worker *worker, struct rt_post *post)
 }
 
 void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call,
-	void (*run)(struct rt_worker *, struct rt_post *))
+	void (*run)(struct rt_thread *, struct rt_post *))
 {
 	call->post = (struct rt_post){.run = run};
-	rt_worker_post_always(runner->options.worker, &call->post);
+	rt_thread_post(runner->options.worker, &call->post);
 }
 
 static void errand_answered(struct ac_call *call)
@@ -396,10 +396,10 @@ static void process_learn(struct ac_process_runner *runner)
 }
 
 /* ---- turns ---- */
-static void process_work(struct rt_worker *worker, struct rt_post *post)
+static void process_work(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ac_process_runner *runner = (struct ac_process_runner *)post;
-	uint64_t now = rt_worker_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(worker);
 	bool ask = false;
 	bool poll = false;
 	runner->posted = false;
@@ -436,7 +436,7 @@ static void process_work(struct rt_worker *worker, struct rt_post *post)
 	wake_at(runner, runner->late_ms);
 }
 
-static void process_beat(struct rt_worker *worker, struct rt_timer *timer)
+static void process_beat(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct ac_process_runner *runner = RT_CONTAINER(timer, struct ac_process_runner, beat);
 	(void)worker;

@@ -77,7 +77,7 @@ uint64_t ac_process_now_ms(const struct ac_process_runner *runner);
 /* Sends all that is to be sent together, after the posts that wait for this worker now. */
 void ac_process_soon(struct ac_process_runner *runner);
 void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call,
-	void (*run)(struct rt_worker *, struct rt_post *));
+	void (*run)(struct rt_thread *, struct rt_post *));
 void ac_process_moved(struct ac_process_runner *runner);
 
 /* ---- runner_orders.c ---- */

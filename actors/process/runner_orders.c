@@ -83,7 +83,7 @@ static void process_repeat_order(struct ac_process_runner *runner, struct ac_ord
 	}
 }
 
-static void order_back(struct rt_worker *worker, struct rt_post *post)
+static void order_back(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ac_order *order = (struct ac_order *)RT_CONTAINER(post, struct ac_call, post);
 	struct ac_deed *deed = order->deed;

@@ -124,7 +124,7 @@ static void look_is_read(struct ps_job *job)
 	}
 }
 
-static void looks_unbar(struct rt_worker *worker, struct rt_post *post)
+static void looks_unbar(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ac_timers *timers = RT_CONTAINER(post, struct ac_timers, looks.barrier.post);
 	(void)worker;

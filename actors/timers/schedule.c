@@ -23,7 +23,7 @@ struct sending {
 	struct rt_post back;
 	struct ac_firing firing;
 	struct ac_timers *timers;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct ac_timer *timer;
 	struct ps_timer set;
 	uint64_t time_ms;
@@ -69,7 +69,7 @@ static void sending_end(struct sending *sending, struct rt_bytes why)
 	free(sending);
 }
 
-static void sending_take_answer(struct rt_worker *worker, struct rt_post *post)
+static void sending_take_answer(struct rt_thread *worker, struct rt_post *post)
 {
 	struct sending *sending = RT_CONTAINER(post, struct sending, back);
 	const struct pr_answer *out = &sending->call.out;
@@ -91,7 +91,7 @@ static void sending_answered(struct ac_call *call)
 {
 	struct sending *sending = (struct sending *)call;
 	sending->back = (struct rt_post){.run = sending_take_answer};
-	rt_worker_post_always(sending->worker, &sending->back);
+	rt_thread_post(sending->worker, &sending->back);
 }
 
 static void sending_send(struct sending *sending)

@@ -113,7 +113,7 @@ static int64_t timers_lead_ms(const struct ac_timers *timers)
 	       (int64_t)ac_timers_now_ms(timers);
 }
 
-static void timers_turn_take(struct rt_worker *worker, struct rt_timer *wake)
+static void timers_turn_take(struct rt_thread *worker, struct rt_timer *wake)
 {
 	struct ac_timers *timers = RT_CONTAINER(wake, struct ac_timers, wake);
 	struct timers_turn turn = {

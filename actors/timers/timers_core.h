@@ -109,7 +109,7 @@ static inline struct ac_host *ac_timers_host(const struct ac_timers *timers)
 }
 static inline uint64_t ac_timers_now_ms(const struct ac_timers *timers)
 {
-	return rt_worker_now_ms(timers->shard->host->worker);
+	return rt_thread_now_ms(timers->shard->host->worker);
 }
 /* Returns the time by a clock that is more than AC_MISSED_MS ahead of the one that timers fire by, if
  * no majority says which is right. Returns 0 otherwise. */

@@ -36,7 +36,7 @@ static void batches_post(struct ac_turns *turns, enum ac_turn_fate fate)
 		turn->fate = fate == AC_TURN_DONE && turn->result == NULL ? AC_TURN_RETURNED : fate;
 		turn->post.next = next != NULL && next->home == turn->home ? &next->post : NULL;
 		if (turn->post.next == NULL) {
-			rt_worker_post_always(first->home, &first->post);
+			rt_thread_post(first->home, &first->post);
 			first = next;
 		}
 	}

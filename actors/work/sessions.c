@@ -83,7 +83,7 @@ static uint64_t sessions_replay_share(const struct ac_sessions *sessions)
 	return AC_REPLAY_BUDGET / (count > 0 ? count : 1) + 1;
 }
 
-static void sessions_tick(struct rt_worker *thread, struct rt_timer *timer)
+static void sessions_tick(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_sessions *sessions = RT_CONTAINER(timer, struct ac_sessions, timer);
 	uv_mutex_lock(&sessions->mutex);
@@ -111,13 +111,13 @@ static void sessions_tick(struct rt_worker *thread, struct rt_timer *timer)
 	ac_sessions_unlock(sessions);
 }
 
-static void sessions_start_ticking(struct rt_worker *thread, struct rt_post *post)
+static void sessions_start_ticking(struct rt_thread *thread, struct rt_post *post)
 {
 	sessions_tick(thread, &RT_CONTAINER(post, struct ac_sessions, start)->timer);
 }
 
 /* ---- all of them ---- */
-struct ac_sessions *ac_sessions_new(struct rt_worker *timer)
+struct ac_sessions *ac_sessions_new(struct rt_thread *timer)
 {
 	struct ac_sessions *sessions = RT_MUST(calloc(1, sizeof(*sessions)));
 	uv_mutex_init(&sessions->mutex);
@@ -176,7 +176,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	if (!sessions->ticking) {
 		sessions->ticking = true;
 		sessions->start = (struct rt_post){.run = sessions_start_ticking};
-		rt_worker_post_always(sessions->thread, &sessions->start);
+		rt_thread_post(sessions->thread, &sessions->start);
 	}
 	rt_log(RT_LOG_INFO, "work", "worker %s has come", session->name);
 }

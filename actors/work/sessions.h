@@ -1,6 +1,6 @@
 /*
  * sessions.h - the workers that are connected to a node (docs/workers.md), and the way of turns to
- * them and back. "Worker" is such a program here; struct rt_worker is a thread of the node.
+ * them and back. "Worker" is such a program here; struct rt_thread is a thread of the node.
  *
  * A turn waits in its session until a poll takes it along, in a batch. It comes back exactly once,
  * as a post to the thread that gave it: with its result, or without when the session has ended.
@@ -33,7 +33,7 @@ enum ac_turn_fate {
 
 struct ac_turn {
 	struct rt_post post; /* first; `run` is the giver's */
-	struct rt_worker *home;
+	struct rt_thread *home;
 	void *owner;
 	uint32_t weight; /* the work, in calls */
 	uint32_t events; /* of the history */
@@ -50,7 +50,7 @@ struct ac_turn {
 
 /* ---- for the node ---- */
 /* timer: the thread that watches the time. */
-struct ac_sessions *ac_sessions_new(struct rt_worker *timer);
+struct ac_sessions *ac_sessions_new(struct rt_thread *timer);
 /* On that thread. Ends all sessions, and takes no more. */
 void ac_sessions_stop(struct ac_sessions *sessions);
 void ac_sessions_free(struct ac_sessions *sessions); /* no thread runs; NULL is a no-op */

@@ -92,7 +92,7 @@ struct ac_sessions {
 	struct ac_fatal_call *fatal;     /* AC_FATAL_MAX of them, or NULL */
 	_Atomic uint64_t fatal_until_ms; /* the latest of theirs */
 
-	struct rt_worker *thread; /* of the timer */
+	struct rt_thread *thread; /* of the timer */
 	struct rt_timer timer;
 	struct rt_post start;
 	bool ticking;

@@ -63,7 +63,7 @@ static void print_room(const struct td_screen *screen, FILE *to)
 	fprintf(to, "  memory        budgets of %" PRIu64 " MiB in all, of %" PRIu64 " MiB",
 		screen->budget_bytes >> 20, rt_memory_limit() >> 20);
 	if (screen->node != NULL) {
-		uint32_t workers = rt_system_worker_count(sh_node_workers(screen->node));
+		uint32_t workers = rt_system_thread_count(sh_node_workers(screen->node));
 		fprintf(to, "; %u worker thread%s", workers, workers == 1 ? "" : "s");
 	}
 	fputc('\n', to);

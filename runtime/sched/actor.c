@@ -3,14 +3,14 @@
 
 #include "runtime/sched/core.h"
 
-static struct rt_actor *cell_at(const struct rt_worker *worker, uint32_t index)
+static struct rt_actor *cell_at(const struct rt_thread *worker, uint32_t index)
 {
 	return &worker->cells.slabs[index / RT_SLAB_CELLS][index % RT_SLAB_CELLS];
 }
 
 /* ---- cells ---- */
 
-static struct rt_actor *cell_new(struct rt_worker *worker)
+static struct rt_actor *cell_new(struct rt_thread *worker)
 {
 	uint32_t index = worker->cells.made;
 	if (index >= RT_ACTORS_MAX) {
@@ -27,7 +27,7 @@ static struct rt_actor *cell_new(struct rt_worker *worker)
 	return actor;
 }
 
-static struct rt_actor *cell_take(struct rt_worker *worker)
+static struct rt_actor *cell_take(struct rt_thread *worker)
 {
 	struct rt_actor *actor = worker->cells.free;
 	if (actor != NULL) {
@@ -38,7 +38,7 @@ static struct rt_actor *cell_take(struct rt_worker *worker)
 	return cell_new(worker);
 }
 
-void rt_actor_release(struct rt_worker *worker, struct rt_actor *actor)
+void rt_actor_release(struct rt_thread *worker, struct rt_actor *actor)
 {
 	RT_ASSERT(actor->state == RT_ACTOR_DEAD && actor->head == NULL);
 	actor->run_next = worker->cells.free;
@@ -55,7 +55,7 @@ static bool is_outside(const struct rt_actor *actor)
 static const struct rt_behaviour nothing = {.name = "not started"};
 
 static void cell_fill(
-	struct rt_worker *worker, struct rt_actor *actor, const struct rt_behaviour *behaviour)
+	struct rt_thread *worker, struct rt_actor *actor, const struct rt_behaviour *behaviour)
 {
 	actor->head = actor->tail = NULL;
 	actor->run_next = NULL;
@@ -88,18 +88,18 @@ static void actor_make_state(struct rt_actor *actor)
 	}
 }
 
-static rt_err call_started(struct rt_worker *worker, struct rt_actor *actor, void *arg)
+static rt_err call_started(struct rt_thread *worker, struct rt_actor *actor, void *arg)
 {
-	struct rt_worker *outer = rt_worker_current;
-	rt_worker_current = worker;
+	struct rt_thread *outer = rt_thread_current;
+	rt_thread_current = worker;
 	actor->state = RT_ACTOR_RUNNING; /* it may send to itself and stop itself */
 	rt_err err = actor->behaviour->started(actor, arg);
 	actor->state = RT_ACTOR_IDLE;
-	rt_worker_current = outer;
+	rt_thread_current = outer;
 	return err;
 }
 
-rt_err rt_spawn(struct rt_worker *worker, const struct rt_behaviour *behaviour, void *arg,
+rt_err rt_spawn(struct rt_thread *worker, const struct rt_behaviour *behaviour, void *arg,
 	struct rt_ref *out)
 {
 	RT_DASSERT(rt_is_owner(worker));
@@ -126,7 +126,7 @@ rt_err rt_spawn(struct rt_worker *worker, const struct rt_behaviour *behaviour, 
 
 /* ---- end ---- */
 
-static void end_mailbox(struct rt_worker *worker, struct rt_actor *actor)
+static void end_mailbox(struct rt_thread *worker, struct rt_actor *actor)
 {
 	struct rt_envelope *env = actor->head;
 	worker->run.queued -= actor->count;
@@ -139,12 +139,12 @@ static void end_mailbox(struct rt_worker *worker, struct rt_actor *actor)
 	}
 }
 
-void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor)
+void rt_actor_bury(struct rt_thread *worker, struct rt_actor *actor)
 {
 	RT_ASSERT(actor->state != RT_ACTOR_DEAD && actor->state != RT_ACTOR_RUNNING);
 	bool listed = actor->state == RT_ACTOR_RUNNABLE || actor->state == RT_ACTOR_STALLED;
-	struct rt_worker *outer = rt_worker_current;
-	rt_worker_current = worker;
+	struct rt_thread *outer = rt_thread_current;
+	rt_thread_current = worker;
 	actor->state = RT_ACTOR_RUNNING; /* nothing schedules it while `stopped` sends */
 	if (actor->behaviour->stopped != NULL && (actor->flags & RT_ACTOR_UNSTARTED) == 0) {
 		actor->behaviour->stopped(actor);
@@ -167,10 +167,10 @@ void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor)
 	if (!listed) {
 		rt_actor_release(worker, actor);
 	}
-	rt_worker_current = outer;
+	rt_thread_current = outer;
 }
 
-void rt_actor_bury_all(struct rt_worker *worker)
+void rt_actor_bury_all(struct rt_thread *worker)
 {
 	for (uint32_t i = 0; i < worker->cells.made; i++) {
 		struct rt_actor *actor = cell_at(worker, i);
@@ -180,7 +180,7 @@ void rt_actor_bury_all(struct rt_worker *worker)
 	}
 }
 
-void rt_stop(struct rt_worker *worker, struct rt_ref ref)
+void rt_stop(struct rt_thread *worker, struct rt_ref ref)
 {
 	RT_DASSERT(rt_is_owner(worker));
 	struct rt_actor *actor = rt_actor_resolve(worker, ref);
@@ -206,7 +206,7 @@ struct rt_ref rt_actor_ref(const struct rt_actor *self)
 	return rt_actor_self(self);
 }
 
-struct rt_worker *rt_actor_worker(const struct rt_actor *self)
+struct rt_thread *rt_actor_thread(const struct rt_actor *self)
 {
-	return rt_worker_here(self);
+	return rt_thread_here(self);
 }

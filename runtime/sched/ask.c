@@ -40,14 +40,14 @@ struct rt_timeouts {
 
 /* ---- slots ---- */
 
-static struct rt_pending *ask_slot_at(const struct rt_worker *worker, uint32_t slot)
+static struct rt_pending *ask_slot_at(const struct rt_thread *worker, uint32_t slot)
 {
 	return &worker->asks.chunks[slot / CHUNK_SLOTS][slot % CHUNK_SLOTS];
 }
 
-static void ask_on_timer(struct rt_worker *worker, struct rt_timer *timer);
+static void ask_on_timer(struct rt_thread *worker, struct rt_timer *timer);
 
-static struct rt_pending *slot_new(struct rt_worker *worker)
+static struct rt_pending *slot_new(struct rt_thread *worker)
 {
 	uint32_t slot = worker->asks.made;
 	if (slot >= RT_PENDING_MAX) {
@@ -71,7 +71,7 @@ static struct rt_pending *slot_new(struct rt_worker *worker)
 }
 
 /* asks.free is a slot + 1, so that a zeroed worker has none. */
-static struct rt_pending *slot_take(struct rt_worker *worker, enum kind kind, struct rt_ref who)
+static struct rt_pending *slot_take(struct rt_thread *worker, enum kind kind, struct rt_ref who)
 {
 	struct rt_pending *pending;
 	if (worker->asks.free != 0) {
@@ -92,9 +92,9 @@ static struct rt_pending *slot_take(struct rt_worker *worker, enum kind kind, st
 
 /* ---- timeouts ---- */
 
-static void time_out(struct rt_worker *worker, struct rt_pending *pending);
+static void time_out(struct rt_thread *worker, struct rt_pending *pending);
 
-static void ask_list_remove(struct rt_worker *worker, struct rt_pending *pending)
+static void ask_list_remove(struct rt_thread *worker, struct rt_pending *pending)
 {
 	struct rt_timeouts *list = &worker->asks.timeouts[pending->list];
 	if (pending->prev != RT_NO_INDEX) {
@@ -111,10 +111,10 @@ static void ask_list_remove(struct rt_worker *worker, struct rt_pending *pending
 }
 
 /* The timer is not stopped when the first one is answered: it looks at the list when it fires. */
-static void on_list_timer(struct rt_worker *worker, struct rt_timer *timer)
+static void on_list_timer(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct rt_timeouts *list = (struct rt_timeouts *)timer;
-	uint64_t now_ms = rt_worker_now_ms(worker);
+	uint64_t now_ms = rt_thread_now_ms(worker);
 	while (list->first != RT_NO_INDEX) {
 		struct rt_pending *pending = ask_slot_at(worker, list->first);
 		if (pending->due_ms > now_ms) {
@@ -126,7 +126,7 @@ static void on_list_timer(struct rt_worker *worker, struct rt_timer *timer)
 	}
 }
 
-static struct rt_timeouts *ask_list_of(struct rt_worker *worker, uint32_t timeout_ms)
+static struct rt_timeouts *ask_list_of(struct rt_thread *worker, uint32_t timeout_ms)
 {
 	if (__builtin_expect(worker->asks.timeouts == NULL, 0)) {
 		worker->asks.timeouts =
@@ -148,14 +148,14 @@ static struct rt_timeouts *ask_list_of(struct rt_worker *worker, uint32_t timeou
 	return NULL;
 }
 
-static void start_timeout(struct rt_worker *worker, struct rt_pending *pending, uint32_t timeout_ms)
+static void start_timeout(struct rt_thread *worker, struct rt_pending *pending, uint32_t timeout_ms)
 {
 	struct rt_timeouts *list = ask_list_of(worker, timeout_ms);
 	if (list == NULL) {
 		rt_timer_start(worker, &pending->timer, timeout_ms);
 		return;
 	}
-	pending->due_ms = rt_worker_now_ms(worker) + timeout_ms;
+	pending->due_ms = rt_thread_now_ms(worker) + timeout_ms;
 	pending->list = (uint32_t)(list - worker->asks.timeouts);
 	pending->next = RT_NO_INDEX;
 	pending->prev = list->last;
@@ -170,7 +170,7 @@ static void start_timeout(struct rt_worker *worker, struct rt_pending *pending, 
 	}
 }
 
-static void end_timeout(struct rt_worker *worker, struct rt_pending *pending)
+static void end_timeout(struct rt_thread *worker, struct rt_pending *pending)
 {
 	if (pending->list != RT_NO_INDEX) {
 		ask_list_remove(worker, pending);
@@ -179,7 +179,7 @@ static void end_timeout(struct rt_worker *worker, struct rt_pending *pending)
 	}
 }
 
-static void alarm_unlink(struct rt_worker *worker, struct rt_pending *pending)
+static void alarm_unlink(struct rt_thread *worker, struct rt_pending *pending)
 {
 	struct rt_actor *actor = rt_actor_resolve(worker, pending->who);
 	if (pending->prev != RT_NO_INDEX) {
@@ -192,7 +192,7 @@ static void alarm_unlink(struct rt_worker *worker, struct rt_pending *pending)
 	}
 }
 
-static void slot_free(struct rt_worker *worker, struct rt_pending *pending)
+static void slot_free(struct rt_thread *worker, struct rt_pending *pending)
 {
 	RT_ASSERT(pending->kind != FREE);
 	end_timeout(worker, pending);
@@ -211,7 +211,7 @@ static uint64_t ask_id_of(const struct rt_pending *pending)
 	return (uint64_t)pending->generation << 32 | pending->slot;
 }
 
-static struct rt_pending *ask_find(struct rt_worker *worker, uint64_t id, struct rt_ref who)
+static struct rt_pending *ask_find(struct rt_thread *worker, uint64_t id, struct rt_ref who)
 {
 	uint32_t slot = (uint32_t)id;
 	if (slot >= worker->asks.made) {
@@ -222,7 +222,7 @@ static struct rt_pending *ask_find(struct rt_worker *worker, uint64_t id, struct
 	return same && rt_ref_equal(pending->who, who) ? pending : NULL;
 }
 
-void rt_pending_drop(struct rt_worker *worker, const struct rt_envelope *env)
+void rt_pending_drop(struct rt_thread *worker, const struct rt_envelope *env)
 {
 	struct rt_pending *pending = ask_find(worker, env->ask, env->to);
 	if (pending != NULL) {
@@ -230,7 +230,7 @@ void rt_pending_drop(struct rt_worker *worker, const struct rt_envelope *env)
 	}
 }
 
-void rt_pending_done(struct rt_worker *worker)
+void rt_pending_done(struct rt_thread *worker)
 {
 	for (uint32_t i = 0; i < worker->asks.made; i += CHUNK_SLOTS) {
 		free(worker->asks.chunks[i / CHUNK_SLOTS]);
@@ -241,7 +241,7 @@ void rt_pending_done(struct rt_worker *worker)
 
 /* The time is over. The slot stays until its message is handled: an answer that is in the mailbox
  * already still wins, and a cancelled alarm is recognised. */
-static void time_out(struct rt_worker *worker, struct rt_pending *pending)
+static void time_out(struct rt_thread *worker, struct rt_pending *pending)
 {
 	if (rt_actor_resolve(worker, pending->who) == NULL) {
 		slot_free(worker, pending);
@@ -261,7 +261,7 @@ static void time_out(struct rt_worker *worker, struct rt_pending *pending)
 	RT_ASSERT(err == RT_OK);
 }
 
-static void ask_on_timer(struct rt_worker *worker, struct rt_timer *timer)
+static void ask_on_timer(struct rt_thread *worker, struct rt_timer *timer)
 {
 	time_out(worker, (struct rt_pending *)timer);
 }
@@ -271,7 +271,7 @@ static void ask_on_timer(struct rt_worker *worker, struct rt_timer *timer)
 rt_err rt_ask(struct rt_actor *self, struct rt_ref to, struct rt_envelope *env, uint32_t timeout_ms,
 	rt_ask_fn *then, void *arg)
 {
-	struct rt_worker *worker = rt_worker_here(self);
+	struct rt_thread *worker = rt_thread_here(self);
 	struct rt_pending *pending = slot_take(worker, ASK, rt_actor_self(self));
 	if (pending == NULL) {
 		return RT_E_NOMEM;
@@ -292,7 +292,7 @@ rt_err rt_ask(struct rt_actor *self, struct rt_ref to, struct rt_envelope *env, 
 }
 
 static enum rt_turn continue_ask(
-	struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
+	struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	uint64_t id = env->ask;
 	struct rt_pending *pending = ask_find(worker, id, env->to);
@@ -315,7 +315,7 @@ static enum rt_turn continue_ask(
 }
 
 enum rt_turn rt_answer_turn(
-	struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
+	struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	if ((env->flags & RT_ENV_SEEN) != 0) {
 		return actor->behaviour->turn(actor, env);
@@ -343,7 +343,7 @@ enum rt_turn rt_answer_turn(
 
 /* ---- answers ---- */
 
-void rt_answer_send(struct rt_worker *worker, struct rt_envelope *env, uint32_t type)
+void rt_answer_send(struct rt_thread *worker, struct rt_envelope *env, uint32_t type)
 {
 	struct rt_ref from = env->from;
 	env->from = env->to;
@@ -358,7 +358,7 @@ void rt_reply(struct rt_actor *self, struct rt_envelope *env, uint32_t type, con
 	size_t size)
 {
 	RT_ASSERT(size <= RT_INLINE_MAX && type < RT_MSG_FIRST);
-	struct rt_worker *worker = rt_worker_here(self);
+	struct rt_thread *worker = rt_thread_here(self);
 	rt_envelope_drop(env);
 	env->type = type;
 	env->size = (uint16_t)size;
@@ -381,7 +381,7 @@ void rt_reply(struct rt_actor *self, struct rt_envelope *env, uint32_t type, con
 rt_err rt_alarm_start(struct rt_actor *self, uint64_t after_ms, uint32_t type, uint64_t word,
 	struct rt_alarm *out)
 {
-	struct rt_worker *worker = rt_worker_here(self);
+	struct rt_thread *worker = rt_thread_here(self);
 	struct rt_more *more = rt_more_of(self);
 	struct rt_pending *pending = slot_take(worker, ALARM, rt_actor_self(self));
 	if (pending == NULL) {
@@ -402,7 +402,7 @@ rt_err rt_alarm_start(struct rt_actor *self, uint64_t after_ms, uint32_t type, u
 
 bool rt_alarm_cancel(struct rt_actor *self, struct rt_alarm alarm)
 {
-	struct rt_worker *worker = rt_worker_here(self);
+	struct rt_thread *worker = rt_thread_here(self);
 	struct rt_pending *pending = ask_find(worker, alarm.bits, rt_actor_self(self));
 	if (pending == NULL || pending->kind != ALARM) {
 		return false;
@@ -411,7 +411,7 @@ bool rt_alarm_cancel(struct rt_actor *self, struct rt_alarm alarm)
 	return true;
 }
 
-void rt_alarms_end_all(struct rt_worker *worker, struct rt_more *more)
+void rt_alarms_end_all(struct rt_thread *worker, struct rt_more *more)
 {
 	while (more->alarms != RT_NO_INDEX) {
 		slot_free(worker, ask_slot_at(worker, more->alarms));

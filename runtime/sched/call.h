@@ -16,7 +16,7 @@
 #define RT_CALL_PARKED     UINT64_C(1)
 #define RT_CALL_POST       UINT64_C(2)
 #define RT_CALL_LANE(from) (UINT64_C(4) << (from))
-#define RT_WORKERS_MAX     62u
+#define RT_THREADS_MAX     62u
 
 /* Any thread, after publishing. True: the caller, and nobody else, must wake the worker. Release
  * pairs with the acquire in rt_call_take; the relaxed exchange continues the release sequence. */

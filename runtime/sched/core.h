@@ -90,7 +90,7 @@ struct rt_out {
 /* The outside world, so that a simulator can take its place. */
 struct rt_ports {
 	uint64_t (*now_ns)(void *arg);
-	void (*wake)(void *arg, struct rt_worker *worker); /* any thread */
+	void (*wake)(void *arg, struct rt_thread *worker); /* any thread */
 	void *arg;
 };
 
@@ -104,7 +104,7 @@ struct rt_run {
 	bool refused, in_slice;
 	uint64_t now_ms;
 	struct rt_post *posts_first, *posts_last; /* taken from `posts`, oldest first */
-	void (*hook)(struct rt_worker *worker, void *arg);
+	void (*hook)(struct rt_thread *worker, void *arg);
 	void *hook_arg;
 };
 
@@ -120,8 +120,8 @@ struct rt_lanes {
 	uint64_t open;            /* lanes known to hold something, as in the call word */
 	uint64_t dirty;           /* receivers with unpublished or owed envelopes */
 	uint32_t refusals_unread; /* RT_MSG_REFUSED in all mailboxes */
-	struct rt_out out[RT_WORKERS_MAX];
-	struct rt_lane *in[RT_WORKERS_MAX][2]; /* by sender and class */
+	struct rt_out out[RT_THREADS_MAX];
+	struct rt_lane *in[RT_THREADS_MAX][2]; /* by sender and class */
 };
 
 /* actor.c */
@@ -158,7 +158,7 @@ struct rt_loop {
 	uv_thread_t thread;
 };
 
-struct rt_worker {
+struct rt_thread {
 	/* Any thread. */
 	alignas(128) _Atomic uint64_t call;
 	alignas(128) _Atomic(struct rt_post *) posts; /* newest first */
@@ -174,7 +174,7 @@ struct rt_worker {
 	struct rt_cells cells;
 	struct rt_timers timers;
 	struct rt_asks asks;
-	struct rt_worker_stats stats; /* the counts, not the `now` part */
+	struct rt_thread_stats stats; /* the counts, not the `now` part */
 	struct rt_random *chaos;      /* simulated: draws the limits of a slice; else NULL */
 	uint64_t trace;
 	struct rt_lanes lanes;
@@ -192,78 +192,78 @@ struct rt_system {
 	struct rt_ports ports;
 	uint32_t worker_count;
 	enum rt_system_state state;
-	struct rt_worker **workers;
+	struct rt_thread **workers;
 	struct rt_lane *lanes;     /* [class][from][to] */
 	_Atomic uint32_t stopping; /* 1: park when idle; 2: leave */
 	uv_mutex_t mutex;
 	uv_cond_t idle; /* a worker has parked while stopping */
 };
 
-extern _Thread_local struct rt_worker *rt_worker_current;
+extern _Thread_local struct rt_thread *rt_thread_current;
 
 /* system.c: everything but loops and threads. */
 struct rt_system *rt_system_build(
 	const struct rt_system_options *options, const struct rt_ports *ports);
 
 /* loop.c */
-RT_NODISCARD rt_err rt_loop_open(struct rt_worker *worker, struct rt_errinfo *info);
+RT_NODISCARD rt_err rt_loop_open(struct rt_thread *worker, struct rt_errinfo *info);
 void rt_loop_run(void *worker); /* a thread's main */
-void rt_loop_close(struct rt_worker *worker);
-void rt_loop_wake(void *arg, struct rt_worker *worker);
+void rt_loop_close(struct rt_thread *worker);
+void rt_loop_wake(void *arg, struct rt_thread *worker);
 
 /* slice.c. Runs what is there for about budget_ns: no clock, thread or kernel but through the
  * ports. */
-void rt_slice(struct rt_worker *worker, uint64_t budget_ns);
+void rt_slice(struct rt_thread *worker, uint64_t budget_ns);
 /* Nothing to do but wait for others: nothing runnable and nothing called. */
-bool rt_slice_is_idle(const struct rt_worker *worker);
+bool rt_slice_is_idle(const struct rt_thread *worker);
 /* Waits for room elsewhere: stalled actors, refused lanes, owed answers. */
-bool rt_slice_is_stuck(const struct rt_worker *worker);
+bool rt_slice_is_stuck(const struct rt_thread *worker);
 
 /* send.c */
-void rt_publish(struct rt_worker *worker);
-void rt_intake(struct rt_worker *worker);
+void rt_publish(struct rt_thread *worker);
+void rt_intake(struct rt_thread *worker);
 /* Counts it and frees it; a request that asks gets RT_MSG_GONE instead. */
-void rt_dead_letter(struct rt_worker *worker, struct rt_envelope *env, enum rt_dead kind);
+void rt_dead_letter(struct rt_thread *worker, struct rt_envelope *env, enum rt_dead kind);
 void rt_envelope_drop(struct rt_envelope *env); /* the payload only */
-void rt_envelope_pool_done(struct rt_worker *worker);
+void rt_envelope_pool_done(struct rt_thread *worker);
 
 /* actor.c */
 /* Stops it now. Not the one whose turn it is. */
-void rt_actor_bury(struct rt_worker *worker, struct rt_actor *actor);
-void rt_actor_bury_all(struct rt_worker *worker);
+void rt_actor_bury(struct rt_thread *worker, struct rt_actor *actor);
+void rt_actor_bury_all(struct rt_thread *worker);
 /* Makes the cell of a DEAD actor free, once it is in no list. */
-void rt_actor_release(struct rt_worker *worker, struct rt_actor *actor);
+void rt_actor_release(struct rt_thread *worker, struct rt_actor *actor);
 
 /* The actor's, made on first use. */
 struct rt_more *rt_more_of(struct rt_actor *actor);
 
 /* ask.c. A turn for an envelope of the answers' class. */
 enum rt_turn rt_answer_turn(
-	struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env);
+	struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env);
 /* Turns a request around and sends it back as an answer of that type; moves env in. */
-void rt_answer_send(struct rt_worker *worker, struct rt_envelope *env, uint32_t type);
+void rt_answer_send(struct rt_thread *worker, struct rt_envelope *env, uint32_t type);
 /* An answer that will not be handled: its question is over. */
-void rt_pending_drop(struct rt_worker *worker, const struct rt_envelope *env);
-void rt_pending_done(struct rt_worker *worker);
-void rt_alarms_end_all(struct rt_worker *worker, struct rt_more *more);
+void rt_pending_drop(struct rt_thread *worker, const struct rt_envelope *env);
+void rt_pending_done(struct rt_thread *worker);
+void rt_alarms_end_all(struct rt_thread *worker, struct rt_more *more);
 
 /* post.c */
-void rt_posts_take(struct rt_worker *worker);
-bool rt_posts_run(struct rt_worker *worker, uint32_t most);
+void rt_posts_take(struct rt_thread *worker);
+bool rt_posts_run(struct rt_thread *worker, uint32_t most);
 
 /* timer.c */
-bool rt_timers_fire(struct rt_worker *worker);
+bool rt_timers_fire(struct rt_thread *worker);
 /* When the next timer is due, UINT64_MAX: never. */
-uint64_t rt_timers_next_ms(const struct rt_worker *worker);
+uint64_t rt_timers_next_ms(const struct rt_thread *worker);
 
-static inline bool rt_chance(struct rt_worker *worker, uint32_t one_in)
+static inline bool rt_chance(struct rt_thread *worker, uint32_t one_in)
 {
 	return __builtin_expect(worker->chaos != NULL, 0) &&
 	       rt_random_below(worker->chaos, one_in) == 0;
 }
 
 /* An actor of this worker. NULL: it has stopped, and its cell has the next generation. */
-static inline struct rt_actor *rt_actor_resolve(const struct rt_worker *worker, struct rt_ref ref)
+static inline struct rt_actor *rt_actor_resolve(const struct rt_thread *worker, struct rt_ref ref)
 {
 	uint32_t index = (uint32_t)ref.bits & RT_INDEX_MASK;
 	if (__builtin_expect(index >= worker->cells.made, 0)) {
@@ -274,12 +274,12 @@ static inline struct rt_actor *rt_actor_resolve(const struct rt_worker *worker, 
 }
 
 /* On its thread, or nobody runs it and the caller is no worker either (set-up, tests). */
-static inline bool rt_is_owner(const struct rt_worker *worker)
+static inline bool rt_is_owner(const struct rt_thread *worker)
 {
-	return rt_worker_current == worker || (rt_worker_current == NULL && !worker->loop.threaded);
+	return rt_thread_current == worker || (rt_thread_current == NULL && !worker->loop.threaded);
 }
 
-static inline void rt_run_push(struct rt_worker *worker, struct rt_actor *actor)
+static inline void rt_run_push(struct rt_thread *worker, struct rt_actor *actor)
 {
 	actor->state = RT_ACTOR_RUNNABLE;
 	actor->run_next = NULL;
@@ -292,7 +292,7 @@ static inline void rt_run_push(struct rt_worker *worker, struct rt_actor *actor)
 }
 
 /* Into the run queue if it has messages. */
-static inline void rt_actor_ready(struct rt_worker *worker, struct rt_actor *actor)
+static inline void rt_actor_ready(struct rt_thread *worker, struct rt_actor *actor)
 {
 	if (actor->head != NULL) {
 		rt_run_push(worker, actor);
@@ -307,14 +307,14 @@ static inline struct rt_ref rt_actor_self(const struct rt_actor *actor)
 }
 
 /* The worker that runs the caller, from the thread: one load. */
-static inline struct rt_worker *rt_worker_here(const struct rt_actor *actor)
+static inline struct rt_thread *rt_thread_here(const struct rt_actor *actor)
 {
-	struct rt_worker *worker = rt_worker_current;
+	struct rt_thread *worker = rt_thread_current;
 	RT_DASSERT(worker != NULL && worker->index == actor->address >> RT_INDEX_BITS);
 	return worker;
 }
 
-static inline void rt_envelope_put(struct rt_worker *worker, struct rt_envelope *env)
+static inline void rt_envelope_put(struct rt_thread *worker, struct rt_envelope *env)
 {
 	env->next = worker->pool.free;
 	worker->pool.free = env;

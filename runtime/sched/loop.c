@@ -12,19 +12,19 @@ static void loop_relax(void)
 #endif
 }
 
-static void loop_unpark(struct rt_worker *worker);
+static void loop_unpark(struct rt_thread *worker);
 
-void rt_loop_wake(void *arg, struct rt_worker *worker)
+void rt_loop_wake(void *arg, struct rt_thread *worker)
 {
 	(void)arg;
-	if (worker == rt_worker_current) {
+	if (worker == rt_thread_current) {
 		loop_unpark(worker); /* the callback of a descriptor: its thread is awake */
 	} else {
 		rt_wake_send(&worker->loop.wake);
 	}
 }
 
-void rt_worker_yield(struct rt_worker *worker)
+void rt_thread_yield(struct rt_thread *worker)
 {
 	if (!worker->run.in_slice) {
 		loop_unpark(worker);
@@ -32,7 +32,7 @@ void rt_worker_yield(struct rt_worker *worker)
 	}
 }
 
-uv_loop_t *rt_worker_loop(struct rt_worker *worker)
+uv_loop_t *rt_thread_loop(struct rt_thread *worker)
 {
 	return &worker->loop.uv;
 }
@@ -40,7 +40,7 @@ uv_loop_t *rt_worker_loop(struct rt_worker *worker)
 static void on_wakeup(uv_timer_t *handle);
 
 /* libuv wakes the loop for the next timer, but only while the worker is parked. */
-static void arm_wakeup(struct rt_worker *worker)
+static void arm_wakeup(struct rt_thread *worker)
 {
 	uint64_t next_ms = rt_timers_next_ms(worker);
 	if (next_ms == worker->loop.armed_ms) {
@@ -52,7 +52,7 @@ static void arm_wakeup(struct rt_worker *worker)
 		return;
 	}
 	uv_update_time(&worker->loop.uv);
-	uint64_t now_ms = rt_worker_now_ms(worker);
+	uint64_t now_ms = rt_thread_now_ms(worker);
 	(void)uv_timer_start(
 		&worker->loop.wakeup, on_wakeup, next_ms > now_ms ? next_ms - now_ms : 0, 0);
 }
@@ -62,7 +62,7 @@ static void on_idle(uv_idle_t *handle);
 /* When the other worker answers just after the spin was over, both park for every message and a
  * message takes as long as two wake-ups, for good. A worker that another one woke so soon spins
  * longer next time. */
-static void adapt_spin(struct rt_worker *worker)
+static void adapt_spin(struct rt_thread *worker)
 {
 	uint64_t least_ns = (uint64_t)worker->system->options.spin_us * 1000;
 	uint64_t called = atomic_load_explicit(&worker->call, memory_order_relaxed);
@@ -75,7 +75,7 @@ static void adapt_spin(struct rt_worker *worker)
 	}
 }
 
-static void loop_unpark(struct rt_worker *worker)
+static void loop_unpark(struct rt_thread *worker)
 {
 	if (worker->loop.parked) {
 		worker->loop.parked = false;
@@ -85,7 +85,7 @@ static void loop_unpark(struct rt_worker *worker)
 	}
 }
 
-static void loop_leave(struct rt_worker *worker)
+static void loop_leave(struct rt_thread *worker)
 {
 	rt_actor_bury_all(worker);
 	rt_publish(worker);
@@ -93,7 +93,7 @@ static void loop_leave(struct rt_worker *worker)
 	uv_stop(&worker->loop.uv);
 }
 
-static void loop_park(struct rt_worker *worker)
+static void loop_park(struct rt_thread *worker)
 {
 	arm_wakeup(worker);
 	/* Counted before the mark is set, so that whoever sees the mark twice can tell two parkings
@@ -116,7 +116,7 @@ static void loop_park(struct rt_worker *worker)
 
 /* Spins a while before the worker parks: a wake-up costs 40 us, and most answers come sooner. True:
  * somebody called. */
-static bool look_around(struct rt_worker *worker)
+static bool look_around(struct rt_thread *worker)
 {
 	uint32_t spin_us = worker->system->options.spin_us;
 	if (spin_us == RT_SPIN_NONE) {
@@ -139,7 +139,7 @@ static bool look_around(struct rt_worker *worker)
 	return false;
 }
 
-static void give_way(struct rt_worker *worker)
+static void give_way(struct rt_thread *worker)
 {
 	if ((++worker->loop.waits & 7) != 0 && worker->system->options.spin_us != RT_SPIN_NONE) {
 		for (int i = 0; i < 16; i++) {
@@ -154,7 +154,7 @@ static void give_way(struct rt_worker *worker)
  * loop costs as much as a hundred messages. */
 static void on_idle(uv_idle_t *handle)
 {
-	struct rt_worker *worker = handle->data;
+	struct rt_thread *worker = handle->data;
 	if (atomic_load_explicit(&worker->system->stopping, memory_order_relaxed) == 2) {
 		loop_leave(worker);
 		return;
@@ -183,7 +183,7 @@ static void loop_on_wake(void *worker)
 
 static void on_wakeup(uv_timer_t *handle)
 {
-	struct rt_worker *worker = handle->data;
+	struct rt_thread *worker = handle->data;
 	worker->loop.armed_ms = UINT64_MAX;
 	loop_unpark(worker);
 }
@@ -192,7 +192,7 @@ static void on_wakeup(uv_timer_t *handle)
  * timer. */
 static void on_prepare(uv_prepare_t *handle)
 {
-	struct rt_worker *worker = handle->data;
+	struct rt_thread *worker = handle->data;
 	if (!worker->loop.parked) {
 		return;
 	}
@@ -204,7 +204,7 @@ static void on_prepare(uv_prepare_t *handle)
 	}
 }
 
-rt_err rt_loop_open(struct rt_worker *worker, struct rt_errinfo *info)
+rt_err rt_loop_open(struct rt_thread *worker, struct rt_errinfo *info)
 {
 	int failed = uv_loop_init(&worker->loop.uv);
 	if (failed != 0) {
@@ -226,11 +226,11 @@ rt_err rt_loop_open(struct rt_worker *worker, struct rt_errinfo *info)
 
 void rt_loop_run(void *arg)
 {
-	struct rt_worker *worker = arg;
-	rt_worker_current = worker;
+	struct rt_thread *worker = arg;
+	rt_thread_current = worker;
 	rt_crash_thread();
 	(void)uv_run(&worker->loop.uv, UV_RUN_DEFAULT);
-	rt_worker_current = NULL;
+	rt_thread_current = NULL;
 }
 
 static void close_handle(uv_handle_t *handle, void *arg)
@@ -241,7 +241,7 @@ static void close_handle(uv_handle_t *handle, void *arg)
 	}
 }
 
-void rt_loop_close(struct rt_worker *worker)
+void rt_loop_close(struct rt_thread *worker)
 {
 	rt_wake_close(&worker->loop.wake);
 	uv_walk(&worker->loop.uv, close_handle, NULL);

@@ -1,6 +1,6 @@
 #include "runtime/sched/core.h"
 
-void rt_worker_post_always(struct rt_worker *worker, struct rt_post *post)
+void rt_thread_post(struct rt_thread *worker, struct rt_post *post)
 {
 	RT_ASSERT(post != NULL);
 	/* The list is newest first, so a chain goes in backwards. */
@@ -24,7 +24,7 @@ void rt_worker_post_always(struct rt_worker *worker, struct rt_post *post)
 	}
 }
 
-void rt_posts_take(struct rt_worker *worker)
+void rt_posts_take(struct rt_thread *worker)
 {
 	/* Acquire pairs with the release in push: what the poster wrote is ours. */
 	struct rt_post *post = atomic_exchange_explicit(&worker->posts, NULL, memory_order_acquire);
@@ -47,7 +47,7 @@ void rt_posts_take(struct rt_worker *worker)
 	worker->run.posts_last = last;
 }
 
-bool rt_posts_run(struct rt_worker *worker, uint32_t most)
+bool rt_posts_run(struct rt_thread *worker, uint32_t most)
 {
 	uint32_t count = 0;
 	while (worker->run.posts_first != NULL && count < most) {

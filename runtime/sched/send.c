@@ -8,7 +8,7 @@
 
 /* ---- pool: the first envelope of a chunk links the chunks ---- */
 
-static RT_COLD void pool_grow(struct rt_worker *worker)
+static RT_COLD void pool_grow(struct rt_thread *worker)
 {
 	struct rt_envelope *chunk =
 		RT_MUST(aligned_alloc(RT_CACHELINE, CHUNK_ENVELOPES * sizeof(struct rt_envelope)));
@@ -17,7 +17,7 @@ static RT_COLD void pool_grow(struct rt_worker *worker)
 	worker->pool.left = CHUNK_ENVELOPES - 1;
 }
 
-static struct rt_envelope *pool_take(struct rt_worker *worker)
+static struct rt_envelope *pool_take(struct rt_thread *worker)
 {
 	struct rt_envelope *env = worker->pool.free;
 	if (__builtin_expect(env != NULL, 1)) {
@@ -30,7 +30,7 @@ static struct rt_envelope *pool_take(struct rt_worker *worker)
 	return &worker->pool.chunks[CHUNK_ENVELOPES - worker->pool.left--];
 }
 
-void rt_envelope_pool_done(struct rt_worker *worker)
+void rt_envelope_pool_done(struct rt_thread *worker)
 {
 	while (worker->pool.chunks != NULL) {
 		struct rt_envelope *chunk = worker->pool.chunks;
@@ -39,7 +39,7 @@ void rt_envelope_pool_done(struct rt_worker *worker)
 	}
 }
 
-struct rt_envelope *rt_envelope_new(struct rt_worker *worker, uint32_t type)
+struct rt_envelope *rt_envelope_new(struct rt_thread *worker, uint32_t type)
 {
 	RT_DASSERT(rt_is_owner(worker));
 	struct rt_envelope *env = pool_take(worker);
@@ -63,7 +63,7 @@ void rt_envelope_drop(struct rt_envelope *env)
 	}
 }
 
-void rt_envelope_free(struct rt_worker *worker, struct rt_envelope *env)
+void rt_envelope_free(struct rt_thread *worker, struct rt_envelope *env)
 {
 	rt_envelope_drop(env);
 	rt_envelope_put(worker, env);
@@ -71,7 +71,7 @@ void rt_envelope_free(struct rt_worker *worker, struct rt_envelope *env)
 
 /* ---- here ---- */
 
-static void send_deliver(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
+static void send_deliver(struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	env->next = NULL;
 	if (actor->head == NULL) {
@@ -89,20 +89,20 @@ static void send_deliver(struct rt_worker *worker, struct rt_actor *actor, struc
 
 /* ---- elsewhere ---- */
 
-static void publish_to(struct rt_worker *worker, uint32_t to)
+static void publish_to(struct rt_thread *worker, uint32_t to)
 {
 	struct rt_out *out = &worker->lanes.out[to];
 	out->unpublished = 0;
 	bool any = rt_lane_publish(out->lane[RT_ANSWER]);
 	any |= rt_lane_publish(out->lane[RT_REQUEST]);
-	struct rt_worker *there = worker->system->workers[to];
+	struct rt_thread *there = worker->system->workers[to];
 	if (any && rt_call_ring(&there->call, RT_CALL_LANE(worker->index))) {
 		worker->stats.wakes++;
 		worker->system->ports.wake(worker->system->ports.arg, there);
 	}
 }
 
-static void send_put(struct rt_worker *worker, uint32_t to, struct rt_envelope *env)
+static void send_put(struct rt_thread *worker, uint32_t to, struct rt_envelope *env)
 {
 	struct rt_out *out = &worker->lanes.out[to];
 	rt_lane_put(out->lane[env->lane], env);
@@ -115,7 +115,7 @@ static void send_put(struct rt_worker *worker, uint32_t to, struct rt_envelope *
 
 /* An answer that finds no room in the lane waits here, in order. There are never too many: each is
  * for an actor that has a question or a refused request outstanding. */
-static void send_owe(struct rt_worker *worker, uint32_t to, struct rt_envelope *env)
+static void send_owe(struct rt_thread *worker, uint32_t to, struct rt_envelope *env)
 {
 	struct rt_out *out = &worker->lanes.out[to];
 	env->next = NULL;
@@ -128,7 +128,7 @@ static void send_owe(struct rt_worker *worker, uint32_t to, struct rt_envelope *
 	worker->lanes.dirty |= UINT64_C(1) << to;
 }
 
-static void send_settle(struct rt_worker *worker, uint32_t to)
+static void send_settle(struct rt_thread *worker, uint32_t to)
 {
 	struct rt_out *out = &worker->lanes.out[to];
 	while (out->owed_first != NULL && rt_lane_has_room(out->lane[RT_ANSWER])) {
@@ -138,7 +138,7 @@ static void send_settle(struct rt_worker *worker, uint32_t to)
 	}
 }
 
-void rt_publish(struct rt_worker *worker)
+void rt_publish(struct rt_thread *worker)
 {
 	uint64_t left = 0;
 	for (uint64_t dirty = worker->lanes.dirty; dirty != 0; dirty &= dirty - 1) {
@@ -156,19 +156,19 @@ void rt_publish(struct rt_worker *worker)
 	worker->lanes.dirty = left;
 }
 
-static bool has_too_many_refusals(struct rt_worker *worker, struct rt_ref from)
+static bool has_too_many_refusals(struct rt_thread *worker, struct rt_ref from)
 {
 	if (__builtin_expect(worker->lanes.refusals_unread == 0, 1) ||
-		rt_ref_worker(from) != worker->index) {
+		rt_ref_thread(from) != worker->index) {
 		return false;
 	}
 	const struct rt_actor *actor = rt_actor_resolve(worker, from);
 	return actor != NULL && rt_refusals_full(actor);
 }
 
-static rt_err send_away(struct rt_worker *worker, struct rt_envelope *env)
+static rt_err send_away(struct rt_thread *worker, struct rt_envelope *env)
 {
-	uint32_t to = rt_ref_worker(env->to);
+	uint32_t to = rt_ref_thread(env->to);
 	if (rt_ref_is_none(env->to) || to >= worker->system->worker_count) {
 		rt_dead_letter(worker, env, RT_DEAD_GONE);
 		return RT_OK;
@@ -188,10 +188,10 @@ static rt_err send_away(struct rt_worker *worker, struct rt_envelope *env)
 	return RT_E_FULL;
 }
 
-rt_err rt_send(struct rt_worker *worker, struct rt_envelope *env)
+rt_err rt_send(struct rt_thread *worker, struct rt_envelope *env)
 {
 	RT_DASSERT(rt_is_owner(worker));
-	if (rt_ref_worker(env->to) != worker->index) {
+	if (rt_ref_thread(env->to) != worker->index) {
 		return send_away(worker, env);
 	}
 	struct rt_actor *actor = rt_actor_resolve(worker, env->to);
@@ -207,7 +207,7 @@ rt_err rt_send(struct rt_worker *worker, struct rt_envelope *env)
 	return RT_OK;
 }
 
-static inline rt_err send_tell(struct rt_worker *worker, struct rt_ref from, struct rt_ref to,
+static inline rt_err send_tell(struct rt_thread *worker, struct rt_ref from, struct rt_ref to,
 	uint32_t type, struct rt_bytes bytes)
 {
 	RT_ASSERT(bytes.size <= RT_INLINE_MAX);
@@ -233,12 +233,12 @@ static inline rt_err send_tell(struct rt_worker *worker, struct rt_ref from, str
 rt_err rt_tell(
 	struct rt_actor *self, struct rt_ref to, uint32_t type, const void *bytes, size_t size)
 {
-	struct rt_worker *worker = rt_worker_here(self);
+	struct rt_thread *worker = rt_thread_here(self);
 	return send_tell(worker, rt_actor_self(self), to, type, rt_bytes_of(bytes, size));
 }
 
-rt_err rt_worker_tell(
-	struct rt_worker *worker, struct rt_ref to, uint32_t type, const void *bytes, size_t size)
+rt_err rt_thread_tell(
+	struct rt_thread *worker, struct rt_ref to, uint32_t type, const void *bytes, size_t size)
 {
 	return send_tell(worker, RT_REF_NONE, to, type, rt_bytes_of(bytes, size));
 }
@@ -253,16 +253,16 @@ static bool is_too_much(const struct rt_actor *actor, const struct rt_envelope *
 }
 
 /* Whether the way back has room for a refusal. */
-static bool can_refuse(struct rt_worker *worker, struct rt_ref from)
+static bool can_refuse(struct rt_thread *worker, struct rt_ref from)
 {
-	uint32_t to = rt_ref_worker(from);
+	uint32_t to = rt_ref_thread(from);
 	if (rt_ref_is_none(from) || to == worker->index || to >= worker->system->worker_count) {
 		return true;
 	}
 	return rt_lane_has_room(worker->lanes.out[to].lane[RT_ANSWER]);
 }
 
-static void send_back(struct rt_worker *worker, struct rt_envelope *env)
+static void send_back(struct rt_thread *worker, struct rt_envelope *env)
 {
 	if (rt_ref_is_none(env->from)) {
 		rt_dead_letter(worker, env, RT_DEAD_REFUSED);
@@ -277,7 +277,7 @@ static void send_back(struct rt_worker *worker, struct rt_envelope *env)
 	}
 }
 
-static void take_in(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
+static void take_in(struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	if (actor == NULL) {
 		rt_dead_letter(worker, env, RT_DEAD_GONE);
@@ -292,7 +292,7 @@ static void take_in(struct rt_worker *worker, struct rt_actor *actor, struct rt_
 
 /* False: envelopes stay in the lane because their refusals would find no room. Answers are always
  * taken, so this cannot be a circle. */
-static bool send_drain(struct rt_worker *worker, uint32_t from, enum rt_class class)
+static bool send_drain(struct rt_thread *worker, uint32_t from, enum rt_class class)
 {
 	struct rt_lane *lane = worker->lanes.in[from][class];
 	const struct rt_envelope *in;
@@ -316,7 +316,7 @@ static bool send_drain(struct rt_worker *worker, uint32_t from, enum rt_class cl
 	return in == NULL;
 }
 
-static void drain_all(struct rt_worker *worker)
+static void drain_all(struct rt_thread *worker)
 {
 	uint64_t skip = 0;
 	if (__builtin_expect(worker->chaos != NULL, 0)) {
@@ -334,7 +334,7 @@ static void drain_all(struct rt_worker *worker)
 	}
 }
 
-void rt_intake(struct rt_worker *worker)
+void rt_intake(struct rt_thread *worker)
 {
 	uint64_t called = rt_call_take(&worker->call);
 	if ((called & RT_CALL_POST) != 0) {
@@ -346,7 +346,7 @@ void rt_intake(struct rt_worker *worker)
 	}
 }
 
-void rt_actor_expect(const struct rt_worker *worker, struct rt_ref ref)
+void rt_actor_expect(const struct rt_thread *worker, struct rt_ref ref)
 {
 	uint32_t index = (uint32_t)ref.bits & RT_INDEX_MASK;
 	if (index < worker->cells.made) {

@@ -16,7 +16,7 @@ static uint64_t sim_now_ns(void *arg)
 	return ((struct rt_sim *)arg)->now_ns;
 }
 
-static void sim_wake(void *arg, struct rt_worker *worker)
+static void sim_wake(void *arg, struct rt_thread *worker)
 {
 	(void)arg;
 	(void)worker; /* every worker has its turn anyway */
@@ -68,7 +68,7 @@ uint64_t rt_sim_next_ms(const struct rt_sim *sim)
 {
 	uint64_t next_ms = UINT64_MAX;
 	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
-		const struct rt_worker *worker = sim->system->workers[i];
+		const struct rt_thread *worker = sim->system->workers[i];
 		if (!rt_slice_is_idle(worker) || rt_slice_is_stuck(worker)) {
 			return rt_sim_now_ms(sim);
 		}

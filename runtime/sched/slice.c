@@ -2,13 +2,13 @@
 #include "runtime/sched/core.h"
 
 /* The limit as it is; in a simulation any number from 1 to it. */
-static inline uint32_t slice_limit(struct rt_worker *worker, uint32_t limit)
+static inline uint32_t slice_limit(struct rt_thread *worker, uint32_t limit)
 {
 	bool simulated = __builtin_expect(worker->chaos != NULL, 0);
 	return simulated ? 1 + rt_random_below(worker->chaos, limit) : limit;
 }
 
-static void put_back(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env)
+static void put_back(struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env)
 {
 	env->next = actor->head;
 	if (actor->head == NULL) {
@@ -20,7 +20,7 @@ static void put_back(struct rt_worker *worker, struct rt_actor *actor, struct rt
 }
 
 /* The asker learns that there will be no answer. */
-static void end_failed_message(struct rt_worker *worker, struct rt_envelope *env)
+static void end_failed_message(struct rt_thread *worker, struct rt_envelope *env)
 {
 	worker->run.current = NULL;
 	rt_envelope_drop(env);
@@ -32,7 +32,7 @@ static void end_failed_message(struct rt_worker *worker, struct rt_envelope *env
 }
 
 /* What the turn said about its message. */
-static void after_message(struct rt_worker *worker, struct rt_actor *actor, struct rt_envelope *env,
+static void after_message(struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env,
 	enum rt_turn turn)
 {
 	switch (turn) {
@@ -54,7 +54,7 @@ static void after_message(struct rt_worker *worker, struct rt_actor *actor, stru
 	}
 }
 
-static enum rt_turn run_message(struct rt_worker *worker, struct rt_actor *actor)
+static enum rt_turn run_message(struct rt_thread *worker, struct rt_actor *actor)
 {
 	struct rt_envelope *env = actor->head;
 	actor->head = env->next;
@@ -94,7 +94,7 @@ static void answers_first(struct rt_actor *actor)
 	actor->tail = last[RT_REQUEST] != NULL ? last[RT_REQUEST] : last[RT_ANSWER];
 }
 
-static void after_turn(struct rt_worker *worker, struct rt_actor *actor, enum rt_turn last)
+static void after_turn(struct rt_thread *worker, struct rt_actor *actor, enum rt_turn last)
 {
 	if (last == RT_AGAIN && worker->run.refused) {
 		if (actor->refusals > 0 && rt_refusals_full(actor)) {
@@ -108,7 +108,7 @@ static void after_turn(struct rt_worker *worker, struct rt_actor *actor, enum rt
 	}
 }
 
-static void run_actor(struct rt_worker *worker, struct rt_actor *actor)
+static void run_actor(struct rt_thread *worker, struct rt_actor *actor)
 {
 	RT_DASSERT(actor->state == RT_ACTOR_RUNNABLE);
 	actor->state = RT_ACTOR_RUNNING;
@@ -138,7 +138,7 @@ static void run_actor(struct rt_worker *worker, struct rt_actor *actor)
 	}
 }
 
-static bool run_actors(struct rt_worker *worker)
+static bool run_actors(struct rt_thread *worker)
 {
 	uint32_t turns = 0;
 	uint32_t most = slice_limit(worker, RT_ROUND_TURNS);
@@ -156,7 +156,7 @@ static bool run_actors(struct rt_worker *worker)
 }
 
 /* Actors whose last send was refused try again, once a round and after the others. */
-static void slice_unstall(struct rt_worker *worker)
+static void slice_unstall(struct rt_thread *worker)
 {
 	struct rt_actor *actor = worker->run.stalled;
 	worker->run.stalled = NULL;
@@ -171,18 +171,18 @@ static void slice_unstall(struct rt_worker *worker)
 	}
 }
 
-bool rt_slice_is_idle(const struct rt_worker *worker)
+bool rt_slice_is_idle(const struct rt_thread *worker)
 {
 	return worker->run.first == NULL && worker->run.posts_first == NULL &&
 	       atomic_load_explicit(&worker->call, memory_order_relaxed) == 0;
 }
 
-bool rt_slice_is_stuck(const struct rt_worker *worker)
+bool rt_slice_is_stuck(const struct rt_thread *worker)
 {
 	return worker->run.stalled != NULL || worker->lanes.open != 0 || worker->lanes.dirty != 0;
 }
 
-static uint64_t look_at_clock(struct rt_worker *worker)
+static uint64_t look_at_clock(struct rt_thread *worker)
 {
 	const struct rt_ports *ports = &worker->system->ports;
 	uint64_t now_ns = ports->now_ns(ports->arg);
@@ -193,7 +193,7 @@ static uint64_t look_at_clock(struct rt_worker *worker)
 /* Runs the hook at the end of a turn. While more work waits, the hook waits too, for some rounds:
  * it makes fewer and larger writes and frames then, which on a busy machine is a fifth more
  * commands. */
-static void end_turn(struct rt_worker *worker)
+static void end_turn(struct rt_thread *worker)
 {
 	uint32_t most = slice_limit(worker, RT_TURN_ROUNDS);
 	if (++worker->run.rounds >= most || rt_slice_is_idle(worker)) {
@@ -202,7 +202,7 @@ static void end_turn(struct rt_worker *worker)
 	}
 }
 
-static void run_round(struct rt_worker *worker)
+static void run_round(struct rt_thread *worker)
 {
 	rt_intake(worker);
 	bool ran = rt_timers_fire(worker);
@@ -215,15 +215,15 @@ static void run_round(struct rt_worker *worker)
 	rt_publish(worker);
 }
 
-void rt_slice(struct rt_worker *worker, uint64_t budget_ns)
+void rt_slice(struct rt_thread *worker, uint64_t budget_ns)
 {
-	struct rt_worker *outer = rt_worker_current;
-	rt_worker_current = worker;
+	struct rt_thread *outer = rt_thread_current;
+	rt_thread_current = worker;
 	worker->run.in_slice = true;
 	uint64_t end = look_at_clock(worker) + budget_ns;
 	do {
 		run_round(worker);
 	} while (worker->run.first != NULL && look_at_clock(worker) < end);
 	worker->run.in_slice = false;
-	rt_worker_current = outer;
+	rt_thread_current = outer;
 }

@@ -2,7 +2,7 @@
 
 #include "runtime/sched/core.h"
 
-void rt_worker_stats(struct rt_worker *worker, struct rt_worker_stats *out)
+void rt_thread_stats(struct rt_thread *worker, struct rt_thread_stats *out)
 {
 	*out = worker->stats;
 	out->actors = worker->cells.count;
@@ -16,10 +16,10 @@ static bool is_silent(const struct rt_envelope *env)
 	return (env->flags & RT_ENV_ALARM) != 0 || env->type == RT_MSG_TIMEOUT;
 }
 
-void rt_dead_letter(struct rt_worker *worker, struct rt_envelope *env, enum rt_dead kind)
+void rt_dead_letter(struct rt_thread *worker, struct rt_envelope *env, enum rt_dead kind)
 {
 	worker->stats.dead[kind] += is_silent(env) ? 0 : 1;
-	bool answers_here = env->lane == RT_ANSWER && rt_ref_worker(env->to) == worker->index;
+	bool answers_here = env->lane == RT_ANSWER && rt_ref_thread(env->to) == worker->index;
 	if (env->lane == RT_REQUEST && env->ask != 0 && !rt_ref_is_none(env->from)) {
 		rt_answer_send(worker, env, RT_MSG_GONE);
 		return;

@@ -16,7 +16,7 @@ enum rt_dead {
 	RT_DEAD_KINDS
 };
 
-struct rt_worker_stats {
+struct rt_thread_stats {
 	uint64_t messages;            /* handled */
 	uint64_t parks, wakes;        /* times it blocked; times it woke another worker */
 	uint64_t bounced;             /* requests from other workers sent back as refused or busy */
@@ -27,6 +27,6 @@ struct rt_worker_stats {
 	uint32_t pending;             /* now: asks and alarms */
 };
 
-void rt_worker_stats(struct rt_worker *worker, struct rt_worker_stats *out);
+void rt_thread_stats(struct rt_thread *worker, struct rt_thread_stats *out);
 
 #endif

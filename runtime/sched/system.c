@@ -10,7 +10,7 @@
 #define STOP_WAIT_NS        UINT64_C(2000000000)
 #define STOP_LOOK_NS        UINT64_C(20000000)
 
-_Thread_local struct rt_worker *rt_worker_current;
+_Thread_local struct rt_thread *rt_thread_current;
 
 /* ---- building ---- */
 
@@ -20,8 +20,8 @@ static void fill_options(struct rt_system_options *options)
 		uint32_t cores = rt_cores();
 		options->workers = cores > 1 ? cores - 1 : 1;
 	}
-	if (options->workers > RT_WORKERS_MAX) {
-		options->workers = RT_WORKERS_MAX;
+	if (options->workers > RT_THREADS_MAX) {
+		options->workers = RT_THREADS_MAX;
 	}
 	if (options->spin_us == 0) {
 		options->spin_us = SPIN_US_DEFAULT;
@@ -52,8 +52,8 @@ static void build_lanes(struct rt_system *system)
 
 static void build_worker(struct rt_system *system, uint32_t index)
 {
-	size_t bytes = (sizeof(struct rt_worker) + 127) & ~(size_t)127;
-	struct rt_worker *worker = RT_MUST(aligned_alloc(128, bytes));
+	size_t bytes = (sizeof(struct rt_thread) + 127) & ~(size_t)127;
+	struct rt_thread *worker = RT_MUST(aligned_alloc(128, bytes));
 	memset(worker, 0, bytes);
 	system->workers[index] = worker;
 	worker->system = system;
@@ -76,7 +76,7 @@ struct rt_system *rt_system_build(
 	(void)uv_mutex_init(&system->mutex);
 	(void)uv_cond_init(&system->idle);
 	uint32_t count = system->options.workers;
-	system->workers = RT_MUST(calloc(count, sizeof(struct rt_worker *)));
+	system->workers = RT_MUST(calloc(count, sizeof(struct rt_thread *)));
 	system->worker_count = count;
 	for (uint32_t i = 0; i < count; i++) {
 		build_worker(system, i);
@@ -114,7 +114,7 @@ rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info)
 	RT_ASSERT(system->state == RT_SYSTEM_NEW && system->workers[0]->loop.open);
 	system->state = RT_SYSTEM_RUNNING;
 	for (uint32_t i = 0; i < system->worker_count; i++) {
-		struct rt_worker *worker = system->workers[i];
+		struct rt_thread *worker = system->workers[i];
 		int failed = uv_thread_create(&worker->loop.thread, rt_loop_run, worker);
 		if (failed != 0) {
 			rt_err err = rt_errinfo_set(info, RT_E_NOMEM, "start worker %u: %s",
@@ -131,7 +131,7 @@ static void call_all(struct rt_system *system, uint32_t stopping)
 {
 	atomic_store_explicit(&system->stopping, stopping, memory_order_relaxed);
 	for (uint32_t i = 0; i < system->worker_count; i++) {
-		struct rt_worker *worker = system->workers[i];
+		struct rt_thread *worker = system->workers[i];
 		/* The release in the call is what publishes `stopping`. */
 		if (worker->loop.threaded && rt_call_ring(&worker->call, RT_CALL_POST)) {
 			rt_loop_wake(NULL, worker);
@@ -139,7 +139,7 @@ static void call_all(struct rt_system *system, uint32_t stopping)
 	}
 }
 
-static bool is_parked(struct rt_worker *worker, uint64_t *epoch)
+static bool is_parked(struct rt_thread *worker, uint64_t *epoch)
 {
 	bool parked = !worker->loop.threaded ||
 		      atomic_load_explicit(&worker->call, memory_order_acquire) == RT_CALL_PARKED;
@@ -151,7 +151,7 @@ static bool is_parked(struct rt_worker *worker, uint64_t *epoch)
  * when all were parked, and since a worker publishes before it parks, nothing is on its way. */
 static bool all_parked(struct rt_system *system)
 {
-	uint64_t first[RT_WORKERS_MAX];
+	uint64_t first[RT_THREADS_MAX];
 	uint64_t second;
 	for (uint32_t i = 0; i < system->worker_count; i++) {
 		if (!is_parked(system->workers[i], &first[i])) {
@@ -177,13 +177,13 @@ static void wait_until_idle(struct rt_system *system)
 }
 
 /* What arrived after its worker left runs here: a post is always run. */
-static void run_late_posts(struct rt_worker *worker)
+static void run_late_posts(struct rt_thread *worker)
 {
-	rt_worker_current = worker;
+	rt_thread_current = worker;
 	do {
 		rt_posts_take(worker);
 	} while (rt_posts_run(worker, UINT32_MAX));
-	rt_worker_current = NULL;
+	rt_thread_current = NULL;
 }
 
 void rt_system_stop(struct rt_system *system)
@@ -191,7 +191,7 @@ void rt_system_stop(struct rt_system *system)
 	if (system->state == RT_SYSTEM_STOPPED) {
 		return;
 	}
-	RT_ASSERT(rt_worker_current == NULL);
+	RT_ASSERT(rt_thread_current == NULL);
 	system->state = RT_SYSTEM_STOPPED;
 	call_all(system, 1);
 	wait_until_idle(system);
@@ -217,7 +217,7 @@ static void free_in_lane(struct rt_lane *lane)
 	rt_lane_done(lane);
 }
 
-static void free_worker(struct rt_worker *worker)
+static void free_worker(struct rt_thread *worker)
 {
 	rt_actor_bury_all(worker);
 	for (uint32_t i = 0; i < worker->system->worker_count; i++) {
@@ -231,7 +231,7 @@ static void free_worker(struct rt_worker *worker)
 	}
 }
 
-static void free_memory(struct rt_worker *worker)
+static void free_memory(struct rt_thread *worker)
 {
 	rt_envelope_pool_done(worker);
 	rt_pending_done(worker);
@@ -270,55 +270,55 @@ void rt_system_free(struct rt_system *system)
 
 /* ---- looking ---- */
 
-uint32_t rt_system_worker_count(const struct rt_system *system)
+uint32_t rt_system_thread_count(const struct rt_system *system)
 {
 	return system->worker_count;
 }
 
-struct rt_worker *rt_system_worker(struct rt_system *system, uint32_t index)
+struct rt_thread *rt_system_thread(struct rt_system *system, uint32_t index)
 {
 	RT_ASSERT(index < system->worker_count);
 	return system->workers[index];
 }
 
-struct rt_system *rt_worker_system(struct rt_worker *worker)
+struct rt_system *rt_thread_system(struct rt_thread *worker)
 {
 	return worker->system;
 }
 
-uint32_t rt_worker_index(const struct rt_worker *worker)
+uint32_t rt_thread_index(const struct rt_thread *worker)
 {
 	return worker->index;
 }
 
-uint64_t rt_worker_clock_ms(struct rt_worker *worker)
+uint64_t rt_thread_clock_ms(struct rt_thread *worker)
 {
 	const struct rt_ports *ports = &worker->system->ports;
 	return ports->now_ns(ports->arg) / 1000000;
 }
 
-uint64_t rt_worker_now_ms(struct rt_worker *worker)
+uint64_t rt_thread_now_ms(struct rt_thread *worker)
 {
-	return worker->run.in_slice ? worker->run.now_ms : rt_worker_clock_ms(worker);
+	return worker->run.in_slice ? worker->run.now_ms : rt_thread_clock_ms(worker);
 }
 
-struct rt_worker *rt_worker_self(void)
+struct rt_thread *rt_thread_self(void)
 {
-	return rt_worker_current;
+	return rt_thread_current;
 }
 
-void rt_worker_set_data(struct rt_worker *worker, void *data)
+void rt_thread_set_data(struct rt_thread *worker, void *data)
 {
 	worker->data = data;
 }
 
-void *rt_worker_data(struct rt_worker *worker)
+void *rt_thread_data(struct rt_thread *worker)
 {
 	return worker->data;
 }
 
-void rt_worker_set_turn_hook(
-	struct rt_worker *worker, void (*hook)(struct rt_worker *worker, void *arg), void *arg)
+void rt_thread_set_turn_hook(
+	struct rt_thread *worker, void (*hook)(struct rt_thread *worker, void *arg), void *arg)
 {
 	worker->run.hook = hook;
 	worker->run.hook_arg = arg;

@@ -16,7 +16,7 @@
 #include "runtime/base/err.h"
 
 struct rt_system;
-struct rt_worker;
+struct rt_thread;
 
 #define RT_SPIN_NONE UINT32_MAX
 
@@ -34,45 +34,45 @@ RT_NODISCARD rt_err rt_system_start(struct rt_system *system, struct rt_errinfo 
  * rt_system_free. Idempotent. Not on a worker. */
 void rt_system_stop(struct rt_system *system);
 void rt_system_free(struct rt_system *system); /* not running; NULL is a no-op */
-uint32_t rt_system_worker_count(const struct rt_system *system);
-struct rt_worker *rt_system_worker(struct rt_system *system, uint32_t index);
+uint32_t rt_system_thread_count(const struct rt_system *system);
+struct rt_thread *rt_system_thread(struct rt_system *system, uint32_t index);
 
 /* Intrusive: the post must stay alive until run is called. A chain (next) is posted at once. */
 struct rt_post {
 	struct rt_post *next;
-	void (*run)(struct rt_worker *worker, struct rt_post *post);
+	void (*run)(struct rt_thread *worker, struct rt_post *post);
 };
-void rt_worker_post_always(struct rt_worker *worker, struct rt_post *post); /* any thread */
+void rt_thread_post(struct rt_thread *worker, struct rt_post *post); /* any thread */
 
-struct rt_system *rt_worker_system(struct rt_worker *worker);
-uint32_t rt_worker_index(const struct rt_worker *worker);
-uint64_t rt_worker_now_ms(struct rt_worker *worker);   /* monotonic, cached per slice */
-uint64_t rt_worker_clock_ms(struct rt_worker *worker); /* the same clock, read now */
+struct rt_system *rt_thread_system(struct rt_thread *worker);
+uint32_t rt_thread_index(const struct rt_thread *worker);
+uint64_t rt_thread_now_ms(struct rt_thread *worker);   /* monotonic, cached per slice */
+uint64_t rt_thread_clock_ms(struct rt_thread *worker); /* the same clock, read now */
 /* For descriptors that are served on its thread; also before it starts. Their callbacks may post and
  * start timers. */
-uv_loop_t *rt_worker_loop(struct rt_worker *worker);
+uv_loop_t *rt_thread_loop(struct rt_thread *worker);
 /* From such a callback, of which there may be thousands in a row: timers, posts and actors have a
  * slice now. Inside a slice it does nothing. */
-void rt_worker_yield(struct rt_worker *worker);
+void rt_thread_yield(struct rt_thread *worker);
 /* The worker running on this thread, or NULL. */
-struct rt_worker *rt_worker_self(void);
+struct rt_thread *rt_thread_self(void);
 /* One pointer for the layer above (the shard region). */
-void rt_worker_set_data(struct rt_worker *worker, void *data);
-void *rt_worker_data(struct rt_worker *worker);
+void rt_thread_set_data(struct rt_thread *worker, void *data);
+void *rt_thread_data(struct rt_thread *worker);
 /* Called when posts or actors ran and nothing more waits, or some rounds of them were done; always
  * before the worker parks. Where records of the turn are proposed as one batch. */
-void rt_worker_set_turn_hook(
-	struct rt_worker *worker, void (*hook)(struct rt_worker *worker, void *arg), void *arg);
+void rt_thread_set_turn_hook(
+	struct rt_thread *worker, void (*hook)(struct rt_thread *worker, void *arg), void *arg);
 
 /* One-shot timers in milliseconds, intrusive, on the owning worker. Start moves a running one. */
 struct rt_timer {
 	struct rt_timer *child, *next, *prev; /* in the heap; prev of a first child is its parent */
 	uint64_t due_ms, order;
 	uint32_t place;
-	void (*fire)(struct rt_worker *worker, struct rt_timer *timer);
+	void (*fire)(struct rt_thread *worker, struct rt_timer *timer);
 };
-void rt_timer_init(struct rt_timer *timer, void (*fire)(struct rt_worker *, struct rt_timer *));
-void rt_timer_start(struct rt_worker *worker, struct rt_timer *timer, uint64_t after_ms);
-void rt_timer_stop(struct rt_worker *worker, struct rt_timer *timer);
+void rt_timer_init(struct rt_timer *timer, void (*fire)(struct rt_thread *, struct rt_timer *));
+void rt_timer_start(struct rt_thread *worker, struct rt_timer *timer, uint64_t after_ms);
+void rt_timer_stop(struct rt_thread *worker, struct rt_timer *timer);
 
 #endif

@@ -72,12 +72,12 @@ static void timer_cut(struct rt_timer *timer)
 	}
 }
 
-void rt_timer_init(struct rt_timer *timer, void (*fire)(struct rt_worker *, struct rt_timer *))
+void rt_timer_init(struct rt_timer *timer, void (*fire)(struct rt_thread *, struct rt_timer *))
 {
 	*timer = (struct rt_timer){.fire = fire};
 }
 
-void rt_timer_stop(struct rt_worker *worker, struct rt_timer *timer)
+void rt_timer_stop(struct rt_thread *worker, struct rt_timer *timer)
 {
 	RT_DASSERT(rt_is_owner(worker));
 	if (timer->place == IDLE) {
@@ -95,23 +95,23 @@ void rt_timer_stop(struct rt_worker *worker, struct rt_timer *timer)
 	timer->place = IDLE;
 }
 
-void rt_timer_start(struct rt_worker *worker, struct rt_timer *timer, uint64_t after_ms)
+void rt_timer_start(struct rt_thread *worker, struct rt_timer *timer, uint64_t after_ms)
 {
 	RT_ASSERT(timer->fire != NULL);
 	rt_timer_stop(worker, timer);
-	uint64_t now_ms = rt_worker_now_ms(worker);
+	uint64_t now_ms = rt_thread_now_ms(worker);
 	timer->due_ms = after_ms < UINT64_MAX - now_ms ? now_ms + after_ms : UINT64_MAX;
 	timer->order = worker->timers.order++;
 	timer->place = ARMED;
 	worker->timers.first = timer_meld(worker->timers.first, timer);
 }
 
-uint64_t rt_timers_next_ms(const struct rt_worker *worker)
+uint64_t rt_timers_next_ms(const struct rt_thread *worker)
 {
 	return worker->timers.first != NULL ? worker->timers.first->due_ms : UINT64_MAX;
 }
 
-bool rt_timers_fire(struct rt_worker *worker)
+bool rt_timers_fire(struct rt_thread *worker)
 {
 	/* A timer that starts itself again at once has its turn in the next round. */
 	uint64_t end = worker->timers.order;

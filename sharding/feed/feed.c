@@ -114,7 +114,7 @@ bool sh_feed_something_new(const struct sh_feed_request *request)
 void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 {
 	struct sh_feed *feed = request->feed;
-	uint64_t now = rt_worker_now_ms(feed->options.host->worker);
+	uint64_t now = rt_thread_now_ms(feed->options.host->worker);
 	bool news = page->more = sh_feed_something_new(request);
 	bool enough = page->count > 0 || now >= request->deadline_ms || feed->stopped;
 	enum sh_feed_joined joined = request->away != NULL ? sh_feed_join(request, page)
@@ -367,7 +367,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 			feed->options.shard_count * sizeof(uint64_t));
 	}
 	uint32_t wait_ms = in->wait_ms < WAIT_MAX_MS ? in->wait_ms : WAIT_MAX_MS;
-	request->deadline_ms = rt_worker_now_ms(feed->options.host->worker) + wait_ms;
+	request->deadline_ms = rt_thread_now_ms(feed->options.host->worker) + wait_ms;
 	request->part = request->call->forwarded;
 	request->limit = in->limit;
 	request->sized = in->max_bytes != 0;
@@ -376,10 +376,10 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	return wrong;
 }
 
-static void go_quiet(struct rt_worker *worker, struct rt_timer *timer)
+static void go_quiet(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_feed *feed = RT_CONTAINER(timer, struct sh_feed, quiet);
-	uint64_t idle_ms = rt_worker_now_ms(worker) - feed->asked_ms;
+	uint64_t idle_ms = rt_thread_now_ms(worker) - feed->asked_ms;
 	bool idle = LIST_EMPTY(&feed->requests);
 	if (!idle || idle_ms < QUIET_MS) {
 		uint64_t left = idle ? QUIET_MS - idle_ms : QUIET_MS;
@@ -394,7 +394,7 @@ static void go_quiet(struct rt_worker *worker, struct rt_timer *timer)
 
 static void note_interest(struct sh_feed *feed)
 {
-	feed->asked_ms = rt_worker_now_ms(feed->options.host->worker);
+	feed->asked_ms = rt_thread_now_ms(feed->options.host->worker);
 	if (!sh_tails_wanted(feed->options.tails) && !feed->stopped) {
 		sh_tails_want(feed->options.tails, true);
 		rt_timer_start(feed->options.host->worker, &feed->quiet, QUIET_MS);

@@ -23,7 +23,7 @@
 
 static uint64_t feed_away_now_ms(const struct sh_feed_request *request)
 {
-	return rt_worker_now_ms(request->feed->options.host->worker);
+	return rt_thread_now_ms(request->feed->options.host->worker);
 }
 
 /* ---- what is lacking ---- */
@@ -207,11 +207,11 @@ static void feed_away_inquired(struct inquiry *inquiry)
 	free(inquiry);
 }
 
-static void feed_away_inquire(struct rt_worker *worker, struct rt_post *post)
+static void feed_away_inquire(struct rt_thread *worker, struct rt_post *post)
 {
 	struct inquiry *inquiry = (struct inquiry *)post;
-	struct rt_system *system = rt_worker_system(worker);
-	uint32_t workers = rt_system_worker_count(system);
+	struct rt_system *system = rt_thread_system(worker);
+	uint32_t workers = rt_system_thread_count(system);
 	if (inquiry->worker == workers) { /* back on the first one */
 		feed_away_inquired(inquiry);
 		return;
@@ -223,7 +223,7 @@ static void feed_away_inquire(struct rt_worker *worker, struct rt_post *post)
 	}
 	inquiry->worker++;
 	post->next = NULL;
-	rt_worker_post_always(rt_system_worker(system, inquiry->worker % workers), post);
+	rt_thread_post(rt_system_thread(system, inquiry->worker % workers), post);
 }
 
 /* If the position is ahead of the log here, only the leader knows more. If the shard is not here,

@@ -96,7 +96,7 @@ void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until)
 	rt_timer_start(feed->options.host->worker, &request->timer, until > now ? until - now : 0);
 }
 
-void sh_feed_time_is_up(struct rt_worker *worker, struct rt_timer *timer)
+void sh_feed_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_feed_request *request = RT_CONTAINER(timer, struct sh_feed_request, timer);
 	(void)worker;
@@ -225,7 +225,7 @@ static void look_through(struct look *look, uint64_t upto)
 	*seen = upto;
 }
 
-void sh_feed_committed_more(struct rt_worker *worker, struct rt_post *post)
+void sh_feed_committed_more(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	struct look look = {.feed = RT_CONTAINER(post, struct sh_feed, post)};
@@ -254,6 +254,6 @@ void sh_feed_progressed(struct sh_feed *feed)
 	if (atomic_fetch_add_explicit(&feed->waiting, 0, memory_order_acq_rel) > 0 &&
 		!atomic_exchange_explicit(&feed->notified, true, memory_order_acq_rel)) {
 		feed->post.next = NULL; /* No other thread posts it before notified is false. */
-		rt_worker_post_always(feed->options.host->worker, &feed->post);
+		rt_thread_post(feed->options.host->worker, &feed->post);
 	}
 }

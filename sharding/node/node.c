@@ -34,10 +34,10 @@ void sh_node_step_done(void *arg)
 	uv_mutex_unlock(&node->mutex);
 }
 
-static void run_step(struct rt_worker *worker, struct rt_post *post)
+static void run_step(struct rt_thread *worker, struct rt_post *post)
 {
 	struct step *step = (struct step *)post;
-	step->run(step->node, rt_worker_data(worker));
+	step->run(step->node, rt_thread_data(worker));
 }
 
 void sh_node_on_workers(
@@ -47,7 +47,7 @@ void sh_node_on_workers(
 	node->regions_busy = node->worker_count;
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		steps[i] = (struct step){.post = {.run = run_step}, .node = node, .run = run};
-		rt_worker_post_always(rt_system_worker(node->system, i), &steps[i].post);
+		rt_thread_post(rt_system_thread(node->system, i), &steps[i].post);
 	}
 	uv_mutex_lock(&node->mutex);
 	while (node->regions_busy > 0) {
@@ -79,9 +79,9 @@ static void node_answered(struct ac_host *host, struct ac_call *call)
 	sh_node_answered(host->owner, call);
 }
 
-static void drop_region(struct rt_worker *worker, struct rt_post *post)
+static void drop_region(struct rt_thread *worker, struct rt_post *post)
 {
-	sh_region_drop(rt_worker_data(worker),
+	sh_region_drop(rt_thread_data(worker),
 		"a write to the store failed; its outcome is unknown until restart");
 	free(post);
 }
@@ -98,7 +98,7 @@ static void store_failed(void *arg, rt_err err)
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		struct rt_post *post = RT_MUST(calloc(1, sizeof(*post)));
 		*post = (struct rt_post){.run = drop_region};
-		rt_worker_post_always(rt_system_worker(node->system, i), post);
+		rt_thread_post(rt_system_thread(node->system, i), post);
 	}
 	if (node->options.failed != NULL) {
 		node->options.failed(node->options.arg, stats.failure);
@@ -125,9 +125,9 @@ static void feed_frame(void *arg, uint64_t node, struct rt_bytes frame)
 	}
 }
 
-static void node_place(struct rt_worker *worker, struct sh_place *asked)
+static void node_place(struct rt_thread *worker, struct sh_place *asked)
 {
-	sh_region_place(rt_worker_data(worker), asked);
+	sh_region_place(rt_thread_data(worker), asked);
 }
 
 /* ---- the cluster ---- */
@@ -163,10 +163,10 @@ struct inner {
 	uint8_t bytes[];
 };
 
-static void run_inner(struct rt_worker *worker, struct rt_post *post)
+static void run_inner(struct rt_thread *worker, struct rt_post *post)
 {
 	struct inner *inner = (struct inner *)post;
-	sh_region_frame(rt_worker_data(worker), inner->node, SH_LANE_CALL,
+	sh_region_frame(rt_thread_data(worker), inner->node, SH_LANE_CALL,
 		rt_bytes_of(inner->bytes, inner->size));
 	free(inner);
 }
@@ -180,10 +180,10 @@ static void to_worker(void *arg, uint32_t worker, struct rt_bytes frame)
 	}
 	*inner = (struct inner){.post.run = run_inner, .node = node->self.node, .size = frame.size};
 	memcpy(inner->bytes, frame.data, frame.size);
-	rt_worker_post_always(rt_system_worker(node->system, worker), &inner->post);
+	rt_thread_post(rt_system_thread(node->system, worker), &inner->post);
 }
 
-static void drain_peers(void *arg, struct rt_worker *worker)
+static void drain_peers(void *arg, struct rt_thread *worker)
 {
 	struct sh_node *node = arg;
 	sh_peers_drain(node->place.peers, worker);
@@ -241,7 +241,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	bool coordinates = ac_registry_find(node->registry, rt_bytes_str("cluster")) != NULL;
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		struct sh_region_options region = {
-			.host = {.worker = rt_system_worker(node->system, i),
+			.host = {.worker = rt_system_thread(node->system, i),
 				.codec = {.registry = node->registry},
 				.proxies = {.sessions = node->sessions},
 				.store = node->store,
@@ -305,7 +305,7 @@ static uint64_t consumers_meta_offset(void *arg)
 static void open_consumer_service(struct sh_node *node)
 {
 	const struct ac_consumers_options options = {.registry = node->registry,
-		.worker = rt_system_worker(node->system, node->shard_count % node->worker_count),
+		.worker = rt_system_thread(node->system, node->shard_count % node->worker_count),
 		.shard_count = node->shard_count,
 		.meta_offset = consumers_meta_offset,
 		.seed = sh_node_random(),
@@ -324,7 +324,7 @@ static void open_processes(struct sh_node *node)
 	node->processes = RT_MUST(calloc(node->worker_count, sizeof(struct ac_processes *)));
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		const struct ac_processes_options options = {.registry = node->registry,
-			.worker = rt_system_worker(node->system, i),
+			.worker = rt_system_thread(node->system, i),
 			.shard_count = node->shard_count,
 			.submit = node_submit,
 			.arg = node};
@@ -345,7 +345,7 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	 * the writer and the threads of connections want the core. */
 	struct rt_system_options system = {.workers = o->workers, .spin_us = RT_SPIN_NONE};
 	RT_TRY(rt_system_new(&system, &node->system, info));
-	node->worker_count = rt_system_worker_count(node->system);
+	node->worker_count = rt_system_thread_count(node->system);
 	if (node->worker_count > SH_WORKERS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "more than %u workers", SH_WORKERS_MAX);
 	}
@@ -403,7 +403,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
-	node->sessions = ac_sessions_new(rt_system_worker(node->system, 0));
+	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
 	RT_TRY(sh_last_words_start(node->place.peers, info));
 	open_processes(node);
 	open_consumer_service(node);
@@ -450,7 +450,7 @@ static void cut_waits(struct sh_node *node, struct sh_region *region)
 		sh_feed_stop(node->feed);
 		ac_sessions_stop(node->sessions);
 	}
-	ac_processes_stop(node->processes[rt_worker_index(sh_region_host(region)->worker)]);
+	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->worker)]);
 	sh_region_cut_waits(region);
 	sh_node_step_done(node);
 }

@@ -80,9 +80,9 @@ static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 	return call->in.kind == TROUPE__KIND__KIND_PING;
 }
 
-static void take_chain(struct rt_worker *worker, struct rt_post *post)
+static void take_chain(struct rt_thread *worker, struct rt_post *post)
 {
-	struct sh_region *region = rt_worker_data(worker);
+	struct sh_region *region = rt_thread_data(worker);
 	struct ac_call *call = RT_CONTAINER(post, struct ac_call, post);
 	ac_host_expect(sh_region_host(region), call);
 	while (call != NULL) {
@@ -101,13 +101,13 @@ void sh_node_take_checked(void *node, struct ac_call *call)
 		return;
 	}
 	call->post = (struct rt_post){.run = take_chain};
-	rt_worker_post_always(
-		rt_system_worker(self->system, call->shard % self->worker_count), &call->post);
+	rt_thread_post(
+		rt_system_thread(self->system, call->shard % self->worker_count), &call->post);
 }
 
-static void take_feed(struct rt_worker *worker, struct rt_post *post)
+static void take_feed(struct rt_thread *worker, struct rt_post *post)
 {
-	struct sh_node *node = sh_region_host(rt_worker_data(worker))->owner;
+	struct sh_node *node = sh_region_host(rt_thread_data(worker))->owner;
 	sh_feed_call(node->feed, RT_CONTAINER(post, struct ac_call, post));
 }
 
@@ -193,7 +193,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		if (by == PR_BY_FEED) {
 			call->feed_reads = feeds;
 			call->post = (struct rt_post){.run = take_feed};
-			rt_worker_post_always(rt_system_worker(node->system, 0), &call->post);
+			rt_thread_post(rt_system_thread(node->system, 0), &call->post);
 			continue;
 		}
 		if (node_calls_take(node, call)) {
@@ -217,7 +217,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		if (first[i] != NULL) {
 			first[i]->post = (struct rt_post){.run = take_chain};
-			rt_worker_post_always(rt_system_worker(node->system, i), &first[i]->post);
+			rt_thread_post(rt_system_thread(node->system, i), &first[i]->post);
 		}
 	}
 }

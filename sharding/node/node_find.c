@@ -152,7 +152,7 @@ static void step_end(struct step *step)
 /* ---- the shards ---- */
 static void step_go_on(struct step *step);
 
-static void part_take_answer(struct rt_worker *worker, struct rt_post *post)
+static void part_take_answer(struct rt_thread *worker, struct rt_post *post)
 {
 	struct part *part = RT_CONTAINER(post, struct part, back);
 	const struct pr_answer *out = &part->call.out;
@@ -179,7 +179,7 @@ static void part_answered(struct ac_call *call)
 {
 	struct part *part = (struct part *)call;
 	part->back = (struct rt_post){.run = part_take_answer};
-	rt_worker_post_always(rt_system_worker(part->step->node->system, 0), &part->back);
+	rt_thread_post(rt_system_thread(part->step->node->system, 0), &part->back);
 }
 
 static void part_was_read(struct ac_host *host, struct ac_call *call)
@@ -279,7 +279,7 @@ static bool step_read(struct step *step)
 	return true;
 }
 
-static void step_begin(struct rt_worker *worker, struct rt_post *post)
+static void step_begin(struct rt_thread *worker, struct rt_post *post)
 {
 	struct step *step = RT_CONTAINER(post, struct step, begin);
 	if (!step_read(step)) {
@@ -288,7 +288,7 @@ static void step_begin(struct rt_worker *worker, struct rt_post *post)
 	}
 	size_t size = step->node->shard_count * sizeof(*step->parts);
 	step->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
-	step_divide(step, rt_worker_now_ms(worker));
+	step_divide(step, rt_thread_now_ms(worker));
 	step_go_on(step);
 }
 
@@ -296,5 +296,5 @@ void sh_node_answer_find(struct sh_node *node, struct ac_call *call)
 {
 	struct step *step = RT_MUST(malloc(sizeof(*step)));
 	*step = (struct step){.begin.run = step_begin, .node = node, .call = call};
-	rt_worker_post_always(rt_system_worker(node->system, 0), &step->begin);
+	rt_thread_post(rt_system_thread(node->system, 0), &step->begin);
 }

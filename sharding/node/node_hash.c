@@ -126,7 +126,7 @@ static rt_err hash_read_request(struct hash_walk *walk)
 	return RT_OK;
 }
 
-static void hash_begin(struct rt_worker *worker, struct rt_post *post)
+static void hash_begin(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	struct hash_walk *walk = RT_CONTAINER(post, struct hash_walk, begin);
@@ -147,5 +147,5 @@ void sh_node_answer_hash(struct sh_node *node, struct ac_call *call)
 	walk->group_count = node->shard_count + 1;
 	walk->upto = RT_MUST(calloc(walk->group_count, sizeof(*walk->upto)));
 	walk->begin.run = hash_begin;
-	rt_worker_post_always(rt_system_worker(node->system, 0), &walk->begin);
+	rt_thread_post(rt_system_thread(node->system, 0), &walk->begin);
 }

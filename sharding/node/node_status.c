@@ -135,22 +135,22 @@ static void status_end(struct status_walk *walk)
 	free(walk);
 }
 
-static void status_visit(struct rt_worker *worker, struct rt_post *post)
+static void status_visit(struct rt_thread *worker, struct rt_post *post)
 {
 	struct status_walk *walk = (struct status_walk *)post;
 	struct sh_node *node = walk->node;
-	struct sh_region *region = node->regions[rt_worker_index(worker)];
+	struct sh_region *region = node->regions[rt_thread_index(worker)];
 	if (walk->next == 0) {
 		pr_text_str(&walk->text, ",");
 		sh_region_nodes(region, &walk->text);
 	}
 	pr_text_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
-	add_worker(&walk->text, region, node->processes[rt_worker_index(worker)]);
-	(void)ac_processes_complain(node->processes[rt_worker_index(worker)],
+	add_worker(&walk->text, region, node->processes[rt_thread_index(worker)]);
+	(void)ac_processes_complain(node->processes[rt_thread_index(worker)],
 		walk->attention.size == 0, &walk->attention);
 	if (++walk->next < node->worker_count) {
 		post->next = NULL;
-		rt_worker_post_always(rt_system_worker(node->system, walk->next), post);
+		rt_thread_post(rt_system_thread(node->system, walk->next), post);
 		return;
 	}
 	pr_text_str(&walk->text, "]}");
@@ -206,7 +206,7 @@ static void status_begin(struct status_walk *walk)
 {
 	status_glance(walk);
 	walk->post.run = status_visit;
-	rt_worker_post_always(rt_system_worker(walk->node->system, 0), &walk->post);
+	rt_thread_post(rt_system_thread(walk->node->system, 0), &walk->post);
 }
 
 void sh_node_glance(struct sh_node *node, struct pr_text *out)

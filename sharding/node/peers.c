@@ -89,18 +89,18 @@ struct parcel {
 	struct sh_frame *frame;
 };
 
-static void peers_deliver(struct rt_worker *worker, struct rt_post *post)
+static void peers_deliver(struct rt_thread *worker, struct rt_post *post)
 {
 	struct parcel *parcel = (struct parcel *)post;
 	struct sh_frame *frame = parcel->frame;
 	if (!atomic_load_explicit(&parcel->peers->closed, memory_order_acquire)) {
-		sh_region_frame(rt_worker_data(worker), frame->from, frame->lane, frame->bytes);
+		sh_region_frame(rt_thread_data(worker), frame->from, frame->lane, frame->bytes);
 	}
 	sh_frame_release(frame);
 	free(parcel);
 }
 
-static void peers_empty(struct inbox *inbox, struct rt_worker *worker, bool by_post)
+static void peers_empty(struct inbox *inbox, struct rt_thread *worker, bool by_post)
 {
 	uv_mutex_lock(&inbox->lock);
 	struct parcel *parcel = inbox->first;
@@ -114,7 +114,7 @@ static void peers_empty(struct inbox *inbox, struct rt_worker *worker, bool by_p
 	}
 }
 
-static void empty_by_post(struct rt_worker *worker, struct rt_post *post)
+static void empty_by_post(struct rt_thread *worker, struct rt_post *post)
 {
 	peers_empty((struct inbox *)post, worker, true);
 }
@@ -134,7 +134,7 @@ static void peers_borrow(struct sh_peers *peers)
 	if (peers->worker_count > 1) {
 		return;
 	}
-	uv_loop_t *loop = rt_worker_loop(rt_system_worker(peers->options.system, 0));
+	uv_loop_t *loop = rt_thread_loop(rt_system_thread(peers->options.system, 0));
 	peers->intake.data = peers;
 	peers->lent =
 		uv_poll_init(loop, &peers->intake, sh_transport_lend(peers->transport)) == 0 &&
@@ -151,15 +151,15 @@ void sh_peers_recall(struct sh_peers *peers)
 	}
 }
 
-void sh_peers_drain(struct sh_peers *peers, struct rt_worker *worker)
+void sh_peers_drain(struct sh_peers *peers, struct rt_thread *worker)
 {
 	if (peers->lent) {
 		sh_transport_take(peers->transport);
 	}
-	peers_empty(&peers->inboxes[rt_worker_index(worker)], worker, false);
+	peers_empty(&peers->inboxes[rt_thread_index(worker)], worker, false);
 }
 
-static void peers_put(struct inbox *inbox, struct rt_worker *worker, struct parcel *parcel)
+static void peers_put(struct inbox *inbox, struct rt_thread *worker, struct parcel *parcel)
 {
 	uv_mutex_lock(&inbox->lock);
 	*inbox->last = parcel;
@@ -169,7 +169,7 @@ static void peers_put(struct inbox *inbox, struct rt_worker *worker, struct parc
 	uv_mutex_unlock(&inbox->lock);
 	if (post) {
 		inbox->post.next = NULL;
-		rt_worker_post_always(worker, &inbox->post);
+		rt_thread_post(worker, &inbox->post);
 	}
 }
 
@@ -204,9 +204,9 @@ static void on_receive(void *arg, struct sh_frame *frame)
 		*parcel =
 			(struct parcel){.post.run = peers_deliver, .peers = peers, .frame = frame};
 		if (frame->lane == SH_LANE_RAFT) {
-			peers_put(&peers->inboxes[i], rt_system_worker(system, i), parcel);
+			peers_put(&peers->inboxes[i], rt_system_thread(system, i), parcel);
 		} else {
-			rt_worker_post_always(rt_system_worker(system, i), &parcel->post);
+			rt_thread_post(rt_system_thread(system, i), &parcel->post);
 		}
 	}
 	sh_frame_release(frame);
@@ -220,11 +220,11 @@ struct news {
 	bool up;
 };
 
-static void peers_tell(struct rt_worker *worker, struct rt_post *post)
+static void peers_tell(struct rt_thread *worker, struct rt_post *post)
 {
 	struct news *news = (struct news *)post;
 	if (!atomic_load_explicit(&news->peers->closed, memory_order_acquire)) {
-		sh_region_link(rt_worker_data(worker), news->node, news->up);
+		sh_region_link(rt_thread_data(worker), news->node, news->up);
 	}
 	free(news);
 }
@@ -251,7 +251,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 		struct news *news = RT_MUST(malloc(sizeof(*news)));
 		*news = (struct news){
 			.post.run = peers_tell, .peers = peers, .node = node, .up = up};
-		rt_worker_post_always(rt_system_worker(system, i), &news->post);
+		rt_thread_post(rt_system_thread(system, i), &news->post);
 	}
 }
 
@@ -275,7 +275,7 @@ struct dial {
 	char url[TEXT_MAX];
 };
 
-static void peers_dial(struct rt_worker *worker, struct rt_post *post)
+static void peers_dial(struct rt_thread *worker, struct rt_post *post)
 {
 	struct dial *dial = (struct dial *)post;
 	(void)worker;
@@ -294,7 +294,7 @@ static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	struct dial *later = RT_MUST(malloc(sizeof(*later)));
 	*later = (struct dial){.post.run = peers_dial, .peers = peers, .node = node};
 	snprintf(later->url, sizeof(later->url), "%s", url);
-	rt_worker_post_always(rt_system_worker(peers->options.system, 0), &later->post);
+	rt_thread_post(rt_system_thread(peers->options.system, 0), &later->post);
 }
 
 /* A lenient node takes who proves nothing, but not who proves to be another. */
@@ -588,7 +588,7 @@ rt_err sh_peers_open(
 	struct sh_peers *peers = RT_MUST(calloc(1, sizeof(*peers)));
 	peers->options = *options;
 	uv_mutex_init(&peers->lock);
-	peers->worker_count = rt_system_worker_count(options->system);
+	peers->worker_count = rt_system_thread_count(options->system);
 	peers->inboxes = RT_MUST(calloc(peers->worker_count, sizeof(*peers->inboxes)));
 	for (uint32_t i = 0; i < peers->worker_count; i++) {
 		struct inbox *inbox = &peers->inboxes[i];

@@ -30,11 +30,11 @@ static void region_ask_arm(struct sh_region *region)
 	}
 }
 
-static void region_ask_coordinate(struct rt_worker *worker, struct rt_timer *timer)
+static void region_ask_coordinate(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, ask.timer);
 	if (!sh_region_is_dropped(region)) {
-		sh_coordinator_tick(region->ask.coordinator, rt_worker_now_ms(worker));
+		sh_coordinator_tick(region->ask.coordinator, rt_thread_now_ms(worker));
 		region_ask_arm(region);
 	}
 }
@@ -101,7 +101,7 @@ static rt_err region_ask_entity(void *arg, const char *name, bool command, struc
 /* ---- tables ---- */
 static void region_ask_push_here(struct sh_region *region, struct rt_bytes frame)
 {
-	uint32_t self = rt_worker_index(region->host.worker);
+	uint32_t self = rt_thread_index(region->host.worker);
 	for (uint32_t i = 0; i < region->options.worker_count; i++) {
 		if (i != self) {
 			region->options.to_worker(region->options.arg, i, frame);

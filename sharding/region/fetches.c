@@ -84,7 +84,7 @@ static void fetch_done(struct ps_job *job)
 		sh_pace_give(pace, now_ns, read->max_count - fetch->count,
 			fetch->bytes < paid ? paid - fetch->bytes : 0);
 	}
-	sh_pace_felt(pace, rt_worker_clock_ms(region->host.worker) - fetch->begun_ms);
+	sh_pace_felt(pace, rt_thread_clock_ms(region->host.worker) - fetch->begun_ms);
 	region->fetches.pieces = sh_pace_pieces(pace, now_ns, region->fetches.pieces);
 	fetch_end(fetch);
 	fetches_begin(region);
@@ -127,7 +127,7 @@ static void fetches_begin(struct sh_region *region)
 		STAILQ_REMOVE_HEAD(&fetches->waiting, next);
 		fetches->busy++;
 		fetch_pay(region, fetch);
-		fetch->begun_ms = rt_worker_clock_ms(region->host.worker);
+		fetch->begun_ms = rt_thread_clock_ms(region->host.worker);
 		/* Once the job is taken, fetch->err is the reader thread's. */
 		rt_err err = ac_host_read(&region->host, &fetch->job);
 		if (err != RT_OK) {
@@ -138,7 +138,7 @@ static void fetches_begin(struct sh_region *region)
 	}
 }
 
-static void fetches_due(struct rt_worker *worker, struct rt_timer *timer)
+static void fetches_due(struct rt_thread *worker, struct rt_timer *timer)
 {
 	(void)worker;
 	fetches_begin(RT_CONTAINER(timer, struct sh_region, fetches.timer));

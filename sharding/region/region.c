@@ -40,7 +40,7 @@ static void region_serve(struct sh_region *region)
 	sh_rounds_submit(region); /* What the hand-over wrote. */
 }
 
-static void region_end_turn(struct rt_worker *worker, void *arg)
+static void region_end_turn(struct rt_thread *worker, void *arg)
 {
 	(void)worker;
 	struct sh_region *region = arg;
@@ -114,7 +114,7 @@ static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *in
 {
 	const struct sh_region_options *options = &region->options;
 	region->groups = RT_MUST(calloc(sh_region_most_groups(region), sizeof(*region->groups)));
-	for (uint32_t shard = rt_worker_index(options->host.worker); shard <= options->shard_count;
+	for (uint32_t shard = rt_thread_index(options->host.worker); shard <= options->shard_count;
 		shard += options->worker_count) {
 		RT_TRY(region_open_group(region, shard, info));
 	}
@@ -145,8 +145,8 @@ rt_err sh_region_open(
 		sh_region_free(region);
 		return err;
 	}
-	rt_worker_set_data(region->host.worker, region);
-	rt_worker_set_turn_hook(region->host.worker, region_end_turn, region);
+	rt_thread_set_data(region->host.worker, region);
+	rt_thread_set_turn_hook(region->host.worker, region_end_turn, region);
 	*out = region;
 	return RT_OK;
 }

@@ -36,7 +36,7 @@ static void strangers_release(struct sh_region *region)
 	strangers->published = published;
 }
 
-static void strangers_decide(struct rt_worker *worker, struct rt_post *post)
+static void strangers_decide(struct rt_thread *worker, struct rt_post *post)
 {
 	struct sh_region *region = RT_CONTAINER(post, struct sh_region, strangers.post);
 	struct sh_strangers *strangers = &region->strangers;
@@ -57,7 +57,7 @@ static void strangers_heard(void *arg, bool sure)
 	struct sh_region *region = arg;
 	region->strangers.sure = sure;
 	region->strangers.post = (struct rt_post){.run = strangers_decide};
-	rt_worker_post_always(region->host.worker, &region->strangers.post);
+	rt_thread_post(region->host.worker, &region->strangers.post);
 }
 
 static void strangers_ask(struct sh_region *region)

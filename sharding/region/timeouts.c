@@ -2,7 +2,7 @@
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
-static void timeouts_due(struct rt_worker *worker, struct rt_timer *timer)
+static void timeouts_due(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, timeouts.timer);
 	(void)worker;

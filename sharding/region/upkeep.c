@@ -6,11 +6,11 @@
 #define SOON_MS 50u /* while something is to be done */
 #define CALM_MS 250u
 
-static void upkeep_slow(struct rt_worker *worker, struct rt_timer *timer)
+static void upkeep_slow(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.slow);
 	sh_space_tick(region);
-	ac_host_trim_idle(&region->host, rt_worker_now_ms(worker));
+	ac_host_trim_idle(&region->host, rt_thread_now_ms(worker));
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
 	atomic_store_explicit(
@@ -20,10 +20,10 @@ static void upkeep_slow(struct rt_worker *worker, struct rt_timer *timer)
 
 static void upkeep_after(struct sh_region *region, uint32_t ms)
 {
-	struct rt_worker *worker = region->host.worker;
+	struct rt_thread *worker = region->host.worker;
 	rt_timer_start(worker, &region->upkeep.timer, ms);
 	atomic_store_explicit(
-		&region->upkeep.due_ms, rt_worker_now_ms(worker) + ms, memory_order_relaxed);
+		&region->upkeep.due_ms, rt_thread_now_ms(worker) + ms, memory_order_relaxed);
 }
 
 uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms)
@@ -32,11 +32,11 @@ uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms)
 	return due_ms != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
 }
 
-static void upkeep_run(struct rt_worker *worker, struct rt_timer *timer)
+static void upkeep_run(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.timer);
 	struct sh_upkeep *upkeep = &region->upkeep;
-	uint64_t now_ms = rt_worker_now_ms(worker);
+	uint64_t now_ms = rt_thread_now_ms(worker);
 	if (sh_region_is_dropped(region)) {
 		upkeep->due_ms = 0;
 		return;

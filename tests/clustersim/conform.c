@@ -225,7 +225,7 @@ struct barrier {
 	_Atomic bool done;
 };
 
-static void barrier_done(struct rt_worker *worker, struct rt_post *post)
+static void barrier_done(struct rt_thread *worker, struct rt_post *post)
 {
 	struct barrier *barrier = RT_CONTAINER(post, struct barrier, barrier.post);
 	(void)worker;

@@ -26,7 +26,7 @@ struct conform_bed {
 	struct ps_reader *reader;
 	struct ps_indexer *indexer;
 	struct ps_stage *stage;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	void *inside;
 };
 

@@ -53,7 +53,7 @@ void conform_bed_open(struct conform_bed *bed, bool leave_tail)
 		.shard_count = CONFORM_SHARDS - 1, /* and the cluster's own log */
 		.leave_tail = leave_tail};
 	in->sim = rt_sim_new(&system, in->seed);
-	bed->worker = rt_system_worker(rt_sim_system(in->sim), 0);
+	bed->worker = rt_system_thread(rt_sim_system(in->sim), 0);
 	rt_err err = ps_store_open(&options, &bed->store, NULL);
 	RT_ASSERT(err == RT_OK);
 	err = ps_indexer_start(bed->store, 1, &bed->indexer, NULL);

@@ -45,7 +45,7 @@ void conform_bed_open(struct conform_bed *bed, bool leave_tail)
 		.leave_tail = leave_tail};
 	rt_err err = rt_system_new(&system, &in->system, &info);
 	RT_ASSERT(err == RT_OK);
-	bed->worker = rt_system_worker(in->system, 0);
+	bed->worker = rt_system_thread(in->system, 0);
 	err = ps_store_open(&options, &bed->store, &info);
 	if (err != RT_OK) {
 		fprintf(stderr, "%s\n", info.text);

@@ -181,11 +181,11 @@ static struct mem_event take_event(struct mem_store *store)
 }
 
 struct news {
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct rt_post *post;
 };
 
-void mem_news(struct mem_store *store, struct rt_worker *worker, struct rt_post *post)
+void mem_news(struct mem_store *store, struct rt_thread *worker, struct rt_post *post)
 {
 	struct mem_disk *disk = store->disk;
 	uint64_t at = mem_now_us(disk);
@@ -202,7 +202,7 @@ void mem_news(struct mem_store *store, struct rt_worker *worker, struct rt_post 
 
 static void tell(struct news *news)
 {
-	rt_worker_post_always(news->worker, news->post);
+	rt_thread_post(news->worker, news->post);
 	free(news);
 }
 

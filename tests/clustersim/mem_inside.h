@@ -167,7 +167,7 @@ uint32_t mem_between(struct mem_disk *disk, uint32_t low, uint32_t high);
 bool mem_chance(struct mem_disk *disk, uint32_t percent);
 void mem_at(struct mem_store *store, uint64_t at, enum mem_event_kind kind, void *what);
 /* A completion on its way to its worker; completions stay in order. */
-void mem_news(struct mem_store *store, struct rt_worker *worker, struct rt_post *post);
+void mem_news(struct mem_store *store, struct rt_thread *worker, struct rt_post *post);
 void mem_store_fail(struct mem_store *store, const char *why);
 
 void mem_ops_push(struct mem_ops *ops, const struct mem_op *op);

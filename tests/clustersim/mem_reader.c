@@ -8,14 +8,14 @@ struct ps_reader {
 	struct mem_store *store;
 };
 
-static void run_done(struct rt_worker *worker, struct rt_post *post)
+static void run_done(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ps_job *job = (struct ps_job *)(void *)post; /* post is the first member */
 	(void)worker;
 	job->done(job);
 }
 
-static void run_done_late(struct rt_worker *worker, struct rt_post *post)
+static void run_done_late(struct rt_thread *worker, struct rt_post *post)
 {
 	run_done(worker, post);
 }
@@ -27,10 +27,10 @@ void mem_reader_run(struct ps_reader *reader, struct ps_job *job)
 	if (job->post.run == run_done) {
 		job->work(job, &store->base);
 	}
-	rt_worker_post_always(job->worker, &job->post);
+	rt_thread_post(job->worker, &job->post);
 }
 
-rt_err ps_reader_submit(struct ps_reader *reader, struct rt_worker *worker, struct ps_job *job)
+rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job)
 {
 	struct mem_store *store = reader->store;
 	struct mem_disk *disk = store->disk;

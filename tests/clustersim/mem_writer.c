@@ -35,7 +35,7 @@ static void writer_free(struct ps_writer *writer)
 }
 
 /* ---- rounds ---- */
-struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_worker *worker)
+struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *worker)
 {
 	struct ps_round *round = writer->idle;
 	if (round != NULL) {
@@ -132,7 +132,7 @@ void ps_round_release(struct ps_round *round)
 	}
 }
 
-static void run_done(struct rt_worker *worker, struct rt_post *post)
+static void run_done(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ps_round *round = (struct ps_round *)(void *)post; /* post is the first member */
 	(void)worker;
@@ -156,7 +156,7 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 		round->result = err;
 		round->post.next = NULL;
 		if (writer->store->crashed) {
-			rt_worker_post_always(round->worker, &round->post);
+			rt_thread_post(round->worker, &round->post);
 		} else {
 			mem_news(writer->store, round->worker, &round->post);
 		}

@@ -50,10 +50,10 @@ struct box {
 	uint8_t bytes[];
 };
 
-static void open_box(struct rt_worker *worker, struct rt_post *post)
+static void open_box(struct rt_thread *worker, struct rt_post *post)
 {
 	struct box *box = (struct box *)post;
-	box->run(box, rt_worker_data(worker));
+	box->run(box, rt_thread_data(worker));
 	free(box);
 }
 
@@ -75,7 +75,7 @@ static struct box *box_new(
 static void post(struct box *box, uint32_t worker)
 {
 	struct cs_node *node = box->node;
-	rt_worker_post_always(rt_system_worker(rt_sim_system(node->sim), worker), &box->post);
+	rt_thread_post(rt_system_thread(rt_sim_system(node->sim), worker), &box->post);
 	if (node->cs->now < node->wake_at) {
 		node->wake_at = node->cs->now;
 	}
@@ -266,7 +266,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 {
 	struct cs *cs = node->cs;
 	struct sh_region_options options = {
-		.host = {.worker = rt_system_worker(rt_sim_system(node->sim), i),
+		.host = {.worker = rt_system_thread(rt_sim_system(node->sim), i),
 			.codec = {.registry = cs->registry},
 			.store = node->store,
 			.writer = node->writer,
@@ -308,9 +308,9 @@ static void open_region(struct cs_node *node, uint32_t i)
 	CS_CHECK(cs, err == RT_OK, "n%u cannot open: %s", node->id, info.text);
 }
 
-static void place(struct rt_worker *worker, struct sh_place *asked)
+static void place(struct rt_thread *worker, struct sh_place *asked)
 {
-	sh_region_place(rt_worker_data(worker), asked);
+	sh_region_place(rt_thread_data(worker), asked);
 }
 
 static void open_feed(struct cs_node *node)
@@ -503,7 +503,7 @@ static void give_all(struct cs_node *node, void (*run)(struct box *, struct sh_r
 
 static void give_feed_stop(struct box *box, struct sh_region *region)
 {
-	if (rt_worker_index(sh_region_host(region)->worker) == 0) {
+	if (rt_thread_index(sh_region_host(region)->worker) == 0) {
 		sh_feed_stop(box->node->feed);
 	}
 }

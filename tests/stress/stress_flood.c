@@ -98,7 +98,7 @@ static enum rt_turn tell_turn(struct rt_actor *self, struct rt_envelope *env)
 		if (i == 100) {
 			return RT_AGAIN;
 		}
-		struct rt_worker *worker = rt_actor_worker(self);
+		struct rt_thread *worker = rt_actor_thread(self);
 		struct rt_envelope *out = rt_envelope_new(worker, WORK);
 		out->to = slow[(s->number + s->sent) % WORKERS];
 		out->from = rt_actor_ref(self);
@@ -153,7 +153,7 @@ static enum rt_turn ask_turn(struct rt_actor *self, struct rt_envelope *env)
 		if (i == 50) {
 			return RT_AGAIN;
 		}
-		struct rt_worker *worker = rt_actor_worker(self);
+		struct rt_thread *worker = rt_actor_thread(self);
 		struct rt_envelope *out = rt_envelope_new(worker, QUESTION);
 		uint64_t to = s->number + s->asked;
 		struct rt_ref whom =
@@ -179,18 +179,18 @@ int main(int argc, char **argv)
 	uv_sem_init(&done, 0);
 	check(rt_system_new(&options, &system, &info) == RT_OK, "new");
 	for (uint32_t i = 0; i < WORKERS; i++) {
-		struct rt_worker *worker = rt_system_worker(system, i);
+		struct rt_thread *worker = rt_system_thread(system, i);
 		check(rt_spawn(worker, &slow_one, NULL, &slow[i]) == RT_OK, "spawn");
 		check(rt_spawn(worker, &mortal_one, NULL, &mortal[i]) == RT_OK, "spawn");
 	}
-	check(rt_worker_tell(rt_system_worker(system, 0), slow[0], SLOW, NULL, 0) == RT_OK, "tell");
+	check(rt_thread_tell(rt_system_thread(system, 0), slow[0], SLOW, NULL, 0) == RT_OK, "tell");
 	for (uint32_t i = 0; i < SENDERS * 2; i++) {
 		uint64_t number = i;
-		struct rt_worker *worker = rt_system_worker(system, i % WORKERS);
+		struct rt_thread *worker = rt_system_thread(system, i % WORKERS);
 		struct rt_ref ref;
 		check(rt_spawn(worker, i < SENDERS ? &teller : &asker, &number, &ref) == RT_OK,
 			"spawn");
-		check(rt_worker_tell(worker, ref, GO, NULL, 0) == RT_OK, "tell");
+		check(rt_thread_tell(worker, ref, GO, NULL, 0) == RT_OK, "tell");
 	}
 	check(rt_system_start(system, &info) == RT_OK, "start");
 	for (uint32_t i = 0; i < 2; i++) {
@@ -200,8 +200,8 @@ int main(int argc, char **argv)
 	uint64_t bounced = 0;
 	uint64_t pending = 0;
 	for (uint32_t i = 0; i < WORKERS; i++) {
-		struct rt_worker_stats stats;
-		rt_worker_stats(rt_system_worker(system, i), &stats);
+		struct rt_thread_stats stats;
+		rt_thread_stats(rt_system_thread(system, i), &stats);
 		bounced += stats.bounced;
 		pending += stats.pending;
 	}

@@ -50,10 +50,10 @@ struct hop {
 };
 
 /* A post that goes on to the next worker. */
-static void hop(struct rt_worker *worker, struct rt_post *post)
+static void hop(struct rt_thread *worker, struct rt_post *post)
 {
 	struct hop *h = (struct hop *)post;
-	check(worker == rt_worker_self(), "a post on the wrong thread");
+	check(worker == rt_thread_self(), "a post on the wrong thread");
 	atomic_fetch_add(&posts_run, 1);
 	if (h->left == 0) {
 		uv_sem_post(&done);
@@ -61,7 +61,7 @@ static void hop(struct rt_worker *worker, struct rt_post *post)
 	}
 	h->left--;
 	h->at = (h->at + 1) % WORKERS;
-	rt_worker_post_always(rt_system_worker(h->system, h->at), post);
+	rt_thread_post(rt_system_thread(h->system, h->at), post);
 }
 
 struct outside {
@@ -79,7 +79,7 @@ static void outside_main(void *arg)
 			.system = outside->system,
 			.left = 99,
 			.at = i % WORKERS};
-		rt_worker_post_always(rt_system_worker(h->system, h->at), &h->post);
+		rt_thread_post(rt_system_thread(h->system, h->at), &h->post);
 	}
 }
 
@@ -91,10 +91,10 @@ int main(void)
 	uv_sem_init(&done, 0);
 	check(rt_system_new(&options, &system, &info) == RT_OK, "new");
 	for (uint32_t i = 0; i < PAIRS * WORKERS; i++) {
-		struct rt_worker *worker = rt_system_worker(system, i % WORKERS);
+		struct rt_thread *worker = rt_system_thread(system, i % WORKERS);
 		struct rt_ref a, b;
 		check(rt_spawn(worker, &player, NULL, &a) == RT_OK, "spawn");
-		check(rt_spawn(rt_system_worker(system, (i + 1) % WORKERS), &player, NULL, &b) ==
+		check(rt_spawn(rt_system_thread(system, (i + 1) % WORKERS), &player, NULL, &b) ==
 				RT_OK,
 			"spawn");
 		struct rt_envelope *env = rt_envelope_new(worker, BALL);
@@ -120,8 +120,8 @@ int main(void)
 	uint64_t parks = 0;
 	uint64_t wakes = 0;
 	for (uint32_t i = 0; i < WORKERS; i++) {
-		struct rt_worker_stats stats;
-		rt_worker_stats(rt_system_worker(system, i), &stats);
+		struct rt_thread_stats stats;
+		rt_thread_stats(rt_system_thread(system, i), &stats);
 		messages += stats.messages;
 		parks += stats.parks;
 		wakes += stats.wakes;

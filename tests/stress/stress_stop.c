@@ -37,10 +37,10 @@ struct outside {
 	struct number numbers[POSTS];
 };
 
-static void run_number(struct rt_worker *worker, struct rt_post *post)
+static void run_number(struct rt_thread *worker, struct rt_post *post)
 {
 	struct number *number = (struct number *)post;
-	uint32_t *last = &number->owner->last[rt_worker_index(worker)];
+	uint32_t *last = &number->owner->last[rt_thread_index(worker)];
 	check(number->seq > *last, "posts of one thread out of order");
 	*last = number->seq;
 	number->runs++;
@@ -53,8 +53,8 @@ static void outside_main(void *arg)
 		struct number *number = &outside->numbers[i];
 		*number = (struct number){
 			.post = {.run = run_number}, .owner = outside, .seq = i + 1};
-		struct rt_worker *worker = rt_system_worker(outside->system, i / 10 % WORKERS);
-		rt_worker_post_always(worker, &number->post);
+		struct rt_thread *worker = rt_system_thread(outside->system, i / 10 % WORKERS);
+		rt_thread_post(worker, &number->post);
 		if (i == POSTS / 2) {
 			atomic_fetch_add(&go_on, 1);
 		}
@@ -78,12 +78,12 @@ static enum rt_turn turn(struct rt_actor *self, struct rt_envelope *env)
 static const struct rt_behaviour player = {
 	.name = "player", .turn = turn, .state_size = sizeof(uint64_t)};
 
-static void again(struct rt_worker *worker, struct rt_timer *timer)
+static void again(struct rt_thread *worker, struct rt_timer *timer)
 {
 	rt_timer_start(worker, timer, 0);
 }
 
-static void start_timer(struct rt_worker *worker, struct rt_post *post)
+static void start_timer(struct rt_thread *worker, struct rt_post *post)
 {
 	struct rt_timer *timer = (struct rt_timer *)(void *)(post + 1);
 	rt_timer_init(timer, again);
@@ -101,20 +101,20 @@ static void round_of(unsigned round)
 	check(rt_system_new(&options, &system, &info) == RT_OK, "new");
 	struct rt_ref ref[2];
 	for (uint32_t i = 0; i < 2; i++) {
-		check(rt_spawn(rt_system_worker(system, i), &player, NULL, &ref[i]) == RT_OK,
+		check(rt_spawn(rt_system_thread(system, i), &player, NULL, &ref[i]) == RT_OK,
 			"spawn");
 	}
-	struct rt_envelope *env = rt_envelope_new(rt_system_worker(system, 0), BALL);
+	struct rt_envelope *env = rt_envelope_new(rt_system_thread(system, 0), BALL);
 	env->from = ref[0];
 	env->to = ref[1];
-	check(rt_send(rt_system_worker(system, 0), env) == RT_OK, "send");
+	check(rt_send(rt_system_thread(system, 0), env) == RT_OK, "send");
 	static struct {
 		struct rt_post post;
 		struct rt_timer timer;
 	} ticking;
 	ticking.post = (struct rt_post){.run = start_timer};
 	if (round % 10 == 0) { /* such a worker is never idle: stop waits and gives up */
-		rt_worker_post_always(rt_system_worker(system, 0), &ticking.post);
+		rt_thread_post(rt_system_thread(system, 0), &ticking.post);
 	}
 	check(rt_system_start(system, &info) == RT_OK, "start");
 	atomic_store(&go_on, 0);

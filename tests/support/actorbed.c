@@ -13,7 +13,7 @@ void bed_begin(uint64_t seed, uint32_t cap)
 	struct rt_system_options options = {.workers = 3, .mailbox_cap = cap};
 	bed.sim = rt_sim_new(&options, seed);
 	for (uint32_t i = 0; i < 3; i++) {
-		bed.worker[i] = rt_system_worker(rt_sim_system(bed.sim), i);
+		bed.worker[i] = rt_system_thread(rt_sim_system(bed.sim), i);
 	}
 }
 
@@ -36,16 +36,16 @@ struct rt_ref bed_spawn(uint32_t worker, const struct rt_behaviour *behaviour, v
 
 void bed_tell(struct rt_ref to, uint32_t type, uint64_t word)
 {
-	struct rt_worker *worker = bed.worker[rt_ref_worker(to)];
-	assert_err(rt_worker_tell(worker, to, type, &word, sizeof(word)), RT_OK);
+	struct rt_thread *worker = bed.worker[rt_ref_thread(to)];
+	assert_err(rt_thread_tell(worker, to, type, &word, sizeof(word)), RT_OK);
 }
 
-struct rt_worker_stats bed_stats(void)
+struct rt_thread_stats bed_stats(void)
 {
-	struct rt_worker_stats sum = {0};
+	struct rt_thread_stats sum = {0};
 	for (int i = 0; i < 3; i++) {
-		struct rt_worker_stats one;
-		rt_worker_stats(bed.worker[i], &one);
+		struct rt_thread_stats one;
+		rt_thread_stats(bed.worker[i], &one);
 		for (int k = 0; k < RT_DEAD_KINDS; k++) {
 			sum.dead[k] += one.dead[k];
 		}
@@ -103,7 +103,7 @@ static enum rt_turn on_answer(struct rt_actor *self, struct rt_envelope *env, vo
 	if (client->seen + 1 < client->count && ask_next(self) == RT_AGAIN) {
 		return RT_AGAIN; /* the same answer comes again */
 	}
-	bed.at_ms = rt_worker_now_ms(rt_actor_worker(self));
+	bed.at_ms = rt_thread_now_ms(rt_actor_thread(self));
 	if (env->type >= RT_MSG_FIRST) {
 		bed.answers[env->type - RT_MSG_FIRST]++;
 	} else {
@@ -118,12 +118,12 @@ static enum rt_turn on_answer(struct rt_actor *self, struct rt_envelope *env, vo
 static enum rt_turn ask_next(struct rt_actor *self)
 {
 	struct client *client = rt_actor_state(self);
-	struct rt_envelope *env = rt_envelope_new(rt_actor_worker(self), (uint32_t)client->type);
+	struct rt_envelope *env = rt_envelope_new(rt_actor_thread(self), (uint32_t)client->type);
 	env->body.words[0] = 1;
 	rt_err err =
 		rt_ask(self, client->server, env, (uint32_t)client->timeout_ms, on_answer, client);
 	if (err == RT_E_FULL) {
-		rt_envelope_free(rt_actor_worker(self), env);
+		rt_envelope_free(rt_actor_thread(self), env);
 		return RT_AGAIN;
 	}
 	return err == RT_OK ? RT_DONE : RT_FAIL;

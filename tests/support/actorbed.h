@@ -33,7 +33,7 @@ enum {
 /* What a test looks at; empty again with each bed_begin. */
 struct actorbed {
 	struct rt_sim *sim;
-	struct rt_worker *worker[3];
+	struct rt_thread *worker[3];
 	int answers[16];
 	uint64_t value;
 	uint64_t at_ms;
@@ -50,7 +50,7 @@ void bed_end(void);
 struct rt_ref bed_spawn(uint32_t worker, const struct rt_behaviour *behaviour, void *arg);
 void bed_tell(struct rt_ref to, uint32_t type, uint64_t word);
 /* Of all workers. */
-struct rt_worker_stats bed_stats(void);
+struct rt_thread_stats bed_stats(void);
 
 /* ADD: answered at once; SLEEP: with the next WAKE; NOTHING: never; BOOM: fails; others: stops. */
 struct bed_server {

@@ -20,7 +20,7 @@ struct step {
 	void *arg;
 };
 
-static void run_step(struct rt_worker *worker, struct rt_post *post)
+static void run_step(struct rt_thread *worker, struct rt_post *post)
 {
 	struct step *step = (struct step *)post;
 	(void)worker;
@@ -31,7 +31,7 @@ static void run_step(struct rt_worker *worker, struct rt_post *post)
 void bed_do(struct bed *bed, void (*run)(struct bed *bed, void *arg), void *arg)
 {
 	struct step step = {.post = {.run = run_step}, .bed = bed, .run = run, .arg = arg};
-	rt_worker_post_always(bed->worker, &step.post);
+	rt_thread_post(bed->worker, &step.post);
 	uv_sem_wait(&bed->stepped);
 }
 
@@ -100,7 +100,7 @@ void bed_open(struct bed *bed)
 	assert_err(ac_registry_add(bed->registry, &account_aggregate, &info), RT_OK);
 	struct rt_system_options system = {.workers = 1};
 	assert_err(rt_system_new(&system, &bed->system, &info), RT_OK);
-	bed->worker = rt_system_worker(bed->system, 0);
+	bed->worker = rt_system_thread(bed->system, 0);
 	assert_err(ps_writer_start(bed->host.store, bed->system, &bed->writer, &info), RT_OK);
 	assert_err(ps_indexer_start(bed->host.store, 1, &bed->indexer, &info), RT_OK);
 	assert_err(ps_reader_start(bed->host.store, 1, &bed->reader, &info), RT_OK);
@@ -310,7 +310,7 @@ struct barrier {
 	struct bed *bed;
 };
 
-static void indexed(struct rt_worker *worker, struct rt_post *post)
+static void indexed(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	uv_sem_post(&RT_CONTAINER(post, struct barrier, barrier.post)->bed->stepped);

@@ -23,7 +23,7 @@ struct bed {
 	char dir[64];
 	struct ac_registry *registry;
 	struct rt_system *system;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct ps_writer *writer;
 	struct ps_indexer *indexer;
 	struct ps_reader *reader; /* one thread, so that bed_hold_reads holds everything */

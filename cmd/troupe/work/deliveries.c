@@ -47,7 +47,7 @@ static void delivery_step(struct request *request);
 static void delivery_report(struct request *request);
 
 /* ---- calls ---- */
-static void request_resume(struct rt_worker *worker, struct rt_post *post)
+static void request_resume(struct rt_thread *worker, struct rt_post *post)
 {
 	struct request *request = (struct request *)post;
 	(void)worker;
@@ -61,7 +61,7 @@ static void request_take_answer(void *arg, const struct troupe_answer *answer)
 	ac_call_refuse(&request->call, (uint32_t)answer->code, answer->error,
 		rt_bytes_of(answer->payload, answer->payload_size));
 	request->post = (struct rt_post){.run = request_resume};
-	rt_worker_post_always(request->delivery->home->worker, &request->post);
+	rt_thread_post(request->delivery->home->worker, &request->post);
 }
 
 static void request_ignore_answer(void *arg, const struct troupe_answer *answer)
@@ -85,7 +85,7 @@ static void delivery_ask(const struct delivery *delivery, const char *name,
 	free(packed);
 }
 
-static void request_retry(struct rt_worker *worker, struct rt_timer *timer)
+static void request_retry(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct request *request = RT_CONTAINER(timer, struct request, retry);
 	(void)worker;
@@ -343,7 +343,7 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	delivery_advance(delivery);
 }
 
-static void deliveries_arrive(struct rt_worker *worker, struct rt_post *post)
+static void deliveries_arrive(struct rt_thread *worker, struct rt_post *post)
 {
 	struct arrival *arrival = (struct arrival *)post;
 	(void)worker;
@@ -362,5 +362,5 @@ void tr_deliveries_start(struct tr_deliveries *deliveries, Troupe__Consumers__Wo
 		.session = atomic_load(&deliveries->session),
 		.work = work};
 	atomic_fetch_add(&deliveries->open, (uint32_t)work->n_deliveries);
-	rt_worker_post_always(deliveries->worker, &arrival->post);
+	rt_thread_post(deliveries->worker, &arrival->post);
 }

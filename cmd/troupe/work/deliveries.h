@@ -17,7 +17,7 @@
 
 struct tr_deliveries {
 	struct ac_deeds runner;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct troupe_client *client;
 	_Atomic uint64_t session; /* deliveries of any other are given up */
 	_Atomic uint32_t open;    /* deliveries that are not reported yet */

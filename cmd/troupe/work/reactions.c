@@ -59,7 +59,7 @@ static void reactions_failed(void)
 	tr_fault_end();
 }
 
-static void reactions_watch(struct rt_worker *worker, struct rt_post *post)
+static void reactions_watch(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	(void)post;
@@ -248,7 +248,7 @@ static void consumer_leave(struct consumer *consumer)
 }
 
 /* ---- the child ---- */
-static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_worker *worker)
+static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_thread *worker)
 {
 	const struct tr_work *work = reactions.work;
 	ac_deeds_init(&consumer->deliveries.runner, work->processes[index], work->registry, NULL);
@@ -274,9 +274,9 @@ int tr_reactions_run(const struct tr_work *work)
 		rt_log(RT_LOG_ERROR, "process", "%s", info.text);
 		_exit(TR_UNAVAILABLE);
 	}
-	rt_worker_post_always(rt_system_worker(system, 0), &watch);
+	rt_thread_post(rt_system_thread(system, 0), &watch);
 	for (uint32_t i = 0; i < work->process_count; i++) {
-		if (!consumer_start(&consumers[i], i, rt_system_worker(system, 0))) {
+		if (!consumer_start(&consumers[i], i, rt_system_thread(system, 0))) {
 			rt_log(RT_LOG_ERROR, "process", "no thread for %s",
 				work->processes[i]->name);
 			_exit(TR_UNAVAILABLE);

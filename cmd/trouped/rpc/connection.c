@@ -176,7 +176,7 @@ static void connection_stall(struct td_connection *connection)
 {
 	struct td_hall *hall = connection_hall(connection);
 	connection->stalled = true;
-	connection->stalled_ms = rt_worker_now_ms(hall->worker);
+	connection->stalled_ms = rt_thread_now_ms(hall->worker);
 	connection->progress_bytes = 0;
 	TAILQ_INSERT_TAIL(&hall->stalled, connection, in_stalled);
 	if (!hall->patience_runs) {
@@ -236,10 +236,10 @@ static bool connection_is_overdue(const struct td_connection *connection, uint64
 	       connection->stalled_ms + connection->peer.listener->options.patience_ms <= now_ms;
 }
 
-static void hall_on_patience(struct rt_worker *worker, struct rt_timer *timer)
+static void hall_on_patience(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct td_hall *hall = RT_CONTAINER(timer, struct td_hall, patience);
-	uint64_t now_ms = rt_worker_now_ms(worker);
+	uint64_t now_ms = rt_thread_now_ms(worker);
 	struct td_connection *first;
 	while ((first = TAILQ_FIRST(&hall->stalled)) != NULL &&
 		connection_is_overdue(first, now_ms)) {
@@ -258,7 +258,7 @@ static void hall_on_patience(struct rt_worker *worker, struct rt_timer *timer)
 
 /* ---- answers ---- */
 
-static void hall_on_flush(struct rt_worker *worker, struct rt_post *post)
+static void hall_on_flush(struct rt_thread *worker, struct rt_post *post)
 {
 	struct td_hall *hall = RT_CONTAINER(post, struct td_hall, flush);
 	(void)worker;
@@ -307,12 +307,12 @@ static void connection_send(struct td_peer *peer, const struct td_route *route)
 		TAILQ_INSERT_TAIL(&hall->answered, connection, in_answered);
 		if (!hall->flush_posted) {
 			hall->flush_posted = true;
-			rt_worker_post_always(hall->worker, &hall->flush);
+			rt_thread_post(hall->worker, &hall->flush);
 		}
 	}
 }
 
-static void connection_on_rested(struct rt_worker *worker, struct rt_timer *timer)
+static void connection_on_rested(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct td_connection *connection = RT_CONTAINER(timer, struct td_connection, rest);
 	(void)worker;
@@ -332,10 +332,10 @@ static void connection_rest(struct td_peer *peer, uint32_t ms)
 
 /* ---- moving ---- */
 
-static void connection_arrive(struct rt_worker *worker, struct rt_post *post)
+static void connection_arrive(struct rt_thread *worker, struct rt_post *post)
 {
 	struct td_connection *connection = RT_CONTAINER(post, struct td_connection, arrival);
-	if (uv_poll_init(rt_worker_loop(worker), &connection->poll, connection->channel.fd) != 0) {
+	if (uv_poll_init(rt_thread_loop(worker), &connection->poll, connection->channel.fd) != 0) {
 		connection_close_socket(connection);
 		connection_on_closed((uv_handle_t *)&connection->poll);
 		return;
@@ -368,7 +368,7 @@ static void connection_on_left(uv_handle_t *handle)
 	atomic_fetch_add(&to->count, 1);
 	connection->arrival = (struct rt_post){.run = connection_arrive};
 	atomic_store(&connection->peer.hall, to); /* From here on it is the other thread's. */
-	rt_worker_post_always(to->worker, &connection->arrival);
+	rt_thread_post(to->worker, &connection->arrival);
 	atomic_fetch_sub(&from->count, 1);
 }
 
@@ -461,7 +461,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	/* libuv goes through all that are readable first, however many; heartbeats must not wait. */
 	if (hall->read_bytes >= YIELD_BYTES) {
 		hall->read_bytes = 0;
-		rt_worker_yield(hall->worker);
+		rt_thread_yield(hall->worker);
 	}
 }
 
@@ -485,7 +485,7 @@ void td_connection_open(struct td_listener *listener, int fd, const struct td_po
 	connection->channel.offer = port->ipc ? NULL : listener->options.tls;
 	connection->needs_tls = port->tls && !listener->options.lenient;
 	rt_timer_init(&connection->rest, connection_on_rested);
-	connection->came_ms = rt_worker_now_ms(lobby->worker);
+	connection->came_ms = rt_thread_now_ms(lobby->worker);
 	connection->peer.carrier = &carrier;
 	td_pass_init(&connection->peer.pass, fd, listener->options.beside != NULL);
 	td_entrance_greet(listener, &connection->peer);
@@ -502,7 +502,7 @@ void td_connection_open(struct td_listener *listener, int fd, const struct td_po
 
 /* ---- all of a hall ---- */
 
-void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker)
+void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_thread *worker)
 {
 	hall->listener = listener;
 	hall->worker = worker;

@@ -97,17 +97,17 @@ static void door_answer(struct td_message *message)
 
 /* To the thread of its peer. While `posting` is counted the hall that was read stays, and so does the
  * listener. */
-static void door_post(struct td_message *message, void (*run)(struct rt_worker *, struct rt_post *))
+static void door_post(struct td_message *message, void (*run)(struct rt_thread *, struct rt_post *))
 {
 	struct td_listener *listener = message->listener;
 	atomic_fetch_add(&listener->posting, 1);
 	message->post = (struct rt_post){.run = run};
-	rt_worker_post_always(atomic_load(&message->peer->hall)->worker, &message->post);
+	rt_thread_post(atomic_load(&message->peer->hall)->worker, &message->post);
 	atomic_fetch_sub(&listener->posting, 1);
 }
 
 /* On any thread, until it is that of the peer, which may move meanwhile. */
-static void door_deliver(struct rt_worker *here, struct rt_post *post)
+static void door_deliver(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
 	if (atomic_load(&message->peer->hall)->worker == here) {
@@ -121,7 +121,7 @@ static void door_deliver(struct rt_worker *here, struct rt_post *post)
 static void door_drop(struct td_message *message, uint32_t count)
 {
 	if (atomic_fetch_sub_explicit(&message->remaining, count, memory_order_acq_rel) == count) {
-		door_deliver(rt_worker_self(), &message->post);
+		door_deliver(rt_thread_self(), &message->post);
 	}
 }
 
@@ -308,7 +308,7 @@ static size_t door_doubted_bytes(const struct td_message *message)
 }
 
 /* On any thread, until it is that of the peer; as door_deliver. */
-static void door_resume(struct rt_worker *here, struct rt_post *post)
+static void door_resume(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
 	struct td_listener *listener = message->listener;
@@ -331,7 +331,7 @@ static void door_resume(struct rt_worker *here, struct rt_post *post)
 
 static void door_waited(struct ac_call *call)
 {
-	door_resume(rt_worker_self(), &((struct td_message *)call->owner)->post);
+	door_resume(rt_thread_self(), &((struct td_message *)call->owner)->post);
 }
 
 /* Such messages have room of their own: anybody can send them. False: there is none. */

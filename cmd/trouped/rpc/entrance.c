@@ -108,7 +108,7 @@ void td_entrance_greet(struct td_listener *listener, struct td_peer *peer)
 		return;
 	}
 	atomic_fetch_add_explicit(&listener->refused, 1, memory_order_relaxed);
-	uint64_t now_ms = rt_worker_now_ms(listener->lobby->worker);
+	uint64_t now_ms = rt_thread_now_ms(listener->lobby->worker);
 	if (entrance->warned_ms == 0 || now_ms >= entrance->warned_ms + WARN_EVERY_MS) {
 		entrance->warned_ms = now_ms;
 		rt_log(RT_LOG_WARN, "listener",
@@ -160,7 +160,7 @@ static bool entrance_spend_spare(struct td_entrance *entrance)
 
 static void entrance_on_port(uv_poll_t *poll, int status, int events);
 
-static void entrance_resume(struct rt_worker *worker, struct rt_timer *timer)
+static void entrance_resume(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct td_entrance *entrance = RT_CONTAINER(timer, struct td_entrance, pause);
 	(void)worker;
@@ -248,11 +248,11 @@ rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info)
 	entrance->wary = options->beside == NULL &&
 			 (options->tls != NULL || td_guard_required(options->guard));
 	rt_crowd_init(
-		&entrance->crowd, rt_worker_loop(listener->lobby->worker), td_strangers_serve);
+		&entrance->crowd, rt_thread_loop(listener->lobby->worker), td_strangers_serve);
 	for (uint32_t i = 0; i < entrance->port_count; i++) {
 		struct td_port *port = &entrance->ports[i];
 		int failed = uv_poll_init(
-			rt_worker_loop(listener->lobby->worker), &port->poll, port->fd);
+			rt_thread_loop(listener->lobby->worker), &port->poll, port->fd);
 		if (failed != 0) {
 			return rt_errinfo_set(info, RT_E_IO, "listen: %s", uv_strerror(failed));
 		}

@@ -23,7 +23,7 @@ struct hall_step {
 	uv_sem_t done;
 };
 
-static void listener_run_step(struct rt_worker *worker, struct rt_post *post)
+static void listener_run_step(struct rt_thread *worker, struct rt_post *post)
 {
 	struct hall_step *step = RT_CONTAINER(post, struct hall_step, post);
 	(void)worker;
@@ -39,7 +39,7 @@ static void listener_step(struct td_hall *hall, void (*run)(struct td_hall *, vo
 	struct hall_step step = {
 		.post.run = listener_run_step, .hall = hall, .run = run, .arg = arg};
 	RT_ASSERT(uv_sem_init(&step.done, 0) == 0);
-	rt_worker_post_always(hall->worker, &step.post);
+	rt_thread_post(hall->worker, &step.post);
 	uv_sem_wait(&step.done);
 	uv_sem_destroy(&step.done);
 }
@@ -84,7 +84,7 @@ static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *i
 	const struct rt_system_options one = {.workers = 1, .spin_us = RT_SPIN_NONE};
 	RT_TRY(rt_system_new(&one, &listener->own, info));
 	listener->lobby = RT_MUST(calloc(1, sizeof(*listener->lobby)));
-	td_hall_init(listener->lobby, listener, rt_system_worker(listener->own, 0));
+	td_hall_init(listener->lobby, listener, rt_system_thread(listener->own, 0));
 	for (size_t i = 0; i < listener->options.url_count; i++) {
 		const char *url = listener->options.urls[i];
 		int port = 0;
@@ -135,12 +135,12 @@ const char *td_listener_url(const struct td_listener *listener, size_t index)
 static void listener_add_halls(struct td_hall *lobby, void *workers)
 {
 	struct td_listener *listener = lobby->listener;
-	uint32_t count = rt_system_worker_count(workers);
+	uint32_t count = rt_system_thread_count(workers);
 	RT_ASSERT(listener->halls == NULL && !atomic_load(&listener->stopping));
 	listener->halls = RT_MUST(calloc(count, sizeof(*listener->halls)));
 	listener->hall_count = count;
 	for (uint32_t i = 0; i < count; i++) {
-		td_hall_init(&listener->halls[i], listener, rt_system_worker(workers, i));
+		td_hall_init(&listener->halls[i], listener, rt_system_thread(workers, i));
 	}
 }
 

@@ -73,7 +73,7 @@ struct td_peer {
 
 struct td_hall {
 	struct td_listener *listener;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct td_sheet *sheet;
 	_Atomic uint32_t count; /* connections that are here, or on their way here or away */
 
@@ -171,7 +171,7 @@ void td_entrance_turn_away(
 	struct td_peer *peer, const struct td_route *route, struct rt_bytes body);
 
 /* ---- connection.c; in the hall ---- */
-void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_worker *worker);
+void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_thread *worker);
 /* Takes the descriptor. */
 void td_connection_open(struct td_listener *listener, int fd, const struct td_port *port);
 void td_hall_vacate(struct td_hall *hall); /* all go to the lobby */

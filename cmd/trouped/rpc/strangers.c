@@ -21,7 +21,7 @@ void td_strangers_serve(struct rt_stranger *stranger)
 bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
 {
 	struct td_connection *oldest = TAILQ_FIRST(&lobby->listener->entrance.guests);
-	if (oldest == NULL || oldest->came_ms + age_ms > rt_worker_now_ms(lobby->worker)) {
+	if (oldest == NULL || oldest->came_ms + age_ms > rt_thread_now_ms(lobby->worker)) {
 		return false;
 	}
 	(void)td_connection_flush(oldest);
@@ -35,7 +35,7 @@ bool td_strangers_dismiss(const struct td_peer *favoured, uint64_t age_ms)
 	struct rt_stranger *spare = rt_crowd_spare(&listener->entrance.crowd);
 	if (spare == NULL || &strangers_connection(spare)->peer == favoured ||
 		strangers_connection(spare)->came_ms + age_ms >
-			rt_worker_now_ms(listener->lobby->worker)) {
+			rt_thread_now_ms(listener->lobby->worker)) {
 		return false;
 	}
 	td_connection_close(strangers_connection(spare));

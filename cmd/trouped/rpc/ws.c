@@ -64,7 +64,7 @@ struct td_ws {
 
 static void ws_post(struct td_ws *ws, struct rt_post *post)
 {
-	rt_worker_post_always(ws->listener->lobby->worker, post);
+	rt_thread_post(ws->listener->lobby->worker, post);
 }
 
 /* ---- clients ---- */
@@ -130,7 +130,7 @@ bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_
 	struct ws_client *oldest =
 		ws != NULL ? ws_oldest_unauthenticated(ws, favoured, true) : NULL;
 	if (oldest == NULL ||
-		oldest->came_ms + age_ms > rt_worker_now_ms(ws->listener->lobby->worker)) {
+		oldest->came_ms + age_ms > rt_thread_now_ms(ws->listener->lobby->worker)) {
 		return false;
 	}
 	ws_cut_off(ws, oldest->pipe);
@@ -151,7 +151,7 @@ static void ws_keep_spare_places(struct td_ws *ws, const struct td_peer *newcome
 
 /* ---- messages ---- */
 
-static void ws_moved(struct rt_worker *worker, struct rt_post *post);
+static void ws_moved(struct rt_thread *worker, struct rt_post *post);
 
 /* A thread of nng. */
 static void ws_on_aio(void *arg)
@@ -258,7 +258,7 @@ static void ws_received(struct ws_exchange *exchange, nng_msg *message)
 	nng_msg_free(message);
 }
 
-static void ws_moved(struct rt_worker *worker, struct rt_post *post)
+static void ws_moved(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ws_exchange *exchange = RT_CONTAINER(post, struct ws_exchange, post);
 	int result = nng_aio_result(exchange->aio);
@@ -282,7 +282,7 @@ static void ws_read_on(struct td_peer *peer, uint32_t ms)
 
 /* ---- connections ---- */
 
-static void ws_came(struct rt_worker *worker, struct rt_post *post)
+static void ws_came(struct rt_thread *worker, struct rt_post *post)
 {
 	static const struct td_carrier carrier = {
 		.room = ws_room, .send = ws_send, .rest = ws_read_on, .is_ws = true};
@@ -290,7 +290,7 @@ static void ws_came(struct rt_worker *worker, struct rt_post *post)
 	struct td_ws *ws = event->ws;
 	struct ws_client *client = RT_MUST(calloc(1, sizeof(*client)));
 	client->pipe = event->pipe;
-	client->came_ms = rt_worker_now_ms(worker);
+	client->came_ms = rt_thread_now_ms(worker);
 	client->peer.carrier = &carrier;
 	td_entrance_greet(ws->listener, &client->peer);
 	LIST_INSERT_HEAD(&ws->clients[event->pipe.id % BUCKETS], client, in_bucket);
@@ -299,7 +299,7 @@ static void ws_came(struct rt_worker *worker, struct rt_post *post)
 	free(event);
 }
 
-static void ws_went(struct rt_worker *worker, struct rt_post *post)
+static void ws_went(struct rt_thread *worker, struct rt_post *post)
 {
 	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
 	struct ws_client *client = ws_find(event->ws, event->pipe);

@@ -16,7 +16,7 @@ struct bed {
 	struct mem_shape shape;
 	struct mem_disk *disk;
 	struct rt_sim *sim;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct ps_store *store;
 	struct ps_writer *writer;
 	struct ps_indexer *indexer;
@@ -39,7 +39,7 @@ static void open_bed(struct bed *bed)
 	struct ps_store_options store = {
 		.dir = "test", .create = true, .shard_count = 2, .leave_tail = true};
 	bed->sim = rt_sim_join(&system, &kept);
-	bed->worker = rt_system_worker(rt_sim_system(bed->sim), 0);
+	bed->worker = rt_system_thread(rt_sim_system(bed->sim), 0);
 	assert_err(ps_store_open(&store, &bed->store, NULL), RT_OK);
 	assert_err(ps_indexer_start(bed->store, 1, &bed->indexer, NULL), RT_OK);
 	assert_err(ps_writer_start(bed->store, rt_sim_system(bed->sim), &bed->writer, NULL), RT_OK);

@@ -85,7 +85,7 @@ static void caught_up(struct ps_catchup *catchup, rt_err err)
 	uv_sem_post(&node->finished);
 }
 
-static void begin(struct rt_worker *worker, struct rt_post *post)
+static void begin(struct rt_thread *worker, struct rt_post *post)
 {
 	struct node *node = (struct node *)(void *)post;
 	node->catchup.store = node->world->store;
@@ -107,7 +107,7 @@ static void catch_up(struct node *node, uint32_t shard, uint64_t upto, rt_err ex
 	node->catchup.shard = shard;
 	node->catchup.upto = upto;
 	node->start.run = begin;
-	rt_worker_post_always(rt_system_worker(node->system, 0), &node->start);
+	rt_thread_post(rt_system_thread(node->system, 0), &node->start);
 	uv_sem_wait(&node->finished);
 	assert_err(node->err, expected);
 	assert_false(node->inside);
@@ -191,7 +191,7 @@ static void it_waits_while_the_disk_is_full(void **state)
 	assert_verified(world);
 }
 
-static void signal_passage(struct rt_worker *worker, struct rt_post *post)
+static void signal_passage(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	uv_sem_post(&((struct node *)(void *)post)->finished);
@@ -201,7 +201,7 @@ static void signal_passage(struct rt_worker *worker, struct rt_post *post)
 static void pass(struct node *node)
 {
 	node->start.run = signal_passage;
-	rt_worker_post_always(rt_system_worker(node->system, 0), &node->start);
+	rt_thread_post(rt_system_thread(node->system, 0), &node->start);
 	uv_sem_wait(&node->finished);
 }
 
@@ -221,7 +221,7 @@ static void it_never_ends_when_the_index_failed(void **state)
 	node->catchup.shard = 1;
 	node->catchup.upto = 100;
 	node->start.run = begin;
-	rt_worker_post_always(rt_system_worker(node->system, 0), &node->start);
+	rt_thread_post(rt_system_thread(node->system, 0), &node->start);
 	while (!stats.failed) {
 		ps_store_stats(world->store, &stats);
 		uv_sleep(1);

@@ -53,7 +53,7 @@ static void run(const char *names, const char *expected)
 	assert_err(ps_reader_start(NULL, 1, &reader, NULL), RT_OK);
 	assert_int_equal(ps_reader_threads(reader), 1);
 	assert_err(rt_system_start(system, NULL), RT_OK);
-	struct rt_worker *worker = rt_system_worker(system, 0);
+	struct rt_thread *worker = rt_system_thread(system, 0);
 	assert_err(ps_reader_submit(reader, worker, &first.job), RT_OK);
 	uv_sem_wait(&blocked);
 	for (size_t i = 0; i < count; i++) {

@@ -18,7 +18,7 @@ struct node;
 struct driver {
 	struct rt_post start;
 	struct node *node;
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	struct ps_stage *stage;
 	uint32_t index, rounds, in_flight, wrong;
 	uint64_t done_offset[WORLD_LOGS];
@@ -55,7 +55,7 @@ static int setup(void **state)
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].node = node;
 		node->driver[i].index = i;
-		node->driver[i].worker = rt_system_worker(node->system, i);
+		node->driver[i].worker = rt_system_thread(node->system, i);
 		node->driver[i].stage = ps_indexer_stage(node->indexer, i);
 	}
 	assert_err(rt_system_start(node->system, &info), RT_OK);
@@ -108,7 +108,7 @@ static void stage_round(struct driver *driver, const struct ps_round *round)
 static void round_done(struct ps_round *round, rt_err err)
 {
 	struct driver *driver = round->arg;
-	driver->wrong += rt_worker_self() != driver->worker;
+	driver->wrong += rt_thread_self() != driver->worker;
 	driver->in_flight--;
 	if (err == RT_OK) {
 		stage_round(driver, round);
@@ -159,7 +159,7 @@ static void submit_round(struct driver *driver)
 	ps_writer_submit(driver->node->writer, round);
 }
 
-static void begin(struct rt_worker *worker, struct rt_post *post)
+static void begin(struct rt_thread *worker, struct rt_post *post)
 {
 	struct driver *driver = (struct driver *)(void *)post;
 	(void)worker;
@@ -169,7 +169,7 @@ static void begin(struct rt_worker *worker, struct rt_post *post)
 
 static struct node *main_node;
 
-static void wake_main(struct rt_worker *worker, struct rt_post *post)
+static void wake_main(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	(void)post;
@@ -180,7 +180,7 @@ static void run(struct node *node)
 {
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].start.run = begin;
-		rt_worker_post_always(node->driver[i].worker, &node->driver[i].start);
+		rt_thread_post(node->driver[i].worker, &node->driver[i].start);
 	}
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
@@ -218,7 +218,7 @@ static void a_failure_answers_every_round(void **state)
 	struct world *world = node->world;
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].start.run = begin;
-		rt_worker_post_always(node->driver[i].worker, &node->driver[i].start);
+		rt_thread_post(node->driver[i].worker, &node->driver[i].start);
 	}
 	char *message = strdup("IO error: planted");
 	assert_err(ps_db_fail(world->store, message, NULL, "test"), RT_E_IO);
@@ -249,14 +249,14 @@ static void a_backlog_of_the_index_holds_the_writer(void **state)
 	atomic_fetch_add(&store->counts.staged, PS_BACKLOG_RECORDS + 1);
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].start.run = begin;
-		rt_worker_post_always(node->driver[i].worker, &node->driver[i].start);
+		rt_thread_post(node->driver[i].worker, &node->driver[i].start);
 	}
 	/* Both workers have come back to their loops, so both have submitted. */
 	struct rt_post barrier[WORKERS] = {0};
 	main_node = node;
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		barrier[i].run = wake_main;
-		rt_worker_post_always(node->driver[i].worker, &barrier[i]);
+		rt_thread_post(node->driver[i].worker, &barrier[i]);
 	}
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
@@ -278,7 +278,7 @@ static void load_done(struct ps_job *job)
 	struct driver *driver =
 		(struct driver *)(void *)((char *)job - offsetof(struct driver, load) -
 					  offsetof(struct ps_load, job));
-	driver->wrong += rt_worker_self() != driver->worker;
+	driver->wrong += rt_thread_self() != driver->worker;
 	uv_sem_post(&driver->node->finished);
 }
 
@@ -287,7 +287,7 @@ static void load_work(struct ps_job *job, struct ps_store *store)
 	ps_load_run((struct ps_load *)(void *)job, store);
 }
 
-static void begin_load(struct rt_worker *worker, struct rt_post *post)
+static void begin_load(struct rt_thread *worker, struct rt_post *post)
 {
 	struct driver *driver = (struct driver *)(void *)post;
 	driver->load = (struct ps_load){.job = {.work = load_work, .done = load_done},
@@ -304,7 +304,7 @@ static void a_reader_answers_on_the_worker_that_asked(void **state)
 	run(node);
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].start.run = begin_load;
-		rt_worker_post_always(node->driver[i].worker, &node->driver[i].start);
+		rt_thread_post(node->driver[i].worker, &node->driver[i].start);
 	}
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
@@ -377,7 +377,7 @@ static struct ps_round *begin_step(struct driver *driver)
 }
 
 /* Three rounds, of two shards each. The first number of a record says which round it is of. */
-static void begin_steps(struct rt_worker *worker, struct rt_post *post)
+static void begin_steps(struct rt_thread *worker, struct rt_post *post)
 {
 	struct driver *driver = (struct driver *)(void *)post;
 	uint32_t cut = driver->index;
@@ -433,11 +433,11 @@ static void assert_log(struct ps_store *store, uint32_t shard, uint64_t first, c
 	assert_string_equal(got, rounds);
 }
 
-static void begin_and_wait(struct node *node, void (*script)(struct rt_worker *, struct rt_post *))
+static void begin_and_wait(struct node *node, void (*script)(struct rt_thread *, struct rt_post *))
 {
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].start.run = script;
-		rt_worker_post_always(node->driver[i].worker, &node->driver[i].start);
+		rt_thread_post(node->driver[i].worker, &node->driver[i].start);
 	}
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
@@ -455,9 +455,9 @@ static void rounds_cut_and_wipe_in_the_order_of_their_submits(void **state)
 	main_node = node;
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		node->driver[i].start.run = begin_steps;
-		rt_worker_post_always(node->driver[i].worker, &node->driver[i].start);
+		rt_thread_post(node->driver[i].worker, &node->driver[i].start);
 		barrier[i].run = wake_main;
-		rt_worker_post_always(node->driver[i].worker, &barrier[i]);
+		rt_thread_post(node->driver[i].worker, &barrier[i]);
 	}
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
@@ -527,7 +527,7 @@ static void first_done(struct ps_round *round, rt_err err)
 	step_done(round, err);
 }
 
-static void begin_staging(struct rt_worker *worker, struct rt_post *post)
+static void begin_staging(struct rt_thread *worker, struct rt_post *post)
 {
 	struct driver *driver = (struct driver *)(void *)post;
 	(void)worker;
@@ -593,7 +593,7 @@ static void filled_done(struct ps_round *round, rt_err err)
 	ps_round_release(round);
 }
 
-static void begin_erasing(struct rt_worker *worker, struct rt_post *post)
+static void begin_erasing(struct rt_thread *worker, struct rt_post *post)
 {
 	struct driver *driver = (struct driver *)(void *)post;
 	(void)worker;

@@ -34,9 +34,9 @@ static void so_does_the_clock_of_a_worker(void **state)
 	struct rt_system *system = NULL;
 	(void)state;
 	assert_int_equal(rt_system_new(&options, &system, NULL), RT_OK);
-	uint64_t before = rt_worker_clock_ms(rt_system_worker(system, 0));
+	uint64_t before = rt_thread_clock_ms(rt_system_thread(system, 0));
 	slept_s += HOUR_S;
-	assert_true(rt_worker_clock_ms(rt_system_worker(system, 0)) - before >= HOUR_S * 1000u);
+	assert_true(rt_thread_clock_ms(rt_system_thread(system, 0)) - before >= HOUR_S * 1000u);
 	rt_system_free(system);
 }
 

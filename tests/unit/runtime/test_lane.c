@@ -62,7 +62,7 @@ static void exactly_one_caller_wakes_a_parked_worker(void **state)
 	assert_int_equal(rt_call_take(&word), RT_CALL_POST | RT_CALL_LANE(0));
 	assert_true(rt_call_park(&word));
 	rt_call_unpark(&word); /* a timer woke it */
-	assert_false(rt_call_ring(&word, RT_CALL_LANE(RT_WORKERS_MAX - 1)));
+	assert_false(rt_call_ring(&word, RT_CALL_LANE(RT_THREADS_MAX - 1)));
 }
 
 int main(void)

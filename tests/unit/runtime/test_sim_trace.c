@@ -45,9 +45,9 @@ static enum rt_turn go(struct rt_actor *self)
 	while (peer->thrown < ROUNDS || peer->asked < ROUNDS) {
 		uint64_t to = (peer->number + peer->thrown * 5 + 1) % (WORKERS * PEERS);
 		if (peer->asked < peer->thrown) {
-			struct rt_envelope *env = rt_envelope_new(rt_actor_worker(self), ADD);
+			struct rt_envelope *env = rt_envelope_new(rt_actor_thread(self), ADD);
 			if (rt_ask(self, world.peer[to], env, 1000, on_sum, NULL) != RT_OK) {
-				rt_envelope_free(rt_actor_worker(self), env);
+				rt_envelope_free(rt_actor_thread(self), env);
 				return RT_AGAIN;
 			}
 			peer->asked++;
@@ -100,9 +100,9 @@ static uint64_t play(uint64_t seed)
 	struct rt_sim *sim = rt_sim_new(&options, seed);
 	for (uint32_t i = 0; i < WORKERS * PEERS; i++) {
 		uint64_t number = i;
-		struct rt_worker *worker = rt_system_worker(rt_sim_system(sim), i % WORKERS);
+		struct rt_thread *worker = rt_system_thread(rt_sim_system(sim), i % WORKERS);
 		assert_err(rt_spawn(worker, &peer, &number, &world.peer[i]), RT_OK);
-		assert_err(rt_worker_tell(worker, world.peer[i], GO, NULL, 0), RT_OK);
+		assert_err(rt_thread_tell(worker, world.peer[i], GO, NULL, 0), RT_OK);
 	}
 	assert_true(rt_sim_run(sim, 1000000));
 	uint64_t trace = rt_sim_trace(sim);

@@ -29,16 +29,16 @@ static struct {
 	int number;
 } posts[POSTS];
 static int post_next, post_wrong, hooks;
-static struct rt_worker *post_worker;
+static struct rt_thread *post_worker;
 
-static void run_post(struct rt_worker *worker, struct rt_post *post)
+static void run_post(struct rt_thread *worker, struct rt_post *post)
 {
 	int number = (int)(((char *)post - (char *)posts) / (long)sizeof(posts[0]));
-	post_wrong += number != post_next || worker != rt_worker_self() || worker != post_worker;
+	post_wrong += number != post_next || worker != rt_thread_self() || worker != post_worker;
 	post_next++;
 }
 
-static void hook(struct rt_worker *worker, void *arg)
+static void hook(struct rt_thread *worker, void *arg)
 {
 	(void)worker;
 	++*(int *)arg;
@@ -48,9 +48,9 @@ static void hook(struct rt_worker *worker, void *arg)
 static struct rt_system *new_post_system(uint32_t workers)
 {
 	struct rt_system *system = new_system((struct rt_system_options){.workers = workers});
-	post_worker = rt_system_worker(system, workers - 1);
+	post_worker = rt_system_thread(system, workers - 1);
 	post_next = post_wrong = hooks = 0;
-	rt_worker_set_turn_hook(post_worker, hook, &hooks);
+	rt_thread_set_turn_hook(post_worker, hook, &hooks);
 	return system;
 }
 
@@ -59,7 +59,7 @@ static void runs_posts_in_order_and_chains_whole(void **state)
 	(void)state;
 	struct rt_system *system = new_post_system(2);
 	start(system);
-	assert_null(rt_worker_self());
+	assert_null(rt_thread_self());
 	for (int i = 0; i < POSTS;) {
 		int chain = i % 7 + 1;
 		for (int k = i; k < i + chain && k < POSTS; k++) {
@@ -67,7 +67,7 @@ static void runs_posts_in_order_and_chains_whole(void **state)
 			posts[k].post.next =
 				k + 1 < i + chain && k + 1 < POSTS ? &posts[k + 1].post : NULL;
 		}
-		rt_worker_post_always(post_worker, &posts[i].post);
+		rt_thread_post(post_worker, &posts[i].post);
 		i += chain;
 	}
 	rt_system_stop(system);
@@ -85,7 +85,7 @@ static void the_hook_ends_some_rounds_at_once(void **state)
 	struct rt_system *system = new_post_system(1);
 	for (int i = 0; i < POSTS; i++) {
 		posts[i].post = (struct rt_post){.run = run_post};
-		rt_worker_post_always(post_worker, &posts[i].post);
+		rt_thread_post(post_worker, &posts[i].post);
 	}
 	start(system);
 	rt_system_stop(system);
@@ -104,15 +104,15 @@ static int fired[TIMERS], fired_count;
 static uint64_t last_due;
 static bool fired_wrong;
 
-static void fire(struct rt_worker *worker, struct rt_timer *timer)
+static void fire(struct rt_thread *worker, struct rt_timer *timer)
 {
 	fired[timer - timers]++;
 	fired_count++;
-	fired_wrong |= timer->due_ms < last_due || rt_worker_now_ms(worker) < timer->due_ms;
+	fired_wrong |= timer->due_ms < last_due || rt_thread_now_ms(worker) < timer->due_ms;
 	last_due = timer->due_ms;
 }
 
-static void start_timers(struct rt_worker *worker, struct rt_post *post)
+static void start_timers(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)post;
 	for (int i = 0; i < TIMERS; i++) {
@@ -129,14 +129,14 @@ static void start_timers(struct rt_worker *worker, struct rt_post *post)
 }
 
 static uv_sem_t all_fired;
-static void last_fire(struct rt_worker *worker, struct rt_timer *timer)
+static void last_fire(struct rt_thread *worker, struct rt_timer *timer)
 {
 	(void)worker;
 	(void)timer;
 	uv_sem_post(&all_fired);
 }
 
-static void start_last(struct rt_worker *worker, struct rt_post *post)
+static void start_last(struct rt_thread *worker, struct rt_post *post)
 {
 	static struct rt_timer last;
 	start_timers(worker, post);
@@ -151,7 +151,7 @@ static void fires_timers_once_and_in_order(void **state)
 	struct rt_post post = {.run = start_last};
 	uv_sem_init(&all_fired, 0);
 	start(system);
-	rt_worker_post_always(rt_system_worker(system, 0), &post);
+	rt_thread_post(rt_system_thread(system, 0), &post);
 	uv_sem_wait(&all_fired);
 	rt_system_stop(system);
 	uv_sem_destroy(&all_fired);
@@ -199,7 +199,7 @@ static const struct rt_behaviour counter = {
 
 static void tell_from(struct rt_system *system, struct rt_ref from, struct rt_ref to, uint64_t n)
 {
-	struct rt_worker *worker = rt_system_worker(system, rt_ref_worker(from));
+	struct rt_thread *worker = rt_system_thread(system, rt_ref_thread(from));
 	struct rt_envelope *env = rt_envelope_new(worker, COUNT_DOWN);
 	assert_non_null(env);
 	env->from = from;
@@ -214,8 +214,8 @@ static void tells_back_and_forth(uint32_t there)
 	struct rt_ref a, b;
 	atomic_store(&turns_seen, 0);
 	assert_int_equal(uv_sem_init(&counted_down, 0), 0);
-	assert_err(rt_spawn(rt_system_worker(system, 0), &counter, NULL, &a), RT_OK);
-	assert_err(rt_spawn(rt_system_worker(system, there), &counter, NULL, &b), RT_OK);
+	assert_err(rt_spawn(rt_system_thread(system, 0), &counter, NULL, &a), RT_OK);
+	assert_err(rt_spawn(rt_system_thread(system, there), &counter, NULL, &b), RT_OK);
 	tell_from(system, a, b, 5000);
 	start(system);
 	if (there != 0) {
@@ -257,7 +257,7 @@ static enum rt_turn hold(struct rt_actor *self, struct rt_envelope *env)
 
 static const struct rt_behaviour holder = {.name = "holder", .turn = hold, .mailbox_cap = 2};
 
-static struct rt_envelope *with_payload(struct rt_worker *worker, struct rt_ref to)
+static struct rt_envelope *with_payload(struct rt_thread *worker, struct rt_ref to)
 {
 	struct rt_envelope *env = rt_envelope_new(worker, HOLD);
 	assert_non_null(env);
@@ -270,7 +270,7 @@ static void full_mailbox_leaves_the_payload_with_the_sender(void **state)
 {
 	(void)state;
 	struct rt_system *system = new_system((struct rt_system_options){.workers = 2});
-	struct rt_worker *worker = rt_system_worker(system, 0);
+	struct rt_thread *worker = rt_system_thread(system, 0);
 	struct rt_ref ref;
 	dropped = 0;
 	assert_err(rt_spawn(worker, &holder, NULL, &ref), RT_OK);
@@ -294,7 +294,7 @@ static void full_mailbox_leaves_the_payload_with_the_sender(void **state)
 	assert_int_equal(dropped, 5);
 	/* In a mailbox or in a lane when the system is freed. */
 	struct rt_ref away;
-	assert_err(rt_spawn(rt_system_worker(system, 1), &holder, NULL, &away), RT_OK);
+	assert_err(rt_spawn(rt_system_thread(system, 1), &holder, NULL, &away), RT_OK);
 	assert_err(rt_send(worker, with_payload(worker, next)), RT_OK);
 	assert_err(rt_send(worker, with_payload(worker, away)), RT_OK);
 	rt_system_free(system);
@@ -333,7 +333,7 @@ static void a_start_that_fails_leaves_nothing(void **state)
 {
 	(void)state;
 	struct rt_system *system = new_system((struct rt_system_options){.workers = 1});
-	struct rt_worker *worker = rt_system_worker(system, 0);
+	struct rt_thread *worker = rt_system_thread(system, 0);
 	struct rt_ref ref[3];
 	stopped_big = 0;
 	assert_err(rt_spawn(worker, &big, &ref, &ref[0]), RT_E_AGAIN);

@@ -10,10 +10,10 @@ static uint64_t due[TIMERS], order[TIMERS]; /* due 0: not running */
 static uint64_t orders, fired, wrong;
 static bool again;
 
-static void fire(struct rt_worker *worker, struct rt_timer *timer)
+static void fire(struct rt_thread *worker, struct rt_timer *timer)
 {
 	size_t i = (size_t)(timer - timers);
-	uint64_t now = rt_worker_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(worker);
 	wrong += due[i] == 0 || due[i] > now;
 	for (size_t k = 0; k < TIMERS; k++) {
 		bool before = due[k] != 0 &&
@@ -37,7 +37,7 @@ static void agrees_with_a_plain_list(void **state)
 		rt_random_seed(&random, seed);
 		struct rt_system_options options = {.workers = 1};
 		struct rt_sim *sim = rt_sim_new(&options, seed);
-		struct rt_worker *worker = rt_system_worker(rt_sim_system(sim), 0);
+		struct rt_thread *worker = rt_system_thread(rt_sim_system(sim), 0);
 		fired = wrong = orders = 0;
 		again = true;
 		for (size_t i = 0; i < TIMERS; i++) {
@@ -50,7 +50,7 @@ static void agrees_with_a_plain_list(void **state)
 			if (what < 4) {
 				uint64_t after = 1 + rt_random_below(&random, 50);
 				rt_timer_start(worker, &timers[i], after);
-				due[i] = rt_worker_now_ms(worker) + after;
+				due[i] = rt_thread_now_ms(worker) + after;
 				order[i] = orders++;
 			} else if (what < 6) {
 				rt_timer_stop(worker, &timers[i]);

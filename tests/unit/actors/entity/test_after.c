@@ -113,7 +113,7 @@ static void a_leader_answers_when_the_offset_is_committed(void **state)
 
 static void set_deadline(struct bed *of, void *call)
 {
-	((struct bed_call *)call)->call.deadline_ms = rt_worker_now_ms(of->worker) + 2;
+	((struct bed_call *)call)->call.deadline_ms = rt_thread_now_ms(of->worker) + 2;
 }
 
 static void an_offset_that_does_not_come_in_time_is_named(void **state)

@@ -133,7 +133,7 @@ static void apply_clocks(struct bed *bed, void *arg)
 	bed->host.clocks = (struct ac_clocks){0};
 	for (uint32_t i = 0; i < 2 && clocks->others_ms[i] != 0; i++) {
 		ac_clocks_heard(&bed->host.clocks, 2 + i, clocks->others_ms[i],
-			rt_worker_now_ms(bed->worker));
+			rt_thread_now_ms(bed->worker));
 	}
 }
 

@@ -57,7 +57,7 @@ struct step {
 	uv_sem_t done;
 };
 
-static void run_step(struct rt_worker *worker, struct rt_post *post)
+static void run_step(struct rt_thread *worker, struct rt_post *post)
 {
 	struct step *step = (struct step *)post;
 	(void)worker;
@@ -65,16 +65,16 @@ static void run_step(struct rt_worker *worker, struct rt_post *post)
 	uv_sem_post(&step->done);
 }
 
-static struct rt_worker *worker_0(void)
+static struct rt_thread *worker_0(void)
 {
-	return rt_system_worker(bed.t.node->system, 0);
+	return rt_system_thread(bed.t.node->system, 0);
 }
 
 static void on_worker(void (*run)(void *arg), void *arg)
 {
 	struct step step = {.post.run = run_step, .run = run, .arg = arg};
 	uv_sem_init(&step.done, 0);
-	rt_worker_post_always(worker_0(), &step.post);
+	rt_thread_post(worker_0(), &step.post);
 	uv_sem_wait(&step.done);
 	uv_sem_destroy(&step.done);
 }
@@ -89,7 +89,7 @@ struct letter {
 	uint8_t bytes[];
 };
 
-static void deliver(struct rt_worker *worker, struct rt_post *post)
+static void deliver(struct rt_thread *worker, struct rt_post *post)
 {
 	struct letter *letter = (struct letter *)post;
 	(void)worker;
@@ -118,12 +118,12 @@ static rt_err send_frame(void *arg, uint64_t node, enum sh_lane lane, struct rt_
 	*letter = (struct letter){
 		.post.run = deliver, .to = to, .from = from->number, .size = frame.size};
 	memcpy(letter->bytes, frame.data, frame.size);
-	rt_worker_post_always(worker_0(), &letter->post);
+	rt_thread_post(worker_0(), &letter->post);
 	return RT_OK;
 }
 
 /* Names a desk that has the shard; another one if the first failed to read it. */
-static void place(struct rt_worker *worker, struct sh_place *asked)
+static void place(struct rt_thread *worker, struct sh_place *asked)
 {
 	(void)worker;
 	for (uint32_t i = 1; i < DESKS; i++) {
@@ -239,7 +239,7 @@ static void submit(void *arg)
 	struct ask *ask = arg;
 	atomic_fetch_add(&bed.t.node->calls, 1);
 	if (ask->call.deadline_ms != 0) {
-		ask->call.deadline_ms += rt_worker_now_ms(worker_0());
+		ask->call.deadline_ms += rt_thread_now_ms(worker_0());
 	}
 	sh_feed_call(ask->feed, &ask->call);
 }

@@ -10,9 +10,9 @@ static struct t_node t;
 static _Atomic bool quick;
 
 rt_err __real_ps_reader_submit(
-	struct ps_reader *reader, struct rt_worker *worker, struct ps_job *job);
+	struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job);
 rt_err __wrap_ps_reader_submit(
-	struct ps_reader *reader, struct rt_worker *worker, struct ps_job *job);
+	struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job);
 rt_err __wrap_ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto,
 	struct ps_log_hash *out, struct rt_errinfo *info);
 
@@ -23,7 +23,7 @@ static void worked_already(struct ps_job *job, struct ps_store *store)
 }
 
 rt_err __wrap_ps_reader_submit(
-	struct ps_reader *reader, struct rt_worker *worker, struct ps_job *job)
+	struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job)
 {
 	if (atomic_load(&quick)) {
 		job->work(job, t.node->store);

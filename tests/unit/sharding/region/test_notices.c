@@ -35,7 +35,7 @@ static rt_err take(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes by
 
 static const struct sh_wire wire = {.send = take};
 
-static void end_turn(struct rt_worker *worker, void *arg)
+static void end_turn(struct rt_thread *worker, void *arg)
 {
 	(void)worker;
 	(void)arg;
@@ -43,7 +43,7 @@ static void end_turn(struct rt_worker *worker, void *arg)
 	sh_notices_turn(&the.region);
 }
 
-static void say(struct rt_worker *worker, struct rt_post *post)
+static void say(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	(void)post;
@@ -65,7 +65,7 @@ static const char *turn(uint64_t after_ms, const char *words)
 	the.words = words;
 	the.post = (struct rt_post){.run = say};
 	if (words[0] != '\0') {
-		rt_worker_post_always(the.region.host.worker, &the.post);
+		rt_thread_post(the.region.host.worker, &the.post);
 	}
 	assert_true(rt_sim_settle(the.sim, 100));
 	return the.sent;
@@ -78,10 +78,10 @@ static int setup(void **state)
 	the.now_ms = 1000;
 	the.world = (struct rt_sim_world){.now_ns = now_ns, .random = &the.random};
 	the.sim = rt_sim_join(&(struct rt_system_options){.workers = 1}, &the.world);
-	the.region.host.worker = rt_system_worker(rt_sim_system(the.sim), 0);
+	the.region.host.worker = rt_system_thread(rt_sim_system(the.sim), 0);
 	the.region.outgoing.wire = &wire;
 	sh_notices_open(&the.region.notices);
-	rt_worker_set_turn_hook(the.region.host.worker, end_turn, NULL);
+	rt_thread_set_turn_hook(the.region.host.worker, end_turn, NULL);
 	return 0;
 }
 

@@ -175,14 +175,14 @@ static void ends_a_connection_that_does_not_speak_sp(void **state)
 
 static void note_thread(void *arg, struct ac_call *call)
 {
-	atomic_store((_Atomic(struct rt_worker *) *)arg, rt_worker_self());
+	atomic_store((_Atomic(struct rt_thread *) *)arg, rt_thread_self());
 	call->done(call);
 }
 
 static void shares_connections_out_among_the_workers(void **state)
 {
 	(void)state;
-	_Atomic(struct rt_worker *) seen = NULL;
+	_Atomic(struct rt_thread *) seen = NULL;
 	struct house house = house_open(
 		(struct td_listener_options){.views = {.take = note_thread, .arg = &seen}});
 	int fds[6], on[2] = {0};
@@ -192,8 +192,8 @@ static void shares_connections_out_among_the_workers(void **state)
 			put(fds[i], frame, build(TROUPE__KIND__KIND_VIEW, 0));
 			expect(fds[i], OK);
 		}
-		on[0] += seen == rt_system_worker(house.workers, 0);
-		on[1] += seen == rt_system_worker(house.workers, 1);
+		on[0] += seen == rt_system_thread(house.workers, 0);
+		on[1] += seen == rt_system_thread(house.workers, 1);
 	}
 	assert_int_equal(on[0], 3);
 	assert_int_equal(on[1], 3);
@@ -205,13 +205,13 @@ static void shares_connections_out_among_the_workers(void **state)
 
 struct turns {
 	struct rt_post post; /* first */
-	struct rt_worker *worker;
+	struct rt_thread *worker;
 	uv_sem_t held, go;
 	uint32_t calls;
 	_Atomic uint32_t calls_before_turn;
 };
 
-static void hold_worker(struct rt_worker *worker, struct rt_post *post)
+static void hold_worker(struct rt_thread *worker, struct rt_post *post)
 {
 	struct turns *turns = (struct turns *)post;
 	(void)worker;
@@ -219,7 +219,7 @@ static void hold_worker(struct rt_worker *worker, struct rt_post *post)
 	uv_sem_wait(&turns->go);
 }
 
-static void note_turn(struct rt_worker *worker, struct rt_post *post)
+static void note_turn(struct rt_thread *worker, struct rt_post *post)
 {
 	struct turns *turns = (struct turns *)post;
 	(void)worker;
@@ -229,9 +229,9 @@ static void note_turn(struct rt_worker *worker, struct rt_post *post)
 static void post_at_first_call(void *arg, struct ac_call *call)
 {
 	struct turns *turns = arg;
-	if (rt_worker_self() == turns->worker && turns->calls++ == 0) {
+	if (rt_thread_self() == turns->worker && turns->calls++ == 0) {
 		turns->post = (struct rt_post){.run = note_turn};
-		rt_worker_post_always(turns->worker, &turns->post);
+		rt_thread_post(turns->worker, &turns->post);
 	}
 	call->done(call);
 }
@@ -246,7 +246,7 @@ static void a_worker_has_turns_while_many_connections_are_readable(void **state)
 	struct house house = house_open(
 		(struct td_listener_options){.views = {.take = post_at_first_call, .arg = &turns}});
 	int fds[CLIENTS];
-	turns.worker = rt_system_worker(house.workers, 0);
+	turns.worker = rt_system_thread(house.workers, 0);
 	uv_sem_init(&turns.held, 0);
 	uv_sem_init(&turns.go, 0);
 	for (int i = 0; i < CLIENTS; i++) {
@@ -254,7 +254,7 @@ static void a_worker_has_turns_while_many_connections_are_readable(void **state)
 		ask(fds[i], OK);
 		ask(fds[i], OK);
 	}
-	rt_worker_post_always(turns.worker, &turns.post);
+	rt_thread_post(turns.worker, &turns.post);
 	uv_sem_wait(&turns.held);
 	for (int i = 0; i < CLIENTS; i++) {
 		put(fds[i], frame, build(TROUPE__KIND__KIND_VIEW, 20000));
