@@ -6,7 +6,7 @@
 #include "actors/apps/flight/leg.h"
 #include "cmd/flight/minima.h"
 #include "cmd/flight/report.h"
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "cmd/nearest.h"
-#include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 
 #define HOME        "\033[H"
 #define TO_LINE_END "\033[K"

@@ -2,7 +2,7 @@
 #include <signal.h>
 #include <string.h>
 
-#include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/options.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/log.h"

@@ -6,9 +6,9 @@
 
 #include "actors/contract/consumer_table.h"
 #include "cmd/text.h"
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/projection/ask.h"
+#include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/watch.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 #include "runtime/base/assert.h"
 
 struct filter {

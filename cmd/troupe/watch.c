@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/frame.h"
 #include "cmd/troupe/terminal.h"
 

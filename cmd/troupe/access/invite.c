@@ -3,9 +3,9 @@
 #include <sys/random.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/access/span.h"
+#include "cmd/troupe/access/date.h"
 #include "cmd/troupe/access/token.h"
-#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"

@@ -3,7 +3,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "cmd/troupe/access/known.h"
+#include "cmd/troupe/access/known_clusters.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/client/lines.h"
 #include "proto/client/link.h"

@@ -11,8 +11,8 @@
 #ifndef CMD_TROUPE_BACKUP_CUT_H
 #define CMD_TROUPE_BACKUP_CUT_H
 
-#include "cmd/troupe/backup/moment.h"
-#include "cmd/troupe/backup/orders.h"
+#include "cmd/troupe/backup/process_rewind.h"
+#include "cmd/troupe/backup/restore_point.h"
 
 struct tr_cut {
 	/* The caller's. */

@@ -9,7 +9,7 @@
 
 #include "actors/entity/versions.h"
 #include "cmd/path.h"
-#include "cmd/troupe/backup/copy.h"
+#include "cmd/troupe/backup/copy_entity.h"
 #include "cmd/troupe/backup/cut.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"

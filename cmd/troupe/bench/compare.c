@@ -3,7 +3,7 @@
 #include <math.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/bench/result.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/bench/number.h"
 
 static rt_err keys_read_share(struct rt_bytes *text, double *out, struct rt_errinfo *info)
 {

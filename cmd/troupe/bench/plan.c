@@ -3,7 +3,7 @@
 #include <math.h>
 
 #include "cmd/nearest.h"
-#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/bench/number.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/duration.h"

@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"

@@ -4,7 +4,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/bench/number.h"
 #include "proto/wire.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"

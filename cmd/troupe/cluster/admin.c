@@ -1,7 +1,7 @@
 /* troupe cluster status, drain, move, remove and configure: what an operator sees and decides. */
 #include <inttypes.h>
 
-#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/watch.h"

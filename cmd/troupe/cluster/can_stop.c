@@ -1,8 +1,8 @@
 /* troupe cluster can-stop: asks for the cluster's status until it shows that a node may be stopped. */
 #include "cmd/text.h"
-#include "cmd/troupe/access/plain.h"
-#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/cluster/quorum.h"
+#include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/watch.h"

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/access/reach.h"
-#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/cluster/hashes.h"
+#include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"

@@ -10,7 +10,7 @@
 #ifndef CMD_TROUPE_CLUSTER_QUORUM_H
 #define CMD_TROUPE_CLUSTER_QUORUM_H
 
-#include "cmd/troupe/cluster/view.h"
+#include "cmd/troupe/cluster/topology.h"
 #include "proto/json.h"
 
 /* A coordinator of an earlier release does not say when a leader heard from a replica. Its status

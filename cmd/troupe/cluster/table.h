@@ -5,7 +5,7 @@
 #ifndef CMD_TROUPE_CLUSTER_TABLE_H
 #define CMD_TROUPE_CLUSTER_TABLE_H
 
-#include "cmd/troupe/cluster/view.h"
+#include "cmd/troupe/cluster/topology.h"
 #include "proto/json.h"
 
 /* The whole picture; with a line for each group when asked. */

@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/cluster/ask.h"
 #include "cmd/troupe/cluster/child.h"
 #include "cmd/troupe/cluster/ports.h"
+#include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -1,7 +1,7 @@
 /* troupe cluster upgrade: turns on the features that all members support. */
 #include <inttypes.h>
 
-#include "cmd/troupe/cluster/ask.h"
+#include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
 
 static json_int_t upgrade_number(const json_t *object, const char *key)

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/projection/ask.h"
+#include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"

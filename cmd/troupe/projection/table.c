@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 #include "runtime/base/instant.h"
 
 #define NAME_WIDTH_MAX 32

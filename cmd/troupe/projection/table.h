@@ -5,7 +5,7 @@
 #ifndef CMD_TROUPE_PROJECTION_TABLE_H
 #define CMD_TROUPE_PROJECTION_TABLE_H
 
-#include "cmd/troupe/projection/standing.h"
+#include "cmd/troupe/projection/status.h"
 #include "proto/json.h"
 
 #define TR_TABLE_COLUMNS 120u

@@ -13,7 +13,7 @@
 #include <sys/queue.h>
 
 #include "actors/contract/declared.h"
-#include "cmd/troupe/rehearse/carrier.h"
+#include "cmd/troupe/rehearse/ipc_server.h"
 #include "cmd/troupe/rehearse/subprocess.h"
 
 #define TR_PROGRAM_FDS (TR_CARRIER_FDS + 1u)

@@ -3,9 +3,9 @@
  *
  *   command.c     reads the options, and goes through the types
  *   rehearsal.c   waits for all sockets and processes
- *   restored.c    makes a node of a backup
+ *   backup_node.c    makes a node of a backup
  *   source.c      calls the cluster; listing.c gets the ids of entities from it
- *   program.c     plays the node for a program; carrier.c is its socket
+ *   program.c     plays the node for a program; ipc_server.c is its socket
  *   replayer.c    takes the entities of a type from the source through the programs; replay.c, one
  *   compare.c     compares two states; report.c prints
  *
@@ -48,7 +48,7 @@ void tr_rehearsal_fail(struct tr_rehearsal *rehearsal, enum tr_exit code, const 
 void tr_rehearsal_fail_request(
 	struct tr_rehearsal *rehearsal, const struct tr_request *request, const char *what);
 
-/* ---- restored.c ---- */
+/* ---- backup_node.c ---- */
 /* Restores --backup into rehearsal->data and starts a node on it. False: the rehearsal has failed. */
 bool tr_restored_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8]);
 /* Without its module the node serves no events of a type that ran in the nodes. This declares the

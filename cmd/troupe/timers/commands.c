@@ -6,9 +6,9 @@
 
 #include "actors/contract/timer_calls.h"
 #include "cmd/text.h"
-#include "cmd/troupe/access/plain.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
-#include "cmd/troupe/timers/ask.h"
+#include "cmd/troupe/timers/request.h"
 #include "cmd/troupe/timers/table.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"

@@ -2,8 +2,8 @@
 
 #include <inttypes.h>
 
-#include "cmd/troupe/access/plain.h"
-#include "cmd/troupe/access/span.h"
+#include "cmd/troupe/access/date.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 
 #define PAYLOAD_SHOWN 60u /* bytes */

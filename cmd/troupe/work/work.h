@@ -3,7 +3,7 @@
  *
  *   command.c     loads the modules and runs none of their code; starts a child again that ends
  *     sessions.c    a child with one thread: the aggregates
- *     reactions.c   a child: the process managers
+ *     process_managers.c   a child: the process managers
  *
  * Children are forks, so they have the modules as they were at the start.
  */

@@ -1,8 +1,8 @@
 /* What the commands for tokens read from people, and print for them. */
 #include <stdio.h>
 
-#include "cmd/troupe/access/plain.h"
-#include "cmd/troupe/access/span.h"
+#include "cmd/troupe/access/date.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/access/token.h"
 #include "cmd/troupe/work/addresses.h"
 #include "proto/field.h"

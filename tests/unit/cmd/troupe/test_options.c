@@ -2,7 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/troupe/access/reach.h"
+#include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/flags.h"
 #include "cmd/troupe/options.h"
 #include "tests/support/test.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/bench/amount.h"
 #include "cmd/troupe/bench/mix.h"
+#include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/bench/stages.h"
 #include "tests/support/test.h"
 

@@ -2,7 +2,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "cmd/troupe/bench/amount.h"
+#include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/bench/plan.h"
 #include "tests/support/test.h"
 

@@ -1,0 +1,265 @@
+#include "cmd/troupe/access/endpoint.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <troupe/client.h>
+#include <unistd.h>
+
+#include "cmd/troupe/access/trust.h"
+#include "cmd/trouped/value.h"
+#include "runtime/base/assert.h"
+
+#define DEFAULT_DATA "./troupe-data"
+
+/* NOLINTBEGIN(concurrency-mt-unsafe): the environment is written before there are threads */
+
+static struct {
+	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)]; /* "": none */
+	bool has_token;
+} reach;
+
+void tr_reach_keep_secret(void)
+{
+	/* A limit alone does not stop cores that are piped to a program: core(5). */
+	(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+	(void)prctl(PR_SET_DUMPABLE, 0);
+}
+
+/* ---- which node ---- */
+
+/* 0, or errno. A path that is too long for a socket is reached through its folder, which stays
+ * open; so is one with what a list of URLs cannot hold. */
+static int reach_own_socket(const char *dir)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	const size_t room = sizeof(address.sun_path);
+	int folder = -1;
+	if (snprintf(address.sun_path, room, "%s/" PR_LOCAL_SOCKET, dir) >= (int)room ||
+		strpbrk(dir, ",%?#") != NULL) {
+		folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+		if (folder < 0) {
+			return errno;
+		}
+		snprintf(address.sun_path, room, "/proc/self/fd/%d/" PR_LOCAL_SOCKET, folder);
+	}
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	bool there = fd >= 0 && (connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 ||
+					errno == EAGAIN);
+	int error = there ? 0 : errno;
+	if (fd >= 0) {
+		close(fd);
+	}
+	if (there) {
+		snprintf(reach.own, sizeof(reach.own), "ipc://%s", address.sun_path);
+	} else if (folder >= 0) {
+		close(folder);
+	}
+	return error;
+}
+
+static enum tr_exit reach_data(struct tr_options *options)
+{
+	char dir[PATH_MAX];
+	struct rt_errinfo info = {0};
+	if (td_value_path(options->reach.data, dir, sizeof(dir), &info) != RT_OK) {
+		fprintf(stderr, "troupe: --data: %s\n", info.text);
+		return TR_USAGE;
+	}
+	int error = reach_own_socket(dir);
+	if (error == 0) {
+		options->url = reach.own;
+		return TR_DONE;
+	}
+	fprintf(stderr, "troupe: --data: %s/" PR_LOCAL_SOCKET ": %s; %s\n", dir, strerror(error),
+		error == EACCES ? "run this as the user that trouped runs as"
+				: "a node has that socket while it runs with TLS or --tokens "
+				  "required, others take --url");
+	return error == EACCES ? TR_DENIED : TR_UNAVAILABLE;
+}
+
+static const char *reach_default_url(void)
+{
+	const char *url = getenv("TROUPE_URL");
+	if (url != NULL && url[0] != '\0') {
+		return url;
+	}
+	if (reach_own_socket(DEFAULT_DATA) == 0) {
+		if (reach.has_token) {
+			fprintf(stderr, "troupe: without TROUPE_URL this calls " DEFAULT_DATA
+					"/" PR_LOCAL_SOCKET ", where the token does not count\n");
+		}
+		return reach.own;
+	}
+	return strcmp(pr_url_loopback(), "[::1]") == 0 ? "tcp://[::1]:7470"
+						       : "tcp://127.0.0.1:7470";
+}
+
+/* ---- who calls, and who answers ---- */
+static rt_err reach_read_token(const struct tr_options *options, struct rt_errinfo *info)
+{
+	char token[PR_SHOWN_TOKEN_MAX];
+	const char *file = options->reach.token_file;
+	if (file != NULL || getenv("TROUPE_TOKEN") != NULL || getenv("TROUPE_TOKEN_FILE") != NULL) {
+		tr_reach_keep_secret();
+	}
+	RT_TRY(file != NULL ? pr_credentials_token_file(file, "--token-file", token, info)
+			    : pr_credentials_token(NULL, token, info));
+	reach.has_token = token[0] != '\0';
+	if (reach.has_token) {
+		RT_ASSERT(setenv("TROUPE_TOKEN", token, 1) == 0);
+	}
+	return RT_OK;
+}
+
+static void reach_export_trust(const struct pr_trust *trust)
+{
+	if (trust->file.path[0] != '\0') {
+		return; /* Clients read it again when they do not trust a node. */
+	}
+	if (trust->pem.size > 0) {
+		char *pem = RT_MUST(strndup((const char *)trust->pem.data, trust->pem.size));
+		RT_ASSERT(setenv("TROUPE_CA", pem, 1) == 0);
+		free(pem);
+	} else if (trust->fingerprint[0] != '\0') {
+		RT_ASSERT(setenv("TROUPE_CA", trust->fingerprint, 1) == 0);
+	}
+}
+
+static bool reach_has_tls(const char *urls)
+{
+	return strcasestr(urls, "tls+tcp") != NULL;
+}
+
+/* For a process that will fork. The C library keeps the thread that has looked up a name for a
+ * while, and in a child it would wait for that one for ever. */
+static enum tr_exit reach_settle_apart(const struct tr_options *options, struct pr_trust *trust)
+{
+	struct {
+		enum tr_exit code;
+		char fingerprint[RT_TLS_FINGERPRINT];
+	} *shared = mmap(
+		NULL, sizeof(*shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	RT_ASSERT(shared != MAP_FAILED);
+	shared->code = TR_UNAVAILABLE;
+	pid_t pid = fork();
+	if (pid == 0) {
+		(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+		enum tr_exit settled = tr_trust_settle(options, trust);
+		memcpy(shared->fingerprint, trust->fingerprint, sizeof(shared->fingerprint));
+		shared->code = settled;
+		_exit(0);
+	}
+	if (pid < 0) {
+		perror("troupe: fork");
+	}
+	while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR) {
+	}
+	enum tr_exit code = shared->code;
+	memcpy(trust->fingerprint, shared->fingerprint, sizeof(trust->fingerprint));
+	munmap(shared, sizeof(*shared));
+	return code;
+}
+
+static enum tr_exit reach_settle_trust(const struct tr_options *options)
+{
+	struct rt_errinfo info = {0};
+	struct pr_trust trust;
+	if (options->reach.ca != NULL) {
+		RT_ASSERT(setenv("TROUPE_CA", options->reach.ca, 1) == 0);
+	}
+	if (!reach_has_tls(options->url)) {
+		return TR_DONE;
+	}
+	if (pr_trust_init(&trust, options->reach.ca, "--ca", &info) != RT_OK) {
+		fprintf(stderr, "troupe: %s\n", info.text);
+		return TR_USAGE;
+	}
+	bool forks = (options->command->flags & TR_FLAG_WORK) != 0;
+	enum tr_exit code = (forks ? reach_settle_apart : tr_trust_settle)(options, &trust);
+	reach_export_trust(&trust);
+	pr_trust_done(&trust);
+	return code;
+}
+
+static bool reach_calls_a_node(const struct tr_options *options)
+{
+	const uint64_t flags = options->command->flags;
+	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
+	bool makes_data = (flags & TR_FLAG_RESTORE) != 0 && options->backup.only == NULL;
+	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares && !makes_data &&
+	       !options->load.dry_run && options->rehearse.backup == NULL;
+}
+
+enum tr_exit tr_reach_prepare(struct tr_options *options)
+{
+	struct rt_errinfo info = {0};
+	if (!reach_calls_a_node(options)) {
+		return TR_DONE;
+	}
+	const char *rehearsal = getenv("TROUPE_REHEARSAL");
+	if ((options->command->flags & TR_FLAG_WORK) != 0 && rehearsal != NULL &&
+		rehearsal[0] != '\0') {
+		options->url = rehearsal;
+		return TR_DONE;
+	}
+	if (reach_read_token(options, &info) != RT_OK) {
+		fprintf(stderr, "troupe: %s\n", info.text);
+		return TR_USAGE;
+	}
+	if (options->reach.data == NULL && options->url == NULL) {
+		options->url = reach_default_url();
+	}
+	enum tr_exit code = options->url == NULL ? reach_data(options) : TR_DONE;
+	return code == TR_DONE ? reach_settle_trust(options) : code;
+}
+
+void tr_reach_learn_authority(const char *pem)
+{
+	const char *given = getenv("TROUPE_CA");
+	if (pem[0] != '\0' && (given == NULL || given[0] == '\0')) {
+		RT_ASSERT(setenv("TROUPE_CA", pem, 1) == 0);
+	}
+}
+/* NOLINTEND(concurrency-mt-unsafe) */
+
+bool tr_reach_is_own(const char *url)
+{
+	const char *slash = strrchr(url, '/');
+	return slash != NULL && strcmp(slash + 1, PR_LOCAL_SOCKET) == 0;
+}
+
+bool tr_reach_is_guarded(const char *url)
+{
+	return reach.has_token || reach_has_tls(url) || tr_reach_is_own(url);
+}
+
+const char *tr_reach_cure(int code)
+{
+	if (code == TROUPE_FORBIDDEN) {
+		return "troupe whoami shows what this token may; troupe token add makes one that "
+		       "may more";
+	}
+	return reach.has_token ? "ask for a new token: troupe token list shows what became of this "
+				 "one, troupe "
+				 "token add makes another"
+			       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
+				 "token add NAME "
+				 "--role ROLE --data DIR makes one";
+}
+
+const char *tr_reach_other(const char *url, const char *named, char room[PR_URL_MAX])
+{
+	snprintf(room, PR_URL_MAX, "%s", named);
+	if (reach_has_tls(url)) {
+		pr_url_add_tls(room);
+	}
+	return room;
+}

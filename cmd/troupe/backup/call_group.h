@@ -1,0 +1,28 @@
+/*
+ * call_group.h - many calls at once, and a wait for all their answers.
+ *
+ * Threads: the caller's; `take` runs on the client's, one at a time.
+ */
+#ifndef CMD_TROUPE_BACKUP_CALL_GROUP_H
+#define CMD_TROUPE_BACKUP_CALL_GROUP_H
+
+#include <troupe/client.h>
+#include <uv.h>
+
+struct tr_burst {
+	/* The answer to the call that was sent with this index. */
+	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer);
+	void *arg;
+	uv_mutex_t mutex;
+	uv_sem_t answered;
+	uint32_t open;
+};
+
+void tr_burst_begin(struct tr_burst *burst,
+	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer), void *arg);
+/* A call that the client does not take gets no answer. */
+void tr_burst_send(struct tr_burst *burst, struct troupe_client *client,
+	const struct troupe_call *call, uint32_t index);
+void tr_burst_end(struct tr_burst *burst); /* waits */
+
+#endif

@@ -1,0 +1,247 @@
+#include "cmd/troupe/backup/copy_entity.h"
+
+#include <inttypes.h>
+
+#include "actors/contract/call.h"
+#include "actors/contract/copy.h"
+#include "cmd/troupe/backup/call_group.h"
+#include "cmd/troupe/backup/list.h"
+#include "cmd/troupe/client.h"
+#include "persistence/events.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/instant.h"
+#include "sharding/shard.h"
+
+#define BURST_CALLS 128u
+#define BURST_BYTES (2u * 1024u * 1024u)
+
+/* A command's id follows from its events, so a copy that was cut off goes on when it is begun again. */
+struct piece {
+	struct troupe_call call;
+	uint64_t id[2];
+	bool done;
+};
+
+struct copying {
+	const struct tr_options *options;
+	struct tr_moment *moment;
+	struct troupe_client *client; /* NULL: events are counted only */
+	char *type, *as_type;
+	const char *id, *as_id;
+	struct rt_bytes pid;
+	uint32_t shard;
+	uint64_t events, time_ms; /* so far; of the last */
+	struct piece pieces[BURST_CALLS];
+	uint32_t piece_count;
+	struct rt_arena arena; /* of their payloads */
+	enum tr_exit code;
+	rt_err err;
+	struct rt_errinfo info;
+};
+
+static const char *copying_target(const struct copying *copying)
+{
+	const struct tr_options *options = copying->options;
+	return options->backup.as != NULL ? options->backup.as : options->backup.only;
+}
+
+static void copying_hear(void *arg, uint32_t index, const struct troupe_answer *answer)
+{
+	((struct copying *)arg)->pieces[index].done = answer->code == TROUPE_OK;
+}
+
+static enum tr_exit copying_send_alone(struct copying *copying, const struct troupe_call *call)
+{
+	struct troupe_answer answer;
+	enum tr_exit code = tr_client_ask(copying->options, copying->client, call, &answer);
+	if (answer.code == TROUPE_CONFLICT) {
+		fprintf(stderr,
+			"troupe: %s has %" PRIu64 " events, and from number %" PRId64
+			" on they are not those of this copy; name a new entity with --as\n",
+			copying_target(copying), answer.seq, call->expected + 1);
+	}
+	troupe_answer_free(&answer);
+	return code;
+}
+
+/* Calls that were sent again may have overtaken each other. Those that failed go one by one. */
+static void copying_send(struct copying *copying)
+{
+	struct tr_burst burst;
+	tr_burst_begin(&burst, copying_hear, copying);
+	for (uint32_t i = 0; i < copying->piece_count; i++) {
+		tr_burst_send(&burst, copying->client, &copying->pieces[i].call, i);
+	}
+	tr_burst_end(&burst);
+	for (uint32_t i = 0; copying->code == TR_DONE && i < copying->piece_count; i++) {
+		if (!copying->pieces[i].done) {
+			copying->code = copying_send_alone(copying, &copying->pieces[i].call);
+		}
+	}
+	copying->piece_count = 0;
+	rt_arena_reset(&copying->arena);
+}
+
+static void copying_add(
+	struct copying *copying, const struct ps_record *head, const struct ps_event_out *events)
+{
+	size_t size = ps_record_size(head, events);
+	if (size > PR_PAYLOAD_MAX) {
+		copying->err = rt_errinfo_set(&copying->info, RT_E_INVAL,
+			"event %" PRIu64
+			" of %s takes %zu bytes, and a copy %u at most: restore with "
+			"--data instead",
+			head->first_seq, copying->options->backup.only, size, PR_PAYLOAD_MAX);
+	}
+	if (copying->err != RT_OK || copying->code != TR_DONE || copying->client == NULL) {
+		return;
+	}
+	struct piece *piece = &copying->pieces[copying->piece_count++];
+	uint8_t *bytes = RT_MUST(rt_arena_alloc(&copying->arena, size));
+	ps_record_encode(bytes, head, events);
+	*piece = (struct piece){.id = {rt_hash(bytes, size), head->first_seq},
+		.call = {.type = copying->as_type,
+			.id = copying->as_id,
+			.name = AC_COPY_COMMAND,
+			.payload = bytes,
+			.payload_size = size,
+			.command_id = piece->id,
+			.command_id_size = sizeof(piece->id),
+			.expected = (int64_t)head->first_seq - 1}};
+	/* The first alone: behind the events of another entity a later one would fit too. */
+	if (head->first_seq == 1 || copying->piece_count == BURST_CALLS ||
+		copying->arena.used_bytes >= BURST_BYTES) {
+		copying_send(copying);
+	}
+}
+
+/* The events of a command stay together, unless a call cannot carry them. */
+static void copying_take(struct copying *copying, const struct ps_record *record)
+{
+	uint64_t upto = copying->moment->seq != 0 ? copying->moment->seq : UINT64_MAX;
+	uint32_t count = upto - copying->events < record->event_count
+				 ? (uint32_t)(upto - copying->events)
+				 : record->event_count;
+	struct ps_record head = {.kind = PS_KIND_COMMAND,
+		.time_ms = record->time_ms,
+		.pid = record->pid,
+		.first_seq = record->first_seq,
+		.event_count = count};
+	struct rt_arena arena;
+	rt_arena_init(&arena, 0, 0);
+	const struct ps_event_out *events = RT_MUST(ps_events_of(record, &arena));
+	head.event_count = ps_record_size(&head, events) <= PR_PAYLOAD_MAX ? count : 1;
+	for (uint32_t i = 0; i < count; i += head.event_count) {
+		head.first_seq = record->first_seq + i;
+		copying_add(copying, &head, &events[i]);
+	}
+	rt_arena_done(&arena);
+	copying->events += count;
+	copying->time_ms = record->time_ms;
+}
+
+static bool copying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct copying *copying = arg;
+	struct tr_stored stored = {.shard = copying->shard, .offset = offset, .bytes = bytes};
+	bool belongs = false;
+	copying->err = tr_moment_decode(&stored, &copying->info);
+	if (copying->err == RT_OK) {
+		copying->err = tr_moment_has(copying->moment, &stored, &belongs, &copying->info);
+	}
+	if (copying->err == RT_OK && belongs && stored.record.event_count > 0 &&
+		rt_bytes_equal(stored.record.pid, copying->pid)) {
+		copying_take(copying, &stored.record);
+	}
+	return belongs && copying->err == RT_OK && copying->code == TR_DONE &&
+	       (copying->moment->seq == 0 || copying->events < copying->moment->seq);
+}
+
+static enum tr_exit copying_read(struct copying *copying, struct ps_backup *backup)
+{
+	const struct ps_backup_span span = {
+		.log = copying->shard, .last = backup->part_count - 1, .from = 1};
+	uint64_t most = copying->moment->most[copying->shard];
+	copying->events = 0;
+	rt_err err = ps_backup_read(backup, &span, copying_visit, copying, &copying->info);
+	err = err == RT_OK ? copying->err : err;
+	copying->moment->most[copying->shard] = most; /* for the next reading */
+	if (err == RT_OK && (copying->events == 0 || copying->events < copying->moment->seq)) {
+		err = rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
+			"%s has %" PRIu64 " events in %s%s", copying->options->backup.only,
+			copying->events, backup->path,
+			copying->options->backup.at != NULL && copying->moment->seq == 0
+				? " at that moment"
+				: "");
+	}
+	if (err == RT_OK && copying->code == TR_DONE && copying->piece_count > 0) {
+		copying_send(copying);
+	}
+	return err != RT_OK ? tr_backup_end(err, &copying->info) : copying->code;
+}
+
+static void copying_print(const struct copying *copying)
+{
+	struct pr_text line = {0};
+	char time[RT_INSTANT_CHARS];
+	rt_instant_print(copying->time_ms, time);
+	if (copying->options->json) {
+		pr_text_str(&line, "{\"ok\":true,\"entity\":");
+		pr_text_json_string(&line, rt_bytes_str(copying_target(copying)));
+		pr_text_printf(&line, ",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 "}",
+			copying->events, copying->time_ms);
+	} else {
+		pr_text_printf(&line, "%s has the %" PRIu64 " events that %s had at %s",
+			copying_target(copying), copying->events, copying->options->backup.only,
+			time);
+	}
+	(void)tr_print_line(&line);
+	pr_text_clear(&line);
+}
+
+/* All is read before anything is written: damage must not leave half a copy. */
+static enum tr_exit copying_run(struct copying *copying, struct ps_backup *backup)
+{
+	const struct tr_options *options = copying->options;
+	char pid[PS_PID_MAX + 1];
+	if (!tr_entity_of(options->backup.only, &copying->type, &copying->id) ||
+		!tr_entity_of(copying_target(copying), &copying->as_type, &copying->as_id)) {
+		return TR_USAGE;
+	}
+	if (strcmp(copying->type, copying->as_type) != 0) {
+		fprintf(stderr, "troupe: --as: a copy is of the same type, %s, found \"%s\"\n",
+			copying->type, options->backup.as);
+		return TR_USAGE;
+	}
+	snprintf(pid, sizeof(pid), "%s|%s", copying->type, copying->id);
+	copying->pid = rt_bytes_str(pid);
+	copying->shard = sh_shard_of(copying->pid, backup->log_count - 1);
+	enum tr_exit code = copying_read(copying, backup);
+	if (code == TR_DONE) {
+		copying->client = tr_client_open(options);
+		code = copying->client != NULL ? copying_read(copying, backup) : TR_USAGE;
+	}
+	copying->pid = (struct rt_bytes){0};
+	return code;
+}
+
+enum tr_exit tr_copy_entity(
+	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment)
+{
+	struct copying *copying = RT_MUST(calloc(1, sizeof(*copying)));
+	copying->options = options;
+	copying->moment = moment;
+	rt_arena_init(&copying->arena, 0, 0);
+	enum tr_exit code = copying_run(copying, backup);
+	if (code == TR_DONE) {
+		copying_print(copying);
+	}
+	if (copying->client != NULL) {
+		troupe_client_close(copying->client);
+	}
+	rt_arena_done(&copying->arena);
+	free(copying->type);
+	free(copying->as_type);
+	free(copying);
+	return code;
+}

@@ -1,0 +1,13 @@
+/*
+ * copy_entity.h - troupe restore --only: the history of one entity goes into a cluster that runs.
+ */
+#ifndef CMD_TROUPE_BACKUP_COPY_ENTITY_H
+#define CMD_TROUPE_BACKUP_COPY_ENTITY_H
+
+#include "cmd/troupe/backup/restore_point.h"
+#include "cmd/troupe/options.h"
+
+enum tr_exit tr_copy_entity(
+	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment);
+
+#endif

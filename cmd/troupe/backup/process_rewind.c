@@ -1,0 +1,135 @@
+#include "cmd/troupe/backup/process_rewind.h"
+
+#include "actors/contract/journal_type.h"
+#include "actors/contract/progress.h"
+#include "actors/contract/progress.pb-c.h"
+#include "actors/process/deed.h"
+#include "persistence/events.h"
+#include "proto/guard.h"
+#include "runtime/base/array.h"
+
+bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
+{
+	*out = (struct tr_order){.shard = stored->shard,
+		.offset = stored->offset,
+		.time_ms = stored->record.time_ms};
+	if (stored->record.permissions != 0 ||
+		!ac_order_is(stored->record.command_id, stored->record.depends_on, &out->event)) {
+		return false;
+	}
+	/* The journal's entry for a command has the same id, and comes just before the command. */
+	struct rt_bytes type, id;
+	ac_pid_split(stored->record.pid, &type, &id);
+	out->number = 2 * ac_order_number(stored->record.command_id) +
+		      !rt_bytes_equal(type, rt_bytes_str(AC_JOURNAL_TYPE));
+	return true;
+}
+
+void tr_orders_add(struct tr_orders *orders, const struct tr_order *order)
+{
+	RT_ARRAY_GROW(orders->at, orders->cap, orders->count + 1);
+	orders->at[orders->count++] = *order;
+}
+
+static int orders_compare(const void *left, const void *right)
+{
+	const struct tr_order *a = left, *b = right;
+	const uint64_t keys[][2] = {{a->event.key, b->event.key}, {a->event.shard, b->event.shard},
+		{a->event.offset, b->event.offset}, {a->event.index, b->event.index},
+		{a->number, b->number}};
+	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+		if (keys[i][0] != keys[i][1]) {
+			return keys[i][0] < keys[i][1] ? -1 : 1;
+		}
+	}
+	return 0;
+}
+
+void tr_orders_sort(struct tr_orders *orders)
+{
+	if (orders->count > 0) {
+		qsort(orders->at, orders->count, sizeof(*orders->at), orders_compare);
+	}
+}
+
+void tr_orders_done(struct tr_orders *orders)
+{
+	free(orders->at);
+	*orders = (struct tr_orders){0};
+}
+
+const struct tr_order *tr_orders_first(const struct tr_orders *orders, const struct tr_order *order)
+{
+	const struct tr_order least = {.event = order->event};
+	size_t low = 0;
+	for (size_t high = orders->count; low < high;) {
+		size_t middle = low + (high - low) / 2;
+		bool before = orders_compare(&orders->at[middle], &least) < 0;
+		low = before ? middle + 1 : low;
+		high = before ? high : middle;
+	}
+	return low < orders->count ? &orders->at[low] : NULL;
+}
+
+bool tr_orders_precedes(
+	const struct tr_orders *orders, const struct tr_order *other, const struct tr_order *order)
+{
+	return other != NULL && other < orders->at + orders->count &&
+	       orders_compare(other, order) < 0;
+}
+
+/* ---- how far process managers are ---- */
+
+static uint64_t orders_bound(const struct tr_orders *orders, uint32_t key, uint32_t shard)
+{
+	const struct tr_order least = {.event = {.key = key, .shard = shard}};
+	const struct tr_order *first = tr_orders_first(orders, &least);
+	uint64_t end = shard < orders->shard_count ? orders->ends[shard] : 0;
+	return first != NULL && first->event.key == key && first->event.shard == shard
+		       ? first->event.offset - 1
+		       : end;
+}
+
+static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key,
+	struct rt_bytes payload, struct rt_arena *arena)
+{
+	Troupe__Process__Reached *reached =
+		pr_guard_unpack(&troupe__process__reached__descriptor, NULL, payload);
+	if (orders == NULL || reached == NULL) {
+		troupe__process__reached__free_unpacked(reached, NULL);
+		return rt_bytes_str("");
+	}
+	for (size_t i = 0; i < reached->n_shards && i < reached->n_offsets; i++) {
+		uint64_t bound = orders_bound(orders, key, reached->shards[i]);
+		reached->offsets[i] = bound < reached->offsets[i] ? bound : reached->offsets[i];
+	}
+	uint8_t *packed = RT_MUST(
+		rt_arena_alloc(arena, troupe__process__reached__get_packed_size(reached) + 1));
+	size_t size = troupe__process__reached__pack(reached, packed);
+	troupe__process__reached__free_unpacked(reached, NULL);
+	return rt_bytes_of(packed, size);
+}
+
+struct rt_bytes tr_orders_set_back(
+	const struct tr_orders *orders, const struct tr_stored *stored, struct rt_arena *arena)
+{
+	const struct ps_record *record = &stored->record;
+	struct rt_bytes type = {0}, id = {0};
+	if (record->event_count > 0) {
+		ac_pid_split(record->pid, &type, &id);
+	}
+	if (!rt_bytes_equal(type, rt_bytes_str(AC_PROGRESS_TYPE))) {
+		return stored->bytes;
+	}
+	uint32_t key = ac_process_key(RT_MUST(rt_arena_copy(arena, id.data, id.size)));
+	struct ps_event_out *events = RT_MUST(ps_events_of(record, arena));
+	for (uint32_t i = 0; i < record->event_count; i++) {
+		if (rt_bytes_equal(events[i].manifest, rt_bytes_str("Reached"))) {
+			events[i].payload = orders_lower(orders, key, events[i].payload, arena);
+		}
+	}
+	size_t size = ps_record_size(record, events);
+	uint8_t *bytes = RT_MUST(rt_arena_alloc(arena, size));
+	ps_record_encode(bytes, record, events);
+	return rt_bytes_of(bytes, size);
+}

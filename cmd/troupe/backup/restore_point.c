@@ -1,0 +1,240 @@
+#include "cmd/troupe/backup/restore_point.h"
+
+#include <inttypes.h>
+
+#include "actors/contract/copy.h"
+#include "cmd/text.h"
+#include "cmd/troupe/options.h"
+#include "proto/places.h"
+#include "proto/position.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/instant.h"
+#include "runtime/base/text.h"
+#include "sharding/replica/history.h"
+
+/* A copy of an event has the time of the original, and came when it was copied. 0: a leader's own
+ * record, which goes by no calendar. */
+static uint64_t moment_time_of(const struct ps_record *record)
+{
+	if (record->kind != PS_KIND_COMMAND) {
+		return 0;
+	}
+	return ac_copy_is_by(record->by) && record->answer.size == AC_COPY_TIME_BYTES
+		       ? rt_get_le(record->answer.data, AC_COPY_TIME_BYTES)
+		       : record->time_ms;
+}
+
+rt_err tr_moment_decode(struct tr_stored *stored, struct rt_errinfo *info)
+{
+	return ps_record_decode(stored->bytes, &stored->record) == RT_OK
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_CORRUPT,
+				 "%u:%" PRIu64 " of the backup is no record", stored->shard,
+				 stored->offset);
+}
+
+static rt_err moment_check_mark(
+	struct tr_moment *moment, const struct tr_stored *stored, struct rt_errinfo *info)
+{
+	uint32_t shard = stored->shard;
+	struct tr_term *term = &moment->terms[shard];
+	if (stored->offset == 1 || stored->record.term != term->number) {
+		*term = (struct tr_term){stored->record.term, sh_history_mark_of(stored->bytes)};
+	}
+	if (stored->offset == moment->least[shard] && term->mark != moment->marks[shard]) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--at: the position is of another history than this backup: they differ at "
+			"%u:%" PRIu64,
+			shard, stored->offset);
+	}
+	return RT_OK;
+}
+
+rt_err tr_moment_has(struct tr_moment *moment, const struct tr_stored *stored, bool *out,
+	struct rt_errinfo *info)
+{
+	uint32_t shard = stored->shard;
+	if (stored->offset > moment->least[shard] &&
+		moment_time_of(&stored->record) > moment->time_ms) {
+		moment->most[shard] = 0;
+	}
+	*out = stored->offset <= moment->least[shard] || stored->offset <= moment->most[shard];
+	return moment->marks[shard] != 0 ? moment_check_mark(moment, stored, info) : RT_OK;
+}
+
+/* All that a backup was sure of by then is there, whatever the clock of some node said. */
+static void moment_set_time(const struct ps_backup *backup, uint64_t time_ms, struct tr_moment *out)
+{
+	const struct ps_backup_part *last = &backup->parts[backup->part_count - 1];
+	const struct ps_backup_part *before = NULL;
+	for (const struct ps_backup_part *part = backup->parts; part <= last; part++) {
+		before = part->time_ms <= time_ms ? part : before;
+	}
+	out->time_ms = time_ms;
+	for (uint32_t i = 0; i + 1 < backup->log_count; i++) {
+		out->least[i] = before != NULL ? before->ends[i].first_asked : 0;
+		out->most[i] = last->ends[i].second_asked;
+	}
+}
+
+/* The first event of a shard. */
+struct first_event {
+	uint64_t offset, time_ms; /* 0: there is none */
+};
+
+static bool moment_find_event(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0 ||
+		moment_time_of(&record) == 0) {
+		return true;
+	}
+	*(struct first_event *)arg = (struct first_event){offset, moment_time_of(&record)};
+	return false;
+}
+
+/* A time before all events is a slip in the date: nobody restores in order to have nothing. */
+static rt_err moment_check_not_empty(
+	struct ps_backup *backup, const struct tr_moment *moment, struct rt_errinfo *info)
+{
+	char wanted[RT_INSTANT_CHARS], begin[RT_INSTANT_CHARS];
+	uint64_t begin_ms = UINT64_MAX;
+	for (uint32_t shard = 0; shard + 1 < backup->log_count; shard++) {
+		const struct ps_backup_span all = {
+			.log = shard, .from = 1, .last = backup->part_count - 1};
+		struct first_event first = {0};
+		RT_TRY(ps_backup_read(backup, &all, moment_find_event, &first, info));
+		if (first.offset == 0) {
+			continue;
+		}
+		if (first.offset <= moment->least[shard] || first.time_ms <= moment->time_ms) {
+			return RT_OK;
+		}
+		begin_ms = first.time_ms < begin_ms ? first.time_ms : begin_ms;
+	}
+	if (begin_ms == UINT64_MAX) {
+		return RT_OK;
+	}
+	rt_instant_print(moment->time_ms, wanted);
+	rt_instant_print(begin_ms, begin);
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"%s is before the first event, of %s: nothing would be restored; check the date",
+		wanted, begin);
+}
+
+static rt_err moment_read_time(
+	struct ps_backup *backup, uint64_t time_ms, struct tr_moment *out, struct rt_errinfo *info)
+{
+	char wanted[RT_INSTANT_CHARS], end[RT_INSTANT_CHARS];
+	uint64_t end_ms = backup->parts[backup->part_count - 1].time_ms;
+	if (time_ms > end_ms) {
+		rt_instant_print(time_ms, wanted);
+		rt_instant_print(end_ms, end);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s is after backup %u of %s; take a new one, or leave out --at", wanted,
+			backup->part_count, end);
+	}
+	moment_set_time(backup, time_ms, out);
+	return moment_check_not_empty(backup, out, info);
+}
+
+/* Behind the second asking a backup may lack causes. */
+static rt_err moment_check_place(
+	const struct ps_backup *backup, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
+{
+	uint64_t end = backup->parts[backup->part_count - 1].ends[shard].second_asked;
+	return offset <= end
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "%u:%" PRIu64 " is after backup %u, which ends at %u:%" PRIu64,
+				 shard, offset, backup->part_count, shard, end);
+}
+
+static bool moment_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	uint64_t *time_ms = arg;
+	struct ps_record record;
+	(void)offset;
+	if (ps_record_decode(bytes, &record) != RT_OK || moment_time_of(&record) == 0) {
+		return true;
+	}
+	*time_ms = moment_time_of(&record) <= *time_ms ? moment_time_of(&record) - 1 : *time_ms;
+	return false;
+}
+
+/* The last moment at which none of these shards had gone further. */
+static rt_err moment_read_places(struct ps_backup *backup, const struct pr_places *places,
+	struct tr_moment *out, struct rt_errinfo *info)
+{
+	uint64_t time_ms = backup->parts[backup->part_count - 1].time_ms;
+	for (const struct pr_place *at = places->at; at < places->at + places->count; at++) {
+		const struct ps_backup_span next = {
+			.log = at->shard, .from = at->offset + 1, .last = backup->part_count - 1};
+		RT_TRY(moment_check_place(backup, at->shard, at->offset, info));
+		RT_TRY(ps_backup_read(backup, &next, moment_take_time, &time_ms, info));
+	}
+	moment_set_time(backup, time_ms, out);
+	for (const struct pr_place *at = places->at; at < places->at + places->count; at++) {
+		out->least[at->shard] = out->most[at->shard] = at->offset;
+	}
+	return RT_OK;
+}
+
+static rt_err moment_parse(
+	struct ps_backup *backup, const char *text, struct tr_moment *out, struct rt_errinfo *info)
+{
+	uint32_t shards = backup->log_count - 1;
+	struct pr_places places;
+	uint64_t number = 0;
+	bool is_number = cmd_text_number(text, &number) && number > 0;
+	if (is_number && number < TR_TIMES_FROM_MS) {
+		moment_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
+		out->seq = number;
+		return RT_OK;
+	}
+	if (is_number || rt_instant_parse(text, &number)) {
+		return moment_read_time(backup, number, out, info);
+	}
+	if (pr_position_parse_marked(text, out->least, out->marks, shards)) {
+		for (uint32_t i = 0; i < shards; i++) {
+			RT_TRY(moment_check_place(backup, i, out->least[i], info));
+		}
+		return RT_OK;
+	}
+	memset(out->marks, 0, shards * sizeof(*out->marks));
+	if (text[0] != 'f' && pr_places_parse(rt_bytes_str(text), shards, &places) == NULL &&
+		places.count > 0) {
+		return moment_read_places(backup, &places, out, info);
+	}
+	return rt_errinfo_set(info, RT_E_INVAL,
+		"expected a time with its zone like 2026-11-29T12:00:00Z, SHARD:OFFSET or a feed's "
+		"position of these %u shards, found \"%.60s\"",
+		shards, text);
+}
+
+rt_err tr_moment_read(
+	struct ps_backup *backup, const char *at, struct tr_moment *out, struct rt_errinfo *info)
+{
+	*out = (struct tr_moment){.least = RT_MUST(calloc(backup->log_count, sizeof(*out->least))),
+		.most = RT_MUST(calloc(backup->log_count, sizeof(*out->most))),
+		.terms = RT_MUST(calloc(backup->log_count, sizeof(*out->terms))),
+		.marks = RT_MUST(calloc(backup->log_count, sizeof(*out->marks)))};
+	if (at == NULL) {
+		moment_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
+		return RT_OK;
+	}
+	struct rt_bytes typed = rt_text_trim(rt_bytes_str(at));
+	char *text = RT_MUST(strndup((const char *)typed.data, typed.size));
+	rt_err err = moment_parse(backup, text, out, info);
+	free(text);
+	return err == RT_E_INVAL ? rt_errinfo_wrap(info, err, "--at") : err;
+}
+
+void tr_moment_done(struct tr_moment *moment)
+{
+	free(moment->least);
+	free(moment->most);
+	free(moment->marks);
+	free(moment->terms);
+	*moment = (struct tr_moment){0};
+}

@@ -1,0 +1,48 @@
+/*
+ * status.h - how projections stand, as a node tells it.
+ *
+ * Memory: all texts are borrowed from the standings, until done. Threads: one.
+ */
+#ifndef CMD_TROUPE_PROJECTION_STATUS_H
+#define CMD_TROUPE_PROJECTION_STATUS_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include "runtime/base/bytes.h"
+#include "runtime/base/err.h"
+
+struct tr_rebuild {
+	bool runs, failed; /* failed: the last one did */
+	const char *state, *error;
+	const char *last; /* how the last one ended; "" there was none */
+	uint64_t generation, done, left, left_ms;
+	double rate;
+	bool rate_known;
+};
+
+struct tr_standing {
+	const char *name, *state, *error, *instance, *position;
+	uint64_t version, generation, instances, shards, shard_count;
+	uint64_t lag_events, lag_ms, applied, parked;
+	uint64_t slot, bytes, old_bytes, rebuild_bytes, other_bytes;
+	double rate;
+	bool lag_known, caught_up;
+	struct tr_rebuild rebuild;
+	bool in_workers; /* else what follows is empty */
+	const char *database, *stopped_event;
+	const json_t *owners;
+};
+
+struct tr_standings {
+	json_t *root;
+	struct tr_standing *items;
+	size_t count;
+};
+
+/* {"projections":[...]} or one of them. RT_E_PROTO: it is neither. */
+RT_NODISCARD rt_err tr_standings_read(
+	struct rt_bytes json, struct tr_standings *out, struct rt_errinfo *info);
+void tr_standings_done(struct tr_standings *standings);
+
+#endif
