@@ -57,15 +57,15 @@ static void listing_add_schedule(struct pr_text *text, const Troupe__Timers__Ite
 	listing_add_texts(text, "warnings", item->warnings, item->n_warnings);
 }
 
-void cmd_listing_add(struct pr_text *text, enum cmd_listed sort, const Troupe__Timers__Item *item)
+void cmd_listing_add(struct pr_text *text, enum cmd_listed kind, const Troupe__Timers__Item *item)
 {
-	pr_text_str(text, sort == CMD_EFFECTS ? "{\"key\":" : "{\"name\":");
+	pr_text_str(text, kind == CMD_EFFECTS ? "{\"key\":" : "{\"name\":");
 	pr_text_json_string(text, rt_bytes_str(item->name));
 	listing_add_text(text, "entity", item->entity);
 	listing_add_text(text, "state", item->state);
 	listing_add_number(text, "dueMs", item->due_ms);
 	listing_add_text(text, "command", item->command);
-	if (sort == CMD_EFFECTS) {
+	if (kind == CMD_EFFECTS) {
 		listing_add_text(text, "method", item->method);
 		listing_add_text(text, "url", item->url);
 		listing_add_text(text, "destination", item->destination);
@@ -73,7 +73,7 @@ void cmd_listing_add(struct pr_text *text, enum cmd_listed sort, const Troupe__T
 	} else {
 		listing_add_payload(text, item->payload);
 	}
-	if (sort == CMD_SCHEDULES) {
+	if (kind == CMD_SCHEDULES) {
 		listing_add_schedule(text, item);
 	}
 	listing_add_number(text, "tries", item->tries);

@@ -14,6 +14,6 @@ enum cmd_listed {
 };
 
 /* Appends an object, in one line, with the fields that its sort has. */
-void cmd_listing_add(struct pr_text *text, enum cmd_listed sort, const Troupe__Timers__Item *item);
+void cmd_listing_add(struct pr_text *text, enum cmd_listed kind, const Troupe__Timers__Item *item);
 
 #endif

@@ -73,7 +73,7 @@ static void print_diagnostics(const struct tr_options *options, const struct ld_
 			flight_code_name(d->code));
 		ld_kind_print(&text, kind);
 		struct pr_text plain = {0};
-		tr_plain_add(&plain, rt_bytes_of(text.data, text.size));
+		tr_escape_add(&plain, rt_bytes_of(text.data, text.size));
 		fprintf(stderr, "%.*s\n", (int)plain.size, plain.data);
 		pr_text_clear(&plain);
 		pr_text_clear(&text);

@@ -124,7 +124,7 @@ static const char *nearest_in(const Troupe__TypeList *list, const struct troupe_
 
 /* "; did you mean ...?" for the part of the call that the node does not know, else "". */
 static void cli_call_suggest(const struct tr_options *options, struct troupe_client *client,
-	const struct troupe_call *call, char *out, size_t room)
+	const struct troupe_call *call, char *out, size_t capacity)
 {
 	const struct troupe_call types = {
 		.kind = TROUPE_TYPES, .expected = -1, .timeout_ms = (uint32_t)options->timeout_ms};
@@ -135,7 +135,7 @@ static void cli_call_suggest(const struct tr_options *options, struct troupe_cli
 			rt_bytes_of(answer.payload, answer.payload_size));
 		const char *near = list != NULL ? nearest_in(list, call) : NULL;
 		if (near != NULL) {
-			snprintf(out, room, "; did you mean %s?", near);
+			snprintf(out, capacity, "; did you mean %s?", near);
 		}
 		troupe__type_list__free_unpacked(list, NULL);
 	}
@@ -146,7 +146,7 @@ void tr_client_denied(int code, const char *why)
 {
 	tr_terminal_error("%s: %s", troupe_code_name(code), why);
 	if (strstr(why, "tls+tcp://") == NULL) { /* else it is the URL that is wrong */
-		fprintf(stderr, "troupe: %s\n", tr_reach_cure(code));
+		fprintf(stderr, "troupe: %s\n", tr_endpoint_advice(code));
 	}
 }
 
@@ -180,7 +180,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 	tr_terminal_error("%s%s%s%s", name, text[0] != '\0' ? ": " : "", text, hint);
 }
 
-enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_client *client,
+enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer)
 {
 	enum tr_exit code = tr_exit_of(answer->code);
@@ -190,14 +190,14 @@ enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_clie
 	return code;
 }
 
-enum tr_exit tr_client_ask(const struct tr_options *options, struct troupe_client *client,
+enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, struct troupe_answer *out)
 {
 	out->code = troupe_client_call(client, call, out);
-	return tr_client_told(options, client, call, out);
+	return tr_client_report(options, client, call, out);
 }
 
-enum tr_exit tr_client_ask_once(
+enum tr_exit tr_client_call_once(
 	const struct tr_options *options, const struct troupe_call *call, struct troupe_answer *out)
 {
 	struct troupe_client *client = tr_client_open(options);
@@ -205,7 +205,7 @@ enum tr_exit tr_client_ask_once(
 		*out = (struct troupe_answer){0};
 		return TR_USAGE;
 	}
-	enum tr_exit code = tr_client_ask(options, client, call, out);
+	enum tr_exit code = tr_client_call(options, client, call, out);
 	troupe_client_close(client);
 	return code;
 }

@@ -21,13 +21,13 @@ bool tr_entity_of(const char *word, char **out_type, const char **out_id);
 
 /* Calls, and says on standard error what went wrong unless the answer is OK, a refusal or a
  * conflict. The answer is to be freed in any case. */
-enum tr_exit tr_client_ask(const struct tr_options *options, struct troupe_client *client,
+enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, struct troupe_answer *out);
 /* The same with a client of its own. */
-enum tr_exit tr_client_ask_once(const struct tr_options *options, const struct troupe_call *call,
+enum tr_exit tr_client_call_once(const struct tr_options *options, const struct troupe_call *call,
 	struct troupe_answer *out);
-/* As tr_client_ask, of an answer that is there. */
-enum tr_exit tr_client_told(const struct tr_options *options, struct troupe_client *client,
+/* As tr_client_call, of an answer that is there. */
+enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
 /* Says why the node would not have the token, and what to do. */
 void tr_client_denied(int code, const char *why);

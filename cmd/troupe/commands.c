@@ -192,9 +192,9 @@ const struct tr_command tr_commands[] = {
 		tr_projection_status},
 	{"projection pause", "NAME", "let a projection apply nothing until it is resumed",
 		"Its view still answers. It stays paused when the node starts again.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_order},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
 	{"projection resume", "NAME", "let a paused or stopped projection go on", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_order},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
 	{"projection reset", "NAME", "let a projection go on from elsewhere",
 		"From the beginning its tables are emptied first, unless --keep is given. "
 		"Questions "
@@ -204,7 +204,7 @@ const struct tr_command tr_commands[] = {
 		"  troupe projection reset account_list --to 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESET | TR_FLAG_JSON, tr_projection_reset},
 	{"projection skip", "NAME", "park the event a projection has stopped at, and go on", "", 1,
-		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_order},
+		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
 	{"projection parked", "NAME", "show events that could not be applied",
 		"Each with its place, what was tried and why it failed.\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON,
@@ -225,9 +225,9 @@ const struct tr_command tr_commands[] = {
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
 	{"projection abort", "NAME", "end a rebuild; the view stays as it is", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_order},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
 	{"projection swap-back", "NAME", "put the view from before the last rebuild in place", "",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_order},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_control},
 	{"projection drop-old", "NAME", "free the space of the view from before the last rebuild",
 		"Also of an aborted rebuild. swap-back is no longer possible then.\n"
 		"--all also drops the views that other clusters, which do not run now, have built\n"
@@ -249,15 +249,15 @@ const struct tr_command tr_commands[] = {
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_list},
 	{"process pause", "NAME", "pause a process manager that runs in workers",
 		"It stays paused when workers and nodes start again.\n", 1, 1, TR_FLAG_CLIENT,
-		tr_process_order},
+		tr_process_control},
 	{"process resume", "NAME", "let a paused process manager go on", "", 1, 1, TR_FLAG_CLIENT,
-		tr_process_order},
+		tr_process_control},
 	{"process skip", "NAME EVENT", "leave out the event that a process manager stands still at",
 		"EVENT is SHARD:OFFSET, as process list and the log say it. What the event would "
 		"have ordered is\n"
 		"not done; others go on. An event that can be seen to is not left out.\n"
 		"  troupe process skip transfers 12:345\n",
-		2, 2, TR_FLAG_CLIENT, tr_process_order},
+		2, 2, TR_FLAG_CLIENT, tr_process_control},
 	{"process continue", "NAME EVENT",
 		"go on with an event whose run differs from an earlier one",
 		"The commands that were sent for EVENT stay, and the new ones are sent as well. "
@@ -265,10 +265,10 @@ const struct tr_command tr_commands[] = {
 		"that none of them does again what an earlier one did. EVENT all: each one "
 		"that\nhas stopped so.\n"
 		"  troupe process continue fulfil 12:345\n",
-		2, 2, TR_FLAG_CLIENT, tr_process_order},
+		2, 2, TR_FLAG_CLIENT, tr_process_control},
 	{"process remove", "NAME", "forget a process manager whose workers have gone for good",
 		"Its progress stays, so a worker that has it again goes on from there.\n", 1, 1,
-		TR_FLAG_CLIENT, tr_process_order},
+		TR_FLAG_CLIENT, tr_process_control},
 	{"timers", "[TYPE/ID]", "show the timers of an entity, or of all",
 		"Those of all entities come the soonest first. Times are UTC.\n"
 		"  troupe timers order/17\n"
@@ -291,24 +291,24 @@ const struct tr_command tr_commands[] = {
 		"In UTC, and in the rule's zone.\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_schedule_next},
 	{"schedule pause", "NAME", "let a schedule send nothing until it is resumed", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
 	{"schedule resume", "NAME", "let a schedule go on with its first time from now", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
 	{"schedule run", "NAME", "send the command of a schedule now",
 		"Also of one that is paused. Its next time stays as it is.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_order},
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
 	{"schedule remove", "NAME", "end a schedule", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
-		tr_schedule_order},
+		tr_schedule_control},
 	{"effects list", "[TYPE/ID]", "show the HTTP requests that wait or are parked",
 		"The oldest first, each with why its last try failed. Times are UTC.\n"
 		"  troupe effects list --parked --to api.mail.example:443\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_effects_list},
 	{"effects retry", "[KEY]", "send parked effects again: one, --to or --all",
 		"Each keeps its key, and gets its tries and its time anew.\n", 0, 1,
-		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_order},
+		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
 	{"effects drop", "[KEY]", "forget parked effects: one, --to or --all",
 		"By its KEY also one that waits.\n", 0, 1,
-		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_order},
+		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
 	{"load ssim", "FILE", "load an airline's schedule",
 		"FILE is a schedule of IATA's SSIM, chapter 7; it and the others may be compressed "
 		"with gzip.\nWhat is wrong with it is said line by line, and then nothing is "

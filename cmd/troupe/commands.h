@@ -24,7 +24,7 @@ enum tr_exit tr_rehearse(const struct tr_options *given);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
 /* pause, resume, skip, continue, remove: the verb is the command's second word. */
-enum tr_exit tr_process_order(const struct tr_options *options);
+enum tr_exit tr_process_control(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);
 
 /* ---- access/ ---- */
@@ -59,9 +59,9 @@ enum tr_exit tr_timers(const struct tr_options *options);
 enum tr_exit tr_schedule_add(const struct tr_options *options);
 enum tr_exit tr_schedule_list(const struct tr_options *options);
 enum tr_exit tr_schedule_next(const struct tr_options *options);
-enum tr_exit tr_schedule_order(const struct tr_options *options); /* pause, resume, run, remove */
+enum tr_exit tr_schedule_control(const struct tr_options *options); /* pause, resume, run, remove */
 enum tr_exit tr_effects_list(const struct tr_options *options);
-enum tr_exit tr_effects_order(const struct tr_options *options); /* retry, drop */
+enum tr_exit tr_effects_control(const struct tr_options *options); /* retry, drop */
 
 /* ---- projection/ ---- */
 enum tr_exit tr_projection_list(const struct tr_options *options);
@@ -70,7 +70,7 @@ enum tr_exit tr_projection_rebuild(const struct tr_options *options);
 
 enum tr_exit tr_projection_drop_old(const struct tr_options *options);
 /* pause, resume, skip, abort, swap-back: the verb is the command's second word. */
-enum tr_exit tr_projection_order(const struct tr_options *options);
+enum tr_exit tr_projection_control(const struct tr_options *options);
 enum tr_exit tr_projection_reset(const struct tr_options *options);
 enum tr_exit tr_projection_remove(const struct tr_options *options);
 

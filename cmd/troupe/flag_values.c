@@ -161,7 +161,7 @@ rt_err tr_flag_set(struct tr_options *options, const struct tr_flag *flag, const
 		break;
 	case TR_POSITION:
 		return set_position(field, value, info);
-	case TR_MOMENT:
+	case TR_SEQ_OR_TIME:
 		return set_moment(field, value, info);
 	case TR_PART:
 		return set_part(field, value, info);

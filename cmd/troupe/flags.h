@@ -20,10 +20,10 @@ enum tr_flag_kind {
 	TR_DURATION,      /* 1ms to 1y, kept in milliseconds */
 	TR_WHOLE_SECONDS, /* kept in seconds, whose milliseconds fit 32 bits */
 	TR_EXPECT,
-	TR_POSITION, /* SHARD:OFFSET or OFFSET */
-	TR_MOMENT,   /* a sequence number or a time */
-	TR_PART,     /* K/N */
-	TR_SHARDS,   /* numbers with commas */
+	TR_POSITION,    /* SHARD:OFFSET or OFFSET */
+	TR_SEQ_OR_TIME, /* a sequence number or a time */
+	TR_PART,        /* K/N */
+	TR_SHARDS,      /* numbers with commas */
 	TR_PORT,
 	TR_SETTING, /* for the command to read */
 	TR_SWITCH

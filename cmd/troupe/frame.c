@@ -23,23 +23,23 @@ static void add_lines(const struct pr_text *text, size_t most, struct pr_text *o
 		const char *line = text->data + at;
 		const char *end = memchr(line, '\n', text->size - at);
 		size_t size = end != NULL ? (size_t)(end - line) : text->size - at;
-		tr_plain_add(out, rt_bytes_of(line, size));
+		tr_escape_add(out, rt_bytes_of(line, size));
 		pr_text_str(out, TO_LINE_END "\r\n");
 		at += size + 1;
 	}
 }
 
-void tr_frame_add(const struct pr_text *picture, const struct pr_text *trouble, size_t rows,
+void tr_frame_add(const struct pr_text *content, const struct pr_text *error, size_t rows,
 	struct pr_text *out)
 {
-	size_t below = count_lines(trouble) + 2; /* how many more, and where the cursor rests */
-	size_t room = rows > below ? rows - below : 1;
-	size_t lines = count_lines(picture);
+	size_t below = count_lines(error) + 2; /* how many more, and where the cursor rests */
+	size_t capacity = rows > below ? rows - below : 1;
+	size_t lines = count_lines(content);
 	pr_text_str(out, HOME);
-	add_lines(picture, room, out);
-	if (lines > room) {
-		pr_text_printf(out, "... %zu more lines" TO_LINE_END "\r\n", lines - room);
+	add_lines(content, capacity, out);
+	if (lines > capacity) {
+		pr_text_printf(out, "... %zu more lines" TO_LINE_END "\r\n", lines - capacity);
 	}
-	add_lines(trouble, count_lines(trouble), out);
+	add_lines(error, count_lines(error), out);
 	pr_text_str(out, TO_THE_END);
 }

@@ -51,7 +51,7 @@ static enum tr_exit cli_run(struct tr_options *options)
 		return cli_explain(command->name);
 	}
 	if (command->run != NULL) {
-		enum tr_exit code = tr_reach_prepare(options);
+		enum tr_exit code = tr_endpoint_resolve(options);
 		return code == TR_DONE ? command->run(options) : code;
 	}
 	if (strcmp(command->name, "version") == 0) {

@@ -95,7 +95,7 @@ static enum tr_exit types_of(const struct tr_options *options, const char *type)
 {
 	const struct troupe_call call = {.kind = TROUPE_TYPES, .type = type, .expected = -1};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		code = cli_node_print_types(&answer, type != NULL);
 	}
@@ -121,10 +121,10 @@ static void cli_node_add_sentence(struct pr_text *out, const char *sentence)
 		colon = at;
 	}
 	size_t size = colon != NULL ? (size_t)(colon - sentence) + 1 : strlen(sentence);
-	tr_plain_add(out, rt_bytes_of(sentence, size));
+	tr_escape_add(out, rt_bytes_of(sentence, size));
 	if (colon != NULL) {
 		pr_text_str(out, "\n    ");
-		tr_plain_add(out, rt_bytes_str(colon + 2));
+		tr_escape_add(out, rt_bytes_str(colon + 2));
 	}
 	pr_text_str(out, "\n\n");
 }
@@ -153,11 +153,11 @@ enum tr_exit tr_status(const struct tr_options *options)
 {
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
 	if (code == TR_DONE && !(terminal && cli_node_print_attention(&answer))) {
 		struct pr_text line = {0}; /* It has the errors of users' programs. */
-		tr_plain_add(&line, rt_bytes_of(answer.payload, answer.payload_size));
+		tr_escape_add(&line, rt_bytes_of(answer.payload, answer.payload_size));
 		tr_print_line(&line);
 		pr_text_clear(&line);
 	}

@@ -174,7 +174,7 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "%s needs %s", command->name, command->words);
 	}
-	if (options->url != NULL && options->reach.data != NULL) {
+	if (options->url != NULL && options->endpoint.data != NULL) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "--url and --data name a node each; give one");
 	}

@@ -72,10 +72,10 @@ struct tr_options {
 	uint64_t word_count;
 	bool help;
 
-	const char *url; /* NULL until tr_reach_prepare, if none was given */
+	const char *url; /* NULL until tr_endpoint_resolve, if none was given */
 	struct {
 		const char *data, *ca, *token_file;
-	} reach;
+	} endpoint;
 	uint64_t timeout_ms;
 	const char *command_id; /* NULL: one is made */
 	int64_t expect;         /* -1: any */
@@ -126,17 +126,17 @@ struct tr_options {
 	struct {
 		struct tr_texts modules;
 		const char *memory, *name;
-		uint64_t patience_ms;
+		uint64_t turn_timeout_ms;
 	} work;
 	struct {
-		struct tr_texts rights, roles;
+		struct tr_texts permissions, roles;
 		const char *expires, *rate, *calls, *readers, *nodes;
 		bool loopback;
 	} token;
 	struct {
 		const char *at, *only, *as;
 		uint64_t number;
-		bool hurry, moved;
+		bool no_throttle, moved;
 	} backup;
 	struct {
 		const char *backup, *against, *sample;

@@ -105,7 +105,7 @@ static void cli_process_add_line(const char *label, const char *text, struct pr_
 {
 	if (text[0] != '\0') {
 		pr_text_str(out, label);
-		tr_plain_add(out, rt_bytes_str(text));
+		tr_escape_add(out, rt_bytes_str(text));
 		pr_text_str(out, "\n");
 	}
 }
@@ -172,7 +172,7 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 		const char *kind = cmd_text_of(json_array_get(troubles, i), "kind");
 		if (json_is_string(sentence) &&
 			(troubles == NULL || strcmp(kind, "process_stopped") == 0)) {
-			tr_plain_add(out, rt_bytes_str(json_string_value(sentence)));
+			tr_escape_add(out, rt_bytes_str(json_string_value(sentence)));
 			pr_text_str(out, "\n");
 		}
 	}
@@ -243,7 +243,7 @@ static enum tr_exit cli_process_check_name(
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
 	struct rows rows;
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE &&
 		cli_process_read_rows(rt_bytes_of(answer.payload, answer.payload_size), &rows)) {
 		bool known = false;
@@ -299,7 +299,7 @@ static enum tr_exit cli_process_find(
 	}
 	int answered = troupe_client_call(client, &call, &answer);
 	bool unknown = answered == TROUPE_NOT_FOUND || answered == TROUPE_BAD_REQUEST;
-	enum tr_exit code = unknown ? TR_DONE : tr_client_told(options, client, &call, &answer);
+	enum tr_exit code = unknown ? TR_DONE : tr_client_report(options, client, &call, &answer);
 	json_t *listing = answered == TROUPE_OK ? json_loadb(answer.payload, answer.payload_size,
 							  JSON_ALLOW_NUL, NULL)
 						: NULL;
@@ -335,7 +335,7 @@ static enum tr_exit cli_process_order_workers(
 		.expected = -1};
 	struct troupe_answer answer;
 	struct pr_text text = {0};
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		/* As for a process manager in the nodes, the answer is a line of JSON. */
 		pr_text_str(&text, "{\"process\":");
@@ -343,7 +343,7 @@ static enum tr_exit cli_process_order_workers(
 		pr_text_printf(&text, ",\"done\":\"%s\"}", verb);
 		tr_print_line(&text);
 	} else if (code == TR_REFUSED) {
-		tr_say_refused(answer.error);
+		tr_print_refusal(answer.error);
 	}
 	pr_text_clear(&text);
 	troupe_answer_free(&answer);
@@ -376,7 +376,7 @@ static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 			continue;
 		}
 		json_t *event = json_object();
-		code = tr_order_event(found.differs_at, event)
+		code = tr_projection_parse_event(found.differs_at, event)
 			       ? cli_process_order_workers(options, "continue", event)
 			       : TR_USAGE;
 		json_decref(event);
@@ -397,7 +397,7 @@ static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 	return code;
 }
 
-enum tr_exit tr_process_order(const struct tr_options *options)
+enum tr_exit tr_process_control(const struct tr_options *options)
 {
 	const char *verb = strchr(options->command->name, ' ') + 1;
 	struct found found = {0};
@@ -405,9 +405,10 @@ enum tr_exit tr_process_order(const struct tr_options *options)
 		return cli_process_continue_all(options);
 	}
 	json_t *event = json_object();
-	enum tr_exit code = options->word_count < 2 || tr_order_event(options->words[1], event)
-				    ? cli_process_find(options, options->words[0], &found)
-				    : TR_USAGE;
+	enum tr_exit code =
+		options->word_count < 2 || tr_projection_parse_event(options->words[1], event)
+			? cli_process_find(options, options->words[0], &found)
+			: TR_USAGE;
 	(void)json_object_del(event, "index"); /* a record's events are seen to together */
 	if (code == TR_DONE) {
 		/* The cluster also compares the runs of process managers that it does not feed. */

@@ -22,12 +22,12 @@ struct senders {
 
 /* FILE for the first receiver, FILE.2 for the next one. */
 static const char *state_path(
-	const struct tr_options *options, uint32_t index, char *out, size_t room)
+	const struct tr_options *options, uint32_t index, char *out, size_t capacity)
 {
 	if (options->queue.state == NULL || index == 0) {
 		return options->queue.state;
 	}
-	snprintf(out, room, "%s.%u", options->queue.state, index + 1);
+	snprintf(out, capacity, "%s.%u", options->queue.state, index + 1);
 	return out;
 }
 
@@ -35,7 +35,7 @@ static const char *state_path(
 static bool cli_queue_may_push(const struct tr_options *options, const char *url)
 {
 	char read[PR_URL_MAX], why[PR_URL_MAX];
-	if (options->queue.insecure || !tr_reach_is_guarded(options->url) ||
+	if (options->queue.insecure || !tr_endpoint_needs_auth(options->url) ||
 		!pr_url_read(rt_bytes_str(url), read, why, sizeof(why)) || pr_url_is_local(read) ||
 		pr_url_is_tls(read)) {
 		return true;

@@ -173,7 +173,7 @@ static enum tr_exit check_type(const struct reading *reading)
 	troupe_answer_free(&answer);
 	enum tr_exit code = TR_DONE;
 	if (!any) {
-		code = tr_client_ask(reading->options, reading->client, &ask, &answer);
+		code = tr_client_call(reading->options, reading->client, &ask, &answer);
 		troupe_answer_free(&answer);
 	}
 	return code;
@@ -206,7 +206,7 @@ static enum tr_exit read_all(struct reading *reading)
 	while (code == TR_DONE && !reading->stop) {
 		struct troupe_answer answer;
 		cli_read_ask(reading, &answer);
-		code = tr_client_told(reading->options, reading->client, &reading->call, &answer);
+		code = tr_client_report(reading->options, reading->client, &reading->call, &answer);
 		if (code == TR_DONE) {
 			code = tr_check_after(reading->options, &answer);
 		}
@@ -290,7 +290,7 @@ enum tr_exit tr_state(const struct tr_options *options)
 		.stale = options->stale,
 		.after = options->after.offset};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		code = tr_check_after(options, &answer);
 	}

@@ -23,7 +23,7 @@ static enum tr_exit release_ask(const struct tr_options *options, const char *na
 		.payload_size = json != NULL ? json->size : 0,
 		.json = true,
 		.expected = -1};
-	return tr_client_ask_once(options, &call, out);
+	return tr_client_call_once(options, &call, out);
 }
 
 /* Names, labels and digests have no control characters: the node has checked that. */

@@ -106,7 +106,7 @@ static enum tr_exit send_command(const struct tr_options *options, const char *t
 		.expected = options->expect,
 		.depends_on = options->depends_on};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE || code == TR_REFUSED) {
 		send_print(&call, &answer);
 	} else if (outcome_is_open(answer.code)) {
@@ -152,7 +152,7 @@ static enum tr_exit send_query(const struct tr_options *options, const char *typ
 		.after = options->after.offset};
 	struct troupe_answer answer;
 	struct pr_text line = {0};
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		pr_text_printf(&line, "{\"seq\":%" PRIu64, answer.seq);
 	} else if (code == TR_REFUSED) {

@@ -19,7 +19,7 @@ static FILE *raw_stdout, *raw_stderr; /* NULL: they are not filtered */
 
 static void filter_end_character(struct filter *filter)
 {
-	tr_plain_add(&filter->out, rt_bytes_of(filter->character, filter->size));
+	tr_escape_add(&filter->out, rt_bytes_of(filter->character, filter->size));
 	filter->size = 0;
 }
 
@@ -44,7 +44,7 @@ static void filter_add_control(struct filter *filter, uint8_t byte)
 	} else if ((byte == '\t' || byte == '\r') && !filter->in_string) {
 		pr_text_str(&filter->out, " ");
 	} else {
-		tr_plain_add(&filter->out, rt_bytes_of(&byte, 1));
+		tr_escape_add(&filter->out, rt_bytes_of(&byte, 1));
 	}
 }
 
@@ -131,7 +131,7 @@ static RT_PRINTF(3, 0) void terminal_print_line(
 	char *text = NULL;
 	RT_ASSERT(vasprintf(&text, format, args) >= 0);
 	pr_text_str(&line, before);
-	tr_plain_add(&line, rt_bytes_str(text));
+	tr_escape_add(&line, rt_bytes_str(text));
 	pr_text_str(&line, after);
 	if (!line.failed) {
 		(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));

@@ -2,11 +2,11 @@
  * terminal.h - keeps users' text from controlling the terminal on which troupe prints it.
  *
  * Errors, ids, labels and payloads come from anybody who may send a command. So stdout and stderr
- * are replaced by streams that escape as tr_plain_add does, whether or not they lead to a terminal:
+ * are replaced by streams that escape as tr_escape_add does, whether or not they lead to a terminal:
  * a pipe or a file is often shown on one later. JSON keeps its value.
  *
  * A stream cannot tell our line feeds from those in users' text, and lets all of them pass. Text
- * that must stay on its line goes through tr_terminal_error or tr_plain_add first.
+ * that must stay on its line goes through tr_terminal_error or tr_escape_add first.
  *
  * Threads: tr_terminal_filter is called before there are any; the other functions by any thread.
  */

@@ -24,11 +24,11 @@ static bool watch_add_answer(const struct tr_options *options, const struct tr_w
 	       RT_OK;
 }
 
-void tr_say_refused(const char *reason)
+void tr_print_refusal(const char *reason)
 {
 	struct pr_text text = {0};
 	pr_text_str(&text, "troupe: refused: ");
-	tr_plain_add(&text, rt_bytes_str(reason));
+	tr_escape_add(&text, rt_bytes_str(reason));
 	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
 	pr_text_clear(&text);
 }
@@ -38,7 +38,7 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
 	struct pr_text text = {0};
-	enum tr_exit code = tr_client_ask_once(options, &watch->call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &watch->call, &answer);
 	if (code == TR_DONE && !watch_add_answer(options, watch, &answer, &text, &info)) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		code = TR_UNAVAILABLE;
@@ -46,7 +46,7 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 	if (code == TR_DONE) {
 		tr_print_text(&text);
 	} else if (code == TR_REFUSED) {
-		tr_say_refused(answer.error);
+		tr_print_refusal(answer.error);
 	}
 	pr_text_clear(&text);
 	troupe_answer_free(&answer);

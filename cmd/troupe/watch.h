@@ -23,7 +23,7 @@ struct tr_watch {
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch);
 
 /* On standard error. The reason may be a worker's text. */
-void tr_say_refused(const char *reason);
+void tr_print_refusal(const char *reason);
 
 void tr_pause_ms(uint32_t ms);
 

@@ -17,7 +17,7 @@ static void audit_add_field(
 	const char *text = cmd_text_of(entry, name);
 	if (text[0] != '\0') {
 		pr_text_str(line, before);
-		tr_plain_add(line, rt_bytes_str(text));
+		tr_escape_add(line, rt_bytes_str(text));
 	}
 }
 
@@ -30,7 +30,7 @@ static void audit_add_line(
 		struct pr_text json = {0};
 		cmd_event_add(&json, event);
 		pr_text_str(&json, "}");
-		tr_plain_add(line, rt_bytes_of(json.data, json.size));
+		tr_escape_add(line, rt_bytes_of(json.data, json.size));
 		pr_text_clear(&json);
 		return;
 	}
@@ -39,7 +39,7 @@ static void audit_add_line(
 	const json_int_t at_ms = json_integer_value(json_object_get(entry, "at_ms"));
 	const json_int_t times = json_integer_value(json_object_get(entry, "times"));
 	pr_text_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
-		tr_span_print_time(at_ms > 0 ? (uint64_t)at_ms : event->time_ms, time),
+		tr_date_format(at_ms > 0 ? (uint64_t)at_ms : event->time_ms, time),
 		rt_bytes_equal(event->manifest, rt_bytes_str("Refused")) ? "refused" : "done",
 		cmd_text_of(entry, "token")[0] == '\0' ? "(no token)" : "");
 	audit_add_field(entry, "token", "", line);
@@ -68,7 +68,7 @@ static enum tr_exit audit_is_before(const struct tr_options *options, struct tro
 		.expected = -1};
 	struct troupe_answer answer;
 	struct pr_event event;
-	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	enum tr_exit code = tr_client_call(options, client, &call, &answer);
 	struct rt_bytes page = rt_bytes_of(answer.payload, answer.payload_size);
 	*out = code == TR_DONE && pr_page_next(&page, &event) == 1 && event.time_ms < time_ms;
 	troupe_answer_free(&answer);
@@ -104,7 +104,7 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 	if (strcmp(options->from, "end") == 0) {
 		return audit_find(options, UINT64_MAX, out_seq);
 	}
-	if (tr_span_read_day(options->from, &ms)) {
+	if (tr_date_parse(options->from, &ms)) {
 		return audit_find(options, ms, out_seq);
 	}
 	if (rt_duration_parse(rt_bytes_str(options->from), &rt_duration_long_ms, &ms, &info) !=

@@ -4,7 +4,7 @@
 
 #include "runtime/base/text.h"
 
-bool tr_span_read_day(const char *text, uint64_t *out_ms)
+bool tr_date_parse(const char *text, uint64_t *out_ms)
 {
 	const struct rt_bytes bare = rt_text_trim(rt_bytes_str(text));
 	char time[64];
@@ -13,7 +13,7 @@ bool tr_span_read_day(const char *text, uint64_t *out_ms)
 	return size < (int)sizeof(time) && rt_instant_parse(time, out_ms);
 }
 
-const char *tr_span_print_time(uint64_t ms, char out[RT_INSTANT_CHARS])
+const char *tr_date_format(uint64_t ms, char out[RT_INSTANT_CHARS])
 {
 	const size_t seconds = strlen("2027-01-31T12:00:00");
 	rt_instant_print(ms, out);

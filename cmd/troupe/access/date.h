@@ -8,8 +8,8 @@
 #include "runtime/base/instant.h"
 
 /* 2027-01-31, which begins in UTC, or a time of RFC 3339. False: it is neither. */
-bool tr_span_read_day(const char *text, uint64_t *out_ms);
+bool tr_date_parse(const char *text, uint64_t *out_ms);
 /* 2027-01-31T12:00:00Z; "never" for 0. Returns out. */
-const char *tr_span_print_time(uint64_t ms, char out[RT_INSTANT_CHARS]);
+const char *tr_date_format(uint64_t ms, char out[RT_INSTANT_CHARS]);
 
 #endif

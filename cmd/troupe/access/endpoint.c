@@ -24,9 +24,9 @@
 static struct {
 	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)]; /* "": none */
 	bool has_token;
-} reach;
+} endpoint;
 
-void tr_reach_keep_secret(void)
+void tr_endpoint_protect_secrets(void)
 {
 	/* A limit alone does not stop cores that are piped to a program: core(5). */
 	(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});
@@ -37,7 +37,7 @@ void tr_reach_keep_secret(void)
 
 /* 0, or errno. A path that is too long for a socket is reached through its folder, which stays
  * open; so is one with what a list of URLs cannot hold. */
-static int reach_own_socket(const char *dir)
+static int endpoint_own_socket(const char *dir)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	const size_t room = sizeof(address.sun_path);
@@ -58,24 +58,24 @@ static int reach_own_socket(const char *dir)
 		close(fd);
 	}
 	if (there) {
-		snprintf(reach.own, sizeof(reach.own), "ipc://%s", address.sun_path);
+		snprintf(endpoint.own, sizeof(endpoint.own), "ipc://%s", address.sun_path);
 	} else if (folder >= 0) {
 		close(folder);
 	}
 	return error;
 }
 
-static enum tr_exit reach_data(struct tr_options *options)
+static enum tr_exit endpoint_data(struct tr_options *options)
 {
 	char dir[PATH_MAX];
 	struct rt_errinfo info = {0};
-	if (td_value_path(options->reach.data, dir, sizeof(dir), &info) != RT_OK) {
+	if (td_value_path(options->endpoint.data, dir, sizeof(dir), &info) != RT_OK) {
 		fprintf(stderr, "troupe: --data: %s\n", info.text);
 		return TR_USAGE;
 	}
-	int error = reach_own_socket(dir);
+	int error = endpoint_own_socket(dir);
 	if (error == 0) {
-		options->url = reach.own;
+		options->url = endpoint.own;
 		return TR_DONE;
 	}
 	fprintf(stderr, "troupe: --data: %s/" PR_LOCAL_SOCKET ": %s; %s\n", dir, strerror(error),
@@ -85,41 +85,41 @@ static enum tr_exit reach_data(struct tr_options *options)
 	return error == EACCES ? TR_DENIED : TR_UNAVAILABLE;
 }
 
-static const char *reach_default_url(void)
+static const char *endpoint_default_url(void)
 {
 	const char *url = getenv("TROUPE_URL");
 	if (url != NULL && url[0] != '\0') {
 		return url;
 	}
-	if (reach_own_socket(DEFAULT_DATA) == 0) {
-		if (reach.has_token) {
+	if (endpoint_own_socket(DEFAULT_DATA) == 0) {
+		if (endpoint.has_token) {
 			fprintf(stderr, "troupe: without TROUPE_URL this calls " DEFAULT_DATA
 					"/" PR_LOCAL_SOCKET ", where the token does not count\n");
 		}
-		return reach.own;
+		return endpoint.own;
 	}
 	return strcmp(pr_url_loopback(), "[::1]") == 0 ? "tcp://[::1]:7470"
 						       : "tcp://127.0.0.1:7470";
 }
 
 /* ---- who calls, and who answers ---- */
-static rt_err reach_read_token(const struct tr_options *options, struct rt_errinfo *info)
+static rt_err endpoint_read_token(const struct tr_options *options, struct rt_errinfo *info)
 {
 	char token[PR_SHOWN_TOKEN_MAX];
-	const char *file = options->reach.token_file;
+	const char *file = options->endpoint.token_file;
 	if (file != NULL || getenv("TROUPE_TOKEN") != NULL || getenv("TROUPE_TOKEN_FILE") != NULL) {
-		tr_reach_keep_secret();
+		tr_endpoint_protect_secrets();
 	}
 	RT_TRY(file != NULL ? pr_credentials_token_file(file, "--token-file", token, info)
 			    : pr_credentials_token(NULL, token, info));
-	reach.has_token = token[0] != '\0';
-	if (reach.has_token) {
+	endpoint.has_token = token[0] != '\0';
+	if (endpoint.has_token) {
 		RT_ASSERT(setenv("TROUPE_TOKEN", token, 1) == 0);
 	}
 	return RT_OK;
 }
 
-static void reach_export_trust(const struct pr_trust *trust)
+static void endpoint_export_trust(const struct pr_trust *trust)
 {
 	if (trust->file.path[0] != '\0') {
 		return; /* Clients read it again when they do not trust a node. */
@@ -133,14 +133,14 @@ static void reach_export_trust(const struct pr_trust *trust)
 	}
 }
 
-static bool reach_has_tls(const char *urls)
+static bool endpoint_has_tls(const char *urls)
 {
 	return strcasestr(urls, "tls+tcp") != NULL;
 }
 
 /* For a process that will fork. The C library keeps the thread that has looked up a name for a
  * while, and in a child it would wait for that one for ever. */
-static enum tr_exit reach_settle_apart(const struct tr_options *options, struct pr_trust *trust)
+static enum tr_exit endpoint_resolve_apart(const struct tr_options *options, struct pr_trust *trust)
 {
 	struct {
 		enum tr_exit code;
@@ -152,7 +152,7 @@ static enum tr_exit reach_settle_apart(const struct tr_options *options, struct 
 	pid_t pid = fork();
 	if (pid == 0) {
 		(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-		enum tr_exit settled = tr_trust_settle(options, trust);
+		enum tr_exit settled = tr_trust_establish(options, trust);
 		memcpy(shared->fingerprint, trust->fingerprint, sizeof(shared->fingerprint));
 		shared->code = settled;
 		_exit(0);
@@ -168,28 +168,28 @@ static enum tr_exit reach_settle_apart(const struct tr_options *options, struct 
 	return code;
 }
 
-static enum tr_exit reach_settle_trust(const struct tr_options *options)
+static enum tr_exit endpoint_resolve_trust(const struct tr_options *options)
 {
 	struct rt_errinfo info = {0};
 	struct pr_trust trust;
-	if (options->reach.ca != NULL) {
-		RT_ASSERT(setenv("TROUPE_CA", options->reach.ca, 1) == 0);
+	if (options->endpoint.ca != NULL) {
+		RT_ASSERT(setenv("TROUPE_CA", options->endpoint.ca, 1) == 0);
 	}
-	if (!reach_has_tls(options->url)) {
+	if (!endpoint_has_tls(options->url)) {
 		return TR_DONE;
 	}
-	if (pr_trust_init(&trust, options->reach.ca, "--ca", &info) != RT_OK) {
+	if (pr_trust_init(&trust, options->endpoint.ca, "--ca", &info) != RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		return TR_USAGE;
 	}
 	bool forks = (options->command->flags & TR_FLAG_WORK) != 0;
-	enum tr_exit code = (forks ? reach_settle_apart : tr_trust_settle)(options, &trust);
-	reach_export_trust(&trust);
+	enum tr_exit code = (forks ? endpoint_resolve_apart : tr_trust_establish)(options, &trust);
+	endpoint_export_trust(&trust);
 	pr_trust_done(&trust);
 	return code;
 }
 
-static bool reach_calls_a_node(const struct tr_options *options)
+static bool endpoint_calls_a_node(const struct tr_options *options)
 {
 	const uint64_t flags = options->command->flags;
 	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
@@ -198,10 +198,10 @@ static bool reach_calls_a_node(const struct tr_options *options)
 	       !options->load.dry_run && options->rehearse.backup == NULL;
 }
 
-enum tr_exit tr_reach_prepare(struct tr_options *options)
+enum tr_exit tr_endpoint_resolve(struct tr_options *options)
 {
 	struct rt_errinfo info = {0};
-	if (!reach_calls_a_node(options)) {
+	if (!endpoint_calls_a_node(options)) {
 		return TR_DONE;
 	}
 	const char *rehearsal = getenv("TROUPE_REHEARSAL");
@@ -210,18 +210,18 @@ enum tr_exit tr_reach_prepare(struct tr_options *options)
 		options->url = rehearsal;
 		return TR_DONE;
 	}
-	if (reach_read_token(options, &info) != RT_OK) {
+	if (endpoint_read_token(options, &info) != RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		return TR_USAGE;
 	}
-	if (options->reach.data == NULL && options->url == NULL) {
-		options->url = reach_default_url();
+	if (options->endpoint.data == NULL && options->url == NULL) {
+		options->url = endpoint_default_url();
 	}
-	enum tr_exit code = options->url == NULL ? reach_data(options) : TR_DONE;
-	return code == TR_DONE ? reach_settle_trust(options) : code;
+	enum tr_exit code = options->url == NULL ? endpoint_data(options) : TR_DONE;
+	return code == TR_DONE ? endpoint_resolve_trust(options) : code;
 }
 
-void tr_reach_learn_authority(const char *pem)
+void tr_endpoint_learn_ca(const char *pem)
 {
 	const char *given = getenv("TROUPE_CA");
 	if (pem[0] != '\0' && (given == NULL || given[0] == '\0')) {
@@ -230,35 +230,36 @@ void tr_reach_learn_authority(const char *pem)
 }
 /* NOLINTEND(concurrency-mt-unsafe) */
 
-bool tr_reach_is_own(const char *url)
+bool tr_endpoint_is_local(const char *url)
 {
 	const char *slash = strrchr(url, '/');
 	return slash != NULL && strcmp(slash + 1, PR_LOCAL_SOCKET) == 0;
 }
 
-bool tr_reach_is_guarded(const char *url)
+bool tr_endpoint_needs_auth(const char *url)
 {
-	return reach.has_token || reach_has_tls(url) || tr_reach_is_own(url);
+	return endpoint.has_token || endpoint_has_tls(url) || tr_endpoint_is_local(url);
 }
 
-const char *tr_reach_cure(int code)
+const char *tr_endpoint_advice(int code)
 {
 	if (code == TROUPE_FORBIDDEN) {
 		return "troupe whoami shows what this token may; troupe token add makes one that "
 		       "may more";
 	}
-	return reach.has_token ? "ask for a new token: troupe token list shows what became of this "
-				 "one, troupe "
-				 "token add makes another"
-			       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
-				 "token add NAME "
-				 "--role ROLE --data DIR makes one";
+	return endpoint.has_token
+		       ? "ask for a new token: troupe token list shows what became of this "
+			 "one, troupe "
+			 "token add makes another"
+		       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
+			 "token add NAME "
+			 "--role ROLE --data DIR makes one";
 }
 
-const char *tr_reach_other(const char *url, const char *named, char room[PR_URL_MAX])
+const char *tr_endpoint_peer_url(const char *url, const char *named, char room[PR_URL_MAX])
 {
 	snprintf(room, PR_URL_MAX, "%s", named);
-	if (reach_has_tls(url)) {
+	if (endpoint_has_tls(url)) {
 		pr_url_add_tls(room);
 	}
 	return room;

@@ -13,20 +13,20 @@
 #include "proto/client/url.h"
 
 /* Before a command runs: sets options->url. Unless it is TR_DONE, the reason is said. */
-enum tr_exit tr_reach_prepare(struct tr_options *options);
+enum tr_exit tr_endpoint_resolve(struct tr_options *options);
 /* From here on the process leaves no core file, and others of its user cannot look into it. */
-void tr_reach_keep_secret(void);
+void tr_endpoint_protect_secrets(void);
 
 /* It is a node's own socket. */
-bool tr_reach_is_own(const char *url);
+bool tr_endpoint_is_local(const char *url);
 /* What is read there is not for everybody, as far as one can tell. */
-bool tr_reach_is_guarded(const char *url);
+bool tr_endpoint_needs_auth(const char *url);
 /* What to do about an answer with that code. */
-const char *tr_reach_cure(int code);
+const char *tr_endpoint_advice(int code);
 
 /* The URL of a node that the one at `url` has named: with TLS if that has it. */
-const char *tr_reach_other(const char *url, const char *named, char room[PR_URL_MAX]);
+const char *tr_endpoint_peer_url(const char *url, const char *named, char room[PR_URL_MAX]);
 /* Trusts what a node's own socket has said, unless an authority was given. */
-void tr_reach_learn_authority(const char *pem);
+void tr_endpoint_learn_ca(const char *pem);
 
 #endif

@@ -6,7 +6,7 @@
 #define REPLACEMENT 0xfffdu
 
 /* How many bytes the first character has; 0: it is none. */
-static size_t plain_first(struct rt_bytes text, uint32_t *out)
+static size_t escape_first(struct rt_bytes text, uint32_t *out)
 {
 	const uint8_t first = text.data[0];
 	const size_t size = first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
@@ -20,11 +20,11 @@ static size_t plain_first(struct rt_bytes text, uint32_t *out)
 	return size;
 }
 
-void tr_plain_add(struct pr_text *out, struct rt_bytes text)
+void tr_escape_add(struct pr_text *out, struct rt_bytes text)
 {
 	while (text.size > 0) {
 		uint32_t code = REPLACEMENT;
-		size_t size = plain_first(text, &code);
+		size_t size = escape_first(text, &code);
 		if (size > 0 && rt_is_printable(code)) {
 			pr_text_add(out, (const char *)text.data, size);
 		} else {

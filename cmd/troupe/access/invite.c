@@ -18,7 +18,7 @@ static enum tr_exit invite_ask_authority(
 	const struct troupe_call call = tr_cluster_call("authority", "");
 	struct troupe_answer answer;
 	struct rt_errinfo info = {0};
-	enum tr_exit code = tr_client_ask_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	json_t *json =
 		code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
 	if (code == TR_REFUSED) {
@@ -56,14 +56,14 @@ enum tr_exit tr_cluster_authority(const struct tr_options *options)
 
 static enum tr_exit invite_find_nodes(const struct tr_options *options, struct pr_text *urls)
 {
-	struct tr_view view;
+	struct tr_topology view;
 	json_decref(tr_token_ask_members(options));
-	enum tr_exit code = tr_cluster_look(options, &view);
+	enum tr_exit code = tr_cluster_fetch_once(options, &view);
 	if (code != TR_DONE) {
 		return code;
 	}
 	if (!tr_token_add_urls(
-		    view.root, options->token.loopback ? TR_URLS_TLS : TR_URLS_TLS_AFAR, urls)) {
+		    view.root, options->token.loopback ? TR_URLS_TLS : TR_URLS_TLS_REMOTE, urls)) {
 		fputs(tr_token_add_urls(view.root, TR_URLS_TLS, urls)
 				? "troupe: the nodes listen on loopback, where no other machine "
 				  "reaches "
@@ -73,7 +73,7 @@ static enum tr_exit invite_find_nodes(const struct tr_options *options, struct p
 			stderr);
 		code = TR_REFUSED;
 	}
-	tr_view_done(&view);
+	tr_topology_done(&view);
 	return code;
 }
 
@@ -96,8 +96,8 @@ static enum tr_exit invite_issue(const struct tr_options *options, uint32_t node
 		fprintf(stderr,
 			"troupe: run this on the new machine before %s. It is good for %u node%s; "
 			"troupe token revoke %s ends it\n",
-			tr_span_print_time((uint64_t)expires_ms, time), nodes,
-			nodes == 1 ? "" : "s", name);
+			tr_date_format((uint64_t)expires_ms, time), nodes, nodes == 1 ? "" : "s",
+			name);
 	}
 	return code;
 }

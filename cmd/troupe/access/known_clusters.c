@@ -54,9 +54,10 @@ rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo 
 			       : rt_errinfo_set(info, RT_E_INVAL, "%.400s: %m", known->path);
 	}
 	char *line = NULL;
-	size_t room = 0;
+	size_t capacity = 0;
 	rt_err err = RT_OK;
-	for (uint32_t number = 1; known->line == 0 && getline(&line, &room, file) > 0; number++) {
+	for (uint32_t number = 1; known->line == 0 && getline(&line, &capacity, file) > 0;
+		number++) {
 		const char *typed = known_behind(line, known_address(url));
 		if (rt_text_order(rt_bytes_str(line)) != RT_TEXT_BYTES) {
 			known->line = number;

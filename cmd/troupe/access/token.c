@@ -24,11 +24,11 @@ static enum tr_exit token_ask(
 	const struct tr_options *options, const struct troupe_call *call, json_t **out)
 {
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask_once(options, call, &answer);
+	enum tr_exit code = tr_client_call_once(options, call, &answer);
 	*out = code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
 	if (code == TR_REFUSED) {
 		struct pr_text line = {0};
-		tr_plain_add(&line, rt_bytes_str(answer.error));
+		tr_escape_add(&line, rt_bytes_str(answer.error));
 		fprintf(stderr, "troupe: %.*s\n", (int)line.size, line.data);
 		pr_text_clear(&line);
 	} else if (call->kind == TROUPE_COMMAND &&
@@ -62,12 +62,12 @@ static uint64_t token_number(const json_t *object, const char *name)
 	return (uint64_t)json_integer_value(json_object_get(object, name));
 }
 
-static void token_add_rights(const json_t *rights, struct pr_text *out)
+static void token_add_rights(const json_t *permissions, struct pr_text *out)
 {
-	for (size_t i = 0; i < json_array_size(rights); i++) {
-		const char *right = json_string_value(json_array_get(rights, i));
+	for (size_t i = 0; i < json_array_size(permissions); i++) {
+		const char *right = json_string_value(json_array_get(permissions, i));
 		pr_text_str(out, i > 0 ? ", " : "");
-		tr_plain_add(out, rt_bytes_str(right != NULL ? right : "?"));
+		tr_escape_add(out, rt_bytes_str(right != NULL ? right : "?"));
 	}
 }
 
@@ -77,7 +77,7 @@ enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, 
 {
 	struct pr_text json = {0};
 	uint8_t hash[PR_TOKEN_HASH_BYTES];
-	tr_reach_keep_secret();
+	tr_endpoint_protect_secrets();
 	pr_token_make(out);
 	pr_token_hash(out, hash);
 	pr_text_str(&json, "{\"name\":");
@@ -94,7 +94,7 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 	struct rt_errinfo info = {0};
 	struct rt_bytes rest = pr_url_bare(rt_bytes_str(text));
 	double number = 0;
-	rt_err err = tr_amount_number(&rest, &number, &info);
+	rt_err err = tr_number_parse(&rest, &number, &info);
 	if (err == RT_OK && strcmp(flag, "rate") == 0) {
 		(void)rt_words_skip(&rest, "/s");
 	}
@@ -141,7 +141,7 @@ bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text 
 		if (strcmp(cmd_text_of(node, "state"), "up") == 0 && strstr(url, "://") != NULL &&
 			url[strspn(url, URL_LETTERS)] == '\0' &&
 			(which == TR_URLS_ALL || pr_url_is_tls(url)) &&
-			(which != TR_URLS_TLS_AFAR || !pr_url_is_local(url))) {
+			(which != TR_URLS_TLS_REMOTE || !pr_url_is_local(url))) {
 			pr_text_printf(&urls, "%s%s", count++ > 0 ? "," : "", url);
 		}
 	}
@@ -164,7 +164,7 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 	if (rt_words_skip(&word, "never") && word.size == 0) {
 		return true;
 	}
-	if (tr_span_read_day(text, &at_ms)) {
+	if (tr_date_parse(text, &at_ms)) {
 		if (at_ms <= now_ms) {
 			fprintf(stderr, "troupe: --expires: %s is over\n", text);
 			return false;
@@ -190,9 +190,9 @@ static void token_put_rights(const struct tr_options *options, struct pr_text *o
 			at = at[size] == ',' ? at + size + 1 : NULL;
 		}
 	}
-	for (uint32_t i = 0; i < options->token.rights.count; i++, comma = ",") {
+	for (uint32_t i = 0; i < options->token.permissions.count; i++, comma = ",") {
 		pr_text_str(out, comma);
-		pr_text_json_string(out, rt_bytes_str(options->token.rights.at[i]));
+		pr_text_json_string(out, rt_bytes_str(options->token.permissions.at[i]));
 	}
 	pr_text_str(out, "]");
 }
@@ -209,7 +209,7 @@ static bool token_put_fields(const struct tr_options *options, struct pr_text *o
 			options->bench.settings.at[0].name);
 		return false;
 	}
-	if (options->token.roles.count + options->token.rights.count == 0) {
+	if (options->token.roles.count + options->token.permissions.count == 0) {
 		fprintf(stderr,
 			"troupe: token add needs --role (read, write, operate, admin) or --may "
 			"RIGHT; troupe help token add names the rights\n");
@@ -242,18 +242,18 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 	bool named = tr_token_add_urls(
 		status, fingerprint[0] != '\0' ? TR_URLS_TLS : TR_URLS_ALL, &urls);
 	pr_text_str(&text, "troupe: token ");
-	tr_plain_add(&text, rt_bytes_str(cmd_text_of(token, "name")));
+	tr_escape_add(&text, rt_bytes_str(cmd_text_of(token, "name")));
 	pr_text_str(&text, " (");
 	token_add_rights(json_object_get(token, "rights"), &text);
 	pr_text_printf(&text,
 		"), expires %s. It is shown only this once. Where it is used:\n"
 		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
-		tr_span_print_time(token_number(token, "expires_ms"), time),
-		named                           ? urls.data
-		: tr_reach_is_own(options->url) ? "<a node>"
-						: options->url);
+		tr_date_format(token_number(token, "expires_ms"), time),
+		named                                ? urls.data
+		: tr_endpoint_is_local(options->url) ? "<a node>"
+						     : options->url);
 	pr_text_str(&text, fingerprint[0] != '\0' ? " TROUPE_CA=" : "");
-	tr_plain_add(&text, rt_bytes_str(fingerprint));
+	tr_escape_add(&text, rt_bytes_str(fingerprint));
 	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
 	pr_text_clear(&text);
 	pr_text_clear(&urls);
@@ -315,10 +315,10 @@ static void token_add_row(const json_t *token, int width, struct pr_text *out)
 	static const char *const limits[] = {"rate", "calls", "readers"};
 	char expires[RT_INSTANT_CHARS], used[RT_INSTANT_CHARS];
 	const size_t begin = out->size;
-	tr_plain_add(out, rt_bytes_str(cmd_text_of(token, "name")));
+	tr_escape_add(out, rt_bytes_str(cmd_text_of(token, "name")));
 	pr_text_printf(out, "%*s  %-7s  %-20s  %-20s  ", width - (int)(out->size - begin), "",
-		token_state(token), tr_span_print_time(token_number(token, "expires_ms"), expires),
-		tr_span_print_time(token_number(token, "used_ms"), used));
+		token_state(token), tr_date_format(token_number(token, "expires_ms"), expires),
+		tr_date_format(token_number(token, "used_ms"), used));
 	token_add_rights(json_object_get(token, "rights"), out);
 	if (token_number(token, "nodes") > 0) {
 		pr_text_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
@@ -346,7 +346,7 @@ static void token_add_json(const json_t *token, struct pr_text *out)
 			json_integer((json_int_t)token_number(token, times[i][0])));
 	}
 	char *text = json_dumps(line, JSON_COMPACT);
-	tr_plain_add(out, rt_bytes_str(text != NULL ? text : "{}"));
+	tr_escape_add(out, rt_bytes_str(text != NULL ? text : "{}"));
 	free(text);
 	json_decref(line);
 }
@@ -384,21 +384,21 @@ static void token_add_caller(const json_t *caller, struct pr_text *out)
 {
 	char time[RT_INSTANT_CHARS];
 	const char *name = cmd_text_of(caller, "name");
-	const json_t *rights = json_object_get(caller, "rights"),
+	const json_t *permissions = json_object_get(caller, "rights"),
 		     *may = json_object_get(caller, "may");
 	if (name[0] == '\0') {
 		pr_text_str(out, "nobody: this node asks for no token, and lets you do everything");
 		return;
 	}
-	tr_plain_add(out, rt_bytes_str(name));
+	tr_escape_add(out, rt_bytes_str(name));
 	pr_text_str(out, "\nrights:  ");
-	token_add_rights(rights, out);
-	if (!json_equal(rights, may)) {
+	token_add_rights(permissions, out);
+	if (!json_equal(permissions, may)) {
 		pr_text_str(out, "\nthat is: ");
 		token_add_rights(may, out);
 	}
 	pr_text_printf(
-		out, "\nexpires: %s", tr_span_print_time(token_number(caller, "expiresMs"), time));
+		out, "\nexpires: %s", tr_date_format(token_number(caller, "expiresMs"), time));
 }
 
 enum tr_exit tr_whoami(const struct tr_options *options)
@@ -414,7 +414,7 @@ enum tr_exit tr_whoami(const struct tr_options *options)
 	}
 	if (code == TR_DONE && options->json) {
 		char *text = json_dumps(caller, JSON_COMPACT);
-		tr_plain_add(&line, rt_bytes_str(text != NULL ? text : "{}"));
+		tr_escape_add(&line, rt_bytes_str(text != NULL ? text : "{}"));
 		free(text);
 	} else if (code == TR_DONE) {
 		token_add_caller(caller, &line);

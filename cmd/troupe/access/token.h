@@ -25,8 +25,8 @@ json_t *tr_token_ask_members(const struct tr_options *options);
 
 enum tr_urls {
 	TR_URLS_ALL,
-	TR_URLS_TLS,     /* of a cluster that has it */
-	TR_URLS_TLS_AFAR /* not on loopback */
+	TR_URLS_TLS,       /* of a cluster that has it */
+	TR_URLS_TLS_REMOTE /* not on loopback */
 };
 /* Of the members that are up in a cluster's status, with commas, as a word for a shell, and a NUL.
  * False: there is none. */

@@ -89,7 +89,7 @@ static void trust_move_node(
 }
 
 /* wait_ms: for a node that says anything at all; 0: no need to. */
-static void trust_knock(struct trust_visit *visit, struct rt_tls *tls, uint64_t wait_ms)
+static void trust_handshake(struct trust_visit *visit, struct rt_tls *tls, uint64_t wait_ms)
 {
 	struct pollfd wishes[PR_LINES_MAX] = {0};
 	const uint64_t begun_ms = rt_clock_now_ms();
@@ -129,7 +129,7 @@ static bool trust_visit_nodes(
 		node->open = node->failed = false;
 		node->again_ms = 0;
 	}
-	trust_knock(visit, tls, wait_ms);
+	trust_handshake(visit, tls, wait_ms);
 	for (uint32_t i = 0; i < visit->count; i++) {
 		pr_link_done(&visit->nodes[i].link);
 	}
@@ -178,7 +178,7 @@ static bool trust_ask_person(FILE *terminal, const struct trust_visit *visit)
 	       strncasecmp((const char *)word.data, "yes", word.size) == 0;
 }
 
-static enum tr_exit trust_meet(const struct tr_options *options, struct trust_visit *visit,
+static enum tr_exit trust_first_use(const struct tr_options *options, struct trust_visit *visit,
 	struct tr_known *known, struct pr_trust *trust)
 {
 	struct rt_errinfo info = {0};
@@ -223,7 +223,7 @@ static enum tr_exit trust_warn(const struct trust_visit *visit, const struct tr_
 	return TR_DENIED;
 }
 
-static enum tr_exit trust_judge(
+static enum tr_exit trust_verify(
 	const struct tr_options *options, struct trust_visit *visit, struct pr_trust *trust)
 {
 	struct rt_errinfo info = {0};
@@ -247,14 +247,14 @@ static enum tr_exit trust_judge(
 	if (!visit->unknown || given) {
 		return trust_give_up(visit, options->url);
 	}
-	return pinned ? trust_warn(visit, &known) : trust_meet(options, visit, &known, trust);
+	return pinned ? trust_warn(visit, &known) : trust_first_use(options, visit, &known, trust);
 }
 
-enum tr_exit tr_trust_settle(const struct tr_options *options, struct pr_trust *trust)
+enum tr_exit tr_trust_establish(const struct tr_options *options, struct pr_trust *trust)
 {
 	struct trust_visit *visit = RT_MUST(calloc(1, sizeof(*visit)));
 	trust_list_nodes(visit, options->url);
-	enum tr_exit code = visit->count > 0 ? trust_judge(options, visit, trust) : TR_DONE;
+	enum tr_exit code = visit->count > 0 ? trust_verify(options, visit, trust) : TR_DONE;
 	free(visit);
 	return code;
 }

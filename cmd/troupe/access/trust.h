@@ -12,6 +12,6 @@
 
 /* Shakes hands with the nodes and fills in the fingerprint, if one is remembered or agreed to.
  * TR_DONE also when an authority is known and no node answers yet; else the reason is said. */
-enum tr_exit tr_trust_settle(const struct tr_options *options, struct pr_trust *trust);
+enum tr_exit tr_trust_establish(const struct tr_options *options, struct pr_trust *trust);
 
 #endif

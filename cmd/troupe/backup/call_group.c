@@ -4,46 +4,47 @@
 
 #include "runtime/base/assert.h"
 
-struct burst_call {
-	struct tr_burst *burst;
+struct call_group_call {
+	struct tr_call_group *call_group;
 	uint32_t index;
 };
 
-void tr_burst_begin(struct tr_burst *burst,
+void tr_call_group_begin(struct tr_call_group *call_group,
 	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer), void *arg)
 {
-	*burst = (struct tr_burst){.take = take, .arg = arg};
-	RT_ASSERT(uv_mutex_init(&burst->mutex) == 0 && uv_sem_init(&burst->answered, 0) == 0);
+	*call_group = (struct tr_call_group){.take = take, .arg = arg};
+	RT_ASSERT(uv_mutex_init(&call_group->mutex) == 0 &&
+		  uv_sem_init(&call_group->answered, 0) == 0);
 }
 
-static void burst_answered(void *arg, const struct troupe_answer *answer)
+static void call_group_answered(void *arg, const struct troupe_answer *answer)
 {
-	struct burst_call *sent = arg;
-	struct tr_burst *burst = sent->burst;
-	uv_mutex_lock(&burst->mutex);
-	burst->take(burst->arg, sent->index, answer);
-	uv_mutex_unlock(&burst->mutex);
+	struct call_group_call *sent = arg;
+	struct tr_call_group *call_group = sent->call_group;
+	uv_mutex_lock(&call_group->mutex);
+	call_group->take(call_group->arg, sent->index, answer);
+	uv_mutex_unlock(&call_group->mutex);
 	free(sent);
-	uv_sem_post(&burst->answered);
+	uv_sem_post(&call_group->answered);
 }
 
-void tr_burst_send(struct tr_burst *burst, struct troupe_client *client,
+void tr_call_group_send(struct tr_call_group *call_group, struct troupe_client *client,
 	const struct troupe_call *call, uint32_t index)
 {
-	struct burst_call *sent = RT_MUST(malloc(sizeof(*sent)));
-	*sent = (struct burst_call){burst, index};
-	if (troupe_client_submit(client, call, burst_answered, sent) == 0) {
-		burst->open++;
+	struct call_group_call *sent = RT_MUST(malloc(sizeof(*sent)));
+	*sent = (struct call_group_call){call_group, index};
+	if (troupe_client_submit(client, call, call_group_answered, sent) == 0) {
+		call_group->open++;
 	} else {
 		free(sent);
 	}
 }
 
-void tr_burst_end(struct tr_burst *burst)
+void tr_call_group_end(struct tr_call_group *call_group)
 {
-	for (; burst->open > 0; burst->open--) {
-		uv_sem_wait(&burst->answered);
+	for (; call_group->open > 0; call_group->open--) {
+		uv_sem_wait(&call_group->answered);
 	}
-	uv_sem_destroy(&burst->answered);
-	uv_mutex_destroy(&burst->mutex);
+	uv_sem_destroy(&call_group->answered);
+	uv_mutex_destroy(&call_group->mutex);
 }

@@ -9,7 +9,7 @@
 #include <troupe/client.h>
 #include <uv.h>
 
-struct tr_burst {
+struct tr_call_group {
 	/* The answer to the call that was sent with this index. */
 	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer);
 	void *arg;
@@ -18,11 +18,11 @@ struct tr_burst {
 	uint32_t open;
 };
 
-void tr_burst_begin(struct tr_burst *burst,
+void tr_call_group_begin(struct tr_call_group *call_group,
 	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer), void *arg);
 /* A call that the client does not take gets no answer. */
-void tr_burst_send(struct tr_burst *burst, struct troupe_client *client,
+void tr_call_group_send(struct tr_call_group *call_group, struct troupe_client *client,
 	const struct troupe_call *call, uint32_t index);
-void tr_burst_end(struct tr_burst *burst); /* waits */
+void tr_call_group_end(struct tr_call_group *call_group); /* waits */
 
 #endif

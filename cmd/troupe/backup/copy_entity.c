@@ -12,8 +12,8 @@
 #include "runtime/base/instant.h"
 #include "sharding/shard.h"
 
-#define BURST_CALLS 128u
-#define BURST_BYTES (2u * 1024u * 1024u)
+#define CALL_GROUP_CALLS 128u
+#define CALL_GROUP_BYTES (2u * 1024u * 1024u)
 
 /* A command's id follows from its events, so a copy that was cut off goes on when it is begun again. */
 struct piece {
@@ -24,14 +24,14 @@ struct piece {
 
 struct copying {
 	const struct tr_options *options;
-	struct tr_moment *moment;
+	struct tr_point *point;
 	struct troupe_client *client; /* NULL: events are counted only */
 	char *type, *as_type;
 	const char *id, *as_id;
 	struct rt_bytes pid;
 	uint32_t shard;
 	uint64_t events, time_ms; /* so far; of the last */
-	struct piece pieces[BURST_CALLS];
+	struct piece pieces[CALL_GROUP_CALLS];
 	uint32_t piece_count;
 	struct rt_arena arena; /* of their payloads */
 	enum tr_exit code;
@@ -53,7 +53,7 @@ static void copying_hear(void *arg, uint32_t index, const struct troupe_answer *
 static enum tr_exit copying_send_alone(struct copying *copying, const struct troupe_call *call)
 {
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(copying->options, copying->client, call, &answer);
+	enum tr_exit code = tr_client_call(copying->options, copying->client, call, &answer);
 	if (answer.code == TROUPE_CONFLICT) {
 		fprintf(stderr,
 			"troupe: %s has %" PRIu64 " events, and from number %" PRId64
@@ -67,12 +67,12 @@ static enum tr_exit copying_send_alone(struct copying *copying, const struct tro
 /* Calls that were sent again may have overtaken each other. Those that failed go one by one. */
 static void copying_send(struct copying *copying)
 {
-	struct tr_burst burst;
-	tr_burst_begin(&burst, copying_hear, copying);
+	struct tr_call_group call_group;
+	tr_call_group_begin(&call_group, copying_hear, copying);
 	for (uint32_t i = 0; i < copying->piece_count; i++) {
-		tr_burst_send(&burst, copying->client, &copying->pieces[i].call, i);
+		tr_call_group_send(&call_group, copying->client, &copying->pieces[i].call, i);
 	}
-	tr_burst_end(&burst);
+	tr_call_group_end(&call_group);
 	for (uint32_t i = 0; copying->code == TR_DONE && i < copying->piece_count; i++) {
 		if (!copying->pieces[i].done) {
 			copying->code = copying_send_alone(copying, &copying->pieces[i].call);
@@ -109,8 +109,8 @@ static void copying_add(
 			.command_id_size = sizeof(piece->id),
 			.expected = (int64_t)head->first_seq - 1}};
 	/* The first alone: behind the events of another entity a later one would fit too. */
-	if (head->first_seq == 1 || copying->piece_count == BURST_CALLS ||
-		copying->arena.used_bytes >= BURST_BYTES) {
+	if (head->first_seq == 1 || copying->piece_count == CALL_GROUP_CALLS ||
+		copying->arena.used_bytes >= CALL_GROUP_BYTES) {
 		copying_send(copying);
 	}
 }
@@ -118,7 +118,7 @@ static void copying_add(
 /* The events of a command stay together, unless a call cannot carry them. */
 static void copying_take(struct copying *copying, const struct ps_record *record)
 {
-	uint64_t upto = copying->moment->seq != 0 ? copying->moment->seq : UINT64_MAX;
+	uint64_t upto = copying->point->seq != 0 ? copying->point->seq : UINT64_MAX;
 	uint32_t count = upto - copying->events < record->event_count
 				 ? (uint32_t)(upto - copying->events)
 				 : record->event_count;
@@ -145,32 +145,32 @@ static bool copying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct copying *copying = arg;
 	struct tr_stored stored = {.shard = copying->shard, .offset = offset, .bytes = bytes};
 	bool belongs = false;
-	copying->err = tr_moment_decode(&stored, &copying->info);
+	copying->err = tr_stored_decode(&stored, &copying->info);
 	if (copying->err == RT_OK) {
-		copying->err = tr_moment_has(copying->moment, &stored, &belongs, &copying->info);
+		copying->err = tr_point_includes(copying->point, &stored, &belongs, &copying->info);
 	}
 	if (copying->err == RT_OK && belongs && stored.record.event_count > 0 &&
 		rt_bytes_equal(stored.record.pid, copying->pid)) {
 		copying_take(copying, &stored.record);
 	}
 	return belongs && copying->err == RT_OK && copying->code == TR_DONE &&
-	       (copying->moment->seq == 0 || copying->events < copying->moment->seq);
+	       (copying->point->seq == 0 || copying->events < copying->point->seq);
 }
 
 static enum tr_exit copying_read(struct copying *copying, struct ps_backup *backup)
 {
 	const struct ps_backup_span span = {
 		.log = copying->shard, .last = backup->part_count - 1, .from = 1};
-	uint64_t most = copying->moment->most[copying->shard];
+	uint64_t most = copying->point->most[copying->shard];
 	copying->events = 0;
 	rt_err err = ps_backup_read(backup, &span, copying_visit, copying, &copying->info);
 	err = err == RT_OK ? copying->err : err;
-	copying->moment->most[copying->shard] = most; /* for the next reading */
-	if (err == RT_OK && (copying->events == 0 || copying->events < copying->moment->seq)) {
+	copying->point->most[copying->shard] = most; /* for the next reading */
+	if (err == RT_OK && (copying->events == 0 || copying->events < copying->point->seq)) {
 		err = rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
 			"%s has %" PRIu64 " events in %s%s", copying->options->backup.only,
 			copying->events, backup->path,
-			copying->options->backup.at != NULL && copying->moment->seq == 0
+			copying->options->backup.at != NULL && copying->point->seq == 0
 				? " at that moment"
 				: "");
 	}
@@ -226,11 +226,11 @@ static enum tr_exit copying_run(struct copying *copying, struct ps_backup *backu
 }
 
 enum tr_exit tr_copy_entity(
-	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment)
+	const struct tr_options *options, struct ps_backup *backup, struct tr_point *point)
 {
 	struct copying *copying = RT_MUST(calloc(1, sizeof(*copying)));
 	copying->options = options;
-	copying->moment = moment;
+	copying->point = point;
 	rt_arena_init(&copying->arena, 0, 0);
 	enum tr_exit code = copying_run(copying, backup);
 	if (code == TR_DONE) {

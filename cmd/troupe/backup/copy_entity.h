@@ -8,6 +8,6 @@
 #include "cmd/troupe/options.h"
 
 enum tr_exit tr_copy_entity(
-	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment);
+	const struct tr_options *options, struct ps_backup *backup, struct tr_point *point);
 
 #endif

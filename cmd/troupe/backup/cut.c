@@ -30,7 +30,7 @@ static bool cut_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct walk *walk = arg;
 	struct tr_stored stored = {.shard = walk->shard, .offset = offset, .bytes = bytes};
-	walk->err = tr_moment_decode(&stored, walk->info);
+	walk->err = tr_stored_decode(&stored, walk->info);
 	return walk->err == RT_OK && walk->see(walk, &stored);
 }
 
@@ -72,7 +72,7 @@ static bool walk_see_next(struct walk *walk, const struct tr_stored *stored)
 {
 	struct tr_cut *cut = walk->cut;
 	bool belongs = false;
-	walk->err = tr_moment_has(cut->moment, stored, &belongs, walk->info);
+	walk->err = tr_point_includes(cut->point, stored, &belongs, walk->info);
 	if (walk->err != RT_OK || (!belongs && stored->offset > walk->wanted[stored->shard])) {
 		return false;
 	}

@@ -17,7 +17,7 @@
 struct tr_cut {
 	/* The caller's. */
 	struct ps_backup *backup;
-	struct tr_moment *moment;
+	struct tr_point *point;
 	/* Gets each record once, those of a shard in their order. */
 	rt_err (*take)(void *arg, const struct tr_stored *stored, struct rt_errinfo *info);
 	void *arg;

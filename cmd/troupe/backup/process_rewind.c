@@ -110,7 +110,7 @@ static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key
 	return rt_bytes_of(packed, size);
 }
 
-struct rt_bytes tr_orders_set_back(
+struct rt_bytes tr_orders_rewind_progress(
 	const struct tr_orders *orders, const struct tr_stored *stored, struct rt_arena *arena)
 {
 	const struct ps_record *record = &stored->record;

@@ -39,7 +39,7 @@ bool tr_orders_precedes(
 
 /* A record of the cluster's own log as it is to be restored: itself, or one in the arena. orders NULL:
  * nothing is known of what it rests on, so it may not bring a process manager on at all. */
-struct rt_bytes tr_orders_set_back(
+struct rt_bytes tr_orders_rewind_progress(
 	const struct tr_orders *orders, const struct tr_stored *stored, struct rt_arena *arena);
 
 #endif

@@ -63,10 +63,11 @@ static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes
 	uint32_t own = cut->backup->log_count - 1;
 	struct tr_stored stored = {.shard = own, .offset = offset, .bytes = bytes};
 	bool known = offset <= cut->backup->parts[cut->part].ends[own].first_asked;
-	restoring->err = tr_moment_decode(&stored, restoring->info);
+	restoring->err = tr_stored_decode(&stored, restoring->info);
 	if (restoring->err == RT_OK) {
 		restoring->terms[own] = stored.record.term;
-		bytes = tr_orders_set_back(known ? &cut->orders : NULL, &stored, &restoring->arena);
+		bytes = tr_orders_rewind_progress(
+			known ? &cut->orders : NULL, &stored, &restoring->arena);
 		restoring->err = ps_fill_add(restoring->fill, own, bytes, restoring->info);
 		rt_arena_reset(&restoring->arena);
 	}
@@ -179,7 +180,7 @@ static void restoring_print(const struct tr_options *options, const struct resto
 	const struct tr_cut *cut = &restoring->cut;
 	struct pr_text line = {0};
 	char time[RT_INSTANT_CHARS];
-	rt_instant_print(cut->moment->time_ms, time);
+	rt_instant_print(cut->point->time_ms, time);
 	if (options->json) {
 		pr_text_printf(&line,
 			"{\"ok\":true,\"cluster\":\"%s\",\"shards\":%u,\"backup\":%u,\"records\":"
@@ -191,7 +192,7 @@ static void restoring_print(const struct tr_options *options, const struct resto
 	} else {
 		pr_text_printf(&line, "%s has %" PRIu64 " records, as they were at %s",
 			restoring->dir, restoring->records,
-			cut->moment->time_ms != 0 ? time : "that position");
+			cut->point->time_ms != 0 ? time : "that position");
 		if (cut->causes > 0) {
 			pr_text_printf(&line,
 				"\n%" PRIu64 " of them are later: others rest on them",
@@ -227,15 +228,15 @@ static void restore_check_owner(const char *dir)
 }
 
 static enum tr_exit restore_data(
-	const struct tr_options *options, struct ps_backup *backup, struct tr_moment *moment)
+	const struct tr_options *options, struct ps_backup *backup, struct tr_point *point)
 {
 	struct rt_errinfo info = {0};
 	char buffer[PATH_MAX];
-	const char *dir = cmd_path_absolute(options->reach.data, buffer);
+	const char *dir = cmd_path_absolute(options->endpoint.data, buffer);
 	struct restoring restoring = {.dir = dir,
 		.beside = ps_path(dir, BESIDE),
 		.cut = {.backup = backup,
-			.moment = moment,
+			.point = point,
 			.take = restoring_take,
 			.arg = &restoring},
 		.terms = RT_MUST(calloc(backup->log_count, sizeof(*restoring.terms))),
@@ -256,17 +257,17 @@ static enum tr_exit restore_data(
 }
 
 static rt_err restore_open(const struct tr_options *options, const char *path,
-	struct ps_backup **out_backup, struct tr_moment *out_moment, struct rt_errinfo *info)
+	struct ps_backup **out_backup, struct tr_point *out_point, struct rt_errinfo *info)
 {
 	uint64_t number = options->backup.number;
 	bool whole = options->backup.only == NULL;
-	if (whole && (options->reach.data == NULL || options->reach.data[0] == '\0' ||
+	if (whole && (options->endpoint.data == NULL || options->endpoint.data[0] == '\0' ||
 			     options->backup.as != NULL)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"restore needs --data DIR for a node, or --only TYPE/ID (and --as) for one "
 			"entity");
 	}
-	if (whole && cmd_path_check(options->reach.data, "restore on the machine of the node",
+	if (whole && cmd_path_check(options->endpoint.data, "restore on the machine of the node",
 			     info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "--data");
 	}
@@ -277,13 +278,13 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 		return rt_errinfo_set(info, RT_E_INVAL, "--backup: %s has 1 to %u, found %" PRIu64,
 			path, (*out_backup)->part_count, number);
 	}
-	RT_TRY(tr_moment_read(*out_backup, options->backup.at, out_moment, info));
-	if (whole && out_moment->seq != 0) {
+	RT_TRY(tr_point_read(*out_backup, options->backup.at, out_point, info));
+	if (whole && out_point->seq != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"--at: a number like %" PRIu64
 			" is an event of the entity of --only; a time is "
 			"written 2026-11-29T12:00:00Z, or in Unix milliseconds",
-			out_moment->seq);
+			out_point->seq);
 	}
 	return RT_OK;
 }
@@ -291,7 +292,7 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 enum tr_exit tr_restore(const struct tr_options *options)
 {
 	struct ps_backup *backup = NULL;
-	struct tr_moment moment = {0};
+	struct tr_point point = {0};
 	struct rt_errinfo info = {0};
 	char buffer[PATH_MAX];
 	const char *path = tr_backup_path(options->words[0], buffer);
@@ -299,12 +300,12 @@ enum tr_exit tr_restore(const struct tr_options *options)
 		return TR_USAGE;
 	}
 	enum tr_exit code =
-		tr_backup_end(restore_open(options, path, &backup, &moment, &info), &info);
+		tr_backup_end(restore_open(options, path, &backup, &point, &info), &info);
 	if (code == TR_DONE && backup != NULL) {
-		code = options->backup.only != NULL ? tr_copy_entity(options, backup, &moment)
-						    : restore_data(options, backup, &moment);
+		code = options->backup.only != NULL ? tr_copy_entity(options, backup, &point)
+						    : restore_data(options, backup, &point);
 	}
-	tr_moment_done(&moment);
+	tr_point_done(&point);
 	ps_backup_close(backup);
 	return code;
 }

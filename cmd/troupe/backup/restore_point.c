@@ -14,7 +14,7 @@
 
 /* A copy of an event has the time of the original, and came when it was copied. 0: a leader's own
  * record, which goes by no calendar. */
-static uint64_t moment_time_of(const struct ps_record *record)
+static uint64_t point_time_of(const struct ps_record *record)
 {
 	if (record->kind != PS_KIND_COMMAND) {
 		return 0;
@@ -24,7 +24,7 @@ static uint64_t moment_time_of(const struct ps_record *record)
 		       : record->time_ms;
 }
 
-rt_err tr_moment_decode(struct tr_stored *stored, struct rt_errinfo *info)
+rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info)
 {
 	return ps_record_decode(stored->bytes, &stored->record) == RT_OK
 		       ? RT_OK
@@ -33,15 +33,15 @@ rt_err tr_moment_decode(struct tr_stored *stored, struct rt_errinfo *info)
 				 stored->offset);
 }
 
-static rt_err moment_check_mark(
-	struct tr_moment *moment, const struct tr_stored *stored, struct rt_errinfo *info)
+static rt_err point_check_mark(
+	struct tr_point *point, const struct tr_stored *stored, struct rt_errinfo *info)
 {
 	uint32_t shard = stored->shard;
-	struct tr_term *term = &moment->terms[shard];
+	struct tr_term *term = &point->terms[shard];
 	if (stored->offset == 1 || stored->record.term != term->number) {
 		*term = (struct tr_term){stored->record.term, sh_history_mark_of(stored->bytes)};
 	}
-	if (stored->offset == moment->least[shard] && term->mark != moment->marks[shard]) {
+	if (stored->offset == point->least[shard] && term->mark != point->marks[shard]) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"--at: the position is of another history than this backup: they differ at "
 			"%u:%" PRIu64,
@@ -50,20 +50,20 @@ static rt_err moment_check_mark(
 	return RT_OK;
 }
 
-rt_err tr_moment_has(struct tr_moment *moment, const struct tr_stored *stored, bool *out,
-	struct rt_errinfo *info)
+rt_err tr_point_includes(
+	struct tr_point *point, const struct tr_stored *stored, bool *out, struct rt_errinfo *info)
 {
 	uint32_t shard = stored->shard;
-	if (stored->offset > moment->least[shard] &&
-		moment_time_of(&stored->record) > moment->time_ms) {
-		moment->most[shard] = 0;
+	if (stored->offset > point->least[shard] &&
+		point_time_of(&stored->record) > point->time_ms) {
+		point->most[shard] = 0;
 	}
-	*out = stored->offset <= moment->least[shard] || stored->offset <= moment->most[shard];
-	return moment->marks[shard] != 0 ? moment_check_mark(moment, stored, info) : RT_OK;
+	*out = stored->offset <= point->least[shard] || stored->offset <= point->most[shard];
+	return point->marks[shard] != 0 ? point_check_mark(point, stored, info) : RT_OK;
 }
 
 /* All that a backup was sure of by then is there, whatever the clock of some node said. */
-static void moment_set_time(const struct ps_backup *backup, uint64_t time_ms, struct tr_moment *out)
+static void point_set_time(const struct ps_backup *backup, uint64_t time_ms, struct tr_point *out)
 {
 	const struct ps_backup_part *last = &backup->parts[backup->part_count - 1];
 	const struct ps_backup_part *before = NULL;
@@ -82,20 +82,20 @@ struct first_event {
 	uint64_t offset, time_ms; /* 0: there is none */
 };
 
-static bool moment_find_event(void *arg, uint64_t offset, struct rt_bytes bytes)
+static bool point_find_event(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0 ||
-		moment_time_of(&record) == 0) {
+		point_time_of(&record) == 0) {
 		return true;
 	}
-	*(struct first_event *)arg = (struct first_event){offset, moment_time_of(&record)};
+	*(struct first_event *)arg = (struct first_event){offset, point_time_of(&record)};
 	return false;
 }
 
 /* A time before all events is a slip in the date: nobody restores in order to have nothing. */
-static rt_err moment_check_not_empty(
-	struct ps_backup *backup, const struct tr_moment *moment, struct rt_errinfo *info)
+static rt_err point_check_not_empty(
+	struct ps_backup *backup, const struct tr_point *point, struct rt_errinfo *info)
 {
 	char wanted[RT_INSTANT_CHARS], begin[RT_INSTANT_CHARS];
 	uint64_t begin_ms = UINT64_MAX;
@@ -103,11 +103,11 @@ static rt_err moment_check_not_empty(
 		const struct ps_backup_span all = {
 			.log = shard, .from = 1, .last = backup->part_count - 1};
 		struct first_event first = {0};
-		RT_TRY(ps_backup_read(backup, &all, moment_find_event, &first, info));
+		RT_TRY(ps_backup_read(backup, &all, point_find_event, &first, info));
 		if (first.offset == 0) {
 			continue;
 		}
-		if (first.offset <= moment->least[shard] || first.time_ms <= moment->time_ms) {
+		if (first.offset <= point->least[shard] || first.time_ms <= point->time_ms) {
 			return RT_OK;
 		}
 		begin_ms = first.time_ms < begin_ms ? first.time_ms : begin_ms;
@@ -115,15 +115,15 @@ static rt_err moment_check_not_empty(
 	if (begin_ms == UINT64_MAX) {
 		return RT_OK;
 	}
-	rt_instant_print(moment->time_ms, wanted);
+	rt_instant_print(point->time_ms, wanted);
 	rt_instant_print(begin_ms, begin);
 	return rt_errinfo_set(info, RT_E_INVAL,
 		"%s is before the first event, of %s: nothing would be restored; check the date",
 		wanted, begin);
 }
 
-static rt_err moment_read_time(
-	struct ps_backup *backup, uint64_t time_ms, struct tr_moment *out, struct rt_errinfo *info)
+static rt_err point_read_time(
+	struct ps_backup *backup, uint64_t time_ms, struct tr_point *out, struct rt_errinfo *info)
 {
 	char wanted[RT_INSTANT_CHARS], end[RT_INSTANT_CHARS];
 	uint64_t end_ms = backup->parts[backup->part_count - 1].time_ms;
@@ -134,12 +134,12 @@ static rt_err moment_read_time(
 			"%s is after backup %u of %s; take a new one, or leave out --at", wanted,
 			backup->part_count, end);
 	}
-	moment_set_time(backup, time_ms, out);
-	return moment_check_not_empty(backup, out, info);
+	point_set_time(backup, time_ms, out);
+	return point_check_not_empty(backup, out, info);
 }
 
 /* Behind the second asking a backup may lack causes. */
-static rt_err moment_check_place(
+static rt_err point_check_place(
 	const struct ps_backup *backup, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
 	uint64_t end = backup->parts[backup->part_count - 1].ends[shard].second_asked;
@@ -150,61 +150,61 @@ static rt_err moment_check_place(
 				 shard, offset, backup->part_count, shard, end);
 }
 
-static bool moment_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
+static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	uint64_t *time_ms = arg;
 	struct ps_record record;
 	(void)offset;
-	if (ps_record_decode(bytes, &record) != RT_OK || moment_time_of(&record) == 0) {
+	if (ps_record_decode(bytes, &record) != RT_OK || point_time_of(&record) == 0) {
 		return true;
 	}
-	*time_ms = moment_time_of(&record) <= *time_ms ? moment_time_of(&record) - 1 : *time_ms;
+	*time_ms = point_time_of(&record) <= *time_ms ? point_time_of(&record) - 1 : *time_ms;
 	return false;
 }
 
 /* The last moment at which none of these shards had gone further. */
-static rt_err moment_read_places(struct ps_backup *backup, const struct pr_places *places,
-	struct tr_moment *out, struct rt_errinfo *info)
+static rt_err point_read_places(struct ps_backup *backup, const struct pr_places *places,
+	struct tr_point *out, struct rt_errinfo *info)
 {
 	uint64_t time_ms = backup->parts[backup->part_count - 1].time_ms;
 	for (const struct pr_place *at = places->at; at < places->at + places->count; at++) {
 		const struct ps_backup_span next = {
 			.log = at->shard, .from = at->offset + 1, .last = backup->part_count - 1};
-		RT_TRY(moment_check_place(backup, at->shard, at->offset, info));
-		RT_TRY(ps_backup_read(backup, &next, moment_take_time, &time_ms, info));
+		RT_TRY(point_check_place(backup, at->shard, at->offset, info));
+		RT_TRY(ps_backup_read(backup, &next, point_take_time, &time_ms, info));
 	}
-	moment_set_time(backup, time_ms, out);
+	point_set_time(backup, time_ms, out);
 	for (const struct pr_place *at = places->at; at < places->at + places->count; at++) {
 		out->least[at->shard] = out->most[at->shard] = at->offset;
 	}
 	return RT_OK;
 }
 
-static rt_err moment_parse(
-	struct ps_backup *backup, const char *text, struct tr_moment *out, struct rt_errinfo *info)
+static rt_err point_parse(
+	struct ps_backup *backup, const char *text, struct tr_point *out, struct rt_errinfo *info)
 {
 	uint32_t shards = backup->log_count - 1;
 	struct pr_places places;
 	uint64_t number = 0;
 	bool is_number = cmd_text_number(text, &number) && number > 0;
 	if (is_number && number < TR_TIMES_FROM_MS) {
-		moment_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
+		point_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
 		out->seq = number;
 		return RT_OK;
 	}
 	if (is_number || rt_instant_parse(text, &number)) {
-		return moment_read_time(backup, number, out, info);
+		return point_read_time(backup, number, out, info);
 	}
 	if (pr_position_parse_marked(text, out->least, out->marks, shards)) {
 		for (uint32_t i = 0; i < shards; i++) {
-			RT_TRY(moment_check_place(backup, i, out->least[i], info));
+			RT_TRY(point_check_place(backup, i, out->least[i], info));
 		}
 		return RT_OK;
 	}
 	memset(out->marks, 0, shards * sizeof(*out->marks));
 	if (text[0] != 'f' && pr_places_parse(rt_bytes_str(text), shards, &places) == NULL &&
 		places.count > 0) {
-		return moment_read_places(backup, &places, out, info);
+		return point_read_places(backup, &places, out, info);
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
 		"expected a time with its zone like 2026-11-29T12:00:00Z, SHARD:OFFSET or a feed's "
@@ -212,29 +212,29 @@ static rt_err moment_parse(
 		shards, text);
 }
 
-rt_err tr_moment_read(
-	struct ps_backup *backup, const char *at, struct tr_moment *out, struct rt_errinfo *info)
+rt_err tr_point_read(
+	struct ps_backup *backup, const char *at, struct tr_point *out, struct rt_errinfo *info)
 {
-	*out = (struct tr_moment){.least = RT_MUST(calloc(backup->log_count, sizeof(*out->least))),
+	*out = (struct tr_point){.least = RT_MUST(calloc(backup->log_count, sizeof(*out->least))),
 		.most = RT_MUST(calloc(backup->log_count, sizeof(*out->most))),
 		.terms = RT_MUST(calloc(backup->log_count, sizeof(*out->terms))),
 		.marks = RT_MUST(calloc(backup->log_count, sizeof(*out->marks)))};
 	if (at == NULL) {
-		moment_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
+		point_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
 		return RT_OK;
 	}
 	struct rt_bytes typed = rt_text_trim(rt_bytes_str(at));
 	char *text = RT_MUST(strndup((const char *)typed.data, typed.size));
-	rt_err err = moment_parse(backup, text, out, info);
+	rt_err err = point_parse(backup, text, out, info);
 	free(text);
 	return err == RT_E_INVAL ? rt_errinfo_wrap(info, err, "--at") : err;
 }
 
-void tr_moment_done(struct tr_moment *moment)
+void tr_point_done(struct tr_point *point)
 {
-	free(moment->least);
-	free(moment->most);
-	free(moment->marks);
-	free(moment->terms);
-	*moment = (struct tr_moment){0};
+	free(point->least);
+	free(point->most);
+	free(point->marks);
+	free(point->terms);
+	*point = (struct tr_point){0};
 }

@@ -23,7 +23,7 @@ struct tr_term {
 	uint32_t mark;
 };
 
-struct tr_moment {
+struct tr_point {
 	uint64_t *least, *most; /* of each shard */
 	uint32_t *marks;        /* likewise, of a position that has them; else zeroes */
 	struct tr_term *terms;  /* where there are marks: of the record that was asked for last */
@@ -32,14 +32,14 @@ struct tr_moment {
 };
 
 /* at: as typed; NULL: the moment of the last backup. RT_E_INVAL: why it is no moment of this one. */
-RT_NODISCARD rt_err tr_moment_read(
-	struct ps_backup *backup, const char *at, struct tr_moment *out, struct rt_errinfo *info);
-void tr_moment_done(struct tr_moment *moment);
+RT_NODISCARD rt_err tr_point_read(
+	struct ps_backup *backup, const char *at, struct tr_point *out, struct rt_errinfo *info);
+void tr_point_done(struct tr_point *point);
 /* Fills stored->record from its bytes. RT_E_CORRUPT. */
-RT_NODISCARD rt_err tr_moment_decode(struct tr_stored *stored, struct rt_errinfo *info);
+RT_NODISCARD rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info);
 /* To be asked for the records of a shard in their order, from the first on. RT_E_INVAL: the position
  * is of another history. */
-RT_NODISCARD rt_err tr_moment_has(struct tr_moment *moment, const struct tr_stored *stored,
-	bool *out, struct rt_errinfo *info);
+RT_NODISCARD rt_err tr_point_includes(
+	struct tr_point *point, const struct tr_stored *stored, bool *out, struct rt_errinfo *info);
 
 #endif

@@ -57,7 +57,7 @@ static enum tr_exit bench_compare(const struct tr_options *options)
 /* What would make a reader of the figures believe too much. */
 static void bench_warn(const struct tr_options *options, const struct tr_result *result)
 {
-	const struct tr_tally *all = &result->all;
+	const struct tr_counters *all = &result->all;
 	if (all->dropped > 0) {
 		fprintf(stderr,
 			"troupe: %" PRIu64 " calls were dropped, over %g s behind the schedule; "
@@ -66,7 +66,7 @@ static void bench_warn(const struct tr_options *options, const struct tr_result 
 	}
 	if (all->codes[TROUPE_OK] == 0 && all->codes[TROUPE_REFUSED] > 0) {
 		struct pr_text why = {0};
-		tr_figure_plain(all->refusal, &why);
+		tr_format_escaped(all->refusal, &why);
 		fprintf(stderr, "troupe: no call was done (%.*s); is a --setup missing?\n",
 			(int)why.size, why.size > 0 ? why.data : "");
 		pr_text_clear(&why);

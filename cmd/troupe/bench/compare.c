@@ -86,14 +86,14 @@ static rt_err compare_take_all(struct rt_bytes all, json_t *results, struct rt_e
 
 rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 {
-	char *room = NULL;
+	char *buffer = NULL;
 	if (rt_text_order(text) != RT_TEXT_BYTES) {
-		room = RT_MUST(malloc(PR_JSON_ROOM(text)));
-		text = pr_json_from_utf16(text, room);
+		buffer = RT_MUST(malloc(PR_JSON_ROOM(text)));
+		text = pr_json_from_utf16(text, buffer);
 	}
 	json_t *results = RT_MUST(json_array());
 	rt_err err = compare_take_all(rt_text_body(text), results, info);
-	free(room);
+	free(buffer);
 	if (err != RT_OK) {
 		json_decref(results);
 		return err;
@@ -243,7 +243,7 @@ static void compare_row(const json_t *row, struct pr_text *out)
 	while (strcmp(f->name, cmd_text_of(row, "name")) != 0) {
 		f++;
 	}
-	struct tr_figure (*show)(double) = f->is_time ? tr_figure_time : tr_figure_count;
+	struct tr_formatted (*show)(double) = f->is_time ? tr_format_time : tr_format_count;
 	const json_t *ratio = json_object_get(row, "ratio"), *clear = json_object_get(row, "clear");
 	double a = json_number_value(json_object_get(row, "a"));
 	double b = json_number_value(json_object_get(row, "b"));
@@ -271,7 +271,7 @@ void tr_compare_table(const json_t *comparison, struct pr_text *out)
 	for (size_t i = 0; i < json_array_size(rows); i++) {
 		const char *of = cmd_text_of(json_array_get(rows, i), "of");
 		if (strcmp(of, last) != 0) {
-			tr_figure_plain(of, out);
+			tr_format_escaped(of, out);
 			pr_text_str(out, "\n");
 			last = of;
 		}

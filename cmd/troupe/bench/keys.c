@@ -9,7 +9,7 @@ static rt_err keys_read_share(struct rt_bytes *text, double *out, struct rt_erri
 {
 	const struct rt_bytes all = *text;
 	double percent = 0;
-	if (tr_amount_number(text, &percent, NULL) != RT_OK || !rt_words_skip(text, "%") ||
+	if (tr_number_parse(text, &percent, NULL) != RT_OK || !rt_words_skip(text, "%") ||
 		percent <= 0 || percent > 100) {
 		return rt_words_expected("a share above 0% and up to 100%", all, info);
 	}
@@ -21,7 +21,7 @@ static rt_err keys_read_more(struct rt_bytes *text, struct tr_keys *out, struct 
 {
 	const struct rt_bytes all = *text;
 	if (out->kind == TR_KEYS_ZIPF) {
-		RT_TRY(tr_amount_number(text, &out->exponent, info));
+		RT_TRY(tr_number_parse(text, &out->exponent, info));
 		return out->exponent > 0 && out->exponent <= 10
 			       ? RT_OK
 			       : rt_words_expected("an exponent above 0 and up to 10", all, info);
@@ -49,18 +49,19 @@ rt_err tr_keys_read(struct rt_bytes text, struct tr_keys *out, struct rt_errinfo
 	if (out->kind >= TR_KEYS_ZIPF && rt_words_skip(&text, ":")) {
 		RT_TRY(keys_read_more(&text, out, info));
 	}
-	return tr_amount_end(text, info);
+	return tr_number_expect_end(text, info);
 }
 
-void tr_keys_print(const struct tr_keys *keys, char *out, size_t room)
+void tr_keys_print(const struct tr_keys *keys, char *out, size_t capacity)
 {
 	if (keys->kind == TR_KEYS_ZIPF) {
-		snprintf(out, room, "zipf:%g", keys->exponent);
+		snprintf(out, capacity, "zipf:%g", keys->exponent);
 	} else if (keys->kind == TR_KEYS_HOT) {
-		snprintf(out, room, "hot:%g%%:%g%%", keys->hot_entities * 100,
+		snprintf(out, capacity, "hot:%g%%:%g%%", keys->hot_entities * 100,
 			keys->hot_calls * 100);
 	} else {
-		snprintf(out, room, "%s", keys->kind == TR_KEYS_UNIFORM ? "uniform" : "sequential");
+		snprintf(out, capacity, "%s",
+			keys->kind == TR_KEYS_UNIFORM ? "uniform" : "sequential");
 	}
 }
 
@@ -89,7 +90,7 @@ static uint32_t keys_zipf(const struct tr_keys *keys, struct rt_random *random)
 {
 	for (;;) {
 		double area = keys->zipf_low +
-			      tr_keys_chance(random) * (keys->zipf_high - keys->zipf_low);
+			      tr_keys_random_unit(random) * (keys->zipf_high - keys->zipf_low);
 		double x = keys_area_inverse(keys->exponent, area);
 		double rank = fmin(fmax(round(x), 1), keys->count);
 		if (x >= rank || area >= keys_area(keys->exponent, rank + 0.5) -
@@ -107,7 +108,8 @@ uint32_t tr_keys_draw(const struct tr_keys *keys, uint64_t number, struct rt_ran
 	case TR_KEYS_ZIPF:
 		return keys_zipf(keys, random);
 	case TR_KEYS_HOT:
-		if (keys->hot_count == keys->count || tr_keys_chance(random) < keys->hot_calls) {
+		if (keys->hot_count == keys->count ||
+			tr_keys_random_unit(random) < keys->hot_calls) {
 			return rt_random_below(random, keys->hot_count);
 		}
 		return keys->hot_count + rt_random_below(random, keys->count - keys->hot_count);

@@ -28,13 +28,13 @@ struct tr_keys {
 /* uniform, sequential, zipf, zipf:1.2, hot, hot:10%:90% */
 RT_NODISCARD rt_err tr_keys_read(
 	struct rt_bytes text, struct tr_keys *out, struct rt_errinfo *info);
-void tr_keys_print(const struct tr_keys *keys, char *out, size_t room);
+void tr_keys_print(const struct tr_keys *keys, char *out, size_t capacity);
 void tr_keys_spread(struct tr_keys *keys, uint32_t count); /* over at least one entity */
 /* Below count. number: of the call, from 0. */
 uint32_t tr_keys_draw(const struct tr_keys *keys, uint64_t number, struct rt_random *random);
 
 /* Even over [0, 1). */
-static inline double tr_keys_chance(struct rt_random *random)
+static inline double tr_keys_random_unit(struct rt_random *random)
 {
 	return (double)(rt_random_next(random) >> 11) * 0x1p-53;
 }

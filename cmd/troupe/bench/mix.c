@@ -18,8 +18,8 @@ static rt_err mix_take_weight(struct rt_bytes *text, double *out, struct rt_erri
 			number.size++;
 		}
 		*text = rt_words_behind(*text, number.size);
-		RT_TRY(tr_amount_number(&number, out, info));
-		RT_TRY(tr_amount_end(number, info));
+		RT_TRY(tr_number_parse(&number, out, info));
+		RT_TRY(tr_number_expect_end(number, info));
 		(void)rt_words_skip(text, "%");
 		(void)rt_words_skip(text, ":");
 	}
@@ -106,7 +106,7 @@ void tr_mix_deposits(struct tr_mix *mix, size_t size)
 	}
 }
 
-static void mix_settle_operations(struct tr_mix *mix, struct tr_operations *operations)
+static void mix_prepare_operations(struct tr_mix *mix, struct tr_operations *operations)
 {
 	for (uint32_t i = 0; i < operations->count; i++) {
 		struct tr_operation *operation = &operations->at[i];
@@ -120,10 +120,10 @@ static void mix_settle_operations(struct tr_mix *mix, struct tr_operations *oper
 	}
 }
 
-rt_err tr_mix_settle(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info)
+rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info)
 {
-	mix_settle_operations(mix, &mix->setup);
-	mix_settle_operations(mix, &mix->load);
+	mix_prepare_operations(mix, &mix->setup);
+	mix_prepare_operations(mix, &mix->load);
 	tr_keys_spread(&mix->keys, entities);
 	for (uint32_t i = 0; i < mix->load.count; i++) {
 		mix->weights += mix->load.at[i].weight;
@@ -138,7 +138,7 @@ rt_err tr_mix_settle(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *i
 
 static uint32_t mix_choose(const struct tr_mix *mix, struct rt_random *random)
 {
-	double left = tr_keys_chance(random) * mix->weights;
+	double left = tr_keys_random_unit(random) * mix->weights;
 	uint32_t chosen = 0;
 	for (uint32_t i = 0; i < mix->load.count && left >= 0; i++) {
 		chosen = mix->load.at[i].weight > 0 ? i : chosen;

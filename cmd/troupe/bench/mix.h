@@ -39,7 +39,7 @@ struct tr_mix {
 	char type[PR_TYPE_MAX + 1], prefix[TR_PREFIX_MAX + 1];
 	struct tr_keys keys;
 	uint64_t seed;
-	/* Set by tr_mix_settle. */
+	/* Set by tr_mix_prepare. */
 	double weights;
 	size_t size_max; /* of payloads with placeholders */
 	struct pr_text escaped_prefix;
@@ -61,7 +61,7 @@ void tr_operations_done(struct tr_operations *operations);
 /* The load of a mix without operations: deposits of so many bytes, to accounts that are opened. */
 void tr_mix_deposits(struct tr_mix *mix, size_t size);
 /* After the last change, before the first draw. */
-RT_NODISCARD rt_err tr_mix_settle(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info);
+RT_NODISCARD rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info);
 /* The call of that number, from 0. Those of the set-up go through all entities, one operation after
  * the other. room: size_max bytes for the payload. */
 void tr_mix_draw(

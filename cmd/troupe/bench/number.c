@@ -4,42 +4,42 @@
 
 #define DIGITS_MAX 18u
 
-rt_err tr_amount_end(struct rt_bytes text, struct rt_errinfo *info)
+rt_err tr_number_expect_end(struct rt_bytes text, struct rt_errinfo *info)
 {
 	return text.size == 0 ? RT_OK : rt_words_expected("nothing more", text, info);
 }
 
-static int amount_at(struct rt_bytes text, size_t at)
+static int number_at(struct rt_bytes text, size_t at)
 {
 	return at < text.size ? text.data[at] : 0;
 }
 
-static size_t amount_digits(struct rt_bytes text, size_t from)
+static size_t number_digits(struct rt_bytes text, size_t from)
 {
 	size_t at = from;
-	while (isdigit(amount_at(text, at))) {
+	while (isdigit(number_at(text, at))) {
 		at++;
 	}
 	return at - from;
 }
 
 /* Three digits behind a comma are thousands, unless they begin the next of a list: "1,100ms:5". */
-static bool amount_has_group(struct rt_bytes text, size_t at)
+static bool number_has_group(struct rt_bytes text, size_t at)
 {
-	int mark = amount_at(text, at), next = amount_at(text, at + 4);
-	return mark != 0 && strchr("_,'", mark) != NULL && amount_digits(text, at + 1) == 3 &&
+	int mark = number_at(text, at), next = number_at(text, at + 4);
+	return mark != 0 && strchr("_,'", mark) != NULL && number_digits(text, at + 1) == 3 &&
 	       (mark != ',' || (next != ':' && !isalpha(next)));
 }
 
 /* Digits, with groups or not, and with a fraction or not. How many bytes; 0: there is none. */
-static size_t amount_decimal(struct rt_bytes text, double *out)
+static size_t number_decimal(struct rt_bytes text, double *out)
 {
-	size_t at = amount_digits(text, 0);
+	size_t at = number_digits(text, 0);
 	const bool groups = at > 0 && at <= 3 && text.data[0] != '0';
-	while (groups && amount_has_group(text, at)) {
+	while (groups && number_has_group(text, at)) {
 		at += 4;
 	}
-	size_t decimals = amount_at(text, at) == '.' ? amount_digits(text, at + 1) : 0;
+	size_t decimals = number_at(text, at) == '.' ? number_digits(text, at + 1) : 0;
 	at += decimals > 0 ? decimals + 1 : 0;
 	double number = 0, scale = 1;
 	for (size_t i = 0; i < at; i++) {
@@ -50,21 +50,21 @@ static size_t amount_decimal(struct rt_bytes text, double *out)
 	return at <= DIGITS_MAX ? at : 0;
 }
 
-rt_err tr_amount_number(struct rt_bytes *text, double *out, struct rt_errinfo *info)
+rt_err tr_number_parse(struct rt_bytes *text, double *out, struct rt_errinfo *info)
 {
 	const struct rt_bytes all = *text;
-	size_t size = amount_decimal(all, out), whole = amount_digits(all, 0);
+	size_t size = number_decimal(all, out), whole = number_digits(all, 0);
 	if (size == 0) {
 		return rt_words_expected("a number", all, info);
 	}
 	int power = 0;
 	*text = rt_words_behind(all, size);
-	if (tolower(amount_at(all, size)) == 'e' && amount_digits(all, size + 1) == 1) {
+	if (tolower(number_at(all, size)) == 'e' && number_digits(all, size + 1) == 1) {
 		power = all.data[size + 1] - '0';
 		*text = rt_words_behind(all, size + 2);
 	} else if (rt_words_skip(text, "k")) {
 		power = 3;
-	} else if (amount_at(*text, 0) == 'M' && rt_words_skip(text, "M")) {
+	} else if (number_at(*text, 0) == 'M' && rt_words_skip(text, "M")) {
 		power = 6;
 	} else if (whole > 0 && whole <= 3 && size == whole + 4 && all.data[whole] == '.' &&
 		   all.data[0] != '0') {

@@ -14,8 +14,8 @@
 #define TR_NS_PER_S UINT64_C(1000000000)
 
 /* 2500, 2_500, 2,500, 2.5k, 1M, 1e6. "2.500" is refused: it means either to somebody. */
-RT_NODISCARD rt_err tr_amount_number(struct rt_bytes *text, double *out, struct rt_errinfo *info);
+RT_NODISCARD rt_err tr_number_parse(struct rt_bytes *text, double *out, struct rt_errinfo *info);
 /* Nothing may be left. */
-RT_NODISCARD rt_err tr_amount_end(struct rt_bytes text, struct rt_errinfo *info);
+RT_NODISCARD rt_err tr_number_expect_end(struct rt_bytes text, struct rt_errinfo *info);
 
 #endif

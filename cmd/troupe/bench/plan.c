@@ -65,7 +65,7 @@ static rt_err plan_whole(
 {
 	struct rt_bytes rest = text;
 	double number = 0;
-	RT_TRY(tr_amount_number(&rest, &number, info));
+	RT_TRY(tr_number_parse(&rest, &number, info));
 	if (rest.size > 0 || fabs(number - round(number)) > 1e-6 || number < (double)least ||
 		number > (double)most) {
 		char what[80];
@@ -93,7 +93,7 @@ static rt_err plan_level(
 	struct rt_bytes *text, double *out, bool *out_is_rate, struct rt_errinfo *info)
 {
 	const struct rt_bytes all = *text;
-	RT_TRY(tr_amount_number(text, out, info));
+	RT_TRY(tr_number_parse(text, out, info));
 	if (rt_words_skip(text, "/")) {
 		*out_is_rate = true;
 		if (rt_words_skip(text, "m") || rt_words_skip(text, "min")) {
@@ -155,11 +155,11 @@ static rt_err plan_either(
 	return rt_words_expected(what, text, info);
 }
 
-static rt_err plan_text(struct rt_bytes text, char *out, size_t room, struct rt_errinfo *info)
+static rt_err plan_text(struct rt_bytes text, char *out, size_t capacity, struct rt_errinfo *info)
 {
-	if (text.size >= room) {
+	if (text.size >= capacity) {
 		return rt_errinfo_set(
-			info, RT_E_INVAL, "%zu bytes, at most %zu", text.size, room - 1);
+			info, RT_E_INVAL, "%zu bytes, at most %zu", text.size, capacity - 1);
 	}
 	*(char *)mempcpy(out, text.data, text.size) = '\0';
 	return pr_utf8_valid(text) ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "it is not UTF-8");
@@ -387,7 +387,7 @@ static rt_err plan_lay_stages(struct draft *draft, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-static rt_err plan_settle(struct draft *draft, struct rt_errinfo *info)
+static rt_err plan_resolve(struct draft *draft, struct rt_errinfo *info)
 {
 	struct tr_plan *plan = draft->plan;
 	RT_TRY(plan_lay_stages(draft, info));
@@ -405,7 +405,7 @@ static rt_err plan_settle(struct draft *draft, struct rt_errinfo *info)
 		tr_mix_deposits(&plan->mix, (size_t)draft->payload);
 	}
 	plan->connections = (uint32_t)draft->connections;
-	return tr_mix_settle(&plan->mix, (uint32_t)draft->entities, info);
+	return tr_mix_prepare(&plan->mix, (uint32_t)draft->entities, info);
 }
 
 rt_err tr_plan_new(const struct tr_settings *settings, uint64_t seed, struct tr_plan **out,
@@ -422,7 +422,7 @@ rt_err tr_plan_new(const struct tr_settings *settings, uint64_t seed, struct tr_
 	snprintf(plan->mix.prefix, sizeof(plan->mix.prefix), "bench-");
 	plan->mix.seed = seed;
 	rt_err err = plan_read(&draft, settings, info);
-	err = err == RT_OK ? plan_settle(&draft, info) : err;
+	err = err == RT_OK ? plan_resolve(&draft, info) : err;
 	if (err != RT_OK) {
 		tr_plan_free(plan);
 		return err;

@@ -7,19 +7,21 @@
 
 /* ---- counting ---- */
 
-void tr_tally_add(struct tr_tally *tally, const struct troupe_answer *answer, uint64_t latency_ns)
+void tr_counters_add(
+	struct tr_counters *counters, const struct troupe_answer *answer, uint64_t latency_ns)
 {
 	int code = answer->code >= 0 && answer->code < TR_CODES ? answer->code : TROUPE_E_PROTOCOL;
-	if (tally->codes[code]++ == 0 && code == TROUPE_REFUSED) {
-		snprintf(tally->refusal, sizeof(tally->refusal), "%s", answer->error);
+	if (counters->codes[code]++ == 0 && code == TROUPE_REFUSED) {
+		snprintf(counters->refusal, sizeof(counters->refusal), "%s", answer->error);
 	}
-	tally->retried += answer->attempts > 1 ? 1 : 0;
-	rt_hist_add(&tally->latency, latency_ns);
+	counters->retried += answer->attempts > 1 ? 1 : 0;
+	rt_hist_add(&counters->latency, latency_ns);
 }
 
-uint64_t tr_tally_failed(const struct tr_tally *tally)
+uint64_t tr_counters_failed(const struct tr_counters *counters)
 {
-	return tally->latency.count - tally->codes[TROUPE_OK] - tally->codes[TROUPE_REFUSED];
+	return counters->latency.count - counters->codes[TROUPE_OK] -
+	       counters->codes[TROUPE_REFUSED];
 }
 
 static double result_us(const struct rt_hist *hist, double percent)
@@ -27,9 +29,9 @@ static double result_us(const struct rt_hist *hist, double percent)
 	return (double)rt_hist_percentile(hist, percent) / 1e3;
 }
 
-static double result_rate(const struct tr_tally *tally, double seconds)
+static double result_rate(const struct tr_counters *counters, double seconds)
 {
-	return seconds > 0 ? (double)tally->done / seconds : 0;
+	return seconds > 0 ? (double)counters->done / seconds : 0;
 }
 
 /* As far as the run came. The last stage lasts until the last answer. */
@@ -69,28 +71,29 @@ static void result_json_text(const char *name, const char *text, struct pr_text 
 	pr_text_str(out, ",");
 }
 
-static void result_json_tally(const struct tr_tally *tally, double seconds, struct pr_text *out)
+static void result_json_counters(
+	const struct tr_counters *counters, double seconds, struct pr_text *out)
 {
-	const struct rt_hist *h = &tally->latency;
+	const struct rt_hist *h = &counters->latency;
 	pr_text_printf(out,
 		"\"seconds\":%.3f,\"perSecond\":%.0f,\"p50Us\":%.0f,\"p90Us\":%.0f,\"p99Us\":%.0f,"
 		"\"p999Us\":%.0f,\"maxUs\":%.0f,\"meanUs\":%.0f,",
-		seconds, result_rate(tally, seconds), result_us(h, 50), result_us(h, 90),
+		seconds, result_rate(counters, seconds), result_us(h, 50), result_us(h, 90),
 		result_us(h, 99), result_us(h, 99.9), (double)h->max / 1e3,
 		(double)h->sum / 1e3 / fmax(1, (double)h->count));
-	if (tally->codes[TROUPE_REFUSED] > 0) {
-		result_json_text("firstRefusal", tally->refusal, out);
+	if (counters->codes[TROUPE_REFUSED] > 0) {
+		result_json_text("firstRefusal", counters->refusal, out);
 	}
 	pr_text_printf(out,
 		"\"calls\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64
 		",\"dropped\":%" PRIu64 ",\"retried\":%" PRIu64 ",\"outcomes\":{",
-		h->count, tally->codes[TROUPE_REFUSED], tr_tally_failed(tally), tally->dropped,
-		tally->retried);
+		h->count, counters->codes[TROUPE_REFUSED], tr_counters_failed(counters),
+		counters->dropped, counters->retried);
 	const char *comma = "";
 	for (int code = 0; code < TR_CODES; code++) {
-		if (tally->codes[code] > 0) {
+		if (counters->codes[code] > 0) {
 			pr_text_printf(out, "%s\"%s\":%" PRIu64, comma, troupe_code_name(code),
-				tally->codes[code]);
+				counters->codes[code]);
 			comma = ",";
 		}
 	}
@@ -124,7 +127,7 @@ void tr_result_json(const struct tr_plan *plan, const struct tr_result *result, 
 		done[load->at[i].kind == TROUPE_QUERY] += result->operations[i].codes[TROUPE_OK];
 	}
 	pr_text_printf(out, "{\"commands\":%" PRIu64 ",\"queries\":%" PRIu64 ",", done[0], done[1]);
-	result_json_tally(&result->all, seconds, out);
+	result_json_counters(&result->all, seconds, out);
 	pr_text_printf(out, ",\"clientCpuUs\":%.2f,%s",
 		result->cpu_us / fmax(1, (double)result->all.latency.count),
 		result->interrupted ? "\"interrupted\":true," : "");
@@ -142,22 +145,23 @@ void tr_result_json(const struct tr_plan *plan, const struct tr_result *result, 
 		result_json_text(
 			"kind", load->at[i].kind == TROUPE_QUERY ? "query" : "command", out);
 		pr_text_printf(out, "\"weight\":%g,", load->at[i].weight);
-		result_json_tally(&result->operations[i], seconds, out);
+		result_json_counters(&result->operations[i], seconds, out);
 	}
 	pr_text_str(out, "}],\"stages\":[");
 	for (uint32_t i = 1; i < plan->stages.count; i++) {
 		pr_text_printf(out, "%s{\"from\":%.10g,\"to\":%.10g,", i > 1 ? "}," : "",
 			plan->stages.at[i].from, plan->stages.at[i].to);
-		result_json_tally(&result->stages[i], result_stage_seconds(plan, result, i), out);
+		result_json_counters(
+			&result->stages[i], result_stage_seconds(plan, result, i), out);
 	}
 	pr_text_str(out, "}]}");
 }
 
 /* ---- for people ---- */
 
-struct tr_figure tr_figure_count(double count)
+struct tr_formatted tr_format_count(double count)
 {
-	struct tr_figure figure = {{0}};
+	struct tr_formatted figure = {{0}};
 	char digits[20];
 	if (count < 100 && count != floor(count)) {
 		snprintf(figure.text, sizeof(figure.text), "%.3g", count);
@@ -174,9 +178,9 @@ struct tr_figure tr_figure_count(double count)
 	return figure;
 }
 
-struct tr_figure tr_figure_time(double us)
+struct tr_formatted tr_format_time(double us)
 {
-	struct tr_figure figure;
+	struct tr_formatted figure;
 	double value = us < 999.5 ? us : us < 999500 ? us / 1e3 : us / 1e6;
 	int decimals = value >= 99.95 || value == floor(us) ? 0 : value >= 9.995 ? 1 : 2;
 	snprintf(figure.text, sizeof(figure.text), "%.*f %s", decimals, value,
@@ -186,7 +190,7 @@ struct tr_figure tr_figure_time(double us)
 	return figure;
 }
 
-void tr_figure_plain(const char *text, struct pr_text *out)
+void tr_format_escaped(const char *text, struct pr_text *out)
 {
 	for (const char *at = text; *at != '\0'; at++) {
 		bool c1 = (uint8_t)at[0] == 0xc2 && ((uint8_t)at[1] & 0xe0) == 0x80;
@@ -195,41 +199,42 @@ void tr_figure_plain(const char *text, struct pr_text *out)
 	}
 }
 
-static void result_mishap(const char *name, uint64_t count, struct pr_text *out)
+static void result_failures(const char *name, uint64_t count, struct pr_text *out)
 {
 	if (count > 0) {
-		pr_text_printf(out, "  %s %s", name, tr_figure_count((double)count).text);
+		pr_text_printf(out, "  %s %s", name, tr_format_count((double)count).text);
 	}
 }
 
-void tr_tally_line(const struct tr_tally *tally, double seconds, struct pr_text *out)
+void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_text *out)
 {
-	pr_text_printf(out, "%8s/s", tr_figure_count(round(result_rate(tally, seconds))).text);
-	if (tally->latency.count > 0) {
+	pr_text_printf(out, "%8s/s", tr_format_count(round(result_rate(counters, seconds))).text);
+	if (counters->latency.count > 0) {
 		pr_text_printf(out, "  p50 %7s  p99 %7s",
-			tr_figure_time(result_us(&tally->latency, 50)).text,
-			tr_figure_time(result_us(&tally->latency, 99)).text);
+			tr_format_time(result_us(&counters->latency, 50)).text,
+			tr_format_time(result_us(&counters->latency, 99)).text);
 	}
-	result_mishap("refused", tally->codes[TROUPE_REFUSED], out);
-	result_mishap("failed", tr_tally_failed(tally), out);
-	result_mishap("dropped", tally->dropped, out);
+	result_failures("refused", counters->codes[TROUPE_REFUSED], out);
+	result_failures("failed", tr_counters_failed(counters), out);
+	result_failures("dropped", counters->dropped, out);
 }
 
-static void result_row(const char *label, int width, const struct tr_tally *tally, double seconds,
-	struct pr_text *out)
+static void result_row(const char *label, int width, const struct tr_counters *counters,
+	double seconds, struct pr_text *out)
 {
 	static const double percents[] = {50, 90, 99, 99.9, 100};
 	pr_text_printf(out, "%-*s %10s %9s", width, label,
-		tr_figure_count((double)tally->latency.count).text,
-		tr_figure_count(result_rate(tally, seconds)).text);
+		tr_format_count((double)counters->latency.count).text,
+		tr_format_count(result_rate(counters, seconds)).text);
 	for (size_t i = 0; i < sizeof(percents) / sizeof(percents[0]); i++) {
-		struct tr_figure time = tr_figure_time(result_us(&tally->latency, percents[i]));
-		pr_text_printf(out, " %8s", tally->latency.count > 0 ? time.text : "-");
+		struct tr_formatted time =
+			tr_format_time(result_us(&counters->latency, percents[i]));
+		pr_text_printf(out, " %8s", counters->latency.count > 0 ? time.text : "-");
 	}
 	for (int code = TROUPE_OK + 1; code < TR_CODES; code++) {
-		result_mishap(troupe_code_name(code), tally->codes[code], out);
+		result_failures(troupe_code_name(code), counters->codes[code], out);
 	}
-	result_mishap("dropped", tally->dropped, out);
+	result_failures("dropped", counters->dropped, out);
 	pr_text_str(out, "\n");
 }
 
@@ -237,8 +242,8 @@ static void result_stage_label(const struct tr_plan *plan, uint32_t index, char 
 {
 	const struct tr_stage *stage = &plan->stages.at[index];
 	bool ramp = stage->from != stage->to;
-	snprintf(out, LABEL_BYTES, "%s%s%s%s", ramp ? tr_figure_count(stage->from).text : "",
-		ramp ? " to " : "", tr_figure_count(stage->to).text,
+	snprintf(out, LABEL_BYTES, "%s%s%s%s", ramp ? tr_format_count(stage->from).text : "",
+		ramp ? " to " : "", tr_format_count(stage->to).text,
 		plan->open ? "/s" : " callers");
 }
 
@@ -250,17 +255,17 @@ static void result_foot(
 	pr_text_printf(out, "\n%s model, %.1f s%s, %s entities (%s), seed %" PRIu64 "\n",
 		plan->open ? "open" : "closed", (double)result->elapsed_ns / 1e9,
 		result->interrupted ? " (interrupted)" : "",
-		tr_figure_count(plan->mix.keys.count).text, keys, plan->mix.seed);
+		tr_format_count(plan->mix.keys.count).text, keys, plan->mix.seed);
 	if (plan->open) {
 		pr_text_printf(out,
 			"latency counts from when a call was due; from sending: p50 %s, p99 %s\n",
-			tr_figure_time(result_us(&result->service, 50)).text,
-			tr_figure_time(result_us(&result->service, 99)).text);
+			tr_format_time(result_us(&result->service, 50)).text,
+			tr_format_time(result_us(&result->service, 99)).text);
 	}
 	for (uint32_t i = 0; i < plan->mix.load.count; i++) {
 		if (result->operations[i].codes[TROUPE_REFUSED] > 0) {
 			pr_text_printf(out, "first refusal of %s: ", plan->mix.load.at[i].name);
-			tr_figure_plain(result->operations[i].refusal, out);
+			tr_format_escaped(result->operations[i].refusal, out);
 			pr_text_str(out, "\n");
 		}
 	}

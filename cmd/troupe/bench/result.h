@@ -15,7 +15,7 @@
 #define TR_CODES        (TROUPE_E_PROTOCOL + 1)
 #define TR_REASON_BYTES 240u
 
-struct tr_tally {
+struct tr_counters {
 	struct rt_hist latency; /* nanoseconds */
 	uint64_t codes[TR_CODES];
 	uint64_t done;    /* OK answers that came in its time, whenever their calls were due */
@@ -25,17 +25,18 @@ struct tr_tally {
 };
 
 struct tr_result {
-	struct tr_tally all, operations[TR_OPERATIONS_MAX], stages[1 + TR_STAGES_MAX];
+	struct tr_counters all, operations[TR_OPERATIONS_MAX], stages[1 + TR_STAGES_MAX];
 	struct rt_hist service; /* open model: from when a call was sent */
 	uint64_t elapsed_ns;    /* from the end of the warm-up */
 	double cpu_us;
 	bool interrupted;
 };
 
-void tr_tally_add(struct tr_tally *tally, const struct troupe_answer *answer, uint64_t latency_ns);
-uint64_t tr_tally_failed(const struct tr_tally *tally); /* neither done nor refused */
+void tr_counters_add(
+	struct tr_counters *counters, const struct troupe_answer *answer, uint64_t latency_ns);
+uint64_t tr_counters_failed(const struct tr_counters *counters); /* neither done nor refused */
 /* "8,210/s  p50 1.20 ms  p99 ...", of so many seconds. */
-void tr_tally_line(const struct tr_tally *tally, double seconds, struct pr_text *out);
+void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_text *out);
 
 /* One line, without its end. */
 void tr_result_json(
@@ -44,12 +45,12 @@ void tr_result_table(
 	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out);
 
 /* For people: "12,345", and "870 us", "1.25 ms" or "3.10 s". */
-struct tr_figure {
+struct tr_formatted {
 	char text[32];
 };
-struct tr_figure tr_figure_count(double count);
-struct tr_figure tr_figure_time(double us);
+struct tr_formatted tr_format_count(double count);
+struct tr_formatted tr_format_time(double us);
 /* Text of others, so that a terminal shows it and does not obey it. */
-void tr_figure_plain(const char *text, struct pr_text *out);
+void tr_format_escaped(const char *text, struct pr_text *out);
 
 #endif

@@ -51,7 +51,7 @@ struct run {
 	pthread_mutex_t lock; /* of all below */
 	pthread_cond_t changed;
 	struct tr_result *result;
-	struct tr_tally recent; /* since the last line of progress */
+	struct tr_counters recent; /* since the last line of progress */
 	struct tr_arrivals arrivals;
 	struct caller *idle;
 	uint32_t under_way, allowed;
@@ -79,8 +79,8 @@ static uint64_t run_due(const struct run *run)
 /* Whoever wanted these calls has given up by now. */
 static void run_drop_overdue(struct run *run, uint64_t now)
 {
-	uint64_t patience_ns = run->options->timeout_ms * RT_NS_PER_MS;
-	while (now > patience_ns && run_due(run) < now - patience_ns) {
+	uint64_t timeout_ns = run->options->timeout_ms * RT_NS_PER_MS;
+	while (now > timeout_ns && run_due(run) < now - timeout_ns) {
 		run->result->stages[run->arrivals.stage].dropped++;
 		run->result->all.dropped += run->arrivals.stage > 0 ? 1 : 0;
 		run->recent.dropped++;
@@ -139,11 +139,11 @@ static void run_end(
 	if (answer->code != TROUPE_OK && answer->code != TROUPE_REFUSED) {
 		run_fail(run, caller, answer);
 	}
-	tr_tally_add(&run->recent, answer, latency_ns);
+	tr_counters_add(&run->recent, answer, latency_ns);
 	if (!run->setup && caller->stage > 0) {
-		tr_tally_add(&result->all, answer, latency_ns);
-		tr_tally_add(&result->operations[caller->operation], answer, latency_ns);
-		tr_tally_add(&result->stages[caller->stage], answer, latency_ns);
+		tr_counters_add(&result->all, answer, latency_ns);
+		tr_counters_add(&result->operations[caller->operation], answer, latency_ns);
+		tr_counters_add(&result->stages[caller->stage], answer, latency_ns);
 		rt_hist_add(&result->service, now - caller->sent_ns);
 	}
 	uint32_t stage = run->setup ? 0 : tr_stages_index(&run->plan->stages, now);
@@ -219,13 +219,13 @@ static void run_progress_text(const struct run *run, uint64_t now, struct pr_tex
 		pr_text_printf(line, "set-up %3.0f%%", 100 - 100.0 * (double)left / entities);
 	} else {
 		pr_text_printf(line, "%s%7s%s", now < stages->at[0].end_ns ? "warm-up " : "",
-			tr_figure_count(ceil(tr_stages_level(stages, now))).text,
+			tr_format_count(ceil(tr_stages_level(stages, now))).text,
 			run->plan->open ? "/s due" : " callers");
 	}
-	tr_tally_line(&run->recent, (double)(now - run->told_ns) / 1e9, line);
+	tr_counters_line(&run->recent, (double)(now - run->told_ns) / 1e9, line);
 	if (run_due(run) < now - (now < TICK_NS ? now : TICK_NS)) {
 		pr_text_printf(line, "  behind %s",
-			tr_figure_time((double)(now - run_due(run)) / 1e3).text);
+			tr_format_time((double)(now - run_due(run)) / 1e3).text);
 	}
 }
 
@@ -371,14 +371,14 @@ static enum tr_exit run_verdict(struct run *run)
 		return TR_DONE;
 	}
 	const struct troupe_answer answer = {.code = run->first.code, .error = run->first.text};
-	char *room = RT_MUST(malloc(run->plan->mix.size_max + 1));
+	char *buffer = RT_MUST(malloc(run->plan->mix.size_max + 1));
 	struct tr_drawn drawn;
-	tr_mix_draw(&run->plan->mix, run->first.setup, run->first.number, room, &drawn);
+	tr_mix_draw(&run->plan->mix, run->first.setup, run->first.number, buffer, &drawn);
 	fprintf(stderr, "troupe: %s: %s\ntroupe: the first call that failed: %s/%s %s\n",
 		run->options->url, troupe_code_name(answer.code), drawn.call.type, drawn.id,
 		drawn.call.name);
-	enum tr_exit code = tr_client_told(run->options, run->clients[0], &drawn.call, &answer);
-	free(room);
+	enum tr_exit code = tr_client_report(run->options, run->clients[0], &drawn.call, &answer);
+	free(buffer);
 	return code;
 }
 

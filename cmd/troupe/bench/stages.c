@@ -56,7 +56,7 @@ static void arrivals_advance(struct tr_arrivals *arrivals, double calls)
 
 static double arrivals_gap(struct tr_arrivals *arrivals, double even)
 {
-	return arrivals->poisson ? -log1p(-tr_keys_chance(&arrivals->random)) : even;
+	return arrivals->poisson ? -log1p(-tr_keys_random_unit(&arrivals->random)) : even;
 }
 
 void tr_arrivals_init(

@@ -128,17 +128,17 @@ static char *template_put(char *at, const struct tr_piece *piece, struct tr_fill
 }
 
 struct rt_bytes tr_template_fill(
-	const struct tr_template *template, struct tr_filling *filling, char *room)
+	const struct tr_template *template, struct tr_filling *filling, char *buffer)
 {
 	if (template->pieces == NULL) {
 		return template->text;
 	}
-	char *at = room;
+	char *at = buffer;
 	for (size_t i = 0; i < template->count; i++) {
 		at = template_put(at, &template->pieces[i], filling);
 	}
-	RT_ASSERT((size_t)(at - room) <= template->size_max);
-	return rt_bytes_of(room, (size_t)(at - room));
+	RT_ASSERT((size_t)(at - buffer) <= template->size_max);
+	return rt_bytes_of(buffer, (size_t)(at - buffer));
 }
 
 /* ---- reading ---- */
@@ -249,13 +249,13 @@ static bool template_names_blank(const char *complaint)
 
 /* Fills it as often as it takes for every choice to stand there once. */
 static rt_err template_check(
-	const struct tr_template *template, char *room, struct rt_errinfo *info)
+	const struct tr_template *template, char *buffer, struct rt_errinfo *info)
 {
 	const struct tr_keys keys = {.count = 2};
 	struct tr_filling filling = {.prefix = rt_bytes_str("id-"), .keys = &keys};
 	rt_random_seed(&filling.random, 1);
 	for (uint64_t turn = 0, turns = 1; turn < turns; turn++) {
-		char *at = room;
+		char *at = buffer;
 		for (size_t i = 0; i < template->count; i++) {
 			const struct tr_piece *piece = &template->pieces[i];
 			bool chooses = piece->kind == PIECE_CHOICE;
@@ -264,7 +264,7 @@ static rt_err template_check(
 				     : template_put(at, piece, &filling);
 		}
 		json_error_t error;
-		json_t *value = json_loadb(room, (size_t)(at - room),
+		json_t *value = json_loadb(buffer, (size_t)(at - buffer),
 			JSON_DECODE_INT_AS_REAL | JSON_DECODE_ANY, &error);
 		json_decref(value);
 		if (value == NULL) {
@@ -274,7 +274,7 @@ static rt_err template_check(
 					? "with plain blanks, not no-break ones"
 					: error.text);
 			return rt_words_expected(
-				what, rt_bytes_of(room, (size_t)(at - room)), info);
+				what, rt_bytes_of(buffer, (size_t)(at - buffer)), info);
 		}
 	}
 	return RT_OK;
@@ -297,9 +297,9 @@ rt_err tr_template_read(struct rt_bytes text, struct tr_template *out, struct rt
 		return rt_errinfo_set(info, RT_E_INVAL, "up to %zu bytes, while a call takes %u",
 			out->size_max, PR_PAYLOAD_MAX);
 	}
-	char *room = RT_MUST(malloc(out->size_max + 1));
-	rt_err err = template_check(out, room, info);
-	free(room);
+	char *buffer = RT_MUST(malloc(out->size_max + 1));
+	rt_err err = template_check(out, buffer, info);
+	free(buffer);
 	if (out->count == 1 && out->pieces[0].kind == PIECE_AS_IS) {
 		tr_template_done(out);
 	}

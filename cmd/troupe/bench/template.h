@@ -35,7 +35,7 @@ RT_NODISCARD rt_err tr_template_read(
 	struct rt_bytes text, struct tr_template *out, struct rt_errinfo *info);
 /* In `room`, which has size_max bytes, or the text itself. */
 struct rt_bytes tr_template_fill(
-	const struct tr_template *template, struct tr_filling *filling, char *room);
+	const struct tr_template *template, struct tr_filling *filling, char *buffer);
 void tr_template_done(struct tr_template *template);
 
 /* Writes at most 20 digits; returns the place behind them. */

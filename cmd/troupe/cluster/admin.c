@@ -9,10 +9,10 @@
 #define LOOK_EVERY_MS 500
 
 /* The node of a word, by a look at the cluster. 0: said on standard error why not. */
-static uint64_t admin_node_of(const struct tr_view *view, const char *word)
+static uint64_t admin_node_of(const struct tr_topology *topology, const char *word)
 {
 	struct rt_errinfo info = {0};
-	const struct tr_member *member = tr_view_find(view, word, &info);
+	const struct tr_member *member = tr_topology_find(topology, word, &info);
 	if (member == NULL) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 	}
@@ -22,12 +22,12 @@ static uint64_t admin_node_of(const struct tr_view *view, const char *word)
 /* Which node the word names in the cluster that answers. */
 static enum tr_exit find_node(const struct tr_options *options, const char *word, uint64_t *out)
 {
-	struct tr_view view;
-	enum tr_exit code = tr_cluster_look(options, &view);
+	struct tr_topology topology;
+	enum tr_exit code = tr_cluster_fetch_once(options, &topology);
 	if (code == TR_DONE) {
-		*out = admin_node_of(&view, word);
+		*out = admin_node_of(&topology, word);
 		code = *out != 0 ? TR_DONE : TR_USAGE;
-		tr_view_done(&view);
+		tr_topology_done(&topology);
 	}
 	return code;
 }
@@ -40,33 +40,33 @@ static enum tr_exit admin_send(const struct tr_options *options, const char *nam
 
 /* ---- status ---- */
 
-static void admin_set_version(struct tr_view *view, const json_t *of)
+static void admin_set_version(struct tr_topology *topology, const json_t *of)
 {
 	const char *version = json_string_value(json_object_get(of, "version"));
 	const char *commit = json_string_value(json_object_get(of, "commit"));
 	uint64_t node = (uint64_t)json_integer_value(json_object_get(of, "node"));
-	for (size_t i = 0; version != NULL && i < view->member_count; i++) {
-		if (view->members[i].node == node && view->members[i].version[0] == '\0') {
-			view->members[i].version = version;
-			view->members[i].commit = commit != NULL ? commit : "";
+	for (size_t i = 0; version != NULL && i < topology->member_count; i++) {
+		if (topology->members[i].node == node && topology->members[i].version[0] == '\0') {
+			topology->members[i].version = version;
+			topology->members[i].commit = commit != NULL ? commit : "";
 		}
 	}
 }
 
 /* A coordinator of 0.7.0 or older records no versions. A newer node that is asked knows its own, and
  * which of its peers are older. The view borrows from the result, which may be NULL. */
-static json_t *admin_learn_versions(const struct tr_options *options, struct tr_view *view)
+static json_t *admin_learn_versions(const struct tr_options *options, struct tr_topology *topology)
 {
 	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
-	json_t *status = json_object_get(view->root, "features") == NULL
+	json_t *status = json_object_get(topology->root, "features") == NULL
 				 ? tr_cluster_try_call(options, &call)
 				 : NULL;
 	const json_t *others = json_object_get(status, "otherVersions");
 	if (others != NULL) {
-		admin_set_version(view, status);
+		admin_set_version(topology, status);
 	}
 	for (size_t i = 0; i < json_array_size(others); i++) {
-		admin_set_version(view, json_array_get(others, i));
+		admin_set_version(topology, json_array_get(others, i));
 	}
 	return status;
 }
@@ -74,12 +74,12 @@ static json_t *admin_learn_versions(const struct tr_options *options, struct tr_
 static rt_err admin_add_table(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
-	struct tr_view view;
-	RT_TRY(tr_view_read(json, &view, info));
-	json_t *status = admin_learn_versions(options, &view);
-	tr_table_add(&view, options->cluster.shards, out);
+	struct tr_topology topology;
+	RT_TRY(tr_topology_read(json, &topology, info));
+	json_t *status = admin_learn_versions(options, &topology);
+	tr_table_add(&topology, options->cluster.shards, out);
 	json_decref(status);
-	tr_view_done(&view);
+	tr_topology_done(&topology);
 	return RT_OK;
 }
 
@@ -96,14 +96,14 @@ enum tr_exit tr_cluster_status(const struct tr_options *options)
 static enum tr_exit see_drain(const struct tr_options *options, struct troupe_client *client,
 	uint64_t node, uint64_t *replicas, bool *out_left)
 {
-	struct tr_view view;
+	struct tr_topology topology;
 	char name[80];
-	enum tr_exit code = tr_cluster_view(options, client, &view);
+	enum tr_exit code = tr_cluster_fetch(options, client, &topology);
 	if (code != TR_DONE) {
 		fprintf(stderr, "troupe: the drain goes on without us\n");
 		return code;
 	}
-	const struct tr_member *member = tr_view_member(&view, node);
+	const struct tr_member *member = tr_topology_member(&topology, node);
 	*out_left = member == NULL || tr_member_is(member, "left");
 	if (member != NULL) {
 		tr_table_member(member, name, sizeof(name));
@@ -119,7 +119,7 @@ static enum tr_exit see_drain(const struct tr_options *options, struct troupe_cl
 		}
 		*replicas = member->replicas;
 	}
-	tr_view_done(&view);
+	tr_topology_done(&topology);
 	return code;
 }
 
@@ -161,23 +161,23 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options)
 
 enum tr_exit tr_cluster_move(const struct tr_options *options)
 {
-	struct tr_view view;
+	struct tr_topology topology;
 	struct rt_errinfo info = {0};
 	char json[96];
-	enum tr_exit code = tr_cluster_look(options, &view);
+	enum tr_exit code = tr_cluster_fetch_once(options, &topology);
 	if (code != TR_DONE) {
 		return code;
 	}
-	const struct tr_group *group = tr_view_shard(&view, options->words[0], &info);
+	const struct tr_group *group = tr_topology_shard(&topology, options->words[0], &info);
 	if (group == NULL) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 	}
-	uint64_t node = group != NULL ? admin_node_of(&view, options->words[1]) : 0;
+	uint64_t node = group != NULL ? admin_node_of(&topology, options->words[1]) : 0;
 	if (node != 0) {
 		snprintf(json, sizeof(json), "{\"shard\":%" PRIu32 ",\"node\":%" PRIu64 "}",
 			group->shard, node);
 	}
-	tr_view_done(&view);
+	tr_topology_done(&topology);
 	return node != 0 ? admin_send(options, "Move", json) : TR_USAGE;
 }
 

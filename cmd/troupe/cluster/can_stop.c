@@ -24,7 +24,7 @@ struct stop_check {
 
 /* While there is time left to wait, a cluster that does not answer is one more reason, and gives
  * TR_REFUSED. Every other failure is reported on standard error. */
-static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_view *out)
+static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_topology *out)
 {
 	const struct troupe_call call = tr_cluster_call("status", "");
 	struct troupe_answer answer;
@@ -36,12 +36,12 @@ static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_view *o
 		check->reasons.size = 0;
 		pr_text_printf(&check->reasons,
 			"  the cluster does not answer: %s: ", troupe_code_name(answer.code));
-		tr_plain_add(&check->reasons, rt_bytes_str(answer.error));
+		tr_escape_add(&check->reasons, rt_bytes_str(answer.error));
 		pr_text_str(&check->reasons, "\n");
 		code = TR_REFUSED;
 	} else if (code != TR_DONE) {
-		code = tr_client_told(check->options, check->client, &call, &answer);
-	} else if (tr_view_read(rt_bytes_of(answer.payload, answer.payload_size), out, &info) !=
+		code = tr_client_report(check->options, check->client, &call, &answer);
+	} else if (tr_topology_read(rt_bytes_of(answer.payload, answer.payload_size), out, &info) !=
 		   RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		code = TR_UNAVAILABLE;
@@ -58,7 +58,7 @@ static enum tr_exit stop_check_judge(
 	if (check->options->word_count > 0) {
 		uint64_t number = 0;
 		struct rt_errinfo info = {0};
-		member = tr_view_find(evidence->later, check->options->words[0], &info);
+		member = tr_topology_find(evidence->later, check->options->words[0], &info);
 		if (member == NULL) {
 			fprintf(stderr, "troupe: %s\n", info.text);
 			return TR_USAGE;
@@ -89,7 +89,7 @@ static enum tr_exit stop_check_judge(
  * to a commit of long ago. */
 static enum tr_exit stop_check_round(struct stop_check *check)
 {
-	struct tr_view earlier, later;
+	struct tr_topology earlier, later;
 	enum tr_exit code = stop_check_fetch(check, &earlier);
 	if (code != TR_DONE) {
 		tr_pause_ms(code == TR_REFUSED ? POLL_MS : 0);
@@ -102,13 +102,13 @@ static enum tr_exit stop_check_round(struct stop_check *check)
 		evidence.elapsed_ms = rt_clock_now_ms() - began_ms;
 		code = stop_check_fetch(check, &later);
 		if (code == TR_DONE) {
-			round_ms = tr_view_tells_heard(&later) ? ROUND_MS
-							       : TR_QUORUM_OLD_COORDINATOR_MS;
+			round_ms = tr_topology_has_heard_ms(&later) ? ROUND_MS
+								    : TR_QUORUM_OLD_COORDINATOR_MS;
 			code = stop_check_judge(check, &evidence);
-			tr_view_done(&later);
+			tr_topology_done(&later);
 		}
 	} while (code == TR_REFUSED && evidence.elapsed_ms < round_ms);
-	tr_view_done(&earlier);
+	tr_topology_done(&earlier);
 	return code;
 }
 

@@ -13,7 +13,7 @@
 
 struct check {
 	const struct tr_options *options;
-	struct tr_view view;
+	struct tr_topology topology;
 	struct tr_hashes *all; /* of the nodes that answered */
 	size_t count;
 	size_t silent, differing;
@@ -35,11 +35,11 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 	struct tr_options there = *check->options;
 	char url[PR_URL_MAX];
 	there.url = member->node == check->own ? there.url
-					       : tr_reach_other(there.url, member->rpc, url);
+					       : tr_endpoint_peer_url(there.url, member->rpc, url);
 	const struct troupe_call call = tr_cluster_call("hash", question);
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask_once(&there, &call, &answer);
+	enum tr_exit code = tr_client_call_once(&there, &call, &answer);
 	bool good = code == TR_DONE;
 	check->denied = check->denied || code == TR_DENIED;
 	if (good && tr_hashes_read(hashes, rt_bytes_of(answer.payload, answer.payload_size),
@@ -55,10 +55,10 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
  * one that only does not answer is. */
 static void ask_all(struct check *check)
 {
-	const struct tr_view *view = &check->view;
-	check->all = RT_MUST(calloc(view->member_count + 1, sizeof(*check->all)));
-	for (size_t i = 0; i < view->member_count; i++) {
-		const struct tr_member *member = &view->members[i];
+	const struct tr_topology *topology = &check->topology;
+	check->all = RT_MUST(calloc(topology->member_count + 1, sizeof(*check->all)));
+	for (size_t i = 0; i < topology->member_count; i++) {
+		const struct tr_member *member = &topology->members[i];
 		struct tr_hashes *hashes = &check->all[check->count];
 		if (tr_member_is(member, "left")) {
 			continue;
@@ -67,7 +67,7 @@ static void ask_all(struct check *check)
 			say_not_compared(member, "is dead");
 			continue;
 		}
-		tr_hashes_init(hashes, member->node, view->group_count);
+		tr_hashes_init(hashes, member->node, topology->group_count);
 		if (check_ask(check, member, "", hashes)) {
 			check->count++;
 		} else {
@@ -91,7 +91,8 @@ static bool ask_again(struct check *check)
 		pr_text_add(&questions[i], "", 1);
 	}
 	for (size_t i = 0; good && i < check->count; i++) {
-		const struct tr_member *member = tr_view_member(&check->view, check->all[i].node);
+		const struct tr_member *member =
+			tr_topology_member(&check->topology, check->all[i].node);
 		good = !needed[i] || check_ask(check, member, questions[i].data, &check->all[i]);
 	}
 	for (size_t i = 0; i < check->count; i++) {
@@ -184,14 +185,14 @@ static enum tr_exit check_compare(struct check *check)
 		fprintf(stderr, "troupe: nothing was compared\n");
 		return TR_UNAVAILABLE;
 	}
-	for (size_t i = 0; i < check->view.group_count; i++) {
-		if (check->view.groups[i].shard < check->view.group_count) {
-			check_report(check, &check->view.groups[i]);
+	for (size_t i = 0; i < check->topology.group_count; i++) {
+		if (check->topology.groups[i].shard < check->topology.group_count) {
+			check_report(check, &check->topology.groups[i]);
 		}
 	}
 	fprintf(stderr, "troupe: %zu shards on %zu nodes: %zu equal, %zu differ\n",
-		check->view.group_count, check->count, check->view.group_count - check->differing,
-		check->differing);
+		check->topology.group_count, check->count,
+		check->topology.group_count - check->differing, check->differing);
 	if (check->differing > 0 || check->denied) {
 		return check->differing > 0 ? TR_REFUSED : TR_DENIED;
 	}
@@ -204,7 +205,7 @@ static void check_ask_own(struct check *check)
 	json_t *hashes = tr_cluster_try(check->options, "hash", "{\"shards\":[0]}");
 	json_t *authority = tr_cluster_try(check->options, "authority", "");
 	check->own = (uint64_t)json_integer_value(json_object_get(hashes, "node"));
-	tr_reach_learn_authority(cmd_text_of(authority, "pem"));
+	tr_endpoint_learn_ca(cmd_text_of(authority, "pem"));
 	json_decref(hashes);
 	json_decref(authority);
 }
@@ -212,11 +213,11 @@ static void check_ask_own(struct check *check)
 enum tr_exit tr_cluster_check(const struct tr_options *options)
 {
 	struct check check = {.options = options};
-	enum tr_exit code = tr_cluster_look(options, &check.view);
+	enum tr_exit code = tr_cluster_fetch_once(options, &check.topology);
 	if (code != TR_DONE) {
 		return code;
 	}
-	if (tr_reach_is_own(options->url)) {
+	if (tr_endpoint_is_local(options->url)) {
 		check_ask_own(&check);
 	}
 	code = check_compare(&check);
@@ -224,6 +225,6 @@ enum tr_exit tr_cluster_check(const struct tr_options *options)
 		tr_hashes_done(&check.all[i]);
 	}
 	free(check.all);
-	tr_view_done(&check.view);
+	tr_topology_done(&check.topology);
 	return code;
 }

@@ -13,11 +13,11 @@
 
 #define EXIT_NO_PROGRAM 127
 
-void tr_child_find_trouped(const char *given, char *out, size_t room)
+void tr_child_find_trouped(const char *given, char *out, size_t capacity)
 {
 	static const char *const places[] = {"trouped", "../trouped/trouped"};
 	char self[PATH_MAX];
-	snprintf(out, room, "%s", given != NULL ? given : "trouped");
+	snprintf(out, capacity, "%s", given != NULL ? given : "trouped");
 	ssize_t size = readlink("/proc/self/exe", self, sizeof(self) - 1);
 	if (given != NULL || size <= 0) {
 		return;
@@ -27,8 +27,8 @@ void tr_child_find_trouped(const char *given, char *out, size_t room)
 	for (size_t i = 0; slash != NULL && i < sizeof(places) / sizeof(places[0]); i++) {
 		char path[PATH_MAX + 32];
 		snprintf(path, sizeof(path), "%.*s/%s", (int)(slash - self), self, places[i]);
-		if (access(path, X_OK) == 0 && strlen(path) < room) {
-			snprintf(out, room, "%s", path);
+		if (access(path, X_OK) == 0 && strlen(path) < capacity) {
+			snprintf(out, capacity, "%s", path);
 			return;
 		}
 	}
@@ -156,12 +156,12 @@ void tr_child_signal(const struct tr_child *child, int number)
 	}
 }
 
-void tr_child_ending(const struct tr_child *child, char *out, size_t room)
+void tr_child_describe_exit(const struct tr_child *child, char *out, size_t capacity)
 {
 	if (WIFSIGNALED(child->status)) {
-		snprintf(out, room, "was killed by signal %d", WTERMSIG(child->status));
+		snprintf(out, capacity, "was killed by signal %d", WTERMSIG(child->status));
 	} else {
-		snprintf(out, room, "ended with exit code %d", WEXITSTATUS(child->status));
+		snprintf(out, capacity, "ended with exit code %d", WEXITSTATUS(child->status));
 	}
 }
 

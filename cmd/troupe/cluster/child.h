@@ -35,7 +35,7 @@ struct tr_child {
 
 /* `given`, or the trouped beside this program: installed, or in a build tree. Else PATH has to know
  * it. */
-void tr_child_find_trouped(const char *given, char *out, size_t room);
+void tr_child_find_trouped(const char *given, char *out, size_t capacity);
 /* argv[0] is a path, or a name to look for in PATH. RT_E_IO: info. */
 RT_NODISCARD rt_err tr_child_start(
 	struct tr_child *child, const char *const *argv, struct rt_errinfo *info);
@@ -45,7 +45,7 @@ void tr_child_read(struct tr_child *child);
 bool tr_child_reap(struct tr_child *child);
 void tr_child_signal(const struct tr_child *child, int number); /* not running: no-op */
 /* "with exit code 1", "killed by signal 9". */
-void tr_child_ending(const struct tr_child *child, char *out, size_t room);
+void tr_child_describe_exit(const struct tr_child *child, char *out, size_t capacity);
 void tr_child_done(struct tr_child *child);
 
 #endif

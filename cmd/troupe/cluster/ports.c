@@ -109,7 +109,7 @@ static rt_err take_from(uint64_t base, size_t count, struct tr_ports *all, struc
 	return RT_OK;
 }
 
-rt_err tr_ports_settle(const char *file, size_t count, uint64_t base, struct tr_ports *out,
+rt_err tr_ports_assign(const char *file, size_t count, uint64_t base, struct tr_ports *out,
 	struct rt_errinfo *info)
 {
 	struct tr_ports all[TR_NODES_MAX] = {{0}};

@@ -25,7 +25,7 @@ struct tr_ports {
 /* Fills out[0..count). base 0: the ones in the file, or free ones; else base, base + 1, ...
  * RT_E_IO: the file cannot be read or written. RT_E_FULL: a port that was asked for is in use, or
  * none is free. */
-RT_NODISCARD rt_err tr_ports_settle(const char *file, size_t count, uint64_t base,
+RT_NODISCARD rt_err tr_ports_assign(const char *file, size_t count, uint64_t base,
 	struct tr_ports *out, struct rt_errinfo *info);
 
 #endif

@@ -35,7 +35,7 @@ static bool quorum_was_heard(const struct tr_quorum_evidence *evidence,
 	if (replica->has_heard_ms) {
 		return replica->heard_ms < evidence->elapsed_ms;
 	}
-	const struct tr_member *leader = tr_view_member(evidence->later, group->leader);
+	const struct tr_member *leader = tr_topology_member(evidence->later, group->leader);
 	return evidence->elapsed_ms >= TR_QUORUM_OLD_COORDINATOR_MS && leader != NULL &&
 	       leader->reachable;
 }
@@ -43,7 +43,7 @@ static bool quorum_was_heard(const struct tr_quorum_evidence *evidence,
 static bool quorum_has_records(const struct tr_quorum_evidence *evidence,
 	const struct tr_group *group, const struct tr_replica *replica)
 {
-	const struct tr_view *earlier = evidence->earlier;
+	const struct tr_topology *earlier = evidence->earlier;
 	if (replica->lag == 0) {
 		return true;
 	}
@@ -59,7 +59,7 @@ static bool quorum_has_records(const struct tr_quorum_evidence *evidence,
 static enum replica_state quorum_replica_state(
 	const struct tr_quorum_evidence *evidence, const struct tr_group *group, uint64_t node)
 {
-	const struct tr_member *member = tr_view_member(evidence->later, node);
+	const struct tr_member *member = tr_topology_member(evidence->later, node);
 	const struct tr_replica *replica = tr_group_replica(group, node);
 	if (member == NULL || !member->reachable) {
 		return REPLICA_UNREACHABLE;
@@ -87,11 +87,11 @@ static bool quorum_includes(const struct tr_group *group, enum membership which,
 static size_t quorum_count(const struct tr_quorum_evidence *evidence, const struct tr_group *group,
 	enum membership which, uint64_t stopped, size_t *out_left)
 {
-	const struct tr_view *view = evidence->later;
+	const struct tr_topology *topology = evidence->later;
 	size_t voters = 0, known = 0;
 	*out_left = 0;
-	for (size_t i = 0; i < view->member_count; i++) {
-		uint64_t node = view->members[i].node;
+	for (size_t i = 0; i < topology->member_count; i++) {
+		uint64_t node = topology->members[i].node;
 		if (quorum_includes(group, which, node)) {
 			known++;
 			*out_left += node != stopped && quorum_replica_state(evidence, group,
@@ -101,7 +101,7 @@ static size_t quorum_count(const struct tr_quorum_evidence *evidence, const stru
 	/* A voter that the cluster has forgotten still raises the majority. */
 	for (size_t i = 0; which != MEMBERS_TARGET && i < group->replica_count; i++) {
 		voters += group->replicas[i].voter &&
-			  tr_view_member(view, group->replicas[i].node) == NULL;
+			  tr_topology_member(topology, group->replicas[i].node) == NULL;
 	}
 	return known + voters;
 }
@@ -128,7 +128,7 @@ static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
 static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 	const struct tr_group *group, const struct tr_member *stopped, struct pr_text *reason)
 {
-	const struct tr_view *view = evidence->later;
+	const struct tr_topology *topology = evidence->later;
 	if (!quorum_is_reported(group)) {
 		pr_text_str(reason, "no leader has reported");
 		return false;
@@ -143,8 +143,8 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 		pr_text_printf(reason,
 			"without %s, %zu of %zu replicas are caught up and %zu are needed%s", name,
 			left, all, all / 2 + 1, which != MEMBERS_VOTERS ? " during its move" : "");
-		for (size_t i = 0; i < view->member_count; i++) {
-			const struct tr_member *member = &view->members[i];
+		for (size_t i = 0; i < topology->member_count; i++) {
+			const struct tr_member *member = &topology->members[i];
 			if (member != stopped && quorum_includes(group, which, member->node)) {
 				quorum_explain_replica(evidence, group, member, reason);
 			}
@@ -160,24 +160,24 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 bool tr_quorum_survives(
 	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_text *reasons)
 {
-	const struct tr_view *view = evidence->later;
+	const struct tr_topology *topology = evidence->later;
 	size_t failed = 0;
-	if (view->group_count != view->shards + 1 || view->member_count == 0) {
+	if (topology->group_count != topology->shards + 1 || topology->member_count == 0) {
 		pr_text_str(reasons, "  the coordinator does not know all groups yet\n");
 		return false;
 	}
-	for (size_t g = 0; g < view->group_count; g++) {
+	for (size_t g = 0; g < topology->group_count; g++) {
 		struct pr_text reason = {0};
 		bool survives = true;
-		for (size_t i = 0; survives && i < view->member_count; i++) {
-			const struct tr_member *member = &view->members[i];
+		for (size_t i = 0; survives && i < topology->member_count; i++) {
+			const struct tr_member *member = &topology->members[i];
 			bool asked =
 				node != 0 ? member->node == node : !tr_member_is(member, "left");
-			survives = !asked || quorum_group_survives(
-						     evidence, &view->groups[g], member, &reason);
+			survives = !asked || quorum_group_survives(evidence, &topology->groups[g],
+						     member, &reason);
 		}
 		if (!survives && failed++ < REASONS_MAX) {
-			pr_text_printf(reasons, "  shard %s: %.*s\n", view->groups[g].name,
+			pr_text_printf(reasons, "  shard %s: %.*s\n", topology->groups[g].name,
 				(int)reason.size, reason.data);
 		}
 		pr_text_clear(&reason);
@@ -191,10 +191,10 @@ bool tr_quorum_survives(
 bool tr_quorum_survives_name(
 	const struct tr_quorum_evidence *evidence, const char *name, struct pr_text *reasons)
 {
-	const struct tr_view *view = evidence->later;
-	for (size_t i = view->member_count; i-- > 0;) {
-		if (strcmp(view->members[i].name, name) == 0 &&
-			!tr_quorum_survives(evidence, view->members[i].node, reasons)) {
+	const struct tr_topology *topology = evidence->later;
+	for (size_t i = topology->member_count; i-- > 0;) {
+		if (strcmp(topology->members[i].name, name) == 0 &&
+			!tr_quorum_survives(evidence, topology->members[i].node, reasons)) {
 			return false;
 		}
 	}

@@ -18,7 +18,7 @@
 #define TR_QUORUM_OLD_COORDINATOR_MS 2500u
 
 struct tr_quorum_evidence {
-	const struct tr_view *earlier, *later;
+	const struct tr_topology *earlier, *later;
 	/* From the arrival of the earlier status to the request for the later one. */
 	uint64_t elapsed_ms;
 };

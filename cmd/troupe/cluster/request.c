@@ -12,16 +12,16 @@ struct troupe_call tr_cluster_call(const char *name, const char *payload)
 		.expected = -1};
 }
 
-enum tr_exit tr_cluster_view(
-	const struct tr_options *options, struct troupe_client *client, struct tr_view *out)
+enum tr_exit tr_cluster_fetch(
+	const struct tr_options *options, struct troupe_client *client, struct tr_topology *out)
 {
 	const struct troupe_call call = tr_cluster_call("status", "");
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(options, client, &call, &answer);
+	enum tr_exit code = tr_client_call(options, client, &call, &answer);
 	if (code == TR_DONE) {
 		struct rt_errinfo info = {0};
-		if (tr_view_read(rt_bytes_of(answer.payload, answer.payload_size), out, &info) !=
-			RT_OK) {
+		if (tr_topology_read(rt_bytes_of(answer.payload, answer.payload_size), out,
+			    &info) != RT_OK) {
 			fprintf(stderr, "troupe: %s\n", info.text);
 			code = TR_UNAVAILABLE;
 		}
@@ -30,13 +30,13 @@ enum tr_exit tr_cluster_view(
 	return code;
 }
 
-enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *out)
+enum tr_exit tr_cluster_fetch_once(const struct tr_options *options, struct tr_topology *out)
 {
 	struct troupe_client *client = tr_client_open(options);
 	if (client == NULL) {
 		return TR_USAGE;
 	}
-	enum tr_exit code = tr_cluster_view(options, client, out);
+	enum tr_exit code = tr_cluster_fetch(options, client, out);
 	troupe_client_close(client);
 	return code;
 }

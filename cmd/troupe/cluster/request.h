@@ -13,10 +13,10 @@
 struct troupe_call tr_cluster_call(const char *name, const char *payload);
 
 /* Asks for the status. What went wrong is on standard error; TR_DONE: out is to be freed. */
-enum tr_exit tr_cluster_view(
-	const struct tr_options *options, struct troupe_client *client, struct tr_view *out);
+enum tr_exit tr_cluster_fetch(
+	const struct tr_options *options, struct troupe_client *client, struct tr_topology *out);
 /* The same with a client of its own. */
-enum tr_exit tr_cluster_look(const struct tr_options *options, struct tr_view *out);
+enum tr_exit tr_cluster_fetch_once(const struct tr_options *options, struct tr_topology *out);
 
 /* The answer to a question that may as well fail: then NULL, and nothing is said. */
 json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload);

@@ -25,50 +25,51 @@ static void add_age(uint64_t ms, struct pr_text *out)
 	pr_text_printf(out, "%8s", text);
 }
 
-void tr_table_member(const struct tr_member *member, char *out, size_t room)
+void tr_table_member(const struct tr_member *member, char *out, size_t capacity)
 {
 	if (member->name[0] != '\0') {
-		snprintf(out, room, "%s", member->name);
+		snprintf(out, capacity, "%s", member->name);
 	} else {
-		snprintf(out, room, "node %" PRIu64, member->node);
+		snprintf(out, capacity, "node %" PRIu64, member->node);
 	}
 }
 
 /* ---- the head ---- */
 
-static void add_head(const struct tr_view *view, struct pr_text *out)
+static void add_head(const struct tr_topology *topology, struct pr_text *out)
 {
-	const struct tr_member *coordinator = tr_view_member(view, view->coordinator);
+	const struct tr_member *coordinator = tr_topology_member(topology, topology->coordinator);
 	char name[80] = "none";
 	if (coordinator != NULL) {
 		tr_table_member(coordinator, name, sizeof(name));
 	}
 	pr_text_printf(out, "cluster %s, version %" PRIu64 "; coordinator %s in term %" PRIu64 "\n",
-		view->cluster, view->version, name, view->term);
+		topology->cluster, topology->version, name, topology->term);
 	pr_text_printf(out,
 		"%" PRIu64 " shards and the meta group, %" PRIu64 " replicas of each; %" PRIu64
 		" moves at a time; a node is dead after %" PRIu64 " s\n\n",
-		view->shards, view->replication, view->moves_max, view->dead_after_ms / 1000);
+		topology->shards, topology->replication, topology->moves_max,
+		topology->dead_after_ms / 1000);
 }
 
 /* ---- nodes ---- */
 
-static int name_width(const struct tr_view *view)
+static int name_width(const struct tr_topology *topology)
 {
 	size_t width = strlen("NAME");
-	for (size_t i = 0; i < view->member_count; i++) {
-		size_t size = strlen(view->members[i].name);
+	for (size_t i = 0; i < topology->member_count; i++) {
+		size_t size = strlen(topology->members[i].name);
 		width = size > width ? size : width;
 	}
 	return (int)(width > 64 ? 64 : width);
 }
 
 /* The records that a node lacks, over all groups. */
-static uint64_t member_lag(const struct tr_view *view, uint64_t node)
+static uint64_t member_lag(const struct tr_topology *topology, uint64_t node)
 {
 	uint64_t lag = 0;
-	for (size_t i = 0; i < view->group_count; i++) {
-		const struct tr_replica *replica = tr_group_replica(&view->groups[i], node);
+	for (size_t i = 0; i < topology->group_count; i++) {
+		const struct tr_replica *replica = tr_group_replica(&topology->groups[i], node);
 		lag += replica != NULL ? replica->lag : 0;
 	}
 	return lag;
@@ -82,58 +83,58 @@ static int member_version(const struct tr_member *member, char out[VERSION_CHARS
 		member->commit[0] != '\0' ? " " : "", member->commit);
 }
 
-static int version_width(const struct tr_view *view)
+static int version_width(const struct tr_topology *topology)
 {
 	int width = (int)strlen("VERSION");
-	for (size_t i = 0; i < view->member_count; i++) {
+	for (size_t i = 0; i < topology->member_count; i++) {
 		char version[VERSION_CHARS];
-		int size = member_version(&view->members[i], version);
+		int size = member_version(&topology->members[i], version);
 		width = size > width ? size : width;
 	}
 	return width;
 }
 
-static void add_members(const struct tr_view *view, struct pr_text *out)
+static void add_members(const struct tr_topology *topology, struct pr_text *out)
 {
-	int width = name_width(view), versions = version_width(view);
+	int width = name_width(topology), versions = version_width(topology);
 	pr_text_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  %s\n", "NODE",
 		width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
 		"BEHIND", versions, "VERSION", "RPC");
-	for (size_t i = 0; i < view->member_count; i++) {
-		const struct tr_member *member = &view->members[i];
+	for (size_t i = 0; i < topology->member_count; i++) {
+		const struct tr_member *member = &topology->members[i];
 		pr_text_printf(out,
 			"%5" PRIu64 "  %-*.*s  %-8s  %-11s  %8" PRIu64 "  %7" PRIu64 "  %-9s  ",
 			member->node, width, width, member->name[0] != '\0' ? member->name : "-",
 			member->space_low && tr_member_is(member, "up") ? "no space"
 									: member->state,
-			member->node == view->coordinator ? "coordinator"
-			: tr_member_is(member, "left")    ? "-"
-							  : "member",
+			member->node == topology->coordinator ? "coordinator"
+			: tr_member_is(member, "left")        ? "-"
+							      : "member",
 			member->replicas, member->leaders, member->reachable ? "yes" : "no");
 		add_age(member->heard_ms, out);
 		char version[VERSION_CHARS];
 		(void)member_version(member, version);
-		pr_text_printf(out, "  %8" PRIu64 "  %-*s  %s\n", member_lag(view, member->node),
-			versions, version, member->rpc);
+		pr_text_printf(out, "  %8" PRIu64 "  %-*s  %s\n",
+			member_lag(topology, member->node), versions, version, member->rpc);
 	}
 	pr_text_str(out, "\n");
 }
 
 /* ---- all shards in a few lines ---- */
 
-typedef bool group_test(const struct tr_view *view, const struct tr_group *group);
+typedef bool group_test(const struct tr_topology *topology, const struct tr_group *group);
 
-static bool is_unled(const struct tr_view *view, const struct tr_group *group)
+static bool is_unled(const struct tr_topology *topology, const struct tr_group *group)
 {
-	(void)view;
+	(void)topology;
 	return group->leader == 0;
 }
 
 /* Not as many reachable voters as it should have holders. */
-static bool is_short(const struct tr_view *view, const struct tr_group *group)
+static bool is_short(const struct tr_topology *topology, const struct tr_group *group)
 {
-	return tr_group_sound(view, group) < group->target_count ||
-	       group->target_count < view->replication;
+	return tr_group_reachable_voters(topology, group) < group->target_count ||
+	       group->target_count < topology->replication;
 }
 
 static bool replica_is_behind(const struct tr_replica *replica)
@@ -142,9 +143,9 @@ static bool replica_is_behind(const struct tr_replica *replica)
 	return replica->lag > (silent ? 0 : IN_FLIGHT_RECORDS);
 }
 
-static bool is_behind(const struct tr_view *view, const struct tr_group *group)
+static bool is_behind(const struct tr_topology *topology, const struct tr_group *group)
 {
-	(void)view;
+	(void)topology;
 	for (size_t i = 0; i < group->replica_count; i++) {
 		if (replica_is_behind(&group->replicas[i])) {
 			return true;
@@ -153,107 +154,108 @@ static bool is_behind(const struct tr_view *view, const struct tr_group *group)
 	return false;
 }
 
-static bool is_moving(const struct tr_view *view, const struct tr_group *group)
+static bool is_moving(const struct tr_topology *topology, const struct tr_group *group)
 {
-	(void)view;
+	(void)topology;
 	return !tr_group_is_placed(group);
 }
 
-static bool is_led_elsewhere(const struct tr_view *view, const struct tr_group *group)
+static bool is_led_elsewhere(const struct tr_topology *topology, const struct tr_group *group)
 {
-	(void)view;
+	(void)topology;
 	return group->leader != 0 && group->preferred != 0 && group->leader != group->preferred;
 }
 
-static size_t cluster_table_count_groups(const struct tr_view *view, group_test *test)
+static size_t cluster_table_count_groups(const struct tr_topology *topology, group_test *test)
 {
 	size_t count = 0;
-	for (size_t i = 0; i < view->group_count; i++) {
-		count += test(view, &view->groups[i]) ? 1 : 0;
+	for (size_t i = 0; i < topology->group_count; i++) {
+		count += test(topology, &topology->groups[i]) ? 1 : 0;
 	}
 	return count;
 }
 
 /* "0, 4-7, meta"; beyond RANGES_MAX ranges the rest is a number. */
-static void add_ranges(const struct tr_view *view, group_test *test, struct pr_text *out)
+static void add_ranges(const struct tr_topology *topology, group_test *test, struct pr_text *out)
 {
 	size_t ranges = 0, shown = 0;
-	for (size_t i = 0; i < view->group_count && ranges < RANGES_MAX; i++) {
+	for (size_t i = 0; i < topology->group_count && ranges < RANGES_MAX; i++) {
 		size_t end = i;
-		while (end < view->group_count && test(view, &view->groups[end])) {
+		while (end < topology->group_count && test(topology, &topology->groups[end])) {
 			end++;
 		}
 		if (end == i) {
 			continue;
 		}
-		pr_text_printf(out, "%s%s", ranges > 0 ? ", " : "", view->groups[i].name);
+		pr_text_printf(out, "%s%s", ranges > 0 ? ", " : "", topology->groups[i].name);
 		if (end - i > 1) {
-			pr_text_printf(out, "-%s", view->groups[end - 1].name);
+			pr_text_printf(out, "-%s", topology->groups[end - 1].name);
 		}
 		ranges++;
 		shown += end - i;
 		i = end;
 	}
-	size_t more = cluster_table_count_groups(view, test) - shown;
+	size_t more = cluster_table_count_groups(topology, test) - shown;
 	if (more > 0) {
 		pr_text_printf(out, " and %zu more", more);
 	}
 }
 
-static void add_those(
-	const struct tr_view *view, const char *label, group_test *test, struct pr_text *out)
+static void add_those(const struct tr_topology *topology, const char *label, group_test *test,
+	struct pr_text *out)
 {
-	if (cluster_table_count_groups(view, test) > 0) {
+	if (cluster_table_count_groups(topology, test) > 0) {
 		pr_text_printf(out, "  %-18s  ", label);
-		add_ranges(view, test, out);
+		add_ranges(topology, test, out);
 		pr_text_str(out, "\n");
 	}
 }
 
-static void add_members_behind(const struct tr_view *view, struct pr_text *out)
+static void add_members_behind(const struct tr_topology *topology, struct pr_text *out)
 {
-	for (size_t i = 0; i < view->member_count; i++) {
-		const struct tr_member *member = &view->members[i];
+	for (size_t i = 0; i < topology->member_count; i++) {
+		const struct tr_member *member = &topology->members[i];
 		size_t groups = 0;
 		char name[80];
-		for (size_t g = 0; g < view->group_count; g++) {
+		for (size_t g = 0; g < topology->group_count; g++) {
 			const struct tr_replica *replica =
-				tr_group_replica(&view->groups[g], member->node);
+				tr_group_replica(&topology->groups[g], member->node);
 			groups += replica != NULL && replica_is_behind(replica);
 		}
 		if (groups > 0) {
 			tr_table_member(member, name, sizeof(name));
 			pr_text_printf(out, "%s is behind in %zu group%s, by %" PRIu64 " records\n",
 				name, groups, groups == 1 ? "" : "s",
-				member_lag(view, member->node));
+				member_lag(topology, member->node));
 		}
 	}
 }
 
-static void add_summary(const struct tr_view *view, struct pr_text *out)
+static void add_summary(const struct tr_topology *topology, struct pr_text *out)
 {
 	pr_text_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving%s\n",
-		view->group_count, view->group_count - cluster_table_count_groups(view, is_unled),
-		view->group_count - cluster_table_count_groups(view, is_short),
-		cluster_table_count_groups(view, is_moving),
-		cluster_table_count_groups(view, is_behind) > 0 ? "; replicas are behind" : "");
-	add_those(view, "without a leader", is_unled, out);
-	add_those(view, "short of replicas", is_short, out);
-	add_those(view, "moving", is_moving, out);
-	add_those(view, "led by another", is_led_elsewhere, out);
-	add_those(view, "a replica behind", is_behind, out);
-	add_members_behind(view, out);
+		topology->group_count,
+		topology->group_count - cluster_table_count_groups(topology, is_unled),
+		topology->group_count - cluster_table_count_groups(topology, is_short),
+		cluster_table_count_groups(topology, is_moving),
+		cluster_table_count_groups(topology, is_behind) > 0 ? "; replicas are behind" : "");
+	add_those(topology, "without a leader", is_unled, out);
+	add_those(topology, "short of replicas", is_short, out);
+	add_those(topology, "moving", is_moving, out);
+	add_those(topology, "led by another", is_led_elsewhere, out);
+	add_those(topology, "a replica behind", is_behind, out);
+	add_members_behind(topology, out);
 }
 
 /* ---- a line for each ---- */
 
 static void cluster_table_add_replicas(
-	const struct tr_view *view, const struct tr_group *group, struct pr_text *out)
+	const struct tr_topology *topology, const struct tr_group *group, struct pr_text *out)
 {
 	size_t begin = out->size;
 	for (size_t i = 0; i < group->replica_count; i++) {
 		const struct tr_replica *replica = &group->replicas[i];
-		const struct tr_member *member = tr_view_member(view, replica->node);
+		const struct tr_member *member = tr_topology_member(topology, replica->node);
 		pr_text_printf(out, "%s%" PRIu64 "%s%s", i > 0 ? " " : "", replica->node,
 			replica->voter ? "" : "*", member != NULL && member->reachable ? "" : "!");
 		if (replica->lag > 0) {
@@ -299,19 +301,19 @@ static void add_pending(const struct tr_group *group, struct pr_text *out)
 	pr_text_str(out, blank[0] != '\0' ? "\n" : group->moving ? "ending\n" : "-\n");
 }
 
-static void add_groups(const struct tr_view *view, struct pr_text *out)
+static void add_groups(const struct tr_topology *topology, struct pr_text *out)
 {
 	pr_text_printf(out, "\n%5s  %6s  %6s  %12s  %-20s  %-11s  %s\n", "SHARD", "LEADER", "TERM",
 		"COMMIT", "REPLICAS", "TARGET", "PENDING");
-	for (size_t i = 0; i < view->group_count; i++) {
-		const struct tr_group *group = &view->groups[i];
+	for (size_t i = 0; i < topology->group_count; i++) {
+		const struct tr_group *group = &topology->groups[i];
 		char leader[24] = "-";
 		if (group->leader != 0) {
 			snprintf(leader, sizeof(leader), "%" PRIu64, group->leader);
 		}
 		pr_text_printf(out, "%5s  %6s  %6" PRIu64 "  %12" PRIu64 "  ", group->name, leader,
 			group->term, group->commit);
-		cluster_table_add_replicas(view, group, out);
+		cluster_table_add_replicas(topology, group, out);
 		pr_text_str(out, "  ");
 		add_target(group, out);
 		pr_text_str(out, "  ");
@@ -321,9 +323,9 @@ static void add_groups(const struct tr_view *view, struct pr_text *out)
 			 "behind\n");
 }
 
-static void add_features(const struct tr_view *view, struct pr_text *out)
+static void add_features(const struct tr_topology *topology, struct pr_text *out)
 {
-	const json_t *features = json_object_get(view->root, "features");
+	const json_t *features = json_object_get(topology->root, "features");
 	const json_t *off = json_object_get(features, "off");
 	const json_t *held_by = json_object_get(features, "heldBackBy");
 	if (json_array_size(off) == 0) {
@@ -342,13 +344,13 @@ static void add_features(const struct tr_view *view, struct pr_text *out)
 		json_array_size(held_by) > 0 ? "\n" : "; troupe cluster upgrade turns them on\n");
 }
 
-void tr_table_add(const struct tr_view *view, bool groups, struct pr_text *out)
+void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_text *out)
 {
-	add_head(view, out);
-	add_members(view, out);
-	add_summary(view, out);
-	add_features(view, out);
+	add_head(topology, out);
+	add_members(topology, out);
+	add_summary(topology, out);
+	add_features(topology, out);
 	if (groups) {
-		add_groups(view, out);
+		add_groups(topology, out);
 	}
 }

@@ -111,98 +111,98 @@ static rt_err read_holders(const json_t *object, struct tr_group *out, struct rt
 	return RT_OK;
 }
 
-static rt_err read_view(struct tr_view *view, struct rt_errinfo *info)
+static rt_err read_view(struct tr_topology *topology, struct rt_errinfo *info)
 {
-	const struct number numbers[] = {{"version", &view->version},
-		{"coordinator", &view->coordinator}, {"term", &view->term},
-		{"replication", &view->replication}, {"shards", &view->shards},
-		{"movesMax", &view->moves_max}, {"deadAfterMs", &view->dead_after_ms},
-		{"moves", &view->moves}, {NULL, NULL}};
-	const json_t *nodes = json_object_get(view->root, "nodes");
-	const json_t *groups = json_object_get(view->root, "groups");
-	RT_TRY(read_numbers(view->root, numbers, "cluster", info));
-	RT_TRY(read_text(view->root, "cluster", &view->cluster, "cluster", info));
+	const struct number numbers[] = {{"version", &topology->version},
+		{"coordinator", &topology->coordinator}, {"term", &topology->term},
+		{"replication", &topology->replication}, {"shards", &topology->shards},
+		{"movesMax", &topology->moves_max}, {"deadAfterMs", &topology->dead_after_ms},
+		{"moves", &topology->moves}, {NULL, NULL}};
+	const json_t *nodes = json_object_get(topology->root, "nodes");
+	const json_t *groups = json_object_get(topology->root, "groups");
+	RT_TRY(read_numbers(topology->root, numbers, "cluster", info));
+	RT_TRY(read_text(topology->root, "cluster", &topology->cluster, "cluster", info));
 	if (!json_is_array(nodes) || !json_is_array(groups)) {
 		return not_as_expected("cluster", json_is_array(nodes) ? "groups" : "nodes", info);
 	}
-	view->members = calloc(json_array_size(nodes) + 1, sizeof(*view->members));
-	view->groups = calloc(json_array_size(groups) + 1, sizeof(*view->groups));
-	if (view->members == NULL || view->groups == NULL) {
+	topology->members = calloc(json_array_size(nodes) + 1, sizeof(*topology->members));
+	topology->groups = calloc(json_array_size(groups) + 1, sizeof(*topology->groups));
+	if (topology->members == NULL || topology->groups == NULL) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
-	view->member_count = json_array_size(nodes);
-	view->group_count = json_array_size(groups);
-	for (size_t i = 0; i < view->member_count; i++) {
-		RT_TRY(read_member(json_array_get(nodes, i), &view->members[i], info));
+	topology->member_count = json_array_size(nodes);
+	topology->group_count = json_array_size(groups);
+	for (size_t i = 0; i < topology->member_count; i++) {
+		RT_TRY(read_member(json_array_get(nodes, i), &topology->members[i], info));
 	}
-	for (size_t i = 0; i < view->group_count; i++) {
-		RT_TRY(read_group(json_array_get(groups, i), &view->groups[i], info));
-		RT_TRY(read_holders(json_array_get(groups, i), &view->groups[i], info));
+	for (size_t i = 0; i < topology->group_count; i++) {
+		RT_TRY(read_group(json_array_get(groups, i), &topology->groups[i], info));
+		RT_TRY(read_holders(json_array_get(groups, i), &topology->groups[i], info));
 	}
 	return RT_OK;
 }
 
-rt_err tr_view_read(struct rt_bytes json, struct tr_view *out, struct rt_errinfo *info)
+rt_err tr_topology_read(struct rt_bytes json, struct tr_topology *out, struct rt_errinfo *info)
 {
 	json_error_t error;
-	*out = (struct tr_view){.root = json_loadb((const char *)json.data, json.size,
-					JSON_REJECT_DUPLICATES, &error)};
+	*out = (struct tr_topology){.root = json_loadb((const char *)json.data, json.size,
+					    JSON_REJECT_DUPLICATES, &error)};
 	rt_err err = out->root != NULL ? read_view(out, info)
 				       : not_as_expected("no JSON", error.text, info);
 	if (err != RT_OK) {
-		tr_view_done(out);
+		tr_topology_done(out);
 	}
 	return err;
 }
 
-void tr_view_done(struct tr_view *view)
+void tr_topology_done(struct tr_topology *topology)
 {
-	for (size_t i = 0; i < view->group_count; i++) {
-		free(view->groups[i].replicas);
-		free(view->groups[i].target);
+	for (size_t i = 0; i < topology->group_count; i++) {
+		free(topology->groups[i].replicas);
+		free(topology->groups[i].target);
 	}
-	free(view->members);
-	free(view->groups);
-	json_decref(view->root);
-	*view = (struct tr_view){0};
+	free(topology->members);
+	free(topology->groups);
+	json_decref(topology->root);
+	*topology = (struct tr_topology){0};
 }
 
 /* ---- looking ---- */
 
-const struct tr_member *tr_view_member(const struct tr_view *view, uint64_t node)
+const struct tr_member *tr_topology_member(const struct tr_topology *topology, uint64_t node)
 {
-	for (size_t i = 0; i < view->member_count; i++) {
-		if (view->members[i].node == node) {
-			return &view->members[i];
+	for (size_t i = 0; i < topology->member_count; i++) {
+		if (topology->members[i].node == node) {
+			return &topology->members[i];
 		}
 	}
 	return NULL;
 }
 
 /* "1 (n1), 2 (n2)" as far as there is room. */
-static void list_members(const struct tr_view *view, char *out, size_t room)
+static void list_members(const struct tr_topology *topology, char *out, size_t capacity)
 {
 	size_t used = 0;
 	out[0] = '\0';
-	for (size_t i = 0; i < view->member_count && used < room; i++) {
-		const struct tr_member *member = &view->members[i];
-		used += (size_t)snprintf(out + used, room - used, "%s%" PRIu64 "%s%s%s",
+	for (size_t i = 0; i < topology->member_count && used < capacity; i++) {
+		const struct tr_member *member = &topology->members[i];
+		used += (size_t)snprintf(out + used, capacity - used, "%s%" PRIu64 "%s%s%s",
 			i > 0 ? ", " : "", member->node, member->name[0] != '\0' ? " (" : "",
 			member->name, member->name[0] != '\0' ? ")" : "");
 	}
 }
 
 /* A name can be used again when its first node has left: the node that is still there wins. */
-const struct tr_member *tr_view_find(
-	const struct tr_view *view, const char *word, struct rt_errinfo *info)
+const struct tr_member *tr_topology_find(
+	const struct tr_topology *topology, const char *word, struct rt_errinfo *info)
 {
 	uint64_t node = 0;
 	const struct tr_member *found = NULL;
 	if (cmd_text_number(word, &node)) {
-		found = tr_view_member(view, node);
+		found = tr_topology_member(topology, node);
 	} else {
-		for (size_t i = 0; i < view->member_count; i++) {
-			const struct tr_member *member = &view->members[i];
+		for (size_t i = 0; i < topology->member_count; i++) {
+			const struct tr_member *member = &topology->members[i];
 			bool same = strcmp(member->name, word) == 0;
 			if (same && (found == NULL || tr_member_is(found, "left"))) {
 				found = member;
@@ -211,26 +211,26 @@ const struct tr_member *tr_view_find(
 	}
 	if (found == NULL) {
 		char names[256];
-		list_members(view, names, sizeof(names));
+		list_members(topology, names, sizeof(names));
 		(void)rt_errinfo_set(info, RT_E_NOTFOUND,
 			"no node \"%.64s\" in this cluster; there are %s", word, names);
 	}
 	return found;
 }
 
-const struct tr_group *tr_view_shard(
-	const struct tr_view *view, const char *word, struct rt_errinfo *info)
+const struct tr_group *tr_topology_shard(
+	const struct tr_topology *topology, const char *word, struct rt_errinfo *info)
 {
-	for (size_t i = 0; i < view->group_count; i++) {
+	for (size_t i = 0; i < topology->group_count; i++) {
 		uint64_t shard = 0;
-		if (strcmp(view->groups[i].name, word) == 0 ||
-			(cmd_text_number(word, &shard) && view->groups[i].shard == shard)) {
-			return &view->groups[i];
+		if (strcmp(topology->groups[i].name, word) == 0 ||
+			(cmd_text_number(word, &shard) && topology->groups[i].shard == shard)) {
+			return &topology->groups[i];
 		}
 	}
 	(void)rt_errinfo_set(info, RT_E_NOTFOUND,
 		"no shard \"%.64s\" in this cluster; there are 0 to %" PRIu64 " and meta", word,
-		view->shards > 0 ? view->shards - 1 : 0);
+		topology->shards > 0 ? topology->shards - 1 : 0);
 	return NULL;
 }
 
@@ -275,11 +275,12 @@ bool tr_group_is_placed(const struct tr_group *group)
 	return true;
 }
 
-size_t tr_group_sound(const struct tr_view *view, const struct tr_group *group)
+size_t tr_group_reachable_voters(const struct tr_topology *topology, const struct tr_group *group)
 {
 	size_t count = 0;
 	for (size_t i = 0; i < group->replica_count; i++) {
-		const struct tr_member *member = tr_view_member(view, group->replicas[i].node);
+		const struct tr_member *member =
+			tr_topology_member(topology, group->replicas[i].node);
 		count += group->replicas[i].voter && member != NULL && member->reachable ? 1 : 0;
 	}
 	return count;
@@ -292,13 +293,13 @@ static bool is_close(uint64_t least, uint64_t most)
 	return most - least <= (slack < 1 ? 1 : slack);
 }
 
-static bool members_are_even(const struct tr_view *view, size_t nodes)
+static bool members_are_even(const struct tr_topology *topology, size_t nodes)
 {
 	uint64_t least_replicas = UINT64_MAX, most_replicas = 0;
 	uint64_t least_leaders = UINT64_MAX, most_leaders = 0;
 	size_t up = 0;
-	for (size_t i = 0; i < view->member_count; i++) {
-		const struct tr_member *member = &view->members[i];
+	for (size_t i = 0; i < topology->member_count; i++) {
+		const struct tr_member *member = &topology->members[i];
 		if (!tr_member_is(member, "up") || !member->reachable) {
 			continue;
 		}
@@ -313,32 +314,32 @@ static bool members_are_even(const struct tr_view *view, size_t nodes)
 	       is_close(least_leaders, most_leaders);
 }
 
-bool tr_view_tells_heard(const struct tr_view *view)
+bool tr_topology_has_heard_ms(const struct tr_topology *topology)
 {
-	for (size_t i = 0; i < view->group_count; i++) {
-		if (view->groups[i].replica_count > 0) {
-			return view->groups[i].replicas[0].has_heard_ms;
+	for (size_t i = 0; i < topology->group_count; i++) {
+		if (topology->groups[i].replica_count > 0) {
+			return topology->groups[i].replicas[0].has_heard_ms;
 		}
 	}
 	return true;
 }
 
-uint64_t tr_view_copies(const struct tr_view *view, size_t nodes)
+uint64_t tr_topology_replicas(const struct tr_topology *topology, size_t nodes)
 {
-	return view->replication < nodes ? view->replication : nodes;
+	return topology->replication < nodes ? topology->replication : nodes;
 }
 
-bool tr_view_is_even(const struct tr_view *view, size_t nodes)
+bool tr_topology_is_balanced(const struct tr_topology *topology, size_t nodes)
 {
-	uint64_t copies = tr_view_copies(view, nodes);
-	for (size_t i = 0; i < view->group_count; i++) {
-		const struct tr_group *group = &view->groups[i];
+	uint64_t copies = tr_topology_replicas(topology, nodes);
+	for (size_t i = 0; i < topology->group_count; i++) {
+		const struct tr_group *group = &topology->groups[i];
 		bool led = group->leader != 0 &&
 			   (group->preferred == 0 || group->preferred == group->leader);
 		if (!led || !tr_group_is_placed(group) || group->target_count < copies) {
 			return false;
 		}
 	}
-	return view->group_count == view->shards + 1 && view->moves == 0 &&
-	       members_are_even(view, nodes);
+	return topology->group_count == topology->shards + 1 && topology->moves == 0 &&
+	       members_are_even(topology, nodes);
 }

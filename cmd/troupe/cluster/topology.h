@@ -1,7 +1,7 @@
 /*
  * topology.h - the cluster as its coordinator says it is: the JSON of "status", read and judged.
  *
- * Memory:  a view owns its JSON and its arrays; strings and members are borrowed until tr_view_done.
+ * Memory:  a view owns its JSON and its arrays; strings and members are borrowed until tr_topology_done.
  * Threads: one.
  * Failure: bytes of a node are checked whole; a view is there whole or not at all.
  */
@@ -46,7 +46,7 @@ struct tr_group {
 	size_t target_count;
 };
 
-struct tr_view {
+struct tr_topology {
 	json_t *root;
 	const char *cluster;
 	uint64_t version, coordinator, term, replication, shards, moves_max, dead_after_ms, moves;
@@ -57,17 +57,18 @@ struct tr_view {
 };
 
 /* RT_E_PROTO: info says what is missing. */
-RT_NODISCARD rt_err tr_view_read(
-	struct rt_bytes json, struct tr_view *out, struct rt_errinfo *info);
-void tr_view_done(struct tr_view *view); /* zeroed is a no-op */
+RT_NODISCARD rt_err tr_topology_read(
+	struct rt_bytes json, struct tr_topology *out, struct rt_errinfo *info);
+void tr_topology_done(struct tr_topology *topology); /* zeroed is a no-op */
 
-const struct tr_member *tr_view_member(const struct tr_view *view, uint64_t node); /* or NULL */
+const struct tr_member *tr_topology_member(
+	const struct tr_topology *topology, uint64_t node); /* or NULL */
 /* By number or name. NULL: info says which there are. */
-const struct tr_member *tr_view_find(
-	const struct tr_view *view, const char *word, struct rt_errinfo *info);
+const struct tr_member *tr_topology_find(
+	const struct tr_topology *topology, const char *word, struct rt_errinfo *info);
 /* By number or "meta". NULL: info says why. */
-const struct tr_group *tr_view_shard(
-	const struct tr_view *view, const char *word, struct rt_errinfo *info);
+const struct tr_group *tr_topology_shard(
+	const struct tr_topology *topology, const char *word, struct rt_errinfo *info);
 
 bool tr_member_is(const struct tr_member *member, const char *state);
 bool tr_group_targets(const struct tr_group *group, uint64_t node);
@@ -76,14 +77,14 @@ const struct tr_replica *tr_group_replica(const struct tr_group *group, uint64_t
 /* The voters are the nodes that should hold it, and nothing is under way. */
 bool tr_group_is_placed(const struct tr_group *group);
 /* Voters that can be reached. */
-size_t tr_group_sound(const struct tr_view *view, const struct tr_group *group);
+size_t tr_group_reachable_voters(const struct tr_topology *topology, const struct tr_group *group);
 
 /* False: the coordinator is of a release that does not say when replicas were heard. */
-bool tr_view_tells_heard(const struct tr_view *view);
+bool tr_topology_has_heard_ms(const struct tr_topology *topology);
 /* How many replicas a group has with so many nodes. */
-uint64_t tr_view_copies(const struct tr_view *view, size_t nodes);
+uint64_t tr_topology_replicas(const struct tr_topology *topology, size_t nodes);
 /* So many nodes are up, each group is placed and has its preferred leader, and no node has much
  * more than another. */
-bool tr_view_is_even(const struct tr_view *view, size_t nodes);
+bool tr_topology_is_balanced(const struct tr_topology *topology, size_t nodes);
 
 #endif

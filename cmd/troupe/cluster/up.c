@@ -107,12 +107,12 @@ static void warn_of_others(const struct up *up)
 	}
 }
 
-static rt_err settle_ports(struct up *up, struct rt_errinfo *info)
+static rt_err up_assign_ports(struct up *up, struct rt_errinfo *info)
 {
 	struct tr_ports ports[TR_NODES_MAX];
 	char file[600];
 	snprintf(file, sizeof(file), "%s/ports", up->dir);
-	RT_TRY(tr_ports_settle(file, up->count, up->options->up.base_port, ports, info));
+	RT_TRY(tr_ports_assign(file, up->count, up->options->up.base_port, ports, info));
 	for (size_t i = 0; i < up->count; i++) {
 		struct up_node *node = &up->nodes[i];
 		size_t used = strlen(up->urls);
@@ -135,7 +135,7 @@ static rt_err up_prepare(struct up *up, struct rt_errinfo *info)
 		RT_TRY(name_node(up, (uint8_t)(i + 1), &up->nodes[i], info));
 	}
 	warn_of_others(up);
-	return settle_ports(up, info);
+	return up_assign_ports(up, info);
 }
 
 /* ---- events ---- */
@@ -154,7 +154,7 @@ static void say_ended(const struct up *up, const struct up_node *node)
 {
 	const struct tr_child *child = &node->child;
 	char ending[64];
-	tr_child_ending(child, ending, sizeof(ending));
+	tr_child_describe_exit(child, ending, sizeof(ending));
 	if (up->stops == 0) {
 		fprintf(stderr, "troupe: %s %s; %s has more%s%s\n", child->name, ending,
 			child->log_path, child->last[0] != '\0' ? ": " : "", child->last);
@@ -298,54 +298,56 @@ static bool start_all(struct up *up)
 
 /* ---- until the shards are spread ---- */
 
-static void say_progress(const struct tr_view *view, size_t nodes, char *text, size_t room)
+static void say_progress(
+	const struct tr_topology *topology, size_t nodes, char *text, size_t capacity)
 {
 	size_t reachable = 0, placed = 0, led = 0;
-	for (size_t i = 0; i < view->member_count; i++) {
-		reachable += view->members[i].reachable ? 1 : 0;
+	for (size_t i = 0; i < topology->member_count; i++) {
+		reachable += topology->members[i].reachable ? 1 : 0;
 	}
-	for (size_t i = 0; i < view->group_count; i++) {
-		const struct tr_group *group = &view->groups[i];
-		bool whole = group->target_count >= tr_view_copies(view, nodes);
+	for (size_t i = 0; i < topology->group_count; i++) {
+		const struct tr_group *group = &topology->groups[i];
+		bool whole = group->target_count >= tr_topology_replicas(topology, nodes);
 		placed += whole && tr_group_is_placed(group) ? 1 : 0;
 		led += group->leader != 0 && group->leader == group->preferred ? 1 : 0;
 	}
-	snprintf(text, room,
+	snprintf(text, capacity,
 		"%zu of %zu nodes are reachable; of %zu groups %zu have all replicas, %zu are led "
 		"by who should",
-		reachable, nodes, view->group_count, placed, led);
+		reachable, nodes, topology->group_count, placed, led);
 }
 
 /* True: all is spread. False: not yet; text says how far it is. */
-static bool up_look(
-	struct troupe_client *client, size_t nodes, struct tr_view *view, char *text, size_t room)
+static bool up_look(struct troupe_client *client, size_t nodes, struct tr_topology *topology,
+	char *text, size_t capacity)
 {
 	struct troupe_call call = tr_cluster_call("status", "");
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
 	call.timeout_ms = LOOK_WITHIN_MS;
 	bool even = false;
-	tr_view_done(view);
+	tr_topology_done(topology);
 	if (troupe_client_call(client, &call, &answer) != TROUPE_OK) {
-		snprintf(text, room, "no status: %s",
+		snprintf(text, capacity, "no status: %s",
 			answer.error[0] != '\0' ? answer.error : troupe_code_name(answer.code));
-	} else if (tr_view_read(rt_bytes_of(answer.payload, answer.payload_size), view, &info) !=
-		   RT_OK) {
-		snprintf(text, room, "%.200s", info.text);
+	} else if (tr_topology_read(rt_bytes_of(answer.payload, answer.payload_size), topology,
+			   &info) != RT_OK) {
+		snprintf(text, capacity, "%.200s", info.text);
 	} else {
-		say_progress(view, nodes, text, room);
-		even = tr_view_is_even(view, nodes);
+		say_progress(topology, nodes, text, capacity);
+		even = tr_topology_is_balanced(topology, nodes);
 	}
 	troupe_answer_free(&answer);
 	return even;
 }
 
-static bool wait_even(struct up *up, struct troupe_client *client, struct tr_view *view)
+static bool up_wait_balanced(
+	struct up *up, struct troupe_client *client, struct tr_topology *topology)
 {
 	uint64_t deadline = rt_clock_now_ms() + EVEN_WITHIN_MS;
 	char text[300] = "", last[300] = "";
 	while (up->stops == 0 && up_running(up) > 0) {
-		if (up_look(client, up->count, view, text, sizeof(text))) {
+		if (up_look(client, up->count, topology, text, sizeof(text))) {
 			return true;
 		}
 		if (strcmp(text, last) != 0) {
@@ -355,7 +357,7 @@ static bool wait_even(struct up *up, struct troupe_client *client, struct tr_vie
 		if (rt_clock_now_ms() >= deadline) {
 			fprintf(stderr, "troupe: the shards are not spread evenly after %u s\n",
 				EVEN_WITHIN_MS / 1000);
-			return view->root != NULL;
+			return topology->root != NULL;
 		}
 		up_pump(up, LOOK_EVERY_MS);
 	}
@@ -364,24 +366,24 @@ static bool wait_even(struct up *up, struct troupe_client *client, struct tr_vie
 
 /* ---- what people see ---- */
 
-static void print_nodes(const struct up *up, const struct tr_view *view)
+static void print_nodes(const struct up *up, const struct tr_topology *topology)
 {
 	printf("%-5s  %-22s  %8s  %8s  %7s  %s\n", "NODE", "RPC", "PID", "REPLICAS", "LEADERS",
 		"LOG");
 	for (size_t i = 0; i < up->count; i++) {
 		const struct up_node *node = &up->nodes[i];
-		const struct tr_member *member = tr_view_find(view, node->child.name, NULL);
+		const struct tr_member *member = tr_topology_find(topology, node->child.name, NULL);
 		printf("%-5s  %-22s  %8d  %8" PRIu64 "  %7" PRIu64 "  %s\n", node->child.name,
 			node->rpc, (int)node->child.pid, member != NULL ? member->replicas : 0,
 			member != NULL ? member->leaders : 0, node->child.log_path);
 	}
 }
 
-static void print_screen(const struct up *up, const struct tr_view *view)
+static void up_print_banner(const struct up *up, const struct tr_topology *topology)
 {
 	printf("A cluster of %zu: %" PRIu64 " shards, %" PRIu64 " replicas of each, data in %s\n",
-		up->count, view->shards, tr_view_copies(view, up->count), up->dir);
-	print_nodes(up, view);
+		up->count, topology->shards, tr_topology_replicas(topology, up->count), up->dir);
+	print_nodes(up, topology);
 	printf("Try it in another terminal:\n"
 	       "  export TROUPE_URL=%s\n"
 	       "  troupe send account/alice Open\n"
@@ -440,18 +442,18 @@ static void catch_signals(struct up *up)
 static enum tr_exit up_serve(struct up *up)
 {
 	struct tr_options there = *up->options;
-	struct tr_view view = {0};
+	struct tr_topology topology = {0};
 	there.url = up->urls;
 	struct troupe_client *client = tr_client_open(&there);
 	if (client == NULL) {
 		return TR_UNAVAILABLE;
 	}
-	bool even = wait_even(up, client, &view);
+	bool even = up_wait_balanced(up, client, &topology);
 	troupe_client_close(client);
 	if (even) {
-		print_screen(up, &view);
+		up_print_banner(up, &topology);
 	}
-	tr_view_done(&view);
+	tr_topology_done(&topology);
 	while (even && up->stops == 0 && up_running(up) > 0) {
 		up_pump(up, UINT32_MAX / 4);
 	}

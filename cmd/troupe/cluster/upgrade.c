@@ -9,9 +9,9 @@ static json_int_t upgrade_number(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-static void upgrade_explain_node(const struct tr_view *view, json_int_t node)
+static void upgrade_explain_node(const struct tr_topology *topology, json_int_t node)
 {
-	const json_t *nodes = json_object_get(view->root, "nodes");
+	const json_t *nodes = json_object_get(topology->root, "nodes");
 	for (size_t i = 0; i < json_array_size(nodes); i++) {
 		const json_t *member = json_array_get(nodes, i);
 		const char *version = json_string_value(json_object_get(member, "version"));
@@ -30,15 +30,16 @@ static void upgrade_explain_node(const struct tr_view *view, json_int_t node)
 	}
 }
 
-static enum tr_exit upgrade_cluster(const struct tr_options *options, const struct tr_view *view)
+static enum tr_exit upgrade_cluster(
+	const struct tr_options *options, const struct tr_topology *topology)
 {
-	const json_t *features = json_object_get(view->root, "features");
+	const json_t *features = json_object_get(topology->root, "features");
 	const json_t *holding = json_object_get(features, "heldBackBy");
 	if (features == NULL) {
 		fprintf(stderr,
 			"troupe: node %" PRIu64 ", the coordinator, runs 0.7.0 or older: "
 			"upgrade every node first\n",
-			view->coordinator);
+			topology->coordinator);
 		return TR_REFUSED;
 	}
 	json_int_t level = upgrade_number(features, "supported");
@@ -47,7 +48,7 @@ static enum tr_exit upgrade_cluster(const struct tr_options *options, const stru
 		return TR_DONE;
 	}
 	for (size_t i = 0; i < json_array_size(holding); i++) {
-		upgrade_explain_node(view, json_integer_value(json_array_get(holding, i)));
+		upgrade_explain_node(topology, json_integer_value(json_array_get(holding, i)));
 	}
 	if (json_array_size(holding) > 0) {
 		return TR_REFUSED;
@@ -65,11 +66,11 @@ static enum tr_exit upgrade_cluster(const struct tr_options *options, const stru
 
 enum tr_exit tr_cluster_upgrade(const struct tr_options *options)
 {
-	struct tr_view view;
-	enum tr_exit code = tr_cluster_look(options, &view);
+	struct tr_topology topology;
+	enum tr_exit code = tr_cluster_fetch_once(options, &topology);
 	if (code == TR_DONE) {
-		code = upgrade_cluster(options, &view);
-		tr_view_done(&view);
+		code = upgrade_cluster(options, &topology);
+		tr_topology_done(&topology);
 	}
 	return code;
 }

@@ -8,64 +8,66 @@
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/watch.h"
 
-static enum tr_exit cli_orders_show(
+static enum tr_exit cli_projection_show(
 	const struct tr_options *options, const char *verb, json_t *args, tr_watch_add *add)
 {
-	struct tr_order order = tr_order_new(verb, args);
+	struct tr_projection_call order = tr_projection_call_new(verb, args);
 	const struct tr_watch watch = {.call = order.call, .add = add};
 	enum tr_exit code = tr_watch(options, &watch);
 	free(order.payload);
 	return code;
 }
 
-static rt_err cli_orders_add_standings(const struct tr_options *options, struct rt_bytes json,
+static rt_err cli_projection_add_models(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)options;
-	struct tr_standings standings;
-	RT_TRY(tr_standings_read(json, &standings, info));
-	tr_projection_table(&standings, out);
-	tr_standings_done(&standings);
+	struct tr_model_list models;
+	RT_TRY(tr_model_list_read(json, &models, info));
+	tr_projection_table(&models, out);
+	tr_model_list_done(&models);
 	return RT_OK;
 }
 
 enum tr_exit tr_projection_list(const struct tr_options *options)
 {
-	return cli_orders_show(options, "list", NULL, cli_orders_add_standings);
+	return cli_projection_show(options, "list", NULL, cli_projection_add_models);
 }
 
-static rt_err cli_orders_add_details(const struct tr_options *options, struct rt_bytes json,
+static rt_err cli_projection_add_details(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)options;
-	struct tr_standings standings;
-	RT_TRY(tr_standings_read(json, &standings, info));
-	tr_projection_details(&standings.items[0], out);
-	tr_standings_done(&standings);
+	struct tr_model_list models;
+	RT_TRY(tr_model_list_read(json, &models, info));
+	tr_projection_details(&models.items[0], out);
+	tr_model_list_done(&models);
 	return RT_OK;
 }
 
 enum tr_exit tr_projection_status(const struct tr_options *options)
 {
-	return cli_orders_show(options, "status", tr_order_args(options), cli_orders_add_details);
+	return cli_projection_show(
+		options, "status", tr_projection_args(options), cli_projection_add_details);
 }
 
-enum tr_exit tr_projection_order(const struct tr_options *options)
+enum tr_exit tr_projection_control(const struct tr_options *options)
 {
 	const char *verb = strchr(options->command->name, ' ') + 1;
-	return cli_orders_show(options, verb, tr_order_args(options), cli_orders_add_standings);
+	return cli_projection_show(
+		options, verb, tr_projection_args(options), cli_projection_add_models);
 }
 
 enum tr_exit tr_projection_drop_old(const struct tr_options *options)
 {
-	json_t *args = tr_order_args(options);
+	json_t *args = tr_projection_args(options);
 	if (options->all) {
 		json_object_set_new(args, "all", json_true());
 	}
-	return cli_orders_show(options, "drop-old", args, cli_orders_add_details);
+	return cli_projection_show(options, "drop-old", args, cli_projection_add_details);
 }
 
-static rt_err cli_orders_add_removed(const struct tr_options *options, struct rt_bytes json,
+static rt_err cli_projection_add_removed(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)json;
@@ -77,7 +79,8 @@ static rt_err cli_orders_add_removed(const struct tr_options *options, struct rt
 
 enum tr_exit tr_projection_remove(const struct tr_options *options)
 {
-	return cli_orders_show(options, "remove", tr_order_args(options), cli_orders_add_removed);
+	return cli_projection_show(
+		options, "remove", tr_projection_args(options), cli_projection_add_removed);
 }
 
 enum tr_exit tr_projection_reset(const struct tr_options *options)
@@ -89,19 +92,19 @@ enum tr_exit tr_projection_reset(const struct tr_options *options)
 					    : "--clear or --keep, not both");
 		return TR_USAGE;
 	}
-	json_t *args = tr_order_args(options);
-	if (!tr_order_to(options->to, args)) {
+	json_t *args = tr_projection_args(options);
+	if (!tr_projection_parse_to(options->to, args)) {
 		json_decref(args);
 		return TR_USAGE;
 	}
 	if (options->projection.clear || options->projection.keep) {
 		json_object_set_new(args, "clear", json_boolean(options->projection.clear));
 	}
-	return cli_orders_show(options, "reset", args, cli_orders_add_standings);
+	return cli_projection_show(options, "reset", args, cli_projection_add_models);
 }
 
 /* ---- parked events ---- */
-static rt_err cli_orders_add_parked(const struct tr_options *options, struct rt_bytes json,
+static rt_err cli_projection_add_parked(const struct tr_options *options, struct rt_bytes json,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	(void)options;
@@ -110,11 +113,11 @@ static rt_err cli_orders_add_parked(const struct tr_options *options, struct rt_
 
 enum tr_exit tr_projection_parked(const struct tr_options *options)
 {
-	json_t *args = tr_order_args(options);
+	json_t *args = tr_projection_args(options);
 	if (options->limit > 0) {
 		json_object_set_new(args, "limit", json_integer((json_int_t)options->limit));
 	}
-	return cli_orders_show(options, "parked", args, cli_orders_add_parked);
+	return cli_projection_show(options, "parked", args, cli_projection_add_parked);
 }
 
 /* "applied 3, failed 1" */
@@ -149,15 +152,15 @@ static enum tr_exit order_events(
 			verb, one ? ", not both" : "");
 		return TR_USAGE;
 	}
-	json_t *args = tr_order_args(options);
-	if (one && !tr_order_event(options->words[1], args)) {
+	json_t *args = tr_projection_args(options);
+	if (one && !tr_projection_parse_event(options->words[1], args)) {
 		json_decref(args);
 		return TR_USAGE;
 	}
 	if (options->all) {
 		json_object_set_new(args, "all", json_true());
 	}
-	return cli_orders_show(options, verb, args, add_counts);
+	return cli_projection_show(options, verb, args, add_counts);
 }
 
 enum tr_exit tr_projection_redrive(const struct tr_options *options)

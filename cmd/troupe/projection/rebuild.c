@@ -49,12 +49,12 @@ static void cli_rebuild_catch_leaving(void)
 
 /* ---- telling ---- */
 /* Each slot numbers its generations anew. A projection in workers has no slots. */
-static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_standing *standing)
+static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_model_status *model)
 {
 	if (strcmp(waiting->verb, "take-over") == 0) {
-		return standing->slot == 0 && strcmp(standing->state, "starting") != 0;
+		return model->slot == 0 && strcmp(model->state, "starting") != 0;
 	}
-	return standing->generation > waiting->before;
+	return model->generation > waiting->before;
 }
 
 static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebuild *rebuild)
@@ -73,55 +73,56 @@ static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebui
 }
 
 static enum tr_exit cli_rebuild_ended(
-	const struct waiting *waiting, const struct tr_standing *standing)
+	const struct waiting *waiting, const struct tr_model_status *model)
 {
 	const char *name = waiting->options->words[0];
 	if (waiting->terminal) {
 		tr_terminal_clear_progress();
 	}
-	if (standing->rebuild.failed) {
-		tr_terminal_error("%s: the rebuild ended: %s", name, standing->rebuild.last);
+	if (model->rebuild.failed) {
+		tr_terminal_error("%s: the rebuild ended: %s", name, model->rebuild.last);
 		return TR_REFUSED;
 	}
-	if (!cli_rebuild_is_live(waiting, standing)) {
+	if (!cli_rebuild_is_live(waiting, model)) {
 		fprintf(stderr, "troupe: %s: the rebuild was aborted\n", name);
 		return TR_REFUSED;
 	}
-	fprintf(stderr, "troupe: %s: generation %" PRIu64 " is live\n", name, standing->generation);
+	fprintf(stderr, "troupe: %s: generation %" PRIu64 " is live\n", name, model->generation);
 	return TR_DONE;
 }
 
 /* One look at it. */
-static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_standing *standing)
+static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_model_status *model)
 {
-	const struct tr_rebuild *rebuild = &standing->rebuild;
+	const struct tr_rebuild *rebuild = &model->rebuild;
 	if (rebuild->runs) {
 		cli_rebuild_say(waiting, rebuild);
 		waiting->looks++;
 		return TR_DONE;
 	}
 	/* The live one opens the new generation a moment after the builder is gone. */
-	if (!rebuild->failed && !cli_rebuild_is_live(waiting, standing) &&
+	if (!rebuild->failed && !cli_rebuild_is_live(waiting, model) &&
 		++waiting->ended_looks < SETTLE) {
 		return TR_DONE;
 	}
 	waiting->done = true;
-	return cli_rebuild_ended(waiting, standing);
+	return cli_rebuild_ended(waiting, model);
 }
 
 static enum tr_exit cli_rebuild_ask(
-	struct waiting *waiting, const char *verb, struct tr_standings *out)
+	struct waiting *waiting, const char *verb, struct tr_model_list *out)
 {
-	struct tr_order order = tr_order_new(verb, tr_order_args(waiting->options));
+	struct tr_projection_call order =
+		tr_projection_call_new(verb, tr_projection_args(waiting->options));
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_ask(waiting->options, waiting->client, &order.call, &answer);
-	if (code == TR_DONE && tr_standings_read(rt_bytes_of(answer.payload, answer.payload_size),
+	enum tr_exit code = tr_client_call(waiting->options, waiting->client, &order.call, &answer);
+	if (code == TR_DONE && tr_model_list_read(rt_bytes_of(answer.payload, answer.payload_size),
 				       out, &info) != RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);
 		code = TR_UNAVAILABLE;
 	} else if (code == TR_REFUSED) {
-		tr_say_refused(answer.error);
+		tr_print_refusal(answer.error);
 	}
 	troupe_answer_free(&answer);
 	free(order.payload);
@@ -130,14 +131,14 @@ static enum tr_exit cli_rebuild_ask(
 
 static enum tr_exit wait_for_it(struct waiting *waiting)
 {
-	struct tr_standings standings;
+	struct tr_model_list models;
 	enum tr_exit code = TR_DONE;
 	while (code == TR_DONE && !waiting->done) {
 		tr_pause_ms(LOOK_EVERY_MS);
-		code = cli_rebuild_ask(waiting, "status", &standings);
+		code = cli_rebuild_ask(waiting, "status", &models);
 		if (code == TR_DONE) {
-			code = cli_rebuild_see(waiting, &standings.items[0]);
-			tr_standings_done(&standings);
+			code = cli_rebuild_see(waiting, &models.items[0]);
+			tr_model_list_done(&models);
 		} else {
 			fprintf(stderr, "troupe: the rebuild goes on without us\n");
 		}
@@ -147,17 +148,17 @@ static enum tr_exit wait_for_it(struct waiting *waiting)
 
 static enum tr_exit rebuild_and_wait(struct waiting *waiting)
 {
-	struct tr_standings standings;
-	enum tr_exit code = cli_rebuild_ask(waiting, "status", &standings);
+	struct tr_model_list models;
+	enum tr_exit code = cli_rebuild_ask(waiting, "status", &models);
 	if (code == TR_DONE) {
-		waiting->before = standings.items[0].generation;
-		tr_standings_done(&standings);
-		code = cli_rebuild_ask(waiting, waiting->verb, &standings);
+		waiting->before = models.items[0].generation;
+		tr_model_list_done(&models);
+		code = cli_rebuild_ask(waiting, waiting->verb, &models);
 	}
 	if (code != TR_DONE) {
 		return code;
 	}
-	tr_standings_done(&standings);
+	tr_model_list_done(&models);
 	cli_rebuild_catch_leaving();
 	return wait_for_it(waiting);
 }
@@ -165,7 +166,7 @@ static enum tr_exit rebuild_and_wait(struct waiting *waiting)
 enum tr_exit tr_projection_rebuild(const struct tr_options *options)
 {
 	if (!options->wait) {
-		return tr_projection_order(options);
+		return tr_projection_control(options);
 	}
 	struct waiting waiting = {.options = options,
 		.client = tr_client_open(options),

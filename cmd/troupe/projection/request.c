@@ -6,7 +6,7 @@
 
 #include "runtime/base/instant.h"
 
-json_t *tr_order_args(const struct tr_options *options)
+json_t *tr_projection_args(const struct tr_options *options)
 {
 	json_t *args = json_object();
 	json_object_set_new(args, "projection", json_string(options->words[0]));
@@ -16,16 +16,17 @@ json_t *tr_order_args(const struct tr_options *options)
 	return args;
 }
 
-struct tr_order tr_order_new(const char *verb, json_t *args)
+struct tr_projection_call tr_projection_call_new(const char *verb, json_t *args)
 {
 	char *payload = args != NULL ? json_dumps(args, JSON_COMPACT) : strdup("{}");
 	json_decref(args);
-	return (struct tr_order){.call = {.kind = TROUPE_PROJECTION,
-					 .name = verb,
-					 .payload = payload,
-					 .payload_size = payload != NULL ? strlen(payload) : 0,
-					 .json = true,
-					 .expected = -1},
+	return (struct tr_projection_call){
+		.call = {.kind = TROUPE_PROJECTION,
+			.name = verb,
+			.payload = payload,
+			.payload_size = payload != NULL ? strlen(payload) : 0,
+			.json = true,
+			.expected = -1},
 		.payload = payload};
 }
 
@@ -42,7 +43,7 @@ static bool cli_ask_take_number(const char **at, json_int_t *out)
 	return good;
 }
 
-bool tr_order_event(const char *word, json_t *args)
+bool tr_projection_parse_event(const char *word, json_t *args)
 {
 	json_int_t shard = 0, offset = 0, index = 0;
 	const char *at = word;
@@ -70,7 +71,7 @@ static bool is_position(const char *word)
 	return token || (strchr(word, ':') != NULL && word[strspn(word, "0123456789:,")] == '\0');
 }
 
-bool tr_order_to(const char *word, json_t *args)
+bool tr_projection_parse_to(const char *word, json_t *args)
 {
 	uint64_t time_ms = 0;
 	if (rt_instant_parse(word, &time_ms)) {

@@ -21,7 +21,7 @@ struct tr_rebuild {
 	bool rate_known;
 };
 
-struct tr_standing {
+struct tr_model_status {
 	const char *name, *state, *error, *instance, *position;
 	uint64_t version, generation, instances, shards, shard_count;
 	uint64_t lag_events, lag_ms, applied, parked;
@@ -34,15 +34,15 @@ struct tr_standing {
 	const json_t *owners;
 };
 
-struct tr_standings {
+struct tr_model_list {
 	json_t *root;
-	struct tr_standing *items;
+	struct tr_model_status *items;
 	size_t count;
 };
 
 /* {"projections":[...]} or one of them. RT_E_PROTO: it is neither. */
-RT_NODISCARD rt_err tr_standings_read(
-	struct rt_bytes json, struct tr_standings *out, struct rt_errinfo *info);
-void tr_standings_done(struct tr_standings *standings);
+RT_NODISCARD rt_err tr_model_list_read(
+	struct rt_bytes json, struct tr_model_list *out, struct rt_errinfo *info);
+void tr_model_list_done(struct tr_model_list *models);
 
 #endif

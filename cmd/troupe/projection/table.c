@@ -67,7 +67,7 @@ static void add_wrapped(const char *label, const char *words, struct pr_text *ou
 			pr_text_str(out, " ");
 			column++;
 		}
-		tr_plain_add(out, rt_bytes_of(words, size));
+		tr_escape_add(out, rt_bytes_of(words, size));
 		column += size;
 		words += size + strspn(words + size, " \n");
 	}
@@ -107,25 +107,25 @@ void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct 
 }
 
 /* ---- how they stand ---- */
-static void add_below(const struct tr_standing *standing, struct pr_text *out)
+static void add_below(const struct tr_model_status *model, struct pr_text *out)
 {
-	const struct tr_rebuild *rebuild = &standing->rebuild;
-	if (standing->database[0] != '\0') {
-		add_wrapped("  in workers, for ", standing->database, out);
+	const struct tr_rebuild *rebuild = &model->rebuild;
+	if (model->database[0] != '\0') {
+		add_wrapped("  in workers, for ", model->database, out);
 	}
-	if (standing->slot > 0) {
+	if (model->slot > 0) {
 		pr_text_printf(out,
 			"  stored as %s@%" PRIu64 ", beside the view of another cluster\n",
-			standing->name, standing->slot);
+			model->name, model->slot);
 	}
-	if (standing->stopped_event[0] != '\0') {
-		add_wrapped("  at: ", standing->stopped_event, out);
+	if (model->stopped_event[0] != '\0') {
+		add_wrapped("  at: ", model->stopped_event, out);
 	}
-	if (standing->error[0] != '\0') {
-		add_wrapped(standing->in_workers && strcmp(standing->state, "running") == 0
+	if (model->error[0] != '\0') {
+		add_wrapped(model->in_workers && strcmp(model->state, "running") == 0
 				    ? "  last error: "
 				    : "  error: ",
-			standing->error, out);
+			model->error, out);
 	}
 	if (rebuild->runs) {
 		pr_text_printf(out, "  rebuild: generation %" PRIu64 " %s, ", rebuild->generation,
@@ -142,20 +142,19 @@ static void add_below(const struct tr_standing *standing, struct pr_text *out)
 }
 
 static void projection_table_add_line(
-	const struct tr_standing *standing, int name, int state, struct pr_text *out)
+	const struct tr_model_status *model, int name, int state, struct pr_text *out)
 {
 	char shards[32];
-	snprintf(shards, sizeof(shards), "%" PRIu64 "/%" PRIu64, standing->shards,
-		standing->shard_count);
+	snprintf(shards, sizeof(shards), "%" PRIu64 "/%" PRIu64, model->shards, model->shard_count);
 	pr_text_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3" PRIu64 "\n", name,
-		standing->name, state, standing->state,
-		standing->lag_known ? projection_table_with_commas(standing->lag_events).text : "?",
-		standing->lag_known ? projection_table_with_commas(standing->lag_ms).text : "?",
-		standing->in_workers
+		model->name, state, model->state,
+		model->lag_known ? projection_table_with_commas(model->lag_events).text : "?",
+		model->lag_known ? projection_table_with_commas(model->lag_ms).text : "?",
+		model->in_workers
 			? "-"
-			: projection_table_with_commas(projection_table_whole(standing->rate)).text,
-		projection_table_with_commas(standing->parked).text, shards, standing->generation);
-	add_below(standing, out);
+			: projection_table_with_commas(projection_table_whole(model->rate)).text,
+		projection_table_with_commas(model->parked).text, shards, model->generation);
+	add_below(model, out);
 }
 
 static int width_of(int width, const char *word, int most)
@@ -165,21 +164,21 @@ static int width_of(int width, const char *word, int most)
 	return size > width ? size : width;
 }
 
-void tr_projection_table(const struct tr_standings *standings, struct pr_text *out)
+void tr_projection_table(const struct tr_model_list *models, struct pr_text *out)
 {
 	int name = (int)strlen("PROJECTION"), state = (int)strlen("running");
-	if (standings->count == 0) {
+	if (models->count == 0) {
 		pr_text_str(out, "no projections run there\n");
 		return;
 	}
-	for (size_t i = 0; i < standings->count; i++) {
-		name = width_of(name, standings->items[i].name, NAME_WIDTH_MAX);
-		state = width_of(state, standings->items[i].state, NAME_WIDTH_MAX);
+	for (size_t i = 0; i < models->count; i++) {
+		name = width_of(name, models->items[i].name, NAME_WIDTH_MAX);
+		state = width_of(state, models->items[i].state, NAME_WIDTH_MAX);
 	}
 	pr_text_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3s\n", name, "PROJECTION",
 		state, "STATE", "LAG EVENTS", "LAG MS", "EVENTS/S", "PARKED", "SHARDS", "GEN");
-	for (size_t i = 0; i < standings->count; i++) {
-		projection_table_add_line(&standings->items[i], name, state, out);
+	for (size_t i = 0; i < models->count; i++) {
+		projection_table_add_line(&models->items[i], name, state, out);
 	}
 }
 
@@ -190,29 +189,29 @@ static void projection_table_add_size(const char *what, uint64_t bytes, struct p
 	}
 }
 
-static void projection_table_add_own(const struct tr_standing *standing, struct pr_text *out)
+static void projection_table_add_own(const struct tr_model_status *model, struct pr_text *out)
 {
 	pr_text_printf(out,
 		"  rate        %s events/s; %s since the process began\n"
 		"  parked      %s\n"
 		"  generation  %" PRIu64 "\n"
 		"  shards      %" PRIu64 " of %" PRIu64 ", instance %s of %" PRIu64 "\n",
-		projection_table_with_commas(projection_table_whole(standing->rate)).text,
-		projection_table_with_commas(standing->applied).text,
-		projection_table_with_commas(standing->parked).text, standing->generation,
-		standing->shards, standing->shard_count, standing->instance, standing->instances);
-	projection_table_add_size("size", standing->bytes, out);
-	projection_table_add_size("old size", standing->old_bytes, out);
-	projection_table_add_size("new size", standing->rebuild_bytes, out);
-	projection_table_add_size("other slots", standing->other_bytes, out);
+		projection_table_with_commas(projection_table_whole(model->rate)).text,
+		projection_table_with_commas(model->applied).text,
+		projection_table_with_commas(model->parked).text, model->generation, model->shards,
+		model->shard_count, model->instance, model->instances);
+	projection_table_add_size("size", model->bytes, out);
+	projection_table_add_size("old size", model->old_bytes, out);
+	projection_table_add_size("new size", model->rebuild_bytes, out);
+	projection_table_add_size("other slots", model->other_bytes, out);
 }
 
-static void projection_table_add_workers(const struct tr_standing *standing, struct pr_text *out)
+static void projection_table_add_workers(const struct tr_model_status *model, struct pr_text *out)
 {
 	pr_text_printf(out, "  applied     %s\n  parked      %s\n  generation  %" PRIu64 "\n",
-		projection_table_with_commas(standing->applied).text,
-		projection_table_with_commas(standing->parked).text, standing->generation);
-	tr_owners_add(standing->owners, "  worker      ", out);
+		projection_table_with_commas(model->applied).text,
+		projection_table_with_commas(model->parked).text, model->generation);
+	tr_owners_add(model->owners, "  worker      ", out);
 }
 
 void tr_owners_add(const json_t *owners, const char *label, struct pr_text *out)
@@ -221,9 +220,9 @@ void tr_owners_add(const json_t *owners, const char *label, struct pr_text *out)
 		const json_t *owner = json_array_get(owners, i);
 		json_int_t shards = json_integer_value(json_object_get(owner, "shards"));
 		pr_text_str(out, label);
-		tr_plain_add(out, rt_bytes_str(cmd_text_of(owner, "worker")));
+		tr_escape_add(out, rt_bytes_str(cmd_text_of(owner, "worker")));
 		pr_text_str(out, cmd_text_of(owner, "label")[0] != '\0' ? ", release " : "");
-		tr_plain_add(out, rt_bytes_str(cmd_text_of(owner, "label")));
+		tr_escape_add(out, rt_bytes_str(cmd_text_of(owner, "label")));
 		if (shards > 0) {
 			pr_text_printf(out, ", %" JSON_INTEGER_FORMAT " shard%s\n", shards,
 				shards == 1 ? "" : "s");
@@ -233,28 +232,27 @@ void tr_owners_add(const json_t *owners, const char *label, struct pr_text *out)
 	}
 }
 
-void tr_projection_details(const struct tr_standing *standing, struct pr_text *out)
+void tr_projection_details(const struct tr_model_status *model, struct pr_text *out)
 {
 	pr_text_printf(out, "%s, version %" PRIu64 "\n  state       %s%s\n  lag         ",
-		standing->name, standing->version, standing->state,
-		standing->caught_up ? "" : ", catching up");
-	if (standing->lag_known) {
+		model->name, model->version, model->state, model->caught_up ? "" : ", catching up");
+	if (model->lag_known) {
 		pr_text_printf(out, "%s events, %s ms\n",
-			projection_table_with_commas(standing->lag_events).text,
-			projection_table_with_commas(standing->lag_ms).text);
+			projection_table_with_commas(model->lag_events).text,
+			projection_table_with_commas(model->lag_ms).text);
 	} else {
 		pr_text_str(out, "unknown\n");
 	}
-	if (standing->in_workers) {
-		projection_table_add_workers(standing, out);
+	if (model->in_workers) {
+		projection_table_add_workers(model, out);
 	} else {
-		projection_table_add_own(standing, out);
+		projection_table_add_own(model, out);
 	}
-	if (standing->rebuild.last[0] != '\0') {
-		pr_text_printf(out, "  rebuilt     %.200s\n", standing->rebuild.last);
+	if (model->rebuild.last[0] != '\0') {
+		pr_text_printf(out, "  rebuilt     %.200s\n", model->rebuild.last);
 	}
-	add_below(standing, out);
-	pr_text_printf(out, "  position    %s\n", standing->position);
+	add_below(model, out);
+	pr_text_printf(out, "  position    %s\n", model->position);
 }
 
 /* ---- parked events ---- */
@@ -274,7 +272,7 @@ static void projection_table_add_parked(const json_t *event, struct pr_text *out
 		projection_table_number(event, "index"), cmd_text_of(event, "type"),
 		cmd_text_of(event, "id"), projection_table_number(event, "seq"),
 		cmd_text_of(event, "event"), time);
-	tr_plain_add(out, rt_bytes_of(line.data, line.size));
+	tr_escape_add(out, rt_bytes_of(line.data, line.size));
 	pr_text_clear(&line);
 	pr_text_printf(out, "\n  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
 	add_wrapped("", cmd_text_of(event, "error"), out);
@@ -282,7 +280,7 @@ static void projection_table_add_parked(const json_t *event, struct pr_text *out
 		json_dumps(json_object_get(event, "payload"), JSON_COMPACT | JSON_ENCODE_ANY);
 	if (payload != NULL) {
 		pr_text_str(out, "  ");
-		tr_plain_add(out, rt_bytes_of(payload, strnlen(payload, TR_TABLE_COLUMNS - 6)));
+		tr_escape_add(out, rt_bytes_of(payload, strnlen(payload, TR_TABLE_COLUMNS - 6)));
 		pr_text_str(out, strlen(payload) > TR_TABLE_COLUMNS - 6 ? "...\n" : "\n");
 	}
 	free(payload);

@@ -11,9 +11,9 @@
 #define TR_TABLE_COLUMNS 120u
 
 /* A line for each, and lines below it for what is wrong and for a rebuild. */
-void tr_projection_table(const struct tr_standings *standings, struct pr_text *out);
+void tr_projection_table(const struct tr_model_list *models, struct pr_text *out);
 /* All that is known of one. */
-void tr_projection_details(const struct tr_standing *standing, struct pr_text *out);
+void tr_projection_details(const struct tr_model_status *model, struct pr_text *out);
 
 /* How far it is: "40.0 %, 4,000 of 10,000 events, 2,000/s, 3 s left". */
 void tr_projection_progress(const struct tr_rebuild *rebuild, struct pr_text *out);

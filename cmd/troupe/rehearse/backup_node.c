@@ -19,7 +19,7 @@ static bool restored_run(struct tr_rehearsal *rehearsal, const char *const *argv
 		const int status = process->child.status;
 		(void)tr_subprocess_stop(process, 0, 0);
 		if (status != 0) {
-			tr_child_ending(&process->child, how, sizeof(how));
+			tr_child_describe_exit(&process->child, how, sizeof(how));
 			tr_subprocess_print_tail(process);
 			tr_rehearsal_fail(rehearsal,
 				WEXITSTATUS(status) == TR_USAGE ? TR_USAGE : TR_UNAVAILABLE,
@@ -29,7 +29,7 @@ static bool restored_run(struct tr_rehearsal *rehearsal, const char *const *argv
 	return rehearsal->failure == TR_DONE;
 }
 
-bool tr_restored_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8])
+bool tr_backup_node_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8])
 {
 	char trouped[PATH_MAX], peers[TR_SOCKET_PATH + 8];
 	tr_child_find_trouped(NULL, trouped, sizeof(trouped));
@@ -43,7 +43,7 @@ bool tr_restored_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PA
 	       restored_run(rehearsal, node, trouped);
 }
 
-void tr_restored_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type)
+void tr_backup_node_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type)
 {
 	Troupe__Work__Hello hello = TROUPE__WORK__HELLO__INIT;
 	struct tr_request *request = &rehearsal->declaration;

@@ -48,7 +48,7 @@ static bool rehearse_check_options(struct tr_rehearsal *rehearsal, struct sample
 			"python "
 			"app.py, or --module FILE.so");
 	} else if (options->rehearse.backup != NULL &&
-		   (options->url != NULL || options->reach.data != NULL)) {
+		   (options->url != NULL || options->endpoint.data != NULL)) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
 			"--backup and %s name a source each; give one",
 			options->url != NULL ? "--url" : "--data");
@@ -90,13 +90,13 @@ static bool rehearse_check_types(struct tr_rehearsal *rehearsal)
 /* ---- directories ---- */
 
 /* In TMPDIR, unless that is too long for `out` or cannot stand in a URL. */
-static bool rehearse_make_directory(struct tr_rehearsal *rehearsal, char *out, size_t room)
+static bool rehearse_make_directory(struct tr_rehearsal *rehearsal, char *out, size_t capacity)
 {
 	const char *parent = getenv("TMPDIR"); /* NOLINT(concurrency-mt-unsafe): no threads yet */
 	if (parent == NULL || parent[0] != '/' ||
 		(out == rehearsal->sockets && strpbrk(parent, ",%?# ") != NULL) ||
-		snprintf(out, room, "%s/troupe-rehearsal-XXXXXX", parent) >= (int)room) {
-		snprintf(out, room, "/tmp/troupe-rehearsal-XXXXXX");
+		snprintf(out, capacity, "%s/troupe-rehearsal-XXXXXX", parent) >= (int)capacity) {
+		snprintf(out, capacity, "/tmp/troupe-rehearsal-XXXXXX");
 	}
 	if (mkdtemp(out) == NULL) {
 		tr_rehearsal_fail(rehearsal, TR_UNAVAILABLE, "cannot make %s: %m", out);
@@ -126,7 +126,7 @@ static bool rehearse_open_source(struct tr_rehearsal *rehearsal)
 	struct tr_options options = *rehearsal->options;
 	if (options.rehearse.backup != NULL) {
 		if (!rehearse_make_directory(rehearsal, rehearsal->data, sizeof(rehearsal->data)) ||
-			!tr_restored_start(rehearsal, url)) {
+			!tr_backup_node_start(rehearsal, url)) {
 			return false;
 		}
 		options.url = url;
@@ -299,7 +299,7 @@ static bool rehearse_plan(
 		return false;
 	}
 	if (stored == NULL && rehearsal->options->rehearse.backup != NULL) {
-		tr_restored_declare(rehearsal, plan->types[TR_NEW]);
+		tr_backup_node_declare(rehearsal, plan->types[TR_NEW]);
 	}
 	rehearsal->report.expected += wanted;
 	return true;

@@ -15,21 +15,21 @@
 
 static const uint8_t greeting[GREETING_BYTES] = {0, 'S', 'P', 0, 0, 0x31, 0, 0};
 
-rt_err tr_carrier_open(struct tr_carrier *carrier, const char *path, struct rt_errinfo *info)
+rt_err tr_ipc_server_open(struct tr_ipc_server *server, const char *path, struct rt_errinfo *info)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
 	for (uint32_t i = 0; i < TR_PEERS_MAX; i++) {
-		carrier->peers[i] = (struct tr_peer){.fd = -1};
+		server->peers[i] = (struct tr_peer){.fd = -1};
 	}
-	carrier->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (carrier->listener < 0) {
+	server->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (server->listener < 0) {
 		return rt_errinfo_set(info, RT_E_IO, "cannot make a socket: %m");
 	}
-	if (bind(carrier->listener, (struct sockaddr *)&address, sizeof(address)) != 0 ||
-		listen(carrier->listener, TR_PEERS_MAX) != 0) {
+	if (bind(server->listener, (struct sockaddr *)&address, sizeof(address)) != 0 ||
+		listen(server->listener, TR_PEERS_MAX) != 0) {
 		rt_errinfo_set(info, RT_E_IO, "cannot listen at %s: %m", path);
-		close(carrier->listener);
+		close(server->listener);
 		return RT_E_IO;
 	}
 	return RT_OK;
@@ -45,17 +45,17 @@ static void peer_close(struct tr_peer *peer)
 	*peer = (struct tr_peer){.fd = -1};
 }
 
-void tr_carrier_disconnect(struct tr_carrier *carrier)
+void tr_ipc_server_disconnect(struct tr_ipc_server *server)
 {
 	for (uint32_t i = 0; i < TR_PEERS_MAX; i++) {
-		peer_close(&carrier->peers[i]);
+		peer_close(&server->peers[i]);
 	}
 }
 
-void tr_carrier_close(struct tr_carrier *carrier)
+void tr_ipc_server_close(struct tr_ipc_server *server)
 {
-	tr_carrier_disconnect(carrier);
-	close(carrier->listener);
+	tr_ipc_server_disconnect(server);
+	close(server->listener);
 }
 
 /* A failure shows at the next read. */
@@ -73,7 +73,7 @@ static void peer_flush(struct tr_peer *peer)
 	}
 }
 
-void tr_carrier_answer(
+void tr_ipc_server_answer(
 	struct tr_peer *peer, uint32_t request, const struct pr_answer *answers, size_t count)
 {
 	size_t size = sizeof(request);
@@ -81,7 +81,7 @@ void tr_carrier_answer(
 		size += pr_answer_size(&answers[i]);
 	}
 	const uint64_t length = htobe64(size);
-	uint8_t *at = tr_buffer_room(&peer->out, HEAD_BYTES + size);
+	uint8_t *at = tr_buffer_reserve(&peer->out, HEAD_BYTES + size);
 	at[0] = 1;
 	memcpy(at + 1, &length, sizeof(length));
 	memcpy(at + HEAD_BYTES, &request, sizeof(request));
@@ -94,7 +94,7 @@ void tr_carrier_answer(
 }
 
 /* Hands on the messages that are whole. False: the peer does not speak the protocol. */
-static bool peer_deliver(struct tr_carrier *carrier, struct tr_peer *peer)
+static bool peer_deliver(struct tr_ipc_server *server, struct tr_peer *peer)
 {
 	size_t taken = 0;
 	if (!peer->greeted && peer->in.size >= GREETING_BYTES) {
@@ -117,7 +117,7 @@ static bool peer_deliver(struct tr_carrier *carrier, struct tr_peer *peer)
 			break;
 		}
 		memcpy(&request, at + HEAD_BYTES, sizeof(request));
-		carrier->received(carrier, peer, request,
+		server->received(server, peer, request,
 			rt_bytes_of(at + HEAD_BYTES + sizeof(request), size - sizeof(request)));
 		taken += HEAD_BYTES + size;
 	}
@@ -127,24 +127,24 @@ static bool peer_deliver(struct tr_carrier *carrier, struct tr_peer *peer)
 }
 
 /* False: the connection has ended. */
-static bool peer_read(struct tr_carrier *carrier, struct tr_peer *peer)
+static bool peer_read(struct tr_ipc_server *server, struct tr_peer *peer)
 {
-	ssize_t size = read(peer->fd, tr_buffer_room(&peer->in, READ_BYTES), READ_BYTES);
+	ssize_t size = read(peer->fd, tr_buffer_reserve(&peer->in, READ_BYTES), READ_BYTES);
 	if (size <= 0) {
 		return size < 0 && (errno == EAGAIN || errno == EINTR);
 	}
 	peer->in.size += (size_t)size;
-	return peer_deliver(carrier, peer);
+	return peer_deliver(server, peer);
 }
 
-static void carrier_accept(struct tr_carrier *carrier)
+static void server_accept(struct tr_ipc_server *server)
 {
-	int fd = accept4(carrier->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+	int fd = accept4(server->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 	for (uint32_t i = 0; fd >= 0 && i < TR_PEERS_MAX; i++) {
-		struct tr_peer *peer = &carrier->peers[i];
+		struct tr_peer *peer = &server->peers[i];
 		if (peer->fd < 0) {
 			peer->fd = fd;
-			memcpy(tr_buffer_room(&peer->out, GREETING_BYTES), greeting,
+			memcpy(tr_buffer_reserve(&peer->out, GREETING_BYTES), greeting,
 				GREETING_BYTES);
 			peer->out.size = GREETING_BYTES;
 			return;
@@ -155,29 +155,29 @@ static void carrier_accept(struct tr_carrier *carrier)
 	}
 }
 
-void tr_carrier_watch(const struct tr_carrier *carrier, struct pollfd out[TR_CARRIER_FDS])
+void tr_ipc_server_watch(const struct tr_ipc_server *server, struct pollfd out[TR_IPC_SERVER_FDS])
 {
 	for (uint32_t i = 0; i < TR_PEERS_MAX; i++) {
-		const struct tr_peer *peer = &carrier->peers[i];
+		const struct tr_peer *peer = &server->peers[i];
 		out[i] = (struct pollfd){.fd = peer->fd,
 			.events = peer->sent < peer->out.size ? POLLIN | POLLOUT : POLLIN};
 	}
-	out[TR_PEERS_MAX] = (struct pollfd){.fd = carrier->listener, .events = POLLIN};
+	out[TR_PEERS_MAX] = (struct pollfd){.fd = server->listener, .events = POLLIN};
 }
 
-void tr_carrier_step(struct tr_carrier *carrier, const struct pollfd polled[TR_CARRIER_FDS])
+void tr_ipc_server_step(struct tr_ipc_server *server, const struct pollfd polled[TR_IPC_SERVER_FDS])
 {
 	for (uint32_t i = 0; i < TR_PEERS_MAX; i++) {
-		struct tr_peer *peer = &carrier->peers[i];
+		struct tr_peer *peer = &server->peers[i];
 		if ((polled[i].revents & POLLOUT) != 0) {
 			peer_flush(peer);
 		}
-		if ((polled[i].revents & ~POLLOUT) != 0 && !peer_read(carrier, peer)) {
-			carrier->closed(carrier, peer);
+		if ((polled[i].revents & ~POLLOUT) != 0 && !peer_read(server, peer)) {
+			server->closed(server, peer);
 			peer_close(peer);
 		}
 	}
 	if (polled[TR_PEERS_MAX].revents != 0) {
-		carrier_accept(carrier);
+		server_accept(server);
 	}
 }

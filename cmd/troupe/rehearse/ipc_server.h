@@ -12,8 +12,8 @@
 
 #include "cmd/troupe/work/buffer.h"
 
-#define TR_PEERS_MAX   32u
-#define TR_CARRIER_FDS (TR_PEERS_MAX + 1u)
+#define TR_PEERS_MAX      32u
+#define TR_IPC_SERVER_FDS (TR_PEERS_MAX + 1u)
 
 struct tr_peer {
 	int fd; /* -1: none */
@@ -22,26 +22,27 @@ struct tr_peer {
 	size_t sent; /* of `out` */
 };
 
-struct tr_carrier {
+struct tr_ipc_server {
 	int listener;
 	struct tr_peer peers[TR_PEERS_MAX];
-	/* The Batch is borrowed. `request` is for tr_carrier_answer, now or later. */
-	void (*received)(struct tr_carrier *carrier, struct tr_peer *peer, uint32_t request,
+	/* The Batch is borrowed. `request` is for tr_ipc_server_answer, now or later. */
+	void (*received)(struct tr_ipc_server *server, struct tr_peer *peer, uint32_t request,
 		struct rt_bytes batch);
-	void (*closed)(struct tr_carrier *carrier, struct tr_peer *peer);
+	void (*closed)(struct tr_ipc_server *server, struct tr_peer *peer);
 };
 
 /* The callbacks are set already. After a failure there is nothing to close. */
-RT_NODISCARD rt_err tr_carrier_open(
-	struct tr_carrier *carrier, const char *path, struct rt_errinfo *info);
+RT_NODISCARD rt_err tr_ipc_server_open(
+	struct tr_ipc_server *server, const char *path, struct rt_errinfo *info);
 /* Closes all connections, without calling `closed`. */
-void tr_carrier_disconnect(struct tr_carrier *carrier);
-void tr_carrier_close(struct tr_carrier *carrier);
+void tr_ipc_server_disconnect(struct tr_ipc_server *server);
+void tr_ipc_server_close(struct tr_ipc_server *server);
 
-void tr_carrier_watch(const struct tr_carrier *carrier, struct pollfd out[TR_CARRIER_FDS]);
+void tr_ipc_server_watch(const struct tr_ipc_server *server, struct pollfd out[TR_IPC_SERVER_FDS]);
 /* Accepts, reads and writes as far as poll has allowed it. */
-void tr_carrier_step(struct tr_carrier *carrier, const struct pollfd polled[TR_CARRIER_FDS]);
-void tr_carrier_answer(
+void tr_ipc_server_step(
+	struct tr_ipc_server *server, const struct pollfd polled[TR_IPC_SERVER_FDS]);
+void tr_ipc_server_answer(
 	struct tr_peer *peer, uint32_t request, const struct pr_answer *answers, size_t count);
 
 #endif

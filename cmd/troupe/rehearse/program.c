@@ -89,7 +89,7 @@ static uint32_t program_batches_in_flight(const struct tr_program *program)
 static void program_answer_poll(struct tr_program *program, struct rt_bytes payload)
 {
 	const struct pr_answer answer = {.call_id = program->polls[0].call_id, .payload = payload};
-	tr_carrier_answer(program->peer, program->polls[0].request, &answer, 1);
+	tr_ipc_server_answer(program->peer, program->polls[0].request, &answer, 1);
 	program->polls[0] = program->polls[1];
 	program->poll_count--;
 }
@@ -246,13 +246,14 @@ static struct pr_answer program_greet(
 	program->session++;
 	payload->size = 0;
 	if (call->json) {
-		payload->size = (size_t)snprintf((char *)tr_buffer_room(payload, 64), 64,
+		payload->size = (size_t)snprintf((char *)tr_buffer_reserve(payload, 64), 64,
 			"{\"session\":%" PRIu64 ",\"node\":1,\"timers\":true}", program->session);
 	} else {
 		const Troupe__Work__Welcome welcome = {
 			PROTOBUF_C_MESSAGE_INIT(&troupe__work__welcome__descriptor),
 			.session = program->session, .node = 1, .timers = true};
-		payload->size = troupe__work__welcome__pack(&welcome, tr_buffer_room(payload, 64));
+		payload->size =
+			troupe__work__welcome__pack(&welcome, tr_buffer_reserve(payload, 64));
 	}
 	return (struct pr_answer){
 		.call_id = call->call_id, .payload = rt_bytes_of(payload->data, payload->size)};
@@ -285,10 +286,10 @@ static bool program_take_work(struct tr_program *program, struct tr_peer *peer, 
 }
 
 static void program_received(
-	struct tr_carrier *carrier, struct tr_peer *peer, uint32_t request, struct rt_bytes batch)
+	struct tr_ipc_server *server, struct tr_peer *peer, uint32_t request, struct rt_bytes batch)
 {
 	static struct pr_answer answers[PR_CALLS_MAX];
-	struct tr_program *program = RT_CONTAINER(carrier, struct tr_program, carrier);
+	struct tr_program *program = RT_CONTAINER(server, struct tr_program, server);
 	struct pr_call call;
 	size_t count = 0;
 	while (count < PR_CALLS_MAX && pr_batch_next(&batch, &call) > 0) {
@@ -303,13 +304,13 @@ static void program_received(
 		}
 	}
 	if (count > 0) {
-		tr_carrier_answer(peer, request, answers, count);
+		tr_ipc_server_answer(peer, request, answers, count);
 	}
 }
 
-static void program_closed(struct tr_carrier *carrier, struct tr_peer *peer)
+static void program_closed(struct tr_ipc_server *server, struct tr_peer *peer)
 {
-	struct tr_program *program = RT_CONTAINER(carrier, struct tr_program, carrier);
+	struct tr_program *program = RT_CONTAINER(server, struct tr_program, server);
 	if (peer == program->peer) {
 		program->peer = NULL;
 		program->lost = true;
@@ -323,7 +324,7 @@ static void program_restart(struct tr_program *program, const char *how)
 	struct rt_errinfo info = {0};
 	struct tr_turn *turn;
 	snprintf(text, sizeof(text), "%s %s", program->name, how);
-	tr_carrier_disconnect(&program->carrier);
+	tr_ipc_server_disconnect(&program->server);
 	for (uint32_t i = 0; i < TR_POLLS; i++) {
 		while ((turn = turn_list_take(&program->batches[i].turns)) != NULL) {
 			turn_finish(turn, TR_TURN_CRASHED, rt_bytes_str(text));
@@ -344,7 +345,7 @@ static void program_has_ended(struct tr_program *program)
 {
 	char how[64] = "closed its connection";
 	if (tr_subprocess_stop(&program->process, 0, EXIT_WAIT_MS)) {
-		tr_child_ending(&program->process.child, how, sizeof(how));
+		tr_child_describe_exit(&program->process.child, how, sizeof(how));
 	}
 	if (program->hello != NULL) {
 		program_restart(program, how);
@@ -390,16 +391,17 @@ void tr_program_watch(struct tr_program *program, struct pollfd out[TR_PROGRAM_F
 		rt_clock_now_ms() - program->polls[0].since_ms >= POLL_MS) {
 		program_answer_poll(program, (struct rt_bytes){0});
 	}
-	tr_carrier_watch(&program->carrier, out);
-	out[TR_CARRIER_FDS] = (struct pollfd){.fd = program->process.child.out, .events = POLLIN};
+	tr_ipc_server_watch(&program->server, out);
+	out[TR_IPC_SERVER_FDS] =
+		(struct pollfd){.fd = program->process.child.out, .events = POLLIN};
 }
 
 void tr_program_step(struct tr_program *program, const struct pollfd polled[TR_PROGRAM_FDS])
 {
-	if (polled[TR_CARRIER_FDS].revents != 0) {
+	if (polled[TR_IPC_SERVER_FDS].revents != 0) {
 		tr_child_read(&program->process.child);
 	}
-	tr_carrier_step(&program->carrier, polled);
+	tr_ipc_server_step(&program->server, polled);
 	if (program->failure.text[0] != '\0') {
 		return;
 	}
@@ -429,14 +431,14 @@ static void program_make_argv(
 rt_err tr_program_start(struct tr_program *program, const char *const *words, size_t word_count,
 	const char *socket_path, struct rt_errinfo *info)
 {
-	program->carrier.received = program_received;
-	program->carrier.closed = program_closed;
+	program->server.received = program_received;
+	program->server.closed = program_closed;
 	STAILQ_INIT(&program->queued);
 	STAILQ_INIT(&program->queued_alone);
 	for (uint32_t i = 0; i < TR_POLLS; i++) {
 		STAILQ_INIT(&program->batches[i].turns);
 	}
-	RT_TRY(tr_carrier_open(&program->carrier, socket_path, info));
+	RT_TRY(tr_ipc_server_open(&program->server, socket_path, info));
 	program_make_argv(program, words, word_count, socket_path);
 	program->registry = ac_registry_new();
 	program->heard_ms = rt_clock_now_ms();
@@ -446,7 +448,7 @@ rt_err tr_program_start(struct tr_program *program, const char *const *words, si
 void tr_program_stop(struct tr_program *program)
 {
 	if (program->argv != NULL) {
-		tr_carrier_close(&program->carrier);
+		tr_ipc_server_close(&program->server);
 		ac_registry_free(program->registry);
 	}
 	tr_subprocess_done(&program->process);

@@ -16,7 +16,7 @@
 #include "cmd/troupe/rehearse/ipc_server.h"
 #include "cmd/troupe/rehearse/subprocess.h"
 
-#define TR_PROGRAM_FDS (TR_CARRIER_FDS + 1u)
+#define TR_PROGRAM_FDS (TR_IPC_SERVER_FDS + 1u)
 #define TR_POLLS       2u
 #define TR_SOCKET_PATH 108u
 
@@ -55,7 +55,7 @@ struct tr_program {
 	/* A type of a second worker in the program, which gets no session; empty: none. */
 	char unserved[PR_TYPE_MAX + 1];
 
-	struct tr_carrier carrier;
+	struct tr_ipc_server server;
 	struct tr_peer *peer; /* of the session; NULL: there is none */
 	uint64_t session, batch_count;
 	uint64_t heard_ms; /* when it last did what it owed, or began to owe something */

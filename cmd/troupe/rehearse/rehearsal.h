@@ -50,9 +50,9 @@ void tr_rehearsal_fail_request(
 
 /* ---- backup_node.c ---- */
 /* Restores --backup into rehearsal->data and starts a node on it. False: the rehearsal has failed. */
-bool tr_restored_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8]);
+bool tr_backup_node_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8]);
 /* Without its module the node serves no events of a type that ran in the nodes. This declares the
  * type to it, as a worker would that then takes no turns. */
-void tr_restored_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type);
+void tr_backup_node_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type);
 
 #endif

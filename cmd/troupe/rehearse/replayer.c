@@ -31,7 +31,8 @@ static struct tr_replay *replay_list_take(struct tr_replay_list *list)
 
 static bool replayer_holds_back(const struct tr_replayer *replayer)
 {
-	return replayer->rehearsal->source.busy && !replayer->rehearsal->options->backup.hurry;
+	return replayer->rehearsal->source.busy &&
+	       !replayer->rehearsal->options->backup.no_throttle;
 }
 
 static void replayer_call(

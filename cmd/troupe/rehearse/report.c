@@ -51,9 +51,9 @@ static void report_draw_bar(struct tr_report *report, uint64_t percent, const ch
 	struct winsize window = {0};
 	const int filled = (int)percent * BAR_COLUMNS / 100;
 	(void)ioctl(STDERR_FILENO, TIOCGWINSZ, &window);
-	const int room = (window.ws_col > 0 ? window.ws_col : 100) - BAR_COLUMNS - 4;
+	const int capacity = (window.ws_col > 0 ? window.ws_col : 100) - BAR_COLUMNS - 4;
 	tr_terminal_progress("[%.*s%*s] %.*s", filled, "####################", BAR_COLUMNS - filled,
-		"", room > 0 ? room : 0, text);
+		"", capacity > 0 ? capacity : 0, text);
 	report->bar_shown = true;
 }
 
@@ -90,7 +90,7 @@ static void report_print(struct tr_report *report)
 {
 	struct pr_text plain = {0};
 	tr_report_clear_progress(report);
-	tr_plain_add(&plain, rt_bytes_of(report->line.data, report->line.size));
+	tr_escape_add(&plain, rt_bytes_of(report->line.data, report->line.size));
 	(void)tr_print_line(&plain);
 	pr_text_clear(&plain);
 	report->line.size = 0;

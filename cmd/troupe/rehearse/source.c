@@ -118,8 +118,9 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 	const struct troupe_call status_call = {.kind = TROUPE_STATUS, .expected = -1};
 	const struct troupe_call types_call = {.kind = TROUPE_TYPES, .expected = -1};
 	struct troupe_answer status = {0}, types = {0};
-	enum tr_exit code = tr_client_ask(options, source->client, &status_call, &status);
-	code = code == TR_DONE ? tr_client_ask(options, source->client, &types_call, &types) : code;
+	enum tr_exit code = tr_client_call(options, source->client, &status_call, &status);
+	code = code == TR_DONE ? tr_client_call(options, source->client, &types_call, &types)
+			       : code;
 	if (code == TR_DONE) {
 		source->status = json_loadb(status.payload, status.payload_size, 0, NULL);
 		source->shard_count =

@@ -32,19 +32,19 @@ static void timers_print_warnings(const Troupe__Timers__Listing *listing)
 }
 
 /* All pages, up to --limit. */
-static enum tr_exit timers_list(struct tr_asking *asking, enum cmd_listed sort)
+static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_listed kind)
 {
 	static const char *const queries[] = {"Timers", "Schedules", "Effects"};
-	const struct tr_options *options = asking->options;
-	struct tr_timetable table = {.sort = sort, .json = options->json};
+	const struct tr_options *options = rpc->options;
+	struct tr_timetable table = {.kind = kind, .json = options->json};
 	Troupe__Timers__Listing *last = NULL;
 	uint64_t left = options->limit > 0 ? options->limit : UINT64_MAX;
 	enum tr_exit code = TR_DONE;
 	for (bool more = true; more;) {
 		Troupe__Timers__Listing *page = NULL;
-		asking->fields.limit = left < PAGE_ITEMS ? (uint32_t)left : PAGE_ITEMS;
-		asking->fields.after = cmd_text_field(last != NULL ? last->next : NULL);
-		code = tr_asking_call(asking, TROUPE_QUERY, queries[sort], &page);
+		rpc->fields.limit = left < PAGE_ITEMS ? (uint32_t)left : PAGE_ITEMS;
+		rpc->fields.after = cmd_text_field(last != NULL ? last->next : NULL);
+		code = tr_timer_rpc_call(rpc, TROUPE_QUERY, queries[kind], &page);
 		troupe__timers__listing__free_unpacked(last, NULL);
 		last = page;
 		more = page != NULL && tr_timetable_print(&table, page) && page->more;
@@ -55,7 +55,7 @@ static enum tr_exit timers_list(struct tr_asking *asking, enum cmd_listed sort)
 		left -= more ? page->n_items : 0;
 	}
 	troupe__timers__listing__free_unpacked(last, NULL);
-	if (code == TR_DONE && !options->json && !table.headed && !asking->incomplete) {
+	if (code == TR_DONE && !options->json && !table.headed && !rpc->incomplete) {
 		fprintf(stderr, "troupe: there are none\n");
 	}
 	return code;
@@ -63,19 +63,19 @@ static enum tr_exit timers_list(struct tr_asking *asking, enum cmd_listed sort)
 
 /* Prints the schedule as it is afterwards, or how many have changed. Those effects that are parked
  * while it goes on stay: they may be the very ones that it has sent again. */
-static enum tr_exit timers_order(struct tr_asking *asking, const char *name, const char *done)
+static enum tr_exit timers_order(struct tr_timer_rpc *rpc, const char *name, const char *done)
 {
-	struct tr_timetable table = {.sort = CMD_SCHEDULES, .json = asking->options->json};
+	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = rpc->options->json};
 	enum tr_exit code = TR_DONE;
 	uint64_t changed = 0;
 	for (bool more = true; more;) {
 		Troupe__Timers__Listing *answer = NULL;
-		code = tr_asking_call(asking, TROUPE_COMMAND, name, &answer);
+		code = tr_timer_rpc_call(rpc, TROUPE_COMMAND, name, &answer);
 		more = answer != NULL && answer->more;
 		if (answer != NULL) {
 			changed += answer->changed;
-			if (asking->fields.until_ms == 0) {
-				asking->fields.until_ms = answer->now_ms;
+			if (rpc->fields.until_ms == 0) {
+				rpc->fields.until_ms = answer->now_ms;
 			}
 			if (done == NULL) {
 				(void)tr_timetable_print(&table, answer);
@@ -123,16 +123,16 @@ static const char *timers_check_clear(const struct tr_options *options)
 				    : NULL;
 }
 
-static enum tr_exit timers_run(struct tr_asking *asking)
+static enum tr_exit timers_run(struct tr_timer_rpc *rpc)
 {
-	const struct tr_options *options = asking->options;
+	const struct tr_options *options = rpc->options;
 	const char *due = options->timers.due, *clear = options->timers.clear;
 	const char *wrong = timers_check_clear(options);
 	struct rt_errinfo info = {0};
-	if (!tr_asking_entity(asking, options->words[0]) ||
-		!tr_asking_word(asking, "--type", options->type, &asking->fields.type) ||
-		!tr_asking_word(asking, clear != NULL ? "--clear" : "--name",
-			clear != NULL ? clear : options->timers.name, &asking->fields.name)) {
+	if (!tr_timer_rpc_entity(rpc, options->words[0]) ||
+		!tr_timer_rpc_word(rpc, "--type", options->type, &rpc->fields.type) ||
+		!tr_timer_rpc_word(rpc, clear != NULL ? "--clear" : "--name",
+			clear != NULL ? clear : options->timers.name, &rpc->fields.name)) {
 		return TR_USAGE;
 	}
 	if (wrong != NULL) {
@@ -141,25 +141,25 @@ static enum tr_exit timers_run(struct tr_asking *asking)
 	}
 	const bool filters =
 		options->timers.clear_all || options->type != NULL || options->timers.name != NULL;
-	asking->fields.state = cmd_text_field(options->timers.failing ? "failing"
-					      : filters               ? AC_TIMERS_ANY_STATE
-								      : NULL);
-	asking->fields.all = options->timers.clear_all;
+	rpc->fields.state = cmd_text_field(options->timers.failing ? "failing"
+					   : filters               ? AC_TIMERS_ANY_STATE
+								   : NULL);
+	rpc->fields.all = options->timers.clear_all;
 	if (due != NULL && rt_duration_parse(rt_bytes_str(due), &rt_duration_long_ms,
-				   &asking->fields.within_ms, &info) != RT_OK) {
+				   &rpc->fields.within_ms, &info) != RT_OK) {
 		fprintf(stderr, "troupe: --due: %s\n", info.text);
 		return TR_USAGE;
 	}
-	return clear != NULL || options->timers.clear_all ? timers_order(asking, "Clear", "cleared")
-							  : timers_list(asking, CMD_TIMERS);
+	return clear != NULL || options->timers.clear_all ? timers_order(rpc, "Clear", "cleared")
+							  : timers_list(rpc, CMD_TIMERS);
 }
 
 static enum tr_exit timers_with(
-	const struct tr_options *options, enum tr_exit (*run)(struct tr_asking *asking))
+	const struct tr_options *options, enum tr_exit (*run)(struct tr_timer_rpc *rpc))
 {
-	struct tr_asking asking;
-	tr_asking_init(&asking, options);
-	return tr_asking_done(&asking, run(&asking));
+	struct tr_timer_rpc rpc;
+	tr_timer_rpc_init(&rpc, options);
+	return tr_timer_rpc_done(&rpc, run(&rpc));
 }
 
 enum tr_exit tr_timers(const struct tr_options *options)
@@ -168,10 +168,10 @@ enum tr_exit tr_timers(const struct tr_options *options)
 }
 
 /* The call that a subcommand makes is named like its second word. */
-static const char *timers_call_of(struct tr_asking *asking)
+static const char *timers_call_of(struct tr_timer_rpc *rpc)
 {
-	const char *verb = strchr(asking->options->command->name, ' ') + 1;
-	char *name = RT_MUST(rt_arena_copy(&asking->words, verb, strlen(verb)));
+	const char *verb = strchr(rpc->options->command->name, ' ') + 1;
+	char *name = RT_MUST(rt_arena_copy(&rpc->words, verb, strlen(verb)));
 	name[0] = (char)(name[0] - 'a' + 'A');
 	return name;
 }
@@ -179,43 +179,43 @@ static const char *timers_call_of(struct tr_asking *asking)
 /* ---- schedules ---- */
 
 /* As UTF-8 without marks, which a string of protobuf can hold. False: said why not. */
-static bool schedule_read_payload(struct tr_asking *asking, const char *word)
+static bool schedule_read_payload(struct tr_timer_rpc *rpc, const char *word)
 {
 	struct rt_bytes read = tr_read_json(word), text = read;
 	if (read.data == NULL) {
 		return false;
 	}
-	char *room = RT_MUST(malloc(PR_JSON_ROOM(read)));
+	char *buffer = RT_MUST(malloc(PR_JSON_ROOM(read)));
 	if (rt_text_order(read) != RT_TEXT_BYTES) {
-		text = pr_json_from_utf16(read, room);
+		text = pr_json_from_utf16(read, buffer);
 	}
 	text = rt_text_trim(rt_text_body(text));
-	asking->fields.payload = RT_MUST(rt_arena_copy(&asking->words, text.data, text.size));
-	size_t size = strlen(asking->fields.payload);
+	rpc->fields.payload = RT_MUST(rt_arena_copy(&rpc->words, text.data, text.size));
+	size_t size = strlen(rpc->fields.payload);
 	if (size < text.size) {
 		fprintf(stderr, "troupe: standard input: not JSON: a NUL at byte %zu\n", size + 1);
 	}
-	free(room);
+	free(buffer);
 	rt_bytes_free(read);
 	return size == text.size;
 }
 
-static enum tr_exit schedule_add(struct tr_asking *asking)
+static enum tr_exit schedule_add(struct tr_timer_rpc *rpc)
 {
-	const struct tr_options *options = asking->options;
-	Troupe__Timers__Ask *fields = &asking->fields;
-	if (!tr_asking_word(asking, "NAME", options->words[0], &fields->name) ||
-		!tr_asking_word(asking, "RULE", options->words[1], &fields->rule) ||
-		!tr_asking_word(asking, "COMMAND", options->words[3], &fields->command) ||
-		!tr_asking_word(asking, "--missed", options->timers.missed, &fields->missed)) {
+	const struct tr_options *options = rpc->options;
+	Troupe__Timers__Ask *fields = &rpc->fields;
+	if (!tr_timer_rpc_word(rpc, "NAME", options->words[0], &fields->name) ||
+		!tr_timer_rpc_word(rpc, "RULE", options->words[1], &fields->rule) ||
+		!tr_timer_rpc_word(rpc, "COMMAND", options->words[3], &fields->command) ||
+		!tr_timer_rpc_word(rpc, "--missed", options->timers.missed, &fields->missed)) {
 		return TR_USAGE;
 	}
-	if (!tr_asking_entity(asking, options->words[2])) {
+	if (!tr_timer_rpc_entity(rpc, options->words[2])) {
 		fprintf(stderr, "troupe: a rule of several words stands in quotes: 'every 15m'\n");
 		return TR_USAGE;
 	}
-	return schedule_read_payload(asking, options->words[4]) ? timers_order(asking, "Add", NULL)
-								: TR_USAGE;
+	return schedule_read_payload(rpc, options->words[4]) ? timers_order(rpc, "Add", NULL)
+							     : TR_USAGE;
 }
 
 enum tr_exit tr_schedule_add(const struct tr_options *options)
@@ -223,9 +223,9 @@ enum tr_exit tr_schedule_add(const struct tr_options *options)
 	return timers_with(options, schedule_add);
 }
 
-static enum tr_exit schedule_list(struct tr_asking *asking)
+static enum tr_exit schedule_list(struct tr_timer_rpc *rpc)
 {
-	return timers_list(asking, CMD_SCHEDULES);
+	return timers_list(rpc, CMD_SCHEDULES);
 }
 
 enum tr_exit tr_schedule_list(const struct tr_options *options)
@@ -245,8 +245,8 @@ static void schedule_add_local(struct pr_text *line, const char *local, const ch
 	pr_text_printf(line, "%*s%s ",
 		line->size < MOMENT_CHARS ? (int)(MOMENT_CHARS - line->size) : 2, "",
 		weekdays[rt_date_weekday(day) - 1]);
-	tr_plain_add(line, rt_bytes_str(local));
-	tr_plain_add(line, rt_bytes_str(zone));
+	tr_escape_add(line, rt_bytes_str(local));
+	tr_escape_add(line, rt_bytes_str(zone));
 }
 
 static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_ms)
@@ -256,7 +256,7 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 		fprintf(stderr, "troupe: it is paused; these would be its times\n");
 	}
 	for (size_t i = 0; i < item->n_next_ms; i++) {
-		tr_timetable_add_moment(&line, item->next_ms[i], now_ms);
+		tr_timetable_add_time(&line, item->next_ms[i], now_ms);
 		if (i < item->n_next_local) {
 			schedule_add_local(&line, item->next_local[i], item->rule);
 		}
@@ -265,27 +265,27 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 	pr_text_clear(&line);
 }
 
-static enum tr_exit schedule_next(struct tr_asking *asking)
+static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)
 {
-	const struct tr_options *options = asking->options;
-	struct tr_timetable table = {.sort = CMD_SCHEDULES, .json = true};
+	const struct tr_options *options = rpc->options;
+	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = true};
 	Troupe__Timers__Listing *answer = NULL;
 	if (options->limit > TIMES_MAX) {
 		fprintf(stderr, "troupe: --limit: %u at most, found %" PRIu64 "\n", TIMES_MAX,
 			options->limit);
 		return TR_USAGE;
 	}
-	if (!tr_asking_word(asking, "NAME", options->words[0], &asking->fields.name)) {
+	if (!tr_timer_rpc_word(rpc, "NAME", options->words[0], &rpc->fields.name)) {
 		return TR_USAGE;
 	}
-	asking->fields.times = options->limit > 0 ? (uint32_t)options->limit : TIMES_SHOWN;
-	enum tr_exit code = tr_asking_call(asking, TROUPE_QUERY, "Schedules", &answer);
+	rpc->fields.times = options->limit > 0 ? (uint32_t)options->limit : TIMES_SHOWN;
+	enum tr_exit code = tr_timer_rpc_call(rpc, TROUPE_QUERY, "Schedules", &answer);
 	if (answer != NULL && answer->n_items > 0 && options->json) {
 		(void)tr_timetable_print(&table, answer);
 	} else if (answer != NULL && answer->n_items > 0) {
 		schedule_print_times(answer->items[0], answer->now_ms);
 		timers_print_warnings(answer);
-	} else if (answer != NULL && !asking->incomplete) {
+	} else if (answer != NULL && !rpc->incomplete) {
 		fprintf(stderr, "troupe: there is no such schedule; see troupe schedule list\n");
 		code = TR_USAGE;
 	}
@@ -298,29 +298,28 @@ enum tr_exit tr_schedule_next(const struct tr_options *options)
 	return timers_with(options, schedule_next);
 }
 
-static enum tr_exit schedule_order(struct tr_asking *asking)
+static enum tr_exit schedule_order(struct tr_timer_rpc *rpc)
 {
-	const char *name = timers_call_of(asking);
-	return tr_asking_word(asking, "NAME", asking->options->words[0], &asking->fields.name)
-		       ? timers_order(asking, name, strcmp(name, "Remove") == 0 ? "removed" : NULL)
+	const char *name = timers_call_of(rpc);
+	return tr_timer_rpc_word(rpc, "NAME", rpc->options->words[0], &rpc->fields.name)
+		       ? timers_order(rpc, name, strcmp(name, "Remove") == 0 ? "removed" : NULL)
 		       : TR_USAGE;
 }
 
-enum tr_exit tr_schedule_order(const struct tr_options *options)
+enum tr_exit tr_schedule_control(const struct tr_options *options)
 {
 	return timers_with(options, schedule_order);
 }
 
 /* ---- effects ---- */
 
-static enum tr_exit effects_list(struct tr_asking *asking)
+static enum tr_exit effects_list(struct tr_timer_rpc *rpc)
 {
-	const struct tr_options *options = asking->options;
-	asking->fields.state = cmd_text_field(options->timers.parked ? "parked" : NULL);
-	return tr_asking_entity(asking, options->words[0]) &&
-			       tr_asking_word(
-				       asking, "--to", options->to, &asking->fields.destination)
-		       ? timers_list(asking, CMD_EFFECTS)
+	const struct tr_options *options = rpc->options;
+	rpc->fields.state = cmd_text_field(options->timers.parked ? "parked" : NULL);
+	return tr_timer_rpc_entity(rpc, options->words[0]) &&
+			       tr_timer_rpc_word(rpc, "--to", options->to, &rpc->fields.destination)
+		       ? timers_list(rpc, CMD_EFFECTS)
 		       : TR_USAGE;
 }
 
@@ -329,25 +328,24 @@ enum tr_exit tr_effects_list(const struct tr_options *options)
 	return timers_with(options, effects_list);
 }
 
-static enum tr_exit effects_order(struct tr_asking *asking)
+static enum tr_exit effects_order(struct tr_timer_rpc *rpc)
 {
-	const struct tr_options *options = asking->options;
-	const char *name = timers_call_of(asking);
+	const struct tr_options *options = rpc->options;
+	const char *name = timers_call_of(rpc);
 	if ((options->word_count > 0) + (options->to != NULL) + options->all != 1) {
 		fprintf(stderr, "troupe: %s needs one of KEY, --to HOST:PORT and --all\n",
 			options->command->name);
 		return TR_USAGE;
 	}
-	asking->fields.all = options->all;
-	if (!tr_asking_word(asking, "KEY", options->words[0], &asking->fields.key) ||
-		!tr_asking_word(asking, "--to", options->to, &asking->fields.destination)) {
+	rpc->fields.all = options->all;
+	if (!tr_timer_rpc_word(rpc, "KEY", options->words[0], &rpc->fields.key) ||
+		!tr_timer_rpc_word(rpc, "--to", options->to, &rpc->fields.destination)) {
 		return TR_USAGE;
 	}
-	return timers_order(
-		asking, name, strcmp(name, "Drop") == 0 ? "dropped" : "to be sent again");
+	return timers_order(rpc, name, strcmp(name, "Drop") == 0 ? "dropped" : "to be sent again");
 }
 
-enum tr_exit tr_effects_order(const struct tr_options *options)
+enum tr_exit tr_effects_control(const struct tr_options *options)
 {
 	return timers_with(options, effects_order);
 }

@@ -11,7 +11,7 @@
 #include "runtime/base/arena.h"
 
 /* One run of a subcommand. The caller fills `fields`. */
-struct tr_asking {
+struct tr_timer_rpc {
 	const struct tr_options *options;
 	Troupe__Timers__Ask fields;
 	struct rt_arena words;
@@ -20,17 +20,17 @@ struct tr_asking {
 	bool incomplete;
 };
 
-void tr_asking_init(struct tr_asking *asking, const struct tr_options *options);
+void tr_timer_rpc_init(struct tr_timer_rpc *rpc, const struct tr_options *options);
 /* What the process ends with: not TR_DONE if a shard could not be asked. */
-enum tr_exit tr_asking_done(struct tr_asking *asking, enum tr_exit code);
+enum tr_exit tr_timer_rpc_done(struct tr_timer_rpc *rpc, enum tr_exit code);
 
 /* What was typed, without blanks around it; "" for NULL. False: it is empty, and that is said. */
-bool tr_asking_word(struct tr_asking *asking, const char *what, const char *typed, char **out);
+bool tr_timer_rpc_word(struct tr_timer_rpc *rpc, const char *what, const char *typed, char **out);
 /* Likewise of TYPE/ID. */
-bool tr_asking_entity(struct tr_asking *asking, const char *typed);
+bool tr_timer_rpc_entity(struct tr_timer_rpc *rpc, const char *typed);
 
 /* *out is NULL unless it is TR_DONE; the caller frees it. */
-enum tr_exit tr_asking_call(struct tr_asking *asking, enum troupe_kind kind, const char *name,
+enum tr_exit tr_timer_rpc_call(struct tr_timer_rpc *rpc, enum troupe_kind kind, const char *name,
 	Troupe__Timers__Listing **out);
 
 #endif

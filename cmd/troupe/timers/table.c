@@ -38,20 +38,20 @@ static void timetable_add_distance(struct pr_text *out, uint64_t ms, uint64_t no
 	}
 }
 
-void tr_timetable_add_moment(struct pr_text *out, uint64_t ms, uint64_t now_ms)
+void tr_timetable_add_time(struct pr_text *out, uint64_t ms, uint64_t now_ms)
 {
 	char time[RT_INSTANT_CHARS];
 	if (ms == 0) {
 		pr_text_str(out, "-");
 		return;
 	}
-	pr_text_printf(out, "%s  ", tr_span_print_time(ms, time));
+	pr_text_printf(out, "%s  ", tr_date_format(ms, time));
 	timetable_add_distance(out, ms, now_ms);
 }
 
 static void timetable_add_plain(struct pr_text *out, const char *text)
 {
-	tr_plain_add(out, rt_bytes_str(text));
+	tr_escape_add(out, rt_bytes_str(text));
 }
 
 static void timetable_add_command(struct pr_text *out, const Troupe__Timers__Item *item)
@@ -63,7 +63,7 @@ static void timetable_add_command(struct pr_text *out, const Troupe__Timers__Ite
 	timetable_add_plain(out, item->command);
 	if (size > 0 && strcmp(item->payload, "{}") != 0) {
 		pr_text_str(out, " ");
-		tr_plain_add(out, rt_bytes_of(item->payload, size));
+		tr_escape_add(out, rt_bytes_of(item->payload, size));
 		pr_text_str(out, item->payload[size] != '\0' ? "..." : "");
 	}
 }
@@ -71,7 +71,7 @@ static void timetable_add_command(struct pr_text *out, const Troupe__Timers__Ite
 static void timetable_fill_timer(
 	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
 {
-	tr_timetable_add_moment(cell++, item->due_ms, now_ms);
+	tr_timetable_add_time(cell++, item->due_ms, now_ms);
 	timetable_add_plain(cell++, item->entity);
 	timetable_add_plain(cell++, item->name);
 	timetable_add_plain(cell++, item->state);
@@ -83,7 +83,7 @@ static void timetable_fill_schedule(
 {
 	timetable_add_plain(cell++, item->name);
 	timetable_add_plain(cell++, item->state);
-	tr_timetable_add_moment(cell++, item->due_ms, now_ms);
+	tr_timetable_add_time(cell++, item->due_ms, now_ms);
 	if (item->last_ms == 0) {
 		pr_text_str(cell++, "never");
 	} else {
@@ -100,7 +100,7 @@ static void timetable_fill_effect(
 {
 	timetable_add_plain(cell++, item->name);
 	timetable_add_plain(cell++, item->state);
-	tr_timetable_add_moment(cell++, item->due_ms, now_ms);
+	tr_timetable_add_time(cell++, item->due_ms, now_ms);
 	pr_text_number(cell++, item->tries);
 	timetable_add_plain(cell++, item->entity);
 	timetable_add_plain(cell, item->method);
@@ -125,10 +125,10 @@ static void timetable_add_row(struct tr_timetable *table, const Troupe__Timers__
 {
 	static void (*const fill[])(struct pr_text *, const Troupe__Timers__Item *, uint64_t) = {
 		timetable_fill_timer, timetable_fill_schedule, timetable_fill_effect};
-	const char *const *head = heads[table->sort];
+	const char *const *head = heads[table->kind];
 	struct pr_text cells[TR_COLUMNS_MAX] = {{0}};
 	if (item != NULL) {
-		fill[table->sort](cells, item, now_ms);
+		fill[table->kind](cells, item, now_ms);
 	}
 	for (size_t i = 0; head[i] != NULL; i++) {
 		pr_text_str(&cells[i], item == NULL ? head[i] : "");
@@ -148,11 +148,11 @@ static void timetable_add_row(struct tr_timetable *table, const Troupe__Timers__
 }
 
 static void timetable_add_json(
-	enum cmd_listed sort, const Troupe__Timers__Item *item, struct pr_text *out)
+	enum cmd_listed kind, const Troupe__Timers__Item *item, struct pr_text *out)
 {
 	struct pr_text json = {0};
-	cmd_listing_add(&json, sort, item);
-	tr_plain_add(out, rt_bytes_of(json.data, json.size));
+	cmd_listing_add(&json, kind, item);
+	tr_escape_add(out, rt_bytes_of(json.data, json.size));
 	pr_text_clear(&json);
 }
 
@@ -170,7 +170,7 @@ bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listin
 	}
 	for (size_t i = 0; read && i < listing->n_items; i++) {
 		if (table->json) {
-			timetable_add_json(table->sort, listing->items[i], &line);
+			timetable_add_json(table->kind, listing->items[i], &line);
 		} else {
 			timetable_add_row(table, listing->items[i], listing->now_ms, &line);
 		}

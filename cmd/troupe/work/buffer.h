@@ -17,7 +17,7 @@ struct tr_buffer {
 };
 
 /* The end, with room for so many bytes behind it. */
-static inline uint8_t *tr_buffer_room(struct tr_buffer *buffer, size_t more)
+static inline uint8_t *tr_buffer_reserve(struct tr_buffer *buffer, size_t more)
 {
 	RT_ARRAY_GROW(buffer->data, buffer->cap, buffer->size + more);
 	return buffer->data + buffer->size;
@@ -26,21 +26,21 @@ static inline uint8_t *tr_buffer_room(struct tr_buffer *buffer, size_t more)
 static inline void tr_buffer_add(struct tr_buffer *buffer, struct rt_bytes bytes)
 {
 	if (bytes.size > 0) {
-		memcpy(tr_buffer_room(buffer, bytes.size), bytes.data, bytes.size);
+		memcpy(tr_buffer_reserve(buffer, bytes.size), bytes.data, bytes.size);
 		buffer->size += bytes.size;
 	}
 }
 
 static inline void tr_buffer_number(struct tr_buffer *buffer, unsigned number, uint64_t value)
 {
-	uint8_t *at = tr_buffer_room(buffer, TR_FIELD_HEAD);
+	uint8_t *at = tr_buffer_reserve(buffer, TR_FIELD_HEAD);
 	buffer->size += (size_t)(pr_number_put(at, number, value) - at);
 }
 
 /* The field is written even if it is empty. */
 static inline void tr_buffer_item(struct tr_buffer *buffer, unsigned number, struct rt_bytes body)
 {
-	uint8_t *at = tr_buffer_room(buffer, TR_FIELD_HEAD + body.size);
+	uint8_t *at = tr_buffer_reserve(buffer, TR_FIELD_HEAD + body.size);
 	buffer->size += (size_t)(pr_item_put(at, number, body) - at);
 }
 
@@ -56,7 +56,7 @@ static inline void tr_buffer_end(struct tr_buffer *buffer, size_t begun)
 	size_t size = buffer->size - begun;
 	size_t more = pr_varint_size(size) - 1; /* One byte was left for the length. */
 	if (more > 0) {
-		(void)tr_buffer_room(buffer, more);
+		(void)tr_buffer_reserve(buffer, more);
 		memmove(buffer->data + begun + more, buffer->data + begun, size);
 		buffer->size += more;
 	}

@@ -16,13 +16,13 @@
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
-#define MEMORY_BYTES    (UINT64_C(256) << 20)
-#define PATIENCE_MS     3000u
-#define PATIENCE_MIN_MS 100u
-#define LABEL_BYTES     64u
-#define NAME_BYTES      128u
-#define STOP_MS         5000u
-#define PAUSE_MS        100u /* after an end that a child did not explain */
+#define MEMORY_BYTES        (UINT64_C(256) << 20)
+#define TURN_TIMEOUT_MS     3000u
+#define TURN_TIMEOUT_MIN_MS 100u
+#define LABEL_BYTES         64u
+#define NAME_BYTES          128u
+#define STOP_MS             5000u
+#define PAUSE_MS            100u /* after an end that a child did not explain */
 
 struct work_child {
 	const char *runs;
@@ -40,19 +40,20 @@ static const char *work_variable(const char *name)
 static rt_err work_read_environment(
 	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
 {
-	const char *patience = work_variable("TROUPE_PATIENCE");
-	struct tr_options given = {.work.patience_ms = options->work.patience_ms};
-	if (given.work.patience_ms == 0 && patience[0] != '\0' &&
+	const char *turn_timeout = work_variable("TROUPE_PATIENCE");
+	struct tr_options given = {.work.turn_timeout_ms = options->work.turn_timeout_ms};
+	if (given.work.turn_timeout_ms == 0 && turn_timeout[0] != '\0' &&
 		tr_flag_set(&given, tr_flag_find("patience", strlen("patience"), options->command),
-			patience, info) != RT_OK) {
+			turn_timeout, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "TROUPE_PATIENCE");
 	}
-	work->patience_ms =
-		given.work.patience_ms != 0 ? (uint32_t)given.work.patience_ms : PATIENCE_MS;
-	if (work->patience_ms < PATIENCE_MIN_MS) {
+	work->turn_timeout_ms = given.work.turn_timeout_ms != 0
+					? (uint32_t)given.work.turn_timeout_ms
+					: TURN_TIMEOUT_MS;
+	if (work->turn_timeout_ms < TURN_TIMEOUT_MIN_MS) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: at least 0.1 seconds, found %g",
-			options->work.patience_ms != 0 ? "--patience" : "TROUPE_PATIENCE",
-			work->patience_ms / 1000.0);
+			options->work.turn_timeout_ms != 0 ? "--patience" : "TROUPE_PATIENCE",
+			work->turn_timeout_ms / 1000.0);
 	}
 	work->rehearsal = work_variable("TROUPE_REHEARSAL")[0] != '\0';
 	work->label = work_variable("TROUPE_RELEASE");
@@ -84,7 +85,7 @@ static rt_err work_read_options(
 			"--name: expected 1 to %u bytes of UTF-8, found %zu: \"%.60s\"", NAME_BYTES,
 			strlen(name), name);
 	}
-	if (tr_addresses_init(&work->notes->addresses, options->url, info) != RT_OK) {
+	if (tr_addresses_init(&work->shared->addresses, options->url, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL,
 			work->rehearsal                               ? "TROUPE_REHEARSAL"
 			: options->url == work_variable("TROUPE_URL") ? "TROUPE_URL"
@@ -95,7 +96,7 @@ static rt_err work_read_options(
 
 static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *info)
 {
-	struct tr_addresses *addresses = &work->notes->addresses;
+	struct tr_addresses *addresses = &work->shared->addresses;
 	struct pr_trust trust;
 	if (work->rehearsal) {
 		return RT_OK;
@@ -123,7 +124,7 @@ static void work_declare(
 	snprintf(work->name, sizeof(work->name), "%s",
 		options->work.name != NULL ? options->work.name : name);
 	tr_hello_begin(&work->hello, options->work.name != NULL ? options->work.name : name,
-		work->patience_ms);
+		work->turn_timeout_ms);
 	for (uint32_t i = 0; i < ac_registry_count(work->registry); i++) {
 		const struct ac_type *type = ac_registry_at(work->registry, i);
 		const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
@@ -201,7 +202,7 @@ static rt_err work_load(struct tr_work *work, const struct tr_options *options,
 		rt_log(RT_LOG_INFO, "work",
 			"projections, read models and routes do not run here: trouped --roles view "
 			"--feed %s --module %s serves them",
-			work->notes->addresses.at[0].url, options->work.modules.at[0]);
+			work->shared->addresses.at[0].url, options->work.modules.at[0]);
 	}
 	if (said->size == 0) {
 		return rt_errinfo_set(
@@ -256,7 +257,7 @@ static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *chi
 		if (code == TR_USAGE || code == TR_DENIED) {
 			return (enum tr_exit)code;
 		}
-		if (code != TR_EXIT_AGAIN) {
+		if (code != TR_EXIT_RESTART) {
 			rt_log(RT_LOG_ERROR, "work",
 				"the process of the %s ended %s %d; it starts again", child->runs,
 				code < 0 ? "by signal" : "with code",
@@ -274,7 +275,7 @@ static enum tr_exit work_supervise(struct tr_work *work)
 	struct work_child sessions = {
 		"aggregates", work->type_count > 0 ? tr_sessions_run : NULL, 0};
 	struct work_child reactions = {
-		"process managers", work->process_count > 0 ? tr_reactions_run : NULL, 0};
+		"process managers", work->process_count > 0 ? tr_process_managers_run : NULL, 0};
 	enum tr_exit code = TR_DONE;
 	sigemptyset(&work->stops);
 	sigaddset(&work->stops, SIGTERM);
@@ -309,10 +310,10 @@ enum tr_exit tr_work(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	struct pr_text said = {0};
 	enum tr_exit code = TR_USAGE;
-	work.notes = mmap(NULL, sizeof(*work.notes), PROT_READ | PROT_WRITE,
+	work.shared = mmap(NULL, sizeof(*work.shared), PROT_READ | PROT_WRITE,
 		MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	RT_ASSERT(work.notes != MAP_FAILED);
-	tr_fault_count_in(&work.notes->faults);
+	RT_ASSERT(work.shared != MAP_FAILED);
+	tr_fault_count_in(&work.shared->faults);
 	rt_log_set_level(RT_LOG_INFO);
 	if (work_read_options(&work, options, &info) == RT_OK &&
 		work_read_credentials(&work, &info) == RT_OK &&
@@ -325,7 +326,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	free(work.hello.data);
 	free(work.processes);
 	rt_tls_free(work.tls);
-	munmap(work.notes, sizeof(*work.notes));
+	munmap(work.shared, sizeof(*work.shared));
 	ac_registry_free(work.registry);
 	return code;
 }

@@ -80,7 +80,7 @@ void tr_fault_log(uint64_t key, const char *module, const char *text)
 }
 
 /* ---- the end of a process ---- */
-void tr_fault_rewind(void)
+void tr_fault_reset_timer(void)
 {
 	fault.ticks = 0;
 }
@@ -98,7 +98,7 @@ void tr_fault_end(void)
 		backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
 	}
 	tr_fault_log(fault.key, "crash", fault.text.data);
-	_exit(TR_EXIT_AGAIN);
+	_exit(TR_EXIT_RESTART);
 }
 
 /* The text says how it has failed, so far. */
@@ -154,9 +154,9 @@ static void fault_exited(void)
 	}
 }
 
-static void fault_start_ticks(uint32_t patience_ms)
+static void fault_start_ticks(uint32_t turn_timeout_ms)
 {
-	const uint32_t ms = patience_ms / TICKS;
+	const uint32_t ms = turn_timeout_ms / TICKS;
 	const struct timespec every = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L};
 	struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM};
 	timer_t timer;
@@ -165,7 +165,7 @@ static void fault_start_ticks(uint32_t patience_ms)
 	RT_ASSERT(timer_settime(timer, 0, &(struct itimerspec){every, every}, NULL) == 0);
 }
 
-void tr_fault_watch(uint32_t patience_ms, void (*failed)(void))
+void tr_fault_watch(uint32_t turn_timeout_ms, void (*failed)(void))
 {
 	static const int ends[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT, SIGALRM};
 	/* No signal is blocked in a handler, so a jump out of it need not restore the mask. */
@@ -181,5 +181,5 @@ void tr_fault_watch(uint32_t patience_ms, void (*failed)(void))
 	action.sa_handler = fault_ticked;
 	(void)sigaction(SIGVTALRM, &action, NULL);
 	(void)atexit(fault_exited);
-	fault_start_ticks(patience_ms);
+	fault_start_ticks(turn_timeout_ms);
 }

@@ -12,7 +12,7 @@
 #include "runtime/base/annot.h"
 #include "runtime/base/crash.h"
 
-#define TR_EXIT_AGAIN 75 /* of a child that has said why it ends: it is started again at once */
+#define TR_EXIT_RESTART 75 /* of a child that has said why it ends: it is started again at once */
 
 #define TR_FAULT_KINDS 256u
 
@@ -33,9 +33,9 @@ uint64_t tr_fault_key(struct rt_bytes kind, struct rt_bytes entity, struct rt_by
 
 /* From now on `failed` is called, from a signal handler, when code between rt_crash_doing and
  * rt_crash_done fails or uses up most of the patience. It must not return. */
-void tr_fault_watch(uint32_t patience_ms, void (*failed)(void));
+void tr_fault_watch(uint32_t turn_timeout_ms, void (*failed)(void));
 /* The time for a function begins anew. */
-void tr_fault_rewind(void);
+void tr_fault_reset_timer(void);
 /* "ended by signal 11 in decide of order/7, Place"; NULL: nothing has failed. */
 const char *tr_fault_text(void);
 /* Logs the stack and, last, that text, unless the fault is a repeat. */

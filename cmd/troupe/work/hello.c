@@ -196,7 +196,7 @@ static void hello_fill(
 /* Two packed messages, one behind the other, are one with the fields of both. */
 static void hello_append(struct tr_buffer *hello, const Troupe__Work__Hello *part)
 {
-	uint8_t *at = tr_buffer_room(hello, troupe__work__hello__get_packed_size(part));
+	uint8_t *at = tr_buffer_reserve(hello, troupe__work__hello__get_packed_size(part));
 	hello->size += troupe__work__hello__pack(part, at);
 }
 

@@ -34,39 +34,39 @@ static struct {
 	const struct tr_work *work;
 	struct ac_process_step step; /* the last one that was begun */
 	_Atomic bool draining;
-} reactions;
+} managers;
 
-static const char *reactions_forbid(const struct ac_process_step *step)
+static const char *managers_forbid(const struct ac_process_step *step)
 {
-	const struct tr_notes *notes = reactions.work->notes;
-	for (uint64_t i = 0; i < notes->blame_count && i < TR_BLAMES_MAX; i++) {
-		if (memcmp(&notes->blames[i].step, step, sizeof(*step)) == 0) {
-			return notes->blames[i].text;
+	const struct tr_shared *shared = managers.work->shared;
+	for (uint64_t i = 0; i < shared->blame_count && i < TR_BLAMES_MAX; i++) {
+		if (memcmp(&shared->blames[i].step, step, sizeof(*step)) == 0) {
+			return shared->blames[i].text;
 		}
 	}
-	reactions.step = *step;
-	tr_fault_rewind();
+	managers.step = *step;
+	tr_fault_reset_timer();
 	return NULL;
 }
 
-static void reactions_failed(void)
+static void managers_failed(void)
 {
-	struct tr_notes *notes = reactions.work->notes;
-	struct tr_blame *blame = &notes->blames[notes->blame_count % TR_BLAMES_MAX];
-	blame->step = reactions.step;
+	struct tr_shared *shared = managers.work->shared;
+	struct tr_blame *blame = &shared->blames[shared->blame_count % TR_BLAMES_MAX];
+	blame->step = managers.step;
 	snprintf(blame->text, sizeof(blame->text), "%s", tr_fault_text());
-	notes->blame_count++;
+	shared->blame_count++;
 	tr_fault_end();
 }
 
-static void reactions_watch(struct rt_thread *worker, struct rt_post *post)
+static void managers_watch(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
 	(void)post;
-	tr_fault_watch(reactions.work->patience_ms, reactions_failed);
+	tr_fault_watch(managers.work->turn_timeout_ms, managers_failed);
 }
 
-static struct troupe_client *reactions_connect(const struct tr_addresses *addresses)
+static struct troupe_client *managers_connect(const struct tr_addresses *addresses)
 {
 	char urls[TR_GIVEN_MAX * PR_URL_MAX + 1] = "", why[256];
 	size_t size = 0;
@@ -135,7 +135,7 @@ static void consumer_add_reads(Troupe__Consumers__Join *join)
 {
 	join->reads = RT_MUST(calloc(join->n_types + 1, sizeof(Troupe__Consumers__Reads *)));
 	for (size_t i = 0; i < join->n_types; i++) {
-		char *declaration = tr_hello_print_type(&reactions.work->hello, join->types[i]);
+		char *declaration = tr_hello_print_type(&managers.work->hello, join->types[i]);
 		if (declaration != NULL) {
 			Troupe__Consumers__Reads *reads = RT_MUST(malloc(sizeof(*reads)));
 			troupe__consumers__reads__init(reads);
@@ -159,9 +159,9 @@ static uint64_t consumer_join(struct consumer *consumer)
 	}
 	join.tag = (char *)(uintptr_t)process->tag;
 	join.code = consumer->code;
-	join.worker = (char *)(uintptr_t)reactions.work->name;
+	join.worker = (char *)(uintptr_t)managers.work->name;
 	join.label = getenv("TROUPE_RELEASE"); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
-	join.lease_ms = reactions.work->patience_ms;
+	join.lease_ms = managers.work->turn_timeout_ms;
 	join.replaces = *consumer->last_session;
 	consumer_add_reads(&join);
 	join.n_types = join.n_types <= AC_CONSUMER_TYPES_MAX ? join.n_types : 0;
@@ -200,14 +200,14 @@ static void consumer_poll(struct consumer *consumer, uint64_t session)
 					  : NULL;
 		bool is_new = work != NULL && work->number > poll.received;
 		poll.received = is_new ? work->number : poll.received;
-		if (work == NULL && !reactions.draining) {
+		if (work == NULL && !managers.draining) {
 			consumer_fail(consumer, &answer);
 		}
 		if (work != NULL && work->warning[0] != '\0') {
 			rt_log(RT_LOG_WARN, "process", "%s: %s",
 				consumer->deliveries.runner.process->name, work->warning);
 		}
-		if (is_new && !reactions.draining) {
+		if (is_new && !managers.draining) {
 			tr_deliveries_start(&consumer->deliveries, work);
 		} else {
 			troupe__consumers__work__free_unpacked(work, NULL);
@@ -220,17 +220,17 @@ static void consumer_serve(void *arg)
 {
 	struct consumer *consumer = arg;
 	/* A release that is rejected must not handle any event. */
-	while (reactions.work->type_count > 0 && !reactions.work->notes->welcomed) {
+	while (managers.work->type_count > 0 && !managers.work->shared->welcomed) {
 		uv_sleep(WELCOME_MS);
 	}
-	while (!reactions.draining) {
+	while (!managers.draining) {
 		uint64_t session = consumer_join(consumer);
 		if (session != 0) {
 			atomic_store(&consumer->deliveries.session, session);
 			consumer_poll(consumer, session);
 			atomic_store(&consumer->deliveries.session, 0);
 			/* After a recovery or a restore other events may stand in those places. */
-			reactions.work->notes->blame_count = 0;
+			managers.work->shared->blame_count = 0;
 		}
 	}
 }
@@ -250,25 +250,25 @@ static void consumer_leave(struct consumer *consumer)
 /* ---- the child ---- */
 static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_thread *worker)
 {
-	const struct tr_work *work = reactions.work;
+	const struct tr_work *work = managers.work;
 	ac_deeds_init(&consumer->deliveries.runner, work->processes[index], work->registry, NULL);
-	consumer->deliveries.runner.forbid = reactions_forbid;
+	consumer->deliveries.runner.forbid = managers_forbid;
 	consumer->deliveries.worker = worker;
-	consumer->deliveries.client = reactions_connect(&work->notes->addresses);
-	consumer->polls = reactions_connect(&work->notes->addresses);
-	consumer->last_session = &work->notes->sessions[index];
+	consumer->deliveries.client = managers_connect(&work->shared->addresses);
+	consumer->polls = managers_connect(&work->shared->addresses);
+	consumer->last_session = &work->shared->sessions[index];
 	snprintf(consumer->code, sizeof(consumer->code), "%016llx", (unsigned long long)work->code);
 	return uv_thread_create(&consumer->thread, consumer_serve, consumer) == 0;
 }
 
-int tr_reactions_run(const struct tr_work *work)
+int tr_process_managers_run(const struct tr_work *work)
 {
 	const struct rt_system_options one = {.workers = 1, .spin_us = RT_SPIN_NONE};
 	struct consumer *consumers = RT_MUST(calloc(work->process_count, sizeof(*consumers)));
-	struct rt_post watch = {.run = reactions_watch};
+	struct rt_post watch = {.run = managers_watch};
 	struct rt_system *system = NULL;
 	struct rt_errinfo info = {0};
-	reactions.work = work;
+	managers.work = work;
 	if (rt_system_new(&one, &system, &info) != RT_OK ||
 		rt_system_start(system, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "process", "%s", info.text);
@@ -284,7 +284,7 @@ int tr_reactions_run(const struct tr_work *work)
 	}
 	while (sigwaitinfo(&work->stops, NULL) < 0) {
 	}
-	reactions.draining = true;
+	managers.draining = true;
 	for (uint32_t i = 0, ms = 0; i < work->process_count; i++) {
 		for (; atomic_load(&consumers[i].deliveries.open) > 0 && ms < DRAIN_MS; ms++) {
 			uv_sleep(1);

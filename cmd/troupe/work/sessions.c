@@ -234,7 +234,7 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 		return;
 	}
 	session->rejected = false;
-	session->all->work->notes->welcomed = true;
+	session->all->work->shared->welcomed = true;
 	session->number = welcome->session;
 	session->keeps_timers = welcome->timers;
 	session->all->addresses->at[session->index].node = welcome->node;
@@ -260,7 +260,8 @@ static void session_take_turns(
 	if (all->leave_ms != 0) {
 		return; /* After the bye the node gives them to another worker. */
 	}
-	(void)tr_buffer_room(&poll->results, PIECE_BYTES); /* After a fault malloc may fail too. */
+	(void)tr_buffer_reserve(
+		&poll->results, PIECE_BYTES); /* After a fault malloc may fail too. */
 	all->turns.drops_timers = !session->keeps_timers;
 	bool good = tr_turns_take(&all->turns, session->index, turns, &poll->results, &batch);
 	poll->batch = batch.number;
@@ -396,14 +397,14 @@ int tr_sessions_run(const struct tr_work *work)
 	RT_ASSERT(signals >= 0);
 	all.work = work;
 	all.ca_file = work->ca_file;
-	all.addresses = &work->notes->addresses;
+	all.addresses = &work->shared->addresses;
 	all.now_ms = rt_clock_now_ms();
 	for (uint32_t i = 0; i < TR_ADDRESSES_MAX; i++) {
 		all.at[i] = (struct session){.all = &all, .index = i};
 	}
-	(void)tr_buffer_room(&all.payload, PIECE_BYTES + 4 * TR_FIELD_HEAD);
+	(void)tr_buffer_reserve(&all.payload, PIECE_BYTES + 4 * TR_FIELD_HEAD);
 	tr_turns_init(&all.turns, work->registry, work->memory_bytes);
-	tr_fault_watch(work->patience_ms, tr_turns_failed);
+	tr_fault_watch(work->turn_timeout_ms, tr_turns_failed);
 	while (sessions_step(&all, signals)) {
 	}
 	if (tr_fault_text() != NULL) {

@@ -124,7 +124,7 @@ void tr_states_drop(struct tr_states *states, struct tr_state *state)
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(state->type);
 	if (aggregate->done != NULL) {
 		size_t *last = ac_memory_account(NULL);
-		tr_fault_rewind();
+		tr_fault_reset_timer();
 		rt_crash_doing("done", state->entity, (struct rt_bytes){0});
 		aggregate->done(state->data);
 		rt_crash_done();

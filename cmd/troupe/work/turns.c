@@ -85,7 +85,7 @@ static void turn_witness(struct rt_crash_text *text)
 /* A function of the module is called next; rt_crash_done says that it has returned. */
 static void turn_enter(const struct turn *turn, const char *function, struct rt_bytes with)
 {
-	tr_fault_rewind();
+	tr_fault_reset_timer();
 	rt_crash_doing(function, turn->state->entity, with);
 	rt_doing.witness = turn_witness;
 }
@@ -177,7 +177,7 @@ static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct 
 		.version = (uint32_t)at[EVENT_VERSION].value,
 		.payload = at[EVENT_PAYLOAD].bytes};
 	struct troupe_event event = {.seq = ++turn->state->seq, .time_ms = at[EVENT_TIME].value};
-	tr_fault_rewind();
+	tr_fault_reset_timer();
 	turn->turns->codec.id = rt_bytes_str(turn->state->id);
 	rt_err err = ac_codec_read(&turn->turns->codec, turn->state->type, &stored, &event, info);
 	turn_enter(turn, "evolve", stored.manifest);
@@ -325,7 +325,8 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 		defect = turn_apply(turn, &out->events[i], name);
 	}
 	if (defect == NULL && out->plans_size > 0) { /* The node checks them. */
-		memcpy(tr_buffer_room(turn->results, out->plans_size), out->plans, out->plans_size);
+		memcpy(tr_buffer_reserve(turn->results, out->plans_size), out->plans,
+			out->plans_size);
 		turn->results->size += out->plans_size;
 	}
 	return defect;

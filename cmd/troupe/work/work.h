@@ -22,7 +22,7 @@
 #define TR_PROCESSES_MAX 256u
 
 /* Outlives the children, in memory that is shared with them. */
-struct tr_notes {
+struct tr_shared {
 	struct tr_fault_counts faults;
 	struct tr_addresses addresses; /* Their writer sends SIGUSR1 to its parent afterwards. */
 	_Atomic bool welcomed;         /* A node has accepted the aggregates. */
@@ -43,13 +43,13 @@ struct tr_work {
 	uint32_t process_count, process_cap;
 	uint64_t code; /* a digest of the modules at their load; a deploy may replace the files */
 	uint64_t memory_bytes;
-	uint32_t patience_ms;
+	uint32_t turn_timeout_ms;
 	char token[PR_SHOWN_TOKEN_MAX];
 	struct rt_tls *tls;
 	struct pr_trust_file ca_file;
 	const char *label; /* of the release */
 	bool rehearsal;    /* it has no credentials, and runs no process manager */
-	struct tr_notes *notes;
+	struct tr_shared *shared;
 	pid_t parent;
 	sigset_t stops; /* SIGTERM and SIGINT */
 	bool restarted; /* a child has ended before */
@@ -58,6 +58,6 @@ struct tr_work {
 /* The children. Each begins with the stops blocked, runs until one of them comes, and
  * returns its exit code. TR_USAGE, TR_DENIED: a new start would not help. */
 int tr_sessions_run(const struct tr_work *work);
-int tr_reactions_run(const struct tr_work *work);
+int tr_process_managers_run(const struct tr_work *work);
 
 #endif

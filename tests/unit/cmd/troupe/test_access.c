@@ -14,10 +14,10 @@ static void a_date_is_its_first_moment_in_utc(void **state)
 	uint64_t ms = 0;
 	(void)state;
 	char time[RT_INSTANT_CHARS];
-	assert_true(tr_span_read_day(" 2027-01-31\r", &ms));
-	assert_string_equal(tr_span_print_time(ms, time), "2027-01-31T00:00:00Z");
-	assert_false(tr_span_read_day("2027-02-31", &ms));
-	assert_string_equal(tr_span_print_time(0, time), "never");
+	assert_true(tr_date_parse(" 2027-01-31\r", &ms));
+	assert_string_equal(tr_date_format(ms, time), "2027-01-31T00:00:00Z");
+	assert_false(tr_date_parse("2027-02-31", &ms));
+	assert_string_equal(tr_date_format(0, time), "never");
 }
 
 static void no_control_character_reaches_the_terminal(void **state)
@@ -25,13 +25,13 @@ static void no_control_character_reaches_the_terminal(void **state)
 	struct pr_text out = {0};
 	uint64_t seed = 24;
 	(void)state;
-	tr_plain_add(&out, rt_bytes_str("é€😀\033[2J\n\x7f\xc2\x9b\xe2\x80\xae\xff!"));
+	tr_escape_add(&out, rt_bytes_str("é€😀\033[2J\n\x7f\xc2\x9b\xe2\x80\xae\xff!"));
 	pr_text_add(&out, "", 1);
 	assert_string_equal(out.data, "é€😀\\u001b[2J\\u000a\\u007f\\u009b\\u202e\\ufffd!");
 	for (int i = 0; i < 50000; i++) {
 		uint64_t bytes = rt_random_splitmix(&seed);
 		out.size = 0;
-		tr_plain_add(&out, rt_bytes_of(&bytes, 1 + (size_t)i % sizeof(bytes)));
+		tr_escape_add(&out, rt_bytes_of(&bytes, 1 + (size_t)i % sizeof(bytes)));
 		const uint8_t *text = (const uint8_t *)out.data;
 		assert_true(pr_utf8_valid(rt_bytes_of(text, out.size)));
 		for (size_t k = 0; k < out.size; k++) {
@@ -53,7 +53,7 @@ static void an_invitation_names_the_nodes_that_others_reach_as_one_word(void **s
 			0, NULL);
 	struct pr_text out = {0};
 	(void)state;
-	assert_true(tr_token_add_urls(status, TR_URLS_TLS_AFAR, &out));
+	assert_true(tr_token_add_urls(status, TR_URLS_TLS_REMOTE, &out));
 	assert_string_equal(out.data, "'tls+tcp://lenient.invalid:1,tls+tcp://[2001:db8::1]:1'");
 	pr_text_clear(&out);
 	json_decref(status);

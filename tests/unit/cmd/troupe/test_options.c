@@ -77,14 +77,14 @@ static void takes_the_url_from_flag_environment_or_default(void **state)
 	assert_int_equal(chdir(mkdtemp(empty)), 0);
 	unsetenv("TROUPE_URL");
 	assert_err(READ("events", "a/b"), RT_OK);
-	assert_int_equal(tr_reach_prepare(&options), TR_DONE);
+	assert_int_equal(tr_endpoint_resolve(&options), TR_DONE);
 	assert_string_equal(options.url, "tcp://127.0.0.1:7470");
 	setenv("TROUPE_URL", "ipc:///x", 1);
 	assert_err(READ("events", "a/b"), RT_OK);
-	assert_int_equal(tr_reach_prepare(&options), TR_DONE);
+	assert_int_equal(tr_endpoint_resolve(&options), TR_DONE);
 	assert_string_equal(options.url, "ipc:///x");
 	assert_err(READ("events", "a/b", "--url", "tcp://127.0.0.1:1"), RT_OK);
-	assert_int_equal(tr_reach_prepare(&options), TR_DONE);
+	assert_int_equal(tr_endpoint_resolve(&options), TR_DONE);
 	assert_string_equal(options.url, "tcp://127.0.0.1:1");
 	unsetenv("TROUPE_URL");
 	assert_int_equal(rmdir(empty), 0);

@@ -125,7 +125,7 @@ static void a_mix_follows_its_weights_and_its_seed(void **state)
 	add(&mix.load, "0 B");
 	add(&mix.load, "2.5: C");
 	add(&mix.load, ".5 D");
-	assert_err(tr_mix_settle(&mix, 1000, NULL), RT_OK);
+	assert_err(tr_mix_prepare(&mix, 1000, NULL), RT_OK);
 	uint64_t counts[4] = {0}, same[2] = {0};
 	for (uint64_t n = 0; n < DRAWS; n++) {
 		struct tr_drawn first, again;
@@ -152,7 +152,7 @@ static void placeholders_are_filled(void **state)
 		"A {\"id\":\"{{id}}\",\"key\":{{ key }},\"other\":\"{{other}}\",\"n\":{{N}},"
 		"\"text\":\"{{text 25}}\",\"uuid\":\"{{uuid}}\",\"one\":\"{{x | yy|}}\","
 		"\"all\":{{-9223372036854775808..9223372036854775807}},\"in\":{\"r\":{{-1..1}}}}");
-	assert_err(tr_mix_settle(&mix, 3, NULL), RT_OK);
+	assert_err(tr_mix_prepare(&mix, 3, NULL), RT_OK);
 	unsigned choices = 0, numbers = 0;
 	for (uint64_t n = 0; n < 200; n++) {
 		char room[1024], id[16];

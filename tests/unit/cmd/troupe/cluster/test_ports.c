@@ -47,13 +47,13 @@ static void a_cluster_that_starts_again_has_its_ports(void **state)
 {
 	(void)state;
 	struct tr_ports first[3], again[4], more[4];
-	assert_err(tr_ports_settle(path, 3, 0, first, &info), RT_OK);
-	assert_err(tr_ports_settle(path, 3, 0, again, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 3, 0, first, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 3, 0, again, &info), RT_OK);
 	assert_memory_equal(first, again, sizeof(first));
-	assert_err(tr_ports_settle(path, 4, 0, more, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 4, 0, more, &info), RT_OK);
 	assert_memory_equal(first, more, sizeof(first));
-	assert_err(tr_ports_settle(path, 1, 0, again, &info), RT_OK);
-	assert_err(tr_ports_settle(path, 4, 0, again, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 1, 0, again, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 4, 0, again, &info), RT_OK);
 	assert_memory_equal(more, again, sizeof(again));
 }
 
@@ -61,7 +61,7 @@ static void no_port_is_given_twice(void **state)
 {
 	(void)state;
 	struct tr_ports ports[TR_NODES_MAX];
-	assert_err(tr_ports_settle(path, TR_NODES_MAX, 0, ports, &info), RT_OK);
+	assert_err(tr_ports_assign(path, TR_NODES_MAX, 0, ports, &info), RT_OK);
 	for (size_t i = 0; i < TR_NODES_MAX; i++) {
 		assert_true(ports[i].rpc >= 7470 && ports[i].rpc != ports[i].peer);
 		for (size_t j = 0; j < i; j++) {
@@ -77,9 +77,9 @@ static void only_a_port_that_is_taken_meanwhile_is_replaced(void **state)
 	(void)state;
 	struct tr_ports first[2], again[2];
 	uint16_t port = 0;
-	assert_err(tr_ports_settle(path, 2, 0, first, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 2, 0, first, &info), RT_OK);
 	int fd = occupy(first[0].peer, &port);
-	assert_err(tr_ports_settle(path, 2, 0, again, &info), RT_OK);
+	assert_err(tr_ports_assign(path, 2, 0, again, &info), RT_OK);
 	assert_true(again[0].peer != first[0].peer && again[0].rpc != first[0].peer);
 	assert_memory_equal(&first[1], &again[1], sizeof(first[1]));
 	close(fd);
@@ -92,12 +92,12 @@ static void says_which_wanted_port_is_in_use(void **state)
 	uint16_t port = 0;
 	char expected[64];
 	int fd = occupy(0, &port);
-	assert_err(tr_ports_settle(path, 1, port, ports, &info), RT_E_FULL);
+	assert_err(tr_ports_assign(path, 1, port, ports, &info), RT_E_FULL);
 	snprintf(expected, sizeof(expected), "port %u is in use", port);
 	assert_string_equal(info.text, expected);
-	assert_err(tr_ports_settle(path, 1, port - 1u, ports, &info), RT_E_FULL);
+	assert_err(tr_ports_assign(path, 1, port - 1u, ports, &info), RT_E_FULL);
 	assert_string_equal(info.text, expected);
-	assert_err(tr_ports_settle(path, 2, 65533, ports, &info), RT_E_FULL);
+	assert_err(tr_ports_assign(path, 2, 65533, ports, &info), RT_E_FULL);
 	close(fd);
 }
 

@@ -8,7 +8,7 @@
 
 /* A cluster of one group that node 1 leads. Tests change `later` and the elapsed time. */
 static struct moment {
-	struct tr_view view;
+	struct tr_topology view;
 	struct tr_member members[NODES];
 	struct tr_replica replicas[NODES];
 	uint64_t target[NODES];
@@ -32,7 +32,7 @@ static void moment_init(struct moment *moment, size_t replicas)
 		.replica_count = replicas,
 		.target = moment->target,
 		.target_count = replicas};
-	moment->view = (struct tr_view){.members = moment->members,
+	moment->view = (struct tr_topology){.members = moment->members,
 		.member_count = NODES,
 		.groups = &moment->group,
 		.group_count = 1};

@@ -72,13 +72,13 @@ static const char *const lines =
 
 static char *render(const char *json, bool groups)
 {
-	struct tr_view view;
+	struct tr_topology view;
 	struct rt_errinfo info = {0};
 	struct pr_text text = {0};
-	assert_err(tr_view_read(rt_bytes_str(json), &view, &info), RT_OK);
+	assert_err(tr_topology_read(rt_bytes_str(json), &view, &info), RT_OK);
 	tr_table_add(&view, groups, &text);
 	pr_text_add(&text, "", 1);
-	tr_view_done(&view);
+	tr_topology_done(&view);
 	assert_false(text.failed);
 	return text.data;
 }

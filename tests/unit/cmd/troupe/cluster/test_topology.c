@@ -20,20 +20,20 @@
 #define BOTH       REPLICA(1, true, 0) "," REPLICA(2, true, 0)
 #define EVEN_NODES "\"nodes\":[" NODE(1, "up", true, 3, 2) "," NODE(2, "up", true, 3, 1) "],"
 
-static struct tr_view view;
+static struct tr_topology view;
 static struct rt_errinfo info;
 
 static rt_err read_view(const char *json)
 {
-	tr_view_done(&view);
+	tr_topology_done(&view);
 	memset(&info, 0, sizeof(info));
-	return tr_view_read(rt_bytes_str(json), &view, &info);
+	return tr_topology_read(rt_bytes_str(json), &view, &info);
 }
 
 static int done(void **state)
 {
 	(void)state;
-	tr_view_done(&view);
+	tr_topology_done(&view);
 	return 0;
 }
 
@@ -99,40 +99,40 @@ static void finds_a_node_by_number_or_name(void **state)
 						   "true,\"heardMs\":0,\"replicas\":0,\"leaders\":"
 						   "0}],\"groups\":[]}"),
 		RT_OK);
-	assert_int_equal(tr_view_find(&view, "1", &info)->node, 1);
-	assert_int_equal(tr_view_find(&view, "n1", &info)->node, 1);
-	assert_int_equal(tr_view_find(&view, "2", &info)->node, 2);
+	assert_int_equal(tr_topology_find(&view, "1", &info)->node, 1);
+	assert_int_equal(tr_topology_find(&view, "n1", &info)->node, 1);
+	assert_int_equal(tr_topology_find(&view, "2", &info)->node, 2);
 	/* Its name is another's now. */
-	assert_int_equal(tr_view_find(&view, "n2", &info)->node, 7);
-	assert_null(tr_view_find(&view, "n3", &info));
+	assert_int_equal(tr_topology_find(&view, "n2", &info)->node, 7);
+	assert_null(tr_topology_find(&view, "n3", &info));
 	assert_string_equal(
 		info.text, "no node \"n3\" in this cluster; there are 1 (n1), 2 (n2), 7 (n2)");
-	assert_null(tr_view_find(&view, "3", &info));
+	assert_null(tr_topology_find(&view, "3", &info));
 }
 
 static void finds_a_shard_by_number_or_name(void **state)
 {
 	(void)state;
 	assert_err(read_view(groups_of_three(GROUP(1, "1", 2, BOTH, "1,2", 2, false))), RT_OK);
-	assert_int_equal(tr_view_shard(&view, "1", &info)->shard, 1);
-	assert_int_equal(tr_view_shard(&view, "meta", &info)->shard, 2);
-	assert_int_equal(tr_view_shard(&view, "2", &info)->shard, 2);
-	assert_null(tr_view_shard(&view, "3", &info));
+	assert_int_equal(tr_topology_shard(&view, "1", &info)->shard, 1);
+	assert_int_equal(tr_topology_shard(&view, "meta", &info)->shard, 2);
+	assert_int_equal(tr_topology_shard(&view, "2", &info)->shard, 2);
+	assert_null(tr_topology_shard(&view, "3", &info));
 	assert_string_equal(info.text, "no shard \"3\" in this cluster; there are 0 to 1 and meta");
-	assert_null(tr_view_shard(&view, "x", &info));
+	assert_null(tr_topology_shard(&view, "x", &info));
 }
 
 static bool is_even(const char *second)
 {
 	assert_err(read_view(groups_of_three(second)), RT_OK);
-	return tr_view_is_even(&view, 2);
+	return tr_topology_is_balanced(&view, 2);
 }
 
 static void is_even_when_nothing_is_left_to_do(void **state)
 {
 	(void)state;
 	assert_true(is_even(GROUP(1, "1", 2, BOTH, "1,2", 2, false)));
-	assert_false(tr_view_is_even(&view, 3));
+	assert_false(tr_topology_is_balanced(&view, 3));
 	/* no leader, another leader */
 	assert_false(is_even(GROUP(1, "1", 0, BOTH, "1,2", 2, false)));
 	assert_false(is_even(GROUP(1, "1", 1, BOTH, "1,2", 2, false)));
@@ -147,7 +147,7 @@ static void is_even_when_nothing_is_left_to_do(void **state)
 	assert_false(is_even(GROUP(1, "1", 2, REPLICA(2, true, 0), "2", 2, false)));
 	/* fewer groups than there are */
 	assert_err(read_view(HEAD EVEN_NODES "\"groups\":[]}"), RT_OK);
-	assert_false(tr_view_is_even(&view, 2));
+	assert_false(tr_topology_is_balanced(&view, 2));
 }
 
 static void is_not_even_when_one_node_has_most(void **state)
@@ -159,7 +159,7 @@ static void is_not_even_when_one_node_has_most(void **state)
 				      "1", 1, BOTH, "1,2", 1,
 				      false) "," GROUP(2, "meta", 1, BOTH, "1,2", 0, false) "]}"),
 		RT_OK);
-	assert_false(tr_view_is_even(&view, 2));
+	assert_false(tr_topology_is_balanced(&view, 2));
 	/* Who cannot be reached or leaves does not count. */
 	assert_err(read_view(HEAD "\"nodes\":[" NODE(1, "up", true, 3, 2) "," NODE(2, "up", false,
 			   3, 1) "],"
@@ -167,8 +167,8 @@ static void is_not_even_when_one_node_has_most(void **state)
 					 1, "1", 2, BOTH, "1,2", 2, false) "," GROUP(2, "meta", 1,
 					 BOTH, "1,2", 0, false) "]}"),
 		RT_OK);
-	assert_false(tr_view_is_even(&view, 2));
-	assert_true(tr_view_is_even(&view, 1));
+	assert_false(tr_topology_is_balanced(&view, 2));
+	assert_true(tr_topology_is_balanced(&view, 1));
 }
 
 int main(void)

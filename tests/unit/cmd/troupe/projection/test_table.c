@@ -18,13 +18,13 @@
 
 static char *render(const char *json)
 {
-	struct tr_standings standings;
+	struct tr_model_list models;
 	struct rt_errinfo info = {0};
 	struct pr_text out = {0};
-	assert_err(tr_standings_read(rt_bytes_str(json), &standings, &info), RT_OK);
-	tr_projection_table(&standings, &out);
+	assert_err(tr_model_list_read(rt_bytes_str(json), &models, &info), RT_OK);
+	tr_projection_table(&models, &out);
 	pr_text_add(&out, "", 1);
-	tr_standings_done(&standings);
+	tr_model_list_done(&models);
 	return out.data;
 }
 
@@ -79,10 +79,10 @@ static void lines_stay_within_the_width(void **state)
 static void what_is_no_status_is_refused(void **state)
 {
 	(void)state;
-	struct tr_standings standings;
+	struct tr_model_list models;
 	struct rt_errinfo info = {0};
-	assert_err(tr_standings_read(rt_bytes_str("{}"), &standings, &info), RT_E_PROTO);
-	assert_err(tr_standings_read(rt_bytes_str("x"), &standings, &info), RT_E_PROTO);
+	assert_err(tr_model_list_read(rt_bytes_str("{}"), &models, &info), RT_E_PROTO);
+	assert_err(tr_model_list_read(rt_bytes_str("x"), &models, &info), RT_E_PROTO);
 	struct pr_text out = {0};
 	assert_err(tr_parked_table(rt_bytes_str("{}"), &out, &info), RT_E_PROTO);
 }
