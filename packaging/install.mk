@@ -45,7 +45,7 @@ $(B)/lib/$(LIB_SO): $(LIB_OBJS) packaging/libtroupe.map
 
 # The test kit, with those objects of the node that it needs; tx.o is called by projections alone.
 # Static only: it is for test programs.
-$(B)/lib/libtroupe-given.a: $(filter $(B)/cmd/given/%,$(call objects,cmd)) $(B)/persistence/view/tx.o $(ARCHIVES)
+$(B)/lib/libtroupe-given.a: $(filter $(B)/cmd/testkit/%,$(call objects,cmd)) $(B)/persistence/view/tx.o $(ARCHIVES)
 	$(call say,AR)
 	@mkdir -p $(@D)
 	$(Q)ld -r -S -o $(@:.a=.o) $^

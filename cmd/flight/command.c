@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "actors/apps/flight/leg.h"
-#include "cmd/flight/minima.h"
+#include "cmd/flight/ground_times.h"
 #include "cmd/flight/report.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"

@@ -7,9 +7,9 @@
 
 #include <pthread.h>
 
-#include "cmd/flight/folder.h"
+#include "cmd/flight/ground_times.h"
 #include "cmd/flight/load.h"
-#include "cmd/flight/minima.h"
+#include "cmd/flight/load_dir.h"
 #include "proto/token.h"
 
 #define TD_JOB_ID_CHARS 37u

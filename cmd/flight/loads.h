@@ -2,7 +2,7 @@
  * loads.h - schedules and minimal ground times that are sent over HTTP: POST /loads and /config/...
  *
  * Each runs on a thread of its own, as a client of this node. A load that was promised (202) goes
- * on until it is done, over restarts too: its files are kept below the data directory (folder.h).
+ * on until it is done, over restarts too: its files are kept below the data directory (load_dir.h).
  * It has the rights and the name of the token that sent it. Anywhere but at the node's own socket
  * that takes the token itself, so there such a load ends with a restart.
  *

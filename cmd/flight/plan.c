@@ -5,7 +5,7 @@
 
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/ssim.h"
-#include "cmd/flight/row.h"
+#include "cmd/flight/assignment.h"
 #include "cmd/flight/search.h"
 #include "runtime/base/array.h"
 

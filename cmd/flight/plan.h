@@ -12,7 +12,7 @@
 #define CMD_FLIGHT_PLAN_H
 
 #include "actors/apps/flight/series.h"
-#include "cmd/flight/kinds.h"
+#include "cmd/flight/diagnostics.h"
 #include "runtime/base/err.h"
 
 #define LD_NONE            UINT32_MAX

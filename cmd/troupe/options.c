@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/nearest.h"
+#include "cmd/suggest.h"
 #include "cmd/troupe/flags.h"
 #include "proto/token.h"
 

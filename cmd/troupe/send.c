@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "cmd/event.h"
+#include "cmd/event_json.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "proto/wire.h"

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cmd/nearest.h"
 #include "cmd/option_help.h"
+#include "cmd/suggest.h"
 #include "cmd/trouped/address.h"
 #include "cmd/trouped/lines.h"
 #include "cmd/trouped/role.h"

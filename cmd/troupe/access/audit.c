@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "actors/access/access.h"
-#include "cmd/event.h"
+#include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/date.h"
 #include "cmd/troupe/access/escape.h"

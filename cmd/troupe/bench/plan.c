@@ -2,7 +2,7 @@
 
 #include <math.h>
 
-#include "cmd/nearest.h"
+#include "cmd/suggest.h"
 #include "cmd/troupe/bench/number.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "cmd/nearest.h"
+#include "cmd/suggest.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/rehearse/replay.h"
 

@@ -6,7 +6,7 @@
 #ifndef CMD_TROUPE_TIMERS_TABLE_H
 #define CMD_TROUPE_TIMERS_TABLE_H
 
-#include "cmd/listing.h"
+#include "cmd/timer_json.h"
 
 #define TR_COLUMNS_MAX 8u
 

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cmd/nearest.h"
+#include "cmd/suggest.h"
 
 /* In the order of their bits. */
 static const char *const names[] = {"application", "v1", "operations", "pages", "examples", NULL};

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "actors/contract/blame.h"
-#include "cmd/event.h"
+#include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/server.h"
 #include "proto/position.h"

@@ -4,8 +4,8 @@
 #include <strings.h>
 
 #include "actors/contract/timer_calls.h"
-#include "cmd/listing.h"
 #include "cmd/text.h"
+#include "cmd/timer_json.h"
 #include "cmd/trouped/http/natives.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"

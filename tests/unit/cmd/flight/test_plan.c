@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/flight/minima.h"
+#include "cmd/flight/ground_times.h"
 #include "cmd/flight/plan.h"
 #include "tests/support/test.h"
 

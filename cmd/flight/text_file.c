@@ -1,0 +1,171 @@
+#include "cmd/flight/text_file.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <zlib.h>
+
+#include "proto/utf8.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/text.h"
+
+#define PIECE_BYTES 16384u
+#define DOS_END     0x1a
+
+struct ld_source {
+	gzFile file;
+	bool letters, ended;
+	enum rt_text_order order;
+	uint32_t held;        /* bytes 0x1A that may be the last ones */
+	struct rt_bytes rest; /* of the piece */
+	uint8_t piece[PIECE_BYTES];
+};
+
+/* A character may lie across two pieces. False: nothing is left. */
+static bool load_source_fill(struct ld_source *source)
+{
+	size_t left = source->rest.size;
+	if (left < 4 && !source->ended) {
+		memmove(source->piece, source->rest.data, left);
+		int got =
+			gzread(source->file, source->piece + left, (unsigned)(PIECE_BYTES - left));
+		source->rest = rt_bytes_of(source->piece, left + (got > 0 ? (size_t)got : 0));
+		source->ended = got <= 0 || gztell(source->file) > LD_BYTES_MAX;
+	}
+	return source->rest.size > 0;
+}
+
+static void load_source_skip(struct ld_source *source, size_t bytes)
+{
+	source->rest = rt_bytes_of(source->rest.data + bytes, source->rest.size - bytes);
+}
+
+/* Of a character in UTF-8. Those of latin-1 keep their number. */
+static char one_byte(const char *letter, size_t size)
+{
+	unsigned first = (unsigned char)letter[0];
+	return (char)(size == 1 ? first
+		      : size == 2 && first <= 0xc3
+			      ? (first & 3) << 6 | ((unsigned char)letter[1] & 0x3f)
+			      : 0xff);
+}
+
+/* The next character; its bytes are not skipped yet. How many it has in the file; 0: half of
+ * one. */
+static size_t load_source_take(const struct ld_source *source, char letter[4], size_t *out_size)
+{
+	struct rt_bytes text = source->rest;
+	if (source->order != RT_TEXT_BYTES) {
+		*out_size = rt_text_take(&text, source->order, letter);
+		return source->rest.size - text.size;
+	}
+	size_t size = source->letters ? pr_utf8_length(text) : 1;
+	*out_size = size > 0 ? size : 1;
+	memcpy(letter, text.data, *out_size);
+	return *out_size;
+}
+
+/* Most of it is plain. */
+static size_t copy_plain(struct ld_source *source, char *out, size_t room)
+{
+	size_t most = source->rest.size < room ? source->rest.size : room;
+	const uint8_t *from = source->rest.data;
+	size_t size = 0;
+	while (size < most && from[size] < 0x80 && from[size] != DOS_END) {
+		out[size] = (char)from[size];
+		size++;
+	}
+	load_source_skip(source, size);
+	return size;
+}
+
+size_t ld_source_read(struct ld_source *source, char *out, size_t room)
+{
+	size_t size = 0;
+	while (room - size >= 4 && load_source_fill(source)) {
+		if (source->order == RT_TEXT_BYTES && source->held == 0) {
+			size += copy_plain(source, out + size, room - size);
+			if (room - size < 4 || (source->rest.size < 4 && !source->ended) ||
+				source->rest.size == 0) {
+				continue;
+			}
+		}
+		char letter[4];
+		size_t bytes = 0;
+		size_t taken = load_source_take(source, letter, &bytes);
+		if (taken == 0) {
+			break;
+		}
+		if (letter[0] == DOS_END) {
+			source->held++;
+		} else if (source->held > 0) { /* it was not the end */
+			out[size++] = DOS_END;
+			source->held--;
+			continue;
+		} else if (source->letters) {
+			out[size++] = one_byte(letter, bytes);
+		} else {
+			memcpy(out + size, letter, bytes);
+			size += bytes;
+		}
+		load_source_skip(source, taken);
+	}
+	return size;
+}
+
+/* Marks at the beginning, and files that are something else. */
+static rt_err load_source_begin(struct ld_source *source, struct rt_errinfo *info)
+{
+	static const char mark[] = "\xef\xbb\xbf";
+	static const char archive[] = "PK\x03\x04";
+	static const char workbook[] = "\xd0\xcf\x11\xe0";
+	(void)load_source_fill(source);
+	struct rt_bytes rest = source->rest;
+	if (rest.size >= 4 &&
+		(memcmp(rest.data, archive, 4) == 0 || memcmp(rest.data, workbook, 4) == 0)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a workbook or a zip archive, not text: save the sheet as CSV, or unpack "
+			"the file");
+	}
+	source->order = rt_text_order(rest);
+	load_source_skip(source, source->order != RT_TEXT_BYTES                      ? 2
+				 : rest.size >= 3 && memcmp(rest.data, mark, 3) == 0 ? 3
+										     : 0);
+	return RT_OK;
+}
+
+rt_err ld_source_open(
+	const char *path, bool letters, struct ld_source **out, struct rt_errinfo *info)
+{
+	struct ld_source *source = RT_MUST(calloc(1, sizeof(*source)));
+	source->letters = letters;
+	source->rest = rt_bytes_of(source->piece, 0);
+	source->file = gzopen(path, "rb");
+	rt_err err = source->file != NULL ? load_source_begin(source, info)
+					  : rt_errinfo_set(info, RT_E_IO, "%m");
+	if (err != RT_OK) {
+		ld_source_close(source);
+		return err;
+	}
+	*out = source;
+	return RT_OK;
+}
+
+rt_err ld_source_check(const struct ld_source *source, struct rt_errinfo *info)
+{
+	int code = Z_OK;
+	const char *text = gzerror(source->file, &code);
+	if (gztell(source->file) > LD_BYTES_MAX) {
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "the file is larger than 1 GiB");
+	}
+	return code == Z_OK || code == Z_STREAM_END
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_CORRUPT, "%s", text);
+}
+
+void ld_source_close(struct ld_source *source)
+{
+	if (source != NULL && source->file != NULL) {
+		gzclose(source->file);
+	}
+	free(source);
+}

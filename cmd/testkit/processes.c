@@ -1,0 +1,255 @@
+/* Process managers in a test. Each event is seen to twice, as after a crash, and both runs must
+ * order the same. */
+#include "actors/contract/call.h"
+#include "actors/contract/plans.h"
+#include "actors/contract/timer_calls.h"
+#include "actors/process/deed.h"
+#include "cmd/testkit/test.h"
+#include "proto/field.h"
+#include "proto/troupe.pb-c.h"
+
+#define RUNS          2
+#define DELIVERED_MAX 10000u
+
+struct tk_processes {
+	size_t event, process; /* what is looked at next */
+	bool is_open;
+	struct ac_deeds deeds[RUNS];
+	struct ac_deed *deed[RUNS]; /* NULL: nothing was ordered */
+};
+
+void tk_processes_free(struct tk_processes *processes)
+{
+	if (processes == NULL || !processes->is_open) {
+		return;
+	}
+	for (int run = 0; run < RUNS; run++) {
+		if (processes->deed[run] != NULL) {
+			ac_deed_free(processes->deed[run]);
+		}
+		processes->deed[run] = NULL;
+		ac_deeds_done(&processes->deeds[run]);
+	}
+	processes->is_open = false;
+}
+
+static struct tk_call order_as_call(struct troupe_test *test, const struct ac_call *order)
+{
+	return (struct tk_call){.type = tk_copy(test, order->in.type),
+		.id = tk_copy(test, order->in.id),
+		.name = tk_copy(test, order->in.name),
+		.payload = order->in.payload};
+}
+
+/* A node would refuse one that is wrong, and only `outcome` would hear of it. */
+static struct ps_timer order_as_effect(struct troupe_test *test, const struct ac_call *order)
+{
+	struct rt_errinfo info = {0};
+	struct ps_timer effect = {0};
+	if (ac_effect_read(order->in.payload, &test->arena, &effect, &info) != RT_OK) {
+		tk_fail("an effect that is ordered for %s/%s: %s", tk_copy(test, order->in.type),
+			tk_copy(test, order->in.id), info.text);
+	}
+	return effect;
+}
+
+static const char *order_show_effect(struct troupe_test *test, const struct ac_call *order)
+{
+	const struct ps_timer effect = order_as_effect(test, order);
+	struct pr_text text = {0};
+	pr_text_printf(&text, "%s/%s effect %s", tk_copy(test, order->in.type),
+		tk_copy(test, order->in.id), tk_effect_show(test, effect.what));
+	if (effect.command.size > 0) {
+		pr_text_printf(&text, " for %s: ", tk_copy(test, effect.command));
+		pr_text_json_base64(&text, effect.payload);
+	}
+	return tk_take(test, &text);
+}
+
+/* Its message is shown as the aggregate would read it, if the test has that. */
+static const char *order_show(
+	struct troupe_test *test, const struct ac_call *order, const ProtobufCMessage *expected)
+{
+	if (order == NULL) {
+		return "no order";
+	}
+	if (ac_effect_is_command(order->in.name)) {
+		return order_show_effect(test, order);
+	}
+	const struct tk_call call = order_as_call(test, order);
+	const struct ac_type *type = ac_registry_find(test->registry, order->in.type);
+	const ProtobufCMessageDescriptor *descriptor =
+		expected == NULL ? NULL : expected->descriptor;
+	if (type != NULL) {
+		int index = ac_type_command(type, order->in.name);
+		if (index < 0) {
+			tk_fail("%s is ordered \"%s\", and has no such command", call.type,
+				call.name);
+		}
+		descriptor = ac_type_aggregate(type)->commands[index].message;
+	}
+	struct pr_text bytes = {0};
+	if (descriptor == NULL) {
+		pr_text_json_base64(&bytes, call.payload);
+	}
+	return tk_format(test, "%s/%s %s: %s", call.type, call.id, call.name,
+		descriptor == NULL ? tk_take(test, &bytes)
+				   : tk_show(test, tk_unpack(test, descriptor, call.payload)));
+}
+
+static void orders_compare_runs(struct troupe_test *test)
+{
+	struct ac_deeds *deeds = test->processes->deeds;
+	while (deeds[0].fresh.count + deeds[1].fresh.count > 0) {
+		tk_expect(tk_format(test, "%s orders something else the second time",
+				  deeds->process->name),
+			order_show(test, ac_calls_take(&deeds[0].fresh), NULL),
+			order_show(test, ac_calls_take(&deeds[1].fresh), NULL));
+	}
+}
+
+static void orders_react(struct troupe_test *test, const struct troupe_process *process,
+	const struct tk_event *event)
+{
+	struct tk_processes *all = test->processes;
+	struct rt_errinfo info = {0};
+	if (event->is_past ||
+		!ac_projection_event_is(&event->stored, process->types, process->tag)) {
+		return;
+	}
+	tk_processes_free(all);
+	all->is_open = true;
+	for (int run = 0; run < RUNS; run++) {
+		ac_deeds_init(&all->deeds[run], process, test->registry, NULL);
+		tk_must(ac_deed_react(&all->deeds[run], &event->stored, &all->deed[run], &info),
+			&info);
+	}
+	orders_compare_runs(test);
+}
+
+/* NULL: none waits, and all events are seen to. */
+static const struct ac_call *orders_first(struct troupe_test *test)
+{
+	const struct troupe_process *const *list = test->application.processes;
+	if (list == NULL || list[0] == NULL) {
+		tk_fail("the test has no process manager");
+	}
+	if (test->processes == NULL) {
+		test->processes = tk_alloc(test, sizeof(*test->processes));
+	}
+	struct tk_processes *all = test->processes;
+	while (all->deed[0] == NULL || all->deed[0]->orders == NULL) {
+		if (list[all->process] == NULL) {
+			all->process = 0;
+			all->event++;
+		}
+		if (all->event == test->log_count) {
+			return NULL;
+		}
+		orders_react(test, list[all->process++], &test->log[all->event]);
+	}
+	return &all->deed[0]->orders->call;
+}
+
+static void orders_end_first(struct troupe_test *test, const struct troupe_outcome *outcome)
+{
+	struct tk_processes *all = test->processes;
+	struct rt_errinfo info = {0};
+	for (int run = 0; run < RUNS; run++) {
+		struct ac_order *order = all->deed[run]->orders;
+		order->over = true;
+		order->call.out =
+			(struct pr_answer){.code = outcome->refused ? TROUPE__CODE__CODE_REFUSED
+								    : TROUPE__CODE__CODE_OK,
+				.error = rt_bytes_str(outcome->error == NULL ? "" : outcome->error),
+				.payload = outcome->reply == NULL ? rt_bytes_str("")
+								  : tk_pack(test, outcome->reply),
+				.seq = outcome->seq};
+		tk_must(ac_deed_tell(&all->deeds[run], all->deed[run], &info), &info);
+	}
+	orders_compare_runs(test);
+}
+
+void troupe_then_ordered(struct troupe_test *test, const char *type, const char *id,
+	const char *command, const ProtobufCMessage *message)
+{
+	tk_expect("another order",
+		tk_format(test, "%s/%s %s: %s", type, id, command, tk_show(test, message)),
+		order_show(test, orders_first(test), message));
+}
+
+/* NOLINTNEXTLINE(readability-function-size): the contract's shape */
+void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
+	const char *method, const char *url, const char *body)
+{
+	const struct tk_request expected = {tk_format(test, "%s/%s effect ", type, id),
+		method != NULL ? method : "POST", url, body};
+	const struct ac_call *order = orders_first(test);
+	if (order == NULL || !ac_effect_is_command(order->in.name)) {
+		tk_effect_expect(test, &expected, order_show(test, order, NULL), rt_bytes_str(""));
+		return;
+	}
+	const struct tk_call call = order_as_call(test, order);
+	tk_effect_expect(test, &expected, tk_format(test, "%s/%s effect ", call.type, call.id),
+		order_as_effect(test, order).what);
+}
+
+void troupe_then_no_orders(struct troupe_test *test)
+{
+	tk_expect("an order waits", "no order", order_show(test, orders_first(test), NULL));
+}
+
+void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *outcome)
+{
+	const struct ac_call *order = orders_first(test);
+	if (order == NULL) {
+		tk_fail("no order waits for an outcome");
+	}
+	if (outcome != NULL && outcome->reply != NULL &&
+		ac_registry_find(test->registry, order->in.type) == NULL) {
+		tk_fail("to read a reply the test needs the aggregate %s",
+			tk_copy(test, order->in.type));
+	}
+	tk_begin_when(test);
+	orders_end_first(test, outcome != NULL ? outcome : &(struct troupe_outcome){0});
+}
+
+static rt_err order_deliver_effect(struct troupe_test *test, const struct tk_call *call,
+	struct troupe_http_answer *out, struct rt_errinfo *info)
+{
+	if (!ac_id_is_good(rt_bytes_str(call->id))) {
+		return rt_errinfo_set(info, RT_E_INVAL, AC_ID_NEEDS, PR_ID_MAX);
+	}
+	struct tk_entity *entity = tk_entity_of(test, call->type, call->id);
+	const char *who = tk_format(test, "an order for %s/%s", call->type, call->id);
+	size_t size = pr_bytes_size(call->payload);
+	uint8_t *outcome = tk_alloc(test, size);
+	pr_bytes_put(outcome, AC_OUTCOME_EFFECT, call->payload);
+	tk_plans_keep(entity, tk_plans_read(entity, who, rt_bytes_of(outcome, size)));
+	test->records++;
+	*out = (struct troupe_http_answer){.found = true, .error = "", .seq = entity->seq};
+	return RT_OK;
+}
+
+void troupe_when_delivered(struct troupe_test *test)
+{
+	const struct ac_call *order;
+	tk_begin_when(test);
+	for (uint32_t count = 0; (order = orders_first(test)) != NULL; count++) {
+		const struct tk_call call = order_as_call(test, order);
+		struct rt_errinfo info = {0};
+		struct troupe_http_answer answer = {0};
+		if (count == DELIVERED_MAX) {
+			tk_fail("no end after %u orders; the next is %s", count,
+				order_show(test, order, NULL));
+		}
+		if ((ac_effect_is_command(order->in.name) ? order_deliver_effect : tk_entity_call)(
+			    test, &call, &answer, &info) != RT_OK) {
+			answer = (struct troupe_http_answer){.refused = true, .error = info.text};
+		}
+		orders_end_first(test, &(struct troupe_outcome){.refused = answer.refused,
+					       .error = answer.error,
+					       .reply = answer.message,
+					       .seq = answer.seq});
+	}
+}

@@ -1,0 +1,197 @@
+/* Projections and read models in a test. They are built for each question, so that a test that
+ * fails leaves no files. */
+#include <ftw.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/projection/model.h"
+#include "actors/projection/parameters.h"
+#include "actors/projection/rows.h"
+#include "cmd/testkit/test.h"
+#include "proto/json_load.h"
+#include "runtime/base/assert.h"
+
+#define PATIENCE_MS 60000u
+
+struct view_question {
+	struct troupe_test *test;
+	struct ps_view_options options;
+	const char *sql;
+	struct troupe_value values[AC_PROJECTION_PARAMETERS];
+	size_t value_count;
+	struct pr_text rows;
+};
+
+struct troupe_view_event tk_view_event(
+	struct troupe_test *test, const struct ac_projection_event *event)
+{
+	struct rt_errinfo info = {0};
+	struct troupe_view_event read;
+	rt_arena_reset(&test->codec.arena);
+	tk_must(ac_projection_event_read(&test->codec, event, &read, &info), &info);
+	return read;
+}
+
+static rt_err question_project(
+	struct view_question *question, struct ps_view *view, struct rt_errinfo *info)
+{
+	const struct troupe_projection *projection = question->options.projection;
+	struct troupe_test *test = question->test;
+	bool mine;
+	uint32_t instances;
+	RT_TRY(ps_view_try_queries(view, info));
+	RT_TRY(ps_view_share(view, PATIENCE_MS, &mine, &instances, info));
+	RT_TRY(ps_view_begin(view, info));
+	for (size_t i = 0; i < test->log_count; i++) {
+		if (!ac_projection_event_is(
+			    &test->log[i].stored, projection->types, projection->tag)) {
+			continue;
+		}
+		const struct troupe_view_event event = tk_view_event(test, &test->log[i].stored);
+		ps_view_mark(view);
+		bool good = projection->project(&event, ps_view_tx(view));
+		const char *why = ps_view_failure(view);
+		if (!good || why != NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL, "%s/%s event %" PRIu64 " (%s): %s",
+				event.type, event.id, event.seq, event.manifest,
+				why != NULL ? why : "project returns false");
+		}
+	}
+	return ps_view_commit(view, info);
+}
+
+static rt_err question_select(struct view_question *question, struct rt_errinfo *info)
+{
+	struct ps_view *view = NULL;
+	struct ps_view_reader *reader = NULL;
+	struct ac_rows rows = {.out = &question->rows, .first = true};
+	enum ps_view_state state;
+	RT_TRY(ps_view_open(&question->options, &view, &state, info));
+	rt_err err = question_project(question, view, info);
+	if (err == RT_OK) {
+		err = ps_view_reader_open(&question->options, &reader, info);
+	}
+	if (err == RT_OK) {
+		err = ps_view_query(reader, question->sql, question->values, question->value_count,
+			PATIENCE_MS, ac_rows_add, &rows, NULL, info);
+		ps_view_reader_close(reader);
+	}
+	ps_view_close(view);
+	return err;
+}
+
+static int question_remove_file(const char *path, const struct stat *file, int kind, struct FTW *at)
+{
+	(void)file, (void)kind, (void)at;
+	return remove(path);
+}
+
+/* As a JSON array. */
+static const char *question_rows(
+	struct view_question *question, const struct troupe_projection *projection)
+{
+	struct troupe_test *test = question->test;
+	struct rt_errinfo info = {0};
+	const char *top = getenv("TMPDIR");
+	char *dir = (char *)(uintptr_t)tk_format(
+		test, "%s/troupe-given-XXXXXX", top != NULL && top[0] != '\0' ? top : "/tmp");
+	if (mkdtemp(dir) == NULL) {
+		tk_fail("no folder for the view: %s: %m", dir);
+	}
+	question->options = (struct ps_view_options){.url = tk_format(test, "sqlite:%s", dir),
+		.projection = projection,
+		.shard_count = 1,
+		.instance = "test"};
+	rt_err err = question_select(question, &info);
+	nftw(dir, question_remove_file, 4, FTW_DEPTH | FTW_PHYS);
+	if (err != RT_OK) {
+		tk_fail("projection %s: %s", projection->name, info.text);
+	}
+	return tk_format(test, "[%s]", tk_take(test, &question->rows));
+}
+
+static rt_err question_to_projection(struct troupe_test *test,
+	const struct troupe_projection *projection, const struct tk_call *call, const char **out,
+	struct rt_errinfo *info)
+{
+	const struct troupe_view_query *query = ac_rows_query(projection, call->name, info);
+	if (query == NULL) {
+		tk_fail("%s", info->text);
+	}
+	struct view_question question = {.test = test, .sql = query->sql};
+	json_t *given;
+	RT_TRY(pr_json_load(call->payload, &given, info));
+	json_t *fallbacks = json_array();
+	rt_err err = json_is_object(given) ? ac_projection_parameters(query, given, fallbacks,
+						     question.values, &question.value_count, info)
+					   : rt_errinfo_set(info, RT_E_INVAL,
+						     "parameters: expected a JSON object");
+	if (err == RT_OK) {
+		*out = question_rows(&question, projection);
+	}
+	json_decref(given);
+	json_decref(fallbacks);
+	return err;
+}
+
+static rt_err question_to_model(struct troupe_test *test, const struct troupe_model *model,
+	const struct tk_call *call, const char **out, struct rt_errinfo *info)
+{
+	const struct ac_projection_question question = {
+		.query = call->name, .parameters = call->payload, .position = ""};
+	struct pr_text text = {0};
+	void *state = RT_MUST(model->open());
+	for (size_t i = 0; i < test->log_count; i++) {
+		if (ac_projection_event_is(&test->log[i].stored, model->types, NULL)) {
+			const struct troupe_view_event event =
+				tk_view_event(test, &test->log[i].stored);
+			if (!model->apply(state, &event)) {
+				tk_fail("model %s: apply returns false for %s", model->name,
+					tk_show(test, event.message));
+			}
+		}
+	}
+	rt_err err = ac_model_ask_state(model, state, &question, &text, info);
+	model->close(state);
+	*out = tk_take(test, &text);
+	return err;
+}
+
+rt_err tk_view_ask(struct troupe_test *test, const struct tk_call *call, const char **out,
+	struct rt_errinfo *info)
+{
+	const struct troupe_projection *projection =
+		ac_registry_projection(test->registry, call->type);
+	if (projection != NULL) {
+		return question_to_projection(test, projection, call, out, info);
+	}
+	for (const struct troupe_model *const *at = test->application.models;
+		at != NULL && *at != NULL; at++) {
+		if (strcmp((*at)->name, call->type) == 0) {
+			return question_to_model(test, *at, call, out, info);
+		}
+	}
+	tk_fail("the test has no projection or model \"%s\"", call->type);
+}
+
+void troupe_then_view(struct troupe_test *test, const char *view, const char *query,
+	const char *parameters, const char *answer)
+{
+	const struct tk_call call = {.type = view,
+		.name = query,
+		.payload = rt_bytes_str(parameters == NULL ? "" : parameters)};
+	struct rt_errinfo info = {0};
+	const char *found = "";
+	tk_must(tk_view_ask(test, &call, &found, &info), &info);
+	tk_expect_json("another answer", answer, found);
+}
+
+void troupe_then_rows(struct troupe_test *test, const char *view, const char *sql, const char *rows)
+{
+	const struct troupe_projection *projection = ac_registry_projection(test->registry, view);
+	struct view_question question = {.test = test, .sql = sql};
+	if (projection == NULL) {
+		tk_fail("the test has no projection \"%s\"", view);
+	}
+	tk_expect_json("other rows", rows, question_rows(&question, projection));
+}
