@@ -5,18 +5,18 @@
 
 #define WORD_MAX 64u
 
-static char nearest_lower(char c)
+static char suggest_lower(char c)
 {
 	return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
 }
 
-static unsigned nearest_least(unsigned a, unsigned b)
+static unsigned suggest_least(unsigned a, unsigned b)
 {
 	return a < b ? a : b;
 }
 
 /* Optimal string alignment with three rows. */
-static unsigned nearest_distance(const char *a, size_t a_size, const char *b, size_t b_size)
+static unsigned suggest_distance(const char *a, size_t a_size, const char *b, size_t b_size)
 {
 	unsigned rows[3][WORD_MAX + 1];
 	unsigned *before = rows[0], *last = rows[1], *row = rows[2];
@@ -27,12 +27,12 @@ static unsigned nearest_distance(const char *a, size_t a_size, const char *b, si
 	for (size_t i = 1; i <= a_size; i++) {
 		row[0] = (unsigned)i;
 		for (size_t j = 1; j <= b_size; j++) {
-			unsigned cost = nearest_lower(a[i - 1]) == nearest_lower(b[j - 1]) ? 0 : 1;
-			row[j] = nearest_least(
-				nearest_least(row[j - 1], last[j]) + 1, last[j - 1] + cost);
-			if (i > 1 && j > 1 && nearest_lower(a[i - 1]) == nearest_lower(b[j - 2]) &&
-				nearest_lower(a[i - 2]) == nearest_lower(b[j - 1])) {
-				row[j] = nearest_least(row[j], before[j - 2] + 1);
+			unsigned cost = suggest_lower(a[i - 1]) == suggest_lower(b[j - 1]) ? 0 : 1;
+			row[j] = suggest_least(
+				suggest_least(row[j - 1], last[j]) + 1, last[j - 1] + cost);
+			if (i > 1 && j > 1 && suggest_lower(a[i - 1]) == suggest_lower(b[j - 2]) &&
+				suggest_lower(a[i - 2]) == suggest_lower(b[j - 1])) {
+				row[j] = suggest_least(row[j], before[j - 2] + 1);
 			}
 		}
 		unsigned *spare = before;
@@ -43,7 +43,7 @@ static unsigned nearest_distance(const char *a, size_t a_size, const char *b, si
 	return last[b_size];
 }
 
-const char *cmd_nearest(const char *word, const char *const *words)
+const char *cmd_suggest(const char *word, const char *const *words)
 {
 	size_t size = strlen(word);
 	if (size == 0 || size > WORD_MAX) {
@@ -56,7 +56,7 @@ const char *cmd_nearest(const char *word, const char *const *words)
 		if (other > WORD_MAX) {
 			continue;
 		}
-		unsigned d = nearest_distance(word, size, *words, other);
+		unsigned d = suggest_distance(word, size, *words, other);
 		if (d < best_distance || (best == NULL && d == best_distance)) {
 			best = *words;
 			best_distance = d;

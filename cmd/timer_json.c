@@ -3,24 +3,24 @@
 #include <inttypes.h>
 #include <jansson.h>
 
-static void listing_add_text(struct pr_text *text, const char *name, const char *value)
+static void timer_json_add_text(struct pr_text *text, const char *name, const char *value)
 {
 	pr_text_printf(text, ",\"%s\":", name);
 	pr_text_json_string(text, rt_bytes_str(value));
 }
 
-static void listing_add_number(struct pr_text *text, const char *name, uint64_t value)
+static void timer_json_add_number(struct pr_text *text, const char *name, uint64_t value)
 {
 	pr_text_printf(text, ",\"%s\":%" PRIu64, name, value);
 }
 
 /* It is not printed anew, so that its numbers keep their digits. One that the node has cut, or
  * cannot read, is text. */
-static void listing_add_payload(struct pr_text *text, const char *payload)
+static void timer_json_add_payload(struct pr_text *text, const char *payload)
 {
 	json_t *whole = json_loads(payload, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
 	if (whole == NULL) {
-		listing_add_text(text, "payloadText", payload);
+		timer_json_add_text(text, "payloadText", payload);
 		return;
 	}
 	json_decref(whole);
@@ -32,7 +32,7 @@ static void listing_add_payload(struct pr_text *text, const char *payload)
 	}
 }
 
-static void listing_add_texts(
+static void timer_json_add_texts(
 	struct pr_text *text, const char *name, char *const *values, size_t count)
 {
 	pr_text_printf(text, ",\"%s\":[", name);
@@ -43,41 +43,42 @@ static void listing_add_texts(
 	pr_text_str(text, "]");
 }
 
-static void listing_add_schedule(struct pr_text *text, const Troupe__Timers__Item *item)
+static void timer_json_add_schedule(struct pr_text *text, const Troupe__Timers__Item *item)
 {
-	listing_add_text(text, "rule", item->rule);
-	listing_add_text(text, "missed", item->missed);
-	listing_add_number(text, "lastMs", item->last_ms);
+	timer_json_add_text(text, "rule", item->rule);
+	timer_json_add_text(text, "missed", item->missed);
+	timer_json_add_number(text, "lastMs", item->last_ms);
 	pr_text_str(text, ",\"nextMs\":[");
 	for (size_t i = 0; i < item->n_next_ms; i++) {
 		pr_text_printf(text, "%s%" PRIu64, i > 0 ? "," : "", item->next_ms[i]);
 	}
 	pr_text_str(text, "]");
-	listing_add_texts(text, "nextLocal", item->next_local, item->n_next_local);
-	listing_add_texts(text, "warnings", item->warnings, item->n_warnings);
+	timer_json_add_texts(text, "nextLocal", item->next_local, item->n_next_local);
+	timer_json_add_texts(text, "warnings", item->warnings, item->n_warnings);
 }
 
-void cmd_listing_add(struct pr_text *text, enum cmd_listed kind, const Troupe__Timers__Item *item)
+void cmd_timer_json_add(
+	struct pr_text *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item)
 {
 	pr_text_str(text, kind == CMD_EFFECTS ? "{\"key\":" : "{\"name\":");
 	pr_text_json_string(text, rt_bytes_str(item->name));
-	listing_add_text(text, "entity", item->entity);
-	listing_add_text(text, "state", item->state);
-	listing_add_number(text, "dueMs", item->due_ms);
-	listing_add_text(text, "command", item->command);
+	timer_json_add_text(text, "entity", item->entity);
+	timer_json_add_text(text, "state", item->state);
+	timer_json_add_number(text, "dueMs", item->due_ms);
+	timer_json_add_text(text, "command", item->command);
 	if (kind == CMD_EFFECTS) {
-		listing_add_text(text, "method", item->method);
-		listing_add_text(text, "url", item->url);
-		listing_add_text(text, "destination", item->destination);
-		listing_add_number(text, "askedMs", item->asked_ms);
+		timer_json_add_text(text, "method", item->method);
+		timer_json_add_text(text, "url", item->url);
+		timer_json_add_text(text, "destination", item->destination);
+		timer_json_add_number(text, "askedMs", item->asked_ms);
 	} else {
-		listing_add_payload(text, item->payload);
+		timer_json_add_payload(text, item->payload);
 	}
 	if (kind == CMD_SCHEDULES) {
-		listing_add_schedule(text, item);
+		timer_json_add_schedule(text, item);
 	}
-	listing_add_number(text, "tries", item->tries);
-	listing_add_text(text, "error", item->error);
-	listing_add_text(text, "by", item->by);
+	timer_json_add_number(text, "tries", item->tries);
+	timer_json_add_text(text, "error", item->error);
+	timer_json_add_text(text, "by", item->by);
 	pr_text_str(text, "}");
 }

@@ -7,13 +7,14 @@
 #include "proto/json.h"
 #include "proto/timers.pb-c.h"
 
-enum cmd_listed {
+enum cmd_timer_kind {
 	CMD_TIMERS,
 	CMD_SCHEDULES,
 	CMD_EFFECTS
 };
 
 /* Appends an object, in one line, with the fields that its sort has. */
-void cmd_listing_add(struct pr_text *text, enum cmd_listed kind, const Troupe__Timers__Item *item);
+void cmd_timer_json_add(
+	struct pr_text *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item);
 
 #endif

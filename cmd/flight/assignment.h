@@ -7,15 +7,15 @@
 #include "actors/apps/flight/series.h"
 #include "cmd/flight/csv.h"
 
-extern const char *const ld_row_columns[]; /* for ld_table_open */
+extern const char *const ld_row_columns[]; /* for ld_csv_open */
 
-struct ld_asked {
+struct ld_assignment {
 	const char *rotation, *airplane; /* borrowed; airplane: "" for none */
 	struct flight_dated_leg leg;     /* its key */
 };
 
 /* False: *out_fault says what is wrong with the first cell that is. */
-bool ld_row_read(const char *const *cells, struct ld_asked *out, struct ld_fault *out_fault);
+bool ld_row_read(const char *const *cells, struct ld_assignment *out, struct ld_fault *out_fault);
 
 #define LD_ROW_CHARS 48u
 /* The leg that is asked for, as people write it: ZZ101 FRA-LIS 2026-06-01 0700. */

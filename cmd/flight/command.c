@@ -37,20 +37,20 @@ static void catch_interrupt(void)
 	sigaction(SIGTERM, &action, NULL);
 }
 
-static void show_progress(void *arg, const struct ld_numbers *numbers)
+static void show_progress(void *arg, const struct ld_counters *counters)
 {
 	struct progress *progress = arg;
-	double rate = numbers->seconds > 0 ? numbers->commands / numbers->seconds : 0;
+	double rate = counters->seconds > 0 ? counters->commands / counters->seconds : 0;
 	uint32_t all = progress->commands > 0 ? progress->commands : 1;
 	if (progress->terminal) {
-		int full = (int)((uint64_t)numbers->commands * BAR_CHARS / all);
+		int full = (int)((uint64_t)counters->commands * BAR_CHARS / all);
 		tr_terminal_progress("[%.*s%.*s] %3u %%  %.0f commands/s ", full,
 			"##############################", (int)BAR_CHARS - full,
 			"                              ",
-			(unsigned)((uint64_t)numbers->commands * 100 / all), rate);
-	} else if ((uint64_t)numbers->seconds >= progress->told_s + PLAIN_EVERY_S) {
-		progress->told_s = (uint64_t)numbers->seconds;
-		fprintf(stderr, "troupe: %u of %u commands, %.0f/s\n", numbers->commands,
+			(unsigned)((uint64_t)counters->commands * 100 / all), rate);
+	} else if ((uint64_t)counters->seconds >= progress->told_s + PLAIN_EVERY_S) {
+		progress->told_s = (uint64_t)counters->seconds;
+		fprintf(stderr, "troupe: %u of %u commands, %.0f/s\n", counters->commands,
 			progress->commands, rate);
 	}
 }
@@ -93,11 +93,11 @@ static void print_left_out(const struct ld_plan *plan)
 }
 
 static void ssim_load_print_summary(const struct tr_options *options, const struct ld_plan *plan,
-	const struct ld_numbers *numbers, const char *state)
+	const struct ld_counters *counters, const char *state)
 {
 	if (options->json) {
 		struct pr_text line = {0};
-		ld_report(&line, state, plan, numbers, NULL);
+		ld_report(&line, state, plan, counters, NULL);
 		tr_print_line(&line);
 		pr_text_clear(&line);
 		return;
@@ -108,8 +108,8 @@ static void ssim_load_print_summary(const struct tr_options *options, const stru
 	} lines[] = {{"leg records", plan->leg_records}, {"dated legs", plan->leg_count},
 		{"assignment rows", plan->asked}, {"  unmatched", plan->unmatched},
 		{"  left out", plan->wrong_rows}, {"unassigned legs", ld_plan_unassigned(plan)},
-		{"rotations", plan->rotation_count}, {"legs accepted", numbers->accepted},
-		{"  rejected, overlap", numbers->rejected}};
+		{"rotations", plan->rotation_count}, {"legs accepted", counters->accepted},
+		{"  rejected, overlap", counters->rejected}};
 	size_t count = sizeof(lines) / sizeof(lines[0]);
 	count -= options->load.assign == NULL ? 7 : options->load.dry_run ? 2 : 0;
 	for (size_t i = 0; i < count; i++) {
@@ -145,21 +145,21 @@ static enum tr_exit load_minima(enum ld_minima_of of, const char *path, const st
 	return tr_exit_of(code);
 }
 
-static enum tr_exit ssim_load_carry_out(
-	const struct tr_options *options, const struct ld_order *what, struct ld_numbers *numbers)
+static enum tr_exit ssim_load_execute(
+	const struct tr_options *options, const struct ld_run *what, struct ld_counters *counters)
 {
-	struct ld_order order = *what;
+	struct ld_run run = *what;
 	char id[37];
 	char error[LD_TEXT_BYTES] = "";
 	struct progress progress = {
-		.commands = ld_load_commands(order.plan), .terminal = isatty(STDERR_FILENO) == 1};
-	order.progress = show_progress;
-	order.arg = &progress;
-	flight_uuid_write(order.id, id);
+		.commands = ld_load_commands(run.plan), .terminal = isatty(STDERR_FILENO) == 1};
+	run.progress = show_progress;
+	run.arg = &progress;
+	flight_uuid_write(run.id, id);
 	fprintf(stderr, "troupe: load %s\n", id); /* for --resume, if this process is killed */
-	int code = ld_load_run(&order, numbers, error);
+	int code = ld_load_run(&run, counters, error);
 	fprintf(stderr, "%stroupe: %u commands in %.2f s, %.0f/s\n", progress.terminal ? "\n" : "",
-		numbers->commands, numbers->seconds, numbers->commands / numbers->seconds);
+		counters->commands, counters->seconds, counters->commands / counters->seconds);
 	if (code != TROUPE_OK) {
 		tr_terminal_error("%s: %s: %s", options->url, troupe_code_name(code), error);
 		fprintf(stderr,
@@ -167,9 +167,9 @@ static enum tr_exit ssim_load_carry_out(
 			id);
 		return tr_exit_of(code);
 	}
-	if (numbers->refused > 0) {
+	if (counters->refused > 0) {
 		tr_terminal_error(
-			"%u commands refused, first %s", numbers->refused, numbers->refusal);
+			"%u commands refused, first %s", counters->refused, counters->refusal);
 		return TR_REFUSED;
 	}
 	return TR_DONE;
@@ -177,29 +177,29 @@ static enum tr_exit ssim_load_carry_out(
 
 static enum tr_exit ssim_load_plan(const struct tr_options *options, const struct ld_plan *plan)
 {
-	struct ld_numbers numbers = {0};
-	struct ld_order order = {.plan = plan, .stop = &interrupted};
+	struct ld_counters counters = {0};
+	struct ld_run run = {.plan = plan, .stop = &interrupted};
 	if (options->load.resume == NULL) {
-		ld_id_make(order.id);
-	} else if (!flight_uuid_read(order.id, options->load.resume)) {
+		ld_id_make(run.id);
+	} else if (!flight_uuid_read(run.id, options->load.resume)) {
 		fprintf(stderr, "troupe: --resume: expected the UUID of a load\n");
 		return TR_USAGE;
 	}
-	order.client = tr_client_open(options);
-	if (order.client == NULL) {
+	run.client = tr_client_open(options);
+	if (run.client == NULL) {
 		return TR_USAGE;
 	}
 	catch_interrupt();
-	enum tr_exit code = load_minima(LD_AIRPORTS, options->load.airports, plan, order.client);
+	enum tr_exit code = load_minima(LD_AIRPORTS, options->load.airports, plan, run.client);
 	code = code == TR_DONE
-		       ? load_minima(LD_AIRPLANES, options->load.airplanes, plan, order.client)
+		       ? load_minima(LD_AIRPLANES, options->load.airplanes, plan, run.client)
 		       : code;
 	if (code == TR_DONE) {
-		code = ssim_load_carry_out(options, &order, &numbers);
+		code = ssim_load_execute(options, &run, &counters);
 		ssim_load_print_summary(
-			options, plan, &numbers, code == TR_DONE ? "done" : "failed");
+			options, plan, &counters, code == TR_DONE ? "done" : "failed");
 	}
-	troupe_client_close(order.client);
+	troupe_client_close(run.client);
 	return code;
 }
 
@@ -234,7 +234,7 @@ enum tr_exit tr_load_ssim(const struct tr_options *options)
 		code = TR_USAGE;
 	} else if (options->load.dry_run) {
 		print_left_out(plan);
-		ssim_load_print_summary(options, plan, &(struct ld_numbers){0}, "read");
+		ssim_load_print_summary(options, plan, &(struct ld_counters){0}, "read");
 	} else {
 		print_left_out(plan);
 		code = ssim_load_plan(options, plan);

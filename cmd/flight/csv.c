@@ -19,8 +19,8 @@ struct cell {
 	bool quoted;
 };
 
-struct ld_table {
-	struct ld_source *source;
+struct ld_csv {
+	struct ld_text_file *source;
 	const char *const *names;
 	uint32_t wanted;
 	uint32_t column[LD_COLUMNS_MAX]; /* where each one stands */
@@ -45,13 +45,13 @@ struct ld_table {
 /* ---- lines --------------------------------------------------------------------------------- */
 
 /* -1: the end. Line ends of all systems are one line feed. */
-static int next_char(struct ld_table *table)
+static int next_char(struct ld_csv *table)
 {
 	for (;;) {
 		if (table->at == table->end) {
 			table->at = 0;
-			table->end =
-				ld_source_read(table->source, table->piece, sizeof(table->piece));
+			table->end = ld_text_file_read(
+				table->source, table->piece, sizeof(table->piece));
 			if (table->end == 0) {
 				return -1;
 			}
@@ -66,10 +66,10 @@ static int next_char(struct ld_table *table)
 }
 
 /* Most of a line has nothing to look at. */
-static void copy_run(struct ld_table *table)
+static void copy_run(struct ld_csv *table)
 {
-	size_t room = LD_ROW_BYTES - 1 - table->filled;
-	size_t most = table->end - table->at < room ? table->end - table->at : room;
+	size_t capacity = LD_ROW_BYTES - 1 - table->filled;
+	size_t most = table->end - table->at < capacity ? table->end - table->at : capacity;
 	const char *from = table->piece + table->at;
 	size_t size = 0;
 	while (size < most && from[size] != '\n' && from[size] != '\r') {
@@ -82,7 +82,7 @@ static void copy_run(struct ld_table *table)
 }
 
 /* One more line for the row. False: there is none, or it has no room. */
-static bool csv_add_line(struct ld_table *table)
+static bool csv_add_line(struct ld_csv *table)
 {
 	uint32_t before = table->filled;
 	int c = table->cut_off == NOWHERE ? 0 : -1;
@@ -102,7 +102,7 @@ static bool csv_add_line(struct ld_table *table)
 }
 
 /* What was read beyond the last row, or a new line. False: the end. */
-static bool begin_row(struct ld_table *table)
+static bool begin_row(struct ld_csv *table)
 {
 	table->filled -= table->used;
 	memmove(table->row, table->row + table->used, table->filled);
@@ -120,7 +120,7 @@ static bool begin_row(struct ld_table *table)
 
 /* ---- cells --------------------------------------------------------------------------------- */
 
-static uint32_t skip_blanks(const struct ld_table *table, uint32_t at, char separator)
+static uint32_t skip_blanks(const struct ld_csv *table, uint32_t at, char separator)
 {
 	while (table->row[at] == ' ' || (table->row[at] == '\t' && separator != '\t')) {
 		at++;
@@ -129,7 +129,7 @@ static uint32_t skip_blanks(const struct ld_table *table, uint32_t at, char sepa
 }
 
 /* Behind the quote that closes what was opened before `at`; 0: none does. */
-static uint32_t find_quote(struct ld_table *table, uint32_t at, bool over_lines)
+static uint32_t find_quote(struct ld_csv *table, uint32_t at, bool over_lines)
 {
 	for (;; at++) {
 		if (table->row[at] == '"' && table->row[at + 1] != '"') {
@@ -144,7 +144,7 @@ static uint32_t find_quote(struct ld_table *table, uint32_t at, bool over_lines)
 }
 
 /* The cell at *at, which moves on to the end of it. False: its quotes are wrong. */
-static bool cut_cell(struct ld_table *table, uint32_t *at, char separator, bool over_lines)
+static bool cut_cell(struct ld_csv *table, uint32_t *at, char separator, bool over_lines)
 {
 	struct cell *cell = &table->cells[table->count];
 	uint32_t first = skip_blanks(table, *at, separator);
@@ -165,7 +165,7 @@ static bool cut_cell(struct ld_table *table, uint32_t *at, char separator, bool 
 }
 
 /* NULL: the row is cut into cells; else what was expected of it. */
-static const char *cut_row(struct ld_table *table, char separator, bool over_lines)
+static const char *cut_row(struct ld_csv *table, char separator, bool over_lines)
 {
 	const char *wrong = table->cut_off == 0 ? "a line of less than 64 KiB" : NULL;
 	uint32_t at = 0;
@@ -190,7 +190,7 @@ static const char *cut_row(struct ld_table *table, char separator, bool over_lin
 	return wrong;
 }
 
-static struct rt_bytes csv_trimmed(const struct ld_table *table, const struct cell *cell)
+static struct rt_bytes csv_trimmed(const struct ld_csv *table, const struct cell *cell)
 {
 	struct rt_bytes text =
 		rt_text_trim(rt_bytes_of(table->row + cell->from, cell->to - cell->from));
@@ -201,7 +201,7 @@ static struct rt_bytes csv_trimmed(const struct ld_table *table, const struct ce
 }
 
 /* No value, but maybe separators, even others than the table's. */
-static bool csv_is_empty(const struct ld_table *table)
+static bool csv_is_empty(const struct ld_csv *table)
 {
 	for (uint32_t i = 0; i < table->count; i++) {
 		struct rt_bytes text = csv_trimmed(table, &table->cells[i]);
@@ -230,9 +230,9 @@ static size_t copy_character(struct rt_bytes text, size_t size, char *out)
 }
 
 /* Letters that are written as two characters become one. out has room for it. */
-static const char *csv_compose(char *text, size_t size, char *out, size_t *room)
+static const char *csv_compose(char *text, size_t size, char *out, size_t *capacity)
 {
-	size_t composed = *room - 1;
+	size_t composed = *capacity - 1;
 	uint8_t *result =
 		u8_normalize(UNINORM_NFC, (const uint8_t *)text, size, (uint8_t *)out, &composed);
 	if (result != (uint8_t *)out) {
@@ -240,12 +240,12 @@ static const char *csv_compose(char *text, size_t size, char *out, size_t *room)
 		return "a shorter text";
 	}
 	out[composed] = '\0';
-	*room = composed + 1;
+	*capacity = composed + 1;
 	return NULL;
 }
 
 /* Into values + *used. NULL: it is text; else what was expected, and there is what was found. */
-static const char *read_cell(struct ld_table *table, const struct cell *cell, size_t *used)
+static const char *read_cell(struct ld_csv *table, const struct cell *cell, size_t *used)
 {
 	char *out = table->values + *used;
 	struct rt_bytes rest = csv_trimmed(table, cell);
@@ -282,12 +282,13 @@ static const char *read_cell(struct ld_table *table, const struct cell *cell, si
 		rest = rt_bytes_of(rest.data + bytes, rest.size - bytes);
 	}
 	out[size] = '\0';
-	size_t room = sizeof(table->values) - *used - size - 1;
+	size_t capacity = sizeof(table->values) - *used - size - 1;
 	if (wrong == NULL && !plain) {
-		wrong = room < 2 ? "a shorter text" : csv_compose(out, size, out + size + 1, &room);
+		wrong = capacity < 2 ? "a shorter text"
+				     : csv_compose(out, size, out + size + 1, &capacity);
 		if (wrong == NULL) {
-			memmove(out, out + size + 1, room);
-			size = room - 1;
+			memmove(out, out + size + 1, capacity);
+			size = capacity - 1;
 		}
 	}
 	*used += size + 1;
@@ -308,7 +309,7 @@ static bool csv_is_name(const char *cell, const char *name)
 }
 
 /* How many of the names the row has; *out_fault is about the first other one. */
-static uint32_t find_names(struct ld_table *table, struct ld_fault *out_fault)
+static uint32_t find_names(struct ld_csv *table, struct ld_fault *out_fault)
 {
 	uint32_t found = 0;
 	for (uint32_t name = 0; name < table->wanted; name++) {
@@ -331,7 +332,7 @@ static uint32_t find_names(struct ld_table *table, struct ld_fault *out_fault)
 	return found;
 }
 
-static rt_err find_header(struct ld_table *table, uint32_t *out_line, struct ld_fault *out_fault,
+static rt_err find_header(struct ld_csv *table, uint32_t *out_line, struct ld_fault *out_fault,
 	struct rt_errinfo *info)
 {
 	static const char separators[] = ",;\t";
@@ -358,15 +359,15 @@ static rt_err find_header(struct ld_table *table, uint32_t *out_line, struct ld_
 			}
 		}
 	}
-	RT_TRY(ld_source_check(table->source, info));
+	RT_TRY(ld_text_file_check(table->source, info));
 	return rt_errinfo_set(info, RT_E_INVAL, "line %u, column %s: expected %s", *out_line,
 		out_fault->column, out_fault->expected);
 }
 
-rt_err ld_table_open(const char *path, const char *const *names, struct ld_table **out,
+rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
 	uint32_t *out_line, struct ld_fault *out_fault, struct rt_errinfo *info)
 {
-	struct ld_table *table = RT_MUST(calloc(1, sizeof(*table)));
+	struct ld_csv *table = RT_MUST(calloc(1, sizeof(*table)));
 	*out_line = 0;
 	table->names = names;
 	table->lines = 1;
@@ -374,12 +375,12 @@ rt_err ld_table_open(const char *path, const char *const *names, struct ld_table
 	while (names[table->wanted] != NULL) {
 		table->wanted++;
 	}
-	rt_err err = ld_source_open(path, false, &table->source, info);
+	rt_err err = ld_text_file_open(path, false, &table->source, info);
 	if (err == RT_OK) {
 		err = find_header(table, out_line, out_fault, info);
 	}
 	if (err != RT_OK) {
-		ld_table_close(table);
+		ld_csv_close(table);
 		return err;
 	}
 	*out = table;
@@ -405,7 +406,7 @@ void ld_fault_set(
 
 /* CSV has no comments, but people write them. The first cell of a row that was commented out would
  * be taken for a name with the mark in front. */
-static bool csv_begins_as_comment(const struct ld_table *table)
+static bool csv_begins_as_comment(const struct ld_csv *table)
 {
 	const struct rt_bytes text = csv_trimmed(table, &table->cells[0]);
 	return !table->cells[0].quoted && text.size > 0 &&
@@ -413,7 +414,7 @@ static bool csv_begins_as_comment(const struct ld_table *table)
 }
 
 /* NULL, or what was expected in place of a comment or of quotes that CSV does not have. */
-static const char *csv_check_marks(const struct ld_table *table, uint32_t column, const char *text)
+static const char *csv_check_marks(const struct ld_csv *table, uint32_t column, const char *text)
 {
 	static const char *const quotes[] = {"'", "\u201c", "\u201e", "\u2018", "\u00ab"};
 	if (table->cells[column].quoted) {
@@ -434,8 +435,8 @@ static const char *csv_check_marks(const struct ld_table *table, uint32_t column
 		       : NULL;
 }
 
-enum ld_got ld_table_next(
-	struct ld_table *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault)
+enum ld_got ld_csv_next(
+	struct ld_csv *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault)
 {
 	const char *wrong = NULL;
 	do {
@@ -469,20 +470,20 @@ enum ld_got ld_table_next(
 	return LD_ROW;
 }
 
-uint32_t ld_table_line(const struct ld_table *table)
+uint32_t ld_csv_line(const struct ld_csv *table)
 {
 	return table->line;
 }
 
-rt_err ld_table_check(const struct ld_table *table, struct rt_errinfo *info)
+rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info)
 {
-	return ld_source_check(table->source, info);
+	return ld_text_file_check(table->source, info);
 }
 
-void ld_table_close(struct ld_table *table)
+void ld_csv_close(struct ld_csv *table)
 {
 	if (table != NULL) {
-		ld_source_close(table->source);
+		ld_text_file_close(table->source);
 	}
 	free(table);
 }

@@ -22,7 +22,7 @@
 #define LD_ROW_BYTES   65536u
 #define LD_FOUND_MAX   40u
 
-struct ld_table;
+struct ld_csv;
 
 struct ld_fault {
 	const char *column;   /* its name; NULL: the row as a whole */
@@ -38,16 +38,16 @@ enum ld_got {
 
 /* names: ends with NULL, and outlives the table. *out_line: where the header is. RT_E_INVAL: no
  * line has all names; *out_fault says which one is missing in *out_line, which has most of them.
- * Else as ld_source_open; then *out_line is 0. */
-RT_NODISCARD rt_err ld_table_open(const char *path, const char *const *names, struct ld_table **out,
+ * Else as ld_text_file_open; then *out_line is 0. */
+RT_NODISCARD rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
 	uint32_t *out_line, struct ld_fault *out_fault, struct rt_errinfo *info);
 /* cells[i] is the column names[i]; "" where the row has none. */
-enum ld_got ld_table_next(
-	struct ld_table *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault);
-uint32_t ld_table_line(const struct ld_table *table); /* in which the last row began, from 1 */
-/* After LD_END: as ld_source_check. */
-RT_NODISCARD rt_err ld_table_check(const struct ld_table *table, struct rt_errinfo *info);
-void ld_table_close(struct ld_table *table); /* NULL is a no-op */
+enum ld_got ld_csv_next(
+	struct ld_csv *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault);
+uint32_t ld_csv_line(const struct ld_csv *table); /* in which the last row began, from 1 */
+/* After LD_END: as ld_text_file_check. */
+RT_NODISCARD rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info);
+void ld_csv_close(struct ld_csv *table); /* NULL is a no-op */
 
 /* What was found, cut off where it is long. */
 void ld_fault_set(

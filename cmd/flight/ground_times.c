@@ -110,7 +110,7 @@ static rt_err tell_faults(const struct ld_kinds *kinds, struct rt_errinfo *info)
 }
 
 static rt_err minima_read_rows(
-	struct ld_minima *minima, struct ld_table *table, struct rt_errinfo *info)
+	struct ld_minima *minima, struct ld_csv *table, struct rt_errinfo *info)
 {
 	struct ld_names names = {0};
 	struct ld_kinds wrong = {0};
@@ -118,12 +118,12 @@ static rt_err minima_read_rows(
 	struct ld_fault fault;
 	enum ld_got got;
 	rt_err err = RT_OK;
-	while (err == RT_OK && (got = ld_table_next(table, cells, &fault)) != LD_END) {
+	while (err == RT_OK && (got = ld_csv_next(table, cells, &fault)) != LD_END) {
 		bool good = got == LD_ROW;
 		err = good ? minima_take_row(minima, &names, cells, &fault, &good) : RT_OK;
 		if (!good) {
 			struct flight_diagnostic diagnostic = {.code = FLIGHT_E_ASSIGNMENT_ROW,
-				.line = ld_table_line(table),
+				.line = ld_csv_line(table),
 				.name = fault.column,
 				.expected = fault.expected};
 			memcpy(diagnostic.found, fault.found, sizeof(fault.found));
@@ -134,7 +134,7 @@ static rt_err minima_read_rows(
 	if (err != RT_OK) {
 		return rt_errinfo_set(info, err, "out of memory");
 	}
-	return wrong.count > 0 ? tell_faults(&wrong, info) : ld_table_check(table, info);
+	return wrong.count > 0 ? tell_faults(&wrong, info) : ld_csv_check(table, info);
 }
 
 rt_err ld_minima_read(
@@ -142,14 +142,14 @@ rt_err ld_minima_read(
 {
 	const char *const columns[] = {
 		of == LD_AIRPORTS ? "code" : "airplane", "min_ground_minutes", NULL};
-	struct ld_table *table = NULL;
+	struct ld_csv *table = NULL;
 	struct ld_fault fault;
 	uint32_t line = 0;
-	RT_TRY(ld_table_open(path, columns, &table, &line, &fault, info));
+	RT_TRY(ld_csv_open(path, columns, &table, &line, &fault, info));
 	struct ld_minima *minima = RT_MUST(calloc(1, sizeof(*minima)));
 	minima->of = of;
 	rt_err err = minima_read_rows(minima, table, info);
-	ld_table_close(table);
+	ld_csv_close(table);
 	if (err != RT_OK) {
 		ld_minima_free(minima);
 		return err;

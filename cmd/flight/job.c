@@ -20,9 +20,9 @@ static struct troupe_client *job_open_client(const struct td_job *job, char erro
 	struct troupe_credentials credentials = {.token = job->token};
 	char as[sizeof(PR_TOKEN_AS) + LD_NAME_CHARS];
 	if (jobs->local) {
-		snprintf(as, sizeof(as), PR_TOKEN_AS "%s", job->terms.by);
+		snprintf(as, sizeof(as), PR_TOKEN_AS "%s", job->settings.by);
 		credentials.token = as;
-	} else if (job->terms.by[0] != '\0' && job->token[0] == '\0') {
+	} else if (job->settings.by[0] != '\0' && job->token[0] == '\0') {
 		snprintf(error, LD_TEXT_BYTES,
 			"cut off by a restart of this node, which does not keep the sender's "
 			"token");
@@ -63,11 +63,11 @@ static int job_status_of(rt_err err)
 
 /* ---- a load --------------------------------------------------------------------------------- */
 
-static void on_progress(void *arg, const struct ld_numbers *numbers)
+static void on_progress(void *arg, const struct ld_counters *counters)
 {
 	struct td_job *job = arg;
 	pthread_mutex_lock(&job->jobs->lock);
-	job->numbers = *numbers;
+	job->counters = *counters;
 	pthread_mutex_unlock(&job->jobs->lock);
 }
 
@@ -94,38 +94,38 @@ static void job_finish(struct td_job *job, const struct ld_plan *plan, int code,
 {
 	struct rt_errinfo info = {0};
 	struct pr_text report = {0};
-	ld_report(&report, code == TROUPE_OK ? "done" : "failed", plan, &job->numbers,
+	ld_report(&report, code == TROUPE_OK ? "done" : "failed", plan, &job->counters,
 		code == TROUPE_OK ? NULL : error);
-	if (ld_folder_finish(&job->folder, &report, &info) != RT_OK) {
+	if (ld_dir_finish(&job->load_dir, &report, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "loads", "%s: no report: %s", job->id, info.text);
 	}
 	pr_text_clear(&report);
 }
 
 /* Again from the beginning whenever the cluster could not be reached: nothing is done twice. */
-static void job_carry_out(struct td_job *job, const struct ld_plan *plan)
+static void job_execute(struct td_job *job, const struct ld_plan *plan)
 {
 	char error[LD_TEXT_BYTES] = "";
-	struct ld_order order = {.plan = plan,
+	struct ld_run run = {.plan = plan,
 		.client = job_open_client(job, error),
 		.progress = on_progress,
 		.arg = job,
 		.stop = &job->jobs->stopping};
-	if (order.client == NULL) {
+	if (run.client == NULL) {
 		job_finish(job, plan, TROUPE_INTERNAL, error);
 		return;
 	}
-	if (!flight_uuid_read(order.id, job->id)) {
-		troupe_client_close(order.client);
+	if (!flight_uuid_read(run.id, job->id)) {
+		troupe_client_close(run.client);
 		return;
 	}
 	int code = TROUPE_OK;
 	do {
-		struct ld_numbers numbers = {0};
-		code = ld_load_run(&order, &numbers, error);
-		on_progress(job, &numbers);
+		struct ld_counters counters = {0};
+		code = ld_load_run(&run, &counters, error);
+		on_progress(job, &counters);
 	} while (may_repeat(code) && wait_to_repeat(job->jobs));
-	troupe_client_close(order.client);
+	troupe_client_close(run.client);
 	if (!may_repeat(code)) {
 		job_finish(job, plan, code, error);
 	}
@@ -150,7 +150,7 @@ static bool job_promise(struct td_job *job, const struct ld_plan *plan)
 {
 	struct rt_errinfo info = {0};
 	struct pr_text json = {0};
-	if (!ld_plan_good(plan, job->terms.lenient)) {
+	if (!ld_plan_good(plan, job->settings.lenient)) {
 		struct pr_text cause = {0};
 		write_cause(&cause, plan);
 		pr_text_str(&json, "{\"error\":");
@@ -162,7 +162,7 @@ static bool job_promise(struct td_job *job, const struct ld_plan *plan)
 		job_respond(job, 422, &json);
 		return false;
 	}
-	if (ld_folder_order(&job->folder, &job->terms, &info) != RT_OK) {
+	if (ld_dir_commit(&job->load_dir, &job->settings, &info) != RT_OK) {
 		td_job_fail(job, 503, info.text);
 		return false;
 	}
@@ -203,7 +203,7 @@ static void resume_load(struct td_job *job, const struct ld_files *files)
 		pr_text_clear(&cause);
 	} else if (plan != NULL) {
 		show_plan(job, plan);
-		job_carry_out(job, plan);
+		job_execute(job, plan);
 	} else {
 		rt_log(RT_LOG_ERROR, "loads", "%s: %s", job->id, info.text);
 		job_finish(job, &unread, TROUPE_INTERNAL, info.text);
@@ -216,10 +216,10 @@ static void begin_load(struct td_job *job, const struct ld_files *files)
 {
 	struct rt_errinfo info = {0};
 	struct ld_plan *plan = NULL;
-	rt_err err = ld_folder_keep(&job->folder, job->files[0], job->files[1], &info);
+	rt_err err = ld_dir_store(&job->load_dir, job->files[0], job->files[1], &info);
 	if (err == RT_E_EXISTS) { /* the request was repeated, with its Idempotency-Key */
 		forget_plan(job);
-		if (ld_folder_same(&job->folder, job->files[0], job->files[1])) {
+		if (ld_dir_same(&job->load_dir, job->files[0], job->files[1])) {
 			respond_promised(job);
 		} else {
 			td_job_fail(job, 422,
@@ -237,9 +237,9 @@ static void begin_load(struct td_job *job, const struct ld_files *files)
 	if (plan != NULL && job_promise(job, plan)) {
 		show_plan(job, plan);
 		respond_promised(job);
-		job_carry_out(job, plan);
+		job_execute(job, plan);
 	} else {
-		ld_folder_remove(&job->folder);
+		ld_dir_remove(&job->load_dir);
 	}
 	forget_plan(job);
 	ld_plan_free(plan);
@@ -247,10 +247,10 @@ static void begin_load(struct td_job *job, const struct ld_files *files)
 
 void td_job_load(struct td_job *job)
 {
-	const struct ld_files files = {.schedule = job->folder.schedule,
-		.assignment = job->folder.assignment,
-		.lenient = job->terms.lenient,
-		.horizon = job->terms.horizon};
+	const struct ld_files files = {.schedule = job->load_dir.schedule,
+		.assignment = job->load_dir.assignment,
+		.lenient = job->settings.lenient,
+		.horizon = job->settings.horizon};
 	if (job->later != NULL) {
 		begin_load(job, &files);
 	} else {

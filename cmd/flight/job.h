@@ -34,14 +34,14 @@ struct td_job {
 	int files[2];                  /* schedule and assignment, or minima; -1: none */
 	enum ld_minima_of of;
 	char id[TD_JOB_ID_CHARS];
-	struct ld_folder folder;
-	struct ld_terms terms;
+	struct ld_dir load_dir;
+	struct ld_settings settings;
 	char token[PR_TOKEN_CHARS + 1]; /* the sender's, unless the socket is local; never stored */
 
 	/* Under the lock. */
 	const struct ld_plan *plan; /* NULL: the files are being read */
 	bool told;                  /* there is a report, or nothing more to tell */
-	struct ld_numbers numbers;
+	struct ld_counters counters;
 	bool over; /* the thread does nothing more */
 };
 

@@ -38,11 +38,11 @@ struct lane {
 };
 
 struct load {
-	const struct ld_order *order;
+	const struct ld_run *run;
 	struct lane *lanes;
 	uint32_t next_rotation, next_airplane;
 	uint64_t began_ns;
-	struct ld_numbers numbers;
+	struct ld_counters counters;
 };
 
 /* ---- ids ------------------------------------------------------------------------------------ */
@@ -59,7 +59,7 @@ void ld_id_make(uint8_t out[LD_ID_BYTES])
 static void load_make_id(
 	const struct load *load, char kind, uint32_t number, uint8_t out[LD_ID_BYTES])
 {
-	memcpy(out, load->order->id, LD_ID_BYTES);
+	memcpy(out, load->run->id, LD_ID_BYTES);
 	out[10] = (uint8_t)kind;
 	out[11] = 0;
 	for (int i = 0; i < 4; i++) {
@@ -78,7 +78,7 @@ static void make_text(const struct load *load, char kind, uint32_t number, char 
 
 static size_t pack_leg(const struct load *load, const struct lane *lane, uint8_t *out)
 {
-	const struct ld_plan *plan = load->order->plan;
+	const struct ld_plan *plan = load->run->plan;
 	const struct flight_dated_leg *leg = &plan->legs[plan->rows[lane->at].leg];
 	char id[37];
 	Flight__Leg message = FLIGHT__LEG__INIT;
@@ -100,7 +100,7 @@ static size_t pack_leg(const struct load *load, const struct lane *lane, uint8_t
 static size_t pack_rotation(const struct load *load, const struct lane *lane, uint8_t *out)
 {
 	Flight__CreateRotation command = FLIGHT__CREATE_ROTATION__INIT;
-	command.label = load->order->plan->rotations[lane->item].label;
+	command.label = load->run->plan->rotations[lane->item].label;
 	return flight__create_rotation__pack(&command, out);
 }
 
@@ -116,7 +116,7 @@ static size_t pack_registration(const struct load *load, const struct lane *lane
 static size_t pack_airplane(const struct load *load, const struct lane *lane, uint8_t *out)
 {
 	Flight__CreateAirplane command = FLIGHT__CREATE_AIRPLANE__INIT;
-	command.registration = load->order->plan->airplanes[lane->item].registration;
+	command.registration = load->run->plan->airplanes[lane->item].registration;
 	command.minimal_ground_minutes = lane->minutes;
 	return flight__create_airplane__pack(&command, out);
 }
@@ -125,7 +125,7 @@ static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_
 {
 	char id[37];
 	Flight__AssignRotationToAirplane command = FLIGHT__ASSIGN_ROTATION_TO_AIRPLANE__INIT;
-	make_text(load, 'r', load->order->plan->pairs[lane->at].rotation, id);
+	make_text(load, 'r', load->run->plan->pairs[lane->at].rotation, id);
 	command.rotation_id = id;
 	return flight__assign_rotation_to_airplane__pack(&command, out);
 }
@@ -134,7 +134,7 @@ static size_t pack_duty(const struct load *load, const struct lane *lane, uint8_
 {
 	char id[37];
 	Flight__AddRotationToAirplane command = FLIGHT__ADD_ROTATION_TO_AIRPLANE__INIT;
-	make_text(load, 'r', load->order->plan->pairs[lane->at].rotation, id);
+	make_text(load, 'r', load->run->plan->pairs[lane->at].rotation, id);
 	command.rotation_id = id;
 	return flight__add_rotation_to_airplane__pack(&command, out);
 }
@@ -172,10 +172,10 @@ static void load_make_message(
 		.command_id_size = LD_ID_BYTES + 1 + sizeof(lane->at),
 		.expected = -1};
 	if (lane->step == ADD_AIRPLANE) {
-		out->call.id = load->order->plan->airplanes[lane->item].registration;
+		out->call.id = load->run->plan->airplanes[lane->item].registration;
 	} else if (lane->step == ADD_CAPITALS) {
 		(void)flight_registration_capitals(
-			load->order->plan->airplanes[lane->item].registration, out->id);
+			load->run->plan->airplanes[lane->item].registration, out->id);
 	}
 }
 
@@ -183,7 +183,7 @@ static void load_make_message(
 
 static void load_take_item(struct load *load, struct lane *lane)
 {
-	const struct ld_plan *plan = load->order->plan;
+	const struct ld_plan *plan = load->run->plan;
 	lane->at = LD_NONE;
 	if (load->next_rotation < plan->rotation_count) {
 		lane->step = CREATE_ROTATION;
@@ -198,7 +198,7 @@ static void load_take_item(struct load *load, struct lane *lane)
 
 static void move_on(struct load *load, struct lane *lane)
 {
-	const struct ld_plan *plan = load->order->plan;
+	const struct ld_plan *plan = load->run->plan;
 	if (lane->step == ADD_AIRPLANE || lane->step == ADD_CAPITALS) {
 		char capitals[FLIGHT_LABEL_MAX + 1];
 		bool other = lane->step == ADD_AIRPLANE &&
@@ -247,14 +247,14 @@ static bool is_there_already(
 static void load_count(
 	struct load *load, const struct lane *lane, const struct troupe_answer *answer)
 {
-	struct ld_numbers *numbers = &load->numbers;
-	numbers->commands++;
+	struct ld_counters *counters = &load->counters;
+	counters->commands++;
 	if (answer->code == TROUPE_OK || is_there_already(load, lane, answer)) {
-		numbers->accepted += lane->step == ADD_LEG;
+		counters->accepted += lane->step == ADD_LEG;
 	} else if (lane->step == ADD_LEG && strcmp(answer->error, FLIGHT_OVERLAP) == 0) {
-		numbers->rejected++;
-	} else if (numbers->refused++ == 0) {
-		snprintf(numbers->refusal, sizeof(numbers->refusal), "%s: %.100s",
+		counters->rejected++;
+	} else if (counters->refused++ == 0) {
+		snprintf(counters->refusal, sizeof(counters->refusal), "%s: %.100s",
 			steps[lane->step].name, answer->error);
 	}
 }
@@ -297,26 +297,26 @@ static bool load_next(
 static void load_progress(void *arg)
 {
 	struct load *load = arg;
-	load->numbers.seconds = (double)(rt_clock_now_ns() - load->began_ns) / 1e9;
-	load->order->progress(load->order->arg, &load->numbers);
+	load->counters.seconds = (double)(rt_clock_now_ns() - load->began_ns) / 1e9;
+	load->run->progress(load->run->arg, &load->counters);
 }
 
-int ld_load_run(const struct ld_order *order, struct ld_numbers *out, char error[LD_TEXT_BYTES])
+int ld_load_run(const struct ld_run *run, struct ld_counters *out, char error[LD_TEXT_BYTES])
 {
-	uint32_t items = order->plan->rotation_count + order->plan->airplane_count;
+	uint32_t items = run->plan->rotation_count + run->plan->airplane_count;
 	uint32_t count_lanes = items < LD_LANES_MAX ? items : LD_LANES_MAX;
-	struct load load = {.order = order,
+	struct load load = {.run = run,
 		.lanes = RT_MUST(calloc(count_lanes + 1, sizeof(*load.lanes))),
 		.began_ns = rt_clock_now_ns()};
-	const struct ld_lanes lanes = {.client = order->client,
+	const struct ld_lanes lanes = {.client = run->client,
 		.count = count_lanes,
 		.next = load_next,
 		.progress = load_progress,
 		.arg = &load,
-		.stop = order->stop};
+		.stop = run->stop};
 	int code = ld_lanes_run(&lanes, error);
 	free(load.lanes);
-	*out = load.numbers;
+	*out = load.counters;
 	return code;
 }
 

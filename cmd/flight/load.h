@@ -15,7 +15,7 @@
 
 #define LD_ID_BYTES 16u
 
-struct ld_numbers {
+struct ld_counters {
 	uint32_t accepted, rejected; /* legs; rejected: they overlap others of their rotation */
 	uint32_t commands;           /* answered ones, of every kind */
 	double seconds;              /* since the first */
@@ -23,17 +23,17 @@ struct ld_numbers {
 	char refusal[LD_TEXT_BYTES]; /* the first of them */
 };
 
-struct ld_order {
+struct ld_run {
 	struct troupe_client *client;
 	const struct ld_plan *plan;
 	uint8_t id[LD_ID_BYTES]; /* a UUID that no other load has */
-	void (*progress)(void *arg, const struct ld_numbers *numbers); /* as of lanes */
+	void (*progress)(void *arg, const struct ld_counters *counters); /* as of lanes */
 	void *arg;
 	const atomic_bool *stop;
 };
 
 /* As ld_lanes_run. */
-int ld_load_run(const struct ld_order *order, struct ld_numbers *out, char error[LD_TEXT_BYTES]);
+int ld_load_run(const struct ld_run *run, struct ld_counters *out, char error[LD_TEXT_BYTES]);
 
 /* How many commands the plan takes. */
 uint32_t ld_load_commands(const struct ld_plan *plan);

@@ -13,32 +13,33 @@
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
 
-#define TERMS_BYTES   (32u + LD_NAME_CHARS)
-#define CONTENT_CHARS 34u
+#define SETTINGS_BYTES (32u + LD_NAME_CHARS)
+#define CONTENT_CHARS  34u
 
-static rt_err folder_failed(const char *what, const char *path, struct rt_errinfo *info)
+static rt_err dir_failed(const char *what, const char *path, struct rt_errinfo *info)
 {
 	return rt_errinfo_set(info, RT_E_IO, "%s %s: %m", what, path);
 }
 
-void ld_folder_init(struct ld_folder *folder, const char *dir, const char *id)
+void ld_dir_init(struct ld_dir *load_dir, const char *dir, const char *id)
 {
-	int size = snprintf(folder->path, sizeof(folder->path), "%s/%s", dir, id);
-	RT_ASSERT(size > 0 && (size_t)size < sizeof(folder->path));
-	snprintf(folder->schedule, sizeof(folder->schedule), "%s/ssim", folder->path);
-	snprintf(folder->assignment, sizeof(folder->assignment), "%s/assignment", folder->path);
+	int size = snprintf(load_dir->path, sizeof(load_dir->path), "%s/%s", dir, id);
+	RT_ASSERT(size > 0 && (size_t)size < sizeof(load_dir->path));
+	snprintf(load_dir->schedule, sizeof(load_dir->schedule), "%s/ssim", load_dir->path);
+	snprintf(load_dir->assignment, sizeof(load_dir->assignment), "%s/assignment",
+		load_dir->path);
 }
 
-static void name_file(const struct ld_folder *folder, const char *name, char out[LD_PATH_MAX])
+static void name_file(const struct ld_dir *load_dir, const char *name, char out[LD_PATH_MAX])
 {
-	snprintf(out, LD_PATH_MAX, "%s/%s", folder->path, name);
+	snprintf(out, LD_PATH_MAX, "%s/%s", load_dir->path, name);
 }
 
 static rt_err sync_directory(const char *path, struct rt_errinfo *info)
 {
 	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	int synced = fd < 0 ? -1 : fsync(fd);
-	rt_err err = synced == 0 ? RT_OK : folder_failed("sync", path, info);
+	rt_err err = synced == 0 ? RT_OK : dir_failed("sync", path, info);
 	if (fd >= 0) {
 		close(fd);
 	}
@@ -52,36 +53,36 @@ static rt_err name_fd(int fd, const char *path, struct rt_errinfo *info)
 	snprintf(source, sizeof(source), "/proc/self/fd/%d", fd);
 	return fsync(fd) == 0 && linkat(AT_FDCWD, source, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0
 		       ? RT_OK
-		       : folder_failed("write", path, info);
+		       : dir_failed("write", path, info);
 }
 
 /* The whole of it is there under its name, or nothing. */
-static rt_err write_whole(const struct ld_folder *folder, const char *name, const char *text,
+static rt_err write_whole(const struct ld_dir *load_dir, const char *name, const char *text,
 	size_t size, struct rt_errinfo *info)
 {
 	char path[LD_PATH_MAX];
 	char draft[LD_PATH_MAX];
-	name_file(folder, name, path);
-	name_file(folder, "draft", draft);
+	name_file(load_dir, name, path);
+	name_file(load_dir, "draft", draft);
 	int fd = open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
 	if (fd < 0) {
-		return folder_failed("write", draft, info);
+		return dir_failed("write", draft, info);
 	}
 	bool written = write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
-	rt_err err = written ? RT_OK : folder_failed("write", draft, info);
+	rt_err err = written ? RT_OK : dir_failed("write", draft, info);
 	close(fd);
 	RT_TRY(err);
 	if (rename(draft, path) != 0) {
-		return folder_failed("write", path, info);
+		return dir_failed("write", path, info);
 	}
-	return sync_directory(folder->path, info);
+	return sync_directory(load_dir->path, info);
 }
 
-static rt_err read_whole(const struct ld_folder *folder, const char *name, struct pr_text *out)
+static rt_err read_whole(const struct ld_dir *load_dir, const char *name, struct pr_text *out)
 {
 	char piece[4096];
 	char path[LD_PATH_MAX];
-	name_file(folder, name, path);
+	name_file(load_dir, name, path);
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0) {
 		return RT_E_NOTFOUND;
@@ -111,11 +112,11 @@ static void hash_content(int schedule_fd, int assignment_fd, char out[CONTENT_CH
 	snprintf(out, CONTENT_CHARS, "%016" PRIx64 " %016" PRIx64, hash[0], hash[1]);
 }
 
-bool ld_folder_same(const struct ld_folder *folder, int schedule_fd, int assignment_fd)
+bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_fd)
 {
 	char content[CONTENT_CHARS];
 	struct pr_text kept = {0};
-	bool known = read_whole(folder, "content", &kept) == RT_OK && kept.size > 0;
+	bool known = read_whole(load_dir, "content", &kept) == RT_OK && kept.size > 0;
 	hash_content(schedule_fd, assignment_fd, content);
 	bool same =
 		!known || rt_bytes_equal(rt_bytes_of(kept.data, kept.size), rt_bytes_str(content));
@@ -123,60 +124,60 @@ bool ld_folder_same(const struct ld_folder *folder, int schedule_fd, int assignm
 	return same;
 }
 
-rt_err ld_folder_keep(
-	const struct ld_folder *folder, int schedule_fd, int assignment_fd, struct rt_errinfo *info)
+rt_err ld_dir_store(
+	const struct ld_dir *load_dir, int schedule_fd, int assignment_fd, struct rt_errinfo *info)
 {
-	char dir[sizeof(folder->path)];
-	snprintf(dir, sizeof(dir), "%s", folder->path);
+	char dir[sizeof(load_dir->path)];
+	snprintf(dir, sizeof(dir), "%s", load_dir->path);
 	*strrchr(dir, '/') = '\0';
 	if (mkdir(dir, 0750) != 0 && errno != EEXIST) {
-		return folder_failed("make", dir, info);
+		return dir_failed("make", dir, info);
 	}
-	if (mkdir(folder->path, 0750) != 0) {
-		return errno == EEXIST ? RT_E_EXISTS : folder_failed("make", folder->path, info);
+	if (mkdir(load_dir->path, 0750) != 0) {
+		return errno == EEXIST ? RT_E_EXISTS : dir_failed("make", load_dir->path, info);
 	}
-	rt_err err = name_fd(schedule_fd, folder->schedule, info);
+	rt_err err = name_fd(schedule_fd, load_dir->schedule, info);
 	if (err == RT_OK) {
-		err = name_fd(assignment_fd, folder->assignment, info);
+		err = name_fd(assignment_fd, load_dir->assignment, info);
 	}
 	if (err == RT_OK) {
 		char content[CONTENT_CHARS];
 		hash_content(schedule_fd, assignment_fd, content);
-		err = write_whole(folder, "content", content, strlen(content), info);
+		err = write_whole(load_dir, "content", content, strlen(content), info);
 	}
 	if (err == RT_OK) {
 		err = sync_directory(dir, info);
 	}
 	if (err != RT_OK) {
-		ld_folder_remove(folder);
+		ld_dir_remove(load_dir);
 	}
 	return err;
 }
 
-rt_err ld_folder_order(
-	const struct ld_folder *folder, const struct ld_terms *terms, struct rt_errinfo *info)
+rt_err ld_dir_commit(
+	const struct ld_dir *load_dir, const struct ld_settings *settings, struct rt_errinfo *info)
 {
-	char text[TERMS_BYTES];
+	char text[SETTINGS_BYTES];
 	char horizon[RT_DATE_CHARS] = "-";
-	if (terms->horizon != FLIGHT_OPEN) {
-		rt_date_print(terms->horizon, horizon);
+	if (settings->horizon != FLIGHT_OPEN) {
+		rt_date_print(settings->horizon, horizon);
 	}
-	snprintf(text, sizeof(text), "%s %s\n%s", terms->lenient ? "lenient" : "strict", horizon,
-		terms->by);
-	return write_whole(folder, "order", text, strlen(text), info);
+	snprintf(text, sizeof(text), "%s %s\n%s", settings->lenient ? "lenient" : "strict", horizon,
+		settings->by);
+	return write_whole(load_dir, "order", text, strlen(text), info);
 }
 
-rt_err ld_folder_terms(const struct ld_folder *folder, struct ld_terms *out)
+rt_err ld_dir_read_settings(const struct ld_dir *load_dir, struct ld_settings *out)
 {
 	struct pr_text text = {0};
-	rt_err err = read_whole(folder, "order", &text);
+	rt_err err = read_whole(load_dir, "order", &text);
 	pr_text_add(&text, "", 1);
 	const char *blank = err == RT_OK && !text.failed ? strchr(text.data, ' ') : NULL;
 	if (blank == NULL) {
 		pr_text_clear(&text);
 		return RT_E_NOTFOUND;
 	}
-	*out = (struct ld_terms){.lenient = text.data[0] == 'l', .horizon = FLIGHT_OPEN};
+	*out = (struct ld_settings){.lenient = text.data[0] == 'l', .horizon = FLIGHT_OPEN};
 	(void)rt_date_parse(blank + 1, &out->horizon);
 	const char *second = strchr(blank, '\n');
 	snprintf(out->by, sizeof(out->by), "%s", second == NULL ? "" : second + 1);
@@ -184,34 +185,34 @@ rt_err ld_folder_terms(const struct ld_folder *folder, struct ld_terms *out)
 	return RT_OK;
 }
 
-rt_err ld_folder_report(const struct ld_folder *folder, struct pr_text *out)
+rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_text *out)
 {
-	return read_whole(folder, "report", out);
+	return read_whole(load_dir, "report", out);
 }
 
-static void folder_remove_files(const struct ld_folder *folder)
+static void dir_remove_files(const struct ld_dir *load_dir)
 {
 	static const char *const names[] = {"order", "draft", "ssim", "assignment"};
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		char path[LD_PATH_MAX];
-		name_file(folder, names[i], path);
+		name_file(load_dir, names[i], path);
 		(void)unlink(path);
 	}
 }
 
-rt_err ld_folder_finish(
-	const struct ld_folder *folder, const struct pr_text *report, struct rt_errinfo *info)
+rt_err ld_dir_finish(
+	const struct ld_dir *load_dir, const struct pr_text *report, struct rt_errinfo *info)
 {
-	RT_TRY(write_whole(folder, "report", report->data, report->size, info));
-	folder_remove_files(folder);
+	RT_TRY(write_whole(load_dir, "report", report->data, report->size, info));
+	dir_remove_files(load_dir);
 	return RT_OK;
 }
 
-void ld_folder_remove(const struct ld_folder *folder)
+void ld_dir_remove(const struct ld_dir *load_dir)
 {
 	char content[LD_PATH_MAX];
-	name_file(folder, "content", content);
-	folder_remove_files(folder);
+	name_file(load_dir, "content", content);
+	dir_remove_files(load_dir);
 	(void)unlink(content);
-	(void)rmdir(folder->path);
+	(void)rmdir(load_dir->path);
 }

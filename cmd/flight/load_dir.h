@@ -18,34 +18,34 @@
 #define LD_PATH_MAX   1024u
 #define LD_NAME_CHARS 65u
 
-struct ld_folder {
+struct ld_dir {
 	char path[LD_PATH_MAX - 64]; /* DIR/ID */
 	char schedule[LD_PATH_MAX], assignment[LD_PATH_MAX];
 };
 
-struct ld_terms {
+struct ld_settings {
 	bool lenient;
 	int32_t horizon;        /* FLIGHT_OPEN: none */
 	char by[LD_NAME_CHARS]; /* the name of the token that sent it; "": none */
 };
 
 /* Names only; DIR/ID must fit into path. */
-void ld_folder_init(struct ld_folder *folder, const char *dir, const char *id);
+void ld_dir_init(struct ld_dir *load_dir, const char *dir, const char *id);
 /* Puts the files there, which have no name yet and lie in the same file system. Leaves nothing
  * behind when it fails. RT_E_IO. RT_E_EXISTS: there is such a load, which is left alone. */
-RT_NODISCARD rt_err ld_folder_keep(const struct ld_folder *folder, int schedule_fd,
-	int assignment_fd, struct rt_errinfo *info);
+RT_NODISCARD rt_err ld_dir_store(
+	const struct ld_dir *load_dir, int schedule_fd, int assignment_fd, struct rt_errinfo *info);
 /* Whether a load that exists is of files like these; true too when it does not know any more. */
-bool ld_folder_same(const struct ld_folder *folder, int schedule_fd, int assignment_fd);
-RT_NODISCARD rt_err ld_folder_order(
-	const struct ld_folder *folder, const struct ld_terms *terms, struct rt_errinfo *info);
+bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_fd);
+RT_NODISCARD rt_err ld_dir_commit(
+	const struct ld_dir *load_dir, const struct ld_settings *settings, struct rt_errinfo *info);
 /* Writes the report and removes the rest. */
-RT_NODISCARD rt_err ld_folder_finish(
-	const struct ld_folder *folder, const struct pr_text *report, struct rt_errinfo *info);
-void ld_folder_remove(const struct ld_folder *folder);
+RT_NODISCARD rt_err ld_dir_finish(
+	const struct ld_dir *load_dir, const struct pr_text *report, struct rt_errinfo *info);
+void ld_dir_remove(const struct ld_dir *load_dir);
 
 /* RT_E_NOTFOUND: there is none. */
-RT_NODISCARD rt_err ld_folder_terms(const struct ld_folder *folder, struct ld_terms *out);
-RT_NODISCARD rt_err ld_folder_report(const struct ld_folder *folder, struct pr_text *out);
+RT_NODISCARD rt_err ld_dir_read_settings(const struct ld_dir *load_dir, struct ld_settings *out);
+RT_NODISCARD rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_text *out);
 
 #endif

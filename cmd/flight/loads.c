@@ -90,7 +90,7 @@ static struct td_job *new_job(struct td_loads *loads)
 	struct td_job *job = RT_MUST(calloc(1, sizeof(*job)));
 	job->jobs = &loads->shared;
 	job->files[0] = job->files[1] = -1;
-	job->terms.horizon = FLIGHT_OPEN;
+	job->settings.horizon = FLIGHT_OPEN;
 	return job;
 }
 
@@ -133,7 +133,7 @@ static int keep_part(struct td_upload *upload, const char *name)
 }
 
 /* False: said what is wrong. */
-static bool read_terms(struct troupe_http *http, struct ld_terms *out)
+static bool read_settings(struct troupe_http *http, struct ld_settings *out)
 {
 	const char *lenient = troupe_http_parameter(http, "lenient");
 	const char *horizon = troupe_http_parameter(http, "horizon");
@@ -154,7 +154,7 @@ static bool read_terms(struct troupe_http *http, struct ld_terms *out)
 static void loads_hand_over(struct td_loads *loads, struct td_upload *upload, struct td_job *job)
 {
 	const char *by = troupe_http_caller(upload->http);
-	snprintf(job->terms.by, sizeof(job->terms.by), "%s", by == NULL ? "" : by);
+	snprintf(job->settings.by, sizeof(job->settings.by), "%s", by == NULL ? "" : by);
 	snprintf(job->token, sizeof(job->token), "%s", loads->shared.local ? "" : upload->token);
 	job->later = td_upload_later(upload);
 	if (!start_job(loads, job)) {
@@ -170,14 +170,14 @@ static void take_load(void *arg, struct td_upload *upload)
 	job->files[0] = keep_part(upload, "ssim");
 	job->files[1] = keep_part(upload, "assignment");
 	snprintf(job->id, sizeof(job->id), "%s", upload->request->uuid);
-	bool good = read_terms(upload->http, &job->terms);
+	bool good = read_settings(upload->http, &job->settings);
 	if (good && (job->files[0] < 0 || job->files[1] < 0)) {
 		troupe_http_invalid(upload->http, job->files[0] < 0 ? "ssim" : "assignment",
 			"must be a part of a multipart/form-data body");
 		good = false;
 	}
 	if (good) {
-		ld_folder_init(&job->folder, loads->dir, job->id);
+		ld_dir_init(&job->load_dir, loads->dir, job->id);
 		loads_hand_over(loads, upload, job);
 	} else {
 		free_job(job);
@@ -214,7 +214,7 @@ static bool report_running(struct td_loads *loads, const char *id, struct pr_tex
 	for (const struct td_job *job = loads->jobs; job != NULL && !found; job = job->next) {
 		if (!job->told && strcmp(job->id, id) == 0) {
 			ld_report(out, "running", job->plan != NULL ? job->plan : &unread,
-				&job->numbers, NULL);
+				&job->counters, NULL);
 			found = true;
 		}
 	}
@@ -227,13 +227,13 @@ static void take_status(void *arg, struct td_upload *upload)
 {
 	struct td_loads *loads = arg;
 	struct pr_text json = {0};
-	struct ld_folder folder;
+	struct ld_dir load_dir;
 	uint8_t uuid[LD_ID_BYTES];
 	const char *id = upload->request->path[0];
 	bool found = flight_uuid_read(uuid, id);
 	if (found && !report_running(loads, id, &json)) {
-		ld_folder_init(&folder, loads->dir, id);
-		found = ld_folder_report(&folder, &json) == RT_OK;
+		ld_dir_init(&load_dir, loads->dir, id);
+		found = ld_dir_report(&load_dir, &json) == RT_OK;
 	}
 	if (found) {
 		troupe_http_respond_text(upload->http, 200, NULL, json.data, json.size);
@@ -289,16 +289,16 @@ static void make_routes(struct td_loads *loads)
 }
 
 /* A folder without an order was never promised. id: TD_JOB_ID_CHARS with the NUL. */
-static void take_up(struct td_loads *loads, const char *id)
+static void loads_resume(struct td_loads *loads, const char *id)
 {
 	struct pr_text report = {0};
 	struct td_job *job = new_job(loads);
 	memcpy(job->id, id, TD_JOB_ID_CHARS);
-	ld_folder_init(&job->folder, loads->dir, id);
-	bool over = ld_folder_report(&job->folder, &report) == RT_OK;
+	ld_dir_init(&job->load_dir, loads->dir, id);
+	bool over = ld_dir_report(&job->load_dir, &report) == RT_OK;
 	pr_text_clear(&report);
-	if (!over && ld_folder_terms(&job->folder, &job->terms) != RT_OK) {
-		ld_folder_remove(&job->folder);
+	if (!over && ld_dir_read_settings(&job->load_dir, &job->settings) != RT_OK) {
+		ld_dir_remove(&job->load_dir);
 		over = true;
 	}
 	if (over || !start_job(loads, job)) {
@@ -309,13 +309,13 @@ static void take_up(struct td_loads *loads, const char *id)
 }
 
 /* Goes on with what was cut off. */
-static void take_up_all(struct td_loads *loads)
+static void loads_resume_all(struct td_loads *loads)
 {
 	DIR *dir = opendir(loads->dir);
 	const struct dirent *entry;
 	while (dir != NULL && (entry = readdir(dir)) != NULL) { /* NOLINT: this stream is ours */
 		if (strlen(entry->d_name) == TD_JOB_ID_CHARS - 1) {
-			take_up(loads, entry->d_name);
+			loads_resume(loads, entry->d_name);
 		}
 	}
 	if (dir != NULL) {
@@ -338,7 +338,7 @@ rt_err td_loads_open(
 			      strcmp(last + 1, PR_LOCAL_SOCKET) == 0;
 	pr_wait_init(&loads->shared.lock, &loads->shared.stopped);
 	make_routes(loads);
-	take_up_all(loads);
+	loads_resume_all(loads);
 	*out = loads;
 	return RT_OK;
 }

@@ -56,15 +56,15 @@ static void on_diagnostic(void *arg, const struct flight_diagnostic *diagnostic)
 }
 
 static rt_err read_pieces(
-	struct ld_source *source, struct flight_ssim *ssim, struct rt_errinfo *info)
+	struct ld_text_file *source, struct flight_ssim *ssim, struct rt_errinfo *info)
 {
 	char piece[PIECE_BYTES];
 	size_t size;
 	bool more = true;
-	while (more && (size = ld_source_read(source, piece, sizeof(piece))) > 0) {
+	while (more && (size = ld_text_file_read(source, piece, sizeof(piece))) > 0) {
 		more = flight_ssim_read(ssim, piece, size);
 	}
-	rt_err err = ld_source_check(source, info);
+	rt_err err = ld_text_file_check(source, info);
 	if (err == RT_E_TOOLARGE || (more && err != RT_OK)) {
 		return err;
 	}
@@ -76,14 +76,14 @@ static rt_err read_schedule(
 	struct making *making, const struct ld_files *files, struct rt_errinfo *info)
 {
 	const struct flight_sink sink = {.arg = making, .leg = on_leg, .diagnostic = on_diagnostic};
-	struct ld_source *source = NULL;
-	RT_TRY(ld_source_open(files->schedule, true, &source, info));
+	struct ld_text_file *source = NULL;
+	RT_TRY(ld_text_file_open(files->schedule, true, &source, info));
 	struct flight_ssim *ssim = RT_MUST(calloc(1, sizeof(*ssim)));
 	flight_ssim_init(ssim, &sink, files->horizon);
 	rt_err err = read_pieces(source, ssim, info);
 	making->plan->leg_records = ssim->leg_records;
 	free(ssim);
-	ld_source_close(source);
+	ld_text_file_close(source);
 	return err;
 }
 
@@ -170,7 +170,7 @@ static void plan_add_pair(struct ld_plan *plan, uint32_t from, uint32_t to)
 
 static void plan_take_row(struct making *making, const char *const *cells, uint32_t line)
 {
-	struct ld_asked asked;
+	struct ld_assignment asked;
 	struct ld_fault fault;
 	struct ld_plan *plan = making->plan;
 	if (!ld_row_read(cells, &asked, &fault)) {
@@ -198,28 +198,28 @@ static void plan_take_row(struct making *making, const char *const *cells, uint3
 static rt_err read_assignment(
 	struct making *making, const char *path, bool lenient, struct rt_errinfo *info)
 {
-	struct ld_table *table = NULL;
+	struct ld_csv *table = NULL;
 	struct ld_fault fault = {0};
 	const char *cells[LD_COLUMNS_MAX];
 	uint32_t line = 0;
 	struct ld_plan *plan = making->plan;
-	rt_err err = ld_table_open(path, ld_row_columns, &table, &line, &fault, info);
+	rt_err err = ld_csv_open(path, ld_row_columns, &table, &line, &fault, info);
 	if (err == RT_E_INVAL && line > 0) {
 		note_fault(plan, FLIGHT_E_ASSIGNMENT_HEADER, line, &fault);
 		return RT_OK;
 	}
 	RT_TRY(err);
 	for (enum ld_got got;
-		(got = ld_table_next(table, cells, &fault)) != LD_END && !making->no_memory;) {
+		(got = ld_csv_next(table, cells, &fault)) != LD_END && !making->no_memory;) {
 		plan->asked++;
 		if (got == LD_ROW) {
-			plan_take_row(making, cells, ld_table_line(table));
+			plan_take_row(making, cells, ld_csv_line(table));
 		} else {
-			note_fault(plan, FLIGHT_E_ASSIGNMENT_ROW, ld_table_line(table), &fault);
+			note_fault(plan, FLIGHT_E_ASSIGNMENT_ROW, ld_csv_line(table), &fault);
 		}
 	}
-	err = ld_table_check(table, info);
-	ld_table_close(table);
+	err = ld_csv_check(table, info);
+	ld_csv_close(table);
 	plan->assigned = true;
 	if (plan->row_count == 0 && (lenient || plan->wrong_rows == 0)) {
 		plan_note(plan,

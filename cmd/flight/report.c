@@ -67,18 +67,18 @@ static void add_kinds(struct pr_text *out, const struct ld_kinds *kinds)
 }
 
 void ld_report(struct pr_text *out, const char *state, const struct ld_plan *plan,
-	const struct ld_numbers *numbers, const char *why)
+	const struct ld_counters *counters, const char *why)
 {
 	pr_text_printf(out,
 		"{\"state\":\"%s\",\"type3Records\":%u,\"datedLegs\":%u,\"rows\":%u,"
 		"\"unmatched\":%u,\"unassigned\":%u,\"rotations\":%u,\"accepted\":%u,"
 		"\"rejectedOverlap\":%u,\"refused\":%u,\"commands\":%u,\"seconds\":%.3f,",
 		state, plan->leg_records, plan->leg_count, plan->asked, plan->unmatched,
-		ld_plan_unassigned(plan), plan->rotation_count, numbers->accepted,
-		numbers->rejected, numbers->refused, numbers->commands, numbers->seconds);
-	if (why != NULL || numbers->refused > 0) {
+		ld_plan_unassigned(plan), plan->rotation_count, counters->accepted,
+		counters->rejected, counters->refused, counters->commands, counters->seconds);
+	if (why != NULL || counters->refused > 0) {
 		pr_text_str(out, "\"error\":");
-		pr_text_json_string(out, rt_bytes_str(why != NULL ? why : numbers->refusal));
+		pr_text_json_string(out, rt_bytes_str(why != NULL ? why : counters->refusal));
 		pr_text_str(out, ",");
 	}
 	if (plan->unmatched > 0) {

@@ -11,6 +11,6 @@
 void ld_report_diagnostics(struct pr_text *out, const struct ld_plan *plan);
 /* {"state":STATE,"type3Records":...}; why: NULL, or what went wrong. */
 void ld_report(struct pr_text *out, const char *state, const struct ld_plan *plan,
-	const struct ld_numbers *numbers, const char *why);
+	const struct ld_counters *counters, const char *why);
 
 #endif

@@ -11,7 +11,7 @@
 #define PIECE_BYTES 16384u
 #define DOS_END     0x1a
 
-struct ld_source {
+struct ld_text_file {
 	gzFile file;
 	bool letters, ended;
 	enum rt_text_order order;
@@ -21,7 +21,7 @@ struct ld_source {
 };
 
 /* A character may lie across two pieces. False: nothing is left. */
-static bool load_source_fill(struct ld_source *source)
+static bool load_source_fill(struct ld_text_file *source)
 {
 	size_t left = source->rest.size;
 	if (left < 4 && !source->ended) {
@@ -34,7 +34,7 @@ static bool load_source_fill(struct ld_source *source)
 	return source->rest.size > 0;
 }
 
-static void load_source_skip(struct ld_source *source, size_t bytes)
+static void load_source_skip(struct ld_text_file *source, size_t bytes)
 {
 	source->rest = rt_bytes_of(source->rest.data + bytes, source->rest.size - bytes);
 }
@@ -51,7 +51,7 @@ static char one_byte(const char *letter, size_t size)
 
 /* The next character; its bytes are not skipped yet. How many it has in the file; 0: half of
  * one. */
-static size_t load_source_take(const struct ld_source *source, char letter[4], size_t *out_size)
+static size_t load_source_take(const struct ld_text_file *source, char letter[4], size_t *out_size)
 {
 	struct rt_bytes text = source->rest;
 	if (source->order != RT_TEXT_BYTES) {
@@ -65,9 +65,9 @@ static size_t load_source_take(const struct ld_source *source, char letter[4], s
 }
 
 /* Most of it is plain. */
-static size_t copy_plain(struct ld_source *source, char *out, size_t room)
+static size_t copy_plain(struct ld_text_file *source, char *out, size_t capacity)
 {
-	size_t most = source->rest.size < room ? source->rest.size : room;
+	size_t most = source->rest.size < capacity ? source->rest.size : capacity;
 	const uint8_t *from = source->rest.data;
 	size_t size = 0;
 	while (size < most && from[size] < 0x80 && from[size] != DOS_END) {
@@ -78,13 +78,13 @@ static size_t copy_plain(struct ld_source *source, char *out, size_t room)
 	return size;
 }
 
-size_t ld_source_read(struct ld_source *source, char *out, size_t room)
+size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity)
 {
 	size_t size = 0;
-	while (room - size >= 4 && load_source_fill(source)) {
+	while (capacity - size >= 4 && load_source_fill(source)) {
 		if (source->order == RT_TEXT_BYTES && source->held == 0) {
-			size += copy_plain(source, out + size, room - size);
-			if (room - size < 4 || (source->rest.size < 4 && !source->ended) ||
+			size += copy_plain(source, out + size, capacity - size);
+			if (capacity - size < 4 || (source->rest.size < 4 && !source->ended) ||
 				source->rest.size == 0) {
 				continue;
 			}
@@ -113,7 +113,7 @@ size_t ld_source_read(struct ld_source *source, char *out, size_t room)
 }
 
 /* Marks at the beginning, and files that are something else. */
-static rt_err load_source_begin(struct ld_source *source, struct rt_errinfo *info)
+static rt_err load_source_begin(struct ld_text_file *source, struct rt_errinfo *info)
 {
 	static const char mark[] = "\xef\xbb\xbf";
 	static const char archive[] = "PK\x03\x04";
@@ -133,24 +133,24 @@ static rt_err load_source_begin(struct ld_source *source, struct rt_errinfo *inf
 	return RT_OK;
 }
 
-rt_err ld_source_open(
-	const char *path, bool letters, struct ld_source **out, struct rt_errinfo *info)
+rt_err ld_text_file_open(
+	const char *path, bool letters, struct ld_text_file **out, struct rt_errinfo *info)
 {
-	struct ld_source *source = RT_MUST(calloc(1, sizeof(*source)));
+	struct ld_text_file *source = RT_MUST(calloc(1, sizeof(*source)));
 	source->letters = letters;
 	source->rest = rt_bytes_of(source->piece, 0);
 	source->file = gzopen(path, "rb");
 	rt_err err = source->file != NULL ? load_source_begin(source, info)
 					  : rt_errinfo_set(info, RT_E_IO, "%m");
 	if (err != RT_OK) {
-		ld_source_close(source);
+		ld_text_file_close(source);
 		return err;
 	}
 	*out = source;
 	return RT_OK;
 }
 
-rt_err ld_source_check(const struct ld_source *source, struct rt_errinfo *info)
+rt_err ld_text_file_check(const struct ld_text_file *source, struct rt_errinfo *info)
 {
 	int code = Z_OK;
 	const char *text = gzerror(source->file, &code);
@@ -162,7 +162,7 @@ rt_err ld_source_check(const struct ld_source *source, struct rt_errinfo *info)
 		       : rt_errinfo_set(info, RT_E_CORRUPT, "%s", text);
 }
 
-void ld_source_close(struct ld_source *source)
+void ld_text_file_close(struct ld_text_file *source)
 {
 	if (source != NULL && source->file != NULL) {
 		gzclose(source->file);

@@ -18,16 +18,16 @@
 
 #define LD_BYTES_MAX (INT64_C(1) << 30)
 
-struct ld_source;
+struct ld_text_file;
 
 /* letters: each letter is one byte, as where columns are counted; beyond ASCII it is above 0x7F.
  * RT_E_INVAL: another kind of file, such as a workbook; RT_E_IO. info says more. */
-RT_NODISCARD rt_err ld_source_open(
-	const char *path, bool letters, struct ld_source **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err ld_text_file_open(
+	const char *path, bool letters, struct ld_text_file **out, struct rt_errinfo *info);
 /* Up to `room` bytes, which is at least 4. 0: the end, or no more can be read. */
-size_t ld_source_read(struct ld_source *source, char *out, size_t room);
+size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity);
 /* After the end: was it the end? RT_E_CORRUPT, RT_E_TOOLARGE. */
-RT_NODISCARD rt_err ld_source_check(const struct ld_source *source, struct rt_errinfo *info);
-void ld_source_close(struct ld_source *source); /* NULL is a no-op */
+RT_NODISCARD rt_err ld_text_file_check(const struct ld_text_file *source, struct rt_errinfo *info);
+void ld_text_file_close(struct ld_text_file *source); /* NULL is a no-op */
 
 #endif

@@ -17,7 +17,7 @@ struct tk_routes {
 	size_t streamed; /* events of the log that a stream has passed */
 };
 
-static struct tk_routes *visit_routes(struct troupe_test *test)
+static struct tk_routes *request_routes(struct troupe_test *test)
 {
 	struct rt_errinfo info = {0};
 	if (test->routes != NULL) {
@@ -42,7 +42,7 @@ void tk_routes_free(struct tk_routes *routes)
 }
 
 /* ---- headers and parameters ---- */
-static void visit_add_pair(struct troupe_test *test, struct ac_exchange_header **list,
+static void request_add_pair(struct troupe_test *test, struct ac_exchange_header **list,
 	const char *name, const char *value)
 {
 	struct ac_exchange_header *pair = tk_alloc(test, sizeof(*pair));
@@ -51,7 +51,7 @@ static void visit_add_pair(struct troupe_test *test, struct ac_exchange_header *
 	*list = pair;
 }
 
-static const char *visit_find(const struct ac_exchange_header *list, const char *name,
+static const char *request_find(const struct ac_exchange_header *list, const char *name,
 	int (*compare)(const char *, const char *))
 {
 	while (list != NULL && compare(list->name, name) != 0) {
@@ -60,19 +60,19 @@ static const char *visit_find(const struct ac_exchange_header *list, const char 
 	return list == NULL ? NULL : list->value;
 }
 
-static const char *visit_header(void *routes, const char *name)
+static const char *request_header(void *routes, const char *name)
 {
-	return visit_find(((struct tk_routes *)routes)->headers, name, strcasecmp);
+	return request_find(((struct tk_routes *)routes)->headers, name, strcasecmp);
 }
 
-static const char *visit_parameter(void *routes, const char *name)
+static const char *request_parameter(void *routes, const char *name)
 {
-	return visit_find(((struct tk_routes *)routes)->parameters, name, strcmp);
+	return request_find(((struct tk_routes *)routes)->parameters, name, strcmp);
 }
 
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value)
 {
-	visit_add_pair(test, &visit_routes(test)->next_headers, name, value);
+	request_add_pair(test, &request_routes(test)->next_headers, name, value);
 }
 
 void troupe_given_caller(struct troupe_test *test, const char *name)
@@ -81,7 +81,7 @@ void troupe_given_caller(struct troupe_test *test, const char *name)
 }
 
 /* at: the ?, or the end of the target. */
-static void visit_read_parameters(struct troupe_test *test, const char *at)
+static void request_read_parameters(struct troupe_test *test, const char *at)
 {
 	struct tk_routes *routes = test->routes;
 	while (*at++ != '\0') {
@@ -89,11 +89,11 @@ static void visit_read_parameters(struct troupe_test *test, const char *at)
 		size_t skipped = name_size + (name_size < size);
 		const char *name = td_decode(&test->arena, at, name_size, true);
 		const char *value = td_decode(&test->arena, at + skipped, size - skipped, true);
-		if (name == NULL || value == NULL || visit_parameter(routes, name) != NULL) {
+		if (name == NULL || value == NULL || request_parameter(routes, name) != NULL) {
 			tk_fail("the parameter %.*s is malformed, or stands twice", (int)size, at);
 		}
 		if (size > 0 && ac_exchange_declares(&routes->http, name)) {
-			visit_add_pair(test, &routes->parameters, name, value);
+			request_add_pair(test, &routes->parameters, name, value);
 		}
 		at += size;
 	}
@@ -101,7 +101,7 @@ static void visit_read_parameters(struct troupe_test *test, const char *at)
 
 /* ---- steps ---- */
 /* text: "field NAME: why", or only why. */
-static void visit_invalid(struct troupe_test *test, const char *text)
+static void request_invalid(struct troupe_test *test, const char *text)
 {
 	const char *field = "";
 	if (strncmp(text, "field ", 6) == 0) {
@@ -113,7 +113,7 @@ static void visit_invalid(struct troupe_test *test, const char *text)
 	ac_exchange_invalid(&test->routes->http, field, text);
 }
 
-static rt_err visit_ask_view(struct troupe_test *test, const struct tk_call *call,
+static rt_err request_ask_view(struct troupe_test *test, const struct tk_call *call,
 	struct troupe_http_answer *out, struct rt_errinfo *info)
 {
 	const char *json = "";
@@ -131,7 +131,7 @@ static rt_err visit_ask_view(struct troupe_test *test, const struct tk_call *cal
 	return err;
 }
 
-static void visit_show_events(struct troupe_test *test, struct troupe_http *http)
+static void request_show_events(struct troupe_test *test, struct troupe_http *http)
 {
 	struct tk_entity *entity = tk_entity_of(test, http->type, http->id);
 	const Troupe__ReadEvents *read =
@@ -153,7 +153,7 @@ static void visit_show_events(struct troupe_test *test, struct troupe_http *http
 	pr_text_str(&http->text, "]");
 }
 
-static void visit_step(struct troupe_test *test, struct troupe_http_request *request)
+static void request_step(struct troupe_test *test, struct troupe_http_request *request)
 {
 	struct troupe_http *http = &test->routes->http;
 	struct rt_errinfo info = {0};
@@ -168,16 +168,16 @@ static void visit_step(struct troupe_test *test, struct troupe_http_request *req
 	if (http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY) {
 		err = tk_entity_call(test, &call, &request->answer, &info);
 	} else if (http->want == AC_EXCHANGE_VIEW) {
-		err = visit_ask_view(test, &call, &request->answer, &info);
+		err = request_ask_view(test, &call, &request->answer, &info);
 	} else if (http->want == AC_EXCHANGE_EVENTS) {
-		visit_show_events(test, http);
+		request_show_events(test, http);
 	}
 	if (err != RT_OK) {
-		visit_invalid(test, info.text);
+		request_invalid(test, info.text);
 	}
 }
 
-static void visit_run(struct troupe_test *test, const char *body)
+static void request_run(struct troupe_test *test, const char *body)
 {
 	struct tk_routes *routes = test->routes;
 	const struct troupe_http *http = &routes->http;
@@ -189,7 +189,7 @@ static void visit_run(struct troupe_test *test, const char *body)
 		struct rt_errinfo info = {0};
 		struct rt_bytes packed = {0};
 		if (pr_json_parse(http->route->body, rt_bytes_str(body), &packed, &info) != RT_OK) {
-			visit_invalid(test, info.text);
+			request_invalid(test, info.text);
 			return;
 		}
 		request.body = tk_unpack(test, http->route->body, packed);
@@ -201,7 +201,7 @@ static void visit_run(struct troupe_test *test, const char *body)
 			tk_fail("%s has not responded after %u calls", http->route->path,
 				STEPS_MAX);
 		}
-		visit_step(test, &request);
+		request_step(test, &request);
 	}
 	routes->streamed = test->log_count;
 }
@@ -209,7 +209,7 @@ static void visit_run(struct troupe_test *test, const char *body)
 void troupe_when_request(
 	struct troupe_test *test, const char *method, const char *target, const char *body)
 {
-	struct tk_routes *routes = visit_routes(test);
+	struct tk_routes *routes = request_routes(test);
 	const char *path = tk_copy(test, rt_bytes_of(target, strcspn(target, "?")));
 	td_router_find(routes->router, method, path, &test->arena, &routes->routed);
 	if (routes->routed.route == NULL) {
@@ -218,8 +218,8 @@ void troupe_when_request(
 	ac_exchange_done(&routes->http);
 	routes->http = (struct troupe_http){.route = routes->routed.route->route,
 		.arena = &test->arena,
-		.parameter = visit_parameter,
-		.header = visit_header,
+		.parameter = request_parameter,
+		.header = request_header,
 		.arg = routes,
 		.caller = test->caller,
 		.status = 200};
@@ -227,14 +227,14 @@ void troupe_when_request(
 	routes->next_headers = routes->parameters = NULL;
 	routes->requests++;
 	tk_begin_when(test);
-	visit_read_parameters(test, target + strlen(path));
-	visit_run(test, body == NULL ? "" : body);
+	request_read_parameters(test, target + strlen(path));
+	request_run(test, body == NULL ? "" : body);
 }
 
 /* ---- the response ---- */
-static const struct troupe_http *visit_response(struct troupe_test *test)
+static const struct troupe_http *request_response(struct troupe_test *test)
 {
-	struct tk_routes *routes = visit_routes(test);
+	struct tk_routes *routes = request_routes(test);
 	const struct troupe_http_feed *feed = &routes->http.feed;
 	const char *const types[] = {feed->type, NULL};
 	if (routes->requests == 0) {
@@ -253,7 +253,7 @@ static const struct troupe_http *visit_response(struct troupe_test *test)
 
 void troupe_then_response(struct troupe_test *test, int status, const char *body)
 {
-	const struct troupe_http *http = visit_response(test);
+	const struct troupe_http *http = request_response(test);
 	const char *found = tk_copy(test, rt_bytes_of(http->text.data, http->text.size));
 	if (http->status != status) {
 		tk_expect("another status", tk_format(test, "%d", status),
@@ -266,10 +266,10 @@ void troupe_then_response(struct troupe_test *test, int status, const char *body
 
 void troupe_then_header(struct troupe_test *test, const char *name, const char *value)
 {
-	const struct troupe_http *http = visit_response(test);
+	const struct troupe_http *http = request_response(test);
 	const char *found = strcasecmp(name, "Content-Type") == 0
 				    ? http->content_type
-				    : visit_find(http->headers, name, strcasecmp);
+				    : request_find(http->headers, name, strcasecmp);
 	tk_expect(tk_format(test, "another header %s", name),
 		value == NULL ? "no such header" : value, found == NULL ? "no such header" : found);
 }

@@ -91,7 +91,7 @@ static void cli_call_collect(const char **names, size_t *count, const char *name
 /* Nothing when the word itself is known: then it is not the word that is wrong. */
 static const char *nearest_other(const char *word, const char *const *names)
 {
-	const char *near = cmd_nearest(word, names);
+	const char *near = cmd_suggest(word, names);
 	return near != NULL && strcmp(near, word) == 0 ? NULL : near;
 }
 

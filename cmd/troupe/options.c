@@ -51,7 +51,7 @@ static rt_err unknown_flag(
 	names[count] = NULL;
 	char name[72];
 	snprintf(name, sizeof(name), "%.*s", (int)size, word + 2);
-	const char *near = cmd_nearest(name, names);
+	const char *near = cmd_suggest(name, names);
 	const char *of = command != NULL ? command->name : "troupe";
 	if (near == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s has no option --%s", of, name);
@@ -83,7 +83,7 @@ static rt_err unknown_command(const char *group, const char *word, struct rt_err
 	char words[NAMES_MAX][NAME_ROOM];
 	const char *names[NAMES_MAX + 1];
 	list_words(group, words, names);
-	const char *near = cmd_nearest(word, names);
+	const char *near = cmd_suggest(word, names);
 	const char *before = group != NULL ? group : "", *blank = group != NULL ? " " : "";
 	if (near == NULL) {
 		return rt_errinfo_set(

@@ -192,7 +192,7 @@ static void config_suggest(const char *name, bool in_file, char *out, size_t roo
 		}
 	}
 	names[count] = NULL;
-	const char *near = cmd_nearest(name, names);
+	const char *near = cmd_suggest(name, names);
 	out[0] = '\0';
 	if (near != NULL) {
 		snprintf(out, room, "; did you mean %s%s?", in_file ? "" : "--", near);

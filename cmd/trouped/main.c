@@ -346,7 +346,7 @@ static rt_err no_projection(const struct house *house, const char *name, struct 
 	for (uint32_t i = 0; i < count; i++) {
 		names[i] = ac_registry_projection_at(house->registry, i)->name;
 	}
-	const char *near = cmd_nearest(name, names);
+	const char *near = cmd_suggest(name, names);
 	return rt_errinfo_set(info, RT_E_INVAL,
 		"projection: there is none called \"%.60s\", compiled in or in a module%s%s%s",
 		name, near != NULL ? "; did you mean " : "", near != NULL ? near : "",

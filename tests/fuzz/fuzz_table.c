@@ -33,16 +33,16 @@ static void check_fault(const struct ld_fault *fault)
 	RT_ASSERT(pr_utf8_valid(rt_bytes_str(fault->found)));
 }
 
-static void check_rows(struct ld_table *table)
+static void check_rows(struct ld_csv *table)
 {
 	const char *cells[LD_COLUMNS_MAX];
 	struct ld_fault fault;
-	struct ld_asked asked;
+	struct ld_assignment asked;
 	enum ld_got got;
 	uint32_t line = 0;
-	while ((got = ld_table_next(table, cells, &fault)) != LD_END) {
-		RT_ASSERT(ld_table_line(table) > line);
-		line = ld_table_line(table);
+	while ((got = ld_csv_next(table, cells, &fault)) != LD_END) {
+		RT_ASSERT(ld_csv_line(table) > line);
+		line = ld_csv_line(table);
 		if (got == LD_FAULTY) {
 			check_fault(&fault);
 			continue;
@@ -64,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	/* Most of the time it has a header. */
 	static const char header[] = "rotation,airplane,carrier,flight,suffix,dep,day,arr,std\n";
 	static int fd = -1;
-	struct ld_table *table = NULL;
+	struct ld_csv *table = NULL;
 	struct ld_fault fault = {0};
 	struct rt_errinfo info = {0};
 	uint32_t line = 0;
@@ -77,10 +77,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	size_t skipped = size > 0;
 	RT_ASSERT(write(fd, data + skipped, size - skipped) == (ssize_t)(size - skipped));
-	if (ld_table_open(path, ld_row_columns, &table, &line, &fault, &info) == RT_OK) {
+	if (ld_csv_open(path, ld_row_columns, &table, &line, &fault, &info) == RT_OK) {
 		check_rows(table);
-		(void)ld_table_check(table, &info);
-		ld_table_close(table);
+		(void)ld_csv_check(table, &info);
+		ld_csv_close(table);
 	}
 	return 0;
 }

@@ -242,7 +242,7 @@ static rt_err plan_find(const char *name, enum setting *out, struct rt_errinfo *
 			return RT_OK;
 		}
 	}
-	const char *near = cmd_nearest(plain, names);
+	const char *near = cmd_suggest(plain, names);
 	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no \"%.40s\"%s%s%s", name,
 		near != NULL ? "; did you mean " : "", near != NULL ? near : "",
 		near != NULL ? "?" : "");

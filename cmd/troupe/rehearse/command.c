@@ -76,7 +76,7 @@ static bool rehearse_check_types(struct tr_rehearsal *rehearsal)
 		names[i] = program->hello->types[i]->name;
 	}
 	for (uint32_t i = 0; i < wanted->count; i++) {
-		const char *near = cmd_nearest(wanted->at[i], names);
+		const char *near = cmd_suggest(wanted->at[i], names);
 		if (tr_program_type(program, wanted->at[i]) == NULL) {
 			tr_rehearsal_fail(rehearsal, TR_USAGE,
 				"--type: the program does not serve \"%.60s\"; it serves %s%s",

@@ -32,7 +32,7 @@ static void timers_print_warnings(const Troupe__Timers__Listing *listing)
 }
 
 /* All pages, up to --limit. */
-static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_listed kind)
+static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind kind)
 {
 	static const char *const queries[] = {"Timers", "Schedules", "Effects"};
 	const struct tr_options *options = rpc->options;

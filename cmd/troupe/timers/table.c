@@ -148,10 +148,10 @@ static void timetable_add_row(struct tr_timetable *table, const Troupe__Timers__
 }
 
 static void timetable_add_json(
-	enum cmd_listed kind, const Troupe__Timers__Item *item, struct pr_text *out)
+	enum cmd_timer_kind kind, const Troupe__Timers__Item *item, struct pr_text *out)
 {
 	struct pr_text json = {0};
-	cmd_listing_add(&json, kind, item);
+	cmd_timer_json_add(&json, kind, item);
 	tr_escape_add(out, rt_bytes_of(json.data, json.size));
 	pr_text_clear(&json);
 }

@@ -11,7 +11,7 @@
 #define TR_COLUMNS_MAX 8u
 
 struct tr_timetable {
-	enum cmd_listed kind;
+	enum cmd_timer_kind kind;
 	bool json;
 	/* Zero at first. */
 	bool headed;

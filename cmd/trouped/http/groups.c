@@ -28,7 +28,7 @@ rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo
 	for (; words != NULL && *words != NULL; words++) {
 		uint32_t group = groups_find(*words);
 		if (group == 0) {
-			const char *near = cmd_nearest(*words, names);
+			const char *near = cmd_suggest(*words, names);
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"routes: there is no group \"%.60s\"; there are application, v1, "
 				"operations, pages and examples%s%s%s",

@@ -19,13 +19,13 @@
 /* ---- the answer ---- */
 
 static void timers_print(struct pr_text *text, const struct td_request *request,
-	enum cmd_listed sort, const Troupe__Timers__Listing *listing)
+	enum cmd_timer_kind sort, const Troupe__Timers__Listing *listing)
 {
 	static const char *const names[] = {"timers", "schedules", "effects"};
 	pr_text_printf(text, "{\"%s\":[", names[sort]);
 	for (size_t i = 0; i < listing->n_items; i++) {
 		pr_text_str(text, i > 0 ? ",\n" : "");
-		cmd_listing_add(text, sort, listing->items[i]);
+		cmd_timer_json_add(text, sort, listing->items[i]);
 	}
 	pr_text_str(text, "],\"missed\":[");
 	for (size_t i = 0; i < listing->n_missed; i++) {
@@ -44,7 +44,7 @@ static void timers_print(struct pr_text *text, const struct td_request *request,
 }
 
 /* False: it is the first step. */
-static bool timers_respond(struct td_request *request, enum cmd_listed sort)
+static bool timers_respond(struct td_request *request, enum cmd_timer_kind sort)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	if (request->in.step == 0) {
