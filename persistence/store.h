@@ -22,8 +22,8 @@
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
-#include "runtime/base/durations.h"
 #include "runtime/base/err.h"
+#include "runtime/base/latency.h"
 
 struct ps_store;
 

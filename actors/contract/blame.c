@@ -4,7 +4,7 @@
 
 #include "actors/contract/content.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/builds.h"
+#include "runtime/base/build_id.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 

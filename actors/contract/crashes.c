@@ -3,7 +3,7 @@
 #include <pthread.h>
 #include <string.h>
 
-#include "runtime/base/builds.h"
+#include "runtime/base/build_id.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 

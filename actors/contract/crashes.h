@@ -22,7 +22,7 @@
 struct ac_crash {
 	uint64_t time_ms;
 	uint64_t instance; /* random, of the process that ended */
-	uint64_t build;    /* of the code that ended it: builds.h */
+	uint64_t build;    /* of the code that ended it: build_id.h */
 	uint64_t keys[2];  /* the second is wider, or 0; it counts where the first ones differ */
 	uint64_t command;  /* hash of the command id */
 	char text[RT_CRASH_TEXT];

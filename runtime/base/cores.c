@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "runtime/base/groups.h"
+#include "runtime/base/cgroup.h"
 
 /* Microseconds of processor time in each period: "50000 100000", or "max 100000". */
 static uint64_t cores_limit_of(const char *folder, int version)

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "runtime/base/scan.h"
 #include "runtime/base/text.h"
-#include "runtime/base/words.h"
 
 #define DAY_NS    (86400 * RT_UNIT_S)
 #define NAMES_MAX 6u

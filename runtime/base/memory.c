@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "runtime/base/groups.h"
+#include "runtime/base/cgroup.h"
 
 static uint64_t memory_read(const char *folder, const char *name)
 {

@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "runtime/base/assert.h"
-#include "runtime/base/words.h"
+#include "runtime/base/scan.h"
 #include "runtime/calendar/pattern.h"
 
 static const char *const months[] = {"january", "february", "march", "april", "may", "june", "july",

@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "runtime/base/duration.h"
-#include "runtime/base/words.h"
+#include "runtime/base/scan.h"
 
 #define HOUR_MS UINT64_C(3600000)
 #define DAY_MS  (24 * HOUR_MS)

@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "runtime/base/date.h"
-#include "runtime/base/words.h"
+#include "runtime/base/scan.h"
 #include "runtime/calendar/column.h"
 #include "runtime/calendar/interval.h"
 #include "runtime/calendar/pitfalls.h"

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "runtime/base/words.h"
+#include "runtime/base/scan.h"
 
 #define FOLDER   "/usr/share/zoneinfo"
 #define FILE_MAX (1 << 20) /* real ones have 4 KB at most */

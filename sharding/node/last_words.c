@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "actors/contract/blame.h"
-#include "runtime/base/builds.h"
+#include "runtime/base/build_id.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/transport/outgoing.h"

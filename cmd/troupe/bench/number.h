@@ -9,7 +9,7 @@
 
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
-#include "runtime/base/words.h"
+#include "runtime/base/scan.h"
 
 #define TR_NS_PER_S UINT64_C(1000000000)
 

@@ -4,7 +4,7 @@
 #include "cmd/trouped/http/server.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/durations.h"
+#include "runtime/base/latency.h"
 
 /* Routes of the tally; those of the router follow. */
 enum {

@@ -15,7 +15,7 @@
 #include <jansson.h>
 
 #include "cmd/trouped/metrics/metrics.h"
-#include "runtime/base/durations.h"
+#include "runtime/base/latency.h"
 
 /* ---- exposition.c ---- */
 enum td_metric_type {

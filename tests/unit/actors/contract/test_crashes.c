@@ -1,7 +1,7 @@
 #include <string.h>
 
 #include "actors/contract/crashes.h"
-#include "runtime/base/builds.h"
+#include "runtime/base/build_id.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 

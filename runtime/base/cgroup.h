@@ -1,13 +1,13 @@
 /*
- * groups.h - what the control groups of a process allow it (containers, limits of systemd).
+ * cgroup.h - what the control groups of a process allow it (containers, limits of systemd).
  *
  * A group is limited by those above it too. Within a container the path may be the one outside of
  * it; then the container's own group is the topmost that can be seen.
  *
  * Threads: any.
  */
-#ifndef RUNTIME_BASE_GROUPS_H
-#define RUNTIME_BASE_GROUPS_H
+#ifndef RUNTIME_BASE_CGROUP_H
+#define RUNTIME_BASE_CGROUP_H
 
 #include <stdint.h>
 

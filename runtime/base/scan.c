@@ -1,4 +1,4 @@
-#include "runtime/base/words.h"
+#include "runtime/base/scan.h"
 
 #include <ctype.h>
 #include <strings.h>

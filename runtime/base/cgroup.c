@@ -1,4 +1,4 @@
-#include "runtime/base/groups.h"
+#include "runtime/base/cgroup.h"
 
 #include <limits.h>
 #include <stdbool.h>

@@ -1,10 +1,10 @@
 /*
- * words.h - reads a line that somebody typed, from the front.
+ * scan.h - reads a line that somebody typed, from the front.
  *
  * Memory: a result lies within the text that was given. Threads: any.
  */
-#ifndef RUNTIME_BASE_WORDS_H
-#define RUNTIME_BASE_WORDS_H
+#ifndef RUNTIME_BASE_SCAN_H
+#define RUNTIME_BASE_SCAN_H
 
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"

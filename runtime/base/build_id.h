@@ -1,10 +1,10 @@
 /*
- * builds.h - which build the program and each of its shared objects is.
+ * build_id.h - which build the program and each of its shared objects is.
  *
  * Threads: rt_builds_read once, when all are loaded; the rest afterwards, also in a signal handler.
  */
-#ifndef RUNTIME_BASE_BUILDS_H
-#define RUNTIME_BASE_BUILDS_H
+#ifndef RUNTIME_BASE_BUILD_ID_H
+#define RUNTIME_BASE_BUILD_ID_H
 
 #include <stdint.h>
 

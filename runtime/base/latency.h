@@ -1,11 +1,11 @@
 /*
- * durations.h - how long things took, in the steps that scrapers and people know: six a decade from
+ * latency.h - how long things took, in the steps that scrapers and people know: six a decade from
  * 100 us to 10 s, of which every second one is 1, 2.5 or 5 of its decade.
  *
  * Threads: one adds at a time, without a locked instruction; any may read meanwhile.
  */
-#ifndef RUNTIME_BASE_DURATIONS_H
-#define RUNTIME_BASE_DURATIONS_H
+#ifndef RUNTIME_BASE_LATENCY_H
+#define RUNTIME_BASE_LATENCY_H
 
 #include <stdatomic.h>
 #include <stdint.h>

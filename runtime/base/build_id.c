@@ -1,4 +1,4 @@
-#include "runtime/base/builds.h"
+#include "runtime/base/build_id.h"
 
 #include <errno.h>
 #include <link.h>
