@@ -81,7 +81,7 @@ static bool path_is_quoted(const char *path)
 rt_err cmd_path_check(const char *path, const char *remote_advice, struct rt_errinfo *info)
 {
 	const char *what = NULL, *advice = "write the absolute path";
-	if (path_is_quoted(path) || rt_text_blank(rt_bytes_str(path)) > 0) {
+	if (path_is_quoted(path) || rt_text_space_size(rt_bytes_str(path)) > 0) {
 		what = "begins with a quote or a blank";
 		advice = "leave that out";
 	} else if (path_is_of_windows(path)) {

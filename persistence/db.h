@@ -105,7 +105,7 @@ struct ps_settling {
 struct ps_counts {
 	_Atomic uint64_t syncs, appended_records, appended_bytes;
 	_Atomic uint64_t staged, indexed; /* records handed to and done by the indexer */
-	struct rt_durations sync_times;   /* under the journal's lock, */
+	struct rt_latency sync_times;     /* under the journal's lock, */
 	_Atomic uint64_t sync_began_ns;   /* likewise; 0: none is under way */
 };
 

@@ -19,7 +19,7 @@ static uint32_t group_marker(uint64_t salt)
 static uint64_t group_head_check(const uint8_t *head, uint64_t salt, uint64_t at)
 {
 	const uint64_t secret[2] = {salt, at};
-	return rt_hash_secret(secret, head, HEAD_CHECK_AT);
+	return rt_hash_keyed(secret, head, HEAD_CHECK_AT);
 }
 
 void ps_group_put_head(

@@ -286,7 +286,7 @@ rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
 	uint64_t began_ns = rt_clock_now_ns();
 	atomic_store_explicit(&store->counts.sync_began_ns, began_ns, memory_order_relaxed);
 	rt_err err = ps_log_sync(store, info == NULL ? &local : info);
-	rt_durations_add(&store->counts.sync_times, rt_clock_now_ns() - began_ns, 1);
+	rt_latency_add(&store->counts.sync_times, rt_clock_now_ns() - began_ns, 1);
 	atomic_store_explicit(&store->counts.sync_began_ns, 0, memory_order_relaxed);
 	ps_journal_unlock(store->journal);
 	atomic_fetch_add_explicit(&store->counts.syncs, err == RT_OK, memory_order_relaxed);

@@ -147,7 +147,7 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 	uint64_t began_ns = store_load(&store->counts.sync_began_ns), now_ns = rt_clock_now_ns();
 	out->syncing_ms =
 		began_ns != 0 && now_ns > began_ns ? (now_ns - began_ns) / RT_NS_PER_MS : 0;
-	rt_durations_read(&store->counts.sync_times, &out->sync_times);
+	rt_latency_snapshot(&store->counts.sync_times, &out->sync_times);
 	if (out->failed) {
 		uv_mutex_lock(&store->lock);
 		memcpy(out->failure, store->failure, sizeof(out->failure));

@@ -208,7 +208,7 @@ RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg,
 struct ps_store_stats {
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes, reserve_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
-	struct rt_durations_read sync_times;
+	struct rt_latency_snapshot sync_times;
 	uint64_t syncing_ms; /* the sync that is under way has taken so long */
 	bool failed;         /* a write or sync failed; text says which */
 	bool space_low;

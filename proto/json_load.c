@@ -104,7 +104,7 @@ static rt_err refuse_number(struct rt_bytes json, size_t end, struct rt_errinfo 
 static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 {
 	json_error_t why;
-	text = rt_text_body(text);
+	text = rt_text_strip_bom(text);
 	if (!pr_json_is_shallow(text)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "nested deeper than %u", PR_DEPTH_MAX);
 	}
@@ -122,9 +122,9 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 
 struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *room)
 {
-	enum rt_text_order order = rt_text_order(text);
+	enum rt_text_encoding order = rt_text_encoding(text);
 	size_t size = 0;
-	for (size_t more; (more = rt_text_take(&text, order, room + size)) > 0;) {
+	for (size_t more; (more = rt_text_utf16_next(&text, order, room + size)) > 0;) {
 		size += more;
 	}
 	return rt_bytes_of(room, size);
@@ -132,12 +132,12 @@ struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *room)
 
 rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 {
-	enum rt_text_order order = rt_text_order(text);
+	enum rt_text_encoding order = rt_text_encoding(text);
 	if (text.size > PR_JSON_MAX) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "text of %zu bytes, at most %zu", text.size, PR_JSON_MAX);
 	}
-	if (order == RT_TEXT_BYTES) {
+	if (order == RT_TEXT_NOT_UTF16) {
 		return load_json(text, out, info);
 	}
 	char *copy = malloc(PR_JSON_ROOM(text));

@@ -190,11 +190,11 @@ rt_err pr_json_take_object(
 	if (!object) {
 		return rt_errinfo_set(info, RT_E_INVAL, "payload: expected a JSON object");
 	}
-	if (rt_text_order(*text) != RT_TEXT_BYTES) {
+	if (rt_text_encoding(*text) != RT_TEXT_NOT_UTF16) {
 		*text = pr_json_from_utf16(
 			*text, RT_MUST(rt_arena_alloc(arena, PR_JSON_ROOM(*text))));
 	}
-	*text = rt_text_trim(rt_text_body(*text));
+	*text = rt_text_trim(rt_text_strip_bom(*text));
 	*text = text->size == 0 ? rt_bytes_str("{}") : *text;
 	return RT_OK;
 }

@@ -39,9 +39,9 @@ static struct rt_bytes token_unquoted(struct rt_bytes text)
 static struct rt_bytes token_bare(struct rt_bytes text)
 {
 	const size_t word = sizeof("bearer") - 1;
-	text = token_unquoted(rt_text_body(text));
+	text = token_unquoted(rt_text_strip_bom(text));
 	if (token_begins(text, "bearer") &&
-		rt_text_blank(rt_bytes_of(text.data + word, text.size - word)) > 0) {
+		rt_text_space_size(rt_bytes_of(text.data + word, text.size - word)) > 0) {
 		text = token_unquoted(rt_bytes_of(text.data + word, text.size - word));
 	}
 	return text;
@@ -65,7 +65,7 @@ char *pr_token_find(const char *text, size_t digits)
 
 const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])
 {
-	if (rt_text_order(text) != RT_TEXT_BYTES) {
+	if (rt_text_encoding(text) != RT_TEXT_NOT_UTF16) {
 		return "the token is saved as UTF-16; save it as UTF-8";
 	}
 	text = token_bare(text);

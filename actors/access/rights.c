@@ -62,7 +62,7 @@ static uint32_t rights_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX
 	while (count < WORDS_MAX && (text = rt_text_trim(text)).size > 0) {
 		size_t size = 0;
 		while (size < text.size &&
-			rt_text_blank(rt_bytes_of(text.data + size, text.size - size)) == 0) {
+			rt_text_space_size(rt_bytes_of(text.data + size, text.size - size)) == 0) {
 			size++;
 		}
 		out[count++] = rt_bytes_of(text.data, size);

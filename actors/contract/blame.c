@@ -67,7 +67,7 @@ static void blame_report(const struct rt_crash_text *text, struct ac_crash *cras
 	void (*report)(struct ac_crash *) = reporter;
 	if (report != NULL) {
 		crash->time_ms = rt_clock_wall_ms();
-		crash->build = rt_build_at(scene.name);
+		crash->build = rt_build_id_at(scene.name);
 		memcpy(crash->text, text->data, text->size);
 		report(crash);
 	}
@@ -90,7 +90,7 @@ static void witness_call(struct rt_crash_text *text)
 static void witness_entity(struct rt_crash_text *text)
 {
 	struct rt_bytes type, id;
-	ac_pid_split(rt_doing.whose, &type, &id);
+	ac_pid_split(rt_crash_context.whose, &type, &id);
 	rt_crash_add(text, " of ", type);
 	rt_crash_add(text, "/", id);
 	if (scene.record != NULL) {
@@ -111,14 +111,15 @@ static void witness_event(struct rt_crash_text *text)
 	rt_crash_add(text, " ", rt_bytes_str(event->manifest));
 	rt_crash_add_id(text, event->command_id_size > 0 ? ", command id " : "",
 		rt_bytes_of(event->command_id, event->command_id_size));
-	struct ac_crash crash = {.keys = {blame_event_key(rt_doing.what, scene.name, event)}};
+	struct ac_crash crash = {
+		.keys = {blame_event_key(rt_crash_context.what, scene.name, event)}};
 	blame_report(text, &crash);
 }
 
 static void witness_upcast(struct rt_crash_text *text)
 {
 	rt_crash_add(text, " of ", rt_bytes_str(scene.name));
-	rt_crash_add(text, "/", rt_doing.whose);
+	rt_crash_add(text, "/", rt_crash_context.whose);
 	rt_crash_add(text, ", event ", scene.stored->manifest);
 	rt_crash_add_number(text, " of version ", scene.stored->version);
 	struct ac_crash crash = {.keys = {blame_upcast_key(scene.name, scene.stored)}};
@@ -131,8 +132,8 @@ static void blame_begin(const char *what, const char *name, struct rt_bytes whos
 	void (*witness)(struct rt_crash_text *text))
 {
 	scene.name = name;
-	rt_crash_doing(what, whose, (struct rt_bytes){0});
-	rt_doing.witness = witness;
+	rt_crash_enter(what, whose, (struct rt_bytes){0});
+	rt_crash_context.witness = witness;
 }
 
 void ac_blame_call(const char *what, const struct troupe_aggregate *aggregate,
@@ -167,7 +168,7 @@ rt_err ac_blame_event(const char *what, const char *reader, const struct troupe_
 	}
 	scene.event = event;
 	blame_begin(what, reader, rt_bytes_str(reader), witness_event);
-	rt_doing.with = rt_bytes_str(event->id);
+	rt_crash_context.with = rt_bytes_str(event->id);
 	return RT_OK;
 }
 

@@ -3,10 +3,10 @@
  *           what has done so twice (crashes.h).
  *
  * Call ac_blame_call, _entity, _replay, _event or _upcast before the function `what`, and
- * rt_crash_done after it. They only store pointers: text and keys are worked out at a crash.
+ * rt_crash_leave after it. They only store pointers: text and keys are worked out at a crash.
  *
  * Threads: any; what is being done is a thread's own.
- * Memory:  arguments are borrowed until rt_crash_done.
+ * Memory:  arguments are borrowed until rt_crash_leave.
  */
 #ifndef ACTORS_CONTRACT_BLAME_H
 #define ACTORS_CONTRACT_BLAME_H

@@ -74,12 +74,13 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 			shown, name);
 	}
 	if (stored->version != event->version) {
-		const char *outer = rt_doing.what; /* The caller may have said what it does. */
+		const char *outer =
+			rt_crash_context.what; /* The caller may have said what it does. */
 		if (outer == NULL) {
 			RT_TRY(ac_blame_upcast(ac_type_aggregate(type), id, stored, info));
 		}
 		rt_err err = codec_upcast(codec, event, stored, &payload, info);
-		rt_doing.what = outer;
+		rt_crash_context.what = outer;
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
 		}

@@ -52,7 +52,7 @@ static const struct ac_crash *crashes_find(uint64_t key, uint64_t command)
 	for (const struct ac_crash *at = crashes; key != 0 && at < crashes + crash_count; at++) {
 		bool wide =
 			at->keys[1] == key && (newest == NULL || newest->keys[0] != at->keys[0]);
-		if ((at->keys[0] == key || wide) && rt_build_name(at->build) != NULL) {
+		if ((at->keys[0] == key || wide) && rt_build_id_file_name(at->build) != NULL) {
 			newest = count++ == 0 ? at : newest;
 			named = named || at->command == command;
 		}
@@ -65,7 +65,7 @@ static void crash_explain(const struct ac_crash *crash, struct rt_errinfo *why)
 	(void)rt_errinfo_set(why, RT_E_INVAL,
 		"a defect has ended a node twice: %.320s. That is not tried again until the nodes "
 		"are started with a mended build of %s",
-		crash->text, rt_build_name(crash->build));
+		crash->text, rt_build_id_file_name(crash->build));
 }
 
 static bool crash_is_newer(const struct ac_crash *one, const struct ac_crash *other)

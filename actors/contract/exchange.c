@@ -438,10 +438,10 @@ void ac_exchange_step(struct troupe_http *http, const struct troupe_http_request
 {
 	ac_exchange_begin(http);
 	http->path = request->path;
-	rt_crash_doing(
+	rt_crash_enter(
 		"handle", rt_bytes_str(http->route->path), rt_bytes_str(http->route->method));
 	http->route->handle(request, http);
-	rt_crash_done();
+	rt_crash_leave();
 	if (http->want == AC_EXCHANGE_NOTHING) {
 		exchange_set_defect(http, "neither calls nor responds");
 	} else if (http->text.failed) {

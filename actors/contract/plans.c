@@ -147,8 +147,8 @@ static const char *plans_make_key(const struct reading *reading, struct rt_bytes
 	uint64_t key[2] = {planning->seq, reading->index};
 	for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
 		const uint64_t low[2] = {key[0], key[1]}, high[2] = {key[0], ~key[1]};
-		key[0] = rt_hash_secret(low, parts[i].data, parts[i].size);
-		key[1] = rt_hash_secret(high, parts[i].data, parts[i].size);
+		key[0] = rt_hash_keyed(low, parts[i].data, parts[i].size);
+		key[1] = rt_hash_keyed(high, parts[i].data, parts[i].size);
 	}
 	char *text = rt_arena_alloc(reading->arena, AC_EFFECT_KEY + 1);
 	if (text != NULL) {

@@ -104,11 +104,11 @@ static bool schema_check_json(struct check *check, struct ac_walk *walk,
 	if (good && walk->changed && check->arena != NULL) {
 		struct pr_text text = {0};
 		struct rt_bytes plain = check->payload;
-		if (rt_text_order(plain) != RT_TEXT_BYTES) {
+		if (rt_text_encoding(plain) != RT_TEXT_NOT_UTF16) {
 			plain = pr_json_from_utf16(
 				plain, RT_MUST(rt_arena_alloc(check->arena, PR_JSON_ROOM(plain))));
 		}
-		schema_copy_kept(rt_text_trim(rt_text_body(plain)), object, &text);
+		schema_copy_kept(rt_text_trim(rt_text_strip_bom(plain)), object, &text);
 		check->payload = schema_keep(check->arena, text.data, text.size);
 		pr_text_clear(&text);
 	}

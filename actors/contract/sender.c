@@ -10,10 +10,10 @@
 void ac_sender_mark(struct pr_call *in, uint32_t permissions)
 {
 	const uint64_t zero[2] = {0};
-	const uint64_t key[2] = {rt_hash_secret(zero, in->name.data, in->name.size),
+	const uint64_t key[2] = {rt_hash_keyed(zero, in->name.data, in->name.size),
 		rt_hash(in->command_id.data, in->command_id.size)};
 	in->permissions = permissions;
-	in->fingerprint = rt_hash_secret(key, in->payload.data, in->payload.size);
+	in->fingerprint = rt_hash_keyed(key, in->payload.data, in->payload.size);
 }
 
 static bool sender_id_begins(struct rt_bytes id, const char *prefix)

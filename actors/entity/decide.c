@@ -54,7 +54,7 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 		}
 		ac_blame_call("evolve", aggregate, &call->in, entity->seq);
 		bool good = aggregate->evolve(entity->state, &event);
-		rt_crash_done();
+		rt_crash_leave();
 		if (!good) {
 			return "evolve contradicts an event that decide emitted";
 		}
@@ -64,7 +64,7 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 		ac_out_begin(tags, aggregate);
 		ac_blame_call("tags", aggregate, &call->in, entity->seq);
 		aggregate->tags(&event, tags);
-		rt_crash_done();
+		rt_crash_leave();
 		if (tags->defect[0] != '\0') {
 			return "tags";
 		}
@@ -226,7 +226,7 @@ uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *
 			at += size;
 		}
 	}
-	return rt_hash_secret(shard->secret, text, (size_t)(at - text));
+	return rt_hash_keyed(shard->secret, text, (size_t)(at - text));
 }
 
 /* Applies the events to the state, and writes them. */
@@ -331,7 +331,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	ac_out_begin(&host->out, entity->aggregate);
 	ac_blame_call("decide", entity->aggregate, &call->in, entity->seq);
 	bool accepted = entity->aggregate->decide(entity->state, &command, &host->out);
-	rt_crash_done();
+	rt_crash_leave();
 	decision_carry_out(entity, call, key, &command, accepted);
 }
 

@@ -197,7 +197,7 @@ static void entity_drop_state(struct ac_entity *entity)
 		size_t *last = ac_memory_account(&entity->memory);
 		ac_blame_entity("done", entity->aggregate, ac_entity_pid(entity));
 		entity->aggregate->done(entity->state);
-		rt_crash_done();
+		rt_crash_leave();
 		ac_memory_account(last);
 	}
 }

@@ -42,7 +42,7 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 		RT_TRY(ac_codec_read(codec, type, &stored, &event, info));
 		ac_blame_replay(ac_type_aggregate(type), &head, &stored, at);
 		bool good = ac_type_aggregate(type)->evolve(state, &event);
-		rt_crash_done();
+		rt_crash_leave();
 		rt_arena_reset(&codec->arena);
 		if (!good) {
 			return rt_errinfo_set(info, RT_E_CORRUPT,
@@ -65,7 +65,7 @@ bool ac_restore(struct ac_codec *codec, const struct ac_type *type, struct rt_by
 		pr_guard_unpack_own(aggregate->snapshot, &codec->allocator, snapshot->state);
 	ac_blame_entity("restore", aggregate, pid);
 	bool good = message != NULL && aggregate->restore(state, message);
-	rt_crash_done();
+	rt_crash_leave();
 	rt_arena_reset(&codec->arena);
 	return good;
 }
@@ -87,7 +87,7 @@ static void init_state(struct ac_entity *entity)
 	if (entity->aggregate->init != NULL) {
 		ac_blame_entity("init", entity->aggregate, ac_entity_pid(entity));
 		entity->aggregate->init(entity->state, ac_entity_id(entity));
-		rt_crash_done();
+		rt_crash_leave();
 	}
 }
 
@@ -97,7 +97,7 @@ static void renew_state(struct ac_entity *entity)
 	if (entity->aggregate->done != NULL) {
 		ac_blame_entity("done", entity->aggregate, ac_entity_pid(entity));
 		entity->aggregate->done(entity->state);
-		rt_crash_done();
+		rt_crash_leave();
 	}
 	memset(entity->state, 0, entity->aggregate->state_size);
 	init_state(entity);

@@ -167,7 +167,7 @@ bool ac_query(struct ac_host *host, const struct ac_type *type, const void *stat
 	ac_out_begin(out, aggregate);
 	ac_blame_call("answer", aggregate, in, seq);
 	bool good = aggregate->answer(state, (uint32_t)index, message, out);
-	rt_crash_done();
+	rt_crash_leave();
 	if (out->defect[0] != '\0') {
 		ac_reply_defect(call, aggregate, out->defect);
 		return false;

@@ -21,7 +21,7 @@ static bool snapshot_encode(struct ac_entity *entity)
 	ac_out_begin_state(out, aggregate);
 	ac_blame_entity("save", entity->aggregate, ac_entity_pid(entity));
 	aggregate->save(entity->state, out);
-	rt_crash_done();
+	rt_crash_leave();
 	if (!out->has_reply || out->defect[0] != '\0') {
 		rt_log(RT_LOG_ERROR, "entity", "%s: snapshot: %s", entity->pid,
 			out->defect[0] != '\0' ? out->defect : "save replied nothing");

@@ -53,7 +53,7 @@ static void clear_state(struct ac_waiter *waiter)
 		uint8_t pid[PS_PID_MAX];
 		ac_blame_entity("done", aggregate, ac_call_pid(waiter->call, pid));
 		aggregate->done(waiter->state);
-		rt_crash_done();
+		rt_crash_leave();
 	}
 	free(waiter->state);
 	waiter->state = NULL;
@@ -74,7 +74,7 @@ static void make_state(struct ac_waiter *waiter)
 		uint8_t pid[PS_PID_MAX];
 		ac_blame_entity("init", aggregate, ac_call_pid(waiter->call, pid));
 		aggregate->init(waiter->state, id);
-		rt_crash_done();
+		rt_crash_leave();
 	}
 }
 
@@ -238,7 +238,7 @@ static void answer_state(struct ac_waiter *waiter)
 	uint8_t pid[PS_PID_MAX];
 	ac_blame_entity("save", aggregate, ac_call_pid(waiter->call, pid));
 	aggregate->save(waiter->state, &host->out);
-	rt_crash_done();
+	rt_crash_leave();
 	if (!host->out.has_reply) {
 		stream_fail(
 			waiter, TROUPE__CODE__CODE_TOO_LARGE, "the state is too large to be shown");

@@ -309,7 +309,7 @@ rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *e
 	RT_TRY(view_of(deeds, event, 0, &view, info));
 	RT_TRY(deed_blame(deeds, "react", &view, info));
 	deeds->process->react(&view, &orders);
-	rt_crash_done();
+	rt_crash_leave();
 	if (orders.deed == NULL && orders.defect != NULL) {
 		orders.deed = ac_deed_new(event);
 	}
@@ -357,7 +357,7 @@ static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struc
 		.seq = call->out.seq};
 	RT_TRY(deed_blame(deeds, "outcome", &view, info));
 	deeds->process->outcome(&view, &outcome, &orders);
-	rt_crash_done();
+	rt_crash_leave();
 	return end_run(&orders, first, info);
 }
 

@@ -114,7 +114,7 @@ static rt_err apply_project(
 		return RT_E_INVAL;
 	}
 	bool good = apply->projection->project(&view, ps_view_tx(apply->view));
-	rt_crash_done();
+	rt_crash_leave();
 	const char *failure = ps_view_failure(apply->view);
 	rt_arena_reset(&apply->codec.arena);
 	if (good && failure == NULL) {

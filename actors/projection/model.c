@@ -20,17 +20,17 @@
 
 static void *model_open_state(const struct ac_model *model)
 {
-	rt_crash_doing("open", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
+	rt_crash_enter("open", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
 	void *state = model->options.model->open();
-	rt_crash_done();
+	rt_crash_leave();
 	return state;
 }
 
 static void model_close_state(struct ac_model *model)
 {
-	rt_crash_doing("close", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
+	rt_crash_enter("close", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
 	model->options.model->close(model->state);
-	rt_crash_done();
+	rt_crash_leave();
 }
 
 /* ---- applying ---- */
@@ -45,7 +45,7 @@ static bool apply_one(struct ac_model *model, const struct ac_projection_event *
 		err = ac_blame_event("apply", model->options.model->name, &view, &info);
 	}
 	bool good = err == RT_OK && model->options.model->apply(model->state, &view);
-	rt_crash_done();
+	rt_crash_leave();
 	rt_arena_reset(&model->codec.arena);
 	if (!good) {
 		uv_mutex_lock(&model->lock);

@@ -246,10 +246,10 @@ static rt_err model_ask_run(struct ac_model *model, uint32_t query, const json_t
 	uv_mutex_lock(&model->gate);
 	uv_rwlock_rdlock(&model->state_lock);
 	uv_mutex_unlock(&model->gate);
-	rt_crash_doing("answer", rt_bytes_str(model->options.model->name),
+	rt_crash_enter("answer", rt_bytes_str(model->options.model->name),
 		rt_bytes_str(model->options.model->queries[query]));
 	rt_err err = errors[model->options.model->answer(model->state, query, &parameters, &text)];
-	rt_crash_done();
+	rt_crash_leave();
 	uv_rwlock_rdunlock(&model->state_lock);
 	if (wrong[0] != '\0') {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s", wrong);

@@ -217,7 +217,7 @@ static bool csv_is_empty(const struct ld_csv *table)
 /* Blanks of any kind within a text are blanks; those without width are nothing. */
 static size_t copy_character(struct rt_bytes text, size_t size, char *out)
 {
-	size_t blank = rt_text_blank(text);
+	size_t blank = rt_text_space_size(text);
 	if (blank > 0) {
 		bool wide = !(blank == 3 && (memcmp(text.data, "\xe2\x80\x8b", 3) == 0 ||
 						    memcmp(text.data, "\xe2\x81\xa0", 3) == 0 ||
@@ -271,7 +271,7 @@ static const char *read_cell(struct ld_csv *table, const struct cell *cell, size
 			out[size++] = '?';
 			bytes = 1;
 		} else if (bytes == 1 && (rest.data[0] < ' ' || rest.data[0] == 0x7f) &&
-			   rt_text_blank(rest) == 0) {
+			   rt_text_space_size(rest) == 0) {
 			wrong = "no control characters";
 			out[size++] = '?';
 		} else {

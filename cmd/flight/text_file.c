@@ -14,7 +14,7 @@
 struct ld_text_file {
 	gzFile file;
 	bool letters, ended;
-	enum rt_text_order order;
+	enum rt_text_encoding order;
 	uint32_t held;        /* bytes 0x1A that may be the last ones */
 	struct rt_bytes rest; /* of the piece */
 	uint8_t piece[PIECE_BYTES];
@@ -54,8 +54,8 @@ static char one_byte(const char *letter, size_t size)
 static size_t load_source_take(const struct ld_text_file *source, char letter[4], size_t *out_size)
 {
 	struct rt_bytes text = source->rest;
-	if (source->order != RT_TEXT_BYTES) {
-		*out_size = rt_text_take(&text, source->order, letter);
+	if (source->order != RT_TEXT_NOT_UTF16) {
+		*out_size = rt_text_utf16_next(&text, source->order, letter);
 		return source->rest.size - text.size;
 	}
 	size_t size = source->letters ? pr_utf8_length(text) : 1;
@@ -82,7 +82,7 @@ size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity
 {
 	size_t size = 0;
 	while (capacity - size >= 4 && load_source_fill(source)) {
-		if (source->order == RT_TEXT_BYTES && source->held == 0) {
+		if (source->order == RT_TEXT_NOT_UTF16 && source->held == 0) {
 			size += copy_plain(source, out + size, capacity - size);
 			if (capacity - size < 4 || (source->rest.size < 4 && !source->ended) ||
 				source->rest.size == 0) {
@@ -126,8 +126,8 @@ static rt_err load_source_begin(struct ld_text_file *source, struct rt_errinfo *
 			"a workbook or a zip archive, not text: save the sheet as CSV, or unpack "
 			"the file");
 	}
-	source->order = rt_text_order(rest);
-	load_source_skip(source, source->order != RT_TEXT_BYTES                      ? 2
+	source->order = rt_text_encoding(rest);
+	load_source_skip(source, source->order != RT_TEXT_NOT_UTF16                  ? 2
 				 : rest.size >= 3 && memcmp(rest.data, mark, 3) == 0 ? 3
 										     : 0);
 	return RT_OK;

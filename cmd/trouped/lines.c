@@ -12,10 +12,10 @@
 /* ---- the file ---- */
 
 /* Editors of Windows save files so, under the name of Unicode. *from keeps an incomplete end. */
-static size_t take_utf16(struct rt_bytes *from, enum rt_text_order order, char *to)
+static size_t take_utf16(struct rt_bytes *from, enum rt_text_encoding order, char *to)
 {
 	size_t size = 0;
-	for (size_t more; (more = rt_text_take(from, order, to + size)) > 0;) {
+	for (size_t more; (more = rt_text_utf16_next(from, order, to + size)) > 0;) {
 		size += more;
 	}
 	return size;
@@ -52,7 +52,7 @@ static unsigned lines_count(const char *text)
 static rt_err lines_take_text(
 	struct td_lines *lines, const char *path, struct rt_bytes file, struct rt_errinfo *info)
 {
-	enum rt_text_order order = rt_text_order(file);
+	enum rt_text_encoding order = rt_text_encoding(file);
 	struct rt_bytes rest = {0};
 	/* Two bytes of UTF-16 become three at most, and a zero byte goes behind them. */
 	lines->text = malloc(file.size * 2 + 4);
@@ -60,11 +60,11 @@ static rt_err lines_take_text(
 	if (lines->text == NULL || lines->parts == NULL) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "%s: out of memory", path);
 	}
-	if (order != RT_TEXT_BYTES) {
+	if (order != RT_TEXT_NOT_UTF16) {
 		rest = file;
 		file = rt_bytes_of(lines->parts, take_utf16(&rest, order, lines->parts));
 	}
-	file = rt_text_body(file);
+	file = rt_text_strip_bom(file);
 	memcpy(lines->text, file.data, file.size);
 	lines->text[file.size] = '\0';
 	lines->size = file.size;

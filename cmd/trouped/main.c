@@ -655,7 +655,7 @@ static void give_memory_back(void)
 int main(int argc, char **argv)
 {
 	signal(SIGPIPE, SIG_IGN); /* a peer that leaves must not end the node */
-	rt_crash_report();
+	rt_crash_install();
 	give_memory_back();
 	struct house house = {0};
 	struct rt_errinfo info = {0};

@@ -34,15 +34,15 @@ static bool credentials_begin(struct rt_bytes text, const char *word)
 /* As PowerShell saves. Owns `file`, and gives what is owned instead; no data: no memory. */
 static struct rt_bytes credentials_narrow(struct rt_bytes file)
 {
-	enum rt_text_order order = rt_text_order(file);
-	if (order == RT_TEXT_BYTES) {
+	enum rt_text_encoding order = rt_text_encoding(file);
+	if (order == RT_TEXT_NOT_UTF16) {
 		return file;
 	}
 	char *text = malloc(2 * file.size + 4);
 	struct rt_bytes rest = rt_bytes_of(file.data + 2, file.size - 2);
 	size_t size = 0, more = 1;
 	while (text != NULL && more > 0) {
-		more = rt_text_take(&rest, order, text + size);
+		more = rt_text_utf16_next(&rest, order, text + size);
 		size += more;
 	}
 	rt_bytes_free(file);
@@ -97,7 +97,7 @@ rt_err pr_credentials_token_file(
 	struct rt_bytes file = {0};
 	RT_TRY(credentials_load(
 		pr_url_bare(rt_bytes_str(path)), source, TOKEN_FILE_MAX, &file, info));
-	struct rt_bytes text = rt_text_trim(rt_text_body(file));
+	struct rt_bytes text = rt_text_trim(rt_text_strip_bom(file));
 	rt_err err = text.size > 0 ? credentials_clean(text, source, out, info)
 				   : rt_errinfo_set(
 					     info, RT_E_INVAL, "%s: %.200s is empty", source, path);
@@ -189,7 +189,7 @@ rt_err pr_trust_init(
 	}
 	RT_TRY(credentials_load(text, trust->source, PEM_FILE_MAX, &file, info));
 	trust_note_file(&trust->file, text, file);
-	err = trust_take(trust, rt_text_trim(rt_text_body(file)), info);
+	err = trust_take(trust, rt_text_trim(rt_text_strip_bom(file)), info);
 	rt_bytes_free(file);
 	if (err == RT_E_NOTFOUND) {
 		return rt_errinfo_set(info, RT_E_INVAL,

@@ -45,7 +45,7 @@ static uint64_t build_of_file(const char *path)
 	return build;
 }
 
-static int builds_add(struct dl_phdr_info *object, size_t size, void *arg)
+static int build_id_add_object(struct dl_phdr_info *object, size_t size, void *arg)
 {
 	struct loaded one = {.begin = UINTPTR_MAX};
 	bool program = object->dlpi_name[0] == '\0';
@@ -74,12 +74,12 @@ static int builds_add(struct dl_phdr_info *object, size_t size, void *arg)
 	return 0;
 }
 
-void rt_builds_read(void)
+void rt_build_ids_load(void)
 {
-	(void)dl_iterate_phdr(builds_add, NULL);
+	(void)dl_iterate_phdr(build_id_add_object, NULL);
 }
 
-uint64_t rt_build_at(const void *address)
+uint64_t rt_build_id_at(const void *address)
 {
 	for (uint32_t i = 0; i < loaded_count; i++) {
 		if (loaded[i].begin <= (uintptr_t)address && (uintptr_t)address < loaded[i].end) {
@@ -89,7 +89,7 @@ uint64_t rt_build_at(const void *address)
 	return 0;
 }
 
-const char *rt_build_name(uint64_t build)
+const char *rt_build_id_file_name(uint64_t build)
 {
 	for (uint32_t i = 0; i < loaded_count; i++) {
 		if (loaded[i].build == build) {

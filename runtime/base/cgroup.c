@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
-void rt_group_read(const char *folder, const char *file, char out[64])
+void rt_cgroup_read(const char *dir, const char *file, char out[64])
 {
 	char path[PATH_MAX];
 	out[0] = '\0';
-	if (snprintf(path, sizeof(path), "%s/%s", folder, file) >= (int)sizeof(path)) {
+	if (snprintf(path, sizeof(path), "%s/%s", dir, file) >= (int)sizeof(path)) {
 		return;
 	}
 	FILE *in = fopen(path, "re");
@@ -21,19 +21,19 @@ void rt_group_read(const char *folder, const char *file, char out[64])
 	}
 }
 
-static uint64_t least_upwards(
-	const char *mount, const char *group, int version, rt_group_limit *limit)
+static uint64_t cgroup_min_of_ancestors(
+	const char *mount, const char *group, int version, rt_cgroup_limit *limit)
 {
-	char folder[PATH_MAX];
+	char dir[PATH_MAX];
 	uint64_t least = UINT64_MAX;
 	size_t top = strlen(mount);
-	if (snprintf(folder, sizeof(folder), "%s%s", mount, group) >= (int)sizeof(folder)) {
+	if (snprintf(dir, sizeof(dir), "%s%s", mount, group) >= (int)sizeof(dir)) {
 		return UINT64_MAX;
 	}
-	for (char *slash = folder + strlen(folder); slash != NULL && slash >= folder + top;
-		slash = strrchr(folder, '/')) {
+	for (char *slash = dir + strlen(dir); slash != NULL && slash >= dir + top;
+		slash = strrchr(dir, '/')) {
 		*slash = '\0';
-		uint64_t here = limit(folder, version);
+		uint64_t here = limit(dir, version);
 		least = here < least ? here : least;
 	}
 	return least;
@@ -52,8 +52,8 @@ static bool has_controller(const char *line, const char *controller)
 	return false;
 }
 
-uint64_t rt_groups_least(
-	const char *groups, const char *mount, const char *controller, rt_group_limit *limit)
+uint64_t rt_cgroup_min_limit(
+	const char *groups, const char *mount, const char *controller, rt_cgroup_limit *limit)
 {
 	char line[PATH_MAX];
 	char own[PATH_MAX];
@@ -64,11 +64,11 @@ uint64_t rt_groups_least(
 		line[strcspn(line, "\n")] = '\0';
 		const char *path = strchr(line, '/');
 		if (path != NULL && strncmp(line, "0::", 3) == 0) {
-			found = least_upwards(mount, path, 2, limit);
+			found = cgroup_min_of_ancestors(mount, path, 2, limit);
 		} else if (path != NULL && has_controller(line, controller) &&
 			   snprintf(own, sizeof(own), "%s/%s", mount, controller) <
 				   (int)sizeof(own)) {
-			found = least_upwards(own, path, 1, limit);
+			found = cgroup_min_of_ancestors(own, path, 1, limit);
 		}
 		least = found < least ? found : least;
 	}

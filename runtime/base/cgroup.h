@@ -12,14 +12,14 @@
 #include <stdint.h>
 
 /* What one group allows; version 2: one tree for all controllers. UINT64_MAX: all. */
-typedef uint64_t rt_group_limit(const char *folder, int version);
+typedef uint64_t rt_cgroup_limit(const char *dir, int version);
 
 /* The least limit of the groups that a file like /proc/self/cgroup names, below a folder like
  * /sys/fs/cgroup; controller: "memory", "cpu". UINT64_MAX: none. */
-uint64_t rt_groups_least(
-	const char *groups, const char *mount, const char *controller, rt_group_limit *limit);
+uint64_t rt_cgroup_min_limit(
+	const char *groups, const char *mount, const char *controller, rt_cgroup_limit *limit);
 
 /* The first line of folder/file; "": there is none. */
-void rt_group_read(const char *folder, const char *file, char out[64]);
+void rt_cgroup_read(const char *dir, const char *file, char out[64]);
 
 #endif

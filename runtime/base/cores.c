@@ -7,28 +7,28 @@
 #include "runtime/base/cgroup.h"
 
 /* Microseconds of processor time in each period: "50000 100000", or "max 100000". */
-static uint64_t cores_limit_of(const char *folder, int version)
+static uint64_t cores_limit_of(const char *dir, int version)
 {
 	char quota[64], period[64] = "";
-	rt_group_read(folder, version == 2 ? "cpu.max" : "cpu.cfs_quota_us", quota);
+	rt_cgroup_read(dir, version == 2 ? "cpu.max" : "cpu.cfs_quota_us", quota);
 	char *rest = quota;
 	long long used = strtoll(quota, &rest, 10);
 	if (version == 1) {
-		rt_group_read(folder, "cpu.cfs_period_us", period);
+		rt_cgroup_read(dir, "cpu.cfs_period_us", period);
 		rest = period;
 	}
 	long long each = strtoll(rest, NULL, 10);
 	return used <= 0 || each <= 0 ? UINT64_MAX : (uint64_t)((used + each - 1) / each);
 }
 
-uint64_t rt_cores_of_groups(const char *groups, const char *mount)
+uint64_t rt_cores_of_cgroups(const char *groups, const char *mount)
 {
-	return rt_groups_least(groups, mount, "cpu", cores_limit_of);
+	return rt_cgroup_min_limit(groups, mount, "cpu", cores_limit_of);
 }
 
 uint32_t rt_cores(void)
 {
 	uint32_t cores = uv_available_parallelism();
-	uint64_t allowed = rt_cores_of_groups("/proc/self/cgroup", "/sys/fs/cgroup");
+	uint64_t allowed = rt_cores_of_cgroups("/proc/self/cgroup", "/sys/fs/cgroup");
 	return allowed < cores ? (uint32_t)allowed : cores;
 }

@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 uint32_t rt_cores(void); /* at least 1 */
-/* What the groups allow; see rt_groups_least. UINT64_MAX: all. */
-uint64_t rt_cores_of_groups(const char *groups, const char *mount);
+/* What the groups allow; see rt_cgroup_min_limit. UINT64_MAX: all. */
+uint64_t rt_cores_of_cgroups(const char *groups, const char *mount);
 
 #endif

@@ -15,7 +15,7 @@
 /* NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
 int __cxa_thread_atexit_impl(void (*run)(void *), void *arg, void *in_object);
 
-_Thread_local struct rt_doing rt_doing;
+_Thread_local struct rt_crash_context rt_crash_context;
 _Thread_local bool rt_crash_prepared;
 static _Thread_local char own_stack[STACK_BYTES];
 static bool reporting;
@@ -56,20 +56,20 @@ void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_b
 	}
 }
 
-void rt_crash_add_doing(struct rt_crash_text *text, struct rt_doing doing)
+void rt_crash_add_context(struct rt_crash_text *text, struct rt_crash_context context)
 {
-	rt_crash_add(text, " in ", rt_bytes_str(doing.what));
-	if (doing.witness != NULL) {
-		doing.witness(text);
+	rt_crash_add(text, " in ", rt_bytes_str(context.what));
+	if (context.witness != NULL) {
+		context.witness(text);
 	} else {
-		rt_crash_add(text, " of ", doing.whose);
-		rt_crash_add(text, doing.with.size > 0 ? ", " : "", doing.with);
+		rt_crash_add(text, " of ", context.whose);
+		rt_crash_add(text, context.with.size > 0 ? ", " : "", context.with);
 	}
 }
 
 /* The log formats and writes here, which a handler may do only because nothing comes after it. If
  * it hangs, for a lock that the dying thread holds, the alarm ends the process. */
-static void crash_end(struct rt_crash_text *text, struct rt_doing doing, int number)
+static void crash_end(struct rt_crash_text *text, struct rt_crash_context context, int number)
 {
 	static atomic_flag ending = ATOMIC_FLAG_INIT;
 	while (atomic_flag_test_and_set(&ending)) {
@@ -77,8 +77,8 @@ static void crash_end(struct rt_crash_text *text, struct rt_doing doing, int num
 	}
 	(void)signal(SIGALRM, SIG_DFL);
 	(void)alarm(LINE_SECONDS);
-	if (doing.what != NULL) {
-		rt_crash_add_doing(text, doing);
+	if (context.what != NULL) {
+		rt_crash_add_context(text, context);
 	}
 	/* Never unlocked, so that no other thread writes after this one. */
 	flockfile(stderr);
@@ -96,22 +96,22 @@ static void on_fault(int number, siginfo_t *info, void *context)
 	if (sent) {
 		rt_crash_add_number(&text, " from process ", (uint64_t)info->si_pid);
 	}
-	static const struct rt_doing nothing;
-	crash_end(&text, sent ? nothing : rt_doing, number);
+	static const struct rt_crash_context nothing;
+	crash_end(&text, sent ? nothing : rt_crash_context, number);
 }
 
 /* Not with the status that was asked for: a supervisor would take 0 for a good end. */
 static void crash_on_exit(void *arg)
 {
 	(void)arg;
-	if (rt_doing.what != NULL) {
+	if (rt_crash_context.what != NULL) {
 		struct rt_crash_text text = {0};
 		rt_crash_add(&text, "exit()", (struct rt_bytes){0});
-		crash_end(&text, rt_doing, SIGABRT);
+		crash_end(&text, rt_crash_context, SIGABRT);
 	}
 }
 
-void rt_crash_thread(void)
+void rt_crash_prepare_thread(void)
 {
 	const stack_t stack = {.ss_sp = own_stack, .ss_size = sizeof(own_stack)};
 	stack_t old;
@@ -127,7 +127,7 @@ void rt_crash_thread(void)
 	rt_crash_prepared = true;
 }
 
-void rt_crash_report(void)
+void rt_crash_install(void)
 {
 	static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP};
 	struct sigaction action = {.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO | SA_ONSTACK};

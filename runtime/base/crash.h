@@ -4,7 +4,7 @@
  * Code of applications runs inside the node, so a bad pointer, an abort or an exit there ends it.
  * The caller of such code says so before and after; the line then names what to look at.
  *
- * Threads: what is being done is a thread's own. rt_crash_report once, before there are others.
+ * Threads: what is being done is a thread's own. rt_crash_install once, before there are others.
  */
 #ifndef RUNTIME_BASE_CRASH_H
 #define RUNTIME_BASE_CRASH_H
@@ -27,34 +27,34 @@ void rt_crash_add_number(struct rt_crash_text *text, const char *before, uint64_
 /* As it is if it is printable, else in hexadecimal. */
 void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_bytes id);
 
-struct rt_doing {
+struct rt_crash_context {
 	const char *what;            /* "decide"; NULL: nothing of an application's */
-	struct rt_bytes whose, with; /* of an entity, a command; borrowed until rt_crash_done */
-	/* Says more than these two, in the handler of rt_crash_report. May be NULL. */
+	struct rt_bytes whose, with; /* of an entity, a command; borrowed until rt_crash_leave */
+	/* Says more than these two, in the handler of rt_crash_install. May be NULL. */
 	void (*witness)(struct rt_crash_text *text);
 };
 /* " in decide of order/17, Place"; doing.what is not NULL. */
-void rt_crash_add_doing(struct rt_crash_text *text, struct rt_doing doing);
-extern _Thread_local struct rt_doing rt_doing;
+void rt_crash_add_context(struct rt_crash_text *text, struct rt_crash_context context);
+extern _Thread_local struct rt_crash_context rt_crash_context;
 extern _Thread_local bool rt_crash_prepared;
 
 /* From now on a fault writes its line to the log before it ends the process as it always did, and no
  * line follows. An exit() of an application is a fault, and ends the process with SIGABRT. A signal
  * that another process sent is nobody's fault. */
-void rt_crash_report(void);
+void rt_crash_install(void);
 /* A stack that has no end is a fault too: its line needs room of its own in each thread. */
-void rt_crash_thread(void);
+void rt_crash_prepare_thread(void);
 
-static inline void rt_crash_doing(const char *what, struct rt_bytes whose, struct rt_bytes with)
+static inline void rt_crash_enter(const char *what, struct rt_bytes whose, struct rt_bytes with)
 {
 	if (!rt_crash_prepared) {
-		rt_crash_thread();
+		rt_crash_prepare_thread();
 	}
-	rt_doing = (struct rt_doing){what, whose, with, NULL};
+	rt_crash_context = (struct rt_crash_context){what, whose, with, NULL};
 }
-static inline void rt_crash_done(void)
+static inline void rt_crash_leave(void)
 {
-	rt_doing.what = NULL;
+	rt_crash_context.what = NULL;
 }
 
 #endif

@@ -64,7 +64,7 @@ static bool duration_take_number(struct rt_bytes *text, struct decimal *out)
 		out->fraction = duration_digits(*text, size + 1);
 		size += out->fraction.size > 0 ? 1 + out->fraction.size : 0;
 	}
-	*text = rt_words_behind(*text, size);
+	*text = rt_scan_advance(*text, size);
 	return size > 0;
 }
 
@@ -73,7 +73,7 @@ static uint64_t duration_take_unit(struct rt_bytes *text)
 {
 	for (size_t i = 0; i < UNIT_COUNT; i++) {
 		for (size_t k = 0; k < NAMES_MAX && units[i].names[k] != NULL; k++) {
-			if (rt_words_skip(text, units[i].names[k])) {
+			if (rt_scan_word(text, units[i].names[k])) {
 				return units[i].ns;
 			}
 		}
@@ -122,7 +122,7 @@ static rt_err duration_malformed(
 	char what[80];
 	snprintf(what, sizeof(what), "a duration%s such as %s",
 		limits->bare == 0 ? " with its unit," : "", examples);
-	return rt_words_expected(what, all, info);
+	return rt_scan_expected(what, all, info);
 }
 
 static rt_err duration_sum(struct rt_bytes all, const struct rt_duration_limits *limits,
@@ -136,8 +136,8 @@ static rt_err duration_sum(struct rt_bytes all, const struct rt_duration_limits 
 			return duration_malformed(all, limits, info);
 		}
 		struct rt_bytes after = rest;
-		if (!limits->lenient && rt_words_skip(&after, "m") && rest.data[0] == 'M') {
-			return rt_words_expected("min or months, since M may be either", all, info);
+		if (!limits->lenient && rt_scan_word(&after, "m") && rest.data[0] == 'M') {
+			return rt_scan_expected("min or months, since M may be either", all, info);
 		}
 		uint64_t unit = first && rest.size == 0 ? limits->bare : duration_take_unit(&rest);
 		if (unit == 0) {
@@ -145,7 +145,7 @@ static rt_err duration_sum(struct rt_bytes all, const struct rt_duration_limits 
 		}
 		const uint64_t ns = duration_to_ns(&number, unit);
 		if (!limits->lenient && duration_may_be_thousands(&number, ns, limits)) {
-			return rt_words_expected(
+			return rt_scan_expected(
 				"thousands without a point, or other than three decimals", all,
 				info);
 		}
@@ -197,5 +197,5 @@ rt_err rt_duration_parse(struct rt_bytes text, const struct rt_duration_limits *
 		*out = ns / limits->unit;
 		return RT_OK;
 	}
-	return rt_words_expected(what, text, info);
+	return rt_scan_expected(what, text, info);
 }

@@ -5,7 +5,7 @@
  * machine. Which shard an entity lives in is computed from this number and shards are on disk:
  * the function must never change. Test vectors are in tests/unit/runtime/test_base.c.
  *
- * Not for untrusted keys in an unbounded table: somebody can make them collide. rt_hash_secret is.
+ * Not for untrusted keys in an unbounded table: somebody can make them collide. rt_hash_keyed is.
  */
 #ifndef RUNTIME_BASE_HASH_H
 #define RUNTIME_BASE_HASH_H
@@ -54,7 +54,7 @@ static inline uint64_t rt_hash(const void *data, size_t size)
 	return h ^ (h >> 47);
 }
 
-static inline uint64_t rt_hash_turn(uint64_t x, unsigned bits)
+static inline uint64_t rt_hash_rotl(uint64_t x, unsigned bits)
 {
 	return x << bits | x >> (64 - bits);
 }
@@ -64,20 +64,20 @@ static inline void rt_hash_rounds(uint64_t v[4], int rounds)
 	for (; rounds > 0; rounds--) {
 		v[0] += v[1];
 		v[2] += v[3];
-		v[1] = rt_hash_turn(v[1], 13) ^ v[0];
-		v[3] = rt_hash_turn(v[3], 16) ^ v[2];
-		v[0] = rt_hash_turn(v[0], 32);
+		v[1] = rt_hash_rotl(v[1], 13) ^ v[0];
+		v[3] = rt_hash_rotl(v[3], 16) ^ v[2];
+		v[0] = rt_hash_rotl(v[0], 32);
 		v[2] += v[1];
 		v[0] += v[3];
-		v[1] = rt_hash_turn(v[1], 17) ^ v[2];
-		v[3] = rt_hash_turn(v[3], 21) ^ v[0];
-		v[2] = rt_hash_turn(v[2], 32);
+		v[1] = rt_hash_rotl(v[1], 17) ^ v[2];
+		v[3] = rt_hash_rotl(v[3], 21) ^ v[0];
+		v[2] = rt_hash_rotl(v[2], 32);
 	}
 }
 
 /* SipHash-2-4 (Aumasson and Bernstein): who does not know the secret cannot make keys collide. For
  * tables in memory; it differs from one to the next. */
-static inline uint64_t rt_hash_secret(const uint64_t secret[2], const void *data, size_t size)
+static inline uint64_t rt_hash_keyed(const uint64_t secret[2], const void *data, size_t size)
 {
 	const uint8_t *at = data;
 	uint64_t v[4] = {secret[0] ^ UINT64_C(0x736f6d6570736575),

@@ -40,11 +40,11 @@ void rt_log_set_sink(void (*sink)(void *arg, const char *line), void *arg)
 	line_sink_arg = arg;
 }
 
-static int put_time(char *out, size_t room, uint64_t wall_ms)
+static int put_time(char *out, size_t capacity, uint64_t wall_ms)
 {
 	char instant[RT_INSTANT_CHARS];
 	rt_instant_print(wall_ms, instant);
-	return snprintf(out, room, "ts=%s ", instant);
+	return snprintf(out, capacity, "ts=%s ", instant);
 }
 
 /* Length of the well-formed UTF-8 sequence of a printable character at s, 0 if there is none. */

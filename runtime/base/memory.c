@@ -6,28 +6,28 @@
 
 #include "runtime/base/cgroup.h"
 
-static uint64_t memory_read(const char *folder, const char *name)
+static uint64_t memory_read(const char *dir, const char *name)
 {
 	char text[64];
-	rt_group_read(folder, name, text);
+	rt_cgroup_read(dir, name, text);
 	char *end = text;
 	uint64_t limit = strtoull(text, &end, 10);
 	return end == text ? UINT64_MAX : limit; /* no such file, or "max" */
 }
 
 /* Above memory.high the kernel throttles the process, so that is a limit too. */
-static uint64_t memory_limit_of(const char *folder, int version)
+static uint64_t memory_limit_of(const char *dir, int version)
 {
 	if (version != 2) {
-		return memory_read(folder, "memory.limit_in_bytes");
+		return memory_read(dir, "memory.limit_in_bytes");
 	}
-	uint64_t max = memory_read(folder, "memory.max"), high = memory_read(folder, "memory.high");
+	uint64_t max = memory_read(dir, "memory.max"), high = memory_read(dir, "memory.high");
 	return high < max ? high : max;
 }
 
-uint64_t rt_memory_of_groups(const char *groups, const char *mount)
+uint64_t rt_memory_of_cgroups(const char *groups, const char *mount)
 {
-	return rt_groups_least(groups, mount, "memory", memory_limit_of);
+	return rt_cgroup_min_limit(groups, mount, "memory", memory_limit_of);
 }
 
 static uint64_t found;
@@ -37,7 +37,7 @@ static void memory_find(void)
 	long pages = sysconf(_SC_PHYS_PAGES);
 	long page = sysconf(_SC_PAGESIZE);
 	uint64_t machine = pages > 0 && page > 0 ? (uint64_t)pages * (uint64_t)page : UINT64_MAX;
-	uint64_t groups = rt_memory_of_groups("/proc/self/cgroup", "/sys/fs/cgroup");
+	uint64_t groups = rt_memory_of_cgroups("/proc/self/cgroup", "/sys/fs/cgroup");
 	found = groups < machine ? groups : machine;
 }
 

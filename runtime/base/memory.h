@@ -23,6 +23,6 @@ uint64_t rt_memory_share(uint64_t usual);
 
 /* The least limit of the groups that a file like /proc/self/cgroup names, below a folder like
  * /sys/fs/cgroup; UINT64_MAX: none. */
-uint64_t rt_memory_of_groups(const char *groups, const char *mount);
+uint64_t rt_memory_of_cgroups(const char *groups, const char *mount);
 
 #endif

@@ -7,12 +7,12 @@
 
 #define FOUND_MAX 60u
 
-struct rt_bytes rt_words_behind(struct rt_bytes text, size_t size)
+struct rt_bytes rt_scan_advance(struct rt_bytes text, size_t size)
 {
 	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
 }
 
-bool rt_words_skip(struct rt_bytes *text, const char *word)
+bool rt_scan_word(struct rt_bytes *text, const char *word)
 {
 	size_t size = strlen(word);
 	if (size > text->size || strncasecmp((const char *)text->data, word, size) != 0 ||
@@ -20,11 +20,11 @@ bool rt_words_skip(struct rt_bytes *text, const char *word)
 			isalpha(text->data[size]))) {
 		return false;
 	}
-	*text = rt_words_behind(*text, size);
+	*text = rt_scan_advance(*text, size);
 	return true;
 }
 
-rt_err rt_words_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info)
+rt_err rt_scan_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info)
 {
 	size_t size = text.size < FOUND_MAX ? text.size : FOUND_MAX;
 	while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80) {

@@ -10,10 +10,10 @@
 #include "runtime/base/err.h"
 
 /* Takes the word if it stands first, in either letter case. */
-bool rt_words_skip(struct rt_bytes *text, const char *word);
+bool rt_scan_word(struct rt_bytes *text, const char *word);
 /* The error: expected `what`, found "text". */
-rt_err rt_words_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info);
+rt_err rt_scan_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info);
 /* Without its first `size` bytes, and without blanks at both ends. */
-struct rt_bytes rt_words_behind(struct rt_bytes text, size_t size);
+struct rt_bytes rt_scan_advance(struct rt_bytes text, size_t size);
 
 #endif

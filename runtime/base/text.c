@@ -2,16 +2,16 @@
 
 #define DOS_END 0x1a
 
-static const uint8_t mark[] = {0xef, 0xbb, 0xbf}; /* U+FEFF */
+static const uint8_t bom[] = {0xef, 0xbb, 0xbf}; /* U+FEFF */
 
 static bool text_begins_with(struct rt_bytes text, const uint8_t *what, size_t size)
 {
 	return text.size >= size && memcmp(text.data, what, size) == 0;
 }
 
-struct rt_bytes rt_text_body(struct rt_bytes file)
+struct rt_bytes rt_text_strip_bom(struct rt_bytes file)
 {
-	size_t first = text_begins_with(file, mark, sizeof(mark)) ? sizeof(mark) : 0;
+	size_t first = text_begins_with(file, bom, sizeof(bom)) ? sizeof(bom) : 0;
 	while (file.size > first && file.data[file.size - 1] == DOS_END) {
 		file.size--;
 	}
@@ -21,7 +21,7 @@ struct rt_bytes rt_text_body(struct rt_bytes file)
 /* ---- blanks -------------------------------------------------------------------------------- */
 
 /* All blanks of Unicode, and those without width. */
-size_t rt_text_blank(struct rt_bytes text)
+size_t rt_text_space_size(struct rt_bytes text)
 {
 	if (text.size == 0 || text.data[0] < 0x80) {
 		uint8_t c = text.size > 0 ? text.data[0] : 'x';
@@ -44,12 +44,12 @@ size_t rt_text_blank(struct rt_bytes text)
 
 struct rt_bytes rt_text_trim(struct rt_bytes text)
 {
-	for (size_t size; (size = rt_text_blank(text)) > 0;) {
+	for (size_t size; (size = rt_text_space_size(text)) > 0;) {
 		text = rt_bytes_of(text.data + size, text.size - size);
 	}
 	for (size_t back = 1; back <= 3 && back <= text.size;) {
 		struct rt_bytes last = rt_bytes_of(text.data + text.size - back, back);
-		bool blank = rt_text_blank(last) == back;
+		bool blank = rt_text_space_size(last) == back;
 		text.size -= blank ? back : 0;
 		back = blank ? 1 : back + 1;
 	}
@@ -58,18 +58,18 @@ struct rt_bytes rt_text_trim(struct rt_bytes text)
 
 /* ---- UTF-16 -------------------------------------------------------------------------------- */
 
-enum rt_text_order rt_text_order(struct rt_bytes file)
+enum rt_text_encoding rt_text_encoding(struct rt_bytes file)
 {
-	return text_begins_with(file, (const uint8_t[]){0xff, 0xfe}, 2)   ? RT_TEXT_LITTLE
-	       : text_begins_with(file, (const uint8_t[]){0xfe, 0xff}, 2) ? RT_TEXT_BIG
-									  : RT_TEXT_BYTES;
+	return text_begins_with(file, (const uint8_t[]){0xff, 0xfe}, 2)   ? RT_TEXT_UTF16_LE
+	       : text_begins_with(file, (const uint8_t[]){0xfe, 0xff}, 2) ? RT_TEXT_UTF16_BE
+									  : RT_TEXT_NOT_UTF16;
 }
 
-static uint32_t unit_at(struct rt_bytes text, size_t at, enum rt_text_order order)
+static uint32_t unit_at(struct rt_bytes text, size_t at, enum rt_text_encoding encoding)
 {
 	uint32_t first = text.data[at];
 	uint32_t second = text.data[at + 1];
-	return order == RT_TEXT_BIG ? first << 8 | second : second << 8 | first;
+	return encoding == RT_TEXT_UTF16_BE ? first << 8 | second : second << 8 | first;
 }
 
 static size_t write_utf8(uint32_t code, char out[4])
@@ -83,18 +83,18 @@ static size_t write_utf8(uint32_t code, char out[4])
 	return size;
 }
 
-size_t rt_text_take(struct rt_bytes *text, enum rt_text_order order, char out[4])
+size_t rt_text_utf16_next(struct rt_bytes *text, enum rt_text_encoding encoding, char out[4])
 {
 	if (text->size < 2) {
 		return 0;
 	}
 	size_t size = 2;
-	uint32_t code = unit_at(*text, 0, order);
+	uint32_t code = unit_at(*text, 0, encoding);
 	if (code >= 0xd800 && code < 0xdc00) {
 		if (text->size < 4) {
 			return 0;
 		}
-		uint32_t low = unit_at(*text, 2, order);
+		uint32_t low = unit_at(*text, 2, encoding);
 		bool pair = low >= 0xdc00 && low < 0xe000;
 		code = pair ? 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00) : 0xfffd;
 		size = pair ? 4 : 2;

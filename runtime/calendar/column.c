@@ -44,7 +44,7 @@ static bool column_split(struct rt_bytes *text, char mark, struct rt_bytes *out_
 
 static bool column_is(struct rt_bytes text, const char *word)
 {
-	return rt_words_skip(&text, word) && text.size == 0;
+	return rt_scan_word(&text, word) && text.size == 0;
 }
 
 /* -1: not one of up to four digits. */
@@ -80,7 +80,7 @@ static rt_err column_read_step(
 	}
 	snprintf(expected, sizeof(expected), "a step of 1 to %d (for more there is \"every\")",
 		kind->count);
-	return rt_words_expected(expected, text, info);
+	return rt_scan_expected(expected, text, info);
 }
 
 static rt_err column_read_range(const struct column_kind *kind, const struct rt_bytes item,
@@ -97,10 +97,10 @@ static rt_err column_read_range(const struct column_kind *kind, const struct rt_
 		out->last = steps ? out->last : out->first;
 	}
 	if (out->first < 0 || out->last < 0) {
-		return rt_words_expected(kind->expected, item, info);
+		return rt_scan_expected(kind->expected, item, info);
 	}
 	if (out->last < out->first && kind->names == NULL) {
-		return rt_words_expected("a range from low to high", item, info);
+		return rt_scan_expected("a range from low to high", item, info);
 	}
 	out->last += out->last < out->first ? kind->count : 0; /* fri-mon, nov-feb */
 	return steps ? column_read_step(kind, step, &out->step, info) : RT_OK;
@@ -115,7 +115,7 @@ static rt_err column_add(
 		return RT_OK;
 	}
 	if (column == RT_COLUMN_WEEKDAY && memchr(item.data, '#', item.size) != NULL) {
-		return rt_words_expected(
+		return rt_scan_expected(
 			"mon to sun without # (for the first Monday of a month, fire "
 			"on days 1-7 and let the command look at the weekday)",
 			item, info);
@@ -137,7 +137,7 @@ rt_err rt_column_read(
 		struct rt_bytes item = rest;
 		more = column_split(&item, ',', &rest);
 		const rt_err err = item.size > 0 ? column_add(column, item, &set, info)
-						 : rt_words_expected(kinds[column].expected,
+						 : rt_scan_expected(kinds[column].expected,
 							   rt_bytes_str(text), info);
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "%s", kinds[column].place);
@@ -150,12 +150,13 @@ rt_err rt_column_read(
 
 static size_t column_put(enum rt_column column, int value, const char *mark, char *out, size_t size)
 {
-	const size_t room = RT_COLUMN_CHARS - size;
+	const size_t capacity = RT_COLUMN_CHARS - size;
 	mark = size > 0 ? mark : "";
-	const int put = column == RT_COLUMN_WEEKDAY
-				? snprintf(out + size, room, "%s%.3s", mark, weekdays[value % 7])
-				: snprintf(out + size, room, "%s%d", mark, value);
-	RT_ASSERT(put > 0 && (size_t)put < room);
+	const int put =
+		column == RT_COLUMN_WEEKDAY
+			? snprintf(out + size, capacity, "%s%.3s", mark, weekdays[value % 7])
+			: snprintf(out + size, capacity, "%s%d", mark, value);
+	RT_ASSERT(put > 0 && (size_t)put < capacity);
 	return size + (size_t)put;
 }
 

@@ -67,7 +67,7 @@ static rt_err interval_refuse_calendar(const char *words, struct rt_errinfo *inf
 			"expected an interval alone, found \"%s\"; write \"%s %s\"", words,
 			meant.text, meant.zone);
 	}
-	return rt_words_expected(
+	return rt_scan_expected(
 		"seconds, minutes, hours, days or weeks alone (the calendar and zones are for "
 		"\"daily 09:00 ZONE\", \"weekly mon 09:00\", \"monthly 1 09:00\" and, each third "
 		"month, \"cron 0 9 1 */3 *\")",
@@ -182,7 +182,7 @@ rt_err rt_interval_read(const char *words, struct rt_phrase *phrase, struct rt_e
 	const char *comma = words + strspn(words, DIGITS);
 	char duration[RT_RULE_MAX + 2];
 	if (comma > words && comma[0] == ',' && isdigit((uint8_t)comma[1])) {
-		return rt_words_expected("a decimal point (1.5h), or a number without separators",
+		return rt_scan_expected("a decimal point (1.5h), or a number without separators",
 			rt_bytes_str(words), info);
 	}
 	if (interval_has_calendar(words)) {
@@ -196,7 +196,7 @@ rt_err rt_interval_read(const char *words, struct rt_phrase *phrase, struct rt_e
 		return interval_refuse_offset(first, phrase->every_ms, info);
 	}
 	if (phrase->every_ms % 10 != 0) { /* The stored form has two decimals. */
-		return rt_words_expected("a multiple of 10ms", rt_bytes_str(words), info);
+		return rt_scan_expected("a multiple of 10ms", rt_bytes_str(words), info);
 	}
 	interval_print(phrase);
 	interval_warn(words, phrase);

@@ -37,7 +37,7 @@ static rt_err phrase_expected(
 	const char *place, const char *what, const char *found, struct rt_errinfo *info)
 {
 	return rt_errinfo_wrap(
-		info, rt_words_expected(what, rt_bytes_str(found), info), "%s", place);
+		info, rt_scan_expected(what, rt_bytes_str(found), info), "%s", place);
 }
 
 /* Returns the hours that "am" or "pm" adds to 0 to 11, and takes it off *size; -1: there is neither. */

@@ -38,7 +38,7 @@ static struct rt_bytes spelling_uncomment(struct rt_bytes text)
 {
 	for (size_t i = 0; i < text.size; i++) {
 		const struct rt_bytes rest = rt_bytes_of(text.data + i, text.size - i);
-		const size_t blank = rt_text_blank(rest);
+		const size_t blank = rt_text_space_size(rest);
 		if (blank > 0 && blank < rest.size && rest.data[blank] == '#' &&
 			(blank + 1 == rest.size || !isdigit(rest.data[blank + 1])) &&
 			memchr(rest.data + blank, '\n', rest.size - blank) == NULL &&
@@ -52,7 +52,7 @@ static struct rt_bytes spelling_uncomment(struct rt_bytes text)
 rt_err rt_spelling_clean(const char *text, char out[RT_RULE_MAX + 1], struct rt_errinfo *info)
 {
 	struct rt_bytes rest = spelling_unquote(
-		spelling_uncomment(rt_text_trim(rt_text_body(rt_bytes_str(text)))));
+		spelling_uncomment(rt_text_trim(rt_text_strip_bom(rt_bytes_str(text)))));
 	if (rest.size > RT_RULE_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "a rule has %u bytes at most, this one %zu",
 			RT_RULE_MAX, rest.size);
@@ -60,7 +60,7 @@ rt_err rt_spelling_clean(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 	memset(out, 0, RT_RULE_MAX + 1);
 	bool joins = true; /* The last character takes no space behind it. */
 	for (size_t size = 0; rest.size > 0;) {
-		const bool apart = rt_text_blank(rest) > 0;
+		const bool apart = rt_text_space_size(rest) > 0;
 		rest = rt_text_trim(rest);
 		const size_t dash = spelling_dash(rest);
 		const uint8_t c = dash > 0 ? '-' : rest.size > 0 ? rest.data[0] : 0;
@@ -72,7 +72,7 @@ rt_err rt_spelling_clean(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 		}
 		const size_t taken = dash > 0 ? dash : 1;
 		rest = rt_bytes_of(rest.data + taken, rest.size - taken);
-		const bool joined = c == ',' || (c == '-' && apart && rt_text_blank(rest) > 0);
+		const bool joined = c == ',' || (c == '-' && apart && rt_text_space_size(rest) > 0);
 		if (apart && !joins && !joined) {
 			out[size++] = ' ';
 		}

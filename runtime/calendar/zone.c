@@ -10,9 +10,9 @@
 
 #include "runtime/base/scan.h"
 
-#define FOLDER   "/usr/share/zoneinfo"
-#define FILE_MAX (1 << 20) /* real ones have 4 KB at most */
-#define LETTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+#define ZONEINFO_DIR "/usr/share/zoneinfo"
+#define FILE_MAX     (1 << 20) /* real ones have 4 KB at most */
+#define LETTERS      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 /* Without a point, and without a slash in front, no name leads out of the folder. */
 static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
@@ -21,15 +21,15 @@ static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
 	if (strspn(name, LETTERS) == 0 || strspn(name, LETTERS "0123456789/_+-") != all.size ||
 		all.size > RT_ZONE_NAME_MAX || strstr(name, "//") != NULL ||
 		name[all.size - 1] == '/') {
-		return rt_words_expected(
+		return rt_scan_expected(
 			"a name such as Europe/Berlin, America/New_York or UTC", all, info);
 	}
 	if (strncasecmp(name, "right/", strlen("right/")) == 0) {
-		return rt_words_expected(
+		return rt_scan_expected(
 			"a name without right/, where leap seconds are counted", all, info);
 	}
 	if (strcasecmp(name, "localtime") == 0 || strcasecmp(name, "posixrules") == 0) {
-		return rt_words_expected(
+		return rt_scan_expected(
 			"a name that means the same on all nodes, such as Europe/Berlin", all,
 			info);
 	}
@@ -37,10 +37,10 @@ static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
 }
 
 /* Gives `part` the letter case of the folder's entry, if there is one. */
-static void zone_spell(int folder, char *part)
+static void zone_spell(int dir, char *part)
 {
 	struct dirent **entries = NULL;
-	const int count = scandirat(folder, ".", &entries, NULL, alphasort);
+	const int count = scandirat(dir, ".", &entries, NULL, alphasort);
 	for (int i = 0; i < count; i++) {
 		if (strcasecmp(entries[i]->d_name, part) == 0) {
 			memcpy(part, entries[i]->d_name, strlen(part));
@@ -51,23 +51,23 @@ static void zone_spell(int folder, char *part)
 }
 
 /* Closes the folder. Below 0: minus errno. */
-static int zone_descend(int folder, char *part)
+static int zone_descend(int dir, char *part)
 {
 	const int flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
-	int fd = openat(folder, part, flags);
+	int fd = openat(dir, part, flags);
 	if (fd < 0 && errno == ENOENT) {
-		zone_spell(folder, part);
-		fd = openat(folder, part, flags);
+		zone_spell(dir, part);
+		fd = openat(dir, part, flags);
 	}
 	fd = fd < 0 ? -errno : fd;
-	close(folder);
+	close(dir);
 	return fd;
 }
 
 /* Below 0: minus errno. */
-static int zone_find(const char *folder, char *name)
+static int zone_find(const char *dir, char *name)
 {
-	int fd = open(folder, O_RDONLY | O_CLOEXEC | O_DIRECTORY);
+	int fd = open(dir, O_RDONLY | O_CLOEXEC | O_DIRECTORY);
 	fd = fd < 0 ? -errno : fd;
 	for (char *part = name; fd >= 0 && part != NULL;) {
 		char *slash = strchr(part, '/');
@@ -131,16 +131,16 @@ rt_err rt_zone_init(struct rt_zone *zone, const char *name, struct rt_errinfo *i
 	}
 	RT_TRY(zone_check_name(name, info));
 	snprintf(zone->name, sizeof(zone->name), "%s", name);
-	const char *folder = getenv("TZDIR");
-	folder = folder != NULL && folder[0] != '\0' ? folder : FOLDER;
-	const int fd = zone_find(folder, zone->name);
+	const char *dir = getenv("TZDIR");
+	dir = dir != NULL && dir[0] != '\0' ? dir : ZONEINFO_DIR;
+	const int fd = zone_find(dir, zone->name);
 	const rt_err err = fd < 0 ? zone_failed(-fd, info) : zone_load(zone, fd, info);
 	if (fd >= 0) {
 		close(fd);
 	}
 	if (err != RT_OK) {
 		rt_zone_done(zone);
-		return rt_errinfo_wrap(info, err, "\"%s\" in %s", name, folder);
+		return rt_errinfo_wrap(info, err, "\"%s\" in %s", name, dir);
 	}
 	return RT_OK;
 }

@@ -228,7 +228,7 @@ void rt_loop_run(void *arg)
 {
 	struct rt_thread *worker = arg;
 	rt_thread_current = worker;
-	rt_crash_thread();
+	rt_crash_prepare_thread();
 	(void)uv_run(&worker->loop.uv, UV_RUN_DEFAULT);
 	rt_thread_current = NULL;
 }

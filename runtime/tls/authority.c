@@ -85,10 +85,10 @@ void rt_secret_free(char *pem)
 char *rt_secret_joined(const char *first, const char *second)
 {
 	size_t size = strlen(first);
-	size_t room = size + strlen(second) + 2;
-	char *both = RT_MUST(malloc(room));
+	size_t capacity = size + strlen(second) + 2;
+	char *both = RT_MUST(malloc(capacity));
 	bool ends = size == 0 || first[size - 1] == '\n';
-	(void)snprintf(both, room, "%s%s%s", first, ends ? "" : "\n", second);
+	(void)snprintf(both, capacity, "%s%s%s", first, ends ? "" : "\n", second);
 	return both;
 }
 

@@ -20,12 +20,12 @@ void rt_certificate_fingerprint(const X509 *certificate, char out[RT_TLS_FINGERP
 	}
 }
 
-static void certificate_append(char *out, size_t room, struct rt_bytes text)
+static void certificate_append(char *out, size_t capacity, struct rt_bytes text)
 {
 	size_t at = strlen(out);
 	for (size_t i = 0; i < text.size; i++) {
-		if (at == room - 1) {
-			memcpy(out + room - 4, "...", 3);
+		if (at == capacity - 1) {
+			memcpy(out + capacity - 4, "...", 3);
 			break;
 		}
 		out[at++] = (char)(text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
@@ -33,18 +33,18 @@ static void certificate_append(char *out, size_t room, struct rt_bytes text)
 	out[at] = '\0';
 }
 
-static void certificate_name(const X509_NAME *name, char *out, size_t room)
+static void certificate_name(const X509_NAME *name, char *out, size_t capacity)
 {
 	const int common = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
 	const X509_NAME_ENTRY *entry =
 		X509_NAME_get_entry(name, common >= 0 ? common : X509_NAME_entry_count(name) - 1);
 	uint8_t *text = NULL;
 	const int size = entry ? ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry)) : 0;
-	certificate_append(out, room, rt_bytes_of(text, size > 0 ? (size_t)size : 0));
+	certificate_append(out, capacity, rt_bytes_of(text, size > 0 ? (size_t)size : 0));
 	OPENSSL_free(text);
 }
 
-static void certificate_hosts(const X509 *certificate, char *out, size_t room)
+static void certificate_hosts(const X509 *certificate, char *out, size_t capacity)
 {
 	GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
 	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
@@ -64,8 +64,8 @@ static void certificate_hosts(const X509 *certificate, char *out, size_t room)
 			}
 			text = rt_bytes_str(address);
 		}
-		certificate_append(out, room, rt_bytes_str(out[0] != '\0' ? ", " : ""));
-		certificate_append(out, room, text);
+		certificate_append(out, capacity, rt_bytes_str(out[0] != '\0' ? ", " : ""));
+		certificate_append(out, capacity, text);
 	}
 	GENERAL_NAMES_free(names);
 }

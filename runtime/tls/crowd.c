@@ -42,7 +42,7 @@ static struct rt_origin *crowd_origin(struct rt_crowd *crowd, int fd)
 		const bool mapped = IN6_IS_ADDR_V4MAPPED(&from.six.sin6_addr);
 		memcpy(key, from.six.sin6_addr.s6_addr + (mapped ? 12 : 0), mapped ? 4 : 8);
 	}
-	return &crowd->origins[rt_hash_secret(crowd->secret, key, sizeof(key)) % RT_CROWD_ORIGINS];
+	return &crowd->origins[rt_hash_keyed(crowd->secret, key, sizeof(key)) % RT_CROWD_ORIGINS];
 }
 
 void rt_crowd_join(struct rt_crowd *crowd, struct rt_stranger *stranger, int fd)

@@ -29,7 +29,8 @@ rt_err rt_tls_fingerprint_parse(
 	size_t count = 0;
 	for (size_t i = 0, blank = 0; i < text.size; i += blank != 0 ? blank : 1) {
 		const uint8_t c = text.data[i];
-		blank = c == ':' ? 1 : rt_text_blank(rt_bytes_of(text.data + i, text.size - i));
+		blank = c == ':' ? 1
+				 : rt_text_space_size(rt_bytes_of(text.data + i, text.size - i));
 		if (blank == 0 && !isxdigit(c)) {
 			return rt_errinfo_set(info, RT_E_INVAL, RULE "; character %zu is '%c'",
 				(size_t)((const char *)text.data - typed) + i + 1,

@@ -13,7 +13,7 @@
 struct pem {
 	char *text; /* UTF-8 */
 	uint8_t *der;
-	size_t room; /* of each */
+	size_t capacity; /* of each */
 	const char *at;
 	/* Of the block that was found last. */
 	char label[48];
@@ -23,8 +23,8 @@ struct pem {
 
 static void pem_done(struct pem *pem)
 {
-	OPENSSL_clear_free(pem->text, pem->room);
-	OPENSSL_clear_free(pem->der, pem->room);
+	OPENSSL_clear_free(pem->text, pem->capacity);
+	OPENSSL_clear_free(pem->der, pem->capacity);
 	ERR_clear_error();
 }
 
@@ -38,20 +38,20 @@ static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo 
 	if (file.size == 0) {
 		return rt_errinfo_set(info, RT_E_INVAL, "it is empty");
 	}
-	pem->room = 2 * file.size + 8;
-	pem->at = pem->text = OPENSSL_zalloc(pem->room);
-	pem->der = OPENSSL_malloc(pem->room);
+	pem->capacity = 2 * file.size + 8;
+	pem->at = pem->text = OPENSSL_zalloc(pem->capacity);
+	pem->der = OPENSSL_malloc(pem->capacity);
 	if (pem->text == NULL || pem->der == NULL) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
-	const enum rt_text_order order = rt_text_order(file);
-	if (order == RT_TEXT_BYTES) {
+	const enum rt_text_encoding order = rt_text_encoding(file);
+	if (order == RT_TEXT_NOT_UTF16) {
 		memcpy(pem->text, file.data, file.size);
 		return RT_OK;
 	}
 	char *to = pem->text;
 	for (size_t size = 1; size > 0; to += size) {
-		size = rt_text_take(&file, order, to);
+		size = rt_text_utf16_next(&file, order, to);
 	}
 	return RT_OK;
 }
@@ -59,7 +59,7 @@ static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo 
 /* Not strstr, which some sanitizers make measure the whole rest of the text each time. */
 static const char *pem_find(const struct pem *pem, const char *from, const char *what)
 {
-	return memmem(from, pem->room - (size_t)(from - pem->text), what, strlen(what));
+	return memmem(from, pem->capacity - (size_t)(from - pem->text), what, strlen(what));
 }
 
 /* RT_E_NOTFOUND: there is no further block. */
@@ -104,14 +104,14 @@ static bool pem_is(const struct pem *pem, const char *ending)
 /* Bytes in pem->der; 0: the block is not base64. Line ends may be written \n, as in JSON. */
 static long pem_decode(struct pem *pem)
 {
-	uint8_t *digits = pem->der + pem->room - pem->body.size;
+	uint8_t *digits = pem->der + pem->capacity - pem->body.size;
 	size_t count = 0;
 	long size = 0;
 	for (size_t i = 0; i < pem->body.size;) {
 		const struct rt_bytes rest = rt_bytes_of(pem->body.data + i, pem->body.size - i);
 		const bool escape = rest.size > 1 && rest.data[0] == '\\' &&
 				    (rest.data[1] == 'n' || rest.data[1] == 'r');
-		const size_t blank = escape ? 2 : rt_text_blank(rest);
+		const size_t blank = escape ? 2 : rt_text_space_size(rest);
 		if (blank == 0) {
 			digits[count++] = rest.data[0];
 		}

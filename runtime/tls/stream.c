@@ -73,14 +73,14 @@ static bool stream_keep(struct rt_tls_stream *stream, const uint8_t *data, size_
 {
 	const size_t needed = stream->unsent_to + size;
 	if (stream->unsent == NULL || needed > stream->unsent_room) {
-		const size_t room =
+		const size_t capacity =
 			needed + (stream->gathering ? TURN_BYTES - RECORD_BYTES + 256 : 0);
-		uint8_t *larger = needed <= UNSENT_BYTES ? realloc(stream->unsent, room) : NULL;
+		uint8_t *larger = needed <= UNSENT_BYTES ? realloc(stream->unsent, capacity) : NULL;
 		if (larger == NULL) {
 			return false;
 		}
 		stream->unsent = larger;
-		stream->unsent_room = room;
+		stream->unsent_room = capacity;
 	}
 	memcpy(stream->unsent + stream->unsent_to, data, size);
 	stream->unsent_to = needed;
@@ -118,7 +118,7 @@ static void stream_look_at_first(struct rt_tls_stream *stream, const uint8_t *by
 }
 
 /* The end of the socket is "not now" to OpenSSL too: it would refuse to write after it. */
-static int stream_bio_read(BIO *bio, char *into, int room)
+static int stream_bio_read(BIO *bio, char *into, int capacity)
 {
 	struct rt_tls_stream *stream = BIO_get_data(bio);
 	BIO_set_retry_read(bio);
@@ -127,9 +127,9 @@ static int stream_bio_read(BIO *bio, char *into, int room)
 	}
 	ssize_t got;
 	do {
-		got = recv(stream->fd, into, (size_t)room, MSG_DONTWAIT);
+		got = recv(stream->fd, into, (size_t)capacity, MSG_DONTWAIT);
 	} while (got < 0 && errno == EINTR);
-	stream->drained = got < room;
+	stream->drained = got < capacity;
 	if (got <= 0) {
 		stream->hung_up = got == 0 || errno != EAGAIN;
 		stream->receive_error = got < 0 && stream->hung_up ? errno : 0;
@@ -355,7 +355,7 @@ int rt_tls_handshake(struct rt_tls_stream *stream)
 	return 1;
 }
 
-ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room)
+ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t capacity)
 {
 	const int shaken = rt_tls_handshake(stream);
 	if (shaken == 0) {
@@ -365,12 +365,12 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room)
 		stream->has_input = false;
 		return -1;
 	}
-	stream_begin(stream, room + RECORD_BYTES);
+	stream_begin(stream, capacity + RECORD_BYTES);
 	size_t size = 0;
 	int result = 1;
-	while (size < room && result == 1) {
+	while (size < capacity && result == 1) {
 		size_t got = 0;
-		result = SSL_read_ex(stream->ssl, into + size, room - size, &got);
+		result = SSL_read_ex(stream->ssl, into + size, capacity - size, &got);
 		size += result == 1 ? got : 0;
 		/* Asking again would only make OpenSSL allocate a buffer and free it. */
 		if (result == 1 && stream->drained && SSL_has_pending(stream->ssl) == 0) {

@@ -65,7 +65,7 @@ void rt_tls_close(struct rt_tls_stream *stream);
 /* All three: 0 is "not now", below 0 the end. handshake: 1 when it is done. A write may take a part;
  * the next one begins with the bytes that were not taken, wherever they are by then. */
 int rt_tls_handshake(struct rt_tls_stream *stream);
-ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t room);
+ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t capacity);
 ssize_t rt_tls_write(struct rt_tls_stream *stream, struct rt_bytes bytes);
 /* After "not now": it waits for the socket to take bytes. Else it waits for some to come. */
 bool rt_tls_wants_write(const struct rt_tls_stream *stream);

@@ -114,7 +114,7 @@ void sh_last_words_connected(void)
 void sh_last_words_open(const char *dir, uint64_t instance)
 {
 	uint8_t notes[LIST_AT + LIST_BYTES];
-	rt_builds_read();
+	rt_build_ids_load();
 	snprintf(words.path, sizeof(words.path), "%s/crashes", dir);
 	words.instance = instance;
 	(void)sem_init(&words.wake, 0, 0);

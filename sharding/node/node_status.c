@@ -40,7 +40,7 @@ static void add_store(struct pr_text *text, const struct sh_node *node)
 	NUMBER(text, "syncs", stats.syncs);
 	NUMBER(text, "syncNs", stats.sync_times.sum_ns);
 	pr_text_str(text, "\"syncSteps\":[");
-	for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
+	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
 		pr_text_str(text, i == 0 ? "" : ",");
 		pr_text_number(text, stats.sync_times.steps[i]);
 	}

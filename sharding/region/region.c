@@ -80,7 +80,7 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	sh_serve_open(group);
 	for (uint32_t i = 0; i < 2; i++) { /* It counts until the log shows an older one. */
 		const uint32_t name[2] = {shard, i};
-		group->shard.secret[i] = rt_hash_secret(options->secret, name, sizeof(name));
+		group->shard.secret[i] = rt_hash_keyed(options->secret, name, sizeof(name));
 	}
 	struct sh_replica_options replica = {.shard = shard,
 		.raft = {.node = options->node,

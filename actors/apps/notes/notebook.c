@@ -56,7 +56,7 @@ static const char *notebook_key_of(const struct note *note, enum key key)
 
 static struct note *notebook_find(const struct notebook *book, enum key key, const char *text)
 {
-	uint64_t hash = rt_hash_secret(book->secret, text, strlen(text));
+	uint64_t hash = rt_hash_keyed(book->secret, text, strlen(text));
 	struct note *note = book->cap == 0 ? NULL : book->buckets[key][hash & (book->cap - 1)];
 	while (note != NULL &&
 		(note->hash[key] != hash || strcmp(notebook_key_of(note, key), text) != 0)) {
@@ -106,8 +106,8 @@ static void notebook_add(
 	if (book->count == book->cap) {
 		notebook_grow(book);
 	}
-	note->hash[ID] = rt_hash_secret(book->secret, id, id_size - 1);
-	note->hash[SUBJECT] = rt_hash_secret(book->secret, subject, subject_size - 1);
+	note->hash[ID] = rt_hash_keyed(book->secret, id, id_size - 1);
+	note->hash[SUBJECT] = rt_hash_keyed(book->secret, subject, subject_size - 1);
 	note->place = book->count;
 	book->notes[book->count++] = note;
 	link_note(book, note);

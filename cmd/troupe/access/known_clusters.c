@@ -31,13 +31,13 @@ static const char *known_address(const char *url)
 /* What follows the address, if the line begins with it; else NULL. */
 static const char *known_behind(char *line, const char *address)
 {
-	const struct rt_bytes bare = rt_text_trim(rt_text_body(rt_bytes_str(line)));
+	const struct rt_bytes bare = rt_text_trim(rt_text_strip_bom(rt_bytes_str(line)));
 	const size_t size = strlen(address);
 	char *at = line + (bare.data - (const uint8_t *)line);
 	at[bare.size] = '\0';
 	at += strncasecmp(at, "tls+tcp://", 10) == 0 ? 10 : 0;
 	if (strncasecmp(at, address, size) != 0 ||
-		(at[size] != '\0' && rt_text_blank(rt_bytes_str(at + size)) == 0)) {
+		(at[size] != '\0' && rt_text_space_size(rt_bytes_str(at + size)) == 0)) {
 		return NULL;
 	}
 	at[strcspn(at, "#")] = '\0';
@@ -59,7 +59,7 @@ rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo 
 	for (uint32_t number = 1; known->line == 0 && getline(&line, &capacity, file) > 0;
 		number++) {
 		const char *typed = known_behind(line, known_address(url));
-		if (rt_text_order(rt_bytes_str(line)) != RT_TEXT_BYTES) {
+		if (rt_text_encoding(rt_bytes_str(line)) != RT_TEXT_NOT_UTF16) {
 			known->line = number;
 			err = rt_errinfo_set(info, RT_E_INVAL, "it was saved as UTF-16, not UTF-8");
 		} else if (typed != NULL) {

@@ -96,11 +96,11 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 	double number = 0;
 	rt_err err = tr_number_parse(&rest, &number, &info);
 	if (err == RT_OK && strcmp(flag, "rate") == 0) {
-		(void)rt_words_skip(&rest, "/s");
+		(void)rt_scan_word(&rest, "/s");
 	}
 	if (err == RT_OK && (rest.size > 0 || number < 1 || number > UINT32_MAX ||
 				    number != (double)(uint32_t)number)) {
-		err = rt_words_expected("a whole number from 1", rt_bytes_str(text), &info);
+		err = rt_scan_expected("a whole number from 1", rt_bytes_str(text), &info);
 	}
 	if (err != RT_OK) {
 		fprintf(stderr, "troupe: --%s: %s\n", flag, info.text);
@@ -161,7 +161,7 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 	struct rt_bytes word = pr_url_bare(rt_bytes_str(text));
 	const uint64_t now_ms = rt_clock_wall_ms();
 	uint64_t at_ms = 0;
-	if (rt_words_skip(&word, "never") && word.size == 0) {
+	if (rt_scan_word(&word, "never") && word.size == 0) {
 		return true;
 	}
 	if (tr_date_parse(text, &at_ms)) {

@@ -42,7 +42,7 @@ static rt_err compare_take(struct rt_bytes *text, json_t *results, struct rt_err
 {
 	if (text->size > 8 && memcmp(text->data, "troupe: ", 8) == 0) {
 		const uint8_t *end = memchr(text->data, '\n', text->size);
-		*text = rt_words_behind(
+		*text = rt_scan_advance(
 			*text, end != NULL ? (size_t)(end - text->data) : text->size);
 		return RT_OK;
 	}
@@ -62,10 +62,10 @@ static rt_err compare_take(struct rt_bytes *text, json_t *results, struct rt_err
 	json_decref(value);
 	for (size_t i = first; i < json_array_size(results); i++) {
 		if (!compare_is_result(json_array_get(results, i))) {
-			return rt_words_expected("a result, with perSecond and p50Us", *text, info);
+			return rt_scan_expected("a result, with perSecond and p50Us", *text, info);
 		}
 	}
-	*text = rt_words_behind(*text, used);
+	*text = rt_scan_advance(*text, used);
 	return RT_OK;
 }
 
@@ -87,12 +87,12 @@ static rt_err compare_take_all(struct rt_bytes all, json_t *results, struct rt_e
 rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 {
 	char *buffer = NULL;
-	if (rt_text_order(text) != RT_TEXT_BYTES) {
+	if (rt_text_encoding(text) != RT_TEXT_NOT_UTF16) {
 		buffer = RT_MUST(malloc(PR_JSON_ROOM(text)));
 		text = pr_json_from_utf16(text, buffer);
 	}
 	json_t *results = RT_MUST(json_array());
-	rt_err err = compare_take_all(rt_text_body(text), results, info);
+	rt_err err = compare_take_all(rt_text_strip_bom(text), results, info);
 	free(buffer);
 	if (err != RT_OK) {
 		json_decref(results);

@@ -9,9 +9,9 @@ static rt_err keys_read_share(struct rt_bytes *text, double *out, struct rt_erri
 {
 	const struct rt_bytes all = *text;
 	double percent = 0;
-	if (tr_number_parse(text, &percent, NULL) != RT_OK || !rt_words_skip(text, "%") ||
+	if (tr_number_parse(text, &percent, NULL) != RT_OK || !rt_scan_word(text, "%") ||
 		percent <= 0 || percent > 100) {
-		return rt_words_expected("a share above 0% and up to 100%", all, info);
+		return rt_scan_expected("a share above 0% and up to 100%", all, info);
 	}
 	*out = percent / 100;
 	return RT_OK;
@@ -24,11 +24,11 @@ static rt_err keys_read_more(struct rt_bytes *text, struct tr_keys *out, struct 
 		RT_TRY(tr_number_parse(text, &out->exponent, info));
 		return out->exponent > 0 && out->exponent <= 10
 			       ? RT_OK
-			       : rt_words_expected("an exponent above 0 and up to 10", all, info);
+			       : rt_scan_expected("an exponent above 0 and up to 10", all, info);
 	}
 	RT_TRY(keys_read_share(text, &out->hot_entities, info));
-	if (!rt_words_skip(text, ":")) {
-		return rt_words_expected("shares of entities and of calls: 10%:90%", all, info);
+	if (!rt_scan_word(text, ":")) {
+		return rt_scan_expected("shares of entities and of calls: 10%:90%", all, info);
 	}
 	return keys_read_share(text, &out->hot_calls, info);
 }
@@ -36,17 +36,17 @@ static rt_err keys_read_more(struct rt_bytes *text, struct tr_keys *out, struct 
 rt_err tr_keys_read(struct rt_bytes text, struct tr_keys *out, struct rt_errinfo *info)
 {
 	*out = (struct tr_keys){.exponent = 0.99, .hot_entities = 0.1, .hot_calls = 0.9};
-	if (rt_words_skip(&text, "sequential")) {
+	if (rt_scan_word(&text, "sequential")) {
 		out->kind = TR_KEYS_SEQUENTIAL;
-	} else if (rt_words_skip(&text, "zipf") || rt_words_skip(&text, "zipfian")) {
+	} else if (rt_scan_word(&text, "zipf") || rt_scan_word(&text, "zipfian")) {
 		out->kind = TR_KEYS_ZIPF;
-	} else if (rt_words_skip(&text, "hot") || rt_words_skip(&text, "hotspot")) {
+	} else if (rt_scan_word(&text, "hot") || rt_scan_word(&text, "hotspot")) {
 		out->kind = TR_KEYS_HOT;
-	} else if (!rt_words_skip(&text, "uniform")) {
-		return rt_words_expected(
+	} else if (!rt_scan_word(&text, "uniform")) {
+		return rt_scan_expected(
 			"uniform, sequential, zipf[:EXPONENT] or hot[:10%:90%]", text, info);
 	}
-	if (out->kind >= TR_KEYS_ZIPF && rt_words_skip(&text, ":")) {
+	if (out->kind >= TR_KEYS_ZIPF && rt_scan_word(&text, ":")) {
 		RT_TRY(keys_read_more(&text, out, info));
 	}
 	return tr_number_expect_end(text, info);

@@ -17,11 +17,11 @@ static rt_err mix_take_weight(struct rt_bytes *text, double *out, struct rt_erri
 			memchr("0123456789.,_", text->data[number.size], 13) != NULL) {
 			number.size++;
 		}
-		*text = rt_words_behind(*text, number.size);
+		*text = rt_scan_advance(*text, number.size);
 		RT_TRY(tr_number_parse(&number, out, info));
 		RT_TRY(tr_number_expect_end(number, info));
-		(void)rt_words_skip(text, "%");
-		(void)rt_words_skip(text, ":");
+		(void)rt_scan_word(text, "%");
+		(void)rt_scan_word(text, ":");
 	}
 	return RT_OK;
 }
@@ -40,14 +40,14 @@ static rt_err mix_take_name(struct rt_bytes *text, char *out, size_t room, struc
 {
 	size_t size = mix_name_size(*text);
 	if (size == 0 || text->data[0] == '-') {
-		return rt_words_expected("[WEIGHT] [TYPE/]NAME [JSON]", *text, info);
+		return rt_scan_expected("[WEIGHT] [TYPE/]NAME [JSON]", *text, info);
 	}
 	if (size >= room) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "a name of %zu bytes, at most %zu", size, room - 1);
 	}
 	*(char *)mempcpy(out, text->data, size) = '\0';
-	*text = rt_words_behind(*text, size);
+	*text = rt_scan_advance(*text, size);
 	return RT_OK;
 }
 
@@ -63,14 +63,14 @@ rt_err tr_operations_add(struct tr_operations *operations, enum troupe_kind kind
 	size_t size = mix_name_size(text);
 	if (size < text.size && text.data[size] == '/') {
 		RT_TRY(mix_take_name(&text, operation->type, sizeof(operation->type), info));
-		text = rt_words_behind(text, 1);
+		text = rt_scan_advance(text, 1);
 	}
 	RT_TRY(mix_take_name(&text, operation->name, sizeof(operation->name), info));
 	if (text.size > 2 && text.data[0] == '\'' && text.data[text.size - 1] == '\'') {
 		text = rt_bytes_of(text.data + 1, text.size - 2); /* as behind troupe send */
 	}
 	if (text.size > 0 && text.data[0] != '{') {
-		return rt_words_expected("a JSON object behind the name", text, info);
+		return rt_scan_expected("a JSON object behind the name", text, info);
 	}
 	return tr_template_read(text, &operation->payload, info);
 }

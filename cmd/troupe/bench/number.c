@@ -6,7 +6,7 @@
 
 rt_err tr_number_expect_end(struct rt_bytes text, struct rt_errinfo *info)
 {
-	return text.size == 0 ? RT_OK : rt_words_expected("nothing more", text, info);
+	return text.size == 0 ? RT_OK : rt_scan_expected("nothing more", text, info);
 }
 
 static int number_at(struct rt_bytes text, size_t at)
@@ -55,20 +55,20 @@ rt_err tr_number_parse(struct rt_bytes *text, double *out, struct rt_errinfo *in
 	const struct rt_bytes all = *text;
 	size_t size = number_decimal(all, out), whole = number_digits(all, 0);
 	if (size == 0) {
-		return rt_words_expected("a number", all, info);
+		return rt_scan_expected("a number", all, info);
 	}
 	int power = 0;
-	*text = rt_words_behind(all, size);
+	*text = rt_scan_advance(all, size);
 	if (tolower(number_at(all, size)) == 'e' && number_digits(all, size + 1) == 1) {
 		power = all.data[size + 1] - '0';
-		*text = rt_words_behind(all, size + 2);
-	} else if (rt_words_skip(text, "k")) {
+		*text = rt_scan_advance(all, size + 2);
+	} else if (rt_scan_word(text, "k")) {
 		power = 3;
-	} else if (number_at(*text, 0) == 'M' && rt_words_skip(text, "M")) {
+	} else if (number_at(*text, 0) == 'M' && rt_scan_word(text, "M")) {
 		power = 6;
 	} else if (whole > 0 && whole <= 3 && size == whole + 4 && all.data[whole] == '.' &&
 		   all.data[0] != '0') {
-		return rt_words_expected(
+		return rt_scan_expected(
 			"thousands without a point, or other than three decimals", all, info);
 	}
 	for (; power > 0; power--) {

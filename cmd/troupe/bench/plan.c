@@ -71,7 +71,7 @@ static rt_err plan_whole(
 		char what[80];
 		snprintf(what, sizeof(what), "a whole number, %.0f to %.0f", (double)least,
 			(double)most);
-		return rt_words_expected(what, text, info);
+		return rt_scan_expected(what, text, info);
 	}
 	*out = (uint64_t)round(number);
 	return RT_OK;
@@ -94,17 +94,17 @@ static rt_err plan_level(
 {
 	const struct rt_bytes all = *text;
 	RT_TRY(tr_number_parse(text, out, info));
-	if (rt_words_skip(text, "/")) {
+	if (rt_scan_word(text, "/")) {
 		*out_is_rate = true;
-		if (rt_words_skip(text, "m") || rt_words_skip(text, "min")) {
+		if (rt_scan_word(text, "m") || rt_scan_word(text, "min")) {
 			*out /= 60;
-		} else if (rt_words_skip(text, "h")) {
+		} else if (rt_scan_word(text, "h")) {
 			*out /= 3600;
-		} else if (!rt_words_skip(text, "s") && !rt_words_skip(text, "sec")) {
-			return rt_words_expected("a rate in /s, /min or /h", all, info);
+		} else if (!rt_scan_word(text, "s") && !rt_scan_word(text, "sec")) {
+			return rt_scan_expected("a rate in /s, /min or /h", all, info);
 		}
 	}
-	return *out <= RATE_MAX ? RT_OK : rt_words_expected("at most 10000000/s", all, info);
+	return *out <= RATE_MAX ? RT_OK : rt_scan_expected("at most 10000000/s", all, info);
 }
 
 static rt_err plan_rate(struct draft *draft, struct rt_bytes text, struct rt_errinfo *info)
@@ -112,9 +112,8 @@ static rt_err plan_rate(struct draft *draft, struct rt_bytes text, struct rt_err
 	struct rt_bytes rest = text;
 	bool is_rate = false;
 	RT_TRY(plan_level(&rest, &draft->rate, &is_rate, info));
-	return rest.size == 0
-		       ? RT_OK
-		       : rt_words_expected("a rate such as 2500, 2.5k or 90/min", text, info);
+	return rest.size == 0 ? RT_OK
+			      : rt_scan_expected("a rate such as 2500, 2.5k or 90/min", text, info);
 }
 
 static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_errinfo *info)
@@ -131,28 +130,28 @@ static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_e
 		}
 		const uint8_t *colon = memchr(stage.data, ':', stage.size);
 		if (colon == NULL) {
-			return rt_words_expected("TIME:CALLERS or TIME:RATE/s", stage, info);
+			return rt_scan_expected("TIME:CALLERS or TIME:RATE/s", stage, info);
 		}
 		const size_t size = (size_t)(colon - stage.data);
 		RT_TRY(plan_time(rt_bytes_of(stage.data, size), true, &duration_ns, info));
-		text = rt_words_behind(stage, size + 1);
+		text = rt_scan_advance(stage, size + 1);
 		RT_TRY(plan_level(&text, &level, &draft->stages_of_rates, info));
 		tr_stages_add(&draft->stages, duration_ns, 0, level);
-	} while ((rt_words_skip(&text, ",") || rt_words_skip(&text, ";")) && text.size > 0);
-	return text.size == 0 ? RT_OK : rt_words_expected("a comma between stages", text, info);
+	} while ((rt_scan_word(&text, ",") || rt_scan_word(&text, ";")) && text.size > 0);
+	return text.size == 0 ? RT_OK : rt_scan_expected("a comma between stages", text, info);
 }
 
 static rt_err plan_either(
 	struct rt_bytes text, const char *no, const char *yes, bool *out, struct rt_errinfo *info)
 {
 	struct rt_bytes rest = text;
-	*out = rt_words_skip(&rest, yes);
-	if ((*out || rt_words_skip(&rest, no)) && rest.size == 0) {
+	*out = rt_scan_word(&rest, yes);
+	if ((*out || rt_scan_word(&rest, no)) && rest.size == 0) {
 		return RT_OK;
 	}
 	char what[40];
 	snprintf(what, sizeof(what), "%s or %s", no, yes);
-	return rt_words_expected(what, text, info);
+	return rt_scan_expected(what, text, info);
 }
 
 static rt_err plan_text(struct rt_bytes text, char *out, size_t capacity, struct rt_errinfo *info)
@@ -179,7 +178,7 @@ static rt_err plan_operation(
 		operations, setting == SET_QUERY ? TROUPE_QUERY : TROUPE_COMMAND, text, info));
 	return !setup || operations->at[operations->count - 1].weight == 1
 		       ? RT_OK
-		       : rt_words_expected("no weight: it goes to each entity once", text, info);
+		       : rt_scan_expected("no weight: it goes to each entity once", text, info);
 }
 
 static rt_err plan_value(

@@ -151,7 +151,7 @@ static bool template_integer(struct rt_bytes *text, int64_t *out)
 	errno = 0;
 	*out = strtoll(copy, &end, 10);
 	bool good = end > copy && errno == 0 && (size_t)(end - copy) <= NUMBER_BYTES;
-	*text = rt_words_behind(*text, (size_t)(end - copy));
+	*text = rt_scan_advance(*text, (size_t)(end - copy));
 	return good;
 }
 
@@ -163,7 +163,7 @@ static bool template_is_named(struct rt_bytes text, struct tr_piece *out)
 		[PIECE_NUMBER] = "n",
 		[PIECE_UUID] = "uuid"};
 	for (out->kind = PIECE_ID; out->kind <= PIECE_UUID; out->kind++) {
-		if (rt_words_skip(&text, names[out->kind])) {
+		if (rt_scan_word(&text, names[out->kind])) {
 			return text.size == 0;
 		}
 	}
@@ -186,12 +186,12 @@ static rt_err template_placeholder(
 	}
 	int64_t most = 0;
 	bool good = false;
-	if (rt_words_skip(&text, "text")) {
+	if (rt_scan_word(&text, "text")) {
 		good = template_integer(&text, &most) && most > 0 && most <= INT32_MAX;
 		out->kind = PIECE_LETTERS;
 		out->count = (uint64_t)most;
 	} else {
-		good = template_integer(&text, &out->least) && rt_words_skip(&text, "..") &&
+		good = template_integer(&text, &out->least) && rt_scan_word(&text, "..") &&
 		       template_integer(&text, &most) && out->least <= most;
 		out->kind = PIECE_RANGE;
 		out->count = (uint64_t)most - (uint64_t)out->least + 1;
@@ -199,9 +199,8 @@ static rt_err template_placeholder(
 	if (good && text.size == 0) {
 		return RT_OK;
 	}
-	return rt_words_expected(
-		"in {{ }} id, key, other, n, uuid, LEAST..MOST, text LENGTH or A|B", out->text,
-		info);
+	return rt_scan_expected("in {{ }} id, key, other, n, uuid, LEAST..MOST, text LENGTH or A|B",
+		out->text, info);
 }
 
 static size_t template_size_max(const struct tr_piece *piece)
@@ -229,11 +228,11 @@ static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct 
 	if (size == 0) {
 		const uint8_t *close = memmem(text->data, text->size, "}}", 2);
 		if (close == NULL) {
-			return rt_words_expected("}} behind a placeholder", *text, info);
+			return rt_scan_expected("}} behind a placeholder", *text, info);
 		}
 		size = (size_t)(close - text->data);
 		RT_TRY(template_placeholder(
-			rt_words_behind(rt_bytes_of(text->data, size), 2), out, info));
+			rt_scan_advance(rt_bytes_of(text->data, size), 2), out, info));
 		size += 2;
 	}
 	*text = rt_bytes_of(text->data + size, text->size - size);
@@ -244,7 +243,7 @@ static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct 
 static bool template_names_blank(const char *complaint)
 {
 	const char *quote = strstr(complaint, "near '");
-	return quote != NULL && rt_text_blank(rt_bytes_str(quote + strlen("near '"))) > 1;
+	return quote != NULL && rt_text_space_size(rt_bytes_str(quote + strlen("near '"))) > 1;
 }
 
 /* Fills it as often as it takes for every choice to stand there once. */
@@ -273,7 +272,7 @@ static rt_err template_check(
 				template_names_blank(error.text)
 					? "with plain blanks, not no-break ones"
 					: error.text);
-			return rt_words_expected(
+			return rt_scan_expected(
 				what, rt_bytes_of(buffer, (size_t)(at - buffer)), info);
 		}
 	}

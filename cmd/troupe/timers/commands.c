@@ -186,10 +186,10 @@ static bool schedule_read_payload(struct tr_timer_rpc *rpc, const char *word)
 		return false;
 	}
 	char *buffer = RT_MUST(malloc(PR_JSON_ROOM(read)));
-	if (rt_text_order(read) != RT_TEXT_BYTES) {
+	if (rt_text_encoding(read) != RT_TEXT_NOT_UTF16) {
 		text = pr_json_from_utf16(read, buffer);
 	}
-	text = rt_text_trim(rt_text_body(text));
+	text = rt_text_trim(rt_text_strip_bom(text));
 	rpc->fields.payload = RT_MUST(rt_arena_copy(&rpc->words, text.data, text.size));
 	size_t size = strlen(rpc->fields.payload);
 	if (size < text.size) {

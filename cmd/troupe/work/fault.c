@@ -105,11 +105,11 @@ void tr_fault_end(void)
 static void fault_report(bool hangs)
 {
 	(void)alarm(LAST_SECONDS);
-	fault.key = tr_fault_key(rt_bytes_of(fault.text.data, fault.text.size), rt_doing.whose,
-			    rt_doing.with) ^
-		    rt_hash_mix((uintptr_t)rt_doing.what);
-	rt_crash_add_doing(&fault.text, rt_doing);
-	rt_crash_done();
+	fault.key = tr_fault_key(rt_bytes_of(fault.text.data, fault.text.size),
+			    rt_crash_context.whose, rt_crash_context.with) ^
+		    rt_hash_mix((uintptr_t)rt_crash_context.what);
+	rt_crash_add_context(&fault.text, rt_crash_context);
+	rt_crash_leave();
 	fault.tracing = true;
 	fault.frame_count = backtrace(fault.frames, FRAMES);
 	fault.tracing = false;
@@ -129,7 +129,7 @@ static void fault_signalled(int number)
 	if (tr_fault_text() != NULL) {
 		tr_fault_end();
 	}
-	if (rt_doing.what != NULL) {
+	if (rt_crash_context.what != NULL) {
 		rt_crash_add_number(&fault.text, "ended by signal ", (uint64_t)number);
 		fault_report(false);
 	}
@@ -140,7 +140,7 @@ static void fault_signalled(int number)
 static void fault_ticked(int number)
 {
 	(void)number;
-	if (rt_doing.what != NULL && fault.text.size == 0 && ++fault.ticks == TICKS - 1) {
+	if (rt_crash_context.what != NULL && fault.text.size == 0 && ++fault.ticks == TICKS - 1) {
 		rt_crash_add(&fault.text, "ran out of --patience", (struct rt_bytes){0});
 		fault_report(true);
 	}
@@ -148,7 +148,7 @@ static void fault_ticked(int number)
 
 static void fault_exited(void)
 {
-	if (rt_doing.what != NULL) {
+	if (rt_crash_context.what != NULL) {
 		rt_crash_add(&fault.text, "ended by exit()", (struct rt_bytes){0});
 		fault_report(false);
 	}
@@ -173,7 +173,7 @@ void tr_fault_watch(uint32_t turn_timeout_ms, void (*failed)(void))
 		.sa_handler = fault_signalled, .sa_flags = SA_ONSTACK | SA_NODEFER | SA_RESTART};
 	sigemptyset(&action.sa_mask);
 	fault.failed = failed;
-	rt_crash_thread();
+	rt_crash_prepare_thread();
 	(void)backtrace(fault.frames, 1); /* Its first call loads a library. */
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
 		(void)sigaction(ends[i], &action, NULL);

@@ -31,8 +31,8 @@ void tr_fault_log(uint64_t key, const char *module, const char *text);
 /* A key for faults of this kind in that function or message of the entity's type. */
 uint64_t tr_fault_key(struct rt_bytes kind, struct rt_bytes entity, struct rt_bytes name);
 
-/* From now on `failed` is called, from a signal handler, when code between rt_crash_doing and
- * rt_crash_done fails or uses up most of the patience. It must not return. */
+/* From now on `failed` is called, from a signal handler, when code between rt_crash_enter and
+ * rt_crash_leave fails or uses up most of the patience. It must not return. */
 void tr_fault_watch(uint32_t turn_timeout_ms, void (*failed)(void));
 /* The time for a function begins anew. */
 void tr_fault_reset_timer(void);

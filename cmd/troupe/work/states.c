@@ -125,9 +125,9 @@ void tr_states_drop(struct tr_states *states, struct tr_state *state)
 	if (aggregate->done != NULL) {
 		size_t *last = ac_memory_account(NULL);
 		tr_fault_reset_timer();
-		rt_crash_doing("done", state->entity, (struct rt_bytes){0});
+		rt_crash_enter("done", state->entity, (struct rt_bytes){0});
 		aggregate->done(state->data);
-		rt_crash_done();
+		rt_crash_leave();
 		ac_memory_account(last);
 	}
 	if (state->droppable) {

@@ -75,19 +75,19 @@ static bool turn_split(struct rt_bytes message, struct pr_field *fields, uint32_
 
 static void turn_witness(struct rt_crash_text *text)
 {
-	rt_crash_add(text, " of ", rt_doing.whose);
-	rt_crash_add(text, rt_doing.with.size > 0 ? ", " : "", rt_doing.with);
+	rt_crash_add(text, " of ", rt_crash_context.whose);
+	rt_crash_add(text, rt_crash_context.with.size > 0 ? ", " : "", rt_crash_context.with);
 	if (at_hand->stage == STAGE_ASK && at_hand->command_id.size > 0) {
 		rt_crash_add_id(text, ", command id ", at_hand->command_id);
 	}
 }
 
-/* A function of the module is called next; rt_crash_done says that it has returned. */
+/* A function of the module is called next; rt_crash_leave says that it has returned. */
 static void turn_enter(const struct turn *turn, const char *function, struct rt_bytes with)
 {
 	tr_fault_reset_timer();
-	rt_crash_doing(function, turn->state->entity, with);
-	rt_doing.witness = turn_witness;
+	rt_crash_enter(function, turn->state->entity, with);
+	rt_crash_context.witness = turn_witness;
 }
 
 /* Texts of a module may be cut within a character, or be no UTF-8 at all. */
@@ -129,7 +129,7 @@ static bool turn_restore(struct turn *turn)
 		aggregate->snapshot, &turn->turns->codec.allocator, turn->at[TURN_SNAPSHOT].bytes);
 	turn_enter(turn, "restore", (struct rt_bytes){0});
 	bool good = message != NULL && aggregate->restore(turn->state->data, message);
-	rt_crash_done();
+	rt_crash_leave();
 	rt_arena_reset(&turn->turns->codec.arena);
 	return good;
 }
@@ -160,7 +160,7 @@ static bool turn_open(struct turn *turn)
 	if (turn->aggregate->init != NULL) {
 		turn_enter(turn, "init", (struct rt_bytes){0});
 		turn->aggregate->init(turn->state->data, turn->state->id);
-		rt_crash_done();
+		rt_crash_leave();
 	}
 	turn->state->seq = seq;
 	return seq == 0 || turn_restore(turn);
@@ -186,7 +186,7 @@ static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct 
 			"event %" PRIu64 " (%.*s) contradicts the state", event.seq,
 			(int)stored.manifest.size, (const char *)stored.manifest.data);
 	}
-	rt_crash_done();
+	rt_crash_leave();
 	rt_arena_reset(&turn->turns->codec.arena);
 	return err;
 }
@@ -278,7 +278,7 @@ static const char *turn_apply(
 		turn_enter(turn, "tags", command);
 		aggregate->tags(&event, tags);
 	}
-	rt_crash_done();
+	rt_crash_leave();
 	if (!good) {
 		return "evolve contradicts an event that decide emitted";
 	}
@@ -315,7 +315,7 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 	ac_out_begin(out, turn->aggregate);
 	turn_enter(turn, "decide", name);
 	bool accepted = turn->aggregate->decide(turn->state->data, &command, out);
-	rt_crash_done();
+	rt_crash_leave();
 	const char *defect = turn_reply(turn, accepted);
 	if (defect == NULL && out->plans_size > 0 && turn->turns->drops_timers) {
 		turn_fail(turn, TROUPE_INTERNAL, TOO_OLD);
@@ -347,7 +347,7 @@ static const char *turn_query(struct turn *turn, const struct turn_ask *ask)
 	ac_out_begin(out, turn->aggregate);
 	turn_enter(turn, "answer", ask->at[ASK_NAME].bytes);
 	bool good = turn->aggregate->answer(turn->state->data, (uint32_t)index, message, out);
-	rt_crash_done();
+	rt_crash_leave();
 	return turn_reply(turn, good);
 }
 
@@ -357,7 +357,7 @@ static const char *turn_save(struct turn *turn, struct rt_bytes *out_state)
 	ac_out_begin_state(out, turn->aggregate);
 	turn_enter(turn, "save", (struct rt_bytes){0});
 	turn->aggregate->save(turn->state->data, out);
-	rt_crash_done();
+	rt_crash_leave();
 	if (!out->has_reply || out->defect[0] != '\0') {
 		return out->defect[0] != '\0' ? out->defect : "save replied nothing";
 	}

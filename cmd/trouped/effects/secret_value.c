@@ -31,7 +31,7 @@ static const char *value_check_characters(const char *value)
 		return "the header is not UTF-8; save the file as UTF-8";
 	}
 	for (const char *at = value; *at != '\0'; at++) {
-		hidden = hidden || rt_text_blank(rt_bytes_of(at, strnlen(at, 3))) > 1;
+		hidden = hidden || rt_text_space_size(rt_bytes_of(at, strnlen(at, 3))) > 1;
 	}
 	if (hidden) {
 		return "the header has a no-break space or an invisible character; type it again";

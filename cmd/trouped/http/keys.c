@@ -14,7 +14,7 @@ struct td_keys {
 uint64_t td_keys_id(const char *token, const uint8_t *command_id)
 {
 	const uint64_t key[2] = {rt_hash_word(command_id), rt_hash_word(command_id + 8)};
-	return rt_hash_secret(key, token, token != NULL ? strlen(token) : 0);
+	return rt_hash_keyed(key, token, token != NULL ? strlen(token) : 0);
 }
 
 void td_keys_note(struct td_keys **keys, uint64_t id, uint64_t content)

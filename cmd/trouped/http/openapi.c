@@ -218,9 +218,9 @@ static uint64_t missed_by(struct rt_arena *arena, const struct troupe_route *rou
 	struct troupe_http http = {.route = route, .path = path, .arena = arena};
 	const struct troupe_http_request request = {
 		.path = path, .body = body, .uuid = nobody, .keep = keep};
-	rt_crash_doing("handle", rt_bytes_str(route->path), rt_bytes_str(route->method));
+	rt_crash_enter("handle", rt_bytes_str(route->path), rt_bytes_str(route->method));
 	route->handle(&request, &http);
-	rt_crash_done();
+	rt_crash_leave();
 	bool refused = http.want == AC_EXCHANGE_RESPONSE && http.status == 400;
 	uint64_t fields = refused ? fields_of(route->body, &http.text) : 0;
 	ac_exchange_done(&http);

@@ -156,7 +156,7 @@ static void sse_show(struct td_request *request, const struct pr_event *event)
 		.tag_count = tag_count};
 	if (ac_blame_event("show", request->http.route->path, &view, NULL) == RT_OK) {
 		request->http.feed.show(&request->http, &view);
-		rt_crash_done();
+		rt_crash_leave();
 	}
 	rt_arena_reset(&codec->arena);
 }

@@ -45,16 +45,17 @@ static const struct {
 };
 
 /* Of what has come since `before`; between the ends of its step, as histogram_quantile has it. */
-static double charts_quantile_ms(
-	const struct rt_durations_read *now, const struct rt_durations_read *before, double share)
+static double charts_quantile_ms(const struct rt_latency_snapshot *now,
+	const struct rt_latency_snapshot *before, double share)
 {
 	double rank = share * (double)(now->count - before->count);
-	for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
+	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
 		double count = (double)(now->steps[i] - before->steps[i]);
 		if (count > 0 && rank <= count) {
-			double from = i == 0 ? 0 : (double)rt_duration_end_ns(i - 1);
-			double to =
-				i + 1 == RT_DURATION_STEPS ? from : (double)rt_duration_end_ns(i);
+			double from = i == 0 ? 0 : (double)rt_latency_bucket_max_ns(i - 1);
+			double to = i + 1 == RT_LATENCY_BUCKETS
+					    ? from
+					    : (double)rt_latency_bucket_max_ns(i);
 			return (from + (to - from) * rank / count) / 1e6;
 		}
 		rank -= count;

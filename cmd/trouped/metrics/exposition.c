@@ -109,12 +109,12 @@ void td_exposition_value(struct td_exposition *out, double value)
 }
 
 /* Every second step is a bucket. A whole bound is written as OpenMetrics wants it: 1.0. */
-void td_exposition_histogram(struct td_exposition *out, const struct rt_durations_read *times)
+void td_exposition_histogram(struct td_exposition *out, const struct rt_latency_snapshot *times)
 {
 	size_t own = out->labels.size;
 	uint64_t upto = 0;
-	for (uint32_t step = 0; step < RT_DURATION_STEPS; step++) {
-		uint64_t ns = rt_duration_end_ns(step);
+	for (uint32_t step = 0; step < RT_LATENCY_BUCKETS; step++) {
+		uint64_t ns = rt_latency_bucket_max_ns(step);
 		char bound[24] = "+Inf";
 		upto += times->steps[step];
 		if (step % 2 == 0) {

@@ -336,13 +336,13 @@ double td_families_most(const struct td_reading *reading, const char *name)
 	return most;
 }
 
-struct rt_durations_read td_families_syncs(const struct td_reading *reading)
+struct rt_latency_snapshot td_families_syncs(const struct td_reading *reading)
 {
 	const json_t *said = json_object_get(reading->status, "store");
 	const json_t *steps = json_object_get(said, "syncSteps");
-	struct rt_durations_read times = {
+	struct rt_latency_snapshot times = {
 		.sum_ns = (uint64_t)json_number_value(json_object_get(said, "syncNs"))};
-	for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
+	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
 		times.steps[i] = (uint64_t)json_number_value(json_array_get(steps, i));
 		times.count += times.steps[i];
 	}
@@ -470,7 +470,7 @@ void td_families_expose(const struct td_reading *reading, struct td_exposition *
 		families_expose_one(&families[i], reading->status, out);
 	}
 	if (json_object_get(reading->status, "store") != NULL) {
-		const struct rt_durations_read syncs = td_families_syncs(reading);
+		const struct rt_latency_snapshot syncs = td_families_syncs(reading);
 		td_exposition_family(
 			out, TD_HISTOGRAM, "troupe_sync_duration_seconds", "How long syncs took.");
 		td_exposition_histogram(out, &syncs);

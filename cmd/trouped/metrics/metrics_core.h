@@ -36,13 +36,13 @@ void td_exposition_family(
 /* For the next value or histogram. */
 void td_exposition_label(struct td_exposition *out, const char *name, const char *value);
 void td_exposition_value(struct td_exposition *out, double value);
-void td_exposition_histogram(struct td_exposition *out, const struct rt_durations_read *times);
+void td_exposition_histogram(struct td_exposition *out, const struct rt_latency_snapshot *times);
 /* Leaves the text with the caller. */
 void td_exposition_end(struct td_exposition *out);
 
 /* ---- tally.c ---- */
 struct td_totals {
-	struct rt_durations_read commands;
+	struct rt_latency_snapshot commands;
 	uint64_t queries; /* to entities and to views */
 	uint64_t failures;
 };
@@ -75,7 +75,7 @@ struct td_reading {
 void td_families_expose(const struct td_reading *reading, struct td_exposition *out);
 /* The greatest value of the metric with this name; NAN: it has none. */
 double td_families_most(const struct td_reading *reading, const char *name);
-struct rt_durations_read td_families_syncs(const struct td_reading *reading);
+struct rt_latency_snapshot td_families_syncs(const struct td_reading *reading);
 
 /* ---- charts.c ---- */
 #define TD_CHART_STEP_MS 10000u
@@ -88,7 +88,7 @@ struct td_charts {
 	struct td_charts_base { /* as it was when that began */
 		uint64_t at_ms;
 		struct td_totals totals;
-		struct rt_durations_read syncs;
+		struct rt_latency_snapshot syncs;
 		double cpu_s;
 	} base;
 	double values[TD_CHART_STEPS][TD_CHARTS]; /* by step, round and round; NAN: none */

@@ -29,7 +29,7 @@
 #define CELLS       (FIRST_VIEW + VIEWS)
 
 struct cell {
-	_Alignas(RT_CACHELINE) struct rt_durations times;
+	_Alignas(RT_CACHELINE) struct rt_latency times;
 	_Atomic uint64_t errors[CODES];
 };
 
@@ -43,7 +43,7 @@ struct td_sheet {
 };
 
 struct responses {
-	struct rt_durations times;
+	struct rt_latency times;
 	_Atomic uint64_t statuses[STATUSES];
 };
 
@@ -180,7 +180,7 @@ static void tally_error(struct cell *cell, uint32_t code, bool limited)
 void td_sheet_refusal(struct td_sheet *sheet, const struct pr_call *in, uint32_t code)
 {
 	struct cell *cell = tally_cell(sheet, tally_place_of(sheet, in));
-	rt_durations_add(&cell->times, 0, 1);
+	rt_latency_add(&cell->times, 0, 1);
 	tally_error(cell, code, false);
 }
 
@@ -210,7 +210,7 @@ void td_sheet_calls(
 			}
 		} while (end < count && calls[end].in.kind == in->kind &&
 			 rt_bytes_equal(calls[end].in.type, in->type));
-		rt_durations_add(&cell->times, ns, end - first);
+		rt_latency_add(&cell->times, ns, end - first);
 	}
 }
 
@@ -223,13 +223,13 @@ void td_tally_response(struct td_tally *tally, uint32_t route, int status, uint6
 		responses = RT_MUST(calloc(1, sizeof(*responses)));
 		atomic_store_explicit(place, responses, memory_order_release);
 	}
-	rt_durations_add(&responses->times, ns, 1);
+	rt_latency_add(&responses->times, ns, 1);
 	rt_count(&responses->statuses[status - STATUS_FIRST], 1);
 }
 
 /* ---- reading ---- */
 struct cell_read {
-	struct rt_durations_read times;
+	struct rt_latency_snapshot times;
 	uint64_t errors[CODES];
 };
 
@@ -251,7 +251,7 @@ static bool tally_read(const struct td_tally *tally, size_t place, struct cell_r
 			out->errors[i] +=
 				atomic_load_explicit(&cell->errors[i], memory_order_relaxed);
 		}
-		rt_durations_read(&cell->times, &out->times);
+		rt_latency_snapshot(&cell->times, &out->times);
 	}
 	return some;
 }
@@ -295,7 +295,7 @@ void td_tally_total(const struct td_tally *tally, struct td_totals *totals)
 			totals->queries += cell.times.count;
 		} else if (kind == TROUPE__KIND__KIND_COMMAND) {
 			totals->commands.count += cell.times.count;
-			for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
+			for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
 				totals->commands.steps[i] += cell.times.steps[i];
 			}
 		}
@@ -378,8 +378,8 @@ static void tally_expose_routes(
 		const struct responses *responses =
 			atomic_load_explicit(&route->responses, memory_order_acquire);
 		if (responses != NULL && part == TIMES) {
-			struct rt_durations_read times = {0};
-			rt_durations_read(&responses->times, &times);
+			struct rt_latency_snapshot times = {0};
+			rt_latency_snapshot(&responses->times, &times);
 			tally_label_route(route, out);
 			td_exposition_histogram(out, &times);
 		}

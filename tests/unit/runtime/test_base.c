@@ -34,9 +34,9 @@ static void secret_hash_is_siphash(void **state)
 	for (uint8_t i = 0; i < sizeof(text); i++) {
 		text[i] = i;
 	}
-	assert_int_equal(rt_hash_secret(secret, text, 0), UINT64_C(0x726fdb47dd0e0e31));
-	assert_int_equal(rt_hash_secret(secret, text, 8), UINT64_C(0x93f5f5799a932462));
-	assert_int_equal(rt_hash_secret(secret, text, 15), UINT64_C(0xa129ca6149be45e5));
+	assert_int_equal(rt_hash_keyed(secret, text, 0), UINT64_C(0x726fdb47dd0e0e31));
+	assert_int_equal(rt_hash_keyed(secret, text, 8), UINT64_C(0x93f5f5799a932462));
+	assert_int_equal(rt_hash_keyed(secret, text, 15), UINT64_C(0xa129ca6149be45e5));
 }
 
 static void hash_spreads_ids_over_64_shards(void **state)

@@ -50,7 +50,7 @@ static uint64_t limit_by(struct tree *tree, uint64_t (*of_groups)(const char *, 
 
 static uint64_t limit(struct tree *tree)
 {
-	return limit_by(tree, rt_memory_of_groups);
+	return limit_by(tree, rt_memory_of_cgroups);
 }
 
 static void the_least_of_a_group_and_those_above_it(void **state)
@@ -94,7 +94,7 @@ static void no_group_is_no_limit(void **state)
 	(void)state;
 	struct tree tree = make("0::/a\n");
 	assert_true(limit(&tree) == UINT64_MAX);
-	assert_true(rt_memory_of_groups("/nowhere", "/nowhere") == UINT64_MAX);
+	assert_true(rt_memory_of_cgroups("/nowhere", "/nowhere") == UINT64_MAX);
 }
 
 /* docker run --cpus 1.5; --cpus 0.5; none. */
@@ -104,15 +104,15 @@ static void processor_time_counts_in_whole_cores(void **state)
 	struct tree tree = make("0::/a/b\n");
 	put(&tree, "a/b/cpu.max", "max 100000\n");
 	put(&tree, "a/cpu.max", "150000 100000\n");
-	assert_int_equal(limit_by(&tree, rt_cores_of_groups), 2);
+	assert_int_equal(limit_by(&tree, rt_cores_of_cgroups), 2);
 	tree = make("4:cpu,cpuacct:/docker/0123\n3:cpuset:/\n");
 	put(&tree, "cpu/cpu.cfs_quota_us", "50000\n");
 	put(&tree, "cpu/cpu.cfs_period_us", "100000\n");
-	assert_int_equal(limit_by(&tree, rt_cores_of_groups), 1);
+	assert_int_equal(limit_by(&tree, rt_cores_of_cgroups), 1);
 	tree = make("4:cpu,cpuacct:/\n");
 	put(&tree, "cpu/cpu.cfs_quota_us", "-1\n");
 	put(&tree, "cpu/cpu.cfs_period_us", "100000\n");
-	assert_true(limit_by(&tree, rt_cores_of_groups) == UINT64_MAX);
+	assert_true(limit_by(&tree, rt_cores_of_cgroups) == UINT64_MAX);
 	assert_true(rt_cores() >= 1);
 }
 

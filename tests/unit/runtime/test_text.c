@@ -13,17 +13,17 @@
 static void marks_and_the_end_of_dos_are_no_part_of_a_file(void **state)
 {
 	(void)state;
-	assert_bytes(rt_text_body(rt_bytes_str("a\n")), "a\n");
-	assert_bytes(rt_text_body(rt_bytes_str("\xef\xbb\xbf"
-					       "a\n\x1a")),
+	assert_bytes(rt_text_strip_bom(rt_bytes_str("a\n")), "a\n");
+	assert_bytes(rt_text_strip_bom(rt_bytes_str("\xef\xbb\xbf"
+						    "a\n\x1a")),
 		"a\n");
-	assert_bytes(rt_text_body(rt_bytes_str("a\x1a"
-					       "b\x1a\x1a")),
+	assert_bytes(rt_text_strip_bom(rt_bytes_str("a\x1a"
+						    "b\x1a\x1a")),
 		"a\x1a"
 		"b");
-	assert_bytes(rt_text_body(rt_bytes_str("\xef\xbb\xbf")), "");
-	assert_bytes(rt_text_body(rt_bytes_str("\x1a")), "");
-	assert_bytes(rt_text_body(rt_bytes_str("\xef\xbb")), "\xef\xbb");
+	assert_bytes(rt_text_strip_bom(rt_bytes_str("\xef\xbb\xbf")), "");
+	assert_bytes(rt_text_strip_bom(rt_bytes_str("\x1a")), "");
+	assert_bytes(rt_text_strip_bom(rt_bytes_str("\xef\xbb")), "\xef\xbb");
 }
 
 static void blanks_of_every_kind_are_taken_off(void **state)
@@ -42,10 +42,10 @@ static void blanks_of_every_kind_are_taken_off(void **state)
 
 static size_t to_utf8(struct rt_bytes text, char *out)
 {
-	enum rt_text_order order = rt_text_order(text);
+	enum rt_text_encoding order = rt_text_encoding(text);
 	size_t size = 0;
 	text = rt_bytes_of(text.data + 2, text.size - 2);
-	for (size_t more; (more = rt_text_take(&text, order, out + size)) > 0;) {
+	for (size_t more; (more = rt_text_utf16_next(&text, order, out + size)) > 0;) {
 		size += more;
 	}
 	return size;
@@ -60,7 +60,7 @@ static void utf16_becomes_utf8(void **state)
 	static const char big[] = "\xfe\xff\0a\0\xfc\x20\xac\x27\x08\xd8\x3d\xde\xeb";
 	static const char utf8[] = "a\xc3\xbc\xe2\x82\xac\xe2\x9c\x88\xf0\x9f\x9b\xab";
 	(void)state;
-	assert_int_equal(rt_text_order(rt_bytes_str("a,b")), RT_TEXT_BYTES);
+	assert_int_equal(rt_text_encoding(rt_bytes_str("a,b")), RT_TEXT_NOT_UTF16);
 	size_t size = to_utf8(rt_bytes_of(little, sizeof(little) - 1), out);
 	assert_bytes(rt_bytes_of(out, size), utf8);
 	size = to_utf8(rt_bytes_of(big, sizeof(big) - 1), out);
@@ -75,11 +75,11 @@ static void half_a_character_waits_or_is_marked(void **state)
 					   "a\0",
 		4);
 	(void)state;
-	assert_int_equal(rt_text_take(&cut, RT_TEXT_LITTLE, out), 0);
+	assert_int_equal(rt_text_utf16_next(&cut, RT_TEXT_UTF16_LE, out), 0);
 	assert_int_equal(cut.size, 3);
-	assert_int_equal(rt_text_take(&lone, RT_TEXT_LITTLE, out), 3);
+	assert_int_equal(rt_text_utf16_next(&lone, RT_TEXT_UTF16_LE, out), 3);
 	assert_memory_equal(out, "\xef\xbf\xbd", 3);
-	assert_int_equal(rt_text_take(&lone, RT_TEXT_LITTLE, out), 1);
+	assert_int_equal(rt_text_utf16_next(&lone, RT_TEXT_UTF16_LE, out), 1);
 	assert_int_equal(out[0], 'a');
 }
 

@@ -12,7 +12,7 @@ static struct rt_bytes noted(uint64_t key, uint64_t wider)
 {
 	static uint64_t time_ms;
 	const struct ac_crash crash = {
-		.time_ms = ++time_ms, .build = rt_build_at(note), .keys = {key, wider}};
+		.time_ms = ++time_ms, .build = rt_build_id_at(note), .keys = {key, wider}};
 	ac_crash_encode(&crash, note);
 	return rt_bytes_of(note, sizeof(note));
 }
@@ -76,6 +76,6 @@ int main(void)
 		cmocka_unit_test(ignores_a_note_that_is_cut_or_damaged),
 		cmocka_unit_test(keeps_the_newest_in_whatever_order_they_come),
 	};
-	rt_builds_read();
+	rt_build_ids_load();
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

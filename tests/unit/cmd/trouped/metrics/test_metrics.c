@@ -74,16 +74,16 @@ static void a_label_stays_text(void **state)
 static void a_duration_at_a_bound_belongs_below_it(void **state)
 {
 	(void)state;
-	struct rt_durations durations = {0};
-	struct rt_durations_read read = {0};
+	struct rt_latency durations = {0};
+	struct rt_latency_snapshot read = {0};
 	struct td_exposition out = {0};
-	for (uint32_t i = 0; i + 1 < RT_DURATION_STEPS; i++) {
-		rt_durations_add(&durations, rt_duration_end_ns(i), 1);
-		rt_durations_add(&durations, rt_duration_end_ns(i) + 1, 2);
+	for (uint32_t i = 0; i + 1 < RT_LATENCY_BUCKETS; i++) {
+		rt_latency_add(&durations, rt_latency_bucket_max_ns(i), 1);
+		rt_latency_add(&durations, rt_latency_bucket_max_ns(i) + 1, 2);
 	}
-	rt_durations_read(&durations, &read);
-	for (uint32_t i = 0; i < RT_DURATION_STEPS; i++) {
-		assert_int_equal(read.steps[i], i == 0 ? 1 : i + 1 == RT_DURATION_STEPS ? 2 : 3);
+	rt_latency_snapshot(&durations, &read);
+	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
+		assert_int_equal(read.steps[i], i == 0 ? 1 : i + 1 == RT_LATENCY_BUCKETS ? 2 : 3);
 	}
 	td_exposition_family(&out, TD_HISTOGRAM, "x", "X.");
 	td_exposition_histogram(&out, &read);
@@ -204,7 +204,7 @@ static void each_step_has_what_happened_in_it(void **state)
 	look(20000, true);
 	assert_values("commands", "[10,0]");
 	assert_int_equal(json_integer_value(json_object_get(hour, "endMs")), WALL_MS + 20000);
-	add_commands(RT_DURATION_STEPS - 1, 6);
+	add_commands(RT_LATENCY_BUCKETS - 1, 6);
 	look(22000, true);
 	assert_values("commands", "[10,0,3]");
 	assert_values("latencyP50", "[0.853,null,10000]");
