@@ -4,7 +4,7 @@
 #ifndef RUNTIME_CALENDAR_INTERVAL_H
 #define RUNTIME_CALENDAR_INTERVAL_H
 
-#include "runtime/calendar/phrase.h"
+#include "runtime/calendar/parse.h"
 
 /* Reads the cleaned words behind "every", and sets every_ms, text and warning.
  * RT_E_INVAL: info says what was found, and which rule to write instead if that can be told. */

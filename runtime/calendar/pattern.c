@@ -1,7 +1,7 @@
 #include "runtime/calendar/pattern.h"
 
 #include "runtime/base/date.h"
-#include "runtime/calendar/seasons.h"
+#include "runtime/calendar/posix_tz.h"
 
 #define END_DAY 2932897 /* 10000-01-01 */
 

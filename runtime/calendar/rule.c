@@ -4,8 +4,8 @@
 
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
-#include "runtime/calendar/phrase.h"
-#include "runtime/calendar/pitfalls.h"
+#include "runtime/calendar/parse.h"
+#include "runtime/calendar/warnings.h"
 #include "runtime/calendar/zone.h"
 
 #define END_S  INT64_C(253402300800) /* 10000-01-01 */

@@ -9,7 +9,7 @@
 #define RUNTIME_CALENDAR_TZIF_H
 
 #include "runtime/base/err.h"
-#include "runtime/calendar/seasons.h"
+#include "runtime/calendar/posix_tz.h"
 
 #define RT_OFFSET_MAX_S (26 * 3600) /* to either side */
 

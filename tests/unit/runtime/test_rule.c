@@ -6,8 +6,8 @@
 
 #include "runtime/base/instant.h"
 #include "runtime/base/random.h"
-#include "runtime/calendar/pitfalls.h"
 #include "runtime/calendar/rule.h"
+#include "runtime/calendar/warnings.h"
 #include "tests/support/test.h"
 
 #define ZONES       "tests/fixtures/zones"

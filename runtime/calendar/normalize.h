@@ -1,8 +1,8 @@
 /*
- * spelling.h - turns a rule as it was typed or pasted into plain words of ASCII. Pure.
+ * normalize.h - turns a rule as it was typed or pasted into plain words of ASCII. Pure.
  */
-#ifndef RUNTIME_CALENDAR_SPELLING_H
-#define RUNTIME_CALENDAR_SPELLING_H
+#ifndef RUNTIME_CALENDAR_NORMALIZE_H
+#define RUNTIME_CALENDAR_NORMALIZE_H
 
 #include "runtime/calendar/rule.h"
 

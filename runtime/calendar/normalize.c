@@ -1,4 +1,4 @@
-#include "runtime/calendar/spelling.h"
+#include "runtime/calendar/normalize.h"
 
 #include <ctype.h>
 #include <strings.h>

@@ -1,13 +1,13 @@
 /*
- * pitfalls.h - warnings about valid rules that probably mean something other than their author thinks.
+ * warnings.h - warnings about valid rules that probably mean something other than their author thinks.
  *
  * Each function writes one sentence to `out`, or leaves it as it is. Pure.
  */
-#ifndef RUNTIME_CALENDAR_PITFALLS_H
-#define RUNTIME_CALENDAR_PITFALLS_H
+#ifndef RUNTIME_CALENDAR_WARNINGS_H
+#define RUNTIME_CALENDAR_WARNINGS_H
 
-#include "runtime/calendar/column.h"
-#include "runtime/calendar/phrase.h"
+#include "runtime/calendar/cron_field.h"
+#include "runtime/calendar/parse.h"
 
 /* words: the fields as they were typed. */
 void rt_pitfalls_of_cron(const char *const words[RT_COLUMN_COUNT], const struct rt_pattern *pattern,

@@ -1,4 +1,4 @@
-#include "runtime/calendar/phrase.h"
+#include "runtime/calendar/parse.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -6,10 +6,10 @@
 
 #include "runtime/base/date.h"
 #include "runtime/base/scan.h"
-#include "runtime/calendar/column.h"
+#include "runtime/calendar/cron_field.h"
 #include "runtime/calendar/interval.h"
-#include "runtime/calendar/pitfalls.h"
-#include "runtime/calendar/spelling.h"
+#include "runtime/calendar/normalize.h"
+#include "runtime/calendar/warnings.h"
 
 #define KINDS                                                                                     \
 	"every, daily, weekly, monthly or the five fields of cron, as in \"every 15m\", \"daily " \

@@ -1,11 +1,11 @@
 /*
- * seasons.h - a zone's offsets as they return each year: "CET-1CEST,M3.5.0,M10.5.0/3".
+ * posix_tz.h - a zone's offsets as they return each year: "CET-1CEST,M3.5.0,M10.5.0/3".
  *
  * The text is POSIX's TZ with the extensions of RFC 9636, 3.3: times from -167 to 167 hours, and
  * summer time all year. Times are Unix seconds, offsets are east of UTC. Pure.
  */
-#ifndef RUNTIME_CALENDAR_SEASONS_H
-#define RUNTIME_CALENDAR_SEASONS_H
+#ifndef RUNTIME_CALENDAR_POSIX_TZ_H
+#define RUNTIME_CALENDAR_POSIX_TZ_H
 
 #include "runtime/base/bytes.h"
 

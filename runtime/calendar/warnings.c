@@ -1,4 +1,4 @@
-#include "runtime/calendar/pitfalls.h"
+#include "runtime/calendar/warnings.h"
 
 #include <stdio.h>
 #include <stdlib.h>

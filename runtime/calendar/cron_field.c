@@ -1,4 +1,4 @@
-#include "runtime/calendar/column.h"
+#include "runtime/calendar/cron_field.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /*
- * phrase.h - what the words of a rule say. Pure: the zone is only a name here.
+ * parse.h - what the words of a rule say. Pure: the zone is only a name here.
  */
-#ifndef RUNTIME_CALENDAR_PHRASE_H
-#define RUNTIME_CALENDAR_PHRASE_H
+#ifndef RUNTIME_CALENDAR_PARSE_H
+#define RUNTIME_CALENDAR_PARSE_H
 
 #include "runtime/calendar/pattern.h"
 #include "runtime/calendar/rule.h"

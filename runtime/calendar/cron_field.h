@@ -1,9 +1,9 @@
 /*
- * column.h - one of the five fields of crontab(5), such as "1-5,20" or "mon-fri", as a set of
+ * cron_field.h - one of the five fields of crontab(5), such as "1-5,20" or "mon-fri", as a set of
  * pattern.h. Pure.
  */
-#ifndef RUNTIME_CALENDAR_COLUMN_H
-#define RUNTIME_CALENDAR_COLUMN_H
+#ifndef RUNTIME_CALENDAR_CRON_FIELD_H
+#define RUNTIME_CALENDAR_CRON_FIELD_H
 
 #include <stdint.h>
 

@@ -1,4 +1,4 @@
-#include "runtime/calendar/seasons.h"
+#include "runtime/calendar/posix_tz.h"
 
 #include <ctype.h>
 
