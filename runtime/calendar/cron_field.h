@@ -9,21 +9,21 @@
 
 #include "runtime/base/err.h"
 
-enum rt_column {
-	RT_COLUMN_MINUTE,
-	RT_COLUMN_HOUR,
-	RT_COLUMN_DAY,
-	RT_COLUMN_MONTH,
-	RT_COLUMN_WEEKDAY,
-	RT_COLUMN_COUNT
+enum rt_cron_field {
+	RT_CRON_MINUTE,
+	RT_CRON_HOUR,
+	RT_CRON_DAY,
+	RT_CRON_MONTH,
+	RT_CRON_WEEKDAY,
+	RT_CRON_FIELDS
 };
 
 /* The set is never empty. RT_E_INVAL: info names the column, what was expected and what was found. */
-RT_NODISCARD rt_err rt_column_read(
-	enum rt_column column, const char *text, uint64_t *out_set, struct rt_errinfo *info);
+RT_NODISCARD rt_err rt_cron_field_read(
+	enum rt_cron_field field, const char *text, uint64_t *out_set, struct rt_errinfo *info);
 
-#define RT_COLUMN_CHARS 96u
+#define RT_CRON_FIELD_CHARS 96u
 /* For DAY and WEEKDAY: "1-5,15,last"; "mon-wed,sun". */
-void rt_column_print(enum rt_column column, uint64_t set, char out[RT_COLUMN_CHARS]);
+void rt_cron_field_print(enum rt_cron_field field, uint64_t set, char out[RT_CRON_FIELD_CHARS]);
 
 #endif

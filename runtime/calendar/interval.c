@@ -42,11 +42,11 @@ static struct term interval_term(const char *at)
 }
 
 /* Does `kind` with these words make a rule? Then *out has it. */
-static bool interval_reads_as(const char *kind, const char *words, struct rt_phrase *out)
+static bool interval_reads_as(const char *kind, const char *words, struct rt_parsed_rule *out)
 {
 	char text[2 * RT_RULE_MAX];
 	snprintf(text, sizeof(text), "%s %s", kind, words);
-	return rt_phrase_read(text, out, NULL) == RT_OK;
+	return rt_parse_rule_text(text, out, NULL) == RT_OK;
 }
 
 /* "every day at 9:00" and "every mon 9:00" are rules of the calendar in other words. */
@@ -58,7 +58,7 @@ static rt_err interval_refuse_calendar(const char *words, struct rt_errinfo *inf
 			   : first.unit_ms == WEEK_MS     ? "weekly"
 			   : first.unit_ms == 30 * DAY_MS ? "monthly"
 							  : NULL;
-	struct rt_phrase meant;
+	struct rt_parsed_rule meant;
 	if ((one && kind != NULL && interval_reads_as(kind, first.end, &meant)) ||
 		(!first.numbered && interval_reads_as("weekly", words, &meant)) ||
 		(strncasecmp(words, "weekday ", 8) == 0 &&
@@ -134,29 +134,29 @@ static bool interval_has_calendar(const char *words)
 	       (!first.numbered && words[0] != '\0');
 }
 
-static void interval_print(struct rt_phrase *phrase)
+static void interval_print(struct rt_parsed_rule *parsed)
 {
 	static const struct {
 		uint64_t ms;
 		char name;
 	} units[] = {{DAY_MS, 'd'}, {HOUR_MS, 'h'}, {60000, 'm'}, {1000, 's'}};
-	const uint64_t ms = phrase->every_ms;
+	const uint64_t ms = parsed->every_ms;
 	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
 		if (ms % units[i].ms == 0) {
-			snprintf(phrase->text, sizeof(phrase->text), "every %" PRIu64 "%c",
+			snprintf(parsed->text, sizeof(parsed->text), "every %" PRIu64 "%c",
 				ms / units[i].ms, units[i].name);
 			return;
 		}
 	}
-	snprintf(phrase->text, sizeof(phrase->text), "every %" PRIu64 ".%02" PRIu64 "s", ms / 1000,
+	snprintf(parsed->text, sizeof(parsed->text), "every %" PRIu64 ".%02" PRIu64 "s", ms / 1000,
 		ms % 1000 / 10);
 }
 
-static void interval_warn(const char *words, struct rt_phrase *phrase)
+static void interval_warn(const char *words, struct rt_parsed_rule *parsed)
 {
 	const struct term first = interval_term(words);
 	const char *point = strchr(words, '.');
-	const uint64_t ms = phrase->every_ms, days = ms % DAY_MS == 0 ? ms / DAY_MS : 0;
+	const uint64_t ms = parsed->every_ms, days = ms % DAY_MS == 0 ? ms / DAY_MS : 0;
 	const char *why = NULL;
 	if (first.unit_ms >= DAY_MS && *first.end != '\0' && days == 0) {
 		why = "is the sum of its parts; for a time of day write \"daily 09:00\"";
@@ -171,12 +171,12 @@ static void interval_warn(const char *words, struct rt_phrase *phrase)
 		      "\"@yearly\"";
 	}
 	if (why != NULL) {
-		snprintf(phrase->warning, sizeof(phrase->warning), "\"%.40s\" %s", phrase->text,
+		snprintf(parsed->warning, sizeof(parsed->warning), "\"%.40s\" %s", parsed->text,
 			why);
 	}
 }
 
-rt_err rt_interval_read(const char *words, struct rt_phrase *phrase, struct rt_errinfo *info)
+rt_err rt_interval_read(const char *words, struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
 	const struct term first = interval_term(words);
 	const char *comma = words + strspn(words, DIGITS);
@@ -191,14 +191,14 @@ rt_err rt_interval_read(const char *words, struct rt_phrase *phrase, struct rt_e
 	snprintf(duration, sizeof(duration), "%s%s", /* every hour */
 		!first.numbered && first.end - words > 2 ? "1" : "", words);
 	RT_TRY(rt_duration_parse(
-		rt_bytes_str(duration), &rt_duration_long_ms, &phrase->every_ms, info));
+		rt_bytes_str(duration), &rt_duration_long_ms, &parsed->every_ms, info));
 	if (!interval_is_sum(words)) {
-		return interval_refuse_offset(first, phrase->every_ms, info);
+		return interval_refuse_offset(first, parsed->every_ms, info);
 	}
-	if (phrase->every_ms % 10 != 0) { /* The stored form has two decimals. */
+	if (parsed->every_ms % 10 != 0) { /* The stored form has two decimals. */
 		return rt_scan_expected("a multiple of 10ms", rt_bytes_str(words), info);
 	}
-	interval_print(phrase);
-	interval_warn(words, phrase);
+	interval_print(parsed);
+	interval_warn(words, parsed);
 	return RT_OK;
 }

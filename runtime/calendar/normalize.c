@@ -8,7 +8,7 @@
 #define COUNT(list) (sizeof(list) / sizeof((list)[0]))
 
 /* Returns the size of the hyphen, dash or minus sign of Unicode that stands first, or 0. */
-static size_t spelling_dash(struct rt_bytes text)
+static size_t normalize_dash(struct rt_bytes text)
 {
 	const uint8_t *at = text.data;
 	return text.size >= 3 && at[0] == 0xe2 &&
@@ -18,7 +18,7 @@ static size_t spelling_dash(struct rt_bytes text)
 		       : 0;
 }
 
-static struct rt_bytes spelling_unquote(struct rt_bytes text)
+static struct rt_bytes normalize_unquote(struct rt_bytes text)
 {
 	static const char *const pairs[][2] = {{"'", "'"}, {"\"", "\""},
 		{"\xe2\x80\x98", "\xe2\x80\x99"}, {"\xe2\x80\x9c", "\xe2\x80\x9d"}};
@@ -34,7 +34,7 @@ static struct rt_bytes spelling_unquote(struct rt_bytes text)
 
 /* "mon #2" is no comment: other crons write the second Monday as mon#2. Nor does a comment hide a
  * second line. */
-static struct rt_bytes spelling_uncomment(struct rt_bytes text)
+static struct rt_bytes normalize_uncomment(struct rt_bytes text)
 {
 	for (size_t i = 0; i < text.size; i++) {
 		const struct rt_bytes rest = rt_bytes_of(text.data + i, text.size - i);
@@ -49,10 +49,10 @@ static struct rt_bytes spelling_uncomment(struct rt_bytes text)
 	return text;
 }
 
-rt_err rt_spelling_clean(const char *text, char out[RT_RULE_MAX + 1], struct rt_errinfo *info)
+rt_err rt_normalize_rule(const char *text, char out[RT_RULE_MAX + 1], struct rt_errinfo *info)
 {
-	struct rt_bytes rest = spelling_unquote(
-		spelling_uncomment(rt_text_trim(rt_text_strip_bom(rt_bytes_str(text)))));
+	struct rt_bytes rest = normalize_unquote(
+		normalize_uncomment(rt_text_trim(rt_text_strip_bom(rt_bytes_str(text)))));
 	if (rest.size > RT_RULE_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "a rule has %u bytes at most, this one %zu",
 			RT_RULE_MAX, rest.size);
@@ -62,7 +62,7 @@ rt_err rt_spelling_clean(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 	for (size_t size = 0; rest.size > 0;) {
 		const bool apart = rt_text_space_size(rest) > 0;
 		rest = rt_text_trim(rest);
-		const size_t dash = spelling_dash(rest);
+		const size_t dash = normalize_dash(rest);
 		const uint8_t c = dash > 0 ? '-' : rest.size > 0 ? rest.data[0] : 0;
 		if (c < ' ' || c > '~') {
 			return rt_errinfo_set(info, RT_E_INVAL,
@@ -83,7 +83,7 @@ rt_err rt_spelling_clean(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 }
 
 /* Returns what the word becomes, or NULL if it stays. */
-static const char *spelling_replacement(const char *word, size_t size)
+static const char *normalize_replacement(const char *word, size_t size)
 {
 	static const char *const table[][2] = {{"at", ""}, {"on", ""}, {"the", ""}, {"in", ""},
 		{"and", ","}, {"&", ","}, {"to", "-"}, {"through", "-"}, {"am", "am"}, {"pm", "pm"},
@@ -96,21 +96,21 @@ static const char *spelling_replacement(const char *word, size_t size)
 	return NULL;
 }
 
-static bool spelling_is_ordinal(const char *at)
+static bool normalize_is_ordinal(const char *at)
 {
 	return (strncasecmp(at, "st", 2) == 0 || strncasecmp(at, "nd", 2) == 0 ||
 		       strncasecmp(at, "rd", 2) == 0 || strncasecmp(at, "th", 2) == 0) &&
 	       !isalnum((uint8_t)at[2]);
 }
 
-void rt_spelling_drop_fillers(char *words, bool ordinals)
+void rt_normalize_drop_fillers(char *words, bool ordinals)
 {
 	char copy[RT_RULE_MAX + 1];
 	size_t size = 0;
 	memcpy(copy, words, strlen(words) + 1);
 	for (const char *at = copy; *at != '\0'; at += *at == ' ') {
 		const char *end = at + strcspn(at, " ");
-		const char *other = spelling_replacement(at, (size_t)(end - at));
+		const char *other = normalize_replacement(at, (size_t)(end - at));
 		if (other != NULL) { /* It joins the word before. */
 			memcpy(words + size, other, strlen(other));
 			size += strlen(other);
@@ -122,8 +122,8 @@ void rt_spelling_drop_fillers(char *words, bool ordinals)
 		}
 		while (at < end) {
 			words[size++] = *at++;
-			at += ordinals && isdigit((uint8_t)at[-1]) && spelling_is_ordinal(at) ? 2
-											      : 0;
+			at += ordinals && isdigit((uint8_t)at[-1]) && normalize_is_ordinal(at) ? 2
+											       : 0;
 		}
 	}
 	words[size] = '\0';

@@ -17,13 +17,13 @@
 #define DIGITS "0123456789"
 
 /* Words with one space between them, and none around a comma. */
-struct phrase_line {
+struct rule_parser_line {
 	char text[RT_RULE_MAX + 1];
 	char *rest;
 };
 
 /* Empty at the end. */
-static const char *phrase_take(struct phrase_line *line)
+static const char *rule_parser_take(struct rule_parser_line *line)
 {
 	const char *word = line->rest;
 	line->rest += strcspn(word, " ");
@@ -33,15 +33,15 @@ static const char *phrase_take(struct phrase_line *line)
 	return word;
 }
 
-static rt_err phrase_expected(
-	const char *place, const char *what, const char *found, struct rt_errinfo *info)
+static rt_err rule_parser_expected(
+	const char *label, const char *what, const char *found, struct rt_errinfo *info)
 {
 	return rt_errinfo_wrap(
-		info, rt_scan_expected(what, rt_bytes_str(found), info), "%s", place);
+		info, rt_scan_expected(what, rt_bytes_str(found), info), "%s", label);
 }
 
 /* Returns the hours that "am" or "pm" adds to 0 to 11, and takes it off *size; -1: there is neither. */
-static int phrase_half_day(const char *word, size_t *size)
+static int rule_parser_half_day(const char *word, size_t *size)
 {
 	static const char *const suffixes[] = {"am", "pm", "a.m.", "p.m."};
 	for (size_t i = 0; i < sizeof(suffixes) / sizeof(suffixes[0]); i++) {
@@ -54,10 +54,10 @@ static int phrase_half_day(const char *word, size_t *size)
 	return -1;
 }
 
-static rt_err phrase_refuse_time(const char *word, struct rt_errinfo *info)
+static rt_err rule_parser_refuse_time(const char *word, struct rt_errinfo *info)
 {
 	const bool several = strchr(word, ':') != strrchr(word, ':') && strpbrk(word, ",-") != NULL;
-	return phrase_expected("time of day",
+	return rule_parser_expected("time of day",
 		several ? "one time (for several write \"cron 30 9,17 * * *\", or add a schedule "
 			  "for "
 			  "each)"
@@ -68,10 +68,11 @@ static rt_err phrase_refuse_time(const char *word, struct rt_errinfo *info)
 }
 
 /* Behind the words that phrase->text has. */
-static rt_err phrase_read_time(const char *word, struct rt_phrase *phrase, struct rt_errinfo *info)
+static rt_err rule_parser_read_time(
+	const char *word, struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
 	size_t size = strlen(word);
-	const int half = phrase_half_day(word, &size);
+	const int half = rule_parser_half_day(word, &size);
 	const size_t digits = strspn(word, DIGITS);
 	int hour = digits == 1 || digits == 2 ? rt_date_digits(word, digits) : -1;
 	const bool seconds = size == digits + 6 && word[digits + 3] == ':';
@@ -84,70 +85,70 @@ static rt_err phrase_read_time(const char *word, struct rt_phrase *phrase, struc
 		hour = hour >= 1 && hour <= 12 ? hour % 12 + half : -1;
 	}
 	if (hour < 0 || hour > 23 || minute < 0 || minute > 59 || second < 0 || second > 59) {
-		return phrase_refuse_time(word, info);
+		return rule_parser_refuse_time(word, info);
 	}
-	phrase->pattern.hours = UINT64_C(1) << hour;
-	phrase->pattern.minutes = UINT64_C(1) << minute;
-	phrase->pattern.second = second;
-	const size_t used = strlen(phrase->text);
-	snprintf(phrase->text + used, sizeof(phrase->text) - used,
+	parsed->pattern.hours = UINT64_C(1) << hour;
+	parsed->pattern.minutes = UINT64_C(1) << minute;
+	parsed->pattern.second = second;
+	const size_t used = strlen(parsed->text);
+	snprintf(parsed->text + used, sizeof(parsed->text) - used,
 		second != 0 ? " %02d:%02d:%02d" : " %02d:%02d", hour, minute, second);
 	return RT_OK;
 }
 
-static rt_err phrase_read_days(struct phrase_line *line, enum rt_column column,
-	struct rt_phrase *phrase, struct rt_errinfo *info)
+static rt_err rule_parser_read_days(struct rule_parser_line *line, enum rt_cron_field field,
+	struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
-	const bool weekly = column == RT_COLUMN_WEEKDAY;
-	uint64_t *set = weekly ? &phrase->pattern.weekdays : &phrase->pattern.days;
-	char days[RT_COLUMN_CHARS];
-	const char *word = phrase_take(line);
+	const bool weekly = field == RT_CRON_WEEKDAY;
+	uint64_t *set = weekly ? &parsed->pattern.weekdays : &parsed->pattern.days;
+	char days[RT_CRON_FIELD_CHARS];
+	const char *word = rule_parser_take(line);
 	if (strchr(word, ':') != NULL) {
-		return phrase_expected(weekly ? "weekday" : "day",
+		return rule_parser_expected(weekly ? "weekday" : "day",
 			weekly ? "days before the time, as in \"weekly mon 09:00\""
 			       : "days before the time, as in \"monthly 1 09:00\"",
 			word, info);
 	}
-	RT_TRY(rt_column_read(column, word, set, info));
-	rt_pitfalls_of_days(column, word, *set, phrase->warning);
-	rt_column_print(column, *set, days);
-	snprintf(phrase->text, sizeof(phrase->text), "%s %s", weekly ? "weekly" : "monthly", days);
-	return phrase_read_time(phrase_take(line), phrase, info);
+	RT_TRY(rt_cron_field_read(field, word, set, info));
+	rt_rule_warn_days(field, word, *set, parsed->warning);
+	rt_cron_field_print(field, *set, days);
+	snprintf(parsed->text, sizeof(parsed->text), "%s %s", weekly ? "weekly" : "monthly", days);
+	return rule_parser_read_time(rule_parser_take(line), parsed, info);
 }
 
-static rt_err phrase_read_columns(
-	const char *const typed[RT_COLUMN_COUNT], struct rt_phrase *phrase, struct rt_errinfo *info)
+static rt_err rule_parser_read_fields(const char *const typed[RT_CRON_FIELDS],
+	struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
-	const char *words[RT_COLUMN_COUNT];
-	struct rt_pattern *pattern = &phrase->pattern;
-	uint64_t *const sets[RT_COLUMN_COUNT] = {&pattern->minutes, &pattern->hours, &pattern->days,
+	const char *words[RT_CRON_FIELDS];
+	struct rt_pattern *pattern = &parsed->pattern;
+	uint64_t *const sets[RT_CRON_FIELDS] = {&pattern->minutes, &pattern->hours, &pattern->days,
 		&pattern->months, &pattern->weekdays};
-	for (enum rt_column i = 0; i < RT_COLUMN_COUNT; i++) {
-		const bool of_days = i == RT_COLUMN_DAY || i == RT_COLUMN_WEEKDAY;
+	for (enum rt_cron_field i = 0; i < RT_CRON_FIELDS; i++) {
+		const bool of_days = i == RT_CRON_DAY || i == RT_CRON_WEEKDAY;
 		words[i] = of_days && strcmp(typed[i], "?") == 0 ? "*" : typed[i];
-		RT_TRY(rt_column_read(i, words[i], sets[i], info));
+		RT_TRY(rt_cron_field_read(i, words[i], sets[i], info));
 	}
-	phrase->any_hour = words[RT_COLUMN_HOUR][0] == '*';
-	pattern->either_day = words[RT_COLUMN_DAY][0] != '*' && words[RT_COLUMN_WEEKDAY][0] != '*';
-	snprintf(phrase->text, sizeof(phrase->text), "cron %s %s %s %s %s", words[0], words[1],
+	parsed->any_hour = words[RT_CRON_HOUR][0] == '*';
+	pattern->either_day = words[RT_CRON_DAY][0] != '*' && words[RT_CRON_WEEKDAY][0] != '*';
+	snprintf(parsed->text, sizeof(parsed->text), "cron %s %s %s %s %s", words[0], words[1],
 		words[2], words[3], words[4]);
-	for (char *at = phrase->text; *at != '\0'; at++) {
+	for (char *at = parsed->text; *at != '\0'; at++) {
 		*at = (char)tolower((uint8_t)*at);
 	}
 	if (rt_pattern_first(pattern, 0) == RT_PATTERN_NEVER) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"day: the rule never fires: month \"%s\" has no day \"%s\"",
-			words[RT_COLUMN_MONTH], words[RT_COLUMN_DAY]);
+			words[RT_CRON_MONTH], words[RT_CRON_DAY]);
 	}
-	rt_pitfalls_of_cron(typed, pattern, phrase->warning);
+	rt_rule_warn_cron(typed, pattern, parsed->warning);
 	return RT_OK;
 }
 
-static rt_err phrase_read_nickname(
-	const char *word, struct rt_phrase *phrase, struct rt_errinfo *info)
+static rt_err rule_parser_read_nickname(
+	const char *word, struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
 	static const struct {
-		const char *name, *words[RT_COLUMN_COUNT];
+		const char *name, *words[RT_CRON_FIELDS];
 	} nicknames[] = {
 		{"@hourly", {"0", "*", "*", "*", "*"}},
 		{"@daily", {"0", "0", "*", "*", "*"}},
@@ -159,80 +160,81 @@ static rt_err phrase_read_nickname(
 	};
 	for (size_t i = 0; i < sizeof(nicknames) / sizeof(nicknames[0]); i++) {
 		if (strcasecmp(word, nicknames[i].name) == 0) {
-			return phrase_read_columns(nicknames[i].words, phrase, info);
+			return rule_parser_read_fields(nicknames[i].words, parsed, info);
 		}
 	}
-	return phrase_expected("cron", "@hourly, @daily, @weekly, @monthly or @yearly", word, info);
+	return rule_parser_expected(
+		"cron", "@hourly, @daily, @weekly, @monthly or @yearly", word, info);
 }
 
-static rt_err phrase_read_cron(const char *first, struct phrase_line *line,
-	struct rt_phrase *phrase, struct rt_errinfo *info)
+static rt_err rule_parser_read_cron(const char *first, struct rule_parser_line *line,
+	struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
-	const char *words[RT_COLUMN_COUNT] = {first};
+	const char *words[RT_CRON_FIELDS] = {first};
 	if (first[0] == '@') {
-		return phrase_read_nickname(first, phrase, info);
+		return rule_parser_read_nickname(first, parsed, info);
 	}
-	for (size_t i = 1; i < RT_COLUMN_COUNT; i++) {
-		words[i] = phrase_take(line);
+	for (size_t i = 1; i < RT_CRON_FIELDS; i++) {
+		words[i] = rule_parser_take(line);
 	}
 	/* Other crons have seconds in front or a year behind: the five would mean something else. */
 	char sixth[RT_RULE_MAX + 1];
 	uint64_t set;
 	snprintf(sixth, sizeof(sixth), "%.*s", (int)strcspn(line->rest, " #"), line->rest);
 	if (isdigit((uint8_t)sixth[0]) || sixth[0] == '?' || sixth[0] == '*' ||
-		rt_column_read(RT_COLUMN_WEEKDAY, sixth, &set, NULL) == RT_OK) {
+		rt_cron_field_read(RT_CRON_WEEKDAY, sixth, &set, NULL) == RT_OK) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"cron: expected five fields (minute, hour, day, month, weekday), found a "
 			"sixth, \"%s\"; leave out the one for seconds or years",
 			sixth);
 	}
-	return phrase_read_columns(words, phrase, info);
+	return rule_parser_read_fields(words, parsed, info);
 }
 
-static rt_err phrase_read_times(const char *kind, struct phrase_line *line,
-	struct rt_phrase *phrase, struct rt_errinfo *info)
+static rt_err rule_parser_read_times(const char *kind, struct rule_parser_line *line,
+	struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {
-	phrase->pattern =
+	parsed->pattern =
 		(struct rt_pattern){.days = 0xfffffffe, .months = 0x1ffe, .weekdays = 0x7f};
 	if (isalpha((uint8_t)kind[0]) && strcasecmp(kind, "cron") != 0) {
-		rt_spelling_drop_fillers(line->rest, strcasecmp(kind, "monthly") == 0);
+		rt_normalize_drop_fillers(line->rest, strcasecmp(kind, "monthly") == 0);
 	}
 	if (strcasecmp(kind, "daily") == 0) {
-		snprintf(phrase->text, sizeof(phrase->text), "daily");
-		return phrase_read_time(phrase_take(line), phrase, info);
+		snprintf(parsed->text, sizeof(parsed->text), "daily");
+		return rule_parser_read_time(rule_parser_take(line), parsed, info);
 	}
 	if (strcasecmp(kind, "weekly") == 0) {
-		return phrase_read_days(line, RT_COLUMN_WEEKDAY, phrase, info);
+		return rule_parser_read_days(line, RT_CRON_WEEKDAY, parsed, info);
 	}
 	if (strcasecmp(kind, "monthly") == 0) {
-		return phrase_read_days(line, RT_COLUMN_DAY, phrase, info);
+		return rule_parser_read_days(line, RT_CRON_DAY, parsed, info);
 	}
 	if (strcasecmp(kind, "cron") == 0) {
-		return phrase_read_cron(phrase_take(line), line, phrase, info);
+		return rule_parser_read_cron(rule_parser_take(line), line, parsed, info);
 	}
 	if (kind[0] == '*' || kind[0] == '@' ||
 		(isdigit((uint8_t)kind[0]) && strchr(line->rest, ' ') != NULL &&
 			strchr(kind, ':') == NULL)) {
-		return phrase_read_cron(kind, line, phrase, info);
+		return rule_parser_read_cron(kind, line, parsed, info);
 	}
-	return phrase_expected("first word", KINDS, kind, info);
+	return rule_parser_expected("first word", KINDS, kind, info);
 }
 
 /* Says what was probably meant, if the words behind a rule are more times or days. */
-static rt_err phrase_check_zone(const char *words, struct rt_errinfo *info)
+static rt_err rule_parser_check_zone(const char *words, struct rt_errinfo *info)
 {
 	char first[RT_RULE_MAX + 1];
 	uint64_t set;
 	snprintf(first, sizeof(first), "%.*s", (int)strcspn(words, " "), words);
 	if (isdigit((uint8_t)first[0])) {
-		return phrase_expected("zone",
+		return rule_parser_expected("zone",
 			"a name such as Europe/Berlin (one time of day is \"daily 09:30\", several "
 			"are "
 			"\"cron 30 9,17 * * *\")",
 			words, info);
 	}
-	if (rt_column_read(RT_COLUMN_WEEKDAY, first, &set, NULL) == RT_OK) {
-		return phrase_expected("zone",
+	if (rt_cron_field_read(RT_CRON_WEEKDAY, first, &set, NULL) == RT_OK) {
+		return rule_parser_expected("zone",
 			"a name such as Europe/Berlin (days come first, as in \"weekly mon-fri "
 			"09:30\")",
 			words, info);
@@ -241,39 +243,39 @@ static rt_err phrase_check_zone(const char *words, struct rt_errinfo *info)
 }
 
 /* Other crons name the zone in front: CRON_TZ=Europe/Berlin. Returns NULL if none stands there. */
-static const char *phrase_take_zone(struct phrase_line *line)
+static const char *rule_parser_take_zone(struct rule_parser_line *line)
 {
 	if (strncasecmp(line->rest, "CRON_TZ=", 8) != 0 && strncasecmp(line->rest, "TZ=", 3) != 0) {
 		return NULL;
 	}
-	return strchr(phrase_take(line), '=') + 1;
+	return strchr(rule_parser_take(line), '=') + 1;
 }
 
-rt_err rt_phrase_read(const char *text, struct rt_phrase *out, struct rt_errinfo *info)
+rt_err rt_parse_rule_text(const char *text, struct rt_parsed_rule *out, struct rt_errinfo *info)
 {
-	struct phrase_line line = {.rest = line.text};
-	struct rt_phrase phrase = {0};
-	RT_TRY(rt_spelling_clean(text, line.text, info));
-	const char *zone = phrase_take_zone(&line);
-	const char *kind = phrase_take(&line);
+	struct rule_parser_line line = {.rest = line.text};
+	struct rt_parsed_rule parsed = {0};
+	RT_TRY(rt_normalize_rule(text, line.text, info));
+	const char *zone = rule_parser_take_zone(&line);
+	const char *kind = rule_parser_take(&line);
 	if (strcasecmp(kind, "every") == 0 || strcasecmp(kind, "@every") == 0) {
 		if (zone != NULL) {
-			return phrase_expected(
+			return rule_parser_expected(
 				"every", "no zone, since an interval has none", zone, info);
 		}
-		if (rt_interval_read(line.rest, &phrase, info) != RT_OK) {
+		if (rt_interval_read(line.rest, &parsed, info) != RT_OK) {
 			return rt_errinfo_wrap(info, RT_E_INVAL, "every");
 		}
 	} else {
-		RT_TRY(phrase_read_times(kind, &line, &phrase, info));
-		RT_TRY(phrase_check_zone(line.rest, info));
+		RT_TRY(rule_parser_read_times(kind, &line, &parsed, info));
+		RT_TRY(rule_parser_check_zone(line.rest, info));
 		if (zone != NULL && *line.rest != '\0') {
-			return phrase_expected(
+			return rule_parser_expected(
 				"zone", "one, in front of the rule or behind it", line.rest, info);
 		}
 		zone = zone != NULL ? zone : *line.rest != '\0' ? line.rest : "UTC";
-		snprintf(phrase.zone, sizeof(phrase.zone), "%s", zone);
+		snprintf(parsed.zone, sizeof(parsed.zone), "%s", zone);
 	}
-	*out = phrase;
+	*out = parsed;
 	return RT_OK;
 }

@@ -9,7 +9,7 @@
 
 #define RT_WARNING_CHARS 280u
 
-struct rt_phrase {
+struct rt_parsed_rule {
 	uint64_t every_ms; /* 0: pattern and zone count */
 	struct rt_pattern pattern;
 	bool any_hour; /* the hour of a cron rule begins with a star */
@@ -19,7 +19,7 @@ struct rt_phrase {
 };
 
 /* RT_E_INVAL: info names the place, what was expected and what was found. */
-RT_NODISCARD rt_err rt_phrase_read(
-	const char *text, struct rt_phrase *out, struct rt_errinfo *info);
+RT_NODISCARD rt_err rt_parse_rule_text(
+	const char *text, struct rt_parsed_rule *out, struct rt_errinfo *info);
 
 #endif

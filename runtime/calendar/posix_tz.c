@@ -8,12 +8,12 @@
 #define HOUR_S  3600
 #define CYCLE_S (146097 * RT_DAY_S) /* after 400 years dates and weekdays repeat */
 
-static int seasons_peek(const struct rt_bytes *text)
+static int posix_tz_peek(const struct rt_bytes *text)
 {
 	return text->size > 0 ? text->data[0] : -1;
 }
 
-static bool seasons_take(struct rt_bytes *text, int mark)
+static bool posix_tz_take(struct rt_bytes *text, int mark)
 {
 	if (text->size == 0 || text->data[0] != mark) {
 		return false;
@@ -22,80 +22,82 @@ static bool seasons_take(struct rt_bytes *text, int mark)
 	return true;
 }
 
-static bool seasons_take_number(struct rt_bytes *text, int32_t low, int32_t high, int32_t *out)
+static bool posix_tz_take_number(struct rt_bytes *text, int32_t low, int32_t high, int32_t *out)
 {
 	int digits = 0;
 	*out = 0;
-	for (int c; digits < 3 && isdigit(c = seasons_peek(text)); digits++) {
+	for (int c; digits < 3 && isdigit(c = posix_tz_peek(text)); digits++) {
 		*out = *out * 10 + (c - '0');
-		seasons_take(text, c);
+		posix_tz_take(text, c);
 	}
 	return digits > 0 && *out >= low && *out <= high;
 }
 
 /* CET, or <+1030>. */
-static bool seasons_take_name(struct rt_bytes *text)
+static bool posix_tz_take_name(struct rt_bytes *text)
 {
-	const bool quoted = seasons_take(text, '<');
+	const bool quoted = posix_tz_take(text, '<');
 	size_t size = 0;
 	for (;; size++) {
-		int c = seasons_peek(text);
+		int c = posix_tz_peek(text);
 		if (!isalpha(c) && !(quoted && (isdigit(c) || c == '+' || c == '-'))) {
-			return size >= 3 && (!quoted || seasons_take(text, '>'));
+			return size >= 3 && (!quoted || posix_tz_take(text, '>'));
 		}
-		seasons_take(text, c);
+		posix_tz_take(text, c);
 	}
 }
 
-static bool seasons_take_time(struct rt_bytes *text, int32_t hours_max, int32_t *out_s)
+static bool posix_tz_take_time(struct rt_bytes *text, int32_t hours_max, int32_t *out_s)
 {
-	const bool minus = !seasons_take(text, '+') && seasons_take(text, '-');
+	const bool minus = !posix_tz_take(text, '+') && posix_tz_take(text, '-');
 	int32_t hours = 0, minutes = 0, seconds = 0;
-	bool good = seasons_take_number(text, 0, hours_max, &hours);
-	if (good && seasons_take(text, ':')) {
-		good = seasons_take_number(text, 0, 59, &minutes) &&
-		       (!seasons_take(text, ':') || seasons_take_number(text, 0, 59, &seconds));
+	bool good = posix_tz_take_number(text, 0, hours_max, &hours);
+	if (good && posix_tz_take(text, ':')) {
+		good = posix_tz_take_number(text, 0, 59, &minutes) &&
+		       (!posix_tz_take(text, ':') || posix_tz_take_number(text, 0, 59, &seconds));
 	}
 	*out_s = (hours * HOUR_S + minutes * 60 + seconds) * (minus ? -1 : 1);
 	return good;
 }
 
 /* POSIX counts to the west. */
-static bool seasons_take_offset(struct rt_bytes *text, struct rt_season *season)
+static bool posix_tz_take_offset(struct rt_bytes *text, struct rt_posix_tz_season *season)
 {
 	int32_t west_s;
-	bool good = seasons_take_time(text, 24, &west_s);
+	bool good = posix_tz_take_time(text, 24, &west_s);
 	season->offset_s = -west_s;
 	return good;
 }
 
-static bool seasons_take_end(struct rt_bytes *text, struct rt_season *season)
+static bool posix_tz_take_end(struct rt_bytes *text, struct rt_posix_tz_season *season)
 {
-	bool good = seasons_take(text, ',');
-	if (seasons_take(text, 'M')) {
+	bool good = posix_tz_take(text, ',');
+	if (posix_tz_take(text, 'M')) {
 		season->form = 'M';
-		good = good && seasons_take_number(text, 1, 12, &season->month) &&
-		       seasons_take(text, '.') && seasons_take_number(text, 1, 5, &season->week) &&
-		       seasons_take(text, '.') && seasons_take_number(text, 0, 6, &season->day);
+		good = good && posix_tz_take_number(text, 1, 12, &season->month) &&
+		       posix_tz_take(text, '.') &&
+		       posix_tz_take_number(text, 1, 5, &season->week) &&
+		       posix_tz_take(text, '.') && posix_tz_take_number(text, 0, 6, &season->day);
 	} else {
-		season->form = seasons_take(text, 'J') ? 'J' : 'N';
-		good = good && seasons_take_number(text, season->form == 'J', 365, &season->day);
+		season->form = posix_tz_take(text, 'J') ? 'J' : 'N';
+		good = good && posix_tz_take_number(text, season->form == 'J', 365, &season->day);
 	}
 	season->time_s = 2 * HOUR_S;
-	return good && (!seasons_take(text, '/') || seasons_take_time(text, 167, &season->time_s));
+	return good &&
+	       (!posix_tz_take(text, '/') || posix_tz_take_time(text, 167, &season->time_s));
 }
 
-bool rt_seasons_read(struct rt_bytes text, struct rt_seasons *out)
+bool rt_posix_tz_read(struct rt_bytes text, struct rt_posix_tz *out)
 {
-	struct rt_seasons read = {0};
-	bool good = seasons_take_name(&text) && seasons_take_offset(&text, &read.standard);
+	struct rt_posix_tz read = {0};
+	bool good = posix_tz_take_name(&text) && posix_tz_take_offset(&text, &read.standard);
 	if (good && text.size > 0) {
 		read.change = true;
 		read.summer.offset_s = read.standard.offset_s + HOUR_S;
-		good = seasons_take_name(&text) &&
-		       (seasons_peek(&text) == ',' || seasons_take_offset(&text, &read.summer)) &&
-		       seasons_take_end(&text, &read.standard) &&
-		       seasons_take_end(&text, &read.summer);
+		good = posix_tz_take_name(&text) &&
+		       (posix_tz_peek(&text) == ',' || posix_tz_take_offset(&text, &read.summer)) &&
+		       posix_tz_take_end(&text, &read.standard) &&
+		       posix_tz_take_end(&text, &read.summer);
 	}
 	if (!good || text.size > 0) {
 		return false;
@@ -104,7 +106,7 @@ bool rt_seasons_read(struct rt_bytes text, struct rt_seasons *out)
 	return true;
 }
 
-static int32_t seasons_first_day(int year, int month)
+static int32_t posix_tz_first_day(int year, int month)
 {
 	int32_t days = 0;
 	bool exists =
@@ -113,28 +115,29 @@ static int32_t seasons_first_day(int year, int month)
 	return days;
 }
 
-static int32_t seasons_last_day(const struct rt_season *season, int year)
+static int32_t posix_tz_last_day(const struct rt_posix_tz_season *season, int year)
 {
 	if (season->form == 'N') {
-		return seasons_first_day(year, 1) + season->day;
+		return posix_tz_first_day(year, 1) + season->day;
 	}
 	if (season->form == 'J') {
-		return season->day < 60 ? seasons_first_day(year, 1) + season->day - 1
-					: seasons_first_day(year, 3) + season->day - 60;
+		return season->day < 60 ? posix_tz_first_day(year, 1) + season->day - 1
+					: posix_tz_first_day(year, 3) + season->day - 60;
 	}
-	const int32_t first = seasons_first_day(year, season->month);
+	const int32_t first = posix_tz_first_day(year, season->month);
 	const int32_t day =
 		first + (season->day + 7 - rt_date_weekday(first)) % 7 + 7 * (season->week - 1);
-	return day < seasons_first_day(year, season->month + 1) ? day : day - 7;
+	return day < posix_tz_first_day(year, season->month + 1) ? day : day - 7;
 }
 
 /* Makes the period around time_s end or begin with the end of a season. Of two changes at one
  * moment the one that is given later counts: that is how summer time lasts all year. */
-static void seasons_narrow(struct rt_period *period, int64_t time_s, const struct rt_season *ending,
-	const struct rt_season *following, int year)
+static void posix_tz_narrow(struct rt_period *period, int64_t time_s,
+	const struct rt_posix_tz_season *ending, const struct rt_posix_tz_season *following,
+	int year)
 {
 	const int64_t change_s =
-		seasons_last_day(ending, year) * RT_DAY_S + ending->time_s - ending->offset_s;
+		posix_tz_last_day(ending, year) * RT_DAY_S + ending->time_s - ending->offset_s;
 	if (change_s > time_s && change_s < period->end_s) {
 		period->end_s = change_s;
 	} else if (change_s <= time_s && change_s >= period->begin_s) {
@@ -143,18 +146,18 @@ static void seasons_narrow(struct rt_period *period, int64_t time_s, const struc
 	}
 }
 
-struct rt_period rt_seasons_at(const struct rt_seasons *seasons, int64_t time_s)
+struct rt_period rt_posix_tz_at(const struct rt_posix_tz *posix_tz, int64_t time_s)
 {
-	struct rt_period period = {INT64_MIN, INT64_MAX, seasons->standard.offset_s};
-	if (!seasons->change) {
+	struct rt_period period = {INT64_MIN, INT64_MAX, posix_tz->standard.offset_s};
+	if (!posix_tz->change) {
 		return period;
 	}
 	const int64_t within_s = time_s % CYCLE_S;
 	const int year = rt_date_of((int32_t)(within_s / RT_DAY_S)).year;
 	/* A change may lie a week outside of the year that it is given for. */
 	for (int each = year - 2; each <= year + 2; each++) {
-		seasons_narrow(&period, within_s, &seasons->standard, &seasons->summer, each);
-		seasons_narrow(&period, within_s, &seasons->summer, &seasons->standard, each);
+		posix_tz_narrow(&period, within_s, &posix_tz->standard, &posix_tz->summer, each);
+		posix_tz_narrow(&period, within_s, &posix_tz->summer, &posix_tz->standard, each);
 	}
 	RT_ASSERT(period.begin_s != INT64_MIN && period.end_s != INT64_MAX);
 	period.begin_s += time_s - within_s;

@@ -18,7 +18,7 @@ struct rt_period {
 	int32_t offset_s;
 };
 
-struct rt_season {
+struct rt_posix_tz_season {
 	int32_t offset_s;
 	/* When it ends. 'M': on the weekday `day` (0 is Sunday) of a week (5 is the last) of a month.
 	 * 'J': on a day from 1 that never counts February 29. 'N': on a day from 0 that does. */
@@ -28,14 +28,14 @@ struct rt_season {
 };
 
 /* All zero is UTC. "Summer" may be behind "standard" and in January, as Ireland has it. */
-struct rt_seasons {
+struct rt_posix_tz {
 	bool change;
-	struct rt_season standard, summer;
+	struct rt_posix_tz_season standard, summer;
 };
 
 /* False: not such a text, or it has a summer time without saying when. */
-bool rt_seasons_read(struct rt_bytes text, struct rt_seasons *out);
+bool rt_posix_tz_read(struct rt_bytes text, struct rt_posix_tz *out);
 /* For times within 2^60 s of 1970. */
-struct rt_period rt_seasons_at(const struct rt_seasons *seasons, int64_t time_s);
+struct rt_period rt_posix_tz_at(const struct rt_posix_tz *posix_tz, int64_t time_s);
 
 #endif

@@ -12,7 +12,7 @@
 #define END_MS ((uint64_t)END_S * 1000)
 
 struct rt_rule {
-	struct rt_phrase phrase;
+	struct rt_parsed_rule parsed;
 	struct rt_zone zone;
 	char text[RT_RULE_MAX + 1];
 	char zone_warning[RT_WARNING_CHARS];
@@ -20,14 +20,14 @@ struct rt_rule {
 
 static rt_err rule_fill(struct rt_rule *rule, const char *text, struct rt_errinfo *info)
 {
-	RT_TRY(rt_phrase_read(text, &rule->phrase, info));
-	const bool zoned = rule->phrase.every_ms == 0;
-	const rt_err err = zoned ? rt_zone_init(&rule->zone, rule->phrase.zone, info) : RT_OK;
+	RT_TRY(rt_parse_rule_text(text, &rule->parsed, info));
+	const bool zoned = rule->parsed.every_ms == 0;
+	const rt_err err = zoned ? rt_zone_init(&rule->zone, rule->parsed.zone, info) : RT_OK;
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "zone");
 	}
-	rt_pitfalls_of_zone(rule->zone.name, rule->zone_warning);
-	const int size = snprintf(rule->text, sizeof(rule->text), "%s%s%s", rule->phrase.text,
+	rt_rule_warn_zone(rule->zone.name, rule->zone_warning);
+	const int size = snprintf(rule->text, sizeof(rule->text), "%s%s%s", rule->parsed.text,
 		zoned ? " " : "", rule->zone.name);
 	if (size > (int)RT_RULE_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -67,7 +67,7 @@ const char *rt_rule_text(const struct rt_rule *rule)
 
 const char *rt_rule_warning(const struct rt_rule *rule, uint32_t index)
 {
-	const char *const all[RT_RULE_WARNINGS] = {rule->phrase.warning, rule->zone_warning};
+	const char *const all[RT_RULE_WARNINGS] = {rule->parsed.warning, rule->zone_warning};
 	for (size_t i = 0; i < RT_RULE_WARNINGS; i++) {
 		if (all[i][0] != '\0' && index-- == 0) {
 			return all[i];
@@ -97,7 +97,7 @@ static int64_t rule_first_shown(const struct rt_rule *rule, int64_t from_s)
 	while (from_s < END_S) {
 		const struct rt_period period = rt_tzif_at(&rule->zone.tzif, from_s);
 		const int64_t wall_s =
-			rt_pattern_first(&rule->phrase.pattern, from_s + period.offset_s);
+			rt_pattern_first(&rule->parsed.pattern, from_s + period.offset_s);
 		const int64_t time_s =
 			wall_s == RT_PATTERN_NEVER ? END_S : wall_s - period.offset_s;
 		if (time_s < period.end_s) {
@@ -127,7 +127,7 @@ static int64_t rule_latest_reading(const struct rt_rule *rule, int64_t time_s)
 static int64_t rule_first_reached(const struct rt_rule *rule, int64_t from_s)
 {
 	const int64_t wall_s =
-		rt_pattern_first(&rule->phrase.pattern, rule_latest_reading(rule, from_s - 1) + 1);
+		rt_pattern_first(&rule->parsed.pattern, rule_latest_reading(rule, from_s - 1) + 1);
 	if (wall_s == RT_PATTERN_NEVER) {
 		return END_S;
 	}
@@ -147,12 +147,12 @@ uint64_t rt_rule_next(const struct rt_rule *rule, uint64_t after_ms)
 	if (after_ms >= END_MS) {
 		return 0;
 	}
-	const uint64_t every_ms = rule->phrase.every_ms;
+	const uint64_t every_ms = rule->parsed.every_ms;
 	const int64_t from_s = (int64_t)(after_ms / 1000) + 1;
 	uint64_t next_ms;
 	if (every_ms != 0) {
 		next_ms = (after_ms / every_ms + 1) * every_ms;
-	} else if (rule->phrase.any_hour) {
+	} else if (rule->parsed.any_hour) {
 		next_ms = (uint64_t)rule_first_shown(rule, from_s) * 1000;
 	} else {
 		next_ms = (uint64_t)rule_first_reached(rule, from_s) * 1000;

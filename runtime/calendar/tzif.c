@@ -107,18 +107,19 @@ static rt_err tzif_read_footer(struct rt_tzif *tzif, struct rt_bytes rest, struc
 	}
 	const struct rt_bytes line = rt_bytes_of(rest.data + 1, (size_t)(end - rest.data) - 1);
 	if (line.size == 0) {
-		tzif->seasons.standard.offset_s = tzif_offset_s(tzif, 0);
+		tzif->posix_tz.standard.offset_s = tzif_offset_s(tzif, 0);
 		return tzif->changes == 0
 			       ? RT_OK
 			       : rt_errinfo_set(info, RT_E_VERSION,
 					 "the file does not say what holds after its last change");
 	}
-	if (!rt_seasons_read(line, &tzif->seasons)) {
+	if (!rt_posix_tz_read(line, &tzif->posix_tz)) {
 		return tzif_damaged(info, "its last line is no rule for the years to come");
 	}
 	const size_t last = tzif->changes - 1;
-	if (tzif->changes > 0 && rt_seasons_at(&tzif->seasons, tzif_time_s(tzif, last)).offset_s !=
-					 tzif_offset_s(tzif, tzif->type_indexes[last])) {
+	if (tzif->changes > 0 &&
+		rt_posix_tz_at(&tzif->posix_tz, tzif_time_s(tzif, last)).offset_s !=
+			tzif_offset_s(tzif, tzif->type_indexes[last])) {
 		return tzif_damaged(info, "its last line contradicts its last change");
 	}
 	return RT_OK;
@@ -160,7 +161,7 @@ struct rt_period rt_tzif_at(const struct rt_tzif *tzif, int64_t time_s)
 		return (struct rt_period){begin_s, tzif_time_s(tzif, past),
 			tzif_offset_s(tzif, past > 0 ? tzif->type_indexes[past - 1] : 0)};
 	}
-	struct rt_period period = rt_seasons_at(&tzif->seasons, time_s);
+	struct rt_period period = rt_posix_tz_at(&tzif->posix_tz, time_s);
 	period.begin_s = period.begin_s > begin_s ? period.begin_s : begin_s;
 	return period;
 }

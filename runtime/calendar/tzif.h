@@ -17,7 +17,7 @@
 struct rt_tzif {
 	size_t changes;
 	const uint8_t *times, *type_indexes, *types;
-	struct rt_seasons seasons; /* from the last change on */
+	struct rt_posix_tz posix_tz; /* from the last change on */
 };
 
 /* RT_E_CORRUPT: info says what is wrong. RT_E_VERSION: the file counts leap seconds, which Unix time

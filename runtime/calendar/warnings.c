@@ -12,7 +12,7 @@
 #define ALL_WEEKDAYS UINT64_C(0x7f)
 
 /* Returns the step of a field such as 0/15, also with a star for the 0, or 0. */
-static long pitfalls_step(const char *word)
+static long warnings_step(const char *word)
 {
 	char *end = NULL;
 	const long step = (word[0] == '*' || word[0] == '0') && word[1] == '/'
@@ -21,18 +21,18 @@ static long pitfalls_step(const char *word)
 	return step > 0 && *end == '\0' ? step : 0;
 }
 
-void rt_pitfalls_of_days(
-	enum rt_column column, const char *word, uint64_t set, char out[RT_WARNING_CHARS])
+void rt_rule_warn_days(
+	enum rt_cron_field field, const char *word, uint64_t set, char out[RT_WARNING_CHARS])
 {
-	char days[RT_COLUMN_CHARS];
-	rt_column_print(column, set, days);
+	char days[RT_CRON_FIELD_CHARS];
+	rt_cron_field_print(field, set, days);
 	if (strchr(word, '/') != NULL && set != ALL_DAYS && set != ALL_WEEKDAYS) {
 		snprintf(out, RT_WARNING_CHARS,
 			"the slash in \"%.40s\" is a step that starts anew each %s, so this fires "
 			"on "
 			"%s; list days with commas, or use \"every\" for an even interval",
-			word, column == RT_COLUMN_DAY ? "month" : "week", days);
-	} else if (column == RT_COLUMN_DAY && (set & RT_PATTERN_LAST_DAY) == 0 && set >> 29 != 0 &&
+			word, field == RT_CRON_DAY ? "month" : "week", days);
+	} else if (field == RT_CRON_DAY && (set & RT_PATTERN_LAST_DAY) == 0 && set >> 29 != 0 &&
 		   (set >> 28 & 1) == 0) {
 		snprintf(out, RT_WARNING_CHARS,
 			"a month without day %d has no run on that day; for the end of each month "
@@ -41,10 +41,10 @@ void rt_pitfalls_of_days(
 	}
 }
 
-static void pitfalls_of_cron_days(const char *const words[RT_COLUMN_COUNT],
+static void warnings_of_cron_days(const char *const words[RT_CRON_FIELDS],
 	const struct rt_pattern *pattern, char out[RT_WARNING_CHARS])
 {
-	const char *day = words[RT_COLUMN_DAY], *weekday = words[RT_COLUMN_WEEKDAY];
+	const char *day = words[RT_CRON_DAY], *weekday = words[RT_CRON_WEEKDAY];
 	const bool some_days = (pattern->days & ALL_DAYS) != ALL_DAYS;
 	const bool some_weekdays = pattern->weekdays != ALL_WEEKDAYS;
 	if (pattern->either_day && (some_days || some_weekdays)) {
@@ -66,22 +66,22 @@ static void pitfalls_of_cron_days(const char *const words[RT_COLUMN_COUNT],
 			"such as mon-fri for \"%.40s\"",
 			weekday);
 	} else if (some_weekdays) {
-		rt_pitfalls_of_days(RT_COLUMN_WEEKDAY, weekday, pattern->weekdays, out);
+		rt_rule_warn_days(RT_CRON_WEEKDAY, weekday, pattern->weekdays, out);
 	} else if (pattern->months == ALL_MONTHS || strchr(day, '/') != NULL) {
-		rt_pitfalls_of_days(RT_COLUMN_DAY, day, pattern->days, out);
+		rt_rule_warn_days(RT_CRON_DAY, day, pattern->days, out);
 	}
 }
 
-void rt_pitfalls_of_cron(const char *const words[RT_COLUMN_COUNT], const struct rt_pattern *pattern,
+void rt_rule_warn_cron(const char *const words[RT_CRON_FIELDS], const struct rt_pattern *pattern,
 	char out[RT_WARNING_CHARS])
 {
-	const long minutes = pitfalls_step(words[RT_COLUMN_MINUTE]);
-	const long hours = pitfalls_step(words[RT_COLUMN_HOUR]);
+	const long minutes = warnings_step(words[RT_CRON_MINUTE]);
+	const long hours = warnings_step(words[RT_CRON_HOUR]);
 	if (pattern->minutes == ALL_MINUTES && pattern->hours != ALL_HOURS &&
-		strchr(words[RT_COLUMN_HOUR], '-') == NULL) {
+		strchr(words[RT_CRON_HOUR], '-') == NULL) {
 		snprintf(out, RT_WARNING_CHARS,
 			"this fires each minute of hour \"%.40s\"; for once write 0 as the minute",
-			words[RT_COLUMN_HOUR]);
+			words[RT_CRON_HOUR]);
 	} else if (minutes > 0 && 60 % minutes != 0) {
 		snprintf(out, RT_WARNING_CHARS,
 			"*/%ld starts anew each hour, so the gaps are uneven; for even ones write "
@@ -93,11 +93,11 @@ void rt_pitfalls_of_cron(const char *const words[RT_COLUMN_COUNT], const struct 
 			"\"every %ldh\"",
 			hours, hours);
 	} else {
-		pitfalls_of_cron_days(words, pattern, out);
+		warnings_of_cron_days(words, pattern, out);
 	}
 }
 
-void rt_pitfalls_of_zone(const char *name, char out[RT_WARNING_CHARS])
+void rt_rule_warn_zone(const char *name, char out[RT_WARNING_CHARS])
 {
 	static const char *const fixed[][2] = {
 		{"EST", "America/New_York"}, {"MST", "America/Denver"}, {"GMT", "Europe/London"}};

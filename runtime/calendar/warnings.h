@@ -10,11 +10,11 @@
 #include "runtime/calendar/parse.h"
 
 /* words: the fields as they were typed. */
-void rt_pitfalls_of_cron(const char *const words[RT_COLUMN_COUNT], const struct rt_pattern *pattern,
+void rt_rule_warn_cron(const char *const words[RT_CRON_FIELDS], const struct rt_pattern *pattern,
 	char out[RT_WARNING_CHARS]);
 /* For the days of a weekly or monthly rule: as typed, and the set that they were read as. */
-void rt_pitfalls_of_days(
-	enum rt_column column, const char *word, uint64_t set, char out[RT_WARNING_CHARS]);
-void rt_pitfalls_of_zone(const char *name, char out[RT_WARNING_CHARS]);
+void rt_rule_warn_days(
+	enum rt_cron_field field, const char *word, uint64_t set, char out[RT_WARNING_CHARS]);
+void rt_rule_warn_zone(const char *name, char out[RT_WARNING_CHARS]);
 
 #endif

@@ -495,7 +495,7 @@ static void a_zone_without_summer_time_or_with_a_reversed_sign_has_a_warning(voi
 	(void)state;
 	for (size_t i = 0; i < COUNT(zones); i++) {
 		char said[RT_WARNING_CHARS] = "";
-		rt_pitfalls_of_zone(zones[i][0], said);
+		rt_rule_warn_zone(zones[i][0], said);
 		assert_non_null(strstr(said, zones[i][1]));
 		assert_int_equal(said[0] == '\0', zones[i][1][0] == '\0');
 	}

@@ -94,22 +94,22 @@ static void the_last_line_is_read_in_all_forms_of_posix(void **state)
 		"CET-1CEST", "CET-1CEST,M3.5.0", "CET-1CEST,M13.5.0,M10.5.0",
 		"CET-1CEST,M3.6.0,M10.5.0", "CET-1CEST,M3.5.7,M10.5.0", "CET-1CEST,J0,J9",
 		"CET-1CEST,1,366", "CET-1CEST,1,9/168", "CET-1CEST,1,9 "};
-	struct rt_seasons seasons;
+	struct rt_posix_tz seasons;
 	(void)state;
 	for (size_t i = 0; i < COUNT(periods); i++) {
 		const int64_t begin_s = instant_s(periods[i].begin),
 			      end_s = instant_s(periods[i].end);
-		assert_true(rt_seasons_read(rt_bytes_str(periods[i].line), &seasons));
+		assert_true(rt_posix_tz_read(rt_bytes_str(periods[i].line), &seasons));
 		for (int last = 0; last < 2; last++) {
 			const struct rt_period period =
-				rt_seasons_at(&seasons, last ? end_s - 1 : begin_s);
+				rt_posix_tz_at(&seasons, last ? end_s - 1 : begin_s);
 			assert_int_equal(period.begin_s, begin_s);
 			assert_int_equal(period.end_s, end_s);
 			assert_int_equal(period.offset_s, periods[i].offset_s);
 		}
 	}
 	for (size_t i = 0; i < COUNT(bad); i++) {
-		assert_false(rt_seasons_read(rt_bytes_str(bad[i]), &seasons));
+		assert_false(rt_posix_tz_read(rt_bytes_str(bad[i]), &seasons));
 	}
 }
 
