@@ -34,7 +34,7 @@ struct td_config_node {
 	uint64_t replication, election_ms, heartbeat_ms, dead_after_s;
 };
 
-/* Encryption and tokens: as they were said, then what follows (safety.h). */
+/* Encryption and tokens: as they were said, then what follows (security_config.h). */
 struct td_config_safety {
 	char *tls, *certificate, *key, *authorities, *invite, *tokens; /* NULL: not given */
 	struct td_list names; /* hosts that its certificate is for, beside those it knows */

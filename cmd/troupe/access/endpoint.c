@@ -13,8 +13,8 @@
 #include <troupe/client.h>
 #include <unistd.h>
 
+#include "cmd/settings/values.h"
 #include "cmd/troupe/access/trust.h"
-#include "cmd/trouped/value.h"
 #include "runtime/base/assert.h"
 
 #define DEFAULT_DATA "./troupe-data"

@@ -8,10 +8,10 @@
 #ifndef CMD_TROUPE_BENCH_PLAN_H
 #define CMD_TROUPE_BENCH_PLAN_H
 
+#include "cmd/settings/config_file.h"
 #include "cmd/troupe/bench/mix.h"
 #include "cmd/troupe/bench/stages.h"
 #include "cmd/troupe/options.h"
-#include "cmd/trouped/lines.h"
 
 #define TR_CONNECTIONS_MAX 256u
 

@@ -7,7 +7,7 @@
 #ifndef CMD_TROUPED_EFFECTS_SECRET_VALUE_H
 #define CMD_TROUPED_EFFECTS_SECRET_VALUE_H
 
-#include "cmd/trouped/lines.h"
+#include "cmd/settings/config_file.h"
 
 /* Returns what looks wrong with a line `header = Name: value`, without any of its text, or NULL.
  * *certain is false if a correct value can look so too, as a generated password or an ETag does. */

@@ -4,8 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cmd/settings/values.h"
 #include "cmd/trouped/config.h"
-#include "cmd/trouped/value.h"
 #include "tests/support/test.h"
 
 #define ARGS_MAX 32

@@ -1,0 +1,75 @@
+#include "cmd/trouped/host_addresses.h"
+
+#include <ifaddrs.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define DIGITS (TD_MACHINE_ADDRESS - 2u)
+
+/* False too for one that is good on a single link only: it ends with the name of that. */
+static bool machine_print(const struct sockaddr *address, char out[DIGITS])
+{
+	return address != NULL &&
+	       (address->sa_family == AF_INET || address->sa_family == AF_INET6) &&
+	       getnameinfo(address,
+		       address->sa_family == AF_INET ? sizeof(struct sockaddr_in)
+						     : sizeof(struct sockaddr_in6),
+		       out, DIGITS, NULL, 0, NI_NUMERICHOST) == 0 &&
+	       strchr(out, '%') == NULL;
+}
+
+void td_machine_names(struct rt_names *out)
+{
+	char name[RT_NAME_CHARS + 1] = "";
+	struct ifaddrs *all = NULL;
+	if (gethostname(name, sizeof(name) - 1) == 0) {
+		(void)rt_names_add(out, rt_bytes_str(name));
+		(void)rt_names_add(out, rt_bytes_of(name, strcspn(name, ".")));
+	}
+	if (getifaddrs(&all) != 0) {
+		return;
+	}
+	for (const struct ifaddrs *at = all; at != NULL; at = at->ifa_next) {
+		if (machine_print(at->ifa_addr, name)) {
+			(void)rt_names_add(out, rt_bytes_str(name));
+		}
+	}
+	freeifaddrs(all);
+}
+
+/* Connecting a socket of datagrams only chooses the way. */
+static bool machine_way(const struct addrinfo *to, char out[DIGITS])
+{
+	struct sockaddr_storage own = {0};
+	socklen_t size = sizeof(own);
+	int fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0) {
+		return false;
+	}
+	bool found = connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
+		     getsockname(fd, (struct sockaddr *)&own, &size) == 0 &&
+		     machine_print((const struct sockaddr *)&own, out);
+	(void)close(fd);
+	return found;
+}
+
+void td_machine_towards(struct rt_bytes host, char out[TD_MACHINE_ADDRESS])
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV};
+	struct rt_names clean = {0};
+	struct addrinfo *all = NULL;
+	char digits[DIGITS];
+	out[0] = '\0';
+	if (!rt_names_add(&clean, host) || getaddrinfo(clean.at[0], "7470", &hints, &all) != 0) {
+		return;
+	}
+	for (const struct addrinfo *at = all; at != NULL && out[0] == '\0'; at = at->ai_next) {
+		if (machine_way(at, digits)) {
+			snprintf(out, TD_MACHINE_ADDRESS, at->ai_family == AF_INET6 ? "[%s]" : "%s",
+				digits);
+		}
+	}
+	freeaddrinfo(all);
+}

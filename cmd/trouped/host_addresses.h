@@ -1,0 +1,19 @@
+/*
+ * host_addresses.h - the names and addresses of this machine.
+ *
+ * Threads: any.
+ */
+#ifndef CMD_TROUPED_HOST_ADDRESSES_H
+#define CMD_TROUPED_HOST_ADDRESSES_H
+
+#include "runtime/tls/authority.h"
+
+#define TD_MACHINE_ADDRESS 64u
+
+/* Adds its name and its addresses, as many as fit. */
+void td_machine_names(struct rt_names *out);
+/* The address from which it would call that host, as it stands in a URL; empty: it knows no way.
+ * Looks the name up, and sends nothing to the host. */
+void td_machine_towards(struct rt_bytes host, char out[TD_MACHINE_ADDRESS]);
+
+#endif

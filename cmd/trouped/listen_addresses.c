@@ -1,0 +1,419 @@
+#include "cmd/trouped/listen_addresses.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/settings/values.h"
+#include "cmd/text.h"
+#include "cmd/trouped/host_addresses.h"
+#include "cmd/trouped/rpc/listener.h"
+#include "proto/client/url.h"
+#include "runtime/base/assert.h"
+
+/* The parts of a tcp or http URL, borrowed from it. A host in brackets keeps them. */
+struct address {
+	const char *scheme, *host, *port;
+	size_t scheme_size, host_size;
+};
+
+static bool address_of(const char *url, struct address *out)
+{
+	const char *host = strstr(url, "://");
+	if (host == NULL || (strncmp(url, "tcp", 3) != 0 && strncmp(url, "tls+tcp", 7) != 0 &&
+				    strncmp(url, "http", 4) != 0)) {
+		return false;
+	}
+	host += 3;
+	const char *port = strrchr(host, ':');
+	const char *bracket = strrchr(host, ']');
+	if (port == NULL || (bracket != NULL && port < bracket)) {
+		return false;
+	}
+	*out = (struct address){.scheme = url,
+		.scheme_size = (size_t)(host - url),
+		.host = host,
+		.host_size = (size_t)(port - host),
+		.port = port + 1};
+	return true;
+}
+
+/* An address that a node can listen on and nobody can call. */
+static bool is_wildcard(const char *url)
+{
+	static const char *const all[] = {"", "*", "0.0.0.0", "[::]", "[::0]"};
+	struct address address;
+	if (!address_of(url, &address)) {
+		return false;
+	}
+	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
+		if (strlen(all[i]) == address.host_size &&
+			memcmp(all[i], address.host, address.host_size) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void td_address_local(const char *url, char *out, size_t room)
+{
+	struct address address;
+	if (is_wildcard(url) && address_of(url, &address)) {
+		bool six = memchr(address.host, '[', address.host_size) != NULL;
+		snprintf(out, room, "%.*s%s:%s", (int)address.scheme_size, address.scheme,
+			six ? "[::1]" : pr_url_loopback(), address.port);
+	} else {
+		snprintf(out, room, "%s", url);
+	}
+}
+
+static bool address_is_plain(const char *url)
+{
+	return strncmp(url, "tcp", 3) == 0;
+}
+
+static bool address_is_tls(const char *url)
+{
+	return strncmp(url, "tls+tcp", 7) == 0;
+}
+
+void td_address_advertised(
+	const struct td_config *config, const char *bound, char *out, size_t room)
+{
+	const char *url = config->advertise_rpc != NULL ? config->advertise_rpc : bound;
+	bool lenient = config->safety.lenient;
+	snprintf(out, room, "%s%s",
+		!lenient && address_is_tls(bound) && address_is_plain(url) ? "tls+" : "",
+		url + (lenient && address_is_tls(url) ? 4 : 0));
+}
+
+/* True: it is for all addresses of the machine. */
+static bool names_add_url(struct rt_names *names, const char *url)
+{
+	struct address address;
+	if (url == NULL || !address_of(url, &address) || is_wildcard(url)) {
+		return url != NULL && is_wildcard(url);
+	}
+	(void)rt_names_add(names, rt_bytes_of(address.host, address.host_size));
+	return false;
+}
+
+void td_address_names(const struct td_config *config, struct rt_names *out)
+{
+	static const char *const always[] = {"localhost", "127.0.0.1", "::1"};
+	char http[300];
+	snprintf(http, sizeof(http), "tcp://%s", config->http);
+	bool all = names_add_url(out, config->advertise_rpc);
+	for (size_t i = 0; i < config->rpc.count; i++) {
+		all |= names_add_url(out, config->rpc.items[i]);
+	}
+	all |= names_add_url(out, http);
+	(void)names_add_url(out, config->advertise_cluster);
+	(void)names_add_url(out, config->writes ? config->cluster : NULL);
+	for (size_t i = 0; i < config->safety.names.count; i++) {
+		(void)rt_names_add(out, rt_bytes_str(config->safety.names.items[i]));
+	}
+	for (size_t i = 0; i < sizeof(always) / sizeof(always[0]); i++) {
+		(void)rt_names_add(out, rt_bytes_str(always[i]));
+	}
+	if (all) {
+		td_machine_names(out);
+	}
+}
+
+static bool first_address(const struct td_config *config, struct address *out, const char **out_url)
+{
+	for (size_t i = 0; i < config->rpc.count; i++) {
+		if (address_of(config->rpc.items[i], out)) {
+			*out_url = config->rpc.items[i];
+			return true;
+		}
+	}
+	return false;
+}
+
+/* A node that listens to all clients and was told of no cluster does not open a second port to
+ * everybody: then it is the loopback one. So is that of HTTP. */
+static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
+{
+	struct address rpc;
+	const char *url = NULL;
+	char text[300];
+	if (config->cluster != NULL) {
+		return RT_OK;
+	}
+	if (!first_address(config, &rpc, &url)) {
+		snprintf(text, sizeof(text), "tcp://%s:0", pr_url_loopback());
+		td_value_text(&config->cluster, text);
+		return RT_OK;
+	}
+	char *end = NULL;
+	unsigned long port = strtoul(rpc.port, &end, 10);
+	if (rpc.port[0] < '0' || rpc.port[0] > '9' || *end != '\0' || port >= 65535) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cluster: no port follows from %s; say where other nodes call with "
+			"--cluster",
+			url);
+	}
+	port += port > 0 ? 1 : 0;
+	bool loopback = is_wildcard(url) && config->advertise_cluster == NULL;
+	size_t tls = address_is_tls(url) ? 4 : 0;
+	int size = loopback ? snprintf(text, sizeof(text), "tcp://%s:%lu", pr_url_loopback(), port)
+			    : snprintf(text, sizeof(text), "%.*s%.*s:%lu",
+				      (int)(rpc.scheme_size - tls), rpc.scheme + tls,
+				      (int)rpc.host_size, rpc.host, port);
+	if (size >= (int)sizeof(text)) {
+		return rt_errinfo_set(info, RT_E_INVAL, "rpc: %s is too long", url);
+	}
+	td_value_text(&config->cluster, text);
+	return RT_OK;
+}
+
+/* The rpc port + 10, or any free port if there is no such one. A node without a tcp URL serves no
+ * HTTP. */
+static void derive_http(struct td_config *config)
+{
+	struct address rpc = {0};
+	const char *url = NULL;
+	if (config->http != NULL) {
+		return;
+	}
+	config->http_any_port = true;
+	if (!first_address(config, &rpc, &url)) {
+		td_value_text(&config->http, "none");
+		return;
+	}
+	unsigned long port = strtoul(rpc.port, NULL, 10);
+	port = port == 0 || port > 65525 ? 0 : port + 10;
+	bool loopback = is_wildcard(url);
+	const char *host = loopback ? pr_url_loopback() : rpc.host;
+	int size = asprintf(&config->http, "%.*s:%lu",
+		(int)(loopback ? strlen(host) : rpc.host_size), host, port);
+	RT_ASSERT(size >= 0);
+}
+
+/* ---- as they were meant ---- */
+
+static rt_err address_clean(const char *name, char **url, struct rt_errinfo *info)
+{
+	char read[PR_URL_MAX], why[PR_URL_MAX];
+	if (*url == NULL) {
+		return RT_OK;
+	}
+	if (!pr_url_read(rt_bytes_str(*url), read, why, sizeof(why))) {
+		return rt_errinfo_set(info, RT_E_INVAL, "%s: %s", name, why);
+	}
+	td_value_text(url, read);
+	return RT_OK;
+}
+
+static rt_err clean_list(const char *name, struct td_list *list, struct rt_errinfo *info)
+{
+	for (size_t i = 0; i < list->count; i++) {
+		RT_TRY(address_clean(name, &list->items[i], info));
+	}
+	return RT_OK;
+}
+
+/* A node that was invited is meant to be called by the others, so it listens where they are. */
+static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
+{
+	char host[TD_MACHINE_ADDRESS] = "";
+	char url[TD_MACHINE_ADDRESS + 32];
+	if (config->safety.token[0] == '\0') {
+		snprintf(host, sizeof(host), "%s", pr_url_loopback());
+	}
+	for (size_t i = 0; host[0] == '\0' && i < config->join.count; i++) {
+		struct address other;
+		if (address_of(config->join.items[i], &other)) {
+			td_machine_towards(rt_bytes_of(other.host, other.host_size), host);
+		}
+	}
+	if (host[0] == '\0') {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"join: this machine knows no way to %s, so it cannot tell where to listen; "
+			"say that with --rpc",
+			config->join.items[0]);
+	}
+	snprintf(url, sizeof(url), "%stcp://%s:7470", config->safety.encrypts ? "tls+" : "", host);
+	return td_list_add(&config->rpc, url, info);
+}
+
+static void address_add_tls(struct td_list *list)
+{
+	for (size_t i = 0; i < list->count; i++) {
+		char url[PR_URL_MAX + 4];
+		if (address_is_plain(list->items[i])) {
+			snprintf(url, sizeof(url), "tls+%s", list->items[i]);
+			td_value_text(&list->items[i], url);
+		}
+	}
+}
+
+/* Whether nodes speak TLS with each other does not depend on their URLs. */
+static rt_err address_drop_tls(
+	const struct td_config *config, const char *name, char *url, struct rt_errinfo *info)
+{
+	if (url == NULL || !address_is_tls(url)) {
+		return RT_OK;
+	}
+	if (!config->safety.encrypts) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "%s: %s needs --tls auto, or --tls-cert", name, url);
+	}
+	memmove(url, url + 4, strlen(url + 4) + 1);
+	return RT_OK;
+}
+
+/* The lines of an open cluster go on working: a lenient port speaks both, and a member of a safe
+ * cluster nothing but TLS. */
+static rt_err derive_schemes(struct td_config *config, struct rt_errinfo *info)
+{
+	const struct td_config_safety *safety = &config->safety;
+	if (safety->lenient) {
+		address_add_tls(&config->rpc);
+	}
+	if (safety->token[0] != '\0' || (safety->encrypts && !safety->lenient)) {
+		address_add_tls(&config->join);
+	}
+	RT_TRY(address_drop_tls(config, "cluster", config->cluster, info));
+	RT_TRY(address_drop_tls(config, "advertise-cluster", config->advertise_cluster, info));
+	return config->rpc.count == 0 ? derive_rpc(config, info) : RT_OK;
+}
+
+rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info)
+{
+	RT_TRY(clean_list("rpc", &config->rpc, info));
+	RT_TRY(clean_list("join", &config->join, info));
+	RT_TRY(clean_list("feed", &config->feed, info));
+	RT_TRY(address_clean("cluster", &config->cluster, info));
+	RT_TRY(address_clean("advertise-rpc", &config->advertise_rpc, info));
+	RT_TRY(address_clean("advertise-cluster", &config->advertise_cluster, info));
+	RT_TRY(derive_schemes(config, info));
+	RT_TRY(derive_cluster(config, info));
+	derive_http(config);
+	return RT_OK;
+}
+
+static rt_err check_listen(
+	struct td_config *config, const char *name, const char *url, struct rt_errinfo *info)
+{
+	bool loopback = false;
+	rt_err err = td_url_check(url, &loopback, info);
+	if (err != RT_OK) {
+		return rt_errinfo_wrap(info, err, "%s", name);
+	}
+	struct td_config_safety *safety = &config->safety;
+	bool encrypted = safety->encrypts && (strcmp(name, "rpc") != 0 || address_is_tls(url));
+	if (!loopback && !config->listen_anywhere && !(encrypted && safety->required)) {
+		safety->exposed = true;
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: other machines can reach %s, %s; if that is meant, add "
+			"--insecure-listen-anywhere",
+			name, url,
+			encrypted ? "and would need no token"
+				  : "and nothing there would be encrypted");
+	}
+	if (address_is_tls(url) && !safety->encrypts) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "%s: %s needs --tls auto, or --tls-cert", name, url);
+	}
+	return RT_OK;
+}
+
+static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
+{
+	char url[300];
+	uint64_t port = 0;
+	struct address address;
+	if (strcasecmp(config->http, "none") == 0) {
+		td_value_text(&config->http, "none");
+		return RT_OK;
+	}
+	bool https = config->safety.encrypts && strncasecmp(config->http, "https://", 8) == 0;
+	const char *host =
+		config->http + (https                                                 ? 8
+				       : strncasecmp(config->http, "http://", 7) == 0 ? 7
+										      : 0);
+	int size = snprintf(url, sizeof(url), "tcp://%.*s", (int)strcspn(host, "/"), host);
+	if (size >= (int)sizeof(url) || !address_of(url, &address) ||
+		!cmd_text_number(address.port, &port) || port > 65535) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"http: expected HOST:PORT or none, found \"%.100s\"", config->http);
+	}
+	if (memchr(address.host, ':', address.host_size) != NULL && address.host[0] != '[') {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"http: an IPv6 address stands in brackets: [%.*s]:%s",
+			(int)address.host_size, address.host, address.port);
+	}
+	RT_TRY(check_listen(config, "http", url, info));
+	td_value_text(&config->http, url + 6);
+	return RT_OK;
+}
+
+/* What others are told must be a URL that they can call. */
+static rt_err check_advertised(const char *name, const char *url, struct rt_errinfo *info)
+{
+	bool loopback = false;
+	struct address address;
+	if (url == NULL) {
+		return RT_OK;
+	}
+	rt_err err = td_url_check(url, &loopback, info);
+	if (err == RT_OK && is_wildcard(url)) {
+		err = rt_errinfo_set(info, RT_E_INVAL, "nobody can call %s", url);
+	}
+	if (err == RT_OK && (address_is_plain(url) || address_is_tls(url)) &&
+		(!address_of(url, &address) || strtoul(address.port, NULL, 10) == 0)) {
+		err = rt_errinfo_set(info, RT_E_INVAL, "%s has no port", url);
+	}
+	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "%s", name);
+}
+
+/* A node that is or will be one of several says how it is reached: addresses for everybody say
+ * nothing to others. */
+static rt_err check_reachable(const struct td_config *config, struct rt_errinfo *info)
+{
+	bool loopback = true;
+	RT_TRY(td_url_check(config->cluster, &loopback, info));
+	if (loopback && config->join.count == 0) {
+		return RT_OK;
+	}
+	if (config->advertise_cluster == NULL && is_wildcard(config->cluster)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cluster: other nodes cannot call %s; say what they can call with "
+			"--advertise-cluster",
+			config->cluster);
+	}
+	if (config->advertise_rpc == NULL && is_wildcard(config->rpc.items[0])) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"rpc: clients cannot be told to call %s; say what they can call with "
+			"--advertise-rpc",
+			config->rpc.items[0]);
+	}
+	return RT_OK;
+}
+
+rt_err td_address_check(struct td_config *config, struct rt_errinfo *info)
+{
+	bool loopback = false;
+	for (size_t i = 0; i < config->rpc.count; i++) {
+		RT_TRY(check_listen(config, "rpc", config->rpc.items[i], info));
+	}
+	RT_TRY(check_listen(config, "cluster", config->cluster, info));
+	RT_TRY(check_http(config, info));
+	if (strncmp(config->cluster, "ws", 2) == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cluster: \"%s\": nodes talk over tcp or ipc", config->cluster);
+	}
+	for (size_t i = 0; i < config->join.count; i++) {
+		rt_err err = td_url_check(config->join.items[i], &loopback, info);
+		if (err != RT_OK) {
+			return rt_errinfo_wrap(info, err, "join");
+		}
+	}
+	RT_TRY(check_advertised("advertise-rpc", config->advertise_rpc, info));
+	RT_TRY(check_advertised("advertise-cluster", config->advertise_cluster, info));
+	return check_reachable(config, info);
+}

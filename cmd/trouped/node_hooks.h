@@ -1,0 +1,31 @@
+/*
+ * node_hooks.h - what the daemon says and notes in its node's place: keys, spans, effects and memory.
+ *
+ * Threads: any. All that it points to is borrowed.
+ */
+#ifndef CMD_TROUPED_NODE_HOOKS_H
+#define CMD_TROUPED_NODE_HOOKS_H
+
+#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/certs/certs.h"
+#include "cmd/trouped/effects/effects.h"
+#include "cmd/trouped/memory_budget.h"
+#include "cmd/trouped/traces/traces.h"
+#include "cmd/trouped/views/views.h"
+
+struct td_porter {
+	struct td_keys *keys;     /* NULL: nothing is encrypted */
+	struct td_traces *traces; /* NULL: no spans are made */
+	struct td_views *views;   /* NULL: without the view role */
+	const struct td_room *room;
+	struct td_effects *effects; /* NULL: without that role */
+	const char *instance,
+		*elsewhere;     /* of a process without a node: its name, and whom it asks */
+	struct td_guard *guard; /* set before the first call is taken */
+};
+
+struct sh_node_desk td_porter_desk(struct td_porter *porter);
+/* Any call, where there is no node. */
+void td_porter_take(struct td_porter *porter, struct ac_call *call);
+
+#endif

@@ -1,0 +1,166 @@
+#include "cmd/trouped/shutdown.h"
+
+#include <semaphore.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "cmd/trouped/assert_handler.h"
+#include "proto/client/now.h"
+#include "runtime/base/log.h"
+
+#define STOP_WITHIN_USEC 4700000 /* of the 5 s that a stop may take */
+#define STOP_WITHIN_S    4u      /* the same while it starts */
+
+struct reason {
+	_Atomic int state; /* 0; 1: it is being written; 2: it can be read */
+	char text[512];
+};
+
+static sem_t something_happened;
+static volatile sig_atomic_t stop_signal;
+static volatile sig_atomic_t late_exit_code;
+static volatile sig_atomic_t starting;
+static struct reason failure, refusal;
+static _Atomic bool has_left; /* the cluster, on purpose */
+
+static void on_stop_signal(int number)
+{
+	if (stop_signal != 0) {
+		_Exit(128 + number);
+	}
+	stop_signal = number;
+	if (starting) { /* The store may take long to open, and nothing is lost when it is not. */
+		alarm(STOP_WITHIN_S);
+	}
+	sem_post(&something_happened);
+}
+
+/* What was acknowledged is on disk; only the flush is missing that spares the next start time. */
+static void on_late(int number)
+{
+	(void)number;
+	_Exit(late_exit_code);
+}
+
+static void catch_signal(int number, void (*handler)(int))
+{
+	struct sigaction action = {.sa_handler = handler, .sa_flags = SA_RESTART};
+	sigemptyset(&action.sa_mask);
+	sigaction(number, &action, NULL);
+}
+
+void td_ending_watch(void)
+{
+	sem_init(&something_happened, 0, 0);
+	catch_signal(SIGTERM, on_stop_signal);
+	catch_signal(SIGINT, on_stop_signal);
+	catch_signal(SIGALRM, on_late);
+	starting = 1;
+}
+
+void td_ending_started(void)
+{
+	starting = 0;
+}
+
+static void reason_set(struct reason *reason, const char *why)
+{
+	int none = 0;
+	if (atomic_compare_exchange_strong(&reason->state, &none, 1)) {
+		strncpy(reason->text, why, sizeof(reason->text) - 1);
+		atomic_store(&reason->state, 2);
+		sem_post(&something_happened);
+	}
+}
+
+static bool reason_is_set(struct reason *reason)
+{
+	return atomic_load(&reason->state) == 2;
+}
+
+void td_ending_failed(void *arg, const char *why)
+{
+	(void)arg;
+	reason_set(&failure, why);
+}
+
+void td_ending_refused(void *arg, const char *why)
+{
+	(void)arg;
+	reason_set(&refusal, why);
+}
+
+void td_ending_left(void *arg)
+{
+	(void)arg;
+	if (!atomic_exchange(&has_left, true)) {
+		sem_post(&something_happened);
+	}
+}
+
+bool td_ending_has_left(void)
+{
+	return atomic_load(&has_left);
+}
+
+bool td_ending_has_come(void *arg)
+{
+	(void)arg;
+	return stop_signal != 0 || reason_is_set(&failure) || reason_is_set(&refusal) ||
+	       td_ending_has_left();
+}
+
+/* By a clock that nobody sets. */
+bool td_ending_wait(uint32_t ms)
+{
+	const struct timespec until = pr_wait_until(ms);
+	if (!td_ending_has_come(NULL)) {
+		(void)sem_clockwait(&something_happened, CLOCK_MONOTONIC, &until);
+	}
+	return !td_ending_has_come(NULL);
+}
+
+int td_ending_await(void)
+{
+	while (!td_ending_has_come(NULL)) {
+		(void)sem_wait(&something_happened);
+	}
+	if (reason_is_set(&failure)) {
+		rt_log(RT_LOG_ERROR, "trouped", "storage failed, stopping: %s", failure.text);
+		return TD_EXIT_STORAGE;
+	}
+	if (reason_is_set(&refusal)) {
+		rt_log(RT_LOG_ERROR, "trouped", "the cluster refuses this node: %s", refusal.text);
+		return EXIT_FAILURE;
+	}
+	if (td_ending_has_left()) {
+		rt_log(RT_LOG_INFO, "trouped", "this node has left its cluster; stopping");
+		return EXIT_SUCCESS;
+	}
+	rt_log(RT_LOG_INFO, "trouped", "stopping after signal %d", (int)stop_signal);
+	return EXIT_SUCCESS;
+}
+
+void td_ending_begin(int code)
+{
+	late_exit_code = code;
+	struct itimerval limit = {.it_value = {.tv_sec = STOP_WITHIN_USEC / 1000000,
+					  .tv_usec = STOP_WITHIN_USEC % 1000000}};
+	setitimer(ITIMER_REAL, &limit, NULL);
+}
+
+int td_ending_code(int code)
+{
+	if (reason_is_set(&failure) && code == EXIT_SUCCESS) {
+		rt_log(RT_LOG_ERROR, "trouped", "storage failed while stopping: %s", failure.text);
+		return TD_EXIT_STORAGE;
+	}
+	if (code == EXIT_SUCCESS) {
+		rt_log(RT_LOG_INFO, "trouped", "stopped");
+	}
+	return code;
+}

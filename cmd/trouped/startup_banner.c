@@ -1,0 +1,330 @@
+#include "cmd/trouped/startup_banner.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/settings/values.h"
+#include "cmd/trouped/listen_addresses.h"
+#include "runtime/base/memory.h"
+#include "runtime/base/version.h"
+
+#define DEFAULT_URL  "tcp://127.0.0.1:7470"
+#define DEFAULT_DATA "./troupe-data"
+#define LABEL        15u /* columns in front of what is said */
+
+/* Names after a label, broken at the width of a terminal. */
+struct names {
+	FILE *to;
+	size_t column;
+};
+
+static void names_add(struct names *names, const char *word)
+{
+	size_t size = strlen(word) + 1;
+	if (names->column + size > 88) {
+		fprintf(names->to, "\n%*s", (int)LABEL, "");
+		names->column = LABEL;
+	}
+	fprintf(names->to, " %s", word);
+	names->column += size;
+}
+
+static void screen_print_types(const struct td_screen *screen, FILE *to)
+{
+	struct names names = {.to = to, .column = LABEL};
+	fprintf(to, "  aggregates   ");
+	for (uint32_t i = 0; i < ac_registry_count(screen->registry); i++) {
+		names_add(&names, ac_type_aggregate(ac_registry_at(screen->registry, i))->name);
+	}
+	fputc('\n', to);
+}
+
+static void print_store(const struct td_screen *screen, FILE *to)
+{
+	struct pr_text text = {0};
+	sh_node_status(screen->node, &text);
+	json_t *status = json_loadb(text.data != NULL ? text.data : "", text.size, 0, NULL);
+	const json_t *store = json_object_get(status, "store");
+	const char *id = json_string_value(json_object_get(store, "id"));
+	char *path = realpath(screen->config->data, NULL);
+	fprintf(to, "  data          %s\n", path != NULL ? path : screen->config->data);
+	fprintf(to, "  store         %s\n", id != NULL ? id : "?");
+	fprintf(to, "  shards        %zu\n", json_array_size(json_object_get(status, "shards")));
+	free(path);
+	json_decref(status);
+	pr_text_clear(&text);
+}
+
+static void print_room(const struct td_screen *screen, FILE *to)
+{
+	fprintf(to, "  memory        budgets of %" PRIu64 " MiB in all, of %" PRIu64 " MiB",
+		screen->budget_bytes >> 20, rt_memory_limit() >> 20);
+	if (screen->node != NULL) {
+		uint32_t workers = rt_system_thread_count(sh_node_workers(screen->node));
+		fprintf(to, "; %u worker thread%s", workers, workers == 1 ? "" : "s");
+	}
+	fputc('\n', to);
+}
+
+static void print_projections(const struct td_screen *screen, FILE *to)
+{
+	uint32_t count = ac_registry_projection_count(screen->registry);
+	struct names names = {.to = to, .column = LABEL};
+	fprintf(to, "  projections  ");
+	for (uint32_t i = 0; screen->projections[i] != NULL; i++) {
+		names_add(&names, screen->projections[i]);
+	}
+	bool all = screen->config->projections.count == 0;
+	for (uint32_t i = 0; all && i < count; i++) {
+		names_add(&names, ac_registry_projection_at(screen->registry, i)->name);
+	}
+	fprintf(to, "%s\n", names.column == LABEL ? " none" : "");
+}
+
+/* Without the password in it. */
+static void print_view(const struct td_screen *screen, FILE *to)
+{
+	char view[500];
+	td_value_show_view(screen->config->view, view, sizeof(view));
+	fprintf(to, "  views         %s\n", view);
+	if (screen->node == NULL) {
+		fprintf(to, "  events from   %s\n", screen->feed);
+	}
+	print_projections(screen, to);
+}
+
+static void print_effects(const struct td_screen *screen, FILE *to)
+{
+	const struct td_config_effects *effects = &screen->config->effects;
+	struct names names = {.to = to, .column = LABEL};
+	fprintf(to, "  effects to   ");
+	for (size_t i = 0; i < effects->allow.count; i++) {
+		names_add(&names, effects->allow.items[i]);
+	}
+	fputc('\n', to);
+	if (screen->node == NULL) {
+		fprintf(to, "  effects from  %s\n", screen->feed);
+	}
+}
+
+static void print_cluster(const struct td_screen *screen, FILE *to)
+{
+	if (screen->number == 0) {
+		return;
+	}
+	const char *name = screen->config->name;
+	fprintf(to, "  node          %" PRIu64 "%s%s%s of cluster %s\n", screen->number,
+		name != NULL ? " (" : "", name != NULL ? name : "", name != NULL ? ")" : "",
+		screen->cluster);
+	fprintf(to, "  nodes call    %s\n", screen->peer);
+}
+
+/* The first one that an application has; NULL: there is none. */
+static const struct troupe_aggregate *first_type(const struct ac_registry *registry)
+{
+	for (uint32_t i = 0; i < ac_registry_count(registry); i++) {
+		const struct ac_type *type = ac_registry_at(registry, i);
+		if (ac_type_application(type) != NULL) {
+			return ac_type_aggregate(type);
+		}
+	}
+	return NULL;
+}
+
+/* A blank, and the word as a shell reads it back. */
+static void print_word(const char *word, FILE *to)
+{
+	static const char plain[] =
+		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@%";
+	bool quoted = word[0] == '\0' || word[strspn(word, plain)] != '\0';
+	fputs(quoted ? " '" : " ", to);
+	for (const char *at = word; *at != '\0'; at++) {
+		if (*at == '\'') {
+			fputs("'\\''", to);
+		} else if ((unsigned char)*at >= ' ' && *at != 0x7f) {
+			fputc(*at, to);
+		}
+	}
+	fputs(quoted ? "'" : "", to);
+}
+
+/* A command for the node's own socket. */
+static void print_local(const struct td_config *config, const char *words, FILE *to)
+{
+	fprintf(to, "  troupe %s", words);
+	if (strcmp(config->data, DEFAULT_DATA) != 0) {
+		fputs(" --data", to);
+		print_word(config->data, to);
+	}
+	fputc('\n', to);
+}
+
+static void print_safety(const struct td_screen *screen, FILE *to)
+{
+	const struct td_config_safety *safety = &screen->config->safety;
+	char fingerprint[RT_TLS_FINGERPRINT];
+	if (screen->keys != NULL) {
+		fprintf(to, "  authority     %s\n",
+			td_keys_fingerprint(screen->keys, fingerprint)
+				? fingerprint
+				: "none yet; the log will name it");
+	}
+	if (safety->encrypts || safety->required) {
+		fprintf(to, "  tokens        %s%s\n", safety->required ? "required" : "optional",
+			safety->lenient ? "; connections without TLS are taken too" : "");
+	}
+}
+
+static void print_next(const struct td_screen *screen, FILE *to)
+{
+	const struct td_config *config = screen->config;
+	if (screen->http != NULL && config->general_routes) {
+		char http[300];
+		td_address_local(screen->http, http, sizeof(http));
+		fprintf(to, "Open %s/ in a browser; it asks for a token.\n", http);
+	}
+	if (screen->node == NULL) {
+		return;
+	}
+	fprintf(to, "In another terminal of this machine no token is needed:\n");
+	print_local(config,
+		config->join.count == 0 ? "token add admin --role admin" : "cluster status", to);
+	if (config->safety.encrypts) {
+		print_local(config, "cluster invite", to);
+	}
+}
+
+static void print_try(const struct td_screen *screen, FILE *to)
+{
+	const char *url = td_listener_url(screen->listener, 0);
+	url += screen->config->safety.lenient && strncmp(url, "tls+", 4) == 0 ? 4 : 0;
+	const struct troupe_aggregate *first = first_type(screen->registry);
+	char option[600] = "";
+	if (strcmp(url, DEFAULT_URL) != 0) {
+		char local[500];
+		td_address_local(url, local, sizeof(local));
+		snprintf(option, sizeof(option), "--url %s ", local);
+	}
+	if (screen->http != NULL && screen->config->general_routes) {
+		char http[300];
+		td_address_local(screen->http, http, sizeof(http));
+		fprintf(to, "Open %s/ in a browser, or try it in another terminal:\n", http);
+	} else {
+		fprintf(to, "Try it in another terminal:\n");
+	}
+	if (screen->node == NULL) {
+		fprintf(to, "  troupe %s%s\n", option,
+			screen->config->views ? "projection list" : "status");
+		return;
+	}
+	if (first != NULL) {
+		fprintf(to,
+			"  troupe %sdescribe %s\n"
+			"  troupe %ssend %s/alice %s\n"
+			"  troupe %sevents %s/alice\n",
+			option, first->name, option, first->name,
+			first->commands->name != NULL ? first->commands->name : "COMMAND", option,
+			first->name);
+	}
+	if (screen->number != 0) {
+		fprintf(to, "  troupe %scluster status\n", option);
+	}
+}
+
+void td_screen_print(const struct td_screen *screen, FILE *to)
+{
+	fprintf(to, "Troupe %s\n", rt_version());
+	if (screen->node != NULL) {
+		print_store(screen, to);
+	}
+	print_room(screen, to);
+	if (screen->config->views) {
+		print_view(screen, to);
+	}
+	if (screen->config->effects.on) {
+		print_effects(screen, to);
+	}
+	for (size_t i = 0; i < screen->config->rpc.count; i++) {
+		fprintf(to, "  %-12s  %s\n", i == 0 ? "serves" : "",
+			td_listener_url(screen->listener, i));
+	}
+	if (screen->http != NULL) {
+		fprintf(to, "  %-12s  %s\n", "", screen->http);
+	}
+	print_safety(screen, to);
+	if (screen->node != NULL) {
+		print_cluster(screen, to);
+		screen_print_types(screen, to);
+	}
+	if (screen->config->safety.required) {
+		print_next(screen, to);
+	} else {
+		print_try(screen, to);
+	}
+	fprintf(to, "Stop it with Ctrl-C or SIGTERM.\n");
+	fprintf(to, "ready %s\n", td_listener_url(screen->listener, 0));
+	fflush(to);
+}
+
+/* ---- a node that would be open to other machines ---- */
+
+/* How many words the option takes, if it is this one. */
+static size_t exposed_option(const char *const *words, const char *name)
+{
+	size_t size = strlen(name);
+	if (strncasecmp(words[0], name, size) != 0) {
+		return 0;
+	}
+	return words[0][size] == '=' ? 1 : words[0][size] == '\0' && words[1] != NULL ? 2 : 0;
+}
+
+/* The settings may be in a file, so those that change are said anew. */
+static void exposed_print_line(const struct td_config *config, const char *const *argv, FILE *to)
+{
+	fprintf(to, "  trouped%s", config->safety.encrypts ? "" : " --tls auto");
+	for (size_t i = 0; i < config->rpc.count; i++) {
+		char url[600];
+		bool loopback = false;
+		const char *given = config->rpc.items[i];
+		bool tcp = strncmp(given, "tcp", 3) == 0;
+		snprintf(url, sizeof(url), "%s%s", tcp ? "tls+" : "", given);
+		if (strncmp(given, "ws://", 5) == 0 &&
+			td_url_check(given, &loopback, NULL) == RT_OK && !loopback) {
+			snprintf(url, sizeof(url), "tls+tcp://%.*s", (int)strcspn(given + 5, "/"),
+				given + 5);
+		}
+		fputs(" --rpc", to);
+		print_word(url, to);
+	}
+	for (const char *const *at = argv + 1; *at != NULL;) {
+		size_t said = exposed_option(at, "--rpc") + exposed_option(at, "--tokens");
+		if (said == 0) {
+			print_word(*at, to);
+		}
+		at += said == 0 ? 1 : said;
+	}
+	fprintf(to, "%s\n", config->safety.tokens != NULL ? " --tokens required" : "");
+}
+
+void td_screen_exposed(
+	const struct td_config *config, const char *const *argv, const char *why, FILE *to)
+{
+	fprintf(to,
+		"trouped: %s.\n\nTwo commands make it safe. The first starts it with encryption "
+		"and tokens, the second,\n"
+		"in another terminal of this machine, prints the first token:\n\n",
+		why);
+	exposed_print_line(config, argv, to);
+	print_local(config, "token add admin --role admin", to);
+	if (config->join.count > 0) {
+		fprintf(to, "\nA new node joins a safe cluster with the line that `troupe cluster "
+			    "invite` prints there.");
+	}
+	if (config->join.count > 0 || sh_node_has_data(config->data)) {
+		fprintf(to, "\nA cluster of several that is open becomes safe node by node: "
+			    "docs/tls.md.\n");
+	}
+}
