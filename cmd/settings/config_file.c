@@ -49,8 +49,8 @@ static unsigned lines_count(const char *text)
 }
 
 /* The file as UTF-8, without a byte order mark and the last byte of DOS. */
-static rt_err lines_take_text(
-	struct td_lines *lines, const char *path, struct rt_bytes file, struct rt_errinfo *info)
+static rt_err lines_take_text(struct cmd_config_file *lines, const char *path, struct rt_bytes file,
+	struct rt_errinfo *info)
 {
 	enum rt_text_encoding order = rt_text_encoding(file);
 	struct rt_bytes rest = {0};
@@ -78,11 +78,11 @@ static rt_err lines_take_text(
 			      : "it has a zero byte, as in UTF-16 without a byte order mark");
 }
 
-rt_err td_lines_open(const char *path, struct td_lines *out, struct rt_errinfo *info)
+rt_err cmd_config_file_open(const char *path, struct cmd_config_file *out, struct rt_errinfo *info)
 {
 	char *file = NULL;
 	size_t size = 0;
-	*out = (struct td_lines){0};
+	*out = (struct cmd_config_file){0};
 	rt_err err = lines_read_file(path, &file, &size, info);
 	if (err == RT_OK) {
 		err = lines_take_text(out, path, rt_bytes_of(file, size), info);
@@ -91,11 +91,11 @@ rt_err td_lines_open(const char *path, struct td_lines *out, struct rt_errinfo *
 	return err;
 }
 
-void td_lines_done(struct td_lines *lines)
+void cmd_config_file_done(struct cmd_config_file *lines)
 {
 	free(lines->text);
 	free(lines->parts);
-	*lines = (struct td_lines){0};
+	*lines = (struct cmd_config_file){0};
 }
 
 /* ---- one line ---- */
@@ -178,7 +178,7 @@ static rt_err take_value(
 }
 
 /* Takes the next line, and the one byte or two that end it. */
-static struct rt_bytes lines_take_line(struct td_lines *lines)
+static struct rt_bytes lines_take_line(struct cmd_config_file *lines)
 {
 	char *begin = lines->text + lines->at;
 	size_t size = strcspn(begin, "\r\n"), end = size;
@@ -191,20 +191,21 @@ static struct rt_bytes lines_take_line(struct td_lines *lines)
 }
 
 /* The same place in the other text, cut off there. */
-static const char *lines_cut(const struct td_lines *lines, struct rt_bytes part)
+static const char *lines_cut(const struct cmd_config_file *lines, struct rt_bytes part)
 {
 	char *copy = lines->parts + ((const char *)part.data - lines->text);
 	copy[part.size] = '\0';
 	return copy;
 }
 
-rt_err td_lines_next(struct td_lines *lines, struct td_line *out, struct rt_errinfo *info)
+rt_err cmd_config_file_next(
+	struct cmd_config_file *lines, struct cmd_config_line *out, struct rt_errinfo *info)
 {
 	struct rt_bytes line = {0};
 	while (lines->at < lines->size && lines_is_empty_or_comment(line)) {
 		line = lines_take_line(lines);
 	}
-	*out = (struct td_line){.number = lines->number};
+	*out = (struct cmd_config_line){.number = lines->number};
 	if (lines_is_empty_or_comment(line)) {
 		return RT_OK;
 	}
@@ -223,7 +224,7 @@ rt_err td_lines_next(struct td_lines *lines, struct td_line *out, struct rt_erri
 	return RT_OK;
 }
 
-bool td_lines_cut_semicolon(struct td_lines *lines, struct td_line *line)
+bool cmd_config_file_cut_semicolon(struct cmd_config_file *lines, struct cmd_config_line *line)
 {
 	const char *end = line->value + strlen(line->value);
 	const char *comment =
@@ -235,7 +236,7 @@ bool td_lines_cut_semicolon(struct td_lines *lines, struct td_line *line)
 	return comment < end;
 }
 
-rt_err td_lines_check_value(const struct td_line *line, struct rt_errinfo *info)
+rt_err cmd_config_file_check_value(const struct cmd_config_line *line, struct rt_errinfo *info)
 {
 	static const char *const marks[] = {"; ", "# ", " //", " /*", " -- "};
 	const char *text = line->value + line->literal;

@@ -15,7 +15,7 @@
 
 #include "runtime/base/err.h"
 
-struct td_line {
+struct cmd_config_line {
 	unsigned number;
 	const char *name;  /* NULL: there are no more */
 	const char *value; /* without quotes and comment */
@@ -24,7 +24,7 @@ struct td_line {
 	size_t literal; /* the caller may set it: so many first bytes of the value hold no comment */
 };
 
-struct td_lines {
+struct cmd_config_file {
 	char *text;  /* with a zero byte behind each line */
 	char *parts; /* the same, with one behind each name and value too */
 	size_t at, size;
@@ -32,16 +32,18 @@ struct td_lines {
 };
 
 /* RT_E_IO: it cannot be read, is no text or over 256 KiB. Done may follow in any case. */
-RT_NODISCARD rt_err td_lines_open(const char *path, struct td_lines *out, struct rt_errinfo *info);
+RT_NODISCARD rt_err cmd_config_file_open(
+	const char *path, struct cmd_config_file *out, struct rt_errinfo *info);
 /* The next line that says something. RT_E_INVAL: it is no `name = value`. */
-RT_NODISCARD rt_err td_lines_next(
-	struct td_lines *lines, struct td_line *out, struct rt_errinfo *info);
+RT_NODISCARD rt_err cmd_config_file_next(
+	struct cmd_config_file *lines, struct cmd_config_line *out, struct rt_errinfo *info);
 /* For a setting whose values have no semicolons: cuts off a comment that begins with a blank and ;
  * as in INI files. Returns whether there was one. */
-bool td_lines_cut_semicolon(struct td_lines *lines, struct td_line *line);
+bool cmd_config_file_cut_semicolon(struct cmd_config_file *lines, struct cmd_config_line *line);
 /* For a value that no grammar checks. RT_E_INVAL: it is not UTF-8, or it has no quotes and seems to
  * end in a comment of another syntax. The message does not show the value. */
-RT_NODISCARD rt_err td_lines_check_value(const struct td_line *line, struct rt_errinfo *info);
-void td_lines_done(struct td_lines *lines);
+RT_NODISCARD rt_err cmd_config_file_check_value(
+	const struct cmd_config_line *line, struct rt_errinfo *info);
+void cmd_config_file_done(struct cmd_config_file *lines);
 
 #endif

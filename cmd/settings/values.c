@@ -12,14 +12,14 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
-void td_value_text(char **field, const char *value)
+void cmd_value_text(char **field, const char *value)
 {
 	char *copy = RT_MUST(strdup(value));
 	free(*field);
 	*field = copy;
 }
 
-void td_list_clear(struct td_list *list)
+void cmd_list_clear(struct cmd_list *list)
 {
 	for (size_t i = 0; i < list->count; i++) {
 		free(list->items[i]);
@@ -28,16 +28,16 @@ void td_list_clear(struct td_list *list)
 	list->count = 0;
 }
 
-rt_err td_list_add(struct td_list *list, const char *value, struct rt_errinfo *info)
+rt_err cmd_list_add(struct cmd_list *list, const char *value, struct rt_errinfo *info)
 {
-	if (list->count == TD_LIST_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", TD_LIST_MAX);
+	if (list->count == CMD_LIST_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", CMD_LIST_MAX);
 	}
-	td_value_text(&list->items[list->count++], value);
+	cmd_value_text(&list->items[list->count++], value);
 	return RT_OK;
 }
 
-rt_err td_list_add_all(struct td_list *list, const char *value, struct rt_errinfo *info)
+rt_err cmd_list_add_all(struct cmd_list *list, const char *value, struct rt_errinfo *info)
 {
 	rt_err err = RT_OK;
 	for (const char *item = value; err == RT_OK && item != NULL;) {
@@ -46,17 +46,17 @@ rt_err td_list_add_all(struct td_list *list, const char *value, struct rt_errinf
 		char *copy = RT_MUST(strndup((const char *)text.data, text.size));
 		err = text.size == 0
 			      ? rt_errinfo_set(info, RT_E_INVAL, "\"%s\" has an empty item", value)
-			      : td_list_add(list, copy, info);
+			      : cmd_list_add(list, copy, info);
 		free(copy);
 		item = item[size] == ',' ? item + size + 1 : NULL;
 	}
 	return err;
 }
 
-rt_err td_list_add_words(struct td_list *list, const char *value, struct rt_errinfo *info)
+rt_err cmd_list_add_words(struct cmd_list *list, const char *value, struct rt_errinfo *info)
 {
 	size_t before = list->count;
-	rt_err err = td_list_add_all(list, value, info);
+	rt_err err = cmd_list_add_all(list, value, info);
 	for (size_t i = before; i < list->count; i++) {
 		for (char *at = list->items[i]; *at != '\0'; at++) {
 			*at = (char)(*at >= 'A' && *at <= 'Z' ? *at + ('a' - 'A') : *at);
@@ -65,8 +65,8 @@ rt_err td_list_add_words(struct td_list *list, const char *value, struct rt_erri
 	return err;
 }
 
-rt_err td_value_number(
-	const struct td_range *range, uint64_t *field, const char *value, struct rt_errinfo *info)
+rt_err cmd_value_number(const struct cmd_value_range *range, uint64_t *field, const char *value,
+	struct rt_errinfo *info)
 {
 	char *end = NULL;
 	errno = 0;
@@ -95,7 +95,7 @@ rt_err td_value_number(
 	return RT_OK;
 }
 
-rt_err td_value_yes_no(bool *field, const char *value, struct rt_errinfo *info)
+rt_err cmd_value_yes_no(bool *field, const char *value, struct rt_errinfo *info)
 {
 	bool yes = strcasecmp(value, "yes") == 0 || strcasecmp(value, "true") == 0;
 	if (!yes && strcasecmp(value, "no") != 0 && strcasecmp(value, "false") != 0) {
@@ -105,7 +105,7 @@ rt_err td_value_yes_no(bool *field, const char *value, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-rt_err td_value_level(enum rt_log_level *field, const char *value, struct rt_errinfo *info)
+rt_err cmd_value_level(enum rt_log_level *field, const char *value, struct rt_errinfo *info)
 {
 	char word[8] = "";
 	for (size_t i = 0; i < sizeof(word) - 1 && value[i] != '\0'; i++) {
@@ -118,7 +118,7 @@ rt_err td_value_level(enum rt_log_level *field, const char *value, struct rt_err
 	return RT_OK;
 }
 
-rt_err td_value_path(const char *value, char *out, size_t room, struct rt_errinfo *info)
+rt_err cmd_value_path(const char *value, char *out, size_t capacity, struct rt_errinfo *info)
 {
 	size_t head = strncmp(value, "sqlite:", 7) == 0 ? 7 : 0;
 	const char *path = value + head;
@@ -131,8 +131,9 @@ rt_err td_value_path(const char *value, char *out, size_t room, struct rt_errinf
 		return rt_errinfo_set(info, RT_E_INVAL, "\"%s\": %s; write the path itself", value,
 			home == NULL ? "there is no HOME" : "variables are not replaced");
 	}
-	int size = snprintf(out, room, "%.*s%s%s", (int)head, value, home, path);
-	return size < (int)room ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "a path is too long");
+	int size = snprintf(out, capacity, "%.*s%s%s", (int)head, value, home, path);
+	return size < (int)capacity ? RT_OK
+				    : rt_errinfo_set(info, RT_E_INVAL, "a path is too long");
 }
 
 static const char *without_sqlite(const char *value)
@@ -140,16 +141,16 @@ static const char *without_sqlite(const char *value)
 	return value + (strncmp(value, "sqlite:", 7) == 0 ? 7 : 0);
 }
 
-bool td_value_exists(const char *value)
+bool cmd_value_exists(const char *value)
 {
 	return access(without_sqlite(value), F_OK) == 0;
 }
 
 /* Blanks, quotes and comments are no part of a name, but a folder may have been made with them:
  * which one is meant is not for us to say. */
-rt_err td_value_check_meant(const char *raw, const char *value, struct rt_errinfo *info)
+rt_err cmd_value_check_ambiguous(const char *raw, const char *value, struct rt_errinfo *info)
 {
-	if (strcmp(raw, value) == 0 || !td_value_exists(raw)) {
+	if (strcmp(raw, value) == 0 || !cmd_value_exists(raw)) {
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
@@ -158,17 +159,17 @@ rt_err td_value_check_meant(const char *raw, const char *value, struct rt_errinf
 		value, raw);
 }
 
-rt_err td_value_check_data(const char *path, struct rt_errinfo *info)
+rt_err cmd_value_check_data(const char *path, struct rt_errinfo *info)
 {
 	return access(path, F_OK) == 0
 		       ? RT_OK
 		       : cmd_path_check(path, "name a directory on a disk of this machine", info);
 }
 
-rt_err td_value_check_view(const char *url, struct rt_errinfo *info)
+rt_err cmd_value_check_view(const char *url, struct rt_errinfo *info)
 {
 	const char *path = without_sqlite(url);
-	if (path == url || td_value_exists(url)) {
+	if (path == url || cmd_value_exists(url)) {
 		return RT_OK;
 	}
 	if (strncmp(path, "//", 2) == 0 && path[2] != '/') {
@@ -176,11 +177,11 @@ rt_err td_value_check_view(const char *url, struct rt_errinfo *info)
 			"sqlite: takes no host; write sqlite:%.100s or sqlite:/%.100s", path + 2,
 			path + 2);
 	}
-	return td_value_check_data(path, info);
+	return cmd_value_check_data(path, info);
 }
 
 /* As for libpq, user and password end at an @ that stands before any slash. */
-size_t td_value_password_end(const char *url)
+size_t cmd_value_password_end(const char *url)
 {
 	const char *host = strstr(url, "://");
 	if (host == NULL || strncmp(url, "postgres", 8) != 0) {
@@ -202,7 +203,7 @@ size_t td_value_password_end(const char *url)
 #define NAME_MAX_BYTES 64u
 
 /* People say a node's name or its number in the same places, so a name is no number. */
-rt_err td_value_check_name(const char *name, struct rt_errinfo *info)
+rt_err cmd_value_check_name(const char *name, struct rt_errinfo *info)
 {
 	bool digits = true;
 	size_t size = 0;
@@ -226,7 +227,7 @@ rt_err td_value_check_name(const char *name, struct rt_errinfo *info)
 }
 
 /* Appends the parameters behind a ? that say where, and for whom. */
-static void show_parameters(const char *at, char *out, size_t room)
+static void show_parameters(const char *at, char *out, size_t capacity)
 {
 	static const char *const harmless[] = {"host=", "port=", "dbname=", "user="};
 	char before = '?';
@@ -236,7 +237,8 @@ static void show_parameters(const char *at, char *out, size_t room)
 		for (size_t i = 0; i < sizeof(harmless) / sizeof(harmless[0]); i++) {
 			size_t used = strlen(out);
 			if (strncmp(at, harmless[i], strlen(harmless[i])) == 0) {
-				snprintf(out + used, room - used, "%c%.*s", before, (int)size, at);
+				snprintf(out + used, capacity - used, "%c%.*s", before, (int)size,
+					at);
 				before = '&';
 			}
 		}
@@ -244,12 +246,12 @@ static void show_parameters(const char *at, char *out, size_t room)
 	}
 }
 
-void td_value_show_view(const char *url, char *out, size_t room)
+void cmd_value_redact_view_url(const char *url, char *out, size_t capacity)
 {
 	const char *host = strstr(url, "://");
 	if (host == NULL || strncasecmp(url, "sqlite:", 7) == 0) {
 		/* No database's URL; maybe a mistyped one. */
-		snprintf(out, room, "%s", strchr(url, '@') == NULL ? url : "***");
+		snprintf(out, capacity, "%s", strchr(url, '@') == NULL ? url : "***");
 		return;
 	}
 	host += 3;
@@ -257,10 +259,10 @@ void td_value_show_view(const char *url, char *out, size_t room)
 	const char *at = strrchr(host, '@');
 	size_t user = at == NULL ? 0 : strcspn(host, ":@/?&");
 	const char *place = at == NULL ? host : at + 1;
-	snprintf(out, room, "%.*s%.*s%s%.*s", (int)(host - url), url, (int)user, host,
+	snprintf(out, capacity, "%.*s%.*s%s%.*s", (int)(host - url), url, (int)user, host,
 		at == NULL          ? ""
 		: host[user] == '@' ? "@"
 				    : ":***@",
 		(int)strcspn(place, "?&"), place);
-	show_parameters(place + strcspn(place, "?&"), out, room);
+	show_parameters(place + strcspn(place, "?&"), out, capacity);
 }

@@ -137,20 +137,21 @@ static const struct setting settings[] = {
 	{"otlp-sample", NUMBER, false, AT(otlp_sample), 0, 1000000000, "N",
 		"one in so many requests without a traceparent begins a trace (default: 0, for "
 		"none)"},
-	{"tls", TEXT, false, AT(safety.tls), 0, 0, "auto",
+	{"tls", TEXT, false, AT(security.tls), 0, 0, "auto",
 		"encrypt, with certificates that the cluster makes and renews itself"},
-	{"tls-name", WORDS, false, AT(safety.names), 0, 0, "HOST,...",
+	{"tls-name", WORDS, false, AT(security.names), 0, 0, "HOST,...",
 		"other hosts that such a certificate is for, as of a load balancer"},
-	{"tls-lifetime", SECONDS, false, AT(safety.lifetime_s), 3, 398u * 86400, "DURATION",
+	{"tls-lifetime", SECONDS, false, AT(security.lifetime_s), 3, 398u * 86400, "DURATION",
 		"of such a certificate; it is renewed after two thirds (default: 90d)"},
-	{"tls-cert", TEXT, false, AT(safety.certificate), 0, 0, "FILE",
+	{"tls-cert", TEXT, false, AT(security.certificate), 0, 0, "FILE",
 		"encrypt, with this certificate and its chain (PEM)"},
-	{"tls-key", TEXT, false, AT(safety.key), 0, 0, "FILE", "the key of that certificate (PEM)"},
-	{"tls-ca", TEXT, false, AT(safety.authorities), 0, 0, "FILE",
+	{"tls-key", TEXT, false, AT(security.key), 0, 0, "FILE",
+		"the key of that certificate (PEM)"},
+	{"tls-ca", TEXT, false, AT(security.authorities), 0, 0, "FILE",
 		"the authorities of other nodes' certificates (PEM)"},
-	{"invite", TEXT, false, AT(safety.invite), 0, 0, "INVITATION",
+	{"invite", TEXT, false, AT(security.invite), 0, 0, "INVITATION",
 		"what lets this node join, as troupe cluster invite prints it (TROUPE_INVITE)"},
-	{"tokens", TEXT, false, AT(safety.tokens), 0, 0, "required|optional",
+	{"tokens", TEXT, false, AT(security.tokens), 0, 0, "required|optional",
 		"whether callers need a token (default: required with TLS)"},
 	{"allowed-hosts", WORDS, false, AT(allowed_hosts), 0, 0, "HOST,...",
 		"names that HTTP and ws answer to, besides localhost, addresses and the node's "
@@ -182,7 +183,7 @@ static const struct setting *config_find(const char *name, size_t size)
 }
 
 /* ", did you mean ...?" or nothing. */
-static void config_suggest(const char *name, bool in_file, char *out, size_t room)
+static void config_suggest(const char *name, bool in_file, char *out, size_t capacity)
 {
 	const char *names[SETTING_COUNT + 1];
 	size_t count = 0;
@@ -195,7 +196,7 @@ static void config_suggest(const char *name, bool in_file, char *out, size_t roo
 	const char *near = cmd_suggest(name, names);
 	out[0] = '\0';
 	if (near != NULL) {
-		snprintf(out, room, "; did you mean %s%s?", in_file ? "" : "--", near);
+		snprintf(out, capacity, "; did you mean %s%s?", in_file ? "" : "--", near);
 	}
 }
 
@@ -212,30 +213,30 @@ static rt_err config_set(struct td_config *config, const struct setting *setting
 	struct rt_errinfo *info)
 {
 	void *field = (char *)config + setting->at;
-	const struct td_range range = {setting->kind == BYTES, setting->min, setting->max};
+	const struct cmd_value_range range = {setting->kind == BYTES, setting->min, setting->max};
 	switch (setting->kind) {
 	case TEXT:
-		td_value_text(field, value);
+		cmd_value_text(field, value);
 		return RT_OK;
 	case LIST:
-		return td_list_add(field, value, info);
+		return cmd_list_add(field, value, info);
 	case COMMAS:
-		return td_list_add_all(field, value, info);
+		return cmd_list_add_all(field, value, info);
 	case WORDS:
-		return td_list_add_words(field, value, info);
+		return cmd_list_add_words(field, value, info);
 	case NUMBER:
 	case BYTES:
-		return td_value_number(&range, field, value, info);
+		return cmd_value_number(&range, field, value, info);
 	case SECONDS:
 	case MILLIS:
 		return config_set_duration(setting, field, value, info);
 	case YES_NO:
 	case SWITCH:
-		return td_value_yes_no(field, value, info);
+		return cmd_value_yes_no(field, value, info);
 	case LEVEL:
 		break;
 	}
-	return td_value_level(field, value, info);
+	return cmd_value_level(field, value, info);
 }
 
 static bool is_path(const struct setting *setting)
@@ -261,16 +262,16 @@ static rt_err config_apply(struct td_config *config, const struct setting *setti
 	}
 	char path[PATH_MAX];
 	if (is_path(setting)) {
-		RT_TRY(td_value_path(value, path, sizeof(path), info));
+		RT_TRY(cmd_value_path(value, path, sizeof(path), info));
 		value = path;
 	}
 	if (strcmp(setting->name, "data") == 0) {
-		RT_TRY(td_value_check_data(value, info));
+		RT_TRY(cmd_value_check_data(value, info));
 	} else if (strcmp(setting->name, "view") == 0) {
-		RT_TRY(td_value_check_view(value, info));
+		RT_TRY(cmd_value_check_view(value, info));
 	}
 	if (setting->kind == TEXT || setting->kind == LIST) {
-		RT_TRY(td_value_check_meant(raw, value, info));
+		RT_TRY(cmd_value_check_ambiguous(raw, value, info));
 	}
 	return config_set(config, setting, value, info);
 }
@@ -336,8 +337,8 @@ static rt_err apply_flags(
 		RT_TRY(next_flag(argc, argv, &at, &flag, info));
 		size_t index = (size_t)(flag.setting - settings);
 		if (!seen[index] && is_list(flag.setting)) {
-			td_list_clear(
-				(struct td_list *)(void *)((char *)config + flag.setting->at));
+			cmd_list_clear(
+				(struct cmd_list *)(void *)((char *)config + flag.setting->at));
 		}
 		seen[index] = true;
 		rt_err err = apply_flag(config, &flag, info);
@@ -357,25 +358,25 @@ struct seen {
 };
 
 /* A value that names an existing file is taken as it stands, and so is a password. */
-static rt_err trim_value(const struct setting *setting, struct td_lines *lines,
-	struct td_line *line, struct rt_errinfo *info)
+static rt_err trim_value(const struct setting *setting, struct cmd_config_file *lines,
+	struct cmd_config_line *line, struct rt_errinfo *info)
 {
-	if (is_path(setting) && td_value_exists(line->value)) {
+	if (is_path(setting) && cmd_value_exists(line->value)) {
 		return RT_OK;
 	}
 	if (strcmp(setting->name, "view") == 0) {
-		line->literal = td_value_password_end(line->value);
+		line->literal = cmd_value_password_end(line->value);
 	}
-	if (td_lines_cut_semicolon(lines, line) && is_list(setting)) {
+	if (cmd_config_file_cut_semicolon(lines, line) && is_list(setting)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"; may begin a comment or another item: write # before a comment, and a "
 			"line for each item");
 	}
-	return td_lines_check_value(line, info);
+	return cmd_config_file_check_value(line, info);
 }
 
-static rt_err apply_line(struct td_config *config, struct td_lines *lines, struct td_line *line,
-	struct seen *seen, struct rt_errinfo *info)
+static rt_err apply_line(struct td_config *config, struct cmd_config_file *lines,
+	struct cmd_config_line *line, struct seen *seen, struct rt_errinfo *info)
 {
 	const struct setting *setting = config_find(line->name, strlen(line->name));
 	if (setting == NULL || setting->flag_only) {
@@ -390,7 +391,7 @@ static rt_err apply_line(struct td_config *config, struct td_lines *lines, struc
 	struct seen *before = &seen[setting - settings];
 	if (!is_list(setting) && before->line > 0 && strcmp(before->value, line->value) != 0) {
 		char shown[64];
-		td_value_show_view(before->value, shown, sizeof(shown));
+		cmd_value_redact_view_url(before->value, shown, sizeof(shown));
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: line %u says \"%s\" already",
 			setting->name, before->line, shown);
 	}
@@ -401,12 +402,12 @@ static rt_err apply_line(struct td_config *config, struct td_lines *lines, struc
 
 static rt_err apply_file(struct td_config *config, const char *path, struct rt_errinfo *info)
 {
-	struct td_lines lines;
-	struct td_line line = {.name = ""};
+	struct cmd_config_file lines;
+	struct cmd_config_line line = {.name = ""};
 	struct seen seen[SETTING_COUNT] = {{0}};
-	rt_err err = td_lines_open(path, &lines, info);
+	rt_err err = cmd_config_file_open(path, &lines, info);
 	while (err == RT_OK && line.name != NULL) {
-		err = td_lines_next(&lines, &line, info);
+		err = cmd_config_file_next(&lines, &line, info);
 		if (err == RT_OK && line.name != NULL) {
 			err = apply_line(config, &lines, &line, seen, info);
 		}
@@ -414,7 +415,7 @@ static rt_err apply_file(struct td_config *config, const char *path, struct rt_e
 			err = rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
 		}
 	}
-	td_lines_done(&lines);
+	cmd_config_file_done(&lines);
 	return err;
 }
 
@@ -426,10 +427,10 @@ static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 		config->node.heartbeat_ms = (config->node.election_ms + 4) / 5;
 	}
 	if (config->data == NULL) {
-		td_value_text(&config->data, "./troupe-data");
+		cmd_value_text(&config->data, "./troupe-data");
 	}
 	RT_TRY(td_role_derive(config, info));
-	RT_TRY(td_safety_derive(config, info));
+	RT_TRY(td_security_derive(config, info));
 	return td_address_derive(config, info);
 }
 
@@ -466,7 +467,7 @@ static rt_err config_check_origins(struct td_config *config, struct rt_errinfo *
 		if (td_origins_parse_origin(origin, info) != RT_OK) {
 			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-origins");
 		}
-		if (strcmp(origin, "*") == 0 && !config->safety.required) {
+		if (strcmp(origin, "*") == 0 && !config->security.required) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"allowed-origins: * would let every web page command this node; "
 				"list "
@@ -480,7 +481,7 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 {
 	RT_TRY(check_timing(config, info));
 	RT_TRY(config_check_traces(config, info));
-	RT_TRY(td_value_check_name(config->name, info));
+	RT_TRY(cmd_value_check_name(config->name, info));
 	RT_TRY(config_check_origins(config, info));
 	RT_TRY(td_role_check(config, info));
 	return td_address_check(config, info);
@@ -513,7 +514,7 @@ static rt_err config_read(
 		.election_ms = 1000,
 		.dead_after_s = 60};
 	out->effects.limit = 16;
-	out->safety.lifetime_s = UINT64_C(90) * 86400;
+	out->security.lifetime_s = UINT64_C(90) * 86400;
 	RT_TRY(find_file(argc, argv, out, info));
 	if (out->file != NULL) {
 		RT_TRY(apply_file(out, out->file, info));
@@ -529,7 +530,7 @@ rt_err td_config_read(
 {
 	rt_err err = config_read(argc, argv, out, info);
 	if (err != RT_OK && info != NULL) {
-		td_safety_blot(info->text);
+		td_security_mask_tokens(info->text);
 	}
 	return err;
 }
@@ -541,7 +542,7 @@ void td_config_done(struct td_config *config)
 		if (settings[i].kind == TEXT) {
 			free(*(char **)field);
 		} else if (is_list(&settings[i])) {
-			td_list_clear(field);
+			cmd_list_clear(field);
 		}
 	}
 	*config = (struct td_config){0};
@@ -560,7 +561,7 @@ static void config_print_text(const struct setting *setting, const char *text, F
 static void config_print_value(const struct setting *setting, const void *field, FILE *to)
 {
 	static const char *const levels[] = {"debug", "info", "warn", "error", "off"};
-	const struct td_list *list = field;
+	const struct cmd_list *list = field;
 	switch (setting->kind) {
 	case TEXT:
 		config_print_text(setting, *(char *const *)field, to);

@@ -20,10 +20,10 @@
 #include "runtime/base/log.h"
 #include "runtime/tls/tls.h"
 
-#define TD_LIST_MAX 16u
+#define CMD_LIST_MAX 16u
 
-struct td_list {
-	char *items[TD_LIST_MAX];
+struct cmd_list {
+	char *items[CMD_LIST_MAX];
 	size_t count;
 };
 
@@ -35,9 +35,9 @@ struct td_config_node {
 };
 
 /* Encryption and tokens: as they were said, then what follows (security_config.h). */
-struct td_config_safety {
+struct td_config_security {
 	char *tls, *certificate, *key, *authorities, *invite, *tokens; /* NULL: not given */
-	struct td_list names; /* hosts that its certificate is for, beside those it knows */
+	struct cmd_list names; /* hosts that its certificate is for, beside those it knows */
 	uint64_t lifetime_s;
 	char token[PR_TOKEN_CHARS + 1],
 		fingerprint[RT_TLS_FINGERPRINT]; /* of the invitation, or empty */
@@ -49,16 +49,16 @@ struct td_config_safety {
 
 struct td_config {
 	char *data;
-	struct td_list rpc, modules;
+	struct cmd_list rpc, modules;
 	struct td_config_node node;
 	uint64_t connections, http_connections; /* at most; 0: the door's own */
 	bool create;
-	bool examples;         /* the applications that are built in run */
-	bool general_routes;   /* over HTTP: of every aggregate and view, for operators, pages */
-	struct td_list routes; /* groups of them; none: all */
-	struct td_list allowed_hosts, allowed_origins; /* rpc/origins.h */
+	bool examples;          /* the applications that are built in run */
+	bool general_routes;    /* over HTTP: of every aggregate and view, for operators, pages */
+	struct cmd_list routes; /* groups of them; none: all */
+	struct cmd_list allowed_hosts, allowed_origins; /* rpc/origins.h */
 	bool listen_anywhere;
-	struct td_config_safety safety;
+	struct td_config_security security;
 	enum rt_log_level log_level;
 	char *otlp; /* where spans go; NULL: none are made */
 	uint64_t otlp_sample;
@@ -68,18 +68,18 @@ struct td_config {
 	char *http;    /* HOST:PORT or "none": given, or rpc's host and its port + 10 */
 	bool http_any_port;                             /* it was not given: another port will do */
 	char *advertise_rpc, *advertise_cluster, *name; /* NULL: not given */
-	struct td_list join;                            /* rpc URLs of members */
+	struct cmd_list join;                           /* rpc URLs of members */
 
-	struct td_list roles; /* as written; what follows from them stands below */
-	bool writes, views;   /* serves commands; runs projections and answers queries of views */
-	char *view;           /* where views are kept: given, or files below data */
-	struct td_list projections; /* by name; none: all that are registered */
-	bool no_projections;        /* "none" was said */
-	struct td_list feed;        /* URLs to read events or take effects from; none: this node */
+	struct cmd_list roles; /* as written; what follows from them stands below */
+	bool writes, views;    /* serves commands; runs projections and answers queries of views */
+	char *view;            /* where views are kept: given, or files below data */
+	struct cmd_list projections; /* by name; none: all that are registered */
+	bool no_projections;         /* "none" was said */
+	struct cmd_list feed;        /* URLs to read events or take effects from; none: this node */
 
 	struct td_config_effects {
 		bool on;                     /* it has the role */
-		struct td_list allow;        /* each with commas, as it was given */
+		struct cmd_list allow;       /* each with commas, as it was given */
 		char *secrets, *authorities; /* files; NULL: not given */
 		uint64_t limit;
 	} effects;

@@ -6,10 +6,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define DIGITS (TD_MACHINE_ADDRESS - 2u)
+#define DIGITS (TD_HOST_ADDRESS_BYTES - 2u)
 
 /* False too for one that is good on a single link only: it ends with the name of that. */
-static bool machine_print(const struct sockaddr *address, char out[DIGITS])
+static bool host_print_address(const struct sockaddr *address, char out[DIGITS])
 {
 	return address != NULL &&
 	       (address->sa_family == AF_INET || address->sa_family == AF_INET6) &&
@@ -20,7 +20,7 @@ static bool machine_print(const struct sockaddr *address, char out[DIGITS])
 	       strchr(out, '%') == NULL;
 }
 
-void td_machine_names(struct rt_names *out)
+void td_host_names(struct rt_names *out)
 {
 	char name[RT_NAME_CHARS + 1] = "";
 	struct ifaddrs *all = NULL;
@@ -32,7 +32,7 @@ void td_machine_names(struct rt_names *out)
 		return;
 	}
 	for (const struct ifaddrs *at = all; at != NULL; at = at->ifa_next) {
-		if (machine_print(at->ifa_addr, name)) {
+		if (host_print_address(at->ifa_addr, name)) {
 			(void)rt_names_add(out, rt_bytes_str(name));
 		}
 	}
@@ -40,7 +40,7 @@ void td_machine_names(struct rt_names *out)
 }
 
 /* Connecting a socket of datagrams only chooses the way. */
-static bool machine_way(const struct addrinfo *to, char out[DIGITS])
+static bool host_route_source(const struct addrinfo *to, char out[DIGITS])
 {
 	struct sockaddr_storage own = {0};
 	socklen_t size = sizeof(own);
@@ -50,12 +50,12 @@ static bool machine_way(const struct addrinfo *to, char out[DIGITS])
 	}
 	bool found = connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
 		     getsockname(fd, (struct sockaddr *)&own, &size) == 0 &&
-		     machine_print((const struct sockaddr *)&own, out);
+		     host_print_address((const struct sockaddr *)&own, out);
 	(void)close(fd);
 	return found;
 }
 
-void td_machine_towards(struct rt_bytes host, char out[TD_MACHINE_ADDRESS])
+void td_host_source_address(struct rt_bytes host, char out[TD_HOST_ADDRESS_BYTES])
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV};
 	struct rt_names clean = {0};
@@ -66,9 +66,9 @@ void td_machine_towards(struct rt_bytes host, char out[TD_MACHINE_ADDRESS])
 		return;
 	}
 	for (const struct addrinfo *at = all; at != NULL && out[0] == '\0'; at = at->ai_next) {
-		if (machine_way(at, digits)) {
-			snprintf(out, TD_MACHINE_ADDRESS, at->ai_family == AF_INET6 ? "[%s]" : "%s",
-				digits);
+		if (host_route_source(at, digits)) {
+			snprintf(out, TD_HOST_ADDRESS_BYTES,
+				at->ai_family == AF_INET6 ? "[%s]" : "%s", digits);
 		}
 	}
 	freeaddrinfo(all);

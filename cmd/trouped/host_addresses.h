@@ -8,12 +8,12 @@
 
 #include "runtime/tls/authority.h"
 
-#define TD_MACHINE_ADDRESS 64u
+#define TD_HOST_ADDRESS_BYTES 64u
 
 /* Adds its name and its addresses, as many as fit. */
-void td_machine_names(struct rt_names *out);
+void td_host_names(struct rt_names *out);
 /* The address from which it would call that host, as it stands in a URL; empty: it knows no way.
  * Looks the name up, and sends nothing to the host. */
-void td_machine_towards(struct rt_bytes host, char out[TD_MACHINE_ADDRESS]);
+void td_host_source_address(struct rt_bytes host, char out[TD_HOST_ADDRESS_BYTES]);
 
 #endif

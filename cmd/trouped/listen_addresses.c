@@ -56,15 +56,15 @@ static bool is_wildcard(const char *url)
 	return false;
 }
 
-void td_address_local(const char *url, char *out, size_t room)
+void td_address_local(const char *url, char *out, size_t capacity)
 {
 	struct address address;
 	if (is_wildcard(url) && address_of(url, &address)) {
 		bool six = memchr(address.host, '[', address.host_size) != NULL;
-		snprintf(out, room, "%.*s%s:%s", (int)address.scheme_size, address.scheme,
+		snprintf(out, capacity, "%.*s%s:%s", (int)address.scheme_size, address.scheme,
 			six ? "[::1]" : pr_url_loopback(), address.port);
 	} else {
-		snprintf(out, room, "%s", url);
+		snprintf(out, capacity, "%s", url);
 	}
 }
 
@@ -79,11 +79,11 @@ static bool address_is_tls(const char *url)
 }
 
 void td_address_advertised(
-	const struct td_config *config, const char *bound, char *out, size_t room)
+	const struct td_config *config, const char *bound, char *out, size_t capacity)
 {
 	const char *url = config->advertise_rpc != NULL ? config->advertise_rpc : bound;
-	bool lenient = config->safety.lenient;
-	snprintf(out, room, "%s%s",
+	bool lenient = config->security.lenient;
+	snprintf(out, capacity, "%s%s",
 		!lenient && address_is_tls(bound) && address_is_plain(url) ? "tls+" : "",
 		url + (lenient && address_is_tls(url) ? 4 : 0));
 }
@@ -111,14 +111,14 @@ void td_address_names(const struct td_config *config, struct rt_names *out)
 	all |= names_add_url(out, http);
 	(void)names_add_url(out, config->advertise_cluster);
 	(void)names_add_url(out, config->writes ? config->cluster : NULL);
-	for (size_t i = 0; i < config->safety.names.count; i++) {
-		(void)rt_names_add(out, rt_bytes_str(config->safety.names.items[i]));
+	for (size_t i = 0; i < config->security.names.count; i++) {
+		(void)rt_names_add(out, rt_bytes_str(config->security.names.items[i]));
 	}
 	for (size_t i = 0; i < sizeof(always) / sizeof(always[0]); i++) {
 		(void)rt_names_add(out, rt_bytes_str(always[i]));
 	}
 	if (all) {
-		td_machine_names(out);
+		td_host_names(out);
 	}
 }
 
@@ -145,7 +145,7 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	}
 	if (!first_address(config, &rpc, &url)) {
 		snprintf(text, sizeof(text), "tcp://%s:0", pr_url_loopback());
-		td_value_text(&config->cluster, text);
+		cmd_value_text(&config->cluster, text);
 		return RT_OK;
 	}
 	char *end = NULL;
@@ -166,7 +166,7 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	if (size >= (int)sizeof(text)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "rpc: %s is too long", url);
 	}
-	td_value_text(&config->cluster, text);
+	cmd_value_text(&config->cluster, text);
 	return RT_OK;
 }
 
@@ -181,7 +181,7 @@ static void derive_http(struct td_config *config)
 	}
 	config->http_any_port = true;
 	if (!first_address(config, &rpc, &url)) {
-		td_value_text(&config->http, "none");
+		cmd_value_text(&config->http, "none");
 		return;
 	}
 	unsigned long port = strtoul(rpc.port, NULL, 10);
@@ -204,11 +204,11 @@ static rt_err address_clean(const char *name, char **url, struct rt_errinfo *inf
 	if (!pr_url_read(rt_bytes_str(*url), read, why, sizeof(why))) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: %s", name, why);
 	}
-	td_value_text(url, read);
+	cmd_value_text(url, read);
 	return RT_OK;
 }
 
-static rt_err clean_list(const char *name, struct td_list *list, struct rt_errinfo *info)
+static rt_err clean_list(const char *name, struct cmd_list *list, struct rt_errinfo *info)
 {
 	for (size_t i = 0; i < list->count; i++) {
 		RT_TRY(address_clean(name, &list->items[i], info));
@@ -219,15 +219,15 @@ static rt_err clean_list(const char *name, struct td_list *list, struct rt_errin
 /* A node that was invited is meant to be called by the others, so it listens where they are. */
 static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
 {
-	char host[TD_MACHINE_ADDRESS] = "";
-	char url[TD_MACHINE_ADDRESS + 32];
-	if (config->safety.token[0] == '\0') {
+	char host[TD_HOST_ADDRESS_BYTES] = "";
+	char url[TD_HOST_ADDRESS_BYTES + 32];
+	if (config->security.token[0] == '\0') {
 		snprintf(host, sizeof(host), "%s", pr_url_loopback());
 	}
 	for (size_t i = 0; host[0] == '\0' && i < config->join.count; i++) {
 		struct address other;
 		if (address_of(config->join.items[i], &other)) {
-			td_machine_towards(rt_bytes_of(other.host, other.host_size), host);
+			td_host_source_address(rt_bytes_of(other.host, other.host_size), host);
 		}
 	}
 	if (host[0] == '\0') {
@@ -236,17 +236,18 @@ static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
 			"say that with --rpc",
 			config->join.items[0]);
 	}
-	snprintf(url, sizeof(url), "%stcp://%s:7470", config->safety.encrypts ? "tls+" : "", host);
-	return td_list_add(&config->rpc, url, info);
+	snprintf(
+		url, sizeof(url), "%stcp://%s:7470", config->security.encrypts ? "tls+" : "", host);
+	return cmd_list_add(&config->rpc, url, info);
 }
 
-static void address_add_tls(struct td_list *list)
+static void address_add_tls(struct cmd_list *list)
 {
 	for (size_t i = 0; i < list->count; i++) {
 		char url[PR_URL_MAX + 4];
 		if (address_is_plain(list->items[i])) {
 			snprintf(url, sizeof(url), "tls+%s", list->items[i]);
-			td_value_text(&list->items[i], url);
+			cmd_value_text(&list->items[i], url);
 		}
 	}
 }
@@ -258,7 +259,7 @@ static rt_err address_drop_tls(
 	if (url == NULL || !address_is_tls(url)) {
 		return RT_OK;
 	}
-	if (!config->safety.encrypts) {
+	if (!config->security.encrypts) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "%s: %s needs --tls auto, or --tls-cert", name, url);
 	}
@@ -270,11 +271,11 @@ static rt_err address_drop_tls(
  * cluster nothing but TLS. */
 static rt_err derive_schemes(struct td_config *config, struct rt_errinfo *info)
 {
-	const struct td_config_safety *safety = &config->safety;
-	if (safety->lenient) {
+	const struct td_config_security *security = &config->security;
+	if (security->lenient) {
 		address_add_tls(&config->rpc);
 	}
-	if (safety->token[0] != '\0' || (safety->encrypts && !safety->lenient)) {
+	if (security->token[0] != '\0' || (security->encrypts && !security->lenient)) {
 		address_add_tls(&config->join);
 	}
 	RT_TRY(address_drop_tls(config, "cluster", config->cluster, info));
@@ -304,10 +305,10 @@ static rt_err check_listen(
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "%s", name);
 	}
-	struct td_config_safety *safety = &config->safety;
-	bool encrypted = safety->encrypts && (strcmp(name, "rpc") != 0 || address_is_tls(url));
-	if (!loopback && !config->listen_anywhere && !(encrypted && safety->required)) {
-		safety->exposed = true;
+	struct td_config_security *security = &config->security;
+	bool encrypted = security->encrypts && (strcmp(name, "rpc") != 0 || address_is_tls(url));
+	if (!loopback && !config->listen_anywhere && !(encrypted && security->required)) {
+		security->exposed = true;
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s: other machines can reach %s, %s; if that is meant, add "
 			"--insecure-listen-anywhere",
@@ -315,7 +316,7 @@ static rt_err check_listen(
 			encrypted ? "and would need no token"
 				  : "and nothing there would be encrypted");
 	}
-	if (address_is_tls(url) && !safety->encrypts) {
+	if (address_is_tls(url) && !security->encrypts) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "%s: %s needs --tls auto, or --tls-cert", name, url);
 	}
@@ -328,10 +329,10 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 	uint64_t port = 0;
 	struct address address;
 	if (strcasecmp(config->http, "none") == 0) {
-		td_value_text(&config->http, "none");
+		cmd_value_text(&config->http, "none");
 		return RT_OK;
 	}
-	bool https = config->safety.encrypts && strncasecmp(config->http, "https://", 8) == 0;
+	bool https = config->security.encrypts && strncasecmp(config->http, "https://", 8) == 0;
 	const char *host =
 		config->http + (https                                                 ? 8
 				       : strncasecmp(config->http, "http://", 7) == 0 ? 7
@@ -348,7 +349,7 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 			(int)address.host_size, address.host, address.port);
 	}
 	RT_TRY(check_listen(config, "http", url, info));
-	td_value_text(&config->http, url + 6);
+	cmd_value_text(&config->http, url + 6);
 	return RT_OK;
 }
 

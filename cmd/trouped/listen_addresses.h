@@ -20,11 +20,11 @@ RT_NODISCARD rt_err td_address_derive(struct td_config *config, struct rt_errinf
 
 /* What a program on this machine calls to reach what listens at the URL: addresses for everybody
  * become loopback's. */
-void td_address_local(const char *url, char *out, size_t room);
+void td_address_local(const char *url, char *out, size_t capacity);
 
 /* What clients are told to call. A lenient node says tcp, which all of them still speak. */
 void td_address_advertised(
-	const struct td_config *config, const char *bound, char *out, size_t room);
+	const struct td_config *config, const char *bound, char *out, size_t capacity);
 /* The hosts by which it may be called, as they are now; beyond RT_NAMES_MAX some addresses of the
  * machine are left out. Any thread. */
 void td_address_names(const struct td_config *config, struct rt_names *out);

@@ -12,17 +12,17 @@
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/rpc/listener.h"
 
-struct td_local;
+struct td_local_socket;
 
 /* like, beside: the listener for all others. *out stays NULL on a node without TLS that asks for no
  * tokens. RT_E_IO. */
-RT_NODISCARD rt_err td_local_open(const struct td_config *config,
+RT_NODISCARD rt_err td_local_socket_open(const struct td_config *config,
 	const struct td_listener_options *like, const struct td_listener *beside,
-	struct td_local **out, struct rt_errinfo *info);
+	struct td_local_socket **out, struct rt_errinfo *info);
 /* Good in this process only. */
-const char *td_local_url(const struct td_local *local);
+const char *td_local_socket_url(const struct td_local_socket *local);
 /* As those of a listener; close before the one beside it. */
-void td_local_stop(struct td_local *local);
-void td_local_close(struct td_local *local);
+void td_local_socket_stop(struct td_local_socket *local);
+void td_local_socket_close(struct td_local_socket *local);
 
 #endif

@@ -41,61 +41,61 @@
 #define EXIT_USAGE      2
 #define READY_WITHIN_MS 30000u
 #define READY_STEP_MS   100u
-#define KEYS_WITHIN_MS  5000u
-#define KEYS_STEP_MS    20u
+#define CERTS_WITHIN_MS 5000u
+#define CERTS_STEP_MS   20u
 #define URLS_MAX        2048u
 #define SEEK_MS         1000u
 #define MAPPED_BYTES    (1 << 20) /* of a block of a memtable */
 #define KEPT_BYTES      (8 << 20) /* free at the end of each of the allocator's heaps */
 
-struct house {
+struct server {
 	struct td_config config;
-	struct td_room room;
-	struct td_porter porter;
+	struct td_memory_budget budget;
+	struct td_node_hooks hooks;
 	struct ac_registry *registry;
 	struct sh_node *node;       /* NULL: without the write role */
 	struct td_views *views;     /* NULL: without the view role */
 	struct td_effects *effects; /* NULL: without that role */
-	struct td_keys *keys;       /* NULL: nothing is encrypted */
+	struct td_certs *keys;      /* NULL: nothing is encrypted */
 	struct td_traces *traces;   /* NULL: no spans are made */
 	struct td_consumers *consumers;
 	struct td_guard *guard;
 	struct td_troubles *troubles;
 	struct rt_names own_names; /* the hosts in its addresses */
 	struct td_listener *listener;
-	struct td_local *local;              /* NULL: an open node */
+	struct td_local_socket *local;       /* NULL: an open node */
 	struct td_gateway *gateway;          /* NULL: no HTTP */
 	struct td_loads *loads;              /* likewise */
 	char join[URLS_MAX], feed[URLS_MAX]; /* with commas */
 	char instance[160];
-	const char *projections[TD_LIST_MAX + 1], *routes[TD_LIST_MAX + 1];
+	const char *projections[CMD_LIST_MAX + 1], *routes[CMD_LIST_MAX + 1];
 };
 
-static rt_err fill_registry(struct house *house, struct rt_errinfo *info)
+static rt_err fill_registry(struct server *server, struct rt_errinfo *info)
 {
-	bool examples = house->config.examples;
-	house->registry = ac_registry_new();
-	RT_TRY(cmd_applications_add(house->registry, examples, info));
-	RT_TRY(ac_registry_add(house->registry, &sh_cluster_aggregate, info));
-	for (size_t i = 0; i < house->config.modules.count; i++) {
+	bool examples = server->config.examples;
+	server->registry = ac_registry_new();
+	RT_TRY(cmd_applications_add(server->registry, examples, info));
+	RT_TRY(ac_registry_add(server->registry, &sh_cluster_aggregate, info));
+	for (size_t i = 0; i < server->config.modules.count; i++) {
 		RT_TRY(cmd_applications_load(
-			house->registry, house->config.modules.items[i], examples, info));
+			server->registry, server->config.modules.items[i], examples, info));
 	}
 	/* For the process managers of workers; last, since a module may use the name. */
-	if (ac_registry_find(house->registry, rt_bytes_str(AC_PROGRESS_TYPE)) == NULL) {
-		RT_TRY(ac_registry_add(house->registry, &ac_progress_aggregate, info));
+	if (ac_registry_find(server->registry, rt_bytes_str(AC_PROGRESS_TYPE)) == NULL) {
+		RT_TRY(ac_registry_add(server->registry, &ac_progress_aggregate, info));
 	}
 	return RT_OK;
 }
 
 static rt_err daemon_with_commas(
-	const struct td_list *urls, const char *name, char out[URLS_MAX], struct rt_errinfo *info)
+	const struct cmd_list *urls, const char *name, char out[URLS_MAX], struct rt_errinfo *info)
 {
 	size_t at = 0;
 	for (size_t i = 0; i < urls->count; i++) {
-		size_t room = URLS_MAX - at;
-		int size = snprintf(out + at, room, "%s%s", i == 0 ? "" : ",", urls->items[i]);
-		if (size < 0 || (size_t)size >= room) {
+		size_t budget = URLS_MAX - at;
+		int size = snprintf(out + at, budget, "%s%s", i == 0 ? "" : ",", urls->items[i]);
+		if (size < 0 || (size_t)size >= budget) {
 			return rt_errinfo_set(info, RT_E_TOOLARGE, "%s: too many URLs", name);
 		}
 		at += (size_t)size;
@@ -105,10 +105,10 @@ static rt_err daemon_with_commas(
 
 /* The node opens its ports first. So a supervisor sees that it lives, and a port that is taken is
  * noticed before the node joins a cluster. */
-static rt_err make_node(struct house *house, struct rt_errinfo *info)
+static rt_err make_node(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_config *config = &house->config;
-	RT_TRY(daemon_with_commas(&config->join, "join", house->join, info));
+	const struct td_config *config = &server->config;
+	RT_TRY(daemon_with_commas(&config->join, "join", server->join, info));
 	const struct sh_node_options options = {
 		.dir = config->data,
 		.create = config->create,
@@ -122,42 +122,42 @@ static rt_err make_node(struct house *house, struct rt_errinfo *info)
 		.cluster = {.listen = config->cluster,
 			.advertise = config->advertise_cluster,
 			.name = config->name,
-			.join = config->join.count > 0 ? house->join : NULL,
+			.join = config->join.count > 0 ? server->join : NULL,
 			.replication = (uint32_t)config->node.replication,
 			.dead_after_ms = (uint32_t)(config->node.dead_after_s * 1000),
 			.election_ms = (uint32_t)config->node.election_ms,
 			.heartbeat_ms = (uint32_t)config->node.heartbeat_ms,
-			.stopped = td_ending_has_come,
-			.left = td_ending_left,
-			.refused = td_ending_refused},
-		.keys = td_keys_of_node(house->keys),
-		.desk = td_porter_desk(&house->porter),
+			.stopped = td_shutdown_requested,
+			.left = td_shutdown_on_left,
+			.refused = td_shutdown_on_refused},
+		.keys = td_certs_for_node(server->keys),
+		.desk = td_node_hooks_table(&server->hooks),
 		.last_words = true,
-		.failed = td_ending_failed,
+		.failed = td_shutdown_on_storage_failure,
 	};
-	return sh_node_new(&options, house->registry, &house->node, info);
+	return sh_node_new(&options, server->registry, &server->node, info);
 }
 
 /* Views answer only while the node serves, because they show its events. */
-static void take_for_views(void *arg, struct ac_call *call)
+static void dispatch_view_call(void *arg, struct ac_call *call)
 {
-	struct house *house = arg;
+	struct server *server = arg;
 	char why[1024];
-	if (house->traces != NULL) {
-		td_traces_follow(house->traces, call);
+	if (server->traces != NULL) {
+		td_traces_follow(server->traces, call);
 	}
 	call->out.call_id = call->in.call_id;
-	if (house->node != NULL && sh_node_shut(house->node, why, sizeof(why))) {
+	if (server->node != NULL && sh_node_shut(server->node, why, sizeof(why))) {
 		call->out.retry_after_ms = SEEK_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
 		call->done(call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION &&
-		   (house->node != NULL || house->views != NULL)) {
-		td_consumers_take(house->consumers, call);
-	} else if (house->node == NULL) {
-		td_porter_take(&house->porter, call);
-	} else if (house->views != NULL) {
-		td_views_take(house->views, call);
+		   (server->node != NULL || server->views != NULL)) {
+		td_consumers_take(server->consumers, call);
+	} else if (server->node == NULL) {
+		td_node_hooks_dispatch(&server->hooks, call);
+	} else if (server->views != NULL) {
+		td_views_take(server->views, call);
 	} else {
 		td_consumers_fail_without_views(call);
 		call->done(call);
@@ -166,151 +166,152 @@ static void take_for_views(void *arg, struct ac_call *call)
 
 static void views_status(void *arg, struct pr_text *out)
 {
-	const struct house *house = arg;
-	if (house->views != NULL) {
-		td_views_status(house->views, out);
+	const struct server *server = arg;
+	if (server->views != NULL) {
+		td_views_status(server->views, out);
 	} else {
 		pr_text_str(out, "[]");
 	}
 }
 
 /* Without a node all calls go that way. */
-static struct td_listener_views views_door(struct house *house)
+static struct td_listener_views view_hooks(struct server *server)
 {
-	return (struct td_listener_views){.take = take_for_views,
-		.status = house->views != NULL || house->node == NULL ? views_status : NULL,
-		.arg = house};
+	return (struct td_listener_views){.take = dispatch_view_call,
+		.status = server->views != NULL || server->node == NULL ? views_status : NULL,
+		.arg = server};
 }
 
 static bool have_views_settled(void *arg)
 {
 	uint64_t behind = 0;
-	return td_views_settled(((struct house *)arg)->views, &behind);
+	return td_views_settled(((struct server *)arg)->views, &behind);
 }
 
 static void memory_status(void *arg, struct pr_text *fields)
 {
-	td_room_status(&((struct house *)arg)->room, fields);
+	td_memory_budget_status(&((struct server *)arg)->budget, fields);
 }
 
 static uint64_t count_busy(void *arg)
 {
-	const struct house *house = arg;
-	return td_tally_busy(td_listener_tally(house->listener)) +
-	       (house->gateway != NULL ? td_gateway_busy(house->gateway) : 0);
+	const struct server *server = arg;
+	return td_tally_busy(td_listener_tally(server->listener)) +
+	       (server->gateway != NULL ? td_gateway_busy(server->gateway) : 0);
 }
 
-static void ask_node(void *node, struct ac_call *call)
+static void submit_to_node(void *node, struct ac_call *call)
 {
 	call->in.trace.maker = PR_TRACE_NODE;
 	sh_node_submit(node, call);
 }
 
-static rt_err open_consumers(struct house *house, struct rt_errinfo *info)
+static rt_err open_consumers(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_consumers_options options = {.registry = house->registry,
-		.views = house->views,
-		.submit = house->node != NULL ? ask_node : NULL,
-		.node = house->node,
-		.elsewhere = house->feed};
-	return td_consumers_open(&options, &house->consumers, info);
+	const struct td_consumers_options options = {.registry = server->registry,
+		.views = server->views,
+		.submit = server->node != NULL ? submit_to_node : NULL,
+		.node = server->node,
+		.elsewhere = server->feed};
+	return td_consumers_open(&options, &server->consumers, info);
 }
 
-static rt_err open_guard(struct house *house, struct rt_errinfo *info)
+static rt_err open_auth(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_config *config = &house->config;
-	const struct td_guard_options options = {.required = config->safety.required,
+	const struct td_config *config = &server->config;
+	const struct td_guard_options options = {.required = config->security.required,
 		.node = config->name != NULL            ? config->name
 			: config->advertise_rpc != NULL ? config->advertise_rpc
 							: config->rpc.items[0],
-		.registry = house->registry,
-		.ask = house->node != NULL ? ask_node : NULL,
-		.arg = house->node,
-		.elsewhere = house->feed};
-	return td_guard_open(&options, &house->guard, info);
+		.registry = server->registry,
+		.ask = server->node != NULL ? submit_to_node : NULL,
+		.arg = server->node,
+		.elsewhere = server->feed};
+	return td_guard_open(&options, &server->guard, info);
 }
 
 /* Where parts of this process call its node. */
-static void own_url(const struct house *house, char out[URLS_MAX])
+static void own_url(const struct server *server, char out[URLS_MAX])
 {
-	td_address_local(house->local != NULL ? td_local_url(house->local)
-					      : td_listener_url(house->listener, 0),
+	td_address_local(server->local != NULL ? td_local_socket_url(server->local)
+					       : td_listener_url(server->listener, 0),
 		out, URLS_MAX);
 }
 
-static struct td_origins origins_of(const struct house *house)
+static struct td_origins origins_of(const struct server *server)
 {
-	const struct td_config *config = &house->config;
+	const struct td_config *config = &server->config;
 	return (struct td_origins){.hosts = config->allowed_hosts.items,
 		.host_count = config->allowed_hosts.count,
 		.origins = config->allowed_origins.items,
 		.origin_count = config->allowed_origins.count,
-		.own = &house->own_names};
+		.own = &server->own_names};
 }
 
-static rt_err open_listener(struct house *house, struct rt_errinfo *info)
+static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 {
-	td_address_names(&house->config, &house->own_names);
+	td_address_names(&server->config, &server->own_names);
 	const struct td_listener_options options = {
-		.urls = (const char *const *)house->config.rpc.items,
-		.url_count = house->config.rpc.count,
-		.node = house->node,
-		.registry = house->registry,
-		.views = views_door(house),
-		.guard = house->guard,
-		.troubles = house->troubles,
-		.tls = td_keys_tls(house->keys),
-		.lenient = house->config.safety.lenient,
-		.origins = origins_of(house),
-		.connections_max = (uint32_t)house->config.connections,
+		.urls = (const char *const *)server->config.rpc.items,
+		.url_count = server->config.rpc.count,
+		.node = server->node,
+		.registry = server->registry,
+		.views = view_hooks(server),
+		.guard = server->guard,
+		.troubles = server->troubles,
+		.tls = td_certs_tls(server->keys),
+		.lenient = server->config.security.lenient,
+		.origins = origins_of(server),
+		.connections_max = (uint32_t)server->config.connections,
 		.calls_max = (uint32_t)(rt_budget(RT_BUDGET_CALLS) / RT_BUDGET_CALL_BYTES),
-		.descriptors_wanted = td_room_http_connections(&house->config),
+		.descriptors_wanted = td_memory_budget_http_connections(&server->config),
 	};
 	struct td_listener_stats stats;
-	RT_TRY(td_listener_open(&options, &house->listener, info));
-	td_listener_stats(house->listener, &stats);
-	atomic_store(&house->room.connections, stats.connections_max);
-	return td_local_open(&house->config, &options, house->listener, &house->local, info);
+	RT_TRY(td_listener_open(&options, &server->listener, info));
+	td_listener_stats(server->listener, &stats);
+	atomic_store(&server->budget.connections, stats.connections_max);
+	return td_local_socket_open(
+		&server->config, &options, server->listener, &server->local, info);
 }
 
-static rt_err open_gateway(struct house *house, struct rt_errinfo *info)
+static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 {
 	char url[URLS_MAX];
-	if (strcmp(house->config.http, "none") == 0) {
+	if (strcmp(server->config.http, "none") == 0) {
 		return RT_OK;
 	}
-	own_url(house, url);
-	for (size_t i = 0; i < house->config.routes.count; i++) {
-		house->routes[i] = house->config.routes.items[i];
+	own_url(server, url);
+	for (size_t i = 0; i < server->config.routes.count; i++) {
+		server->routes[i] = server->config.routes.items[i];
 	}
-	if (house->config.examples) {
-		RT_TRY(td_loads_open(house->config.data, house->node != NULL ? url : house->feed,
-			&house->loads, info));
+	if (server->config.examples) {
+		RT_TRY(td_loads_open(server->config.data, server->node != NULL ? url : server->feed,
+			&server->loads, info));
 	}
 	const struct td_gateway_options options = {
-		.address = house->config.http,
-		.any_port = house->config.http_any_port,
-		.registry = house->registry,
-		.node = house->node,
-		.listener = house->listener,
-		.views = {.take = views_door(house).take,
-			.status = house->views != NULL ? views_status : NULL,
-			.arg = house},
-		.guard = house->guard,
-		.troubles = house->troubles,
-		.tls = td_keys_tls(house->keys),
-		.lenient = house->config.safety.lenient,
-		.origins = origins_of(house),
-		.routes = house->config.routes.count > 0 ? house->routes : NULL,
-		.settled = house->views != NULL ? have_views_settled : NULL,
-		.spool_dir = house->config.data,
-		.elsewhere = house->node == NULL ? house->feed : NULL,
-		.uploads = house->loads != NULL ? td_loads_routes(house->loads) : NULL,
-		.traces = house->traces,
-		.applications_only = !house->config.general_routes,
-		.connections_max = td_room_http_connections(&house->config),
+		.address = server->config.http,
+		.any_port = server->config.http_any_port,
+		.registry = server->registry,
+		.node = server->node,
+		.listener = server->listener,
+		.views = {.take = view_hooks(server).take,
+			.status = server->views != NULL ? views_status : NULL,
+			.arg = server},
+		.guard = server->guard,
+		.troubles = server->troubles,
+		.tls = td_certs_tls(server->keys),
+		.lenient = server->config.security.lenient,
+		.origins = origins_of(server),
+		.routes = server->config.routes.count > 0 ? server->routes : NULL,
+		.settled = server->views != NULL ? have_views_settled : NULL,
+		.spool_dir = server->config.data,
+		.elsewhere = server->node == NULL ? server->feed : NULL,
+		.uploads = server->loads != NULL ? td_loads_routes(server->loads) : NULL,
+		.traces = server->traces,
+		.applications_only = !server->config.general_routes,
+		.connections_max = td_memory_budget_http_connections(&server->config),
 	};
-	return td_gateway_open(&options, &house->gateway, info);
+	return td_gateway_open(&options, &server->gateway, info);
 }
 
 /* A connection is a descriptor, and the store keeps its files open. */
@@ -327,24 +328,25 @@ static void allow_many_files(void)
 
 /* Each start of a process has a name of its own. Shards of a view belong to an instance, and a
  * process that was stopped for long must notice that another one has them now. */
-static void name_instance(struct house *house)
+static void name_instance(struct server *server)
 {
 	char host[65] = "";
-	const char *name = house->config.name;
+	const char *name = server->config.name;
 	uint64_t seed = rt_clock_now_ns() ^ rt_clock_wall_ms() << 20 ^ (uint64_t)getpid() << 44;
 	if (name == NULL && gethostname(host, sizeof(host) - 1) != 0) {
 		snprintf(host, sizeof(host), "host");
 	}
-	snprintf(house->instance, sizeof(house->instance), "%s-%d-%08x", name != NULL ? name : host,
-		(int)getpid(), (unsigned)(rt_random_splitmix(&seed) >> 32));
+	snprintf(server->instance, sizeof(server->instance), "%s-%d-%08x",
+		name != NULL ? name : host, (int)getpid(),
+		(unsigned)(rt_random_splitmix(&seed) >> 32));
 }
 
-static rt_err no_projection(const struct house *house, const char *name, struct rt_errinfo *info)
+static rt_err no_projection(const struct server *server, const char *name, struct rt_errinfo *info)
 {
 	const char *names[AC_PROJECTIONS_MAX + 1] = {NULL};
-	uint32_t count = ac_registry_projection_count(house->registry);
+	uint32_t count = ac_registry_projection_count(server->registry);
 	for (uint32_t i = 0; i < count; i++) {
-		names[i] = ac_registry_projection_at(house->registry, i)->name;
+		names[i] = ac_registry_projection_at(server->registry, i)->name;
 	}
 	const char *near = cmd_suggest(name, names);
 	return rt_errinfo_set(info, RT_E_INVAL,
@@ -354,142 +356,142 @@ static rt_err no_projection(const struct house *house, const char *name, struct 
 }
 
 /* Before the store is opened: what is wrong is found at once. */
-static rt_err name_projections(struct house *house, struct rt_errinfo *info)
+static rt_err name_projections(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_list *names = &house->config.projections;
-	for (size_t i = 0; i < names->count && !house->config.no_projections; i++) {
-		if (ac_registry_projection(house->registry, names->items[i]) == NULL) {
-			return no_projection(house, names->items[i], info);
+	const struct cmd_list *names = &server->config.projections;
+	for (size_t i = 0; i < names->count && !server->config.no_projections; i++) {
+		if (ac_registry_projection(server->registry, names->items[i]) == NULL) {
+			return no_projection(server, names->items[i], info);
 		}
-		house->projections[i] = names->items[i];
+		server->projections[i] = names->items[i];
 	}
-	return daemon_with_commas(&house->config.feed, "feed", house->feed, info);
+	return daemon_with_commas(&server->config.feed, "feed", server->feed, info);
 }
 
-static rt_err make_views(struct house *house, struct rt_errinfo *info)
+static rt_err make_views(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_views_options options = {.registry = house->registry,
-		.view_url = house->config.view,
-		.data = house->config.data,
-		.reserve_bytes = house->config.node.reserve_bytes != 0
-					 ? house->config.node.reserve_bytes
+	const struct td_views_options options = {.registry = server->registry,
+		.view_url = server->config.view,
+		.data = server->config.data,
+		.reserve_bytes = server->config.node.reserve_bytes != 0
+					 ? server->config.node.reserve_bytes
 					 : PS_RESERVE_BYTES,
-		.names = house->config.projections.count > 0 ? house->projections : NULL,
-		.instance = house->instance,
-		.elsewhere = house->config.writes ? NULL : house->feed};
-	return td_views_new(&options, &house->views, info);
+		.names = server->config.projections.count > 0 ? server->projections : NULL,
+		.instance = server->instance,
+		.elsewhere = server->config.writes ? NULL : server->feed};
+	return td_views_new(&options, &server->views, info);
 }
 
-static rt_err start_views(struct house *house, struct rt_errinfo *info)
+static rt_err start_views(struct server *server, struct rt_errinfo *info)
 {
-	if (house->feed[0] == '\0') {
-		own_url(house, house->feed);
+	if (server->feed[0] == '\0') {
+		own_url(server, server->feed);
 	}
-	return td_views_start(house->views, house->feed, info);
+	return td_views_start(server->views, server->feed, info);
 }
 
-static void ask_for_effects(void *arg, struct ac_call *call)
+static void submit_for_effects(void *arg, struct ac_call *call)
 {
-	ask_node(((struct house *)arg)->node, call);
+	submit_to_node(((struct server *)arg)->node, call);
 }
 
-static rt_err make_effects(struct house *house, struct rt_errinfo *info)
+static rt_err make_effects(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_config_effects *config = &house->config.effects;
+	const struct td_config_effects *config = &server->config.effects;
 	const struct td_effects_options options = {
 		.allow = (const char *const *)config->allow.items,
 		.allow_count = config->allow.count,
 		.secrets = config->secrets,
 		.authorities = config->authorities,
 		.limit = (uint32_t)config->limit,
-		.submit = house->config.writes ? ask_for_effects : NULL,
-		.arg = house,
-		.elsewhere = house->feed};
-	return config->on ? td_effects_new(&options, &house->effects, info) : RT_OK;
+		.submit = server->config.writes ? submit_for_effects : NULL,
+		.arg = server,
+		.elsewhere = server->feed};
+	return config->on ? td_effects_new(&options, &server->effects, info) : RT_OK;
 }
 
-static rt_err start_effects(struct house *house, struct rt_errinfo *info)
+static rt_err start_effects(struct server *server, struct rt_errinfo *info)
 {
-	uint32_t shards = house->node != NULL ? sh_node_shard_count(house->node) : 0;
-	return house->effects != NULL ? td_effects_start(house->effects, shards, info) : RT_OK;
+	uint32_t shards = server->node != NULL ? sh_node_shard_count(server->node) : 0;
+	return server->effects != NULL ? td_effects_start(server->effects, shards, info) : RT_OK;
 }
 
 /* Without one nobody can call a node that has not the write role. */
-static rt_err wait_for_certificate(struct house *house, struct rt_errinfo *info)
+static rt_err wait_for_certificate(struct server *server, struct rt_errinfo *info)
 {
 	rt_err err = RT_E_AGAIN;
-	while ((err = td_keys_settled(house->keys, info)) == RT_E_AGAIN) {
-		if (!td_ending_wait(KEYS_STEP_MS)) {
+	while ((err = td_certs_ready(server->keys, info)) == RT_E_AGAIN) {
+		if (!td_shutdown_sleep(CERTS_STEP_MS)) {
 			return RT_E_CLOSED;
 		}
 	}
 	return err;
 }
 
-static rt_err open_traces(struct house *house, struct rt_errinfo *info)
+static rt_err open_traces(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_traces_options options = {.url = house->config.otlp,
-		.instance = house->instance,
-		.sample = (uint32_t)house->config.otlp_sample};
-	return options.url != NULL ? td_traces_open(&options, &house->traces, info) : RT_OK;
+	const struct td_traces_options options = {.url = server->config.otlp,
+		.instance = server->instance,
+		.sample = (uint32_t)server->config.otlp_sample};
+	return options.url != NULL ? td_traces_open(&options, &server->traces, info) : RT_OK;
 }
 
-static rt_err daemon_start(struct house *house, struct rt_errinfo *info)
+static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 {
-	const struct td_config *config = &house->config;
-	house->room.config = config;
-	RT_TRY(fill_registry(house, info));
-	RT_TRY(name_projections(house, info));
-	name_instance(house);
-	RT_TRY(open_traces(house, info));
-	RT_TRY(make_effects(house, info));
-	RT_TRY(td_keys_open(config, house->feed, &house->keys, info));
+	const struct td_config *config = &server->config;
+	server->budget.config = config;
+	RT_TRY(fill_registry(server, info));
+	RT_TRY(name_projections(server, info));
+	name_instance(server);
+	RT_TRY(open_traces(server, info));
+	RT_TRY(make_effects(server, info));
+	RT_TRY(td_certs_open(config, server->feed, &server->keys, info));
 	if (config->views) {
-		RT_TRY(make_views(house, info));
+		RT_TRY(make_views(server, info));
 	}
-	house->porter = (struct td_porter){house->keys, house->traces, house->views, &house->room,
-		house->effects, house->instance, house->feed, NULL};
+	server->hooks = (struct td_node_hooks){server->keys, server->traces, server->views,
+		&server->budget, server->effects, server->instance, server->feed, NULL};
 	if (config->writes) {
-		RT_TRY(make_node(house, info));
+		RT_TRY(make_node(server, info));
 	}
-	RT_TRY(open_consumers(house, info));
-	house->troubles = td_troubles_new(&(struct td_troubles_options){.node = house->node,
+	RT_TRY(open_consumers(server, info));
+	server->troubles = td_troubles_new(&(struct td_troubles_options){.node = server->node,
 		.data = config->data,
-		.consumers = house->consumers,
+		.consumers = server->consumers,
 		.projections = config->views ? views_status : NULL,
 		.memory = memory_status,
 		.busy = count_busy,
-		.arg = house});
-	RT_TRY(open_guard(house, info));
-	house->porter.guard = house->guard;
-	RT_TRY(open_listener(house, info));
-	RT_TRY(open_gateway(house, info));
+		.arg = server});
+	RT_TRY(open_auth(server, info));
+	server->hooks.guard = server->guard;
+	RT_TRY(open_listener(server, info));
+	RT_TRY(open_gateway(server, info));
 	char url[URLS_MAX];
-	td_address_advertised(config, td_listener_url(house->listener, 0), url, sizeof(url));
+	td_address_advertised(config, td_listener_url(server->listener, 0), url, sizeof(url));
 	if (config->writes) {
-		sh_node_advertise(house->node, url);
-		RT_TRY(sh_node_start(house->node, info));
-		atomic_store(&house->room.shards, sh_node_shard_count(house->node));
-		td_listener_use(house->listener, sh_node_workers(house->node));
-		td_keys_use(house->keys, house->node);
-	} else if (!config->safety.lenient) {
-		RT_TRY(wait_for_certificate(house, info));
+		sh_node_advertise(server->node, url);
+		RT_TRY(sh_node_start(server->node, info));
+		atomic_store(&server->budget.shards, sh_node_shard_count(server->node));
+		td_listener_use(server->listener, sh_node_workers(server->node));
+		td_certs_attach(server->keys, server->node);
+	} else if (!config->security.lenient) {
+		RT_TRY(wait_for_certificate(server, info));
 	}
-	RT_TRY(config->views ? start_views(house, info) : RT_OK);
-	RT_TRY(start_effects(house, info));
-	return td_troubles_start(house->troubles, url, info);
+	RT_TRY(config->views ? start_views(server, info) : RT_OK);
+	RT_TRY(start_effects(server, info));
+	return td_troubles_start(server->troubles, url, info);
 }
 
 /* Before that the node cannot be used, so it says "ready" later. */
-static void wait_until_led(struct house *house)
+static void wait_until_led(struct server *server)
 {
-	uint32_t left_ms = house->config.join.count > 0 ? READY_WITHIN_MS : 0;
-	bool ready = sh_node_wait_ready(house->node, 0);
-	for (; !ready && left_ms > 0 && !td_ending_has_come(NULL); left_ms -= READY_STEP_MS) {
+	uint32_t left_ms = server->config.join.count > 0 ? READY_WITHIN_MS : 0;
+	bool ready = sh_node_wait_ready(server->node, 0);
+	for (; !ready && left_ms > 0 && !td_shutdown_requested(NULL); left_ms -= READY_STEP_MS) {
 		if (left_ms % SEEK_MS == 0) {
-			(void)sh_node_seek(house->node);
+			(void)sh_node_seek(server->node);
 		}
-		ready = sh_node_wait_ready(house->node, READY_STEP_MS);
+		ready = sh_node_wait_ready(server->node, READY_STEP_MS);
 	}
 	if (!ready) {
 		rt_log(RT_LOG_WARN, "trouped",
@@ -498,24 +500,25 @@ static void wait_until_led(struct house *house)
 }
 
 /* So that the screen has the fingerprint, and the next node may be restarted. */
-static void wait_until_settled(struct house *house)
+static void wait_until_certs_ready(struct server *server)
 {
 	struct rt_errinfo info;
 	for (uint32_t ms = 0;
-		ms < KEYS_WITHIN_MS && td_keys_settled(house->keys, &info) == RT_E_AGAIN &&
-		td_ending_wait(KEYS_STEP_MS);
-		ms += KEYS_STEP_MS) {
+		ms < CERTS_WITHIN_MS && td_certs_ready(server->keys, &info) == RT_E_AGAIN &&
+		td_shutdown_sleep(CERTS_STEP_MS);
+		ms += CERTS_STEP_MS) {
 	}
 }
 
 /* A node of the view role alone is ready when its views have all past events. */
-static void wait_until_caught_up(struct house *house)
+static void wait_until_caught_up(struct server *server)
 {
 	uint64_t behind = 0;
 	for (uint32_t step = 1;
-		!td_views_settled(house->views, &behind) && td_ending_wait(READY_STEP_MS); step++) {
+		!td_views_settled(server->views, &behind) && td_shutdown_sleep(READY_STEP_MS);
+		step++) {
 		if (step % (1000 / READY_STEP_MS) == 0) {
-			printf("catching up with %s: ", house->feed);
+			printf("catching up with %s: ", server->feed);
 			printf(behind > 0 ? "%" PRIu64 " events to go\n" : "...\n", behind);
 			fflush(stdout);
 		}
@@ -523,78 +526,78 @@ static void wait_until_caught_up(struct house *house)
 }
 
 /* Calls under way are answered by the node, and their answers sent before the listener goes. */
-static void daemon_stop(struct house *house)
+static void daemon_stop(struct server *server)
 {
-	td_loads_stop(house->loads);
-	td_effects_stop(house->effects);
-	td_keys_stop(house->keys);
-	if (td_ending_has_left()) {
-		td_keys_leave(house->keys);
+	td_loads_stop(server->loads);
+	td_effects_stop(server->effects);
+	td_certs_stop(server->keys);
+	if (td_shutdown_has_left()) {
+		td_certs_leave(server->keys);
 	}
-	if (house->node != NULL) {
-		sh_node_hand_over(house->node);
+	if (server->node != NULL) {
+		sh_node_hand_over(server->node);
 	}
-	td_consumers_stop(house->consumers);
-	if (house->views != NULL) {
-		td_views_stop(house->views); /* they read events through the listener */
+	td_consumers_stop(server->consumers);
+	if (server->views != NULL) {
+		td_views_stop(server->views); /* they read events through the listener */
 	}
-	if (house->listener != NULL) {
-		td_listener_stop(house->listener);
+	if (server->listener != NULL) {
+		td_listener_stop(server->listener);
 	}
-	if (house->gateway != NULL) {
-		td_gateway_stop(house->gateway);
+	if (server->gateway != NULL) {
+		td_gateway_stop(server->gateway);
 	}
-	td_local_stop(house->local);
-	td_guard_stop(house->guard);
+	td_local_socket_stop(server->local);
+	td_guard_stop(server->guard);
 	/* Clients go on to other nodes when their connections end, which the store takes longer
 	 * for. */
-	bool answered = house->node == NULL || sh_node_drain(house->node);
+	bool answered = server->node == NULL || sh_node_drain(server->node);
 	if (answered) {
-		td_gateway_close(house->gateway);
-		td_local_close(house->local);
-		td_listener_close(house->listener);
+		td_gateway_close(server->gateway);
+		td_local_socket_close(server->local);
+		td_listener_close(server->listener);
 	}
-	sh_node_close(house->node);
+	sh_node_close(server->node);
 	if (!answered) {
-		td_gateway_close(house->gateway);
-		td_local_close(house->local);
-		td_listener_close(house->listener);
+		td_gateway_close(server->gateway);
+		td_local_socket_close(server->local);
+		td_listener_close(server->listener);
 	}
-	td_loads_close(house->loads);
-	td_troubles_free(house->troubles);
-	td_consumers_free(house->consumers);
-	td_views_free(house->views);
-	td_effects_free(house->effects);
-	td_guard_free(house->guard);
-	td_keys_free(house->keys);
-	td_traces_close(house->traces);
-	ac_registry_free(house->registry);
+	td_loads_close(server->loads);
+	td_troubles_free(server->troubles);
+	td_consumers_free(server->consumers);
+	td_views_free(server->views);
+	td_effects_free(server->effects);
+	td_guard_free(server->guard);
+	td_certs_free(server->keys);
+	td_traces_close(server->traces);
+	ac_registry_free(server->registry);
 }
 
-static int daemon_serve(struct house *house)
+static int daemon_serve(struct server *server)
 {
-	struct td_screen screen = {.config = &house->config,
-		.registry = house->registry,
-		.listener = house->listener,
-		.http = house->gateway != NULL ? td_gateway_url(house->gateway) : NULL,
-		.budget_bytes = td_room_sum(&house->room),
-		.feed = house->feed,
-		.projections = house->projections,
-		.keys = house->keys,
-		.node = house->node};
-	td_room_check(&house->room);
-	if (house->node != NULL) {
-		sh_node_identity(house->node, &screen.cluster, &screen.number, &screen.peer);
-		wait_until_led(house);
-		wait_until_settled(house);
-	} else if (house->views != NULL) {
-		wait_until_caught_up(house);
+	struct td_banner banner = {.config = &server->config,
+		.registry = server->registry,
+		.listener = server->listener,
+		.http = server->gateway != NULL ? td_gateway_url(server->gateway) : NULL,
+		.budget_bytes = td_memory_budget_sum(&server->budget),
+		.feed = server->feed,
+		.projections = server->projections,
+		.keys = server->keys,
+		.node = server->node};
+	td_memory_budget_check(&server->budget);
+	if (server->node != NULL) {
+		sh_node_identity(server->node, &banner.cluster, &banner.number, &banner.peer);
+		wait_until_led(server);
+		wait_until_certs_ready(server);
+	} else if (server->views != NULL) {
+		wait_until_caught_up(server);
 	}
-	td_screen_print(&screen, stdout);
+	td_banner_print(&banner, stdout);
 	/* The other nodes may have new addresses: it asks for them until it has found its cluster. */
-	while (house->node != NULL && !sh_node_seek(house->node) && td_ending_wait(SEEK_MS)) {
+	while (server->node != NULL && !sh_node_seek(server->node) && td_shutdown_sleep(SEEK_MS)) {
 	}
-	return td_ending_await();
+	return td_shutdown_await();
 }
 
 /* The text may quote a file, a module or another node. */
@@ -605,12 +608,12 @@ static void daemon_print_error(const char *text)
 	(void)fclose(filtered);
 }
 
-static int daemon_run(struct house *house)
+static int daemon_run(struct server *server)
 {
-	rt_log_set_level(house->config.log_level);
+	rt_log_set_level(server->config.log_level);
 	/* Else they are for other clusters. Without TLS there are no invitations: it joins with a token. */
-	bool calls_others = house->config.feed.count > 0 ||
-			    (house->config.safety.required && !house->config.safety.encrypts);
+	bool calls_others = server->config.feed.count > 0 ||
+			    (server->config.security.required && !server->config.security.encrypts);
 	if (!calls_others) {
 		/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
 		unsetenv("TROUPE_TOKEN");
@@ -621,24 +624,24 @@ static int daemon_run(struct house *house)
 	allow_many_files();
 	struct rt_errinfo info = {0};
 	struct rt_errinfo warning = {0};
-	if (house->config.create && cmd_path_lacks_parent(house->config.data, &warning)) {
+	if (server->config.create && cmd_path_lacks_parent(server->config.data, &warning)) {
 		rt_log(RT_LOG_INFO, "trouped", "%s", warning.text);
 	}
-	td_ending_watch();
-	rt_err err = daemon_start(house, &info);
-	td_ending_started();
+	td_shutdown_catch_signals();
+	rt_err err = daemon_start(server, &info);
+	td_shutdown_end_startup();
 	int code = EXIT_FAILURE;
-	if (err == RT_E_CLOSED && td_ending_has_come(NULL)) {
-		code = td_ending_await();
+	if (err == RT_E_CLOSED && td_shutdown_requested(NULL)) {
+		code = td_shutdown_await();
 	} else if (err != RT_OK) {
 		daemon_print_error(info.text[0] != '\0' ? info.text : rt_err_text(err));
 	} else {
-		code = daemon_serve(house);
+		code = daemon_serve(server);
 	}
-	td_ending_begin(code);
-	td_troubles_stop(house->troubles, code == EXIT_SUCCESS);
-	daemon_stop(house);
-	return td_ending_code(code);
+	td_shutdown_begin(code);
+	td_troubles_stop(server->troubles, code == EXIT_SUCCESS);
+	daemon_stop(server);
+	return td_shutdown_exit_code(code);
 }
 
 /* A memtable that was written out goes back to the system. By itself glibc begins to keep such
@@ -657,27 +660,28 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN); /* a peer that leaves must not end the node */
 	rt_crash_install();
 	give_memory_back();
-	struct house house = {0};
+	struct server server = {0};
 	struct rt_errinfo info = {0};
 	int code = EXIT_SUCCESS;
-	rt_err err = td_config_read(argc, (const char *const *)argv, &house.config, &info);
-	td_safety_hide(&house.config, argc, argv);
-	if (house.config.help) {
+	rt_err err = td_config_read(argc, (const char *const *)argv, &server.config, &info);
+	td_security_hide_secrets(&server.config, argc, argv);
+	if (server.config.help) {
 		td_config_help(stdout);
-	} else if (err != RT_OK && house.config.safety.exposed) {
-		td_screen_exposed(&house.config, (const char *const *)argv, info.text, stderr);
+	} else if (err != RT_OK && server.config.security.exposed) {
+		td_banner_print_insecure(
+			&server.config, (const char *const *)argv, info.text, stderr);
 		code = EXIT_USAGE;
 	} else if (err != RT_OK) {
 		daemon_print_error(info.text);
 		fputs("Try trouped --help.\n", stderr);
 		code = EXIT_USAGE;
-	} else if (house.config.version) {
+	} else if (server.config.version) {
 		sh_version_print("trouped");
-	} else if (house.config.print_config) {
-		td_config_print(&house.config, stdout);
+	} else if (server.config.print_config) {
+		td_config_print(&server.config, stdout);
 	} else {
-		code = daemon_run(&house);
+		code = daemon_run(&server);
 	}
-	td_config_done(&house.config);
+	td_config_done(&server.config);
 	return code;
 }

@@ -13,30 +13,30 @@
 #define HTTP_SHARE 3u /* of the budget of connections */
 
 enum {
-	ROOM_PROGRAM,
-	ROOM_ENTITIES,
-	ROOM_STORE,
-	ROOM_IDS,
-	ROOM_REPLICATION,
-	ROOM_FEEDS,
-	ROOM_VIEWS,
-	ROOM_CALLS,
-	ROOM_HTTP,
-	ROOM_CONNECTIONS,
-	ROOM_EFFECTS,
-	ROOM_PARTS
+	BUDGET_PROGRAM,
+	BUDGET_ENTITIES,
+	BUDGET_STORE,
+	BUDGET_IDS,
+	BUDGET_REPLICATION,
+	BUDGET_FEEDS,
+	BUDGET_VIEWS,
+	BUDGET_CALLS,
+	BUDGET_HTTP,
+	BUDGET_CONNECTIONS,
+	BUDGET_EFFECTS,
+	BUDGET_PARTS
 };
 
-static const char *const names[ROOM_PARTS] = {"program", "entities", "store", "commandIds",
+static const char *const names[BUDGET_PARTS] = {"program", "entities", "store", "commandIds",
 	"replication", "feeds", "views", "calls", "http", "connections", "effects"};
 
-static uint64_t room_of_connection(const struct td_config *config)
+static uint64_t budget_per_connection(const struct td_config *config)
 {
-	return config->safety.encrypts ? RT_BUDGET_TLS_BYTES : RT_BUDGET_CONNECTION_BYTES;
+	return config->security.encrypts ? RT_BUDGET_TLS_BYTES : RT_BUDGET_CONNECTION_BYTES;
 }
 
 /* Half as many streams come on top of them. */
-uint32_t td_room_http_connections(const struct td_config *config)
+uint32_t td_memory_budget_http_connections(const struct td_config *config)
 {
 	if (strcmp(config->http, "none") == 0) {
 		return 0;
@@ -44,52 +44,53 @@ uint32_t td_room_http_connections(const struct td_config *config)
 	if (config->http_connections != 0) {
 		return (uint32_t)config->http_connections;
 	}
-	uint64_t fit =
-		rt_budget(RT_BUDGET_CONNECTIONS) / HTTP_SHARE * 2 / 3 / room_of_connection(config);
+	uint64_t fit = rt_budget(RT_BUDGET_CONNECTIONS) / HTTP_SHARE * 2 / 3 /
+		       budget_per_connection(config);
 	return fit < TD_CONNECTIONS_MAX ? (uint32_t)fit : TD_CONNECTIONS_MAX;
 }
 
-static void room_divide(const struct td_room *room, uint64_t parts[ROOM_PARTS])
+static void budget_divide(const struct td_memory_budget *budget, uint64_t parts[BUDGET_PARTS])
 {
-	const struct td_config *config = room->config;
-	uint32_t shards = atomic_load(&room->shards);
-	uint64_t http = td_room_http_connections(config);
-	memset(parts, 0, ROOM_PARTS * sizeof(*parts));
-	parts[ROOM_PROGRAM] = rt_budget(RT_BUDGET_PROGRAM);
+	const struct td_config *config = budget->config;
+	uint32_t shards = atomic_load(&budget->shards);
+	uint64_t http = td_memory_budget_http_connections(config);
+	memset(parts, 0, BUDGET_PARTS * sizeof(*parts));
+	parts[BUDGET_PROGRAM] = rt_budget(RT_BUDGET_PROGRAM);
 	if (config->writes && shards > 0) {
-		parts[ROOM_ENTITIES] = config->node.memory_bytes;
-		parts[ROOM_STORE] = rt_budget(RT_BUDGET_BLOCKS) + rt_budget(RT_BUDGET_MEMTABLES) +
-				    rt_budget(RT_BUDGET_UNINDEXED) + rt_budget(RT_BUDGET_SNAPSHOTS);
-		parts[ROOM_IDS] = sh_node_id_bytes(shards);
-		parts[ROOM_REPLICATION] =
+		parts[BUDGET_ENTITIES] = config->node.memory_bytes;
+		parts[BUDGET_STORE] = rt_budget(RT_BUDGET_BLOCKS) + rt_budget(RT_BUDGET_MEMTABLES) +
+				      rt_budget(RT_BUDGET_UNINDEXED) +
+				      rt_budget(RT_BUDGET_SNAPSHOTS);
+		parts[BUDGET_IDS] = sh_node_id_bytes(shards);
+		parts[BUDGET_REPLICATION] =
 			sh_node_replica_bytes(shards) + rt_budget(RT_BUDGET_PEERS);
-		parts[ROOM_FEEDS] = rt_budget(RT_BUDGET_TAILS) + rt_budget(RT_BUDGET_PAGES);
+		parts[BUDGET_FEEDS] = rt_budget(RT_BUDGET_TAILS) + rt_budget(RT_BUDGET_PAGES);
 	}
 	if (config->views) {
-		parts[ROOM_VIEWS] = rt_budget(RT_BUDGET_VIEWS) + rt_budget(RT_BUDGET_BATCHES);
+		parts[BUDGET_VIEWS] = rt_budget(RT_BUDGET_VIEWS) + rt_budget(RT_BUDGET_BATCHES);
 	}
-	parts[ROOM_EFFECTS] = config->effects.on ? TD_EFFECTS_BYTES : 0;
-	parts[ROOM_CALLS] = rt_budget(RT_BUDGET_CALLS) + rt_budget(RT_BUDGET_MESSAGES) +
-			    rt_budget(RT_BUDGET_HELD);
-	parts[ROOM_HTTP] = http > 0 ? rt_budget(RT_BUDGET_HTTP) : 0;
-	parts[ROOM_CONNECTIONS] =
-		(atomic_load(&room->connections) + http + http / 2) * room_of_connection(config);
+	parts[BUDGET_EFFECTS] = config->effects.on ? TD_EFFECTS_BYTES : 0;
+	parts[BUDGET_CALLS] = rt_budget(RT_BUDGET_CALLS) + rt_budget(RT_BUDGET_MESSAGES) +
+			      rt_budget(RT_BUDGET_HELD);
+	parts[BUDGET_HTTP] = http > 0 ? rt_budget(RT_BUDGET_HTTP) : 0;
+	parts[BUDGET_CONNECTIONS] = (atomic_load(&budget->connections) + http + http / 2) *
+				    budget_per_connection(config);
 }
 
-uint64_t td_room_sum(const struct td_room *room)
+uint64_t td_memory_budget_sum(const struct td_memory_budget *budget)
 {
-	uint64_t parts[ROOM_PARTS];
+	uint64_t parts[BUDGET_PARTS];
 	uint64_t sum = 0;
-	room_divide(room, parts);
-	for (size_t i = 0; i < ROOM_PARTS; i++) {
+	budget_divide(budget, parts);
+	for (size_t i = 0; i < BUDGET_PARTS; i++) {
 		sum = parts[i] > INT64_MAX - sum ? INT64_MAX : sum + parts[i];
 	}
 	return sum;
 }
 
-void td_room_check(const struct td_room *room)
+void td_memory_budget_check(const struct td_memory_budget *budget)
 {
-	uint64_t sum = td_room_sum(room);
+	uint64_t sum = td_memory_budget_sum(budget);
 	if (sum > rt_memory_limit()) {
 		rt_log(RT_LOG_WARN, "trouped",
 			"the budgets add up to %" PRIu64 " MiB, but this process may have %" PRIu64
@@ -99,17 +100,17 @@ void td_room_check(const struct td_room *room)
 	}
 }
 
-void td_room_status(const struct td_room *room, struct pr_text *fields)
+void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_text *fields)
 {
-	uint64_t parts[ROOM_PARTS];
+	uint64_t parts[BUDGET_PARTS];
 	size_t resident = 0;
 	(void)uv_resident_set_memory(&resident);
-	room_divide(room, parts);
+	budget_divide(budget, parts);
 	pr_text_printf(fields,
 		"\"memory\":{\"residentBytes\":%zu,\"budgetBytes\":%" PRIu64
 		",\"limitBytes\":%" PRIu64 ",\"budgets\":{",
-		resident, td_room_sum(room), rt_memory_limit());
-	for (size_t i = 0; i < ROOM_PARTS; i++) {
+		resident, td_memory_budget_sum(budget), rt_memory_limit());
+	for (size_t i = 0; i < BUDGET_PARTS; i++) {
 		pr_text_printf(fields, "%s\"%s\":%" PRIu64, i == 0 ? "" : ",", names[i],
 			parts[i] < INT64_MAX ? parts[i] : INT64_MAX);
 	}

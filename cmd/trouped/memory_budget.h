@@ -11,18 +11,18 @@
 #include "cmd/trouped/config.h"
 #include "proto/json.h"
 
-struct td_room {
+struct td_memory_budget {
 	const struct td_config *config;
 	_Atomic uint32_t shards;
 	_Atomic uint32_t connections; /* that the listener takes at most */
 };
 
 /* How many clients of HTTP are taken at a time; 0: it is not served. */
-uint32_t td_room_http_connections(const struct td_config *config);
-uint64_t td_room_sum(const struct td_room *room);
+uint32_t td_memory_budget_http_connections(const struct td_config *config);
+uint64_t td_memory_budget_sum(const struct td_memory_budget *budget);
 /* Warns if the sum is over the limit. */
-void td_room_check(const struct td_room *room);
+void td_memory_budget_check(const struct td_memory_budget *budget);
 /* Appends "memory":{...} and a comma. */
-void td_room_status(const struct td_room *room, struct pr_text *fields);
+void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_text *fields);
 
 #endif

@@ -13,19 +13,19 @@
 #include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/views.h"
 
-struct td_porter {
-	struct td_keys *keys;     /* NULL: nothing is encrypted */
+struct td_node_hooks {
+	struct td_certs *keys;    /* NULL: nothing is encrypted */
 	struct td_traces *traces; /* NULL: no spans are made */
 	struct td_views *views;   /* NULL: without the view role */
-	const struct td_room *room;
+	const struct td_memory_budget *budget;
 	struct td_effects *effects; /* NULL: without that role */
 	const char *instance,
 		*elsewhere;     /* of a process without a node: its name, and whom it asks */
 	struct td_guard *guard; /* set before the first call is taken */
 };
 
-struct sh_node_desk td_porter_desk(struct td_porter *porter);
+struct sh_node_desk td_node_hooks_table(struct td_node_hooks *hooks);
 /* Any call, where there is no node. */
-void td_porter_take(struct td_porter *porter, struct ac_call *call);
+void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call);
 
 #endif

@@ -88,7 +88,7 @@ static rt_err check_view(const struct td_config *config, struct rt_errinfo *info
 		return RT_OK;
 	}
 	char shown[200];
-	td_value_show_view(view, shown, sizeof(shown));
+	cmd_value_redact_view_url(view, shown, sizeof(shown));
 	return rt_errinfo_set(info, RT_E_INVAL,
 		"view: expected sqlite:DIR or postgresql://USER@HOST/DATABASE, found \"%s\"",
 		shown);

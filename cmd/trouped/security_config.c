@@ -10,10 +10,10 @@
 #include "runtime/tls/authority.h"
 
 #define INVITE_VARIABLE "TROUPE_INVITE"
-#define BLOT_DIGITS     8u /* fewer are the beginning of some word */
+#define MASK_DIGITS     8u /* fewer are the beginning of some word */
 
 /* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
-static char *safety_variable(const char *name)
+static char *security_variable(const char *name)
 {
 	char *value = getenv(name);
 	return value != NULL && rt_text_trim(rt_bytes_str(value)).size > 0 ? value : NULL;
@@ -21,8 +21,8 @@ static char *safety_variable(const char *name)
 /* NOLINTEND(concurrency-mt-unsafe) */
 
 /* TOKEN.FINGERPRINT, as it is pasted. */
-static rt_err safety_read_invitation(
-	struct td_config_safety *safety, const char *text, struct rt_errinfo *info)
+static rt_err security_read_invitation(
+	struct td_config_security *security, const char *text, struct rt_errinfo *info)
 {
 	char digits[2 * RT_TLS_FINGERPRINT];
 	struct rt_bytes all = rt_text_trim(rt_bytes_str(text));
@@ -38,12 +38,12 @@ static rt_err safety_read_invitation(
 			all.size);
 	}
 	size_t head = (size_t)(dot - all.data);
-	const char *why = pr_token_read(rt_bytes_of(all.data, head), safety->token);
+	const char *why = pr_token_read(rt_bytes_of(all.data, head), security->token);
 	if (why != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "in front of the dot: %s", why);
 	}
 	snprintf(digits, sizeof(digits), "%.*s", (int)(all.size - head - 1), (const char *)dot + 1);
-	if (rt_tls_fingerprint_parse(digits, safety->fingerprint, NULL) != RT_OK) {
+	if (rt_tls_fingerprint_parse(digits, security->fingerprint, NULL) != RT_OK) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"expected 64 hexadecimal digits behind the dot, found %zu characters; is "
 			"the line whole?",
@@ -53,80 +53,82 @@ static rt_err safety_read_invitation(
 }
 
 /* Only its parts are kept, so that the settings are printed without it. */
-static rt_err safety_take_invitation(struct td_config *config, struct rt_errinfo *info)
+static rt_err security_take_invitation(struct td_config *config, struct rt_errinfo *info)
 {
-	struct td_config_safety *safety = &config->safety;
-	const char *name = safety->invite != NULL ? "invite" : INVITE_VARIABLE;
+	struct td_config_security *security = &config->security;
+	const char *name = security->invite != NULL ? "invite" : INVITE_VARIABLE;
 	const char *text =
-		safety->invite != NULL ? safety->invite : safety_variable(INVITE_VARIABLE);
+		security->invite != NULL ? security->invite : security_variable(INVITE_VARIABLE);
 	if (text == NULL) {
 		return RT_OK;
 	}
-	rt_err err = safety_read_invitation(safety, text, info);
-	free(safety->invite);
-	safety->invite = NULL;
+	rt_err err = security_read_invitation(security, text, info);
+	free(security->invite);
+	security->invite = NULL;
 	if (err == RT_OK && config->join.count == 0) {
 		err = rt_errinfo_set(info, RT_E_INVAL, "says nothing without --join");
 	}
-	if (safety->certificate == NULL && safety->tls == NULL) {
-		td_value_text(&safety->tls, "auto");
+	if (security->certificate == NULL && security->tls == NULL) {
+		cmd_value_text(&security->tls, "auto");
 	}
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "%s", name);
 }
 
-static rt_err safety_check_names(const struct td_config_safety *safety, struct rt_errinfo *info)
+static rt_err security_check_names(
+	const struct td_config_security *security, struct rt_errinfo *info)
 {
 	struct rt_names names = {0};
-	for (size_t i = 0; i < safety->names.count; i++) {
-		if (!safety->automatic) {
+	for (size_t i = 0; i < security->names.count; i++) {
+		if (!security->automatic) {
 			return rt_errinfo_set(
 				info, RT_E_INVAL, "tls-name: says nothing without --tls auto");
 		}
-		if (!rt_names_add(&names, rt_bytes_str(safety->names.items[i]))) {
+		if (!rt_names_add(&names, rt_bytes_str(security->names.items[i]))) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"tls-name: expected the name or address of a host, found "
 				"\"%.100s\"",
-				safety->names.items[i]);
+				security->names.items[i]);
 		}
 	}
 	return RT_OK;
 }
 
-rt_err td_safety_derive(struct td_config *config, struct rt_errinfo *info)
+rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info)
 {
-	struct td_config_safety *safety = &config->safety;
-	if (safety->tls != NULL && strcasecmp(safety->tls, "auto") != 0) {
+	struct td_config_security *security = &config->security;
+	if (security->tls != NULL && strcasecmp(security->tls, "auto") != 0) {
 		return rt_errinfo_set(
-			info, RT_E_INVAL, "tls: expected auto, found \"%.60s\"", safety->tls);
+			info, RT_E_INVAL, "tls: expected auto, found \"%.60s\"", security->tls);
 	}
-	if (safety->tls != NULL && safety->certificate != NULL) {
+	if (security->tls != NULL && security->certificate != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "tls: auto, or tls-cert; not both at once");
 	}
-	if (safety->certificate == NULL && (safety->key != NULL || safety->authorities != NULL)) {
+	if (security->certificate == NULL &&
+		(security->key != NULL || security->authorities != NULL)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: says nothing without tls-cert",
-			safety->key != NULL ? "tls-key" : "tls-ca");
+			security->key != NULL ? "tls-key" : "tls-ca");
 	}
-	RT_TRY(safety_take_invitation(config, info));
-	safety->automatic = safety->tls != NULL;
-	safety->encrypts = safety->automatic || safety->certificate != NULL;
-	safety->lenient = safety->encrypts && config->listen_anywhere;
-	safety->required = safety->encrypts && !config->listen_anywhere;
-	if (safety->tokens != NULL) {
-		safety->required = strcasecmp(safety->tokens, "required") == 0;
-		if (!safety->required && strcasecmp(safety->tokens, "optional") != 0) {
+	RT_TRY(security_take_invitation(config, info));
+	security->automatic = security->tls != NULL;
+	security->encrypts = security->automatic || security->certificate != NULL;
+	security->lenient = security->encrypts && config->listen_anywhere;
+	security->required = security->encrypts && !config->listen_anywhere;
+	if (security->tokens != NULL) {
+		security->required = strcasecmp(security->tokens, "required") == 0;
+		if (!security->required && strcasecmp(security->tokens, "optional") != 0) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"tokens: expected required or optional, found \"%.60s\"",
-				safety->tokens);
+				security->tokens);
 		}
 	}
-	return safety_check_names(safety, info);
+	return security_check_names(security, info);
 }
 
 /* ---- secrets ---- */
 
-void td_safety_blot(char *text)
+void td_security_mask_tokens(char *text)
 {
-	for (char *at = text; (at = pr_token_find(at, BLOT_DIGITS)) != NULL;) {
+	for (char *at = text; (at = pr_token_find(at, MASK_DIGITS)) != NULL;) {
 		for (; isalnum((unsigned char)*at); at++) {
 			*at = '*';
 		}
@@ -134,33 +136,34 @@ void td_safety_blot(char *text)
 }
 
 /* True: the text holds the URL of a database with a password. */
-static bool safety_has_password(const char *text, char *shown, size_t room)
+static bool security_has_password(const char *text, char *shown, size_t capacity)
 {
-	td_value_show_view(text, shown, room);
+	cmd_value_redact_view_url(text, shown, capacity);
 	return strcasestr(text, "postgres") != NULL && strstr(text, "://") != NULL &&
 	       (strstr(shown, ":***@") != NULL || strcasestr(text, "password") != NULL);
 }
 
-void td_safety_hide(const struct td_config *config, int argc, char **argv)
+void td_security_hide_secrets(const struct td_config *config, int argc, char **argv)
 {
 	char shown[1024];
-	char *invitation = safety_variable(INVITE_VARIABLE);
+	char *invitation = security_variable(INVITE_VARIABLE);
 	if (invitation != NULL) {
-		td_safety_blot(invitation);
+		td_security_mask_tokens(invitation);
 	}
 	for (int i = 1; i < argc; i++) {
-		if (safety_has_password(argv[i], shown, sizeof(shown))) {
+		if (security_has_password(argv[i], shown, sizeof(shown))) {
 			strncpy(argv[i], shown, strlen(argv[i]));
 		}
-		td_safety_blot(argv[i]);
+		td_security_mask_tokens(argv[i]);
 	}
-	bool password = config->views && ((config->view != NULL && safety_has_password(config->view,
-									   shown, sizeof(shown))) ||
-						 safety_variable("PGPASSWORD") != NULL);
+	bool password = config->views &&
+			((config->view != NULL &&
+				 security_has_password(config->view, shown, sizeof(shown))) ||
+				security_variable("PGPASSWORD") != NULL);
 	bool token =
-		config->feed.count > 0 && (safety_variable("TROUPE_TOKEN") != NULL ||
-						  safety_variable("TROUPE_TOKEN_FILE") != NULL);
-	if (config->safety.encrypts || config->safety.required || password || token ||
+		config->feed.count > 0 && (security_variable("TROUPE_TOKEN") != NULL ||
+						  security_variable("TROUPE_TOKEN_FILE") != NULL);
+	if (config->security.encrypts || config->security.required || password || token ||
 		config->effects.secrets != NULL) {
 		/* The limit alone does not hold where core files go to a program: core(5). */
 		(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});

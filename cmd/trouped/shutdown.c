@@ -53,7 +53,7 @@ static void catch_signal(int number, void (*handler)(int))
 	sigaction(number, &action, NULL);
 }
 
-void td_ending_watch(void)
+void td_shutdown_catch_signals(void)
 {
 	sem_init(&something_happened, 0, 0);
 	catch_signal(SIGTERM, on_stop_signal);
@@ -62,7 +62,7 @@ void td_ending_watch(void)
 	starting = 1;
 }
 
-void td_ending_started(void)
+void td_shutdown_end_startup(void)
 {
 	starting = 0;
 }
@@ -82,19 +82,19 @@ static bool reason_is_set(struct reason *reason)
 	return atomic_load(&reason->state) == 2;
 }
 
-void td_ending_failed(void *arg, const char *why)
+void td_shutdown_on_storage_failure(void *arg, const char *why)
 {
 	(void)arg;
 	reason_set(&failure, why);
 }
 
-void td_ending_refused(void *arg, const char *why)
+void td_shutdown_on_refused(void *arg, const char *why)
 {
 	(void)arg;
 	reason_set(&refusal, why);
 }
 
-void td_ending_left(void *arg)
+void td_shutdown_on_left(void *arg)
 {
 	(void)arg;
 	if (!atomic_exchange(&has_left, true)) {
@@ -102,31 +102,31 @@ void td_ending_left(void *arg)
 	}
 }
 
-bool td_ending_has_left(void)
+bool td_shutdown_has_left(void)
 {
 	return atomic_load(&has_left);
 }
 
-bool td_ending_has_come(void *arg)
+bool td_shutdown_requested(void *arg)
 {
 	(void)arg;
 	return stop_signal != 0 || reason_is_set(&failure) || reason_is_set(&refusal) ||
-	       td_ending_has_left();
+	       td_shutdown_has_left();
 }
 
 /* By a clock that nobody sets. */
-bool td_ending_wait(uint32_t ms)
+bool td_shutdown_sleep(uint32_t ms)
 {
 	const struct timespec until = pr_wait_until(ms);
-	if (!td_ending_has_come(NULL)) {
+	if (!td_shutdown_requested(NULL)) {
 		(void)sem_clockwait(&something_happened, CLOCK_MONOTONIC, &until);
 	}
-	return !td_ending_has_come(NULL);
+	return !td_shutdown_requested(NULL);
 }
 
-int td_ending_await(void)
+int td_shutdown_await(void)
 {
-	while (!td_ending_has_come(NULL)) {
+	while (!td_shutdown_requested(NULL)) {
 		(void)sem_wait(&something_happened);
 	}
 	if (reason_is_set(&failure)) {
@@ -137,7 +137,7 @@ int td_ending_await(void)
 		rt_log(RT_LOG_ERROR, "trouped", "the cluster refuses this node: %s", refusal.text);
 		return EXIT_FAILURE;
 	}
-	if (td_ending_has_left()) {
+	if (td_shutdown_has_left()) {
 		rt_log(RT_LOG_INFO, "trouped", "this node has left its cluster; stopping");
 		return EXIT_SUCCESS;
 	}
@@ -145,7 +145,7 @@ int td_ending_await(void)
 	return EXIT_SUCCESS;
 }
 
-void td_ending_begin(int code)
+void td_shutdown_begin(int code)
 {
 	late_exit_code = code;
 	struct itimerval limit = {.it_value = {.tv_sec = STOP_WITHIN_USEC / 1000000,
@@ -153,7 +153,7 @@ void td_ending_begin(int code)
 	setitimer(ITIMER_REAL, &limit, NULL);
 }
 
-int td_ending_code(int code)
+int td_shutdown_exit_code(int code)
 {
 	if (reason_is_set(&failure) && code == EXIT_SUCCESS) {
 		rt_log(RT_LOG_ERROR, "trouped", "storage failed while stopping: %s", failure.text);

@@ -11,22 +11,22 @@
 #include <stdint.h>
 
 /* Catches the signals. Until `started` one of them ends the process after 4 s at the latest. */
-void td_ending_watch(void);
-void td_ending_started(void);
+void td_shutdown_catch_signals(void);
+void td_shutdown_end_startup(void);
 
-void td_ending_failed(void *arg, const char *why);
-void td_ending_refused(void *arg, const char *why);
-void td_ending_left(void *arg);
-bool td_ending_has_come(void *arg);
-bool td_ending_has_left(void);
+void td_shutdown_on_storage_failure(void *arg, const char *why);
+void td_shutdown_on_refused(void *arg, const char *why);
+void td_shutdown_on_left(void *arg);
+bool td_shutdown_requested(void *arg);
+bool td_shutdown_has_left(void);
 
 /* False: the end came first. */
-bool td_ending_wait(uint32_t ms);
+bool td_shutdown_sleep(uint32_t ms);
 /* Waits for it, and logs why it came. Returns the exit code. */
-int td_ending_await(void);
+int td_shutdown_await(void);
 /* The node stops now. If that takes too long, the process ends with this code all the same. */
-void td_ending_begin(int code);
+void td_shutdown_begin(int code);
 /* After it has stopped: the code, or that of a failure meanwhile. */
-int td_ending_code(int code);
+int td_shutdown_exit_code(int code);
 
 #endif

@@ -32,25 +32,25 @@ static void names_add(struct names *names, const char *word)
 	names->column += size;
 }
 
-static void screen_print_types(const struct td_screen *screen, FILE *to)
+static void banner_print_types(const struct td_banner *banner, FILE *to)
 {
 	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  aggregates   ");
-	for (uint32_t i = 0; i < ac_registry_count(screen->registry); i++) {
-		names_add(&names, ac_type_aggregate(ac_registry_at(screen->registry, i))->name);
+	for (uint32_t i = 0; i < ac_registry_count(banner->registry); i++) {
+		names_add(&names, ac_type_aggregate(ac_registry_at(banner->registry, i))->name);
 	}
 	fputc('\n', to);
 }
 
-static void print_store(const struct td_screen *screen, FILE *to)
+static void print_store(const struct td_banner *banner, FILE *to)
 {
 	struct pr_text text = {0};
-	sh_node_status(screen->node, &text);
+	sh_node_status(banner->node, &text);
 	json_t *status = json_loadb(text.data != NULL ? text.data : "", text.size, 0, NULL);
 	const json_t *store = json_object_get(status, "store");
 	const char *id = json_string_value(json_object_get(store, "id"));
-	char *path = realpath(screen->config->data, NULL);
-	fprintf(to, "  data          %s\n", path != NULL ? path : screen->config->data);
+	char *path = realpath(banner->config->data, NULL);
+	fprintf(to, "  data          %s\n", path != NULL ? path : banner->config->data);
 	fprintf(to, "  store         %s\n", id != NULL ? id : "?");
 	fprintf(to, "  shards        %zu\n", json_array_size(json_object_get(status, "shards")));
 	free(path);
@@ -58,68 +58,68 @@ static void print_store(const struct td_screen *screen, FILE *to)
 	pr_text_clear(&text);
 }
 
-static void print_room(const struct td_screen *screen, FILE *to)
+static void print_memory(const struct td_banner *banner, FILE *to)
 {
 	fprintf(to, "  memory        budgets of %" PRIu64 " MiB in all, of %" PRIu64 " MiB",
-		screen->budget_bytes >> 20, rt_memory_limit() >> 20);
-	if (screen->node != NULL) {
-		uint32_t workers = rt_system_thread_count(sh_node_workers(screen->node));
+		banner->budget_bytes >> 20, rt_memory_limit() >> 20);
+	if (banner->node != NULL) {
+		uint32_t workers = rt_system_thread_count(sh_node_workers(banner->node));
 		fprintf(to, "; %u worker thread%s", workers, workers == 1 ? "" : "s");
 	}
 	fputc('\n', to);
 }
 
-static void print_projections(const struct td_screen *screen, FILE *to)
+static void print_projections(const struct td_banner *banner, FILE *to)
 {
-	uint32_t count = ac_registry_projection_count(screen->registry);
+	uint32_t count = ac_registry_projection_count(banner->registry);
 	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  projections  ");
-	for (uint32_t i = 0; screen->projections[i] != NULL; i++) {
-		names_add(&names, screen->projections[i]);
+	for (uint32_t i = 0; banner->projections[i] != NULL; i++) {
+		names_add(&names, banner->projections[i]);
 	}
-	bool all = screen->config->projections.count == 0;
+	bool all = banner->config->projections.count == 0;
 	for (uint32_t i = 0; all && i < count; i++) {
-		names_add(&names, ac_registry_projection_at(screen->registry, i)->name);
+		names_add(&names, ac_registry_projection_at(banner->registry, i)->name);
 	}
 	fprintf(to, "%s\n", names.column == LABEL ? " none" : "");
 }
 
 /* Without the password in it. */
-static void print_view(const struct td_screen *screen, FILE *to)
+static void print_view(const struct td_banner *banner, FILE *to)
 {
 	char view[500];
-	td_value_show_view(screen->config->view, view, sizeof(view));
+	cmd_value_redact_view_url(banner->config->view, view, sizeof(view));
 	fprintf(to, "  views         %s\n", view);
-	if (screen->node == NULL) {
-		fprintf(to, "  events from   %s\n", screen->feed);
+	if (banner->node == NULL) {
+		fprintf(to, "  events from   %s\n", banner->feed);
 	}
-	print_projections(screen, to);
+	print_projections(banner, to);
 }
 
-static void print_effects(const struct td_screen *screen, FILE *to)
+static void print_effects(const struct td_banner *banner, FILE *to)
 {
-	const struct td_config_effects *effects = &screen->config->effects;
+	const struct td_config_effects *effects = &banner->config->effects;
 	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  effects to   ");
 	for (size_t i = 0; i < effects->allow.count; i++) {
 		names_add(&names, effects->allow.items[i]);
 	}
 	fputc('\n', to);
-	if (screen->node == NULL) {
-		fprintf(to, "  effects from  %s\n", screen->feed);
+	if (banner->node == NULL) {
+		fprintf(to, "  effects from  %s\n", banner->feed);
 	}
 }
 
-static void print_cluster(const struct td_screen *screen, FILE *to)
+static void print_cluster(const struct td_banner *banner, FILE *to)
 {
-	if (screen->number == 0) {
+	if (banner->number == 0) {
 		return;
 	}
-	const char *name = screen->config->name;
-	fprintf(to, "  node          %" PRIu64 "%s%s%s of cluster %s\n", screen->number,
+	const char *name = banner->config->name;
+	fprintf(to, "  node          %" PRIu64 "%s%s%s of cluster %s\n", banner->number,
 		name != NULL ? " (" : "", name != NULL ? name : "", name != NULL ? ")" : "",
-		screen->cluster);
-	fprintf(to, "  nodes call    %s\n", screen->peer);
+		banner->cluster);
+	fprintf(to, "  nodes call    %s\n", banner->peer);
 }
 
 /* The first one that an application has; NULL: there is none. */
@@ -162,62 +162,62 @@ static void print_local(const struct td_config *config, const char *words, FILE 
 	fputc('\n', to);
 }
 
-static void print_safety(const struct td_screen *screen, FILE *to)
+static void print_security(const struct td_banner *banner, FILE *to)
 {
-	const struct td_config_safety *safety = &screen->config->safety;
+	const struct td_config_security *security = &banner->config->security;
 	char fingerprint[RT_TLS_FINGERPRINT];
-	if (screen->keys != NULL) {
+	if (banner->keys != NULL) {
 		fprintf(to, "  authority     %s\n",
-			td_keys_fingerprint(screen->keys, fingerprint)
+			td_certs_fingerprint(banner->keys, fingerprint)
 				? fingerprint
 				: "none yet; the log will name it");
 	}
-	if (safety->encrypts || safety->required) {
-		fprintf(to, "  tokens        %s%s\n", safety->required ? "required" : "optional",
-			safety->lenient ? "; connections without TLS are taken too" : "");
+	if (security->encrypts || security->required) {
+		fprintf(to, "  tokens        %s%s\n", security->required ? "required" : "optional",
+			security->lenient ? "; connections without TLS are taken too" : "");
 	}
 }
 
-static void print_next(const struct td_screen *screen, FILE *to)
+static void print_next(const struct td_banner *banner, FILE *to)
 {
-	const struct td_config *config = screen->config;
-	if (screen->http != NULL && config->general_routes) {
+	const struct td_config *config = banner->config;
+	if (banner->http != NULL && config->general_routes) {
 		char http[300];
-		td_address_local(screen->http, http, sizeof(http));
+		td_address_local(banner->http, http, sizeof(http));
 		fprintf(to, "Open %s/ in a browser; it asks for a token.\n", http);
 	}
-	if (screen->node == NULL) {
+	if (banner->node == NULL) {
 		return;
 	}
 	fprintf(to, "In another terminal of this machine no token is needed:\n");
 	print_local(config,
 		config->join.count == 0 ? "token add admin --role admin" : "cluster status", to);
-	if (config->safety.encrypts) {
+	if (config->security.encrypts) {
 		print_local(config, "cluster invite", to);
 	}
 }
 
-static void print_try(const struct td_screen *screen, FILE *to)
+static void print_try(const struct td_banner *banner, FILE *to)
 {
-	const char *url = td_listener_url(screen->listener, 0);
-	url += screen->config->safety.lenient && strncmp(url, "tls+", 4) == 0 ? 4 : 0;
-	const struct troupe_aggregate *first = first_type(screen->registry);
+	const char *url = td_listener_url(banner->listener, 0);
+	url += banner->config->security.lenient && strncmp(url, "tls+", 4) == 0 ? 4 : 0;
+	const struct troupe_aggregate *first = first_type(banner->registry);
 	char option[600] = "";
 	if (strcmp(url, DEFAULT_URL) != 0) {
 		char local[500];
 		td_address_local(url, local, sizeof(local));
 		snprintf(option, sizeof(option), "--url %s ", local);
 	}
-	if (screen->http != NULL && screen->config->general_routes) {
+	if (banner->http != NULL && banner->config->general_routes) {
 		char http[300];
-		td_address_local(screen->http, http, sizeof(http));
+		td_address_local(banner->http, http, sizeof(http));
 		fprintf(to, "Open %s/ in a browser, or try it in another terminal:\n", http);
 	} else {
 		fprintf(to, "Try it in another terminal:\n");
 	}
-	if (screen->node == NULL) {
+	if (banner->node == NULL) {
 		fprintf(to, "  troupe %s%s\n", option,
-			screen->config->views ? "projection list" : "status");
+			banner->config->views ? "projection list" : "status");
 		return;
 	}
 	if (first != NULL) {
@@ -229,43 +229,43 @@ static void print_try(const struct td_screen *screen, FILE *to)
 			first->commands->name != NULL ? first->commands->name : "COMMAND", option,
 			first->name);
 	}
-	if (screen->number != 0) {
+	if (banner->number != 0) {
 		fprintf(to, "  troupe %scluster status\n", option);
 	}
 }
 
-void td_screen_print(const struct td_screen *screen, FILE *to)
+void td_banner_print(const struct td_banner *banner, FILE *to)
 {
 	fprintf(to, "Troupe %s\n", rt_version());
-	if (screen->node != NULL) {
-		print_store(screen, to);
+	if (banner->node != NULL) {
+		print_store(banner, to);
 	}
-	print_room(screen, to);
-	if (screen->config->views) {
-		print_view(screen, to);
+	print_memory(banner, to);
+	if (banner->config->views) {
+		print_view(banner, to);
 	}
-	if (screen->config->effects.on) {
-		print_effects(screen, to);
+	if (banner->config->effects.on) {
+		print_effects(banner, to);
 	}
-	for (size_t i = 0; i < screen->config->rpc.count; i++) {
+	for (size_t i = 0; i < banner->config->rpc.count; i++) {
 		fprintf(to, "  %-12s  %s\n", i == 0 ? "serves" : "",
-			td_listener_url(screen->listener, i));
+			td_listener_url(banner->listener, i));
 	}
-	if (screen->http != NULL) {
-		fprintf(to, "  %-12s  %s\n", "", screen->http);
+	if (banner->http != NULL) {
+		fprintf(to, "  %-12s  %s\n", "", banner->http);
 	}
-	print_safety(screen, to);
-	if (screen->node != NULL) {
-		print_cluster(screen, to);
-		screen_print_types(screen, to);
+	print_security(banner, to);
+	if (banner->node != NULL) {
+		print_cluster(banner, to);
+		banner_print_types(banner, to);
 	}
-	if (screen->config->safety.required) {
-		print_next(screen, to);
+	if (banner->config->security.required) {
+		print_next(banner, to);
 	} else {
-		print_try(screen, to);
+		print_try(banner, to);
 	}
 	fprintf(to, "Stop it with Ctrl-C or SIGTERM.\n");
-	fprintf(to, "ready %s\n", td_listener_url(screen->listener, 0));
+	fprintf(to, "ready %s\n", td_listener_url(banner->listener, 0));
 	fflush(to);
 }
 
@@ -284,7 +284,7 @@ static size_t exposed_option(const char *const *words, const char *name)
 /* The settings may be in a file, so those that change are said anew. */
 static void exposed_print_line(const struct td_config *config, const char *const *argv, FILE *to)
 {
-	fprintf(to, "  trouped%s", config->safety.encrypts ? "" : " --tls auto");
+	fprintf(to, "  trouped%s", config->security.encrypts ? "" : " --tls auto");
 	for (size_t i = 0; i < config->rpc.count; i++) {
 		char url[600];
 		bool loopback = false;
@@ -306,10 +306,10 @@ static void exposed_print_line(const struct td_config *config, const char *const
 		}
 		at += said == 0 ? 1 : said;
 	}
-	fprintf(to, "%s\n", config->safety.tokens != NULL ? " --tokens required" : "");
+	fprintf(to, "%s\n", config->security.tokens != NULL ? " --tokens required" : "");
 }
 
-void td_screen_exposed(
+void td_banner_print_insecure(
 	const struct td_config *config, const char *const *argv, const char *why, FILE *to)
 {
 	fprintf(to,

@@ -12,11 +12,11 @@
 #include "cmd/trouped/rpc/listener.h"
 #include "sharding/node/node.h"
 
-struct td_screen {
+struct td_banner {
 	const struct td_config *config;
 	const struct ac_registry *registry;
 	const struct td_listener *listener;
-	struct td_keys *keys;           /* NULL: no TLS */
+	struct td_certs *keys;          /* NULL: no TLS */
 	const char *http;               /* URL; NULL: not served */
 	struct sh_node *node;           /* NULL: without the write role */
 	uint64_t budget_bytes;          /* the sum of all */
@@ -29,10 +29,10 @@ struct td_screen {
 	const char *peer;    /* URL that other nodes call */
 };
 
-void td_screen_print(const struct td_screen *screen, FILE *to);
+void td_banner_print(const struct td_banner *banner, FILE *to);
 /* In its place, if it does not start since it would be open to other machines: how it is made safe.
  * argv ends with NULL, and has no secrets. */
-void td_screen_exposed(
+void td_banner_print_insecure(
 	const struct td_config *config, const char *const *argv, const char *why, FILE *to);
 
 #endif

@@ -69,7 +69,7 @@ static enum tr_exit endpoint_data(struct tr_options *options)
 {
 	char dir[PATH_MAX];
 	struct rt_errinfo info = {0};
-	if (td_value_path(options->endpoint.data, dir, sizeof(dir), &info) != RT_OK) {
+	if (cmd_value_path(options->endpoint.data, dir, sizeof(dir), &info) != RT_OK) {
 		fprintf(stderr, "troupe: --data: %s\n", info.text);
 		return TR_USAGE;
 	}

@@ -269,23 +269,24 @@ static struct rt_bytes plan_without_comment(const char *raw)
 }
 
 /* A semicolon may separate stages, and stand in the JSON of an operation. */
-static rt_err plan_trim_value(
-	struct draft *draft, enum setting setting, struct td_line *line, struct rt_errinfo *info)
+static rt_err plan_trim_value(struct draft *draft, enum setting setting,
+	struct cmd_config_line *line, struct rt_errinfo *info)
 {
 	if (setting != SET_STAGES && !plan_is_operation(setting)) {
-		(void)td_lines_cut_semicolon(&draft->plan->file, line);
+		(void)cmd_config_file_cut_semicolon(&draft->plan->file, line);
 	}
 	const bool free_text = setting == SET_PREFIX || setting == SET_TYPE;
-	return !free_text || td_lines_check_value(line, info) == RT_OK
+	return !free_text || cmd_config_file_check_value(line, info) == RT_OK
 		       ? RT_OK
 		       : rt_errinfo_wrap(info, RT_E_INVAL, "%s", names[setting]);
 }
 
-static rt_err plan_read_lines(struct draft *draft, struct td_line *line, struct rt_errinfo *info)
+static rt_err plan_read_lines(
+	struct draft *draft, struct cmd_config_line *line, struct rt_errinfo *info)
 {
 	for (;;) {
 		enum setting setting = SET_COUNT;
-		RT_TRY(td_lines_next(&draft->plan->file, line, info));
+		RT_TRY(cmd_config_file_next(&draft->plan->file, line, info));
 		if (line->name == NULL) {
 			return RT_OK;
 		}
@@ -302,9 +303,9 @@ static rt_err plan_read_lines(struct draft *draft, struct td_line *line, struct 
 
 static rt_err plan_read_file(struct draft *draft, const char *path, struct rt_errinfo *info)
 {
-	struct td_line line = {0};
+	struct cmd_config_line line = {0};
 	draft->source = FROM_FILE;
-	RT_TRY(td_lines_open(path, &draft->plan->file, info));
+	RT_TRY(cmd_config_file_open(path, &draft->plan->file, info));
 	rt_err err = plan_read_lines(draft, &line, info);
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
@@ -434,7 +435,7 @@ void tr_plan_free(struct tr_plan *plan)
 {
 	if (plan != NULL) {
 		tr_mix_done(&plan->mix);
-		td_lines_done(&plan->file);
+		cmd_config_file_done(&plan->file);
 		free(plan);
 	}
 }

@@ -23,7 +23,7 @@ struct tr_plan {
 	uint32_t callers; /* the most that are under way */
 	uint32_t connections;
 	uint64_t progress_ns; /* 0: not asked for */
-	struct td_lines file;
+	struct cmd_config_file file;
 };
 
 /* seed: unless the settings have one. RT_E_INVAL, RT_E_IO: info names the option or the line. */

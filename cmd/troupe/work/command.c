@@ -68,14 +68,14 @@ static rt_err work_read_environment(
 static rt_err work_read_options(
 	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
 {
-	const struct td_range bytes = {.bytes = true, .min = 1, .max = UINT64_MAX};
+	const struct cmd_value_range bytes = {.bytes = true, .min = 1, .max = UINT64_MAX};
 	const char *name = options->work.name;
 	if (options->work.modules.count == 0) {
 		return rt_errinfo_set(info, RT_E_INVAL, "work needs --module FILE.so");
 	}
 	work->memory_bytes = rt_memory_share(MEMORY_BYTES);
-	if (options->work.memory != NULL &&
-		td_value_number(&bytes, &work->memory_bytes, options->work.memory, info) != RT_OK) {
+	if (options->work.memory != NULL && cmd_value_number(&bytes, &work->memory_bytes,
+						    options->work.memory, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "--memory");
 	}
 	RT_TRY(work_read_environment(work, options, info));
@@ -180,7 +180,7 @@ static rt_err work_load(struct tr_work *work, const struct tr_options *options,
 {
 	for (uint32_t i = 0; i < options->work.modules.count; i++) {
 		char path[PATH_MAX];
-		RT_TRY(td_value_path(options->work.modules.at[i], path, sizeof(path), info));
+		RT_TRY(cmd_value_path(options->work.modules.at[i], path, sizeof(path), info));
 		RT_TRY(ac_registry_load(work->registry, path, info));
 		uint64_t code;
 		RT_TRY(ac_module_digest(path, &code, info));

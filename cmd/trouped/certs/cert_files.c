@@ -12,38 +12,38 @@
 #define TRY_STEPS 16u
 
 /* RT_E_AGAIN: they are not as at the last look. */
-static rt_err files_look(struct td_keys *keys, struct rt_errinfo *info)
+static rt_err cert_files_read(struct td_certs *certs, struct rt_errinfo *info)
 {
-	const struct td_config *config = keys->config;
-	const char *const paths[TD_KEYS_FILES] = {
-		config->safety.certificate, config->safety.key, config->safety.authorities};
-	static const char *const options[TD_KEYS_FILES] = {"tls-cert", "tls-key", "tls-ca"};
+	const struct td_config *config = certs->config;
+	const char *const paths[TD_CERTS_FILES] = {
+		config->security.certificate, config->security.key, config->security.authorities};
+	static const char *const options[TD_CERTS_FILES] = {"tls-cert", "tls-key", "tls-ca"};
 	bool changed = false;
-	for (size_t i = 0; i < TD_KEYS_FILES; i++) {
+	for (size_t i = 0; i < TD_CERTS_FILES; i++) {
 		struct rt_bytes now = {0};
-		rt_err err = paths[i] == NULL ? RT_OK : td_keys_read(paths[i], &now, info);
+		rt_err err = paths[i] == NULL ? RT_OK : td_certs_read(paths[i], &now, info);
 		if (err != RT_OK) {
 			return rt_errinfo_wrap(info, err, "%s", options[i]);
 		}
-		if (!rt_bytes_equal(now, keys->seen[i])) {
+		if (!rt_bytes_equal(now, certs->seen[i])) {
 			changed = true;
-			keys->taken = false;
+			certs->taken = false;
 		}
-		td_keys_forget(keys->seen[i]);
-		keys->seen[i] = now;
+		td_certs_wipe(certs->seen[i]);
+		certs->seen[i] = now;
 		if (paths[i] != NULL && now.size == 0) {
 			return rt_errinfo_set(
 				info, RT_E_INVAL, "%s: %s is empty", options[i], paths[i]);
 		}
 	}
-	return changed && keys->shown.ca != NULL ? RT_E_AGAIN : RT_OK;
+	return changed && certs->active.ca != NULL ? RT_E_AGAIN : RT_OK;
 }
 
 /* Would another node with the same files take it? It shakes hands with itself. */
-static bool files_fit(struct rt_tls *tls, char *why, size_t room)
+static bool cert_files_self_test(struct rt_tls *tls, char *why, size_t capacity)
 {
 	int pair[2];
-	snprintf(why, room, "there is no room to try it");
+	snprintf(why, capacity, "there is no room to try it");
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) != 0) {
 		return false;
 	}
@@ -53,7 +53,7 @@ static bool files_fit(struct rt_tls *tls, char *why, size_t room)
 	for (uint32_t step = 0; step < TRY_STEPS && done >= 0; step++) {
 		done = rt_tls_handshake(sides[step % 2]);
 		if (done < 0) {
-			snprintf(why, room, "%s", rt_tls_why(sides[step % 2]));
+			snprintf(why, capacity, "%s", rt_tls_why(sides[step % 2]));
 		}
 	}
 	for (size_t i = 0; i < 2; i++) {
@@ -63,45 +63,45 @@ static bool files_fit(struct rt_tls *tls, char *why, size_t room)
 	return done > 0;
 }
 
-static rt_err files_take(struct td_keys *keys, struct rt_tls *trial,
+static rt_err cert_files_install(struct td_certs *certs, struct rt_tls *trial,
 	const struct rt_tls_settings *settings, struct rt_errinfo *info)
 {
 	char why[256];
 	RT_TRY(rt_tls_set(trial, settings, info));
-	const struct rt_tls_facts own = td_keys_facts(trial);
+	const struct rt_tls_facts own = td_certs_facts(trial);
 	uint64_t now_ms = rt_clock_wall_ms();
-	bool fit = files_fit(trial, why, sizeof(why));
-	if (now_ms < td_keys_expires_ms(keys) && keys->fit && !fit) {
+	bool fit = cert_files_self_test(trial, why, sizeof(why));
+	if (now_ms < td_certs_expires_ms(certs) && certs->fit && !fit) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would not take the new one: %s", why);
 	}
 	/* It would be a member that nobody hears. */
-	if (!fit && keys->config->join.count > 0 && !sh_node_has_data(keys->config->data)) {
+	if (!fit && certs->config->join.count > 0 && !sh_node_has_data(certs->config->data)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "other nodes would not take it: %s", why);
 	}
 	uint64_t quarter_ms = own.until_ms > own.from_ms ? (own.until_ms - own.from_ms) / 4 : 0;
-	RT_TRY(td_keys_show(keys, settings,
-		quarter_ms < TD_KEYS_WARN_BEFORE_MS ? quarter_ms : TD_KEYS_WARN_BEFORE_MS, info));
-	if (!fit && keys->config->writes) {
+	RT_TRY(td_certs_install(certs, settings,
+		quarter_ms < TD_CERTS_WARN_BEFORE_MS ? quarter_ms : TD_CERTS_WARN_BEFORE_MS, info));
+	if (!fit && certs->config->writes) {
 		rt_log(RT_LOG_WARN, "tls",
 			"other nodes would not take this certificate: %s. It has to be of "
 			"--tls-ca, and for servers and clients",
 			why);
 	}
-	keys->fit = fit && keys->config->writes;
-	keys->taken = true;
+	certs->fit = fit && certs->config->writes;
+	certs->taken = true;
 	return RT_OK;
 }
 
-rt_err td_keys_files_tend(struct td_keys *keys, struct rt_errinfo *info)
+rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info)
 {
-	RT_TRY(files_look(keys, info));
-	if (keys->taken) {
+	RT_TRY(cert_files_read(certs, info));
+	if (certs->taken) {
 		return RT_OK;
 	}
-	struct rt_tls_settings settings = {.chain = keys->seen[TD_KEYS_CHAIN],
-		.key = keys->seen[TD_KEYS_KEY],
-		.trust = keys->seen[TD_KEYS_TRUST]};
+	struct rt_tls_settings settings = {.chain = certs->seen[TD_CERTS_CHAIN],
+		.key = certs->seen[TD_CERTS_KEY],
+		.trust = certs->seen[TD_CERTS_TRUST]};
 	struct rt_tls *trial = RT_MUST(rt_tls_new());
 	char *top = NULL;
 	/* Without --tls-ca other nodes have to be of the same authority as this one. */
@@ -109,10 +109,10 @@ rt_err td_keys_files_tend(struct td_keys *keys, struct rt_errinfo *info)
 		top = RT_MUST(rt_tls_own_authority(trial));
 		settings.trust = rt_bytes_str(top);
 	}
-	rt_err err = files_take(keys, trial, &settings, info);
+	rt_err err = cert_files_install(certs, trial, &settings, info);
 	free(top);
 	rt_tls_free(trial);
 	return err == RT_OK ? err
-			    : rt_errinfo_wrap(
-				      info, err, "tls-cert %s", keys->config->safety.certificate);
+			    : rt_errinfo_wrap(info, err, "tls-cert %s",
+				      certs->config->security.certificate);
 }

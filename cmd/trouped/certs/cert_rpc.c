@@ -8,13 +8,13 @@
 
 #define RETRY_MS 500u
 
-static void desk_give(struct ac_call *call, struct pr_text *text)
+static void cert_rpc_respond(struct ac_call *call, struct pr_text *text)
 {
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text->data, text->size);
 }
 
-static void desk_not_yet(struct ac_call *call)
+static void cert_rpc_not_yet(struct ac_call *call)
 {
 	call->out.retry_after_ms = RETRY_MS;
 	ac_call_fail(
@@ -22,29 +22,29 @@ static void desk_not_yet(struct ac_call *call)
 }
 
 /* Under the lock. */
-static void desk_describe(const struct td_keys *keys, struct pr_text *text)
+static void cert_rpc_describe(const struct td_certs *certs, struct pr_text *text)
 {
 	pr_text_printf(text, "{\"fingerprint\":\"%s\",\"expiresMs\":%" PRIu64,
-		keys->shown.fingerprint, td_keys_expires_ms(keys));
+		certs->active.fingerprint, td_certs_expires_ms(certs));
 }
 
-static void desk_authority(struct td_keys *keys, struct ac_call *call)
+static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
 {
 	struct pr_text text = {0};
-	uv_mutex_lock(&keys->lock);
-	if (keys->shown.ca == NULL) {
-		desk_not_yet(call);
+	uv_mutex_lock(&certs->lock);
+	if (certs->active.ca == NULL) {
+		cert_rpc_not_yet(call);
 	} else {
-		desk_describe(keys, &text);
+		cert_rpc_describe(certs, &text);
 		pr_text_str(&text, ",\"pem\":");
-		pr_text_json_string(&text, rt_bytes_str(keys->shown.ca));
+		pr_text_json_string(&text, rt_bytes_str(certs->active.ca));
 		pr_text_str(&text, "}");
-		desk_give(call, &text);
+		cert_rpc_respond(call, &text);
 	}
-	uv_mutex_unlock(&keys->lock);
+	uv_mutex_unlock(&certs->lock);
 }
 
-static bool desk_names(const json_t *list, struct rt_names *out)
+static bool cert_rpc_names(const json_t *list, struct rt_names *out)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const char *name = json_string_value(json_array_get(list, i));
@@ -56,19 +56,20 @@ static bool desk_names(const json_t *list, struct rt_names *out)
 }
 
 /* What it signs is not for the side that connects, so the port of nodes does not take it. */
-static void desk_sign(const struct td_keys *keys, const char *authority, struct ac_call *call)
+static void cert_rpc_sign(const struct td_certs *certs, const char *authority, struct ac_call *call)
 {
 	struct rt_errinfo info = {0};
 	struct rt_names names = {0};
 	char *chain = NULL;
-	json_t *said = json_loadb((const char *)call->in.payload.data, call->in.payload.size,
+	json_t *reported = json_loadb((const char *)call->in.payload.data, call->in.payload.size,
 		JSON_REJECT_DUPLICATES, NULL);
 	const struct rt_certificate_order order = {
-		.public_key = json_string_value(json_object_get(said, "key")),
+		.public_key = json_string_value(json_object_get(reported, "key")),
 		.names = &names,
 		.now_ms = rt_clock_wall_ms(),
-		.lifetime_ms = keys->config->safety.lifetime_s * 1000};
-	if (order.public_key == NULL || !desk_names(json_object_get(said, "names"), &names)) {
+		.lifetime_ms = certs->config->security.lifetime_s * 1000};
+	if (order.public_key == NULL ||
+		!cert_rpc_names(json_object_get(reported, "names"), &names)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field payload: needs \"key\", and \"names\" with 1 to %u hosts",
 			RT_NAMES_MAX);
@@ -79,28 +80,28 @@ static void desk_sign(const struct td_keys *keys, const char *authority, struct 
 		pr_text_printf(&text, "{\"lifetimeMs\":%" PRIu64 ",\"chain\":", order.lifetime_ms);
 		pr_text_json_string(&text, rt_bytes_str(chain));
 		pr_text_str(&text, "}");
-		desk_give(call, &text);
+		cert_rpc_respond(call, &text);
 	}
 	rt_secret_free(chain);
-	json_decref(said);
+	json_decref(reported);
 }
 
-static void desk_certify(struct td_keys *keys, struct ac_call *call)
+static void cert_rpc_certify(struct td_certs *certs, struct ac_call *call)
 {
-	const struct sh_node_keys own = td_keys_of_node(keys);
+	const struct sh_node_keys own = td_certs_for_node(certs);
 	char *authority = own.authority(own.arg);
-	if (!own.shares || !keys->config->writes) {
+	if (!own.shares || !certs->config->writes) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"only a member with --tls auto signs certificates");
 	} else if (authority == NULL) {
-		desk_not_yet(call);
+		cert_rpc_not_yet(call);
 	} else {
-		desk_sign(keys, authority, call);
+		cert_rpc_sign(certs, authority, call);
 	}
 	rt_secret_free(authority);
 }
 
-static bool desk_answer(void *arg, struct ac_call *call)
+static bool cert_rpc_answer(void *arg, struct ac_call *call)
 {
 	bool certify = rt_bytes_equal(call->in.name, rt_bytes_str("certify"));
 	if (!certify && !rt_bytes_equal(call->in.name, rt_bytes_str("authority"))) {
@@ -110,81 +111,82 @@ static bool desk_answer(void *arg, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"this node has no TLS: start it with --tls auto");
 	} else if (certify) {
-		desk_certify(arg, call);
+		cert_rpc_certify(arg, call);
 	} else {
-		desk_authority(arg, call);
+		cert_rpc_authority(arg, call);
 	}
 	return true;
 }
 
 /* Under the lock. */
-static void desk_describe_expiry(const struct td_keys *keys, struct pr_text *fields)
+static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_text *fields)
 {
 	char name[160] = "the certificate of this node";
-	if (keys->shown.issuer.until_ms < keys->shown.until_ms) {
-		snprintf(name, sizeof(name), "the authority '%s'", keys->shown.issuer.name);
+	if (certs->active.issuer.until_ms < certs->active.until_ms) {
+		snprintf(name, sizeof(name), "the authority '%s'", certs->active.issuer.name);
 	}
 	pr_text_str(fields, ",\"expiring\":");
-	pr_text_json_string(fields, rt_bytes_str(keys->shown.ca != NULL ? name : ""));
+	pr_text_json_string(fields, rt_bytes_str(certs->active.ca != NULL ? name : ""));
 	pr_text_str(fields, ",\"renewalError\":");
-	pr_text_json_string(fields, rt_bytes_str(keys->renewal_error));
+	pr_text_json_string(fields, rt_bytes_str(certs->renewal_error));
 }
 
-static void desk_status(void *arg, struct pr_text *fields, struct pr_text *attention)
+static void cert_rpc_status(void *arg, struct pr_text *fields, struct pr_text *attention)
 {
-	struct td_keys *keys = arg;
-	char warning[TD_KEYS_WARNING];
-	uv_mutex_lock(&keys->lock);
+	struct td_certs *certs = arg;
+	char warning[TD_CERTS_WARNING];
+	uv_mutex_lock(&certs->lock);
 	pr_text_str(fields, "\"tls\":");
-	desk_describe(keys, fields);
-	desk_describe_expiry(keys, fields);
+	cert_rpc_describe(certs, fields);
+	cert_rpc_describe_expiry(certs, fields);
 	pr_text_printf(
-		fields, ",\"lenient\":%s},", keys->config->safety.lenient ? "true" : "false");
-	if (td_keys_warning(keys, warning, sizeof(warning))) {
+		fields, ",\"lenient\":%s},", certs->config->security.lenient ? "true" : "false");
+	if (td_certs_warning(certs, warning, sizeof(warning))) {
 		pr_text_str(attention, attention->size > 0 ? "," : "");
 		pr_text_json_string(attention, rt_bytes_str(warning));
 	}
-	if (keys->renewal_error[0] != '\0') {
+	if (certs->renewal_error[0] != '\0') {
 		snprintf(warning, sizeof(warning),
 			"the certificate of this node was not renewed, and stays as it is (%s); it "
 			"is "
 			"tried again by itself when that is fixed, and the log has more: "
 			"journalctl -u "
 			"trouped -g module=tls",
-			keys->renewal_error);
+			certs->renewal_error);
 		pr_text_str(attention, attention->size > 0 ? "," : "");
 		pr_text_json_string(attention, rt_bytes_str(warning));
 	}
-	uv_mutex_unlock(&keys->lock);
+	uv_mutex_unlock(&certs->lock);
 }
 
-struct sh_node_desk td_keys_desk(struct td_keys *keys)
+struct sh_node_desk td_certs_hooks(struct td_certs *certs)
 {
-	return (struct sh_node_desk){
-		.answer = desk_answer, .status = keys == NULL ? NULL : desk_status, .arg = keys};
+	return (struct sh_node_desk){.answer = cert_rpc_answer,
+		.status = certs == NULL ? NULL : cert_rpc_status,
+		.arg = certs};
 }
 
-static void desk_answered(struct ac_call *call)
+static void cert_rpc_answered(struct ac_call *call)
 {
 	(void)call;
 }
 
-void td_keys_take(struct td_keys *keys, struct ac_call *call,
+void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,
 	void (*take)(void *arg, struct ac_call *call), void *arg)
 {
-	if (keys == NULL || (call->in.kind != TROUPE__KIND__KIND_STATUS &&
-				    call->in.kind != TROUPE__KIND__KIND_CLUSTER)) {
+	if (certs == NULL || (call->in.kind != TROUPE__KIND__KIND_STATUS &&
+				     call->in.kind != TROUPE__KIND__KIND_CLUSTER)) {
 		take(arg, call);
 		return;
 	}
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		struct ac_call rest = {.in = call->in, .done = desk_answered};
+		struct ac_call rest = {.in = call->in, .done = cert_rpc_answered};
 		struct pr_text text = {0}, fields = {0}, attention = {0};
 		take(arg, &rest);
 		pr_text_str(&text, "{");
-		desk_status(keys, &fields, &attention);
+		cert_rpc_status(certs, &fields, &attention);
 		if (attention.size > 0) {
 			pr_text_printf(&text, "\"attention\":[%.*s],", (int)attention.size,
 				attention.data);
@@ -193,11 +195,11 @@ void td_keys_take(struct td_keys *keys, struct ac_call *call,
 		RT_ASSERT(rest.out.payload.size > 1);
 		pr_text_add(
 			&text, (const char *)rest.out.payload.data + 1, rest.out.payload.size - 1);
-		desk_give(call, &text);
+		cert_rpc_respond(call, &text);
 		pr_text_clear(&fields);
 		pr_text_clear(&attention);
 		ac_call_clear(&rest);
-	} else if (!desk_answer(keys, call)) {
+	} else if (!cert_rpc_answer(certs, call)) {
 		take(arg, call);
 		return;
 	}

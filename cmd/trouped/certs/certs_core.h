@@ -14,22 +14,22 @@
 #include "cmd/trouped/certs/certs.h"
 #include "runtime/tls/authority.h"
 
-#define TD_KEYS_AUTHORITY "authority.pem"
-#define TD_KEYS_CA        "ca.pem"
-#define TD_KEYS_NODE      "node.pem"
+#define TD_CERTS_AUTHORITY "authority.pem"
+#define TD_CERTS_CA        "ca.pem"
+#define TD_CERTS_NODE      "node.pem"
 
-#define TD_KEYS_WARN_BEFORE_MS (UINT64_C(21) * 86400000)
-#define TD_KEYS_WARNING        1024u /* bytes of the sentence about the end of a certificate */
+#define TD_CERTS_WARN_BEFORE_MS (UINT64_C(21) * 86400000)
+#define TD_CERTS_WARNING        1024u /* bytes of the sentence about the end of a certificate */
 
 enum {
-	TD_KEYS_CHAIN,
-	TD_KEYS_KEY,
-	TD_KEYS_TRUST,
-	TD_KEYS_FILES
+	TD_CERTS_CHAIN,
+	TD_CERTS_KEY,
+	TD_CERTS_TRUST,
+	TD_CERTS_FILES
 };
 
 /* What is shown now. */
-struct td_shown {
+struct td_active_cert {
 	char *ca; /* the certificate of the authority; NULL: there is none yet */
 	char fingerprint[RT_TLS_FINGERPRINT];
 	uint64_t until_ms, warn_ms; /* of the node's own certificate; Unix time */
@@ -40,7 +40,7 @@ struct td_shown {
 	} issuer;
 };
 
-struct td_keys {
+struct td_certs {
 	const struct td_config *config;
 	const char *feed;
 	char *dir;
@@ -50,49 +50,49 @@ struct td_keys {
 	uv_thread_t thread;
 	bool running;
 
-	uv_mutex_t tending; /* of what follows; held while files are read and written */
-	struct rt_bytes seen[TD_KEYS_FILES]; /* the operator's files at the last look; owned */
-	bool taken;                          /* these are shown */
-	bool fit;                            /* what is shown is good between nodes */
+	uv_mutex_t refresh_lock; /* of what follows; held while files are read and written */
+	struct rt_bytes seen[TD_CERTS_FILES]; /* the operator's files at the last look; owned */
+	bool taken;                           /* these are shown */
+	bool fit;                             /* what is shown is good between nodes */
 	struct rt_names names;
 	uint64_t renew_ms, warned_ms;
-	char said[RT_ERRINFO_TEXT]; /* the last trouble in the log */
+	char reported[RT_ERRINFO_TEXT]; /* the last trouble in the log */
 
 	uv_mutex_t lock; /* of what follows; `tending` too, to write the first two */
 	char *authority; /* with its key */
-	struct td_shown shown;
+	struct td_active_cert active;
 	char renewal_error[RT_ERRINFO_TEXT]; /* why what is shown was not replaced; "": no reason */
 	struct sh_node *node;
-	bool stands, stopping;
-	struct rt_errinfo trouble; /* why it is not settled */
+	bool announced, stopping;
+	struct rt_errinfo last_error; /* why it is not settled */
 	uv_cond_t woken;
 };
 
 /* ---- certs.c ---- */
-/* Owned, with a NUL behind it: td_keys_forget. RT_E_NOTFOUND: there is no such file. */
-RT_NODISCARD rt_err td_keys_read(const char *path, struct rt_bytes *out, struct rt_errinfo *info);
-void td_keys_forget(struct rt_bytes bytes);
+/* Owned, with a NUL behind it: td_certs_wipe. RT_E_NOTFOUND: there is no such file. */
+RT_NODISCARD rt_err td_certs_read(const char *path, struct rt_bytes *out, struct rt_errinfo *info);
+void td_certs_wipe(struct rt_bytes bytes);
 /* Files of DATA/tls/. *out: rt_secret_free; NULL: there is no such file. */
-RT_NODISCARD rt_err td_keys_load(
-	const struct td_keys *keys, const char *name, char **out, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_keys_save(
-	const struct td_keys *keys, const char *name, const char *text, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_certs_load(
+	const struct td_certs *certs, const char *name, char **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_certs_save(
+	const struct td_certs *certs, const char *name, const char *text, struct rt_errinfo *info);
 /* Of its own certificate; all zero: it has none. */
-struct rt_tls_facts td_keys_facts(struct rt_tls *tls);
+struct rt_tls_facts td_certs_facts(struct rt_tls *tls);
 /* From now on this is shown, and it is warned of so long before its end. */
-RT_NODISCARD rt_err td_keys_show(struct td_keys *keys, const struct rt_tls_settings *settings,
+RT_NODISCARD rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info);
 /* The first expiry of the certificate and its authorities. Under the lock. */
-uint64_t td_keys_expires_ms(const struct td_keys *keys);
+uint64_t td_certs_expires_ms(const struct td_certs *certs);
 /* False: no expiry is near. Under the lock. */
-bool td_keys_warning(const struct td_keys *keys, char *out, size_t room);
+bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity);
 
 /* ---- cluster_ca.c, cert_files.c: all with `tending` held ---- */
-RT_NODISCARD rt_err td_keys_auto_open(struct td_keys *keys, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_keys_auto_tend(struct td_keys *keys, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info);
 /* From a member; NULL: it is made here. */
-RT_NODISCARD rt_err td_keys_auto_adopt(
-	struct td_keys *keys, const char *authority, struct rt_errinfo *info);
-RT_NODISCARD rt_err td_keys_files_tend(struct td_keys *keys, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_cluster_ca_adopt(
+	struct td_certs *certs, const char *authority, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info);
 
 #endif

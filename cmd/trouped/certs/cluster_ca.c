@@ -10,43 +10,43 @@
 
 #define CERTIFY_MS 1000u
 
-static uint64_t auto_lifetime_ms(const struct td_keys *keys)
+static uint64_t cluster_ca_lifetime_ms(const struct td_certs *certs)
 {
-	return keys->config->safety.lifetime_s * 1000;
+	return certs->config->security.lifetime_s * 1000;
 }
 
 /* text: the key and the chain. It is renewed when a third of its life is left. */
-static rt_err auto_show(struct td_keys *keys, const char *text, const char *ca, uint64_t life_ms,
-	struct rt_errinfo *info)
+static rt_err cluster_ca_install(struct td_certs *certs, const char *text, const char *ca,
+	uint64_t life_ms, struct rt_errinfo *info)
 {
 	const struct rt_tls_settings settings = {
 		.chain = rt_bytes_str(text), .trust = rt_bytes_str(ca)};
-	RT_TRY(td_keys_show(keys, &settings, life_ms / 8, info));
-	keys->renew_ms = keys->shown.until_ms - life_ms / 3;
+	RT_TRY(td_certs_install(certs, &settings, life_ms / 8, info));
+	certs->renew_ms = certs->active.until_ms - life_ms / 3;
 	return RT_OK;
 }
 
 /* ---- a member: it signs its own ---- */
 
 /* Shown first: a full disk is not to end the node's certificate. */
-static rt_err auto_sign(struct td_keys *keys, const char *ca, struct rt_errinfo *info)
+static rt_err cluster_ca_sign(struct td_certs *certs, const char *ca, struct rt_errinfo *info)
 {
 	char *key = rt_key_make();
 	char *public_key = rt_key_public(key);
 	char *chain = NULL;
 	char *text = NULL;
 	const struct rt_certificate_order order = {.public_key = public_key,
-		.names = &keys->names,
+		.names = &certs->names,
 		.now_ms = rt_clock_wall_ms(),
-		.lifetime_ms = auto_lifetime_ms(keys),
+		.lifetime_ms = cluster_ca_lifetime_ms(certs),
 		.dials = true};
-	rt_err err = rt_authority_sign(keys->authority, &order, &chain, info);
+	rt_err err = rt_authority_sign(certs->authority, &order, &chain, info);
 	if (err == RT_OK) {
 		text = rt_secret_joined(key, chain);
-		err = auto_show(keys, text, ca, order.lifetime_ms, info);
+		err = cluster_ca_install(certs, text, ca, order.lifetime_ms, info);
 	}
-	if (err == RT_OK && (td_keys_save(keys, TD_KEYS_CA, ca, info) != RT_OK ||
-				    td_keys_save(keys, TD_KEYS_NODE, text, info) != RT_OK)) {
+	if (err == RT_OK && (td_certs_save(certs, TD_CERTS_CA, ca, info) != RT_OK ||
+				    td_certs_save(certs, TD_CERTS_NODE, text, info) != RT_OK)) {
 		rt_log(RT_LOG_WARN, "tls", "%s", info->text);
 	}
 	rt_secret_free(text);
@@ -57,86 +57,89 @@ static rt_err auto_sign(struct td_keys *keys, const char *ca, struct rt_errinfo 
 }
 
 /* Also when the clock was set back, or the lifetime is a shorter one now. */
-static bool auto_is_due(const struct td_keys *keys)
+static bool cluster_ca_is_due(const struct td_certs *certs)
 {
 	uint64_t now_ms = rt_clock_wall_ms();
-	uint64_t life_ms = auto_lifetime_ms(keys);
-	return now_ms >= keys->renew_ms ||
-	       (keys->config->writes && keys->shown.until_ms > now_ms + life_ms + life_ms / 100);
+	uint64_t life_ms = cluster_ca_lifetime_ms(certs);
+	return now_ms >= certs->renew_ms ||
+	       (certs->config->writes && certs->active.until_ms > now_ms + life_ms + life_ms / 100);
 }
 
-static rt_err auto_renew(struct td_keys *keys, struct rt_errinfo *info)
+static rt_err cluster_ca_renew(struct td_certs *certs, struct rt_errinfo *info)
 {
 	char *ca = NULL;
-	RT_TRY(rt_tls_clean(rt_bytes_str(keys->authority), &ca, info));
-	rt_err err = auto_sign(keys, ca, info);
+	RT_TRY(rt_tls_clean(rt_bytes_str(certs->authority), &ca, info));
+	rt_err err = cluster_ca_sign(certs, ca, info);
 	free(ca);
 	return err;
 }
 
 /* The file counts: that is how an operator changes the authority. One that is gone is not missed. */
-static rt_err auto_read_authority(struct td_keys *keys, struct rt_errinfo *info)
+static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinfo *info)
 {
 	char *text = NULL;
-	RT_TRY(td_keys_load(keys, TD_KEYS_AUTHORITY, &text, info));
-	bool same = text == NULL || (keys->authority != NULL && strcmp(text, keys->authority) == 0);
+	RT_TRY(td_certs_load(certs, TD_CERTS_AUTHORITY, &text, info));
+	bool same =
+		text == NULL || (certs->authority != NULL && strcmp(text, certs->authority) == 0);
 	rt_err err = same ? RT_OK : rt_authority_check(text, info);
 	if (!same && err == RT_OK) {
-		uv_mutex_lock(&keys->lock);
-		char *old = keys->authority;
-		keys->authority = text;
-		uv_mutex_unlock(&keys->lock);
+		uv_mutex_lock(&certs->lock);
+		char *old = certs->authority;
+		certs->authority = text;
+		uv_mutex_unlock(&certs->lock);
 		text = old;
-		keys->renew_ms = 0;
+		certs->renew_ms = 0;
 	}
 	rt_secret_free(text);
-	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "%s/" TD_KEYS_AUTHORITY, keys->dir);
+	return err == RT_OK ? err
+			    : rt_errinfo_wrap(info, err, "%s/" TD_CERTS_AUTHORITY, certs->dir);
 }
 
 /* The certificate of the last run, which a browser may have been told to accept. Without the
  * authority's key it is all there is. What is wrong with it only has it made anew. */
-static void auto_resume(struct td_keys *keys)
+static void cluster_ca_resume(struct td_certs *certs)
 {
 	char *text = NULL;
 	char *ca = NULL;
-	const char *authority = keys->authority;
-	if (td_keys_load(keys, TD_KEYS_NODE, &text, NULL) == RT_OK &&
-		td_keys_load(keys, TD_KEYS_CA, &ca, NULL) == RT_OK && text != NULL && ca != NULL &&
+	const char *authority = certs->authority;
+	if (td_certs_load(certs, TD_CERTS_NODE, &text, NULL) == RT_OK &&
+		td_certs_load(certs, TD_CERTS_CA, &ca, NULL) == RT_OK && text != NULL &&
+		ca != NULL &&
 		(authority == NULL ||
 			(ca[0] != '\0' && strstr(authority, ca) != NULL &&
-				rt_authority_signed(authority, text, &keys->names)))) {
-		(void)auto_show(keys, text, ca, auto_lifetime_ms(keys), NULL);
+				rt_authority_signed(authority, text, &certs->names)))) {
+		(void)cluster_ca_install(certs, text, ca, cluster_ca_lifetime_ms(certs), NULL);
 	}
 	rt_secret_free(text);
 	rt_secret_free(ca);
 }
 
-rt_err td_keys_auto_adopt(struct td_keys *keys, const char *authority, struct rt_errinfo *info)
+rt_err td_cluster_ca_adopt(struct td_certs *certs, const char *authority, struct rt_errinfo *info)
 {
 	char *made = NULL;
-	if (authority == NULL && keys->authority == NULL) {
+	if (authority == NULL && certs->authority == NULL) {
 		authority = made = rt_authority_make(rt_clock_wall_ms());
 		rt_log(RT_LOG_INFO, "tls", "made the authority of this cluster");
 	} else if (authority != NULL && rt_authority_check(authority, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_PROTO, "the authority that a member gave");
 	}
-	rt_err err =
-		authority == NULL ? RT_OK : td_keys_save(keys, TD_KEYS_AUTHORITY, authority, info);
+	rt_err err = authority == NULL ? RT_OK
+				       : td_certs_save(certs, TD_CERTS_AUTHORITY, authority, info);
 	rt_secret_free(made);
-	return err == RT_OK ? td_keys_auto_tend(keys, info) : err;
+	return err == RT_OK ? td_cluster_ca_refresh(certs, info) : err;
 }
 
 /* ---- a node of the view role alone: a member signs ---- */
 
-static char *auto_request(const struct td_keys *keys, const char *key)
+static char *cluster_ca_request(const struct td_certs *certs, const char *key)
 {
 	struct pr_text text = {0};
 	char *public_key = rt_key_public(key);
 	pr_text_str(&text, "{\"key\":");
 	pr_text_json_string(&text, rt_bytes_str(public_key));
-	for (uint32_t i = 0; i < keys->names.count; i++) {
+	for (uint32_t i = 0; i < certs->names.count; i++) {
 		pr_text_str(&text, i == 0 ? ",\"names\":[" : ",");
-		pr_text_json_string(&text, rt_bytes_str(keys->names.at[i]));
+		pr_text_json_string(&text, rt_bytes_str(certs->names.at[i]));
 	}
 	pr_text_add(&text, "]}", 3);
 	rt_secret_free(public_key);
@@ -144,7 +147,7 @@ static char *auto_request(const struct td_keys *keys, const char *key)
 	return text.data;
 }
 
-static rt_err auto_certified(struct td_keys *keys, const char *key,
+static rt_err cluster_ca_certified(struct td_certs *certs, const char *key,
 	const struct troupe_answer *answer, struct rt_errinfo *info)
 {
 	if (answer->code != TROUPE_OK) {
@@ -154,28 +157,28 @@ static rt_err auto_certified(struct td_keys *keys, const char *key,
 		return rt_errinfo_set(info, lasting ? RT_E_INVAL : RT_E_UNAVAILABLE, "%s: %s",
 			troupe_code_name(answer->code), answer->error);
 	}
-	json_t *said = json_loadb(answer->payload, answer->payload_size, 0, NULL);
-	const char *chain = json_string_value(json_object_get(said, "chain"));
-	json_int_t life_ms = json_integer_value(json_object_get(said, "lifetimeMs"));
+	json_t *reported = json_loadb(answer->payload, answer->payload_size, 0, NULL);
+	const char *chain = json_string_value(json_object_get(reported, "chain"));
+	json_int_t life_ms = json_integer_value(json_object_get(reported, "lifetimeMs"));
 	char *text = chain == NULL || life_ms <= 0 ? NULL : rt_secret_joined(key, chain);
 	rt_err err = text == NULL ? rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read")
-				  : auto_show(keys, text, "", (uint64_t)life_ms, info);
+				  : cluster_ca_install(certs, text, "", (uint64_t)life_ms, info);
 	rt_secret_free(text);
-	json_decref(said);
+	json_decref(reported);
 	return err;
 }
 
-static rt_err auto_certify(struct td_keys *keys, struct rt_errinfo *info)
+static rt_err cluster_ca_certify(struct td_certs *certs, struct rt_errinfo *info)
 {
 	char why[256] = "";
-	const struct troupe_client_options options = {.url = keys->feed, .timeout_ms = CERTIFY_MS};
+	const struct troupe_client_options options = {.url = certs->feed, .timeout_ms = CERTIFY_MS};
 	struct troupe_client *client = troupe_client_open(&options, why, sizeof(why));
 	if (client == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
 	}
 	struct troupe_answer answer;
 	char *key = rt_key_make();
-	char *request = auto_request(keys, key);
+	char *request = cluster_ca_request(certs, key);
 	const struct troupe_call call = {.kind = TROUPE_CLUSTER,
 		.name = "certify",
 		.payload = request,
@@ -183,61 +186,62 @@ static rt_err auto_certify(struct td_keys *keys, struct rt_errinfo *info)
 		.json = true,
 		.expected = -1};
 	(void)troupe_client_call(client, &call, &answer);
-	rt_err err = auto_certified(keys, key, &answer, info);
+	rt_err err = cluster_ca_certified(certs, key, &answer, info);
 	troupe_answer_free(&answer);
 	troupe_client_close(client);
 	free(request);
 	rt_secret_free(key);
-	return err == RT_OK ? err
-			    : rt_errinfo_wrap(info, err, "asking %s for a certificate", keys->feed);
+	return err == RT_OK
+		       ? err
+		       : rt_errinfo_wrap(info, err, "asking %s for a certificate", certs->feed);
 }
 
 /* ---- both ---- */
 
-static void auto_look_at_names(struct td_keys *keys)
+static void cluster_ca_update_names(struct td_certs *certs)
 {
 	struct rt_names names = {0};
-	td_address_names(keys->config, &names);
-	if (memcmp(&names, &keys->names, sizeof(names)) != 0) {
-		keys->names = names;
-		keys->renew_ms = 0;
+	td_address_names(certs->config, &names);
+	if (memcmp(&names, &certs->names, sizeof(names)) != 0) {
+		certs->names = names;
+		certs->renew_ms = 0;
 	}
 }
 
-rt_err td_keys_auto_tend(struct td_keys *keys, struct rt_errinfo *info)
+rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info)
 {
-	auto_look_at_names(keys);
-	if (!keys->config->writes) {
-		return auto_is_due(keys) ? auto_certify(keys, info) : RT_OK;
+	cluster_ca_update_names(certs);
+	if (!certs->config->writes) {
+		return cluster_ca_is_due(certs) ? cluster_ca_certify(certs, info) : RT_OK;
 	}
-	rt_err err = auto_read_authority(keys, info);
-	if (keys->authority != NULL && auto_is_due(keys)) {
-		RT_TRY(auto_renew(keys, info));
+	rt_err err = cluster_ca_read_authority(certs, info);
+	if (certs->authority != NULL && cluster_ca_is_due(certs)) {
+		RT_TRY(cluster_ca_renew(certs, info));
 	}
 	return err;
 }
 
-rt_err td_keys_auto_open(struct td_keys *keys, struct rt_errinfo *info)
+rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info)
 {
-	const struct td_config *config = keys->config;
+	const struct td_config *config = certs->config;
 	if (!config->writes) {
 		return RT_OK;
 	}
 	bool fresh = !sh_node_has_data(config->data);
 	if (fresh && config->join.count > 0) {
-		if (config->safety.token[0] == '\0' && !config->safety.lenient) {
+		if (config->security.token[0] == '\0' && !config->security.lenient) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"join: a new node with --tls auto needs an invitation: start the "
 				"first node without --join, and the others with the line that "
 				"`troupe cluster invite` prints");
 		}
 		/* It may be that of a cluster which was founded here by mistake. */
-		return ps_file_remove(keys->dir, TD_KEYS_AUTHORITY, info) == RT_OK
-			       ? ps_file_remove(keys->dir, TD_KEYS_NODE, info)
+		return ps_file_remove(certs->dir, TD_CERTS_AUTHORITY, info) == RT_OK
+			       ? ps_file_remove(certs->dir, TD_CERTS_NODE, info)
 			       : info->code;
 	}
-	auto_look_at_names(keys);
-	RT_TRY(auto_read_authority(keys, info));
-	auto_resume(keys);
-	return fresh ? td_keys_auto_adopt(keys, NULL, info) : td_keys_auto_tend(keys, info);
+	cluster_ca_update_names(certs);
+	RT_TRY(cluster_ca_read_authority(certs, info));
+	cluster_ca_resume(certs);
+	return fresh ? td_cluster_ca_adopt(certs, NULL, info) : td_cluster_ca_refresh(certs, info);
 }

@@ -106,7 +106,7 @@ static bool value_has_variable(const char *value)
 	return name > 0 && open[2 + name] == '}';
 }
 
-const char *td_secret_value_check(const struct td_line *line, bool *certain)
+const char *td_secret_value_check(const struct cmd_config_line *line, bool *certain)
 {
 	const char *header = line->value;
 	const char *value = (const char *)rt_text_trim(rt_bytes_str(strchr(header, ':') + 1)).data;

@@ -53,7 +53,7 @@ static const char *secrets_read_key(const char *text, struct td_secret *out)
 	return NULL;
 }
 
-static const char *secrets_read_header(const struct td_line *line, struct td_secret *out)
+static const char *secrets_read_header(const struct cmd_config_line *line, struct td_secret *out)
 {
 	const char *text = line->value;
 	const char *wrong = td_header_check(text);
@@ -77,7 +77,7 @@ static const char *secrets_read_header(const struct td_line *line, struct td_sec
 	return NULL;
 }
 
-static const char *secrets_read_item(struct td_secrets *secrets, const struct td_line *line)
+static const char *secrets_read_item(struct td_secrets *secrets, const struct cmd_config_line *line)
 {
 	bool key = strcasecmp(line->name, "key") == 0;
 	if (!key && strcasecmp(line->name, "header") != 0) {
@@ -115,7 +115,7 @@ static bool secrets_overlap(const struct td_target *one, const struct td_target 
 }
 
 static rt_err secrets_read_to(
-	struct td_secrets **first, const struct td_line *line, struct rt_errinfo *info)
+	struct td_secrets **first, const struct cmd_config_line *line, struct rt_errinfo *info)
 {
 	struct td_secrets *secrets = RT_MUST(calloc(1, sizeof(*secrets)));
 	*secrets = (struct td_secrets){.next = *first, .users = 1, .line = line->number};
@@ -137,10 +137,10 @@ static rt_err secrets_read_to(
 }
 
 /* line->name NULL: that was the last. What lines.h says of a mistake would show the line. */
-static rt_err secrets_read_line(struct td_lines *lines, struct td_line *line,
+static rt_err secrets_read_line(struct cmd_config_file *lines, struct cmd_config_line *line,
 	struct td_secrets **first, struct rt_errinfo *info)
 {
-	if (td_lines_next(lines, line, NULL) != RT_OK) {
+	if (cmd_config_file_next(lines, line, NULL) != RT_OK) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"expected name = value, and a quote in front of a value behind it too");
 	}
@@ -148,7 +148,7 @@ static rt_err secrets_read_line(struct td_lines *lines, struct td_line *line,
 		return RT_OK;
 	}
 	if (strcasecmp(line->name, "header") != 0) {
-		(void)td_lines_cut_semicolon(lines, line);
+		(void)cmd_config_file_cut_semicolon(lines, line);
 	}
 	if (strcasecmp(line->name, "to") == 0) {
 		return secrets_read_to(first, line, info);
@@ -159,16 +159,16 @@ static rt_err secrets_read_line(struct td_lines *lines, struct td_line *line,
 
 static rt_err secrets_read(const char *path, struct td_secrets **first, struct rt_errinfo *info)
 {
-	struct td_lines lines;
-	struct td_line line = {.name = ""};
-	rt_err err = td_lines_open(path, &lines, info);
+	struct cmd_config_file lines;
+	struct cmd_config_line line = {.name = ""};
+	rt_err err = cmd_config_file_open(path, &lines, info);
 	while (err == RT_OK && line.name != NULL) {
 		err = secrets_read_line(&lines, &line, first, info);
 		if (err != RT_OK) {
 			err = rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
 		}
 	}
-	td_lines_done(&lines);
+	cmd_config_file_done(&lines);
 	for (const struct td_secrets *at = *first; err == RT_OK && at != NULL; at = at->next) {
 		if (at->count == 0) {
 			err = rt_errinfo_set(info, RT_E_INVAL,

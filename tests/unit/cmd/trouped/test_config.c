@@ -463,7 +463,7 @@ static void no_password_is_shown(void **state)
 	char shown[200];
 	(void)state;
 	for (size_t i = 0; i < sizeof(views) / sizeof(views[0]); i++) {
-		td_value_show_view(views[i][0], shown, sizeof(shown));
+		cmd_value_redact_view_url(views[i][0], shown, sizeof(shown));
 		assert_string_equal(shown, views[i][1]);
 	}
 	write_file("view = postgresql://u:SECRET@db/x\nview = postgresql://u:SECRET2@db/x\n");

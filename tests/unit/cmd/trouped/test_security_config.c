@@ -44,9 +44,9 @@ static void an_invitation_is_read_as_it_is_pasted_and_never_shown(void **state)
 		char *printed = NULL;
 		size_t size = 0;
 		assert_err(READ(JOIN, "--invite", pasted[i]), RT_OK);
-		assert_string_equal(config.safety.token, TOKEN);
-		assert_string_equal(config.safety.fingerprint, "sha256:" DIGITS);
-		assert_true(config.safety.automatic && config.safety.required);
+		assert_string_equal(config.security.token, TOKEN);
+		assert_string_equal(config.security.fingerprint, "sha256:" DIGITS);
+		assert_true(config.security.automatic && config.security.required);
 		assert_string_equal(config.join.items[0], "tls+tcp://127.0.0.1:1");
 		assert_string_equal(config.rpc.items[0], "tls+tcp://127.0.0.1:7470");
 		FILE *file = open_memstream(&printed, &size);
@@ -72,12 +72,12 @@ static void other_machines_need_both_encryption_and_tokens(void **state)
 	assert_string_equal(config.cluster, "tcp://192.0.2.1:7471");
 	assert_refused(
 		READ("--tls", "auto", "--rpc", FAR, "--tokens", "optional"), "would need no token");
-	assert_true(config.safety.exposed);
+	assert_true(config.security.exposed);
 	assert_refused(READ("--tls", "auto", "--rpc", "tcp://192.0.2.1:7470"), "nothing there");
 	assert_refused(READ("--tls", "auto", "--rpc", "ws://192.0.2.1:7470/"), "nothing there");
 	assert_refused(READ("--tokens", "required", "--http", "192.0.2.1:80"), "nothing there");
 	assert_refused(READ("--rpc", "tls+tcp://127.0.0.1:7470"), "needs --tls auto");
-	assert_false(config.safety.exposed);
+	assert_false(config.security.exposed);
 	assert_refused(READ("--tls", "auto", "--tls-name", "*.example"), "tls-name: expected");
 }
 
