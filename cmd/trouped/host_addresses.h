@@ -6,7 +6,7 @@
 #ifndef CMD_TROUPED_HOST_ADDRESSES_H
 #define CMD_TROUPED_HOST_ADDRESSES_H
 
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 
 #define TD_HOST_ADDRESS_BYTES 64u
 

@@ -12,7 +12,7 @@
 #define CMD_TROUPED_LISTEN_ADDRESSES_H
 
 #include "cmd/trouped/config.h"
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 
 /* Fills config->rpc, ->cluster and ->http unless they were given. RT_E_INVAL: no port follows from
  * the rpc URL. */

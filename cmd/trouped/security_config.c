@@ -7,7 +7,7 @@
 
 #include "cmd/settings/values.h"
 #include "runtime/base/text.h"
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 
 #define INVITE_VARIABLE "TROUPE_INVITE"
 #define MASK_DIGITS     8u /* fewer are the beginning of some word */

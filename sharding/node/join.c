@@ -8,7 +8,7 @@
 #include "proto/client/credentials.h"
 #include "proto/guard.h"
 #include "runtime/base/assert.h"
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 

@@ -10,7 +10,7 @@
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/join.h"
 #include "sharding/node/node_core.h"

@@ -12,7 +12,7 @@
 #include <uv.h>
 
 #include "cmd/trouped/certs/certs.h"
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 
 #define TD_CERTS_AUTHORITY "authority.pem"
 #define TD_CERTS_CA        "ca.pem"

@@ -21,7 +21,7 @@
 
 #include "cmd/trouped/auth/guard.h"
 #include "proto/json.h"
-#include "runtime/tls/crowd.h"
+#include "runtime/tls/handshake_queue.h"
 #include "runtime/tls/tls.h"
 
 struct td_gateway;

@@ -8,7 +8,7 @@
  *
  * Where tokens are required, a connection is a stranger until it shows a good one; with TLS alone,
  * until its handshake is over. When there is no seat, a stranger gives up its own. Handshakes,
- * and all requests of a stranger but its first, wait for turns (crowd.h).
+ * and all requests of a stranger but its first, wait for turns (handshake_queue.h).
  *
  * Threads: the gateway's.
  */

@@ -9,7 +9,7 @@
  *           over one is answered BUSY, also on a connection too many. Cut off is a client that
  *           sends over PR_FRAME_MAX, or stalls inside a message or with its answers. Those
  *           that have not shown a token where one is needed take turns, and give their places to
- *           newcomers: runtime/tls/crowd.h.
+ *           newcomers: runtime/tls/handshake_queue.h.
  * Blocking: close waits for the calls under way; the node must still answer them or have done so.
  */
 #ifndef CMD_TROUPED_RPC_LISTENER_H

@@ -31,7 +31,7 @@
 #include "cmd/trouped/rpc/listener.h"
 #include "proto/client/url.h"
 #include "runtime/base/annot.h"
-#include "runtime/tls/crowd.h"
+#include "runtime/tls/handshake_queue.h"
 
 #define TD_PORTS_MAX      (TD_URLS_MAX * PR_ADDRESSES_MAX)
 #define TD_SPARES         8u

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 
 #define NAME_BYTES 256u
 #define LETTERS    "abcdefghijklmnopqrstuvwxyz"

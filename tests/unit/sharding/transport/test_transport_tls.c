@@ -3,7 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 #include "sharding/transport/socket.h"
 #include "tests/support/certificates.h"
 #include "tests/support/test.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "runtime/tls/crowd.h"
+#include "runtime/tls/handshake_queue.h"
 #include "tests/support/test.h"
 
 #define MANY (RT_CROWD_HANDSHAKES + 2)

@@ -1,5 +1,5 @@
 /*
- * crowd.h - the connections of one loop that have not shown who they are.
+ * handshake_queue.h - the connections of one loop that have not shown who they are.
  *
  * A handshake costs a server half a millisecond and its caller nothing, and a loop that served all
  * that are readable would stand still for seconds. So strangers queue, and one is served in each
@@ -10,8 +10,8 @@
  * Memory:   both structs are the caller's. A stranger is zeroed before it joins.
  * Limits:   RT_CROWD_HANDSHAKES are open at a time; who waits for its first turn has none yet.
  */
-#ifndef RUNTIME_TLS_CROWD_H
-#define RUNTIME_TLS_CROWD_H
+#ifndef RUNTIME_TLS_HANDSHAKE_QUEUE_H
+#define RUNTIME_TLS_HANDSHAKE_QUEUE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "runtime/tls/crowd.h"
+#include "runtime/tls/handshake_queue.h"
 
 #include <netinet/in.h>
 #include <sys/random.h>

@@ -1,4 +1,4 @@
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

@@ -1,7 +1,7 @@
 /* The authority of a cluster, and the identities of its nodes. */
 #include <stdio.h>
 
-#include "runtime/tls/authority.h"
+#include "runtime/tls/ca.h"
 #include "runtime/tls/identity.h"
 #include "tests/support/test.h"
 

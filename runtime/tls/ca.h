@@ -1,13 +1,13 @@
 /*
- * authority.h - a small authority that signs the certificates of nodes. All keys are P-256, which
+ * ca.h - a small authority that signs the certificates of nodes. All keys are P-256, which
  * browsers and nng's mbedTLS take.
  *
  * Threads: any.
  * Memory:  texts are PEM and end with NUL. Results are malloc'd: rt_secret_free. Out of memory stops
  *          the process.
  */
-#ifndef RUNTIME_TLS_AUTHORITY_H
-#define RUNTIME_TLS_AUTHORITY_H
+#ifndef RUNTIME_TLS_CA_H
+#define RUNTIME_TLS_CA_H
 
 #include "runtime/tls/tls.h"
 
