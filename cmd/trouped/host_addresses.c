@@ -20,20 +20,20 @@ static bool host_print_address(const struct sockaddr *address, char out[DIGITS])
 	       strchr(out, '%') == NULL;
 }
 
-void td_host_names(struct rt_names *out)
+void td_host_names(struct rt_hostnames *out)
 {
-	char name[RT_NAME_CHARS + 1] = "";
+	char name[RT_HOSTNAME_CHARS + 1] = "";
 	struct ifaddrs *all = NULL;
 	if (gethostname(name, sizeof(name) - 1) == 0) {
-		(void)rt_names_add(out, rt_bytes_str(name));
-		(void)rt_names_add(out, rt_bytes_of(name, strcspn(name, ".")));
+		(void)rt_hostnames_add(out, rt_bytes_str(name));
+		(void)rt_hostnames_add(out, rt_bytes_of(name, strcspn(name, ".")));
 	}
 	if (getifaddrs(&all) != 0) {
 		return;
 	}
 	for (const struct ifaddrs *at = all; at != NULL; at = at->ifa_next) {
 		if (host_print_address(at->ifa_addr, name)) {
-			(void)rt_names_add(out, rt_bytes_str(name));
+			(void)rt_hostnames_add(out, rt_bytes_str(name));
 		}
 	}
 	freeifaddrs(all);
@@ -58,11 +58,12 @@ static bool host_route_source(const struct addrinfo *to, char out[DIGITS])
 void td_host_source_address(struct rt_bytes host, char out[TD_HOST_ADDRESS_BYTES])
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV};
-	struct rt_names clean = {0};
+	struct rt_hostnames clean = {0};
 	struct addrinfo *all = NULL;
 	char digits[DIGITS];
 	out[0] = '\0';
-	if (!rt_names_add(&clean, host) || getaddrinfo(clean.at[0], "7470", &hints, &all) != 0) {
+	if (!rt_hostnames_add(&clean, host) ||
+		getaddrinfo(clean.at[0], "7470", &hints, &all) != 0) {
 		return;
 	}
 	for (const struct addrinfo *at = all; at != NULL && out[0] == '\0'; at = at->ai_next) {

@@ -11,7 +11,7 @@
 #define TD_HOST_ADDRESS_BYTES 64u
 
 /* Adds its name and its addresses, as many as fit. */
-void td_host_names(struct rt_names *out);
+void td_host_names(struct rt_hostnames *out);
 /* The address from which it would call that host, as it stands in a URL; empty: it knows no way.
  * Looks the name up, and sends nothing to the host. */
 void td_host_source_address(struct rt_bytes host, char out[TD_HOST_ADDRESS_BYTES]);

@@ -89,17 +89,17 @@ void td_address_advertised(
 }
 
 /* True: it is for all addresses of the machine. */
-static bool names_add_url(struct rt_names *names, const char *url)
+static bool names_add_url(struct rt_hostnames *names, const char *url)
 {
 	struct address address;
 	if (url == NULL || !address_of(url, &address) || is_wildcard(url)) {
 		return url != NULL && is_wildcard(url);
 	}
-	(void)rt_names_add(names, rt_bytes_of(address.host, address.host_size));
+	(void)rt_hostnames_add(names, rt_bytes_of(address.host, address.host_size));
 	return false;
 }
 
-void td_address_names(const struct td_config *config, struct rt_names *out)
+void td_address_names(const struct td_config *config, struct rt_hostnames *out)
 {
 	static const char *const always[] = {"localhost", "127.0.0.1", "::1"};
 	char http[300];
@@ -112,10 +112,10 @@ void td_address_names(const struct td_config *config, struct rt_names *out)
 	(void)names_add_url(out, config->advertise_cluster);
 	(void)names_add_url(out, config->writes ? config->cluster : NULL);
 	for (size_t i = 0; i < config->security.names.count; i++) {
-		(void)rt_names_add(out, rt_bytes_str(config->security.names.items[i]));
+		(void)rt_hostnames_add(out, rt_bytes_str(config->security.names.items[i]));
 	}
 	for (size_t i = 0; i < sizeof(always) / sizeof(always[0]); i++) {
-		(void)rt_names_add(out, rt_bytes_str(always[i]));
+		(void)rt_hostnames_add(out, rt_bytes_str(always[i]));
 	}
 	if (all) {
 		td_host_names(out);

@@ -25,9 +25,9 @@ void td_address_local(const char *url, char *out, size_t capacity);
 /* What clients are told to call. A lenient node says tcp, which all of them still speak. */
 void td_address_advertised(
 	const struct td_config *config, const char *bound, char *out, size_t capacity);
-/* The hosts by which it may be called, as they are now; beyond RT_NAMES_MAX some addresses of the
+/* The hosts by which it may be called, as they are now; beyond RT_HOSTNAMES_MAX some addresses of the
  * machine are left out. Any thread. */
-void td_address_names(const struct td_config *config, struct rt_names *out);
+void td_address_names(const struct td_config *config, struct rt_hostnames *out);
 
 /* RT_E_INVAL: not a URL; one that other machines reach though it is not safe, and nobody said so; one for all addresses
  * where others must be told a single one. */

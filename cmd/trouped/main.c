@@ -61,7 +61,7 @@ struct server {
 	struct td_consumers *consumers;
 	struct td_guard *guard;
 	struct td_troubles *troubles;
-	struct rt_names own_names; /* the hosts in its addresses */
+	struct rt_hostnames own_names; /* the hosts in its addresses */
 	struct td_listener *listener;
 	struct td_local_socket *local;       /* NULL: an open node */
 	struct td_gateway *gateway;          /* NULL: no HTTP */

@@ -77,13 +77,13 @@ static rt_err security_take_invitation(struct td_config *config, struct rt_errin
 static rt_err security_check_names(
 	const struct td_config_security *security, struct rt_errinfo *info)
 {
-	struct rt_names names = {0};
+	struct rt_hostnames names = {0};
 	for (size_t i = 0; i < security->names.count; i++) {
 		if (!security->automatic) {
 			return rt_errinfo_set(
 				info, RT_E_INVAL, "tls-name: says nothing without --tls auto");
 		}
-		if (!rt_names_add(&names, rt_bytes_str(security->names.items[i]))) {
+		if (!rt_hostnames_add(&names, rt_bytes_str(security->names.items[i]))) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"tls-name: expected the name or address of a host, found "
 				"\"%.100s\"",

@@ -234,13 +234,13 @@ struct pollfd pr_link_wish(const struct pr_link *link)
 static void link_note_tls(struct pr_link *link)
 {
 	const enum rt_tls_end end = rt_tls_end(link->stream);
-	const char *why = rt_tls_why(link->stream);
+	const char *why = rt_tls_end_reason(link->stream);
 	/* One who hangs up without a word may be a node that is ending, or a proxy before none. */
-	if (end == RT_TLS_UNSPOKEN && strstr(why, "not yet") == NULL) {
+	if (end == RT_TLS_NOT_TLS && strstr(why, "not yet") == NULL) {
 		link_break(link, "TLS is not spoken there; a node without it takes tcp://", true);
 	}
-	link_break(
-		link, why, end == RT_TLS_UNTRUSTED || end == RT_TLS_UNFIT || end == RT_TLS_REFUSED);
+	link_break(link, why,
+		end == RT_TLS_UNTRUSTED || end == RT_TLS_BAD_CERTIFICATE || end == RT_TLS_REFUSED);
 }
 
 static void link_send_rest(struct pr_link *link)

@@ -10,11 +10,11 @@
 
 #include "runtime/base/assert.h"
 
-#define AUTHORITY_MS (UINT64_C(20) * 365 * 86400000)
-#define SERIAL_BITS  127
+#define CA_LIFETIME_MS (UINT64_C(20) * 365 * 86400000)
+#define SERIAL_BITS    127
 
 /* What fails only without memory. */
-static void authority_must(int result)
+static void ca_must(int result)
 {
 	RT_ASSERT(result > 0);
 }
@@ -36,7 +36,7 @@ static bool names_is_name(const char *host)
 	       host[0] != '.' && strstr(host, "..") == NULL;
 }
 
-static bool names_has(const struct rt_names *names, struct rt_bytes host)
+static bool names_has(const struct rt_hostnames *names, struct rt_bytes host)
 {
 	for (uint32_t i = 0; i < names->count; i++) {
 		if (rt_bytes_equal(rt_bytes_str(names->at[i]), host)) {
@@ -46,16 +46,16 @@ static bool names_has(const struct rt_names *names, struct rt_bytes host)
 	return false;
 }
 
-bool rt_names_add(struct rt_names *names, struct rt_bytes host)
+bool rt_hostnames_add(struct rt_hostnames *names, struct rt_bytes host)
 {
-	char text[RT_NAME_CHARS + 1] = "";
+	char text[RT_HOSTNAME_CHARS + 1] = "";
 	uint8_t address[16];
 	if (host.size > 2 && host.data[0] == '[' && host.data[host.size - 1] == ']') {
 		host = rt_bytes_of(host.data + 1, host.size - 2);
 	} else if (host.size > 1 && host.data[host.size - 1] == '.') {
 		host.size--;
 	}
-	if (host.size == 0 || host.size > RT_NAME_CHARS || memchr(host.data, 0, host.size)) {
+	if (host.size == 0 || host.size > RT_HOSTNAME_CHARS || memchr(host.data, 0, host.size)) {
 		return false;
 	}
 	for (size_t i = 0; i < host.size; i++) {
@@ -64,7 +64,7 @@ bool rt_names_add(struct rt_names *names, struct rt_bytes host)
 	if (names_has(names, rt_bytes_str(text))) {
 		return true;
 	}
-	if (names->count == RT_NAMES_MAX ||
+	if (names->count == RT_HOSTNAMES_MAX ||
 		(names_address(text, address) == 0 && !names_is_name(text))) {
 		return false;
 	}
@@ -82,7 +82,7 @@ void rt_secret_free(char *pem)
 	}
 }
 
-char *rt_secret_joined(const char *first, const char *second)
+char *rt_secret_concat(const char *first, const char *second)
 {
 	size_t size = strlen(first);
 	size_t capacity = size + strlen(second) + 2;
@@ -141,18 +141,18 @@ char *rt_key_public(const char *pem)
 		return NULL;
 	}
 	BIO *writer = pem_writer();
-	authority_must(PEM_write_bio_PUBKEY(writer, key));
+	ca_must(PEM_write_bio_PUBKEY(writer, key));
 	EVP_PKEY_free(key);
 	return pem_written(writer);
 }
 
 /* ---- making ---- */
 
-char *rt_key_make(void)
+char *rt_key_generate(void)
 {
 	EVP_PKEY *key = RT_MUST(EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256"));
 	BIO *writer = pem_writer();
-	authority_must(PEM_write_bio_PrivateKey(writer, key, NULL, NULL, 0, NULL, NULL));
+	ca_must(PEM_write_bio_PrivateKey(writer, key, NULL, NULL, 0, NULL, NULL));
 	EVP_PKEY_free(key);
 	return pem_written(writer);
 }
@@ -160,49 +160,50 @@ char *rt_key_make(void)
 /* The subject has digits of chance, so that a store of trust can hold those of several clusters. */
 static X509 *certificate_new(EVP_PKEY *key, const char *what, uint64_t now_ms, uint64_t lifetime_ms)
 {
-	X509 *made = RT_MUST(X509_new());
+	X509 *certificate = RT_MUST(X509_new());
 	BIGNUM *serial = RT_MUST(BN_new());
-	uint32_t chance = 0;
+	uint32_t suffix = 0;
 	char name[64];
-	authority_must(BN_rand(serial, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY));
-	authority_must(BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(made)) != NULL);
+	ca_must(BN_rand(serial, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY));
+	ca_must(BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(certificate)) != NULL);
 	BN_free(serial);
-	authority_must(RAND_bytes((unsigned char *)&chance, sizeof(chance)));
-	(void)snprintf(name, sizeof(name), "Troupe %s %08x", what, chance);
-	authority_must(X509_NAME_add_entry_by_txt(X509_get_subject_name(made), "CN", MBSTRING_ASC,
+	ca_must(RAND_bytes((unsigned char *)&suffix, sizeof(suffix)));
+	(void)snprintf(name, sizeof(name), "Troupe %s %08x", what, suffix);
+	ca_must(X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), "CN", MBSTRING_ASC,
 		(const unsigned char *)name, -1, -1, 0));
-	time_t from = (time_t)(now_ms / 1000) - RT_CLOCKS_OFF_MS / 1000;
+	time_t from = (time_t)(now_ms / 1000) - RT_BACKDATE_MS / 1000;
 	time_t until = (time_t)((now_ms + lifetime_ms) / 1000);
-	authority_must(ASN1_TIME_set(X509_getm_notBefore(made), from) != NULL);
-	authority_must(ASN1_TIME_set(X509_getm_notAfter(made), until) != NULL);
-	authority_must(X509_set_version(made, X509_VERSION_3));
-	authority_must(X509_set_pubkey(made, key));
-	return made;
+	ca_must(ASN1_TIME_set(X509_getm_notBefore(certificate), from) != NULL);
+	ca_must(ASN1_TIME_set(X509_getm_notAfter(certificate), until) != NULL);
+	ca_must(X509_set_version(certificate, X509_VERSION_3));
+	ca_must(X509_set_pubkey(certificate, key));
+	return certificate;
 }
 
-static void certificate_extend(X509 *made, X509 *issuer, int nid, const char *value)
+static void certificate_extend(X509 *certificate, X509 *issuer, int nid, const char *value)
 {
 	X509V3_CTX context;
-	X509V3_set_ctx(&context, issuer, made, NULL, NULL, 0);
+	X509V3_set_ctx(&context, issuer, certificate, NULL, NULL, 0);
 	X509_EXTENSION *extension = RT_MUST(X509V3_EXT_nconf_nid(NULL, &context, nid, value));
-	authority_must(X509_add_ext(made, extension, -1));
+	ca_must(X509_add_ext(certificate, extension, -1));
 	X509_EXTENSION_free(extension);
 }
 
-char *rt_authority_make(uint64_t now_ms)
+char *rt_ca_generate(uint64_t now_ms)
 {
-	char *text = rt_key_make();
+	char *text = rt_key_generate();
 	EVP_PKEY *key = RT_MUST(pem_key(text, false));
-	X509 *made = certificate_new(key, "authority", now_ms, AUTHORITY_MS);
-	authority_must(X509_set_issuer_name(made, X509_get_subject_name(made)));
-	certificate_extend(made, made, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
-	certificate_extend(made, made, NID_key_usage, "critical,keyCertSign,cRLSign");
-	certificate_extend(made, made, NID_subject_key_identifier, "hash");
-	authority_must(X509_sign(made, key, EVP_sha256()));
+	X509 *certificate = certificate_new(key, "authority", now_ms, CA_LIFETIME_MS);
+	ca_must(X509_set_issuer_name(certificate, X509_get_subject_name(certificate)));
+	certificate_extend(
+		certificate, certificate, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
+	certificate_extend(certificate, certificate, NID_key_usage, "critical,keyCertSign,cRLSign");
+	certificate_extend(certificate, certificate, NID_subject_key_identifier, "hash");
+	ca_must(X509_sign(certificate, key, EVP_sha256()));
 	BIO *writer = pem_writer();
-	authority_must(BIO_puts(writer, text));
-	authority_must(PEM_write_bio_X509(writer, made));
-	X509_free(made);
+	ca_must(BIO_puts(writer, text));
+	ca_must(PEM_write_bio_X509(writer, certificate));
+	X509_free(certificate);
 	EVP_PKEY_free(key);
 	rt_secret_free(text);
 	return pem_written(writer);
@@ -237,10 +238,10 @@ static rt_err signer_init(struct signer *signer, const char *pem, struct rt_erri
 	return RT_OK;
 }
 
-rt_err rt_authority_check(const char *authority, struct rt_errinfo *info)
+rt_err rt_ca_check(const char *ca, struct rt_errinfo *info)
 {
 	struct signer signer;
-	rt_err err = signer_init(&signer, authority, info);
+	rt_err err = signer_init(&signer, ca, info);
 	signer_done(&signer);
 	return err;
 }
@@ -250,13 +251,13 @@ static void names_push(GENERAL_NAMES *all, int kind, const void *data, int size)
 	GENERAL_NAME *name = RT_MUST(GENERAL_NAME_new());
 	ASN1_STRING *value = RT_MUST(
 		ASN1_STRING_type_new(kind == GEN_DNS ? V_ASN1_IA5STRING : V_ASN1_OCTET_STRING));
-	authority_must(ASN1_STRING_set(value, data, size));
+	ca_must(ASN1_STRING_set(value, data, size));
 	GENERAL_NAME_set0_value(name, kind, value);
-	authority_must(sk_GENERAL_NAME_push(all, name));
+	ca_must(sk_GENERAL_NAME_push(all, name));
 }
 
 /* An address stands there as a name too: mbedTLS 2 compares nothing else. */
-static void authority_name(X509 *made, const struct rt_names *names)
+static void ca_add_alt_names(X509 *certificate, const struct rt_hostnames *names)
 {
 	GENERAL_NAMES *all = RT_MUST(GENERAL_NAMES_new());
 	for (uint32_t i = 0; i < names->count; i++) {
@@ -267,61 +268,61 @@ static void authority_name(X509 *made, const struct rt_names *names)
 			names_push(all, GEN_IPADD, address, size);
 		}
 	}
-	authority_must(X509_add1_ext_i2d(made, NID_subject_alt_name, all, 0, X509V3_ADD_DEFAULT));
+	ca_must(X509_add1_ext_i2d(certificate, NID_subject_alt_name, all, 0, X509V3_ADD_DEFAULT));
 	GENERAL_NAMES_free(all);
 }
 
 static rt_err signer_sign(const struct signer *signer, EVP_PKEY *key,
-	const struct rt_certificate_order *order, char **out, struct rt_errinfo *info)
+	const struct rt_certificate_request *request, char **out, struct rt_errinfo *info)
 {
 	X509 *issuer = signer->certificate;
-	X509 *made = certificate_new(key, "node", order->now_ms, order->lifetime_ms);
-	authority_must(X509_set_issuer_name(made, X509_get_subject_name(issuer)));
-	certificate_extend(made, issuer, NID_basic_constraints, "critical,CA:FALSE");
-	certificate_extend(made, issuer, NID_key_usage, "critical,digitalSignature");
-	certificate_extend(made, issuer, NID_ext_key_usage,
-		order->dials ? "serverAuth,clientAuth" : "serverAuth");
-	certificate_extend(made, issuer, NID_subject_key_identifier, "hash");
-	certificate_extend(made, issuer, NID_authority_key_identifier, "keyid:always");
-	authority_name(made, order->names);
-	bool done = X509_sign(made, signer->key, EVP_sha256()) > 0;
+	X509 *certificate = certificate_new(key, "node", request->now_ms, request->lifetime_ms);
+	ca_must(X509_set_issuer_name(certificate, X509_get_subject_name(issuer)));
+	certificate_extend(certificate, issuer, NID_basic_constraints, "critical,CA:FALSE");
+	certificate_extend(certificate, issuer, NID_key_usage, "critical,digitalSignature");
+	certificate_extend(certificate, issuer, NID_ext_key_usage,
+		request->dials ? "serverAuth,clientAuth" : "serverAuth");
+	certificate_extend(certificate, issuer, NID_subject_key_identifier, "hash");
+	certificate_extend(certificate, issuer, NID_authority_key_identifier, "keyid:always");
+	ca_add_alt_names(certificate, request->names);
+	bool done = X509_sign(certificate, signer->key, EVP_sha256()) > 0;
 	if (done) {
 		BIO *writer = pem_writer();
-		authority_must(PEM_write_bio_X509(writer, made));
-		authority_must(PEM_write_bio_X509(writer, issuer));
+		ca_must(PEM_write_bio_X509(writer, certificate));
+		ca_must(PEM_write_bio_X509(writer, issuer));
 		*out = pem_written(writer);
 	}
-	X509_free(made);
+	X509_free(certificate);
 	return done ? RT_OK
 		    : rt_errinfo_set(info, RT_E_INVAL, "the authority's key signs no SHA-256");
 }
 
-static bool authority_takes(const EVP_PKEY *key)
+static bool ca_accepts_key(const EVP_PKEY *key)
 {
 	char group[32];
 	return key != NULL && EVP_PKEY_get_group_name(key, group, sizeof(group), NULL) == 1 &&
 	       strcmp(group, SN_X9_62_prime256v1) == 0;
 }
 
-rt_err rt_authority_sign(const char *authority, const struct rt_certificate_order *order,
-	char **out, struct rt_errinfo *info)
+rt_err rt_ca_sign(const char *ca, const struct rt_certificate_request *request, char **out,
+	struct rt_errinfo *info)
 {
 	struct signer signer;
-	EVP_PKEY *key = pem_key(order->public_key, true);
-	rt_err err = signer_init(&signer, authority, info);
-	if (err == RT_OK && (!authority_takes(key) || order->names->count == 0)) {
+	EVP_PKEY *key = pem_key(request->public_key, true);
+	rt_err err = signer_init(&signer, ca, info);
+	if (err == RT_OK && (!ca_accepts_key(key) || request->names->count == 0)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"a certificate needs a public key of P-256 as PEM, and a name");
 	}
 	if (err == RT_OK) {
-		err = signer_sign(&signer, key, order, out, info);
+		err = signer_sign(&signer, key, request, out, info);
 	}
 	EVP_PKEY_free(key);
 	signer_done(&signer);
 	return err;
 }
 
-static bool certificate_is_for(const X509 *one, const struct rt_names *names)
+static bool certificate_is_for(const X509 *one, const struct rt_hostnames *names)
 {
 	GENERAL_NAMES *all = X509_get_ext_d2i(one, NID_subject_alt_name, NULL, NULL);
 	uint32_t count = 0;
@@ -340,11 +341,11 @@ static bool certificate_is_for(const X509 *one, const struct rt_names *names)
 	return known && count == names->count;
 }
 
-bool rt_authority_signed(const char *authority, const char *pem, const struct rt_names *names)
+bool rt_ca_has_signed(const char *ca, const char *pem, const struct rt_hostnames *names)
 {
 	struct signer signer;
 	X509 *first = pem_first(pem);
-	bool good = signer_init(&signer, authority, NULL) == RT_OK && first != NULL &&
+	bool good = signer_init(&signer, ca, NULL) == RT_OK && first != NULL &&
 		    X509_verify(first, signer.key) == 1 && certificate_is_for(first, names);
 	X509_free(first);
 	signer_done(&signer);

@@ -77,9 +77,9 @@ static uint64_t certificate_ms(const ASN1_TIME *time)
 	return seconds > 0 ? (uint64_t)seconds * 1000 : 0;
 }
 
-void rt_certificate_facts(X509 *certificate, struct rt_tls_facts *out)
+void rt_certificate_describe(X509 *certificate, struct rt_certificate_info *out)
 {
-	*out = (struct rt_tls_facts){
+	*out = (struct rt_certificate_info){
 		.from_ms = certificate_ms(X509_get0_notBefore(certificate)),
 		.until_ms = certificate_ms(X509_get0_notAfter(certificate)),
 		.authority = X509_check_ca(certificate) != 0,
@@ -152,11 +152,12 @@ char *rt_certificate_pem(X509 *certificate)
 	return certificate_text(memory, memory && PEM_write_bio_X509(memory, certificate) == 1);
 }
 
-rt_err rt_tls_describe(struct rt_bytes pem, struct rt_tls_facts *out, struct rt_errinfo *info)
+rt_err rt_tls_describe(
+	struct rt_bytes pem, struct rt_certificate_info *out, struct rt_errinfo *info)
 {
 	STACK_OF(X509) *all = NULL;
 	RT_TRY(rt_pem_certificates(pem, &all, info));
-	rt_certificate_facts(sk_X509_value(all, 0), out);
+	rt_certificate_describe(sk_X509_value(all, 0), out);
 	rt_pem_free(all);
 	ERR_clear_error();
 	return RT_OK;

@@ -8,25 +8,26 @@
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
-void rt_crowd_init(struct rt_crowd *crowd, uv_loop_t *loop, void (*serve)(struct rt_stranger *))
+void rt_handshake_queue_init(
+	struct rt_handshake_queue *queue, uv_loop_t *loop, void (*serve)(struct rt_unauth_conn *))
 {
-	memset(crowd, 0, sizeof(*crowd));
-	crowd->serve = serve;
-	if (getrandom(crowd->secret, sizeof(crowd->secret), GRND_NONBLOCK) < 0) {
-		crowd->secret[0] = uv_hrtime();
+	memset(queue, 0, sizeof(*queue));
+	queue->serve = serve;
+	if (getrandom(queue->secret, sizeof(queue->secret), GRND_NONBLOCK) < 0) {
+		queue->secret[0] = uv_hrtime();
 	}
-	TAILQ_INIT(&crowd->waiting);
-	for (uint32_t i = 0; i < RT_CROWD_ORIGINS; i++) {
-		TAILQ_INIT(&crowd->origins[i].all);
-		TAILQ_INIT(&crowd->origins[i].shaking);
-		TAILQ_INIT(&crowd->origins[i].queue);
+	TAILQ_INIT(&queue->waiting);
+	for (uint32_t i = 0; i < RT_HANDSHAKE_ORIGINS; i++) {
+		TAILQ_INIT(&queue->origins[i].all);
+		TAILQ_INIT(&queue->origins[i].handshaking);
+		TAILQ_INIT(&queue->origins[i].queue);
 	}
 	if (loop != NULL) {
-		(void)uv_idle_init(loop, &crowd->idle);
+		(void)uv_idle_init(loop, &queue->idle);
 	}
 }
 
-static struct rt_origin *crowd_origin(struct rt_crowd *crowd, int fd)
+static struct rt_origin *handshake_queue_origin(struct rt_handshake_queue *queue, int fd)
 {
 	union {
 		struct sockaddr any;
@@ -42,123 +43,127 @@ static struct rt_origin *crowd_origin(struct rt_crowd *crowd, int fd)
 		const bool mapped = IN6_IS_ADDR_V4MAPPED(&from.six.sin6_addr);
 		memcpy(key, from.six.sin6_addr.s6_addr + (mapped ? 12 : 0), mapped ? 4 : 8);
 	}
-	return &crowd->origins[rt_hash_keyed(crowd->secret, key, sizeof(key)) % RT_CROWD_ORIGINS];
+	return &queue->origins[rt_hash_keyed(queue->secret, key, sizeof(key)) %
+			       RT_HANDSHAKE_ORIGINS];
 }
 
-void rt_crowd_join(struct rt_crowd *crowd, struct rt_stranger *stranger, int fd)
+void rt_handshake_queue_join(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn, int fd)
 {
-	RT_ASSERT(stranger->origin == NULL);
-	stranger->origin = crowd_origin(crowd, fd);
-	TAILQ_INSERT_TAIL(&stranger->origin->all, stranger, in_all);
-	stranger->origin->count++;
-	crowd->count++;
+	RT_ASSERT(conn->origin == NULL);
+	conn->origin = handshake_queue_origin(queue, fd);
+	TAILQ_INSERT_TAIL(&conn->origin->all, conn, in_all);
+	conn->origin->count++;
+	queue->count++;
 }
 
-static void crowd_unqueue(struct rt_crowd *crowd, struct rt_stranger *stranger)
+static void handshake_queue_unqueue(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn)
 {
-	struct rt_origin *origin = stranger->origin;
-	stranger->queued = false;
-	TAILQ_REMOVE(&origin->queue, stranger, in_queue);
+	struct rt_origin *origin = conn->origin;
+	conn->queued = false;
+	TAILQ_REMOVE(&origin->queue, conn, in_queue);
 	if (TAILQ_EMPTY(&origin->queue)) {
-		TAILQ_REMOVE(&crowd->waiting, origin, in_waiting);
+		TAILQ_REMOVE(&queue->waiting, origin, in_waiting);
 	}
-	if (TAILQ_EMPTY(&crowd->waiting) && crowd->idle.loop != NULL) {
-		(void)uv_idle_stop(&crowd->idle);
+	if (TAILQ_EMPTY(&queue->waiting) && queue->idle.loop != NULL) {
+		(void)uv_idle_stop(&queue->idle);
 	}
 }
 
-void rt_crowd_leave(struct rt_crowd *crowd, struct rt_stranger *stranger)
+void rt_handshake_queue_leave(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn)
 {
-	if (stranger->origin == NULL) {
+	if (conn->origin == NULL) {
 		return;
 	}
-	if (stranger->queued) {
-		crowd_unqueue(crowd, stranger);
+	if (conn->queued) {
+		handshake_queue_unqueue(queue, conn);
 	}
-	(void)rt_crowd_shakes(crowd, stranger, false);
-	TAILQ_REMOVE(&stranger->origin->all, stranger, in_all);
-	stranger->origin->count--;
-	crowd->count--;
-	stranger->origin = NULL;
+	(void)rt_handshake_queue_set_open(queue, conn, false);
+	TAILQ_REMOVE(&conn->origin->all, conn, in_all);
+	conn->origin->count--;
+	queue->count--;
+	conn->origin = NULL;
 }
 
-bool rt_crowd_serve(struct rt_crowd *crowd)
+bool rt_handshake_queue_serve(struct rt_handshake_queue *queue)
 {
-	struct rt_origin *origin = TAILQ_FIRST(&crowd->waiting);
+	struct rt_origin *origin = TAILQ_FIRST(&queue->waiting);
 	if (origin == NULL) {
 		return false;
 	}
-	struct rt_stranger *stranger = TAILQ_FIRST(&origin->queue);
-	TAILQ_REMOVE(&crowd->waiting, origin, in_waiting);
-	TAILQ_INSERT_TAIL(&crowd->waiting, origin, in_waiting);
-	crowd_unqueue(crowd, stranger);
-	if (stranger->turns < RT_CROWD_TURNS) {
-		stranger->turns++;
+	struct rt_unauth_conn *conn = TAILQ_FIRST(&origin->queue);
+	TAILQ_REMOVE(&queue->waiting, origin, in_waiting);
+	TAILQ_INSERT_TAIL(&queue->waiting, origin, in_waiting);
+	handshake_queue_unqueue(queue, conn);
+	if (conn->steps < RT_HANDSHAKE_STEPS) {
+		conn->steps++;
 	}
-	crowd->serve(stranger);
+	queue->serve(conn);
 	return true;
 }
 
-static void crowd_on_idle(uv_idle_t *idle)
+static void handshake_queue_on_idle(uv_idle_t *idle)
 {
-	(void)rt_crowd_serve(RT_CONTAINER(idle, struct rt_crowd, idle));
+	(void)rt_handshake_queue_serve(RT_CONTAINER(idle, struct rt_handshake_queue, idle));
 }
 
-void rt_crowd_queue(struct rt_crowd *crowd, struct rt_stranger *stranger)
+void rt_handshake_queue_push(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn)
 {
-	struct rt_origin *origin = stranger->origin;
+	struct rt_origin *origin = conn->origin;
 	RT_ASSERT(origin != NULL);
-	if (stranger->queued) {
+	if (conn->queued) {
 		return;
 	}
-	stranger->queued = true;
+	conn->queued = true;
 	if (TAILQ_EMPTY(&origin->queue)) {
-		TAILQ_INSERT_TAIL(&crowd->waiting, origin, in_waiting);
+		TAILQ_INSERT_TAIL(&queue->waiting, origin, in_waiting);
 	}
-	if (stranger->turns < RT_CROWD_TURNS) {
-		TAILQ_INSERT_HEAD(&origin->queue, stranger, in_queue);
+	if (conn->steps < RT_HANDSHAKE_STEPS) {
+		TAILQ_INSERT_HEAD(&origin->queue, conn, in_queue);
 	} else {
-		TAILQ_INSERT_TAIL(&origin->queue, stranger, in_queue);
+		TAILQ_INSERT_TAIL(&origin->queue, conn, in_queue);
 	}
-	if (crowd->idle.loop != NULL) {
-		(void)uv_idle_start(&crowd->idle, crowd_on_idle);
+	if (queue->idle.loop != NULL) {
+		(void)uv_idle_start(&queue->idle, handshake_queue_on_idle);
 	}
 }
 
-static struct rt_origin *crowd_largest(struct rt_crowd *crowd, bool shaking)
+static struct rt_origin *handshake_queue_largest(struct rt_handshake_queue *queue, bool handshaking)
 {
-	struct rt_origin *most = &crowd->origins[0];
-	for (struct rt_origin *at = most + 1; at < crowd->origins + RT_CROWD_ORIGINS; at++) {
-		if (shaking ? at->shaking_count > most->shaking_count : at->count > most->count) {
+	struct rt_origin *most = &queue->origins[0];
+	for (struct rt_origin *at = most + 1; at < queue->origins + RT_HANDSHAKE_ORIGINS; at++) {
+		if (handshaking ? at->handshaking_count > most->handshaking_count
+				: at->count > most->count) {
 			most = at;
 		}
 	}
 	return most;
 }
 
-struct rt_stranger *rt_crowd_shakes(struct rt_crowd *crowd, struct rt_stranger *stranger, bool open)
+struct rt_unauth_conn *rt_handshake_queue_set_open(
+	struct rt_handshake_queue *queue, struct rt_unauth_conn *conn, bool open)
 {
-	struct rt_origin *origin = stranger->origin;
-	if (origin == NULL || stranger->shaking == open) {
+	struct rt_origin *origin = conn->origin;
+	if (origin == NULL || conn->handshaking == open) {
 		return NULL;
 	}
-	stranger->shaking = open;
+	conn->handshaking = open;
 	if (!open) {
-		TAILQ_REMOVE(&origin->shaking, stranger, in_shaking);
-		origin->shaking_count--;
-		crowd->shaking_count--;
+		TAILQ_REMOVE(&origin->handshaking, conn, in_handshaking);
+		origin->handshaking_count--;
+		queue->handshaking_count--;
 		return NULL;
 	}
-	struct rt_stranger *other = crowd->shaking_count >= RT_CROWD_HANDSHAKES
-					    ? TAILQ_FIRST(&crowd_largest(crowd, true)->shaking)
-					    : NULL;
-	TAILQ_INSERT_TAIL(&origin->shaking, stranger, in_shaking);
-	origin->shaking_count++;
-	crowd->shaking_count++;
+	struct rt_unauth_conn *other =
+		queue->handshaking_count >= RT_HANDSHAKES_MAX
+			? TAILQ_FIRST(&handshake_queue_largest(queue, true)->handshaking)
+			: NULL;
+	TAILQ_INSERT_TAIL(&origin->handshaking, conn, in_handshaking);
+	origin->handshaking_count++;
+	queue->handshaking_count++;
 	return other;
 }
 
-struct rt_stranger *rt_crowd_spare(struct rt_crowd *crowd)
+struct rt_unauth_conn *rt_handshake_queue_victim(struct rt_handshake_queue *queue)
 {
-	return TAILQ_FIRST(&crowd_largest(crowd, false)->all);
+	return TAILQ_FIRST(&handshake_queue_largest(queue, false)->all);
 }

@@ -33,7 +33,7 @@ static bool identity_scan(const char *text, uint8_t *out, size_t size)
 	return true;
 }
 
-char *rt_identity_make(void)
+char *rt_identity_generate(void)
 {
 	char *data = NULL;
 	EVP_PKEY *key = RT_MUST(EVP_PKEY_Q_keygen(NULL, NULL, "ED25519"));
@@ -93,10 +93,10 @@ static struct rt_bytes identity_message(const char *purpose, struct rt_bytes wha
 	return rt_bytes_of(message, head + what.size);
 }
 
-void rt_identity_prove(const struct rt_identity *identity, const char *purpose,
-	struct rt_bytes what, char out[RT_PROOF_CHARS + 1])
+void rt_identity_sign(const struct rt_identity *identity, const char *purpose, struct rt_bytes what,
+	char out[RT_SIGNATURE_CHARS + 1])
 {
-	uint8_t signature[RT_PROOF_CHARS / 2] = {0};
+	uint8_t signature[RT_SIGNATURE_CHARS / 2] = {0};
 	size_t size = sizeof(signature);
 	struct rt_bytes message = identity_message(purpose, what);
 	EVP_MD_CTX *context = RT_MUST(EVP_MD_CTX_new());
@@ -108,11 +108,11 @@ void rt_identity_prove(const struct rt_identity *identity, const char *purpose,
 	identity_print(signature, sizeof(signature), out);
 }
 
-bool rt_identity_proven(
+bool rt_identity_verify(
 	const char *public, const char *purpose, struct rt_bytes what, const char *proof)
 {
 	uint8_t raw[RT_IDENTITY_CHARS / 2];
-	uint8_t signature[RT_PROOF_CHARS / 2];
+	uint8_t signature[RT_SIGNATURE_CHARS / 2];
 	if (!identity_scan(public, raw, sizeof(raw)) ||
 		!identity_scan(proof, signature, sizeof(signature))) {
 		return false;

@@ -13,22 +13,22 @@
 
 #include "runtime/base/bytes.h"
 
-#define RT_IDENTITY_CHARS 64u  /* the public half, in small hexadecimal digits */
-#define RT_PROOF_CHARS    128u /* a signature, likewise */
+#define RT_IDENTITY_CHARS  64u  /* the public half, in small hexadecimal digits */
+#define RT_SIGNATURE_CHARS 128u /* a signature, likewise */
 
 struct rt_identity;
 
 /* A new key as PEM: rt_secret_free. */
-char *rt_identity_make(void);
+char *rt_identity_generate(void);
 /* NULL: the text holds no such key. */
 struct rt_identity *rt_identity_new(const char *pem);
 void rt_identity_free(struct rt_identity *identity); /* NULL is a no-op */
 const char *rt_identity_public(const struct rt_identity *identity);
 
-void rt_identity_prove(const struct rt_identity *identity, const char *purpose,
-	struct rt_bytes what, char out[RT_PROOF_CHARS + 1]);
+void rt_identity_sign(const struct rt_identity *identity, const char *purpose, struct rt_bytes what,
+	char out[RT_SIGNATURE_CHARS + 1]);
 /* public and proof may be any texts. */
-bool rt_identity_proven(
+bool rt_identity_verify(
 	const char *public, const char *purpose, struct rt_bytes what, const char *proof);
 
 #endif

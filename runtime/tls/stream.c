@@ -13,12 +13,12 @@
 
 #define RECORD_BYTES     16384u
 /* What is sealed for one system call, and asked for in one. */
-#define TURN_BYTES       (4 * RECORD_BYTES)
+#define BATCH_BYTES      (4 * RECORD_BYTES)
 /* More waits only for one who asks for alerts and reads none. */
-#define UNSENT_BYTES     (2 * TURN_BYTES)
-#define INPUT_BYTES      (TURN_BYTES + 1024)
-/* New keys, tickets and alerts after the handshake: so many, and one more for each TURN_BYTES. */
-#define ASIDES           32u
+#define UNSENT_BYTES     (2 * BATCH_BYTES)
+#define INPUT_BYTES      (BATCH_BYTES + 1024)
+/* New keys, tickets and alerts after the handshake: so many, and one more for each BATCH_BYTES. */
+#define CONTROL_MESSAGES 32u
 #define HELLO_HEAD_BYTES 9 /* of the first record, and of the message in it */
 
 struct rt_tls_stream {
@@ -27,11 +27,11 @@ struct rt_tls_stream {
 	int fd;
 	int send_error, receive_error; /* errno */
 	uint8_t *unsent;
-	size_t unsent_from, unsent_to, unsent_room;
+	size_t unsent_from, unsent_to, unsent_capacity;
 	size_t sealed;    /* of the caller's bytes: in records, and not yet reported as taken */
 	size_t budget;    /* what this call may still take from the socket */
 	uint64_t carried; /* the callers' bytes, both ways */
-	uint64_t asides;
+	uint64_t control_messages;
 	bool gathering; /* more records follow at once */
 	bool drained;   /* the socket had less than was asked for, in this call */
 	bool heard, foreign, hung_up;
@@ -65,22 +65,22 @@ static bool stream_flush(struct rt_tls_stream *stream)
 	}
 	free(stream->unsent);
 	stream->unsent = NULL;
-	stream->unsent_from = stream->unsent_to = stream->unsent_room = 0;
+	stream->unsent_from = stream->unsent_to = stream->unsent_capacity = 0;
 	return true;
 }
 
 static bool stream_keep(struct rt_tls_stream *stream, const uint8_t *data, size_t size)
 {
 	const size_t needed = stream->unsent_to + size;
-	if (stream->unsent == NULL || needed > stream->unsent_room) {
+	if (stream->unsent == NULL || needed > stream->unsent_capacity) {
 		const size_t capacity =
-			needed + (stream->gathering ? TURN_BYTES - RECORD_BYTES + 256 : 0);
+			needed + (stream->gathering ? BATCH_BYTES - RECORD_BYTES + 256 : 0);
 		uint8_t *larger = needed <= UNSENT_BYTES ? realloc(stream->unsent, capacity) : NULL;
 		if (larger == NULL) {
 			return false;
 		}
 		stream->unsent = larger;
-		stream->unsent_room = capacity;
+		stream->unsent_capacity = capacity;
 	}
 	memcpy(stream->unsent + stream->unsent_to, data, size);
 	stream->unsent_to = needed;
@@ -242,8 +242,8 @@ struct rt_tls_stream *rt_tls_connect(struct rt_tls *tls, int fd, const char *hos
 	SSL_set_verify(stream->ssl, SSL_VERIFY_PEER, NULL);
 	SSL_set_connect_state(stream->ssl);
 	if (host != NULL && !stream_expect(stream, stream->trust.host)) {
-		rt_trust_end(
-			&stream->trust, RT_TLS_UNFIT, "no certificate can be for '%.64s'", host);
+		rt_trust_end(&stream->trust, RT_TLS_BAD_CERTIFICATE,
+			"no certificate can be for '%.64s'", host);
 		stream->failed = true;
 	}
 	ERR_clear_error();
@@ -277,15 +277,15 @@ static void stream_cut(struct rt_tls_stream *stream, int error)
 {
 	char buffer[64];
 	if (stream->foreign) {
-		rt_trust_end(&stream->trust, RT_TLS_UNSPOKEN, "the other side does not speak TLS");
+		rt_trust_end(&stream->trust, RT_TLS_NOT_TLS, "the other side does not speak TLS");
 	} else if (!stream->heard && (error == 0 || error == ECONNRESET || error == EPIPE)) {
-		rt_trust_end(&stream->trust, RT_TLS_UNSPOKEN,
+		rt_trust_end(&stream->trust, RT_TLS_NOT_TLS,
 			"the other side hung up without a word: it does not speak TLS, or not yet");
 	} else if (error != 0) {
-		rt_trust_end(&stream->trust, RT_TLS_CUT, "the connection failed: %s",
+		rt_trust_end(&stream->trust, RT_TLS_DISCONNECTED, "the connection failed: %s",
 			strerror_r(error, buffer, sizeof buffer));
 	} else {
-		rt_trust_end(&stream->trust, RT_TLS_CUT, "the other side hung up %s",
+		rt_trust_end(&stream->trust, RT_TLS_DISCONNECTED, "the other side hung up %s",
 			stream->established ? "without closing TLS" : "during the handshake");
 	}
 }
@@ -319,9 +319,10 @@ static void stream_on_message(
 	struct rt_tls_stream *stream = arg;
 	(void)version, (void)data, (void)size;
 	if ((type == SSL3_RT_ALERT || (type == SSL3_RT_HANDSHAKE && !sent)) &&
-		++stream->asides > ASIDES + stream->carried / TURN_BYTES) {
+		++stream->control_messages > CONTROL_MESSAGES + stream->carried / BATCH_BYTES) {
 		rt_trust_end(&stream->trust, RT_TLS_BROKEN,
-			"it sends more than %u messages of TLS itself and hardly any data", ASIDES);
+			"it sends more than %u messages of TLS itself and hardly any data",
+			CONTROL_MESSAGES);
 		SSL_set_shutdown(ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
 	}
 }
@@ -331,7 +332,7 @@ int rt_tls_handshake(struct rt_tls_stream *stream)
 	if (stream->failed || stream->established) {
 		return stream->failed ? -1 : 1;
 	}
-	stream_begin(stream, 2 * TURN_BYTES);
+	stream_begin(stream, 2 * BATCH_BYTES);
 	const int result = SSL_do_handshake(stream->ssl);
 	if (result != 1) {
 		stream_stopped(stream, result);
@@ -357,11 +358,11 @@ int rt_tls_handshake(struct rt_tls_stream *stream)
 
 ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t capacity)
 {
-	const int shaken = rt_tls_handshake(stream);
-	if (shaken == 0) {
+	const int handshake = rt_tls_handshake(stream);
+	if (handshake == 0) {
 		return 0;
 	}
-	if (shaken < 0 || stream->read_ended) {
+	if (handshake < 0 || stream->read_ended) {
 		stream->has_input = false;
 		return -1;
 	}
@@ -398,7 +399,7 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t capacity
 
 static void stream_seal(struct rt_tls_stream *stream, struct rt_bytes bytes)
 {
-	const size_t size = bytes.size < TURN_BYTES ? bytes.size : TURN_BYTES;
+	const size_t size = bytes.size < BATCH_BYTES ? bytes.size : BATCH_BYTES;
 	stream_begin(stream, 0);
 	stream->gathering = size > RECORD_BYTES;
 	if (SSL_write_ex(stream->ssl, bytes.data, size, &stream->sealed) != 1) {
@@ -410,9 +411,9 @@ static void stream_seal(struct rt_tls_stream *stream, struct rt_bytes bytes)
 
 ssize_t rt_tls_write(struct rt_tls_stream *stream, struct rt_bytes bytes)
 {
-	const int shaken = rt_tls_handshake(stream);
-	if (shaken <= 0) {
-		return shaken;
+	const int handshake = rt_tls_handshake(stream);
+	if (handshake <= 0) {
+		return handshake;
 	}
 	size_t taken = 0;
 	while (stream_flush(stream) && !stream->send_error && !stream->failed) {
@@ -448,7 +449,7 @@ bool rt_tls_established(const struct rt_tls_stream *stream)
 	return stream->established;
 }
 
-size_t rt_tls_held(const struct rt_tls_stream *stream)
+size_t rt_tls_buffered(const struct rt_tls_stream *stream)
 {
 	return stream->inside_record ? INPUT_BYTES : 0;
 }
@@ -458,7 +459,7 @@ enum rt_tls_end rt_tls_end(const struct rt_tls_stream *stream)
 	return stream->trust.end;
 }
 
-const char *rt_tls_why(const struct rt_tls_stream *stream)
+const char *rt_tls_end_reason(const struct rt_tls_stream *stream)
 {
 	if (stream->trust.why != NULL) {
 		return stream->trust.why;
@@ -471,7 +472,7 @@ char *rt_tls_peer(const struct rt_tls_stream *stream)
 	return rt_certificate_pem(stream->trust.peer);
 }
 
-char *rt_tls_peer_authority(const struct rt_tls_stream *stream)
+char *rt_tls_peer_ca(const struct rt_tls_stream *stream)
 {
 	return rt_certificate_pem(stream->trust.authority);
 }

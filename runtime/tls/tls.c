@@ -23,8 +23,8 @@ struct rt_tls {
 	SSL_CTX *context;
 	char fingerprint[RT_TLS_FINGERPRINT];
 	bool has_store;
-	struct rt_tls_facts first_expiring; /* authority; all zero: none */
-	X509_STORE *system;                 /* read when it is first needed */
+	struct rt_certificate_info first_expiring; /* authority; all zero: none */
+	X509_STORE *system;                        /* read when it is first needed */
 };
 
 /* What the texts of the settings hold. */
@@ -154,12 +154,12 @@ static rt_err tls_parse(
 	return RT_OK;
 }
 
-static rt_err tls_unfit(X509 *certificate, const char *why, struct rt_errinfo *info)
+static rt_err tls_bad_certificate(X509 *certificate, const char *why, struct rt_errinfo *info)
 {
-	struct rt_tls_facts facts;
-	rt_certificate_facts(certificate, &facts);
+	struct rt_certificate_info described;
+	rt_certificate_describe(certificate, &described);
 	return rt_errinfo_set(info, RT_E_INVAL, "the certificate of '%s' %s",
-		facts.subject[0] != '\0' ? facts.subject : facts.names, why);
+		described.subject[0] != '\0' ? described.subject : described.names, why);
 }
 
 static rt_err tls_refused(X509 *certificate, struct rt_errinfo *info)
@@ -179,7 +179,7 @@ static rt_err tls_refused(X509 *certificate, struct rt_errinfo *info)
 		(void)snprintf(
 			why, sizeof why, "cannot be used: %s", text ? text : "out of memory");
 	}
-	return tls_unfit(certificate, why, info);
+	return tls_bad_certificate(certificate, why, info);
 }
 
 /* Of several for one key, as after a renewal that was appended, the one that lasts longest. */
@@ -209,7 +209,7 @@ static X509 *tls_issuer(X509 *certificate, STACK_OF(X509) * among)
 }
 
 /* In the order that TLS 1.2 demands, each after the one that it signed. */
-static rt_err tls_show_issuers(
+static rt_err tls_present_issuers(
 	SSL_CTX *context, X509 *own, const struct parts *parts, struct rt_errinfo *info)
 {
 	enum {
@@ -236,24 +236,26 @@ static rt_err tls_show_issuers(
 	return RT_OK;
 }
 
-static rt_err tls_show(SSL_CTX *context, const struct parts *parts, struct rt_errinfo *info)
+static rt_err tls_present(SSL_CTX *context, const struct parts *parts, struct rt_errinfo *info)
 {
 	X509 *own = tls_own(parts);
 	char why[96];
 	if (own == NULL) {
-		return tls_unfit(sk_X509_value(parts->chain, 0), "was made for another key", info);
+		return tls_bad_certificate(
+			sk_X509_value(parts->chain, 0), "was made for another key", info);
 	}
 	if (!rt_certificate_is_current(own, why, sizeof why)) {
-		return tls_unfit(own, why, info);
+		return tls_bad_certificate(own, why, info);
 	}
 	if (EVP_PKEY_is_a(parts->key, "DSA")) {
-		return tls_unfit(own, "has a key of DSA; RSA, a curve or Ed25519 is needed", info);
+		return tls_bad_certificate(
+			own, "has a key of DSA; RSA, a curve or Ed25519 is needed", info);
 	}
 	if (SSL_CTX_use_certificate(context, own) != 1 ||
 		SSL_CTX_use_PrivateKey(context, parts->key) != 1) {
 		return tls_refused(own, info);
 	}
-	return tls_show_issuers(context, own, parts, info);
+	return tls_present_issuers(context, own, parts, info);
 }
 
 static rt_err tls_fill(SSL_CTX *context, const struct parts *parts, struct rt_errinfo *info)
@@ -267,7 +269,7 @@ static rt_err tls_fill(SSL_CTX *context, const struct parts *parts, struct rt_er
 			return tls_refused(authority, info);
 		}
 	}
-	return parts->chain != NULL ? tls_show(context, parts, info) : RT_OK;
+	return parts->chain != NULL ? tls_present(context, parts, info) : RT_OK;
 }
 
 static X509 *tls_expires_first(X509 *one, X509 *other)
@@ -281,13 +283,14 @@ static X509 *tls_expires_first(X509 *one, X509 *other)
 
 /* The other side checks against its own copy of an authority, which may end before the copy that is
  * sent along. Other nodes are taken to have the same `trust` as this one. */
-static struct rt_tls_facts tls_find_first_expiring(SSL_CTX *context, const struct parts *parts)
+static struct rt_certificate_info tls_find_first_expiring(
+	SSL_CTX *context, const struct parts *parts)
 {
-	struct rt_tls_facts facts = {0};
+	struct rt_certificate_info described = {0};
 	STACK_OF(X509) *above = NULL;
 	X509 *own = SSL_CTX_get0_certificate(context);
 	if (own == NULL || SSL_CTX_get0_chain_certs(context, &above) != 1) {
-		return facts;
+		return described;
 	}
 	X509 *first = rt_certificate_latest_issuer(own, parts->trust);
 	for (int i = 0; i < sk_X509_num(above); i++) {
@@ -296,9 +299,9 @@ static struct rt_tls_facts tls_find_first_expiring(SSL_CTX *context, const struc
 		first = tls_expires_first(first, rt_certificate_latest_issuer(sent, parts->trust));
 	}
 	if (first != NULL && X509_cmp(first, own) != 0) {
-		rt_certificate_facts(first, &facts);
+		rt_certificate_describe(first, &described);
 	}
-	return facts;
+	return described;
 }
 
 rt_err rt_tls_set(
@@ -312,7 +315,8 @@ rt_err rt_tls_set(
 		err = tls_fill(context, &parts, info);
 	}
 	if (err == RT_OK) {
-		const struct rt_tls_facts first_expiring = tls_find_first_expiring(context, &parts);
+		const struct rt_certificate_info first_expiring =
+			tls_find_first_expiring(context, &parts);
 		pthread_mutex_lock(&tls->lock);
 		tls->first_expiring = first_expiring;
 		SSL_CTX *before = tls->context;
@@ -338,7 +342,7 @@ bool rt_tls_is_set(struct rt_tls *tls)
 	return set;
 }
 
-bool rt_tls_first_expiring_authority(struct rt_tls *tls, struct rt_tls_facts *out)
+bool rt_tls_first_expiring_ca(struct rt_tls *tls, struct rt_certificate_info *out)
 {
 	pthread_mutex_lock(&tls->lock);
 	*out = tls->first_expiring;
@@ -365,7 +369,7 @@ char *rt_tls_own(struct rt_tls *tls)
 	return tls_shown(tls, false);
 }
 
-char *rt_tls_own_authority(struct rt_tls *tls)
+char *rt_tls_own_ca(struct rt_tls *tls)
 {
 	return tls_shown(tls, true);
 }

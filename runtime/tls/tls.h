@@ -51,7 +51,7 @@ RT_NODISCARD rt_err rt_tls_set(
 bool rt_tls_is_set(struct rt_tls *tls);
 /* As PEM, from malloc; NULL: none. The certificate that it shows now, and the top of its chain. */
 char *rt_tls_own(struct rt_tls *tls);
-char *rt_tls_own_authority(struct rt_tls *tls);
+char *rt_tls_own_ca(struct rt_tls *tls);
 
 /* The socket stays the caller's. NULL: no memory, or not set. mutual: the client has to show a
  * certificate that is trusted. */
@@ -74,26 +74,26 @@ bool rt_tls_wants_write(const struct rt_tls_stream *stream);
 bool rt_tls_has_input(const struct rt_tls_stream *stream);
 bool rt_tls_established(const struct rt_tls_stream *stream);
 /* It has a buffer of so many bytes for a record of which the rest has not come; else 0. */
-size_t rt_tls_held(const struct rt_tls_stream *stream);
+size_t rt_tls_buffered(const struct rt_tls_stream *stream);
 
 enum rt_tls_end {
 	RT_TLS_OPEN,
-	RT_TLS_CLOSED,   /* with close_notify; writes go on */
-	RT_TLS_CUT,      /* the socket ended or failed; where it only ended, writes go on */
-	RT_TLS_UNSPOKEN, /* the other side sent what is not TLS, or hung up before its first byte */
-	RT_TLS_UNTRUSTED, /* no authority that is trusted here signed its certificate */
-	RT_TLS_UNFIT,     /* its certificate is missing, expired, too large or for another host */
-	RT_TLS_REFUSED,   /* the other side does not take ours */
-	RT_TLS_BROKEN,    /* anything else */
+	RT_TLS_CLOSED,       /* with close_notify; writes go on */
+	RT_TLS_DISCONNECTED, /* the socket ended or failed; where it only ended, writes go on */
+	RT_TLS_NOT_TLS, /* the other side sent what is not TLS, or hung up before its first byte */
+	RT_TLS_UNTRUSTED,       /* no authority that is trusted here signed its certificate */
+	RT_TLS_BAD_CERTIFICATE, /* its certificate is missing, expired, too large or for another host */
+	RT_TLS_REFUSED,         /* the other side does not take ours */
+	RT_TLS_BROKEN,          /* anything else */
 };
 enum rt_tls_end rt_tls_end(const struct rt_tls_stream *stream);
 /* After the end: why, in words. Lives as long as the stream. */
-const char *rt_tls_why(const struct rt_tls_stream *stream);
+const char *rt_tls_end_reason(const struct rt_tls_stream *stream);
 /* As PEM, from malloc; NULL: it showed none. The other side's own certificate, and the authority at
  * the top of its chain. Also after a handshake that failed, and then nothing of it is proven: that
  * is how a person is asked whether to trust it. */
 char *rt_tls_peer(const struct rt_tls_stream *stream);
-char *rt_tls_peer_authority(const struct rt_tls_stream *stream);
+char *rt_tls_peer_ca(const struct rt_tls_stream *stream);
 /* Of an established stream: bytes that both ends have and no other connection has (RFC 9266). */
 RT_NODISCARD bool rt_tls_binding(struct rt_tls_stream *stream, uint8_t out[RT_TLS_BINDING_BYTES]);
 
@@ -104,7 +104,7 @@ RT_NODISCARD rt_err rt_tls_fingerprint_parse(
 	const char *typed, char out[RT_TLS_FINGERPRINT], struct rt_errinfo *info);
 
 /* Texts are printable ASCII, and end in "..." where they are cut. */
-struct rt_tls_facts {
+struct rt_certificate_info {
 	char fingerprint[RT_TLS_FINGERPRINT];
 	char subject[128], issuer[128]; /* common names */
 	char names[256];                /* hosts and addresses that it is for, with ", " between */
@@ -113,10 +113,10 @@ struct rt_tls_facts {
 };
 /* Finds the authority that expires first among those that the own certificate rests on: the ones that
  * are sent along, and the ones in `trust` that signed any of these. False: there is none. */
-bool rt_tls_first_expiring_authority(struct rt_tls *tls, struct rt_tls_facts *out);
+bool rt_tls_first_expiring_ca(struct rt_tls *tls, struct rt_certificate_info *out);
 /* Of the first certificate in a text. */
 RT_NODISCARD rt_err rt_tls_describe(
-	struct rt_bytes pem, struct rt_tls_facts *out, struct rt_errinfo *info);
+	struct rt_bytes pem, struct rt_certificate_info *out, struct rt_errinfo *info);
 /* All certificates in a text as clean PEM, from malloc, for libraries that forgive less. */
 RT_NODISCARD rt_err rt_tls_clean(struct rt_bytes pem, char **out, struct rt_errinfo *info);
 

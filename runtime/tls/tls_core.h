@@ -18,7 +18,7 @@ RT_NODISCARD rt_err rt_pem_key(struct rt_bytes file, EVP_PKEY **out, struct rt_e
 
 /* ---- certificate.c ---- */
 void rt_certificate_fingerprint(const X509 *certificate, char out[RT_TLS_FINGERPRINT]);
-void rt_certificate_facts(X509 *certificate, struct rt_tls_facts *out);
+void rt_certificate_describe(X509 *certificate, struct rt_certificate_info *out);
 /* From malloc; NULL for NULL. */
 char *rt_certificate_pem(X509 *certificate);
 /* NULL: none of them is named as its issuer, or it is its own. */

@@ -7,10 +7,11 @@
 
 void rt_trust_end(struct rt_trust *trust, enum rt_tls_end end, const char *format, ...)
 {
-	if (trust->end != RT_TLS_OPEN && (trust->end != RT_TLS_CUT || end == RT_TLS_CUT)) {
+	if (trust->end != RT_TLS_OPEN &&
+		(trust->end != RT_TLS_DISCONNECTED || end == RT_TLS_DISCONNECTED)) {
 		return;
 	}
-	/* One size, and written in place, so that what rt_tls_why gave stays readable. */
+	/* One size, and written in place, so that what rt_tls_end_reason gave stays readable. */
 	if (trust->why == NULL) {
 		trust->why = malloc(RT_ERRINFO_TEXT);
 	}
@@ -62,21 +63,21 @@ static X509 *trust_pinned(const struct rt_trust *trust, STACK_OF(X509) * shown)
 	return NULL;
 }
 
-static void trust_stranger(struct rt_trust *trust, X509 *top)
+static void trust_refuse_unknown_ca(struct rt_trust *trust, X509 *top)
 {
-	struct rt_tls_facts facts;
-	rt_certificate_facts(top, &facts);
+	struct rt_certificate_info described;
+	rt_certificate_describe(top, &described);
 	const bool pinned = trust->fingerprint[0] != '\0';
 	if (X509_check_issued(top, top) == X509_V_OK) {
 		rt_trust_end(trust, RT_TLS_UNTRUSTED,
 			"its certificate is from the authority '%s' (%s), which is not trusted "
 			"here%s%s",
-			facts.subject, facts.fingerprint, pinned ? ": trusted is " : "",
+			described.subject, described.fingerprint, pinned ? ": trusted is " : "",
 			trust->fingerprint);
 		return;
 	}
 	rt_trust_end(trust, RT_TLS_UNTRUSTED,
-		"its certificate is from the authority '%s', which %s%s", facts.issuer,
+		"its certificate is from the authority '%s', which %s%s", described.issuer,
 		pinned ? "it does not send along, so that cannot be compared with "
 		       : "is not trusted here",
 		trust->fingerprint);
@@ -89,22 +90,23 @@ static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *to
 	const char *whose = X509_STORE_CTX_get_error_depth(check) == 0
 				    ? "its certificate"
 				    : "the authority of its certificate";
-	struct rt_tls_facts facts;
+	struct rt_certificate_info described;
 	char when[96] = "is not valid now";
 	switch (error) {
 	case X509_V_ERR_HOSTNAME_MISMATCH:
 	case X509_V_ERR_IP_ADDRESS_MISMATCH:
-		rt_certificate_facts(X509_STORE_CTX_get0_cert(check), &facts);
-		rt_trust_end(trust, RT_TLS_UNFIT, "its certificate is for %s, not %s",
-			facts.names[0] != '\0' ? facts.names : facts.subject, trust->host);
+		rt_certificate_describe(X509_STORE_CTX_get0_cert(check), &described);
+		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE, "its certificate is for %s, not %s",
+			described.names[0] != '\0' ? described.names : described.subject,
+			trust->host);
 		break;
 	case X509_V_ERR_CERT_HAS_EXPIRED:
 	case X509_V_ERR_CERT_NOT_YET_VALID:
 		(void)rt_certificate_is_current(faulty, when, sizeof when);
-		rt_trust_end(trust, RT_TLS_UNFIT, "%s %s", whose, when);
+		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE, "%s %s", whose, when);
 		break;
 	case X509_V_ERR_INVALID_PURPOSE:
-		rt_trust_end(trust, RT_TLS_UNFIT,
+		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE,
 			"%s is not for this use: servers need the extended key usage serverAuth, "
 			"and nodes clientAuth too",
 			whose);
@@ -114,10 +116,10 @@ static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *to
 	case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
 	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
 	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-		trust_stranger(trust, top);
+		trust_refuse_unknown_ca(trust, top);
 		break;
 	default:
-		rt_trust_end(trust, RT_TLS_UNFIT, "%s cannot be taken: %s", whose,
+		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE, "%s cannot be taken: %s", whose,
 			X509_verify_cert_error_string(error));
 	}
 }
@@ -173,10 +175,11 @@ static const struct {
 	{SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE, RT_TLS_BROKEN,
 		"the other side broke off the handshake: it has no cipher in common with this one, "
 		"or wants a certificate of it"},
-	{SSL_R_EXCESSIVE_MESSAGE_SIZE, RT_TLS_UNFIT,
+	{SSL_R_EXCESSIVE_MESSAGE_SIZE, RT_TLS_BAD_CERTIFICATE,
 		"it announces certificates of more than the limit of " TEXT(
 			RT_TLS_CHAIN_BYTES) " bytes"},
-	{SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, RT_TLS_UNFIT, "it shows no certificate"},
+	{SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, RT_TLS_BAD_CERTIFICATE,
+		"it shows no certificate"},
 	{SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED, RT_TLS_REFUSED,
 		"the other side wants a certificate, and there is none here"},
 	{SSL_R_TLSV1_ALERT_UNKNOWN_CA, RT_TLS_REFUSED,

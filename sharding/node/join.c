@@ -120,7 +120,7 @@ static void join_pack(struct sh_joining *joining, const struct sh_joiner *who)
 {
 	Troupe__Cluster__Join join = TROUPE__CLUSTER__JOIN__INIT;
 	Troupe__Cluster__Enter enter = TROUPE__CLUSTER__ENTER__INIT;
-	char proof[RT_PROOF_CHARS + 1];
+	char proof[RT_SIGNATURE_CHARS + 1];
 	const struct rt_identity *identity = who->keys.identity;
 	Troupe__Cluster__Build build = sh_version_build();
 	enter.build = join.build = &build;
@@ -128,7 +128,7 @@ static void join_pack(struct sh_joining *joining, const struct sh_joiner *who)
 	enter.name = join.name = (char *)(uintptr_t)who->name;
 	if (identity != NULL) {
 		enter.identity = join.identity = (char *)(uintptr_t)rt_identity_public(identity);
-		rt_identity_prove(identity, SH_ENTER_PURPOSE, rt_bytes_str(who->key), proof);
+		rt_identity_sign(identity, SH_ENTER_PURPOSE, rt_bytes_str(who->key), proof);
 		enter.proof = proof;
 		enter.wants_authority = who->keys.shares;
 	}

@@ -184,7 +184,7 @@ static const char *entry_check(struct entry *entry, uint32_t *code)
 	const Troupe__Cluster__Enter *said = entry->said;
 	*code = TROUPE__CODE__CODE_BAD_REQUEST;
 	if (said == NULL || strlen(said->key) != SH_ID_CHARS ||
-		!rt_identity_proven(
+		!rt_identity_verify(
 			said->identity, SH_ENTER_PURPOSE, rt_bytes_str(said->key), said->proof)) {
 		return "field payload: needs an Enter whose identity has signed its key";
 	}

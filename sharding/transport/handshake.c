@@ -197,7 +197,7 @@ static bool proof_of(const struct parts *parts, struct sh_handshake *out)
 	if (identity.size == 0 && proof.size == 0) {
 		return true;
 	}
-	return identity.size == RT_IDENTITY_CHARS && proof.size == RT_PROOF_CHARS &&
+	return identity.size == RT_IDENTITY_CHARS && proof.size == RT_SIGNATURE_CHARS &&
 	       handshake_text_of(identity, out->who.identity, sizeof(out->who.identity)) &&
 	       handshake_text_of(proof, out->proof, sizeof(out->proof));
 }

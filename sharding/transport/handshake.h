@@ -40,11 +40,12 @@ struct sh_handshake {
 	enum sh_greeting kind;
 	uint32_t version_min; /* welcome: both are the one that is spoken from now on */
 	uint32_t version_max;
-	enum sh_lane lane;              /* hello */
-	uint64_t target;                /* hello: the node it wants to talk to */
-	struct sh_identity who;         /* not in a refusal */
-	char text[SH_REFUSAL_MAX + 1];  /* refusal */
-	char proof[RT_PROOF_CHARS + 1]; /* of who.identity, also in a refusal; both or neither */
+	enum sh_lane lane;             /* hello */
+	uint64_t target;               /* hello: the node it wants to talk to */
+	struct sh_identity who;        /* not in a refusal */
+	char text[SH_REFUSAL_MAX + 1]; /* refusal */
+	char proof[RT_SIGNATURE_CHARS +
+		   1]; /* of who.identity, also in a refusal; both or neither */
 	char rpc[SH_URL_MAX + 1], peer[SH_URL_MAX + 1];
 };
 

@@ -12,7 +12,7 @@ static ssize_t bytes_unseal(
 	for (size_t i = 0; i < count; i++) {
 		ssize_t got = rt_tls_read(watch->tls, parts[i].iov_base, parts[i].iov_len);
 		if (got < 0 && sum == 0) {
-			*why = rt_tls_why(watch->tls);
+			*why = rt_tls_end_reason(watch->tls);
 			return -1;
 		}
 		sum += got > 0 ? got : 0;
@@ -58,7 +58,7 @@ int sh_watch_secure(struct sh_transport *transport, struct sh_watch *watch, cons
 {
 	int done = rt_tls_handshake(watch->tls);
 	if (done < 0) {
-		*why = rt_tls_why(watch->tls);
+		*why = rt_tls_end_reason(watch->tls);
 	} else {
 		(void)sh_watch_want(
 			transport, watch, rt_tls_wants_write(watch->tls) ? EPOLLOUT : EPOLLIN);

@@ -26,7 +26,7 @@ bool sh_gate_say(
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 	if (watch->tls != NULL && rt_tls_binding(watch->tls, binding)) {
 		memcpy(words->who.identity, rt_identity_public(identity), RT_IDENTITY_CHARS + 1);
-		rt_identity_prove(identity, purposes[words->kind],
+		rt_identity_sign(identity, purposes[words->kind],
 			rt_bytes_of(binding, sizeof(binding)), words->proof);
 	}
 	const struct iovec whole = {buffer, sh_handshake_encode(words, buffer)};
@@ -37,7 +37,7 @@ static bool gate_is_proven(struct sh_watch *watch, const struct sh_handshake *wo
 {
 	uint8_t binding[RT_TLS_BINDING_BYTES];
 	return watch->tls != NULL && rt_tls_binding(watch->tls, binding) &&
-	       rt_identity_proven(words->who.identity, purposes[words->kind],
+	       rt_identity_verify(words->who.identity, purposes[words->kind],
 		       rt_bytes_of(binding, sizeof(binding)), words->proof);
 }
 

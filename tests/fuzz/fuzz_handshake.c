@@ -8,14 +8,14 @@
 #include "runtime/base/assert.h"
 #include "sharding/transport/handshake.h"
 
-#define PROOF_BYTES (RT_IDENTITY_CHARS + RT_PROOF_CHARS + 8u)
+#define PROOF_BYTES (RT_IDENTITY_CHARS + RT_SIGNATURE_CHARS + 8u)
 
 static uint8_t *prove(uint8_t *at, uint8_t digit)
 {
-	uint8_t text[RT_PROOF_CHARS];
+	uint8_t text[RT_SIGNATURE_CHARS];
 	memset(text, digit, sizeof(text));
 	at = pr_bytes_put(at, 13, rt_bytes_of(text, RT_IDENTITY_CHARS));
-	return pr_bytes_put(at, 14, rt_bytes_of(text, RT_PROOF_CHARS));
+	return pr_bytes_put(at, 14, rt_bytes_of(text, RT_SIGNATURE_CHARS));
 }
 
 static void check_same(const struct sh_handshake *a, const struct sh_handshake *b)

@@ -112,7 +112,7 @@ static void fuzz_ours_reads(size_t room)
 		}
 	} while (size >= 0 && rt_tls_has_input(run.ours));
 	RT_ASSERT(!run.ended || rt_tls_end(run.ours) != RT_TLS_OPEN);
-	fuzz_check_words(rt_tls_why(run.ours));
+	fuzz_check_words(rt_tls_end_reason(run.ours));
 }
 
 /* Takes what ours has sent, and puts what it says to that on the wire. */
@@ -270,7 +270,7 @@ static void fuzz_stream(uint32_t choice, struct rt_bytes script)
 	RT_ASSERT(run.meddled || !run.may_trust ||
 		  (rt_tls_established(run.ours) && !run.ended && run.heard == run.said));
 	free(rt_tls_peer(run.ours));
-	free(rt_tls_peer_authority(run.ours));
+	free(rt_tls_peer_ca(run.ours));
 	rt_tls_close(run.ours);
 	SSL_free(run.other);
 	close(run.fds[0]);
@@ -289,7 +289,7 @@ static void fuzz_files(bool own, struct rt_bytes script)
 	}
 	const struct rt_bytes file = own ? script : rt_bytes_of(good, size);
 	struct rt_errinfo info;
-	struct rt_tls_facts facts;
+	struct rt_certificate_info facts;
 	char *clean = NULL, *typed = strndup((const char *)file.data, file.size);
 	if (rt_tls_fingerprint_parse(typed, facts.fingerprint, &info) != RT_OK) {
 		fuzz_check_words(info.text);

@@ -29,8 +29,8 @@ struct trust_visit {
 	const char *trusted; /* the URL at which that happened; NULL: none */
 	const char *url;     /* of the failure that says most; NULL: none */
 	char why[RT_ERRINFO_TEXT];
-	bool hopeless, unknown;     /* unknown: nobody who is trusted has signed */
-	struct rt_tls_facts signer; /* then: who has, if that was sent along */
+	bool hopeless, unknown;            /* unknown: nobody who is trusted has signed */
+	struct rt_certificate_info signer; /* then: who has, if that was sent along */
 };
 
 /* What is wrong with a URL, the client says. */
@@ -55,7 +55,7 @@ static void trust_note_failure(struct trust_visit *visit, const struct trust_nod
 	visit->hopeless = link->hopeless;
 	snprintf(visit->why, sizeof(visit->why), "%s", link->broken);
 	visit->unknown = link->stream != NULL && rt_tls_end(link->stream) == RT_TLS_UNTRUSTED;
-	char *pem = visit->unknown ? rt_tls_peer_authority(link->stream) : NULL;
+	char *pem = visit->unknown ? rt_tls_peer_ca(link->stream) : NULL;
 	if (pem == NULL || rt_tls_describe(rt_bytes_str(pem), &visit->signer, NULL) != RT_OK) {
 		visit->signer.fingerprint[0] = '\0';
 	}

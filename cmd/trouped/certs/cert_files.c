@@ -53,7 +53,7 @@ static bool cert_files_self_test(struct rt_tls *tls, char *why, size_t capacity)
 	for (uint32_t step = 0; step < TRY_STEPS && done >= 0; step++) {
 		done = rt_tls_handshake(sides[step % 2]);
 		if (done < 0) {
-			snprintf(why, capacity, "%s", rt_tls_why(sides[step % 2]));
+			snprintf(why, capacity, "%s", rt_tls_end_reason(sides[step % 2]));
 		}
 	}
 	for (size_t i = 0; i < 2; i++) {
@@ -68,7 +68,7 @@ static rt_err cert_files_install(struct td_certs *certs, struct rt_tls *trial,
 {
 	char why[256];
 	RT_TRY(rt_tls_set(trial, settings, info));
-	const struct rt_tls_facts own = td_certs_facts(trial);
+	const struct rt_certificate_info own = td_certs_facts(trial);
 	uint64_t now_ms = rt_clock_wall_ms();
 	bool fit = cert_files_self_test(trial, why, sizeof(why));
 	if (now_ms < td_certs_expires_ms(certs) && certs->fit && !fit) {
@@ -106,7 +106,7 @@ rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info)
 	char *top = NULL;
 	/* Without --tls-ca other nodes have to be of the same authority as this one. */
 	if (settings.trust.size == 0 && rt_tls_set(trial, &settings, NULL) == RT_OK) {
-		top = RT_MUST(rt_tls_own_authority(trial));
+		top = RT_MUST(rt_tls_own_ca(trial));
 		settings.trust = rt_bytes_str(top);
 	}
 	rt_err err = cert_files_install(certs, trial, &settings, info);

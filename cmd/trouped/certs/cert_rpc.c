@@ -44,11 +44,11 @@ static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
 	uv_mutex_unlock(&certs->lock);
 }
 
-static bool cert_rpc_names(const json_t *list, struct rt_names *out)
+static bool cert_rpc_names(const json_t *list, struct rt_hostnames *out)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const char *name = json_string_value(json_array_get(list, i));
-		if (name == NULL || !rt_names_add(out, rt_bytes_str(name))) {
+		if (name == NULL || !rt_hostnames_add(out, rt_bytes_str(name))) {
 			return false;
 		}
 	}
@@ -59,11 +59,11 @@ static bool cert_rpc_names(const json_t *list, struct rt_names *out)
 static void cert_rpc_sign(const struct td_certs *certs, const char *authority, struct ac_call *call)
 {
 	struct rt_errinfo info = {0};
-	struct rt_names names = {0};
+	struct rt_hostnames names = {0};
 	char *chain = NULL;
 	json_t *reported = json_loadb((const char *)call->in.payload.data, call->in.payload.size,
 		JSON_REJECT_DUPLICATES, NULL);
-	const struct rt_certificate_order order = {
+	const struct rt_certificate_request order = {
 		.public_key = json_string_value(json_object_get(reported, "key")),
 		.names = &names,
 		.now_ms = rt_clock_wall_ms(),
@@ -72,8 +72,8 @@ static void cert_rpc_sign(const struct td_certs *certs, const char *authority, s
 		!cert_rpc_names(json_object_get(reported, "names"), &names)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field payload: needs \"key\", and \"names\" with 1 to %u hosts",
-			RT_NAMES_MAX);
-	} else if (rt_authority_sign(authority, &order, &chain, &info) != RT_OK) {
+			RT_HOSTNAMES_MAX);
+	} else if (rt_ca_sign(authority, &order, &chain, &info) != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	} else {
 		struct pr_text text = {0};

@@ -118,7 +118,7 @@ static rt_err certs_open_identity(struct td_certs *certs, struct rt_errinfo *inf
 	}
 	rt_err err = RT_OK;
 	if (pem == NULL) {
-		pem = rt_identity_make();
+		pem = rt_identity_generate();
 		err = td_certs_save(certs, IDENTITY, pem, info);
 	}
 	certs->identity = rt_identity_new(pem);
@@ -133,17 +133,17 @@ static rt_err certs_open_identity(struct td_certs *certs, struct rt_errinfo *inf
 /* ---- what is shown ---- */
 
 /* Frees the text. */
-static struct rt_tls_facts certs_facts_of(char *pem)
+static struct rt_certificate_info certs_facts_of(char *pem)
 {
-	struct rt_tls_facts facts = {0};
+	struct rt_certificate_info facts = {0};
 	if (pem != NULL && rt_tls_describe(rt_bytes_str(pem), &facts, NULL) != RT_OK) {
-		facts = (struct rt_tls_facts){0};
+		facts = (struct rt_certificate_info){0};
 	}
 	free(pem);
 	return facts;
 }
 
-struct rt_tls_facts td_certs_facts(struct rt_tls *tls)
+struct rt_certificate_info td_certs_facts(struct rt_tls *tls)
 {
 	return certs_facts_of(rt_tls_own(tls));
 }
@@ -161,9 +161,9 @@ static void certs_format_time(uint64_t ms, char out[32])
  * warned of in the last quarter of its life only. */
 static void certs_note_issuer(struct rt_tls *tls, struct td_active_cert *active)
 {
-	struct rt_tls_facts issuer;
+	struct rt_certificate_info issuer;
 	active->issuer.until_ms = active->issuer.warn_ms = UINT64_MAX;
-	if (!rt_tls_first_expiring_authority(tls, &issuer)) {
+	if (!rt_tls_first_expiring_ca(tls, &issuer)) {
 		return;
 	}
 	uint64_t quarter_ms =
@@ -182,11 +182,11 @@ rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *se
 {
 	char until[32];
 	RT_TRY(rt_tls_set(certs->tls, settings, info));
-	const struct rt_tls_facts own = td_certs_facts(certs->tls);
-	struct td_active_cert active = {.ca = RT_MUST(rt_tls_own_authority(certs->tls)),
+	const struct rt_certificate_info own = td_certs_facts(certs->tls);
+	struct td_active_cert active = {.ca = RT_MUST(rt_tls_own_ca(certs->tls)),
 		.until_ms = own.until_ms,
 		.warn_ms = own.until_ms > warn_before_ms ? own.until_ms - warn_before_ms : 0};
-	const struct rt_tls_facts top = certs_facts_of(RT_MUST(strdup(active.ca)));
+	const struct rt_certificate_info top = certs_facts_of(RT_MUST(strdup(active.ca)));
 	memcpy(active.fingerprint, top.fingerprint, sizeof(active.fingerprint));
 	certs_note_issuer(certs->tls, &active);
 	uv_mutex_lock(&certs->lock);

@@ -54,7 +54,7 @@ struct td_certs {
 	struct rt_bytes seen[TD_CERTS_FILES]; /* the operator's files at the last look; owned */
 	bool taken;                           /* these are shown */
 	bool fit;                             /* what is shown is good between nodes */
-	struct rt_names names;
+	struct rt_hostnames names;
 	uint64_t renew_ms, warned_ms;
 	char reported[RT_ERRINFO_TEXT]; /* the last trouble in the log */
 
@@ -78,7 +78,7 @@ RT_NODISCARD rt_err td_certs_load(
 RT_NODISCARD rt_err td_certs_save(
 	const struct td_certs *certs, const char *name, const char *text, struct rt_errinfo *info);
 /* Of its own certificate; all zero: it has none. */
-struct rt_tls_facts td_certs_facts(struct rt_tls *tls);
+struct rt_certificate_info td_certs_facts(struct rt_tls *tls);
 /* From now on this is shown, and it is warned of so long before its end. */
 RT_NODISCARD rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info);

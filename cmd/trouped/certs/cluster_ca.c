@@ -31,18 +31,18 @@ static rt_err cluster_ca_install(struct td_certs *certs, const char *text, const
 /* Shown first: a full disk is not to end the node's certificate. */
 static rt_err cluster_ca_sign(struct td_certs *certs, const char *ca, struct rt_errinfo *info)
 {
-	char *key = rt_key_make();
+	char *key = rt_key_generate();
 	char *public_key = rt_key_public(key);
 	char *chain = NULL;
 	char *text = NULL;
-	const struct rt_certificate_order order = {.public_key = public_key,
+	const struct rt_certificate_request order = {.public_key = public_key,
 		.names = &certs->names,
 		.now_ms = rt_clock_wall_ms(),
 		.lifetime_ms = cluster_ca_lifetime_ms(certs),
 		.dials = true};
-	rt_err err = rt_authority_sign(certs->authority, &order, &chain, info);
+	rt_err err = rt_ca_sign(certs->authority, &order, &chain, info);
 	if (err == RT_OK) {
-		text = rt_secret_joined(key, chain);
+		text = rt_secret_concat(key, chain);
 		err = cluster_ca_install(certs, text, ca, order.lifetime_ms, info);
 	}
 	if (err == RT_OK && (td_certs_save(certs, TD_CERTS_CA, ca, info) != RT_OK ||
@@ -81,7 +81,7 @@ static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinf
 	RT_TRY(td_certs_load(certs, TD_CERTS_AUTHORITY, &text, info));
 	bool same =
 		text == NULL || (certs->authority != NULL && strcmp(text, certs->authority) == 0);
-	rt_err err = same ? RT_OK : rt_authority_check(text, info);
+	rt_err err = same ? RT_OK : rt_ca_check(text, info);
 	if (!same && err == RT_OK) {
 		uv_mutex_lock(&certs->lock);
 		char *old = certs->authority;
@@ -105,9 +105,8 @@ static void cluster_ca_resume(struct td_certs *certs)
 	if (td_certs_load(certs, TD_CERTS_NODE, &text, NULL) == RT_OK &&
 		td_certs_load(certs, TD_CERTS_CA, &ca, NULL) == RT_OK && text != NULL &&
 		ca != NULL &&
-		(authority == NULL ||
-			(ca[0] != '\0' && strstr(authority, ca) != NULL &&
-				rt_authority_signed(authority, text, &certs->names)))) {
+		(authority == NULL || (ca[0] != '\0' && strstr(authority, ca) != NULL &&
+					      rt_ca_has_signed(authority, text, &certs->names)))) {
 		(void)cluster_ca_install(certs, text, ca, cluster_ca_lifetime_ms(certs), NULL);
 	}
 	rt_secret_free(text);
@@ -118,9 +117,9 @@ rt_err td_cluster_ca_adopt(struct td_certs *certs, const char *authority, struct
 {
 	char *made = NULL;
 	if (authority == NULL && certs->authority == NULL) {
-		authority = made = rt_authority_make(rt_clock_wall_ms());
+		authority = made = rt_ca_generate(rt_clock_wall_ms());
 		rt_log(RT_LOG_INFO, "tls", "made the authority of this cluster");
-	} else if (authority != NULL && rt_authority_check(authority, info) != RT_OK) {
+	} else if (authority != NULL && rt_ca_check(authority, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_PROTO, "the authority that a member gave");
 	}
 	rt_err err = authority == NULL ? RT_OK
@@ -160,7 +159,7 @@ static rt_err cluster_ca_certified(struct td_certs *certs, const char *key,
 	json_t *reported = json_loadb(answer->payload, answer->payload_size, 0, NULL);
 	const char *chain = json_string_value(json_object_get(reported, "chain"));
 	json_int_t life_ms = json_integer_value(json_object_get(reported, "lifetimeMs"));
-	char *text = chain == NULL || life_ms <= 0 ? NULL : rt_secret_joined(key, chain);
+	char *text = chain == NULL || life_ms <= 0 ? NULL : rt_secret_concat(key, chain);
 	rt_err err = text == NULL ? rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read")
 				  : cluster_ca_install(certs, text, "", (uint64_t)life_ms, info);
 	rt_secret_free(text);
@@ -177,7 +176,7 @@ static rt_err cluster_ca_certify(struct td_certs *certs, struct rt_errinfo *info
 		return rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
 	}
 	struct troupe_answer answer;
-	char *key = rt_key_make();
+	char *key = rt_key_generate();
 	char *request = cluster_ca_request(certs, key);
 	const struct troupe_call call = {.kind = TROUPE_CLUSTER,
 		.name = "certify",
@@ -200,7 +199,7 @@ static rt_err cluster_ca_certify(struct td_certs *certs, struct rt_errinfo *info
 
 static void cluster_ca_update_names(struct td_certs *certs)
 {
-	struct rt_names names = {0};
+	struct rt_hostnames names = {0};
 	td_address_names(certs->config, &names);
 	if (memcmp(&names, &certs->names, sizeof(names)) != 0) {
 		certs->names = names;

@@ -227,7 +227,7 @@ static size_t client_take_header(struct td_client *client, const char *data, siz
 		return 1; /* behind a body, of some clients */
 	}
 	if (client->has_had_turn && client->stranger.origin != NULL) {
-		rt_crowd_queue(&client->gateway->seats.crowd, &client->stranger);
+		rt_handshake_queue_push(&client->gateway->seats.crowd, &client->stranger);
 		return 0;
 	}
 	size_t taken = td_front_size(data, size, client->looked);
@@ -317,10 +317,10 @@ static void client_read(struct td_client *client)
 /* ---- handshakes ---- */
 static void client_shake(struct td_client *client)
 {
-	struct rt_stranger *stranger = &client->stranger;
-	struct rt_crowd *crowd = &client->gateway->seats.crowd;
+	struct rt_unauth_conn *stranger = &client->stranger;
+	struct rt_handshake_queue *crowd = &client->gateway->seats.crowd;
 	if (client->tls == NULL) {
-		struct rt_stranger *other = rt_crowd_shakes(crowd, stranger, true);
+		struct rt_unauth_conn *other = rt_handshake_queue_set_open(crowd, stranger, true);
 		if (other != NULL) {
 			td_client_close(RT_CONTAINER(other, struct td_client, stranger));
 		}
@@ -332,14 +332,14 @@ static void client_shake(struct td_client *client)
 	} else if (done == 0) {
 		client_ask_for(client, rt_tls_wants_write(client->tls) ? EPOLLOUT : EPOLLIN);
 	} else {
-		(void)rt_crowd_shakes(crowd, stranger, false);
+		(void)rt_handshake_queue_set_open(crowd, stranger, false);
 		td_client_enter(client, TD_CLIENT_IDLE);
 		td_seats_know(client, !td_guard_required(client->gateway->options.guard));
 		td_client_ready(client, EPOLLIN);
 	}
 }
 
-void td_client_take_turn(struct rt_stranger *stranger)
+void td_client_take_turn(struct rt_unauth_conn *stranger)
 {
 	struct td_client *client = RT_CONTAINER(stranger, struct td_client, stranger);
 	client->has_had_turn = false;
@@ -367,7 +367,7 @@ static void client_stand_in_line(struct td_client *client, uint32_t events)
 	if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
 		td_client_close(client);
 	} else {
-		rt_crowd_queue(&client->gateway->seats.crowd, &client->stranger);
+		rt_handshake_queue_push(&client->gateway->seats.crowd, &client->stranger);
 		client_ask_for(client, 0);
 	}
 }

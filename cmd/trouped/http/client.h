@@ -51,7 +51,7 @@ enum td_seat {
 struct td_client {
 	TAILQ_ENTRY(td_client) link;     /* in its state, by since_ms */
 	TAILQ_ENTRY(td_client) standing; /* those without a seat, by came_ms */
-	struct rt_stranger stranger;
+	struct rt_unauth_conn stranger;
 	struct td_gateway *gateway;
 	struct td_request *request; /* NULL: between two */
 	struct rt_tls_stream *tls;  /* NULL: plain, or not begun */
@@ -81,7 +81,7 @@ RT_NODISCARD bool td_client_open(struct td_gateway *gateway, int fd, struct td_c
 /* What epoll says of it. */
 void td_client_ready(struct td_client *client, uint32_t events);
 /* Its turn in the crowd: one step of its handshake, or one request. */
-void td_client_take_turn(struct rt_stranger *stranger);
+void td_client_take_turn(struct rt_unauth_conn *stranger);
 void td_client_enter(struct td_client *client, enum td_client_state state);
 /* Copies what the kernel does not take at once. A failure closes it. */
 void td_client_send(struct td_client *client, struct iovec *parts, size_t count);

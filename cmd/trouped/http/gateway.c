@@ -121,14 +121,14 @@ static int gateway_poll(struct td_gateway *gateway, uint64_t until_ms)
  * clients, and a flood of them delays a request by little. */
 static void gateway_serve_strangers(struct td_gateway *gateway)
 {
-	struct rt_crowd *crowd = &gateway->seats.crowd;
+	struct rt_handshake_queue *crowd = &gateway->seats.crowd;
 	if (TAILQ_EMPTY(&crowd->waiting)) {
 		return;
 	}
 	uint64_t now_ns = rt_clock_now_ns();
 	uint64_t share_ns = now_ns - gateway->now_ms * RT_NS_PER_MS;
 	uint64_t until_ns = now_ns + (share_ns < STRANGERS_NS ? share_ns : STRANGERS_NS);
-	while (rt_crowd_serve(crowd) && rt_clock_now_ns() < until_ns) {
+	while (rt_handshake_queue_serve(crowd) && rt_clock_now_ns() < until_ns) {
 	}
 }
 
@@ -364,7 +364,7 @@ rt_err td_gateway_open(
 	gateway->chain_end = &gateway->chain;
 	gateway->epoll = gateway->wake = gateway->seats.fd = gateway->seats.spare = -1;
 	TAILQ_INIT(&gateway->seats.standing);
-	rt_crowd_init(&gateway->seats.crowd, NULL, td_client_take_turn);
+	rt_handshake_queue_init(&gateway->seats.crowd, NULL, td_client_take_turn);
 	for (enum td_client_state state = 0; state < TD_CLIENT_STATES; state++) {
 		TAILQ_INIT(&gateway->clients[state]);
 	}

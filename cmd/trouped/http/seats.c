@@ -178,9 +178,9 @@ void td_seats_know(struct td_client *client, bool known)
 {
 	struct td_seats *seats = &client->gateway->seats;
 	if (known) {
-		rt_crowd_leave(&seats->crowd, &client->stranger);
+		rt_handshake_queue_leave(&seats->crowd, &client->stranger);
 	} else if (client->stranger.origin == NULL && client->state != TD_CLIENT_CLOSED) {
-		rt_crowd_join(&seats->crowd, &client->stranger, client->fd);
+		rt_handshake_queue_join(&seats->crowd, &client->stranger, client->fd);
 	}
 }
 
@@ -283,7 +283,7 @@ static int seats_make_room(struct td_seats *seats, int fd)
 {
 	bool has_room = fd < seats->ceiling && seats_are_free(seats);
 	while (!has_room) {
-		struct rt_stranger *stranger = rt_crowd_spare(&seats->crowd);
+		struct rt_unauth_conn *stranger = rt_handshake_queue_victim(&seats->crowd);
 		if (stranger == NULL) {
 			return fd;
 		}

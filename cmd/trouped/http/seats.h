@@ -24,8 +24,8 @@ struct td_seats {
 	uint64_t descriptors;
 	uint32_t taken[TD_SEATS], most[TD_SEATS];
 	struct td_client_list standing;
-	struct rt_crowd crowd;  /* the strangers */
-	uint64_t deaf_until_ms; /* nothing can be accepted; 0: it can */
+	struct rt_handshake_queue crowd; /* the strangers */
+	uint64_t deaf_until_ms;          /* nothing can be accepted; 0: it can */
 };
 
 /* Sets the limits, listens and writes gateway->url. RT_E_INVAL: no address. RT_E_IO. */

@@ -47,7 +47,7 @@ static inline bool td_channel_shakes_hands(const struct td_channel *channel)
 static inline size_t td_channel_held(const struct td_channel *channel)
 {
 	return (channel->blocked ? channel->output_size : 0) +
-	       (channel->tls != NULL ? rt_tls_held(channel->tls) : 0);
+	       (channel->tls != NULL ? rt_tls_buffered(channel->tls) : 0);
 }
 
 #endif

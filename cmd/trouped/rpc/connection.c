@@ -120,7 +120,7 @@ static void connection_close_socket(struct td_connection *connection)
 	} else {
 		connection_unguest(connection);
 	}
-	rt_crowd_leave(&listener->entrance.crowd, &connection->stranger);
+	rt_handshake_queue_leave(&listener->entrance.crowd, &connection->stranger);
 	td_channel_close(&connection->channel);
 }
 
@@ -285,7 +285,8 @@ static uint8_t *connection_room(struct td_peer *peer, const struct td_route *rou
 static void connection_recognize(struct td_connection *connection)
 {
 	if (connection->peer.trusted && !connection->stranger.queued) {
-		rt_crowd_leave(&connection->peer.listener->entrance.crowd, &connection->stranger);
+		rt_handshake_queue_leave(
+			&connection->peer.listener->entrance.crowd, &connection->stranger);
 	}
 }
 
@@ -451,7 +452,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	bool readable = connection->state == CONNECTION_SERVED && connection_reads(connection) &&
 			((events & UV_READABLE) != 0 || td_channel_has_input(&connection->channel));
 	if (readable && connection->stranger.origin != NULL) {
-		rt_crowd_queue(&hall->listener->entrance.crowd, &connection->stranger);
+		rt_handshake_queue_push(&hall->listener->entrance.crowd, &connection->stranger);
 		connection_settle(connection);
 	} else if (readable) {
 		td_connection_receive(connection);
@@ -494,7 +495,7 @@ void td_connection_open(struct td_listener *listener, int fd, const struct td_po
 		listener->entrance.guest_count++;
 	}
 	if (listener->entrance.wary) {
-		rt_crowd_join(&listener->entrance.crowd, &connection->stranger, fd);
+		rt_handshake_queue_join(&listener->entrance.crowd, &connection->stranger, fd);
 	}
 	atomic_fetch_add(&lobby->count, 1);
 	connection_arrive(lobby->worker, &connection->arrival);

@@ -19,7 +19,8 @@ struct td_connection {
 	enum connection_state state;
 	struct td_channel channel;
 	bool needs_tls;
-	struct rt_stranger stranger; /* in the lobby's crowd until it is known, if there is one */
+	struct rt_unauth_conn
+		stranger; /* in the lobby's crowd until it is known, if there is one */
 	uv_poll_t poll;
 	int events; /* that it waits for */
 	struct rt_post arrival;

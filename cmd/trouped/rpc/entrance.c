@@ -247,7 +247,7 @@ rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info)
 	const struct td_listener_options *options = &listener->options;
 	entrance->wary = options->beside == NULL &&
 			 (options->tls != NULL || td_guard_required(options->guard));
-	rt_crowd_init(
+	rt_handshake_queue_init(
 		&entrance->crowd, rt_thread_loop(listener->lobby->worker), td_strangers_serve);
 	for (uint32_t i = 0; i < entrance->port_count; i++) {
 		struct td_port *port = &entrance->ports[i];

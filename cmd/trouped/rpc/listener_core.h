@@ -108,7 +108,7 @@ struct td_entrance {
 	uint32_t guest_count, guests_max;
 	int descriptor_max; /* those above are left to the store and the cluster */
 	bool wary;          /* there is TLS or a need of tokens: connections begin in the crowd */
-	struct rt_crowd crowd;
+	struct rt_handshake_queue crowd;
 	struct rt_timer pause;
 	uint64_t last_id;
 	uint64_t warned_ms;
@@ -179,7 +179,7 @@ bool td_hall_has_unsent(const struct td_hall *hall);
 void td_hall_close_all(struct td_hall *hall);
 
 /* ---- strangers.c; in the lobby ---- */
-void td_strangers_serve(struct rt_stranger *stranger); /* its turn in the crowd */
+void td_strangers_serve(struct rt_unauth_conn *stranger); /* its turn in the crowd */
 /* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
 bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms);
 /* Likewise the one that the crowd can spare best, for the sake of another. */

@@ -15,13 +15,13 @@
 
 #include "runtime/base/err.h"
 
-struct rt_names;
+struct rt_hostnames;
 
 /* All strings are borrowed. A zeroed struct stands for the defaults. */
 struct td_origins {
 	char *const *hosts, *const *origins; /* --allowed-hosts and --allowed-origins, normalized */
 	size_t host_count, origin_count;
-	const struct rt_names *own; /* the names in the node's own addresses, or NULL */
+	const struct rt_hostnames *own; /* the names in the node's own addresses, or NULL */
 };
 
 /* What is known about the sender of a request. */

@@ -2,17 +2,18 @@
 #include "cmd/trouped/rpc/connection.h"
 #include "runtime/base/container.h"
 
-static struct td_connection *strangers_connection(struct rt_stranger *stranger)
+static struct td_connection *strangers_connection(struct rt_unauth_conn *stranger)
 {
 	return RT_CONTAINER(stranger, struct td_connection, stranger);
 }
 
-void td_strangers_serve(struct rt_stranger *stranger)
+void td_strangers_serve(struct rt_unauth_conn *stranger)
 {
 	struct td_connection *connection = strangers_connection(stranger);
 	td_connection_receive(connection);
-	struct rt_stranger *other = rt_crowd_shakes(&connection->peer.listener->entrance.crowd,
-		stranger, td_channel_shakes_hands(&connection->channel));
+	struct rt_unauth_conn *other =
+		rt_handshake_queue_set_open(&connection->peer.listener->entrance.crowd, stranger,
+			td_channel_shakes_hands(&connection->channel));
 	if (other != NULL) {
 		td_connection_close(strangers_connection(other));
 	}
@@ -32,7 +33,7 @@ bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
 bool td_strangers_dismiss(const struct td_peer *favoured, uint64_t age_ms)
 {
 	struct td_listener *listener = favoured->listener;
-	struct rt_stranger *spare = rt_crowd_spare(&listener->entrance.crowd);
+	struct rt_unauth_conn *spare = rt_handshake_queue_victim(&listener->entrance.crowd);
 	if (spare == NULL || &strangers_connection(spare)->peer == favoured ||
 		strangers_connection(spare)->came_ms + age_ms >
 			rt_thread_now_ms(listener->lobby->worker)) {

@@ -99,8 +99,8 @@ static void a_lenient_node_tells_clients_what_all_of_them_speak(void **state)
 static void a_wildcard_stands_for_the_machine(void **state)
 {
 	(void)state;
-	struct rt_names names = {0};
-	char host[RT_NAME_CHARS + 1] = "";
+	struct rt_hostnames names = {0};
+	char host[RT_HOSTNAME_CHARS + 1] = "";
 	assert_err(READ("--tls", "auto", "--rpc", "tls+tcp://[fd00::1]:7470", "--advertise-rpc",
 			   "tls+tcp://N1:1"),
 		RT_OK);
@@ -109,14 +109,14 @@ static void a_wildcard_stands_for_the_machine(void **state)
 	assert_string_equal(names.at[0], "n1");
 	assert_string_equal(names.at[1], "fd00::1");
 
-	names = (struct rt_names){0};
+	names = (struct rt_hostnames){0};
 	assert_err(READ("--tls", "auto", "--rpc", "tls+tcp://0.0.0.0:7470"), RT_OK);
 	td_address_names(&config, &names);
 	uint32_t count = names.count;
-	assert_int_equal(gethostname(host, RT_NAME_CHARS), 0);
-	(void)rt_names_add(&names, rt_bytes_str(host));
+	assert_int_equal(gethostname(host, RT_HOSTNAME_CHARS), 0);
+	(void)rt_hostnames_add(&names, rt_bytes_str(host));
 	assert_int_equal(names.count, count);
-	assert_true(rt_names_add(&names, rt_bytes_str("0.0.0.0")));
+	assert_true(rt_hostnames_add(&names, rt_bytes_str("0.0.0.0")));
 	assert_int_equal(names.count, count + 1);
 }
 
@@ -149,7 +149,7 @@ static void programs_of_other_machines_use_any_name_until_names_are_listed(void 
 	(void)state;
 	static const char service[] = "troupe.shop.svc:7480";
 	const struct td_sender program = {0}, browser = {.browser = true};
-	struct rt_names own = {0};
+	struct rt_hostnames own = {0};
 	assert_err(READ("--insecure-listen-anywhere", "--http", "n1.example:7480",
 			   "--allowed-hosts", "*.shop.example"),
 		RT_OK);

@@ -6,14 +6,14 @@
 #include "runtime/tls/handshake_queue.h"
 #include "tests/support/test.h"
 
-#define MANY (RT_CROWD_HANDSHAKES + 2)
+#define MANY (RT_HANDSHAKES_MAX + 2)
 
 static uv_loop_t loop;
-static struct rt_crowd crowd;
-static struct rt_stranger strangers[MANY], *served;
+static struct rt_handshake_queue queue;
+static struct rt_unauth_conn strangers[MANY], *served;
 static int here, there; /* sockets whose other ends have different addresses */
 
-static void serve(struct rt_stranger *stranger)
+static void serve(struct rt_unauth_conn *stranger)
 {
 	assert_null(served);
 	served = stranger;
@@ -35,11 +35,11 @@ static int gather(void **state)
 	here = socket_with("127.0.0.1");
 	there = socket_with("127.0.0.2");
 	uv_loop_init(&loop);
-	rt_crowd_init(&crowd, &loop, serve);
-	crowd.secret[0] = crowd.secret[1] = 1; /* with which the two are not hashed alike */
+	rt_handshake_queue_init(&queue, &loop, serve);
+	queue.secret[0] = queue.secret[1] = 1; /* with which the two are not hashed alike */
 	memset(strangers, 0, sizeof(strangers));
 	for (size_t i = 0; i < MANY; i++) {
-		rt_crowd_join(&crowd, &strangers[i], i == 0 ? there : here);
+		rt_handshake_queue_join(&queue, &strangers[i], i == 0 ? there : here);
 	}
 	return 0;
 }
@@ -48,11 +48,12 @@ static int disperse(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < MANY; i++) {
-		rt_crowd_leave(&crowd, &strangers[i]);
+		rt_handshake_queue_leave(&queue, &strangers[i]);
 	}
-	assert_true(crowd.count == 0 && crowd.shaking_count == 0 && rt_crowd_spare(&crowd) == NULL);
+	assert_true(queue.count == 0 && queue.handshaking_count == 0 &&
+		    rt_handshake_queue_victim(&queue) == NULL);
 	assert_false(uv_loop_alive(&loop));
-	uv_close((uv_handle_t *)&crowd.idle, NULL);
+	uv_close((uv_handle_t *)&queue.idle, NULL);
 	uv_run(&loop, UV_RUN_NOWAIT);
 	close(here);
 	close(there);
@@ -69,12 +70,12 @@ static ptrdiff_t next(void)
 static void the_latest_is_first_and_addresses_take_turns(void **state)
 {
 	(void)state;
-	rt_crowd_queue(&crowd, &strangers[1]);
-	rt_crowd_queue(&crowd, &strangers[0]);
+	rt_handshake_queue_push(&queue, &strangers[1]);
+	rt_handshake_queue_push(&queue, &strangers[0]);
 	for (size_t i = 2; i <= 9; i++) {
-		rt_crowd_queue(&crowd, &strangers[i]);
+		rt_handshake_queue_push(&queue, &strangers[i]);
 	}
-	rt_crowd_leave(&crowd, &strangers[8]);
+	rt_handshake_queue_leave(&queue, &strangers[8]);
 	assert_int_equal(next(), 9);
 	assert_int_equal(next(), 0);
 	assert_int_equal(next(), 7);
@@ -83,12 +84,12 @@ static void the_latest_is_first_and_addresses_take_turns(void **state)
 static void one_who_keeps_talking_goes_to_the_end(void **state)
 {
 	(void)state;
-	rt_crowd_queue(&crowd, &strangers[1]);
-	for (size_t i = 0; i < RT_CROWD_TURNS; i++) {
-		rt_crowd_queue(&crowd, &strangers[2]);
+	rt_handshake_queue_push(&queue, &strangers[1]);
+	for (size_t i = 0; i < RT_HANDSHAKE_STEPS; i++) {
+		rt_handshake_queue_push(&queue, &strangers[2]);
 		assert_int_equal(next(), 2);
 	}
-	rt_crowd_queue(&crowd, &strangers[2]);
+	rt_handshake_queue_push(&queue, &strangers[2]);
 	assert_int_equal(next(), 1);
 	assert_int_equal(next(), 2);
 	assert_int_equal(next(), -1);
@@ -97,13 +98,14 @@ static void one_who_keeps_talking_goes_to_the_end(void **state)
 static void the_address_with_most_gives_way(void **state)
 {
 	(void)state;
-	assert_ptr_equal(rt_crowd_spare(&crowd), &strangers[1]);
-	for (size_t i = 0; i < RT_CROWD_HANDSHAKES; i++) {
-		assert_null(rt_crowd_shakes(&crowd, &strangers[i], true));
+	assert_ptr_equal(rt_handshake_queue_victim(&queue), &strangers[1]);
+	for (size_t i = 0; i < RT_HANDSHAKES_MAX; i++) {
+		assert_null(rt_handshake_queue_set_open(&queue, &strangers[i], true));
 	}
-	assert_null(rt_crowd_shakes(&crowd, &strangers[1], false));
-	assert_null(rt_crowd_shakes(&crowd, &strangers[MANY - 2], true));
-	assert_ptr_equal(rt_crowd_shakes(&crowd, &strangers[MANY - 1], true), &strangers[2]);
+	assert_null(rt_handshake_queue_set_open(&queue, &strangers[1], false));
+	assert_null(rt_handshake_queue_set_open(&queue, &strangers[MANY - 2], true));
+	assert_ptr_equal(
+		rt_handshake_queue_set_open(&queue, &strangers[MANY - 1], true), &strangers[2]);
 }
 
 int main(void)

@@ -167,7 +167,7 @@ static void describes_and_cleans(void **state)
 	(void)state;
 	struct papers own = papers_make((struct wanted){
 		.name = "n1", .issuer = &authority, .from_s = 5, .until_s = 4102444800});
-	struct rt_tls_facts facts;
+	struct rt_certificate_info facts;
 	char *clean = NULL;
 	assert_err(rt_tls_describe(
 			   saved(" %s%s\r\n%s", own.pem, own.key_pem, authority.pem), &facts, NULL),

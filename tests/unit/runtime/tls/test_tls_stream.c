@@ -35,7 +35,7 @@ static void expect_end(struct rt_tls_stream *stream, enum rt_tls_end end, const 
 {
 	assert_int_equal(rt_tls_read(stream, came, sizeof(came)), -1);
 	assert_int_equal(rt_tls_read(stream, came, sizeof(came)), -1);
-	assert_says(rt_tls_why(stream), why);
+	assert_says(rt_tls_end_reason(stream), why);
 	assert_int_equal(rt_tls_end(stream), end);
 	assert_int_equal(ERR_peek_error(), 0);
 }
@@ -154,11 +154,11 @@ static void half_a_record_is_held_and_is_no_input(void **state)
 	for (ssize_t i = 0; i < size; i++) {
 		assert_int_equal(rt_tls_read(pair.server, came, sizeof(came)), 0);
 		assert_false(rt_tls_has_input(pair.server));
-		assert_int_equal(rt_tls_held(pair.server) > 0, i > 0);
+		assert_int_equal(rt_tls_buffered(pair.server) > 0, i > 0);
 		assert_int_equal(write(pair.client_fd, record + i, 1), 1);
 	}
 	hear(pair.server, "slow");
-	assert_int_equal(rt_tls_held(pair.server), 0);
+	assert_int_equal(rt_tls_buffered(pair.server), 0);
 	pair_close(&pair);
 }
 
@@ -189,7 +189,7 @@ static void a_stream_that_is_cut_is_not_taken_for_closed(void **state)
 	assert_int_equal(write(pair.client_fd, records, (size_t)size - 1), size - 1);
 	shutdown(pair.client_fd, SHUT_WR);
 	hear(pair.server, "whole");
-	expect_end(pair.server, RT_TLS_CUT, "without closing TLS");
+	expect_end(pair.server, RT_TLS_DISCONNECTED, "without closing TLS");
 	say(pair.server, "an answer");
 	hear(pair.client, "an answer");
 	pair_close(&pair);
@@ -221,7 +221,7 @@ static void writing_to_one_who_is_gone_raises_no_signal(void **state)
 	struct pair pair = established();
 	shutdown(pair.client_fd, SHUT_RDWR);
 	assert_int_equal(rt_tls_write(pair.server, rt_bytes_str("x")), -1);
-	assert_says(rt_tls_why(pair.server), "Broken pipe");
+	assert_says(rt_tls_end_reason(pair.server), "Broken pipe");
 	pair_close(&pair);
 }
 
@@ -357,7 +357,7 @@ static void knows_one_who_does_not_speak_tls(void **state)
 		assert_int_equal(
 			write(pair.server_fd, words[i], strlen(words[i])), strlen(words[i]));
 		shutdown(pair.server_fd, words[i][0] == '\0' ? SHUT_WR : SHUT_RD);
-		expect_end(pair.client, RT_TLS_UNSPOKEN, "does not speak TLS");
+		expect_end(pair.client, RT_TLS_NOT_TLS, "does not speak TLS");
 		pair_close(&pair);
 	}
 }

@@ -9,7 +9,7 @@ static void expect(struct pair pair, enum rt_tls_end end, const char *why)
 {
 	const bool good = pair_shake(&pair);
 	const struct rt_tls_stream *ours = pair.client != NULL ? pair.client : pair.server;
-	assert_says(rt_tls_why(ours), why != NULL ? why : "is open");
+	assert_says(rt_tls_end_reason(ours), why != NULL ? why : "is open");
 	assert_int_equal(rt_tls_end(ours), end);
 	assert_int_equal(good, why == NULL);
 	pair_close(&pair);
@@ -33,15 +33,17 @@ static void checks_names_and_addresses(void **state)
 	for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++) {
 		char why[128];
 		snprintf(why, sizeof(why), "is for localhost, 127.0.0.1, ::1, not %s", bad[i]);
-		expect(pair_of(node_tls, false, client_tls, bad[i]), RT_TLS_UNFIT, why);
+		expect(pair_of(node_tls, false, client_tls, bad[i]), RT_TLS_BAD_CERTIFICATE, why);
 	}
-	expect(pair_of(node_tls, false, client_tls, ""), RT_TLS_UNFIT,
+	expect(pair_of(node_tls, false, client_tls, ""), RT_TLS_BAD_CERTIFICATE,
 		"no certificate can be for ''");
 	struct papers wide = papers_make((struct wanted){
 		.name = "wide", .issuer = &authority, .hosts = "DNS:*.a.example,DNS:x.b.example"});
 	expect(pair_with_server(client_tls, "n.a.example", &wide), RT_TLS_OPEN, NULL);
-	expect(pair_with_server(client_tls, "m.n.a.example", &wide), RT_TLS_UNFIT, "not m.n.a");
-	expect(pair_with_server(client_tls, ".b.example", &wide), RT_TLS_UNFIT, "no certificate");
+	expect(pair_with_server(client_tls, "m.n.a.example", &wide), RT_TLS_BAD_CERTIFICATE,
+		"not m.n.a");
+	expect(pair_with_server(client_tls, ".b.example", &wide), RT_TLS_BAD_CERTIFICATE,
+		"no certificate");
 	papers_done(&wide);
 }
 
@@ -50,7 +52,7 @@ static void a_fingerprint_trusts_what_that_authority_signed(void **state)
 	(void)state;
 	struct rt_tls *pinned = papers_tls(NULL, NULL, authority.fingerprint);
 	expect(pair_of(node_tls, false, pinned, "localhost"), RT_TLS_OPEN, NULL);
-	expect(pair_of(node_tls, false, pinned, "other"), RT_TLS_UNFIT, "not other");
+	expect(pair_of(node_tls, false, pinned, "other"), RT_TLS_BAD_CERTIFICATE, "not other");
 	expect(pair_with_server(pinned, NULL, &node), RT_TLS_UNTRUSTED, "does not send along");
 	struct papers middle = papers_make(
 		(struct wanted){.name = "middle", .issuer = &authority, .authority = true});
@@ -84,7 +86,7 @@ static void sending_the_authority_along_proves_nothing(void **state)
 			sending(sending(sending(pairs[k], &twin), &node), &authority);
 			assert_false(pair_shake(&pairs[k]));
 			assert_in_range(rt_tls_end(k == 0 ? pairs[k].client : pairs[k].server),
-				RT_TLS_UNTRUSTED, RT_TLS_UNFIT);
+				RT_TLS_UNTRUSTED, RT_TLS_BAD_CERTIFICATE);
 			pair_close(&pairs[k]);
 		}
 		papers_done(&forged[i]);
@@ -100,12 +102,12 @@ static void shows_the_authority_of_a_stranger(void **state)
 		papers_make((struct wanted){.name = "other\033[2J", .authority = true});
 	struct papers its = papers_make((struct wanted){.name = "n9", .issuer = &other});
 	struct pair pair = sending(pair_with_server(client_tls, "localhost", &its), &other);
-	assert_null(rt_tls_peer_authority(pair.client));
+	assert_null(rt_tls_peer_ca(pair.client));
 	assert_false(pair_shake(&pair));
-	char *own = rt_tls_peer(pair.client), *top = rt_tls_peer_authority(pair.client);
+	char *own = rt_tls_peer(pair.client), *top = rt_tls_peer_ca(pair.client);
 	assert_string_equal(own, its.pem);
 	assert_string_equal(top, other.pem);
-	assert_says(rt_tls_why(pair.client), other.fingerprint);
+	assert_says(rt_tls_end_reason(pair.client), other.fingerprint);
 	expect(pair, RT_TLS_UNTRUSTED, "'other?[2J'");
 	free(own);
 	free(top);
@@ -118,14 +120,14 @@ static void a_mutual_server_wants_a_certificate_and_the_client_hears_why(void **
 	(void)state;
 	expect(pair_of(node_tls, true, node_tls, NULL), RT_TLS_OPEN, NULL);
 	expect(pair_of(node_tls, true, client_tls, NULL), RT_TLS_REFUSED, "wants a certificate");
-	expect(pair_with_client(node_tls, true, NULL, TLS1_2_VERSION), RT_TLS_UNFIT,
+	expect(pair_with_client(node_tls, true, NULL, TLS1_2_VERSION), RT_TLS_BAD_CERTIFICATE,
 		"no certificate");
 	struct papers own = papers_make((struct wanted){.name = "own"});
 	struct papers web = papers_make(
 		(struct wanted){.name = "web", .issuer = &authority, .usage = "serverAuth"});
 	struct rt_tls *stranger = papers_tls(&own, &authority, NULL);
 	expect(pair_of(node_tls, true, stranger, NULL), RT_TLS_REFUSED, "does not trust");
-	expect(pair_with_client(node_tls, true, &web, 0), RT_TLS_UNFIT, "clientAuth");
+	expect(pair_with_client(node_tls, true, &web, 0), RT_TLS_BAD_CERTIFICATE, "clientAuth");
 	rt_tls_free(stranger);
 	papers_done(&own);
 	papers_done(&web);
@@ -167,10 +169,11 @@ static void says_when_a_certificate_is_valid(void **state)
 		.name = "dead", .authority = true, .from_s = 1, .until_s = 1000000000});
 	struct papers heir = papers_make((struct wanted){.name = "heir", .issuer = &dead});
 	struct rt_tls *pinned = papers_tls(NULL, NULL, dead.fingerprint);
-	expect(pair_with_server(client_tls, NULL, &old), RT_TLS_UNFIT,
+	expect(pair_with_server(client_tls, NULL, &old), RT_TLS_BAD_CERTIFICATE,
 		"its certificate expired on 2001-09-09 at 01:46:40 UTC");
-	expect(pair_with_server(client_tls, NULL, &early), RT_TLS_UNFIT, "only on 2100-01-01");
-	expect(sending(pair_with_server(pinned, NULL, &heir), &dead), RT_TLS_UNFIT,
+	expect(pair_with_server(client_tls, NULL, &early), RT_TLS_BAD_CERTIFICATE,
+		"only on 2100-01-01");
+	expect(sending(pair_with_server(pinned, NULL, &heir), &dead), RT_TLS_BAD_CERTIFICATE,
 		"the authority of its certificate expired on 2001");
 	rt_tls_free(pinned);
 	papers_done(&old);
@@ -188,7 +191,7 @@ static void refuses_a_certificate_of_megabytes_at_its_head(void **state)
 		struct papers large = papers_make((struct wanted){
 			.name = "large", .issuer = &authority, .padding = sizes[i]});
 		const char *why = i == 0 ? NULL : "limit of 32768 bytes";
-		const enum rt_tls_end end = i == 0 ? RT_TLS_OPEN : RT_TLS_UNFIT;
+		const enum rt_tls_end end = i == 0 ? RT_TLS_OPEN : RT_TLS_BAD_CERTIFICATE;
 		expect(pair_with_client(node_tls, true, &large, TLS1_2_VERSION), end, why);
 		expect(pair_with_client(node_tls, true, &large, TLS1_3_VERSION), end, why);
 		expect(pair_with_server(client_tls, NULL, &large), end, why);
@@ -205,10 +208,10 @@ static void new_settings_hold_for_new_streams_and_bad_ones_change_nothing(void *
 	struct rt_tls_settings settings = {rt_bytes_str(node.pem), rt_bytes_str(node.key_pem),
 		rt_bytes_str(authority.pem), NULL};
 	assert_err(rt_tls_set(tls, &settings, NULL), RT_OK);
-	char *own = rt_tls_own(tls), *top = rt_tls_own_authority(tls);
+	char *own = rt_tls_own(tls), *top = rt_tls_own_ca(tls);
 	assert_string_equal(own, node.pem);
 	assert_string_equal(top, authority.pem);
-	assert_null(rt_tls_own_authority(client_tls));
+	assert_null(rt_tls_own_ca(client_tls));
 	free(own);
 	free(top);
 	struct pair open = pair_of(tls, true, node_tls, NULL);

@@ -217,13 +217,13 @@ static void an_identity_comes_with_its_proof_or_not_at_all(void **state)
 		said.kind = kind;
 		said.text[0] = 'x';
 		memset(said.who.identity, 'a', RT_IDENTITY_CHARS);
-		memset(said.proof, 'b', RT_PROOF_CHARS);
+		memset(said.proof, 'b', RT_SIGNATURE_CHARS);
 		assert_err(decode(bytes, sh_handshake_encode(&said, bytes), &heard), RT_OK);
 		assert_string_equal(heard.who.identity, said.who.identity);
 		assert_string_equal(heard.proof, said.proof);
-		said.proof[RT_PROOF_CHARS - 1] = '\0';
+		said.proof[RT_SIGNATURE_CHARS - 1] = '\0';
 		assert_err(decode(bytes, sh_handshake_encode(&said, bytes), &heard), RT_E_PROTO);
-		said.proof[RT_PROOF_CHARS - 1] = 'b';
+		said.proof[RT_SIGNATURE_CHARS - 1] = 'b';
 		said.who.identity[0] = '\0';
 		assert_err(decode(bytes, sh_handshake_encode(&said, bytes), &heard), RT_E_PROTO);
 	}

@@ -25,7 +25,7 @@ static int make_papers(void **state)
 	untrusted = papers_tls(&foreign, &authority, NULL);
 	unset = rt_tls_new();
 	for (size_t i = 0; i < 2; i++) {
-		char *pem = rt_identity_make();
+		char *pem = rt_identity_generate();
 		identities[i] = rt_identity_new(pem);
 		rt_secret_free(pem);
 	}
@@ -176,7 +176,7 @@ static enum sh_greeting greet(struct rt_tls_stream *stream, struct rt_tls_stream
 	struct sh_handshake words = bed_hello(2, 1, SH_LANE_RAFT);
 	assert_true(rt_tls_binding(of, binding));
 	memcpy(words.who.identity, rt_identity_public(identities[1]), RT_IDENTITY_CHARS);
-	rt_identity_prove(signer, purpose, rt_bytes_of(binding, sizeof(binding)), words.proof);
+	rt_identity_sign(signer, purpose, rt_bytes_of(binding, sizeof(binding)), words.proof);
 	size_t size = sh_handshake_encode(&words, bytes);
 	assert_int_equal(rt_tls_write(stream, rt_bytes_of(bytes, size)), size);
 	ssize_t got;

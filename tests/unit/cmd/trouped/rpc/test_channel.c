@@ -229,8 +229,8 @@ static void ends_a_handshake_and_a_record_that_stall(void **state)
 	assert_int_equal(write(shaking.fd, "\x16\3\1\1\0\1", 6), 6);
 	assert_soon(house_stats(&house).connections == 0);
 	leave(inside, RT_TLS_CLOSED);
-	leave(silent, RT_TLS_UNSPOKEN);
-	leave(shaking, RT_TLS_UNSPOKEN);
+	leave(silent, RT_TLS_NOT_TLS);
+	leave(shaking, RT_TLS_NOT_TLS);
 	house_close(&house);
 }
 
@@ -240,7 +240,7 @@ static void closes_tls_until_it_has_a_certificate(void **state)
 	struct rt_tls *later = rt_tls_new();
 	struct house house =
 		house_at("tls+tcp://127.0.0.1:0", (struct td_listener_options){.tls = later});
-	leave(reach(&house), RT_TLS_UNSPOKEN);
+	leave(reach(&house), RT_TLS_NOT_TLS);
 	const struct rt_tls_settings settings = {
 		.chain = rt_bytes_str(own.pem), .key = rt_bytes_str(own.key_pem)};
 	assert_err(rt_tls_set(later, &settings, NULL), RT_OK);
