@@ -10,12 +10,11 @@
  *   limited   the same with a limit on its rate and on its calls under way
  *   changing  each message has another token than the one before, as from a proxy
  */
-#include "cmd/trouped/auth/guard.h"
-
 #include <stdio.h>
 #include <time.h>
 
 #include "actors/access/access.pb-c.h"
+#include "cmd/trouped/auth/auth.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 

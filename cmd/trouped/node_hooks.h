@@ -6,7 +6,7 @@
 #ifndef CMD_TROUPED_NODE_HOOKS_H
 #define CMD_TROUPED_NODE_HOOKS_H
 
-#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/certs/certs.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/memory_budget.h"

@@ -1,7 +1,7 @@
 /* Any text as a right: refused with a reason, or stored in a spelling that stays and can be read. As a
  * token: refused, or one that reads the same again. As what a caller wrote: fit for the trail. Any
  * message of calls: a token with one narrow right is allowed nothing else that matters. */
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 

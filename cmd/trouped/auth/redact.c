@@ -10,7 +10,7 @@
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
 #include "cmd/text.h"
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/guard.h"
 #include "runtime/base/assert.h"

@@ -11,7 +11,7 @@
 #ifndef CMD_TROUPED_HTTP_CALLER_H
 #define CMD_TROUPED_HTTP_CALLER_H
 
-#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/auth/auth.h"
 
 #define TD_AWAITING_MAX 1024u
 #define TD_SESSION_PATH "/.troupe/session"

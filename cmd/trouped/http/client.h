@@ -19,7 +19,7 @@
 #include <sys/queue.h>
 #include <sys/uio.h>
 
-#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/auth/auth.h"
 #include "proto/json.h"
 #include "runtime/tls/handshake_queue.h"
 #include "runtime/tls/tls.h"

@@ -13,7 +13,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/exchange.h"
-#include "cmd/trouped/auth/share.h"
+#include "cmd/trouped/auth/fair_share.h"
 #include "cmd/trouped/http/caller.h"
 #include "cmd/trouped/http/cors.h"
 #include "cmd/trouped/http/front.h"

@@ -1,7 +1,7 @@
 /*
  * admission.h - the limits that a message must keep, and the responses to one that does not.
  *
- * Limits apply to the node, to each connection, and to each token (auth/share.h).
+ * Limits apply to the node, to each connection, and to each token (auth/fair_share.h).
  *
  * Threads: that of the peer's hall.
  */

@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 #include "cmd/trouped/alerts/troubles.h"
-#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/metrics/tally.h"
 #include "cmd/trouped/rpc/origins.h"
 #include "proto/json.h"

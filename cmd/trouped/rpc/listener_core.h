@@ -26,7 +26,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
-#include "cmd/trouped/auth/share.h"
+#include "cmd/trouped/auth/fair_share.h"
 #include "cmd/trouped/rpc/frames.h"
 #include "cmd/trouped/rpc/listener.h"
 #include "proto/client/url.h"

@@ -1,5 +1,5 @@
 /* Threads: one. */
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "tests/support/test.h"
 
 /* Each section has a marker of its own, in capitals. */

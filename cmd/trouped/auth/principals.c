@@ -2,7 +2,7 @@
  * and calls point to theirs without counting; there are as many as tokens were added meanwhile. */
 #include <inttypes.h>
 
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"

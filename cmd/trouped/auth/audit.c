@@ -10,7 +10,7 @@
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/timers.pb-c.h"
 #include "proto/utf8.h"

@@ -10,7 +10,7 @@
 #include "actors/contract/registry.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/process/positional.h"
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "persistence/key.h"
 #include "proto/call_kinds.h"
 #include "proto/consumers.pb-c.h"

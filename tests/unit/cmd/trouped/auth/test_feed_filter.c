@@ -1,5 +1,5 @@
 /* Threads: one. */
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "tests/support/test.h"
 
 /* What is put behind a ReadFeed of a token with these rights. */

@@ -1,6 +1,6 @@
 /* The rule by which tokens share a resource. */
 /* Threads: one. */
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "tests/support/test.h"
 
 static struct td_guard *guard;

@@ -1,7 +1,7 @@
 /* Calls of the guard's thread: into the node of this process, or through a client to others. */
 #include <troupe/client.h>
 
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

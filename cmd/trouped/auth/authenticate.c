@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"

@@ -1,6 +1,6 @@
 /* A feed is read as it was asked for, and what its reader may not see is taken out of each page. So
  * the position moves on over those events, and neither the feed nor other nodes know of rights. */
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "proto/event_page.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"

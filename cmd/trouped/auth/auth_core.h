@@ -1,22 +1,22 @@
 /*
- * guard_core.h - what the sources of the guard (guard.h) share.
+ * auth_core.h - what the sources of the guard (auth.h) share.
  *
- *   guard.c    its life, and its thread, which asks for the tokens four times a second
- *   errand.c   calls of that thread to the cluster
- *   holders.c  the copy of the tokens, and when each was used
- *   pass.c     a text becomes a caller; who guesses waits
- *   need.c     which right a call needs
- *   admit.c    the way of a call through the guard: limits, and reads that are ended
- *   share.c    no token takes all connections, streams or buffers
- *   sieve.c    a feed shows what its reader may see
+ *   auth.c    its life, and its thread, which asks for the tokens four times a second
+ *   internal_call.c   calls of that thread to the cluster
+ *   principals.c  the copy of the tokens, and when each was used
+ *   authenticate.c     a text becomes a caller; who guesses waits
+ *   authorize.c     which right a call needs
+ *   admit_call.c    the way of a call through the guard: limits, and reads that are ended
+ *   fair_share.c    no token takes all connections, streams or buffers
+ *   feed_filter.c    a feed shows what its reader may see
  *   redact.c   a status shows no users' text that its reader may not see
- *   notes.c    entries on their way into the audit trail
+ *   audit.c    entries on their way into the audit trail
  *
  * A command of a connection that has shown its token before takes no lock and reads no clock, unless
  * the token has limits.
  */
-#ifndef CMD_TROUPED_AUTH_GUARD_CORE_H
-#define CMD_TROUPED_AUTH_GUARD_CORE_H
+#ifndef CMD_TROUPED_AUTH_AUTH_CORE_H
+#define CMD_TROUPED_AUTH_AUTH_CORE_H
 
 #include <stdatomic.h>
 #include <sys/queue.h>
@@ -24,8 +24,8 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/rights.h"
-#include "cmd/trouped/auth/guard.h"
-#include "cmd/trouped/auth/share.h"
+#include "cmd/trouped/auth/auth.h"
+#include "cmd/trouped/auth/fair_share.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 
@@ -141,7 +141,7 @@ static inline bool td_holder_has(uint32_t verbs, enum ac_verb verb)
 	return (verbs >> verb & 1) != 0;
 }
 
-/* ---- errand.c; the guard's thread, under the lock, which `send` leaves for a moment ---- */
+/* ---- internal_call.c; the guard's thread, under the lock, which `send` leaves for a moment ---- */
 /* Keeps the message, with a new command id. */
 void td_errand_load(struct td_errand *errand, const ProtobufCMessage *message);
 void td_errand_send(struct td_errand *errand, uint32_t kind, const char *type, const char *id,
@@ -150,7 +150,7 @@ void td_errand_send(struct td_errand *errand, uint32_t kind, const char *type, c
 bool td_errand_is_due(struct td_errand *errand, uint64_t now_ms);
 void td_errand_drop(struct td_errand *errand);
 
-/* ---- holders.c; under the lock ---- */
+/* ---- principals.c; under the lock ---- */
 struct td_holder *td_holder_new(struct td_guard *guard, const Troupe__Access__Token *token);
 struct td_holder *td_holders_find(const struct td_guard *guard, const uint8_t *hash);
 struct td_holder *td_holders_named(const struct td_guard *guard, struct rt_bytes name);
@@ -163,14 +163,14 @@ void td_holders_free(struct td_guard *guard);
 /* The refusal of one that is not valid, or of NULL. Any thread, without the lock. */
 struct pr_answer td_holder_refusal(const struct td_holder *holder);
 
-/* ---- pass.c ---- */
+/* ---- authenticate.c ---- */
 /* Calls call->done when a read of the tokens that begins after now is over. */
 void td_doubts_add(struct td_guard *guard, struct ac_call *call, uint64_t due_ms);
 /* Under the lock, which it leaves for a moment. Returns when the next one is due. */
 uint64_t td_doubts_release(struct td_guard *guard, uint64_t now_ms);
 void td_caller_address(const struct td_caller *caller, char *out, size_t room);
 
-/* ---- need.c ---- */
+/* ---- authorize.c ---- */
 /* lacks: NULL, or gets what it would take. */
 bool td_need_met(
 	const struct td_holder *holder, const struct pr_call *in, char lacks[AC_RIGHT_TEXT]);
@@ -180,11 +180,11 @@ bool td_need_is_audited(const struct pr_call *in);
 bool td_holder_covers(const struct td_holder *holder, enum ac_verb verb,
 	const struct rt_bytes *parts, uint32_t count);
 
-/* ---- admit.c ---- */
+/* ---- admit_call.c ---- */
 /* Under the lock, which it leaves for a moment: answers waiting reads of tokens that have ended. */
 void td_readers_end(struct td_guard *guard);
 
-/* ---- sieve.c ---- */
+/* ---- feed_filter.c ---- */
 #define TD_SIEVE_BYTES (16u * (2u + PR_TYPE_MAX))
 /* False: it asks for a type or entity of which the holder may see nothing. */
 bool td_sieve_allows(
@@ -201,7 +201,7 @@ void td_sieve_page(const struct td_holder *holder, struct ac_call *call);
 bool td_redact_applies(const struct td_holder *holder, const struct pr_call *in);
 void td_redact_answer(const struct td_holder *holder, struct ac_call *call);
 
-/* ---- notes.c ---- */
+/* ---- audit.c ---- */
 /* What a caller wrote, fit to be kept and shown: UTF-8 without control characters and tokens, cut. */
 void td_notes_text(struct rt_bytes text, char *out, size_t room);
 /* An operator's call has its answer. */

@@ -1,5 +1,5 @@
 /*
- * share.h - divides what all callers use, so that one token cannot take it all.
+ * fair_share.h - divides what all callers use, so that one token cannot take it all.
  *
  * A token may hold seven eighths of what the other tokens leave of a resource. So a lone token gets
  * nearly everything, and something is always left for the next one. Shares are only counted where
@@ -7,10 +7,10 @@
  *
  * Threads: any. Takers that race may each pass the limit by their own amount.
  */
-#ifndef CMD_TROUPED_AUTH_SHARE_H
-#define CMD_TROUPED_AUTH_SHARE_H
+#ifndef CMD_TROUPED_AUTH_FAIR_SHARE_H
+#define CMD_TROUPED_AUTH_FAIR_SHARE_H
 
-#include "cmd/trouped/auth/guard.h"
+#include "cmd/trouped/auth/auth.h"
 
 /* The text of a rejection; its arguments are the token's name and the resource. */
 #define TD_SHARE_EXCEEDED \

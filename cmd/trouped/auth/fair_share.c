@@ -1,6 +1,6 @@
-#include "cmd/trouped/auth/share.h"
+#include "cmd/trouped/auth/fair_share.h"
 
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 
 #define EIGHTHS 7u
 

@@ -1,5 +1,5 @@
 /*
- * guard.h - who calls, and whether they may. Every door asks here, and nothing behind it asks again.
+ * auth.h - who calls, and whether they may. Every door asks here, and nothing behind it asks again.
  *
  * A door identifies the token of each message or request, and has each call admitted before it goes
  * to the node or the views. The guard keeps a copy of the cluster's tokens, counts their limits,
@@ -9,8 +9,8 @@
  * Memory:   a holder lives as long as the guard, so a caller may be copied and kept.
  * Blocking: only stop.
  */
-#ifndef CMD_TROUPED_AUTH_GUARD_H
-#define CMD_TROUPED_AUTH_GUARD_H
+#ifndef CMD_TROUPED_AUTH_AUTH_H
+#define CMD_TROUPED_AUTH_AUTH_H
 
 #include "actors/contract/call.h"
 #include "proto/json.h"

@@ -1,13 +1,12 @@
 /* The guard's life and its thread. Tokens are asked for, not followed: a question is answered by
  * whoever leads now and says "nothing new" in a few bytes, while a long poll would wait at a leader
  * that stands still. A node where nobody shows a token never asks. */
-#include "proto/guard.h"
-
 #include <pthread.h>
 #include <troupe/client.h>
 
 #include "actors/contract/registry.h"
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
+#include "proto/guard.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

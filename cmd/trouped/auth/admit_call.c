@@ -8,7 +8,7 @@
 #include "actors/contract/sender.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/process/positional.h"
-#include "cmd/trouped/auth/guard_core.h"
+#include "cmd/trouped/auth/auth_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -327,7 +327,7 @@ static void admit_name_session_owner(const struct td_holder *holder, struct pr_c
 }
 
 /* Callers without a token are one sender, and are marked only if they could pass for a schedule. All
- * that may run a process manager share its ids, which need.c has checked. */
+ * that may run a process manager share its ids, which authorize.c has checked. */
 static void admit_mark_sender(const struct td_holder *holder, struct pr_call *in)
 {
 	in->permissions = 0;
