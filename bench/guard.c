@@ -77,36 +77,36 @@ static double thread_seconds(void)
 }
 
 static void take_message(
-	struct td_guard *guard, struct td_pass *pass, const char *token, uint32_t count)
+	struct td_auth *auth, struct td_auth_state *auth_state, const char *token, uint32_t count)
 {
 	static struct ac_call calls[BATCH];
 	struct td_caller caller;
 	struct pr_answer refusal;
-	const enum td_found found = td_guard_identify(
-		guard, pass, rt_bytes_of(token, PR_TOKEN_CHARS), false, &caller, &refusal);
-	RT_ASSERT(found == TD_FOUND_GOOD && caller.holder != NULL);
+	const enum td_auth_result found = td_auth_identify(
+		auth, auth_state, rt_bytes_of(token, PR_TOKEN_CHARS), false, &caller, &refusal);
+	RT_ASSERT(found == TD_AUTH_OK && caller.principal != NULL);
 	for (uint32_t i = 0; i < count; i++) {
 		calls[i].in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
 			.type = rt_bytes_str("order"),
 			.id = rt_bytes_str("o-4711"),
 			.name = rt_bytes_str("Place")};
 		calls[i].done = count_answer;
-		struct ac_call *admitted = RT_MUST(td_guard_admit(guard, &caller, &calls[i]));
+		struct ac_call *admitted = RT_MUST(td_auth_admit(auth, &caller, &calls[i]));
 		admitted->done(admitted);
 	}
 }
 
 /* With the tokens from `first` on, so many of them in turn. */
 static double measure(
-	struct td_guard *guard, double seconds, uint32_t first, uint32_t tokens, uint32_t batch)
+	struct td_auth *auth, double seconds, uint32_t first, uint32_t tokens, uint32_t batch)
 {
-	struct td_pass pass;
-	td_pass_init(&pass, -1, false);
+	struct td_auth_state auth_state;
+	td_auth_state_init(&auth_state, -1, false);
 	const double begun = thread_seconds();
 	uint64_t sent = answered = 0;
 	while (thread_seconds() < begun + seconds) {
 		for (uint32_t i = 0; i < 10000; i++, sent += batch) {
-			take_message(guard, &pass, texts[first + i % tokens], batch);
+			take_message(auth, &auth_state, texts[first + i % tokens], batch);
 		}
 	}
 	RT_ASSERT(answered == sent);
@@ -116,24 +116,24 @@ static double measure(
 int main(int argc, char **argv)
 {
 	const double seconds = argc > 1 ? strtod(argv[1], NULL) : 0.2;
-	const struct td_guard_options options = {
+	const struct td_auth_options options = {
 		.required = true, .node = "bench", .ask = be_the_cluster};
-	struct td_guard *guard = NULL;
+	struct td_auth *auth = NULL;
 	if (argc > 2 || !(seconds > 0)) {
 		fputs("usage: guard [SECONDS]\n", stderr);
 		return 2;
 	}
 	make_table();
-	RT_ASSERT(td_guard_open(&options, &guard, NULL) == RT_OK);
-	while (!td_guard_ready(guard)) {
+	RT_ASSERT(td_auth_open(&options, &auth, NULL) == RT_OK);
+	while (!td_auth_ready(auth)) {
 		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
 	}
 	printf("{\"bench\":\"guard\",\"unit\":\"ns\",\"value\":%.1f,",
-		measure(guard, seconds, 1, 1, 1));
-	printf("\"batched\":%.1f,", measure(guard, seconds, 1, 1, BATCH));
-	printf("\"limited\":%.1f,", measure(guard, seconds, LIMITED, 1, 1));
-	printf("\"changing\":%.1f}\n", measure(guard, seconds, 1, TOKENS - 1, 1));
-	td_guard_stop(guard);
-	td_guard_free(guard);
+		measure(auth, seconds, 1, 1, 1));
+	printf("\"batched\":%.1f,", measure(auth, seconds, 1, 1, BATCH));
+	printf("\"limited\":%.1f,", measure(auth, seconds, LIMITED, 1, 1));
+	printf("\"changing\":%.1f}\n", measure(auth, seconds, 1, TOKENS - 1, 1));
+	td_auth_stop(auth);
+	td_auth_free(auth);
 	return 0;
 }

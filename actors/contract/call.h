@@ -47,7 +47,7 @@ struct ac_call {
 
 	/* The guard's, while a token's limit counts the call. */
 	struct {
-		void *holder;
+		void *principal;
 		void (*done)(struct ac_call *call);
 		bool limited; /* for the door: BUSY is that of such a limit */
 	} guarded;

@@ -39,7 +39,7 @@ rt_err td_local_socket_open(const struct td_config *config, const struct td_list
 		.url_count = 1,
 		.node = like->node,
 		.views = like->views,
-		.guard = like->guard,
+		.auth = like->auth,
 		.beside = beside,
 		.connections_max = CONNECTIONS};
 	rt_err err = td_listener_open(&options, &local->listener, info);

@@ -59,7 +59,7 @@ struct server {
 	struct td_certs *keys;      /* NULL: nothing is encrypted */
 	struct td_traces *traces;   /* NULL: no spans are made */
 	struct td_consumers *consumers;
-	struct td_guard *guard;
+	struct td_auth *auth;
 	struct td_troubles *troubles;
 	struct rt_hostnames own_names; /* the hosts in its addresses */
 	struct td_listener *listener;
@@ -219,7 +219,7 @@ static rt_err open_consumers(struct server *server, struct rt_errinfo *info)
 static rt_err open_auth(struct server *server, struct rt_errinfo *info)
 {
 	const struct td_config *config = &server->config;
-	const struct td_guard_options options = {.required = config->security.required,
+	const struct td_auth_options options = {.required = config->security.required,
 		.node = config->name != NULL            ? config->name
 			: config->advertise_rpc != NULL ? config->advertise_rpc
 							: config->rpc.items[0],
@@ -227,7 +227,7 @@ static rt_err open_auth(struct server *server, struct rt_errinfo *info)
 		.ask = server->node != NULL ? submit_to_node : NULL,
 		.arg = server->node,
 		.elsewhere = server->feed};
-	return td_guard_open(&options, &server->guard, info);
+	return td_auth_open(&options, &server->auth, info);
 }
 
 /* Where parts of this process call its node. */
@@ -257,7 +257,7 @@ static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 		.node = server->node,
 		.registry = server->registry,
 		.views = view_hooks(server),
-		.guard = server->guard,
+		.auth = server->auth,
 		.troubles = server->troubles,
 		.tls = td_certs_tls(server->keys),
 		.lenient = server->config.security.lenient,
@@ -297,7 +297,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 		.views = {.take = view_hooks(server).take,
 			.status = server->views != NULL ? views_status : NULL,
 			.arg = server},
-		.guard = server->guard,
+		.auth = server->auth,
 		.troubles = server->troubles,
 		.tls = td_certs_tls(server->keys),
 		.lenient = server->config.security.lenient,
@@ -463,7 +463,7 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 		.busy = count_busy,
 		.arg = server});
 	RT_TRY(open_auth(server, info));
-	server->hooks.guard = server->guard;
+	server->hooks.auth = server->auth;
 	RT_TRY(open_listener(server, info));
 	RT_TRY(open_gateway(server, info));
 	char url[URLS_MAX];
@@ -548,7 +548,7 @@ static void daemon_stop(struct server *server)
 		td_gateway_stop(server->gateway);
 	}
 	td_local_socket_stop(server->local);
-	td_guard_stop(server->guard);
+	td_auth_stop(server->auth);
 	/* Clients go on to other nodes when their connections end, which the store takes longer
 	 * for. */
 	bool answered = server->node == NULL || sh_node_drain(server->node);
@@ -568,7 +568,7 @@ static void daemon_stop(struct server *server)
 	td_consumers_free(server->consumers);
 	td_views_free(server->views);
 	td_effects_free(server->effects);
-	td_guard_free(server->guard);
+	td_auth_free(server->auth);
 	td_certs_free(server->keys);
 	td_traces_close(server->traces);
 	ac_registry_free(server->registry);

@@ -22,7 +22,7 @@ static void hooks_status(void *arg, struct pr_text *fields, struct pr_text *atte
 	}
 	td_traces_status(hooks->traces, fields);
 	td_effects_status(hooks->effects, fields);
-	td_guard_status(hooks->guard, fields);
+	td_auth_status(hooks->auth, fields);
 	td_views_add_bytes(hooks->views, fields);
 	td_memory_budget_status(hooks->budget, fields);
 }
@@ -48,7 +48,7 @@ static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *ca
 		!views || td_views_settled(hooks->views, &behind) ? "true" : "false");
 	td_traces_status(hooks->traces, &text);
 	td_effects_status(hooks->effects, &text);
-	td_guard_status(hooks->guard, &text);
+	td_auth_status(hooks->auth, &text);
 	td_views_add_bytes(hooks->views, &text);
 	td_memory_budget_status(hooks->budget, &text);
 	text.data[text.size - 1] = '}';

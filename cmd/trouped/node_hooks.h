@@ -20,8 +20,8 @@ struct td_node_hooks {
 	const struct td_memory_budget *budget;
 	struct td_effects *effects; /* NULL: without that role */
 	const char *instance,
-		*elsewhere;     /* of a process without a node: its name, and whom it asks */
-	struct td_guard *guard; /* set before the first call is taken */
+		*elsewhere;   /* of a process without a node: its name, and whom it asks */
+	struct td_auth *auth; /* set before the first call is taken */
 };
 
 struct sh_node_desk td_node_hooks_table(struct td_node_hooks *hooks);

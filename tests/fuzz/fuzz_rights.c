@@ -21,7 +21,7 @@ static void right_goes_round(const char *typed)
 static void token_goes_round(struct rt_bytes text)
 {
 	char token[PR_TOKEN_CHARS + 1], again[PR_TOKEN_CHARS + 1], shown[80];
-	td_notes_text(text, shown, sizeof(shown));
+	td_audit_sanitize(text, shown, sizeof(shown));
 	RT_ASSERT(pr_utf8_valid(rt_bytes_str(shown)) && strpbrk(shown, "\n\r\x1b") == NULL);
 	if (pr_token_read(text, token) == NULL) {
 		RT_ASSERT(pr_token_is_meant(text) && strcasestr(shown, token + 20) == NULL);
@@ -32,27 +32,27 @@ static void token_goes_round(struct rt_bytes text)
 
 static void calls_stay_within_their_right(struct rt_bytes batch)
 {
-	static struct td_guard guard;
-	static struct td_holder *holder;
-	if (holder == NULL) {
+	static struct td_auth auth;
+	static struct td_principal *principal;
+	if (principal == NULL) {
 		char command[] = "command a/b*", feed[] = "feed a/b", work[] = "work a",
 		     projection[] = "projection a";
 		char *rights[] = {command, feed, work, projection};
 		Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
 		token.rights = rights;
 		token.n_rights = 4;
-		holder = td_holder_new(&guard, &token);
+		principal = td_principal_new(&auth, &token);
 	}
 	for (struct pr_call call; pr_batch_next(&batch, &call) == 1;) {
 		char lacks[AC_RIGHT_TEXT] = "";
-		uint8_t more[TD_SIEVE_BYTES];
-		bool met = td_need_met(holder, &call, lacks);
+		uint8_t more[TD_FEED_FILTER_BYTES];
+		bool met = td_authorize_call(principal, &call, lacks);
 		RT_ASSERT(met || lacks[0] != '\0');
 		RT_ASSERT(!met || (call.kind != TROUPE__KIND__KIND_VIEW &&
 					  call.kind != TROUPE__KIND__KIND_STATUS));
 		RT_ASSERT(!met || call.kind != TROUPE__KIND__KIND_COMMAND ||
 			  (rt_bytes_equal(call.type, rt_bytes_str("a")) && call.id.data[0] == 'b'));
-		RT_ASSERT(td_sieve_narrow(holder, call.payload, more) <= 3);
+		RT_ASSERT(td_feed_filter_narrow(principal, call.payload, more) <= 3);
 	}
 }
 

@@ -20,11 +20,11 @@
 #define OVER_RATE            "the token %s may make %u calls a second"
 #define NO_TOKEN_PERMISSIONS 2u /* those of tokens are odd */
 
-struct td_escort {
+struct td_call_wrapper {
 	struct ac_call call;   /* first */
 	struct ac_call *outer; /* NULL: it was answered; of a reader under the lock */
 	struct td_caller caller;
-	LIST_ENTRY(td_escort) place;
+	LIST_ENTRY(td_call_wrapper) place;
 	uint8_t bytes[]; /* of a reader: all that `in` points to */
 };
 
@@ -37,15 +37,15 @@ static void admit_answer(struct ac_call *call)
 /* ---- limits ---- */
 
 /* 0: it may call now, and that is counted. Else so many milliseconds later. */
-static uint32_t admit_pace(struct td_holder *holder)
+static uint32_t admit_pace(struct td_principal *principal)
 {
-	uint64_t rate = holder->rate;
+	uint64_t rate = principal->rate;
 	uint64_t step_ns = (NS_PER_S + rate - 1) / rate;
 	uint64_t burst = rate <= BURST_CALLS       ? rate
 			 : rate / 10 > BURST_CALLS ? rate / 10
 						   : BURST_CALLS;
 	uint64_t now_ns = rt_clock_now_ns();
-	uint64_t due_ns = atomic_load_explicit(&holder->due_ns, memory_order_relaxed);
+	uint64_t due_ns = atomic_load_explicit(&principal->due_ns, memory_order_relaxed);
 	uint64_t next_ns;
 	do {
 		next_ns = (due_ns > now_ns ? due_ns : now_ns) + step_ns;
@@ -54,27 +54,28 @@ static uint32_t admit_pace(struct td_holder *holder)
 			return wait_ms > RETRY_MS ? (uint32_t)wait_ms : RETRY_MS;
 		}
 	} while (!atomic_compare_exchange_weak_explicit(
-		&holder->due_ns, &due_ns, next_ns, memory_order_relaxed, memory_order_relaxed));
+		&principal->due_ns, &due_ns, next_ns, memory_order_relaxed, memory_order_relaxed));
 	return 0;
 }
 
-uint32_t td_guard_prepay(struct td_caller *caller, char why[TD_RATE_TEXT])
+uint32_t td_auth_prepay(struct td_caller *caller, char why[TD_RATE_TEXT])
 {
-	struct td_holder *holder = caller->holder;
-	uint32_t wait_ms = holder != NULL && holder->rate != 0 ? admit_pace(holder) : 0;
+	struct td_principal *principal = caller->principal;
+	uint32_t wait_ms = principal != NULL && principal->rate != 0 ? admit_pace(principal) : 0;
 	if (wait_ms > 0) {
-		(void)snprintf(why, TD_RATE_TEXT, OVER_RATE, holder->token->name, holder->rate);
+		(void)snprintf(
+			why, TD_RATE_TEXT, OVER_RATE, principal->token->name, principal->rate);
 	}
 	caller->prepaid = wait_ms == 0;
 	return wait_ms;
 }
 
-void td_guard_charge(const struct td_caller *caller)
+void td_auth_charge(const struct td_caller *caller)
 {
-	struct td_holder *holder = caller->holder;
-	if (holder != NULL && holder->rate != 0 && admit_pace(holder) != 0) {
+	struct td_principal *principal = caller->principal;
+	if (principal != NULL && principal->rate != 0 && admit_pace(principal) != 0) {
 		atomic_fetch_add_explicit(
-			&holder->due_ns, NS_PER_S / holder->rate, memory_order_relaxed);
+			&principal->due_ns, NS_PER_S / principal->rate, memory_order_relaxed);
 	}
 }
 
@@ -88,14 +89,15 @@ static bool admit_asks_who_calls(const struct pr_call *in)
  * too. Returns false, having failed the call, if the token is over its rate. */
 static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 {
-	struct td_holder *holder = caller->holder;
-	if (holder == NULL || holder->rate == 0 || caller->prepaid ||
+	struct td_principal *principal = caller->principal;
+	if (principal == NULL || principal->rate == 0 || caller->prepaid ||
 		call->in.kind == TROUPE__KIND__KIND_PING || admit_asks_who_calls(&call->in) ||
-		atomic_load_explicit(&holder->standing, memory_order_relaxed) != TD_VALID ||
-		(call->out.retry_after_ms = admit_pace(holder)) == 0) {
+		atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID ||
+		(call->out.retry_after_ms = admit_pace(principal)) == 0) {
 		return true;
 	}
-	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, OVER_RATE, holder->token->name, holder->rate);
+	ac_call_fail(
+		call, TROUPE__CODE__CODE_BUSY, OVER_RATE, principal->token->name, principal->rate);
 	call->guarded.limited = true;
 	return false;
 }
@@ -112,155 +114,156 @@ static bool admit_reads_events(const struct pr_call *in)
 	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS || admit_is_consumers(in, "Poll");
 }
 
-static uint32_t admit_most(const struct td_holder *holder, const struct pr_call *in)
+static uint32_t admit_limit(const struct td_principal *principal, const struct pr_call *in)
 {
-	return admit_reads_events(in) ? holder->readers_max : holder->calls_max;
+	return admit_reads_events(in) ? principal->readers_max : principal->calls_max;
 }
 
-static _Atomic uint32_t *admit_under_way(struct td_holder *holder, const struct pr_call *in)
+static _Atomic uint32_t *admit_in_flight(struct td_principal *principal, const struct pr_call *in)
 {
-	return admit_reads_events(in) ? &holder->readers : &holder->calls;
+	return admit_reads_events(in) ? &principal->readers : &principal->calls;
 }
 
-static void admit_leave(struct td_holder *holder, const struct pr_call *in)
+static void admit_leave(struct td_principal *principal, const struct pr_call *in)
 {
-	if (admit_most(holder, in) != 0) {
-		atomic_fetch_sub_explicit(admit_under_way(holder, in), 1, memory_order_relaxed);
+	if (admit_limit(principal, in) != 0) {
+		atomic_fetch_sub_explicit(admit_in_flight(principal, in), 1, memory_order_relaxed);
 	}
 }
 
 /* False: it is over a limit, and has failed. */
-static bool admit_enter(struct td_holder *holder, struct ac_call *call)
+static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 {
-	const char *name = holder->token->name;
-	uint32_t most = admit_most(holder, &call->in);
+	const char *name = principal->token->name;
+	uint32_t most = admit_limit(principal, &call->in);
 	bool reads = admit_reads_events(&call->in);
-	if (most == 0 || atomic_fetch_add_explicit(admit_under_way(holder, &call->in), 1,
+	if (most == 0 || atomic_fetch_add_explicit(admit_in_flight(principal, &call->in), 1,
 				 memory_order_relaxed) < most) {
 		return true;
 	}
 	call->out.retry_after_ms = reads ? READER_RETRY_MS : RETRY_MS;
 	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the token %s may have %u %s at a time", name,
 		most, reads ? "readers" : "calls under way");
-	admit_leave(holder, &call->in);
+	admit_leave(principal, &call->in);
 	call->guarded.limited = true;
 	return false;
 }
 
 /* What was read for a token that has ended meanwhile is not shown. */
-static void admit_withhold(const struct td_holder *holder, struct ac_call *call)
+static void admit_withhold(const struct td_principal *principal, struct ac_call *call)
 {
-	if (atomic_load_explicit(&holder->standing, memory_order_relaxed) != TD_VALID &&
+	if (atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID &&
 		(pr_kind_of(call->in.kind)->reads || call->in.kind == TROUPE__KIND__KIND_WORK)) {
 		ac_call_clear(call);
-		call->out = td_holder_refusal(holder);
+		call->out = td_principal_denial(principal);
 	}
 }
 
 static void admit_done(struct ac_call *call)
 {
-	admit_leave(call->guarded.holder, &call->in);
-	admit_withhold(call->guarded.holder, call);
-	td_redact_answer(call->guarded.holder, call);
+	admit_leave(call->guarded.principal, &call->in);
+	admit_withhold(call->guarded.principal, call);
+	td_redact_answer(call->guarded.principal, call);
 	call->done = call->guarded.done;
 	admit_answer(call);
 }
 
 /* ---- escorts ---- */
 
-static void escort_deliver(struct ac_call *call)
+static void wrapper_deliver(struct ac_call *call)
 {
-	struct ac_call *outer = ((struct td_escort *)call)->outer;
+	struct ac_call *outer = ((struct td_call_wrapper *)call)->outer;
 	ac_call_move_answer(outer, call);
 	free(call);
 	admit_answer(outer);
 }
 
-static void escort_audited_done(struct ac_call *call)
+static void wrapper_audited_done(struct ac_call *call)
 {
-	struct td_escort *escort = (struct td_escort *)call;
-	struct td_holder *holder = escort->caller.holder;
-	admit_leave(holder, &call->in);
-	td_notes_done(holder->guard, &escort->caller, call);
-	call->done = escort_deliver;
+	struct td_call_wrapper *wrapper = (struct td_call_wrapper *)call;
+	struct td_principal *principal = wrapper->caller.principal;
+	admit_leave(principal, &call->in);
+	td_audit_operation(principal->auth, &wrapper->caller, call);
+	call->done = wrapper_deliver;
 	if (call->out.code == TROUPE__CODE__CODE_OK &&
 		rt_bytes_equal(call->in.type, rt_bytes_str(AC_TOKENS_TYPE))) {
-		td_doubts_add(holder->guard, call,
+		td_token_waiters_add(principal->auth, call,
 			0); /* Who is told of a revocation finds it in force here. */
 	} else {
-		escort_deliver(call);
+		wrapper_deliver(call);
 	}
 }
 
-static void escort_reader_done(struct ac_call *call)
+static void wrapper_reader_done(struct ac_call *call)
 {
-	struct td_escort *escort = (struct td_escort *)call;
-	struct td_holder *holder = escort->caller.holder;
-	uv_mutex_lock(&holder->guard->lock);
-	bool wanted = escort->outer != NULL;
+	struct td_call_wrapper *wrapper = (struct td_call_wrapper *)call;
+	struct td_principal *principal = wrapper->caller.principal;
+	uv_mutex_lock(&principal->auth->lock);
+	bool wanted = wrapper->outer != NULL;
 	if (wanted) {
-		LIST_REMOVE(escort, place);
+		LIST_REMOVE(wrapper, place);
 	}
-	uv_mutex_unlock(&holder->guard->lock);
-	admit_leave(holder, &call->in);
+	uv_mutex_unlock(&principal->auth->lock);
+	admit_leave(principal, &call->in);
 	if (!wanted) {
 		ac_call_clear(call);
-		free(escort);
+		free(wrapper);
 		return;
 	}
-	if (call->in.kind == TROUPE__KIND__KIND_FEED && !td_holder_has(holder->all, AC_MAY_FEED)) {
-		td_sieve_page(holder, call);
+	if (call->in.kind == TROUPE__KIND__KIND_FEED &&
+		!td_principal_has(principal->all, AC_MAY_FEED)) {
+		td_feed_filter_page(principal, call);
 	}
-	admit_withhold(holder, call);
-	td_redact_answer(holder, call);
-	escort_deliver(call);
+	admit_withhold(principal, call);
+	td_redact_answer(principal, call);
+	wrapper_deliver(call);
 }
 
-void td_readers_end(struct td_guard *guard)
+void td_readers_end(struct td_auth *auth)
 {
 	struct ac_calls ended = {0};
-	for (struct td_escort *escort = LIST_FIRST(&guard->readers), *next; escort != NULL;
-		escort = next) {
-		next = LIST_NEXT(escort, place);
-		if (escort->caller.holder->standing != TD_VALID) {
-			escort->outer->out = td_holder_refusal(escort->caller.holder);
-			ac_calls_add(&ended, escort->outer);
-			escort->outer = NULL;
-			LIST_REMOVE(escort, place);
+	for (struct td_call_wrapper *wrapper = LIST_FIRST(&auth->readers), *next; wrapper != NULL;
+		wrapper = next) {
+		next = LIST_NEXT(wrapper, place);
+		if (wrapper->caller.principal->validity != TD_VALID) {
+			wrapper->outer->out = td_principal_denial(wrapper->caller.principal);
+			ac_calls_add(&ended, wrapper->outer);
+			wrapper->outer = NULL;
+			LIST_REMOVE(wrapper, place);
 		}
 	}
-	uv_mutex_unlock(&guard->lock);
+	uv_mutex_unlock(&auth->lock);
 	for (struct ac_call *call; (call = ac_calls_take(&ended)) != NULL;) {
 		admit_answer(call);
 	}
-	uv_mutex_lock(&guard->lock);
+	uv_mutex_lock(&auth->lock);
 }
 
-static struct td_escort *escort_new(
+static struct td_call_wrapper *wrapper_new(
 	const struct td_caller *caller, struct ac_call *call, size_t bytes)
 {
-	struct td_escort *escort = RT_MUST(malloc(sizeof(*escort) + bytes));
-	*escort = (struct td_escort){.call = {.in = call->in,
-					     .deadline_ms = call->deadline_ms,
-					     .done = escort_audited_done,
-					     .out.call_id = call->in.call_id},
+	struct td_call_wrapper *wrapper = RT_MUST(malloc(sizeof(*wrapper) + bytes));
+	*wrapper = (struct td_call_wrapper){.call = {.in = call->in,
+						    .deadline_ms = call->deadline_ms,
+						    .done = wrapper_audited_done,
+						    .out.call_id = call->in.call_id},
 		.outer = call,
 		.caller = *caller};
-	return escort;
+	return wrapper;
 }
 
-static struct ac_call *escort_reader(const struct td_caller *caller, struct ac_call *call)
+static struct ac_call *wrapper_reader(const struct td_caller *caller, struct ac_call *call)
 {
-	struct td_holder *holder = caller->holder;
+	struct td_principal *principal = caller->principal;
 	const struct pr_call *in = &call->in;
-	struct td_escort *escort = escort_new(caller, call,
+	struct td_call_wrapper *wrapper = wrapper_new(caller, call,
 		in->type.size + in->id.size + in->name.size + in->command_id.size +
 			in->depends_on.size + in->position.size + in->payload.size +
-			TD_SIEVE_BYTES);
-	struct pr_call *own = &escort->call.in;
+			TD_FEED_FILTER_BYTES);
+	struct pr_call *own = &wrapper->call.in;
 	struct rt_bytes *views[] = {&own->type, &own->id, &own->name, &own->command_id,
 		&own->depends_on, &own->position, &own->payload};
-	uint8_t *at = escort->bytes;
+	uint8_t *at = wrapper->bytes;
 	for (size_t i = 0; i < sizeof(views) / sizeof(views[0]); i++) {
 		if (views[i]->size > 0) {
 			memcpy(at, views[i]->data, views[i]->size);
@@ -269,41 +272,41 @@ static struct ac_call *escort_reader(const struct td_caller *caller, struct ac_c
 		at += views[i]->size;
 	}
 	if (in->kind == TROUPE__KIND__KIND_FEED) {
-		own->payload.size += td_sieve_narrow(holder, in->payload, at);
+		own->payload.size += td_feed_filter_narrow(principal, in->payload, at);
 	}
-	escort->call.done = escort_reader_done;
-	uv_mutex_lock(&holder->guard->lock);
-	LIST_INSERT_HEAD(&holder->guard->readers, escort, place);
-	uv_mutex_unlock(&holder->guard->lock);
-	return &escort->call;
+	wrapper->call.done = wrapper_reader_done;
+	uv_mutex_lock(&principal->auth->lock);
+	LIST_INSERT_HEAD(&principal->auth->readers, wrapper, place);
+	uv_mutex_unlock(&principal->auth->lock);
+	return &wrapper->call;
 }
 
 /* ---- the decision ---- */
 
-bool td_guard_may(struct td_guard *guard, const struct td_caller *caller, const struct pr_call *in)
+bool td_auth_may(struct td_auth *auth, const struct td_caller *caller, const struct pr_call *in)
 {
-	const struct td_holder *holder = caller->holder;
-	if (holder == NULL) {
-		return !td_guard_required(guard) || td_need_none(in);
+	const struct td_principal *principal = caller->principal;
+	if (principal == NULL) {
+		return !td_auth_required(auth) || td_authorize_is_public(in);
 	}
-	return atomic_load_explicit(&holder->standing, memory_order_relaxed) == TD_VALID &&
-	       td_need_met(holder, in, NULL);
+	return atomic_load_explicit(&principal->validity, memory_order_relaxed) == TD_VALID &&
+	       td_authorize_call(principal, in, NULL);
 }
 
-void td_guard_deny(struct td_guard *guard, const struct td_caller *caller, struct ac_call *call)
+void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
 {
-	const struct td_holder *holder = caller->holder;
-	if (holder == NULL || holder->standing != TD_VALID) {
-		call->out = td_holder_refusal(holder);
+	const struct td_principal *principal = caller->principal;
+	if (principal == NULL || principal->validity != TD_VALID) {
+		call->out = td_principal_denial(principal);
 	} else {
-		char lacks[AC_RIGHT_TEXT] = "";
+		char missing[AC_RIGHT_TEXT] = "";
 		char text[AC_RIGHT_TEXT];
-		(void)td_need_met(holder, &call->in, lacks);
-		td_notes_text(rt_bytes_str(lacks), text, sizeof(text));
+		(void)td_authorize_call(principal, &call->in, missing);
+		td_audit_sanitize(rt_bytes_str(missing), text, sizeof(text));
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
-			"the token %s lacks the right \"%s\"", holder->token->name, text);
+			"the token %s lacks the right \"%s\"", principal->token->name, text);
 	}
-	td_guard_note_call(guard, caller, &call->in, &call->out);
+	td_auth_audit_denied_call(auth, caller, &call->in, &call->out);
 }
 
 static bool admit_may_wait(const struct pr_call *in)
@@ -315,63 +318,65 @@ static bool admit_may_wait(const struct pr_call *in)
 }
 
 /* A session of a consumer belongs to the token that has opened it (actors/consumer/consumers.h). */
-static void admit_name_session_owner(const struct td_holder *holder, struct pr_call *in)
+static void admit_name_session_owner(const struct td_principal *principal, struct pr_call *in)
 {
 	bool reads = admit_is_consumers(in, "Join") || admit_is_consumers(in, "Poll");
-	in->by = holder != NULL ? holder->name : (struct rt_bytes){0};
-	in->position = holder != NULL && reads ? holder->feed_rights : (struct rt_bytes){0};
-	if (holder != NULL && admit_is_consumers(in, "Wait") &&
-		!td_holder_covers(holder, AC_MAY_PROCESS, &in->id, 1)) {
+	in->by = principal != NULL ? principal->name : (struct rt_bytes){0};
+	in->position = principal != NULL && reads ? principal->feed_rights : (struct rt_bytes){0};
+	if (principal != NULL && admit_is_consumers(in, "Wait") &&
+		!td_principal_covers(principal, AC_MAY_PROCESS, &in->id, 1)) {
 		in->position = rt_bytes_str(AC_CONSUMERS_NO_DETAILS);
 	}
 }
 
 /* Callers without a token are one sender, and are marked only if they could pass for a schedule. All
  * that may run a process manager share its ids, which authorize.c has checked. */
-static void admit_mark_sender(const struct td_holder *holder, struct pr_call *in)
+static void admit_mark_sender(const struct td_principal *principal, struct pr_call *in)
 {
 	in->permissions = 0;
 	in->fingerprint = 0;
 	if (in->kind == TROUPE__KIND__KIND_COMMAND &&
-		(holder != NULL || in->content == AC_CONTENT_GIVEN) &&
+		(principal != NULL || in->content == AC_CONTENT_GIVEN) &&
 		!ac_positional_is_order(in)) {
-		ac_sender_mark(in, holder != NULL ? holder->permissions : NO_TOKEN_PERMISSIONS);
+		ac_sender_mark(
+			in, principal != NULL ? principal->permissions : NO_TOKEN_PERMISSIONS);
 	}
 }
 
-struct ac_call *td_guard_admit(
-	struct td_guard *guard, const struct td_caller *caller, struct ac_call *call)
+struct ac_call *td_auth_admit(
+	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
 {
-	struct td_holder *holder = caller->holder;
+	struct td_principal *principal = caller->principal;
 	const struct pr_call *in = &call->in;
-	call->in.by = holder != NULL && !pr_kind_of(in->kind)->reads ? holder->name
-								     : (struct rt_bytes){0};
+	call->in.by = principal != NULL && !pr_kind_of(in->kind)->reads ? principal->name
+									: (struct rt_bytes){0};
 	if (ac_consumers_is_call(in)) {
-		admit_name_session_owner(holder, &call->in);
+		admit_name_session_owner(principal, &call->in);
 	}
 	call->guarded.limited = false;
 	if (!admit_rate(caller, call)) {
 		/* It has its response. */
-	} else if (!td_guard_may(guard, caller, in)) {
-		td_guard_deny(guard, caller, call);
+	} else if (!td_auth_may(auth, caller, in)) {
+		td_auth_deny(auth, caller, call);
 	} else if (admit_asks_who_calls(in)) {
 		struct pr_text text = {0};
-		td_guard_describe(guard, caller, &text);
+		td_auth_describe(auth, caller, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	} else if (holder == NULL || in->kind == TROUPE__KIND__KIND_PING) {
-		admit_mark_sender(holder, &call->in);
+	} else if (principal == NULL || in->kind == TROUPE__KIND__KIND_PING) {
+		admit_mark_sender(principal, &call->in);
 		return call;
-	} else if (admit_enter(holder, call)) {
-		admit_mark_sender(holder, &call->in);
-		if (td_need_is_audited(in)) {
-			return &escort_new(caller, call, 0)->call;
+	} else if (admit_enter(principal, call)) {
+		admit_mark_sender(principal, &call->in);
+		if (td_authorize_is_audited(in)) {
+			return &wrapper_new(caller, call, 0)->call;
 		}
-		if (admit_may_wait(in) && holder != guard->local) {
-			return escort_reader(caller, call);
+		if (admit_may_wait(in) && principal != auth->local) {
+			return wrapper_reader(caller, call);
 		}
-		if (holder->calls_max != 0 || in->kind == TROUPE__KIND__KIND_WORK ||
-			(in->kind != TROUPE__KIND__KIND_COMMAND && td_redact_applies(holder, in))) {
-			call->guarded.holder = holder;
+		if (principal->calls_max != 0 || in->kind == TROUPE__KIND__KIND_WORK ||
+			(in->kind != TROUPE__KIND__KIND_COMMAND &&
+				td_redact_applies(principal, in))) {
+			call->guarded.principal = principal;
 			call->guarded.done = call->done;
 			call->done = admit_done;
 		}

@@ -28,12 +28,12 @@
 
 /* ---- words ---- */
 
-void td_notes_text(struct rt_bytes text, char *out, size_t room)
+void td_audit_sanitize(struct rt_bytes text, char *out, size_t capacity)
 {
 	const size_t prefix = sizeof(PR_TOKEN_PREFIX) - 1;
 	const size_t shortest = prefix + 16; /* of what is taken for a token, or most of one */
 	size_t at = 0;
-	while (text.size > 0 && at + prefix + 4 < room) {
+	while (text.size > 0 && at + prefix + 4 < capacity) {
 		size_t size = 0;
 		if (text.size >= shortest &&
 			strncasecmp((const char *)text.data, PR_TOKEN_PREFIX, prefix) == 0) {
@@ -41,7 +41,7 @@ void td_notes_text(struct rt_bytes text, char *out, size_t room)
 			}
 		}
 		if (size >= shortest) {
-			at += (size_t)snprintf(out + at, room - at, PR_TOKEN_PREFIX "...");
+			at += (size_t)snprintf(out + at, capacity - at, PR_TOKEN_PREFIX "...");
 		} else if ((size = pr_utf8_length(text)) == 0 || text.data[0] < ' ' ||
 			   text.data[0] == 0x7f) {
 			out[at++] = '?';
@@ -55,7 +55,7 @@ void td_notes_text(struct rt_bytes text, char *out, size_t room)
 	out[at] = '\0';
 }
 
-static void notes_what(const struct pr_call *in, char out[TD_WHAT_TEXT])
+static void audit_what(const struct pr_call *in, char out[TD_WHAT_TEXT])
 {
 	const ProtobufCEnumValue *kind =
 		protobuf_c_enum_descriptor_get_value(&troupe__kind__descriptor, (int)in->kind);
@@ -70,13 +70,13 @@ static void notes_what(const struct pr_call *in, char out[TD_WHAT_TEXT])
 	for (size_t i = 0; i < 3; i++) {
 		if (parts[i].size > 0) {
 			out[at++] = i == 1 ? '/' : ' ';
-			td_notes_text(parts[i], out + at, most[i]);
+			td_audit_sanitize(parts[i], out + at, most[i]);
 			at += strlen(out + at);
 		}
 	}
 }
 
-static void notes_outcome(const struct pr_answer *answer, char out[OUTCOME_TEXT])
+static void audit_outcome(const struct pr_answer *answer, char out[OUTCOME_TEXT])
 {
 	const ProtobufCEnumValue *code =
 		protobuf_c_enum_descriptor_get_value(&troupe__code__descriptor, (int)answer->code);
@@ -87,10 +87,10 @@ static void notes_outcome(const struct pr_answer *answer, char out[OUTCOME_TEXT]
 	}
 	at += (size_t)snprintf(
 		out + at, OUTCOME_TEXT - at, "%s", answer->error.size > 0 ? ": " : "");
-	td_notes_text(answer->error, out + at, OUTCOME_TEXT - at);
+	td_audit_sanitize(answer->error, out + at, OUTCOME_TEXT - at);
 }
 
-static const ProtobufCMessageDescriptor *notes_message_of(const struct pr_call *in)
+static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *in)
 {
 	const struct troupe_aggregate *all[] = {
 		&ac_tokens_aggregate, &sh_cluster_aggregate, &ac_progress_aggregate};
@@ -109,7 +109,7 @@ static const ProtobufCMessageDescriptor *notes_message_of(const struct pr_call *
 }
 
 /* An order about timers or consumers has few of the fields of its message. */
-static void notes_drop_defaults(struct pr_text *text)
+static void audit_drop_defaults(struct pr_text *text)
 {
 	json_t *fields = json_loadb(text->data, text->size, 0, NULL), *value;
 	const char *name;
@@ -132,10 +132,10 @@ static void notes_drop_defaults(struct pr_text *text)
 
 /* What an operator said. Not of a node that joins, which says its key; of a new token what was made of
  * it, which is without the hash. */
-static void notes_detail(const struct ac_call *call, char out[DETAIL_TEXT])
+static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 {
 	const struct pr_call *in = &call->in;
-	const ProtobufCMessageDescriptor *message = notes_message_of(in);
+	const ProtobufCMessageDescriptor *message = audit_message_of(in);
 	bool adds = message == &troupe__access__add__descriptor;
 	struct rt_bytes said = adds ? call->out.payload : in->payload;
 	struct pr_text text = {0};
@@ -149,11 +149,11 @@ static void notes_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 		bool printed = pr_json_print(adds ? &troupe__access__token__descriptor : message,
 				       said, &text, &info) == RT_OK;
 		if (printed && (ac_timers_is_call(in) || ac_consumers_is_call(in))) {
-			notes_drop_defaults(&text);
+			audit_drop_defaults(&text);
 		}
 		said = rt_bytes_of(text.data, printed ? text.size : 0);
 	}
-	td_notes_text(said, out, DETAIL_TEXT);
+	td_audit_sanitize(said, out, DETAIL_TEXT);
 	pr_text_clear(&text);
 }
 
@@ -163,14 +163,14 @@ struct note {
 	const char *token, *from, *what, *detail, *outcome;
 };
 
-static void entries_add(
-	struct td_guard *guard, struct td_entries *entries, const struct note *note, uint32_t times)
+static void audit_queue_add(struct td_auth *auth, struct td_audit_queue *entries,
+	const struct note *note, uint32_t times)
 {
 	Troupe__Access__Entry *entry = RT_MUST(malloc(sizeof(*entry)));
 	troupe__access__entry__init(entry);
 	entry->token = RT_MUST(strdup(note->token));
 	entry->from = RT_MUST(strdup(note->from));
-	entry->node = RT_MUST(strdup(guard->options.node));
+	entry->node = RT_MUST(strdup(auth->options.node));
 	entry->what = RT_MUST(strdup(note->what));
 	entry->detail = RT_MUST(strdup(note->detail));
 	entry->outcome = RT_MUST(strdup(note->outcome));
@@ -182,7 +182,7 @@ static void entries_add(
 }
 
 /* The oldest ones. */
-static void entries_drop(struct td_entries *entries, size_t count)
+static void audit_queue_drop(struct td_audit_queue *entries, size_t count)
 {
 	for (size_t i = 0; i < entries->count; i++) {
 		if (i < count) {
@@ -194,7 +194,7 @@ static void entries_drop(struct td_entries *entries, size_t count)
 	entries->count -= count;
 }
 
-static bool entries_repeat(struct td_entries *entries, const struct note *note)
+static bool audit_queue_repeat(struct td_audit_queue *entries, const struct note *note)
 {
 	for (size_t i = entries->count; i-- > 0;) {
 		Troupe__Access__Entry *entry = entries->all[i];
@@ -208,90 +208,90 @@ static bool entries_repeat(struct td_entries *entries, const struct note *note)
 	return false;
 }
 
-void td_guard_note(struct td_guard *guard, const struct td_caller *caller, const char *what,
+void td_auth_audit_denial(struct td_auth *auth, const struct td_caller *caller, const char *what,
 	const struct pr_answer *refusal)
 {
 	char from[64], said[TD_WHAT_TEXT], outcome[OUTCOME_TEXT];
-	if (guard == NULL || (refusal->code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
-				     refusal->code != TROUPE__CODE__CODE_FORBIDDEN)) {
+	if (auth == NULL || (refusal->code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
+				    refusal->code != TROUPE__CODE__CODE_FORBIDDEN)) {
 		return;
 	}
 	td_caller_address(caller, from, sizeof(from));
-	td_notes_text(rt_bytes_str(what), said, sizeof(said));
-	notes_outcome(refusal, outcome);
+	td_audit_sanitize(rt_bytes_str(what), said, sizeof(said));
+	audit_outcome(refusal, outcome);
 	const struct note note = {
-		caller->holder != NULL ? td_caller_name(caller) : "", from, said, "", outcome};
-	struct td_entries *entries =
-		&guard->entries[caller->holder != NULL ? TD_OF_HOLDERS : TD_OF_STRANGERS];
-	uv_mutex_lock(&guard->lock);
-	bool repeats = entries_repeat(entries, &note);
+		caller->principal != NULL ? td_caller_name(caller) : "", from, said, "", outcome};
+	struct td_audit_queue *entries =
+		&auth->entries[caller->principal != NULL ? TD_AUDIT_DENIED : TD_AUDIT_ANONYMOUS];
+	uv_mutex_lock(&auth->lock);
+	bool repeats = audit_queue_repeat(entries, &note);
 	if (!repeats && entries->spent < BUDGET_MAX && entries->count < WAITING_MAX) {
 		entries->spent++;
-		entries_add(guard, entries, &note, 1);
+		audit_queue_add(auth, entries, &note, 1);
 	} else if (!repeats) {
 		entries->left_out += entries->left_out < UINT32_MAX;
 	}
-	if (!guard->active) {
-		guard->active = true;
-		uv_cond_signal(&guard->news);
+	if (!auth->active) {
+		auth->active = true;
+		uv_cond_signal(&auth->wakeup);
 	}
-	uv_mutex_unlock(&guard->lock);
+	uv_mutex_unlock(&auth->lock);
 }
 
-void td_guard_note_call(struct td_guard *guard, const struct td_caller *caller,
+void td_auth_audit_denied_call(struct td_auth *auth, const struct td_caller *caller,
 	const struct pr_call *in, const struct pr_answer *refusal)
 {
 	char what[TD_WHAT_TEXT];
-	notes_what(in, what);
-	td_guard_note(guard, caller, what, refusal);
+	audit_what(in, what);
+	td_auth_audit_denial(auth, caller, what, refusal);
 }
 
 /* The log has it at once, also if the cluster takes nothing now or this node dies before. */
-void td_notes_done(
-	struct td_guard *guard, const struct td_caller *caller, const struct ac_call *call)
+void td_audit_operation(
+	struct td_auth *auth, const struct td_caller *caller, const struct ac_call *call)
 {
 	char from[64], what[TD_WHAT_TEXT], detail[DETAIL_TEXT], outcome[OUTCOME_TEXT];
 	if (call->out.repeated && call->out.code == TROUPE__CODE__CODE_OK) {
 		(void)snprintf(outcome, sizeof(outcome), "ok: a repeat");
 	} else {
-		notes_outcome(&call->out, outcome);
+		audit_outcome(&call->out, outcome);
 	}
 	td_caller_address(caller, from, sizeof(from));
-	notes_what(&call->in, what);
-	notes_detail(call, detail);
+	audit_what(&call->in, what);
+	audit_detail(call, detail);
 	const struct note note = {td_caller_name(caller), from, what, detail, outcome};
-	struct td_entries *entries = &guard->entries[TD_DONE];
+	struct td_audit_queue *entries = &auth->entries[TD_AUDIT_OPERATIONS];
 	rt_log(RT_LOG_INFO, "audit", "%s from %s: %s %s: %s", note.token, from, what, detail,
 		outcome);
-	uv_mutex_lock(&guard->lock);
+	uv_mutex_lock(&auth->lock);
 	if (entries->count < DONE_MAX) {
-		entries_add(guard, entries, &note, 1);
+		audit_queue_add(auth, entries, &note, 1);
 	} else {
 		entries->left_out++;
 	}
-	guard->active = true;
-	uv_cond_signal(&guard->news);
-	uv_mutex_unlock(&guard->lock);
+	auth->active = true;
+	uv_cond_signal(&auth->wakeup);
+	uv_mutex_unlock(&auth->lock);
 }
 
 /* ---- writing ---- */
 
-static void notes_count_the_rest(struct td_guard *guard, int sort)
+static void audit_count_the_rest(struct td_auth *auth, int sort)
 {
-	static const char *const words[TD_SORTS] = {
-		[TD_OF_STRANGERS] = "other calls without a known token",
-		[TD_OF_HOLDERS] = "other calls with a token",
-		[TD_DONE] = "other commands of operators, which the node's log has"};
-	struct td_entries *entries = &guard->entries[sort];
+	static const char *const words[TD_AUDIT_QUEUES] = {
+		[TD_AUDIT_ANONYMOUS] = "other calls without a known token",
+		[TD_AUDIT_DENIED] = "other calls with a token",
+		[TD_AUDIT_OPERATIONS] = "other commands of operators, which the node's log has"};
+	struct td_audit_queue *entries = &auth->entries[sort];
 	if (entries->left_out > 0) {
-		entries_add(guard, entries,
+		audit_queue_add(auth, entries,
 			&(struct note){"", "", words[sort], "", "too many to name each"},
 			entries->left_out);
 		entries->left_out = 0;
 	}
 }
 
-static int notes_compare(const void *one, const void *other)
+static int audit_compare(const void *one, const void *other)
 {
 	uint64_t a = (*(Troupe__Access__Entry *const *)one)->at_ms;
 	uint64_t b = (*(Troupe__Access__Entry *const *)other)->at_ms;
@@ -299,25 +299,25 @@ static int notes_compare(const void *one, const void *other)
 }
 
 /* Refusals go along with a command of an operator, so that the trail has them in their order. */
-static void notes_gather(struct td_guard *guard, uint64_t now_ms)
+static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Entry *refused[2 * (WAITING_MAX + 1)];
 	Troupe__Access__Note note = TROUPE__ACCESS__NOTE__INIT;
-	struct td_entries *done = &guard->entries[TD_DONE];
-	uint64_t seconds = (now_ms - guard->refusals_ms) / REFUSALS_MS;
-	if (seconds == 0 && done->count == 0 && !guard->stopping) {
+	struct td_audit_queue *done = &auth->entries[TD_AUDIT_OPERATIONS];
+	uint64_t seconds = (now_ms - auth->refusals_ms) / REFUSALS_MS;
+	if (seconds == 0 && done->count == 0 && !auth->stopping) {
 		return;
 	}
-	guard->refusals_ms += seconds * REFUSALS_MS;
-	for (int sort = 0; sort < TD_SORTS; sort++) {
-		struct td_entries *entries = &guard->entries[sort];
-		notes_count_the_rest(guard, sort);
+	auth->refusals_ms += seconds * REFUSALS_MS;
+	for (int sort = 0; sort < TD_AUDIT_QUEUES; sort++) {
+		struct td_audit_queue *entries = &auth->entries[sort];
+		audit_count_the_rest(auth, sort);
 		entries->spent -= (uint32_t)(seconds < entries->spent ? seconds : entries->spent);
-		for (size_t i = 0; sort != TD_DONE && i < entries->count; i++) {
+		for (size_t i = 0; sort != TD_AUDIT_OPERATIONS && i < entries->count; i++) {
 			refused[note.n_refused++] = entries->all[i];
 		}
 	}
-	qsort(refused, note.n_refused, sizeof(void *), notes_compare);
+	qsort(refused, note.n_refused, sizeof(void *), audit_compare);
 	note.refused = refused;
 	note.done = done->all;
 	note.n_done = done->count < AC_TRAIL_ENTRIES - note.n_refused
@@ -328,31 +328,31 @@ static void notes_gather(struct td_guard *guard, uint64_t now_ms)
 		note.n_done /= 2;
 	}
 	if (note.n_refused + note.n_done > 0) {
-		td_errand_load(&guard->noting, &note.base);
+		td_internal_call_load(&auth->audit_write, &note.base);
 	}
-	for (int sort = 0; sort < TD_SORTS; sort++) {
-		entries_drop(&guard->entries[sort],
-			sort == TD_DONE ? note.n_done : guard->entries[sort].count);
+	for (int sort = 0; sort < TD_AUDIT_QUEUES; sort++) {
+		audit_queue_drop(&auth->entries[sort],
+			sort == TD_AUDIT_OPERATIONS ? note.n_done : auth->entries[sort].count);
 	}
 }
 
-bool td_notes_tend(struct td_guard *guard, uint64_t now_ms)
+bool td_audit_tick(struct td_auth *auth, uint64_t now_ms)
 {
-	struct td_errand *errand = &guard->noting;
-	if (!td_errand_is_due(errand, now_ms) && errand->payload.data == NULL) {
-		notes_gather(guard, now_ms);
+	struct td_internal_call *internal = &auth->audit_write;
+	if (!td_internal_call_is_due(internal, now_ms) && internal->payload.data == NULL) {
+		audit_gather(auth, now_ms);
 	}
-	if (td_errand_is_due(errand, now_ms)) {
-		td_errand_send(
-			errand, TROUPE__KIND__KIND_COMMAND, AC_TRAIL_TYPE, AC_TRAIL_ID, "Note");
+	if (td_internal_call_is_due(internal, now_ms)) {
+		td_internal_call_send(
+			internal, TROUPE__KIND__KIND_COMMAND, AC_TRAIL_TYPE, AC_TRAIL_ID, "Note");
 	}
-	return errand->payload.data != NULL;
+	return internal->payload.data != NULL;
 }
 
-void td_notes_free(struct td_guard *guard)
+void td_audit_free(struct td_auth *auth)
 {
-	for (int sort = 0; sort < TD_SORTS; sort++) {
-		entries_drop(&guard->entries[sort], guard->entries[sort].count);
-		free(guard->entries[sort].all);
+	for (int sort = 0; sort < TD_AUDIT_QUEUES; sort++) {
+		audit_queue_drop(&auth->entries[sort], auth->entries[sort].count);
+		free(auth->entries[sort].all);
 	}
 }

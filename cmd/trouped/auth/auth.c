@@ -17,19 +17,19 @@
 
 /* ---- reading the tokens ---- */
 
-static void guard_warn(struct td_guard *guard, const struct pr_answer *answer)
+static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 {
-	if (!guard->tokens.warned) {
+	if (!auth->tokens.warned) {
 		rt_log(RT_LOG_WARN, "guard", "the cluster's tokens cannot be read, so %s: %.*s",
-			guard->tokens.loaded ? "those that were known last count" : "none is taken",
+			auth->tokens.loaded ? "those that were known last count" : "none is taken",
 			(int)answer->error.size,
 			answer->error.size > 0 ? (const char *)answer->error.data : "");
 	}
-	guard->tokens.warned = true;
+	auth->tokens.warned = true;
 }
 
 /* False: it does not say which tokens there are. */
-static bool guard_take_tokens(struct td_guard *guard, const struct pr_answer *answer)
+static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answer)
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
 	const size_t words = sizeof(AC_NO_TYPE) - 1;
@@ -37,16 +37,16 @@ static bool guard_take_tokens(struct td_guard *guard, const struct pr_answer *an
 		/* Under a coordinator of a release without tokens none is added or revoked. */
 		if (answer->error.size < words ||
 			memcmp(answer->error.data, AC_NO_TYPE, words) != 0) {
-			td_holders_set(guard, &none);
+			td_principals_set(auth, &none);
 		}
 		return true;
 	}
 	if (answer->code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
 		answer->code == TROUPE__CODE__CODE_FORBIDDEN) {
 		/* This node will not hear of revocations any more. */
-		td_holders_set(guard, &none);
-		guard->tokens.loaded = false;
-		guard_warn(guard, answer);
+		td_principals_set(auth, &none);
+		auth->tokens.loaded = false;
+		auth_warn(auth, answer);
 		return false;
 	}
 	Troupe__Access__Tokens *tokens =
@@ -55,98 +55,99 @@ static bool guard_take_tokens(struct td_guard *guard, const struct pr_answer *an
 				  &troupe__access__tokens__descriptor, NULL, answer->payload)
 			: NULL;
 	if (tokens == NULL) {
-		if (guard->tokens.loaded) {
-			guard_warn(guard, answer);
+		if (auth->tokens.loaded) {
+			auth_warn(auth, answer);
 		}
 		return false;
 	}
-	td_holders_set(guard, tokens);
+	td_principals_set(auth, tokens);
 	troupe__access__tokens__free_unpacked(tokens, NULL);
 	return true;
 }
 
 /* Returns when there is more to do. */
-static uint64_t guard_read(struct td_guard *guard, uint64_t now_ms)
+static uint64_t auth_read(struct td_auth *auth, uint64_t now_ms)
 {
-	struct td_errand *errand = &guard->reading;
-	if (errand->state == TD_ERRAND_BACK) {
-		guard->tokens.sure = guard_take_tokens(guard, &errand->call.out);
-		guard->tokens.loaded |= guard->tokens.sure;
-		guard->tokens.warned &= !guard->tokens.sure;
-		guard->tokens.ended = guard->tokens.begun;
-		td_errand_drop(errand);
+	struct td_internal_call *internal = &auth->token_read;
+	if (internal->state == TD_INTERNAL_DONE) {
+		auth->tokens.sure = auth_take_tokens(auth, &internal->call.out);
+		auth->tokens.loaded |= auth->tokens.sure;
+		auth->tokens.warned &= !auth->tokens.sure;
+		auth->tokens.ended = auth->tokens.begun;
+		td_internal_call_drop(internal);
 	}
-	bool wanted = guard->tokens.wanted > guard->tokens.begun;
-	uint64_t due_ms = guard->tokens.begun_ms + (wanted ? READ_GAP_MS : READ_EVERY_MS);
-	if (errand->state == TD_ERRAND_AWAY || now_ms < due_ms) {
-		return errand->state == TD_ERRAND_AWAY ? UINT64_MAX : due_ms;
+	bool wanted = auth->tokens.wanted > auth->tokens.begun;
+	uint64_t due_ms = auth->tokens.begun_ms + (wanted ? READ_GAP_MS : READ_EVERY_MS);
+	if (internal->state == TD_INTERNAL_IN_FLIGHT || now_ms < due_ms) {
+		return internal->state == TD_INTERNAL_IN_FLIGHT ? UINT64_MAX : due_ms;
 	}
 	Troupe__Access__Table table = TROUPE__ACCESS__TABLE__INIT;
-	table.version = guard->tokens.version;
-	guard->tokens.begun++;
-	guard->tokens.begun_ms = now_ms;
-	td_errand_load(errand, &table.base);
-	td_errand_send(errand, TROUPE__KIND__KIND_QUERY, AC_TOKENS_TYPE, AC_TOKENS_ID, "Table");
+	table.version = auth->tokens.version;
+	auth->tokens.begun++;
+	auth->tokens.begun_ms = now_ms;
+	td_internal_call_load(internal, &table.base);
+	td_internal_call_send(
+		internal, TROUPE__KIND__KIND_QUERY, AC_TOKENS_TYPE, AC_TOKENS_ID, "Table");
 	return UINT64_MAX;
 }
 
 /* ---- the thread ---- */
 
-static uint64_t guard_earlier(uint64_t a, uint64_t b)
+static uint64_t auth_earlier(uint64_t a, uint64_t b)
 {
 	return a < b ? a : b;
 }
 
 /* Something has happened while the lock was left. */
-static bool guard_has_news(const struct td_guard *guard, uint64_t wanted)
+static bool auth_has_news(const struct td_auth *auth, uint64_t wanted)
 {
-	return guard->reading.state == TD_ERRAND_BACK || guard->noting.state == TD_ERRAND_BACK ||
-	       guard->tokens.wanted != wanted;
+	return auth->token_read.state == TD_INTERNAL_DONE ||
+	       auth->audit_write.state == TD_INTERNAL_DONE || auth->tokens.wanted != wanted;
 }
 
-static void guard_run(void *arg)
+static void auth_run(void *arg)
 {
-	struct td_guard *guard = arg;
+	struct td_auth *auth = arg;
 	uint64_t end_ms = UINT64_MAX;
 	uint64_t tended_ms = 0;
 	uint64_t version = 0;
 	pthread_setname_np(pthread_self(), "guard");
-	uv_mutex_lock(&guard->lock);
-	while (!guard->active && !guard->stopping) {
-		uv_cond_wait(&guard->news, &guard->lock);
+	uv_mutex_lock(&auth->lock);
+	while (!auth->active && !auth->stopping) {
+		uv_cond_wait(&auth->wakeup, &auth->lock);
 	}
-	while (guard->active) {
+	while (auth->active) {
 		uint64_t now_ms = rt_clock_now_ms();
-		uint64_t wanted = guard->tokens.wanted;
-		end_ms = guard->stopping ? guard_earlier(end_ms, now_ms + STOP_MS) : end_ms;
-		uint64_t next_ms = guard->stopping ? end_ms : guard_read(guard, now_ms);
-		if (version != guard->version || now_ms >= tended_ms + READ_EVERY_MS ||
-			guard->stopping) {
-			version = guard->version;
+		uint64_t wanted = auth->tokens.wanted;
+		end_ms = auth->stopping ? auth_earlier(end_ms, now_ms + STOP_MS) : end_ms;
+		uint64_t next_ms = auth->stopping ? end_ms : auth_read(auth, now_ms);
+		if (version != auth->version || now_ms >= tended_ms + READ_EVERY_MS ||
+			auth->stopping) {
+			version = auth->version;
 			tended_ms = now_ms;
-			td_holders_tend(guard, now_ms);
-			td_readers_end(guard);
+			td_principals_tick(auth, now_ms);
+			td_readers_end(auth);
 		}
-		next_ms = guard_earlier(next_ms, td_doubts_release(guard, now_ms));
-		next_ms = guard_earlier(next_ms, tended_ms + READ_EVERY_MS);
-		bool unwritten = td_notes_tend(guard, now_ms);
-		if (guard->stopping &&
-			((!unwritten && guard->telling.payload.data == NULL) || now_ms >= end_ms)) {
+		next_ms = auth_earlier(next_ms, td_token_waiters_release(auth, now_ms));
+		next_ms = auth_earlier(next_ms, tended_ms + READ_EVERY_MS);
+		bool unwritten = td_audit_tick(auth, now_ms);
+		if (auth->stopping && ((!unwritten && auth->use_report.payload.data == NULL) ||
+					      now_ms >= end_ms)) {
 			break;
 		}
-		if (next_ms > now_ms && (guard->stopping || !guard_has_news(guard, wanted))) {
+		if (next_ms > now_ms && (auth->stopping || !auth_has_news(auth, wanted))) {
 			(void)uv_cond_timedwait(
-				&guard->news, &guard->lock, (next_ms - now_ms) * RT_NS_PER_MS);
+				&auth->wakeup, &auth->lock, (next_ms - now_ms) * RT_NS_PER_MS);
 		}
 	}
-	guard->stopped = true;
-	(void)td_doubts_release(guard, 0);
-	uv_mutex_unlock(&guard->lock);
+	auth->stopped = true;
+	(void)td_token_waiters_release(auth, 0);
+	uv_mutex_unlock(&auth->lock);
 }
 
 /* ---- life ---- */
 
-static struct td_holder *guard_local(struct td_guard *guard)
+static struct td_principal *auth_local(struct td_auth *auth)
 {
 	char name[] = AC_TOKEN_LOCAL;
 	char role[] = "admin";
@@ -155,11 +156,11 @@ static struct td_holder *guard_local(struct td_guard *guard)
 	token.name = name;
 	token.rights = rights;
 	token.n_rights = 1;
-	return td_holder_new(guard, &token);
+	return td_principal_new(auth, &token);
 }
 
-rt_err td_guard_open(
-	const struct td_guard_options *options, struct td_guard **out, struct rt_errinfo *info)
+rt_err td_auth_open(
+	const struct td_auth_options *options, struct td_auth **out, struct rt_errinfo *info)
 {
 	struct troupe_client *elsewhere = NULL;
 	char why[300] = "";
@@ -170,67 +171,67 @@ rt_err td_guard_open(
 			return rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
 		}
 	}
-	struct td_guard *guard = RT_MUST(calloc(1, sizeof(*guard)));
-	guard->options = *options;
-	guard->options.node = RT_MUST(strdup(options->node));
-	guard->elsewhere = elsewhere;
-	guard->local = guard_local(guard);
-	guard->active = options->required;
-	guard->version = 1;
-	guard->reading.guard = guard->telling.guard = guard->noting.guard = guard;
-	bool made = uv_random(NULL, NULL, &guard->salt, sizeof(guard->salt), 0, NULL) == 0 &&
-		    uv_mutex_init(&guard->lock) == 0 && uv_cond_init(&guard->news) == 0 &&
-		    uv_thread_create(&guard->thread, guard_run, guard) == 0;
+	struct td_auth *auth = RT_MUST(calloc(1, sizeof(*auth)));
+	auth->options = *options;
+	auth->options.node = RT_MUST(strdup(options->node));
+	auth->elsewhere = elsewhere;
+	auth->local = auth_local(auth);
+	auth->active = options->required;
+	auth->version = 1;
+	auth->token_read.auth = auth->use_report.auth = auth->audit_write.auth = auth;
+	bool made = uv_random(NULL, NULL, &auth->salt, sizeof(auth->salt), 0, NULL) == 0 &&
+		    uv_mutex_init(&auth->lock) == 0 && uv_cond_init(&auth->wakeup) == 0 &&
+		    uv_thread_create(&auth->thread, auth_run, auth) == 0;
 	RT_ASSERT(made);
-	*out = guard;
+	*out = auth;
 	return RT_OK;
 }
 
-void td_guard_stop(struct td_guard *guard)
+void td_auth_stop(struct td_auth *auth)
 {
-	if (guard == NULL) {
+	if (auth == NULL) {
 		return;
 	}
-	uv_mutex_lock(&guard->lock);
-	bool first = !guard->stopping;
-	guard->stopping = true;
-	uv_cond_signal(&guard->news);
-	uv_mutex_unlock(&guard->lock);
+	uv_mutex_lock(&auth->lock);
+	bool first = !auth->stopping;
+	auth->stopping = true;
+	uv_cond_signal(&auth->wakeup);
+	uv_mutex_unlock(&auth->lock);
 	if (first) {
-		uv_thread_join(&guard->thread);
+		uv_thread_join(&auth->thread);
 	}
 }
 
-void td_guard_free(struct td_guard *guard)
+void td_auth_free(struct td_auth *auth)
 {
-	if (guard == NULL) {
+	if (auth == NULL) {
 		return;
 	}
-	td_guard_stop(guard);
-	troupe_client_close(guard->elsewhere);
-	td_notes_free(guard);
-	td_errand_drop(&guard->reading);
-	td_errand_drop(&guard->telling);
-	td_errand_drop(&guard->noting);
-	td_holders_free(guard);
-	uv_cond_destroy(&guard->news);
-	uv_mutex_destroy(&guard->lock);
-	free((void *)(uintptr_t)guard->options.node);
-	free(guard);
+	td_auth_stop(auth);
+	troupe_client_close(auth->elsewhere);
+	td_audit_free(auth);
+	td_internal_call_drop(&auth->token_read);
+	td_internal_call_drop(&auth->use_report);
+	td_internal_call_drop(&auth->audit_write);
+	td_principals_free(auth);
+	uv_cond_destroy(&auth->wakeup);
+	uv_mutex_destroy(&auth->lock);
+	free((void *)(uintptr_t)auth->options.node);
+	free(auth);
 }
 
-bool td_guard_required(const struct td_guard *guard)
+bool td_auth_required(const struct td_auth *auth)
 {
-	return guard != NULL && guard->options.required;
+	return auth != NULL && auth->options.required;
 }
 
-bool td_guard_ready(struct td_guard *guard)
+bool td_auth_ready(struct td_auth *auth)
 {
-	if (!td_guard_required(guard)) {
+	if (!td_auth_required(auth)) {
 		return true;
 	}
-	uv_mutex_lock(&guard->lock);
-	bool loaded = guard->tokens.loaded;
-	uv_mutex_unlock(&guard->lock);
+	uv_mutex_lock(&auth->lock);
+	bool loaded = auth->tokens.loaded;
+	uv_mutex_unlock(&auth->lock);
 	return loaded;
 }

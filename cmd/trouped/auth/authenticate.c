@@ -23,7 +23,7 @@ static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
 /* ---- where it comes from ---- */
 
 /* The mode of the socket's file says the same, but only from a moment after it was made. */
-static bool pass_is_own_user(int fd)
+static bool authenticate_is_own_user(int fd)
 {
 	struct ucred peer;
 	socklen_t size = sizeof(peer);
@@ -31,7 +31,7 @@ static bool pass_is_own_user(int fd)
 	       (peer.uid == 0 || peer.uid == geteuid());
 }
 
-void td_pass_init(struct td_pass *pass, int fd, bool local)
+void td_auth_state_init(struct td_auth_state *auth_state, int fd, bool local)
 {
 	union {
 		struct sockaddr any;
@@ -39,49 +39,48 @@ void td_pass_init(struct td_pass *pass, int fd, bool local)
 		struct sockaddr_in6 six;
 	} peer = {0};
 	socklen_t size = sizeof(peer);
-	*pass = (struct td_pass){.caller.local = local && pass_is_own_user(fd)};
+	*auth_state = (struct td_auth_state){.caller.local = local && authenticate_is_own_user(fd)};
 	if (fd < 0 || getpeername(fd, &peer.any, &size) != 0) {
 		return;
 	}
 	if (peer.any.sa_family == AF_INET6) {
-		memcpy(pass->caller.address, &peer.six.sin6_addr, 16);
+		memcpy(auth_state->caller.address, &peer.six.sin6_addr, 16);
 	} else if (peer.any.sa_family == AF_INET) {
-		memcpy(pass->caller.address, mapped, sizeof(mapped));
-		memcpy(pass->caller.address + sizeof(mapped), &peer.four.sin_addr, 4);
+		memcpy(auth_state->caller.address, mapped, sizeof(mapped));
+		memcpy(auth_state->caller.address + sizeof(mapped), &peer.four.sin_addr, 4);
 	}
 }
 
-static bool pass_is_ipv4(const struct td_caller *caller)
+static bool authenticate_is_ipv4(const struct td_caller *caller)
 {
 	return memcmp(caller->address, mapped, sizeof(mapped)) == 0;
 }
 
 bool td_caller_is_loopback(const struct td_caller *caller)
 {
-	return pass_is_ipv4(caller) ? caller->address[sizeof(mapped)] == 127
-				    : memcmp(caller->address, &in6addr_loopback, 16) == 0;
+	return authenticate_is_ipv4(caller) ? caller->address[sizeof(mapped)] == 127
+					    : memcmp(caller->address, &in6addr_loopback, 16) == 0;
 }
 
-void td_caller_address(const struct td_caller *caller, char *out, size_t room)
+void td_caller_address(const struct td_caller *caller, char *out, size_t capacity)
 {
 	static const uint8_t none[16];
-	bool four = pass_is_ipv4(caller);
+	bool four = authenticate_is_ipv4(caller);
 	if (memcmp(caller->address, none, sizeof(none)) == 0 ||
 		inet_ntop(four ? AF_INET : AF_INET6, caller->address + (four ? sizeof(mapped) : 0),
-			out, (socklen_t)room) == NULL) {
-		(void)snprintf(out, room, "%s", caller->local ? AC_TOKEN_LOCAL : "");
+			out, (socklen_t)capacity) == NULL) {
+		(void)snprintf(out, capacity, "%s", caller->local ? AC_TOKEN_LOCAL : "");
 	}
 }
 
 /* ---- guesses ---- */
 
 /* How long this one waits. Who has one address of IPv6 has the whole network of 64 bits. */
-static uint32_t pass_count_guess(
-	struct td_guard *guard, const struct td_caller *caller, uint64_t now_ms)
+static uint32_t authenticate_count_guess(
+	struct td_auth *auth, const struct td_caller *caller, uint64_t now_ms)
 {
-	uint64_t hash = rt_hash(caller->address, pass_is_ipv4(caller) ? 16 : 8);
-	struct td_guesser *guesser =
-		&guard->guessers[rt_hash_mix(hash ^ guard->salt) % TD_GUESSERS];
+	uint64_t hash = rt_hash(caller->address, authenticate_is_ipv4(caller) ? 16 : 8);
+	struct td_guesser *guesser = &auth->guessers[rt_hash_mix(hash ^ auth->salt) % TD_GUESSERS];
 	uint64_t forgotten =
 		now_ms > guesser->counted_ms ? (now_ms - guesser->counted_ms) / FORGET_MS : 0;
 	guesser->counted_ms += forgotten * FORGET_MS;
@@ -94,181 +93,188 @@ static uint32_t pass_count_guess(
 	return wait_ms < LONGEST_MS ? wait_ms : LONGEST_MS;
 }
 
-void td_doubts_add(struct td_guard *guard, struct ac_call *call, uint64_t due_ms)
+void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t due_ms)
 {
-	uv_mutex_lock(&guard->lock);
-	bool waits = !guard->stopped;
+	uv_mutex_lock(&auth->lock);
+	bool waits = !auth->stopped;
 	if (waits) {
-		struct td_doubt *doubt = RT_MUST(malloc(sizeof(*doubt)));
-		*doubt = (struct td_doubt){.call = call,
-			.read = guard->tokens.begun + 1,
-			.version = guard->version,
+		struct td_token_waiter *waiter = RT_MUST(malloc(sizeof(*waiter)));
+		*waiter = (struct td_token_waiter){.call = call,
+			.read = auth->tokens.begun + 1,
+			.version = auth->version,
 			.due_ms = due_ms};
-		SLIST_INSERT_HEAD(&guard->doubts, doubt, next);
-		if (guard->tokens.wanted != doubt->read) {
-			guard->tokens.wanted = doubt->read;
-			guard->active = true;
-			uv_cond_signal(&guard->news);
+		SLIST_INSERT_HEAD(&auth->waiters, waiter, next);
+		if (auth->tokens.wanted != waiter->read) {
+			auth->tokens.wanted = waiter->read;
+			auth->active = true;
+			uv_cond_signal(&auth->wakeup);
 		}
 	}
-	uv_mutex_unlock(&guard->lock);
+	uv_mutex_unlock(&auth->lock);
 	if (!waits) {
 		call->done(call);
 	}
 }
 
-void td_guard_await(struct td_guard *guard, const struct td_pass *pass, struct ac_call *call)
+void td_auth_await(
+	struct td_auth *auth, const struct td_auth_state *auth_state, struct ac_call *call)
 {
-	td_doubts_add(guard, call, pass->shut_until_ms);
+	td_token_waiters_add(auth, call, auth_state->blocked_until_ms);
 }
 
-uint64_t td_doubts_release(struct td_guard *guard, uint64_t now_ms)
+uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
 {
-	struct td_doubts over = SLIST_HEAD_INITIALIZER(over);
+	struct td_token_waiters over = SLIST_HEAD_INITIALIZER(over);
 	uint64_t next_ms = UINT64_MAX;
-	struct td_doubt *doubt;
-	for (struct td_doubt **at = &SLIST_FIRST(&guard->doubts); (doubt = *at) != NULL;) {
-		bool read = guard->tokens.ended >= doubt->read;
-		if (guard->stopping ||
-			(read && (now_ms >= doubt->due_ms || doubt->version != guard->version))) {
-			*at = SLIST_NEXT(doubt, next);
-			SLIST_INSERT_HEAD(&over, doubt, next);
+	struct td_token_waiter *waiter;
+	for (struct td_token_waiter **at = &SLIST_FIRST(&auth->waiters); (waiter = *at) != NULL;) {
+		bool read = auth->tokens.ended >= waiter->read;
+		if (auth->stopping ||
+			(read && (now_ms >= waiter->due_ms || waiter->version != auth->version))) {
+			*at = SLIST_NEXT(waiter, next);
+			SLIST_INSERT_HEAD(&over, waiter, next);
 		} else {
-			next_ms = read && doubt->due_ms < next_ms ? doubt->due_ms : next_ms;
-			at = &SLIST_NEXT(doubt, next);
+			next_ms = read && waiter->due_ms < next_ms ? waiter->due_ms : next_ms;
+			at = &SLIST_NEXT(waiter, next);
 		}
 	}
-	uv_mutex_unlock(&guard->lock);
-	while ((doubt = SLIST_FIRST(&over)) != NULL) {
+	uv_mutex_unlock(&auth->lock);
+	while ((waiter = SLIST_FIRST(&over)) != NULL) {
 		SLIST_REMOVE_HEAD(&over, next);
-		doubt->call->done(doubt->call);
-		free(doubt);
+		waiter->call->done(waiter->call);
+		free(waiter);
 	}
-	uv_mutex_lock(&guard->lock);
+	uv_mutex_lock(&auth->lock);
 	return next_ms;
 }
 
 /* ---- who it is ---- */
 
 /* In a time that does not tell how much is the same: a proxy sends many callers over one connection. */
-static bool pass_has(const struct td_pass *pass, const void *token)
+static bool authenticate_is_cached(const struct td_auth_state *auth_state, const void *token)
 {
 	const char *text = token;
 	uint8_t differs = 0;
 	for (size_t i = 0; i < PR_TOKEN_CHARS; i++) {
-		differs |= (uint8_t)(pass->token[i] ^ text[i]);
+		differs |= (uint8_t)(auth_state->token[i] ^ text[i]);
 	}
 	return differs == 0;
 }
 
-static enum td_found pass_refuse(
+static enum td_auth_result authenticate_refuse(
 	struct pr_answer *refusal, uint32_t code, uint64_t retry_after_ms, const char *why)
 {
 	*refusal = (struct pr_answer){.code = code,
 		.retry_after_ms = (uint32_t)retry_after_ms,
 		.error = rt_bytes_str(why)};
-	return TD_FOUND_REFUSED;
+	return TD_AUTH_DENIED;
 }
 
-static enum td_found pass_refuse_unknown(struct pr_answer *refusal)
+static enum td_auth_result authenticate_refuse_unknown(struct pr_answer *refusal)
 {
-	return pass_refuse(refusal, TROUPE__CODE__CODE_UNAUTHENTICATED, 0,
+	return authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAUTHENTICATED, 0,
 		"the token is not one of this cluster");
 }
 
-static enum td_found pass_hold(
-	struct td_holder *holder, struct td_caller *out, struct pr_answer *refusal)
+static enum td_auth_result authenticate_accept(
+	struct td_principal *principal, struct td_caller *out, struct pr_answer *refusal)
 {
-	out->holder = holder;
-	if (atomic_load_explicit(&holder->standing, memory_order_relaxed) != TD_VALID) {
-		*refusal = td_holder_refusal(holder);
-		return TD_FOUND_REFUSED;
+	out->principal = principal;
+	if (atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID) {
+		*refusal = td_principal_denial(principal);
+		return TD_AUTH_DENIED;
 	}
-	if (!atomic_load_explicit(&holder->used, memory_order_relaxed)) {
-		atomic_store_explicit(&holder->used, true, memory_order_relaxed);
+	if (!atomic_load_explicit(&principal->used, memory_order_relaxed)) {
+		atomic_store_explicit(&principal->used, true, memory_order_relaxed);
 	}
-	return TD_FOUND_GOOD;
+	return TD_AUTH_OK;
 }
 
-static enum td_found pass_look_up(struct td_guard *guard, struct td_pass *pass, const char *token,
-	bool waited, struct td_caller *out, struct pr_answer *refusal)
+static enum td_auth_result authenticate_look_up(struct td_auth *auth,
+	struct td_auth_state *auth_state, const char *token, bool waited, struct td_caller *out,
+	struct pr_answer *refusal)
 {
 	uint8_t hash[PR_TOKEN_HASH_BYTES];
 	uint64_t now_ms = rt_clock_now_ms();
-	bool again = pass->caller.holder == NULL && pass_has(pass, token);
-	if (again && pass->version == guard->version) {
-		return pass_refuse_unknown(refusal);
+	bool again =
+		auth_state->caller.principal == NULL && authenticate_is_cached(auth_state, token);
+	if (again && auth_state->version == auth->version) {
+		return authenticate_refuse_unknown(refusal);
 	}
-	if (!again && !waited && now_ms < pass->shut_until_ms) {
-		return pass_refuse(refusal, TROUPE__CODE__CODE_BUSY, pass->shut_until_ms - now_ms,
+	if (!again && !waited && now_ms < auth_state->blocked_until_ms) {
+		return authenticate_refuse(refusal, TROUPE__CODE__CODE_BUSY,
+			auth_state->blocked_until_ms - now_ms,
 			"this connection has shown a wrong token, and waits before it may show "
 			"another");
 	}
 	pr_token_hash(token, hash);
-	memcpy(pass->token, token, PR_TOKEN_CHARS);
-	uv_mutex_lock(&guard->lock);
-	struct td_holder *holder = td_holders_find(guard, hash);
-	bool sure = guard->tokens.sure && !guard->stopping;
-	pass->caller.holder = holder;
-	pass->version = holder == NULL && waited && sure ? guard->version : 0;
-	if (holder != NULL) {
-		td_holder_expire(holder, rt_clock_wall_ms());
-		pass->shut_until_ms = 0;
+	memcpy(auth_state->token, token, PR_TOKEN_CHARS);
+	uv_mutex_lock(&auth->lock);
+	struct td_principal *principal = td_principals_find(auth, hash);
+	bool sure = auth->tokens.sure && !auth->stopping;
+	auth_state->caller.principal = principal;
+	auth_state->version = principal == NULL && waited && sure ? auth->version : 0;
+	if (principal != NULL) {
+		td_principal_expire(principal, rt_clock_wall_ms());
+		auth_state->blocked_until_ms = 0;
 	} else if (!again && !waited) {
-		pass->shut_until_ms = now_ms + pass_count_guess(guard, &pass->caller, now_ms);
+		auth_state->blocked_until_ms =
+			now_ms + authenticate_count_guess(auth, &auth_state->caller, now_ms);
 	}
-	uv_mutex_unlock(&guard->lock);
-	return holder != NULL ? pass_hold(holder, out, refusal)
-	       : !waited      ? TD_FOUND_LATER
-	       : sure         ? pass_refuse_unknown(refusal)
-			      : pass_refuse(refusal, TROUPE__CODE__CODE_UNAVAILABLE, UNSURE_MS,
-					"this node does not know the token, and cannot ask the cluster "
-						"now");
+	uv_mutex_unlock(&auth->lock);
+	return principal != NULL ? authenticate_accept(principal, out, refusal)
+	       : !waited         ? TD_AUTH_PENDING
+	       : sure            ? authenticate_refuse_unknown(refusal)
+		      : authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAVAILABLE, UNSURE_MS,
+				"this node does not know the token, and cannot ask the cluster "
+				"now");
 }
 
 /* At the node's own socket a token of the caller's environment does not count. */
-static enum td_found pass_identify_local(struct td_guard *guard, struct rt_bytes token, bool waited,
-	struct td_caller *out, struct pr_answer *refusal)
+static enum td_auth_result authenticate_identify_local(struct td_auth *auth, struct rt_bytes token,
+	bool waited, struct td_caller *out, struct pr_answer *refusal)
 {
 	const size_t word = sizeof(PR_TOKEN_AS) - 1;
 	if (token.size < word || memcmp(token.data, PR_TOKEN_AS, word) != 0 ||
 		rt_bytes_equal(token, rt_bytes_str(PR_TOKEN_AS AC_TOKEN_LOCAL))) {
-		out->holder = guard->local;
-		return TD_FOUND_GOOD;
+		out->principal = auth->local;
+		return TD_AUTH_OK;
 	}
 	if (token.size == word) {
-		return TD_FOUND_GOOD;
+		return TD_AUTH_OK;
 	}
-	uv_mutex_lock(&guard->lock);
-	struct td_holder *holder =
-		td_holders_named(guard, rt_bytes_of(token.data + word, token.size - word));
-	uv_mutex_unlock(&guard->lock);
-	return holder != NULL ? pass_hold(holder, out, refusal)
-	       : !waited      ? TD_FOUND_LATER
-			      : pass_refuse_unknown(refusal);
+	uv_mutex_lock(&auth->lock);
+	struct td_principal *principal =
+		td_principals_named(auth, rt_bytes_of(token.data + word, token.size - word));
+	uv_mutex_unlock(&auth->lock);
+	return principal != NULL ? authenticate_accept(principal, out, refusal)
+	       : !waited         ? TD_AUTH_PENDING
+				 : authenticate_refuse_unknown(refusal);
 }
 
-enum td_found td_guard_identify(struct td_guard *guard, struct td_pass *pass, struct rt_bytes token,
-	bool waited, struct td_caller *out, struct pr_answer *refusal)
+enum td_auth_result td_auth_identify(struct td_auth *auth, struct td_auth_state *auth_state,
+	struct rt_bytes token, bool waited, struct td_caller *out, struct pr_answer *refusal)
 {
 	char clean[PR_TOKEN_CHARS + 1];
-	*out = pass->caller;
-	out->holder = NULL;
-	if (guard != NULL && out->local) {
-		return pass_identify_local(guard, token, waited, out, refusal);
+	*out = auth_state->caller;
+	out->principal = NULL;
+	if (auth != NULL && out->local) {
+		return authenticate_identify_local(auth, token, waited, out, refusal);
 	}
-	if (guard == NULL || token.size == 0) {
-		return TD_FOUND_GOOD;
+	if (auth == NULL || token.size == 0) {
+		return TD_AUTH_OK;
 	}
-	struct td_holder *last = pass->caller.holder;
-	if (last != NULL && token.size == PR_TOKEN_CHARS && pass_has(pass, token.data) &&
-		atomic_load_explicit(&last->standing, memory_order_relaxed) == TD_VALID) {
-		return pass_hold(last, out, refusal);
+	struct td_principal *last = auth_state->caller.principal;
+	if (last != NULL && token.size == PR_TOKEN_CHARS &&
+		authenticate_is_cached(auth_state, token.data) &&
+		atomic_load_explicit(&last->validity, memory_order_relaxed) == TD_VALID) {
+		return authenticate_accept(last, out, refusal);
 	}
-	if (!guard->options.required && !pr_token_is_meant(token)) {
-		return TD_FOUND_GOOD;
+	if (!auth->options.required && !pr_token_is_meant(token)) {
+		return TD_AUTH_OK;
 	}
 	const char *wrong = pr_token_read(token, clean);
-	return wrong != NULL ? pass_refuse(refusal, TROUPE__CODE__CODE_UNAUTHENTICATED, 0, wrong)
-			     : pass_look_up(guard, pass, clean, waited, out, refusal);
+	return wrong != NULL
+		       ? authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAUTHENTICATED, 0, wrong)
+		       : authenticate_look_up(auth, auth_state, clean, waited, out, refusal);
 }

@@ -4,10 +4,11 @@
 
 #define EIGHTHS 7u
 
-struct td_holder *td_share_owner(const struct td_caller *caller)
+struct td_principal *td_share_owner(const struct td_caller *caller)
 {
-	struct td_holder *holder = caller->holder;
-	return holder != NULL && !caller->local && holder->guard->options.required ? holder : NULL;
+	struct td_principal *principal = caller->principal;
+	return principal != NULL && !caller->local && principal->auth->options.required ? principal
+											: NULL;
 }
 
 /* `held` by this token is part of `total`, which all tokens hold. */
@@ -22,38 +23,39 @@ static uint64_t share_load(const _Atomic uint64_t *counter)
 	return atomic_load_explicit(counter, memory_order_relaxed);
 }
 
-void td_share_add(struct td_holder *owner, enum td_share share, uint64_t amount)
+void td_share_add(struct td_principal *owner, enum td_share share, uint64_t amount)
 {
 	if (owner != NULL) {
 		atomic_fetch_add_explicit(&owner->shares[share], amount, memory_order_relaxed);
 		atomic_fetch_add_explicit(
-			&owner->guard->shares[share], amount, memory_order_relaxed);
+			&owner->auth->shares[share], amount, memory_order_relaxed);
 	}
 }
 
-void td_share_release(struct td_holder *owner, enum td_share share, uint64_t amount)
+void td_share_release(struct td_principal *owner, enum td_share share, uint64_t amount)
 {
 	if (amount > 0) {
 		td_share_add(owner, share, 0 - amount);
 	}
 }
 
-bool td_share_take(struct td_holder *owner, enum td_share share, uint64_t amount, uint64_t capacity)
+bool td_share_take(
+	struct td_principal *owner, enum td_share share, uint64_t amount, uint64_t capacity)
 {
 	if (owner != NULL && !share_allows(share_load(&owner->shares[share]),
-				     share_load(&owner->guard->shares[share]), amount, capacity)) {
+				     share_load(&owner->auth->shares[share]), amount, capacity)) {
 		return false;
 	}
 	td_share_add(owner, share, amount);
 	return true;
 }
 
-bool td_share_has_descriptor(const struct td_holder *owner, uint64_t ceiling)
+bool td_share_has_descriptor(const struct td_principal *owner, uint64_t ceiling)
 {
 	uint64_t held = 0, total = 0;
 	for (enum td_share share = 0; owner != NULL && share <= TD_SHARE_STREAMS; share++) {
 		held += share_load(&owner->shares[share]);
-		total += share_load(&owner->guard->shares[share]);
+		total += share_load(&owner->auth->shares[share]);
 	}
 	/* The node's own files and sockets lie below the ceiling too. */
 	return share_allows(held, total, 1, ceiling - ceiling / 8);

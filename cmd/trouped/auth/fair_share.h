@@ -31,16 +31,16 @@ enum td_share {
 
 /* Returns the token that the caller's use is counted for, or NULL. The functions below accept NULL,
  * and then count nothing and allow everything. */
-struct td_holder *td_share_owner(const struct td_caller *caller);
+struct td_principal *td_share_owner(const struct td_caller *caller);
 /* Counts `amount` more, of a resource that has `capacity` in all. Returns false, and counts nothing,
  * if that would exceed the token's share. A token that holds nothing is never rejected. */
 RT_NODISCARD bool td_share_take(
-	struct td_holder *owner, enum td_share share, uint64_t amount, uint64_t capacity);
+	struct td_principal *owner, enum td_share share, uint64_t amount, uint64_t capacity);
 /* Counts `amount` more, whatever the token's share is. */
-void td_share_add(struct td_holder *owner, enum td_share share, uint64_t amount);
-void td_share_release(struct td_holder *owner, enum td_share share, uint64_t amount);
+void td_share_add(struct td_principal *owner, enum td_share share, uint64_t amount);
+void td_share_release(struct td_principal *owner, enum td_share share, uint64_t amount);
 /* Tells whether the token may have one more connection of any protocol, if clients may use the
  * descriptors below `ceiling`. */
-bool td_share_has_descriptor(const struct td_holder *owner, uint64_t ceiling);
+bool td_share_has_descriptor(const struct td_principal *owner, uint64_t ceiling);
 
 #endif

@@ -12,42 +12,42 @@ enum {
 	PAGE_EVENT = 1
 }; /* fields of troupe.proto */
 
-static bool sieve_covers(
-	const struct td_holder *holder, struct rt_bytes type, struct rt_bytes id, char *lacks)
+static bool feed_filter_covers(const struct td_principal *principal, struct rt_bytes type,
+	struct rt_bytes id, char *missing)
 {
 	const struct rt_bytes parts[] = {type, id};
-	if (td_holder_covers(holder, AC_MAY_FEED, parts,
+	if (td_principal_covers(principal, AC_MAY_FEED, parts,
 		    type.size == 0 ? 0
 		    : id.size == 0 ? 1
 				   : 2)) {
 		return true;
 	}
 	const struct ac_right right = {AC_MAY_FEED, {{type, type.size == 0}, {id, id.size == 0}}};
-	if (lacks != NULL) {
-		ac_right_print(&right, lacks);
+	if (missing != NULL) {
+		ac_right_print(&right, missing);
 	}
 	return false;
 }
 
-bool td_sieve_allows(
-	const struct td_holder *holder, struct rt_bytes request, char lacks[AC_RIGHT_TEXT])
+bool td_feed_filter_allows(
+	const struct td_principal *principal, struct rt_bytes request, char missing[AC_RIGHT_TEXT])
 {
 	struct rt_bytes type = {0};
 	struct rt_bytes id = {0};
 	struct pr_field field;
 	while (pr_field_next(&request, &field) > 0) {
-		if (field.number == READ_TYPES &&
-			!sieve_covers(holder, field.bytes, (struct rt_bytes){0}, lacks)) {
+		if (field.number == READ_TYPES && !feed_filter_covers(principal, field.bytes,
+							  (struct rt_bytes){0}, missing)) {
 			return false;
 		}
 		type = field.number == READ_TYPE ? field.bytes : type;
 		id = field.number == READ_ID ? field.bytes : id;
 	}
-	return sieve_covers(holder, type, id, lacks);
+	return feed_filter_covers(principal, type, id, missing);
 }
 
-size_t td_sieve_narrow(
-	const struct td_holder *holder, struct rt_bytes request, uint8_t out[TD_SIEVE_BYTES])
+size_t td_feed_filter_narrow(const struct td_principal *principal, struct rt_bytes request,
+	uint8_t out[TD_FEED_FILTER_BYTES])
 {
 	struct pr_field field;
 	uint32_t count = 0;
@@ -59,13 +59,13 @@ size_t td_sieve_narrow(
 			return 0;
 		}
 	}
-	for (uint32_t i = 0; got == 0 && i < holder->right_count; i++) {
-		const struct ac_pattern *type = &holder->rights[i].parts[0];
-		if (holder->rights[i].verb != AC_MAY_FEED) {
+	for (uint32_t i = 0; got == 0 && i < principal->right_count; i++) {
+		const struct ac_pattern *type = &principal->rights[i].parts[0];
+		if (principal->rights[i].verb != AC_MAY_FEED) {
 			continue;
 		}
 		if (type->open || type->text.size > PR_TYPE_MAX ||
-			++count > TD_SIEVE_BYTES / (2 + PR_TYPE_MAX)) {
+			++count > TD_FEED_FILTER_BYTES / (2 + PR_TYPE_MAX)) {
 			return 0;
 		}
 		at = pr_bytes_put(at, READ_TYPES, type->text);
@@ -73,16 +73,16 @@ size_t td_sieve_narrow(
 	return (size_t)(at - out);
 }
 
-static bool sieve_passes(const struct td_holder *holder, const struct pr_field *field)
+static bool feed_filter_passes(const struct td_principal *principal, const struct pr_field *field)
 {
 	struct pr_event event;
 	return field->number != PAGE_EVENT ||
 	       (pr_event_read(field->bytes, &event) &&
-		       td_holder_covers(holder, AC_MAY_FEED,
+		       td_principal_covers(principal, AC_MAY_FEED,
 			       (const struct rt_bytes[]){event.type, event.id}, 2));
 }
 
-void td_sieve_page(const struct td_holder *holder, struct ac_call *call)
+void td_feed_filter_page(const struct td_principal *principal, struct ac_call *call)
 {
 	struct rt_bytes page = call->out.payload;
 	if (call->out.code != TROUPE__CODE__CODE_OK || page.size == 0) {
@@ -93,7 +93,7 @@ void td_sieve_page(const struct td_holder *holder, struct ac_call *call)
 	struct pr_field field;
 	for (const uint8_t *start = page.data; pr_field_next(&page, &field) > 0;
 		start = page.data) {
-		if (sieve_passes(holder, &field)) {
+		if (feed_filter_passes(principal, &field)) {
 			memcpy(kept + size, start, (size_t)(page.data - start));
 			size += (size_t)(page.data - start);
 		}

@@ -12,117 +12,120 @@
 #define NOTICE_MAX_MS (UINT64_C(14) * 86400000)
 #define NOTICES_MAX   4u
 
-static void holder_print_feed_rights(struct td_holder *holder)
+static void principal_print_feed_rights(struct td_principal *principal)
 {
 	struct pr_text text = {0};
-	for (uint32_t i = 0; i < holder->right_count; i++) {
+	for (uint32_t i = 0; i < principal->right_count; i++) {
 		char right[AC_RIGHT_TEXT];
-		if (holder->rights[i].verb == AC_MAY_FEED) {
-			ac_right_print(&holder->rights[i], right);
+		if (principal->rights[i].verb == AC_MAY_FEED) {
+			ac_right_print(&principal->rights[i], right);
 			pr_text_printf(&text, "%s\n", right);
 		}
 	}
 	RT_ASSERT(!text.failed);
-	holder->feed_rights = rt_bytes_of(text.data, text.size);
+	principal->feed_rights = rt_bytes_of(text.data, text.size);
 }
 
 /* Roles are spelled out, so `read` and its four rights have the same hash. */
-static uint32_t holder_hash_permissions(const struct td_holder *holder)
+static uint32_t principal_hash_permissions(const struct td_principal *principal)
 {
 	uint64_t sum = 0;
-	for (uint32_t i = 0; i < holder->right_count; i++) {
+	for (uint32_t i = 0; i < principal->right_count; i++) {
 		char right[AC_RIGHT_TEXT];
-		ac_right_print(&holder->rights[i], right);
+		ac_right_print(&principal->rights[i], right);
 		sum += rt_hash(right, strlen(right));
 	}
 	return (uint32_t)sum | 1;
 }
 
-struct td_holder *td_holder_new(struct td_guard *guard, const Troupe__Access__Token *token)
+struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access__Token *token)
 {
-	struct td_holder *holder = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*holder)));
+	struct td_principal *principal = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*principal)));
 	uint8_t *packed = RT_MUST(malloc(troupe__access__token__get_packed_size(token) + 1));
 	uint32_t cap = 0;
-	memset(holder, 0, sizeof(*holder));
-	holder->token = RT_MUST(troupe__access__token__unpack(
+	memset(principal, 0, sizeof(*principal));
+	principal->token = RT_MUST(troupe__access__token__unpack(
 		NULL, troupe__access__token__pack(token, packed), packed));
 	free(packed);
-	holder->guard = guard;
-	holder->name = rt_bytes_of(holder->token->name, strnlen(token->name, PR_BY_MAX));
+	principal->auth = auth;
+	principal->name = rt_bytes_of(principal->token->name, strnlen(token->name, PR_BY_MAX));
 	for (size_t i = 0; i < token->n_rights; i++) {
 		struct ac_right read[AC_VERBS];
-		uint32_t count = ac_right_read(holder->token->rights[i], read);
+		uint32_t count = ac_right_read(principal->token->rights[i], read);
 		for (const struct ac_right *right = read; right < read + count; right++) {
 			bool all = ac_pattern_is_all(&right->parts[0]) &&
 				   ac_pattern_is_all(&right->parts[1]) &&
 				   ac_pattern_is_all(&right->parts[2]);
-			holder->some |= 1u << right->verb;
-			holder->all |= (uint32_t)all << right->verb;
-			RT_ARRAY_GROW(holder->rights, cap, holder->right_count + 1);
-			holder->rights[holder->right_count++] = *right;
+			principal->some |= 1u << right->verb;
+			principal->all |= (uint32_t)all << right->verb;
+			RT_ARRAY_GROW(principal->rights, cap, principal->right_count + 1);
+			principal->rights[principal->right_count++] = *right;
 		}
 	}
-	holder->permissions = holder_hash_permissions(holder);
-	if (!td_holder_has(holder->all, AC_MAY_FEED)) {
-		holder_print_feed_rights(holder);
+	principal->permissions = principal_hash_permissions(principal);
+	if (!td_principal_has(principal->all, AC_MAY_FEED)) {
+		principal_print_feed_rights(principal);
 	}
 	if (token->limits != NULL) {
-		holder->rate = token->limits->rate;
-		holder->calls_max = token->limits->calls;
-		holder->readers_max = token->limits->readers;
+		principal->rate = token->limits->rate;
+		principal->calls_max = token->limits->calls;
+		principal->readers_max = token->limits->readers;
 	}
-	holder->older = guard->tokens.newest;
-	guard->tokens.newest = holder;
-	return holder;
+	principal->older = auth->tokens.newest;
+	auth->tokens.newest = principal;
+	return principal;
 }
 
-void td_holders_free(struct td_guard *guard)
+void td_principals_free(struct td_auth *auth)
 {
-	for (struct td_holder *holder = guard->tokens.newest, *older; holder != NULL;
-		holder = older) {
-		older = holder->older;
-		troupe__access__token__free_unpacked(holder->token, NULL);
-		rt_bytes_free(holder->feed_rights);
-		free(holder->rights);
-		free(holder);
+	for (struct td_principal *principal = auth->tokens.newest, *older; principal != NULL;
+		principal = older) {
+		older = principal->older;
+		troupe__access__token__free_unpacked(principal->token, NULL);
+		rt_bytes_free(principal->feed_rights);
+		free(principal->rights);
+		free(principal);
 	}
-	free(guard->tokens.by_hash);
+	free(auth->tokens.by_hash);
 }
 
 /* ---- finding one ---- */
 
 /* Its time tells of a hash, and so nothing of a token. */
-static int holders_compare_hash(const void *hash, const void *item)
+static int principals_compare_hash(const void *hash, const void *item)
 {
 	return memcmp(
-		hash, (*(struct td_holder *const *)item)->token->hash.data, PR_TOKEN_HASH_BYTES);
+		hash, (*(struct td_principal *const *)item)->token->hash.data, PR_TOKEN_HASH_BYTES);
 }
 
-static int holders_compare(const void *one, const void *other)
+static int principals_compare(const void *one, const void *other)
 {
-	return holders_compare_hash((*(struct td_holder *const *)one)->token->hash.data, other);
+	return principals_compare_hash(
+		(*(struct td_principal *const *)one)->token->hash.data, other);
 }
 
-static struct td_holder *holders_search(struct td_holder **all, size_t count, const uint8_t *hash)
+static struct td_principal *principals_search(
+	struct td_principal **all, size_t count, const uint8_t *hash)
 {
-	struct td_holder **found =
-		count == 0 ? NULL : bsearch(hash, all, count, sizeof(void *), holders_compare_hash);
+	struct td_principal **found =
+		count == 0 ? NULL
+			   : bsearch(hash, all, count, sizeof(void *), principals_compare_hash);
 	return found != NULL ? *found : NULL;
 }
 
-struct td_holder *td_holders_find(const struct td_guard *guard, const uint8_t *hash)
+struct td_principal *td_principals_find(const struct td_auth *auth, const uint8_t *hash)
 {
-	return holders_search(guard->tokens.by_hash, guard->tokens.count, hash);
+	return principals_search(auth->tokens.by_hash, auth->tokens.count, hash);
 }
 
-struct td_holder *td_holders_named(const struct td_guard *guard, struct rt_bytes name)
+struct td_principal *td_principals_named(const struct td_auth *auth, struct rt_bytes name)
 {
-	struct td_holder *found = NULL;
-	for (size_t i = 0; i < guard->tokens.count; i++) {
-		struct td_holder *holder = guard->tokens.by_hash[i];
-		if (rt_bytes_equal(holder->name, name) &&
-			(found == NULL || holder->standing == TD_VALID)) {
-			found = holder;
+	struct td_principal *found = NULL;
+	for (size_t i = 0; i < auth->tokens.count; i++) {
+		struct td_principal *principal = auth->tokens.by_hash[i];
+		if (rt_bytes_equal(principal->name, name) &&
+			(found == NULL || principal->validity == TD_VALID)) {
+			found = principal;
 		}
 	}
 	return found;
@@ -130,115 +133,117 @@ struct td_holder *td_holders_named(const struct td_guard *guard, struct rt_bytes
 
 /* ---- changes ---- */
 
-void td_holder_expire(struct td_holder *holder, uint64_t wall_ms)
+void td_principal_expire(struct td_principal *principal, uint64_t wall_ms)
 {
-	uint64_t expires_ms = holder->token->expires_ms;
-	if (expires_ms != 0 && expires_ms <= wall_ms && holder->standing == TD_VALID) {
-		holder->standing = TD_EXPIRED;
+	uint64_t expires_ms = principal->token->expires_ms;
+	if (expires_ms != 0 && expires_ms <= wall_ms && principal->validity == TD_VALID) {
+		principal->validity = TD_EXPIRED;
 	}
 }
 
-void td_holders_set(struct td_guard *guard, const Troupe__Access__Tokens *tokens)
+void td_principals_set(struct td_auth *auth, const Troupe__Access__Tokens *tokens)
 {
-	if (tokens->version == guard->tokens.version) {
+	if (tokens->version == auth->tokens.version) {
 		return;
 	}
-	struct td_holder **all = RT_MUST(calloc(tokens->n_tokens + 1, sizeof(void *)));
+	struct td_principal **all = RT_MUST(calloc(tokens->n_tokens + 1, sizeof(void *)));
 	size_t count = 0;
 	for (size_t i = 0; i < tokens->n_tokens; i++) {
 		const Troupe__Access__Token *token = tokens->tokens[i];
 		if (token->hash.len != PR_TOKEN_HASH_BYTES) {
 			continue;
 		}
-		struct td_holder *holder = td_holders_find(guard, token->hash.data);
-		if (holder == NULL || holder->token->added_ms != token->added_ms) {
-			holder = td_holder_new(guard, token);
+		struct td_principal *principal = td_principals_find(auth, token->hash.data);
+		if (principal == NULL || principal->token->added_ms != token->added_ms) {
+			principal = td_principal_new(auth, token);
 		}
 		if (token->revoked_ms != 0) {
-			holder->standing = TD_REVOKED;
+			principal->validity = TD_REVOKED;
 		}
-		all[count++] = holder;
+		all[count++] = principal;
 	}
-	qsort(all, count, sizeof(void *), holders_compare);
-	for (size_t i = 0; i < guard->tokens.count; i++) {
-		struct td_holder *holder = guard->tokens.by_hash[i];
-		if (holders_search(all, count, holder->token->hash.data) != holder &&
-			holder->standing == TD_VALID) {
-			holder->standing = TD_REVOKED;
+	qsort(all, count, sizeof(void *), principals_compare);
+	for (size_t i = 0; i < auth->tokens.count; i++) {
+		struct td_principal *principal = auth->tokens.by_hash[i];
+		if (principals_search(all, count, principal->token->hash.data) != principal &&
+			principal->validity == TD_VALID) {
+			principal->validity = TD_REVOKED;
 		}
 	}
-	free(guard->tokens.by_hash);
-	guard->tokens.by_hash = all;
-	guard->tokens.count = count;
-	guard->tokens.version = tokens->version;
-	guard->version++;
+	free(auth->tokens.by_hash);
+	auth->tokens.by_hash = all;
+	auth->tokens.count = count;
+	auth->tokens.version = tokens->version;
+	auth->version++;
 }
 
 /* ---- uses ---- */
 
-static bool holder_is_untold(const struct td_holder *holder, uint64_t now_ms, uint64_t since_ms)
+static bool principal_is_untold(
+	const struct td_principal *principal, uint64_t now_ms, uint64_t since_ms)
 {
-	return atomic_load_explicit(&holder->used, memory_order_relaxed) &&
-	       (holder->told_ms == 0 || now_ms >= holder->told_ms + since_ms ||
-		       holder->standing != TD_VALID || holder->guard->stopping);
+	return atomic_load_explicit(&principal->used, memory_order_relaxed) &&
+	       (principal->use_reported_ms == 0 ||
+		       now_ms >= principal->use_reported_ms + since_ms ||
+		       principal->validity != TD_VALID || principal->auth->stopping);
 }
 
 /* When one is due, those go along that soon would be: busy tokens cost one event a minute together.
  * Uses are told by name, so none of a token that has ended and whose name another one has. */
-static void holders_gather_uses(struct td_guard *guard, uint64_t now_ms)
+static void principals_gather_uses(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Use use = TROUPE__ACCESS__USE__INIT;
-	use.names = RT_MUST(calloc(guard->tokens.count, sizeof(*use.names)));
-	for (size_t i = 0; i < guard->tokens.count; i++) {
-		struct td_holder *holder = guard->tokens.by_hash[i];
-		if (holder_is_untold(holder, now_ms, TELL_EVERY_MS / 2)) {
-			atomic_store_explicit(&holder->used, false, memory_order_relaxed);
-			holder->told_ms = now_ms;
-			if (holder->standing == TD_VALID ||
-				td_holders_named(guard, holder->name)->standing != TD_VALID) {
-				use.names[use.n_names++] = holder->token->name;
+	use.names = RT_MUST(calloc(auth->tokens.count, sizeof(*use.names)));
+	for (size_t i = 0; i < auth->tokens.count; i++) {
+		struct td_principal *principal = auth->tokens.by_hash[i];
+		if (principal_is_untold(principal, now_ms, TELL_EVERY_MS / 2)) {
+			atomic_store_explicit(&principal->used, false, memory_order_relaxed);
+			principal->use_reported_ms = now_ms;
+			if (principal->validity == TD_VALID ||
+				td_principals_named(auth, principal->name)->validity != TD_VALID) {
+				use.names[use.n_names++] = principal->token->name;
 			}
 		}
 	}
-	td_errand_load(&guard->telling, &use.base);
+	td_internal_call_load(&auth->use_report, &use.base);
 	free(use.names);
 }
 
-void td_holders_tend(struct td_guard *guard, uint64_t now_ms)
+void td_principals_tick(struct td_auth *auth, uint64_t now_ms)
 {
 	uint64_t wall_ms = rt_clock_wall_ms();
 	bool untold = false;
-	for (size_t i = 0; i < guard->tokens.count; i++) {
-		td_holder_expire(guard->tokens.by_hash[i], wall_ms);
-		untold =
-			untold || holder_is_untold(guard->tokens.by_hash[i], now_ms, TELL_EVERY_MS);
+	for (size_t i = 0; i < auth->tokens.count; i++) {
+		td_principal_expire(auth->tokens.by_hash[i], wall_ms);
+		untold = untold ||
+			 principal_is_untold(auth->tokens.by_hash[i], now_ms, TELL_EVERY_MS);
 	}
-	if (!td_errand_is_due(&guard->telling, now_ms) && untold &&
-		guard->telling.payload.data == NULL) {
-		holders_gather_uses(guard, now_ms);
+	if (!td_internal_call_is_due(&auth->use_report, now_ms) && untold &&
+		auth->use_report.payload.data == NULL) {
+		principals_gather_uses(auth, now_ms);
 	}
-	if (td_errand_is_due(&guard->telling, now_ms)) {
-		td_errand_send(&guard->telling, TROUPE__KIND__KIND_COMMAND, AC_TOKENS_TYPE,
+	if (td_internal_call_is_due(&auth->use_report, now_ms)) {
+		td_internal_call_send(&auth->use_report, TROUPE__KIND__KIND_COMMAND, AC_TOKENS_TYPE,
 			AC_TOKENS_ID, "Use");
 	}
 }
 
 /* ---- for people ---- */
 
-struct pr_answer td_holder_refusal(const struct td_holder *holder)
+struct pr_answer td_principal_denial(const struct td_principal *principal)
 {
-	const char *why = holder == NULL ? "this node asks for a token, and none was shown"
-			  : holder->standing == TD_EXPIRED ? "the token has expired"
-							   : "the token was revoked";
+	const char *why = principal == NULL ? "this node asks for a token, and none was shown"
+			  : principal->validity == TD_EXPIRED ? "the token has expired"
+							      : "the token was revoked";
 	return (struct pr_answer){
 		.code = TROUPE__CODE__CODE_UNAUTHENTICATED, .error = rt_bytes_str(why)};
 }
 
 /* The notice is the last quarter of a token's life, within bounds. It lasts as long again after the
  * expiry, so that the alert does not end just when callers are locked out. */
-static bool holder_needs_notice(const struct td_holder *holder, uint64_t wall_ms)
+static bool principal_needs_notice(const struct td_principal *principal, uint64_t wall_ms)
 {
-	const Troupe__Access__Token *token = holder->token;
+	const Troupe__Access__Token *token = principal->token;
 	uint64_t notice_ms =
 		token->expires_ms > token->added_ms ? (token->expires_ms - token->added_ms) / 4 : 0;
 	notice_ms = notice_ms < NOTICE_MIN_MS   ? NOTICE_MIN_MS
@@ -248,63 +253,63 @@ static bool holder_needs_notice(const struct td_holder *holder, uint64_t wall_ms
 		return token->expires_ms - wall_ms <= notice_ms;
 	}
 	return wall_ms - token->expires_ms <= notice_ms &&
-	       td_holders_named(holder->guard, holder->name)->standing != TD_VALID;
+	       td_principals_named(principal->auth, principal->name)->validity != TD_VALID;
 }
 
-void td_guard_status(struct td_guard *guard, struct pr_text *fields)
+void td_auth_status(struct td_auth *auth, struct pr_text *fields)
 {
 	uint64_t wall_ms = rt_clock_wall_ms(), next_ms = 0;
 	uint32_t notices = 0;
-	if (guard == NULL) {
+	if (auth == NULL) {
 		return;
 	}
-	uv_mutex_lock(&guard->lock);
-	if (!guard->tokens.loaded) {
-		uv_mutex_unlock(&guard->lock);
+	uv_mutex_lock(&auth->lock);
+	if (!auth->tokens.loaded) {
+		uv_mutex_unlock(&auth->lock);
 		return;
 	}
 	pr_text_str(fields, "\"tokens\":{\"expiringSoon\":[");
-	for (size_t i = 0; i < guard->tokens.count; i++) {
-		const struct td_holder *holder = guard->tokens.by_hash[i];
-		uint64_t expires_ms = holder->token->expires_ms;
-		bool invitation = holder->token->nodes > 0;
-		if (expires_ms == 0 || invitation || holder->standing == TD_REVOKED) {
+	for (size_t i = 0; i < auth->tokens.count; i++) {
+		const struct td_principal *principal = auth->tokens.by_hash[i];
+		uint64_t expires_ms = principal->token->expires_ms;
+		bool invitation = principal->token->nodes > 0;
+		if (expires_ms == 0 || invitation || principal->validity == TD_REVOKED) {
 			continue;
 		}
 		if (expires_ms > wall_ms && (next_ms == 0 || expires_ms < next_ms)) {
 			next_ms = expires_ms;
 		}
-		if (notices < NOTICES_MAX && holder_needs_notice(holder, wall_ms)) {
+		if (notices < NOTICES_MAX && principal_needs_notice(principal, wall_ms)) {
 			pr_text_str(fields, notices++ > 0 ? ",{\"name\":" : "{\"name\":");
-			pr_text_json_string(fields, holder->name);
+			pr_text_json_string(fields, principal->name);
 			pr_text_printf(fields, ",\"expiresMs\":%" PRIu64 ",\"expired\":%s}",
 				expires_ms, expires_ms > wall_ms ? "false" : "true");
 		}
 	}
-	uv_mutex_unlock(&guard->lock);
+	uv_mutex_unlock(&auth->lock);
 	pr_text_printf(fields, "],\"expiresMs\":%" PRIu64 "},", next_ms);
 }
 
 const char *td_caller_name(const struct td_caller *caller)
 {
-	return caller->holder != NULL ? caller->holder->token->name : NULL;
+	return caller->principal != NULL ? caller->principal->token->name : NULL;
 }
 
-void td_guard_describe(struct td_guard *guard, const struct td_caller *caller, struct pr_text *out)
+void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_text *out)
 {
-	const struct td_holder *holder = caller->holder;
+	const struct td_principal *principal = caller->principal;
 	struct ac_right all[AC_VERBS];
-	const struct ac_right *rights = holder != NULL ? holder->rights : all;
-	uint32_t count = holder != NULL             ? holder->right_count
-			 : td_guard_required(guard) ? 0
-						    : ac_right_read("admin", all);
+	const struct ac_right *rights = principal != NULL ? principal->rights : all;
+	uint32_t count = principal != NULL        ? principal->right_count
+			 : td_auth_required(auth) ? 0
+						  : ac_right_read("admin", all);
 	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, holder != NULL ? holder->name : rt_bytes_str(""));
+	pr_text_json_string(out, principal != NULL ? principal->name : rt_bytes_str(""));
 	pr_text_printf(
-		out, ",\"required\":%s,\"rights\":[", td_guard_required(guard) ? "true" : "false");
-	for (size_t i = 0; holder != NULL && i < holder->token->n_rights; i++) {
+		out, ",\"required\":%s,\"rights\":[", td_auth_required(auth) ? "true" : "false");
+	for (size_t i = 0; principal != NULL && i < principal->token->n_rights; i++) {
 		pr_text_str(out, i > 0 ? "," : "");
-		pr_text_json_string(out, rt_bytes_str(holder->token->rights[i]));
+		pr_text_json_string(out, rt_bytes_str(principal->token->rights[i]));
 	}
 	pr_text_str(out, "],\"may\":[");
 	for (uint32_t i = 0; i < count; i++) {
@@ -314,5 +319,5 @@ void td_guard_describe(struct td_guard *guard, const struct td_caller *caller, s
 		pr_text_json_string(out, rt_bytes_str(text));
 	}
 	pr_text_printf(out, "],\"expiresMs\":%" PRIu64 "}",
-		holder != NULL ? holder->token->expires_ms : 0);
+		principal != NULL ? principal->token->expires_ms : 0);
 }

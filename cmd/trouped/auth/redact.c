@@ -81,33 +81,35 @@ static bool redact_is_listed(const char *key, const char *const *keys)
 
 /* name NULL: the permission must cover everything. Those who operate the cluster have to know which
  * entity, worker or token needs repair, so `cluster` stands in for `events` and `tokens`. */
-static bool redact_may_see(const struct td_holder *holder, enum ac_verb verb, const char *name)
+static bool redact_may_see(
+	const struct td_principal *principal, enum ac_verb verb, const char *name)
 {
 	const struct rt_bytes parts[] = {
 		rt_bytes_str(name != NULL ? name : "*"), rt_bytes_str("*")};
 	if ((verb == AC_MAY_EVENTS || verb == AC_MAY_TOKENS) &&
-		td_holder_has(holder->some, AC_MAY_CLUSTER)) {
+		td_principal_has(principal->some, AC_MAY_CLUSTER)) {
 		return true;
 	}
 	if (verb == AC_MAY_EVENTS && name != NULL &&
-		td_holder_covers(holder, AC_MAY_WORK, parts, 1)) {
+		td_principal_covers(principal, AC_MAY_WORK, parts, 1)) {
 		return true;
 	}
-	return name == NULL ? td_holder_has(holder->all, verb)
-			    : td_holder_covers(holder, verb, parts, verb == AC_MAY_EVENTS ? 2 : 1);
+	return name == NULL
+		       ? td_principal_has(principal->all, verb)
+		       : td_principal_covers(principal, verb, parts, verb == AC_MAY_EVENTS ? 2 : 1);
 }
 
 static bool redact_may_see_consumer(
-	const struct td_holder *holder, const char *kind, const char *name)
+	const struct td_principal *principal, const char *kind, const char *name)
 {
 	return redact_may_see(
-		holder, strcmp(kind, "process") == 0 ? AC_MAY_PROCESS : AC_MAY_PROJECTION, name);
+		principal, strcmp(kind, "process") == 0 ? AC_MAY_PROCESS : AC_MAY_PROJECTION, name);
 }
 
 /* ---- JSON ---- */
 
 struct walk {
-	const struct td_holder *holder;
+	const struct td_principal *principal;
 	const struct section *section; /* NULL: outside of all */
 	bool permitted;
 	uint32_t depth;
@@ -123,8 +125,8 @@ static struct walk redact_enter(struct walk walk, const char *key, const json_t 
 			walk.permitted =
 				strcmp(key, "consumers") == 0
 					? redact_may_see_consumer(
-						  walk.holder, cmd_text_of(value, "kind"), name)
-					: redact_may_see(walk.holder, sections[i].verb, name);
+						  walk.principal, cmd_text_of(value, "kind"), name)
+					: redact_may_see(walk.principal, sections[i].verb, name);
 		}
 	}
 	return walk;
@@ -168,7 +170,7 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 }
 
 /* Returns the alert's sentence as this caller may read it; the caller owns it. */
-static json_t *redact_sentence(const struct td_holder *holder, json_t *alert)
+static json_t *redact_sentence(const struct td_principal *principal, json_t *alert)
 {
 	const char *kind = cmd_text_of(alert, "kind"), *summary = kind;
 	enum ac_verb verb = AC_MAY_CLUSTER;
@@ -178,7 +180,7 @@ static json_t *redact_sentence(const struct td_holder *holder, json_t *alert)
 			verb = alerts[i].verb;
 		}
 	}
-	if (summary == NULL || redact_may_see(holder, verb, NULL)) {
+	if (summary == NULL || redact_may_see(principal, verb, NULL)) {
 		return json_string(cmd_text_of(alert, "text"));
 	}
 	return json_sprintf(
@@ -186,14 +188,14 @@ static json_t *redact_sentence(const struct td_holder *holder, json_t *alert)
 }
 
 /* Builds "attention" and "troubles" anew from the alerts, each sentence once. */
-static void redact_alerts(const struct td_holder *holder, const json_t *given, json_t *status)
+static void redact_alerts(const struct td_principal *principal, const json_t *given, json_t *status)
 {
 	json_t *attention = RT_MUST(json_array()), *troubles = RT_MUST(json_array()), *alert;
 	json_t *said = RT_MUST(json_object());
 	size_t i;
 	json_array_foreach(given, i, alert)
 	{
-		json_t *sentence = RT_MUST(redact_sentence(holder, alert));
+		json_t *sentence = RT_MUST(redact_sentence(principal, alert));
 		if (json_object_get(said, json_string_value(sentence)) == NULL) {
 			(void)json_object_set_new(said, json_string_value(sentence), json_true());
 			(void)json_array_append(attention, sentence);
@@ -209,15 +211,16 @@ static void redact_alerts(const struct td_holder *holder, const json_t *given, j
 }
 
 /* A text that is not JSON becomes {}. */
-static void redact_json(const struct td_holder *holder, struct rt_bytes text, struct pr_text *out)
+static void redact_json(
+	const struct td_principal *principal, struct rt_bytes text, struct pr_text *out)
 {
 	json_t *root = json_loadb((const char *)text.data, text.size, JSON_ALLOW_NUL, NULL);
 	json_t *given = json_deep_copy(json_object_get(root, "troubles"));
-	redact_value((struct walk){.holder = holder,
-			     .permitted = td_holder_has(holder->some, AC_MAY_CLUSTER)},
+	redact_value((struct walk){.principal = principal,
+			     .permitted = td_principal_has(principal->some, AC_MAY_CLUSTER)},
 		json_object_get(root, "name") != NULL ? "projections" /* one of them */ : "", root);
 	if (given != NULL) {
-		redact_alerts(holder, given, root);
+		redact_alerts(principal, given, root);
 	}
 	char *printed = json_dumps(root, JSON_COMPACT | JSON_REAL_PRECISION(15));
 	pr_text_str(out, printed != NULL ? printed : "{}");
@@ -252,7 +255,7 @@ static void redact_consumer(Troupe__Consumers__Consumer *consumer)
 	}
 }
 
-static void redact_listing(const struct td_holder *holder, struct ac_call *call)
+static void redact_listing(const struct td_principal *principal, struct ac_call *call)
 {
 	Troupe__Consumers__Listing *listing =
 		pr_guard_unpack(&troupe__consumers__listing__descriptor, NULL, call->out.payload);
@@ -264,7 +267,7 @@ static void redact_listing(const struct td_holder *holder, struct ac_call *call)
 	}
 	for (size_t i = 0; i < listing->n_consumers; i++) {
 		Troupe__Consumers__Consumer *consumer = listing->consumers[i];
-		if (!redact_may_see_consumer(holder, consumer->kind, consumer->name)) {
+		if (!redact_may_see_consumer(principal, consumer->kind, consumer->name)) {
 			redact_consumer(consumer);
 		}
 	}
@@ -275,57 +278,57 @@ static void redact_listing(const struct td_holder *holder, struct ac_call *call)
 
 /* ---- calls ---- */
 
-static bool redact_is_admin(const struct td_holder *holder)
+static bool redact_is_admin(const struct td_principal *principal)
 {
-	return holder == NULL || holder->all == (1u << AC_VERBS) - 1;
+	return principal == NULL || principal->all == (1u << AC_VERBS) - 1;
 }
 
-bool td_redact_applies(const struct td_holder *holder, const struct pr_call *in)
+bool td_redact_applies(const struct td_principal *principal, const struct pr_call *in)
 {
 	if (in->kind == TROUPE__KIND__KIND_PROJECTION) {
-		return !redact_is_admin(holder) &&
+		return !redact_is_admin(principal) &&
 		       (rt_bytes_equal(in->name, rt_bytes_str("list")) ||
 			       rt_bytes_equal(in->name, rt_bytes_str("status")));
 	}
-	if (in->kind == TROUPE__KIND__KIND_COMMAND || redact_is_admin(holder)) {
+	if (in->kind == TROUPE__KIND__KIND_COMMAND || redact_is_admin(principal)) {
 		return false;
 	}
 	if (ac_consumers_is_call(in)) {
 		/* A node without the write role keeps a copy, and redacts it for its own callers. */
 		return rt_bytes_equal(in->name, rt_bytes_str("List")) &&
-		       !td_holder_has(holder->some, AC_MAY_GATE);
+		       !td_principal_has(principal->some, AC_MAY_GATE);
 	}
 	return rt_bytes_equal(in->type, rt_bytes_str(AC_CATALOG_TYPE)) &&
 	       rt_bytes_equal(in->name, rt_bytes_str(AC_CATALOG_RELEASES));
 }
 
-void td_redact_answer(const struct td_holder *holder, struct ac_call *call)
+void td_redact_answer(const struct td_principal *principal, struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
 	struct pr_text text = {0};
-	if (call->out.code != TROUPE__CODE__CODE_OK || !td_redact_applies(holder, in)) {
+	if (call->out.code != TROUPE__CODE__CODE_OK || !td_redact_applies(principal, in)) {
 		return;
 	}
 	if (in->kind != TROUPE__KIND__KIND_PROJECTION && ac_consumers_is_call(in) && !in->json) {
-		redact_listing(holder, call);
+		redact_listing(principal, call);
 		return;
 	}
-	redact_json(holder, call->out.payload, &text);
+	redact_json(principal, call->out.payload, &text);
 	RT_ASSERT(!text.failed);
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
-void td_guard_redact_status(const struct td_caller *caller, struct pr_text *status)
+void td_auth_redact_status(const struct td_caller *caller, struct pr_text *status)
 {
-	if (!redact_is_admin(caller->holder) && !status->failed) {
+	if (!redact_is_admin(caller->principal) && !status->failed) {
 		struct pr_text redacted = {0};
-		redact_json(caller->holder, rt_bytes_of(status->data, status->size), &redacted);
+		redact_json(caller->principal, rt_bytes_of(status->data, status->size), &redacted);
 		pr_text_clear(status);
 		*status = redacted;
 	}
 }
 
-bool td_guard_may_see_process(const struct td_caller *caller, const char *name)
+bool td_auth_may_see_process(const struct td_caller *caller, const char *name)
 {
-	return caller->holder == NULL || redact_may_see(caller->holder, AC_MAY_PROCESS, name);
+	return caller->principal == NULL || redact_may_see(caller->principal, AC_MAY_PROCESS, name);
 }

@@ -144,7 +144,7 @@ static void caller_refuse(struct td_request *request, const struct pr_answer *re
 	if (route != NULL) {
 		snprintf(what, sizeof(what), "%s %s", route->route->method, route->route->path);
 	}
-	td_guard_note(request->gateway->options.guard, &request->who.caller, what, refusal);
+	td_auth_audit_denial(request->gateway->options.auth, &request->who.caller, what, refusal);
 	ac_exchange_begin(&request->http);
 	request->http.headers = NULL;
 	td_answer_refuse(request, refusal);
@@ -172,7 +172,7 @@ bool td_caller_may(const struct td_request *request, uint32_t kind, const char *
 		.type = rt_bytes_str(type),
 		.id = rt_bytes_str(id),
 		.name = rt_bytes_str(name)};
-	return td_guard_may(request->gateway->options.guard, &request->who.caller, &in);
+	return td_auth_may(request->gateway->options.auth, &request->who.caller, &in);
 }
 
 /* ---- who ---- */
@@ -198,16 +198,16 @@ static bool caller_ask_guard(struct td_request *request, struct pr_answer *out_r
 {
 	struct td_gateway *gateway = request->gateway;
 	struct td_who *who = &request->who;
-	struct td_pass *pass = &request->client->pass;
+	struct td_auth_state *auth_state = &request->client->auth_state;
 	bool waited = who->awaits || gateway->awaiting >= TD_AWAITING_MAX || gateway->refusing;
-	enum td_found found = td_guard_identify(
-		gateway->options.guard, pass, who->token, waited, &who->caller, out_refusal);
-	who->awaits = found == TD_FOUND_LATER;
+	enum td_auth_result found = td_auth_identify(
+		gateway->options.auth, auth_state, who->token, waited, &who->caller, out_refusal);
+	who->awaits = found == TD_AUTH_PENDING;
 	if (who->awaits) {
 		gateway->awaiting++;
 		request->state = TD_CALLING;
-		td_guard_await(gateway->options.guard, pass, td_server_promise(request));
-	} else if (found == TD_FOUND_GOOD) {
+		td_auth_await(gateway->options.auth, auth_state, td_server_promise(request));
+	} else if (found == TD_AUTH_OK) {
 		out_refusal->code = TROUPE__CODE__CODE_OK;
 	}
 	return who->awaits;
@@ -227,7 +227,7 @@ bool td_caller_identify(struct td_request *request)
 	const struct td_route *route = request->routed.route;
 	struct td_who *who = &request->who;
 	struct pr_answer refusal = {0};
-	bool required = td_guard_required(request->gateway->options.guard);
+	bool required = td_auth_required(request->gateway->options.auth);
 	if (!who->awaits) {
 		caller_find_token(request);
 	}
@@ -251,13 +251,13 @@ bool td_caller_identify(struct td_request *request)
 				       : rt_arena_copy(&request->arena, refusal.error.data,
 						 refusal.error.size);
 		if (!session_minds(route->native, refusal.code)) {
-			who->caller.holder = good ? who->caller.holder : NULL;
+			who->caller.principal = good ? who->caller.principal : NULL;
 			return true;
 		}
 	}
 	if (refusal.code != TROUPE__CODE__CODE_OK) {
 		caller_refuse(request, &refusal);
-	} else if (!good && who->caller.holder != NULL) {
+	} else if (!good && who->caller.principal != NULL) {
 		caller_say(request, TROUPE__CODE__CODE_FORBIDDEN,
 			"an invitation is good for joining only");
 	} else if (!good) {
@@ -292,7 +292,7 @@ static bool session_is_secure(const struct td_request *request)
 void td_session_show(struct td_request *request)
 {
 	struct pr_text text = {0};
-	td_guard_describe(request->gateway->options.guard, &request->who.caller, &text);
+	td_auth_describe(request->gateway->options.auth, &request->who.caller, &text);
 	text.size--; /* its bracket */
 	if (request->who.refusal != NULL) {
 		pr_text_str(&text, ",\"refusal\":");
@@ -311,7 +311,7 @@ void td_session_begin(struct td_request *request)
 {
 	const struct td_who *who = &request->who;
 	char token[PR_TOKEN_CHARS + 1];
-	if (who->by_cookie || who->caller.holder == NULL ||
+	if (who->by_cookie || who->caller.principal == NULL ||
 		pr_token_read(who->token, token) != NULL) {
 		caller_say(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
 			"signing in needs a token, as troupe token add shows it, in Authorization: "

@@ -56,7 +56,7 @@ bool td_client_open(struct td_gateway *gateway, int fd, struct td_client **out)
 		.came_ms = gateway->now_ms,
 		.silent = gateway->options.tls != NULL,
 		.out.limit = SIZE_MAX / 2};
-	td_pass_init(&client->pass, fd, false);
+	td_auth_state_init(&client->auth_state, fd, false);
 	TAILQ_INSERT_TAIL(&gateway->clients[TD_CLIENT_IDLE], client, link);
 	*out = client;
 	return true;
@@ -334,7 +334,7 @@ static void client_shake(struct td_client *client)
 	} else {
 		(void)rt_handshake_queue_set_open(crowd, stranger, false);
 		td_client_enter(client, TD_CLIENT_IDLE);
-		td_seats_know(client, !td_guard_required(client->gateway->options.guard));
+		td_seats_know(client, !td_auth_required(client->gateway->options.auth));
 		td_client_ready(client, EPOLLIN);
 	}
 }

@@ -55,8 +55,8 @@ struct td_client {
 	struct td_gateway *gateway;
 	struct td_request *request; /* NULL: between two */
 	struct rt_tls_stream *tls;  /* NULL: plain, or not begun */
-	struct td_pass pass;
-	struct td_holder *owner; /* the token whose share the connection counts for, or NULL */
+	struct td_auth_state auth_state;
+	struct td_principal *owner; /* the token whose share the connection counts for, or NULL */
 	int fd;
 	uint32_t events; /* that epoll is asked for */
 	enum td_client_state state;

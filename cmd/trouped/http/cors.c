@@ -55,8 +55,8 @@ static bool cors_admit_host(struct td_request *request, const char *host)
 {
 	const struct td_gateway_options *options = &request->gateway->options;
 	const struct td_sender sender = {.browser = cors_is_browser(&request->front),
-		.loopback = td_caller_is_loopback(&request->client->pass.caller),
-		.verified = request->client->tls != NULL || td_guard_required(options->guard)};
+		.loopback = td_caller_is_loopback(&request->client->auth_state.caller),
+		.verified = request->client->tls != NULL || td_auth_required(options->auth)};
 	if (host == NULL || td_origins_allow_host(&options->origins, host, sender)) {
 		return true;
 	}
@@ -132,7 +132,7 @@ bool td_cors_admit(struct td_request *request)
 		cors_preflight(request);
 		return false;
 	}
-	if (!request->cors.foreign || td_guard_required(request->gateway->options.guard)) {
+	if (!request->cors.foreign || td_auth_required(request->gateway->options.auth)) {
 		return true;
 	}
 	/* A link may lead here: its page cannot read the response, and td_server_call lets it send

@@ -61,7 +61,7 @@ static void entities_add_scopes(
 	const struct ac_pattern asked = {rt_bytes_str(type), type[0] == '\0'};
 	const struct ac_pattern all = {rt_bytes_str(""), true};
 	struct pr_text text = {0};
-	td_guard_describe(request->gateway->options.guard, &request->who.caller, &text);
+	td_auth_describe(request->gateway->options.auth, &request->who.caller, &text);
 	json_t *caller = json_loadb(text.data, text.size, 0, NULL);
 	const json_t *may = json_object_get(caller, "may");
 	search->scopes = RT_MUST(

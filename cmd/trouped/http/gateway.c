@@ -218,14 +218,14 @@ void td_server_call(struct td_request *request, bool own)
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
 		gateway_finished(call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && request->cors.foreign &&
-		   request->who.caller.holder == NULL) {
+		   request->who.caller.principal == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
 			"a link on a page of another origin may not send a command; see "
 			"--allowed-origins");
 		gateway_finished(call);
 	} else {
-		call = td_guard_admit(gateway->options.guard,
-			own ? &gateway->itself : &request->who.caller, call);
+		call = td_auth_admit(
+			gateway->options.auth, own ? &gateway->itself : &request->who.caller, call);
 		request->who.caller.prepaid &= own;
 		if (call != NULL) {
 			gateway_pass_on(gateway, call);
@@ -326,11 +326,11 @@ static rt_err add_routes(struct td_gateway *gateway, struct rt_errinfo *info)
 /* As at the node's own socket. */
 static void gateway_know_itself(struct td_gateway *gateway)
 {
-	struct td_pass pass = {.caller.local = true};
+	struct td_auth_state auth_state = {.caller.local = true};
 	struct pr_answer refusal;
-	enum td_found found = td_guard_identify(gateway->options.guard, &pass, (struct rt_bytes){0},
-		true, &gateway->itself, &refusal);
-	RT_ASSERT(found == TD_FOUND_GOOD);
+	enum td_auth_result found = td_auth_identify(gateway->options.auth, &auth_state,
+		(struct rt_bytes){0}, true, &gateway->itself, &refusal);
+	RT_ASSERT(found == TD_AUTH_OK);
 }
 
 static rt_err gateway_start(struct td_gateway *gateway, struct rt_errinfo *info)

@@ -28,7 +28,7 @@ struct td_gateway_options {
 	struct sh_node *node;               /* NULL: all calls go to views */
 	const struct td_listener *listener; /* the other door, for /metrics; NULL: none */
 	struct td_listener_views views;
-	struct td_guard *guard;
+	struct td_auth *auth;
 	struct td_traces *traces;     /* NULL: no spans are made */
 	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
 	struct rt_tls *tls;           /* NULL: plain HTTP */

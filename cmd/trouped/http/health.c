@@ -102,7 +102,7 @@ static bool say_halted(struct td_request *request, const json_t *status)
 				troupe_http_fail(&request->http, 503,
 					"the process manager %s has stopped: %s",
 					cmd_text_of(process, "name"),
-					td_guard_may_see_process(
+					td_auth_may_see_process(
 						&request->who.caller, cmd_text_of(process, "name"))
 						? cmd_text_of(process, "halted")
 						: "a token with the role operate is told why");
@@ -225,7 +225,7 @@ void td_health_ready(struct td_request *request)
 		*verdict = (struct td_verdict){gateway->now_ms, request->http.status == 200};
 	} else if (say_shut(request) || health_repeats(request, verdict)) {
 		/* No worker is asked. */
-	} else if (!td_guard_ready(gateway->options.guard)) {
+	} else if (!td_auth_ready(gateway->options.auth)) {
 		respond_not(request, "the cluster's tokens are not known here");
 		return; /* which everybody is told, since nobody can show a right now */
 	} else if (silent_ms(gateway) > SILENT_MS) {

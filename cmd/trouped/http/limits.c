@@ -36,7 +36,7 @@ static bool limits_admit_connection(struct td_request *request)
 {
 	struct td_client *client = request->client;
 	const struct td_seats *seats = &request->gateway->seats;
-	struct td_holder *owner = td_share_owner(&request->who.caller);
+	struct td_principal *owner = td_share_owner(&request->who.caller);
 	if (owner == NULL || client->owner != NULL || client->seat != TD_SEAT_REQUESTS) {
 		return true;
 	}
@@ -58,7 +58,7 @@ static bool limits_admit_rate(struct td_request *request)
 	if (route != NULL && route->native != NULL && route->native->open) {
 		return true;
 	}
-	uint32_t wait_ms = td_guard_prepay(&request->who.caller, why);
+	uint32_t wait_ms = td_auth_prepay(&request->who.caller, why);
 	if (wait_ms > 0) {
 		limits_reject(request, why, wait_ms);
 	}
@@ -88,18 +88,18 @@ static bool limits_admit_command(struct td_request *request)
 	} else {
 		return true;
 	}
-	struct td_guard *guard = request->gateway->options.guard;
-	if (td_guard_may(guard, &request->who.caller, &in)) {
+	struct td_auth *auth = request->gateway->options.auth;
+	if (td_auth_may(auth, &request->who.caller, &in)) {
 		return true;
 	}
 	request->call = (struct ac_call){.in = in};
-	td_guard_deny(guard, &request->who.caller, &request->call);
+	td_auth_deny(auth, &request->who.caller, &request->call);
 	return !td_answer_failed(request);
 }
 
 bool td_limits_admit(struct td_request *request, bool identified)
 {
-	if (request->who.caller.holder == NULL || (!identified && request->http.status != 403)) {
+	if (request->who.caller.principal == NULL || (!identified && request->http.status != 403)) {
 		return identified;
 	}
 	/* A foreign page must not use up the rate of the cookie that the browser adds. */

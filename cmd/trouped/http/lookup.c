@@ -22,7 +22,7 @@ static bool lookup_may_know(const struct td_request *request, const struct td_po
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]) && !may; i++) {
 		const struct pr_call in = {
 			.kind = kinds[i], .type = position->type, .id = position->id};
-		may = td_guard_may(request->gateway->options.guard, &request->who.caller, &in);
+		may = td_auth_may(request->gateway->options.auth, &request->who.caller, &in);
 	}
 	return may;
 }
@@ -41,7 +41,7 @@ static void lookup_ask(struct td_request *request, bool rests)
 		return;
 	}
 	if (++request->places.lookups % LOOKUPS_PER_CALL == 0) {
-		td_guard_charge(&request->who.caller);
+		td_auth_charge(&request->who.caller);
 	}
 	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 	read.from_seq = position->seq;

@@ -168,7 +168,7 @@ void td_models_rebuild_all(struct td_request *request)
 			.name = rt_bytes_str(request->http.name),
 			.payload = request->http.payload,
 			.json = true};
-		if (!td_guard_may(request->gateway->options.guard, &request->who.caller, &in)) {
+		if (!td_auth_may(request->gateway->options.auth, &request->who.caller, &in)) {
 			return; /* it is refused, before any other is built */
 		}
 		ac_exchange_begin(&request->http);

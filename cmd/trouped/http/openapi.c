@@ -322,7 +322,7 @@ void td_openapi_show(struct td_request *request)
 	const struct td_router *router = request->gateway->router;
 	struct document document = {.registry = request->gateway->options.registry,
 		.arena = &request->arena,
-		.guarded = td_guard_required(request->gateway->options.guard)};
+		.guarded = td_auth_required(request->gateway->options.auth)};
 	struct pr_text *text = &document.text;
 	const char *path = "";
 	struct pr_text typed = {0};

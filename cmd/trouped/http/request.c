@@ -112,7 +112,7 @@ bool td_request_wait(struct td_request *request, bool follows)
 		return false;
 	}
 	if (request->stream_owner == NULL) {
-		struct td_holder *owner = td_share_owner(&request->who.caller);
+		struct td_principal *owner = td_share_owner(&request->who.caller);
 		if (!td_share_take(owner, TD_SHARE_STREAMS, 1, most)) {
 			td_limits_reject_share(request, "streams");
 			return false;
@@ -202,7 +202,7 @@ static void request_call(struct td_request *request, uint32_t kind)
 	if (native != NULL && native->handle == td_health_ready) {
 		td_request_call_own(request, TD_DEADLINE_MS);
 	} else if (request->terms.differs &&
-		   td_guard_may(request->gateway->options.guard, &request->who.caller, in)) {
+		   td_auth_may(request->gateway->options.auth, &request->who.caller, in)) {
 		ac_exchange_begin(&request->http);
 		td_answer_reused(request);
 	} else {
@@ -466,7 +466,7 @@ static bool is_another(struct td_request *request)
 			request->content) != TD_KEY_DIFFERS) {
 		return false;
 	}
-	if (request->who.caller.holder != NULL && request->routed.route->upload == NULL) {
+	if (request->who.caller.principal != NULL && request->routed.route->upload == NULL) {
 		request->terms.differs = true;
 		return false;
 	}

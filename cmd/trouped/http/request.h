@@ -45,8 +45,9 @@ enum td_request_state {
 /* body.c */
 struct td_body {
 	struct pr_text text;
-	size_t held;             /* of gateway->body_bytes */
-	struct td_holder *owner; /* the token whose share `held` and `files` count for, or NULL */
+	size_t held; /* of gateway->body_bytes */
+	struct td_principal
+		*owner;          /* the token whose share `held` and `files` count for, or NULL */
 	uint64_t size;           /* that came, kept or not */
 	struct z_stream_s *gzip; /* unpacks it; NULL: nothing to unpack */
 	bool unpacked;           /* to the end of a member */
@@ -68,8 +69,8 @@ struct td_request {
 	struct td_gateway *gateway;
 	struct td_client *client; /* NULL: it has left */
 	enum td_request_state state;
-	bool waits;                     /* for events: it is counted as a stream */
-	struct td_holder *stream_owner; /* the token whose share that counts for, or NULL */
+	bool waits;                        /* for events: it is counted as a stream */
+	struct td_principal *stream_owner; /* the token whose share that counts for, or NULL */
 
 	uint64_t began_ns, called_ns; /* the turns of its header and its last call; 0: counted */
 

@@ -311,7 +311,7 @@ static void seats_admit(struct td_gateway *gateway, int fd)
 	}
 	bool seated = td_seats_can_stay(client) && seats_are_free(seats);
 	seats_take(client, seated ? TD_SEAT_REQUESTS : TD_SEAT_NONE);
-	td_seats_know(client, options->tls == NULL && !td_guard_required(options->guard));
+	td_seats_know(client, options->tls == NULL && !td_auth_required(options->auth));
 	if (seats->taken[TD_SEAT_NONE] > seats->most[TD_SEAT_NONE]) {
 		seats_dismiss(gateway);
 	}

@@ -259,7 +259,7 @@ void td_files_serve(struct td_request *request)
 		return;
 	}
 	char token[PR_TOKEN_CHARS + 1] = "";
-	if (request->who.caller.holder != NULL) {
+	if (request->who.caller.principal != NULL) {
 		(void)!pr_token_read(request->who.token, token);
 	}
 	struct td_upload upload = {.request = &request->in,

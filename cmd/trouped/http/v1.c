@@ -438,6 +438,6 @@ void td_v1_status(struct td_request *request)
 	td_troubles_tell(
 		request->gateway->options.troubles, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
-	td_guard_redact_status(&request->who.caller, &told);
+	td_auth_redact_status(&request->who.caller, &told);
 	v1_respond(request, 200, &told);
 }

@@ -106,7 +106,7 @@ static bool admission_take_share(struct td_message *message, uint32_t calls, uin
 	if (calls + message->count <= half && bytes + message->size <= BYTES_MAX / 2) {
 		return true;
 	}
-	struct td_holder *owner = td_share_owner(&message->caller);
+	struct td_principal *owner = td_share_owner(&message->caller);
 	if (!td_share_take(owner, TD_SHARE_CALLS, message->count, half)) {
 		return false;
 	}
@@ -120,7 +120,7 @@ static bool admission_take_share(struct td_message *message, uint32_t calls, uin
 
 void td_admission_release_shares(const struct td_message *message)
 {
-	struct td_holder *owner = td_share_owner(&message->caller);
+	struct td_principal *owner = td_share_owner(&message->caller);
 	td_share_release(owner, TD_SHARE_POLLS, message->polls);
 	td_share_release(owner, TD_SHARE_CALLS, message->shared ? message->count : 0);
 	td_share_release(owner, TD_SHARE_MESSAGE_BYTES, message->shared ? message->size : 0);
@@ -132,7 +132,7 @@ bool td_admission_own_connection(struct td_peer *peer, const struct td_caller *c
 	if (peer->trusted || peer->closed) {
 		return true;
 	}
-	struct td_holder *owner = td_share_owner(caller);
+	struct td_principal *owner = td_share_owner(caller);
 	if (!td_share_has_descriptor(owner, (uint64_t)listener->entrance.descriptor_max) ||
 		!td_share_take(
 			owner, TD_SHARE_RPC_CONNECTIONS, 1, listener->options.connections_max)) {

@@ -488,7 +488,7 @@ void td_connection_open(struct td_listener *listener, int fd, const struct td_po
 	rt_timer_init(&connection->rest, connection_on_rested);
 	connection->came_ms = rt_thread_now_ms(lobby->worker);
 	connection->peer.carrier = &carrier;
-	td_pass_init(&connection->peer.pass, fd, listener->options.beside != NULL);
+	td_auth_state_init(&connection->peer.auth_state, fd, listener->options.beside != NULL);
 	td_entrance_greet(listener, &connection->peer);
 	if (!connection->peer.admitted) {
 		TAILQ_INSERT_TAIL(&listener->entrance.guests, connection, in_guests);

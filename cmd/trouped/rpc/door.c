@@ -160,7 +160,7 @@ static void door_add_stats(
 	struct pr_text told = {.failed = text.failed};
 	td_troubles_tell(listener->options.troubles, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
-	td_guard_redact_status(caller, &told);
+	td_auth_redact_status(caller, &told);
 	if (told.failed) {
 		pr_text_clear(&told);
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "the status is too large");
@@ -217,7 +217,7 @@ static void door_submit(struct td_message *message)
 		if (own->in.kind == TROUPE__KIND__KIND_STATUS) {
 			own->done = door_status_done;
 		}
-		struct ac_call *call = td_guard_admit(options->guard, &message->caller, own);
+		struct ac_call *call = td_auth_admit(options->auth, &message->caller, own);
 		if (call == NULL) {
 			continue;
 		}
@@ -351,7 +351,7 @@ static bool door_wait(struct td_message *message)
 	atomic_fetch_add_explicit(&listener->doubted_bytes, bytes, memory_order_relaxed);
 	atomic_fetch_add(&listener->active, 1);
 	message->calls[0].done = door_waited;
-	td_guard_await(listener->options.guard, &peer->pass, &message->calls[0]);
+	td_auth_await(listener->options.auth, &peer->auth_state, &message->calls[0]);
 	return true;
 }
 
@@ -359,24 +359,24 @@ static bool door_wait(struct td_message *message)
 static void door_judge(const struct td_incoming *request, struct td_message *message, bool waited)
 {
 	struct td_peer *peer = request->peer;
-	struct td_guard *guard = peer->listener->options.guard;
+	struct td_auth *auth = peer->listener->options.auth;
 	struct pr_answer refusal;
-	enum td_found found = td_guard_identify(
-		guard, &peer->pass, message->token, waited, &message->caller, &refusal);
-	if (found == TD_FOUND_GOOD && !td_admission_own_connection(peer, &message->caller)) {
+	enum td_auth_result found = td_auth_identify(
+		auth, &peer->auth_state, message->token, waited, &message->caller, &refusal);
+	if (found == TD_AUTH_OK && !td_admission_own_connection(peer, &message->caller)) {
 		/* The connection stays unauthenticated, so it gives way to the next one. */
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
 			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "connections");
-	} else if (found == TD_FOUND_GOOD) {
-		peer->trusted |= message->caller.holder != NULL || !td_guard_required(guard);
+	} else if (found == TD_AUTH_OK) {
+		peer->trusted |= message->caller.principal != NULL || !td_auth_required(auth);
 		if (!td_admission_reject_excess(request, message)) {
 			door_admit(message);
 			return;
 		}
-	} else if (found == TD_FOUND_REFUSED) {
+	} else if (found == TD_AUTH_DENIED) {
 		if (message->count > 0) {
-			td_guard_note_call(
-				guard, &message->caller, &message->calls[0].in, &refusal);
+			td_auth_audit_denied_call(
+				auth, &message->caller, &message->calls[0].in, &refusal);
 		}
 		td_admission_reject_calls(request, refusal.code, refusal.retry_after_ms, "%.*s",
 			(int)refusal.error.size, (const char *)refusal.error.data);

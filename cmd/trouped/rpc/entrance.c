@@ -72,7 +72,7 @@ static bool entrance_has_descriptors(const struct td_entrance *entrance)
 static bool entrance_oust_stranger(const struct td_peer *peer)
 {
 	const struct td_entrance *entrance = &peer->listener->entrance;
-	return td_guard_required(peer->listener->options.guard) &&
+	return td_auth_required(peer->listener->options.auth) &&
 	       (td_strangers_dismiss(
 			peer, entrance->crowd.count > entrance->guest_count + entrance->guests_max
 				      ? 0
@@ -246,7 +246,7 @@ rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info)
 	struct td_entrance *entrance = &listener->entrance;
 	const struct td_listener_options *options = &listener->options;
 	entrance->wary = options->beside == NULL &&
-			 (options->tls != NULL || td_guard_required(options->guard));
+			 (options->tls != NULL || td_auth_required(options->auth));
 	rt_handshake_queue_init(
 		&entrance->crowd, rt_thread_loop(listener->lobby->worker), td_strangers_serve);
 	for (uint32_t i = 0; i < entrance->port_count; i++) {

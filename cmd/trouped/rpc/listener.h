@@ -45,7 +45,7 @@ struct td_listener_options {
 	struct sh_node *node;               /* NULL: all calls go to views */
 	const struct ac_registry *registry; /* the types that calls are counted by; NULL: none */
 	struct td_listener_views views;
-	struct td_guard *guard;
+	struct td_auth *auth;
 	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
 	struct rt_tls *tls;        /* taken on tcp:// too, never on ws://; NULL: none is spoken */
 	bool lenient;              /* tls+tcp:// takes plain connections too */

@@ -65,8 +65,8 @@ struct td_peer {
 	bool admitted;            /* false: one too many, and told so */
 	bool trusted;             /* the guard has let a message through */
 	uint32_t doubted;         /* messages that wait for the guard */
-	struct td_pass pass;
-	struct td_holder *owner; /* the token whose share the connection counts for, or NULL */
+	struct td_auth_state auth_state;
+	struct td_principal *owner; /* the token whose share the connection counts for, or NULL */
 	bool closed;
 	bool works; /* it may have sessions, which end with it */
 };

@@ -141,7 +141,7 @@ bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_
 static void ws_keep_spare_places(struct td_ws *ws, const struct td_peer *newcomer)
 {
 	if (atomic_load(&ws->count) > TD_WS_CLIENTS_MAX - CLIENTS_SPARE &&
-		td_guard_required(ws->listener->options.guard)) {
+		td_auth_required(ws->listener->options.auth)) {
 		const struct ws_client *oldest = ws_oldest_unauthenticated(ws, newcomer, false);
 		if (oldest != NULL) {
 			ws_cut_off(ws, oldest->pipe);
@@ -316,7 +316,7 @@ static const char *ws_check_page(const struct td_ws *ws, const char *origin, con
 {
 	const struct td_listener_options *options = &ws->listener->options;
 	const struct td_sender sender = {
-		.browser = true, .verified = td_guard_required(options->guard)};
+		.browser = true, .verified = td_auth_required(options->auth)};
 	if (host == NULL || !td_origins_allow_host(&options->origins, host, sender)) {
 		return "--allowed-hosts";
 	}

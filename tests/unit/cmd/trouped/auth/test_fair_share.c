@@ -3,31 +3,31 @@
 #include "cmd/trouped/auth/auth_core.h"
 #include "tests/support/test.h"
 
-static struct td_guard *guard;
-static struct td_holder *ann, *bob;
+static struct td_auth *auth;
+static struct td_principal *ann, *bob;
 
 static int set_up(void **state)
 {
 	const Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
 	(void)state;
-	guard = calloc(1, sizeof(*guard));
-	guard->options.required = true;
-	ann = td_holder_new(guard, &token);
-	bob = td_holder_new(guard, &token);
+	auth = calloc(1, sizeof(*auth));
+	auth->options.required = true;
+	ann = td_principal_new(auth, &token);
+	bob = td_principal_new(auth, &token);
 	return 0;
 }
 
 static int tear_down(void **state)
 {
 	(void)state;
-	td_holders_free(guard);
-	free(guard);
+	td_principals_free(auth);
+	free(auth);
 	return 0;
 }
 
 /* Returns how much the token gets, in steps of `amount`, before it is rejected. */
 static uint64_t take_all(
-	struct td_holder *owner, enum td_share share, uint64_t amount, uint64_t capacity)
+	struct td_principal *owner, enum td_share share, uint64_t amount, uint64_t capacity)
 {
 	uint64_t taken = 0;
 	while (taken < capacity && td_share_take(owner, share, amount, capacity)) {
@@ -79,10 +79,10 @@ static void descriptors_count_connections_of_every_protocol(void **state)
 static void only_required_tokens_of_remote_callers_have_shares(void **state)
 {
 	(void)state;
-	assert_ptr_equal(td_share_owner(&(struct td_caller){.holder = ann}), ann);
-	assert_null(td_share_owner(&(struct td_caller){.holder = ann, .local = true}));
-	guard->options.required = false;
-	assert_null(td_share_owner(&(struct td_caller){.holder = ann}));
+	assert_ptr_equal(td_share_owner(&(struct td_caller){.principal = ann}), ann);
+	assert_null(td_share_owner(&(struct td_caller){.principal = ann, .local = true}));
+	auth->options.required = false;
+	assert_null(td_share_owner(&(struct td_caller){.principal = ann}));
 	assert_int_equal(take_all(NULL, TD_SHARE_POLLS, 1, 64), 64);
 }
 

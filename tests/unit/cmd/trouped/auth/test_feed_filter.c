@@ -6,16 +6,17 @@
 static void assert_narrowed(
 	const char *request, const char *one, const char *other, const char *expected)
 {
-	struct td_guard *guard = calloc(1, sizeof(*guard));
+	struct td_auth *auth = calloc(1, sizeof(*auth));
 	char *rights[] = {(char *)(uintptr_t)one, (char *)(uintptr_t)other};
 	Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
-	uint8_t more[TD_SIEVE_BYTES + 1] = {0};
+	uint8_t more[TD_FEED_FILTER_BYTES + 1] = {0};
 	token.rights = rights;
 	token.n_rights = 2;
-	more[td_sieve_narrow(td_holder_new(guard, &token), rt_bytes_str(request), more)] = 0;
+	more[td_feed_filter_narrow(td_principal_new(auth, &token), rt_bytes_str(request), more)] =
+		0;
 	assert_string_equal((char *)more, expected);
-	td_holders_free(guard);
-	free(guard);
+	td_principals_free(auth);
+	free(auth);
 }
 
 static void a_feed_is_asked_only_for_types_that_may_be_seen(void **unused)

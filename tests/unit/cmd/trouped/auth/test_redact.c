@@ -22,17 +22,18 @@ static const char *const markers[] = {
 /* The caller frees the text, which ends with a NUL. */
 static struct pr_text redacted(const char *given, const char *right)
 {
-	struct td_guard *guard = calloc(1, sizeof(*guard));
+	struct td_auth *auth = calloc(1, sizeof(*auth));
 	char *rights[] = {(char *)(uintptr_t) "status", (char *)(uintptr_t)right};
 	Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
 	struct pr_text text = {0};
 	token.rights = rights;
 	token.n_rights = 2;
 	pr_text_str(&text, given);
-	td_guard_redact_status(&(struct td_caller){.holder = td_holder_new(guard, &token)}, &text);
+	td_auth_redact_status(
+		&(struct td_caller){.principal = td_principal_new(auth, &token)}, &text);
 	pr_text_add(&text, "", 1);
-	td_holders_free(guard);
-	free(guard);
+	td_principals_free(auth);
+	free(auth);
 	return text;
 }
 
