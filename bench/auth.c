@@ -1,5 +1,5 @@
 /*
- * guard.c - what it costs to check a token: identify, admit, and the answer's way back.
+ * auth.c - what it costs to check a token: identify, admit, and the answer's way back.
  *
  * usage: guard [SECONDS]    of each figure; 0.2
  *
@@ -10,11 +10,12 @@
  *   limited   the same with a limit on its rate and on its calls under way
  *   changing  each message has another token than the one before, as from a proxy
  */
+#include "cmd/trouped/auth/auth.h"
+
 #include <stdio.h>
 #include <time.h>
 
 #include "actors/access/access.pb-c.h"
-#include "cmd/trouped/auth/auth.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A crowd at the door: foreign clients, of which half break off in the middle of messages.
 
-    bench/crowd.py [--clients 10000] [--seconds 600] [--rate 1000] [--breaks 1000]
+    bench/disconnects.py [--clients 10000] [--seconds 600] [--rate 1000] [--breaks 1000]
 
 Each client has a connection of its own and speaks SP by hand. The honest half sends durable commands in turn, --rate a
 second in all. The others send a part of a message, keep it for a while, and then close, reset, or wait until the node
