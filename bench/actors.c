@@ -67,10 +67,10 @@ static void die(const char *what)
 	exit(1);
 }
 
-static struct rt_ref spawn(uint32_t worker, const struct rt_behaviour *behaviour, void *arg)
+static struct rt_ref spawn(uint32_t thread, const struct rt_behaviour *behaviour, void *arg)
 {
 	struct rt_ref ref;
-	if (rt_spawn(rt_system_thread(run.system, worker), behaviour, arg, &ref) != RT_OK) {
+	if (rt_spawn(rt_system_thread(run.system, thread), behaviour, arg, &ref) != RT_OK) {
 		die("cannot spawn");
 	}
 	return ref;
@@ -290,14 +290,14 @@ static enum rt_turn on_answer(struct rt_actor *self, struct rt_envelope *env, vo
 static enum rt_turn ask_once(struct rt_actor *self)
 {
 	struct sender *s = rt_actor_state(self);
-	struct rt_thread *worker = rt_actor_thread(self);
-	struct rt_envelope *env = rt_envelope_new(worker, QUESTION);
+	struct rt_thread *thread = rt_actor_thread(self);
+	struct rt_envelope *env = rt_envelope_new(thread, QUESTION);
 	if (env == NULL) {
 		die("out of memory");
 	}
 	env->body.words[0] = 1;
 	if (rt_ask(self, s->target, env, run.timeout_ms, on_answer, s) != RT_OK) {
-		rt_envelope_free(worker, env);
+		rt_envelope_free(thread, env);
 		return RT_AGAIN;
 	}
 	return RT_DONE;
@@ -356,11 +356,11 @@ struct starter {
 	uint32_t count;
 };
 
-static void post_starts(struct rt_thread *worker, struct rt_post *post)
+static void post_starts(struct rt_thread *thread, struct rt_post *post)
 {
 	struct starter *starter = (struct starter *)post;
 	for (uint32_t i = 0; i < starter->count; i++) {
-		if (rt_thread_tell(worker, starter->ref[i], START, NULL, 0) != RT_OK) {
+		if (rt_thread_tell(thread, starter->ref[i], START, NULL, 0) != RT_OK) {
 			die("cannot start");
 		}
 	}

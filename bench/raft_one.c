@@ -35,7 +35,7 @@ struct spell {
 
 struct one {
 	struct rt_post start;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct ps_writer *writer;
 	struct ps_round *round; /* being filled */
 	struct sh_replica *replica;
@@ -120,7 +120,7 @@ static void round_done(struct ps_round *round, rt_err err)
 	raft_check("commit", err);
 	if (one->kind == REPLICA || one->starting) {
 		raft_check("durable", sh_replica_durable(one->replica,
-					      rt_thread_now_ms(one->worker), one->written));
+					      rt_thread_now_ms(one->thread), one->written));
 		if (one->committed != one->expected) {
 			raft_fail("replica", "not committed");
 		}
@@ -142,7 +142,7 @@ static void round_done(struct ps_round *round, rt_err err)
 
 static void open_round(struct one *one)
 {
-	one->round = ps_round_acquire(one->writer, one->worker);
+	one->round = ps_round_acquire(one->writer, one->thread);
 	if (one->round == NULL) {
 		raft_fail("round", "no memory");
 	}
@@ -271,7 +271,7 @@ static const struct sh_replica_port port = {.write = port_write,
 	.members = port_members};
 
 /* ---- one run ---- */
-static void begin(struct rt_thread *worker, struct rt_post *post)
+static void begin(struct rt_thread *thread, struct rt_post *post)
 {
 	struct one *one = (struct one *)(void *)post;
 	struct rt_errinfo info = {0};
@@ -281,14 +281,14 @@ static void begin(struct rt_thread *worker, struct rt_post *post)
 		.port = &port,
 		.arg = one};
 	raft_check("members", sh_members_put(&options.first, 1, true));
-	one->worker = worker;
+	one->thread = thread;
 	one->starting = true;
 	one->expected = 1;
 	open_round(one);
 	if (sh_replica_open(&options, &one->replica, &info) != RT_OK) {
 		raft_fail("open", info.text);
 	}
-	raft_check("start", sh_replica_start(one->replica, rt_thread_now_ms(worker)));
+	raft_check("start", sh_replica_start(one->replica, rt_thread_now_ms(thread)));
 	one->written = sh_replica_written(one->replica);
 	ps_writer_submit(one->writer, one->round);
 }

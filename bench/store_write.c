@@ -73,7 +73,7 @@ struct feeder {
 	const struct options *options;
 	struct ps_writer *writer;
 	struct ps_stage *stage;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	sem_t finished;
 	uint64_t made, done, seed, bytes;
 	uint64_t offset[BENCH_SHARDS];
@@ -111,7 +111,7 @@ static void round_done(struct ps_round *round, rt_err err)
 
 static void submit(struct feeder *feeder)
 {
-	struct ps_round *round = ps_round_acquire(feeder->writer, feeder->worker);
+	struct ps_round *round = ps_round_acquire(feeder->writer, feeder->thread);
 	struct bench_record record;
 	for (uint32_t i = 0; i < feeder->options->group && feeder->made < feeder->options->events;
 		i++) {
@@ -128,10 +128,10 @@ static void submit(struct feeder *feeder)
 	ps_writer_submit(feeder->writer, round);
 }
 
-static void begin(struct rt_thread *worker, struct rt_post *post)
+static void begin(struct rt_thread *thread, struct rt_post *post)
 {
 	struct feeder *feeder = (struct feeder *)(void *)post;
-	feeder->worker = worker;
+	feeder->thread = thread;
 	for (uint32_t i = 0; i < IN_FLIGHT && feeder->made < feeder->options->events; i++) {
 		submit(feeder);
 	}

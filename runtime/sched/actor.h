@@ -57,6 +57,6 @@ RT_NODISCARD rt_err rt_tell(
 RT_NODISCARD rt_err rt_thread_tell(
 	struct rt_thread *worker, struct rt_ref to, uint32_t type, const void *bytes, size_t size);
 /* An actor of this worker is told something soon: has the processor fetch its cell. */
-void rt_actor_expect(const struct rt_thread *worker, struct rt_ref ref);
+void rt_actor_prefetch(const struct rt_thread *worker, struct rt_ref ref);
 
 #endif

@@ -346,7 +346,7 @@ void rt_intake(struct rt_thread *worker)
 	}
 }
 
-void rt_actor_expect(const struct rt_thread *worker, struct rt_ref ref)
+void rt_actor_prefetch(const struct rt_thread *worker, struct rt_ref ref)
 {
 	uint32_t index = (uint32_t)ref.bits & RT_INDEX_MASK;
 	if (index < worker->cells.made) {

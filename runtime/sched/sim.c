@@ -78,7 +78,7 @@ uint64_t rt_sim_next_ms(const struct rt_sim *sim)
 	return next_ms;
 }
 
-bool rt_sim_settle(struct rt_sim *sim, uint32_t most_slices)
+bool rt_sim_drain(struct rt_sim *sim, uint32_t most_slices)
 {
 	for (uint32_t i = 0; i < most_slices; i++) {
 		if (rt_sim_next_ms(sim) > rt_sim_now_ms(sim)) {

@@ -31,7 +31,7 @@ struct rt_sim *rt_sim_join(
 /* When it has something to do: now, at a timer, or UINT64_MAX, not before somebody posts. */
 uint64_t rt_sim_next_ms(const struct rt_sim *sim);
 /* Slices at the present time until nothing is left to do now (true) or most_slices are over. */
-bool rt_sim_settle(struct rt_sim *sim, uint32_t most_slices);
+bool rt_sim_drain(struct rt_sim *sim, uint32_t most_slices);
 
 /* One slice of one worker, or a jump of the clock to the next timer. False: nothing left to do. */
 bool rt_sim_step(struct rt_sim *sim); /* not of one that joined a world */

@@ -317,7 +317,7 @@ void *rt_thread_data(struct rt_thread *worker)
 	return worker->data;
 }
 
-void rt_thread_set_turn_hook(
+void rt_thread_set_flush_hook(
 	struct rt_thread *worker, void (*hook)(struct rt_thread *worker, void *arg), void *arg)
 {
 	worker->run.hook = hook;

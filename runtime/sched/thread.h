@@ -61,7 +61,7 @@ void rt_thread_set_data(struct rt_thread *worker, void *data);
 void *rt_thread_data(struct rt_thread *worker);
 /* Called when posts or actors ran and nothing more waits, or some rounds of them were done; always
  * before the worker parks. Where records of the turn are proposed as one batch. */
-void rt_thread_set_turn_hook(
+void rt_thread_set_flush_hook(
 	struct rt_thread *worker, void (*hook)(struct rt_thread *worker, void *arg), void *arg);
 
 /* One-shot timers in milliseconds, intrusive, on the owning worker. Start moves a running one. */

@@ -146,7 +146,7 @@ rt_err sh_region_open(
 		return err;
 	}
 	rt_thread_set_data(region->host.worker, region);
-	rt_thread_set_turn_hook(region->host.worker, region_end_turn, region);
+	rt_thread_set_flush_hook(region->host.worker, region_end_turn, region);
 	*out = region;
 	return RT_OK;
 }

@@ -467,7 +467,7 @@ void cs_node_run(struct cs_node *node)
 	cs_clock_node = node;
 	cs_wall_note_drift(node);
 	mem_disk_run(node->disk);
-	bool settled = rt_sim_settle(node->sim, 1 + cs_below(cs, BURST_MAX));
+	bool settled = rt_sim_drain(node->sim, 1 + cs_below(cs, BURST_MAX));
 	cs->stats->slices++;
 	if (!node->failing) {
 		cs_check_node(node);
@@ -497,7 +497,7 @@ static void give_all(struct cs_node *node, void (*run)(struct box *, struct sh_r
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		post(box_new(node, run, (struct rt_bytes){0}), i);
 	}
-	bool settled = rt_sim_settle(node->sim, SETTLE_MAX);
+	bool settled = rt_sim_drain(node->sim, SETTLE_MAX);
 	RT_ASSERT(settled);
 }
 

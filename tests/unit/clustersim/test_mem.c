@@ -49,7 +49,7 @@ static void open_bed(struct bed *bed)
 
 static void close_bed(struct bed *bed)
 {
-	assert_true(rt_sim_settle(bed->sim, 10000));
+	assert_true(rt_sim_drain(bed->sim, 10000));
 	ps_reader_stop(bed->reader);
 	ps_writer_stop(bed->writer);
 	ps_indexer_stop(bed->indexer);
@@ -99,7 +99,7 @@ static void pass(struct bed *bed, uint64_t us)
 {
 	for (uint64_t end = bed->now_us + us; bed->now_us < end; bed->now_us += 10) {
 		mem_disk_run(bed->disk);
-		assert_true(rt_sim_settle(bed->sim, 1000));
+		assert_true(rt_sim_drain(bed->sim, 1000));
 	}
 }
 

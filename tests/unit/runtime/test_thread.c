@@ -50,7 +50,7 @@ static struct rt_system *new_post_system(uint32_t workers)
 	struct rt_system *system = new_system((struct rt_system_options){.workers = workers});
 	post_worker = rt_system_thread(system, workers - 1);
 	post_next = post_wrong = hooks = 0;
-	rt_thread_set_turn_hook(post_worker, hook, &hooks);
+	rt_thread_set_flush_hook(post_worker, hook, &hooks);
 	return system;
 }
 

@@ -67,7 +67,7 @@ static const char *turn(uint64_t after_ms, const char *words)
 	if (words[0] != '\0') {
 		rt_thread_post(the.region.host.worker, &the.post);
 	}
-	assert_true(rt_sim_settle(the.sim, 100));
+	assert_true(rt_sim_drain(the.sim, 100));
 	return the.sent;
 }
 
@@ -81,7 +81,7 @@ static int setup(void **state)
 	the.region.host.worker = rt_system_thread(rt_sim_system(the.sim), 0);
 	the.region.outgoing.wire = &wire;
 	sh_notices_open(&the.region.notices);
-	rt_thread_set_turn_hook(the.region.host.worker, end_turn, NULL);
+	rt_thread_set_flush_hook(the.region.host.worker, end_turn, NULL);
 	return 0;
 }
 
