@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cmd/trouped/alerts/troubles.h"
+#include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/certs/certs_core.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"

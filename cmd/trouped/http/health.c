@@ -2,7 +2,7 @@
  *
  * Whether a node can be of use is known by its workers. One that is kept busy for ever by a defect
  * of an aggregate does not answer: from the first question that nobody answered on the clock runs,
- * and no other one waits for it. It is noticed without any question too (troubles.h). */
+ * and no other one waits for it. It is noticed without any question too (alerts.h). */
 #include <jansson.h>
 #include <string.h>
 

@@ -12,7 +12,7 @@
 #ifndef CMD_TROUPED_METRICS_METRICS_H
 #define CMD_TROUPED_METRICS_METRICS_H
 
-#include "cmd/trouped/alerts/troubles.h"
+#include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/metrics/tally.h"
 #include "sharding/node/node.h"
 

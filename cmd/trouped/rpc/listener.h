@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cmd/trouped/alerts/troubles.h"
+#include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/metrics/tally.h"
 #include "cmd/trouped/rpc/origins.h"

@@ -1,15 +1,15 @@
 /*
- * neighbours.h - the other nodes of the cluster: what they say of their own troubles, which of them
+ * peer_rules.h - the other nodes of the cluster: what they say of their own troubles, which of them
  * are down, and whose clock is off.
  *
  * A bulletin is {"troubles":[...],"down":[node,...],"ahead":{"node":ms,...},"leaving":bool}.
  *
- * Threads: one. Time is counted in looks, as in spells.h.
+ * Threads: one. Time is counted in looks, as in sustained_rules.h.
  */
-#ifndef CMD_TROUPED_ALERTS_NEIGHBOURS_H
-#define CMD_TROUPED_ALERTS_NEIGHBOURS_H
+#ifndef CMD_TROUPED_ALERTS_PEER_RULES_H
+#define CMD_TROUPED_ALERTS_PEER_RULES_H
 
-#include "cmd/trouped/alerts/findings.h"
+#include "cmd/trouped/alerts/alert_list.h"
 #include "sharding/node/bulletins.h"
 
 #define TD_NEIGHBOURS_MAX 64u

@@ -1,15 +1,15 @@
 /*
- * workers.h - the troubles of users' programs: their consumers, and the types that they run.
+ * worker_rules.h - the troubles of users' programs: their consumers, and the types that they run.
  *
  * The sentences name no node, because what helps is the same at each.
  *
- * Threads: one. Time is counted in looks, as in spells.h.
+ * Threads: one. Time is counted in looks, as in sustained_rules.h.
  */
-#ifndef CMD_TROUPED_ALERTS_WORKERS_H
-#define CMD_TROUPED_ALERTS_WORKERS_H
+#ifndef CMD_TROUPED_ALERTS_WORKER_RULES_H
+#define CMD_TROUPED_ALERTS_WORKER_RULES_H
 
 #include "actors/contract/declared.h"
-#include "cmd/trouped/alerts/findings.h"
+#include "cmd/trouped/alerts/alert_list.h"
 
 /* All zero: nothing was seen yet. */
 struct td_worker_types {
@@ -24,7 +24,7 @@ struct td_worker_types {
 /* list: "workerTypes" of STATUS. */
 void td_workers_look_at_types(
 	struct td_worker_types *types, const json_t *list, struct td_findings *out);
-/* list: "consumers" of STATUS. Those in the node have their sentences from signs.h and spells.h. */
+/* list: "consumers" of STATUS. Those in the node have their sentences from instant_rules.h and sustained_rules.h. */
 void td_workers_look_at_consumers(const json_t *list, struct td_findings *out);
 
 #endif

@@ -1,4 +1,4 @@
-#include "cmd/trouped/alerts/spells.h"
+#include "cmd/trouped/alerts/sustained_rules.h"
 
 #include <stdio.h>
 #include <string.h>

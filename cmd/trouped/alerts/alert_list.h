@@ -1,14 +1,14 @@
 /*
- * findings.h - a list of troubles, and what their sentences are made of.
+ * alert_list.h - a list of troubles, and what their sentences are made of.
  *
  * A sentence says what is wrong and what it costs, and ends with a colon and the command that helps.
  */
-#ifndef CMD_TROUPED_ALERTS_FINDINGS_H
-#define CMD_TROUPED_ALERTS_FINDINGS_H
+#ifndef CMD_TROUPED_ALERTS_ALERT_LIST_H
+#define CMD_TROUPED_ALERTS_ALERT_LIST_H
 
 #include <jansson.h>
 
-#include "cmd/trouped/alerts/troubles.h"
+#include "cmd/trouped/alerts/alerts.h"
 
 #define TD_RESTART "systemctl restart trouped"
 #define TD_DRAIN \

@@ -1,14 +1,14 @@
 /*
- * spells.h - the troubles of a node that are none unless they last.
+ * sustained_rules.h - the troubles of a node that are none unless they last.
  *
  * Time is counted in looks, one a second, so a machine that was suspended finds nothing overdue.
  *
  * Threads: one.
  */
-#ifndef CMD_TROUPED_ALERTS_SPELLS_H
-#define CMD_TROUPED_ALERTS_SPELLS_H
+#ifndef CMD_TROUPED_ALERTS_SUSTAINED_RULES_H
+#define CMD_TROUPED_ALERTS_SUSTAINED_RULES_H
 
-#include "cmd/trouped/alerts/findings.h"
+#include "cmd/trouped/alerts/alert_list.h"
 
 #define TD_SPELL_VIEWS 256u
 #define TD_SPELL_ERROR 512u

@@ -1,4 +1,4 @@
-#include "cmd/trouped/alerts/findings.h"
+#include "cmd/trouped/alerts/alert_list.h"
 
 #include <stdarg.h>
 #include <stdio.h>

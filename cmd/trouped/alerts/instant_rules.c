@@ -1,4 +1,4 @@
-#include "cmd/trouped/alerts/signs.h"
+#include "cmd/trouped/alerts/instant_rules.h"
 
 #include <stdio.h>
 #include <string.h>

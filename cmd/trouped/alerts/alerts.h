@@ -1,15 +1,15 @@
 /*
- * troubles.h - what somebody has to see to, each in one sentence with the command that helps.
+ * alerts.h - what somebody has to see to, each in one sentence with the command that helps.
  *
- * Some troubles show in one STATUS (signs.h). For those that show only with time (spells.h), those
- * of users' programs (workers.h) and those of the other nodes (neighbours.h), a thread looks at the node every second.
+ * Some troubles show in one STATUS (instant_rules.h). For those that show only with time (sustained_rules.h), those
+ * of users' programs (worker_rules.h) and those of the other nodes (peer_rules.h), a thread looks at the node every second.
  *
  * Threads:  new, start, stop and free from one; tell from any.
  * Order:    start after the node has started; stop before it hands over; free after it is closed.
  * Blocking: only stop, for a moment.
  */
-#ifndef CMD_TROUPED_ALERTS_TROUBLES_H
-#define CMD_TROUPED_ALERTS_TROUBLES_H
+#ifndef CMD_TROUPED_ALERTS_ALERTS_H
+#define CMD_TROUPED_ALERTS_ALERTS_H
 
 #include "proto/json.h"
 

@@ -1,10 +1,10 @@
-#include "cmd/trouped/alerts/workers.h"
+#include "cmd/trouped/alerts/worker_rules.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "cmd/text.h"
-#include "cmd/trouped/alerts/spells.h"
+#include "cmd/trouped/alerts/sustained_rules.h"
 #include "runtime/base/hash.h"
 
 #define ABSENT_MS     5000u /* a restart of a worker, or a new leader, passes unsaid */

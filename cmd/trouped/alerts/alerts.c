@@ -1,4 +1,4 @@
-#include "cmd/trouped/alerts/troubles.h"
+#include "cmd/trouped/alerts/alerts.h"
 
 #include <stdatomic.h>
 #include <stdio.h>
@@ -7,11 +7,11 @@
 #include <sys/prctl.h>
 #include <uv.h>
 
+#include "cmd/trouped/alerts/instant_rules.h"
 #include "cmd/trouped/alerts/last_backup.h"
-#include "cmd/trouped/alerts/neighbours.h"
-#include "cmd/trouped/alerts/signs.h"
-#include "cmd/trouped/alerts/spells.h"
-#include "cmd/trouped/alerts/workers.h"
+#include "cmd/trouped/alerts/peer_rules.h"
+#include "cmd/trouped/alerts/sustained_rules.h"
+#include "cmd/trouped/alerts/worker_rules.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

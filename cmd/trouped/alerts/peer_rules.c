@@ -1,4 +1,4 @@
-#include "cmd/trouped/alerts/neighbours.h"
+#include "cmd/trouped/alerts/peer_rules.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
-#include "cmd/trouped/alerts/spells.h"
+#include "cmd/trouped/alerts/sustained_rules.h"
 
 #define DOWN_LOOKS     5u
 #define EXPECTED_LOOKS 60u /* of a node that was stopped on purpose, or may be starting still */

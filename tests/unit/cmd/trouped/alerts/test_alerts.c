@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/alerts/neighbours.h"
-#include "cmd/trouped/alerts/spells.h"
-#include "cmd/trouped/alerts/workers.h"
+#include "cmd/trouped/alerts/peer_rules.h"
+#include "cmd/trouped/alerts/sustained_rules.h"
+#include "cmd/trouped/alerts/worker_rules.h"
 #include "tests/support/test.h"
 
 #define NEVER 700u /* looks */

@@ -1,0 +1,10 @@
+/* instant_rules.h - the troubles that one STATUS of a node shows. */
+#ifndef CMD_TROUPED_ALERTS_INSTANT_RULES_H
+#define CMD_TROUPED_ALERTS_INSTANT_RULES_H
+
+#include "cmd/trouped/alerts/alert_list.h"
+
+/* What the status lacks counts as well. */
+void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out);
+
+#endif
