@@ -60,7 +60,7 @@ struct server {
 	struct td_traces *traces;   /* NULL: no spans are made */
 	struct td_consumers *consumers;
 	struct td_auth *auth;
-	struct td_troubles *troubles;
+	struct td_alerts *alerts;
 	struct rt_hostnames own_names; /* the hosts in its addresses */
 	struct td_listener *listener;
 	struct td_local_socket *local;       /* NULL: an open node */
@@ -258,7 +258,7 @@ static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 		.registry = server->registry,
 		.views = view_hooks(server),
 		.auth = server->auth,
-		.troubles = server->troubles,
+		.alerts = server->alerts,
 		.tls = td_certs_tls(server->keys),
 		.lenient = server->config.security.lenient,
 		.origins = origins_of(server),
@@ -298,7 +298,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 			.status = server->views != NULL ? views_status : NULL,
 			.arg = server},
 		.auth = server->auth,
-		.troubles = server->troubles,
+		.alerts = server->alerts,
 		.tls = td_certs_tls(server->keys),
 		.lenient = server->config.security.lenient,
 		.origins = origins_of(server),
@@ -455,7 +455,7 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 		RT_TRY(make_node(server, info));
 	}
 	RT_TRY(open_consumers(server, info));
-	server->troubles = td_troubles_new(&(struct td_troubles_options){.node = server->node,
+	server->alerts = td_alerts_new(&(struct td_alerts_options){.node = server->node,
 		.data = config->data,
 		.consumers = server->consumers,
 		.projections = config->views ? views_status : NULL,
@@ -479,7 +479,7 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 	}
 	RT_TRY(config->views ? start_views(server, info) : RT_OK);
 	RT_TRY(start_effects(server, info));
-	return td_troubles_start(server->troubles, url, info);
+	return td_alerts_start(server->alerts, url, info);
 }
 
 /* Before that the node cannot be used, so it says "ready" later. */
@@ -564,7 +564,7 @@ static void daemon_stop(struct server *server)
 		td_listener_close(server->listener);
 	}
 	td_loads_close(server->loads);
-	td_troubles_free(server->troubles);
+	td_alerts_free(server->alerts);
 	td_consumers_free(server->consumers);
 	td_views_free(server->views);
 	td_effects_free(server->effects);
@@ -639,7 +639,7 @@ static int daemon_run(struct server *server)
 		code = daemon_serve(server);
 	}
 	td_shutdown_begin(code);
-	td_troubles_stop(server->troubles, code == EXIT_SUCCESS);
+	td_alerts_stop(server->alerts, code == EXIT_SUCCESS);
 	daemon_stop(server);
 	return td_shutdown_exit_code(code);
 }

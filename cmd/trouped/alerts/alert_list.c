@@ -9,15 +9,14 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-const char *const td_trouble_kinds[TD_TROUBLE_KINDS] = {"majority_lost", "disk_full", "node_down",
+const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full", "node_down",
 	"node_slow", "overloaded", "worker_missing", "calls_unserved", "process_stopped",
 	"projection_stuck", "quarantined", "timers_stuck", "effects_unsent", "effects_parked",
 	"certificate_ending", "token_expiring", "clock_off", "versions_differ", "catalog_filling"};
 
 #define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
 
-void td_findings_add(
-	struct td_findings *findings, enum td_trouble_kind kind, const char *format, ...)
+void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, const char *format, ...)
 {
 	char *text = NULL;
 	va_list args;
@@ -27,39 +26,39 @@ void td_findings_add(
 	RT_ASSERT(size >= 0);
 	/* Each node has another example of an unserved call, in parentheses. */
 	size_t compared = kind == TD_CALLS_UNSERVED ? strcspn(text, "(") : (size_t)size + 1;
-	for (uint32_t i = 0; i < findings->count && i < ALIKE_WITHIN; i++) {
-		if (strncmp(findings->items[i].text, text, compared) == 0) {
+	for (uint32_t i = 0; i < list->count && i < ALIKE_WITHIN; i++) {
+		if (strncmp(list->items[i].text, text, compared) == 0) {
 			free(text);
 			return;
 		}
 	}
-	RT_ARRAY_GROW(findings->items, findings->cap, findings->count + 1);
-	findings->items[findings->count++] = (struct td_finding){kind, text};
+	RT_ARRAY_GROW(list->items, list->cap, list->count + 1);
+	list->items[list->count++] = (struct td_alert){kind, text};
 }
 
-void td_findings_add_all(struct td_findings *findings, const struct td_findings *more)
+void td_alert_list_add_all(struct td_alert_list *list, const struct td_alert_list *more)
 {
 	for (uint32_t i = 0; i < more->count; i++) {
-		td_findings_add(findings, more->items[i].kind, "%s", more->items[i].text);
+		td_alert_list_add(list, more->items[i].kind, "%s", more->items[i].text);
 	}
 }
 
-void td_findings_print(
-	const struct td_findings *findings, bool bare, uint32_t most, struct pr_text *out)
+void td_alert_list_print(
+	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_text *out)
 {
 	const char *comma = "";
 	pr_text_str(out, "[");
-	for (uint32_t kind = 0; kind < TD_TROUBLE_KINDS; kind++) {
-		for (uint32_t i = 0, left = most; i < findings->count && left > 0; i++) {
-			if (findings->items[i].kind != kind) {
+	for (uint32_t kind = 0; kind < TD_ALERT_KINDS; kind++) {
+		for (uint32_t i = 0, left = most; i < list->count && left > 0; i++) {
+			if (list->items[i].kind != kind) {
 				continue;
 			}
 			pr_text_str(out, comma);
 			if (!bare) {
 				pr_text_printf(
-					out, "{\"kind\":\"%s\",\"text\":", td_trouble_kinds[kind]);
+					out, "{\"kind\":\"%s\",\"text\":", td_alert_kinds[kind]);
 			}
-			pr_text_json_string(out, rt_bytes_str(findings->items[i].text));
+			pr_text_json_string(out, rt_bytes_str(list->items[i].text));
 			pr_text_str(out, bare ? "" : "}");
 			comma = ",";
 			left--;
@@ -68,26 +67,26 @@ void td_findings_print(
 	pr_text_str(out, "]");
 }
 
-void td_findings_read(struct td_findings *findings, const json_t *list)
+void td_alert_list_read(struct td_alert_list *list, const json_t *items)
 {
-	for (size_t i = 0; i < json_array_size(list); i++) {
-		const json_t *item = json_array_get(list, i);
+	for (size_t i = 0; i < json_array_size(items); i++) {
+		const json_t *item = json_array_get(items, i);
 		const char *text = cmd_text_of(item, "text");
-		for (uint32_t kind = 0; kind < TD_TROUBLE_KINDS && text[0] != '\0'; kind++) {
-			if (strcmp(cmd_text_of(item, "kind"), td_trouble_kinds[kind]) == 0) {
-				td_findings_add(findings, (enum td_trouble_kind)kind, "%s", text);
+		for (uint32_t kind = 0; kind < TD_ALERT_KINDS && text[0] != '\0'; kind++) {
+			if (strcmp(cmd_text_of(item, "kind"), td_alert_kinds[kind]) == 0) {
+				td_alert_list_add(list, (enum td_alert_kind)kind, "%s", text);
 			}
 		}
 	}
 }
 
-void td_findings_clear(struct td_findings *findings)
+void td_alert_list_clear(struct td_alert_list *list)
 {
-	for (uint32_t i = 0; i < findings->count; i++) {
-		free(findings->items[i].text);
+	for (uint32_t i = 0; i < list->count; i++) {
+		free(list->items[i].text);
 	}
-	free(findings->items);
-	*findings = (struct td_findings){0};
+	free(list->items);
+	*list = (struct td_alert_list){0};
 }
 
 static bool word_is_control(unsigned char byte)
@@ -96,7 +95,7 @@ static bool word_is_control(unsigned char byte)
 }
 
 /* Control characters need $'...', which bash, zsh and ksh know. */
-void td_word_of(const char *text, struct td_word *out)
+void td_shell_quote(const char *text, struct td_shell_word *out)
 {
 	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 				    "0123456789_-+.,:/@%";

@@ -14,39 +14,39 @@
 #define TD_DRAIN \
 	"or let the node leave the cluster, best after another has joined: troupe cluster drain "
 
-struct td_finding {
-	enum td_trouble_kind kind;
+struct td_alert {
+	enum td_alert_kind kind;
 	char *text;
 };
 
 /* All zero is empty. */
-struct td_findings {
-	struct td_finding *items;
+struct td_alert_list {
+	struct td_alert *items;
 	uint32_t count, cap;
 };
 
 /* A sentence that is there already is not added again. */
-void td_findings_add(struct td_findings *findings, enum td_trouble_kind kind, const char *format,
-	...) RT_PRINTF(3, 4);
-void td_findings_add_all(struct td_findings *findings, const struct td_findings *more);
+void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, const char *format, ...)
+	RT_PRINTF(3, 4);
+void td_alert_list_add_all(struct td_alert_list *list, const struct td_alert_list *more);
 /* Appends [{"kind":,"text":},...], the gravest first, and at most `most` of a kind; bare: only the
  * sentences. */
-void td_findings_print(
-	const struct td_findings *findings, bool bare, uint32_t most, struct pr_text *out);
+void td_alert_list_print(
+	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_text *out);
 /* Of such a list. Kinds of a later release are left out. */
-void td_findings_read(struct td_findings *findings, const json_t *list);
-void td_findings_clear(struct td_findings *findings);
+void td_alert_list_read(struct td_alert_list *list, const json_t *items);
+void td_alert_list_clear(struct td_alert_list *list);
 
-#define TD_NODE_WORD 72u
+#define TD_NODE_ARG_BYTES 72u
 
 /* How the sentences about a node speak of it. */
-struct td_subject {
-	char on[160];        /* in front of them: "On n2: "; "" for a node alone */
-	char name[128];      /* "n2" */
-	struct td_word data; /* its folder */
-	char url[600];       /* behind a command that only this node can carry out: " --url U" */
-	char cut_off[400];   /* names of the nodes that it cannot reach, with commas */
-	char word[TD_NODE_WORD]; /* that commands name it by */
+struct td_alert_subject {
+	char on[160];              /* in front of them: "On n2: "; "" for a node alone */
+	char name[128];            /* "n2" */
+	struct td_shell_word data; /* its folder */
+	char url[600];     /* behind a command that only this node can carry out: " --url U" */
+	char cut_off[400]; /* names of the nodes that it cannot reach, with commas */
+	char word[TD_NODE_ARG_BYTES]; /* that commands name it by */
 	uint64_t node;
 	uint32_t nodes; /* of its cluster that have not left, with itself */
 };

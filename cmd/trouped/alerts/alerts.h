@@ -14,7 +14,7 @@
 #include "proto/json.h"
 
 /* The gravest first, which is the order of the sentences. docs/operate.md has an alert for each. */
-enum td_trouble_kind {
+enum td_alert_kind {
 	TD_MAJORITY_LOST,
 	TD_DISK_FULL,
 	TD_NODE_DOWN,
@@ -33,15 +33,15 @@ enum td_trouble_kind {
 	TD_CLOCK_OFF,
 	TD_VERSIONS_DIFFER,
 	TD_CATALOG_FILLING,
-	TD_TROUBLE_KINDS
+	TD_ALERT_KINDS
 };
-extern const char *const td_trouble_kinds[TD_TROUBLE_KINDS]; /* "majority_lost", ... */
+extern const char *const td_alert_kinds[TD_ALERT_KINDS]; /* "majority_lost", ... */
 
 struct td_consumers;
-struct td_troubles;
+struct td_alerts;
 struct sh_node;
 
-struct td_troubles_options {
+struct td_alerts_options {
 	struct sh_node *node;           /* NULL: without the write role */
 	const char *data;               /* its folder; borrowed until start */
 	struct td_consumers *consumers; /* refreshed at each look; NULL: none */
@@ -54,30 +54,30 @@ struct td_troubles_options {
 	void *arg;
 };
 
-struct td_troubles *td_troubles_new(const struct td_troubles_options *options);
+struct td_alerts *td_alerts_new(const struct td_alerts_options *options);
 /* url: what clients call this node at; copied. RT_E_NOMEM: no thread. */
-RT_NODISCARD rt_err td_troubles_start(
-	struct td_troubles *troubles, const char *url, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_alerts_start(
+	struct td_alerts *alerts, const char *url, struct rt_errinfo *info);
 /* on_purpose: the other nodes are told, and give this one a minute to come back. NULL is a no-op for
  * both. */
-void td_troubles_stop(struct td_troubles *troubles, bool on_purpose);
-void td_troubles_free(struct td_troubles *troubles);
+void td_alerts_stop(struct td_alerts *alerts, bool on_purpose);
+void td_alerts_free(struct td_alerts *alerts);
 
 /* Appends the STATUS of a node to `out`, and in front of its fields "attention":[sentence,...] and
  * "troubles":[{"kind":,"text":},...]; neither if all is well. Behind them, in a cluster,
  * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...], and "consumers":[...] (consumers.h). `status` may lack "workers" and
  * "projections". troubles NULL: only what this one status shows. */
-void td_troubles_tell(struct td_troubles *troubles, struct rt_bytes status, struct pr_text *out);
+void td_alerts_add_to_status(struct td_alerts *alerts, struct rt_bytes status, struct pr_text *out);
 
 /* How long a worker thread had been silent at the last look. troubles NULL: 0. */
-uint64_t td_troubles_silent_ms(const struct td_troubles *troubles);
+uint64_t td_alerts_silent_ms(const struct td_alerts *alerts);
 
-#define TD_WORD_BYTES 4400u /* a path; an entity of which every byte has to be escaped */
+#define TD_SHELL_WORD_BYTES 4400u /* a path; an entity of which every byte has to be escaped */
 
 /* A text as a shell reads it back, without control characters. */
-struct td_word {
-	char text[TD_WORD_BYTES];
+struct td_shell_word {
+	char text[TD_SHELL_WORD_BYTES];
 };
-void td_word_of(const char *text, struct td_word *out);
+void td_shell_quote(const char *text, struct td_shell_word *out);
 
 #endif

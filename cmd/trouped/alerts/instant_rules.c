@@ -6,28 +6,28 @@
 #include "cmd/text.h"
 #include "runtime/base/instant.h"
 
-static bool signs_begins(const char *text, const char *with)
+static bool instant_begins(const char *text, const char *with)
 {
 	return strncmp(text, with, strlen(with)) == 0;
 }
 
 /* The parts of a node that speak for themselves. Process managers and crashes are the cluster's:
  * their sentences name no node. */
-static void signs_said(
-	const json_t *attention, const struct td_subject *subject, struct td_findings *out)
+static void instant_attention(
+	const json_t *attention, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	for (size_t i = 0; i < json_array_size(attention); i++) {
 		const char *text = json_string_value(json_array_get(attention, i));
 		if (text == NULL) {
 			continue;
 		}
-		if (signs_begins(text, "The process manager ") ||
-			signs_begins(text, "A process manager ")) {
-			td_findings_add(out, TD_PROCESS_STOPPED, "%s", text);
-		} else if (signs_begins(text, "the certificate ")) {
-			td_findings_add(out, TD_CERTIFICATE_ENDING, "%s%s", subject->on, text);
+		if (instant_begins(text, "The process manager ") ||
+			instant_begins(text, "A process manager ")) {
+			td_alert_list_add(out, TD_PROCESS_STOPPED, "%s", text);
+		} else if (instant_begins(text, "the certificate ")) {
+			td_alert_list_add(out, TD_CERTIFICATE_ENDING, "%s%s", subject->on, text);
 		} else {
-			td_findings_add(out, TD_QUARANTINED,
+			td_alert_list_add(out, TD_QUARANTINED,
 				"%s; put that in place, and on one node after the "
 				"other: " TD_RESTART,
 				text);
@@ -35,11 +35,11 @@ static void signs_said(
 	}
 }
 
-static void signs_disk(
-	const json_t *store, const struct td_subject *subject, struct td_findings *out)
+static void instant_disk(
+	const json_t *store, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	if (td_flag_of(store, "spaceLow")) {
-		td_findings_add(out, TD_DISK_FULL,
+		td_alert_list_add(out, TD_DISK_FULL,
 			"%sThe disk is full, so this node takes no commands: %llu MiB are free and "
 			"%llu are needed; enlarge it or remove something else than the node's "
 			"data, "
@@ -49,37 +49,37 @@ static void signs_disk(
 	}
 }
 
-static void signs_projection(
-	const json_t *view, const struct td_subject *subject, struct td_findings *out)
+static void instant_projection(
+	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
 	const char *error = cmd_text_of(view, "error"), *waits = cmd_text_of(view, "waits");
 	unsigned long long parked = td_count_of(view, "parked");
 	bool stopped = strcmp(state, "stopped") == 0;
 	if (stopped && td_flag_of(view, "inMemory")) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe read model %s has stopped (%s); put a build in place that can go "
 			"on, "
 			"then: " TD_RESTART,
 			subject->on, name, error);
 	} else if (stopped) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s has stopped and answers with old data (%s); mend that and "
 			"resume it, or go on without that event: troupe projection skip %s%s",
 			subject->on, name, error, name, subject->url);
 	} else if (strcmp(state, "outdated") == 0 && !td_flag_of(view, "rebuilding")) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s is of another version of its projection and is not written "
 			"any more; build it anew: troupe projection rebuild %s%s",
 			subject->on, name, name, subject->url);
 	} else if (waits[0] != '\0' && strcmp(state, "running") == 0) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s stands still (%s); if those will never come, go on without "
 			"them: troupe projection skip %s%s",
 			subject->on, name, waits, name, subject->url);
 	} else if (parked == 0 && td_count_of(view, "slot") > 0) {
 		const char *other = cmd_text_of(view, "otherCluster");
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s in this node's --view belongs to another cluster%s%s%s, so "
 			"this "
 			"one answers from its own, %s@%llu, which programs that read the database "
@@ -91,7 +91,7 @@ static void signs_projection(
 			other[0] != '\0' ? ")" : "", name, td_count_of(view, "slot"), name,
 			subject->url);
 	} else if (parked > 0) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s lacks %llu event%s that it could not apply (troupe "
 			"projection "
 			"parked says why, and drop forgets them); when the reason is gone: troupe "
@@ -101,13 +101,13 @@ static void signs_projection(
 }
 
 /* One sentence for all of them. Those that have ended nodes have theirs already. */
-static void signs_quarantined(
-	const json_t *workers, const struct td_subject *subject, struct td_findings *out)
+static void instant_quarantined(
+	const json_t *threads, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const json_t *first = NULL;
 	size_t count = 0;
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		const json_t *list = json_object_get(json_array_get(workers, i), "quarantined");
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		const json_t *list = json_object_get(json_array_get(threads, i), "quarantined");
 		for (size_t k = 0; k < json_array_size(list); k++) {
 			const json_t *entity = json_array_get(list, k);
 			if (strstr(cmd_text_of(entity, "reason"), "has ended a node twice") ==
@@ -119,18 +119,18 @@ static void signs_quarantined(
 	if (count == 0) {
 		return;
 	}
-	char name[TD_WORD_BYTES / 4], more[48] = "";
-	struct td_word word;
+	char name[TD_SHELL_WORD_BYTES / 4], more[48] = "";
+	struct td_shell_word word;
 	snprintf(name, sizeof(name), "%s", cmd_text_of(first, "entity"));
 	char *bar = strchr(name, '|');
 	if (bar != NULL) {
 		*bar = '/';
 	}
-	td_word_of(name, &word);
+	td_shell_quote(name, &word);
 	if (count > 1) {
 		snprintf(more, sizeof(more), ", like %zu more,", count - 1);
 	}
-	td_findings_add(out, TD_QUARANTINED,
+	td_alert_list_add(out, TD_QUARANTINED,
 		"%sThe entity %s is quarantined%s and takes no calls (%s); put a build in place "
 		"that "
 		"can read its events (troupe events %s), then: " TD_RESTART,
@@ -138,16 +138,16 @@ static void signs_quarantined(
 }
 
 /* Every node has the same tokens, so the sentence names no node and is said once. */
-static void signs_tokens(const json_t *tokens, struct td_findings *out)
+static void instant_tokens(const json_t *tokens, struct td_alert_list *out)
 {
 	const json_t *list = json_object_get(tokens, "expiringSoon");
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *token = json_array_get(list, i);
 		char when[RT_INSTANT_CHARS];
-		struct td_word name;
-		td_word_of(cmd_text_of(token, "name"), &name);
+		struct td_shell_word name;
+		td_shell_quote(cmd_text_of(token, "name"), &name);
 		rt_instant_print(td_count_of(token, "expiresMs"), when);
-		td_findings_add(out, TD_TOKEN_EXPIRING,
+		td_alert_list_add(out, TD_TOKEN_EXPIRING,
 			"The token %s %s at %.10s %.8s UTC, and %s refused; give them a new one "
 			"(troupe "
 			"token add), then: troupe token revoke %s",
@@ -158,10 +158,10 @@ static void signs_tokens(const json_t *tokens, struct td_findings *out)
 	}
 }
 
-static void signs_versions(const json_t *others, struct td_findings *out)
+static void instant_versions(const json_t *others, struct td_alert_list *out)
 {
 	if (json_array_size(others) > 0) {
-		td_findings_add(out, TD_VERSIONS_DIFFER,
+		td_alert_list_add(out, TD_VERSIONS_DIFFER,
 			"The nodes run different versions, which is meant for the time of an "
 			"upgrade only; "
 			"finish that; which node runs which: troupe cluster status");
@@ -169,14 +169,14 @@ static void signs_versions(const json_t *others, struct td_findings *out)
 }
 
 /* Every node has the same catalog, so the sentence names no node. */
-static void signs_catalog(const json_t *catalog, struct td_findings *out)
+static void instant_catalog(const json_t *catalog, struct td_alert_list *out)
 {
 	enum {
 		WARN_PERCENT = 80
 	};
 	unsigned long long percent = td_count_of(catalog, "usedPercent");
 	if (percent >= WARN_PERCENT) {
-		td_findings_add(out, TD_CATALOG_FILLING,
+		td_alert_list_add(out, TD_CATALOG_FILLING,
 			"The catalog of workers' releases is at %llu %% of its limit for %s, and "
 			"at the "
 			"limit new releases are refused; drop unused ones (troupe release drop) "
@@ -185,19 +185,20 @@ static void signs_catalog(const json_t *catalog, struct td_findings *out)
 	}
 }
 
-void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out)
+void td_instant_rules_check(
+	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const json_t *views = json_object_get(status, "projections");
 	if (td_flag_of(status, "stranded")) {
-		td_findings_add(out, TD_NODE_DOWN, "%s", cmd_text_of(status, "why"));
+		td_alert_list_add(out, TD_NODE_DOWN, "%s", cmd_text_of(status, "why"));
 	}
-	signs_said(json_object_get(status, "attention"), subject, out);
-	signs_disk(json_object_get(status, "store"), subject, out);
+	instant_attention(json_object_get(status, "attention"), subject, out);
+	instant_disk(json_object_get(status, "store"), subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
-		signs_projection(json_array_get(views, i), subject, out);
+		instant_projection(json_array_get(views, i), subject, out);
 	}
-	signs_quarantined(json_object_get(status, "workers"), subject, out);
-	signs_tokens(json_object_get(status, "tokens"), out);
-	signs_versions(json_object_get(status, "otherVersions"), out);
-	signs_catalog(json_object_get(status, "catalog"), out);
+	instant_quarantined(json_object_get(status, "workers"), subject, out);
+	instant_tokens(json_object_get(status, "tokens"), out);
+	instant_versions(json_object_get(status, "otherVersions"), out);
+	instant_catalog(json_object_get(status, "catalog"), out);
 }

@@ -5,6 +5,7 @@
 #include "cmd/trouped/alerts/alert_list.h"
 
 /* What the status lacks counts as well. */
-void td_signs_find(const json_t *status, const struct td_subject *subject, struct td_findings *out);
+void td_instant_rules_check(
+	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out);
 
 #endif

@@ -12,42 +12,42 @@
 #include "cmd/trouped/alerts/alert_list.h"
 #include "sharding/node/bulletins.h"
 
-#define TD_NEIGHBOURS_MAX 64u
+#define TD_PEER_RULES_MAX 64u
 
-struct td_neighbour {
+struct td_peer_health {
 	uint64_t node;
 	char name[SH_CLUSTER_NAME_MAX + 1];
-	char word[TD_NODE_WORD];
+	char word[TD_NODE_ARG_BYTES];
 	bool linked, dead, down;
 	uint32_t unlinked, unheard, off, falling; /* looks in a row */
 	unsigned long long lag;
-	json_t *said;     /* its last bulletin; NULL: none yet */
+	json_t *gossip;   /* its last bulletin; NULL: none yet */
 	int64_t ahead_ms; /* of that one */
 };
 
 /* All zero: none are known yet. */
-struct td_neighbours {
+struct td_peer_rules {
 	uint64_t self;
 	uint32_t count, off;
-	struct td_neighbour all[TD_NEIGHBOURS_MAX];
+	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
 
 /* A look begins here. Takes all that sh_bulletins_take gave, which stays the caller's,
  * and says in the subject, whose `node` is set, who this node is among the others. */
-void td_neighbours_hear(struct td_neighbours *neighbours, const struct sh_bulletin *bulletins,
-	uint32_t count, struct td_subject *subject);
+void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_bulletin *bulletins,
+	uint32_t count, struct td_alert_subject *subject);
 /* What they say, which are down, and the clocks. */
-void td_neighbours_judge(struct td_neighbours *neighbours, const struct td_subject *subject,
-	struct td_findings *out);
+void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subject *subject,
+	struct td_alert_list *out);
 /* Those whose replicas fall behind the groups that are led here. workers: of STATUS. */
-void td_neighbours_lagging(
-	struct td_neighbours *neighbours, const json_t *workers, struct td_findings *out);
+void td_peer_rules_check_lag(
+	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out);
 
 /* Appends this node's bulletin. */
-void td_neighbours_bulletin(const struct td_neighbours *neighbours, const struct td_findings *own,
+void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
 	bool leaving, struct pr_text *out);
 /* Appends "peers":[...] and a comma; nothing for a node alone. */
-void td_neighbours_print(const struct td_neighbours *neighbours, struct pr_text *out);
-void td_neighbours_done(struct td_neighbours *neighbours);
+void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_text *out);
+void td_peer_rules_done(struct td_peer_rules *peers);
 
 #endif

@@ -7,21 +7,21 @@
 
 /* Looks until it is said. Each is as long as it can be if it is to be known at every node within ten
  * seconds, so that elections, restarts and bursts pass unsaid. */
-#define CUT_OFF_LOOKS    4u
-#define LEADERLESS_LOOKS 7u
-#define STARTING_LOOKS   30u /* the nodes of a cluster do not start at the same moment */
-#define SLOW_LOOKS       4u
-#define SILENT_LOOKS     2u /* At the first the whole process may have been stopped. */
-#define BUSY_LOOKS       4u
-#define LARGE_LOOKS      5u
-#define STILL_LOOKS      6u
-#define CAPACITY_LOOKS   30u
-#define TIMER_LOOKS      6u
-#define BLIND_LOOKS      2u
-#define PAUSED_LOOKS     600u
+#define NO_QUORUM_CHECKS  4u
+#define LEADERLESS_CHECKS 7u
+#define STARTING_CHECKS   30u /* the nodes of a cluster do not start at the same moment */
+#define SLOW_CHECKS       4u
+#define SILENT_CHECKS     2u /* At the first the whole process may have been stopped. */
+#define BUSY_CHECKS       4u
+#define LARGE_CHECKS      5u
+#define STILL_CHECKS      6u
+#define CAPACITY_CHECKS   30u
+#define TIMER_CHECKS      6u
+#define BLIND_CHECKS      2u
+#define PAUSED_CHECKS     600u
 /* Looks without a sign until it is over. */
-#define IDLE_LOOKS       30u
-#define CALM_LOOKS       3u
+#define IDLE_CHECKS       30u
+#define CALM_CHECKS       3u
 
 #define SLOW_SYNC_MS 500u
 #define SILENT_MS    4000u
@@ -29,28 +29,30 @@
 
 /* ---- shards without a leader ---- */
 
-static void spells_leaders(struct td_spells *spells, const json_t *status,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_leaders(struct td_sustained_rules *rules, const json_t *status,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const json_t *workers = json_object_get(status, "workers");
+	const json_t *threads = json_object_get(status, "workers");
 	unsigned long long shards = 0;
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		shards += td_count_of(json_array_get(workers, i), "leaderless");
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		shards += td_count_of(json_array_get(threads, i), "leaderless");
 	}
-	spells->led = spells->led || (workers != NULL && shards == 0);
+	rules->led = rules->led || (threads != NULL && shards == 0);
 	bool missing = subject->cut_off[0] != '\0';
-	uint32_t looks = !spells->led ? STARTING_LOOKS : missing ? CUT_OFF_LOOKS : LEADERLESS_LOOKS;
-	bool lost = td_spell_lasts(
-		&spells->leaderless, workers != NULL ? shards > 0 : spells->leaderless > 0, looks);
+	uint32_t checks = !rules->led ? STARTING_CHECKS
+			  : missing   ? NO_QUORUM_CHECKS
+				      : LEADERLESS_CHECKS;
+	bool lost = td_sustained_for(
+		&rules->leaderless, threads != NULL ? shards > 0 : rules->leaderless > 0, checks);
 	if (lost && missing) {
-		td_findings_add(out, TD_MAJORITY_LOST,
+		td_alert_list_add(out, TD_MAJORITY_LOST,
 			"%sShards have no majority and serve nothing, since %s cannot be reached; "
 			"nothing is lost (only if they are gone for good, stop this node and run "
 			"troupe cluster recover %s), so mend the network, or on their machines: "
 			"systemctl start trouped",
 			subject->on, subject->cut_off, subject->data.text);
 	} else if (lost) {
-		td_findings_add(out, TD_MAJORITY_LOST,
+		td_alert_list_add(out, TD_MAJORITY_LOST,
 			"%sShards have no leader and serve nothing, though all nodes can be "
 			"reached; "
 			"see to what else is said here, and to why in the log: journalctl -e -u "
@@ -62,44 +64,44 @@ static void spells_leaders(struct td_spells *spells, const json_t *status,
 /* ---- too slow ---- */
 
 /* A second without a sync says nothing of the disk. */
-static void spells_syncs(struct td_spells *spells, const json_t *store,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_syncs(struct td_sustained_rules *rules, const json_t *store,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	unsigned long long syncs = td_count_of(store, "syncs"), ns = td_count_of(store, "syncNs");
 	unsigned long long ms = td_count_of(store, "syncingMs");
-	bool ended = syncs > spells->syncs && ns >= spells->sync_ns;
+	bool ended = syncs > rules->syncs && ns >= rules->sync_ns;
 	if (ended) {
 		unsigned long long mean_ms =
-			(ns - spells->sync_ns) / (syncs - spells->syncs) / 1000000;
+			(ns - rules->sync_ns) / (syncs - rules->syncs) / 1000000;
 		ms = mean_ms > ms ? mean_ms : ms;
 	}
-	spells->syncs = syncs;
-	spells->sync_ns = ns;
+	rules->syncs = syncs;
+	rules->sync_ns = ns;
 	bool slow = ms >= SLOW_SYNC_MS;
-	spells->sync_ms = slow ? ms : spells->sync_ms;
-	if (td_spell_lasts(&spells->idle, !ended && !slow, IDLE_LOOKS) || ended || slow) {
-		(void)td_spell_lasts(&spells->slow, slow, SLOW_LOOKS);
+	rules->sync_ms = slow ? ms : rules->sync_ms;
+	if (td_sustained_for(&rules->idle, !ended && !slow, IDLE_CHECKS) || ended || slow) {
+		(void)td_sustained_for(&rules->slow, slow, SLOW_CHECKS);
 	}
-	if (spells->slow < SLOW_LOOKS) {
+	if (rules->slow < SLOW_CHECKS) {
 		return;
 	}
 	char cure[200] = "or move the data to a faster one; who uses it: pidstat -d 1";
 	if (subject->nodes > 1) {
 		snprintf(cure, sizeof(cure), TD_DRAIN "%s", subject->word);
 	}
-	td_findings_add(out, TD_NODE_SLOW,
+	td_alert_list_add(out, TD_NODE_SLOW,
 		"%sThe disk takes %llu ms for a sync, and commands wait for it; stop what else "
 		"uses "
 		"it, %s",
-		subject->on, spells->sync_ms, cure);
+		subject->on, rules->sync_ms, cure);
 }
 
-static void spells_workers(struct td_spells *spells, const json_t *status,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_threads(struct td_sustained_rules *rules, const json_t *status,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	unsigned long long ms = td_count_of(status, "silentMs");
-	if (td_spell_lasts(&spells->silent, ms >= SILENT_MS, SILENT_LOOKS)) {
-		td_findings_add(out, TD_NODE_SLOW,
+	if (td_sustained_for(&rules->silent, ms >= SILENT_MS, SILENT_CHECKS)) {
+		td_alert_list_add(out, TD_NODE_SLOW,
 			"%sA worker thread has not answered for %llu s, most likely for an endless "
 			"loop in a module, and its shards get no service here; on that "
 			"machine: " TD_RESTART,
@@ -109,31 +111,32 @@ static void spells_workers(struct td_spells *spells, const json_t *status,
 
 /* ---- too much ---- */
 
-static void spells_busy(struct td_spells *spells, uint64_t busy, const struct td_subject *subject,
-	struct td_findings *out)
+static void sustained_busy(struct td_sustained_rules *rules, uint64_t busy,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	bool more = busy > spells->turned_away;
-	spells->busy_rate = more ? busy - spells->turned_away : spells->busy_rate;
-	spells->turned_away = busy;
-	if (td_spell_lasts(&spells->calm, !more, CALM_LOOKS) || more || spells->busy < BUSY_LOOKS) {
-		(void)td_spell_lasts(&spells->busy, more, BUSY_LOOKS);
+	bool more = busy > rules->turned_away;
+	rules->busy_rate = more ? busy - rules->turned_away : rules->busy_rate;
+	rules->turned_away = busy;
+	if (td_sustained_for(&rules->calm, !more, CALM_CHECKS) || more ||
+		rules->busy < BUSY_CHECKS) {
+		(void)td_sustained_for(&rules->busy, more, BUSY_CHECKS);
 	}
-	if (spells->busy >= BUSY_LOOKS) {
-		td_findings_add(out, TD_OVERLOADED,
+	if (rules->busy >= BUSY_CHECKS) {
+		td_alert_list_add(out, TD_OVERLOADED,
 			"%sCalls are turned away as BUSY, %llu in a second, and their answers name "
 			"the limit; have the callers send "
 			"fewer at a time, or add a node; who leads how much: troupe cluster status",
-			subject->on, spells->busy_rate);
+			subject->on, rules->busy_rate);
 	}
 }
 
-static void spells_memory(struct td_spells *spells, const json_t *memory,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_memory(struct td_sustained_rules *rules, const json_t *memory,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	unsigned long long resident = td_count_of(memory, "residentBytes");
 	unsigned long long limit = td_count_of(memory, "limitBytes");
-	if (td_spell_lasts(&spells->large, limit > 0 && resident > limit / 10 * 9, LARGE_LOOKS)) {
-		td_findings_add(out, TD_OVERLOADED,
+	if (td_sustained_for(&rules->large, limit > 0 && resident > limit / 10 * 9, LARGE_CHECKS)) {
+		td_alert_list_add(out, TD_OVERLOADED,
 			"%sThe node holds %llu MiB of memory, with a budget of %llu, and is ended "
 			"at "
 			"%llu; give it more, or a smaller --memory, then: " TD_RESTART,
@@ -145,36 +148,37 @@ static void spells_memory(struct td_spells *spells, const json_t *memory,
 /* ---- views ---- */
 
 /* A database that hangs looks like a running view until a statement has timed out. */
-static void spells_view_waits(struct td_view_spell *spell, const json_t *view, bool served,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *view, bool served,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
 	unsigned long long lag = td_count_of(view, "lagEvents"),
 			   offsets = td_count_of(view, "offsets");
 	bool database = strcmp(state, "waiting for the database") == 0;
 	bool feed = served && strcmp(state, "waiting for the feed") == 0;
-	bool unmoved = served && lag > 0 && offsets == spell->offsets &&
+	bool unmoved = served && lag > 0 && offsets == streaks->offsets &&
 		       strcmp(state, "running") == 0 && td_count_of(view, "heldShards") == 0;
-	spell->offsets = offsets;
+	streaks->offsets = offsets;
 	/* The end of the feed is unknown after five seconds without an answer; a view that waits for
 	 * events notices it after ten. */
 	bool blind = subject->node == 0 && json_is_null(json_object_get(view, "lagEvents")) &&
 		     (feed || strcmp(state, "running") == 0);
-	blind = td_spell_lasts(&spell->blind, blind && spell->sighted, BLIND_LOOKS);
-	spell->sighted = spell->sighted || json_is_integer(json_object_get(view, "lagEvents"));
-	if (!td_spell_lasts(&spell->still, database || feed || unmoved, STILL_LOOKS) && !blind) {
+	blind = td_sustained_for(&streaks->blind, blind && streaks->sighted, BLIND_CHECKS);
+	streaks->sighted = streaks->sighted || json_is_integer(json_object_get(view, "lagEvents"));
+	if (!td_sustained_for(&streaks->still, database || feed || unmoved, STILL_CHECKS) &&
+		!blind) {
 		return;
 	}
 	const char *error = cmd_text_of(view, "error");
 	if (unmoved) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s does not get on and is %llu events behind, since its "
 			"database or "
 			"its own function does not come back; if it is not the "
 			"database: " TD_RESTART,
 			subject->on, name, lag);
 	} else {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s stands still, waiting for the %s (%s); it goes on by itself "
 			"when %s back, "
 			"which "
@@ -186,21 +190,22 @@ static void spells_view_waits(struct td_view_spell *spell, const json_t *view, b
 	}
 }
 
-static void spells_view(struct td_view_spell *spell, const json_t *view, bool served,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_view(struct td_view_streaks *streaks, const json_t *view, bool served,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
 	unsigned long long lag = td_count_of(view, "lagEvents");
 	bool foreign = strcmp(state, "another history") == 0 && !td_flag_of(view, "rebuilding");
-	spells_view_waits(spell, view, served, subject, out);
-	if (td_spell_lasts(&spell->paused, lag > 0 && strcmp(state, "paused") == 0, PAUSED_LOOKS)) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+	sustained_view_waits(streaks, view, served, subject, out);
+	if (td_sustained_for(
+		    &streaks->paused, lag > 0 && strcmp(state, "paused") == 0, PAUSED_CHECKS)) {
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s was paused and is %llu events behind; let it go on: troupe "
 			"projection resume %s%s",
 			subject->on, name, lag, name, subject->url);
 	}
-	if (td_spell_lasts(&spell->foreign, foreign, STILL_LOOKS)) {
-		td_findings_add(out, TD_PROJECTION_STUCK,
+	if (td_sustained_for(&streaks->foreign, foreign, STILL_CHECKS)) {
+		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s is of another history than the store and answers nothing; "
 			"build "
 			"it anew: troupe projection rebuild %s%s",
@@ -210,74 +215,74 @@ static void spells_view(struct td_view_spell *spell, const json_t *view, bool se
 
 /* ---- timers and effects ---- */
 
-static struct td_timer_signs spells_timer_signs(const json_t *workers)
+static struct td_timer_totals sustained_timer_totals(const json_t *threads)
 {
-	struct td_timer_signs signs = {0};
-	for (size_t i = 0; i < json_array_size(workers); i++) {
-		const json_t *timers = json_object_get(json_array_get(workers, i), "timers");
+	struct td_timer_totals totals = {0};
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		const json_t *timers = json_object_get(json_array_get(threads, i), "timers");
 		unsigned long long late_ms = td_count_of(timers, "lateMs");
 		const char *error = cmd_text_of(timers, "error");
-		size_t size = strnlen(error, sizeof(signs.error) - 1);
-		signs.failing += td_count_of(timers, "failing");
-		signs.parked += td_count_of(timers, "parked");
-		signs.unsent += td_count_of(timers, "unsent");
-		signs.late_ms = late_ms > signs.late_ms ? late_ms : signs.late_ms;
+		size_t size = strnlen(error, sizeof(totals.error) - 1);
+		totals.failing += td_count_of(timers, "failing");
+		totals.parked += td_count_of(timers, "parked");
+		totals.unsent += td_count_of(timers, "unsent");
+		totals.late_ms = late_ms > totals.late_ms ? late_ms : totals.late_ms;
 		while (size > 0 && (error[size] & 0xc0) == 0x80) {
 			size--;
 		}
-		if (signs.error[0] == '\0') {
-			memcpy(signs.error, error, size);
+		if (totals.error[0] == '\0') {
+			memcpy(totals.error, error, size);
 		}
 	}
-	return signs;
+	return totals;
 }
 
-static void spells_timers(
-	struct td_spells *spells, const struct td_subject *subject, struct td_findings *out)
+static void sustained_timers(struct td_sustained_rules *rules,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const struct td_timer_signs *signs = &spells->timers;
-	bool late = td_spell_lasts(&spells->late, signs->late_ms >= LATE_MS, TIMER_LOOKS);
-	if (td_spell_lasts(&spells->failing, signs->failing > 0, TIMER_LOOKS)) {
-		td_findings_add(out, TD_TIMERS_STUCK,
+	const struct td_timer_totals *totals = &rules->timers;
+	bool late = td_sustained_for(&rules->late, totals->late_ms >= LATE_MS, TIMER_CHECKS);
+	if (td_sustained_for(&rules->failing, totals->failing > 0, TIMER_CHECKS)) {
+		td_alert_list_add(out, TD_TIMERS_STUCK,
 			"%sTimers or schedules cannot get their commands through, %llu of them "
 			"(%s); none is lost, and they go on when the reason is gone; which they "
 			"are: troupe timers --due 1s; troupe schedule list",
-			subject->on, signs->failing, signs->error);
+			subject->on, totals->failing, totals->error);
 	} else if (late) {
-		td_findings_add(out, TD_TIMERS_STUCK,
+		td_alert_list_add(out, TD_TIMERS_STUCK,
 			"%sTimers fire %llu s late; they catch up by themselves unless more fall "
 			"due "
 			"than the node can take, and then another node helps; which wait: troupe "
 			"timers --due 1s --limit 20",
-			subject->on, signs->late_ms / 1000);
+			subject->on, totals->late_ms / 1000);
 	}
 }
 
 /* What helps is the same at every node, so they name none, and are said once for the cluster. */
-static void spells_effects(const struct td_timer_signs *signs, struct td_findings *out)
+static void sustained_effects(const struct td_timer_totals *totals, struct td_alert_list *out)
 {
-	if (signs->unsent > 0) {
-		td_findings_add(out, TD_EFFECTS_UNSENT,
+	if (totals->unsent > 0) {
+		td_alert_list_add(out, TD_EFFECTS_UNSENT,
 			"Effects are due, and no node sends them; start one with the role effects "
 			"and --effects-allow HOST,... for the hosts that this shows: troupe "
 			"effects "
 			"list");
 	}
-	if (signs->parked > 0) {
-		td_findings_add(out, TD_EFFECTS_PARKED,
+	if (totals->parked > 0) {
+		td_alert_list_add(out, TD_EFFECTS_PARKED,
 			"Effects have failed for good and are parked (troupe effects list --parked "
 			"says why, and drop forgets them); when the reason is gone: troupe effects "
 			"retry --all");
 	}
 }
 
-static void spells_effect_capacity(struct td_spells *spells, const json_t *effects,
-	const struct td_subject *subject, struct td_findings *out)
+static void sustained_effect_capacity(struct td_sustained_rules *rules, const json_t *effects,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	bool full = json_is_true(json_object_get(effects, "memoryFull"));
-	if (td_spell_lasts(&spells->effects_wait,
-		    full || td_count_of(effects, "waitingForCapacity") > 0, CAPACITY_LOOKS)) {
-		td_findings_add(out, TD_EFFECTS_UNSENT,
+	if (td_sustained_for(&rules->effects_wait,
+		    full || td_count_of(effects, "waitingForCapacity") > 0, CAPACITY_CHECKS)) {
+		td_alert_list_add(out, TD_EFFECTS_UNSENT,
 			"%sEffects wait, because receivers that hang or fail take up the node's "
 			"%s; fix those "
 			"that effects.destinations of the status shows, or %sadd a node with the "
@@ -287,24 +292,24 @@ static void spells_effect_capacity(struct td_spells *spells, const json_t *effec
 	}
 }
 
-void td_spells_look(struct td_spells *spells, const json_t *status, uint64_t busy,
-	const struct td_subject *subject, struct td_findings *out)
+void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *status, uint64_t busy,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const json_t *views = json_object_get(status, "projections");
-	spells_leaders(spells, status, subject, out);
-	spells_syncs(spells, json_object_get(status, "store"), subject, out);
-	spells_workers(spells, status, subject, out);
-	spells_busy(spells, busy, subject, out);
-	spells_memory(spells, json_object_get(status, "memory"), subject, out);
+	sustained_leaders(rules, status, subject, out);
+	sustained_syncs(rules, json_object_get(status, "store"), subject, out);
+	sustained_threads(rules, status, subject, out);
+	sustained_busy(rules, busy, subject, out);
+	sustained_memory(rules, json_object_get(status, "memory"), subject, out);
 	if (json_object_get(status, "workers") != NULL) {
-		spells->timers = spells_timer_signs(json_object_get(status, "workers"));
+		rules->timers = sustained_timer_totals(json_object_get(status, "workers"));
 	}
-	spells_timers(spells, subject, out);
-	spells_effects(&spells->timers, out);
-	spells_effect_capacity(spells, json_object_get(status, "effects"), subject, out);
+	sustained_timers(rules, subject, out);
+	sustained_effects(&rules->timers, out);
+	sustained_effect_capacity(rules, json_object_get(status, "effects"), subject, out);
 	/* Without leaders no view gets events, and that has its own sentence. */
-	for (size_t i = 0; i < json_array_size(views) && i < TD_SPELL_VIEWS; i++) {
-		spells_view(&spells->views[i], json_array_get(views, i), spells->leaderless == 0,
+	for (size_t i = 0; i < json_array_size(views) && i < TD_SUSTAINED_VIEWS; i++) {
+		sustained_view(&rules->views[i], json_array_get(views, i), rules->leaderless == 0,
 			subject, out);
 	}
 }

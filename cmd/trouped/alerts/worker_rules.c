@@ -7,12 +7,12 @@
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "runtime/base/hash.h"
 
-#define ABSENT_MS     5000u /* a restart of a worker, or a new leader, passes unsaid */
-#define UNOWNED_MS    3000u /* likewise, for a consumer, whose lease has had to end before */
-#define PAUSED_MS     600000u
-#define UNSERVED_MS   8000u /* since the last call that failed; longer than a call waits */
-#define WAITING_LOOKS 3u
-#define EXCERPT_BYTES 400u
+#define ABSENT_MS      5000u /* a restart of a worker, or a new leader, passes unsaid */
+#define UNOWNED_MS     3000u /* likewise, for a consumer, whose lease has had to end before */
+#define PAUSED_MS      600000u
+#define UNSERVED_MS    8000u /* since the last call that failed; longer than a call waits */
+#define WAITING_CHECKS 3u
+#define EXCERPT_BYTES  400u
 
 /* The beginning of a user's text, on one line. */
 struct excerpt {
@@ -21,7 +21,7 @@ struct excerpt {
 
 /* The bytes of a control character at the start of a UTF-8 text, or of a mark that would turn the rest
  * of the sentence around; 0: it is neither. */
-static size_t workers_unprintable(const unsigned char *at)
+static size_t worker_rules_unprintable(const unsigned char *at)
 {
 	bool turns = at[0] == 0xe2 && ((at[1] == 0x80 && at[2] >= 0xa8 && at[2] <= 0xae) ||
 					      (at[1] == 0x81 && at[2] >= 0xa6 && at[2] <= 0xa9));
@@ -30,7 +30,8 @@ static size_t workers_unprintable(const unsigned char *at)
 								: at[0] < ' ' || at[0] == 0x7f;
 }
 
-static struct excerpt workers_excerpt(const json_t *object, const char *name, const char *otherwise)
+static struct excerpt worker_rules_excerpt(
+	const json_t *object, const char *name, const char *otherwise)
 {
 	struct excerpt out = {""};
 	const char *text =
@@ -41,7 +42,7 @@ static struct excerpt workers_excerpt(const json_t *object, const char *name, co
 	}
 	char *to = out.text;
 	for (size_t i = 0; i < size;) {
-		size_t unprintable = workers_unprintable((const unsigned char *)text + i);
+		size_t unprintable = worker_rules_unprintable((const unsigned char *)text + i);
 		*to++ = (char)(unprintable > 0 ? ' ' : text[i]);
 		i += unprintable > 0 ? unprintable : 1;
 	}
@@ -49,15 +50,15 @@ static struct excerpt workers_excerpt(const json_t *object, const char *name, co
 	return out;
 }
 
-static bool workers_is(const json_t *object, const char *name, const char *text)
+static bool worker_rules_is(const json_t *object, const char *name, const char *text)
 {
 	return strcmp(cmd_text_of(object, name), text) == 0;
 }
 
 /* ---- types ---- */
 
-static void workers_look_at_type(
-	struct td_worker_type *seen, const json_t *type, struct td_findings *out)
+static void worker_rules_check_type(
+	struct td_worker_type *seen, const json_t *type, struct td_alert_list *out)
 {
 	const char *name = cmd_text_of(type, "name");
 	unsigned long long unserved = td_count_of(type, "unservedCalls");
@@ -68,37 +69,37 @@ static void workers_look_at_type(
 	}
 	seen->excused = has_workers && seen->had_workers ? seen->excused : unserved;
 	seen->had_workers = has_workers;
-	bool wait = td_spell_lasts(&seen->waiting,
-		has_workers && td_count_of(type, "waitingCalls") > 0, WAITING_LOOKS);
+	bool wait = td_sustained_for(&seen->waiting,
+		has_workers && td_count_of(type, "waitingCalls") > 0, WAITING_CHECKS);
 	bool fail =
 		unserved > seen->excused && td_count_of(type, "lastUnservedAgoMs") < UNSERVED_MS;
-	struct td_word word;
-	td_word_of(name, &word);
+	struct td_shell_word word;
+	td_shell_quote(name, &word);
 	if (!has_workers && td_count_of(type, "withoutWorkerMs") >= ABSENT_MS) {
-		td_findings_add(out, TD_WORKER_MISSING,
+		td_alert_list_add(out, TD_WORKER_MISSING,
 			"The type %s has no worker, or none that reaches every node, so its calls "
 			"fail; start one, or if the type is not used any more: troupe release drop "
 			"%s",
 			word.text, word.text);
 	} else if (wait || fail) {
-		td_findings_add(out, TD_CALLS_UNSERVED,
+		td_alert_list_add(out, TD_CALLS_UNSERVED,
 			"Calls to the type %s wait or fail, since no connected worker can read "
 			"them "
 			"(%s); start a worker of a release that can; which there are: troupe "
 			"release "
 			"list",
 			word.text,
-			workers_excerpt(
+			worker_rules_excerpt(
 				type, fail ? "lastUnserved" : "", "the reason shows when one fails")
 				.text);
 	}
 }
 
-void td_workers_look_at_types(
-	struct td_worker_types *types, const json_t *list, struct td_findings *out)
+void td_worker_rules_check_types(
+	struct td_worker_types *types, const json_t *list, struct td_alert_list *out)
 {
 	for (size_t i = 0; i < json_array_size(list) && i < AC_DECLARED_MAX; i++) {
-		workers_look_at_type(&types->all[i], json_array_get(list, i), out);
+		worker_rules_check_type(&types->all[i], json_array_get(list, i), out);
 	}
 }
 
@@ -106,66 +107,67 @@ void td_workers_look_at_types(
 
 /* What the sentences about one consumer are made of. */
 struct wording {
-	enum td_trouble_kind kind;
+	enum td_alert_kind kind;
 	const char *verb; /* "process" or "projection", as in the commands */
 	char who[900], at[EXCERPT_BYTES + 16];
-	struct td_word name;
+	struct td_shell_word name;
 	struct excerpt error;
 };
 
 /* Is it the same projection in another database or generation? */
-static bool workers_is_sibling(const json_t *one, const json_t *other)
+static bool worker_rules_is_sibling(const json_t *one, const json_t *other)
 {
-	return other != one && workers_is(other, "runsIn", "worker") &&
-	       workers_is(other, "kind", cmd_text_of(one, "kind")) &&
-	       workers_is(other, "name", cmd_text_of(one, "name"));
+	return other != one && worker_rules_is(other, "runsIn", "worker") &&
+	       worker_rules_is(other, "kind", cmd_text_of(one, "kind")) &&
+	       worker_rules_is(other, "name", cmd_text_of(one, "name"));
 }
 
 /* A projection with several databases is named with one, in the sentence and in the command. */
-static void workers_add_database(const json_t *list, const json_t *one, struct wording *out)
+static void worker_rules_add_database(const json_t *list, const json_t *one, struct wording *out)
 {
 	const char *database = cmd_text_of(one, "database");
 	bool several = false;
 	for (size_t i = 0; database[0] != '\0' && i < json_array_size(list); i++) {
 		const json_t *other = json_array_get(list, i);
-		several = several || (workers_is_sibling(one, other) &&
-					     !workers_is(other, "database", database) &&
-					     !workers_is(other, "database", ""));
+		several = several || (worker_rules_is_sibling(one, other) &&
+					     !worker_rules_is(other, "database", database) &&
+					     !worker_rules_is(other, "database", ""));
 	}
 	if (several) {
-		struct td_word word;
+		struct td_shell_word word;
 		size_t who = strlen(out->who), name = strlen(out->name.text);
-		td_word_of(database, &word);
+		td_shell_quote(database, &word);
 		snprintf(out->who + who, sizeof(out->who) - who, " in %.520s", word.text);
 		snprintf(out->name.text + name, sizeof(out->name.text) - name, " --database %.520s",
 			word.text);
 	}
 }
 
-static void workers_word(const json_t *one, struct wording *out)
+static void worker_rules_word(const json_t *one, struct wording *out)
 {
-	bool process = workers_is(one, "kind", "process");
+	bool process = worker_rules_is(one, "kind", "process");
 	out->kind = process ? TD_PROCESS_STOPPED : TD_PROJECTION_STUCK;
 	out->verb = process ? "process" : "projection";
-	td_word_of(cmd_text_of(one, "name"), &out->name);
+	td_shell_quote(cmd_text_of(one, "name"), &out->name);
 	snprintf(out->who, sizeof(out->who), "The %s %.300s",
 		process                         ? "process manager"
 		: td_flag_of(one, "rebuilding") ? "rebuild of the projection"
 						: "projection",
 		out->name.text);
 	snprintf(out->at, sizeof(out->at), "%s%s",
-		workers_is(one, "stoppedEvent", "") ? "" : " at ",
-		workers_excerpt(one, "stoppedEvent", "").text);
-	out->error = workers_excerpt(one, "error", "no error is known");
+		worker_rules_is(one, "stoppedEvent", "") ? "" : " at ",
+		worker_rules_excerpt(one, "stoppedEvent", "").text);
+	out->error = worker_rules_excerpt(one, "error", "no error is known");
 }
 
-static void workers_say_stopped(const json_t *one, const struct wording *w, struct td_findings *out)
+static void worker_rules_say_stopped(
+	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
 	const char *place = cmd_text_of(one, "stoppedAt");
 	if (td_flag_of(one, "differs")) {
 		/* The error has its own advice, for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
-		td_findings_add(out, w->kind,
+		td_alert_list_add(out, w->kind,
 			"%s has stopped%s (%.*s); start the release that began this event, or "
 			"leave the rest out with "
 			"troupe process skip, or send the new commands as well: troupe process "
@@ -174,12 +176,12 @@ static void workers_say_stopped(const json_t *one, const struct wording *w, stru
 			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
 			w->error.text, w->name.text, place);
 	} else if (w->kind == TD_PROCESS_STOPPED) {
-		td_findings_add(out, w->kind,
+		td_alert_list_add(out, w->kind,
 			"%s has stopped%s (%s); it goes on when a worker can handle that event, or "
 			"leave the event out: troupe process skip %s %s",
 			w->who, w->at, w->error.text, w->name.text, place);
 	} else {
-		td_findings_add(out, w->kind,
+		td_alert_list_add(out, w->kind,
 			"%s has stopped%s, and its tables fall behind (%s); it goes on when a "
 			"worker "
 			"can apply that event, or park the event: troupe projection skip %s",
@@ -187,18 +189,20 @@ static void workers_say_stopped(const json_t *one, const struct wording *w, stru
 	}
 }
 
-static void workers_say_stalled(const json_t *one, const struct wording *w, struct td_findings *out)
+static void worker_rules_say_stalled(
+	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
 	const char *place = cmd_text_of(one, "stoppedAt");
-	const struct excerpt why = workers_excerpt(one, "error", "its function has not returned");
+	const struct excerpt why =
+		worker_rules_excerpt(one, "error", "its function has not returned");
 	if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
-		td_findings_add(out, w->kind,
+		td_alert_list_add(out, w->kind,
 			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
 			"restart "
 			"its worker, or leave the event out: troupe process skip %s %s",
 			w->who, w->at, why.text, w->name.text, place);
 	} else {
-		td_findings_add(out, w->kind,
+		td_alert_list_add(out, w->kind,
 			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
 			"restart "
 			"its worker, which this names: troupe %s %s%s",
@@ -210,16 +214,16 @@ static void workers_say_stalled(const json_t *one, const struct wording *w, stru
 
 /* Do other workers write the same database, in another generation or version? Those that cannot
  * reach their database do not know which it is, and have a sentence of their own. */
-static bool workers_is_replaced(const json_t *list, const json_t *one)
+static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *other = json_array_get(list, i);
-		if (workers_is_sibling(one, other) &&
-			(workers_is(other, "database", cmd_text_of(one, "database")) ||
-				workers_is(other, "database", "")) &&
+		if (worker_rules_is_sibling(one, other) &&
+			(worker_rules_is(other, "database", cmd_text_of(one, "database")) ||
+				worker_rules_is(other, "database", "")) &&
 			json_array_size(json_object_get(other, "owners")) > 0 &&
-			!workers_is(other, "state", "outdated") &&
-			!workers_is(other, "state", "another history")) {
+			!worker_rules_is(other, "state", "outdated") &&
+			!worker_rules_is(other, "state", "another history")) {
 			return true;
 		}
 	}
@@ -227,23 +231,23 @@ static bool workers_is_replaced(const json_t *list, const json_t *one)
 }
 
 /* False: its state is no trouble. */
-static bool workers_say_unwritten(
-	const json_t *one, const struct wording *w, struct td_findings *out)
+static bool worker_rules_say_unwritten(
+	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
 	bool lasts = td_count_of(one, "stateMs") >= UNOWNED_MS;
-	if (workers_is(one, "state", "no worker") && lasts) {
-		td_findings_add(out, w->kind,
+	if (worker_rules_is(one, "state", "no worker") && lasts) {
+		td_alert_list_add(out, w->kind,
 			"%s has no worker, so its events wait; start one, or if it is not used any "
 			"more: troupe %s remove %s",
 			w->who, w->verb, w->name.text);
-	} else if (workers_is(one, "state", "outdated") && lasts) {
-		td_findings_add(out, w->kind,
+	} else if (worker_rules_is(one, "state", "outdated") && lasts) {
+		td_alert_list_add(out, w->kind,
 			"%s is not written, since its tables are of a higher version than its "
 			"workers; start a worker of that version, or build the tables anew with "
 			"these: troupe projection rebuild %s",
 			w->who, w->name.text);
-	} else if (workers_is(one, "state", "another history")) {
-		td_findings_add(out, w->kind,
+	} else if (worker_rules_is(one, "state", "another history")) {
+		td_alert_list_add(out, w->kind,
 			"%s has rows of another history than the cluster's, and is not written "
 			"(%s); in a trial restore give its workers another database; else build "
 			"it anew: troupe projection rebuild %s",
@@ -254,25 +258,28 @@ static bool workers_say_unwritten(
 	return true;
 }
 
-static void workers_look_at_consumer(const json_t *list, const json_t *one, struct td_findings *out)
+static void worker_rules_check_consumer(
+	const json_t *list, const json_t *one, struct td_alert_list *out)
 {
 	unsigned long long parked = td_count_of(one, "parked");
 	struct wording w;
-	workers_word(one, &w);
-	workers_add_database(list, one, &w);
-	if (workers_is(one, "state", "stopped")) {
-		workers_say_stopped(one, &w, out);
-	} else if (workers_is(one, "state", "stalled")) {
-		workers_say_stalled(one, &w, out);
-	} else if (workers_is_replaced(list, one) || workers_say_unwritten(one, &w, out)) {
+	worker_rules_word(one, &w);
+	worker_rules_add_database(list, one, &w);
+	if (worker_rules_is(one, "state", "stopped")) {
+		worker_rules_say_stopped(one, &w, out);
+	} else if (worker_rules_is(one, "state", "stalled")) {
+		worker_rules_say_stalled(one, &w, out);
+	} else if (worker_rules_is_replaced(list, one) ||
+		   worker_rules_say_unwritten(one, &w, out)) {
 		return;
-	} else if (workers_is(one, "state", "paused") && td_count_of(one, "stateMs") >= PAUSED_MS) {
-		td_findings_add(out, w.kind,
+	} else if (worker_rules_is(one, "state", "paused") &&
+		   td_count_of(one, "stateMs") >= PAUSED_MS) {
+		td_alert_list_add(out, w.kind,
 			"%s has been paused for over ten minutes; let it go on: troupe %s resume "
 			"%s",
 			w.who, w.verb, w.name.text);
 	} else if (parked > 0) {
-		td_findings_add(out, w.kind,
+		td_alert_list_add(out, w.kind,
 			"%s lacks %llu event%s that it could not apply (troupe projection parked "
 			"says "
 			"why, and drop forgets them); when the cause is gone: troupe projection "
@@ -281,12 +288,13 @@ static void workers_look_at_consumer(const json_t *list, const json_t *one, stru
 	}
 }
 
-void td_workers_look_at_consumers(const json_t *list, struct td_findings *out)
+void td_worker_rules_check_consumers(const json_t *list, struct td_alert_list *out)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *one = json_array_get(list, i);
-		if (workers_is(one, "runsIn", "worker") && !workers_is(one, "state", "unknown")) {
-			workers_look_at_consumer(list, one, out);
+		if (worker_rules_is(one, "runsIn", "worker") &&
+			!worker_rules_is(one, "state", "unknown")) {
+			worker_rules_check_consumer(list, one, out);
 		}
 	}
 }

@@ -22,9 +22,9 @@ struct td_worker_types {
 };
 
 /* list: "workerTypes" of STATUS. */
-void td_workers_look_at_types(
-	struct td_worker_types *types, const json_t *list, struct td_findings *out);
+void td_worker_rules_check_types(
+	struct td_worker_types *types, const json_t *list, struct td_alert_list *out);
 /* list: "consumers" of STATUS. Those in the node have their sentences from instant_rules.h and sustained_rules.h. */
-void td_workers_look_at_consumers(const json_t *list, struct td_findings *out);
+void td_worker_rules_check_consumers(const json_t *list, struct td_alert_list *out);
 
 #endif

@@ -215,10 +215,10 @@ static void certs_warn_of_issuer(
 	const struct td_config_security *security = &certs->config->security;
 	bool ended = now_ms >= certs->active.issuer.until_ms;
 	char until[32];
-	struct td_word file = {"troupe cluster authority"};
+	struct td_shell_word file = {"troupe cluster authority"};
 	certs_format_time(certs->active.issuer.until_ms, until);
 	if (security->certificate != NULL) {
-		td_word_of(security->certificate, &file);
+		td_shell_quote(security->certificate, &file);
 	}
 	snprintf(out, capacity,
 		"the certificate of the authority '%s', on which that of this node rests, %s %s, "
@@ -248,10 +248,10 @@ bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity)
 	if (certs->active.ca == NULL || now_ms < certs->active.warn_ms) {
 		return false;
 	}
-	struct td_word file = {"journalctl -u trouped -g module=tls"};
+	struct td_shell_word file = {"journalctl -u trouped -g module=tls"};
 	bool given = certs->config->security.certificate != NULL;
 	if (given) {
-		td_word_of(certs->config->security.certificate, &file);
+		td_shell_quote(certs->config->security.certificate, &file);
 	}
 	snprintf(out, capacity, "the certificate of this node %s %s, and %s; %s%s",
 		now_ms < certs->active.until_ms ? "ends at" : "has ended at", until,

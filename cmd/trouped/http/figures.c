@@ -71,7 +71,7 @@ rt_err td_figures_open(struct td_gateway *gateway, struct rt_errinfo *info)
 		td_tally_add_route(figures->tally, route->method, route->path);
 	}
 	const struct td_metrics_options options = {.node = given->node,
-		.troubles = given->troubles,
+		.alerts = given->alerts,
 		.status = figures_status,
 		.views = figures_views,
 		.doors = figures_doors,

@@ -22,7 +22,7 @@ static uint64_t silent_ms(const struct td_gateway *gateway)
 	uint64_t now = rt_clock_now_ms();
 	uint64_t asked =
 		gateway->asked_ms == 0 || now < gateway->asked_ms ? 0 : now - gateway->asked_ms;
-	uint64_t seen = td_troubles_silent_ms(gateway->options.troubles);
+	uint64_t seen = td_alerts_silent_ms(gateway->options.alerts);
 	return asked > seen ? asked : seen;
 }
 

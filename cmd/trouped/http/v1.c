@@ -435,8 +435,8 @@ void td_v1_status(struct td_request *request)
 		pr_text_str(&text, "}");
 	}
 	struct pr_text told = {0};
-	td_troubles_tell(
-		request->gateway->options.troubles, rt_bytes_of(text.data, text.size), &told);
+	td_alerts_add_to_status(
+		request->gateway->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
 	td_auth_redact_status(&request->who.caller, &told);
 	v1_respond(request, 200, &told);

@@ -392,18 +392,18 @@ static void families_expose_node(const json_t *status, struct td_exposition *out
 	td_exposition_value(out, 1);
 }
 
-static void families_expose_troubles(const json_t *status, struct td_exposition *out)
+static void families_expose_alerts(const json_t *status, struct td_exposition *out)
 {
-	const json_t *troubles = json_object_get(status, "troubles");
+	const json_t *alerts = json_object_get(status, "troubles");
 	td_exposition_family(out, TD_GAUGE, "troupe_trouble",
 		"1: somebody has to see to this; troupe status says what helps.");
-	for (size_t kind = 0; kind < TD_TROUBLE_KINDS; kind++) {
+	for (size_t kind = 0; kind < TD_ALERT_KINDS; kind++) {
 		bool there = false;
-		for (size_t i = 0; i < json_array_size(troubles); i++) {
-			there |= strcmp(cmd_text_of(json_array_get(troubles, i), "kind"),
-					 td_trouble_kinds[kind]) == 0;
+		for (size_t i = 0; i < json_array_size(alerts); i++) {
+			there |= strcmp(cmd_text_of(json_array_get(alerts, i), "kind"),
+					 td_alert_kinds[kind]) == 0;
 		}
-		td_exposition_label(out, "kind", td_trouble_kinds[kind]);
+		td_exposition_label(out, "kind", td_alert_kinds[kind]);
 		td_exposition_value(out, there);
 	}
 }
@@ -465,7 +465,7 @@ static void families_expose_process(const struct td_reading *reading, struct td_
 void td_families_expose(const struct td_reading *reading, struct td_exposition *out)
 {
 	families_expose_node(reading->status, out);
-	families_expose_troubles(reading->status, out);
+	families_expose_alerts(reading->status, out);
 	for (size_t i = 0; i < FAMILIES; i++) {
 		families_expose_one(&families[i], reading->status, out);
 	}

@@ -127,11 +127,11 @@ static json_t *metrics_status(struct td_metrics *metrics)
 }
 
 /* Takes the status. */
-static json_t *metrics_add_troubles(struct td_troubles *troubles, json_t *status)
+static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 {
 	char *text = RT_MUST(json_dumps(status, JSON_COMPACT));
 	struct pr_text told = {0};
-	td_troubles_tell(troubles, rt_bytes_str(text), &told);
+	td_alerts_add_to_status(alerts, rt_bytes_str(text), &told);
 	json_t *with = metrics_parse(told.data, told.size);
 	free(text);
 	pr_text_clear(&told);
@@ -185,7 +185,7 @@ static struct td_reading metrics_read(struct td_metrics *metrics)
 	(void)json_object_set_new(
 		reading.status, "projections", metrics_parse(views.data, views.size));
 	pr_text_clear(&views);
-	reading.status = metrics_add_troubles(options->troubles, reading.status);
+	reading.status = metrics_add_alerts(options->alerts, reading.status);
 	metrics_add_consumers(reading.status);
 	options->doors(options->arg, &reading.doors);
 	reading.usage = td_usage_read(&metrics->files);

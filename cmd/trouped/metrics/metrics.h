@@ -27,7 +27,7 @@ struct td_doors {
 
 struct td_metrics_options {
 	struct sh_node *node; /* NULL: a node of the view role alone */
-	struct td_troubles *troubles;
+	struct td_alerts *alerts;
 	/* On their thread, and none of them blocks. */
 	void (*status)(void *arg, struct ac_call *call); /* answers a STATUS, on any thread */
 	void (*views)(void *arg, struct pr_text *out);   /* appends a JSON array */

@@ -158,7 +158,7 @@ static void door_add_stats(
 	}
 	pr_text_str(&text, "}");
 	struct pr_text told = {.failed = text.failed};
-	td_troubles_tell(listener->options.troubles, rt_bytes_of(text.data, text.size), &told);
+	td_alerts_add_to_status(listener->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
 	td_auth_redact_status(caller, &told);
 	if (told.failed) {

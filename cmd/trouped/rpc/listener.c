@@ -115,8 +115,8 @@ rt_err td_listener_open(const struct td_listener_options *options, struct td_lis
 	listener_defaults(&listener->options);
 	listener->tally = options->beside != NULL ? options->beside->tally
 						  : td_tally_new("rpc", options->registry);
-	listener->options.troubles =
-		options->beside != NULL ? options->beside->options.troubles : options->troubles;
+	listener->options.alerts =
+		options->beside != NULL ? options->beside->options.alerts : options->alerts;
 	td_entrance_init(listener);
 	rt_err err = listener_set_up(listener, info);
 	if (err != RT_OK) {

@@ -46,7 +46,7 @@ struct td_listener_options {
 	const struct ac_registry *registry; /* the types that calls are counted by; NULL: none */
 	struct td_listener_views views;
 	struct td_auth *auth;
-	struct td_troubles *troubles; /* NULL: only those that a status itself shows */
+	struct td_alerts *alerts;  /* NULL: only those that a status itself shows */
 	struct rt_tls *tls;        /* taken on tcp:// too, never on ws://; NULL: none is spoken */
 	bool lenient;              /* tls+tcp:// takes plain connections too */
 	struct td_origins origins; /* the pages that may connect to ws:// */

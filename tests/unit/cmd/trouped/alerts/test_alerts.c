@@ -10,21 +10,21 @@
 
 #define NEVER 700u /* looks */
 
-static struct td_findings found;
-static struct td_spells spells;
+static struct td_alert_list found;
+static struct td_sustained_rules spells;
 static struct td_worker_types types;
-static struct td_neighbours neighbours;
-static struct td_subject subject;
+static struct td_peer_rules neighbours;
+static struct td_alert_subject subject;
 
 static int begin(void **state)
 {
 	(void)state;
-	td_findings_clear(&found);
-	td_neighbours_done(&neighbours);
-	spells = (struct td_spells){0};
+	td_alert_list_clear(&found);
+	td_peer_rules_done(&neighbours);
+	spells = (struct td_sustained_rules){0};
 	types = (struct td_worker_types){0};
-	neighbours = (struct td_neighbours){0};
-	subject = (struct td_subject){.node = 1};
+	neighbours = (struct td_peer_rules){0};
+	subject = (struct td_alert_subject){.node = 1};
 	return 0;
 }
 
@@ -37,7 +37,7 @@ static char *quoted(char *text)
 	return text;
 }
 
-static void expect(enum td_trouble_kind kind, const char *words)
+static void expect(enum td_alert_kind kind, const char *words)
 {
 	assert_int_equal(found.count, 1);
 	assert_int_equal(found.items[0].kind, kind);
@@ -52,7 +52,7 @@ static void expect_told(const char *status, const char *wanted)
 {
 	char *in = quoted(strdup(status)), *good = quoted(strdup(wanted));
 	struct pr_text out = {0};
-	td_troubles_tell(NULL, rt_bytes_str(in), &out);
+	td_alerts_add_to_status(NULL, rt_bytes_str(in), &out);
 	pr_text_add(&out, "", 1);
 	assert_string_equal(out.data, good);
 	pr_text_clear(&out);
@@ -81,16 +81,16 @@ static void a_shell_reads_every_word_back(void **state)
 	const char *const cases[][2] = {{"/var/lib/troupe", "/var/lib/troupe"}, {"", "''"},
 		{"a b;$(c)", "'a b;$(c)'"}, {"it's", "'it'\\''s'"}, {"~", "'~'"},
 		{"a\n'\\\033", "$'a\\012\\047\\134\\033'"}};
-	static char large[2 * TD_WORD_BYTES];
-	struct td_word word;
+	static char large[2 * TD_SHELL_WORD_BYTES];
+	struct td_shell_word word;
 	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		td_word_of(cases[i][0], &word);
+		td_shell_quote(cases[i][0], &word);
 		assert_string_equal(word.text, cases[i][1]);
 	}
 	memset(large, '\'', sizeof(large) - 1);
-	td_word_of(large, &word);
-	assert_true(strlen(word.text) < TD_WORD_BYTES);
+	td_shell_quote(large, &word);
+	assert_true(strlen(word.text) < TD_SHELL_WORD_BYTES);
 }
 
 /* ---- with time ---- */
@@ -100,8 +100,8 @@ static uint32_t look_at(const char *status, uint64_t busy)
 	char *text = quoted(strdup(status));
 	json_t *parsed = json_loads(text, 0, NULL);
 	assert_non_null(parsed);
-	td_findings_clear(&found);
-	td_spells_look(&spells, parsed, busy, &subject, &found);
+	td_alert_list_clear(&found);
+	td_sustained_rules_check(&spells, parsed, busy, &subject, &found);
 	json_decref(parsed);
 	free(text);
 	return found.count;
@@ -239,9 +239,9 @@ static uint32_t hear(struct news n2, struct news n3)
 		all[i].text = rt_bytes_str(quoted(strdup(all[i].linked ? news[i].text : "")));
 		all[i].ahead_ms = news[i].ahead_ms;
 	}
-	td_findings_clear(&found);
-	td_neighbours_hear(&neighbours, all, 3, &subject);
-	td_neighbours_judge(&neighbours, &subject, &found);
+	td_alert_list_clear(&found);
+	td_peer_rules_update(&neighbours, all, 3, &subject);
+	td_peer_rules_check(&neighbours, &subject, &found);
 	rt_bytes_free(all[0].text);
 	rt_bytes_free(all[1].text);
 	return found.count;
@@ -277,8 +277,8 @@ static void a_command_cannot_be_taken_for_another_node(void **state)
 	const struct sh_bulletin all[] = {{.node = 1, .name = "2"},
 		{.node = 2, .name = "db", .linked = true}, {.node = 3, .name = "db", .dead = true}};
 	(void)state;
-	td_neighbours_hear(&neighbours, all, 3, &subject);
-	td_neighbours_judge(&neighbours, &subject, &found);
+	td_peer_rules_update(&neighbours, all, 3, &subject);
+	td_peer_rules_check(&neighbours, &subject, &found);
 	expect(TD_NODE_DOWN, "troupe cluster remove 3");
 	assert_string_equal(subject.word, "1");
 }
@@ -320,8 +320,8 @@ static uint32_t lags_by(struct news n2, int records)
 	json_t *workers =
 		json_pack("[{s[{sisi}]}]", "followers", "node", 2, "voterLagRecords", records);
 	hear(n2, well);
-	td_findings_clear(&found);
-	td_neighbours_lagging(&neighbours, workers, &found);
+	td_alert_list_clear(&found);
+	td_peer_rules_check_lag(&neighbours, workers, &found);
 	json_decref(workers);
 	return found.count;
 }
@@ -383,9 +383,9 @@ static uint32_t look_at_workers(const char *status)
 	char *text = quoted(strdup(status));
 	json_t *parsed = json_loads(text, 0, NULL);
 	assert_non_null(parsed);
-	td_findings_clear(&found);
-	td_workers_look_at_types(&types, json_object_get(parsed, "workerTypes"), &found);
-	td_workers_look_at_consumers(json_object_get(parsed, "consumers"), &found);
+	td_alert_list_clear(&found);
+	td_worker_rules_check_types(&types, json_object_get(parsed, "workerTypes"), &found);
+	td_worker_rules_check_consumers(json_object_get(parsed, "consumers"), &found);
 	json_decref(parsed);
 	free(text);
 	return found.count;
