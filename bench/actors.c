@@ -386,7 +386,7 @@ static double start_and_wait(const struct rt_ref *ref, uint32_t count)
 
 static void open_system(void)
 {
-	struct rt_system_options options = {.workers = run.workers};
+	struct rt_system_options options = {.threads = run.workers};
 	struct rt_errinfo info;
 	if (rt_system_new(&options, &run.system, &info) != RT_OK) {
 		die(info.text);

@@ -25,7 +25,7 @@ bench/rpc_SRCS := bench/rpc.c bench/rpc_transport.c
 bench/touch_SRCS := bench/touch.c
 
 # What it costs to check a token.
-BENCHES += bench/guard
+BENCHES += bench/auth
 bench/guard_SRCS := bench/auth.c
 
 # Feeds: how soon, and how fast.

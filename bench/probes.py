@@ -148,7 +148,7 @@ class Probes:
     def _safe(self, rest: str) -> dict[str, float]:
         """With encryption and tokens, beside without."""
         if rest == "token":
-            return json_lines([f"{self.build}/bench/guard"])[-1]
+            return json_lines([f"{self.build}/bench/auth"])[-1]
         name = "safe-" + rest
         return self._server(name, lambda: Pair(os.path.join(self.folder, name), rest, self.build)).run(self.seconds)
 

@@ -356,7 +356,7 @@ void raft_bench_one(const char *dir, uint32_t batch, double seconds)
 	struct rt_errinfo info = {0};
 	struct ps_store *store = NULL;
 	struct rt_system *system = NULL;
-	struct rt_system_options system_options = {.workers = 1};
+	struct rt_system_options system_options = {.threads = 1};
 	struct one *one = calloc(1, sizeof(*one));
 	snprintf(path, sizeof(path), "%s/one%u", dir, batch);
 	struct ps_store_options open = {.dir = path, .create = true, .shard_count = 2};

@@ -143,7 +143,7 @@ static double run(struct feeder *feeder, struct ps_store *store)
 	struct rt_errinfo info = {0};
 	struct rt_system *system = NULL;
 	struct ps_indexer *indexer = NULL;
-	struct rt_system_options options = {.workers = 1};
+	struct rt_system_options options = {.threads = 1};
 	bench_check("workers", rt_system_new(&options, &system, &info), &info);
 	bench_check("indexer", ps_indexer_start(store, 1, &indexer, &info), &info);
 	bench_check("writer", ps_writer_start(store, system, &feeder->writer, &info), &info);

@@ -90,7 +90,7 @@ static void witness_call(struct rt_crash_text *text)
 static void witness_entity(struct rt_crash_text *text)
 {
 	struct rt_bytes type, id;
-	ac_pid_split(rt_crash_context.whose, &type, &id);
+	ac_pid_split(rt_crash_context.entity, &type, &id);
 	rt_crash_add(text, " of ", type);
 	rt_crash_add(text, "/", id);
 	if (scene.record != NULL) {
@@ -119,7 +119,7 @@ static void witness_event(struct rt_crash_text *text)
 static void witness_upcast(struct rt_crash_text *text)
 {
 	rt_crash_add(text, " of ", rt_bytes_str(scene.name));
-	rt_crash_add(text, "/", rt_crash_context.whose);
+	rt_crash_add(text, "/", rt_crash_context.entity);
 	rt_crash_add(text, ", event ", scene.stored->manifest);
 	rt_crash_add_number(text, " of version ", scene.stored->version);
 	struct ac_crash crash = {.keys = {blame_upcast_key(scene.name, scene.stored)}};
@@ -133,7 +133,7 @@ static void blame_begin(const char *what, const char *name, struct rt_bytes whos
 {
 	scene.name = name;
 	rt_crash_enter(what, whose, (struct rt_bytes){0});
-	rt_crash_context.witness = witness;
+	rt_crash_context.describe = witness;
 }
 
 void ac_blame_call(const char *what, const struct troupe_aggregate *aggregate,
@@ -168,7 +168,7 @@ rt_err ac_blame_event(const char *what, const char *reader, const struct troupe_
 	}
 	scene.event = event;
 	blame_begin(what, reader, rt_bytes_str(reader), witness_event);
-	rt_crash_context.with = rt_bytes_str(event->id);
+	rt_crash_context.message = rt_bytes_str(event->id);
 	return RT_OK;
 }
 

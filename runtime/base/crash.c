@@ -59,11 +59,11 @@ void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_b
 void rt_crash_add_context(struct rt_crash_text *text, struct rt_crash_context context)
 {
 	rt_crash_add(text, " in ", rt_bytes_str(context.what));
-	if (context.witness != NULL) {
-		context.witness(text);
+	if (context.describe != NULL) {
+		context.describe(text);
 	} else {
-		rt_crash_add(text, " of ", context.whose);
-		rt_crash_add(text, context.with.size > 0 ? ", " : "", context.with);
+		rt_crash_add(text, " of ", context.entity);
+		rt_crash_add(text, context.message.size > 0 ? ", " : "", context.message);
 	}
 }
 

@@ -28,10 +28,11 @@ void rt_crash_add_number(struct rt_crash_text *text, const char *before, uint64_
 void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_bytes id);
 
 struct rt_crash_context {
-	const char *what;            /* "decide"; NULL: nothing of an application's */
-	struct rt_bytes whose, with; /* of an entity, a command; borrowed until rt_crash_leave */
+	const char *what; /* "decide"; NULL: nothing of an application's */
+	struct rt_bytes entity,
+		message; /* of an entity, a command; borrowed until rt_crash_leave */
 	/* Says more than these two, in the handler of rt_crash_install. May be NULL. */
-	void (*witness)(struct rt_crash_text *text);
+	void (*describe)(struct rt_crash_text *text);
 };
 /* " in decide of order/17, Place"; doing.what is not NULL. */
 void rt_crash_add_context(struct rt_crash_text *text, struct rt_crash_context context);
@@ -45,12 +46,12 @@ void rt_crash_install(void);
 /* A stack that has no end is a fault too: its line needs room of its own in each thread. */
 void rt_crash_prepare_thread(void);
 
-static inline void rt_crash_enter(const char *what, struct rt_bytes whose, struct rt_bytes with)
+static inline void rt_crash_enter(const char *what, struct rt_bytes entity, struct rt_bytes message)
 {
 	if (!rt_crash_prepared) {
 		rt_crash_prepare_thread();
 	}
-	rt_crash_context = (struct rt_crash_context){what, whose, with, NULL};
+	rt_crash_context = (struct rt_crash_context){what, entity, message, NULL};
 }
 static inline void rt_crash_leave(void)
 {

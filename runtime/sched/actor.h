@@ -40,11 +40,11 @@ struct rt_behaviour {
 
 /* A new actor on this worker, on that worker or before the system is started. arg is handed to
  * started. RT_E_NOMEM: 16 M actors are there; or what started returned; then nothing exists. */
-RT_NODISCARD rt_err rt_spawn(struct rt_thread *worker, const struct rt_behaviour *behaviour,
+RT_NODISCARD rt_err rt_spawn(struct rt_thread *thread, const struct rt_behaviour *behaviour,
 	void *arg, struct rt_ref *out);
 /* Stops an actor of this worker: at once, or after its turn if it is running. What is in its mailbox
  * becomes dead letters, asks get RT_MSG_GONE. */
-void rt_stop(struct rt_thread *worker, struct rt_ref ref);
+void rt_stop(struct rt_thread *thread, struct rt_ref ref);
 
 void *rt_actor_state(struct rt_actor *self); /* 8-byte aligned, state_size bytes */
 struct rt_ref rt_actor_ref(const struct rt_actor *self);
@@ -55,8 +55,8 @@ RT_NODISCARD rt_err rt_tell(
 	struct rt_actor *self, struct rt_ref to, uint32_t type, const void *bytes, size_t size);
 /* The same from code on the worker that is no actor. */
 RT_NODISCARD rt_err rt_thread_tell(
-	struct rt_thread *worker, struct rt_ref to, uint32_t type, const void *bytes, size_t size);
+	struct rt_thread *thread, struct rt_ref to, uint32_t type, const void *bytes, size_t size);
 /* An actor of this worker is told something soon: has the processor fetch its cell. */
-void rt_actor_prefetch(const struct rt_thread *worker, struct rt_ref ref);
+void rt_actor_prefetch(const struct rt_thread *thread, struct rt_ref ref);
 
 #endif

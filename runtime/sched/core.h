@@ -90,7 +90,7 @@ struct rt_out {
 /* The outside world, so that a simulator can take its place. */
 struct rt_ports {
 	uint64_t (*now_ns)(void *arg);
-	void (*wake)(void *arg, struct rt_thread *worker); /* any thread */
+	void (*wake)(void *arg, struct rt_thread *thread); /* any thread */
 	void *arg;
 };
 
@@ -104,7 +104,7 @@ struct rt_run {
 	bool refused, in_slice;
 	uint64_t now_ms;
 	struct rt_post *posts_first, *posts_last; /* taken from `posts`, oldest first */
-	void (*hook)(struct rt_thread *worker, void *arg);
+	void (*hook)(struct rt_thread *thread, void *arg);
 	void *hook_arg;
 };
 
@@ -155,7 +155,7 @@ struct rt_loop {
 	uv_idle_t idle;
 	uv_prepare_t prepare;
 	uv_timer_t wakeup;
-	uv_thread_t thread;
+	uv_thread_t handle;
 };
 
 struct rt_thread {
@@ -190,9 +190,9 @@ enum rt_system_state {
 struct rt_system {
 	struct rt_system_options options;
 	struct rt_ports ports;
-	uint32_t worker_count;
+	uint32_t thread_count;
 	enum rt_system_state state;
-	struct rt_thread **workers;
+	struct rt_thread **threads;
 	struct rt_lane *lanes;     /* [class][from][to] */
 	_Atomic uint32_t stopping; /* 1: park when idle; 2: leave */
 	uv_mutex_t mutex;
@@ -206,96 +206,96 @@ struct rt_system *rt_system_build(
 	const struct rt_system_options *options, const struct rt_ports *ports);
 
 /* loop.c */
-RT_NODISCARD rt_err rt_loop_open(struct rt_thread *worker, struct rt_errinfo *info);
-void rt_loop_run(void *worker); /* a thread's main */
-void rt_loop_close(struct rt_thread *worker);
-void rt_loop_wake(void *arg, struct rt_thread *worker);
+RT_NODISCARD rt_err rt_loop_open(struct rt_thread *thread, struct rt_errinfo *info);
+void rt_loop_run(void *thread); /* a thread's main */
+void rt_loop_close(struct rt_thread *thread);
+void rt_loop_wake(void *arg, struct rt_thread *thread);
 
 /* slice.c. Runs what is there for about budget_ns: no clock, thread or kernel but through the
  * ports. */
-void rt_slice(struct rt_thread *worker, uint64_t budget_ns);
+void rt_slice(struct rt_thread *thread, uint64_t budget_ns);
 /* Nothing to do but wait for others: nothing runnable and nothing called. */
-bool rt_slice_is_idle(const struct rt_thread *worker);
+bool rt_slice_is_idle(const struct rt_thread *thread);
 /* Waits for room elsewhere: stalled actors, refused lanes, owed answers. */
-bool rt_slice_is_stuck(const struct rt_thread *worker);
+bool rt_slice_is_stuck(const struct rt_thread *thread);
 
 /* send.c */
-void rt_publish(struct rt_thread *worker);
-void rt_intake(struct rt_thread *worker);
+void rt_publish(struct rt_thread *thread);
+void rt_intake(struct rt_thread *thread);
 /* Counts it and frees it; a request that asks gets RT_MSG_GONE instead. */
-void rt_dead_letter(struct rt_thread *worker, struct rt_envelope *env, enum rt_dead kind);
+void rt_dead_letter(struct rt_thread *thread, struct rt_envelope *env, enum rt_dead kind);
 void rt_envelope_drop(struct rt_envelope *env); /* the payload only */
-void rt_envelope_pool_done(struct rt_thread *worker);
+void rt_envelope_pool_done(struct rt_thread *thread);
 
 /* actor.c */
 /* Stops it now. Not the one whose turn it is. */
-void rt_actor_bury(struct rt_thread *worker, struct rt_actor *actor);
-void rt_actor_bury_all(struct rt_thread *worker);
+void rt_actor_bury(struct rt_thread *thread, struct rt_actor *actor);
+void rt_actor_bury_all(struct rt_thread *thread);
 /* Makes the cell of a DEAD actor free, once it is in no list. */
-void rt_actor_release(struct rt_thread *worker, struct rt_actor *actor);
+void rt_actor_release(struct rt_thread *thread, struct rt_actor *actor);
 
 /* The actor's, made on first use. */
 struct rt_more *rt_more_of(struct rt_actor *actor);
 
 /* ask.c. A turn for an envelope of the answers' class. */
 enum rt_turn rt_answer_turn(
-	struct rt_thread *worker, struct rt_actor *actor, struct rt_envelope *env);
+	struct rt_thread *thread, struct rt_actor *actor, struct rt_envelope *env);
 /* Turns a request around and sends it back as an answer of that type; moves env in. */
-void rt_answer_send(struct rt_thread *worker, struct rt_envelope *env, uint32_t type);
+void rt_answer_send(struct rt_thread *thread, struct rt_envelope *env, uint32_t type);
 /* An answer that will not be handled: its question is over. */
-void rt_pending_drop(struct rt_thread *worker, const struct rt_envelope *env);
-void rt_pending_done(struct rt_thread *worker);
-void rt_alarms_end_all(struct rt_thread *worker, struct rt_more *more);
+void rt_pending_drop(struct rt_thread *thread, const struct rt_envelope *env);
+void rt_pending_done(struct rt_thread *thread);
+void rt_alarms_end_all(struct rt_thread *thread, struct rt_more *more);
 
 /* post.c */
-void rt_posts_take(struct rt_thread *worker);
-bool rt_posts_run(struct rt_thread *worker, uint32_t most);
+void rt_posts_take(struct rt_thread *thread);
+bool rt_posts_run(struct rt_thread *thread, uint32_t most);
 
 /* timer.c */
-bool rt_timers_fire(struct rt_thread *worker);
+bool rt_timers_fire(struct rt_thread *thread);
 /* When the next timer is due, UINT64_MAX: never. */
-uint64_t rt_timers_next_ms(const struct rt_thread *worker);
+uint64_t rt_timers_next_ms(const struct rt_thread *thread);
 
-static inline bool rt_chance(struct rt_thread *worker, uint32_t one_in)
+static inline bool rt_chance(struct rt_thread *thread, uint32_t one_in)
 {
-	return __builtin_expect(worker->chaos != NULL, 0) &&
-	       rt_random_below(worker->chaos, one_in) == 0;
+	return __builtin_expect(thread->chaos != NULL, 0) &&
+	       rt_random_below(thread->chaos, one_in) == 0;
 }
 
 /* An actor of this worker. NULL: it has stopped, and its cell has the next generation. */
-static inline struct rt_actor *rt_actor_resolve(const struct rt_thread *worker, struct rt_ref ref)
+static inline struct rt_actor *rt_actor_resolve(const struct rt_thread *thread, struct rt_ref ref)
 {
 	uint32_t index = (uint32_t)ref.bits & RT_INDEX_MASK;
-	if (__builtin_expect(index >= worker->cells.made, 0)) {
+	if (__builtin_expect(index >= thread->cells.made, 0)) {
 		return NULL;
 	}
-	struct rt_actor *actor = &worker->cells.slabs[index / RT_SLAB_CELLS][index % RT_SLAB_CELLS];
+	struct rt_actor *actor = &thread->cells.slabs[index / RT_SLAB_CELLS][index % RT_SLAB_CELLS];
 	return actor->generation == (uint32_t)(ref.bits >> 32) ? actor : NULL;
 }
 
 /* On its thread, or nobody runs it and the caller is no worker either (set-up, tests). */
-static inline bool rt_is_owner(const struct rt_thread *worker)
+static inline bool rt_is_owner(const struct rt_thread *thread)
 {
-	return rt_thread_current == worker || (rt_thread_current == NULL && !worker->loop.threaded);
+	return rt_thread_current == thread || (rt_thread_current == NULL && !thread->loop.threaded);
 }
 
-static inline void rt_run_push(struct rt_thread *worker, struct rt_actor *actor)
+static inline void rt_run_push(struct rt_thread *thread, struct rt_actor *actor)
 {
 	actor->state = RT_ACTOR_RUNNABLE;
 	actor->run_next = NULL;
-	if (worker->run.first == NULL) {
-		worker->run.first = actor;
+	if (thread->run.first == NULL) {
+		thread->run.first = actor;
 	} else {
-		worker->run.last->run_next = actor;
+		thread->run.last->run_next = actor;
 	}
-	worker->run.last = actor;
+	thread->run.last = actor;
 }
 
 /* Into the run queue if it has messages. */
-static inline void rt_actor_ready(struct rt_thread *worker, struct rt_actor *actor)
+static inline void rt_actor_ready(struct rt_thread *thread, struct rt_actor *actor)
 {
 	if (actor->head != NULL) {
-		rt_run_push(worker, actor);
+		rt_run_push(thread, actor);
 	} else {
 		actor->state = RT_ACTOR_IDLE;
 	}
@@ -309,15 +309,15 @@ static inline struct rt_ref rt_actor_self(const struct rt_actor *actor)
 /* The worker that runs the caller, from the thread: one load. */
 static inline struct rt_thread *rt_thread_here(const struct rt_actor *actor)
 {
-	struct rt_thread *worker = rt_thread_current;
-	RT_DASSERT(worker != NULL && worker->index == actor->address >> RT_INDEX_BITS);
-	return worker;
+	struct rt_thread *thread = rt_thread_current;
+	RT_DASSERT(thread != NULL && thread->index == actor->address >> RT_INDEX_BITS);
+	return thread;
 }
 
-static inline void rt_envelope_put(struct rt_thread *worker, struct rt_envelope *env)
+static inline void rt_envelope_put(struct rt_thread *thread, struct rt_envelope *env)
 {
-	env->next = worker->pool.free;
-	worker->pool.free = env;
+	env->next = thread->pool.free;
+	thread->pool.free = env;
 }
 
 /* A sender that does not read its refusals gets no more of them: its tells to others are full. */

@@ -84,9 +84,9 @@ struct rt_envelope {
 _Static_assert(sizeof(struct rt_envelope) == 64, "one cache line");
 
 /* An empty request of this type from the worker's pool, zeroed. */
-struct rt_envelope *rt_envelope_new(struct rt_thread *worker, uint32_t type);
+struct rt_envelope *rt_envelope_new(struct rt_thread *thread, uint32_t type);
 /* Drops the payload and gives the envelope back. */
-void rt_envelope_free(struct rt_thread *worker, struct rt_envelope *env);
+void rt_envelope_free(struct rt_thread *thread, struct rt_envelope *env);
 
 /* Hands the payload over: drop will be called exactly once. */
 static inline void rt_envelope_set_out(
@@ -107,6 +107,6 @@ static inline uint32_t rt_envelope_refused(const struct rt_envelope *env)
 /* Sends env->body from env->from (RT_REF_NONE: nobody to answer) to env->to. On the worker.
  * RT_OK moves env in: delivered, on its way, or a dead letter. RT_E_FULL: the mailbox, or the lane
  * to the other worker, has no room; env and its payload stay the caller's. */
-RT_NODISCARD rt_err rt_send(struct rt_thread *worker, struct rt_envelope *env);
+RT_NODISCARD rt_err rt_send(struct rt_thread *thread, struct rt_envelope *env);
 
 #endif

@@ -16,10 +16,10 @@ static uint64_t sim_now_ns(void *arg)
 	return ((struct rt_sim *)arg)->now_ns;
 }
 
-static void sim_wake(void *arg, struct rt_thread *worker)
+static void sim_wake(void *arg, struct rt_thread *thread)
 {
 	(void)arg;
-	(void)worker; /* every worker has its turn anyway */
+	(void)thread; /* every worker has its turn anyway */
 }
 
 static void sim_build(struct rt_sim *sim, const struct rt_system_options *options)
@@ -27,8 +27,8 @@ static void sim_build(struct rt_sim *sim, const struct rt_system_options *option
 	const struct rt_ports ports = {
 		.now_ns = sim->world.now_ns, .wake = sim_wake, .arg = sim->world.arg};
 	sim->system = rt_system_build(options, &ports);
-	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
-		sim->system->workers[i]->chaos = sim->world.random;
+	for (uint32_t i = 0; i < sim->system->thread_count; i++) {
+		sim->system->threads[i]->chaos = sim->world.random;
 	}
 }
 
@@ -67,12 +67,12 @@ struct rt_system *rt_sim_system(struct rt_sim *sim)
 uint64_t rt_sim_next_ms(const struct rt_sim *sim)
 {
 	uint64_t next_ms = UINT64_MAX;
-	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
-		const struct rt_thread *worker = sim->system->workers[i];
-		if (!rt_slice_is_idle(worker) || rt_slice_is_stuck(worker)) {
+	for (uint32_t i = 0; i < sim->system->thread_count; i++) {
+		const struct rt_thread *thread = sim->system->threads[i];
+		if (!rt_slice_is_idle(thread) || rt_slice_is_stuck(thread)) {
 			return rt_sim_now_ms(sim);
 		}
-		uint64_t due_ms = rt_timers_next_ms(worker);
+		uint64_t due_ms = rt_timers_next_ms(thread);
 		next_ms = due_ms < next_ms ? due_ms : next_ms;
 	}
 	return next_ms;
@@ -84,8 +84,8 @@ bool rt_sim_drain(struct rt_sim *sim, uint32_t most_slices)
 		if (rt_sim_next_ms(sim) > rt_sim_now_ms(sim)) {
 			return true;
 		}
-		uint32_t next = rt_random_below(sim->world.random, sim->system->worker_count);
-		rt_slice(sim->system->workers[next], 0);
+		uint32_t next = rt_random_below(sim->world.random, sim->system->thread_count);
+		rt_slice(sim->system->threads[next], 0);
 	}
 	return false;
 }
@@ -101,8 +101,8 @@ bool rt_sim_step(struct rt_sim *sim)
 		sim->now_ns = next_ms * 1000000; /* all are idle: the clock jumps to the timer */
 	}
 	sim->now_ns += rt_random_below(&sim->random, 50000);
-	uint32_t next = rt_random_below(&sim->random, sim->system->worker_count);
-	rt_slice(sim->system->workers[next], 0);
+	uint32_t next = rt_random_below(&sim->random, sim->system->thread_count);
+	rt_slice(sim->system->threads[next], 0);
 	return true;
 }
 
@@ -124,8 +124,8 @@ uint64_t rt_sim_now_ms(const struct rt_sim *sim)
 uint64_t rt_sim_trace(const struct rt_sim *sim)
 {
 	uint64_t trace = 0;
-	for (uint32_t i = 0; i < sim->system->worker_count; i++) {
-		trace = trace * 31 + sim->system->workers[i]->trace;
+	for (uint32_t i = 0; i < sim->system->thread_count; i++) {
+		trace = trace * 31 + sim->system->threads[i]->trace;
 	}
 	return trace;
 }

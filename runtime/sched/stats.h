@@ -27,6 +27,6 @@ struct rt_thread_stats {
 	uint32_t pending;             /* now: asks and alarms */
 };
 
-void rt_thread_stats(struct rt_thread *worker, struct rt_thread_stats *out);
+void rt_thread_stats(struct rt_thread *thread, struct rt_thread_stats *out);
 
 #endif

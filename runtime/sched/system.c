@@ -16,12 +16,12 @@ _Thread_local struct rt_thread *rt_thread_current;
 
 static void fill_options(struct rt_system_options *options)
 {
-	if (options->workers == 0) {
+	if (options->threads == 0) {
 		uint32_t cores = rt_cores();
-		options->workers = cores > 1 ? cores - 1 : 1;
+		options->threads = cores > 1 ? cores - 1 : 1;
 	}
-	if (options->workers > RT_THREADS_MAX) {
-		options->workers = RT_THREADS_MAX;
+	if (options->threads > RT_THREADS_MAX) {
+		options->threads = RT_THREADS_MAX;
 	}
 	if (options->spin_us == 0) {
 		options->spin_us = SPIN_US_DEFAULT;
@@ -34,7 +34,7 @@ static void fill_options(struct rt_system_options *options)
 /* 2,048 slots are the best for two workers; lanes grow with the square of the workers. */
 static void build_lanes(struct rt_system *system)
 {
-	uint32_t n = system->worker_count;
+	uint32_t n = system->thread_count;
 	size_t bytes = (size_t)2 * n * n * sizeof(struct rt_lane);
 	system->lanes = RT_MUST(aligned_alloc(RT_CACHELINE, bytes));
 	memset(system->lanes, 0, bytes);
@@ -42,26 +42,26 @@ static void build_lanes(struct rt_system *system)
 		uint32_t from = i / n % n;
 		uint32_t to = i % n;
 		struct rt_lane *lane = &system->lanes[i];
-		system->workers[from]->lanes.out[to].lane[i / (n * n)] = lane;
-		system->workers[to]->lanes.in[from][i / (n * n)] = lane;
+		system->threads[from]->lanes.out[to].lane[i / (n * n)] = lane;
+		system->threads[to]->lanes.in[from][i / (n * n)] = lane;
 		if (from != to) {
 			rt_lane_init(lane, n <= 4 ? 2048 : 512);
 		}
 	}
 }
 
-static void build_worker(struct rt_system *system, uint32_t index)
+static void build_thread(struct rt_system *system, uint32_t index)
 {
 	size_t bytes = (sizeof(struct rt_thread) + 127) & ~(size_t)127;
-	struct rt_thread *worker = RT_MUST(aligned_alloc(128, bytes));
-	memset(worker, 0, bytes);
-	system->workers[index] = worker;
-	worker->system = system;
-	worker->index = index;
-	worker->loop.armed_ms = UINT64_MAX;
-	worker->loop.spin_ns = (uint64_t)system->options.spin_us * 1000;
-	worker->cells.slabs =
-		RT_MUST(calloc(RT_ACTORS_MAX / RT_SLAB_CELLS, sizeof(*worker->cells.slabs)));
+	struct rt_thread *thread = RT_MUST(aligned_alloc(128, bytes));
+	memset(thread, 0, bytes);
+	system->threads[index] = thread;
+	thread->system = system;
+	thread->index = index;
+	thread->loop.armed_ms = UINT64_MAX;
+	thread->loop.spin_ns = (uint64_t)system->options.spin_us * 1000;
+	thread->cells.slabs =
+		RT_MUST(calloc(RT_ACTORS_MAX / RT_SLAB_CELLS, sizeof(*thread->cells.slabs)));
 }
 
 struct rt_system *rt_system_build(
@@ -75,11 +75,11 @@ struct rt_system *rt_system_build(
 	system->ports = *ports;
 	(void)uv_mutex_init(&system->mutex);
 	(void)uv_cond_init(&system->idle);
-	uint32_t count = system->options.workers;
-	system->workers = RT_MUST(calloc(count, sizeof(struct rt_thread *)));
-	system->worker_count = count;
+	uint32_t count = system->options.threads;
+	system->threads = RT_MUST(calloc(count, sizeof(struct rt_thread *)));
+	system->thread_count = count;
 	for (uint32_t i = 0; i < count; i++) {
-		build_worker(system, i);
+		build_thread(system, i);
 	}
 	build_lanes(system);
 	return system;
@@ -96,8 +96,8 @@ rt_err rt_system_new(
 {
 	const struct rt_ports ports = {.now_ns = system_now_ns, .wake = rt_loop_wake};
 	struct rt_system *system = rt_system_build(options, &ports);
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		rt_err err = rt_loop_open(system->workers[i], info);
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		rt_err err = rt_loop_open(system->threads[i], info);
 		if (err != RT_OK) {
 			rt_system_free(system);
 			return err;
@@ -111,18 +111,18 @@ rt_err rt_system_new(
 
 rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info)
 {
-	RT_ASSERT(system->state == RT_SYSTEM_NEW && system->workers[0]->loop.open);
+	RT_ASSERT(system->state == RT_SYSTEM_NEW && system->threads[0]->loop.open);
 	system->state = RT_SYSTEM_RUNNING;
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		struct rt_thread *worker = system->workers[i];
-		int failed = uv_thread_create(&worker->loop.thread, rt_loop_run, worker);
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		struct rt_thread *thread = system->threads[i];
+		int failed = uv_thread_create(&thread->loop.handle, rt_loop_run, thread);
 		if (failed != 0) {
 			rt_err err = rt_errinfo_set(info, RT_E_NOMEM, "start worker %u: %s",
 				(unsigned)i, uv_strerror(failed));
 			rt_system_stop(system);
 			return err;
 		}
-		worker->loop.threaded = true;
+		thread->loop.threaded = true;
 	}
 	return RT_OK;
 }
@@ -130,20 +130,20 @@ rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info)
 static void call_all(struct rt_system *system, uint32_t stopping)
 {
 	atomic_store_explicit(&system->stopping, stopping, memory_order_relaxed);
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		struct rt_thread *worker = system->workers[i];
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		struct rt_thread *thread = system->threads[i];
 		/* The release in the call is what publishes `stopping`. */
-		if (worker->loop.threaded && rt_call_ring(&worker->call, RT_CALL_POST)) {
-			rt_loop_wake(NULL, worker);
+		if (thread->loop.threaded && rt_call_ring(&thread->call, RT_CALL_POST)) {
+			rt_loop_wake(NULL, thread);
 		}
 	}
 }
 
-static bool is_parked(struct rt_thread *worker, uint64_t *epoch)
+static bool is_parked(struct rt_thread *thread, uint64_t *epoch)
 {
-	bool parked = !worker->loop.threaded ||
-		      atomic_load_explicit(&worker->call, memory_order_acquire) == RT_CALL_PARKED;
-	*epoch = atomic_load_explicit(&worker->epoch, memory_order_relaxed);
+	bool parked = !thread->loop.threaded ||
+		      atomic_load_explicit(&thread->call, memory_order_acquire) == RT_CALL_PARKED;
+	*epoch = atomic_load_explicit(&thread->epoch, memory_order_relaxed);
 	return parked;
 }
 
@@ -153,13 +153,13 @@ static bool all_parked(struct rt_system *system)
 {
 	uint64_t first[RT_THREADS_MAX];
 	uint64_t second;
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		if (!is_parked(system->workers[i], &first[i])) {
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		if (!is_parked(system->threads[i], &first[i])) {
 			return false;
 		}
 	}
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		if (!is_parked(system->workers[i], &second) || second != first[i]) {
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		if (!is_parked(system->threads[i], &second) || second != first[i]) {
 			return false;
 		}
 	}
@@ -177,12 +177,12 @@ static void wait_until_idle(struct rt_system *system)
 }
 
 /* What arrived after its worker left runs here: a post is always run. */
-static void run_late_posts(struct rt_thread *worker)
+static void run_late_posts(struct rt_thread *thread)
 {
-	rt_thread_current = worker;
+	rt_thread_current = thread;
 	do {
-		rt_posts_take(worker);
-	} while (rt_posts_run(worker, UINT32_MAX));
+		rt_posts_take(thread);
+	} while (rt_posts_run(thread, UINT32_MAX));
 	rt_thread_current = NULL;
 }
 
@@ -196,14 +196,14 @@ void rt_system_stop(struct rt_system *system)
 	call_all(system, 1);
 	wait_until_idle(system);
 	call_all(system, 2);
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		if (system->workers[i]->loop.threaded) {
-			uv_thread_join(&system->workers[i]->loop.thread);
-			system->workers[i]->loop.threaded = false;
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		if (system->threads[i]->loop.threaded) {
+			uv_thread_join(&system->threads[i]->loop.handle);
+			system->threads[i]->loop.threaded = false;
 		}
 	}
-	for (uint32_t i = 0; i < system->worker_count; i++) {
-		run_late_posts(system->workers[i]);
+	for (uint32_t i = 0; i < system->thread_count; i++) {
+		run_late_posts(system->threads[i]);
 	}
 }
 
@@ -217,29 +217,29 @@ static void free_in_lane(struct rt_lane *lane)
 	rt_lane_done(lane);
 }
 
-static void free_worker(struct rt_thread *worker)
+static void free_thread(struct rt_thread *thread)
 {
-	rt_actor_bury_all(worker);
-	for (uint32_t i = 0; i < worker->system->worker_count; i++) {
-		struct rt_envelope *env = worker->lanes.out[i].owed_first;
+	rt_actor_bury_all(thread);
+	for (uint32_t i = 0; i < thread->system->thread_count; i++) {
+		struct rt_envelope *env = thread->lanes.out[i].owed_first;
 		for (; env != NULL; env = env->next) {
 			rt_envelope_drop(env);
 		}
 	}
-	if (worker->loop.open) {
-		rt_loop_close(worker);
+	if (thread->loop.open) {
+		rt_loop_close(thread);
 	}
 }
 
-static void free_memory(struct rt_thread *worker)
+static void free_memory(struct rt_thread *thread)
 {
-	rt_envelope_pool_done(worker);
-	rt_pending_done(worker);
-	for (uint32_t i = 0; i < worker->cells.made; i += RT_SLAB_CELLS) {
-		free(worker->cells.slabs[i / RT_SLAB_CELLS]);
+	rt_envelope_pool_done(thread);
+	rt_pending_done(thread);
+	for (uint32_t i = 0; i < thread->cells.made; i += RT_SLAB_CELLS) {
+		free(thread->cells.slabs[i / RT_SLAB_CELLS]);
 	}
-	free(worker->cells.slabs);
-	free(worker);
+	free(thread->cells.slabs);
+	free(thread);
 }
 
 void rt_system_free(struct rt_system *system)
@@ -248,21 +248,21 @@ void rt_system_free(struct rt_system *system)
 		return;
 	}
 	RT_ASSERT(system->state != RT_SYSTEM_RUNNING);
-	uint32_t count = system->worker_count;
+	uint32_t count = system->thread_count;
 	for (uint32_t i = 0; i < count; i++) {
-		run_late_posts(system->workers[i]);
+		run_late_posts(system->threads[i]);
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		free_worker(system->workers[i]);
+		free_thread(system->threads[i]);
 	}
 	for (uint32_t i = 0; i < 2 * count * count; i++) {
 		free_in_lane(&system->lanes[i]);
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		free_memory(system->workers[i]);
+		free_memory(system->threads[i]);
 	}
 	free(system->lanes);
-	free(system->workers);
+	free(system->threads);
 	uv_cond_destroy(&system->idle);
 	uv_mutex_destroy(&system->mutex);
 	free(system);
@@ -272,34 +272,34 @@ void rt_system_free(struct rt_system *system)
 
 uint32_t rt_system_thread_count(const struct rt_system *system)
 {
-	return system->worker_count;
+	return system->thread_count;
 }
 
 struct rt_thread *rt_system_thread(struct rt_system *system, uint32_t index)
 {
-	RT_ASSERT(index < system->worker_count);
-	return system->workers[index];
+	RT_ASSERT(index < system->thread_count);
+	return system->threads[index];
 }
 
-struct rt_system *rt_thread_system(struct rt_thread *worker)
+struct rt_system *rt_thread_system(struct rt_thread *thread)
 {
-	return worker->system;
+	return thread->system;
 }
 
-uint32_t rt_thread_index(const struct rt_thread *worker)
+uint32_t rt_thread_index(const struct rt_thread *thread)
 {
-	return worker->index;
+	return thread->index;
 }
 
-uint64_t rt_thread_clock_ms(struct rt_thread *worker)
+uint64_t rt_thread_clock_ms(struct rt_thread *thread)
 {
-	const struct rt_ports *ports = &worker->system->ports;
+	const struct rt_ports *ports = &thread->system->ports;
 	return ports->now_ns(ports->arg) / 1000000;
 }
 
-uint64_t rt_thread_now_ms(struct rt_thread *worker)
+uint64_t rt_thread_now_ms(struct rt_thread *thread)
 {
-	return worker->run.in_slice ? worker->run.now_ms : rt_thread_clock_ms(worker);
+	return thread->run.in_slice ? thread->run.now_ms : rt_thread_clock_ms(thread);
 }
 
 struct rt_thread *rt_thread_self(void)
@@ -307,19 +307,19 @@ struct rt_thread *rt_thread_self(void)
 	return rt_thread_current;
 }
 
-void rt_thread_set_data(struct rt_thread *worker, void *data)
+void rt_thread_set_data(struct rt_thread *thread, void *data)
 {
-	worker->data = data;
+	thread->data = data;
 }
 
-void *rt_thread_data(struct rt_thread *worker)
+void *rt_thread_data(struct rt_thread *thread)
 {
-	return worker->data;
+	return thread->data;
 }
 
 void rt_thread_set_flush_hook(
-	struct rt_thread *worker, void (*hook)(struct rt_thread *worker, void *arg), void *arg)
+	struct rt_thread *thread, void (*hook)(struct rt_thread *thread, void *arg), void *arg)
 {
-	worker->run.hook = hook;
-	worker->run.hook_arg = arg;
+	thread->run.hook = hook;
+	thread->run.hook_arg = arg;
 }

@@ -77,50 +77,50 @@ void rt_timer_init(struct rt_timer *timer, void (*fire)(struct rt_thread *, stru
 	*timer = (struct rt_timer){.fire = fire};
 }
 
-void rt_timer_stop(struct rt_thread *worker, struct rt_timer *timer)
+void rt_timer_stop(struct rt_thread *thread, struct rt_timer *timer)
 {
-	RT_DASSERT(rt_is_owner(worker));
+	RT_DASSERT(rt_is_owner(thread));
 	if (timer->place == IDLE) {
 		return;
 	}
-	RT_ASSERT(timer->place == ARMED && worker->timers.first != NULL);
+	RT_ASSERT(timer->place == ARMED && thread->timers.first != NULL);
 	struct rt_timer *below = meld_pairs(timer->child);
-	if (timer == worker->timers.first) {
-		worker->timers.first = below;
+	if (timer == thread->timers.first) {
+		thread->timers.first = below;
 	} else {
 		timer_cut(timer);
-		worker->timers.first = timer_meld(worker->timers.first, below);
+		thread->timers.first = timer_meld(thread->timers.first, below);
 	}
 	timer->child = timer->next = timer->prev = NULL;
 	timer->place = IDLE;
 }
 
-void rt_timer_start(struct rt_thread *worker, struct rt_timer *timer, uint64_t after_ms)
+void rt_timer_start(struct rt_thread *thread, struct rt_timer *timer, uint64_t after_ms)
 {
 	RT_ASSERT(timer->fire != NULL);
-	rt_timer_stop(worker, timer);
-	uint64_t now_ms = rt_thread_now_ms(worker);
+	rt_timer_stop(thread, timer);
+	uint64_t now_ms = rt_thread_now_ms(thread);
 	timer->due_ms = after_ms < UINT64_MAX - now_ms ? now_ms + after_ms : UINT64_MAX;
-	timer->order = worker->timers.order++;
+	timer->order = thread->timers.order++;
 	timer->place = ARMED;
-	worker->timers.first = timer_meld(worker->timers.first, timer);
+	thread->timers.first = timer_meld(thread->timers.first, timer);
 }
 
-uint64_t rt_timers_next_ms(const struct rt_thread *worker)
+uint64_t rt_timers_next_ms(const struct rt_thread *thread)
 {
-	return worker->timers.first != NULL ? worker->timers.first->due_ms : UINT64_MAX;
+	return thread->timers.first != NULL ? thread->timers.first->due_ms : UINT64_MAX;
 }
 
-bool rt_timers_fire(struct rt_thread *worker)
+bool rt_timers_fire(struct rt_thread *thread)
 {
 	/* A timer that starts itself again at once has its turn in the next round. */
-	uint64_t end = worker->timers.order;
+	uint64_t end = thread->timers.order;
 	bool any = false;
-	while (worker->timers.first != NULL && worker->timers.first->due_ms <= worker->run.now_ms &&
-		worker->timers.first->order < end) {
-		struct rt_timer *timer = worker->timers.first;
-		rt_timer_stop(worker, timer);
-		timer->fire(worker, timer);
+	while (thread->timers.first != NULL && thread->timers.first->due_ms <= thread->run.now_ms &&
+		thread->timers.first->order < end) {
+		struct rt_timer *timer = thread->timers.first;
+		rt_timer_stop(thread, timer);
+		timer->fire(thread, timer);
 		any = true;
 	}
 	return any;

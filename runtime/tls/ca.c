@@ -281,7 +281,7 @@ static rt_err signer_sign(const struct signer *signer, EVP_PKEY *key,
 	certificate_extend(certificate, issuer, NID_basic_constraints, "critical,CA:FALSE");
 	certificate_extend(certificate, issuer, NID_key_usage, "critical,digitalSignature");
 	certificate_extend(certificate, issuer, NID_ext_key_usage,
-		request->dials ? "serverAuth,clientAuth" : "serverAuth");
+		request->client_auth ? "serverAuth,clientAuth" : "serverAuth");
 	certificate_extend(certificate, issuer, NID_subject_key_identifier, "hash");
 	certificate_extend(certificate, issuer, NID_authority_key_identifier, "keyid:always");
 	ca_add_alt_names(certificate, request->names);

@@ -40,7 +40,7 @@ struct rt_certificate_request {
 	const char *public_key;
 	const struct rt_hostnames *names; /* one at least */
 	uint64_t now_ms, lifetime_ms;
-	bool dials; /* it may also be shown by the side that connects */
+	bool client_auth; /* it may also be shown by the side that connects */
 };
 /* *out: the certificate, and that of the authority behind it. RT_E_INVAL: what is wrong. */
 RT_NODISCARD rt_err rt_ca_sign(const char *ca, const struct rt_certificate_request *request,

@@ -47,7 +47,7 @@ void conform_bed_free(struct conform_bed *bed)
 void conform_bed_open(struct conform_bed *bed, bool leave_tail)
 {
 	struct inside *in = bed->inside;
-	struct rt_system_options system = {.workers = 1};
+	struct rt_system_options system = {.threads = 1};
 	struct ps_store_options options = {.dir = "conform",
 		.create = true,
 		.shard_count = CONFORM_SHARDS - 1, /* and the cluster's own log */

@@ -342,7 +342,7 @@ static void open_parts(struct cs_node *node)
 	/* Shards share their room: as one of 1,024 it is full within minutes of a day. */
 	node->tails = sh_tails_new(cs->day.minutes > 0 ? 1024 : cs->shape.shards);
 	struct rt_system_options system = {
-		.workers = node->worker_count, .mailbox_cap = cs->shape.mailbox};
+		.threads = node->worker_count, .mailbox_cap = cs->shape.mailbox};
 	struct ps_store_options store = {.dir = node->name,
 		.create = true,
 		.shard_count = cs->shape.shards,

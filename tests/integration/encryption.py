@@ -22,7 +22,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from node import trouped, until  # noqa: E402
 from safe import SafeNode, has_ended, hello, new_token, wire  # noqa: E402
 
-HANDSHAKES = 1024  # RT_CROWD_HANDSHAKES
+HANDSHAKES = 1024  # RT_HANDSHAKES_MAX
 WEAK = {"TLS 1.0": ("-tls1", "ALL", "alert protocol version"),
         "TLS 1.1": ("-tls1_1", "ALL", "alert protocol version"),
         "CBC": ("-tls1_2", "ECDHE+AES:!AESGCM:!AESCCM", "alert handshake failure"),

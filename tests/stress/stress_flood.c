@@ -173,7 +173,7 @@ static const struct rt_behaviour asker = {
 int main(int argc, char **argv)
 {
 	int attempt = argc > 1 ? atoi(argv[1]) : 1;
-	struct rt_system_options options = {.workers = WORKERS, .mailbox_cap = 64};
+	struct rt_system_options options = {.threads = WORKERS, .mailbox_cap = 64};
 	struct rt_system *system = NULL;
 	struct rt_errinfo info;
 	uv_sem_init(&done, 0);

@@ -85,7 +85,7 @@ static void outside_main(void *arg)
 
 int main(void)
 {
-	struct rt_system_options options = {.workers = WORKERS, .spin_us = RT_SPIN_NONE};
+	struct rt_system_options options = {.threads = WORKERS, .spin_us = RT_SPIN_NONE};
 	struct rt_system *system = NULL;
 	struct rt_errinfo info;
 	uv_sem_init(&done, 0);

@@ -95,7 +95,7 @@ static struct outside outside[OUTSIDE];
 static void round_of(unsigned round)
 {
 	struct rt_system_options options = {
-		.workers = WORKERS, .spin_us = round % 2 != 0 ? RT_SPIN_NONE : 5};
+		.threads = WORKERS, .spin_us = round % 2 != 0 ? RT_SPIN_NONE : 5};
 	struct rt_system *system = NULL;
 	struct rt_errinfo info;
 	check(rt_system_new(&options, &system, &info) == RT_OK, "new");

@@ -10,7 +10,7 @@ struct actorbed bed;
 void bed_begin(uint64_t seed, uint32_t cap)
 {
 	memset(&bed, 0, sizeof(bed));
-	struct rt_system_options options = {.workers = 3, .mailbox_cap = cap};
+	struct rt_system_options options = {.threads = 3, .mailbox_cap = cap};
 	bed.sim = rt_sim_new(&options, seed);
 	for (uint32_t i = 0; i < 3; i++) {
 		bed.worker[i] = rt_system_thread(rt_sim_system(bed.sim), i);

@@ -98,7 +98,7 @@ void bed_open(struct bed *bed)
 	assert_err(ps_store_open(&store, &bed->host.store, &info), RT_OK);
 	bed->registry = ac_registry_new();
 	assert_err(ac_registry_add(bed->registry, &account_aggregate, &info), RT_OK);
-	struct rt_system_options system = {.workers = 1};
+	struct rt_system_options system = {.threads = 1};
 	assert_err(rt_system_new(&system, &bed->system, &info), RT_OK);
 	bed->worker = rt_system_thread(bed->system, 0);
 	assert_err(ps_writer_start(bed->host.store, bed->system, &bed->writer, &info), RT_OK);

@@ -106,7 +106,7 @@ static void fault_report(bool hangs)
 {
 	(void)alarm(LAST_SECONDS);
 	fault.key = tr_fault_key(rt_bytes_of(fault.text.data, fault.text.size),
-			    rt_crash_context.whose, rt_crash_context.with) ^
+			    rt_crash_context.entity, rt_crash_context.message) ^
 		    rt_hash_mix((uintptr_t)rt_crash_context.what);
 	rt_crash_add_context(&fault.text, rt_crash_context);
 	rt_crash_leave();

@@ -75,8 +75,8 @@ static bool turn_split(struct rt_bytes message, struct pr_field *fields, uint32_
 
 static void turn_witness(struct rt_crash_text *text)
 {
-	rt_crash_add(text, " of ", rt_crash_context.whose);
-	rt_crash_add(text, rt_crash_context.with.size > 0 ? ", " : "", rt_crash_context.with);
+	rt_crash_add(text, " of ", rt_crash_context.entity);
+	rt_crash_add(text, rt_crash_context.message.size > 0 ? ", " : "", rt_crash_context.message);
 	if (at_hand->stage == STAGE_ASK && at_hand->command_id.size > 0) {
 		rt_crash_add_id(text, ", command id ", at_hand->command_id);
 	}
@@ -87,7 +87,7 @@ static void turn_enter(const struct turn *turn, const char *function, struct rt_
 {
 	tr_fault_reset_timer();
 	rt_crash_enter(function, turn->state->entity, with);
-	rt_crash_context.witness = turn_witness;
+	rt_crash_context.describe = turn_witness;
 }
 
 /* Texts of a module may be cut within a character, or be no UTF-8 at all. */

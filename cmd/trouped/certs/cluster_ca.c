@@ -39,7 +39,7 @@ static rt_err cluster_ca_sign(struct td_certs *certs, const char *ca, struct rt_
 		.names = &certs->names,
 		.now_ms = rt_clock_wall_ms(),
 		.lifetime_ms = cluster_ca_lifetime_ms(certs),
-		.dials = true};
+		.client_auth = true};
 	rt_err err = rt_ca_sign(certs->authority, &order, &chain, info);
 	if (err == RT_OK) {
 		text = rt_secret_concat(key, chain);

@@ -81,7 +81,7 @@ static char *listener_dialable(const char *url, int port)
 
 static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *info)
 {
-	const struct rt_system_options one = {.workers = 1, .spin_us = RT_SPIN_NONE};
+	const struct rt_system_options one = {.threads = 1, .spin_us = RT_SPIN_NONE};
 	RT_TRY(rt_system_new(&one, &listener->own, info));
 	listener->lobby = RT_MUST(calloc(1, sizeof(*listener->lobby)));
 	td_hall_init(listener->lobby, listener, rt_system_thread(listener->own, 0));

@@ -35,7 +35,7 @@ static void open_bed(struct bed *bed)
 	struct rt_sim_world world = {now_ns, bed, &bed->random};
 	static struct rt_sim_world kept;
 	kept = world;
-	struct rt_system_options system = {.workers = 1};
+	struct rt_system_options system = {.threads = 1};
 	struct ps_store_options store = {
 		.dir = "test", .create = true, .shard_count = 2, .leave_tail = true};
 	bed->sim = rt_sim_join(&system, &kept);

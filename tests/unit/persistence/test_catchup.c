@@ -117,7 +117,7 @@ static void catch_up(struct node *node, uint32_t shard, uint64_t upto, rt_err ex
 static void start(struct node *node)
 {
 	struct ps_store *store = node->world->store;
-	struct rt_system_options options = {.workers = 1};
+	struct rt_system_options options = {.threads = 1};
 	assert_err(rt_system_new(&options, &node->system, NULL), RT_OK);
 	assert_err(ps_indexer_start(store, 1, &node->indexer, NULL), RT_OK);
 	assert_err(ps_reader_start(store, 1, &node->reader, NULL), RT_OK);

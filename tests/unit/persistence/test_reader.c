@@ -49,7 +49,7 @@ static void run(const char *names, const char *expected)
 	uv_sem_init(&blocked, 0);
 	uv_sem_init(&go, 0);
 	uv_sem_init(&ended, 0);
-	assert_err(rt_system_new(&(struct rt_system_options){.workers = 1}, &system, NULL), RT_OK);
+	assert_err(rt_system_new(&(struct rt_system_options){.threads = 1}, &system, NULL), RT_OK);
 	assert_err(ps_reader_start(NULL, 1, &reader, NULL), RT_OK);
 	assert_int_equal(ps_reader_threads(reader), 1);
 	assert_err(rt_system_start(system, NULL), RT_OK);

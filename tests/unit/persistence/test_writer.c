@@ -46,7 +46,7 @@ static int setup(void **state)
 	world_open(node->world);
 	uv_sem_init(&node->finished, 0);
 	struct rt_errinfo info = {0};
-	struct rt_system_options options = {.workers = WORKERS};
+	struct rt_system_options options = {.threads = WORKERS};
 	assert_err(rt_system_new(&options, &node->system, &info), RT_OK);
 	struct ps_store *store = node->world->store;
 	assert_err(ps_writer_start(store, node->system, &node->writer, &info), RT_OK);

@@ -30,7 +30,7 @@ static void goes_on_while_the_machine_sleeps(void **state)
 /* By this clock leases of reads end. */
 static void so_does_the_clock_of_a_worker(void **state)
 {
-	const struct rt_system_options options = {.workers = 1};
+	const struct rt_system_options options = {.threads = 1};
 	struct rt_system *system = NULL;
 	(void)state;
 	assert_int_equal(rt_system_new(&options, &system, NULL), RT_OK);

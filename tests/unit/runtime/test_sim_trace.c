@@ -95,7 +95,7 @@ static const struct rt_behaviour peer = {
 
 static uint64_t play(uint64_t seed)
 {
-	struct rt_system_options options = {.workers = WORKERS, .mailbox_cap = 4096};
+	struct rt_system_options options = {.threads = WORKERS, .mailbox_cap = 4096};
 	memset(&world, 0, sizeof(world));
 	struct rt_sim *sim = rt_sim_new(&options, seed);
 	for (uint32_t i = 0; i < WORKERS * PEERS; i++) {

@@ -47,7 +47,7 @@ static void hook(struct rt_thread *worker, void *arg)
 /* Its last worker takes the posts and counts the ends of its turns. */
 static struct rt_system *new_post_system(uint32_t workers)
 {
-	struct rt_system *system = new_system((struct rt_system_options){.workers = workers});
+	struct rt_system *system = new_system((struct rt_system_options){.threads = workers});
 	post_worker = rt_system_thread(system, workers - 1);
 	post_next = post_wrong = hooks = 0;
 	rt_thread_set_flush_hook(post_worker, hook, &hooks);
@@ -147,7 +147,7 @@ static void start_last(struct rt_thread *worker, struct rt_post *post)
 static void fires_timers_once_and_in_order(void **state)
 {
 	(void)state;
-	struct rt_system *system = new_system((struct rt_system_options){.workers = 1});
+	struct rt_system *system = new_system((struct rt_system_options){.threads = 1});
 	struct rt_post post = {.run = start_last};
 	uv_sem_init(&all_fired, 0);
 	start(system);
@@ -210,7 +210,7 @@ static void tell_from(struct rt_system *system, struct rt_ref from, struct rt_re
 
 static void tells_back_and_forth(uint32_t there)
 {
-	struct rt_system *system = new_system((struct rt_system_options){.workers = 2});
+	struct rt_system *system = new_system((struct rt_system_options){.threads = 2});
 	struct rt_ref a, b;
 	atomic_store(&turns_seen, 0);
 	assert_int_equal(uv_sem_init(&counted_down, 0), 0);
@@ -269,7 +269,7 @@ static struct rt_envelope *with_payload(struct rt_thread *worker, struct rt_ref 
 static void full_mailbox_leaves_the_payload_with_the_sender(void **state)
 {
 	(void)state;
-	struct rt_system *system = new_system((struct rt_system_options){.workers = 2});
+	struct rt_system *system = new_system((struct rt_system_options){.threads = 2});
 	struct rt_thread *worker = rt_system_thread(system, 0);
 	struct rt_ref ref;
 	dropped = 0;
@@ -332,7 +332,7 @@ static const struct rt_behaviour big = {.name = "big",
 static void a_start_that_fails_leaves_nothing(void **state)
 {
 	(void)state;
-	struct rt_system *system = new_system((struct rt_system_options){.workers = 1});
+	struct rt_system *system = new_system((struct rt_system_options){.threads = 1});
 	struct rt_thread *worker = rt_system_thread(system, 0);
 	struct rt_ref ref[3];
 	stopped_big = 0;

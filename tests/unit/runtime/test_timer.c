@@ -35,7 +35,7 @@ static void agrees_with_a_plain_list(void **state)
 	for (uint64_t seed = 1; seed <= 40; seed++) {
 		struct rt_random random;
 		rt_random_seed(&random, seed);
-		struct rt_system_options options = {.workers = 1};
+		struct rt_system_options options = {.threads = 1};
 		struct rt_sim *sim = rt_sim_new(&options, seed);
 		struct rt_thread *worker = rt_system_thread(rt_sim_system(sim), 0);
 		fired = wrong = orders = 0;

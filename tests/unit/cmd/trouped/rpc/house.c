@@ -15,7 +15,7 @@ struct house house_open(struct td_listener_options options)
 	options.node = house.node;
 	struct rt_errinfo info = {0};
 	assert_err(td_listener_open(&options, &house.listener, &info), RT_OK);
-	const struct rt_system_options two = {.workers = 2, .spin_us = RT_SPIN_NONE};
+	const struct rt_system_options two = {.threads = 2, .spin_us = RT_SPIN_NONE};
 	assert_err(rt_system_new(&two, &house.workers, &info), RT_OK);
 	assert_err(rt_system_start(house.workers, &info), RT_OK);
 	td_listener_use(house.listener, house.workers);

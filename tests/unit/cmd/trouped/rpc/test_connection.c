@@ -476,7 +476,7 @@ static void says_so_when_others_have_taken_all_descriptors(void **state)
 	house_close(&house);
 }
 
-/* bench/crowd in small: every second client breaks off, at each byte of a message in turn, before
+/* bench/disconnects.py in small: every second client breaks off, at each byte of a message in turn, before
  * and after it has moved to a worker, with a goodbye and with a reset. */
 static void a_crowd_of_which_half_break_off_leaves_nothing_behind(void **state)
 {
