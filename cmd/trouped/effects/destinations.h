@@ -6,7 +6,7 @@
  *             +---not allowed, or its time is over--------------^
  *
  * A task goes back from SENT to WAITS, without using a try, if the node has no descriptor or no
- * thread for a name lookup. shares.h says which tasks the node takes in the first place.
+ * thread for a name lookup. memory_shares.h says which tasks the node takes in the first place.
  *
  * Threads: the loop's.
  * Limits:  tries->connections_max requests in flight. Of the destinations without a task, the last
@@ -15,8 +15,8 @@
 #ifndef CMD_TROUPED_EFFECTS_DESTINATIONS_H
 #define CMD_TROUPED_EFFECTS_DESTINATIONS_H
 
-#include "cmd/trouped/effects/board.h"
-#include "cmd/trouped/effects/paths.h"
+#include "cmd/trouped/effects/path_breakers.h"
+#include "cmd/trouped/effects/stats.h"
 
 enum td_task_state {
 	TD_TASK_WAITS,

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 
-#include "cmd/trouped/effects/takes.h"
+#include "cmd/trouped/effects/lease_poll.h"
 #include "runtime/base/assert.h"
 
 #define FINISH_MS 2000u

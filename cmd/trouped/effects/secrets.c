@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "cmd/trouped/effects/headers.h"
-#include "cmd/trouped/effects/secret_value.h"
+#include "cmd/trouped/effects/secret_lint.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"

@@ -14,7 +14,7 @@
 
 #include <sys/stat.h>
 
-#include "cmd/trouped/effects/allow.h"
+#include "cmd/trouped/effects/allowlist.h"
 #include "runtime/base/err.h"
 
 #define TD_SECRET_KEY_BYTES 64u

@@ -1,12 +1,12 @@
 /*
- * allow.h - where requests may go: the list of --effects-allow.
+ * allowlist.h - where requests may go: the list of --effects-allow.
  *
  * It is asked twice: for the host of a URL, and for each address that the host turns out to have.
  *
  * Threads: any, once it is filled. All zero allows nothing.
  */
-#ifndef CMD_TROUPED_EFFECTS_ALLOW_H
-#define CMD_TROUPED_EFFECTS_ALLOW_H
+#ifndef CMD_TROUPED_EFFECTS_ALLOWLIST_H
+#define CMD_TROUPED_EFFECTS_ALLOWLIST_H
 
 #include "cmd/trouped/effects/target.h"
 #include "runtime/base/err.h"

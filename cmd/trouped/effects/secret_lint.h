@@ -1,11 +1,11 @@
 /*
- * secret_value.h - finds the slips in a `header` line of the secrets file that a receiver would
+ * secret_lint.h - finds the slips in a `header` line of the secrets file that a receiver would
  * only answer with 401: comments, placeholders, stray quotes and invisible characters.
  *
  * Threads: any.
  */
-#ifndef CMD_TROUPED_EFFECTS_SECRET_VALUE_H
-#define CMD_TROUPED_EFFECTS_SECRET_VALUE_H
+#ifndef CMD_TROUPED_EFFECTS_SECRET_LINT_H
+#define CMD_TROUPED_EFFECTS_SECRET_LINT_H
 
 #include "cmd/settings/config_file.h"
 

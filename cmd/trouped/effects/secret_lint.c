@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/secret_value.h"
+#include "cmd/trouped/effects/secret_lint.h"
 
 #include <string.h>
 #include <strings.h>

@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/board.h"
+#include "cmd/trouped/effects/stats.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * shares.h - which effects the node takes from the leaders, so that no receiver uses up the memory
+ * memory_shares.h - which effects the node takes from the leaders, so that no receiver uses up the memory
  * of the others. What the node does not take stays on the leaders' disks.
  *
  * An open breaker holds one effect, shortly before its probe, and a stalled path holds only those
@@ -8,8 +8,8 @@
  *
  * Threads: the loop's.
  */
-#ifndef CMD_TROUPED_EFFECTS_SHARES_H
-#define CMD_TROUPED_EFFECTS_SHARES_H
+#ifndef CMD_TROUPED_EFFECTS_MEMORY_SHARES_H
+#define CMD_TROUPED_EFFECTS_MEMORY_SHARES_H
 
 #include "cmd/trouped/effects/destinations.h"
 

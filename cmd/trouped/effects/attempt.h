@@ -1,5 +1,5 @@
 /*
- * try.h - one try of an effect: its request, the redirects that follow, and the verdict.
+ * attempt.h - one try of an effect: its request, the redirects that follow, and the verdict.
  *
  * Threads: the loop's.
  * Limits:  5 redirects, all within the effect's timeout. Of an answer 16 KiB are kept and 1 MiB is
@@ -9,15 +9,15 @@
  * libcurl looks up each name in a thread that cannot be cancelled. A try that times out meanwhile
  * is reported at once, but stays in `lookups` until the thread ends, so that threads are counted.
  */
-#ifndef CMD_TROUPED_EFFECTS_TRY_H
-#define CMD_TROUPED_EFFECTS_TRY_H
+#ifndef CMD_TROUPED_EFFECTS_ATTEMPT_H
+#define CMD_TROUPED_EFFECTS_ATTEMPT_H
 
 #include <sys/queue.h>
 
-#include "cmd/trouped/effects/allow.h"
+#include "cmd/trouped/effects/allowlist.h"
 #include "cmd/trouped/effects/breaker.h"
+#include "cmd/trouped/effects/curl_transfers.h"
 #include "cmd/trouped/effects/secrets.h"
-#include "cmd/trouped/effects/transfers.h"
 #include "proto/timers.pb-c.h"
 
 #define TD_TRIED_ERROR 401u

@@ -1,20 +1,20 @@
 /*
- * takes.h - the talk with the leader of each shard: one Take at a time, which brings tasks and keeps
+ * lease_poll.h - the talk with the leader of each shard: one Take at a time, which brings tasks and keeps
  * them this node's, and one Report at a time of those that have ended (proto/timers.proto).
  *
  * A shard gives few tasks of one destination, so that a dead one holds little here however many
  * shards there are. It is asked for more while that is too few to keep a destination busy.
  *
  * Threads: the loop's.
- * Limits:  TD_EFFECTS_BYTES, of which a task takes 4 KiB at least; shares.h divides them. A task that
+ * Limits:  TD_EFFECTS_BYTES, of which a task takes 4 KiB at least; memory_shares.h divides them. A task that
  *          has waited for 10 s is given back, since only its leader knows whether it was
  *          dropped meanwhile.
  */
-#ifndef CMD_TROUPED_EFFECTS_TAKES_H
-#define CMD_TROUPED_EFFECTS_TAKES_H
+#ifndef CMD_TROUPED_EFFECTS_LEASE_POLL_H
+#define CMD_TROUPED_EFFECTS_LEASE_POLL_H
 
 #include "cmd/trouped/effects/destinations.h"
-#include "cmd/trouped/effects/way.h"
+#include "cmd/trouped/effects/transport.h"
 
 struct td_takes {
 	/* Set by the owner. */

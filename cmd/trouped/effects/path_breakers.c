@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/paths.h"
+#include "cmd/trouped/effects/path_breakers.h"
 
 #include <stdlib.h>
 #include <string.h>

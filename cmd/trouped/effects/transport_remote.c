@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/effects/way.h"
+#include "cmd/trouped/effects/transport.h"
 #include "proto/client/link.h"
 #include "proto/field.h"
 #include "proto/troupe.pb-c.h"

@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/takes.h"
+#include "cmd/trouped/effects/lease_poll.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/effects/shares.h"
+#include "cmd/trouped/effects/memory_shares.h"
 #include "proto/guard.h"
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"

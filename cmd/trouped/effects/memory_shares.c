@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/shares.h"
+#include "cmd/trouped/effects/memory_shares.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,11 +1,11 @@
 /*
- * transfers.h - libcurl's multi interface on a loop of libuv.
+ * curl_transfers.h - libcurl's multi interface on a loop of libuv.
  *
  * Threads:  the loop's.
  * Blocking: never; libcurl looks names up in threads of its own.
  */
-#ifndef CMD_TROUPED_EFFECTS_TRANSFERS_H
-#define CMD_TROUPED_EFFECTS_TRANSFERS_H
+#ifndef CMD_TROUPED_EFFECTS_CURL_TRANSFERS_H
+#define CMD_TROUPED_EFFECTS_CURL_TRANSFERS_H
 
 #include <curl/curl.h>
 #include <uv.h>

@@ -1,12 +1,12 @@
 /*
- * board.h - what the thread of the effects shows to others: `effects` of a node's STATUS.
+ * stats.h - what the thread of the effects shows to others: `effects` of a node's STATUS.
  *
  * Threads: that thread writes; any may print.
  */
-#ifndef CMD_TROUPED_EFFECTS_BOARD_H
-#define CMD_TROUPED_EFFECTS_BOARD_H
+#ifndef CMD_TROUPED_EFFECTS_STATS_H
+#define CMD_TROUPED_EFFECTS_STATS_H
 
-#include "cmd/trouped/effects/try.h"
+#include "cmd/trouped/effects/attempt.h"
 #include "proto/json.h"
 
 #define TD_VERDICTS 4u

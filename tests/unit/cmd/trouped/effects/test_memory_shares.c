@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cmd/trouped/effects/shares.h"
+#include "cmd/trouped/effects/memory_shares.h"
 #include "proto/guard.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"

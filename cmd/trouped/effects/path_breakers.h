@@ -1,5 +1,5 @@
 /*
- * paths.h - the URLs of a destination as a tree of prefixes, each with a circuit breaker, so that a
+ * path_breakers.h - the URLs of a destination as a tree of prefixes, each with a circuit breaker, so that a
  * failure holds back only the URLs that it is about.
  *
  *   ""  --  "/hooks/"  --  "/hooks/send?"  --  "/hooks/send?to=7" (exact)
@@ -12,8 +12,8 @@
  * Threads: one. The caller gives the time.
  * Limits:  of the paths without a task, 4,096 sound and 4,096 failing ones are remembered.
  */
-#ifndef CMD_TROUPED_EFFECTS_PATHS_H
-#define CMD_TROUPED_EFFECTS_PATHS_H
+#ifndef CMD_TROUPED_EFFECTS_PATH_BREAKERS_H
+#define CMD_TROUPED_EFFECTS_PATH_BREAKERS_H
 
 #include <sys/queue.h>
 

@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/try.h"
+#include "cmd/trouped/effects/attempt.h"
 
 #include <errno.h>
 #include <stdarg.h>

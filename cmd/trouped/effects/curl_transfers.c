@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/transfers.h"
+#include "cmd/trouped/effects/curl_transfers.h"
 
 #include <netinet/tcp.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "cmd/trouped/effects/allow.h"
+#include "cmd/trouped/effects/allowlist.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * way.h - how calls of the type "$timers" get to the leader of a shard, and their answers back.
+ * transport.h - how calls of the type "$timers" get to the leader of a shard, and their answers back.
  *
  * The client library is not used: it has no room for a long poll with each shard, and keeps a clock
  * running while one waits.
@@ -7,8 +7,8 @@
  * Threads: the loop's, but for free.
  * Memory:  a question is copied; an answer is borrowed for the callback.
  */
-#ifndef CMD_TROUPED_EFFECTS_WAY_H
-#define CMD_TROUPED_EFFECTS_WAY_H
+#ifndef CMD_TROUPED_EFFECTS_TRANSPORT_H
+#define CMD_TROUPED_EFFECTS_TRANSPORT_H
 
 #include <uv.h>
 
