@@ -6,7 +6,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/text.h"
 
-rt_err td_allow_add(struct td_allow *allow, const char *list, struct rt_errinfo *info)
+rt_err td_allowlist_add(struct td_allowlist *allow, const char *list, struct rt_errinfo *info)
 {
 	for (const char *item = list; item != NULL;) {
 		size_t size = strcspn(item, ",");
@@ -25,13 +25,13 @@ rt_err td_allow_add(struct td_allow *allow, const char *list, struct rt_errinfo 
 	return RT_OK;
 }
 
-void td_allow_done(struct td_allow *allow)
+void td_allowlist_done(struct td_allowlist *allow)
 {
 	free(allow->patterns);
-	*allow = (struct td_allow){0};
+	*allow = (struct td_allowlist){0};
 }
 
-bool td_allow_has(const struct td_allow *allow, const struct td_target *target)
+bool td_allowlist_has(const struct td_allowlist *allow, const struct td_target *target)
 {
 	for (uint32_t i = 0; i < allow->count; i++) {
 		if (td_target_covers(&allow->patterns[i], target)) {
@@ -41,8 +41,8 @@ bool td_allow_has(const struct td_allow *allow, const struct td_target *target)
 	return false;
 }
 
-bool td_allow_has_address(
-	const struct td_allow *allow, const struct td_target *target, const struct td_ip *ip)
+bool td_allowlist_has_address(
+	const struct td_allowlist *allow, const struct td_target *target, const struct td_ip *ip)
 {
 	const struct td_target address = {.ip = *ip, .bits = TD_IP_BITS, .port = target->port};
 	for (uint32_t i = 0; td_ip_is_loopback(ip) && i < allow->count; i++) {
@@ -51,5 +51,5 @@ bool td_allow_has_address(
 			return true;
 		}
 	}
-	return td_ip_is_public(ip) || td_allow_has(allow, &address);
+	return td_ip_is_public(ip) || td_allowlist_has(allow, &address);
 }

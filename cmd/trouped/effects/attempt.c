@@ -50,16 +50,16 @@ struct hop {
 	char why[CURL_ERROR_SIZE];
 };
 
-struct td_try {
+struct td_attempt {
 	struct td_transfer transfer;
-	struct td_tries *tries;
+	struct td_attempts *tries;
 	const Troupe__Timers__Task *task;
 	struct td_secrets *secrets; /* of the task's destination */
-	struct td_tried *tried;
+	struct td_attempt_result *result;
 	void (*done)(void *arg); /* NULL: it is over, and only its lookup is not */
 	void *arg;
 	uv_timer_t timeout;
-	LIST_ENTRY(td_try) lookup;
+	LIST_ENTRY(td_attempt) lookup;
 	bool looks_up, preferred;
 	uint32_t redirects;
 	bool elsewhere, bodiless; /* as in headers.h; neither is taken back */
@@ -68,33 +68,34 @@ struct td_try {
 
 /* ---- texts ---- */
 
-void td_tried_say(struct td_tried *tried, Troupe__Timers__Verdict verdict, const char *format, ...)
+void td_attempt_result_set(
+	struct td_attempt_result *result, Troupe__Timers__Verdict verdict, const char *format, ...)
 {
 	va_list args;
 	va_start(args, format);
-	vsnprintf(tried->error, sizeof(tried->error), format, args);
+	vsnprintf(result->error, sizeof(result->error), format, args);
 	va_end(args);
-	td_charset_sanitize(tried->error, strlen(tried->error));
-	tried->verdict = verdict;
+	td_charset_sanitize(result->error, strlen(result->error));
+	result->verdict = verdict;
 }
 
 /* ---- URLs ---- */
 
-static bool try_aim(struct hop *hop, const char *text)
+static bool attempt_parse_url(struct hop *hop, const char *text)
 {
 	hop->url = RT_MUST(curl_url());
 	return td_url_read(text, hop->url, &hop->target, &hop->tls);
 }
 
-static void try_hop_done(struct hop *hop)
+static void attempt_hop_done(struct hop *hop)
 {
 	curl_url_cleanup(hop->url);
 	curl_slist_free_all(hop->headers);
 	pr_text_clear(&hop->body);
 }
 
-bool td_try_may(
-	const struct td_allow *allow, const Troupe__Timers__Task *task, struct td_tried *out)
+bool td_attempt_is_allowed(const struct td_allowlist *allow, const Troupe__Timers__Task *task,
+	struct td_attempt_result *out)
 {
 	struct hop hop = {0};
 	struct td_target said;
@@ -102,23 +103,24 @@ bool td_try_may(
 	for (size_t i = 0; wrong == NULL && i < task->effect->n_headers; i++) {
 		wrong = td_header_check(task->effect->headers[i]);
 	}
-	if (!try_aim(&hop, task->effect->url) ||
+	if (!attempt_parse_url(&hop, task->effect->url) ||
 		td_target_read(rt_bytes_str(task->destination), &said) != NULL ||
 		!td_target_equal(&hop.target, &said)) {
-		td_tried_say(out, UNTRIED, "the URL is malformed, or does not plainly lead to %s",
-			task->destination);
-	} else if (!td_allow_has(allow, &hop.target)) {
-		td_tried_say(out, UNTRIED, "%s is not in --effects-allow", task->destination);
+		td_attempt_result_set(out, UNTRIED,
+			"the URL is malformed, or does not plainly lead to %s", task->destination);
+	} else if (!td_allowlist_has(allow, &hop.target)) {
+		td_attempt_result_set(
+			out, UNTRIED, "%s is not in --effects-allow", task->destination);
 	} else if (wrong != NULL) {
-		td_tried_say(out, UNTRIED, "%s", wrong);
+		td_attempt_result_set(out, UNTRIED, "%s", wrong);
 	}
-	try_hop_done(&hop);
+	attempt_hop_done(&hop);
 	return out->verdict != UNTRIED;
 }
 
 /* ---- what libcurl asks and tells ---- */
 
-static void try_end_lookup(struct td_try *attempt)
+static void attempt_end_lookup(struct td_attempt *attempt)
 {
 	if (attempt->looks_up) {
 		LIST_REMOVE(attempt, lookup);
@@ -129,16 +131,16 @@ static void try_end_lookup(struct td_try *attempt)
 
 /* When a kept connection closes without a response, libcurl sends the request again by itself, up
  * to five times. Each callback that comes before a request stops that. */
-static bool try_is_repeat(struct hop *hop)
+static bool attempt_is_repeat(struct hop *hop)
 {
 	hop->repeated = hop->connected;
 	return hop->repeated;
 }
 
-static bool try_may_look_up(const struct td_try *attempt)
+static bool attempt_may_look_up(const struct td_attempt *attempt)
 {
-	const struct td_tries *tries = attempt->tries;
-	const struct td_try *other;
+	const struct td_attempts *tries = attempt->tries;
+	const struct td_attempt *other;
 	LIST_FOREACH (other, &tries->lookups, lookup) {
 		/* The other lookup fills libcurl's cache. A redirect cannot wait for that. */
 		if (attempt->redirects == 0 &&
@@ -152,19 +154,19 @@ static bool try_may_look_up(const struct td_try *attempt)
 }
 
 /* Runs for a host that is not in libcurl's cache, also if it is an address. Returns 0 to go on. */
-static int try_begin_lookup(void *resolver, void *reserved, void *arg)
+static int attempt_begin_lookup(void *resolver, void *reserved, void *arg)
 {
-	struct td_try *attempt = arg;
+	struct td_attempt *attempt = arg;
 	struct hop *hop = &attempt->hop;
 	(void)resolver;
 	(void)reserved;
-	if (try_is_repeat(hop)) {
+	if (attempt_is_repeat(hop)) {
 		return 1;
 	}
 	if (hop->target.name[0] == '\0' || attempt->looks_up) {
 		return 0;
 	}
-	hop->starved = !try_may_look_up(attempt);
+	hop->starved = !attempt_may_look_up(attempt);
 	if (!hop->starved) {
 		LIST_INSERT_HEAD(&attempt->tries->lookups, attempt, lookup);
 		attempt->tries->lookup_count++;
@@ -173,18 +175,19 @@ static int try_begin_lookup(void *resolver, void *reserved, void *arg)
 	return hop->starved;
 }
 
-static curl_socket_t try_open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+static curl_socket_t attempt_open_socket(
+	void *arg, curlsocktype purpose, struct curl_sockaddr *address)
 {
-	struct td_try *attempt = arg;
+	struct td_attempt *attempt = arg;
 	struct hop *hop = &attempt->hop;
 	struct td_ip ip = {0};
 	(void)purpose;
-	try_end_lookup(attempt);
-	if (attempt->done == NULL || try_is_repeat(hop)) {
+	attempt_end_lookup(attempt);
+	if (attempt->done == NULL || attempt_is_repeat(hop)) {
 		return CURL_SOCKET_BAD;
 	}
 	if (!td_ip_of_socket(&address->addr, &ip) ||
-		!td_allow_has_address(&attempt->tries->allow, &hop->target, &ip)) {
+		!td_allowlist_has_address(&attempt->tries->allow, &hop->target, &ip)) {
 		hop->barred_ip = hop->barred ? hop->barred_ip : ip;
 		hop->barred = true;
 		return CURL_SOCKET_BAD;
@@ -199,7 +202,7 @@ static curl_socket_t try_open_socket(void *arg, curlsocktype purpose, struct cur
 	return fd;
 }
 
-static bool try_has_secret_headers(const struct td_try *attempt)
+static bool attempt_has_secret_headers(const struct td_attempt *attempt)
 {
 	const struct td_secrets *secrets = attempt->elsewhere ? NULL : attempt->secrets;
 	for (uint32_t i = 0; secrets != NULL && i < secrets->count; i++) {
@@ -212,27 +215,27 @@ static bool try_has_secret_headers(const struct td_try *attempt)
 
 /* Also of a connection that was kept, before a byte of the request leaves. */
 /* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
-static int try_connected(void *arg, char *address, char *own_address, int port, int own_port)
+static int attempt_connected(void *arg, char *address, char *own_address, int port, int own_port)
 {
-	struct td_try *attempt = arg;
+	struct td_attempt *attempt = arg;
 	struct hop *hop = &attempt->hop;
 	struct td_ip ip;
 	(void)own_address;
 	(void)port;
 	(void)own_port;
-	if (try_is_repeat(hop)) {
+	if (attempt_is_repeat(hop)) {
 		return CURL_PREREQFUNC_ABORT;
 	}
 	hop->connected = true;
-	hop->exposed = !hop->tls && try_has_secret_headers(attempt) &&
+	hop->exposed = !hop->tls && attempt_has_secret_headers(attempt) &&
 		       (!td_ip_read(address, &ip) || td_ip_is_public(&ip));
 	return hop->exposed ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
 }
 
 /* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
-static size_t try_take_head(char *data, size_t one, size_t size, void *arg)
+static size_t attempt_take_head(char *data, size_t one, size_t size, void *arg)
 {
-	struct td_try *attempt = arg;
+	struct td_attempt *attempt = arg;
 	struct hop *hop = &attempt->hop;
 	curl_off_t after_s = 0;
 	if (td_header_is_false_coding(rt_bytes_of(data, size))) {
@@ -245,32 +248,32 @@ static size_t try_take_head(char *data, size_t one, size_t size, void *arg)
 	return hop->head_bytes <= HEAD_READ ? size : 0;
 }
 
-static size_t try_take_body(char *data, size_t one, size_t size, void *arg)
+static size_t attempt_take_body(char *data, size_t one, size_t size, void *arg)
 {
 	struct hop *hop = arg;
-	size_t room = BODY_UNDECODED - hop->body.size;
-	pr_text_add(&hop->body, data, size < room ? size : room);
+	size_t space = BODY_UNDECODED - hop->body.size;
+	pr_text_add(&hop->body, data, size < space ? size : space);
 	hop->body_bytes += one * size;
 	return hop->body_bytes <= BODY_READ ? size : 0;
 }
 
 /* ---- sending ---- */
 
-static void try_set_bounds(struct td_try *attempt)
+static void attempt_set_bounds(struct td_attempt *attempt)
 {
 	CURL *easy = attempt->transfer.easy;
 	const Troupe__Timers__Task *task = attempt->task;
 	curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
 	curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* whatever the environment says */
-	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_FUNCTION, try_begin_lookup);
+	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_FUNCTION, attempt_begin_lookup);
 	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_DATA, attempt);
-	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, try_open_socket);
+	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, attempt_open_socket);
 	curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, attempt);
-	curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, try_connected);
+	curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, attempt_connected);
 	curl_easy_setopt(easy, CURLOPT_PREREQDATA, attempt);
-	curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, try_take_head);
+	curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, attempt_take_head);
 	curl_easy_setopt(easy, CURLOPT_HEADERDATA, attempt);
-	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, try_take_body);
+	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, attempt_take_body);
 	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &attempt->hop);
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
 	/* Any value makes libcurl decompress whatever the receiver has compressed. */
@@ -294,7 +297,7 @@ static void try_set_bounds(struct td_try *attempt)
 }
 
 /* Returns the body that is sent. */
-static struct rt_bytes try_set_method(const struct td_try *attempt)
+static struct rt_bytes attempt_set_method(const struct td_attempt *attempt)
 {
 	CURL *easy = attempt->transfer.easy;
 	const Troupe__Work__Effect *effect = attempt->task->effect;
@@ -315,13 +318,13 @@ static struct rt_bytes try_set_method(const struct td_try *attempt)
 	return body;
 }
 
-static void try_send(struct td_try *attempt)
+static void attempt_send(struct td_attempt *attempt)
 {
 	CURL *easy = attempt->transfer.easy = RT_MUST(curl_easy_init());
-	try_set_bounds(attempt);
+	attempt_set_bounds(attempt);
 	attempt->hop.headers = td_headers_new(&(struct td_headers){.task = attempt->task,
 		.secrets = attempt->elsewhere ? NULL : attempt->secrets,
-		.body = try_set_method(attempt),
+		.body = attempt_set_method(attempt),
 		.now_s = rt_clock_wall_ms() / 1000,
 		.elsewhere = attempt->elsewhere,
 		.bodiless = attempt->bodiless});
@@ -333,33 +336,34 @@ static void try_send(struct td_try *attempt)
 
 /* ---- verdicts ---- */
 
-static void try_judge_silence(struct td_try *attempt, CURLcode code)
+static void attempt_judge_no_response(struct td_attempt *attempt, CURLcode code)
 {
 	const struct hop *hop = &attempt->hop;
-	struct td_tried *tried = attempt->tried;
+	struct td_attempt_result *result = attempt->result;
 	bool first = attempt->redirects == 0;
 	const char *after = first ? "" : "after a redirect: ";
 	char target[TD_TARGET_TEXT], ip[TD_IP_TEXT];
 	td_target_print(&hop->target, target);
 	td_ip_print(&hop->barred_ip, ip);
 	if (hop->exposed) {
-		td_tried_say(tried, first ? UNTRIED : FAILED,
+		td_attempt_result_set(result, first ? UNTRIED : FAILED,
 			"%s%s has a public address, and its headers of --effects-secrets go there "
 			"only by https",
 			after, target);
 	} else if (hop->barred && !hop->dialled) {
-		td_tried_say(tried, first ? UNTRIED : FAILED,
+		td_attempt_result_set(result, first ? UNTRIED : FAILED,
 			"%s%s has an address that is not public, and %s:%u is not in "
 			"--effects-allow",
 			after, target, ip, hop->target.port);
 	} else if (hop->starved && !hop->connected && code != CURLE_OPERATION_TIMEDOUT) {
-		tried->deferred = first;
-		td_tried_say(tried, AGAIN, "%sthe node has no descriptor or thread to call %s",
-			after, target);
+		result->deferred = first;
+		td_attempt_result_set(result, AGAIN,
+			"%sthe node has no descriptor or thread to call %s", after, target);
 	} else {
-		tried->not_sent = first && !hop->connected;
-		tried->sign = first && !hop->connected ? TD_SIGN_UNREACHED : TD_SIGN_UNWELL;
-		td_tried_say(tried, AGAIN, "%sno answer from %s: %s", after, target,
+		result->not_sent = first && !hop->connected;
+		result->outcome =
+			first && !hop->connected ? TD_OUTCOME_UNREACHABLE : TD_OUTCOME_UNHEALTHY;
+		td_attempt_result_set(result, AGAIN, "%sno answer from %s: %s", after, target,
 			hop->head_bytes > HEAD_READ ? "its headers are over 128 KiB"
 			: hop->repeated             ? "it closed the connection"
 			: hop->why[0] != '\0'       ? hop->why
@@ -367,7 +371,7 @@ static void try_judge_silence(struct td_try *attempt, CURLcode code)
 	}
 }
 
-static bool try_is_done(const Troupe__Work__Effect *effect, uint32_t status)
+static bool attempt_is_done(const Troupe__Work__Effect *effect, uint32_t status)
 {
 	for (size_t i = 0; i < effect->n_done; i++) {
 		if (effect->done[i] == status) {
@@ -377,36 +381,37 @@ static bool try_is_done(const Troupe__Work__Effect *effect, uint32_t status)
 	return effect->n_done == 0 && status / 100 == 2;
 }
 
-static void try_judge_status(struct td_try *attempt, uint32_t status)
+static void attempt_judge_status(struct td_attempt *attempt, uint32_t status)
 {
-	struct td_tried *tried = attempt->tried;
+	struct td_attempt_result *result = attempt->result;
 	curl_off_t after_s = attempt->hop.retry_after_s;
 	bool again = status == 408 || status == 425 || status == 429 || status / 100 == 5;
 	if (status == 429 || (status >= 502 && status <= 504)) {
-		tried->sign = TD_SIGN_UNWELL;
+		result->outcome = TD_OUTCOME_UNHEALTHY;
 	}
 	/* The leader decides whether a 409 is retried: it knows the earlier tries. */
 	if ((again || status == 409) && after_s > 0) {
-		tried->retry_after_ms =
+		result->retry_after_ms =
 			(uint64_t)(after_s < RETRY_AFTER_MAX ? after_s : RETRY_AFTER_MAX) * 1000;
 	}
-	td_tried_say(tried, again ? AGAIN : FAILED, "the answer has the status %u", status);
+	td_attempt_result_set(
+		result, again ? AGAIN : FAILED, "the answer has the status %u", status);
 }
 
 /* NULL: it is followed. Else why not. location: is spoilt. */
-static const char *try_check_redirect(
-	const struct td_try *attempt, uint32_t status, char *location, const struct hop *next)
+static const char *attempt_check_redirect(
+	const struct td_attempt *attempt, uint32_t status, char *location, const struct hop *next)
 {
 	const char *method = attempt->task->effect->method;
 	bool reads = attempt->bodiless || strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
-	if (!td_allow_has(&attempt->tries->allow, &next->target)) {
+	if (!td_allowlist_has(&attempt->tries->allow, &next->target)) {
 		return "that is not in --effects-allow";
 	}
 	if (attempt->hop.tls && !next->tls) {
 		return "it leads from https to http";
 	}
 	if (!td_target_equal(&attempt->hop.target, &next->target) &&
-		td_secrets_blot(attempt->secrets, location, strlen(location), false)) {
+		td_secrets_mask(attempt->secrets, location, strlen(location), false)) {
 		return "its URL has a secret in it";
 	}
 	if (status < 303 && !reads) {
@@ -416,21 +421,21 @@ static const char *try_check_redirect(
 }
 
 /* False: it is not followed, and the verdict says why. */
-static bool try_redirect(struct td_try *attempt, uint32_t status, const char *location)
+static bool attempt_redirect(struct td_attempt *attempt, uint32_t status, const char *location)
 {
 	struct hop next = {0};
 	char target[TD_TARGET_TEXT] = "a URL";
 	char *copy = RT_MUST(strdup(location));
 	const char *wrong = "it is not plain http or https";
-	if (try_aim(&next, location)) {
+	if (attempt_parse_url(&next, location)) {
 		td_target_print(&next.target, target);
-		wrong = try_check_redirect(attempt, status, copy, &next);
+		wrong = attempt_check_redirect(attempt, status, copy, &next);
 	}
 	free(copy);
 	if (wrong != NULL) {
-		td_tried_say(attempt->tried, FAILED, "a redirect (%u) to %s is not followed: %s",
-			status, target, wrong);
-		try_hop_done(&next);
+		td_attempt_result_set(attempt->result, FAILED,
+			"a redirect (%u) to %s is not followed: %s", status, target, wrong);
+		attempt_hop_done(&next);
 		return false;
 	}
 	attempt->redirects++;
@@ -438,33 +443,33 @@ static bool try_redirect(struct td_try *attempt, uint32_t status, const char *lo
 		attempt->elsewhere || !td_target_equal(&attempt->hop.target, &next.target);
 	attempt->bodiless = attempt->bodiless || status == 303;
 	curl_easy_cleanup(attempt->transfer.easy);
-	try_hop_done(&attempt->hop);
+	attempt_hop_done(&attempt->hop);
 	attempt->hop = next;
-	try_send(attempt);
+	attempt_send(attempt);
 	return true;
 }
 
 /* False: it goes on. */
-static bool try_judge_answer(struct td_try *attempt)
+static bool attempt_judge_answer(struct td_attempt *attempt)
 {
 	long number = 0;
 	const char *location = NULL;
 	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RESPONSE_CODE, &number);
 	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_REDIRECT_URL, &location);
-	uint32_t status = attempt->tried->status = (uint32_t)number;
-	attempt->tried->sign = TD_SIGN_WELL;
-	if (try_is_done(attempt->task->effect, status)) {
-		attempt->tried->verdict = DONE;
+	uint32_t status = attempt->result->status = (uint32_t)number;
+	attempt->result->outcome = TD_OUTCOME_HEALTHY;
+	if (attempt_is_done(attempt->task->effect, status)) {
+		attempt->result->verdict = DONE;
 	} else if (location != NULL &&
 		   ((status >= 301 && status <= 303) || status == 307 || status == 308)) {
-		return !try_redirect(attempt, status, location);
+		return !attempt_redirect(attempt, status, location);
 	} else {
-		try_judge_status(attempt, status);
+		attempt_judge_status(attempt, status);
 	}
 	return true;
 }
 
-static void try_keep_body(struct td_try *attempt)
+static void attempt_keep_body(struct td_attempt *attempt)
 {
 	const struct pr_text *body = &attempt->hop.body;
 	const char *type = NULL;
@@ -476,129 +481,129 @@ static void try_keep_body(struct td_try *attempt)
 	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_CONTENT_TYPE, &type);
 	size_t size = td_charset_to_utf8(
 		type, rt_bytes_of(body->data, body->size), text, sizeof(text), &cut);
-	(void)td_secrets_blot(attempt->secrets, text, size, cut);
+	(void)td_secrets_mask(attempt->secrets, text, size, cut);
 	td_charset_sanitize(text, size);
-	attempt->tried->body = RT_MUST(strndup(text, size));
+	attempt->result->body = RT_MUST(strndup(text, size));
 }
 
 /* ---- life ---- */
 
-static void try_on_closed(uv_handle_t *timer)
+static void attempt_on_closed(uv_handle_t *timer)
 {
 	free(timer->data);
 }
 
-static void try_free(struct td_try *attempt)
+static void attempt_free(struct td_attempt *attempt)
 {
 	td_transfer_stop(&attempt->tries->transfers, &attempt->transfer);
-	try_end_lookup(attempt);
+	attempt_end_lookup(attempt);
 	curl_easy_cleanup(attempt->transfer.easy);
-	try_hop_done(&attempt->hop);
+	attempt_hop_done(&attempt->hop);
 	td_secrets_release(attempt->secrets);
-	uv_close((uv_handle_t *)&attempt->timeout, try_on_closed);
+	uv_close((uv_handle_t *)&attempt->timeout, attempt_on_closed);
 }
 
-void td_try_cancel(struct td_try *attempt)
+void td_attempt_cancel(struct td_attempt *attempt)
 {
 	(void)uv_timer_stop(&attempt->timeout);
 	attempt->done = NULL;
 	attempt->task = NULL;
-	attempt->tried = NULL;
+	attempt->result = NULL;
 	if (!attempt->looks_up) {
-		try_free(attempt);
+		attempt_free(attempt);
 	}
 }
 
-static void try_finish(struct td_try *attempt)
+static void attempt_finish(struct td_attempt *attempt)
 {
-	char *error = attempt->tried->error;
-	(void)td_secrets_blot(
-		attempt->secrets, error, strlen(error), strlen(error) == TD_TRIED_ERROR - 1);
+	char *error = attempt->result->error;
+	(void)td_secrets_mask(attempt->secrets, error, strlen(error),
+		strlen(error) == TD_ATTEMPT_ERROR_BYTES - 1);
 	td_charset_sanitize(error, strlen(error));
 	void (*done)(void *arg) = attempt->done;
 	void *arg = attempt->arg;
-	td_try_cancel(attempt);
+	td_attempt_cancel(attempt);
 	done(arg);
 }
 
-static void try_on_timeout(uv_timer_t *timer)
+static void attempt_on_timeout(uv_timer_t *timer)
 {
-	struct td_try *attempt = timer->data;
+	struct td_attempt *attempt = timer->data;
 	struct hop *hop = &attempt->hop;
 	snprintf(hop->why, sizeof(hop->why), "timed out after %u ms%s",
 		attempt->task->effect->timeout_ms,
 		attempt->looks_up ? " while its name was looked up"
 		: !hop->connected ? " while connecting"
 				  : "");
-	try_judge_silence(attempt, CURLE_OPERATION_TIMEDOUT);
-	try_finish(attempt);
+	attempt_judge_no_response(attempt, CURLE_OPERATION_TIMEDOUT);
+	attempt_finish(attempt);
 }
 
-static void try_transferred(struct td_transfer *transfer, CURLcode code)
+static void attempt_transferred(struct td_transfer *transfer, CURLcode code)
 {
-	struct td_try *attempt = RT_CONTAINER(transfer, struct td_try, transfer);
-	struct td_tried *tried = attempt->tried;
+	struct td_attempt *attempt = RT_CONTAINER(transfer, struct td_attempt, transfer);
+	struct td_attempt_result *result = attempt->result;
 	/* The status counts all the same: sending the request again would not help. */
 	bool garbled = code == CURLE_BAD_CONTENT_ENCODING;
-	try_end_lookup(attempt);
+	attempt_end_lookup(attempt);
 	if (attempt->done == NULL) {
-		try_free(attempt);
+		attempt_free(attempt);
 		return;
 	}
 	if (code != CURLE_OK && !garbled && attempt->hop.body_bytes <= BODY_READ) {
-		try_judge_silence(attempt, code);
-	} else if (!try_judge_answer(attempt)) {
+		attempt_judge_no_response(attempt, code);
+	} else if (!attempt_judge_answer(attempt)) {
 		return;
 	} else if (garbled) {
-		size_t size = strlen(tried->error);
-		snprintf(tried->error + size, sizeof(tried->error) - size,
+		size_t size = strlen(result->error);
+		snprintf(result->error + size, sizeof(result->error) - size,
 			"%sthe body is left out: it cannot be decoded as its Content-Encoding says",
 			size > 0 ? "; " : "");
 	} else {
-		try_keep_body(attempt);
+		attempt_keep_body(attempt);
 	}
-	try_finish(attempt);
+	attempt_finish(attempt);
 }
 
-struct td_try *td_try_start(struct td_tries *tries, const Troupe__Timers__Task *task,
-	bool preferred, struct td_tried *out, void (*done)(void *arg), void *arg)
+struct td_attempt *td_attempt_start(struct td_attempts *tries, const Troupe__Timers__Task *task,
+	bool preferred, struct td_attempt_result *out, void (*done)(void *arg), void *arg)
 {
-	struct td_try *attempt = RT_MUST(malloc(sizeof(*attempt)));
-	*attempt = (struct td_try){.transfer.done = try_transferred,
+	struct td_attempt *attempt = RT_MUST(malloc(sizeof(*attempt)));
+	*attempt = (struct td_attempt){.transfer.done = attempt_transferred,
 		.tries = tries,
 		.task = task,
-		.tried = out,
+		.result = out,
 		.done = done,
 		.arg = arg,
 		.preferred = preferred};
 	(void)uv_timer_init(tries->transfers.timer.loop, &attempt->timeout);
 	attempt->timeout.data = attempt;
-	(void)uv_timer_start(&attempt->timeout, try_on_timeout, task->effect->timeout_ms, 0);
-	bool aimed = try_aim(&attempt->hop, task->effect->url);
+	(void)uv_timer_start(&attempt->timeout, attempt_on_timeout, task->effect->timeout_ms, 0);
+	bool aimed = attempt_parse_url(&attempt->hop, task->effect->url);
 	RT_ASSERT(aimed);
 	td_secrets_file_refresh(&tries->secrets);
 	attempt->secrets = td_secrets_acquire(&tries->secrets, &attempt->hop.target);
-	try_send(attempt);
+	attempt_send(attempt);
 	return attempt;
 }
 
-static uint32_t tries_clamp(uint32_t count, uint32_t max)
+static uint32_t attempts_clamp(uint32_t count, uint32_t max)
 {
 	return count < 1 ? 1 : count < max ? count : max;
 }
 
-void td_tries_open(struct td_tries *tries, uv_loop_t *loop)
+void td_attempts_open(struct td_attempts *tries, uv_loop_t *loop)
 {
 	uint32_t budget = (uint32_t)rt_descriptors_ceiling() / 2;
-	tries->connections_max = tries_clamp(budget - budget / 8, CONNECTIONS_MAX);
-	tries->lookups_max = tries_clamp(budget / 4 / LOOKUP_DESCRIPTORS, LOOKUPS_MAX);
-	td_transfers_open(&tries->transfers, loop, tries_clamp(budget / 8, KEPT_MAX));
+	tries->connections_max = attempts_clamp(budget - budget / 8, CONNECTIONS_MAX);
+	tries->lookups_max = attempts_clamp(budget / 4 / LOOKUP_DESCRIPTORS, LOOKUPS_MAX);
+	td_transfers_open(&tries->transfers, loop, attempts_clamp(budget / 8, KEPT_MAX));
 }
 
-void td_tries_close(struct td_tries *tries)
+void td_attempts_close(struct td_attempts *tries)
 {
 	while (!LIST_EMPTY(&tries->lookups)) {
-		try_free(LIST_FIRST(&tries->lookups));
+		attempt_free(LIST_FIRST(&tries->lookups));
 	}
 	td_transfers_close(&tries->transfers);
 }

@@ -17,11 +17,11 @@
 #define TD_BREAKER_PAUSE_MS     1000u
 #define TD_BREAKER_PAUSE_MAX_MS 30000u
 
-enum td_sign {
-	TD_SIGN_NONE, /* nothing was sent */
-	TD_SIGN_WELL,
-	TD_SIGN_UNWELL,   /* connected, but no answer, or one that asks to be left alone */
-	TD_SIGN_UNREACHED /* no connection */
+enum td_outcome {
+	TD_OUTCOME_NOT_SENT, /* nothing was sent */
+	TD_OUTCOME_HEALTHY,
+	TD_OUTCOME_UNHEALTHY,  /* connected, but no answer, or one that asks to be left alone */
+	TD_OUTCOME_UNREACHABLE /* no connection */
 };
 
 struct td_breaker {

@@ -19,10 +19,10 @@ static void destination_on_time(uv_timer_t *timer);
 
 /* ---- one ---- */
 
-static void destination_show(struct td_destination *destination)
+static void destination_publish_stats(struct td_destination *destination)
 {
-	td_board_set(destination->all->board, &destination->row,
-		(struct td_row_now){.under_way = destination->root.in_flight,
+	td_effect_stats_set(destination->all->stats, &destination->row,
+		(struct td_stats_gauges){.in_flight = destination->root.in_flight,
 			.held = destination->held,
 			.bytes = destination->bytes,
 			.blocked = destination->blocked,
@@ -40,34 +40,34 @@ static void destination_charge(struct td_task *task, size_t bytes)
 static void destination_end(struct td_task *task)
 {
 	struct td_destination *destination = task->destination;
-	size_t body_bytes = task->tried.body != NULL ? strlen(task->tried.body) : 0;
+	size_t body_bytes = task->result.body != NULL ? strlen(task->result.body) : 0;
 	task->state = TD_TASK_ENDED;
 	task->bytes += body_bytes;
 	destination_charge(task, body_bytes);
 	td_path_release(&destination->all->paths, task->path);
 	task->path = NULL;
-	td_board_count(destination->all->board, &destination->row, &task->tried);
+	td_effect_stats_count(destination->all->stats, &destination->row, &task->result);
 	destination->all->ended(task);
 }
 
-static void destination_learn(struct td_task *task, enum td_sign sign)
+static void destination_learn(struct td_task *task, enum td_outcome outcome)
 {
 	struct td_destination *destination = task->destination;
 	struct td_destinations *all = destination->all;
 	bool was_open = destination->root.open > 0;
-	td_path_end(&all->paths, task->path, task, sign, task->sent_ms, uv_now(all->loop));
+	td_path_end(&all->paths, task->path, task, outcome, task->sent_ms, uv_now(all->loop));
 	TAILQ_REMOVE(&destination->sent, task, queue);
-	all->under_way--;
+	all->in_flight--;
 	task->attempt = NULL;
-	if (sign != TD_SIGN_NONE) {
-		destination->sound = sign == TD_SIGN_WELL;
+	if (outcome != TD_OUTCOME_NOT_SENT) {
+		destination->healthy = outcome == TD_OUTCOME_HEALTHY;
 	}
 	if (!was_open && destination->root.open > 0) {
 		rt_log(RT_LOG_WARN, "effects",
 			"effects for %s%s wait, and one is tried at a time: %s",
 			td_breaker_is_open(&destination->root.breaker) ? "" : "some URLs of ",
-			destination->name, task->tried.error);
-	} else if (was_open && destination->root.open == 0 && sign == TD_SIGN_WELL) {
+			destination->name, task->result.error);
+	} else if (was_open && destination->root.open == 0 && outcome == TD_OUTCOME_HEALTHY) {
 		rt_log(RT_LOG_INFO, "effects", "%s answers again", destination->name);
 	}
 }
@@ -85,11 +85,11 @@ static bool destination_has_connection(const struct td_destination *destination,
 	const struct td_destinations *all = destination->all;
 	bool first = destination->root.in_flight == 0;
 	uint32_t sixteenths = probe                                       ? 8
-			      : first && destination->sound               ? 16
+			      : first && destination->healthy             ? 16
 			      : td_destination_is_responsive(destination) ? 15
 			      : first                                     ? 14
 									  : 4;
-	return all->under_way * 16 < all->tries->connections_max * sixteenths &&
+	return all->in_flight * 16 < all->tries->connections_max * sixteenths &&
 	       uv_now(all->loop) >= destination->not_before_ms;
 }
 
@@ -142,7 +142,7 @@ static void destination_find_stall(struct td_destination *destination, uint64_t 
 	}
 }
 
-static void destination_tried(void *arg);
+static void destination_on_result(void *arg);
 
 static void destination_send(struct td_destination *destination, struct td_task *task)
 {
@@ -152,16 +152,16 @@ static void destination_send(struct td_destination *destination, struct td_task 
 	task->state = TD_TASK_SENT;
 	task->sent_ms = uv_now(all->loop);
 	td_path_begin(task->path, task, task->sent_ms);
-	all->under_way++;
-	task->attempt = td_try_start(
-		all->tries, task->given, destination->sound, &task->tried, destination_tried, task);
-	td_board_note_secrets(all->board, &all->tries->secrets);
+	all->in_flight++;
+	task->attempt = td_attempt_start(all->tries, task->given, destination->healthy,
+		&task->result, destination_on_result, task);
+	td_effect_stats_note_secrets(all->stats, &all->tries->secrets);
 }
 
 static void destination_give_up(struct td_destination *destination, struct td_task *task)
 {
 	TAILQ_REMOVE(&destination->waiting, task, queue);
-	td_tried_say(&task->tried, TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED,
+	td_attempt_result_set(&task->result, TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED,
 		"its time ran out while it waited for %s%s", destination->name,
 		td_path_is_open(task->path) ? ", whose breaker is open" : "");
 	destination_end(task);
@@ -173,7 +173,7 @@ static void destination_wake_by(uint64_t *next_ms, uint64_t time_ms, uint64_t no
 }
 
 /* Begins what may begin, ends what is over, and comes again when time alone changes that. */
-static void destination_tend(struct td_destination *destination)
+static void destination_schedule(struct td_destination *destination)
 {
 	uint64_t now_ms = uv_now(destination->all->loop), next_ms = UINT64_MAX;
 	if (now_ms >= destination->stall_check_ms) {
@@ -206,22 +206,22 @@ static void destination_tend(struct td_destination *destination)
 	} else {
 		(void)uv_timer_start(&destination->timer, destination_on_time, next_ms - now_ms, 0);
 	}
-	destination_show(destination);
+	destination_publish_stats(destination);
 }
 
 static void destination_on_time(uv_timer_t *timer)
 {
-	destination_tend(timer->data);
+	destination_schedule(timer->data);
 }
 
-static void destination_tried(void *arg)
+static void destination_on_result(void *arg)
 {
 	struct td_task *task = arg;
 	struct td_destination *destination = task->destination, *other;
 	struct td_destinations *all = destination->all;
-	destination_learn(task, task->tried.sign);
-	if (task->tried.deferred) {
-		task->tried = (struct td_tried){0};
+	destination_learn(task, task->result.outcome);
+	if (task->result.deferred) {
+		task->result = (struct td_attempt_result){0};
 		task->state = TD_TASK_WAITS;
 		TAILQ_INSERT_HEAD(&destination->waiting, task, queue);
 		destination->not_before_ms = uv_now(all->loop) + DEFER_MS;
@@ -230,15 +230,15 @@ static void destination_tried(void *arg)
 	}
 	/* The connection that has become free goes to the others first. */
 	for (other = TAILQ_LAST(&all->list, td_destination_list);
-		other != NULL && all->under_way + 1 >= all->tries->connections_max / 4;
+		other != NULL && all->in_flight + 1 >= all->tries->connections_max / 4;
 		other = TAILQ_PREV(other, td_destination_list, list)) {
 		if (other != destination && other->blocked > 0 &&
 			destination_has_connection(
 				other, td_breaker_is_open(&other->root.breaker))) {
-			destination_tend(other);
+			destination_schedule(other);
 		}
 	}
-	destination_tend(destination);
+	destination_schedule(destination);
 }
 
 /* ---- all ---- */
@@ -253,7 +253,7 @@ static void destinations_forget(struct td_destination *destination)
 	RT_ASSERT(destination->held == 0);
 	td_path_root_done(&destination->all->paths, &destination->root);
 	TAILQ_REMOVE(&destination->all->list, destination, list);
-	td_board_remove(destination->all->board, &destination->row);
+	td_effect_stats_remove(destination->all->stats, &destination->row);
 	uv_close((uv_handle_t *)&destination->timer, destination_free);
 }
 
@@ -279,7 +279,7 @@ static struct td_destination *destinations_make(struct td_destinations *all, con
 	td_path_root_init(&destination->root);
 	(void)uv_timer_init(all->loop, &destination->timer);
 	destination->timer.data = destination;
-	td_board_add(all->board, &destination->row, destination->name);
+	td_effect_stats_add(all->stats, &destination->row, destination->name);
 	return destination;
 }
 
@@ -323,13 +323,13 @@ void td_destinations_add(struct td_destinations *all, struct td_task *task)
 	}
 	task->probe = td_path_is_open(task->path);
 	destination_charge(task, task->bytes);
-	if (td_try_may(&all->tries->allow, task->given, &task->tried)) {
+	if (td_attempt_is_allowed(&all->tries->allow, task->given, &task->result)) {
 		task->state = TD_TASK_WAITS;
 		TAILQ_INSERT_TAIL(&destination->waiting, task, queue);
 	} else {
 		destination_end(task);
 	}
-	destination_tend(destination);
+	destination_schedule(destination);
 }
 
 void td_destinations_remove(struct td_task *task)
@@ -339,8 +339,8 @@ void td_destinations_remove(struct td_task *task)
 	if (task->state == TD_TASK_WAITS) {
 		TAILQ_REMOVE(&destination->waiting, task, queue);
 	} else if (task->state == TD_TASK_SENT) {
-		td_try_cancel(task->attempt);
-		destination_learn(task, TD_SIGN_NONE);
+		td_attempt_cancel(task->attempt);
+		destination_learn(task, TD_OUTCOME_NOT_SENT);
 	}
 	if (task->path != NULL) {
 		td_path_release(&all->paths, task->path);
@@ -350,5 +350,5 @@ void td_destinations_remove(struct td_task *task)
 	all->bytes -= task->bytes;
 	all->probe_bytes -= task->probe ? task->bytes : 0;
 	destination->blocked = TAILQ_EMPTY(&destination->waiting) ? 0 : destination->blocked;
-	destination_show(destination);
+	destination_publish_stats(destination);
 }

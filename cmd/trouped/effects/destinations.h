@@ -32,11 +32,11 @@ struct td_task {
 
 	/* Set here. */
 	enum td_task_state state;
-	struct td_tried tried;
+	struct td_attempt_result result;
 	struct td_destination *destination;
 	struct td_path *path;       /* NULL once it has ended */
 	TAILQ_ENTRY(td_task) queue; /* waiting or sent */
-	struct td_try *attempt;
+	struct td_attempt *attempt;
 	uint64_t sent_ms;
 	bool probe; /* it was taken while a breaker was open for it */
 };
@@ -49,20 +49,20 @@ struct td_destination {
 	uint64_t bytes;   /* of the tasks that are held */
 	uint32_t counted; /* for whoever goes through tasks, and leaves it 0 */
 	struct td_path root;
-	bool sound;             /* the last request that ended got a sound response */
+	bool healthy;           /* the last request that ended got a sound response */
 	uint32_t blocked;       /* tasks that wait for the node's capacity */
 	uint64_t not_before_ms; /* after a try could not begin */
 	uint64_t stall_check_ms;
 	uv_timer_t timer;
-	struct td_row row;
+	struct td_stats_row row;
 	char name[];
 };
 
 struct td_destinations {
 	/* Set by the owner. */
 	uv_loop_t *loop;
-	struct td_tries *tries;
-	struct td_board *board;
+	struct td_attempts *tries;
+	struct td_effect_stats *stats;
 	uint32_t limit;                      /* of tries under way to one */
 	void (*ended)(struct td_task *task); /* also from inside add; it removes no task */
 	bool stopping;                       /* no try begins */
@@ -70,7 +70,7 @@ struct td_destinations {
 	TAILQ_HEAD(td_destination_list, td_destination)
 	list; /* the one that got a task last is first */
 	struct td_paths paths;
-	uint32_t under_way;
+	uint32_t in_flight;
 	uint64_t bytes, probe_bytes; /* of all tasks that are held, and of the probes among them */
 };
 

@@ -9,55 +9,56 @@
 
 #define FINISH_MS 2000u
 #define LEAVE_MS  500u
-#define LOOK_MS   2u
+#define POLL_MS   2u
 
 struct td_effects {
 	uv_loop_t loop;
-	struct td_tries tries;
-	struct td_board board;
-	struct td_takes takes;
+	struct td_attempts tries;
+	struct td_effect_stats stats;
+	struct td_lease_poll poller;
 	uint32_t shard_count;
 
 	uv_thread_t thread;
 	bool runs;
-	uv_async_t bell; /* it is to end */
+	uv_async_t wakeup; /* it is to end */
 	uv_timer_t ending;
-	uint64_t patience_ms; /* with the step of the end that it is at */
+	uint64_t deadline_ms; /* with the step of the end that it is at */
 };
 
 /* ---- on their thread ---- */
 
 static void effects_close(struct td_effects *effects)
 {
-	td_tries_close(&effects->tries);
-	if (effects->takes.way != NULL) {
-		effects->takes.way->close(effects->takes.way);
+	td_attempts_close(&effects->tries);
+	if (effects->poller.transport != NULL) {
+		effects->poller.transport->close(effects->poller.transport);
 	}
-	uv_close((uv_handle_t *)&effects->bell, NULL);
+	uv_close((uv_handle_t *)&effects->wakeup, NULL);
 	uv_close((uv_handle_t *)&effects->ending, NULL);
 }
 
 static void effects_on_ending(uv_timer_t *timer)
 {
 	struct td_effects *effects = timer->data;
-	if (!td_takes_rest(&effects->takes) && uv_now(&effects->loop) < effects->patience_ms) {
+	if (!td_lease_poll_is_idle(&effects->poller) &&
+		uv_now(&effects->loop) < effects->deadline_ms) {
 		return;
 	}
-	if (!effects->takes.leaving) {
-		td_takes_leave(&effects->takes);
-		effects->patience_ms = uv_now(&effects->loop) + LEAVE_MS;
+	if (!effects->poller.leaving) {
+		td_lease_poll_leave(&effects->poller);
+		effects->deadline_ms = uv_now(&effects->loop) + LEAVE_MS;
 		return;
 	}
-	td_takes_close(&effects->takes);
+	td_lease_poll_close(&effects->poller);
 	effects_close(effects);
 }
 
-static void effects_on_bell(uv_async_t *bell)
+static void effects_on_stop(uv_async_t *wakeup)
 {
-	struct td_effects *effects = bell->data;
-	td_takes_stop(&effects->takes);
-	effects->patience_ms = uv_now(&effects->loop) + FINISH_MS;
-	(void)uv_timer_start(&effects->ending, effects_on_ending, 0, LOOK_MS);
+	struct td_effects *effects = wakeup->data;
+	td_lease_poll_stop(&effects->poller);
+	effects->deadline_ms = uv_now(&effects->loop) + FINISH_MS;
+	(void)uv_timer_start(&effects->ending, effects_on_ending, 0, POLL_MS);
 }
 
 static void effects_run(void *arg)
@@ -65,7 +66,7 @@ static void effects_run(void *arg)
 	struct td_effects *effects = arg;
 	(void)prctl(PR_SET_NAME, "effects");
 	uv_update_time(&effects->loop);
-	td_takes_open(&effects->takes, effects->shard_count);
+	td_lease_poll_open(&effects->poller, effects->shard_count);
 	(void)uv_run(&effects->loop, UV_RUN_DEFAULT);
 }
 
@@ -73,9 +74,9 @@ static void effects_run(void *arg)
 
 rt_err td_effects_check(const char *allow, struct rt_errinfo *info)
 {
-	struct td_allow list = {0};
-	rt_err err = td_allow_add(&list, allow, info);
-	td_allow_done(&list);
+	struct td_allowlist list = {0};
+	rt_err err = td_allowlist_add(&list, allow, info);
+	td_allowlist_done(&list);
 	return err;
 }
 
@@ -97,29 +98,31 @@ static rt_err effects_check_authorities(const char *path, struct rt_errinfo *inf
 			       "effects-ca: %s has no certificate (PEM, in ASCII or UTF-8)", path);
 }
 
-static rt_err effects_settle(struct td_effects *effects, const struct td_effects_options *options,
-	struct rt_errinfo *info)
+static rt_err effects_configure(struct td_effects *effects,
+	const struct td_effects_options *options, struct rt_errinfo *info)
 {
 	for (size_t i = 0; i < options->allow_count; i++) {
-		RT_TRY(td_allow_add(&effects->tries.allow, options->allow[i], info));
+		RT_TRY(td_allowlist_add(&effects->tries.allow, options->allow[i], info));
 	}
 	RT_TRY(td_secrets_file_init(
 		&effects->tries.secrets, options->secrets, &effects->tries.allow, info));
-	td_board_note_secrets(&effects->board, &effects->tries.secrets);
+	td_effect_stats_note_secrets(&effects->stats, &effects->tries.secrets);
 	effects->tries.authorities = options->authorities != NULL
 					     ? options->authorities
 					     : curl_version_info(CURLVERSION_NOW)->cainfo;
 	if (options->authorities != NULL) {
 		RT_TRY(effects_check_authorities(options->authorities, info));
 	}
-	effects->takes.destinations = (struct td_destinations){.loop = &effects->loop,
+	effects->poller.destinations = (struct td_destinations){.loop = &effects->loop,
 		.tries = &effects->tries,
-		.board = &effects->board,
+		.stats = &effects->stats,
 		.limit = options->limit};
 	if (options->submit == NULL) {
-		return td_way_far(&effects->loop, options->elsewhere, &effects->takes.way, info);
+		return td_transport_remote(
+			&effects->loop, options->elsewhere, &effects->poller.transport, info);
 	}
-	effects->takes.way = td_way_near(&effects->loop, options->submit, options->arg);
+	effects->poller.transport =
+		td_transport_local(&effects->loop, options->submit, options->arg);
 	return RT_OK;
 }
 
@@ -132,13 +135,13 @@ rt_err td_effects_new(
 	}
 	struct td_effects *effects = RT_MUST(calloc(1, sizeof(*effects)));
 	bool made = uv_loop_init(&effects->loop) == 0 &&
-		    uv_async_init(&effects->loop, &effects->bell, effects_on_bell) == 0 &&
+		    uv_async_init(&effects->loop, &effects->wakeup, effects_on_stop) == 0 &&
 		    uv_timer_init(&effects->loop, &effects->ending) == 0;
 	RT_ASSERT(made);
-	effects->bell.data = effects->ending.data = effects;
-	td_board_init(&effects->board);
-	td_tries_open(&effects->tries, &effects->loop);
-	rt_err err = effects_settle(effects, options, info);
+	effects->wakeup.data = effects->ending.data = effects;
+	td_effect_stats_init(&effects->stats);
+	td_attempts_open(&effects->tries, &effects->loop);
+	rt_err err = effects_configure(effects, options, info);
 	if (err != RT_OK) {
 		td_effects_free(effects);
 		return err;
@@ -157,7 +160,7 @@ rt_err td_effects_start(struct td_effects *effects, uint32_t shard_count, struct
 void td_effects_stop(struct td_effects *effects)
 {
 	if (effects != NULL && effects->runs) {
-		(void)uv_async_send(&effects->bell);
+		(void)uv_async_send(&effects->wakeup);
 		uv_thread_join(&effects->thread);
 		effects->runs = false;
 	}
@@ -169,18 +172,18 @@ void td_effects_free(struct td_effects *effects)
 		return;
 	}
 	td_effects_stop(effects);
-	if (!uv_is_closing((uv_handle_t *)&effects->bell)) { /* it has never run */
+	if (!uv_is_closing((uv_handle_t *)&effects->wakeup)) { /* it has never run */
 		effects_close(effects);
 		(void)uv_run(&effects->loop, UV_RUN_DEFAULT);
 	}
-	if (effects->takes.way != NULL) {
-		effects->takes.way->free(effects->takes.way);
+	if (effects->poller.transport != NULL) {
+		effects->poller.transport->free(effects->poller.transport);
 	}
 	int busy = uv_loop_close(&effects->loop);
 	RT_ASSERT(busy == 0);
 	td_secrets_file_done(&effects->tries.secrets);
-	td_allow_done(&effects->tries.allow);
-	td_board_done(&effects->board);
+	td_allowlist_done(&effects->tries.allow);
+	td_effect_stats_done(&effects->stats);
 	free(effects);
 	curl_global_cleanup();
 }
@@ -188,6 +191,6 @@ void td_effects_free(struct td_effects *effects)
 void td_effects_status(struct td_effects *effects, struct pr_text *fields)
 {
 	if (effects != NULL) {
-		td_board_print(&effects->board, fields);
+		td_effect_stats_print(&effects->stats, fields);
 	}
 }

@@ -16,13 +16,13 @@
 #include "cmd/trouped/effects/destinations.h"
 #include "cmd/trouped/effects/transport.h"
 
-struct td_takes {
+struct td_lease_poll {
 	/* Set by the owner. */
-	struct td_way *way;
+	struct td_transport *transport;
 	struct td_destinations destinations; /* but for `ended` */
 
 	uint64_t taker;
-	struct td_taken_shard **shards;
+	struct td_polled_shard **shards;
 	uint32_t shard_count, shard_cap;
 	bool counted; /* that is all of them */
 	uint32_t tasks;
@@ -32,13 +32,13 @@ struct td_takes {
 };
 
 /* shard_count 0: shard 0 is asked for it. */
-void td_takes_open(struct td_takes *takes, uint32_t shard_count);
+void td_lease_poll_open(struct td_lease_poll *poller, uint32_t shard_count);
 /* Three steps to the end. stop: nothing is taken or begun any more. leave: all that is left is given
  * back. close: the loop has to run once more. */
-void td_takes_stop(struct td_takes *takes);
-void td_takes_leave(struct td_takes *takes);
-void td_takes_close(struct td_takes *takes);
+void td_lease_poll_stop(struct td_lease_poll *poller);
+void td_lease_poll_leave(struct td_lease_poll *poller);
+void td_lease_poll_close(struct td_lease_poll *poller);
 /* After stop: what was begun has been reported. After leave: the leaders have answered. */
-bool td_takes_rest(const struct td_takes *takes);
+bool td_lease_poll_is_idle(const struct td_lease_poll *poller);
 
 #endif

@@ -9,14 +9,14 @@
 #define PREFIXES_MAX 5u
 #define IDLE_MAX     4096u
 #define UNUSED_MS    900000u /* longer than the pause between two tries of an effect */
-#define SOUND_MS     60000u  /* how long a response speaks for the prefixes of its URL */
+#define HEALTHY_MS   60000u  /* how long a response speaks for the prefixes of its URL */
 
 /* ---- the tree ---- */
 
 void td_paths_init(struct td_paths *paths)
 {
 	memset(paths, 0, sizeof(*paths));
-	TAILQ_INIT(&paths->sound.list);
+	TAILQ_INIT(&paths->healthy.list);
 	TAILQ_INIT(&paths->failing.list);
 }
 
@@ -63,7 +63,7 @@ static void path_leave_idle(struct td_path *path)
 static void path_note_idle(struct td_paths *paths, struct td_path *path)
 {
 	if (path->parent != NULL && path->tasks == 0 && LIST_EMPTY(&path->children)) {
-		path->idle_in = path->breaker.failures > 0 ? &paths->failing : &paths->sound;
+		path->idle_in = path->breaker.failures > 0 ? &paths->failing : &paths->healthy;
 		TAILQ_INSERT_TAIL(&path->idle_in->list, path, idle);
 		path->idle_in->count++;
 	}
@@ -175,9 +175,9 @@ void td_path_release(struct td_paths *paths, struct td_path *path)
 		each->tasks--;
 	}
 	path_note_idle(paths, path);
-	while (paths->sound.count > IDLE_MAX || paths->failing.count > IDLE_MAX) {
+	while (paths->healthy.count > IDLE_MAX || paths->failing.count > IDLE_MAX) {
 		struct td_idle_paths *full =
-			paths->sound.count > IDLE_MAX ? &paths->sound : &paths->failing;
+			paths->healthy.count > IDLE_MAX ? &paths->healthy : &paths->failing;
 		path_free(paths, TAILQ_FIRST(&full->list));
 	}
 }
@@ -222,8 +222,8 @@ static bool path_takes_blame(struct td_path *path, struct td_path *child, uint64
 	if (child == NULL) {
 		return true;
 	}
-	bool sound = path->response_ms != 0 && now_ms - path->response_ms < SOUND_MS;
-	if (sound || child->shared || path_is_blamed(child)) {
+	bool healthy = path->response_ms != 0 && now_ms - path->response_ms < HEALTHY_MS;
+	if (healthy || child->shared || path_is_blamed(child)) {
 		return td_breaker_is_open(&path->breaker);
 	}
 	child->blamed_epoch = path->epoch + 1;
@@ -231,24 +231,26 @@ static bool path_takes_blame(struct td_path *path, struct td_path *child, uint64
 }
 
 void td_path_end(struct td_paths *paths, struct td_path *path, const void *request,
-	enum td_sign sign, uint64_t began_ms, uint64_t now_ms)
+	enum td_outcome outcome, uint64_t began_ms, uint64_t now_ms)
 {
 	for (struct td_path *child = NULL; path != NULL; child = path, path = path->parent) {
-		bool unreachable = sign == TD_SIGN_UNREACHED && path->parent == NULL;
-		if (sign == TD_SIGN_WELL || (sign == TD_SIGN_UNWELL && path->unreachable)) {
+		bool unreachable = outcome == TD_OUTCOME_UNREACHABLE && path->parent == NULL;
+		if (outcome == TD_OUTCOME_HEALTHY ||
+			(outcome == TD_OUTCOME_UNHEALTHY && path->unreachable)) {
 			path_close_breaker(paths, path);
 		}
-		if (sign == TD_SIGN_WELL) {
+		if (outcome == TD_OUTCOME_HEALTHY) {
 			path->response_ms = path->progress_ms = now_ms;
 			path->latency_ms = now_ms - began_ms;
 		}
 		path->unreachable = path->unreachable || unreachable;
 		td_breaker_end(&path->breaker, request,
-			unreachable ||
-				(sign == TD_SIGN_UNWELL && path_takes_blame(path, child, now_ms)),
+			unreachable || (outcome == TD_OUTCOME_UNHEALTHY &&
+					       path_takes_blame(path, child, now_ms)),
 			now_ms);
 		path->in_flight--;
-		path->stalled = path->stalled && sign != TD_SIGN_WELL && path->in_flight > 0;
+		path->stalled =
+			path->stalled && outcome != TD_OUTCOME_HEALTHY && path->in_flight > 0;
 		path_update_lists(paths, path);
 	}
 }

@@ -57,7 +57,7 @@ struct td_idle_paths {
 struct td_paths {
 	LIST_HEAD(, td_path) restricted; /* those that are stalled or have an open breaker */
 	LIST_HEAD(, td_path) buckets[TD_PATHS_BUCKETS];
-	struct td_idle_paths sound, failing;
+	struct td_idle_paths healthy, failing;
 };
 
 void td_paths_init(struct td_paths *paths);
@@ -80,7 +80,7 @@ bool td_path_admits(const struct td_path *path, uint64_t now_ms);
 /* `request` only tells one request from another. */
 void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms);
 void td_path_end(struct td_paths *paths, struct td_path *path, const void *request,
-	enum td_sign sign, uint64_t began_ms, uint64_t now_ms);
+	enum td_outcome outcome, uint64_t began_ms, uint64_t now_ms);
 
 /* Closes the breakers below a root that have had nothing to probe with for a quarter of an hour. */
 void td_path_root_expire(struct td_paths *paths, const struct td_path *root, uint64_t now_ms);

@@ -12,7 +12,7 @@
 #define VARIABLE CAPITALS "0123456789"
 #define AS_TYPED "; if it is right as typed, put all that follows the = between single quotes"
 
-static bool value_has_any(const char *value, const char *const *parts)
+static bool lint_has_any(const char *value, const char *const *parts)
 {
 	while (*parts != NULL && strstr(value, *parts) == NULL) {
 		parts++;
@@ -20,13 +20,13 @@ static bool value_has_any(const char *value, const char *const *parts)
 	return *parts != NULL;
 }
 
-static const char *value_check_characters(const char *value)
+static const char *lint_check_characters(const char *value)
 {
 	static const char *const typographic[] = {"\u2018", "\u2019", "\u201c", "\u201d", "\u201e",
 		"\u2010", "\u2011", "\u2013", "\u2014", "\u2026", NULL};
 	static const char *const invisible[] = {
 		"\u00ad", "\u200c", "\u200d", "\u200e", "\u200f", NULL};
-	bool hidden = value_has_any(value, invisible);
+	bool hidden = lint_has_any(value, invisible);
 	if (!pr_utf8_valid(rt_bytes_str(value))) {
 		return "the header is not UTF-8; save the file as UTF-8";
 	}
@@ -36,13 +36,13 @@ static const char *value_check_characters(const char *value)
 	if (hidden) {
 		return "the header has a no-break space or an invisible character; type it again";
 	}
-	return value_has_any(value, typographic)
+	return lint_has_any(value, typographic)
 		       ? "the header has a typographic quote, dash or ellipsis; type it again"
 		       : NULL;
 }
 
 /* Finds ${X}, $(x) and {{x}}, and $X, %X% and <x> as whole words. */
-static bool value_has_placeholder(const char *value)
+static bool lint_has_placeholder(const char *value)
 {
 	static const char *const openings[] = {"${", "$(", "{{", "$env:", NULL};
 	for (const char *word = value; *word != '\0'; word += strspn(word, BLANKS "=;,\"")) {
@@ -57,20 +57,20 @@ static bool value_has_placeholder(const char *value)
 		}
 		word += size;
 	}
-	return value_has_any(value, openings);
+	return lint_has_any(value, openings);
 }
 
 /* A semicolon that separates, as in "a=1; b=2", has no blank before it, and an = follows. */
-static bool value_has_comment(const char *header, const char *value)
+static bool lint_has_comment(const char *header, const char *value)
 {
 	static const char *const marks[] = {" ;", "\t;", "# ", " //", "\t//", " /*", " -- ", NULL};
 	const char *last = strrchr(value, ';');
-	return value_has_any(value, marks) ||
+	return lint_has_any(value, marks) ||
 	       (last != NULL && !td_header_is(header, "Cookie") && strchr(last, '=') == NULL &&
 		       (last[1] == ' ' || last[1] == '\0'));
 }
 
-static bool value_has_stray_quotes(const char *value)
+static bool lint_has_stray_quotes(const char *value)
 {
 	size_t count = 0;
 	for (const char *at = value; *at != '\0'; at++) {
@@ -80,7 +80,7 @@ static bool value_has_stray_quotes(const char *value)
 }
 
 /* The credentials of these two schemes are one word of few characters (RFC 9110, 11.2). */
-static bool value_is_token(const char *header, const char *value)
+static bool lint_is_token(const char *header, const char *value)
 {
 	size_t scheme = strcspn(value, BLANKS);
 	return td_header_is(header, "Authorization") &&
@@ -88,7 +88,7 @@ static bool value_is_token(const char *header, const char *value)
 		       (scheme == 5 && strncasecmp(value, "Basic", scheme) == 0));
 }
 
-static const char *value_check_token(const char *value)
+static const char *lint_check_token(const char *value)
 {
 	const char *token = value + strcspn(value, BLANKS);
 	token += strspn(token, BLANKS);
@@ -99,34 +99,34 @@ static const char *value_check_token(const char *value)
 }
 
 /* Finds ${NAME} with its closing brace. */
-static bool value_has_variable(const char *value)
+static bool lint_has_variable(const char *value)
 {
 	const char *open = strstr(value, "${");
 	size_t name = open != NULL ? strspn(open + 2, VARIABLE "abcdefghijklmnopqrstuvwxyz") : 0;
 	return name > 0 && open[2 + name] == '}';
 }
 
-const char *td_secret_value_check(const struct cmd_config_line *line, bool *certain)
+const char *td_secret_lint(const struct cmd_config_line *line, bool *certain)
 {
 	const char *header = line->value;
 	const char *value = (const char *)rt_text_trim(rt_bytes_str(strchr(header, ':') + 1)).data;
-	const char *wrong = value_check_characters(value);
-	bool token = value_is_token(header, value);
-	*certain = wrong != NULL || token || value_has_variable(value);
+	const char *wrong = lint_check_characters(value);
+	bool token = lint_is_token(header, value);
+	*certain = wrong != NULL || token || lint_has_variable(value);
 	if (wrong != NULL || line->raw[0] == '\'') {
 		return wrong;
 	}
-	if (value_has_placeholder(value)) {
+	if (lint_has_placeholder(value)) {
 		return "the header has a variable or a placeholder, and none is expanded here; "
 		       "write the secret itself" AS_TYPED;
 	}
-	if (!line->quoted && value_has_comment(header, value)) {
+	if (!line->quoted && lint_has_comment(header, value)) {
 		return "the header seems to end in a comment; begin a comment with a blank and "
 		       "#" AS_TYPED;
 	}
-	if (!line->quoted && value_has_stray_quotes(value)) {
+	if (!line->quoted && lint_has_stray_quotes(value)) {
 		return "the header's value has quotes, which count as part of it; remove "
 		       "them" AS_TYPED;
 	}
-	return token ? value_check_token(value) : NULL;
+	return token ? lint_check_token(value) : NULL;
 }

@@ -11,6 +11,6 @@
 
 /* Returns what looks wrong with a line `header = Name: value`, without any of its text, or NULL.
  * *certain is false if a correct value can look so too, as a generated password or an ETag does. */
-const char *td_secret_value_check(const struct cmd_config_line *line, bool *certain);
+const char *td_secret_lint(const struct cmd_config_line *line, bool *certain);
 
 #endif

@@ -67,9 +67,9 @@ static const char *secrets_read_header(const struct cmd_config_line *line, struc
 	}
 	bool certain = false;
 	out->line = line->number;
-	out->doubt = td_secret_value_check(line, &certain);
-	if (out->doubt != NULL && certain) {
-		return out->doubt;
+	out->warning = td_secret_lint(line, &certain);
+	if (out->warning != NULL && certain) {
+		return out->warning;
 	}
 	int size = asprintf(
 		&out->text, "%.*s: %.*s", name, text, (int)value.size, (const char *)value.data);
@@ -197,7 +197,7 @@ static void secrets_warn(struct td_secrets_file *file, unsigned line, const char
 	memcpy(file->warning.text, text, sizeof(text));
 }
 
-static bool secrets_can_be_sent(const struct td_secrets *secrets, const struct td_allow *allow)
+static bool secrets_can_be_sent(const struct td_secrets *secrets, const struct td_allowlist *allow)
 {
 	struct td_target target = secrets->to;
 	for (uint32_t i = 0; i < allow->count; i++) {
@@ -220,8 +220,8 @@ static void secrets_warn_of_slips(struct td_secrets_file *file)
 	file->warning = (struct rt_errinfo){0};
 	for (const struct td_secrets *at = file->first; at != NULL; at = at->next) {
 		for (uint32_t i = 0; i < at->count; i++) {
-			if (at->items[i].doubt != NULL) {
-				secrets_warn(file, at->items[i].line, at->items[i].doubt);
+			if (at->items[i].warning != NULL) {
+				secrets_warn(file, at->items[i].line, at->items[i].warning);
 			}
 		}
 		if (!secrets_can_be_sent(at, file->allow)) {
@@ -267,7 +267,7 @@ static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info
 }
 
 rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
-	const struct td_allow *allow, struct rt_errinfo *info)
+	const struct td_allowlist *allow, struct rt_errinfo *info)
 {
 	*file = (struct td_secrets_file){.path = path, .allow = allow};
 	rt_err err = path != NULL ? secrets_load(file, info) : RT_OK;
@@ -389,7 +389,7 @@ static size_t secrets_match(const char *text, size_t size, struct rt_bytes word,
 	return matched == word.size || (cut && at == size) ? at : 0;
 }
 
-static bool secrets_blot_word(struct rt_bytes word, char *text, size_t size, bool cut)
+static bool secrets_mask_word(struct rt_bytes word, char *text, size_t size, bool cut)
 {
 	bool found = false;
 	for (size_t at = 0; at < size; at++) {
@@ -401,27 +401,27 @@ static bool secrets_blot_word(struct rt_bytes word, char *text, size_t size, boo
 }
 
 /* A receiver may give back the token without its scheme, or one cookie of several. */
-static bool secrets_blot_value(const char *value, char *text, size_t size, bool cut)
+static bool secrets_mask_value(const char *value, char *text, size_t size, bool cut)
 {
-	bool found = secrets_blot_word(rt_bytes_str(value), text, size, cut);
+	bool found = secrets_mask_word(rt_bytes_str(value), text, size, cut);
 	for (const char *at = value + strspn(value, BETWEEN_WORDS); *at != '\0';) {
 		struct rt_bytes word = rt_bytes_of(at, strcspn(at, BETWEEN_WORDS));
 		at += word.size + strspn(at + word.size, BETWEEN_WORDS);
 		if (word.size >= (*at == '\0' ? WORD_CHARS_MIN / 2 : WORD_CHARS_MIN)) {
-			found = secrets_blot_word(word, text, size, cut) || found;
+			found = secrets_mask_word(word, text, size, cut) || found;
 		}
 	}
 	return found;
 }
 
-bool td_secrets_blot(const struct td_secrets *secrets, char *text, size_t size, bool cut)
+bool td_secrets_mask(const struct td_secrets *secrets, char *text, size_t size, bool cut)
 {
 	bool found = false;
 	for (uint32_t i = 0; secrets != NULL && i < secrets->count; i++) {
 		const struct td_secret *item = &secrets->items[i];
 		size_t head =
 			item->key_size > 0 ? strlen(KEY_PREFIX) : strcspn(item->text, ":") + 2;
-		found = secrets_blot_value(item->text + head, text, size, cut) || found;
+		found = secrets_mask_value(item->text + head, text, size, cut) || found;
 	}
 	return found;
 }

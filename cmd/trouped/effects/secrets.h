@@ -24,7 +24,7 @@ struct td_secret {
 	uint8_t key[TD_SECRET_KEY_BYTES];
 	uint32_t key_size; /* 0: it is a header */
 	unsigned line;
-	const char *doubt; /* why the header may have a slip; NULL: no reason */
+	const char *warning; /* why the header may have a slip; NULL: no reason */
 };
 
 /* Those of one destination. */
@@ -41,7 +41,7 @@ struct td_secrets {
 /* All zero: there is no file. */
 struct td_secrets_file {
 	const char *path;
-	const struct td_allow *allow;
+	const struct td_allowlist *allow;
 	struct stat seen;
 	struct td_secrets *first;
 	struct rt_errinfo wrong; /* with the file as it is now; empty: nothing */
@@ -52,7 +52,7 @@ struct td_secrets_file {
 /* RT_E_IO: it cannot be read, or others can. RT_E_INVAL. Call done in any case. Secrets for a
  * destination that is not in `allow`, which is borrowed, cause a warning. */
 RT_NODISCARD rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
-	const struct td_allow *allow, struct rt_errinfo *info);
+	const struct td_allowlist *allow, struct rt_errinfo *info);
 void td_secrets_file_done(struct td_secrets_file *file);
 /* Reads it again if it has changed. If that fails, what it said before still counts. */
 void td_secrets_file_refresh(struct td_secrets_file *file);
@@ -62,6 +62,6 @@ struct td_secrets *td_secrets_acquire(struct td_secrets_file *file, const struct
 void td_secrets_release(struct td_secrets *secrets);
 /* Writes stars over them in a text, also where they are escaped as in JSON or a URL. cut: the text
  * went on, so it may end with the beginning of one. True: one was there. */
-bool td_secrets_blot(const struct td_secrets *secrets, char *text, size_t size, bool cut);
+bool td_secrets_mask(const struct td_secrets *secrets, char *text, size_t size, bool cut);
 
 #endif

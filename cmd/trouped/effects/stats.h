@@ -11,45 +11,49 @@
 
 #define TD_VERDICTS 4u
 
-struct td_row_now {
-	uint32_t under_way, held;
+struct td_stats_gauges {
+	uint32_t in_flight, held;
 	uint32_t blocked; /* tasks that wait for the node's capacity */
 	uint64_t bytes;
 	bool open;
 };
 
 /* Of one destination. */
-struct td_row {
-	struct td_row *next, **link;
+struct td_stats_row {
+	struct td_stats_row *next, **link;
 	const char *destination;
-	struct td_row_now now;
+	struct td_stats_gauges now;
 	uint64_t verdicts[TD_VERDICTS];
-	char error[TD_TRIED_ERROR]; /* the last */
-	uint64_t error_ms;          /* Unix */
+	char error[TD_ATTEMPT_ERROR_BYTES]; /* the last */
+	uint64_t error_ms;                  /* Unix */
 };
 
-struct td_board {
+struct td_effect_stats {
 	uv_mutex_t lock;
-	struct td_row *rows;
+	struct td_stats_row *rows;
 	uint64_t verdicts[TD_VERDICTS];
 	struct rt_errinfo leaders, secrets; /* what is wrong with them; empty: nothing */
 	struct rt_errinfo secrets_warning;
 	bool memory_full;
 };
 
-void td_board_init(struct td_board *board);
-void td_board_done(struct td_board *board);
+void td_effect_stats_init(struct td_effect_stats *stats);
+void td_effect_stats_done(struct td_effect_stats *stats);
 
 /* The row is the caller's memory, and the name is borrowed. */
-void td_board_add(struct td_board *board, struct td_row *row, const char *destination);
-void td_board_remove(struct td_board *board, struct td_row *row);
-void td_board_set(struct td_board *board, struct td_row *row, struct td_row_now now);
-void td_board_count(struct td_board *board, struct td_row *row, const struct td_tried *tried);
-void td_board_note_leaders(struct td_board *board, const char *text);
-void td_board_note_secrets(struct td_board *board, const struct td_secrets_file *file);
-void td_board_note_memory(struct td_board *board, bool full);
+void td_effect_stats_add(
+	struct td_effect_stats *stats, struct td_stats_row *row, const char *destination);
+void td_effect_stats_remove(struct td_effect_stats *stats, struct td_stats_row *row);
+void td_effect_stats_set(
+	struct td_effect_stats *stats, struct td_stats_row *row, struct td_stats_gauges now);
+void td_effect_stats_count(struct td_effect_stats *stats, struct td_stats_row *row,
+	const struct td_attempt_result *result);
+void td_effect_stats_note_leaders(struct td_effect_stats *stats, const char *text);
+void td_effect_stats_note_secrets(
+	struct td_effect_stats *stats, const struct td_secrets_file *file);
+void td_effect_stats_note_memory(struct td_effect_stats *stats, bool full);
 
 /* Appends the field, with a comma behind it. */
-void td_board_print(struct td_board *board, struct pr_text *fields);
+void td_effect_stats_print(struct td_effect_stats *stats, struct pr_text *fields);
 
 #endif

@@ -14,7 +14,7 @@
 
 #include "actors/contract/call.h"
 
-struct td_question {
+struct td_leader_call {
 	uint32_t shard;
 	struct pr_call call; /* with timeout_ms */
 	/* Once and later, unless the way is closed before. */
@@ -22,19 +22,19 @@ struct td_question {
 	void *arg;
 };
 
-struct td_way {
-	void (*ask)(struct td_way *way, const struct td_question *question);
-	void (*close)(struct td_way *way);
+struct td_transport {
+	void (*ask)(struct td_transport *transport, const struct td_leader_call *leader_call);
+	void (*close)(struct td_transport *transport);
 	/* When the loop has ended, and a node of this process has answered all its calls. */
-	void (*free)(struct td_way *way);
+	void (*free)(struct td_transport *transport);
 };
 
 /* To the node of this process, past its doors. submit: the call is done on any thread. */
-struct td_way *td_way_near(
+struct td_transport *td_transport_local(
 	uv_loop_t *loop, void (*submit)(void *arg, struct ac_call *call), void *arg);
 /* To any one of these nodes (URLs with commas), with the token and the authority of the environment.
  * RT_E_INVAL: one of the three is wrong. */
-RT_NODISCARD rt_err td_way_far(
-	uv_loop_t *loop, const char *urls, struct td_way **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_transport_remote(
+	uv_loop_t *loop, const char *urls, struct td_transport **out, struct rt_errinfo *info);
 
 #endif

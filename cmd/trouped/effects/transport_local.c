@@ -6,98 +6,102 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 
-struct near {
-	struct td_way way;
+struct local {
+	struct td_transport transport;
 	void (*submit)(void *arg, struct ac_call *call);
 	void *arg;
-	uv_async_t bell;
+	uv_async_t wakeup;
 
 	uv_mutex_t lock;
 	struct ac_calls answered; /* guarded by lock, like the next */
 	bool closed;
 };
 
-struct errand {
+struct pending {
 	struct ac_call call;
-	struct td_question question;
+	struct td_leader_call leader_call;
 	uint8_t bytes[]; /* id and payload */
 };
 
-static void near_free_errand(struct ac_call *call)
+static void local_transport_free_call(struct ac_call *call)
 {
 	ac_call_clear(call);
-	free(RT_CONTAINER(call, struct errand, call));
+	free(RT_CONTAINER(call, struct pending, call));
 }
 
 /* On any thread. */
-static void near_done(struct ac_call *call)
+static void local_transport_done(struct ac_call *call)
 {
-	struct near *near = call->owner;
-	uv_mutex_lock(&near->lock);
-	ac_calls_add(&near->answered, call);
-	if (!near->closed) {
-		(void)uv_async_send(&near->bell);
+	struct local *local = call->owner;
+	uv_mutex_lock(&local->lock);
+	ac_calls_add(&local->answered, call);
+	if (!local->closed) {
+		(void)uv_async_send(&local->wakeup);
 	}
-	uv_mutex_unlock(&near->lock);
+	uv_mutex_unlock(&local->lock);
 }
 
-static void near_on_bell(uv_async_t *bell)
+static void local_transport_on_wakeup(uv_async_t *wakeup)
 {
-	struct near *near = bell->data;
-	uv_mutex_lock(&near->lock);
-	struct ac_calls calls = near->answered;
-	near->answered = (struct ac_calls){0};
-	uv_mutex_unlock(&near->lock);
+	struct local *local = wakeup->data;
+	uv_mutex_lock(&local->lock);
+	struct ac_calls calls = local->answered;
+	local->answered = (struct ac_calls){0};
+	uv_mutex_unlock(&local->lock);
 	for (struct ac_call *call; (call = ac_calls_take(&calls)) != NULL;) {
-		const struct errand *errand = RT_CONTAINER(call, struct errand, call);
-		errand->question.answered(errand->question.arg, &call->out);
-		near_free_errand(call);
+		const struct pending *pending = RT_CONTAINER(call, struct pending, call);
+		pending->leader_call.answered(pending->leader_call.arg, &call->out);
+		local_transport_free_call(call);
 	}
 }
 
-static void near_ask(struct td_way *way, const struct td_question *question)
+static void local_transport_ask(
+	struct td_transport *transport, const struct td_leader_call *leader_call)
 {
-	struct near *near = RT_CONTAINER(way, struct near, way);
-	const struct rt_bytes id = question->call.id, payload = question->call.payload;
-	struct errand *errand = RT_MUST(malloc(sizeof(*errand) + id.size + payload.size));
-	errand->question = *question;
-	errand->call = (struct ac_call){.in = question->call,
-		.deadline_ms = rt_clock_now_ms() + question->call.timeout_ms,
-		.done = near_done,
-		.owner = near};
-	errand->call.in.id.data = memcpy(errand->bytes, id.data, id.size);
-	errand->call.in.payload.data = memcpy(errand->bytes + id.size, payload.data, payload.size);
-	near->submit(near->arg, &errand->call);
+	struct local *local = RT_CONTAINER(transport, struct local, transport);
+	const struct rt_bytes id = leader_call->call.id, payload = leader_call->call.payload;
+	struct pending *pending = RT_MUST(malloc(sizeof(*pending) + id.size + payload.size));
+	pending->leader_call = *leader_call;
+	pending->call = (struct ac_call){.in = leader_call->call,
+		.deadline_ms = rt_clock_now_ms() + leader_call->call.timeout_ms,
+		.done = local_transport_done,
+		.owner = local};
+	pending->call.in.id.data = memcpy(pending->bytes, id.data, id.size);
+	pending->call.in.payload.data =
+		memcpy(pending->bytes + id.size, payload.data, payload.size);
+	local->submit(local->arg, &pending->call);
 }
 
-static void near_close(struct td_way *way)
+static void local_transport_close(struct td_transport *transport)
 {
-	struct near *near = RT_CONTAINER(way, struct near, way);
-	uv_mutex_lock(&near->lock);
-	near->closed = true;
-	uv_mutex_unlock(&near->lock);
-	uv_close((uv_handle_t *)&near->bell, NULL);
+	struct local *local = RT_CONTAINER(transport, struct local, transport);
+	uv_mutex_lock(&local->lock);
+	local->closed = true;
+	uv_mutex_unlock(&local->lock);
+	uv_close((uv_handle_t *)&local->wakeup, NULL);
 }
 
-static void near_free(struct td_way *way)
+static void local_transport_free(struct td_transport *transport)
 {
-	struct near *near = RT_CONTAINER(way, struct near, way);
-	for (struct ac_call *call; (call = ac_calls_take(&near->answered)) != NULL;) {
-		near_free_errand(call);
+	struct local *local = RT_CONTAINER(transport, struct local, transport);
+	for (struct ac_call *call; (call = ac_calls_take(&local->answered)) != NULL;) {
+		local_transport_free_call(call);
 	}
-	uv_mutex_destroy(&near->lock);
-	free(near);
+	uv_mutex_destroy(&local->lock);
+	free(local);
 }
 
-struct td_way *td_way_near(
+struct td_transport *td_transport_local(
 	uv_loop_t *loop, void (*submit)(void *arg, struct ac_call *call), void *arg)
 {
-	struct near *near = RT_MUST(malloc(sizeof(*near)));
-	*near = (struct near){
-		.way = {near_ask, near_close, near_free}, .submit = submit, .arg = arg};
-	bool made = uv_mutex_init(&near->lock) == 0 &&
-		    uv_async_init(loop, &near->bell, near_on_bell) == 0;
+	struct local *local = RT_MUST(malloc(sizeof(*local)));
+	*local = (struct local){
+		.transport = {local_transport_ask, local_transport_close, local_transport_free},
+		.submit = submit,
+		.arg = arg};
+	bool made = uv_mutex_init(&local->lock) == 0 &&
+		    uv_async_init(loop, &local->wakeup, local_transport_on_wakeup) == 0;
 	RT_ASSERT(made);
-	near->bell.data = near;
-	return &near->way;
+	local->wakeup.data = local;
+	return &local->transport;
 }

@@ -17,17 +17,17 @@ static struct td_ip ip_of(const char *text)
 /* address NULL: the host alone is asked for. */
 static bool allows(const char *list, const char *destination, const char *address)
 {
-	struct td_allow allow = {0};
+	struct td_allowlist allow = {0};
 	struct td_target target;
-	assert_err(td_allow_add(&allow, list, NULL), RT_OK);
+	assert_err(td_allowlist_add(&allow, list, NULL), RT_OK);
 	assert_null(td_target_read(rt_bytes_str(destination), &target));
-	bool has = td_allow_has(&allow, &target);
+	bool has = td_allowlist_has(&allow, &target);
 	if (address != NULL) {
 		const struct td_ip ip = ip_of(address);
 		assert_true(has);
-		has = td_allow_has_address(&allow, &target, &ip);
+		has = td_allowlist_has_address(&allow, &target, &ip);
 	}
-	td_allow_done(&allow);
+	td_allowlist_done(&allow);
 	return has;
 }
 
@@ -139,17 +139,17 @@ static void a_wrong_entry_is_named_with_the_cause(void **state)
 		{"[a.example]:80", "no IPv6"}, {"fe80::1%eth0", "no IPv6"}, {"", "empty"}};
 	(void)state;
 	for (size_t i = 0; i < COUNT(cases); i++) {
-		struct td_allow allow = {0};
+		struct td_allowlist allow = {0};
 		struct rt_errinfo info = {0};
 		char list[80], found[80];
 		snprintf(list, sizeof(list), "good.example,%s", cases[i][0]);
 		snprintf(found, sizeof(found), "found \"%s\"", cases[i][0]);
-		if (td_allow_add(&allow, list, &info) != RT_E_INVAL ||
+		if (td_allowlist_add(&allow, list, &info) != RT_E_INVAL ||
 			strstr(info.text, found) == NULL ||
 			strstr(info.text, cases[i][1]) == NULL) {
 			fail_msg("%s: %s", cases[i][0], info.text);
 		}
-		td_allow_done(&allow);
+		td_allowlist_done(&allow);
 	}
 }
 

@@ -17,7 +17,7 @@ static void open_breakers(struct td_paths *paths, struct td_path *root, int digi
 		snprintf(url, sizeof(url), "/%0*u", digits, i / TD_BREAKER_FAILURES);
 		struct td_path *path = td_path_acquire(paths, root, rt_bytes_str(url), true);
 		td_path_begin(path, url, 1);
-		td_path_end(paths, path, url, TD_SIGN_UNWELL, 1, UINT64_MAX / 2);
+		td_path_end(paths, path, url, TD_OUTCOME_UNHEALTHY, 1, UINT64_MAX / 2);
 		td_path_release(paths, path);
 	}
 }

@@ -19,7 +19,7 @@
 
 static char path[64];
 static struct td_secrets_file file;
-static struct td_allow allow;
+static struct td_allowlist allow;
 static struct rt_errinfo info;
 
 static int begin(void **state)
@@ -34,7 +34,7 @@ static int end(void **state)
 {
 	(void)state;
 	td_secrets_file_done(&file);
-	td_allow_done(&allow);
+	td_allowlist_done(&allow);
 	(void)unlink(path);
 	return 0;
 }
@@ -138,8 +138,8 @@ static void secrets_that_are_never_sent_get_a_warning_with_their_line(void **sta
 		{"10.1.2.3:9", false}};
 	char text[80];
 	(void)state;
-	assert_err(
-		td_allow_add(&allow, "localhost:81,mail.example,*.b.example,10.0.0.0/8:*", &info),
+	assert_err(td_allowlist_add(
+			   &allow, "localhost:81,mail.example,*.b.example,10.0.0.0/8:*", &info),
 		RT_OK);
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		snprintf(text, sizeof(text), "\nto = %s\nheader = X: hush", cases[i].to);
@@ -161,7 +161,7 @@ static void a_header_that_may_be_right_is_sent_as_typed_with_a_warning(void **st
 		"Shop (hush; x64)", "Ann <hush@mail.example>"};
 	char text[128];
 	(void)state;
-	assert_err(td_allow_add(&allow, "mail.example", &info), RT_OK);
+	assert_err(td_allowlist_add(&allow, "mail.example", &info), RT_OK);
 	for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
 		snprintf(text, sizeof(text), TO "header = X-Key: %s", values[i]);
 		assert_err(load(text), RT_OK);
@@ -265,7 +265,7 @@ static void a_secret_that_is_given_back_becomes_stars(void **state)
 	struct td_secrets *secrets = secrets_for("mail.example:443");
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		char *text = strdup(cases[i].text);
-		bool found = td_secrets_blot(secrets, text, strlen(text), cases[i].cut);
+		bool found = td_secrets_mask(secrets, text, strlen(text), cases[i].cut);
 		assert_string_equal(text, cases[i].blotted);
 		assert_int_equal(found, strchr(text, '*') != NULL);
 		free(text);
