@@ -1,7 +1,7 @@
 /*
  * metrics.h - the numbers of a node for scrapers, and their last hour for people.
  *
- * They are made of the node's STATUS, of what the doors have counted (tally.h), and of what the
+ * They are made of the node's STATUS, of what the doors have counted (counters.h), and of what the
  * system says of the process. A node is read every ten seconds and when somebody asks.
  *
  * Threads:  their own. open, stop and free from one thread; ask from any.
@@ -13,7 +13,7 @@
 #define CMD_TROUPED_METRICS_METRICS_H
 
 #include "cmd/trouped/alerts/alerts.h"
-#include "cmd/trouped/metrics/tally.h"
+#include "cmd/trouped/metrics/counters.h"
 #include "sharding/node/node.h"
 
 struct td_metrics;

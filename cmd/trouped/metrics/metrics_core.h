@@ -2,11 +2,11 @@
  * metrics_core.h - what the sources of the metrics (metrics.h) share.
  *
  *   metrics.c    their thread: reads the node, and answers those who wait
- *   tally.c      what the doors count (tally.h)
+ *   counters.c      what the doors count (counters.h)
  *   families.c   which number of a node's STATUS is which metric
- *   usage.c      what the process takes of its machine
+ *   process_usage.c      what the process takes of its machine
  *   exposition.c the two formats of text
- *   charts.c     the last hour
+ *   history_charts.c     the last hour
  */
 #ifndef CMD_TROUPED_METRICS_METRICS_CORE_H
 #define CMD_TROUPED_METRICS_METRICS_CORE_H
@@ -40,7 +40,7 @@ void td_exposition_histogram(struct td_exposition *out, const struct rt_latency_
 /* Leaves the text with the caller. */
 void td_exposition_end(struct td_exposition *out);
 
-/* ---- tally.c ---- */
+/* ---- counters.c ---- */
 struct td_totals {
 	struct rt_latency_snapshot commands;
 	uint64_t queries; /* to entities and to views */
@@ -51,7 +51,7 @@ void td_tally_total(const struct td_tally *tally, struct td_totals *totals);
 void td_tallies_expose(
 	const struct td_tally *const *tallies, size_t count, struct td_exposition *out);
 
-/* ---- usage.c; NAN: not known ---- */
+/* ---- process_usage.c; NAN: not known ---- */
 struct td_usage {
 	double cpu_s, resident_bytes, virtual_bytes, threads, descriptors, descriptors_max;
 };
@@ -77,7 +77,7 @@ void td_families_expose(const struct td_reading *reading, struct td_exposition *
 double td_families_most(const struct td_reading *reading, const char *name);
 struct rt_latency_snapshot td_families_syncs(const struct td_reading *reading);
 
-/* ---- charts.c ---- */
+/* ---- history_charts.c ---- */
 #define TD_CHART_STEP_MS 10000u
 #define TD_CHART_STEPS   360u
 #define TD_CHARTS        14u

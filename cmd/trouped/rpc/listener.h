@@ -20,7 +20,7 @@
 
 #include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/auth/auth.h"
-#include "cmd/trouped/metrics/tally.h"
+#include "cmd/trouped/metrics/counters.h"
 #include "cmd/trouped/rpc/origins.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"

@@ -1,4 +1,4 @@
-#include "cmd/trouped/metrics/tally.h"
+#include "cmd/trouped/metrics/counters.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /*
- * tally.h - what a door has answered: calls by kind, type and code, responses by route and status,
+ * counters.h - what a door has answered: calls by kind, type and code, responses by route and status,
  * and how long they took.
  *
  * Nothing that a caller chooses becomes a label. A type that the registry does not know is counted
@@ -9,8 +9,8 @@
  *          of another core's cache. Any thread may read meanwhile.
  * Memory:  half a KiB for each kind and type that a sheet has seen, 7 KiB for each route.
  */
-#ifndef CMD_TROUPED_METRICS_TALLY_H
-#define CMD_TROUPED_METRICS_TALLY_H
+#ifndef CMD_TROUPED_METRICS_COUNTERS_H
+#define CMD_TROUPED_METRICS_COUNTERS_H
 
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"
