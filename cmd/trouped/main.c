@@ -196,7 +196,7 @@ static void memory_status(void *arg, struct pr_text *fields)
 static uint64_t count_busy(void *arg)
 {
 	const struct server *server = arg;
-	return td_tally_busy(td_listener_tally(server->listener)) +
+	return td_counters_busy(td_listener_tally(server->listener)) +
 	       (server->gateway != NULL ? td_gateway_busy(server->gateway) : 0);
 }
 

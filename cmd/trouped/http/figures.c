@@ -34,7 +34,7 @@ static void figures_views(void *arg, struct pr_text *out)
 	}
 }
 
-static void figures_doors(void *arg, struct td_doors *out)
+static void figures_doors(void *arg, struct td_server_stats *out)
 {
 	const struct td_gateway *gateway = arg;
 	const struct td_figures *figures = &gateway->figures;
@@ -42,7 +42,7 @@ static void figures_doors(void *arg, struct td_doors *out)
 	if (gateway->options.listener != NULL) {
 		td_listener_stats(gateway->options.listener, &rpc);
 	}
-	*out = (struct td_doors){
+	*out = (struct td_server_stats){
 		.rpc = {rpc.connections, rpc.connections_max, rpc.refused_connections},
 		.http = {figures->connections,
 			gateway->seats.most[TD_SEAT_REQUESTS] + gateway->seats.most[TD_SEAT_STREAM],
@@ -54,7 +54,8 @@ static void figures_doors(void *arg, struct td_doors *out)
 uint64_t td_gateway_busy(const struct td_gateway *gateway)
 {
 	const struct td_figures *figures = &gateway->figures;
-	return td_tally_busy(figures->tally) + figures->refused_connections + figures->unrouted;
+	return td_counters_busy(figures->counters) + figures->refused_connections +
+	       figures->unrouted;
 }
 
 /* ---- life ---- */
@@ -62,21 +63,21 @@ rt_err td_figures_open(struct td_gateway *gateway, struct rt_errinfo *info)
 {
 	const struct td_gateway_options *given = &gateway->options;
 	struct td_figures *figures = &gateway->figures;
-	figures->tally = td_tally_new("http", given->registry);
-	figures->sheet = td_tally_sheet(figures->tally);
-	td_tally_add_route(figures->tally, "", "none");
-	td_tally_add_route(figures->tally, "GET", "page");
+	figures->counters = td_counters_new("http", given->registry);
+	figures->thread_counters = td_counters_add_thread(figures->counters);
+	td_counters_add_route(figures->counters, "", "none");
+	td_counters_add_route(figures->counters, "GET", "page");
 	for (uint32_t i = 0; i < td_router_count(gateway->router); i++) {
 		const struct troupe_route *route = td_router_at(gateway->router, i)->route;
-		td_tally_add_route(figures->tally, route->method, route->path);
+		td_counters_add_route(figures->counters, route->method, route->path);
 	}
 	const struct td_metrics_options options = {.node = given->node,
 		.alerts = given->alerts,
 		.status = figures_status,
 		.views = figures_views,
-		.doors = figures_doors,
+		.server_stats = figures_doors,
 		.arg = gateway,
-		.tallies = {figures->tally,
+		.all_counters = {figures->counters,
 			given->listener != NULL ? td_listener_tally(given->listener) : NULL}};
 	return (gateway->groups & TD_GROUP_OPERATIONS) == 0
 		       ? RT_OK
@@ -91,7 +92,7 @@ void td_figures_stop(struct td_gateway *gateway)
 void td_figures_close(struct td_gateway *gateway)
 {
 	td_metrics_free(gateway->figures.metrics);
-	td_tally_free(gateway->figures.tally);
+	td_counters_free(gateway->figures.counters);
 }
 
 /* ---- counting ---- */
@@ -107,7 +108,7 @@ void td_figures_answered(struct td_request *request)
 {
 	struct td_gateway *gateway = request->gateway;
 	if (request->called_ns != 0) {
-		td_sheet_calls(gateway->figures.sheet, &request->call, 1,
+		td_thread_counters_calls(gateway->figures.thread_counters, &request->call, 1,
 			gateway->now_ns - request->called_ns);
 	}
 	request->called_ns = 0;
@@ -129,7 +130,7 @@ void td_figures_responded(struct td_request *request, int status)
 	} else if (status == 503) {
 		rt_count(&gateway->figures.unrouted, 1);
 	}
-	td_tally_response(gateway->figures.tally, index, status, now_ns - request->began_ns);
+	td_counters_response(gateway->figures.counters, index, status, now_ns - request->began_ns);
 	request->began_ns = 0;
 }
 

@@ -14,8 +14,8 @@ struct td_gateway;
 struct td_request;
 
 struct td_figures {
-	struct td_tally *tally;
-	struct td_sheet *sheet;
+	struct td_counters *counters;
+	struct td_thread_counters *thread_counters;
 	struct td_metrics *metrics; /* NULL: its routes are not served */
 	/* For other threads. */
 	_Atomic uint64_t connections, streams; /* at the end of the last turn */

@@ -145,7 +145,7 @@ void td_response_send(struct td_request *request)
 	request->state = TD_ANSWERED;
 	response_note_key(request);
 	if (client == NULL) {
-		td_figures_responded(request, TD_STATUS_LEFT);
+		td_figures_responded(request, TD_STATUS_CLIENT_CLOSED);
 		td_request_end(request);
 		return;
 	}

@@ -15,27 +15,29 @@
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"
 
-#define TD_STATUS_LEFT 499 /* the client has not waited for its response; as nginx says it */
+#define TD_STATUS_CLIENT_CLOSED \
+	499 /* the client has not waited for its response; as nginx says it */
 
-struct td_tally;
-struct td_sheet;
+struct td_counters;
+struct td_thread_counters;
 
 /* door: its label. registry NULL: no type is known. Both outlive it. */
-struct td_tally *td_tally_new(const char *door, const struct ac_registry *registry);
-void td_tally_free(struct td_tally *tally);              /* with its sheets; NULL is a no-op */
-struct td_sheet *td_tally_sheet(struct td_tally *tally); /* any thread */
+struct td_counters *td_counters_new(const char *protocol, const struct ac_registry *registry);
+void td_counters_free(struct td_counters *counters); /* with its sheets; NULL is a no-op */
+struct td_thread_counters *td_counters_add_thread(struct td_counters *counters); /* any thread */
 
 /* A call that is refused at once with `code`, a troupe.Code. */
-void td_sheet_refusal(struct td_sheet *sheet, const struct pr_call *in, uint32_t code);
+void td_thread_counters_refusal(
+	struct td_thread_counters *thread_counters, const struct pr_call *in, uint32_t code);
 /* Calls whose answers leave together. */
-void td_sheet_calls(
-	struct td_sheet *sheet, const struct ac_call *calls, uint32_t count, uint64_t ns);
+void td_thread_counters_calls(struct td_thread_counters *thread_counters,
+	const struct ac_call *calls, uint32_t count, uint64_t ns);
 /* Calls that were answered BUSY, but for the limits of tokens. */
-uint64_t td_tally_busy(const struct td_tally *tally);
+uint64_t td_counters_busy(const struct td_counters *counters);
 
 /* Before anything is counted or read; they are numbered from 0. The texts outlive the tally. */
-void td_tally_add_route(struct td_tally *tally, const char *method, const char *pattern);
+void td_counters_add_route(struct td_counters *counters, const char *method, const char *pattern);
 /* One thread only. status: 200 to 999. */
-void td_tally_response(struct td_tally *tally, uint32_t route, int status, uint64_t ns);
+void td_counters_response(struct td_counters *counters, uint32_t route, int status, uint64_t ns);
 
 #endif

@@ -42,7 +42,7 @@ static const struct place features = {{"features"}, NULL, NULL};
 static const struct place feeds = {{"feeds"}, NULL, NULL};
 static const struct place peers = {{"nodes"}, "peer", "node"};
 static const struct place clocks = {{"peers"}, "peer", "node"};
-static const struct place workers = {{"workers"}, NULL, NULL};
+static const struct place threads = {{"workers"}, NULL, NULL};
 static const struct place groups = {{"workers", "groups"}, NULL, NULL};
 static const struct place followers = {{"workers", "followers"}, "peer", "node"};
 static const struct place processes = {{"workers", "processes"}, "process", "name"};
@@ -90,14 +90,14 @@ static const struct family families[] = {
 	{FAMILY("type_defects_total", types, "defects",
 		"Calls that have met a defect in a worker.")},
 
-	{FAMILY("entities", workers, "entities", "Entities in memory.")},
-	{FAMILY("entities_quarantined", workers, "quarantined",
+	{FAMILY("entities", threads, "entities", "Entities in memory.")},
+	{FAMILY("entities_quarantined", threads, "quarantined",
 		"Entities whose events contradict their aggregate.")},
-	{FAMILY("entity_loads_total", workers, "recoveries", "Entities that were loaded.")},
-	{FAMILY("entity_passivations_total", workers, "passivated",
+	{FAMILY("entity_loads_total", threads, "recoveries", "Entities that were loaded.")},
+	{FAMILY("entity_passivations_total", threads, "passivated",
 		"Entities that have left the memory.")},
-	{FAMILY("entity_snapshots_total", workers, "snapshots", "Snapshots that were written.")},
-	{FAMILY("events_total", workers, "events", "Events that entities have made here.")},
+	{FAMILY("entity_snapshots_total", threads, "snapshots", "Snapshots that were written.")},
+	{FAMILY("events_total", threads, "events", "Events that entities have made here.")},
 
 	{FAMILY("commits_total", groups, "commits",
 		"Records that were committed in shards while this node led them.")},
@@ -109,7 +109,7 @@ static const struct family families[] = {
 		"Hand-overs that this node has given up.")},
 	{FAMILY("shards", groups, "count", "Shards of the cluster, with its own group.")},
 	{FAMILY("shards_led", groups, "led", "Shards that this node leads.")},
-	{FAMILY("shards_leaderless", workers, "leaderless",
+	{FAMILY("shards_leaderless", threads, "leaderless",
 		"Shards of which this node knows no leader.")},
 	{FAMILY("shards_under_replicated", groups, "underReplicated",
 		"Shards that this node leads with fewer answering voters than they should have.")},
@@ -218,7 +218,7 @@ static const struct family families[] = {
 	{FAMILY("memory_budget_bytes", memory, "budgetBytes", "The sum of all budgets of memory.")},
 	{FAMILY("memory_limit_bytes", memory, "limitBytes",
 		"The memory of the container or the machine.")},
-	{FAMILY("memory_entities_bytes", workers, "entityBytes", "Memory of entities.")},
+	{FAMILY("memory_entities_bytes", threads, "entityBytes", "Memory of entities.")},
 	{FAMILY("memory_memtables_bytes", store, "memtableBytes", "Write buffers of the store.")},
 	{FAMILY("memory_block_cache_bytes", store, "blockCacheBytes", "The cache of the store.")},
 
@@ -318,14 +318,14 @@ static json_t *families_values(const struct family *family, json_t *status)
 	return values;
 }
 
-double td_families_most(const struct td_reading *reading, const char *name)
+double td_families_max(const struct td_metrics_sample *sample, const char *name)
 {
 	size_t i = 0;
 	while (strcmp(families[i].name, name) != 0) {
 		i++;
 		RT_ASSERT(i < FAMILIES);
 	}
-	json_t *values = families_values(&families[i], reading->status), *value;
+	json_t *values = families_values(&families[i], sample->status), *value;
 	const char *label;
 	double most = (double)NAN;
 	json_object_foreach(values, label, value)
@@ -336,9 +336,9 @@ double td_families_most(const struct td_reading *reading, const char *name)
 	return most;
 }
 
-struct rt_latency_snapshot td_families_syncs(const struct td_reading *reading)
+struct rt_latency_snapshot td_families_syncs(const struct td_metrics_sample *sample)
 {
-	const json_t *said = json_object_get(reading->status, "store");
+	const json_t *said = json_object_get(sample->status, "store");
 	const json_t *steps = json_object_get(said, "syncSteps");
 	struct rt_latency_snapshot times = {
 		.sum_ns = (uint64_t)json_number_value(json_object_get(said, "syncNs"))};
@@ -408,18 +408,20 @@ static void families_expose_alerts(const json_t *status, struct td_exposition *o
 	}
 }
 
-static void families_expose_doors(const struct td_doors *doors, struct td_exposition *out)
+static void families_expose_connections(
+	const struct td_server_stats *server_stats, struct td_exposition *out)
 {
 	const struct {
 		const char *name, *help;
 		uint64_t rpc, http;
 	} numbers[] = {
-		{"troupe_connections", "Connections of clients.", doors->rpc.connections,
-			doors->http.connections},
+		{"troupe_connections", "Connections of clients.", server_stats->rpc.connections,
+			server_stats->http.connections},
 		{"troupe_connections_max", "How many of them the door takes.",
-			doors->rpc.connections_max, doors->http.connections_max},
+			server_stats->rpc.connections_max, server_stats->http.connections_max},
 		{"troupe_connections_refused_total", "Connections for which there was no room.",
-			doors->rpc.refused_connections, doors->http.refused_connections},
+			server_stats->rpc.refused_connections,
+			server_stats->http.refused_connections},
 	};
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
 		td_exposition_family(
@@ -431,20 +433,21 @@ static void families_expose_doors(const struct td_doors *doors, struct td_exposi
 	}
 }
 
-static void families_expose_process(const struct td_reading *reading, struct td_exposition *out)
+static void families_expose_process(
+	const struct td_metrics_sample *sample, struct td_exposition *out)
 {
-	const struct td_usage *usage = &reading->usage;
+	const struct td_usage *usage = &sample->usage;
 	const struct {
 		const char *name, *help;
 		double value;
 	} numbers[] = {
 		{"troupe_http_streams", "HTTP requests that follow events or wait for them.",
-			(double)reading->doors.streams},
+			(double)sample->server_stats.streams},
 		{"troupe_malformed_messages_total", "Messages that could not be taken apart.",
-			(double)reading->doors.malformed},
-		{"troupe_time_seconds", "The clock of this node.", (double)reading->wall_ms / 1000},
+			(double)sample->server_stats.malformed},
+		{"troupe_time_seconds", "The clock of this node.", (double)sample->wall_ms / 1000},
 		{"process_start_time_seconds", "When the process has started.",
-			(double)reading->started_ms / 1000},
+			(double)sample->started_ms / 1000},
 		{"process_cpu_seconds_total", "CPU time, of the user and the system.",
 			usage->cpu_s},
 		{"process_resident_memory_bytes", "Resident memory.", usage->resident_bytes},
@@ -462,19 +465,19 @@ static void families_expose_process(const struct td_reading *reading, struct td_
 	}
 }
 
-void td_families_expose(const struct td_reading *reading, struct td_exposition *out)
+void td_families_expose(const struct td_metrics_sample *sample, struct td_exposition *out)
 {
-	families_expose_node(reading->status, out);
-	families_expose_alerts(reading->status, out);
+	families_expose_node(sample->status, out);
+	families_expose_alerts(sample->status, out);
 	for (size_t i = 0; i < FAMILIES; i++) {
-		families_expose_one(&families[i], reading->status, out);
+		families_expose_one(&families[i], sample->status, out);
 	}
-	if (json_object_get(reading->status, "store") != NULL) {
-		const struct rt_latency_snapshot syncs = td_families_syncs(reading);
+	if (json_object_get(sample->status, "store") != NULL) {
+		const struct rt_latency_snapshot syncs = td_families_syncs(sample);
 		td_exposition_family(
 			out, TD_HISTOGRAM, "troupe_sync_duration_seconds", "How long syncs took.");
 		td_exposition_histogram(out, &syncs);
 	}
-	families_expose_doors(&reading->doors, out);
-	families_expose_process(reading, out);
+	families_expose_connections(&sample->server_stats, out);
+	families_expose_process(sample, out);
 }

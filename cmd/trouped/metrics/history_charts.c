@@ -64,14 +64,14 @@ static double charts_quantile_ms(const struct rt_latency_snapshot *now,
 }
 
 static struct td_charts_base charts_base_of(
-	const struct td_reading *reading, const struct td_totals *totals)
+	const struct td_metrics_sample *sample, const struct td_totals *totals)
 {
 	return (struct td_charts_base){
-		reading->at_ms, *totals, td_families_syncs(reading), reading->usage.cpu_s};
+		sample->at_ms, *totals, td_families_syncs(sample), sample->usage.cpu_s};
 }
 
 static void charts_measure(const struct td_charts_base *before, const struct td_charts_base *now,
-	const struct td_reading *reading, double out[CHARTS])
+	const struct td_metrics_sample *sample, double out[CHARTS])
 {
 	const struct td_totals *had = &before->totals, *has = &now->totals;
 	double seconds = fmax((double)(now->at_ms - before->at_ms), YOUNG_MS) / 1000;
@@ -84,14 +84,14 @@ static void charts_measure(const struct td_charts_base *before, const struct td_
 			    ? (double)NAN
 			    : (double)(now->syncs.sum_ns - before->syncs.sum_ns) / 1e6 /
 				      (double)(now->syncs.count - before->syncs.count);
-	out[REPLICA_LAG] = td_families_most(reading, "troupe_replica_lag_records");
-	out[VIEW_LAG] = td_families_most(reading, "troupe_projection_lag_records");
-	out[PROCESS_LAG] = td_families_most(reading, "troupe_process_manager_lag_seconds") * 1000;
-	out[MEMORY] = reading->usage.resident_bytes;
-	out[DISK] = td_families_most(reading, "troupe_disk_used_bytes");
-	out[DISK_FREE] = td_families_most(reading, "troupe_disk_free_bytes");
-	out[CONNECTIONS] =
-		(double)(reading->doors.rpc.connections + reading->doors.http.connections);
+	out[REPLICA_LAG] = td_families_max(sample, "troupe_replica_lag_records");
+	out[VIEW_LAG] = td_families_max(sample, "troupe_projection_lag_records");
+	out[PROCESS_LAG] = td_families_max(sample, "troupe_process_manager_lag_seconds") * 1000;
+	out[MEMORY] = sample->usage.resident_bytes;
+	out[DISK] = td_families_max(sample, "troupe_disk_used_bytes");
+	out[DISK_FREE] = td_families_max(sample, "troupe_disk_free_bytes");
+	out[CONNECTIONS] = (double)(sample->server_stats.rpc.connections +
+				    sample->server_stats.http.connections);
 	out[CPU] = (now->cpu_s - before->cpu_s) * 100 / seconds;
 }
 
@@ -102,22 +102,22 @@ void td_charts_init(struct td_charts *charts, uint64_t now_ms)
 	charts->base = (struct td_charts_base){.at_ms = now_ms};
 }
 
-void td_charts_take(
-	struct td_charts *charts, const struct td_reading *reading, const struct td_totals *totals)
+void td_charts_take(struct td_charts *charts, const struct td_metrics_sample *sample,
+	const struct td_totals *totals)
 {
-	if (reading->at_ms < charts->due_ms) {
+	if (sample->at_ms < charts->due_ms) {
 		return;
 	}
-	uint64_t missed = (reading->at_ms - charts->due_ms) / TD_CHART_STEP_MS;
+	uint64_t missed = (sample->at_ms - charts->due_ms) / TD_CHART_STEP_MS;
 	for (uint64_t i = 0; i < missed && i < TD_CHART_STEPS; i++) {
 		for (uint32_t chart = 0; chart < CHARTS; chart++) {
 			charts->values[(charts->steps + i) % TD_CHART_STEPS][chart] = (double)NAN;
 		}
 	}
-	const struct td_charts_base now = charts_base_of(reading, totals);
+	const struct td_charts_base now = charts_base_of(sample, totals);
 	charts->steps += missed;
 	charts_measure(
-		&charts->base, &now, reading, charts->values[charts->steps++ % TD_CHART_STEPS]);
+		&charts->base, &now, sample, charts->values[charts->steps++ % TD_CHART_STEPS]);
 	charts->base = now;
 	charts->due_ms += (missed + 1) * TD_CHART_STEP_MS;
 }
@@ -132,17 +132,17 @@ static void charts_print_value(double value, bool first, struct pr_text *out)
 	}
 }
 
-void td_charts_print(const struct td_charts *charts, const struct td_reading *reading,
+void td_charts_print(const struct td_charts *charts, const struct td_metrics_sample *sample,
 	const struct td_totals *totals, struct pr_text *out)
 {
-	const struct td_charts_base now = charts_base_of(reading, totals);
+	const struct td_charts_base now = charts_base_of(sample, totals);
 	bool runs = charts->steps == 0 || now.at_ms - charts->base.at_ms >= YOUNG_MS;
 	uint64_t end = charts->steps + runs,
 		 first = end > TD_CHART_STEPS ? end - TD_CHART_STEPS : 0;
 	double running[CHARTS];
-	charts_measure(&charts->base, &now, reading, running);
+	charts_measure(&charts->base, &now, sample, running);
 	pr_text_printf(out, "{\"stepMs\":%u,\"endMs\":%" PRIu64 ",\"series\":[", TD_CHART_STEP_MS,
-		reading->wall_ms + charts->due_ms - now.at_ms - (runs ? 0 : TD_CHART_STEP_MS));
+		sample->wall_ms + charts->due_ms - now.at_ms - (runs ? 0 : TD_CHART_STEP_MS));
 	for (uint32_t chart = 0; chart < CHARTS; chart++) {
 		pr_text_printf(out,
 			"%s{\"name\":\"%s\",\"title\":\"%s\",\"unit\":\"%s\",\"values\":[",

@@ -12,7 +12,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define PATIENCE_MS 500u /* with the workers */
+#define STATUS_TIMEOUT_MS 500u /* with the workers */
 
 enum question {
 	QUESTION_NONE,
@@ -76,7 +76,7 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 	ac_call_clear(call);
 	*call = (struct ac_call){
 		.in.kind = TROUPE__KIND__KIND_STATUS, .done = metrics_answered, .owner = metrics};
-	uint64_t until_ms = rt_clock_now_ms() + PATIENCE_MS;
+	uint64_t until_ms = rt_clock_now_ms() + STATUS_TIMEOUT_MS;
 	metrics->options.status(metrics->options.arg, call);
 	pthread_mutex_lock(&metrics->lock);
 	while (metrics->question == QUESTION_OUT && rt_clock_now_ms() < until_ms) {
@@ -90,7 +90,7 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 }
 
 /* All that is known without the workers. Calls wait while the node opens its store. */
-static json_t *metrics_glance(struct sh_node *node)
+static json_t *metrics_partial_status(struct sh_node *node)
 {
 	struct pr_text text = {0};
 	char why[1];
@@ -108,12 +108,12 @@ static json_t *metrics_status(struct td_metrics *metrics)
 {
 	json_t *status = metrics_ask_node(metrics);
 	if (status == NULL && metrics->options.node != NULL) {
-		status = metrics_glance(metrics->options.node);
+		status = metrics_partial_status(metrics->options.node);
 	}
-	json_t *workers = json_object_get(status, "workers");
-	if (workers != NULL) {
+	json_t *threads = json_object_get(status, "workers");
+	if (threads != NULL) {
 		json_decref(metrics->last);
-		metrics->last = json_pack("{s:O,s:O*}", "workers", workers, "nodes",
+		metrics->last = json_pack("{s:O,s:O*}", "workers", threads, "nodes",
 			json_object_get(status, "nodes"));
 		(void)json_object_set_new(status, "late", json_false());
 		/* Our own question is none of its clients'. */
@@ -174,24 +174,24 @@ static void metrics_add_consumers(json_t *status)
 	json_decref(known);
 }
 
-static struct td_reading metrics_read(struct td_metrics *metrics)
+static struct td_metrics_sample metrics_read(struct td_metrics *metrics)
 {
 	const struct td_metrics_options *options = &metrics->options;
-	struct td_reading reading = {
+	struct td_metrics_sample sample = {
 		.status = metrics_status(metrics), .started_ms = metrics->started_ms};
 	struct pr_text views = {0};
-	reading.status = reading.status != NULL ? reading.status : RT_MUST(json_object());
+	sample.status = sample.status != NULL ? sample.status : RT_MUST(json_object());
 	options->views(options->arg, &views);
 	(void)json_object_set_new(
-		reading.status, "projections", metrics_parse(views.data, views.size));
+		sample.status, "projections", metrics_parse(views.data, views.size));
 	pr_text_clear(&views);
-	reading.status = metrics_add_alerts(options->alerts, reading.status);
-	metrics_add_consumers(reading.status);
-	options->doors(options->arg, &reading.doors);
-	reading.usage = td_usage_read(&metrics->files);
-	reading.at_ms = rt_clock_now_ms();
-	reading.wall_ms = rt_clock_wall_ms();
-	return reading;
+	sample.status = metrics_add_alerts(options->alerts, sample.status);
+	metrics_add_consumers(sample.status);
+	options->server_stats(options->arg, &sample.server_stats);
+	sample.usage = td_usage_read(&metrics->files);
+	sample.at_ms = rt_clock_now_ms();
+	sample.wall_ms = rt_clock_wall_ms();
+	return sample;
 }
 
 /* ---- answers ---- */
@@ -210,28 +210,28 @@ static void metrics_answer(struct ac_calls *calls, struct pr_text *text)
 }
 
 /* One reading serves all who have waited for it. */
-static void metrics_turn(struct td_metrics *metrics, struct ac_calls calls[TD_METRICS_FORMS])
+static void metrics_serve(struct td_metrics *metrics, struct ac_calls calls[TD_METRICS_FORMS])
 {
-	const struct td_tally *const *tallies = metrics->options.tallies;
-	size_t count = tallies[1] != NULL ? 2 : 1;
-	struct td_reading reading = metrics_read(metrics);
+	const struct td_counters *const *all_counters = metrics->options.all_counters;
+	size_t count = all_counters[1] != NULL ? 2 : 1;
+	struct td_metrics_sample sample = metrics_read(metrics);
 	struct td_totals totals = {0};
 	for (size_t i = 0; i < count; i++) {
-		td_tally_total(tallies[i], &totals);
+		td_counters_total(all_counters[i], &totals);
 	}
-	td_charts_take(&metrics->charts, &reading, &totals);
+	td_charts_take(&metrics->charts, &sample, &totals);
 	for (enum td_metrics_form form = 0; form < TD_METRICS_FORMS; form++) {
 		struct td_exposition out = {.open = form == TD_METRICS_OPEN};
 		if (calls[form].count > 0 && form == TD_METRICS_HOUR) {
-			td_charts_print(&metrics->charts, &reading, &totals, &out.text);
+			td_charts_print(&metrics->charts, &sample, &totals, &out.text);
 		} else if (calls[form].count > 0) {
-			td_families_expose(&reading, &out);
-			td_tallies_expose(tallies, count, &out);
+			td_families_expose(&sample, &out);
+			td_counters_expose(all_counters, count, &out);
 			td_exposition_end(&out);
 		}
 		metrics_answer(&calls[form], &out.text);
 	}
-	json_decref(reading.status);
+	json_decref(sample.status);
 }
 
 static bool metrics_are_wanted(const struct td_metrics *metrics)
@@ -257,7 +257,7 @@ static void *metrics_run(void *arg)
 		memcpy(calls, metrics->waiting, sizeof(calls));
 		memset(metrics->waiting, 0, sizeof(calls));
 		pthread_mutex_unlock(&metrics->lock);
-		metrics_turn(metrics, calls);
+		metrics_serve(metrics, calls);
 		pthread_mutex_lock(&metrics->lock);
 	}
 	pthread_mutex_unlock(&metrics->lock);

@@ -18,8 +18,8 @@
 
 struct td_metrics;
 
-struct td_doors {
-	struct td_door_numbers {
+struct td_server_stats {
+	struct td_connection_counts {
 		uint64_t connections, connections_max, refused_connections;
 	} rpc, http;
 	uint64_t streams, malformed;
@@ -31,9 +31,9 @@ struct td_metrics_options {
 	/* On their thread, and none of them blocks. */
 	void (*status)(void *arg, struct ac_call *call); /* answers a STATUS, on any thread */
 	void (*views)(void *arg, struct pr_text *out);   /* appends a JSON array */
-	void (*doors)(void *arg, struct td_doors *out);
+	void (*server_stats)(void *arg, struct td_server_stats *out);
 	void *arg;
-	const struct td_tally *tallies[2]; /* the second may be NULL */
+	const struct td_counters *all_counters[2]; /* the second may be NULL */
 };
 
 /* RT_E_NOMEM: no thread. */

@@ -47,9 +47,9 @@ struct td_totals {
 	uint64_t failures;
 };
 /* Adds to what `totals` has. */
-void td_tally_total(const struct td_tally *tally, struct td_totals *totals);
-void td_tallies_expose(
-	const struct td_tally *const *tallies, size_t count, struct td_exposition *out);
+void td_counters_total(const struct td_counters *counters, struct td_totals *totals);
+void td_counters_expose(
+	const struct td_counters *const *all_counters, size_t count, struct td_exposition *out);
 
 /* ---- process_usage.c; NAN: not known ---- */
 struct td_usage {
@@ -66,16 +66,16 @@ struct td_usage td_usage_read(struct td_usage_files *files);
 
 /* ---- families.c ---- */
 /* All that is known at one moment. */
-struct td_reading {
+struct td_metrics_sample {
 	uint64_t at_ms, wall_ms, started_ms; /* the last by the wall clock too */
 	json_t *status;
 	struct td_usage usage;
-	struct td_doors doors;
+	struct td_server_stats server_stats;
 };
-void td_families_expose(const struct td_reading *reading, struct td_exposition *out);
+void td_families_expose(const struct td_metrics_sample *sample, struct td_exposition *out);
 /* The greatest value of the metric with this name; NAN: it has none. */
-double td_families_most(const struct td_reading *reading, const char *name);
-struct rt_latency_snapshot td_families_syncs(const struct td_reading *reading);
+double td_families_max(const struct td_metrics_sample *sample, const char *name);
+struct rt_latency_snapshot td_families_syncs(const struct td_metrics_sample *sample);
 
 /* ---- history_charts.c ---- */
 #define TD_CHART_STEP_MS 10000u
@@ -95,10 +95,10 @@ struct td_charts {
 };
 void td_charts_init(struct td_charts *charts, uint64_t now_ms);
 /* Ends the running step if it is due. Steps that were slept through have no values. */
-void td_charts_take(
-	struct td_charts *charts, const struct td_reading *reading, const struct td_totals *totals);
+void td_charts_take(struct td_charts *charts, const struct td_metrics_sample *sample,
+	const struct td_totals *totals);
 /* As /v1/history has it. The last values are of the step that still runs. */
-void td_charts_print(const struct td_charts *charts, const struct td_reading *reading,
+void td_charts_print(const struct td_charts *charts, const struct td_metrics_sample *sample,
 	const struct td_totals *totals, struct pr_text *out);
 
 #endif

@@ -43,16 +43,16 @@ static double usage_field(const char *stat, int field)
 }
 
 /* Since Linux 6.2 the size of the folder says it, and a hundred thousand need not be listed. */
-static double usage_descriptors(DIR *folder)
+static double usage_descriptors(DIR *dir)
 {
 	struct stat about;
 	double count = 0;
-	if (fstat(dirfd(folder), &about) == 0 && about.st_size > 0) {
+	if (fstat(dirfd(dir), &about) == 0 && about.st_size > 0) {
 		return (double)about.st_size;
 	}
-	rewinddir(folder);
+	rewinddir(dir);
 	/* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread reads this stream. */
-	for (const struct dirent *entry; (entry = readdir(folder)) != NULL;) {
+	for (const struct dirent *entry; (entry = readdir(dir)) != NULL;) {
 		count += entry->d_name[0] != '.';
 	}
 	return count;

@@ -41,7 +41,7 @@ void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
 	for (struct rt_bytes cursor = request->body; pr_batch_next(&cursor, &call) == 1;) {
 		one.call_id = call.call_id;
 		size += pr_answer_size(&one);
-		td_sheet_refusal(td_peer_sheet(peer), &call, code);
+		td_thread_counters_refusal(td_peer_sheet(peer), &call, code);
 	}
 	atomic_fetch_add_explicit(&peer->listener->busy,
 		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE,

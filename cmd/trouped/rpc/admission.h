@@ -37,9 +37,9 @@ struct td_incoming {
 	struct rt_bytes body, token;
 };
 
-static inline struct td_sheet *td_peer_sheet(const struct td_peer *peer)
+static inline struct td_thread_counters *td_peer_sheet(const struct td_peer *peer)
 {
-	return atomic_load_explicit(&peer->hall, memory_order_relaxed)->sheet;
+	return atomic_load_explicit(&peer->hall, memory_order_relaxed)->thread_counters;
 }
 
 /* Sends one response for a whole message, whose calls cannot be read. */

@@ -507,7 +507,7 @@ void td_hall_init(struct td_hall *hall, struct td_listener *listener, struct rt_
 {
 	hall->listener = listener;
 	hall->worker = worker;
-	hall->sheet = td_tally_sheet(listener->tally);
+	hall->thread_counters = td_counters_add_thread(listener->counters);
 	hall->flush.run = hall_on_flush;
 	TAILQ_INIT(&hall->all);
 	TAILQ_INIT(&hall->answered);

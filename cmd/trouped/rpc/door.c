@@ -66,7 +66,7 @@ static void door_answer(struct td_message *message)
 	struct td_peer *peer = message->peer;
 	struct td_listener *listener = message->listener;
 	size_t size = door_answers_size(message);
-	td_sheet_calls(td_peer_sheet(peer), message->calls, message->count,
+	td_thread_counters_calls(td_peer_sheet(peer), message->calls, message->count,
 		rt_clock_now_ns() - message->came_ns);
 	uint8_t *begin = peer->carrier->room(peer, &message->route, size);
 	uint8_t *at = begin;

@@ -113,8 +113,8 @@ rt_err td_listener_open(const struct td_listener_options *options, struct td_lis
 	memset(listener, 0, sizeof(*listener));
 	listener->options = *options;
 	listener_defaults(&listener->options);
-	listener->tally = options->beside != NULL ? options->beside->tally
-						  : td_tally_new("rpc", options->registry);
+	listener->counters = options->beside != NULL ? options->beside->counters
+						     : td_counters_new("rpc", options->registry);
 	listener->options.alerts =
 		options->beside != NULL ? options->beside->options.alerts : options->alerts;
 	td_entrance_init(listener);
@@ -239,7 +239,7 @@ void td_listener_close(struct td_listener *listener)
 	for (size_t i = 0; i < TD_URLS_MAX; i++) {
 		free(listener->urls[i]);
 	}
-	td_tally_free(listener->options.beside == NULL ? listener->tally : NULL);
+	td_counters_free(listener->options.beside == NULL ? listener->counters : NULL);
 	free(listener->halls);
 	free(listener->lobby);
 	free(listener);
@@ -260,7 +260,7 @@ void td_listener_stats(const struct td_listener *listener, struct td_listener_st
 	};
 }
 
-const struct td_tally *td_listener_tally(const struct td_listener *listener)
+const struct td_counters *td_listener_tally(const struct td_listener *listener)
 {
-	return listener->tally;
+	return listener->counters;
 }

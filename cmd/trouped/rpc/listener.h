@@ -88,7 +88,7 @@ struct td_listener_stats {
 };
 void td_listener_stats(const struct td_listener *listener, struct td_listener_stats *out);
 /* Its calls, and those of the listener beside it. Until close. */
-const struct td_tally *td_listener_tally(const struct td_listener *listener);
+const struct td_counters *td_listener_tally(const struct td_listener *listener);
 
 /* True: only programs on this machine can reach it (loopback address, ipc, inproc). RT_E_INVAL: not
  * a URL, or a transport that is not offered. */

@@ -74,7 +74,7 @@ struct td_peer {
 struct td_hall {
 	struct td_listener *listener;
 	struct rt_thread *worker;
-	struct td_sheet *sheet;
+	struct td_thread_counters *thread_counters;
 	_Atomic uint32_t count; /* connections that are here, or on their way here or away */
 
 	struct td_connections all;
@@ -121,8 +121,8 @@ struct td_listener {
 	struct rt_system *own;   /* the lobby's thread */
 	bool running;
 	struct td_hall *lobby;
-	struct td_tally *tally; /* that of options.beside, if there is one */
-	struct td_ws *ws;       /* NULL: no such URL */
+	struct td_counters *counters; /* that of options.beside, if there is one */
+	struct td_ws *ws;             /* NULL: no such URL */
 
 	struct td_entrance entrance;
 	struct td_hall *halls; /* of workers */

@@ -15,7 +15,7 @@
 
 #define PATH              "/v1/traces"
 #define POST_MS           10000L /* as OpenTelemetry's own exporters */
-#define LOOK_MS           100
+#define POLL_MS           100
 #define RETRY_AFTER_MAX_S 3600
 #define GRPC_PORT         "4317"
 #define GRPC_HINT         "Troupe sends OTLP over HTTP, which collectors take on port 4318"
@@ -78,7 +78,7 @@ rt_err td_traces_check(const char *url, struct rt_errinfo *info)
 	return err;
 }
 
-static rt_err collector_aim(
+static rt_err collector_set_url(
 	struct td_collector *collector, const char *text, struct rt_errinfo *info)
 {
 	CURLU *url = RT_MUST(curl_url());
@@ -269,7 +269,7 @@ rt_err td_collector_init(struct td_collector *collector, const struct td_traces_
 	collector->multi = RT_MUST(curl_multi_init());
 	collector_header(collector, "Content-Type", "application/x-protobuf");
 	collector->headers = RT_MUST(curl_slist_append(collector->headers, "Expect:"));
-	RT_TRY(collector_aim(collector, options->url, info));
+	RT_TRY(collector_set_url(collector, options->url, info));
 	RT_TRY(collector_pairs(collector,
 		collector_either("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "OTEL_EXPORTER_OTLP_HEADERS"),
 		collector_header, info));
@@ -312,7 +312,7 @@ static CURLcode collector_transfer(struct td_collector *collector)
 		if (give_up_ms != 0 && rt_clock_now_ms() >= give_up_ms) {
 			break;
 		}
-		td_collector_wait(collector, LOOK_MS);
+		td_collector_wait(collector, POLL_MS);
 	}
 	const CURLMsg *message = curl_multi_info_read(collector->multi, &left);
 	CURLcode code = message != NULL ? message->data.result : CURLE_OPERATION_TIMEDOUT;

@@ -81,11 +81,11 @@ static uint8_t *otlp_time(uint8_t *at, unsigned number, uint64_t unix_ns)
 	return rt_put_le(at + 1, unix_ns, 8);
 }
 
-struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t room[TD_OTLP_SPAN])
+struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t buffer[TD_OTLP_SPAN])
 {
 	const struct td_span *own = span->span;
 	const struct pr_trace *trace = &own->trace;
-	uint8_t *at = room + HEAD_BYTES;
+	uint8_t *at = buffer + HEAD_BYTES;
 	at = pr_bytes_put(at, SPAN_TRACE, rt_bytes_of(trace->id, sizeof(trace->id)));
 	at = pr_bytes_put(at, SPAN_ID, rt_bytes_of(own->id, sizeof(own->id)));
 	if (rt_get_le(trace->parent, sizeof(trace->parent)) != 0) {
@@ -104,7 +104,7 @@ struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t room[TD_OT
 			rt_bytes_str(span->why != NULL ? span->why : ""), TD_OTLP_TEXT);
 		at = otlp_close(at, SPAN_STATUS, pr_number_put(end, STATUS_CODE, STATUS_ERROR));
 	}
-	return rt_bytes_of(room, (size_t)(otlp_close(room, SCOPE_SPANS_SPAN, at) - room));
+	return rt_bytes_of(buffer, (size_t)(otlp_close(buffer, SCOPE_SPANS_SPAN, at) - buffer));
 }
 
 struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uint32_t *out_count)
@@ -123,9 +123,9 @@ struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uin
 
 void td_otlp_resource_add(struct pr_text *resource, const struct td_attribute *attribute)
 {
-	uint8_t room[TD_OTLP_KEY + TD_OTLP_TEXT + 4 * HEAD_BYTES];
-	uint8_t *end = otlp_attribute(room, RESOURCE_ATTRIBUTE, attribute);
-	pr_text_add(resource, (const char *)room, (size_t)(end - room));
+	uint8_t buffer[TD_OTLP_KEY + TD_OTLP_TEXT + 4 * HEAD_BYTES];
+	uint8_t *end = otlp_attribute(buffer, RESOURCE_ATTRIBUTE, attribute);
+	pr_text_add(resource, (const char *)buffer, (size_t)(end - buffer));
 }
 
 static void otlp_begin(struct pr_text *out, unsigned number, size_t size)

@@ -38,7 +38,7 @@ struct td_otlp_span {
 };
 
 /* One that ends now, as a field of ScopeSpans; it lies in `room`. */
-struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t room[TD_OTLP_SPAN]);
+struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t buffer[TD_OTLP_SPAN]);
 /* Returns the first of these spans: as many as fit into max_bytes, but at least one. */
 struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uint32_t *out_count);
 /* Appends a field of Resource. */

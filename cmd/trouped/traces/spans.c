@@ -59,8 +59,8 @@ bool td_traces_begin(struct td_traces *traces, struct pr_trace *trace, struct td
 
 static void spans_end(struct td_traces *traces, const struct td_otlp_span *span)
 {
-	uint8_t room[TD_OTLP_SPAN];
-	td_export_add(traces, td_otlp_span(span, room));
+	uint8_t buffer[TD_OTLP_SPAN];
+	td_export_add(traces, td_otlp_span(span, buffer));
 }
 
 /* Names as OpenTelemetry's conventions for HTTP have them. */

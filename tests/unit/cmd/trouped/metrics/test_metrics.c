@@ -93,13 +93,13 @@ static void a_duration_at_a_bound_belongs_below_it(void **state)
 	pr_text_clear(&out.text);
 }
 
-static void *count_calls(void *tally)
+static void *count_calls(void *counters)
 {
-	struct td_sheet *sheet = td_tally_sheet(tally);
+	struct td_thread_counters *thread_counters = td_counters_add_thread(counters);
 	const struct ac_call calls[2] = {{.in.kind = TROUPE__KIND__KIND_COMMAND},
 		{.in.kind = TROUPE__KIND__KIND_QUERY, .out.code = TROUPE__CODE__CODE_BUSY}};
 	for (uint32_t i = 0; i < CALLS; i++) {
-		td_sheet_calls(sheet, calls, 2, i);
+		td_thread_counters_calls(thread_counters, calls, 2, i);
 	}
 	return NULL;
 }
@@ -107,26 +107,26 @@ static void *count_calls(void *tally)
 static void threads_lose_no_count_while_another_reads(void **state)
 {
 	(void)state;
-	struct td_tally *tally = td_tally_new("rpc", NULL);
+	struct td_counters *counters = td_counters_new("rpc", NULL);
 	struct td_totals totals = {0};
 	pthread_t threads[2];
 	for (size_t i = 0; i < 2; i++) {
-		assert_int_equal(pthread_create(&threads[i], NULL, count_calls, tally), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, count_calls, counters), 0);
 	}
 	for (uint64_t before = 0, i = 0; i < 20; i++) {
-		uint64_t now = td_tally_busy(tally);
+		uint64_t now = td_counters_busy(counters);
 		assert_true(now >= before);
 		before = now;
 	}
 	for (size_t i = 0; i < 2; i++) {
 		pthread_join(threads[i], NULL);
 	}
-	td_tally_total(tally, &totals);
+	td_counters_total(counters, &totals);
 	assert_int_equal(totals.commands.count, 2 * CALLS);
 	assert_int_equal(totals.queries, 2 * CALLS);
 	assert_int_equal(totals.failures, 2 * CALLS);
-	assert_int_equal(td_tally_busy(tally), 2 * CALLS);
-	td_tally_free(tally);
+	assert_int_equal(td_counters_busy(counters), 2 * CALLS);
+	td_counters_free(counters);
 }
 
 /* ---- the hour ---- */
@@ -164,7 +164,7 @@ static void add_commands(uint32_t step, uint64_t count)
 
 static void look(uint64_t after_ms, bool prints)
 {
-	const struct td_reading reading = {
+	const struct td_metrics_sample reading = {
 		.at_ms = BEGIN_MS + after_ms, .wall_ms = WALL_MS + after_ms, .status = status};
 	struct pr_text text = {0};
 	td_charts_take(&charts, &reading, &totals);
