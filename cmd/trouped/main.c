@@ -56,7 +56,7 @@ struct server {
 	struct sh_node *node;       /* NULL: without the write role */
 	struct td_views *views;     /* NULL: without the view role */
 	struct td_effects *effects; /* NULL: without that role */
-	struct td_certs *keys;      /* NULL: nothing is encrypted */
+	struct td_certs *certs;     /* NULL: nothing is encrypted */
 	struct td_traces *traces;   /* NULL: no spans are made */
 	struct td_consumers *consumers;
 	struct td_auth *auth;
@@ -93,9 +93,9 @@ static rt_err daemon_with_commas(
 {
 	size_t at = 0;
 	for (size_t i = 0; i < urls->count; i++) {
-		size_t budget = URLS_MAX - at;
-		int size = snprintf(out + at, budget, "%s%s", i == 0 ? "" : ",", urls->items[i]);
-		if (size < 0 || (size_t)size >= budget) {
+		size_t space = URLS_MAX - at;
+		int size = snprintf(out + at, space, "%s%s", i == 0 ? "" : ",", urls->items[i]);
+		if (size < 0 || (size_t)size >= space) {
 			return rt_errinfo_set(info, RT_E_TOOLARGE, "%s: too many URLs", name);
 		}
 		at += (size_t)size;
@@ -130,7 +130,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 			.stopped = td_shutdown_requested,
 			.left = td_shutdown_on_left,
 			.refused = td_shutdown_on_refused},
-		.keys = td_certs_for_node(server->keys),
+		.keys = td_certs_for_node(server->certs),
 		.desk = td_node_hooks_table(&server->hooks),
 		.last_words = true,
 		.failed = td_shutdown_on_storage_failure,
@@ -259,7 +259,7 @@ static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 		.views = view_hooks(server),
 		.auth = server->auth,
 		.alerts = server->alerts,
-		.tls = td_certs_tls(server->keys),
+		.tls = td_certs_tls(server->certs),
 		.lenient = server->config.security.lenient,
 		.origins = origins_of(server),
 		.connections_max = (uint32_t)server->config.connections,
@@ -299,7 +299,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 			.arg = server},
 		.auth = server->auth,
 		.alerts = server->alerts,
-		.tls = td_certs_tls(server->keys),
+		.tls = td_certs_tls(server->certs),
 		.lenient = server->config.security.lenient,
 		.origins = origins_of(server),
 		.routes = server->config.routes.count > 0 ? server->routes : NULL,
@@ -420,7 +420,7 @@ static rt_err start_effects(struct server *server, struct rt_errinfo *info)
 static rt_err wait_for_certificate(struct server *server, struct rt_errinfo *info)
 {
 	rt_err err = RT_E_AGAIN;
-	while ((err = td_certs_ready(server->keys, info)) == RT_E_AGAIN) {
+	while ((err = td_certs_ready(server->certs, info)) == RT_E_AGAIN) {
 		if (!td_shutdown_sleep(CERTS_STEP_MS)) {
 			return RT_E_CLOSED;
 		}
@@ -445,11 +445,11 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 	name_instance(server);
 	RT_TRY(open_traces(server, info));
 	RT_TRY(make_effects(server, info));
-	RT_TRY(td_certs_open(config, server->feed, &server->keys, info));
+	RT_TRY(td_certs_open(config, server->feed, &server->certs, info));
 	if (config->views) {
 		RT_TRY(make_views(server, info));
 	}
-	server->hooks = (struct td_node_hooks){server->keys, server->traces, server->views,
+	server->hooks = (struct td_node_hooks){server->certs, server->traces, server->views,
 		&server->budget, server->effects, server->instance, server->feed, NULL};
 	if (config->writes) {
 		RT_TRY(make_node(server, info));
@@ -473,7 +473,7 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 		RT_TRY(sh_node_start(server->node, info));
 		atomic_store(&server->budget.shards, sh_node_shard_count(server->node));
 		td_listener_use(server->listener, sh_node_workers(server->node));
-		td_certs_attach(server->keys, server->node);
+		td_certs_attach(server->certs, server->node);
 	} else if (!config->security.lenient) {
 		RT_TRY(wait_for_certificate(server, info));
 	}
@@ -504,7 +504,7 @@ static void wait_until_certs_ready(struct server *server)
 {
 	struct rt_errinfo info;
 	for (uint32_t ms = 0;
-		ms < CERTS_WITHIN_MS && td_certs_ready(server->keys, &info) == RT_E_AGAIN &&
+		ms < CERTS_WITHIN_MS && td_certs_ready(server->certs, &info) == RT_E_AGAIN &&
 		td_shutdown_sleep(CERTS_STEP_MS);
 		ms += CERTS_STEP_MS) {
 	}
@@ -530,9 +530,9 @@ static void daemon_stop(struct server *server)
 {
 	td_loads_stop(server->loads);
 	td_effects_stop(server->effects);
-	td_certs_stop(server->keys);
+	td_certs_stop(server->certs);
 	if (td_shutdown_has_left()) {
-		td_certs_leave(server->keys);
+		td_certs_leave(server->certs);
 	}
 	if (server->node != NULL) {
 		sh_node_hand_over(server->node);
@@ -569,7 +569,7 @@ static void daemon_stop(struct server *server)
 	td_views_free(server->views);
 	td_effects_free(server->effects);
 	td_auth_free(server->auth);
-	td_certs_free(server->keys);
+	td_certs_free(server->certs);
 	td_traces_close(server->traces);
 	ac_registry_free(server->registry);
 }
@@ -583,7 +583,7 @@ static int daemon_serve(struct server *server)
 		.budget_bytes = td_memory_budget_sum(&server->budget),
 		.feed = server->feed,
 		.projections = server->projections,
-		.keys = server->keys,
+		.certs = server->certs,
 		.node = server->node};
 	td_memory_budget_check(&server->budget);
 	if (server->node != NULL) {

@@ -9,16 +9,16 @@
 
 static bool hooks_answer(void *arg, struct ac_call *call)
 {
-	struct sh_node_desk keys = td_certs_hooks(((struct td_node_hooks *)arg)->keys);
-	return keys.answer(keys.arg, call);
+	struct sh_node_desk cert_hooks = td_certs_hooks(((struct td_node_hooks *)arg)->certs);
+	return cert_hooks.answer(cert_hooks.arg, call);
 }
 
 static void hooks_status(void *arg, struct pr_text *fields, struct pr_text *attention)
 {
 	struct td_node_hooks *hooks = arg;
-	struct sh_node_desk keys = td_certs_hooks(hooks->keys);
-	if (keys.status != NULL) {
-		keys.status(keys.arg, fields, attention);
+	struct sh_node_desk cert_hooks = td_certs_hooks(hooks->certs);
+	if (cert_hooks.status != NULL) {
+		cert_hooks.status(cert_hooks.arg, fields, attention);
 	}
 	td_traces_status(hooks->traces, fields);
 	td_effects_status(hooks->effects, fields);
@@ -91,5 +91,5 @@ struct sh_node_desk td_node_hooks_table(struct td_node_hooks *hooks)
 
 void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 {
-	td_certs_dispatch(hooks->keys, call, hooks_dispatch_without_node, hooks);
+	td_certs_dispatch(hooks->certs, call, hooks_dispatch_without_node, hooks);
 }

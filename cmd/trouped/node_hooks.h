@@ -14,7 +14,7 @@
 #include "cmd/trouped/views/views.h"
 
 struct td_node_hooks {
-	struct td_certs *keys;    /* NULL: nothing is encrypted */
+	struct td_certs *certs;   /* NULL: nothing is encrypted */
 	struct td_traces *traces; /* NULL: no spans are made */
 	struct td_views *views;   /* NULL: without the view role */
 	const struct td_memory_budget *budget;

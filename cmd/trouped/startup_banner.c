@@ -166,9 +166,9 @@ static void print_security(const struct td_banner *banner, FILE *to)
 {
 	const struct td_config_security *security = &banner->config->security;
 	char fingerprint[RT_TLS_FINGERPRINT];
-	if (banner->keys != NULL) {
+	if (banner->certs != NULL) {
 		fprintf(to, "  authority     %s\n",
-			td_certs_fingerprint(banner->keys, fingerprint)
+			td_certs_fingerprint(banner->certs, fingerprint)
 				? fingerprint
 				: "none yet; the log will name it");
 	}

@@ -16,7 +16,7 @@ struct td_banner {
 	const struct td_config *config;
 	const struct ac_registry *registry;
 	const struct td_listener *listener;
-	struct td_certs *keys;          /* NULL: no TLS */
+	struct td_certs *certs;         /* NULL: no TLS */
 	const char *http;               /* URL; NULL: not served */
 	struct sh_node *node;           /* NULL: without the write role */
 	uint64_t budget_bytes;          /* the sum of all */

@@ -205,7 +205,8 @@ static struct conn *remote_conn(struct remote *remote, uint32_t shard)
 	return conn;
 }
 
-static void remote_ask(struct td_transport *transport, const struct td_leader_call *leader_call)
+static void remote_transport_ask(
+	struct td_transport *transport, const struct td_leader_call *leader_call)
 {
 	struct remote *remote = RT_CONTAINER(transport, struct remote, transport);
 	struct conn *conn = remote_conn(remote, leader_call->shard);
@@ -226,7 +227,7 @@ static void remote_ask(struct td_transport *transport, const struct td_leader_ca
 	(void)uv_timer_start(&conn->timer, remote_on_time, 0, 0);
 }
 
-static void remote_close(struct td_transport *transport)
+static void remote_transport_close(struct td_transport *transport)
 {
 	struct remote *remote = RT_CONTAINER(transport, struct remote, transport);
 	for (uint32_t i = 0; i < CONNS; i++) {
@@ -237,7 +238,7 @@ static void remote_close(struct td_transport *transport)
 	}
 }
 
-static void remote_free(struct td_transport *transport)
+static void remote_transport_free(struct td_transport *transport)
 {
 	struct remote *remote = RT_CONTAINER(transport, struct remote, transport);
 	for (uint32_t i = 0; i < CONNS; i++) {
@@ -282,7 +283,8 @@ rt_err td_transport_remote(
 	uv_loop_t *loop, const char *urls, struct td_transport **out, struct rt_errinfo *info)
 {
 	struct remote *remote = RT_MUST(calloc(1, sizeof(*remote)));
-	remote->transport = (struct td_transport){remote_ask, remote_close, remote_free};
+	remote->transport = (struct td_transport){
+		remote_transport_ask, remote_transport_close, remote_transport_free};
 	remote->loop = loop;
 	rt_err err = pr_credentials_token(NULL, remote->token, info);
 	while (err == RT_OK && urls != NULL) {
@@ -291,7 +293,7 @@ rt_err td_transport_remote(
 		urls = urls[size] == ',' ? urls + size + 1 : NULL;
 	}
 	if (err != RT_OK) {
-		remote_free(&remote->transport);
+		remote_transport_free(&remote->transport);
 		return rt_errinfo_wrap(info, err, "feed");
 	}
 	*out = &remote->transport;
