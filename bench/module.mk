@@ -26,7 +26,7 @@ bench/touch_SRCS := bench/touch.c
 
 # What it costs to check a token.
 BENCHES += bench/auth
-bench/guard_SRCS := bench/auth.c
+bench/auth_SRCS := bench/auth.c
 
 # Feeds: how soon, and how fast.
 BENCHES += bench/feed
