@@ -5,8 +5,8 @@
 #include <strings.h>
 #include <zlib.h>
 
-#include "cmd/trouped/http/limits.h"
 #include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/token_limits.h"
 #include "cmd/trouped/http/upload.h"
 #include "runtime/base/assert.h"
 

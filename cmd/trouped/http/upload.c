@@ -13,8 +13,8 @@
 
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/form.h"
-#include "cmd/trouped/http/limits.h"
 #include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/token_limits.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"

@@ -1,4 +1,4 @@
-#include "cmd/trouped/http/limits.h"
+#include "cmd/trouped/http/token_limits.h"
 
 #include <stdio.h>
 #include <string.h>

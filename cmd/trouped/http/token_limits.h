@@ -1,13 +1,13 @@
 /*
- * limits.h - a token's limits and permissions, as far as the header of a request decides them.
+ * token_limits.h - a token's limits and permissions, as far as the header of a request decides them.
  *
  * They are checked before a byte of the body is kept, unpacked or parsed. The guard checks each
  * call again; only the rate of the first call is paid here in advance.
  *
  * Threads: the gateway's.
  */
-#ifndef CMD_TROUPED_HTTP_LIMITS_H
-#define CMD_TROUPED_HTTP_LIMITS_H
+#ifndef CMD_TROUPED_HTTP_TOKEN_LIMITS_H
+#define CMD_TROUPED_HTTP_TOKEN_LIMITS_H
 
 #include <stdbool.h>
 
