@@ -17,7 +17,7 @@
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/http/gateway.h"
+#include "cmd/trouped/http/http_server.h"
 #include "cmd/trouped/listen_addresses.h"
 #include "cmd/trouped/local_socket.h"
 #include "cmd/trouped/memory_budget.h"

@@ -5,7 +5,7 @@
 #include <uv.h>
 
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/http/gateway.h"
+#include "cmd/trouped/http/http_server.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"

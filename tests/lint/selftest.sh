@@ -66,7 +66,7 @@ border sharding/transport transport.h transport_parts.h sharding/cluster cluster
 border sharding/cluster coordinator.h coordinator_core.h sharding/region region.h
 border sharding/region region.h region_core.h sharding/feed feed.h
 border sharding/feed feed.h feed_core.h sharding/node node.h
-border cmd/trouped/rpc listener.h peers.h cmd/trouped/http gateway.h
+border cmd/trouped/rpc listener.h peers.h cmd/trouped/http http_server.h
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/flight/job.h"'
 layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/flight/loads.h"'
 layers 'nobody else does' 1 cmd/trouped/config.c '#include "cmd/flight/loads.h"'

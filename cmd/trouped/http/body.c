@@ -5,7 +5,7 @@
 #include <strings.h>
 #include <zlib.h>
 
-#include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/token_limits.h"
 #include "cmd/trouped/http/upload.h"
 #include "runtime/base/assert.h"

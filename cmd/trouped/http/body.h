@@ -21,7 +21,7 @@ RT_NODISCARD bool td_body_take(struct td_request *request, const char *data, siz
 void td_body_end(struct td_request *request);
 void td_body_free(struct td_request *request);
 
-/* message.c: the body as the message that the route wants. False: answered with what is wrong. */
+/* json_body.c: the body as the message that the route wants. False: answered with what is wrong. */
 RT_NODISCARD bool td_message_read(struct td_request *request);
 /* Of a Content-Type; NULL: it was not given. */
 bool td_message_is_json(const char *type);

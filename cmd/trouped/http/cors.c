@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "cmd/trouped/http/natives.h"
-#include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "cmd/trouped/http/http_core.h"
 
 /* The wildcard covers the headers of applications; the names are for browsers that lack it. */
 #define EXPOSED                                                                        \

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "cmd/applications.h"
-#include "cmd/trouped/http/groups.h"
-#include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/route_groups.h"
 #include "runtime/base/hash.h"
 
 #define PAGES "cmd/trouped/http/web/"

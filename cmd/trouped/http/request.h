@@ -14,13 +14,13 @@
 #include "actors/contract/call.h"
 #include "actors/contract/exchange.h"
 #include "cmd/trouped/auth/fair_share.h"
-#include "cmd/trouped/http/caller.h"
+#include "cmd/trouped/http/authentication.h"
 #include "cmd/trouped/http/cors.h"
-#include "cmd/trouped/http/front.h"
-#include "cmd/trouped/http/position.h"
+#include "cmd/trouped/http/parser.h"
+#include "cmd/trouped/http/position_header.h"
+#include "cmd/trouped/http/preconditions.h"
 #include "cmd/trouped/http/router.h"
-#include "cmd/trouped/http/span.h"
-#include "cmd/trouped/http/terms.h"
+#include "cmd/trouped/http/tracing.h"
 
 #define TD_BODY_MAX    (512u * 1024u)       /* JSON */
 #define TD_DRAIN_MAX   (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */
@@ -55,7 +55,7 @@ struct td_body {
 	struct td_files *files;  /* it goes there instead of into text */
 };
 
-/* lookup.c: what X-Position and X-Depends-On say, as places (proto/places.h); empty: nothing. */
+/* position_lookup.c: what X-Position and X-Depends-On say, as places (proto/places.h); empty: nothing. */
 struct td_places {
 	struct rt_bytes sees, rests_on;
 	struct td_position *looking; /* one of them is being looked up */
@@ -133,7 +133,7 @@ void td_request_fail(struct td_request *request, int status, const char *text);
 /* Tells whether the client asks for server-sent events. */
 bool td_request_follows(const struct td_request *request);
 
-/* ---- parameters.c ---- */
+/* ---- query_parameters.c ---- */
 /* Returns the decoded value of a query parameter, or NULL; `arg` is the request. */
 const char *td_parameters_find(void *arg, const char *name);
 /* Responds with 400 if a parameter is malformed, unknown, or given twice with different values. */
@@ -145,7 +145,7 @@ void td_response_send(struct td_request *request);
 /* The client has taken a page of its stream. */
 void td_response_go_on(struct td_request *request);
 
-/* ---- lookup.c ---- */
+/* ---- position_lookup.c ---- */
 /* Before the first step: finds out where the events stand that the headers name. True: a call is
  * under way, or the response is made. */
 bool td_lookup(struct td_request *request);
@@ -154,7 +154,7 @@ void td_lookup_answered(struct td_request *request);
 void td_lookup_end(struct td_request *request);
 void td_lookup_end_answered(struct td_request *request);
 
-/* ---- answer.c ---- */
+/* ---- call_result.c ---- */
 /* True: no business rule gave this answer, and it has become the response. */
 bool td_answer_failed(struct td_request *request);
 /* The response to a refusal of the guard. */

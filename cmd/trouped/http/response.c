@@ -5,8 +5,8 @@
 #include <strings.h>
 #include <time.h>
 
-#include "cmd/trouped/http/server.h"
-#include "cmd/trouped/http/stream.h"
+#include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/sse.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "actors/contract/timer_calls.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/body.h"
-#include "cmd/trouped/http/natives.h"
-#include "cmd/trouped/http/server.h"
-#include "cmd/trouped/http/stream.h"
+#include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/sse.h"
 #include "proto/troupe.pb-c.h"
 
 static void limits_reject(struct td_request *request, const char *why, uint32_t retry_after_ms)

@@ -12,8 +12,8 @@
 #include <zlib.h>
 
 #include "cmd/trouped/http/body.h"
-#include "cmd/trouped/http/form.h"
-#include "cmd/trouped/http/server.h"
+#include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/multipart.h"
 #include "cmd/trouped/http/token_limits.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

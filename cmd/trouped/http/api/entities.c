@@ -1,0 +1,178 @@
+/* Which entities there are, and how one of them stood. */
+#include <inttypes.h>
+#include <jansson.h>
+#include <string.h>
+
+#include "actors/access/rights.h"
+#include "cmd/text.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "cmd/trouped/http/http_core.h"
+#include "proto/guard.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "sharding/find/find.h"
+
+/* ---- the state ---- */
+void td_v1_state(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	const struct troupe_http_answer *answer = &request->in.answer;
+	Troupe__ReadState read = TROUPE__READ_STATE__INIT;
+	if (request->in.step > 0) {
+		if (!answer->found || answer->refused) {
+			troupe_http_fail(http, answer->refused ? 422 : 404, "%s", answer->error);
+		} else {
+			troupe_http_respond_text(http, 200, NULL, answer->json, answer->json_size);
+		}
+		return;
+	}
+	if (!td_v1_number(request, "at", UINT64_MAX / 2, &read.at_seq) ||
+		!td_v1_time(request, "time", &read.at_time_ms)) {
+		return;
+	}
+	if (read.at_seq == 0 && troupe_http_parameter(http, "at") != NULL) {
+		troupe_http_invalid(http, "at", "the first event has the number 1");
+	} else if (read.at_seq > 0 && read.at_time_ms > 0) {
+		troupe_http_invalid(http, "time", "give at or time, not both");
+	} else {
+		troupe_http_query(http, request->in.path[0], request->in.path[1], "", &read.base);
+		request->kind = TROUPE__KIND__KIND_STATE;
+	}
+}
+
+/* ---- the search ---- */
+static char *entities_scope(struct rt_arena *arena, struct ac_pattern type, struct ac_pattern id)
+{
+	struct pr_text text = {0};
+	pr_text_add(&text, (const char *)type.text.data, type.text.size);
+	pr_text_str(&text, type.open ? "*/" : "/");
+	pr_text_add(&text, (const char *)id.text.data, id.text.size);
+	pr_text_str(&text, id.open ? "*" : "");
+	char *scope = RT_MUST(rt_arena_copy(arena, text.data, text.size));
+	pr_text_clear(&text);
+	return scope;
+}
+
+/* All of the type whose events the caller may read. If there are none, all of it: the guard then
+ * names the right that is missing. */
+static void entities_add_scopes(
+	struct td_request *request, const char *type, Troupe__Find__Search *search)
+{
+	const struct ac_pattern asked = {rt_bytes_str(type), type[0] == '\0'};
+	const struct ac_pattern all = {rt_bytes_str(""), true};
+	struct pr_text text = {0};
+	td_auth_describe(request->gateway->options.auth, &request->who.caller, &text);
+	json_t *caller = json_loadb(text.data, text.size, 0, NULL);
+	const json_t *may = json_object_get(caller, "may");
+	search->scopes = RT_MUST(
+		rt_arena_alloc(&request->arena, (json_array_size(may) + 1) * sizeof(char *)));
+	for (size_t i = 0; i < json_array_size(may); i++) {
+		struct ac_right right[AC_VERBS];
+		if (ac_right_read(json_string_value(json_array_get(may, i)), right) == 1 &&
+			right->verb == AC_MAY_EVENTS &&
+			(asked.open || ac_pattern_covers(&right->parts[0], asked.text))) {
+			search->scopes[search->n_scopes++] = entities_scope(&request->arena,
+				asked.open ? right->parts[0] : asked, right->parts[1]);
+		}
+	}
+	if (search->n_scopes == 0) {
+		search->scopes[search->n_scopes++] = entities_scope(&request->arena, asked, all);
+	}
+	json_decref(caller);
+	pr_text_clear(&text);
+}
+
+/* Without the blanks around it; "": it is not given. */
+static char *entities_parameter(struct td_request *request, const char *name)
+{
+	const char *text = cmd_text_field(troupe_http_parameter(&request->http, name));
+	text += strspn(text, " \t\r\n");
+	size_t size = strlen(text);
+	while (size > 0 && strchr(" \t\r\n", text[size - 1]) != NULL) {
+		size--;
+	}
+	return RT_MUST(rt_arena_copy(&request->arena, text, size));
+}
+
+static void entities_add_hit(struct pr_text *text, const Troupe__Find__Hit *hit)
+{
+	pr_text_str(text, "{\"type\":");
+	pr_text_json_string(text, rt_bytes_str(hit->type));
+	pr_text_str(text, ",\"id\":");
+	pr_text_json_string(text, rt_bytes_str(hit->id));
+	if (hit->seq > 0) {
+		pr_text_printf(text,
+			",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 ",\"event\":", hit->seq,
+			hit->time_ms);
+		pr_text_json_string(text, rt_bytes_str(hit->event));
+		pr_text_str(text, ",\"excerpt\":");
+		pr_text_json_string(text, rt_bytes_str(hit->excerpt));
+	}
+	pr_text_str(text, "}");
+}
+
+static void entities_respond(struct td_request *request, const Troupe__Find__Found *found)
+{
+	struct pr_text text = {0};
+	pr_text_str(&text, "{\"found\":[");
+	for (size_t i = 0; i < found->n_hits; i++) {
+		pr_text_str(&text, i > 0 ? ",\n" : "");
+		entities_add_hit(&text, found->hits[i]);
+	}
+	pr_text_str(&text, "],\"missed\":[");
+	for (size_t i = 0; i < found->n_missed; i++) {
+		pr_text_str(&text, i > 0 ? "," : "");
+		pr_json_print_message(&found->missed[i]->base, &text);
+	}
+	pr_text_printf(&text, "],\"more\":%s", found->more ? "true" : "false");
+	if (found->more) {
+		pr_text_str(&text, ",\"next\":");
+		pr_text_json_string(&text, rt_bytes_str(found->next));
+	}
+	if (entities_parameter(request, "text")[0] != '\0') {
+		pr_text_printf(&text,
+			",\"looked\":%" PRIu64 ",\"left\":%" PRIu64 ",\"backToMs\":%" PRIu64,
+			found->looked, found->left, found->back_to_ms);
+	}
+	pr_text_str(&text, "}");
+	troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
+	pr_text_clear(&text);
+}
+
+static void entities_take_answer(struct td_request *request)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &request->arena};
+	const Troupe__Find__Found *found = pr_guard_unpack(&troupe__find__found__descriptor,
+		&allocator, rt_bytes_of(answer->json, answer->json_size));
+	if (!answer->found || found == NULL) {
+		troupe_http_fail(&request->http, 503, "the node that has the events cannot search");
+	} else {
+		entities_respond(request, found);
+	}
+}
+
+void td_v1_find(struct td_request *request)
+{
+	Troupe__Find__Search search = TROUPE__FIND__SEARCH__INIT;
+	const char *type = entities_parameter(request, "type");
+	uint64_t limit = 0;
+	if (td_v1_learns(request, td_v1_is_type(request, type) ? NULL : type)) {
+		return;
+	}
+	if (request->in.step > 0) {
+		entities_take_answer(request);
+	} else if (!td_v1_is_type(request, type) || strpbrk(type, "/*") != NULL) {
+		troupe_http_invalid(
+			&request->http, "type", "there is no aggregate \"%s\" here", type);
+	} else if (td_v1_number(request, "limit", SH_FIND_HITS, &limit)) {
+		search.id = entities_parameter(request, "id");
+		search.text = entities_parameter(request, "text");
+		search.after = entities_parameter(request, "after");
+		search.limit = (uint32_t)limit;
+		entities_add_scopes(request, type, &search);
+		troupe_http_query(
+			&request->http, SH_FIND_TYPE, SH_FIND_ALL, "Search", &search.base);
+		request->kind = TROUPE__KIND__KIND_QUERY;
+	}
+}

@@ -1,0 +1,369 @@
+/* What the routes are: /openapi.json, written from the tables that requests are routed by. The page
+ * /routes shows it to people; tests/interop/clients.py makes clients of it. */
+#include <ctype.h>
+#include <jansson.h>
+#include <string.h>
+
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "cmd/trouped/http/api/openapi_aggregates.h"
+#include "cmd/trouped/http/api/openapi_schemas.h"
+#include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/metrics.h"
+#include "cmd/trouped/http/route_groups.h"
+#include "cmd/trouped/http/upload.h"
+#include "runtime/base/crash.h"
+#include "runtime/base/version.h"
+
+#define REF(name)       "{\"$ref\":\"#/components/schemas/" name "\"}"
+#define HEADER(name)    "{\"$ref\":\"#/components/parameters/" name "\"}"
+#define CONTENT(schema) "\"content\":{\"application/json\":{\"schema\":" schema "}}"
+#define STRING_HEADER(name, about)                                                                \
+	"\"" name "\":{\"name\":\"" name "\",\"in\":\"header\",\"schema\":{\"type\":\"string\"}," \
+	"\"description\":\"" about "\"}"
+
+/* ---- what all routes share ---- */
+static const char parameters[] = "\"parameters\":{" STRING_HEADER("Idempotency-Key",
+	"A text of its own for each request that is not a repeat: a repeat has no second effect "
+	"and gets the first answer.") "," STRING_HEADER("If-Match",
+	"The sequence number that the entity must be at, else 409.") "," STRING_HEADER("X-Depends-"
+										       "On",
+	"X-Position of what this rests on.") "," STRING_HEADER("X-Position",
+	"Of an earlier answer: this one includes it.") "},";
+
+static const char responses[] =
+	"\"responses\":{\"Refused\":{\"description\":\"Nothing was done.\"," CONTENT(
+		REF("Problem")) "},\"Failed\":{\"description\":\"503: nothing was done. 504: "
+				"perhaps; repeat it "
+				"with the same Idempotency-Key.\"," CONTENT(REF("Problem")) "}";
+
+#define PROBLEM CONTENT(REF("Problem"))
+/* More responses, and the scheme. */
+static const char guarded[] =
+	",\"401\":{\"description\":\"No token, or one that is unknown, expired or "
+	"revoked.\"," PROBLEM "},"
+	"\"403\":{\"description\":\"The token lacks a right, which is named.\"," PROBLEM "},"
+	"\"429\":{\"description\":\"Over a limit of the token; see Retry-After.\"," PROBLEM "}},"
+	"\"securitySchemes\":{\"token\":{\"type\":\"http\",\"scheme\":\"bearer\"}";
+
+static const char schemas_of_all[] =
+	"\"Problem\":{\"type\":\"object\",\"properties\":{\"error\":{\"type\":\"string\"},"
+	"\"field\":{\"type\":\"string\"},\"message\":{\"type\":\"string\"}}},\n"
+	"\"Integer64\":{\"description\":\"A number; beyond 2^53 its digits as text.\",\"oneOf\":["
+	"{\"type\":\"integer\",\"format\":\"int64\"},{\"type\":\"string\"}]},\n"
+	"\"NullableInteger64\":{\"description\":\"Likewise, or null.\",\"oneOf\":["
+	"{\"type\":\"integer\",\"format\":\"int64\",\"nullable\":true},{\"type\":\"string\"}]},\n"
+	"\"Accepted\":{\"type\":\"object\",\"required\":[\"sequenceNr\",\"events\",\"reply\"],"
+	"\"properties\":{\"sequenceNr\":" REF(
+		"Integer64") ",\"events\":{\"type\":\"integer\","
+			     "\"format\":\"int64\"},\"reply\":{\"type\":\"object\"}}},\n"
+			     "\"Events\":{\"type\":\"object\",\"required\":[\"events\",\"more\"],"
+			     "\"properties\":{"
+			     "\"events\":{\"type\":\"array\",\"items\":{\"type\":\"object\"}},"
+			     "\"more\":{\"type\":\"boolean\"},"
+			     "\"next\":" REF(
+				     "Integer64") ",\"position\":{\"type\":\"string\"}}},\n"
+						  "\"Rows\":{\"type\":\"object\",\"required\":["
+						  "\"rows\",\"position\"],\"properties\":{"
+						  "\"rows\":{\"type\":\"array\",\"items\":{"
+						  "\"type\":\"object\"}},"
+						  "\"position\":{\"type\":\"string\"}}}";
+
+static const char schema_of_schedules[] =
+	"\"NewSchedule\":{\"type\":\"object\",\"required\":[\"name\",\"rule\",\"entity\","
+	"\"command\"],\"properties\":{\"name\":{\"type\":\"string\"},\"rule\":{\"type\":\"string\"}"
+	","
+	"\"entity\":{\"type\":\"string\"},\"command\":{\"type\":\"string\"},"
+	"\"payload\":{\"type\":\"object\"},\"missed\":{\"type\":\"string\"}}},\n";
+
+/* ---- one route ---- */
+struct document {
+	const struct ac_registry *registry;
+	struct rt_arena *arena;
+	struct pr_text text;
+	struct td_schemas schemas;
+	bool guarded; /* tokens are required */
+};
+
+static bool openapi_reads(const struct troupe_route *route)
+{
+	return strcmp(route->method, "GET") == 0;
+}
+
+/* POST /accounts/{id}/deposits: postAccountsByIdDeposits */
+static void add_operation_id(struct pr_text *out, const struct troupe_route *route)
+{
+	pr_text_str(out, ",\"operationId\":\"");
+	for (const char *at = route->method; *at != '\0'; at++) {
+		char lower = (char)tolower(*at);
+		pr_text_add(out, &lower, 1);
+	}
+	bool begins = false;
+	for (const char *at = route->path; *at != '\0'; at++) {
+		if (*at == '{') {
+			pr_text_str(out, "By");
+		}
+		if (!isalnum((unsigned char)*at)) {
+			begins = true;
+			continue;
+		}
+		char letter = begins ? (char)toupper(*at) : *at;
+		pr_text_add(out, &letter, 1);
+		begins = false;
+	}
+	pr_text_str(out, "\"");
+}
+
+static void openapi_add_parameter(
+	struct pr_text *out, const char *name, size_t size, const char *in, const char *about)
+{
+	pr_text_str(out, "{\"name\":");
+	pr_text_json_string(out, rt_bytes_of(name, size));
+	pr_text_printf(out, ",\"in\":\"%s\",\"required\":%s,\"schema\":{\"type\":\"string\"}", in,
+		in[0] == 'p' ? "true" : "false");
+	if (about != NULL) {
+		pr_text_str(out, ",\"description\":");
+		pr_text_json_string(out, rt_bytes_str(about));
+	}
+	pr_text_str(out, "},");
+}
+
+/* path: as the document has it; that of the route may call its parts otherwise. */
+static void add_parameters(struct pr_text *out, const struct td_route *at, const char *path)
+{
+	const struct troupe_route *route = at->route;
+	pr_text_str(out, ",\"parameters\":[");
+	for (const char *name = strchr(path, '{'); name != NULL; name = strchr(name + 1, '{')) {
+		openapi_add_parameter(out, name + 1, strcspn(name + 1, "}"), "path", NULL);
+	}
+	const struct troupe_http_field *field = route->parameters;
+	for (; field != NULL && field->name != NULL; field++) {
+		openapi_add_parameter(out, field->name, strlen(field->name), "query", field->about);
+	}
+	if (at->native != NULL && at->native->any_parameters && strchr(path, '{') != NULL) {
+		pr_text_str(out,
+			"{\"name\":\"fields\",\"in\":\"query\",\"style\":\"form\",\"explode\":true,"
+			"\"schema\":{\"type\":\"object\",\"additionalProperties\":{\"type\":"
+			"\"string\"}}},");
+	}
+	bool orders = at->native != NULL && !openapi_reads(route) && !at->native->takes_fields;
+	if (orders) { /* of operators, which are carried out each time */
+		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
+		pr_text_str(out, "]");
+		return;
+	}
+	pr_text_str(out, openapi_reads(route) ? HEADER("X-Position") "]"
+					      : HEADER("Idempotency-Key") "," HEADER(
+							"If-Match") "," HEADER("X-Depends-On") "]");
+}
+
+static void add_files(struct pr_text *out, const char *const *part)
+{
+	static const char file[] = "{\"type\":\"string\",\"format\":\"binary\"}";
+	if (part == NULL) {
+		pr_text_printf(
+			out, "\"content\":{\"application/octet-stream\":{\"schema\":%s}}", file);
+		return;
+	}
+	pr_text_str(out, "\"content\":{\"multipart/form-data\":{\"schema\":{\"type\":\"object\"");
+	for (uint32_t i = 0; part[i] != NULL; i++) {
+		pr_text_printf(out, "%s\"%s\"", i == 0 ? ",\"required\":[" : ",", part[i]);
+	}
+	for (uint32_t i = 0; part[i] != NULL; i++) {
+		pr_text_printf(
+			out, "%s\"%s\":%s", i == 0 ? "],\"properties\":{" : ",", part[i], file);
+	}
+	pr_text_str(out, "}}}}");
+}
+
+/* The fields that a refusal names, as bits. */
+static uint64_t fields_of(const ProtobufCMessageDescriptor *message, const struct pr_text *refusal)
+{
+	json_t *json = json_loadb(refusal->data, refusal->size, 0, NULL);
+	json_t *list = json_object_get(json, "fields");
+	uint64_t fields = 0;
+	for (size_t i = 0; i == 0 || i < json_array_size(list); i++) {
+		const json_t *one = list == NULL ? json : json_array_get(list, i);
+		const char *name = json_string_value(json_object_get(one, "field"));
+		const ProtobufCFieldDescriptor *field =
+			name == NULL
+				? NULL
+				: protobuf_c_message_descriptor_get_field_by_name(message, name);
+		ptrdiff_t index = field == NULL ? 64 : field - message->fields;
+		fields |= index < 64 ? UINT64_C(1) << index : 0;
+	}
+	json_decref(json);
+	return fields;
+}
+
+/* A message does not say what its route needs, but the route's function does, when it is given what
+ * {} would be. It is pure, so it may be asked. */
+static uint64_t missed_by(struct rt_arena *arena, const struct troupe_route *route)
+{
+	static const char nobody[] = "00000000-0000-4000-8000-000000000000";
+	const char *path[TD_PATH_NAMES];
+	_Alignas(max_align_t) uint8_t keep[TROUPE_HTTP_KEEP] = {0};
+	for (size_t i = 0; i < TD_PATH_NAMES; i++) {
+		path[i] = nobody;
+	}
+	for (unsigned i = 0; i < route->body->n_fields; i++) {
+		if (route->body->fields[i].label == PROTOBUF_C_LABEL_REQUIRED) {
+			return 0; /* it says so itself, and no route is given one without */
+		}
+	}
+	ProtobufCMessage *body = rt_arena_alloc(arena, route->body->sizeof_message);
+	if (body == NULL || route->handle == NULL) {
+		return 0;
+	}
+	protobuf_c_message_init(route->body, body);
+	struct troupe_http http = {.route = route, .path = path, .arena = arena};
+	const struct troupe_http_request request = {
+		.path = path, .body = body, .uuid = nobody, .keep = keep};
+	rt_crash_enter("handle", rt_bytes_str(route->path), rt_bytes_str(route->method));
+	route->handle(&request, &http);
+	rt_crash_leave();
+	bool refused = http.want == AC_EXCHANGE_RESPONSE && http.status == 400;
+	uint64_t fields = refused ? fields_of(route->body, &http.text) : 0;
+	ac_exchange_done(&http);
+	return fields;
+}
+
+static void add_body(struct document *document, const struct td_route *at)
+{
+	struct pr_text *out = &document->text;
+	bool files = at->upload != NULL && at->upload->bytes_max > 0;
+	bool any = at->native != NULL && at->native->takes_fields;
+	const char *takes = at->native != NULL ? at->native->takes : NULL;
+	if (at->route->body == NULL && !files && !any && takes == NULL) {
+		return;
+	}
+	pr_text_str(out, ",\"requestBody\":{\"required\":true,");
+	if (files) {
+		add_files(out, at->upload->parts);
+	} else if (takes != NULL) {
+		pr_text_printf(out, CONTENT(REF("%s")), takes);
+	} else if (any) {
+		pr_text_str(out, CONTENT("{\"type\":\"object\"}"));
+	} else {
+		pr_text_str(out, "\"content\":{\"application/json\":{\"schema\":");
+		td_schemas_refer(&document->schemas, at->route->body, TD_SCHEMA_SENT, out);
+		td_schemas_miss(
+			&document->schemas, at->route->body, missed_by(document->arena, at->route));
+		pr_text_str(out, "}}");
+	}
+	pr_text_str(out, "}");
+}
+
+static void add_responses(struct document *document, const struct td_route *at)
+{
+	struct pr_text *out = &document->text;
+	pr_text_str(out, ",\"responses\":{\"2XX\":{\"description\":\"Done.\"");
+	if (at->route->response != NULL) {
+		pr_text_str(out, ",\"content\":{\"application/json\":{\"schema\":");
+		td_schemas_refer(&document->schemas, at->route->response, TD_SCHEMA_ANSWERED, out);
+		pr_text_str(out, "}}");
+	} else if (at->native != NULL && at->native->gives != NULL) {
+		pr_text_printf(out, "," CONTENT(REF("%s")), at->native->gives);
+	} else if (at->native != NULL && at->native->handle == td_figures_metrics) {
+		pr_text_str(
+			out, ",\"content\":{\"text/plain\":{\"schema\":{\"type\":\"string\"}}}");
+	} else if (openapi_reads(at->route)) {
+		pr_text_str(out, "," CONTENT("{}"));
+	}
+	bool open =
+		at->native != NULL && at->native->open && at->native->handle != td_session_begin;
+	pr_text_str(out, "}");
+	for (size_t i = 0; document->guarded && !open && td_typed_refusals[i] != NULL; i++) {
+		pr_text_printf(out, ",\"%s\":{\"$ref\":\"#/components/responses/%s\"}",
+			td_typed_refusals[i], td_typed_refusals[i]);
+	}
+	pr_text_str(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Refused\"},"
+			 "\"5XX\":{\"$ref\":\"#/components/responses/Failed\"}}");
+	pr_text_str(out, document->guarded && open ? ",\"security\":[]" : "");
+}
+
+static void add_route(struct document *document, const struct td_route *at, const char *path)
+{
+	struct pr_text *out = &document->text;
+	const struct troupe_route *route = at->route;
+	char method[8] = "";
+	for (size_t i = 0; route->method[i] != '\0' && i + 1 < sizeof(method); i++) {
+		method[i] = (char)tolower(route->method[i]);
+	}
+	pr_text_printf(out, "\"%s\":{\"tags\":[", method);
+	pr_text_json_string(
+		out, rt_bytes_str(at->application != NULL ? at->application : "troupe"));
+	pr_text_str(out, "],\"summary\":");
+	pr_text_json_string(out, rt_bytes_str(route->about != NULL ? route->about : ""));
+	if (td_typed_is_example(document->registry, at->application)) {
+		pr_text_str(out, ",\"x-troupe-source\":\"example\"");
+	}
+	add_operation_id(out, route);
+	add_parameters(out, at, path);
+	add_body(document, at);
+	add_responses(document, at);
+	pr_text_str(out, "}");
+}
+
+/* ---- all of them ---- */
+
+/* Whatever their parts in {} are called. */
+static bool is_same_path(const struct td_route *a, const struct td_route *b)
+{
+	bool same = a->segment_count == b->segment_count;
+	for (uint32_t i = 0; same && i < a->segment_count; i++) {
+		const char *x = a->segments[i], *y = b->segments[i];
+		same = x == NULL || y == NULL ? x == y : strcmp(x, y) == 0;
+	}
+	return same;
+}
+
+void td_openapi_show(struct td_request *request)
+{
+	const struct td_router *router = request->gateway->router;
+	struct document document = {.registry = request->gateway->options.registry,
+		.arena = &request->arena,
+		.guarded = td_auth_required(request->gateway->options.auth)};
+	struct pr_text *text = &document.text;
+	const char *path = "";
+	struct pr_text typed = {0};
+	bool general = (request->gateway->groups & TD_GROUP_V1) != 0;
+	if (td_v1_learns(request, general ? "" : NULL)) {
+		return;
+	}
+	pr_text_printf(text,
+		"{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"Troupe\",\"version\":\"%s\"},"
+		"\"servers\":[{\"url\":\"/\"}],\"security\":[%s],\"paths\":{",
+		rt_version(), document.guarded ? "{\"token\":[]}" : "");
+	/* Methods of one path follow one another. */
+	for (uint32_t i = 0; i < td_router_count(router); i++) {
+		const struct td_route *route = td_router_at(router, i);
+		if (i > 0 && is_same_path(td_router_at(router, i - 1), route)) {
+			pr_text_str(text, ",");
+		} else {
+			path = route->route->path;
+			pr_text_str(text, i > 0 ? "},\n" : "\n");
+			pr_text_json_string(text, rt_bytes_str(path));
+			pr_text_str(text, ":{");
+		}
+		add_route(&document, route, path);
+	}
+	pr_text_str(text, "}");
+	if (general) {
+		td_typed_print(
+			request->gateway->options.registry, router, document.guarded, text, &typed);
+	}
+	pr_text_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
+		document.guarded ? guarded : "");
+	td_schemas_print(&document.schemas, text);
+	pr_text_str(text, schema_of_schedules);
+	pr_text_str(text, schemas_of_all);
+	pr_text_add(text, typed.data, typed.size);
+	pr_text_str(text, "}}}\n");
+	if (text->failed || typed.failed) {
+		troupe_http_fail(&request->http, 500, "the document would be over 16 MiB");
+	} else {
+		troupe_http_respond_text(&request->http, 200, NULL, text->data, text->size);
+	}
+	pr_text_clear(&typed);
+	pr_text_clear(text);
+}

@@ -1,0 +1,75 @@
+/* What `troupe process` does to the process managers of workers, for programs that speak HTTP. */
+#include <ctype.h>
+#include <string.h>
+
+#include "actors/contract/consumer_table.h"
+#include "cmd/text.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+
+static bool processes_is_place(const char *text)
+{
+	size_t shard = strspn(text, "0123456789");
+	size_t offset = text[shard] == ':' ? strspn(text + shard + 1, "0123456789") : 0;
+	return shard > 0 && shard <= 9 && offset > 0 && offset <= 18 &&
+	       text[shard + 1 + offset] == '\0';
+}
+
+/* The command is named like the end of the path. */
+static void processes_command(struct td_request *request, const char *verb)
+{
+	bool at_event = strcmp(verb, "skip") == 0 || strcmp(verb, "continue") == 0;
+	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
+	if (at_event && !processes_is_place(event)) {
+		troupe_http_invalid(&request->http, "event",
+			"expected SHARD:OFFSET in the URL, found \"%s\"", event);
+		return;
+	}
+	char json[80], *name = RT_MUST(rt_arena_copy(&request->arena, verb, strlen(verb)));
+	int size = snprintf(json, sizeof(json), "{\"kind\":\"process\",\"position\":\"%s\"}",
+		at_event ? event : "");
+	name[0] = (char)toupper((unsigned char)name[0]);
+	troupe_http_command(&request->http, AC_CONSUMERS_TYPE, request->in.path[0], name, NULL);
+	request->http.payload = rt_bytes_of(
+		RT_MUST(rt_arena_copy(&request->arena, json, (size_t)size)), (size_t)size);
+}
+
+static bool processes_is_listed(const struct troupe_http_answer *answer)
+{
+	json_t *listing =
+		answer->found && !answer->refused
+			? json_loadb(answer->json, answer->json_size, JSON_ALLOW_NUL, NULL)
+			: NULL;
+	bool listed = json_array_size(json_object_get(listing, "consumers")) > 0;
+	json_decref(listing);
+	return listed;
+}
+
+/* The cluster takes a Skip for any name, so a mistyped one is looked up first. */
+void td_processes_order(struct td_request *request)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	const char *name = request->in.path[0];
+	const char *verb = strrchr(request->routed.route->route->path, '/') + 1;
+	/* Without the right, which Continue needs as well, the guard is to refuse the command. */
+	bool looks = strcmp(verb, "skip") == 0 && td_caller_may(request, TROUPE__KIND__KIND_COMMAND,
+							  AC_CONSUMERS_TYPE, name, "Continue");
+	if (looks && request->in.step == 0) {
+		troupe_http_query(&request->http, AC_CONSUMERS_TYPE, name, "List", NULL);
+		request->http.payload = rt_bytes_str("{\"kind\":\"process\"}");
+		request->kind = TROUPE__KIND__KIND_QUERY;
+	} else if (looks && request->in.step == 1 && !processes_is_listed(answer)) {
+		troupe_http_fail(&request->http, 404,
+			"no worker has joined as the process manager \"%s\"; one in the nodes "
+			"skips an "
+			"event by POST /v1/process/NAME/Skip",
+			name);
+	} else if (request->in.step == (looks ? 1 : 0)) {
+		processes_command(request, verb);
+	} else if (!answer->found || answer->refused) {
+		troupe_http_fail(&request->http, answer->refused ? 409 : 404, "%s", answer->error);
+	} else {
+		troupe_http_respond(&request->http, 204, NULL);
+	}
+}

@@ -1,0 +1,279 @@
+/* How the read models of this node stand, and orders to them: what `troupe projection` does, for
+ * programs that speak HTTP. */
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/text.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "cmd/trouped/http/http_core.h"
+#include "proto/position.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "sharding/shard.h"
+
+/* A verb of projections.h. Takes its fields. */
+static void models_order_with(struct td_request *request, const char *verb, json_t *fields)
+{
+	const char *database = troupe_http_parameter(&request->http, "database");
+	if (database != NULL) {
+		json_object_set_new(fields, "database", json_string(database));
+	}
+	char *text = RT_MUST(json_dumps(fields, JSON_COMPACT));
+	troupe_http_query(&request->http, "", "", verb, NULL);
+	request->kind = TROUPE__KIND__KIND_PROJECTION;
+	request->http.payload =
+		rt_bytes_of(rt_arena_copy(&request->arena, text, strlen(text)), strlen(text));
+	free(text);
+	json_decref(fields);
+}
+
+/* name NULL: of none in particular. */
+static void models_order(struct td_request *request, const char *verb, const char *name)
+{
+	models_order_with(request, verb, json_pack("{s:s*}", "projection", name));
+}
+
+/* What the last order was answered with; NULL: it was refused, and the response says so. */
+static json_t *models_take_answer(struct td_request *request)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	if (!answer->found || answer->refused) {
+		troupe_http_fail(&request->http, answer->refused ? 409 : 404, "%s", answer->error);
+		return NULL;
+	}
+	json_t *json = json_loadb(answer->json, answer->json_size, 0, NULL);
+	if (json == NULL) {
+		troupe_http_fail(&request->http, 500, "the answer cannot be read");
+	}
+	return json;
+}
+
+static void models_respond(struct td_request *request, int status, json_t *body)
+{
+	char *text = RT_MUST(json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY));
+	troupe_http_respond_text(&request->http, status, NULL, text, strlen(text));
+	free(text);
+	json_decref(body);
+}
+
+/* {"name","strategy","state","position","lagMs","eventsApplied","duplicatesSkipped","gapsFilled",
+ * "rebuild"}.
+ * A view commits its rows and how far it is together; a model in memory follows the feed. Neither
+ * finds gaps to fill in the log of a shard. */
+static json_t *model_of(const json_t *standing)
+{
+	bool view = json_object_get(standing, "generation") != NULL;
+	json_int_t duplicates = json_integer_value(json_object_get(standing, "duplicates"));
+	json_t *model = json_pack("{s:O?, s:s, s:O?, s:O?, s:O?, s:O?, s:I, s:i, s:O?}", "name",
+		json_object_get(standing, "name"), "strategy", view ? "transactional" : "feed",
+		"state", json_object_get(standing, "state"), "position",
+		json_object_get(standing, "position"), "lagMs", json_object_get(standing, "lagMs"),
+		"eventsApplied", json_object_get(standing, "applied"), "duplicatesSkipped",
+		duplicates, "gapsFilled", 0, "rebuild", json_object_get(standing, "rebuild"));
+	return RT_MUST(model);
+}
+
+static void respond_list(struct td_request *request, json_t *(*show)(const json_t *standing))
+{
+	if (request->in.step == 0) {
+		models_order(request, "list", NULL);
+		return;
+	}
+	json_t *answer = models_take_answer(request);
+	if (answer == NULL) {
+		return;
+	}
+	json_t *list = json_array();
+	size_t i;
+	const json_t *standing;
+	json_array_foreach(json_object_get(answer, "projections"), i, standing)
+	{
+		json_array_append_new(list, show(standing));
+	}
+	json_decref(answer);
+	models_respond(request, 200, list);
+}
+
+void td_models_list(struct td_request *request)
+{
+	respond_list(request, model_of);
+}
+
+/* {"id","offset","head"}: records of all shards together, up to the next one it will see, and up to
+ * the end. */
+static json_t *consumer_of(const json_t *standing)
+{
+	uint64_t offsets[SH_SHARDS_MAX] = {0};
+	const char *position = json_string_value(json_object_get(standing, "position"));
+	json_int_t shards = json_integer_value(json_object_get(standing, "shardCount"));
+	const json_t *lag = json_object_get(standing, "lagEvents");
+	json_int_t sum = 0;
+	if (position != NULL && shards > 0 && shards <= SH_SHARDS_MAX &&
+		pr_position_parse(position, offsets, (uint32_t)shards)) {
+		for (json_int_t i = 0; i < shards; i++) {
+			sum += (json_int_t)offsets[i];
+		}
+	}
+	json_t *consumer = json_pack("{s:O, s:I, s:o}", "id", json_object_get(standing, "name"),
+		"offset", sum, "head",
+		json_is_integer(lag) ? json_integer(sum + json_integer_value(lag)) : json_null());
+	return RT_MUST(consumer);
+}
+
+void td_models_consumers(struct td_request *request)
+{
+	respond_list(request, consumer_of);
+}
+
+/* ---- orders ---- */
+static void order_one(struct td_request *request, const char *verb, int status)
+{
+	if (request->in.step == 0) {
+		models_order(request, verb, request->in.path[0]);
+		return;
+	}
+	json_t *standing = models_take_answer(request);
+	if (standing != NULL) {
+		models_respond(request, status, model_of(standing));
+		json_decref(standing);
+	}
+}
+
+void td_models_pause(struct td_request *request)
+{
+	order_one(request, "pause", 200);
+}
+
+void td_models_resume(struct td_request *request)
+{
+	order_one(request, "resume", 200);
+}
+
+void td_models_rebuild(struct td_request *request)
+{
+	order_one(request, "rebuild", 202);
+}
+
+/* One after the other; in the request's memory, which are being rebuilt. */
+void td_models_rebuild_all(struct td_request *request)
+{
+	const struct ac_registry *registry = request->gateway->options.registry;
+	uint32_t step = request->in.step;
+	uint32_t *count = request->in.keep;
+	for (uint32_t i = 0; step == 0 && i < ac_registry_projection_count(registry); i++) {
+		const char *name = ac_registry_projection_at(registry, i)->name;
+		models_order(request, "rebuild", name);
+		const struct pr_call in = {.kind = request->kind,
+			.name = rt_bytes_str(request->http.name),
+			.payload = request->http.payload,
+			.json = true};
+		if (!td_auth_may(request->gateway->options.auth, &request->who.caller, &in)) {
+			return; /* it is refused, before any other is built */
+		}
+		ac_exchange_begin(&request->http);
+	}
+	*count += step > 0 && request->in.answer.found ? 1 : 0;
+	if (step < ac_registry_projection_count(registry)) {
+		models_order(request, "rebuild", ac_registry_projection_at(registry, step)->name);
+	} else {
+		models_respond(request, 202, json_pack("{s:i}", "rebuilding", (int)*count));
+	}
+}
+
+/* ---- verbs as they are ---- */
+/* True: the verb has been answered, and that is the response. */
+static bool models_pass_answer(struct td_request *request)
+{
+	json_t *answer = request->in.step == 0 ? NULL : models_take_answer(request);
+	if (answer != NULL) {
+		models_respond(request, 200, answer);
+	}
+	return request->in.step > 0;
+}
+
+static void models_order_by_path(struct td_request *request, json_t *fields)
+{
+	json_object_set_new(fields, "projection", json_string(request->in.path[0]));
+	models_order_with(request, strrchr(request->routed.route->route->path, '/') + 1, fields);
+}
+
+void td_models_standings(struct td_request *request)
+{
+	if (!models_pass_answer(request)) {
+		models_order(request, "list", NULL);
+	}
+}
+
+void td_models_order(struct td_request *request)
+{
+	if (!models_pass_answer(request)) {
+		models_order_by_path(request, json_object());
+	}
+}
+
+void td_models_parked(struct td_request *request)
+{
+	uint64_t limit = 0;
+	if (!models_pass_answer(request) && td_v1_number(request, "limit", INT32_MAX, &limit)) {
+		models_order_by_path(request,
+			limit > 0 ? json_pack("{s:i}", "limit", (int)limit) : json_object());
+	}
+}
+
+void td_models_reset(struct td_request *request)
+{
+	const char *to = troupe_http_parameter(&request->http, "to");
+	const char *clear = troupe_http_parameter(&request->http, "clear");
+	uint64_t time_ms = 0;
+	if (models_pass_answer(request) || !td_v1_time(request, "time", &time_ms)) {
+		return;
+	}
+	if ((to == NULL) == (time_ms == 0)) {
+		troupe_http_invalid(&request->http, "to",
+			"give either to (beginning, end or a position) or time, in the URL");
+	} else if (clear != NULL && strcmp(clear, "true") != 0 && strcmp(clear, "false") != 0) {
+		troupe_http_invalid(&request->http, "clear", "expected true or false");
+	} else {
+		models_order_by_path(request,
+			json_pack("{s:s*, s:o*, s:o*}", "to", to, "time_ms",
+				time_ms > 0 ? json_integer((json_int_t)time_ms) : NULL, "clear",
+				clear != NULL ? json_boolean(clear[0] == 't') : NULL));
+	}
+}
+
+/* NULL: it names none. */
+static json_t *models_read_event(const char *text)
+{
+	static const char *const names[] = {"shard", "offset", "index"};
+	if (strcmp(text, "all") == 0) {
+		return json_pack("{s:b}", "all", 1);
+	}
+	json_t *fields = json_object();
+	for (size_t i = 0; i < 3; i++) {
+		size_t digits = strspn(text, "0123456789");
+		if (digits == 0 || digits > (i == 1 ? 18 : 9) ||
+			text[digits] != (i < 2 ? ':' : '\0')) {
+			json_decref(fields);
+			return NULL;
+		}
+		json_object_set_new(fields, names[i], json_integer(strtoll(text, NULL, 10)));
+		text += digits + 1;
+	}
+	return fields;
+}
+
+void td_models_order_parked(struct td_request *request)
+{
+	if (models_pass_answer(request)) {
+		return;
+	}
+	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
+	json_t *fields = models_read_event(event);
+	if (fields == NULL) {
+		troupe_http_invalid(&request->http, "event",
+			"expected SHARD:OFFSET:INDEX or all in the URL, found \"%s\"", event);
+	} else {
+		models_order_by_path(request, fields);
+	}
+}

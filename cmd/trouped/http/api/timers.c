@@ -1,0 +1,246 @@
+/* Timers, schedules and effects: what `troupe timers`, `schedule` and `effects` do, for programs that
+ * speak HTTP. Names are parameters, since a longer path is that of an entity of a type "schedules". */
+#include <inttypes.h>
+#include <strings.h>
+
+#include "actors/contract/timer_calls.h"
+#include "cmd/text.h"
+#include "cmd/timer_json.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "proto/json_load.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/duration.h"
+#include "runtime/base/text.h"
+
+#define ITEMS_MAX 1000u /* of timers.proto */
+#define TIMES_MAX 100u
+
+/* ---- the answer ---- */
+
+static void timers_print(struct pr_text *text, const struct td_request *request,
+	enum cmd_timer_kind sort, const Troupe__Timers__Listing *listing)
+{
+	static const char *const names[] = {"timers", "schedules", "effects"};
+	pr_text_printf(text, "{\"%s\":[", names[sort]);
+	for (size_t i = 0; i < listing->n_items; i++) {
+		pr_text_str(text, i > 0 ? ",\n" : "");
+		cmd_timer_json_add(text, sort, listing->items[i]);
+	}
+	pr_text_str(text, "],\"missed\":[");
+	for (size_t i = 0; i < listing->n_missed; i++) {
+		pr_text_str(text, i > 0 ? "," : "");
+		pr_json_print_message(&listing->missed[i]->base, text);
+	}
+	pr_text_printf(text, "],\"nowMs\":%" PRIu64 ",\"more\":%s", listing->now_ms,
+		listing->more ? "true" : "false");
+	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND) {
+		pr_text_printf(text, ",\"changed\":%" PRIu64, listing->changed);
+	} else if (listing->more) {
+		pr_text_str(text, ",\"next\":");
+		pr_text_json_string(text, rt_bytes_str(listing->next));
+	}
+	pr_text_str(text, "}");
+}
+
+/* False: it is the first step. */
+static bool timers_respond(struct td_request *request, enum cmd_timer_kind sort)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	if (request->in.step == 0) {
+		return false;
+	}
+	if (!answer->found || answer->refused) {
+		troupe_http_fail(&request->http, answer->refused ? 422 : 404, "%s", answer->error);
+		return true;
+	}
+	struct pr_text text = {0};
+	Troupe__Timers__Listing *listing = pr_guard_unpack_own(&troupe__timers__listing__descriptor,
+		NULL, rt_bytes_of(answer->json, answer->json_size));
+	if (listing != NULL) {
+		timers_print(&text, request, sort, listing);
+	}
+	if (listing == NULL || text.failed) {
+		troupe_http_fail(&request->http, 500, "the answer cannot be read");
+	} else {
+		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
+	}
+	pr_text_clear(&text);
+	troupe__timers__listing__free_unpacked(listing, NULL);
+	return true;
+}
+
+/* ---- the question ---- */
+
+static char *timers_bare(struct td_request *request, const char *text)
+{
+	struct rt_bytes bare = rt_text_trim(rt_bytes_str(cmd_text_field(text)));
+	return RT_MUST(rt_arena_copy(&request->arena, bare.data, bare.size));
+}
+
+static char *timers_parameter(struct td_request *request, const char *name)
+{
+	return timers_bare(request, troupe_http_parameter(&request->http, name));
+}
+
+static bool timers_read_within(struct td_request *request, uint64_t *out_ms)
+{
+	const char *text = troupe_http_parameter(&request->http, "due");
+	struct rt_errinfo info = {0};
+	if (text != NULL && rt_duration_parse(rt_bytes_str(text), &rt_duration_long_ms, out_ms,
+				    &info) != RT_OK) {
+		troupe_http_invalid(&request->http, "due", "%s", info.text);
+		return false;
+	}
+	return true;
+}
+
+static bool timers_read_all(struct td_request *request, protobuf_c_boolean *out)
+{
+	const char *text = timers_parameter(request, "all");
+	*out = strcasecmp(text, "true") == 0;
+	if (!*out && text[0] != '\0' && strcasecmp(text, "false") != 0) {
+		troupe_http_invalid(
+			&request->http, "all", "expected true or false, found \"%s\"", text);
+		return false;
+	}
+	return true;
+}
+
+/* An empty filter, as from a variable that is not set, would widen what is cleared. */
+static bool timers_check_filters(struct td_request *request)
+{
+	static const char *const filters[] = {"entity", "type", "name", "state"};
+	for (size_t i = 0; i < sizeof(filters) / sizeof(filters[0]); i++) {
+		const char *text = troupe_http_parameter(&request->http, filters[i]);
+		if (text != NULL && timers_bare(request, text)[0] == '\0') {
+			troupe_http_invalid(&request->http, filters[i],
+				"is empty; with all=true give it a value, or leave it out");
+			return false;
+		}
+	}
+	return true;
+}
+
+static void timers_call(
+	struct td_request *request, const char *name, const Troupe__Timers__Ask *ask)
+{
+	if (strcmp(request->routed.route->route->method, "GET") == 0) {
+		troupe_http_query(&request->http, AC_TIMERS_TYPE, AC_TIMERS_ALL, name, &ask->base);
+		request->kind = TROUPE__KIND__KIND_QUERY;
+	} else {
+		troupe_http_command(
+			&request->http, AC_TIMERS_TYPE, AC_TIMERS_ALL, name, &ask->base);
+	}
+	request->json = false;
+}
+
+/* Parameters that the route does not list were refused before. Its call is named like the last word
+ * of its path. */
+static void timers_ask(struct td_request *request)
+{
+	const struct td_route *route = request->routed.route;
+	Troupe__Timers__Ask ask = TROUPE__TIMERS__ASK__INIT;
+	uint64_t limit = 0, times = 0;
+	if (!td_v1_number(request, "limit", ITEMS_MAX, &limit) ||
+		!td_v1_number(request, "times", TIMES_MAX, &times) ||
+		!td_v1_number(request, "until", UINT64_MAX / 2, &ask.until_ms) ||
+		!timers_read_within(request, &ask.within_ms) ||
+		!timers_read_all(request, &ask.all) ||
+		(ask.all && !timers_check_filters(request))) {
+		return;
+	}
+	ask.limit = (uint32_t)limit;
+	ask.times = (uint32_t)times;
+	ask.entity = timers_parameter(request, "entity");
+	ask.name = timers_parameter(request, "name");
+	ask.type = timers_parameter(request, "type");
+	ask.after = timers_parameter(request, "after");
+	ask.state = timers_parameter(request, "state");
+	ask.destination = timers_parameter(request, "destination");
+	ask.key = timers_parameter(request, "key");
+	char *name = timers_bare(request, route->segments[route->segment_count - 1]);
+	name[0] = (char)(name[0] - 'a' + 'A');
+	timers_call(request, name, &ask);
+}
+
+void td_timers_serve(struct td_request *request)
+{
+	if (!timers_respond(request, CMD_TIMERS)) {
+		timers_ask(request);
+	}
+}
+
+void td_timers_serve_schedules(struct td_request *request)
+{
+	if (!timers_respond(request, CMD_SCHEDULES)) {
+		timers_ask(request);
+	}
+}
+
+void td_timers_serve_effects(struct td_request *request)
+{
+	if (!timers_respond(request, CMD_EFFECTS)) {
+		timers_ask(request);
+	}
+}
+
+/* ---- a new schedule ---- */
+
+/* False: the response says what is wrong with it. */
+static bool timers_read_field(
+	struct td_request *request, const char *name, const json_t *value, Troupe__Timers__Ask *ask)
+{
+	char **field = strcmp(name, "name") == 0      ? &ask->name
+		       : strcmp(name, "rule") == 0    ? &ask->rule
+		       : strcmp(name, "entity") == 0  ? &ask->entity
+		       : strcmp(name, "command") == 0 ? &ask->command
+		       : strcmp(name, "payload") == 0 ? &ask->payload
+		       : strcmp(name, "missed") == 0  ? &ask->missed
+						      : NULL;
+	if (field == NULL) {
+		troupe_http_invalid(&request->http, name,
+			"there is no such field; there are name, rule, entity, command, payload, "
+			"missed");
+		return false;
+	}
+	if (field == &ask->payload && json_is_object(value)) {
+		char *text = RT_MUST(json_dumps(value, JSON_COMPACT));
+		*field = timers_bare(request, text);
+		free(text);
+	} else if (json_is_string(value) &&
+		   strlen(json_string_value(value)) == json_string_length(value)) {
+		*field = timers_bare(request, json_string_value(value));
+	} else if (!json_is_null(value)) {
+		troupe_http_invalid(&request->http, name, "expected %s",
+			field == &ask->payload ? "an object" : "text without NUL");
+		return false;
+	}
+	return true;
+}
+
+void td_timers_add_schedule(struct td_request *request)
+{
+	Troupe__Timers__Ask ask = TROUPE__TIMERS__ASK__INIT;
+	struct rt_errinfo info = {0};
+	json_t *body = NULL, *value;
+	const char *name;
+	if (timers_respond(request, CMD_SCHEDULES)) {
+		return;
+	}
+	bool good = pr_json_load(rt_bytes_of(request->body.text.data, request->body.text.size),
+			    &body, &info) == RT_OK &&
+		    json_is_object(body);
+	if (!good) {
+		ac_exchange_invalid(
+			&request->http, "", info.code != RT_OK ? info.text : "expected an object");
+	}
+	json_object_foreach(body, name, value)
+	{
+		good = good && timers_read_field(request, name, value, &ask);
+	}
+	json_decref(body);
+	if (good) {
+		timers_call(request, "Add", &ask);
+	}
+}

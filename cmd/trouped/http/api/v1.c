@@ -1,0 +1,443 @@
+/* Routes for whatever is loaded: commands, queries, events and views by their names. Payloads stay
+ * JSON all the way to the entity. */
+#include <inttypes.h>
+#include <jansson.h>
+#include <string.h>
+
+#include "actors/contract/catalog.h"
+#include "cmd/event_json.h"
+#include "cmd/text.h"
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "cmd/trouped/http/http_core.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/duration.h"
+#include "runtime/base/instant.h"
+
+#define WAIT_MAX_MS 25000u
+
+/* ---- what there is ---- */
+static void v1_respond(struct td_request *request, int status, struct pr_text *text)
+{
+	troupe_http_respond_text(&request->http, status, NULL, text->data, text->size);
+	pr_text_clear(text);
+}
+
+static void v1_add_json(struct pr_text *text, const struct troupe_http_answer *answer)
+{
+	if (answer->json_size > 0) {
+		pr_text_add(text, answer->json, answer->json_size);
+	} else {
+		pr_text_str(text, "{}");
+	}
+}
+
+/* 422 {"error":...,"reply":{...}} */
+static void v1_respond_refused(struct td_request *request)
+{
+	struct pr_text text = {0};
+	pr_text_str(&text, "{\"error\":");
+	pr_text_json_string(&text, rt_bytes_str(request->in.answer.error));
+	pr_text_str(&text, ",\"reply\":");
+	v1_add_json(&text, &request->in.answer);
+	pr_text_str(&text, "}");
+	v1_respond(request, 422, &text);
+}
+
+bool td_v1_learns(struct td_request *request, const char *type)
+{
+	struct sh_node *node = request->gateway->options.node;
+	char why[1];
+	if (request->in.step > 0) {
+		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
+		return false;
+	}
+	if (type == NULL || (node != NULL && sh_node_shut(node, why, sizeof(why)))) {
+		return false;
+	}
+	troupe_http_query(&request->http, type, "", "", NULL);
+	request->kind = TROUPE__KIND__KIND_TYPES;
+	return true;
+}
+
+/* ---- entities ---- */
+void td_v1_command(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	const struct troupe_http_answer *answer = &request->in.answer;
+	const char *const *path = request->in.path;
+	if (request->in.step == 0) {
+		troupe_http_command(http, path[0], path[1], path[2], NULL);
+		http->payload = rt_bytes_of(request->body.text.data, request->body.text.size);
+		return;
+	}
+	if (answer->refused) {
+		v1_respond_refused(request);
+		return;
+	}
+	struct pr_text text = {0};
+	pr_text_printf(&text, "{\"sequenceNr\":%" PRIu64 ",\"events\":%u,\"reply\":", answer->seq,
+		answer->events);
+	v1_add_json(&text, answer);
+	pr_text_str(&text, "}");
+	v1_respond(request, 200, &text);
+}
+
+/* Parameters become fields: text in quotes, where the field is text. */
+struct fields {
+	struct td_request *request;
+	const struct ac_type *type; /* that has the query; NULL: all are text */
+	int query;
+	struct pr_text *text;
+};
+
+static bool v1_is_declared_text(const Troupe__Work__Type *said, int query, const char *name)
+{
+	int shape = ac_declared_shape(said, said->queries[query]->message);
+	for (size_t i = 0; shape >= 0 && i < said->messages[shape]->n_fields; i++) {
+		const Troupe__Work__Field *field = said->messages[shape]->fields[i];
+		if (strcmp(field->name, name) == 0) {
+			int scalar = ac_declared_scalar(field->type);
+			return !field->repeated && !field->map &&
+			       (scalar == PROTOBUF_C_TYPE_STRING ||
+				       scalar == PROTOBUF_C_TYPE_BYTES ||
+				       ac_declared_enum(said, field->type) >= 0);
+		}
+	}
+	return true;
+}
+
+static bool v1_is_text(const struct fields *fields, const char *name)
+{
+	if (fields->type == NULL) {
+		return true;
+	}
+	const ProtobufCMessageDescriptor *message =
+		ac_type_aggregate(fields->type)->queries[fields->query].message;
+	if (message == NULL) {
+		return v1_is_declared_text(ac_type_declaration(fields->type), fields->query, name);
+	}
+	const ProtobufCFieldDescriptor *field =
+		protobuf_c_message_descriptor_get_field_by_name(message, name);
+	return field == NULL || (field->label != PROTOBUF_C_LABEL_REPEATED &&
+					(field->type == PROTOBUF_C_TYPE_STRING ||
+						field->type == PROTOBUF_C_TYPE_BYTES ||
+						field->type == PROTOBUF_C_TYPE_ENUM));
+}
+
+/* What is no JSON value goes as text, and is refused with the name of its field. So does null with
+ * protobuf, where it would pass for the default. */
+static bool v1_is_json(const struct fields *fields, const char *value)
+{
+	json_t *json = json_loads(value, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL, NULL);
+	bool protobuf = ac_type_aggregate(fields->type)->queries[fields->query].message != NULL;
+	bool good = json != NULL && !(protobuf && json_is_null(json));
+	json_decref(json);
+	return good;
+}
+
+static bool v1_add_field(struct fields *fields, const char *name, const char *value)
+{
+	struct rt_arena *arena = &fields->request->arena;
+	name = td_decode(arena, name, strlen(name), true);
+	value = value == NULL ? "" : td_decode(arena, value, strlen(value), true);
+	if (name == NULL || value == NULL) {
+		ac_exchange_invalid(&fields->request->http, "", "the parameters are malformed");
+		return false;
+	}
+	pr_text_str(fields->text, fields->text->size > 1 ? "," : "");
+	pr_text_json_string(fields->text, rt_bytes_str(name));
+	pr_text_str(fields->text, ":");
+	if (v1_is_text(fields, name) || !v1_is_json(fields, value)) {
+		pr_text_json_string(fields->text, rt_bytes_str(value));
+	} else {
+		pr_text_str(fields->text, value);
+	}
+	return true;
+}
+
+/* NULL: malformed, and said so. In the arena. */
+static const char *parameters_as_json(
+	struct td_request *request, const struct ac_type *type, int query)
+{
+	struct pr_text text = {0};
+	struct fields fields = {.request = request, .type = type, .query = query, .text = &text};
+	pr_text_str(&text, "{");
+	const struct td_field *each = request->front.parameters;
+	while (each != NULL && v1_add_field(&fields, each->name, each->value)) {
+		each = each->next;
+	}
+	pr_text_str(&text, "}");
+	const char *json = rt_arena_copy(&request->arena, text.data, text.size);
+	pr_text_clear(&text);
+	return request->http.want == AC_EXCHANGE_NOTHING ? json : NULL;
+}
+
+/* During a deploy the query may be one that only another program than the shown one has. */
+static const struct ac_type *v1_type_of_query(struct td_request *request, int *out_query)
+{
+	const struct ac_registry *registry = request->gateway->options.registry;
+	const struct ac_type *shown =
+				     ac_registry_known(registry, rt_bytes_str(request->in.path[0])),
+			     *each;
+	size_t cursor = 0;
+	while ((each = ac_catalog_next(registry, shown, &cursor)) != NULL) {
+		*out_query = ac_type_query(each, rt_bytes_str(request->in.path[2]));
+		if (*out_query >= 0) {
+			break;
+		}
+	}
+	return each;
+}
+
+void td_v1_query(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	const struct troupe_http_answer *answer = &request->in.answer;
+	const char *const *path = request->in.path;
+	int query = -1;
+	const struct ac_type *type = v1_type_of_query(request, &query);
+	if (td_v1_learns(request, type == NULL ? path[0] : NULL)) {
+		return;
+	}
+	if (request->in.step == 0) {
+		const char *fields = parameters_as_json(request, type, query);
+		if (fields != NULL) {
+			troupe_http_query(http, path[0], path[1], path[2], NULL);
+			http->payload = rt_bytes_str(fields);
+		}
+	} else if (!answer->found) {
+		troupe_http_fail(http, 404, "%s", answer->error);
+	} else if (answer->refused) {
+		v1_respond_refused(request);
+	} else if (answer->json_size == 0) {
+		troupe_http_respond_text(http, 200, NULL, "{}", 2);
+	} else {
+		troupe_http_respond_text(http, 200, NULL, answer->json, answer->json_size);
+	}
+}
+
+/* ---- events ---- */
+
+bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out)
+{
+	const char *text = troupe_http_parameter(&request->http, name);
+	*out = 0;
+	if (text != NULL && (!cmd_text_number(text, out) || *out > most)) {
+		troupe_http_invalid(&request->http, name, "expected a number up to %" PRIu64, most);
+		return false;
+	}
+	return true;
+}
+
+static bool v1_read_wait(struct td_request *request, uint64_t *out_ms)
+{
+	static const struct rt_duration_limits limits = {
+		.unit = RT_UNIT_MS, .bare = RT_UNIT_MS, .max = WAIT_MAX_MS};
+	const char *text = troupe_http_parameter(&request->http, "wait");
+	struct rt_errinfo info = {0};
+	*out_ms = 0;
+	if (text != NULL &&
+		rt_duration_parse(rt_bytes_str(text), &limits, out_ms, &info) != RT_OK) {
+		ac_exchange_invalid(&request->http, "wait", info.text);
+		return false;
+	}
+	return true;
+}
+
+bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms)
+{
+	const char *text = troupe_http_parameter(&request->http, name);
+	*out_ms = 0;
+	if (text != NULL && (!rt_instant_parse(text, out_ms) || *out_ms == 0)) {
+		troupe_http_invalid(&request->http, name,
+			"expected a time such as 2024-05-17T09:30:00Z, found \"%s\"", text);
+		return false;
+	}
+	return true;
+}
+
+static void v1_ask(struct td_request *request, uint32_t kind, const char *type, const char *id,
+	const ProtobufCMessage *read)
+{
+	troupe_http_query(&request->http, type, id, "", read);
+	request->kind = kind;
+}
+
+/* {"events":[...],...} of an EventPage; false: malformed. */
+static bool add_events(struct pr_text *text, struct rt_bytes body)
+{
+	struct pr_event event;
+	int got;
+	const char *before = "{\"events\":[";
+	while ((got = pr_page_next(&body, &event)) == 1) {
+		pr_text_str(text, before);
+		cmd_event_add(text, &event);
+		pr_text_str(text, "}");
+		before = ",\n";
+	}
+	pr_text_str(text, before[0] == '{' ? "{\"events\":[]" : "]");
+	return got == 0;
+}
+
+void td_v1_page(struct td_request *request)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	struct rt_bytes body = rt_bytes_of(answer->json, answer->json_size);
+	struct pr_page page;
+	struct pr_text text = {0};
+	if (!answer->found) {
+		troupe_http_fail(&request->http, 404, "%s", answer->error);
+	} else if (!pr_page_read(body, &page) || !add_events(&text, body)) {
+		troupe_http_fail(&request->http, 500, "the events cannot be read");
+	} else {
+		if (page.position.size > 0) {
+			pr_text_str(&text, ",\"position\":");
+			pr_text_json_string(&text, page.position);
+		} else {
+			pr_text_printf(&text, ",\"next\":%" PRIu64, page.next_seq);
+		}
+		pr_text_printf(&text, ",\"more\":%s}", page.more ? "true" : "false");
+		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
+	}
+	pr_text_clear(&text);
+}
+
+void td_v1_events(struct td_request *request)
+{
+	uint64_t from = 0, limit = 0, wait_ms = 0;
+	if (request->in.step > 0) {
+		td_v1_page(request);
+		return;
+	}
+	if (td_v1_number(request, "from", UINT64_MAX / 2, &from) &&
+		td_v1_number(request, "limit", UINT32_MAX, &limit) &&
+		v1_read_wait(request, &wait_ms) &&
+		(wait_ms == 0 || td_request_wait(request, false))) {
+		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
+		read.from_seq = from;
+		read.limit = (uint32_t)limit;
+		read.wait_ms = (uint32_t)wait_ms;
+		v1_ask(request, TROUPE__KIND__KIND_EVENTS, request->in.path[0], request->in.path[1],
+			&read.base);
+	}
+}
+
+static void v1_follow(struct td_request *request)
+{
+	const struct troupe_http_feed feed = {.type = troupe_http_parameter(&request->http, "type"),
+		.id = troupe_http_parameter(&request->http, "id"),
+		.tag = troupe_http_parameter(&request->http, "tag")};
+	request->from = troupe_http_parameter(&request->http, "position");
+	troupe_http_stream(&request->http, &feed);
+}
+
+bool td_v1_is_type(struct td_request *request, const char *type)
+{
+	return type == NULL || type[0] == '\0' || request->gateway->elsewhere != NULL ||
+	       ac_registry_has_events(request->gateway->options.registry, rt_bytes_str(type));
+}
+
+static bool read_announce(struct td_request *request)
+{
+	const char *announce = troupe_http_parameter(&request->http, "announce");
+	request->announces = announce != NULL && strcmp(announce, "true") == 0;
+	if (announce == NULL || request->announces || strcmp(announce, "false") == 0) {
+		return true;
+	}
+	troupe_http_invalid(&request->http, "announce", "expected true or false");
+	return false;
+}
+
+void td_v1_feed(struct td_request *request)
+{
+	uint64_t limit = 0, wait_ms = 0;
+	const char *accept = request->front.known[TD_HEADER_ACCEPT];
+	const char *type = troupe_http_parameter(&request->http, "type");
+	if (td_v1_learns(request, td_v1_is_type(request, type) ? NULL : type)) {
+		return;
+	}
+	if (request->in.step > 0) {
+		td_v1_page(request);
+		return;
+	}
+	if (!td_v1_is_type(request, type)) {
+		troupe_http_invalid(
+			&request->http, "type", "there is no aggregate \"%s\" here", type);
+		return;
+	}
+	if (!read_announce(request)) {
+		return;
+	}
+	if (accept != NULL && strstr(accept, "text/event-stream") != NULL) {
+		v1_follow(request);
+		return;
+	}
+	if (td_v1_number(request, "limit", UINT32_MAX, &limit) && v1_read_wait(request, &wait_ms) &&
+		(wait_ms == 0 || td_request_wait(request, false))) {
+		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
+		read.marked = true;
+		read.position = cmd_text_field(troupe_http_parameter(&request->http, "position"));
+		read.type = cmd_text_field(type);
+		read.id = cmd_text_field(troupe_http_parameter(&request->http, "id"));
+		read.tag = cmd_text_field(troupe_http_parameter(&request->http, "tag"));
+		read.limit = (uint32_t)limit;
+		read.wait_ms = (uint32_t)wait_ms;
+		v1_ask(request, TROUPE__KIND__KIND_FEED, "", "", &read.base);
+	}
+}
+
+/* ---- views ---- */
+void td_v1_view(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	const struct troupe_http_answer *answer = &request->in.answer;
+	const char *const *path = request->in.path;
+	if (request->in.step == 0) {
+		const char *parameters = parameters_as_json(request, NULL, -1);
+		if (parameters != NULL) {
+			troupe_http_view(http, path[0], path[1], parameters);
+		}
+	} else if (!answer->found || answer->refused) {
+		troupe_http_fail(http, answer->refused ? 409 : 404, "%s", answer->error);
+	} else {
+		troupe_http_respond_text(http, 200, NULL, answer->json, answer->json_size);
+	}
+}
+
+/* ---- how things stand ---- */
+void td_v1_cluster(struct td_request *request)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	if (request->in.step == 0) {
+		troupe_http_query(&request->http, "", "", "status", NULL);
+		request->kind = TROUPE__KIND__KIND_CLUSTER;
+	} else {
+		troupe_http_respond_text(
+			&request->http, 200, NULL, answer->json, answer->json_size);
+	}
+}
+
+/* The node's numbers, and how far its views are. */
+void td_v1_status(struct td_request *request)
+{
+	const struct troupe_http_answer *answer = &request->in.answer;
+	const struct td_listener_views *views = &request->gateway->options.views;
+	if (request->in.step == 0) {
+		v1_ask(request, TROUPE__KIND__KIND_STATUS, "", "", NULL);
+		return;
+	}
+	struct pr_text text = {0};
+	bool adds = views->status != NULL && answer->json_size > 2;
+	pr_text_add(&text, answer->json, answer->json_size - (adds ? 1 : 0));
+	if (adds) {
+		pr_text_str(&text, ",\"projections\":");
+		views->status(views->arg, &text);
+		pr_text_str(&text, "}");
+	}
+	struct pr_text told = {0};
+	td_alerts_add_to_status(
+		request->gateway->options.alerts, rt_bytes_of(text.data, text.size), &told);
+	pr_text_clear(&text);
+	td_auth_redact_status(&request->who.caller, &told);
+	v1_respond(request, 200, &told);
+}

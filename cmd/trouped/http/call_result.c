@@ -1,0 +1,204 @@
+/* What the node answered, as a response or as what a handle is given. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/consumer_table.h"
+#include "actors/contract/timer_calls.h"
+#include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/request.h"
+#include "proto/troupe.pb-c.h"
+
+static void answer_again(struct td_request *request, uint32_t retry_after_ms)
+{
+	char seconds[16];
+	snprintf(seconds, sizeof(seconds), "%u", retry_after_ms / 1000 + 1);
+	troupe_http_header(&request->http, "Retry-After", seconds);
+}
+
+static int answer_status_of(uint32_t code)
+{
+	switch (code) {
+	case TROUPE__CODE__CODE_CONFLICT:
+		return 409;
+	case TROUPE__CODE__CODE_BAD_REQUEST:
+		return 400;
+	case TROUPE__CODE__CODE_NOT_FOUND:
+		return 404;
+	case TROUPE__CODE__CODE_BUSY:
+	case TROUPE__CODE__CODE_UNAVAILABLE:
+		return 503; /* nothing was written */
+	case TROUPE__CODE__CODE_UNKNOWN:
+	case TROUPE__CODE__CODE_TIMEOUT:
+		return 504; /* it may have been */
+	case TROUPE__CODE__CODE_TOO_LARGE:
+		return 413;
+	case TROUPE__CODE__CODE_GONE: /* the position is of another past of this store */
+		return 410;
+	case TROUPE__CODE__CODE_UNAUTHENTICATED:
+		return 401;
+	case TROUPE__CODE__CODE_FORBIDDEN:
+		return 403;
+	default:
+		return 500;
+	}
+}
+
+static void answer_fail(struct td_request *request, int status, const struct pr_answer *out)
+{
+	request->limited = status == 429;
+	if (status == 429 || status == 503) {
+		answer_again(request, out->retry_after_ms);
+	} else if (status == 401 || status == 403) {
+		td_caller_challenge(request, status);
+	}
+	troupe_http_fail(&request->http, status, "%.*s", (int)out->error.size,
+		out->error.size > 0 ? (const char *)out->error.data : "");
+}
+
+void td_answer_refuse(struct td_request *request, const struct pr_answer *refusal)
+{
+	bool guesses = refusal->code == TROUPE__CODE__CODE_BUSY;
+	answer_fail(request, guesses ? 429 : answer_status_of(refusal->code), refusal);
+}
+
+void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room)
+{
+	out_field[0] = '\0';
+	if (strncmp(text, "field ", 6) == 0) {
+		size_t size = strcspn(text + 6, ":");
+		snprintf(out_field, room, "%.*s", (int)size, text + 6);
+		text += 6 + size;
+		text += strspn(text, ": ");
+	}
+	bool of_header = strcmp(out_field, "depends_on") == 0;
+	ac_exchange_invalid(&request->http, of_header ? "X-Depends-On" : out_field, text);
+}
+
+/* 409, as it was promised for If-Match; 412 where the client wants something new. */
+static void respond_conflict(struct td_request *request)
+{
+	char text[80];
+	int status = request->terms.is_new ? 412 : 409;
+	int size = snprintf(text, sizeof(text), "{\"error\":\"conflict\",\"sequenceNr\":%llu}",
+		(unsigned long long)request->call.out.seq);
+	troupe_http_respond_text(&request->http, status, NULL, text, (size_t)size);
+}
+
+void td_answer_reused(struct td_request *request)
+{
+	static const char text[] =
+		"{\"error\":\"this Idempotency-Key was used before, with another content; a "
+		"request that "
+		"is not a repeat needs a key of its own\",\"field\":\"Idempotency-Key\"}";
+	troupe_http_respond_text(&request->http, 422, NULL, text, sizeof(text) - 1);
+}
+
+/* The command id follows from the key; nobody else has made one like it. */
+static bool is_reused(const struct td_request *request, const char *error)
+{
+	return request->terms.keyed && request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
+	       strstr(error, "command id was used before") != NULL;
+}
+
+bool td_answer_failed(struct td_request *request)
+{
+	const struct pr_answer *out = &request->call.out;
+	bool reads = request->call.in.kind != TROUPE__KIND__KIND_COMMAND;
+	if (out->code == TROUPE__CODE__CODE_OK || out->code == TROUPE__CODE__CODE_REFUSED ||
+		(out->code == TROUPE__CODE__CODE_NOT_FOUND && reads)) {
+		return false;
+	}
+	int status = request->call.guarded.limited ? 429 : answer_status_of(out->code);
+	char error[512], field[256];
+	snprintf(error, sizeof(error), "%.*s", (int)out->error.size,
+		out->error.size > 0 ? (const char *)out->error.data : "");
+	if (status == 400 && is_reused(request, error)) {
+		td_answer_reused(request);
+	} else if (status == 400) {
+		td_answer_invalid(request, error, field, sizeof(field));
+	} else if (status == 409) {
+		respond_conflict(request);
+	} else {
+		answer_fail(request, status, out);
+	}
+	ac_call_clear(&request->call);
+	return true;
+}
+
+/* Of the reply to the call that was made; NULL: it has none. */
+static const ProtobufCMessageDescriptor *answer_reply_of(const struct td_request *request)
+{
+	const struct pr_call *in = &request->call.in;
+	const struct ac_type *type = ac_registry_find(request->gateway->options.registry, in->type);
+	if (type == NULL) {
+		return NULL;
+	}
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
+	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
+	int index = command ? ac_type_command(type, in->name) : ac_type_query(type, in->name);
+	return index < 0 ? NULL
+	       : command ? aggregate->commands[index].reply
+			 : aggregate->queries[index].reply;
+}
+
+static void answer_take_message(struct td_request *request, struct troupe_http_answer *answer)
+{
+	const struct rt_bytes payload = request->call.out.payload;
+	const ProtobufCMessageDescriptor *descriptor = answer_reply_of(request);
+	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &request->arena};
+	if (descriptor != NULL) {
+		answer->message = protobuf_c_message_unpack(
+			descriptor, &allocator, payload.size, payload.data);
+	}
+}
+
+/* Events that a view could not take are missing in every answer that it gives. */
+static uint64_t parked_in(struct rt_bytes view)
+{
+	static const char name[] = "],\"position\":";
+	static const char parked[] = ",\"parked\":";
+	const char *end = view.size == 0 ? NULL : memrchr(view.data, ']', view.size);
+	size_t left = end == NULL ? 0 : view.size - (size_t)((const uint8_t *)end - view.data);
+	const char *at = left < sizeof(name) || memcmp(end, name, sizeof(name) - 1) != 0
+				 ? NULL
+				 : memmem(end, left, parked, sizeof(parked) - 1);
+	/* A bracket ends the number. */
+	return at == NULL ? 0 : strtoull(at + sizeof(parked) - 1, NULL, 10);
+}
+
+void td_answer_take(struct td_request *request)
+{
+	const struct pr_answer *out = &request->call.out;
+	struct troupe_http_answer *answer = &request->in.answer;
+	const char *error = "";
+	if (out->error.size > 0) {
+		error = rt_arena_copy(&request->arena, out->error.data, out->error.size);
+	}
+	*answer = (struct troupe_http_answer){.refused = out->code == TROUPE__CODE__CODE_REFUSED,
+		.found = out->code != TROUPE__CODE__CODE_NOT_FOUND,
+		.error = error == NULL ? "" : error,
+		.seq = out->seq,
+		.events = out->events,
+		.repeated = out->repeated};
+	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW) {
+		request->parked = parked_in(out->payload);
+	}
+	/* A Listing is read by its route, and has no position. */
+	bool lists = ac_timers_is_call(&request->call.in) ||
+		     rt_bytes_equal(request->call.in.type, rt_bytes_str(AC_CONSUMERS_TYPE));
+	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {
+		answer->json = rt_arena_copy(&request->arena, out->payload.data, out->payload.size);
+		answer->json_size = out->payload.size;
+	} else if (answer->found) {
+		answer_take_message(request, answer);
+	}
+	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
+		out->code == TROUPE__CODE__CODE_OK && !lists) {
+		request->terms.done++;
+		request->terms.repeated += out->repeated ? 1 : 0;
+		td_position_write(
+			&request->written, request->call.in.type, request->call.in.id, out->seq);
+	}
+	ac_call_clear(&request->call);
+}

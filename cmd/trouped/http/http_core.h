@@ -1,0 +1,84 @@
+/*
+ * http_core.h - what requests need of the gateway: its thread's loop, its clients, and the
+ * way of calls to the node and back.
+ *
+ * Threads: the gateway's, but `finished`, which is called on those that answer.
+ */
+#ifndef CMD_TROUPED_HTTP_HTTP_CORE_H
+#define CMD_TROUPED_HTTP_HTTP_CORE_H
+
+#include <stdatomic.h>
+#include <uv.h>
+
+#include "actors/entity/shard.h"
+#include "cmd/trouped/http/admission.h"
+#include "cmd/trouped/http/http_server.h"
+#include "cmd/trouped/http/idempotency_cache.h"
+#include "cmd/trouped/http/metrics.h"
+#include "cmd/trouped/http/request.h"
+#include "runtime/base/budget.h"
+#include "runtime/base/random.h"
+
+/* Bytes of all bodies that are held, and of all responses that nobody reads. */
+#define TD_HELD_MAX (rt_budget(RT_BUDGET_HTTP) / 2)
+
+struct td_requests {
+	struct td_request *idle; /* kept to be used again */
+	uint32_t idle_count, under_way;
+};
+
+struct td_gateway {
+	struct td_gateway_options options;
+	struct td_router *router;
+	struct troupe_client *elsewhere; /* NULL: this node has the write role */
+	char url[300];
+	struct td_caller itself;
+	uint32_t groups; /* of routes that are served */
+
+	uv_thread_t thread;
+	bool runs;
+	int epoll,
+		wake; /* no libuv: a connection would cost a handle and three more system calls */
+	uv_sem_t stopped;
+
+	/* The gateway's thread only. */
+	uint64_t now_ms, now_ns; /* when the turn began */
+	struct td_figures figures;
+	struct td_seats seats;
+	struct td_client_list clients[TD_CLIENT_STATES];
+	size_t body_bytes, unsent_bytes;
+	struct td_requests requests;
+	uint32_t streams, uploads, awaiting; /* of the requests under way */
+	struct ac_codec codec;
+	struct ac_call *chain, **chain_end; /* for the node, at the end of the turn */
+	struct ac_call *answered;           /* taken from finished, the oldest first */
+	struct rt_random random;
+	struct td_keys *keys;
+	uint64_t asked_ms; /* the workers, who have not answered since; 0: they have */
+	struct td_verdict {
+		uint64_t at_ms;
+		bool ready;
+	} verdicts[3]; /* health.c: the last, by the role that was asked for */
+	bool refusing, ending;
+	struct td_paging *paging; /* sse.c */
+	struct pr_text said;      /* the header of a response */
+	uint64_t date_s;
+	char date[48]; /* its line */
+	char heard[65536];
+
+	_Alignas(RT_CACHELINE) _Atomic(struct ac_call *) finished; /* the newest first */
+	_Atomic uint32_t answering; /* threads between handing a call back and having woken us */
+	_Atomic bool sleeps;
+	_Atomic int order; /* of stop and close */
+};
+
+struct td_request *td_server_request(struct td_gateway *gateway);
+void td_server_give_back(struct td_request *request);
+/* The only way to the node, and it leads past the guard. The request's call comes back through
+ * td_request_answered, in another turn of the loop. own: the gateway makes it for itself, and shows
+ * the caller nothing of its answer. */
+void td_server_call(struct td_request *request, bool own);
+/* A call that goes nowhere: whoever is given it calls done, once, from any thread. */
+struct ac_call *td_server_promise(struct td_request *request);
+
+#endif

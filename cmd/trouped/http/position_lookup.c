@@ -1,0 +1,161 @@
+/* Where the events stand that a request has to see (X-Position) or rests on (X-Depends-On).
+ *
+ * The gateway looks them up on its own word. That an event is there says how many its entity has,
+ * which only one with a right to that entity may learn. For others the lookup is blind: an event
+ * that a write was answered with is there at once, and one that is not is passed over. What a
+ * command rests on is stored and cannot be passed over, so there the right is needed. */
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/trouped/http/http_core.h"
+#include "proto/event_page.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+
+#define LOOKUPS_PER_CALL 16u /* so many count as one call against the token's rate */
+
+static bool lookup_may_know(const struct td_request *request, const struct td_position *position)
+{
+	static const uint32_t kinds[] = {
+		TROUPE__KIND__KIND_EVENTS, TROUPE__KIND__KIND_COMMAND, TROUPE__KIND__KIND_QUERY};
+	bool may = false;
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]) && !may; i++) {
+		const struct pr_call in = {
+			.kind = kinds[i], .type = position->type, .id = position->id};
+		may = td_auth_may(request->gateway->options.auth, &request->who.caller, &in);
+	}
+	return may;
+}
+
+/* One event, or a wait for it. */
+static void lookup_ask(struct td_request *request, bool rests)
+{
+	const struct td_position *position = request->places.looking;
+	request->places.blind = !lookup_may_know(request, position);
+	if (request->places.blind && rests) {
+		char right[PR_TYPE_MAX + PR_ID_MAX + 16];
+		snprintf(right, sizeof(right), "events %.*s/%.*s", (int)position->type.size,
+			(const char *)position->type.data, (int)position->id.size,
+			(const char *)position->id.data);
+		td_caller_forbid(request, right);
+		return;
+	}
+	if (++request->places.lookups % LOOKUPS_PER_CALL == 0) {
+		td_auth_charge(&request->who.caller);
+	}
+	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
+	read.from_seq = position->seq;
+	read.limit = 1;
+	read.wait_ms = request->places.blind ? 0 : TD_PATIENCE_MS;
+	size_t size = troupe__read_events__get_packed_size(&read);
+	uint8_t *payload = RT_MUST(rt_arena_alloc(&request->arena, size));
+	troupe__read_events__pack(&read, payload);
+	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_EVENTS,
+		.type = position->type,
+		.id = position->id,
+		.payload = rt_bytes_of(payload, size)};
+	td_request_call_own(request, TD_PATIENCE_MS + 1000);
+}
+
+/* All that was named, as one position of a feed. */
+static void lookup_end(struct td_request *request, struct rt_bytes *out)
+{
+	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
+	pr_position_print_marked(request->places.looking->offsets, request->places.looking->marks,
+		SH_SHARDS_MAX, token);
+	request->places.looking = NULL;
+	*out = rt_bytes_of(rt_arena_copy(&request->arena, token, strlen(token)), strlen(token));
+}
+
+/* True: see td_lookup. */
+static bool lookup_go_on(struct td_request *request, const char *header, struct rt_bytes *out)
+{
+	switch (td_position_next(request->places.looking)) {
+	case TD_POSITION_EVENT:
+		lookup_ask(request, out == &request->places.rests_on);
+		return true;
+	case TD_POSITION_MALFORMED:
+		ac_exchange_invalid(&request->http, header,
+			"needs TYPE|ID:SEQ as a write answered it, SHARD:OFFSET or a feed's "
+			"position (up to 64 of those); several with commas");
+		return true;
+	default:
+		lookup_end(request, out);
+		return false;
+	}
+}
+
+static bool lookup_begin(struct td_request *request, const char *header, struct rt_bytes *out)
+{
+	if (out->data != NULL) {
+		return false;
+	}
+	if (request->places.looking == NULL) {
+		const char *text =
+			request->front.known[out == &request->places.sees ? TD_HEADER_POSITION
+									  : TD_HEADER_DEPENDS_ON];
+		if (text == NULL) {
+			*out = rt_bytes_str("");
+			return false;
+		}
+		request->places.looking =
+			RT_MUST(rt_arena_alloc(&request->arena, sizeof(*request->places.looking)));
+		td_position_begin(request->places.looking, text);
+	}
+	return lookup_go_on(request, header, out);
+}
+
+bool td_lookup(struct td_request *request)
+{
+	const struct td_native *native = request->routed.route->native;
+	if (native != NULL && native->open &&
+		!td_caller_may(request, TROUPE__KIND__KIND_TYPES, "", "", "")) {
+		return false; /* a stranger makes no work */
+	}
+	return lookup_begin(request, "X-Position", &request->places.sees) ||
+	       lookup_begin(request, "X-Depends-On", &request->places.rests_on);
+}
+
+void td_lookup_answered(struct td_request *request)
+{
+	struct td_position *position = request->places.looking;
+	struct rt_bytes page = request->call.out.payload;
+	struct pr_event event = {0};
+	bool found = request->call.out.code == TROUPE__CODE__CODE_OK &&
+		     pr_page_next(&page, &event) == 1 && event.seq == position->seq;
+	if (found) {
+		td_position_add(position, (struct pr_place){event.shard, event.offset});
+	} else if (!request->places.blind) {
+		troupe_http_fail(&request->http, 504, "there is no event %llu of %.*s|%.*s yet",
+			(unsigned long long)position->seq, (int)position->type.size,
+			(const char *)position->type.data, (int)position->id.size,
+			(const char *)position->id.data);
+	}
+	ac_call_clear(&request->call);
+}
+
+void td_lookup_end(struct td_request *request)
+{
+	static char end[] = "end";
+	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
+	uint8_t payload[16];
+	read.position = end;
+	read.marked = true;
+	size_t size = troupe__read_feed__pack(&read, payload);
+	request->places.seeks_end = true;
+	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
+		.payload = rt_bytes_of(rt_arena_copy(&request->arena, payload, size), size)};
+	td_request_call_own(request, TD_PATIENCE_MS);
+}
+
+void td_lookup_end_answered(struct td_request *request)
+{
+	struct pr_page page;
+	request->places.seeks_end = false;
+	if (pr_page_read(request->call.out.payload, &page)) {
+		request->places.sees = rt_bytes_of(
+			rt_arena_copy(&request->arena, page.position.data, page.position.size),
+			page.position.size);
+	}
+	ac_call_clear(&request->call);
+}

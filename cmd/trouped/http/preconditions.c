@@ -1,0 +1,166 @@
+#include "cmd/trouped/http/preconditions.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/trouped/http/http_core.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+
+/* No entity reaches this sequence number, so a command that expects it is told the real one. */
+#define NEVER (UINT64_C(1) << 62)
+
+/* ---- who it is ---- */
+
+/* The same key with the same method and path is the same request. Two hashes: the second is of the
+ * same text behind the first. */
+static void terms_hash_key(struct td_request *request, const char *method, const char *path,
+	const char *key, uint64_t words[2])
+{
+	size_t size = sizeof(*words) + strlen(method) + strlen(path) + strlen(key) + 3;
+	char *text = RT_MUST(rt_arena_alloc(&request->arena, size));
+	memset(text, 0, sizeof(*words));
+	snprintf(text + sizeof(*words), size - sizeof(*words), "%s %s %s", method, path, key);
+	words[0] = rt_hash(text, size);
+	memcpy(text, words, sizeof(*words));
+	words[1] = rt_hash(text, size);
+}
+
+/* A variable that was not set leaves a key without text, which would make one request of all. */
+static bool says_something(const char *key)
+{
+	return key[strspn(key, " \t\"")] != '\0';
+}
+
+static void terms_identify(struct td_request *request, const char *method, const char *path)
+{
+	const char *key = request->front.known[TD_HEADER_IDEMPOTENCY_KEY];
+	struct rt_random *random = &request->gateway->random;
+	uint64_t words[2] = {rt_random_next(random), rt_random_next(random)};
+	uint8_t version = 0x40; /* random */
+	if (key != NULL && request->terms.writes && !says_something(key)) {
+		ac_exchange_invalid(&request->http, "Idempotency-Key",
+			"is empty: give each request that is not a repeat a text of its own");
+	} else if (key != NULL) {
+		terms_hash_key(request, method, path, key, words);
+		version = 0x80; /* of our own making */
+		request->terms.keyed = request->terms.writes;
+	}
+	uint8_t *id = request->command_id;
+	memcpy(id, words, sizeof(words));
+	id[6] = (uint8_t)((id[6] & 0x0f) | version);
+	id[8] = (uint8_t)((id[8] & 0x3f) | 0x80);
+	static const char digits[] = "0123456789abcdef";
+	char *at = request->uuid;
+	for (unsigned i = 0; i < 16; i++) {
+		if (i == 4 || i == 6 || i == 8 || i == 10) {
+			*at++ = '-';
+		}
+		*at++ = digits[id[i] >> 4];
+		*at++ = digits[id[i] & 15];
+	}
+	*at = '\0';
+}
+
+/* ---- how the entity has to stand ---- */
+
+/* A number as ETag says it, with or without quotes; proxies that pack an answer put W/ in front. */
+static bool take_version(const char **text, uint64_t *out)
+{
+	const char *at = *text;
+	at += strncmp(at, "W/", 2) == 0 ? 2 : 0;
+	bool quoted = *at == '"';
+	at += quoted ? 1 : 0;
+	size_t size = strspn(at, "0123456789");
+	if (size == 0 || size > 18 || (quoted && at[size] != '"')) {
+		return false;
+	}
+	*out = strtoull(at, NULL, 10);
+	*text = at + size + (quoted ? 1 : 0);
+	return true;
+}
+
+/* "1", "3" */
+static bool read_versions(struct td_terms *terms, const char *text)
+{
+	while (terms->count < TD_VERSIONS_MAX &&
+		take_version(&text, &terms->versions[terms->count])) {
+		terms->count++;
+		text += strspn(text, " \t");
+		if (*text == '\0') {
+			return true;
+		}
+		if (*text != ',') {
+			return false;
+		}
+		text++;
+		text += strspn(text, " \t");
+	}
+	return false;
+}
+
+static void read_match(struct td_request *request)
+{
+	struct td_terms *terms = &request->terms;
+	const char *match = request->front.known[TD_HEADER_IF_MATCH];
+	const char *none = request->front.known[TD_HEADER_IF_NONE_MATCH];
+	terms->exists = match != NULL && strcmp(match, "*") == 0;
+	terms->is_new = terms->writes && none != NULL && strcmp(none, "*") == 0;
+	if (match != NULL && !terms->exists && !read_versions(terms, match)) {
+		ac_exchange_invalid(&request->http, "If-Match",
+			"expected a sequence number like \"3\", up to 16 of them, or *");
+	}
+	if (terms->writes && none != NULL && !terms->is_new) {
+		ac_exchange_invalid(&request->http, "If-None-Match",
+			"writes take * only: the entity must not be there yet");
+	} else if (terms->is_new && match != NULL) {
+		ac_exchange_invalid(&request->http, "If-None-Match", "contradicts If-Match");
+	}
+}
+
+bool td_terms_useless(struct td_request *request)
+{
+	const struct td_terms *terms = &request->terms;
+	const struct td_route *route = request->routed.route;
+	bool commands =
+		route->upload == NULL && (route->native == NULL || route->native->takes_fields);
+	if (commands || !terms->writes || td_terms_expected(terms) == 0) {
+		return false;
+	}
+	ac_exchange_invalid(&request->http, terms->is_new ? "If-None-Match" : "If-Match",
+		"what this path writes has no sequence number");
+	return true;
+}
+
+uint64_t td_terms_expected(const struct td_terms *terms)
+{
+	return terms->is_new      ? 1
+	       : terms->exists    ? NEVER
+	       : terms->count > 0 ? terms->versions[0] + 1
+				  : 0;
+}
+
+bool td_terms_allow(const struct td_terms *terms, uint64_t seq, uint64_t *expected)
+{
+	if (terms->exists) {
+		*expected = 0; /* what is there once stays there */
+		return seq > 0;
+	}
+	*expected = seq + 1;
+	for (uint32_t i = 1; i < terms->count; i++) {
+		if (terms->versions[i] == seq) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void td_terms_read(struct td_request *request, const char *method, const char *path)
+{
+	request->terms = (struct td_terms){
+		.writes = strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0};
+	terms_identify(request, method, path);
+	read_match(request);
+}

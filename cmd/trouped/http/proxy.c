@@ -1,0 +1,92 @@
+#include "cmd/trouped/http/proxy.h"
+
+#include <stdio.h>
+#include <troupe/client.h>
+
+#include "actors/contract/consumer_table.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/clock.h"
+
+rt_err td_elsewhere_open(const char *urls, struct troupe_client **out, struct rt_errinfo *info)
+{
+	const struct troupe_client_options options = {.url = urls};
+	char why[200] = "";
+	*out = troupe_client_open(&options, why, sizeof(why));
+	return *out != NULL ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "http: %s: %s", urls, why);
+}
+
+static void came_back(void *arg, const struct troupe_answer *answer)
+{
+	struct ac_call *call = arg;
+	uint32_t code = answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
+							 : (uint32_t)answer->code;
+	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED || code == TROUPE__CODE__CODE_FORBIDDEN) {
+		/* The caller's token is good. */
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"the nodes that have the events refuse this node's own token: %s",
+			answer->error);
+	} else if (code == TROUPE__CODE__CODE_OK) {
+		ac_call_payload(call, rt_bytes_of(answer->payload, answer->payload_size));
+	} else {
+		ac_call_refuse(call, code, answer->error,
+			rt_bytes_of(answer->payload, answer->payload_size));
+	}
+	call->out.seq = answer->seq;
+	call->out.shard = answer->shard;
+	call->out.offset = answer->offset;
+	call->out.retry_after_ms = answer->retry_after_ms;
+	call->done(call);
+}
+
+/* A name that ends with NUL; what is longer is refused by the node. */
+struct name {
+	char text[256];
+};
+static struct name elsewhere_name_of(struct rt_bytes bytes)
+{
+	struct name name;
+	snprintf(name.text, sizeof(name.text), "%.*s", (int)bytes.size,
+		bytes.size > 0 ? (const char *)bytes.data : "");
+	return name;
+}
+
+bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	if (client == NULL ||
+		(in->kind != TROUPE__KIND__KIND_QUERY && in->kind != TROUPE__KIND__KIND_EVENTS &&
+			in->kind != TROUPE__KIND__KIND_STATE &&
+			in->kind != TROUPE__KIND__KIND_FEED)) {
+		return false;
+	}
+	/* The session would belong to this node's token, which may read more than the caller's. */
+	if (ac_consumers_is_call(in) && !rt_bytes_equal(in->name, rt_bytes_str("List"))) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"this node only serves views; call " AC_CONSUMERS_TYPE
+			" at a node that has the events");
+		call->done(call);
+		return true;
+	}
+	uint64_t now_ms = rt_clock_now_ms();
+	struct name type = elsewhere_name_of(in->type), id = elsewhere_name_of(in->id),
+		    name = elsewhere_name_of(in->name);
+	const struct troupe_call passed = {.kind = (enum troupe_kind)in->kind,
+		.type = type.text,
+		.id = id.text,
+		.name = name.text,
+		.payload = in->payload.data,
+		.payload_size = in->payload.size,
+		.json = in->json,
+		.expected = -1,
+		.timeout_ms =
+			call->deadline_ms > now_ms ? (uint32_t)(call->deadline_ms - now_ms) : 1};
+	int refused = troupe_client_submit(client, &passed, came_back, call);
+	if (refused != 0) {
+		ac_call_fail(call,
+			refused >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
+						    : (uint32_t)refused,
+			"%s", troupe_code_name(refused));
+		call->done(call);
+	}
+	return true;
+}

@@ -1,0 +1,87 @@
+/* The query parameters of a request. There are at most TD_PARAMETERS_MAX. */
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/trouped/http/api/builtin_routes.h"
+#include "cmd/trouped/http/metrics.h"
+#include "runtime/base/hash.h"
+
+const char *td_parameters_find(void *arg, const char *name)
+{
+	struct td_request *request = arg;
+	for (const struct td_field *each = request->front.parameters; each != NULL;
+		each = each->next) {
+		const char *read =
+			strpbrk(each->name, "%+") == NULL
+				? each->name
+				: td_decode(&request->arena, each->name, strlen(each->name), true);
+		if (read != NULL && strcasecmp(read, name) == 0) {
+			return each->value == NULL ? NULL
+						   : td_decode(&request->arena, each->value,
+							     strlen(each->value), true);
+		}
+	}
+	return NULL;
+}
+
+/* What cannot be read is not taken for what was not given. */
+static bool check_parameter(struct td_request *request, const char *name, const char *value)
+{
+	const char *read = td_decode(&request->arena, name, strlen(name), true);
+	if (read == NULL ||
+		(value != NULL && td_decode(&request->arena, value, strlen(value), true) == NULL)) {
+		ac_exchange_invalid(&request->http, read == NULL ? "" : read,
+			"expected UTF-8, with %XX for what has a meaning in URLs");
+		return false;
+	}
+	/* Another value is another request. */
+	request->content = rt_hash_mix(request->content ^ rt_hash(read, strlen(read)) ^
+				       (value == NULL ? 0 : rt_hash(value, strlen(value)) << 1));
+	return read[0] == '\0' || ac_exchange_declares(&request->http, read);
+}
+
+/* Returns malformed text as it is: that is reported where the parameter is read. */
+static const char *parameters_decode(struct td_request *request, const char *text)
+{
+	const char *decoded = td_decode(&request->arena, text, strlen(text), true);
+	return decoded != NULL ? decoded : text;
+}
+
+static void parameters_check_repeats(struct td_request *request)
+{
+	const char *names[TD_PARAMETERS_MAX], *values[TD_PARAMETERS_MAX];
+	size_t count = 0;
+	for (const struct td_field *at = request->front.parameters; at != NULL; at = at->next) {
+		names[count] = parameters_decode(request, at->name);
+		values[count] = parameters_decode(request, at->value != NULL ? at->value : "");
+		size_t first = 0;
+		while (strcmp(names[first], names[count]) != 0) {
+			first++;
+		}
+		if (strcmp(values[first], values[count]) != 0) {
+			ac_exchange_invalid(&request->http, names[count],
+				"is given twice, with different values");
+			return;
+		}
+		count += first == count;
+	}
+}
+
+void td_parameters_check(struct td_request *request)
+{
+	const struct td_native *native = request->routed.route->native;
+	const struct td_field *first = request->front.parameters;
+	if (first == NULL || (native != NULL && (native->handle == td_figures_metrics ||
+							native->handle == td_openapi_show))) {
+		return; /* These two read none, and scrapers add lists of their own. */
+	}
+	for (const struct td_field *at = first;
+		at != NULL && (native == NULL || !native->any_parameters); at = at->next) {
+		if (!check_parameter(request, at->name, at->value)) {
+			return;
+		}
+	}
+	if (first->next != NULL) {
+		parameters_check_repeats(request);
+	}
+}

@@ -1,0 +1,54 @@
+#include "cmd/trouped/http/route_groups.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "cmd/suggest.h"
+
+/* In the order of their bits. */
+static const char *const names[] = {"application", "v1", "operations", "pages", "examples", NULL};
+
+static uint32_t groups_find(const char *word)
+{
+	word += strspn(word, " \t");
+	word += word[0] == '/' ? 1 : 0;
+	for (uint32_t i = 0; names[i] != NULL; i++) {
+		size_t size = strlen(names[i]);
+		if (strncasecmp(word, names[i], size) == 0 &&
+			word[size + strspn(word + size, " \t")] == '\0') {
+			return 1u << i;
+		}
+	}
+	return 0;
+}
+
+rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo *info)
+{
+	*out = words == NULL ? TD_GROUPS_ALL : 0;
+	for (; words != NULL && *words != NULL; words++) {
+		uint32_t group = groups_find(*words);
+		if (group == 0) {
+			const char *near = cmd_suggest(*words, names);
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"routes: there is no group \"%.60s\"; there are application, v1, "
+				"operations, pages and examples%s%s%s",
+				*words, near != NULL ? "; did you mean " : "",
+				near != NULL ? near : "", near != NULL ? "?" : "");
+		}
+		*out |= group;
+	}
+	return RT_OK;
+}
+
+void td_groups_print(uint32_t groups, struct pr_text *out)
+{
+	const char *before = "";
+	pr_text_str(out, "[");
+	for (uint32_t i = 0; names[i] != NULL; i++) {
+		if ((groups >> i & 1) != 0) {
+			pr_text_printf(out, "%s\"%s\"", before, names[i]);
+			before = ",";
+		}
+	}
+	pr_text_str(out, "]");
+}

@@ -1,0 +1,367 @@
+#include "cmd/trouped/http/sse.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/blame.h"
+#include "cmd/event_json.h"
+#include "cmd/text.h"
+#include "cmd/trouped/http/http_core.h"
+#include "proto/position.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "sharding/shard.h"
+
+#define STREAM_WAIT_MS 15000u
+#define PAGE_BYTES     65536u
+#define TAGS_MAX       16u
+
+struct td_stream {
+	char *position; /* where the next page begins */
+	uint8_t *payload;
+	size_t payload_cap;
+	bool begun, ended;
+	bool caught_up; /* and said so */
+	bool owes_id;   /* events were shown since the last id */
+	uint64_t id_ms; /* when the last one was said */
+};
+
+/* Where the stream stands whose page is being shown, and where that ends; one for all of them. */
+struct td_paging {
+	uint64_t offsets[SH_SHARDS_MAX], end_offsets[SH_SHARDS_MAX];
+	uint32_t marks[SH_SHARDS_MAX], end_marks[SH_SHARDS_MAX];
+	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
+};
+
+static void move_to(struct td_stream *stream, struct rt_bytes position)
+{
+	free(stream->position);
+	stream->position = RT_MUST(strndup((const char *)position.data, position.size));
+}
+
+/* ---- asking ---- */
+void td_stream_fetch(struct td_request *request)
+{
+	struct td_stream *stream = request->stream;
+	const struct troupe_http_feed *feed = &request->http.feed;
+	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
+	read.position = stream->position;
+	read.type = cmd_text_field(feed->type);
+	read.id = cmd_text_field(feed->id);
+	read.tag = cmd_text_field(feed->tag);
+	read.max_bytes = PAGE_BYTES;
+	read.marked = true;
+	read.limit = stream->begun ? 0 : 1;
+	read.wait_ms = stream->begun ? STREAM_WAIT_MS : 0;
+	size_t size = troupe__read_feed__get_packed_size(&read);
+	if (size > stream->payload_cap) {
+		free(stream->payload);
+		stream->payload = RT_MUST(malloc(size));
+		stream->payload_cap = size;
+	}
+	troupe__read_feed__pack(&read, stream->payload);
+	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
+		.json = feed->show == NULL,
+		.payload = rt_bytes_of(stream->payload, size)};
+	td_request_call(request, STREAM_WAIT_MS + TD_DEADLINE_MS);
+}
+
+void td_stream_put_off(struct td_request *request, const char *why)
+{
+	char text[300];
+	int size = snprintf(text, sizeof(text), "retry: 5000\n: %.200s\n\n", why);
+	ac_exchange_begin(&request->http);
+	troupe_http_header(&request->http, "Cache-Control", "no-store");
+	troupe_http_respond_text(
+		&request->http, 200, "text/event-stream", text, request->heads ? 0 : (size_t)size);
+}
+
+void td_stream_start(struct td_request *request, const char *position)
+{
+	struct td_gateway *gateway = request->gateway;
+	const char *last = request->front.known[TD_HEADER_LAST_EVENT_ID];
+	if (last != NULL && last[0] != '\0') {
+		position = last;
+	}
+	if (request->heads) {
+		td_stream_put_off(request, "");
+		return;
+	}
+	if (!td_request_wait(request, true)) {
+		return;
+	}
+	if (gateway->paging == NULL) {
+		gateway->paging = RT_MUST(calloc(1, sizeof(*gateway->paging)));
+	}
+	request->stream = RT_MUST(calloc(1, sizeof(*request->stream)));
+	position = position == NULL ? "end" : position[0] == '\0' ? "f1." : position;
+	move_to(request->stream, rt_bytes_str(position));
+	td_stream_fetch(request);
+}
+
+void td_stream_free(struct td_request *request)
+{
+	if (request->stream != NULL) {
+		free(request->stream->position);
+		free(request->stream->payload);
+		free(request->stream);
+		request->stream = NULL;
+	}
+}
+
+/* ---- showing ---- */
+
+/* Copies in the codec's arena, with a NUL each. */
+static const char *sse_word(struct ac_codec *codec, struct rt_bytes bytes)
+{
+	const char *copy = rt_arena_copy(&codec->arena, bytes.data, bytes.size);
+	return copy == NULL ? "" : copy;
+}
+
+static void sse_show(struct td_request *request, const struct pr_event *event)
+{
+	struct ac_codec *codec = &request->gateway->codec;
+	const char *tags[TAGS_MAX];
+	size_t tag_count = 0;
+	struct rt_bytes cursor = event->tags, tag;
+	while (tag_count < TAGS_MAX && pr_event_next_tag(&cursor, &tag)) {
+		tags[tag_count++] = sse_word(codec, tag);
+	}
+	const struct ac_type *type = ac_registry_find(codec->registry, event->type);
+	const struct ps_event stored = {
+		.manifest = event->manifest, .version = event->version, .payload = event->payload};
+	struct troupe_event read = {0};
+	codec->id = event->id;
+	if (type == NULL || ac_codec_read(codec, type, &stored, &read, NULL) != RT_OK) {
+		read.message = NULL; /* of a type or version that is not known here */
+	}
+	const struct troupe_view_event view = {.type = sse_word(codec, event->type),
+		.id = sse_word(codec, event->id),
+		.seq = event->seq,
+		.shard = event->shard,
+		.offset = event->offset,
+		.index = event->index,
+		.time_ms = event->time_ms,
+		.manifest = sse_word(codec, event->manifest),
+		.version = event->version,
+		.payload = event->payload.data,
+		.payload_size = event->payload.size,
+		.message = read.message,
+		.command_id = event->command_id.data,
+		.command_id_size = event->command_id.size,
+		.by = sse_word(codec, event->by),
+		.tags = tags,
+		.tag_count = tag_count};
+	if (ac_blame_event("show", request->http.route->path, &view, NULL) == RT_OK) {
+		request->http.feed.show(&request->http, &view);
+		rt_crash_leave();
+	}
+	rt_arena_reset(&codec->arena);
+}
+
+static void show_as_json(struct td_request *request, const struct pr_event *event)
+{
+	ac_exchange_event(&request->http, NULL);
+	cmd_event_add(&request->http.text, event);
+	pr_text_str(&request->http.text, "}\n");
+}
+
+static void put_id(struct td_request *request, const char *position)
+{
+	struct troupe_http *http = &request->http;
+	pr_text_str(&http->text, "id: ");
+	pr_text_str(&http->text, position);
+	pr_text_str(&http->text, "\n\n");
+	http->event_open = false;
+	request->stream->owes_id = false;
+	request->stream->id_ms = rt_clock_now_ms();
+}
+
+/* A mark holds from one place to the next with the same; what lies between two different ones has
+ * either, or another. */
+static void move_shard(struct td_paging *paging, uint32_t shard, uint64_t offset)
+{
+	paging->offsets[shard] = offset;
+	if (offset == paging->end_offsets[shard]) {
+		paging->marks[shard] = paging->end_marks[shard];
+	} else if (paging->marks[shard] != paging->end_marks[shard]) {
+		paging->marks[shard] = 0;
+	}
+}
+
+/* Behind the last event of a record. */
+static void end_record(struct td_request *request, const struct pr_event *event)
+{
+	struct td_stream *stream = request->stream;
+	struct td_paging *paging = request->gateway->paging;
+	if (event->shard < SH_SHARDS_MAX) {
+		move_shard(paging, event->shard, event->offset);
+	}
+	if (stream->owes_id) {
+		pr_position_print_marked(
+			paging->offsets, paging->marks, SH_SHARDS_MAX, paging->token);
+		put_id(request, paging->token);
+	}
+}
+
+/* Once, when all that there was has been told. */
+static void say_caught_up(struct td_request *request)
+{
+	struct td_stream *stream = request->stream;
+	if (!stream->caught_up) {
+		stream->caught_up = true;
+		pr_text_str(&request->http.text, ": caught up\n\n");
+		if (request->announces) {
+			pr_text_str(&request->http.text, "event: caught-up\ndata: {}\n");
+			put_id(request, stream->position);
+		}
+	}
+}
+
+static bool sse_same_record(const struct pr_event *a, const struct pr_event *b)
+{
+	return a->shard == b->shard && a->offset == b->offset;
+}
+
+static bool sse_begin_page(
+	const struct td_stream *stream, struct td_paging *paging, struct rt_bytes end)
+{
+	snprintf(paging->token, sizeof(paging->token), "%.*s", (int)end.size,
+		end.size > 0 ? (const char *)end.data : "");
+	return pr_position_parse_marked(
+		       paging->token, paging->end_offsets, paging->end_marks, SH_SHARDS_MAX) &&
+	       pr_position_parse_marked(
+		       stream->position, paging->offsets, paging->marks, SH_SHARDS_MAX);
+}
+
+static bool show_page(struct td_request *request, struct rt_bytes body)
+{
+	struct td_stream *stream = request->stream;
+	struct pr_page page;
+	struct pr_event event, next;
+	if (!pr_page_read(body, &page) ||
+		!sse_begin_page(stream, request->gateway->paging, page.position)) {
+		return false;
+	}
+	int more = pr_page_next(&body, &event);
+	while (more == 1) {
+		size_t size = request->http.text.size;
+		if (request->http.feed.show != NULL) {
+			sse_show(request, &event);
+		} else {
+			show_as_json(request, &event);
+		}
+		stream->owes_id = stream->owes_id || request->http.text.size > size;
+		more = pr_page_next(&body, &next);
+		if (more != 1 || !sse_same_record(&event, &next)) {
+			end_record(request, &event);
+		}
+		event = next;
+	}
+	if (more != 0) {
+		return false;
+	}
+	move_to(stream, page.position);
+	if (!page.more) {
+		say_caught_up(request);
+	}
+	return true;
+}
+
+/* ---- the response ---- */
+static void sse_refuse(struct td_request *request)
+{
+	uint32_t code = request->call.out.code;
+	td_stream_free(request);
+	ac_exchange_begin(&request->http);
+	if (code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE ||
+		code == TROUPE__CODE__CODE_TIMEOUT) {
+		char why[200];
+		snprintf(why, sizeof(why), "%.*s", (int)request->call.out.error.size,
+			(const char *)request->call.out.error.data);
+		td_stream_put_off(request, why);
+		request->limited = request->call.guarded.limited;
+		ac_call_clear(&request->call);
+	} else if (!td_answer_failed(request)) {
+		troupe_http_fail(&request->http, 404, "there is no such feed");
+	}
+}
+
+/* Of the first page only the position counts: what is in it comes again at once. */
+static void sse_begin(struct td_request *request)
+{
+	struct td_stream *stream = request->stream;
+	struct rt_bytes rest = request->call.out.payload;
+	struct pr_page page = {0};
+	struct pr_event event;
+	bool from_now = strcmp(stream->position, "end") == 0;
+	if (!pr_page_read(rest, &page)) {
+		stream->ended = true;
+	} else if (from_now && page.position.size > 0) {
+		move_to(stream, page.position);
+	}
+	stream->begun = true;
+	pr_text_str(&request->http.text, "retry: 1000\n");
+	put_id(request, stream->position);
+	if (from_now || (!page.more && pr_page_next(&rest, &event) == 0)) {
+		say_caught_up(request);
+	}
+}
+
+/* Nothing of what happened was for this client. From time to time it is told how far that was, so
+ * that it does not have to be looked through again. */
+static void say_alive(struct td_request *request)
+{
+	struct td_stream *stream = request->stream;
+	if (rt_clock_now_ms() - stream->id_ms >= STREAM_WAIT_MS) {
+		put_id(request, stream->position);
+	} else {
+		pr_text_str(&request->http.text, ":\n\n");
+	}
+}
+
+/* An EventSource would come again in vain, or at once. */
+static void sse_say_why(struct td_request *request)
+{
+	const struct ac_call *call = &request->call;
+	struct pr_text *text = &request->http.text;
+	int status = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ? 401
+		     : call->out.code == TROUPE__CODE__CODE_FORBIDDEN     ? 403
+		     : call->guarded.limited                              ? 429
+									  : 0;
+	if (status != 0) {
+		pr_text_printf(text, "event: refused\ndata: {\"status\":%d,\"error\":", status);
+		pr_text_json_string(text, call->out.error);
+		pr_text_str(text, "}\n\n");
+	}
+}
+
+void td_stream_answered(struct td_request *request)
+{
+	struct td_stream *stream = request->stream;
+	struct troupe_http *http = &request->http;
+	http->text.size = 0;
+	if (!stream->begun && request->call.out.code != TROUPE__CODE__CODE_OK) {
+		sse_refuse(request);
+		return;
+	}
+	if (!stream->begun) {
+		sse_begin(request);
+	} else if (request->call.out.code != TROUPE__CODE__CODE_OK ||
+		   !show_page(request, request->call.out.payload) || http->text.failed) {
+		/* The client comes again with the last id. */
+		http->text.size = 0;
+		stream->ended = true;
+		sse_say_why(request);
+	} else if (http->text.size == 0) {
+		say_alive(request);
+	}
+	ac_call_clear(&request->call);
+}
+
+bool td_stream_ends(const struct td_request *request)
+{
+	return request->stream->ended || request->gateway->refusing;
+}
