@@ -10,7 +10,7 @@
 
 struct tk_routes {
 	struct td_router *router;
-	struct td_routed routed;
+	struct td_route_match routed;
 	struct troupe_http http;
 	struct ac_exchange_header *next_headers, *headers, *parameters;
 	uint64_t requests;

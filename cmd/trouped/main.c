@@ -64,7 +64,7 @@ struct server {
 	struct rt_hostnames own_names; /* the hosts in its addresses */
 	struct td_listener *listener;
 	struct td_local_socket *local;       /* NULL: an open node */
-	struct td_gateway *gateway;          /* NULL: no HTTP */
+	struct td_http_server *gateway;      /* NULL: no HTTP */
 	struct td_loads *loads;              /* likewise */
 	char join[URLS_MAX], feed[URLS_MAX]; /* with commas */
 	char instance[160];
@@ -197,7 +197,7 @@ static uint64_t count_busy(void *arg)
 {
 	const struct server *server = arg;
 	return td_counters_busy(td_listener_tally(server->listener)) +
-	       (server->gateway != NULL ? td_gateway_busy(server->gateway) : 0);
+	       (server->gateway != NULL ? td_http_server_busy(server->gateway) : 0);
 }
 
 static void submit_to_node(void *node, struct ac_call *call)
@@ -288,7 +288,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 		RT_TRY(td_loads_open(server->config.data, server->node != NULL ? url : server->feed,
 			&server->loads, info));
 	}
-	const struct td_gateway_options options = {
+	const struct td_http_server_options options = {
 		.address = server->config.http,
 		.any_port = server->config.http_any_port,
 		.registry = server->registry,
@@ -311,7 +311,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 		.applications_only = !server->config.general_routes,
 		.connections_max = td_memory_budget_http_connections(&server->config),
 	};
-	return td_gateway_open(&options, &server->gateway, info);
+	return td_http_server_open(&options, &server->gateway, info);
 }
 
 /* A connection is a descriptor, and the store keeps its files open. */
@@ -545,7 +545,7 @@ static void daemon_stop(struct server *server)
 		td_listener_stop(server->listener);
 	}
 	if (server->gateway != NULL) {
-		td_gateway_stop(server->gateway);
+		td_http_server_stop(server->gateway);
 	}
 	td_local_socket_stop(server->local);
 	td_auth_stop(server->auth);
@@ -553,13 +553,13 @@ static void daemon_stop(struct server *server)
 	 * for. */
 	bool answered = server->node == NULL || sh_node_drain(server->node);
 	if (answered) {
-		td_gateway_close(server->gateway);
+		td_http_server_close(server->gateway);
 		td_local_socket_close(server->local);
 		td_listener_close(server->listener);
 	}
 	sh_node_close(server->node);
 	if (!answered) {
-		td_gateway_close(server->gateway);
+		td_http_server_close(server->gateway);
 		td_local_socket_close(server->local);
 		td_listener_close(server->listener);
 	}
@@ -579,7 +579,7 @@ static int daemon_serve(struct server *server)
 	struct td_banner banner = {.config = &server->config,
 		.registry = server->registry,
 		.listener = server->listener,
-		.http = server->gateway != NULL ? td_gateway_url(server->gateway) : NULL,
+		.http = server->gateway != NULL ? td_http_server_url(server->gateway) : NULL,
 		.budget_bytes = td_memory_budget_sum(&server->budget),
 		.feed = server->feed,
 		.projections = server->projections,

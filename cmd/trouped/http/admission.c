@@ -20,11 +20,11 @@
 
 #define BACKLOG     65535 /* the kernel takes net.core.somaxconn at most */
 #define ACCEPTS     128u  /* in a turn */
-#define STANDING_MS 250u
-#define DEAF_MS     10u
+#define OVERFLOW_MS 250u
+#define PAUSE_MS    10u
 
 /* ---- the socket ---- */
-static rt_err seats_listen_at(
+static rt_err http_admission_listen_at(
 	const char *host, const char *port, bool *out_in_use, int *out_fd, struct rt_errinfo *info)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
@@ -54,7 +54,7 @@ static rt_err seats_listen_at(
 }
 
 /* The port stands at the same place in addresses of both kinds. */
-static uint16_t seats_port_of(int fd)
+static uint16_t http_admission_port_of(int fd)
 {
 	union {
 		struct sockaddr any;
@@ -66,9 +66,10 @@ static uint16_t seats_port_of(int fd)
 	return getsockname(fd, &bound.any, &size) == 0 ? ntohs(bound.four.sin_port) : 0;
 }
 
-static rt_err seats_open_socket(struct td_gateway *gateway, int *out_fd, struct rt_errinfo *info)
+static rt_err http_admission_open_socket(
+	struct td_http_server *server, int *out_fd, struct rt_errinfo *info)
 {
-	const char *address = gateway->options.address;
+	const char *address = server->options.address;
 	const char *colon = strrchr(address, ':');
 	char host[256];
 	bool in_use = false;
@@ -81,276 +82,282 @@ static rt_err seats_open_socket(struct td_gateway *gateway, int *out_fd, struct 
 	if (strcmp(host, "*") == 0) {
 		host[0] = '\0';
 	}
-	rt_err err = seats_listen_at(host, colon + 1, &in_use, out_fd, info);
-	if (err == RT_E_IO && in_use && gateway->options.any_port) {
+	rt_err err = http_admission_listen_at(host, colon + 1, &in_use, out_fd, info);
+	if (err == RT_E_IO && in_use && server->options.any_port) {
 		rt_log(RT_LOG_WARN, "http", "%s is in use; taking a free port (see --http)",
 			address);
-		err = seats_listen_at(host, "0", &in_use, out_fd, info);
+		err = http_admission_listen_at(host, "0", &in_use, out_fd, info);
 	}
 	if (err == RT_OK) {
-		snprintf(gateway->url, sizeof(gateway->url), "%s://%.*s:%u",
-			gateway->options.tls != NULL ? "https" : "http", (int)(colon - address),
-			address, seats_port_of(*out_fd));
+		snprintf(server->url, sizeof(server->url), "%s://%.*s:%u",
+			server->options.tls != NULL ? "https" : "http", (int)(colon - address),
+			address, http_admission_port_of(*out_fd));
 	}
 	return err;
 }
 
-static void seats_count(struct td_seats *seats, uint32_t wanted)
+static void http_admission_set_limits(struct td_http_admission *admission, uint32_t wanted)
 {
 	uint64_t all = (uint64_t)rt_descriptors_limit();
 	uint64_t reserve = all - (uint64_t)rt_descriptors_ceiling();
 	uint64_t room = (all - reserve) * 2 / 3;
 	uint32_t most = room < wanted ? (uint32_t)room : wanted;
-	seats->descriptors = all;
-	seats->ceiling = (int)(all - reserve);
-	seats->most[TD_SEAT_REQUESTS] = most;
-	seats->most[TD_SEAT_STREAM] = most - most / 2;
-	seats->most[TD_SEAT_NONE] = (uint32_t)reserve / 4 + 1;
+	admission->descriptors = all;
+	admission->fd_ceiling = (int)(all - reserve);
+	admission->most[TD_SLOT_REQUESTS] = most;
+	admission->most[TD_SLOT_STREAM] = most - most / 2;
+	admission->most[TD_SLOT_OVERFLOW] = (uint32_t)reserve / 4 + 1;
 	if (most < wanted) {
 		rt_log(RT_LOG_WARN, "http",
 			"takes %u connections and %u streams, not %u and %u: the process may have "
 			"%" PRIu64 " descriptors (ulimit -n, LimitNOFILE)",
-			most, seats->most[TD_SEAT_STREAM], wanted, wanted - wanted / 2, all);
+			most, admission->most[TD_SLOT_STREAM], wanted, wanted - wanted / 2, all);
 	}
 }
 
-static int seats_watch(struct td_gateway *gateway, int how, uint32_t events)
+static int http_admission_watch(struct td_http_server *server, int how, uint32_t events)
 {
-	struct epoll_event event = {.events = events, .data.ptr = &gateway->seats};
-	return epoll_ctl(gateway->epoll, how, gateway->seats.fd, &event);
+	struct epoll_event event = {.events = events, .data.ptr = &server->admission};
+	return epoll_ctl(server->epoll, how, server->admission.fd, &event);
 }
 
-rt_err td_seats_open(struct td_gateway *gateway, struct rt_errinfo *info)
+rt_err td_http_admission_open(struct td_http_server *server, struct rt_errinfo *info)
 {
-	struct td_seats *seats = &gateway->seats;
-	uint32_t wanted = gateway->options.connections_max;
-	seats_count(seats, wanted != 0 ? wanted : TD_CONNECTIONS_MAX);
-	RT_TRY(seats_open_socket(gateway, &seats->fd, info));
-	seats->spare = eventfd(0, EFD_CLOEXEC);
-	return seats_watch(gateway, EPOLL_CTL_ADD, EPOLLIN) == 0
+	struct td_http_admission *admission = &server->admission;
+	uint32_t wanted = server->options.connections_max;
+	http_admission_set_limits(admission, wanted != 0 ? wanted : TD_CONNECTIONS_MAX);
+	RT_TRY(http_admission_open_socket(server, &admission->fd, info));
+	admission->spare = eventfd(0, EFD_CLOEXEC);
+	return http_admission_watch(server, EPOLL_CTL_ADD, EPOLLIN) == 0
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_IO, "http: epoll: %m");
 }
 
-void td_seats_close(struct td_gateway *gateway)
+void td_http_admission_close(struct td_http_server *server)
 {
-	struct td_seats *seats = &gateway->seats;
-	if (seats->fd >= 0) {
-		(void)seats_watch(gateway, EPOLL_CTL_DEL, 0);
-		close(seats->fd);
+	struct td_http_admission *admission = &server->admission;
+	if (admission->fd >= 0) {
+		(void)http_admission_watch(server, EPOLL_CTL_DEL, 0);
+		close(admission->fd);
 	}
-	if (seats->spare >= 0) {
-		close(seats->spare);
+	if (admission->spare >= 0) {
+		close(admission->spare);
 	}
-	seats->fd = seats->spare = -1;
-	seats->deaf_until_ms = 0;
+	admission->fd = admission->spare = -1;
+	admission->paused_until_ms = 0;
 }
 
 /* ---- seats ---- */
-static void seats_take(struct td_client *client, enum td_seat seat)
+static void http_admission_take(struct td_http_conn *conn, enum td_slot_kind slot)
 {
-	struct td_seats *seats = &client->gateway->seats;
-	client->seat = seat;
-	seats->taken[seat]++;
-	if (seat == TD_SEAT_NONE) {
-		TAILQ_INSERT_TAIL(&seats->standing, client, standing);
+	struct td_http_admission *admission = &conn->server->admission;
+	conn->slot = slot;
+	admission->taken[slot]++;
+	if (slot == TD_SLOT_OVERFLOW) {
+		TAILQ_INSERT_TAIL(&admission->overflow, conn, overflow);
 	}
 }
 
-void td_seats_leave(struct td_client *client)
+void td_http_admission_leave(struct td_http_conn *conn)
 {
-	struct td_seats *seats = &client->gateway->seats;
-	seats->taken[client->seat]--;
-	if (client->seat == TD_SEAT_NONE) {
-		TAILQ_REMOVE(&seats->standing, client, standing);
+	struct td_http_admission *admission = &conn->server->admission;
+	admission->taken[conn->slot]--;
+	if (conn->slot == TD_SLOT_OVERFLOW) {
+		TAILQ_REMOVE(&admission->overflow, conn, overflow);
 	}
 }
 
-void td_seats_move(struct td_client *client, enum td_seat seat)
+void td_http_admission_move(struct td_http_conn *conn, enum td_slot_kind slot)
 {
-	if (client->state != TD_CLIENT_CLOSED) {
-		td_seats_leave(client);
-		seats_take(client, seat);
+	if (conn->state != TD_CONN_CLOSED) {
+		td_http_admission_leave(conn);
+		http_admission_take(conn, slot);
 	}
 }
 
-void td_seats_know(struct td_client *client, bool known)
+void td_http_admission_set_trusted(struct td_http_conn *conn, bool known)
 {
-	struct td_seats *seats = &client->gateway->seats;
+	struct td_http_admission *admission = &conn->server->admission;
 	if (known) {
-		rt_handshake_queue_leave(&seats->crowd, &client->stranger);
-	} else if (client->stranger.origin == NULL && client->state != TD_CLIENT_CLOSED) {
-		rt_handshake_queue_join(&seats->crowd, &client->stranger, client->fd);
+		rt_handshake_queue_leave(&admission->crowd, &conn->stranger);
+	} else if (conn->stranger.origin == NULL && conn->state != TD_CONN_CLOSED) {
+		rt_handshake_queue_join(&admission->crowd, &conn->stranger, conn->fd);
 	}
 }
 
-bool td_seats_can_stay(const struct td_client *client)
+bool td_http_admission_fd_allowed(const struct td_http_conn *conn)
 {
-	return client->fd < client->gateway->seats.ceiling;
+	return conn->fd < conn->server->admission.fd_ceiling;
 }
 
-static bool seats_are_free(const struct td_seats *seats)
+static bool http_admission_has_slot(const struct td_http_admission *admission)
 {
-	return seats->taken[TD_SEAT_REQUESTS] < seats->most[TD_SEAT_REQUESTS];
+	return admission->taken[TD_SLOT_REQUESTS] < admission->most[TD_SLOT_REQUESTS];
 }
 
-static const char *seats_why(const struct td_seats *seats, char *why, size_t room)
+static const char *http_admission_full_reason(
+	const struct td_http_admission *admission, char *why, size_t room)
 {
-	if (seats_are_free(seats)) {
+	if (http_admission_has_slot(admission)) {
 		snprintf(why, room,
 			"too many connections: this node has none to spare of its %" PRIu64
 			" descriptors",
-			seats->descriptors);
+			admission->descriptors);
 	} else {
 		snprintf(why, room, "too many connections: this node takes %u",
-			seats->most[TD_SEAT_REQUESTS]);
+			admission->most[TD_SLOT_REQUESTS]);
 	}
 	return why;
 }
 
-const char *td_seats_claim(struct td_client *client, char *why, size_t room)
+const char *td_http_admission_claim(struct td_http_conn *conn, char *why, size_t room)
 {
-	struct td_seats *seats = &client->gateway->seats;
-	if (client->seat == TD_SEAT_NONE && td_seats_can_stay(client) && seats_are_free(seats)) {
-		td_seats_move(client, TD_SEAT_REQUESTS);
+	struct td_http_admission *admission = &conn->server->admission;
+	if (conn->slot == TD_SLOT_OVERFLOW && td_http_admission_fd_allowed(conn) &&
+		http_admission_has_slot(admission)) {
+		td_http_admission_move(conn, TD_SLOT_REQUESTS);
 	}
-	return client->seat == TD_SEAT_NONE ? seats_why(seats, why, room) : NULL;
+	return conn->slot == TD_SLOT_OVERFLOW ? http_admission_full_reason(admission, why, room)
+					      : NULL;
 }
 
 /* ---- those too many ---- */
 
 /* What has come is read: closing over it would reset the connection. client: NULL, or that of fd.
  * Who may speak TLS and has not shaken hands could not read it. */
-static void seats_refuse(struct td_gateway *gateway, int fd, struct td_client *client)
+static void http_admission_refuse(struct td_http_server *server, int fd, struct td_http_conn *conn)
 {
 	char why[128], text[384];
-	gateway->figures.refused_connections++;
-	size_t length = strlen(seats_why(&gateway->seats, why, sizeof(why))) + 12;
+	server->metrics.refused_connections++;
+	size_t length =
+		strlen(http_admission_full_reason(&server->admission, why, sizeof(why))) + 12;
 	int size = snprintf(text, sizeof(text),
 		"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\n"
 		"Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n{\"error\":\"%s\"}",
 		length, why);
-	if (client != NULL && !client->silent) {
-		td_client_send(client, &(struct iovec){text, (size_t)size}, 1);
-	} else if (gateway->options.tls == NULL) {
+	if (conn != NULL && !conn->protocol_unknown) {
+		td_http_conn_send(conn, &(struct iovec){text, (size_t)size}, 1);
+	} else if (server->options.tls == NULL) {
 		(void)!send(fd, text, (size_t)size, MSG_NOSIGNAL);
 	}
-	if (client != NULL && client->state == TD_CLIENT_CLOSED) {
+	if (conn != NULL && conn->state == TD_CONN_CLOSED) {
 		return;
 	}
-	(void)!recv(fd, gateway->heard, sizeof(gateway->heard), 0);
+	(void)!recv(fd, server->read_buffer, sizeof(server->read_buffer), 0);
 }
 
 /* The one who has stood longest gets a seat, or goes. */
-static void seats_dismiss(struct td_gateway *gateway)
+static void http_admission_evict_overflow(struct td_http_server *server)
 {
-	struct td_client *client = TAILQ_FIRST(&gateway->seats.standing);
+	struct td_http_conn *conn = TAILQ_FIRST(&server->admission.overflow);
 	char why[128];
-	td_client_ready(client, EPOLLIN);
-	if (client->state == TD_CLIENT_CLOSED || td_seats_claim(client, why, sizeof(why)) == NULL) {
+	td_http_conn_ready(conn, EPOLLIN);
+	if (conn->state == TD_CONN_CLOSED ||
+		td_http_admission_claim(conn, why, sizeof(why)) == NULL) {
 		return;
 	}
-	if (client->state <= TD_CLIENT_HEADER) {
-		seats_refuse(gateway, client->fd, client);
+	if (conn->state <= TD_CONN_HEADER) {
+		http_admission_refuse(server, conn->fd, conn);
 	}
-	td_client_close(client);
+	td_http_conn_close(conn);
 }
 
-static int seats_next(const struct td_seats *seats)
+static int http_admission_accept_one(const struct td_http_admission *admission)
 {
-	return accept4(seats->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+	return accept4(admission->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
 /* The process has no descriptor left. False: not even to say so. */
-static bool seats_refuse_next(struct td_gateway *gateway)
+static bool http_admission_refuse_next(struct td_http_server *server)
 {
-	struct td_seats *seats = &gateway->seats;
-	if (seats->spare >= 0) {
-		close(seats->spare);
+	struct td_http_admission *admission = &server->admission;
+	if (admission->spare >= 0) {
+		close(admission->spare);
 	}
-	int fd = seats_next(seats);
+	int fd = http_admission_accept_one(admission);
 	bool told = fd >= 0 || errno == EAGAIN;
 	if (fd >= 0) {
-		seats_refuse(gateway, fd, NULL);
+		http_admission_refuse(server, fd, NULL);
 		close(fd);
 	}
-	seats->spare = eventfd(0, EFD_CLOEXEC);
+	admission->spare = eventfd(0, EFD_CLOEXEC);
 	return told;
 }
 
 /* The descriptor to go on with: the stranger's, if the new one is among the store's. */
-static int seats_make_room(struct td_seats *seats, int fd)
+static int http_admission_evict_untrusted(struct td_http_admission *admission, int fd)
 {
-	bool has_room = fd < seats->ceiling && seats_are_free(seats);
+	bool has_room = fd < admission->fd_ceiling && http_admission_has_slot(admission);
 	while (!has_room) {
-		struct rt_unauth_conn *stranger = rt_handshake_queue_victim(&seats->crowd);
+		struct rt_unauth_conn *stranger = rt_handshake_queue_victim(&admission->crowd);
 		if (stranger == NULL) {
 			return fd;
 		}
-		struct td_client *client = RT_CONTAINER(stranger, struct td_client, stranger);
-		has_room = client->seat == TD_SEAT_REQUESTS;
-		td_client_close(client);
+		struct td_http_conn *conn = RT_CONTAINER(stranger, struct td_http_conn, stranger);
+		has_room = conn->slot == TD_SLOT_REQUESTS;
+		td_http_conn_close(conn);
 	}
-	int lower = fd < seats->ceiling ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	int lower = fd < admission->fd_ceiling ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
 	if (lower >= 0) {
 		close(fd);
 	}
 	return lower >= 0 ? lower : fd;
 }
 
-static void seats_admit(struct td_gateway *gateway, int fd)
+static void http_admission_admit(struct td_http_server *server, int fd)
 {
-	const struct td_gateway_options *options = &gateway->options;
-	struct td_seats *seats = &gateway->seats;
-	struct td_client *client = NULL;
-	fd = seats_make_room(seats, fd);
-	if (!td_client_open(gateway, fd, &client)) {
-		seats_refuse(gateway, fd, NULL);
+	const struct td_http_server_options *options = &server->options;
+	struct td_http_admission *admission = &server->admission;
+	struct td_http_conn *conn = NULL;
+	fd = http_admission_evict_untrusted(admission, fd);
+	if (!td_http_conn_open(server, fd, &conn)) {
+		http_admission_refuse(server, fd, NULL);
 		close(fd);
 		return;
 	}
-	bool seated = td_seats_can_stay(client) && seats_are_free(seats);
-	seats_take(client, seated ? TD_SEAT_REQUESTS : TD_SEAT_NONE);
-	td_seats_know(client, options->tls == NULL && !td_auth_required(options->auth));
-	if (seats->taken[TD_SEAT_NONE] > seats->most[TD_SEAT_NONE]) {
-		seats_dismiss(gateway);
+	bool has_slot = td_http_admission_fd_allowed(conn) && http_admission_has_slot(admission);
+	http_admission_take(conn, has_slot ? TD_SLOT_REQUESTS : TD_SLOT_OVERFLOW);
+	td_http_admission_set_trusted(
+		conn, options->tls == NULL && !td_auth_required(options->auth));
+	if (admission->taken[TD_SLOT_OVERFLOW] > admission->most[TD_SLOT_OVERFLOW]) {
+		http_admission_evict_overflow(server);
 	}
 }
 
-void td_seats_accept(struct td_gateway *gateway)
+void td_http_admission_accept(struct td_http_server *server)
 {
-	struct td_seats *seats = &gateway->seats;
-	if (seats->spare < 0) { /* another thread took it while it was free */
-		seats->spare = eventfd(0, EFD_CLOEXEC);
+	struct td_http_admission *admission = &server->admission;
+	if (admission->spare < 0) { /* another thread took it while it was free */
+		admission->spare = eventfd(0, EFD_CLOEXEC);
 	}
 	for (uint32_t i = 0; i < ACCEPTS; i++) {
-		int fd = seats_next(seats), why = errno;
+		int fd = http_admission_accept_one(admission), why = errno;
 		if (fd >= 0) {
-			seats_admit(gateway, fd);
+			http_admission_admit(server, fd);
 			continue;
 		}
 		bool lacks = why == EMFILE || why == ENFILE || why == ENOMEM || why == ENOBUFS;
-		if (lacks && !seats_refuse_next(gateway)) {
-			seats->deaf_until_ms = gateway->now_ms + DEAF_MS;
-			(void)seats_watch(gateway, EPOLL_CTL_MOD, 0);
+		if (lacks && !http_admission_refuse_next(server)) {
+			admission->paused_until_ms = server->now_ms + PAUSE_MS;
+			(void)http_admission_watch(server, EPOLL_CTL_MOD, 0);
 		}
 		return; /* epoll says so if there are more */
 	}
 }
 
-uint64_t td_seats_sweep(struct td_gateway *gateway)
+uint64_t td_http_admission_sweep(struct td_http_server *server)
 {
-	struct td_seats *seats = &gateway->seats;
-	const struct td_client *first;
-	while ((first = TAILQ_FIRST(&seats->standing)) != NULL &&
-		first->came_ms + STANDING_MS <= gateway->now_ms) {
-		seats_dismiss(gateway);
+	struct td_http_admission *admission = &server->admission;
+	const struct td_http_conn *first;
+	while ((first = TAILQ_FIRST(&admission->overflow)) != NULL &&
+		first->began_ms + OVERFLOW_MS <= server->now_ms) {
+		http_admission_evict_overflow(server);
 	}
-	if (seats->deaf_until_ms != 0 && seats->deaf_until_ms <= gateway->now_ms) {
-		seats->deaf_until_ms = 0;
-		(void)seats_watch(gateway, EPOLL_CTL_MOD, EPOLLIN);
+	if (admission->paused_until_ms != 0 && admission->paused_until_ms <= server->now_ms) {
+		admission->paused_until_ms = 0;
+		(void)http_admission_watch(server, EPOLL_CTL_MOD, EPOLLIN);
 	}
-	return seats->deaf_until_ms != 0 ? seats->deaf_until_ms
-	       : first != NULL           ? first->came_ms + STANDING_MS
-					 : UINT64_MAX;
+	return admission->paused_until_ms != 0 ? admission->paused_until_ms
+	       : first != NULL                 ? first->began_ms + OVERFLOW_MS
+					       : UINT64_MAX;
 }

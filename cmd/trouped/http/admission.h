@@ -18,31 +18,31 @@
 #include "cmd/trouped/http/connection.h"
 #include "runtime/base/err.h"
 
-struct td_seats {
-	int fd, spare; /* -1: none */
-	int ceiling;   /* descriptors from here on are the store's */
+struct td_http_admission {
+	int fd, spare;  /* -1: none */
+	int fd_ceiling; /* descriptors from here on are the store's */
 	uint64_t descriptors;
-	uint32_t taken[TD_SEATS], most[TD_SEATS];
-	struct td_client_list standing;
+	uint32_t taken[TD_SLOT_KINDS], most[TD_SLOT_KINDS];
+	struct td_http_conn_list overflow;
 	struct rt_handshake_queue crowd; /* the strangers */
-	uint64_t deaf_until_ms;          /* nothing can be accepted; 0: it can */
+	uint64_t paused_until_ms;        /* nothing can be accepted; 0: it can */
 };
 
 /* Sets the limits, listens and writes gateway->url. RT_E_INVAL: no address. RT_E_IO. */
-RT_NODISCARD rt_err td_seats_open(struct td_gateway *gateway, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_http_admission_open(struct td_http_server *server, struct rt_errinfo *info);
 /* Nobody more comes in. Idempotent. */
-void td_seats_close(struct td_gateway *gateway);
-void td_seats_accept(struct td_gateway *gateway);
+void td_http_admission_close(struct td_http_server *server);
+void td_http_admission_accept(struct td_http_server *server);
 /* Refuses those who have stood long enough. When to call again; UINT64_MAX: never. */
-uint64_t td_seats_sweep(struct td_gateway *gateway);
+uint64_t td_http_admission_sweep(struct td_http_server *server);
 
 /* Its header has come. NULL: it has a seat now, for requests. Else why not, in `why`. */
-const char *td_seats_claim(struct td_client *client, char *why, size_t room);
+const char *td_http_admission_claim(struct td_http_conn *conn, char *why, size_t room);
 /* False: it came when only the store's descriptors were left. */
-bool td_seats_can_stay(const struct td_client *client);
-void td_seats_move(struct td_client *client, enum td_seat seat);
+bool td_http_admission_fd_allowed(const struct td_http_conn *conn);
+void td_http_admission_move(struct td_http_conn *conn, enum td_slot_kind slot);
 /* known false: it is a stranger from now on, if it was not. */
-void td_seats_know(struct td_client *client, bool known);
-void td_seats_leave(struct td_client *client);
+void td_http_admission_set_trusted(struct td_http_conn *conn, bool known);
+void td_http_admission_leave(struct td_http_conn *conn);
 
 #endif

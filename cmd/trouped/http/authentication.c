@@ -19,7 +19,7 @@
 /* Cookies know no ports, and the node at another port may be of another cluster. */
 static void cookie_name(const struct td_request *request, bool secure, char out[COOKIE_CHARS])
 {
-	const char *host = request->front.known[TD_HEADER_HOST];
+	const char *host = request->head.known[TD_HEADER_HOST];
 	const char *port = host == NULL ? NULL : strrchr(host, ':');
 	size_t digits = port == NULL ? 0 : strspn(port + 1, "0123456789");
 	bool has = digits > 0 && digits <= 5 && port[1 + digits] == '\0';
@@ -44,7 +44,7 @@ static bool cookie_begins(struct rt_bytes cookie, const char *name)
 static struct rt_bytes cookie_find(const struct td_request *request, bool secure)
 {
 	char name[COOKIE_CHARS] = "";
-	for (const struct td_field *at = request->front.headers; at != NULL; at = at->next) {
+	for (const struct td_field *at = request->head.headers; at != NULL; at = at->next) {
 		const char *rest = strcasecmp(at->name, "Cookie") == 0 ? at->value : "";
 		for (struct rt_bytes one; (one = cookie_next(&rest)).size > 0;) {
 			if (name[0] == '\0') {
@@ -61,36 +61,37 @@ static struct rt_bytes cookie_find(const struct td_request *request, bool secure
 
 /* A proxy or the application may have an Authorization of its own, beside the cookie. Without TLS
  * here, a proxy in front may speak it. */
-static void caller_find_token(struct td_request *request)
+static void http_auth_find_token(struct td_request *request)
 {
-	struct td_who *who = &request->who;
+	struct td_http_identity *identity = &request->identity;
 	struct rt_bytes other = {0};
-	for (const struct td_field *at = request->front.headers; at != NULL; at = at->next) {
+	for (const struct td_field *at = request->head.headers; at != NULL; at = at->next) {
 		if ((at->name[0] | 0x20) != 'a' || strcasecmp(at->name, "Authorization") != 0) {
 			continue;
 		}
 		bool bearer = strncasecmp(at->value, "Bearer ", 7) == 0;
 		struct rt_bytes text = rt_bytes_str(at->value + (bearer ? 7 : 0));
 		if (pr_token_is_meant(text)) {
-			who->ambiguous |= who->token.size > 0 && !rt_bytes_equal(who->token, text);
-			who->token = text;
+			identity->ambiguous |=
+				identity->token.size > 0 && !rt_bytes_equal(identity->token, text);
+			identity->token = text;
 		}
 		other = bearer ? text : other;
 	}
-	if (who->token.size > 0) {
+	if (identity->token.size > 0) {
 		return;
 	}
-	who->token = cookie_find(request, true);
-	if (who->token.size == 0 && request->client->tls == NULL) {
-		who->token = cookie_find(request, false);
+	identity->token = cookie_find(request, true);
+	if (identity->token.size == 0 && request->conn->tls == NULL) {
+		identity->token = cookie_find(request, false);
 	}
-	who->by_cookie = who->token.size > 0;
-	who->token = who->by_cookie ? who->token : other;
+	identity->by_cookie = identity->token.size > 0;
+	identity->token = identity->by_cookie ? identity->token : other;
 }
 
 /* ---- what applications see ---- */
 /* NULL: there are none. */
-static char *caller_other_cookies(struct td_request *request, const char *rest)
+static char *http_auth_other_cookies(struct td_request *request, const char *rest)
 {
 	char *others = RT_MUST(rt_arena_alloc(&request->arena, 2 * strlen(rest) + 1));
 	size_t size = 0;
@@ -106,14 +107,14 @@ static char *caller_other_cookies(struct td_request *request, const char *rest)
 }
 
 /* Lines that differ are joined, as RFC 9110, 5.3 says; lines that hold a token are left out. */
-const char *td_caller_header(struct td_request *request, const char *name)
+const char *td_http_auth_redacted_header(struct td_request *request, const char *name)
 {
 	bool cookie = strcasecmp(name, "Cookie") == 0, differ = false;
 	struct td_field *lines = NULL, **end = &lines;
-	for (const struct td_field *at = request->front.headers; at != NULL; at = at->next) {
+	for (const struct td_field *at = request->head.headers; at != NULL; at = at->next) {
 		char *value = strcasecmp(at->name, name) == 0 ? at->value : NULL;
 		if (value != NULL && cookie && strstr(value, COOKIE) != NULL) {
-			value = caller_other_cookies(request, value);
+			value = http_auth_other_cookies(request, value);
 		}
 		if (value != NULL && pr_token_find(value, PR_TOKEN_DIGITS) == NULL) {
 			*end = RT_MUST(rt_arena_alloc(&request->arena, sizeof(**end)));
@@ -122,149 +123,151 @@ const char *td_caller_header(struct td_request *request, const char *name)
 			differ = differ || strcmp(lines->value, value) != 0;
 		}
 	}
-	return differ          ? td_front_join(lines, name, cookie ? "; " : ", ", &request->arena)
+	return differ          ? td_fields_join(lines, name, cookie ? "; " : ", ", &request->arena)
 	       : lines != NULL ? lines->value
 			       : NULL;
 }
 
 /* ---- refusals ---- */
-void td_caller_challenge(struct td_request *request, int status)
+void td_http_auth_challenge(struct td_request *request, int status)
 {
 	troupe_http_header(&request->http, "WWW-Authenticate",
 		status == 403 ? "Bearer realm=\"troupe\", error=\"insufficient_scope\""
-		: request->who.token.size > 0 ? "Bearer realm=\"troupe\", error=\"invalid_token\""
-					      : "Bearer realm=\"troupe\"");
+		: request->identity.token.size > 0
+			? "Bearer realm=\"troupe\", error=\"invalid_token\""
+			: "Bearer realm=\"troupe\"");
 }
 
 /* The trail names the route, not what was sent: a path may hold anything, a token too. */
-static void caller_refuse(struct td_request *request, const struct pr_answer *refusal)
+static void http_auth_reject(struct td_request *request, const struct pr_answer *refusal)
 {
-	const struct td_route *route = request->routed.route;
+	const struct td_route *route = request->match.route;
 	char what[200] = "HTTP, no such route";
 	if (route != NULL) {
 		snprintf(what, sizeof(what), "%s %s", route->route->method, route->route->path);
 	}
-	td_auth_audit_denial(request->gateway->options.auth, &request->who.caller, what, refusal);
+	td_auth_audit_denial(
+		request->server->options.auth, &request->identity.caller, what, refusal);
 	ac_exchange_begin(&request->http);
 	request->http.headers = NULL;
 	td_answer_refuse(request, refusal);
 }
 
-static void caller_say(struct td_request *request, uint32_t code, const char *text)
+static void http_auth_reject_text(struct td_request *request, uint32_t code, const char *text)
 {
 	const struct pr_answer refusal = {.code = code, .error = rt_bytes_str(text)};
-	caller_refuse(request, &refusal);
+	http_auth_reject(request, &refusal);
 }
 
-void td_caller_forbid(struct td_request *request, const char *right)
+void td_http_auth_forbid(struct td_request *request, const char *right)
 {
 	char text[400];
-	const char *name = td_caller_name(&request->who.caller);
+	const char *name = td_caller_name(&request->identity.caller);
 	snprintf(text, sizeof(text), "the token %s lacks the right \"%s\"",
 		name == NULL ? "" : name, right);
-	caller_say(request, TROUPE__CODE__CODE_FORBIDDEN, text);
+	http_auth_reject_text(request, TROUPE__CODE__CODE_FORBIDDEN, text);
 }
 
-bool td_caller_may(const struct td_request *request, uint32_t kind, const char *type,
+bool td_http_auth_may(const struct td_request *request, uint32_t kind, const char *type,
 	const char *id, const char *name)
 {
 	const struct pr_call in = {.kind = kind,
 		.type = rt_bytes_str(type),
 		.id = rt_bytes_str(id),
 		.name = rt_bytes_str(name)};
-	return td_auth_may(request->gateway->options.auth, &request->who.caller, &in);
+	return td_auth_may(request->server->options.auth, &request->identity.caller, &in);
 }
 
 /* ---- who ---- */
 
 /* Browsers send Sec-Fetch-Site by https and on loopback, and Origin with every write. False: it is
  * known to come from a page of somebody else, or writes and does not say. */
-static bool caller_check_page(struct td_request *request)
+static bool http_auth_check_page(struct td_request *request)
 {
-	const char *site = request->front.known[TD_HEADER_FETCH_SITE];
-	const char *origin = request->front.known[TD_HEADER_ORIGIN];
-	const char *host = request->front.known[TD_HEADER_HOST];
+	const char *site = request->head.known[TD_HEADER_FETCH_SITE];
+	const char *origin = request->head.known[TD_HEADER_ORIGIN];
+	const char *host = request->head.known[TD_HEADER_HOST];
 	bool ours = origin != NULL && td_origins_same(origin, host) &&
-		    (request->client->tls == NULL || strncmp(origin, "https:", 6) == 0);
-	const char *method = request->front.method;
-	request->who.vouched = site != NULL ? strcmp(site, "same-origin") == 0 : ours;
-	return request->who.vouched ||
+		    (request->conn->tls == NULL || strncmp(origin, "https:", 6) == 0);
+	const char *method = request->head.method;
+	request->identity.trusted_origin = site != NULL ? strcmp(site, "same-origin") == 0 : ours;
+	return request->identity.trusted_origin ||
 	       ((strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0) && origin == NULL &&
 		       (site == NULL || strcmp(site, "none") == 0));
 }
 
 /* True: the request waits. */
-static bool caller_ask_guard(struct td_request *request, struct pr_answer *out_refusal)
+static bool http_auth_check_token(struct td_request *request, struct pr_answer *out_refusal)
 {
-	struct td_gateway *gateway = request->gateway;
-	struct td_who *who = &request->who;
-	struct td_auth_state *auth_state = &request->client->auth_state;
-	bool waited = who->awaits || gateway->awaiting >= TD_AWAITING_MAX || gateway->refusing;
-	enum td_auth_result found = td_auth_identify(
-		gateway->options.auth, auth_state, who->token, waited, &who->caller, out_refusal);
-	who->awaits = found == TD_AUTH_PENDING;
-	if (who->awaits) {
-		gateway->awaiting++;
+	struct td_http_server *server = request->server;
+	struct td_http_identity *identity = &request->identity;
+	struct td_auth_state *auth_state = &request->conn->auth_state;
+	bool waited = identity->awaits || server->awaiting >= TD_AWAITING_MAX || server->stopping;
+	enum td_auth_result found = td_auth_identify(server->options.auth, auth_state,
+		identity->token, waited, &identity->caller, out_refusal);
+	identity->awaits = found == TD_AUTH_PENDING;
+	if (identity->awaits) {
+		server->awaiting++;
 		request->state = TD_CALLING;
-		td_auth_await(gateway->options.auth, auth_state, td_server_promise(request));
+		td_auth_await(server->options.auth, auth_state, td_http_deferred_call(request));
 	} else if (found == TD_AUTH_OK) {
 		out_refusal->code = TROUPE__CODE__CODE_OK;
 	}
-	return who->awaits;
+	return identity->awaits;
 }
 
 /* A page that is told that nobody is signed in forgets its cookie: not so for a passing trouble. */
-static bool session_minds(const struct td_native *native, uint32_t code)
+static bool login_reports_error(const struct td_builtin_route *builtin, uint32_t code)
 {
 	return code != TROUPE__CODE__CODE_OK &&
-	       (native->handle == td_session_begin ||
-		       (native->handle == td_session_show &&
+	       (builtin->handle == td_login_begin ||
+		       (builtin->handle == td_login_show &&
 			       code != TROUPE__CODE__CODE_UNAUTHENTICATED));
 }
 
-bool td_caller_identify(struct td_request *request)
+bool td_http_authenticate(struct td_request *request)
 {
-	const struct td_route *route = request->routed.route;
-	struct td_who *who = &request->who;
+	const struct td_route *route = request->match.route;
+	struct td_http_identity *identity = &request->identity;
 	struct pr_answer refusal = {0};
-	bool required = td_auth_required(request->gateway->options.auth);
-	if (!who->awaits) {
-		caller_find_token(request);
+	bool required = td_auth_required(request->server->options.auth);
+	if (!identity->awaits) {
+		http_auth_find_token(request);
 	}
-	if (who->ambiguous) {
+	if (identity->ambiguous) {
 		ac_exchange_begin(&request->http);
 		td_request_fail(request, 400,
 			"the header Authorization is given twice, with different tokens");
 		return false;
 	}
-	if (caller_ask_guard(request, &refusal)) {
+	if (http_auth_check_token(request, &refusal)) {
 		return true;
 	}
 	/* Every token may ask which types there are; an invitation may not. */
 	bool good = refusal.code == TROUPE__CODE__CODE_OK &&
-		    td_caller_may(request, TROUPE__KIND__KIND_TYPES, "", "", "");
-	td_seats_know(request->client, good || !required);
-	who->vouched = !who->by_cookie;
-	if (route != NULL && route->native != NULL && route->native->open) {
-		who->refusal = refusal.error.size == 0
-				       ? NULL
-				       : rt_arena_copy(&request->arena, refusal.error.data,
-						 refusal.error.size);
-		if (!session_minds(route->native, refusal.code)) {
-			who->caller.principal = good ? who->caller.principal : NULL;
+		    td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "");
+	td_http_admission_set_trusted(request->conn, good || !required);
+	identity->trusted_origin = !identity->by_cookie;
+	if (route != NULL && route->builtin != NULL && route->builtin->open) {
+		identity->refusal = refusal.error.size == 0
+					    ? NULL
+					    : rt_arena_copy(&request->arena, refusal.error.data,
+						      refusal.error.size);
+		if (!login_reports_error(route->builtin, refusal.code)) {
+			identity->caller.principal = good ? identity->caller.principal : NULL;
 			return true;
 		}
 	}
 	if (refusal.code != TROUPE__CODE__CODE_OK) {
-		caller_refuse(request, &refusal);
-	} else if (!good && who->caller.principal != NULL) {
-		caller_say(request, TROUPE__CODE__CODE_FORBIDDEN,
+		http_auth_reject(request, &refusal);
+	} else if (!good && identity->caller.principal != NULL) {
+		http_auth_reject_text(request, TROUPE__CODE__CODE_FORBIDDEN,
 			"an invitation is good for joining only");
 	} else if (!good) {
-		caller_say(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
+		http_auth_reject_text(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
 			"this node needs a token: send Authorization: Bearer TOKEN");
-	} else if (who->by_cookie && !caller_check_page(request)) {
-		caller_say(request, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
+	} else if (identity->by_cookie && !http_auth_check_page(request)) {
+		http_auth_reject_text(request, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
 	} else {
 		return true;
 	}
@@ -272,7 +275,7 @@ bool td_caller_identify(struct td_request *request)
 }
 
 /* ---- signing in and out ---- */
-static void session_set_cookie(struct td_request *request, const char *token, bool secure)
+static void login_set_cookie(struct td_request *request, const char *token, bool secure)
 {
 	char name[COOKIE_CHARS], text[200];
 	cookie_name(request, secure, name);
@@ -282,49 +285,49 @@ static void session_set_cookie(struct td_request *request, const char *token, bo
 	explicit_bzero(text, sizeof(text));
 }
 
-static bool session_is_secure(const struct td_request *request)
+static bool login_is_secure(const struct td_request *request)
 {
-	const char *origin = request->front.known[TD_HEADER_ORIGIN];
-	return (request->client != NULL && request->client->tls != NULL) ||
+	const char *origin = request->head.known[TD_HEADER_ORIGIN];
+	return (request->conn != NULL && request->conn->tls != NULL) ||
 	       (origin != NULL && strncmp(origin, "https:", 6) == 0);
 }
 
-void td_session_show(struct td_request *request)
+void td_login_show(struct td_request *request)
 {
 	struct pr_text text = {0};
-	td_auth_describe(request->gateway->options.auth, &request->who.caller, &text);
+	td_auth_describe(request->server->options.auth, &request->identity.caller, &text);
 	text.size--; /* its bracket */
-	if (request->who.refusal != NULL) {
+	if (request->identity.refusal != NULL) {
 		pr_text_str(&text, ",\"refusal\":");
-		pr_text_json_string(&text, rt_bytes_str(request->who.refusal));
+		pr_text_json_string(&text, rt_bytes_str(request->identity.refusal));
 	}
 	pr_text_str(&text, ",\"routes\":");
-	uint32_t absent = td_pages_have_examples(request->gateway) ? 0 : TD_GROUP_EXAMPLES;
-	td_groups_print(request->gateway->groups & ~absent, &text);
+	uint32_t absent = td_pages_have_examples(request->server) ? 0 : TD_GROUP_EXAMPLES;
+	td_groups_print(request->server->groups & ~absent, &text);
 	pr_text_str(&text, "}");
 	troupe_http_header(&request->http, "Cache-Control", "no-store");
 	troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
 	pr_text_clear(&text);
 }
 
-void td_session_begin(struct td_request *request)
+void td_login_begin(struct td_request *request)
 {
-	const struct td_who *who = &request->who;
+	const struct td_http_identity *identity = &request->identity;
 	char token[PR_TOKEN_CHARS + 1];
-	if (who->by_cookie || who->caller.principal == NULL ||
-		pr_token_read(who->token, token) != NULL) {
-		caller_say(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
+	if (identity->by_cookie || identity->caller.principal == NULL ||
+		pr_token_read(identity->token, token) != NULL) {
+		http_auth_reject_text(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
 			"signing in needs a token, as troupe token add shows it, in Authorization: "
 			"Bearer TOKEN");
 		return;
 	}
-	session_set_cookie(request, token, session_is_secure(request));
+	login_set_cookie(request, token, login_is_secure(request));
 	explicit_bzero(token, sizeof(token));
-	td_session_show(request);
+	td_login_show(request);
 }
 
-void td_session_end(struct td_request *request)
+void td_login_end(struct td_request *request)
 {
-	session_set_cookie(request, "", session_is_secure(request));
+	login_set_cookie(request, "", login_is_secure(request));
 	troupe_http_respond(&request->http, 204, NULL);
 }

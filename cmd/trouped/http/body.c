@@ -15,7 +15,7 @@
 
 uint64_t td_body_limit(const struct td_request *request)
 {
-	const struct td_route *route = request->routed.route;
+	const struct td_route *route = request->match.route;
 	bool files = route != NULL && route->upload != NULL && route->upload->bytes_max > 0;
 	return files ? route->upload->bytes_max : TD_BODY_MAX;
 }
@@ -55,24 +55,25 @@ static bool is_gzip(const char *coding)
 /* The body of a route that reads none is neither kept nor unpacked. */
 static bool body_is_wanted(const struct td_request *request)
 {
-	const struct td_route *route = request->routed.route;
+	const struct td_route *route = request->match.route;
 	if (request->http.want != AC_EXCHANGE_NOTHING) {
 		return false;
 	}
-	return route->native != NULL   ? route->native->takes_fields || route->native->takes != NULL
+	return route->builtin != NULL
+		       ? route->builtin->takes_fields || route->builtin->takes != NULL
 	       : route->upload != NULL ? route->upload->bytes_max > 0
 				       : route->route->body != NULL;
 }
 
 void td_body_begin(struct td_request *request)
 {
-	const char *coding = request->front.known[TD_HEADER_CONTENT_ENCODING];
-	const struct td_route *route = request->routed.route;
+	const char *coding = request->head.known[TD_HEADER_CONTENT_ENCODING];
+	const struct td_route *route = request->match.route;
 	bool coded = coding != NULL && strcasecmp(coding, "identity") != 0;
 	if (!body_is_wanted(request)) {
 		return;
 	}
-	request->body.owner = td_share_owner(&request->who.caller);
+	request->body.owner = td_share_owner(&request->identity.caller);
 	if (route->upload != NULL && !coded) {
 		td_files_begin(request);
 	} else if (coded && is_gzip(coding) && route->upload == NULL) {
@@ -86,14 +87,14 @@ static void body_keep(struct td_request *request, const char *data, size_t size)
 {
 	if (request->body.text.size + size > TD_BODY_MAX) {
 		td_body_too_large(request, 0, TD_BODY_MAX);
-	} else if (request->gateway->body_bytes + size > TD_HELD_MAX) {
+	} else if (request->server->body_bytes + size > TD_HELD_MAX) {
 		troupe_http_header(&request->http, "Retry-After", "1");
 		td_request_fail(
 			request, 503, "too many bodies are under way: this node holds 512 MiB");
 	} else if (!td_share_take(request->body.owner, TD_SHARE_BODY_BYTES, size, TD_HELD_MAX)) {
 		td_limits_reject_share(request, "memory for bodies");
 	} else {
-		request->gateway->body_bytes += size;
+		request->server->body_bytes += size;
 		request->body.held += size;
 		pr_text_add(&request->body.text, data, size);
 	}
@@ -123,13 +124,13 @@ static void body_unpack(struct td_request *request, const char *data, size_t siz
 	}
 }
 
-bool td_body_take(struct td_request *request, const char *data, size_t size)
+bool td_body_feed(struct td_request *request, const char *data, size_t size)
 {
 	uint64_t limit = td_body_limit(request);
 	request->body.size += size;
-	request->client->body_bytes += size;
+	request->conn->body_bytes += size;
 	request->body.too_large = request->body.size > limit;
-	if (request->body.too_large && request->front.chunked) {
+	if (request->body.too_large && request->head.chunked) {
 		td_body_too_large(request, 0, limit);
 		return false;
 	}
@@ -137,7 +138,7 @@ bool td_body_take(struct td_request *request, const char *data, size_t size)
 		return true; /* A body that has a length is read to its end, which is near. */
 	}
 	if (request->body.files != NULL) {
-		td_files_take(request, data, size);
+		td_files_feed(request, data, size);
 	} else if (request->body.gzip != NULL) {
 		body_unpack(request, data, size);
 	} else {
@@ -165,7 +166,7 @@ void td_body_free(struct td_request *request)
 		request->body.gzip = NULL;
 	}
 	request->body.unpacked = false;
-	request->gateway->body_bytes -= request->body.held;
+	request->server->body_bytes -= request->body.held;
 	td_share_release(request->body.owner, TD_SHARE_BODY_BYTES, request->body.held);
 	request->body.held = 0;
 	td_files_free(request);

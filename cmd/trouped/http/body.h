@@ -17,14 +17,14 @@ void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit
 /* The header is there and the route is found. What cannot be taken is answered in the end. */
 void td_body_begin(struct td_request *request);
 /* False: the response is made and must be sent now, since the rest of the body may have no end. */
-RT_NODISCARD bool td_body_take(struct td_request *request, const char *data, size_t size);
+RT_NODISCARD bool td_body_feed(struct td_request *request, const char *data, size_t size);
 void td_body_end(struct td_request *request);
 void td_body_free(struct td_request *request);
 
 /* json_body.c: the body as the message that the route wants. False: answered with what is wrong. */
-RT_NODISCARD bool td_message_read(struct td_request *request);
+RT_NODISCARD bool td_json_body_read(struct td_request *request);
 /* Of a Content-Type; NULL: it was not given. */
-bool td_message_is_json(const char *type);
+bool td_content_type_is_json(const char *type);
 
 /* upload.c: the body as files, and the route that takes them. */
 /* A new file in a folder; -1 and errno. flags: O_TMPFILE, for one without a name. Some file systems
@@ -36,7 +36,7 @@ void td_files_sweep(const char *dir);
 /* False: the caller lacks a right that the route needs, and the response says so. */
 RT_NODISCARD bool td_files_allowed(struct td_request *request);
 void td_files_begin(struct td_request *request);
-void td_files_take(struct td_request *request, const char *data, size_t size);
+void td_files_feed(struct td_request *request, const char *data, size_t size);
 void td_files_end(struct td_request *request);
 void td_files_free(struct td_request *request);
 void td_files_serve(struct td_request *request);

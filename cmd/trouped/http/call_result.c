@@ -50,7 +50,7 @@ static void answer_fail(struct td_request *request, int status, const struct pr_
 	if (status == 429 || status == 503) {
 		answer_again(request, out->retry_after_ms);
 	} else if (status == 401 || status == 403) {
-		td_caller_challenge(request, status);
+		td_http_auth_challenge(request, status);
 	}
 	troupe_http_fail(&request->http, status, "%.*s", (int)out->error.size,
 		out->error.size > 0 ? (const char *)out->error.data : "");
@@ -79,7 +79,7 @@ void td_answer_invalid(struct td_request *request, const char *text, char *out_f
 static void respond_conflict(struct td_request *request)
 {
 	char text[80];
-	int status = request->terms.is_new ? 412 : 409;
+	int status = request->preconditions.is_new ? 412 : 409;
 	int size = snprintf(text, sizeof(text), "{\"error\":\"conflict\",\"sequenceNr\":%llu}",
 		(unsigned long long)request->call.out.seq);
 	troupe_http_respond_text(&request->http, status, NULL, text, (size_t)size);
@@ -97,7 +97,8 @@ void td_answer_reused(struct td_request *request)
 /* The command id follows from the key; nobody else has made one like it. */
 static bool is_reused(const struct td_request *request, const char *error)
 {
-	return request->terms.keyed && request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
+	return request->preconditions.keyed &&
+	       request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
 	       strstr(error, "command id was used before") != NULL;
 }
 
@@ -130,7 +131,7 @@ bool td_answer_failed(struct td_request *request)
 static const ProtobufCMessageDescriptor *answer_reply_of(const struct td_request *request)
 {
 	const struct pr_call *in = &request->call.in;
-	const struct ac_type *type = ac_registry_find(request->gateway->options.registry, in->type);
+	const struct ac_type *type = ac_registry_find(request->server->options.registry, in->type);
 	if (type == NULL) {
 		return NULL;
 	}
@@ -167,7 +168,7 @@ static uint64_t parked_in(struct rt_bytes view)
 	return at == NULL ? 0 : strtoull(at + sizeof(parked) - 1, NULL, 10);
 }
 
-void td_answer_take(struct td_request *request)
+void td_answer_decode(struct td_request *request)
 {
 	const struct pr_answer *out = &request->call.out;
 	struct troupe_http_answer *answer = &request->in.answer;
@@ -195,8 +196,8 @@ void td_answer_take(struct td_request *request)
 	}
 	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
 		out->code == TROUPE__CODE__CODE_OK && !lists) {
-		request->terms.done++;
-		request->terms.repeated += out->repeated ? 1 : 0;
+		request->preconditions.done++;
+		request->preconditions.repeated += out->repeated ? 1 : 0;
 		td_position_write(
 			&request->written, request->call.in.type, request->call.in.id, out->seq);
 	}

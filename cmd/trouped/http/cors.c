@@ -10,53 +10,51 @@
 	"ETag, Location, Allow, Retry-After, WWW-Authenticate, X-Position, X-Parked, " \
 	"Idempotent-Replayed, *"
 
-static bool cors_header_is(const struct td_front *front, enum td_header header, const char *value)
+static bool cors_header_is(const struct td_parser *head, enum td_header header, const char *value)
 {
-	return front->known[header] != NULL && strcmp(front->known[header], value) == 0;
+	return head->known[header] != NULL && strcmp(head->known[header], value) == 0;
 }
 
-static bool cors_reads(const struct td_front *front)
+static bool cors_reads(const struct td_parser *head)
 {
-	return strcmp(front->method, "GET") == 0 || strcmp(front->method, "HEAD") == 0;
+	return strcmp(head->method, "GET") == 0 || strcmp(head->method, "HEAD") == 0;
 }
 
 void td_cors_begin(struct td_request *request)
 {
-	const struct td_front *front = &request->front;
-	const char *origin = front->known[TD_HEADER_ORIGIN];
+	const struct td_parser *head = &request->head;
+	const char *origin = head->known[TD_HEADER_ORIGIN];
 	struct td_cors *cors = &request->cors;
 	*cors = (struct td_cors){0};
 	if (origin == NULL) {
 		/* Images, scripts, frames and links send none. A prefetch may not even name its site. */
-		cors->foreign = cors_header_is(front, TD_HEADER_FETCH_SITE, "cross-site") ||
-				cors_header_is(front, TD_HEADER_FETCH_SITE, "same-site") ||
-				(cors_header_is(front, TD_HEADER_FETCH_SITE, "none") &&
-					td_front_value(front->headers, "Sec-Purpose") != NULL);
+		cors->foreign = cors_header_is(head, TD_HEADER_FETCH_SITE, "cross-site") ||
+				cors_header_is(head, TD_HEADER_FETCH_SITE, "same-site") ||
+				(cors_header_is(head, TD_HEADER_FETCH_SITE, "none") &&
+					td_fields_find(head->headers, "Sec-Purpose") != NULL);
 		return;
 	}
 	/* Behind a proxy that replaces Host, only the browser knows that a page is the node's. */
-	bool own =
-		td_origins_same(origin, front->known[TD_HEADER_HOST]) ||
-		(cors_reads(front) && cors_header_is(front, TD_HEADER_FETCH_SITE, "same-origin"));
-	cors->allowed = td_origins_find(&request->gateway->options.origins, origin);
+	bool own = td_origins_same(origin, head->known[TD_HEADER_HOST]) ||
+		   (cors_reads(head) && cors_header_is(head, TD_HEADER_FETCH_SITE, "same-origin"));
+	cors->allowed = td_origins_find(&request->server->options.origins, origin);
 	cors->foreign = !own && cors->allowed == NULL;
 }
 
 /* Every browser names Gecko in User-Agent; programs that only say "Mozilla" do not. */
-static bool cors_is_browser(const struct td_front *front)
+static bool cors_is_browser(const struct td_parser *head)
 {
-	const char *agent = front->known[TD_HEADER_USER_AGENT];
-	return front->known[TD_HEADER_ORIGIN] != NULL ||
-	       front->known[TD_HEADER_FETCH_SITE] != NULL ||
+	const char *agent = head->known[TD_HEADER_USER_AGENT];
+	return head->known[TD_HEADER_ORIGIN] != NULL || head->known[TD_HEADER_FETCH_SITE] != NULL ||
 	       (agent != NULL && strstr(agent, "Gecko") != NULL);
 }
 
 static bool cors_admit_host(struct td_request *request, const char *host)
 {
-	const struct td_gateway_options *options = &request->gateway->options;
-	const struct td_sender sender = {.browser = cors_is_browser(&request->front),
-		.loopback = td_caller_is_loopback(&request->client->auth_state.caller),
-		.verified = request->client->tls != NULL || td_auth_required(options->auth)};
+	const struct td_http_server_options *options = &request->server->options;
+	const struct td_sender sender = {.browser = cors_is_browser(&request->head),
+		.loopback = td_caller_is_loopback(&request->conn->auth_state.caller),
+		.verified = request->conn->tls != NULL || td_auth_required(options->auth)};
 	if (host == NULL || td_origins_allow_host(&options->origins, host, sender)) {
 		return true;
 	}
@@ -75,7 +73,7 @@ static bool cors_admit_host(struct td_request *request, const char *host)
 /* A target in absolute form names the host a second time (RFC 9112, 3.2.2). */
 static const char *cors_target_host(struct td_request *request)
 {
-	const char *target = request->front.path;
+	const char *target = request->head.path;
 	const char *host = target == request->path ? NULL : strstr(target, "://");
 	return host == NULL ? NULL
 			    : rt_arena_copy(&request->arena, host + 3, strcspn(host + 3, "/"));
@@ -83,13 +81,13 @@ static const char *cors_target_host(struct td_request *request)
 
 static bool cors_reject(struct td_request *request)
 {
-	const char *origin = request->front.known[TD_HEADER_ORIGIN];
-	const char *host = request->front.known[TD_HEADER_HOST];
+	const char *origin = request->head.known[TD_HEADER_ORIGIN];
+	const char *host = request->head.known[TD_HEADER_HOST];
 	troupe_http_fail(&request->http, 403,
 		"a page of %.100s may not %s here, which is Host %.100s; add its origin to "
 		"--allowed-origins%s",
 		origin != NULL ? origin : "another origin",
-		cors_reads(&request->front) ? "read" : "write", host != NULL ? host : "(none)",
+		cors_reads(&request->head) ? "read" : "write", host != NULL ? host : "(none)",
 		origin == NULL
 			? ", and let it use CORS (fetch, or the attribute crossorigin)"
 			: ", or let a proxy in between pass on the Host that the browser sent, "
@@ -100,11 +98,11 @@ static bool cors_reject(struct td_request *request)
 static void cors_preflight(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
-	const char *headers = request->front.known[TD_HEADER_CORS_HEADERS];
+	const char *headers = request->head.known[TD_HEADER_CORS_HEADERS];
 	if (request->cors.allowed == NULL) {
 		troupe_http_fail(http, 403,
 			"the origin %.200s is not allowed; add it to --allowed-origins",
-			request->front.known[TD_HEADER_ORIGIN]);
+			request->head.known[TD_HEADER_ORIGIN]);
 		return;
 	}
 	troupe_http_header(
@@ -112,7 +110,7 @@ static void cors_preflight(struct td_request *request)
 	troupe_http_header(http, "Access-Control-Allow-Headers", headers != NULL ? headers : "");
 	troupe_http_header(http, "Access-Control-Max-Age", "600");
 	troupe_http_header(http, "Vary", "Access-Control-Request-Headers");
-	if (td_front_value(request->front.headers, "Access-Control-Request-Private-Network") !=
+	if (td_fields_find(request->head.headers, "Access-Control-Request-Private-Network") !=
 		NULL) {
 		troupe_http_header(http, "Access-Control-Allow-Private-Network", "true");
 	}
@@ -121,36 +119,36 @@ static void cors_preflight(struct td_request *request)
 
 bool td_cors_admit(struct td_request *request)
 {
-	const struct td_front *front = &request->front;
-	if (!cors_admit_host(request, front->known[TD_HEADER_HOST]) ||
-		(front->path != request->path &&
+	const struct td_parser *head = &request->head;
+	if (!cors_admit_host(request, head->known[TD_HEADER_HOST]) ||
+		(head->path != request->path &&
 			!cors_admit_host(request, cors_target_host(request)))) {
 		return false;
 	}
-	if (front->known[TD_HEADER_CORS_METHOD] != NULL && front->known[TD_HEADER_ORIGIN] != NULL &&
-		strcmp(front->method, "OPTIONS") == 0) {
+	if (head->known[TD_HEADER_CORS_METHOD] != NULL && head->known[TD_HEADER_ORIGIN] != NULL &&
+		strcmp(head->method, "OPTIONS") == 0) {
 		cors_preflight(request);
 		return false;
 	}
-	if (!request->cors.foreign || td_auth_required(request->gateway->options.auth)) {
+	if (!request->cors.foreign || td_auth_required(request->server->options.auth)) {
 		return true;
 	}
-	/* A link may lead here: its page cannot read the response, and td_server_call lets it send
+	/* A link may lead here: its page cannot read the response, and td_http_submit_call lets it send
 	 * no command. */
-	return (cors_reads(front) && cors_header_is(front, TD_HEADER_FETCH_DEST, "document")) ||
+	return (cors_reads(head) && cors_header_is(head, TD_HEADER_FETCH_DEST, "document")) ||
 	       cors_reject(request);
 }
 
 bool td_cors_admit_write(struct td_request *request)
 {
 	return !request->cors.foreign || request->http.want != AC_EXCHANGE_NOTHING ||
-	       request->front.known[TD_HEADER_ORIGIN] == NULL || cors_reads(&request->front) ||
+	       request->head.known[TD_HEADER_ORIGIN] == NULL || cors_reads(&request->head) ||
 	       cors_reject(request);
 }
 
 void td_cors_add_headers(const struct td_request *request, struct pr_text *out)
 {
-	if (request->gateway->options.origins.origin_count > 0) {
+	if (request->server->options.origins.origin_count > 0) {
 		pr_text_str(out, "Vary: Origin\r\n");
 	}
 	if (request->cors.allowed != NULL) {

@@ -24,15 +24,15 @@
 
 struct td_requests {
 	struct td_request *idle; /* kept to be used again */
-	uint32_t idle_count, under_way;
+	uint32_t idle_count, in_flight;
 };
 
-struct td_gateway {
-	struct td_gateway_options options;
+struct td_http_server {
+	struct td_http_server_options options;
 	struct td_router *router;
 	struct troupe_client *elsewhere; /* NULL: this node has the write role */
 	char url[300];
-	struct td_caller itself;
+	struct td_caller internal_caller;
 	uint32_t groups; /* of routes that are served */
 
 	uv_thread_t thread;
@@ -43,9 +43,9 @@ struct td_gateway {
 
 	/* The gateway's thread only. */
 	uint64_t now_ms, now_ns; /* when the turn began */
-	struct td_figures figures;
-	struct td_seats seats;
-	struct td_client_list clients[TD_CLIENT_STATES];
+	struct td_http_metrics metrics;
+	struct td_http_admission admission;
+	struct td_http_conn_list conns[TD_CONN_STATES];
 	size_t body_bytes, unsent_bytes;
 	struct td_requests requests;
 	uint32_t streams, uploads, awaiting; /* of the requests under way */
@@ -53,18 +53,18 @@ struct td_gateway {
 	struct ac_call *chain, **chain_end; /* for the node, at the end of the turn */
 	struct ac_call *answered;           /* taken from finished, the oldest first */
 	struct rt_random random;
-	struct td_keys *keys;
-	uint64_t asked_ms; /* the workers, who have not answered since; 0: they have */
-	struct td_verdict {
+	struct td_idempotency_cache *idempotency;
+	uint64_t status_asked_ms; /* the workers, who have not answered since; 0: they have */
+	struct td_ready_cache {
 		uint64_t at_ms;
 		bool ready;
-	} verdicts[3]; /* health.c: the last, by the role that was asked for */
-	bool refusing, ending;
-	struct td_paging *paging; /* sse.c */
-	struct pr_text said;      /* the header of a response */
+	} ready_cache[3]; /* health.c: the last, by the role that was asked for */
+	bool stopping, closing;
+	struct td_sse_cursor *sse_cursor; /* sse.c */
+	struct pr_text head_text;         /* the header of a response */
 	uint64_t date_s;
 	char date[48]; /* its line */
-	char heard[65536];
+	char read_buffer[65536];
 
 	_Alignas(RT_CACHELINE) _Atomic(struct ac_call *) finished; /* the newest first */
 	_Atomic uint32_t answering; /* threads between handing a call back and having woken us */
@@ -72,13 +72,13 @@ struct td_gateway {
 	_Atomic int order; /* of stop and close */
 };
 
-struct td_request *td_server_request(struct td_gateway *gateway);
-void td_server_give_back(struct td_request *request);
+struct td_request *td_http_request_acquire(struct td_http_server *server);
+void td_http_request_release(struct td_request *request);
 /* The only way to the node, and it leads past the guard. The request's call comes back through
  * td_request_answered, in another turn of the loop. own: the gateway makes it for itself, and shows
  * the caller nothing of its answer. */
-void td_server_call(struct td_request *request, bool own);
+void td_http_submit_call(struct td_request *request, bool own);
 /* A call that goes nowhere: whoever is given it calls done, once, from any thread. */
-struct ac_call *td_server_promise(struct td_request *request);
+struct ac_call *td_http_deferred_call(struct td_request *request);
 
 #endif

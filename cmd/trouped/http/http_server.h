@@ -17,11 +17,11 @@
 
 #define TD_CONNECTIONS_MAX 10000u /* and half as many streams besides */
 
-struct td_gateway;
+struct td_http_server;
 struct td_traces;
 struct td_upload_route; /* upload.h */
 
-struct td_gateway_options {
+struct td_http_server_options {
 	const char *address; /* HOST:PORT; port 0: any */
 	bool any_port;       /* the port is in use: takes another one and says so */
 	const struct ac_registry *registry;
@@ -45,19 +45,19 @@ struct td_gateway_options {
 };
 
 /* RT_E_INVAL: not an address, no such group, or two routes that are the same. RT_E_IO: cannot listen there. */
-RT_NODISCARD rt_err td_gateway_open(
-	const struct td_gateway_options *options, struct td_gateway **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err td_http_server_open(const struct td_http_server_options *options,
+	struct td_http_server **out, struct rt_errinfo *info);
 /* "http://127.0.0.1:7480", or https, with the port that was bound. Valid until close. */
-const char *td_gateway_url(const struct td_gateway *gateway);
+const char *td_http_server_url(const struct td_http_server *server);
 /* group: a word of --routes. */
-bool td_gateway_serves(const struct td_gateway *gateway, const char *group);
+bool td_http_server_serves(const struct td_http_server *server, const char *group);
 /* Calls, requests and connections for which the node had no room, since open. Any thread. */
-uint64_t td_gateway_busy(const struct td_gateway *gateway);
+uint64_t td_http_server_busy(const struct td_http_server *server);
 
 /* No call reaches the node once this has returned: new ones are answered 503. Calls under way go
  * on. Idempotent. */
-void td_gateway_stop(struct td_gateway *gateway);
+void td_http_server_stop(struct td_http_server *server);
 /* Stops, waits until everything under way is answered, closes and frees. NULL is a no-op. */
-void td_gateway_close(struct td_gateway *gateway);
+void td_http_server_close(struct td_http_server *server);
 
 #endif

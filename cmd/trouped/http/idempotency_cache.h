@@ -7,7 +7,7 @@
  *
  * Threads: one.
  * Memory:  1 MiB from the first key on.
- * Limits:  TD_KEYS_MAX keys, until a restart.
+ * Limits:  TD_IDEMPOTENCY_KEYS_MAX keys, until a restart.
  */
 #ifndef CMD_TROUPED_HTTP_IDEMPOTENCY_CACHE_H
 #define CMD_TROUPED_HTTP_IDEMPOTENCY_CACHE_H
@@ -15,19 +15,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define TD_KEYS_MAX 65536u
+#define TD_IDEMPOTENCY_KEYS_MAX 65536u
 
-struct td_keys; /* NULL: none yet; free() releases it */
+struct td_idempotency_cache; /* NULL: none yet; free() releases it */
 
 /* Combines a token's name (NULL: none) with the 16 bytes that follow from method, path and key. */
-uint64_t td_keys_id(const char *token, const uint8_t *command_id);
+uint64_t td_idempotency_id(const char *token, const uint8_t *command_id);
 /* content: a hash. */
-void td_keys_note(struct td_keys **keys, uint64_t id, uint64_t content);
-enum td_key {
-	TD_KEY_UNKNOWN,
-	TD_KEY_SAME,
-	TD_KEY_DIFFERS
+void td_idempotency_put(struct td_idempotency_cache **keys, uint64_t id, uint64_t content);
+enum td_idempotency_match {
+	TD_IDEMPOTENCY_UNKNOWN,
+	TD_IDEMPOTENCY_SAME,
+	TD_IDEMPOTENCY_DIFFERS
 };
-enum td_key td_keys_look(const struct td_keys *keys, uint64_t id, uint64_t content);
+enum td_idempotency_match td_idempotency_check(
+	const struct td_idempotency_cache *keys, uint64_t id, uint64_t content);
 
 #endif

@@ -8,7 +8,7 @@
 
 #define INVALID_MAX 16u /* fields that are named */
 
-static bool message_report(void *arg, const char *text)
+static bool json_body_report(void *arg, const char *text)
 {
 	struct td_request *request = arg;
 	char field[256];
@@ -16,12 +16,13 @@ static bool message_report(void *arg, const char *text)
 	return request->http.invalid < INVALID_MAX;
 }
 
-bool td_message_read(struct td_request *request)
+bool td_json_body_read(struct td_request *request)
 {
-	const ProtobufCMessageDescriptor *descriptor = request->routed.route->route->body;
+	const ProtobufCMessageDescriptor *descriptor = request->match.route->route->body;
 	struct rt_bytes text = rt_bytes_of(request->body.text.data, request->body.text.size);
 	struct rt_bytes packed = {0};
-	if (pr_json_parse_reporting(descriptor, text, &packed, message_report, request) != RT_OK) {
+	if (pr_json_parse_reporting(descriptor, text, &packed, json_body_report, request) !=
+		RT_OK) {
 		return false;
 	}
 	request->content ^= rt_hash(packed.data, packed.size);
@@ -35,7 +36,7 @@ bool td_message_read(struct td_request *request)
 	return request->in.body != NULL;
 }
 
-bool td_message_is_json(const char *type)
+bool td_content_type_is_json(const char *type)
 {
 	size_t size = type == NULL ? 0 : strcspn(type, "; \t");
 	return type == NULL || (size == 16 && strncasecmp(type, "application/json", size) == 0) ||

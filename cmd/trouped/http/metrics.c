@@ -14,9 +14,9 @@ enum {
 };
 
 /* ---- on the thread of the metrics ---- */
-static void figures_status(void *arg, struct ac_call *call)
+static void http_metrics_status(void *arg, struct ac_call *call)
 {
-	const struct td_gateway_options *options = &((struct td_gateway *)arg)->options;
+	const struct td_http_server_options *options = &((struct td_http_server *)arg)->options;
 	if (options->node != NULL) {
 		sh_node_submit(options->node, call);
 	} else {
@@ -24,9 +24,9 @@ static void figures_status(void *arg, struct ac_call *call)
 	}
 }
 
-static void figures_views(void *arg, struct pr_text *out)
+static void http_metrics_views(void *arg, struct pr_text *out)
 {
-	const struct td_listener_views *views = &((struct td_gateway *)arg)->options.views;
+	const struct td_listener_views *views = &((struct td_http_server *)arg)->options.views;
 	if (views->status != NULL) {
 		views->status(views->arg, out);
 	} else {
@@ -34,108 +34,108 @@ static void figures_views(void *arg, struct pr_text *out)
 	}
 }
 
-static void figures_doors(void *arg, struct td_server_stats *out)
+static void http_metrics_connections(void *arg, struct td_server_stats *out)
 {
-	const struct td_gateway *gateway = arg;
-	const struct td_figures *figures = &gateway->figures;
+	const struct td_http_server *server = arg;
+	const struct td_http_metrics *metrics = &server->metrics;
 	struct td_listener_stats rpc = {0};
-	if (gateway->options.listener != NULL) {
-		td_listener_stats(gateway->options.listener, &rpc);
+	if (server->options.listener != NULL) {
+		td_listener_stats(server->options.listener, &rpc);
 	}
 	*out = (struct td_server_stats){
 		.rpc = {rpc.connections, rpc.connections_max, rpc.refused_connections},
-		.http = {figures->connections,
-			gateway->seats.most[TD_SEAT_REQUESTS] + gateway->seats.most[TD_SEAT_STREAM],
-			figures->refused_connections},
-		.streams = figures->streams,
+		.http = {metrics->connections,
+			server->admission.most[TD_SLOT_REQUESTS] +
+				server->admission.most[TD_SLOT_STREAM],
+			metrics->refused_connections},
+		.streams = metrics->streams,
 		.malformed = rpc.malformed};
 }
 
-uint64_t td_gateway_busy(const struct td_gateway *gateway)
+uint64_t td_http_server_busy(const struct td_http_server *server)
 {
-	const struct td_figures *figures = &gateway->figures;
-	return td_counters_busy(figures->counters) + figures->refused_connections +
-	       figures->unrouted;
+	const struct td_http_metrics *metrics = &server->metrics;
+	return td_counters_busy(metrics->counters) + metrics->refused_connections +
+	       metrics->unrouted;
 }
 
 /* ---- life ---- */
-rt_err td_figures_open(struct td_gateway *gateway, struct rt_errinfo *info)
+rt_err td_http_metrics_open(struct td_http_server *server, struct rt_errinfo *info)
 {
-	const struct td_gateway_options *given = &gateway->options;
-	struct td_figures *figures = &gateway->figures;
-	figures->counters = td_counters_new("http", given->registry);
-	figures->thread_counters = td_counters_add_thread(figures->counters);
-	td_counters_add_route(figures->counters, "", "none");
-	td_counters_add_route(figures->counters, "GET", "page");
-	for (uint32_t i = 0; i < td_router_count(gateway->router); i++) {
-		const struct troupe_route *route = td_router_at(gateway->router, i)->route;
-		td_counters_add_route(figures->counters, route->method, route->path);
+	const struct td_http_server_options *given = &server->options;
+	struct td_http_metrics *metrics = &server->metrics;
+	metrics->counters = td_counters_new("http", given->registry);
+	metrics->thread_counters = td_counters_add_thread(metrics->counters);
+	td_counters_add_route(metrics->counters, "", "none");
+	td_counters_add_route(metrics->counters, "GET", "page");
+	for (uint32_t i = 0; i < td_router_count(server->router); i++) {
+		const struct troupe_route *route = td_router_at(server->router, i)->route;
+		td_counters_add_route(metrics->counters, route->method, route->path);
 	}
 	const struct td_metrics_options options = {.node = given->node,
 		.alerts = given->alerts,
-		.status = figures_status,
-		.views = figures_views,
-		.server_stats = figures_doors,
-		.arg = gateway,
-		.all_counters = {figures->counters,
+		.status = http_metrics_status,
+		.views = http_metrics_views,
+		.server_stats = http_metrics_connections,
+		.arg = server,
+		.all_counters = {metrics->counters,
 			given->listener != NULL ? td_listener_tally(given->listener) : NULL}};
-	return (gateway->groups & TD_GROUP_OPERATIONS) == 0
+	return (server->groups & TD_GROUP_OPERATIONS) == 0
 		       ? RT_OK
-		       : td_metrics_open(&options, &figures->metrics, info);
+		       : td_metrics_open(&options, &metrics->metrics, info);
 }
 
-void td_figures_stop(struct td_gateway *gateway)
+void td_http_metrics_stop(struct td_http_server *server)
 {
-	td_metrics_stop(gateway->figures.metrics);
+	td_metrics_stop(server->metrics.metrics);
 }
 
-void td_figures_close(struct td_gateway *gateway)
+void td_http_metrics_close(struct td_http_server *server)
 {
-	td_metrics_free(gateway->figures.metrics);
-	td_counters_free(gateway->figures.counters);
+	td_metrics_free(server->metrics.metrics);
+	td_counters_free(server->metrics.counters);
 }
 
 /* ---- counting ---- */
-void td_figures_turn(struct td_gateway *gateway)
+void td_http_metrics_publish(struct td_http_server *server)
 {
-	const uint32_t *taken = gateway->seats.taken;
-	atomic_store_explicit(&gateway->figures.connections,
-		taken[TD_SEAT_REQUESTS] + taken[TD_SEAT_STREAM], memory_order_relaxed);
-	atomic_store_explicit(&gateway->figures.streams, gateway->streams, memory_order_relaxed);
+	const uint32_t *taken = server->admission.taken;
+	atomic_store_explicit(&server->metrics.connections,
+		taken[TD_SLOT_REQUESTS] + taken[TD_SLOT_STREAM], memory_order_relaxed);
+	atomic_store_explicit(&server->metrics.streams, server->streams, memory_order_relaxed);
 }
 
-void td_figures_answered(struct td_request *request)
+void td_http_metrics_count_call(struct td_request *request)
 {
-	struct td_gateway *gateway = request->gateway;
+	struct td_http_server *server = request->server;
 	if (request->called_ns != 0) {
-		td_thread_counters_calls(gateway->figures.thread_counters, &request->call, 1,
-			gateway->now_ns - request->called_ns);
+		td_thread_counters_calls(server->metrics.thread_counters, &request->call, 1,
+			server->now_ns - request->called_ns);
 	}
 	request->called_ns = 0;
 }
 
 /* The clock is read only for a response in the turn of its request: the work on it would be lost. */
-void td_figures_responded(struct td_request *request, int status)
+void td_http_metrics_count_response(struct td_request *request, int status)
 {
-	struct td_gateway *gateway = request->gateway;
-	const struct td_route *route = request->routed.route;
+	struct td_http_server *server = request->server;
+	const struct td_route *route = request->match.route;
 	if (request->began_ns == 0) {
 		return;
 	}
-	uint64_t now_ns =
-		request->began_ns == gateway->now_ns ? rt_clock_now_ns() : gateway->now_ns;
+	uint64_t now_ns = request->began_ns == server->now_ns ? rt_clock_now_ns() : server->now_ns;
 	uint32_t index = status < 400 && request->stream == NULL ? PAGE : NO_ROUTE;
 	if (route != NULL) {
-		index = FIRST_ROUTE + (uint32_t)(route - td_router_at(gateway->router, 0));
+		index = FIRST_ROUTE + (uint32_t)(route - td_router_at(server->router, 0));
 	} else if (status == 503) {
-		rt_count(&gateway->figures.unrouted, 1);
+		rt_count(&server->metrics.unrouted, 1);
 	}
-	td_counters_response(gateway->figures.counters, index, status, now_ns - request->began_ns);
+	td_counters_response(server->metrics.counters, index, status, now_ns - request->began_ns);
 	request->began_ns = 0;
 }
 
 /* ---- routes ---- */
-static void figures_serve(struct td_request *request, enum td_metrics_form form)
+static void http_metrics_respond(struct td_request *request, enum td_metrics_form form)
 {
 	static const char *const types[TD_METRICS_FORMS] = {
 		[TD_METRICS_OPEN] = "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -145,22 +145,22 @@ static void figures_serve(struct td_request *request, enum td_metrics_form form)
 		troupe_http_header(&request->http, "Cache-Control", "no-store");
 		troupe_http_respond_text(
 			&request->http, 200, types[form], answer->json, answer->json_size);
-	} else if (!td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "")) {
-		td_caller_forbid(request, "status");
+	} else if (!td_http_auth_may(request, TROUPE__KIND__KIND_STATUS, "", "", "")) {
+		td_http_auth_forbid(request, "status");
 	} else {
-		struct ac_call *call = td_server_promise(request);
+		struct ac_call *call = td_http_deferred_call(request);
 		call->in.kind = TROUPE__KIND__KIND_PING; /* its answer changes nothing here */
 		request->state = TD_CALLING;
-		td_metrics_ask(request->gateway->figures.metrics, form, call);
+		td_metrics_ask(request->server->metrics.metrics, form, call);
 	}
 }
 
-void td_figures_metrics(struct td_request *request)
+void td_http_metrics_serve(struct td_request *request)
 {
-	figures_serve(request, td_metrics_form_of(request->front.known[TD_HEADER_ACCEPT]));
+	http_metrics_respond(request, td_metrics_form_of(request->head.known[TD_HEADER_ACCEPT]));
 }
 
-void td_figures_history(struct td_request *request)
+void td_http_metrics_serve_history(struct td_request *request)
 {
-	figures_serve(request, TD_METRICS_HOUR);
+	http_metrics_respond(request, TD_METRICS_HOUR);
 }

@@ -6,7 +6,7 @@
 
 /* Of `word; a=b; c="d"` the value of one name; "": it has none, or one that is too long. A
  * backslash is a letter, as browsers send it. */
-static void form_parameter(const char *line, const char *name, char *out, size_t room)
+static void multipart_parameter(const char *line, const char *name, char *out, size_t room)
 {
 	out[0] = '\0';
 	for (const char *at = line + strcspn(line, ";\r"); *at == ';'; at += strcspn(at, ";\r")) {
@@ -27,37 +27,40 @@ static void form_parameter(const char *line, const char *name, char *out, size_t
 }
 
 /* Its first boundary may come without a line before it. False: the type names none. */
-static bool form_set_border(struct td_form *form, const char *type)
+static bool multipart_set_border(struct td_multipart *form, const char *type)
 {
-	memcpy(form->border, "\r\n--", 4);
-	form_parameter(type, "boundary", form->border + 4, 201);
-	form->border_size = strlen(form->border);
+	memcpy(form->boundary, "\r\n--", 4);
+	multipart_parameter(type, "boundary", form->boundary + 4, 201);
+	form->boundary_size = strlen(form->boundary);
 	form->held = 2;
-	return form->border_size > 4;
+	return form->boundary_size > 4;
 }
 
-bool td_form_init(struct td_form *form, const char *type, const struct td_form_taker *taker)
+bool td_multipart_init(
+	struct td_multipart *form, const char *type, const struct td_multipart_callbacks *callbacks)
 {
-	*form = (struct td_form){.taker = *taker};
-	return form_set_border(form, type) && strncasecmp(type, "multipart/form-data", 19) == 0;
+	*form = (struct td_multipart){.callbacks = *callbacks};
+	return multipart_set_border(form, type) &&
+	       strncasecmp(type, "multipart/form-data", 19) == 0;
 }
 
-static bool form_give(struct td_form *form, const char *data, size_t size)
+static bool multipart_give(struct td_multipart *form, const char *data, size_t size)
 {
-	return size == 0 || form->state != TD_FORM_CONTENT ||
-	       form->taker.content(form->taker.arg, data, size);
+	return size == 0 || form->state != TD_MULTIPART_CONTENT ||
+	       form->callbacks.content(form->callbacks.arg, data, size);
 }
 
 /* Up to the next boundary. Its only CR is its first byte, so no two tries overlap. */
-static bool form_content(struct td_form *form, const char *data, size_t size, size_t *out_taken)
+static bool multipart_content(
+	struct td_multipart *form, const char *data, size_t size, size_t *out_taken)
 {
-	size_t more = form->border_size - form->held;
+	size_t more = form->boundary_size - form->held;
 	more = more < size ? more : size;
-	if (memcmp(data, form->border + form->held, more) == 0) {
+	if (memcmp(data, form->boundary + form->held, more) == 0) {
 		*out_taken = more;
 		form->held += more;
-		if (form->held == form->border_size) {
-			form->state = TD_FORM_BEHIND;
+		if (form->held == form->boundary_size) {
+			form->state = TD_MULTIPART_BOUNDARY;
 			form->held = form->header_size = 0;
 		}
 		return true;
@@ -65,61 +68,61 @@ static bool form_content(struct td_form *form, const char *data, size_t size, si
 	size_t held = form->held;
 	form->held = *out_taken = 0;
 	if (held > 0) {
-		return form_give(form, form->border, held);
+		return multipart_give(form, form->boundary, held);
 	}
-	const char *next = memmem(data, size, form->border, form->border_size);
+	const char *next = memmem(data, size, form->boundary, form->boundary_size);
 	if (next == NULL) {
-		size_t tail = size - 1 < form->border_size ? size - 1 : form->border_size;
+		size_t tail = size - 1 < form->boundary_size ? size - 1 : form->boundary_size;
 		next = memrchr(data + size - tail, '\r', tail);
 	}
 	*out_taken = next == NULL ? size : (size_t)(next - data);
-	return form_give(form, data, *out_taken);
+	return multipart_give(form, data, *out_taken);
 }
 
 /* The value of a header of the part; name: with the CR LF before and the colon behind it. */
-static const char *form_line(const struct td_form *form, const char *name)
+static const char *multipart_line(const struct td_multipart *form, const char *name)
 {
 	const char *line = strcasestr(form->header, name);
 	line = line == NULL ? "" : line + strlen(name);
 	return line + strspn(line, " \t");
 }
 
-static bool form_begin_part(struct td_form *form)
+static bool multipart_begin_part(struct td_multipart *form)
 {
 	char filename[1024];
-	const char *disposition = form_line(form, "\r\ncontent-disposition:");
-	const char *type = form_line(form, "\r\ncontent-type:");
+	const char *disposition = multipart_line(form, "\r\ncontent-disposition:");
+	const char *type = multipart_line(form, "\r\ncontent-type:");
 	if (strcasestr(disposition, "\r\ncontent-disposition:") != NULL ||
 		strcasestr(type, "\r\ncontent-type:") != NULL) {
 		return false;
 	}
 	if (form->outer[0] == '\0') {
-		form_parameter(disposition, "name", form->name, sizeof(form->name));
+		multipart_parameter(disposition, "name", form->name, sizeof(form->name));
 		if (strncasecmp(type, "multipart/mixed", 15) == 0) {
-			memcpy(form->outer, form->border, sizeof(form->outer));
-			form->state = TD_FORM_BEFORE;
-			return form_set_border(form, type);
+			memcpy(form->outer, form->boundary, sizeof(form->outer));
+			form->state = TD_MULTIPART_PREAMBLE;
+			return multipart_set_border(form, type);
 		}
 	}
-	form_parameter(disposition, "filename", filename, sizeof(filename));
-	form->state = TD_FORM_CONTENT;
-	return form->taker.part(form->taker.arg, form->name, filename);
+	multipart_parameter(disposition, "filename", filename, sizeof(filename));
+	form->state = TD_MULTIPART_CONTENT;
+	return form->callbacks.part(form->callbacks.arg, form->name, filename);
 }
 
 /* After the last boundary: the form's, or that of several files. */
-static enum td_form_state form_end(struct td_form *form)
+static enum td_multipart_state multipart_end(struct td_multipart *form)
 {
 	if (form->outer[0] == '\0') {
-		return TD_FORM_ENDED;
+		return TD_MULTIPART_ENDED;
 	}
-	memcpy(form->border, form->outer, sizeof(form->border));
-	form->border_size = strlen(form->border);
+	memcpy(form->boundary, form->outer, sizeof(form->boundary));
+	form->boundary_size = strlen(form->boundary);
 	form->outer[0] = '\0';
-	return TD_FORM_BEFORE;
+	return TD_MULTIPART_PREAMBLE;
 }
 
 /* A byte of the boundary's line or of the headers, which are kept from its CR LF on. */
-static bool form_header(struct td_form *form, char c)
+static bool multipart_header(struct td_multipart *form, char c)
 {
 	if (form->header_size == 0 && (c == ' ' || c == '\t')) {
 		return true;
@@ -130,30 +133,31 @@ static bool form_header(struct td_form *form, char c)
 	form->header[form->header_size++] = c;
 	form->header[form->header_size] = '\0';
 	if (form->header_size == 2) {
-		form->state = c == '-' ? form_end(form) : TD_FORM_HEADER;
+		form->state = c == '-' ? multipart_end(form) : TD_MULTIPART_HEADER;
 		return strcmp(form->header, "--") == 0 || strcmp(form->header, "\r\n") == 0;
 	}
 	bool ends = form->header_size >= 4 &&
 		    strcmp(form->header + form->header_size - 4, "\r\n\r\n") == 0;
-	return !ends || form_begin_part(form);
+	return !ends || multipart_begin_part(form);
 }
 
-bool td_form_take(struct td_form *form, const char *data, size_t size)
+bool td_multipart_feed(struct td_multipart *form, const char *data, size_t size)
 {
 	bool good = true;
-	while (good && size > 0 && form->state != TD_FORM_ENDED) {
+	while (good && size > 0 && form->state != TD_MULTIPART_ENDED) {
 		size_t taken = 1;
-		form->state = form->state == TD_FORM_EMPTY ? TD_FORM_BEFORE : form->state;
-		good = form->state == TD_FORM_BEFORE || form->state == TD_FORM_CONTENT
-			       ? form_content(form, data, size, &taken)
-			       : form_header(form, data[0]);
+		form->state =
+			form->state == TD_MULTIPART_EMPTY ? TD_MULTIPART_PREAMBLE : form->state;
+		good = form->state == TD_MULTIPART_PREAMBLE || form->state == TD_MULTIPART_CONTENT
+			       ? multipart_content(form, data, size, &taken)
+			       : multipart_header(form, data[0]);
 		data += taken;
 		size -= taken;
 	}
 	return good;
 }
 
-bool td_form_whole(const struct td_form *form)
+bool td_multipart_complete(const struct td_multipart *form)
 {
-	return form->state == TD_FORM_EMPTY || form->state == TD_FORM_ENDED;
+	return form->state == TD_MULTIPART_EMPTY || form->state == TD_MULTIPART_ENDED;
 }

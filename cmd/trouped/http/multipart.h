@@ -15,26 +15,26 @@
 #include "runtime/base/annot.h"
 
 /* False from either ends the form. */
-struct td_form_taker {
+struct td_multipart_callbacks {
 	bool (*part)(void *arg, const char *name, const char *filename); /* "": not said */
 	bool (*content)(void *arg, const char *data, size_t size);       /* of the last part */
 	void *arg;
 };
 
-enum td_form_state {
-	TD_FORM_EMPTY,
-	TD_FORM_BEFORE, /* the first boundary */
-	TD_FORM_BEHIND, /* a boundary, in its line */
-	TD_FORM_HEADER,
-	TD_FORM_CONTENT,
-	TD_FORM_ENDED
+enum td_multipart_state {
+	TD_MULTIPART_EMPTY,
+	TD_MULTIPART_PREAMBLE, /* the first boundary */
+	TD_MULTIPART_BOUNDARY, /* a boundary, in its line */
+	TD_MULTIPART_HEADER,
+	TD_MULTIPART_CONTENT,
+	TD_MULTIPART_ENDED
 };
 
-struct td_form {
-	struct td_form_taker taker;
-	enum td_form_state state;
-	char border[208]; /* CR LF -- boundary */
-	size_t border_size;
+struct td_multipart {
+	struct td_multipart_callbacks callbacks;
+	enum td_multipart_state state;
+	char boundary[208]; /* CR LF -- boundary */
+	size_t boundary_size;
 	char outer[208]; /* the form's own border, within a part of several files; else "" */
 	char name[1024]; /* of the form's last part */
 	size_t held;     /* so many bytes of it came last, and may be content yet */
@@ -43,10 +43,10 @@ struct td_form {
 };
 
 /* type: the Content-Type. False: no form, or no boundary. */
-RT_NODISCARD bool td_form_init(
-	struct td_form *form, const char *type, const struct td_form_taker *taker);
+RT_NODISCARD bool td_multipart_init(struct td_multipart *form, const char *type,
+	const struct td_multipart_callbacks *callbacks);
 /* False: malformed, or not taken; nothing more may be given then. */
-RT_NODISCARD bool td_form_take(struct td_form *form, const char *data, size_t size);
-bool td_form_whole(const struct td_form *form);
+RT_NODISCARD bool td_multipart_feed(struct td_multipart *form, const char *data, size_t size);
+bool td_multipart_complete(const struct td_multipart *form);
 
 #endif

@@ -49,9 +49,9 @@ static const char *pages_type_of(const char *name)
 }
 
 /* With --routes alone their pages stay, and say why they cannot be used. */
-bool td_pages_have_examples(const struct td_gateway *gateway)
+bool td_pages_have_examples(const struct td_http_server *server)
 {
-	const struct ac_registry *registry = gateway->options.registry;
+	const struct ac_registry *registry = server->options.registry;
 	bool have = false;
 	for (uint32_t i = 0; !have && i < ac_registry_application_count(registry); i++) {
 		have = cmd_applications_is_example(ac_registry_application_at(registry, i));
@@ -88,9 +88,9 @@ bool td_pages_show(struct td_request *request, const char *path)
 {
 	struct troupe_http *http = &request->http;
 	const struct page *page =
-		(request->gateway->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
+		(request->server->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
 	if (page == NULL ||
-		(pages_is_of_example(page) && !td_pages_have_examples(request->gateway))) {
+		(pages_is_of_example(page) && !td_pages_have_examples(request->server))) {
 		return false;
 	}
 	char tag[24];
@@ -101,7 +101,7 @@ bool td_pages_show(struct td_request *request, const char *path)
 	troupe_http_header(http, "Content-Security-Policy", POLICY);
 	troupe_http_header(http, "X-Content-Type-Options", "nosniff");
 	troupe_http_header(http, "Referrer-Policy", "no-referrer");
-	const char *has = request->front.known[TD_HEADER_IF_NONE_MATCH];
+	const char *has = request->head.known[TD_HEADER_IF_NONE_MATCH];
 	if (has != NULL && strstr(has, tag) != NULL) {
 		troupe_http_respond(http, 304, NULL);
 	} else {

@@ -12,6 +12,6 @@
 /* True: there is one at the path, and it is the response. */
 bool td_pages_show(struct td_request *request, const char *path);
 /* False with --examples no. */
-bool td_pages_have_examples(const struct td_gateway *gateway);
+bool td_pages_have_examples(const struct td_http_server *server);
 
 #endif

@@ -23,7 +23,7 @@
 #include "runtime/base/bytes.h"
 
 #define TD_HEADER_MAX     8192u  /* bytes, besides positions */
-#define TD_FRONT_MAX      32768u /* with those of 1,024 shards */
+#define TD_HEAD_MAX       32768u /* with those of 1,024 shards */
 #define TD_PARAMETERS_MAX 256u
 
 /* The headers that the node reads itself, except Authorization, Cookie and traceparent. */
@@ -53,8 +53,8 @@ struct td_field {
 	struct td_field *next;
 };
 
-struct td_front {
-	const char *wrong; /* NULL: nothing. Else what follows cannot be read */
+struct td_parser {
+	const char *error; /* NULL: nothing. Else what follows cannot be read */
 	int status;        /* to say so with */
 
 	const char *method;
@@ -63,10 +63,10 @@ struct td_front {
 	const char *known[TD_HEADERS];         /* their values; NULL: absent */
 	uint64_t content_length;
 	bool chunked;
-	bool old;     /* HTTP/1.0 */
-	bool closes;  /* the client has no request behind this one */
-	bool expects; /* 100 Continue, before it sends the body */
-	bool whole;   /* the body has ended */
+	bool http10;   /* HTTP/1.0 */
+	bool closes;   /* the client has no request behind this one */
+	bool expects;  /* 100 Continue, before it sends the body */
+	bool complete; /* the body has ended */
 
 	http_parser parser;
 	uint64_t left; /* of the body, or of the chunk */
@@ -75,19 +75,20 @@ struct td_front {
 
 /* How many of these bytes are line and headers; 0: more have to come. `looked` of them were given
  * before. What is too long, or begins like no request, ends where it is. */
-size_t td_front_size(const char *bytes, size_t size, size_t looked);
-/* Of what td_front_size has found. */
-void td_front_read(struct td_front *front, struct rt_arena *arena, const char *bytes, size_t size);
+size_t td_parser_head_size(const char *bytes, size_t size, size_t looked);
+/* Of what td_parser_head_size has found. */
+void td_parser_read_head(
+	struct td_parser *head, struct rt_arena *arena, const char *bytes, size_t size);
 /* While it is neither whole nor wrong: takes some of the bytes and says how many. *out_piece: those
  * of them that are content. */
-size_t td_front_body(
-	struct td_front *front, const char *bytes, size_t size, struct rt_bytes *out_piece);
+size_t td_parser_read_body(
+	struct td_parser *head, const char *bytes, size_t size, struct rt_bytes *out_piece);
 /* Without scheme and host: proxies may send the whole URL where others send the path. */
-const char *td_front_path(const struct td_front *front);
+const char *td_parser_path(const struct td_parser *head);
 /* Joins the values of all fields of that name, leaving out empty ones. NULL: there is no such field. */
-const char *td_front_join(const struct td_field *fields, const char *name, const char *separator,
+const char *td_fields_join(const struct td_field *fields, const char *name, const char *separator,
 	struct rt_arena *arena);
 /* Of the first of that name, in any letter case; NULL: there is none. */
-const char *td_front_value(const struct td_field *fields, const char *name);
+const char *td_fields_find(const struct td_field *fields, const char *name);
 
 #endif

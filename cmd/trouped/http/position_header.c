@@ -163,12 +163,12 @@ static bool add_token(struct td_position *position, struct rt_bytes item)
 
 static bool add_place(struct td_position *position, struct rt_bytes item)
 {
-	struct pr_places places;
-	if (pr_places_parse(item, SH_SHARDS_MAX, &places) != NULL) {
+	struct pr_places positions;
+	if (pr_places_parse(item, SH_SHARDS_MAX, &positions) != NULL) {
 		return false;
 	}
-	for (uint32_t i = 0; i < places.count; i++) {
-		td_position_add(position, places.at[i]);
+	for (uint32_t i = 0; i < positions.count; i++) {
+		td_position_add(position, positions.at[i]);
 	}
 	return true;
 }

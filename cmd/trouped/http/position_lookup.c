@@ -22,7 +22,7 @@ static bool lookup_may_know(const struct td_request *request, const struct td_po
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]) && !may; i++) {
 		const struct pr_call in = {
 			.kind = kinds[i], .type = position->type, .id = position->id};
-		may = td_auth_may(request->gateway->options.auth, &request->who.caller, &in);
+		may = td_auth_may(request->server->options.auth, &request->identity.caller, &in);
 	}
 	return may;
 }
@@ -30,23 +30,23 @@ static bool lookup_may_know(const struct td_request *request, const struct td_po
 /* One event, or a wait for it. */
 static void lookup_ask(struct td_request *request, bool rests)
 {
-	const struct td_position *position = request->places.looking;
-	request->places.blind = !lookup_may_know(request, position);
-	if (request->places.blind && rests) {
+	const struct td_position *position = request->positions.looking;
+	request->positions.blind = !lookup_may_know(request, position);
+	if (request->positions.blind && rests) {
 		char right[PR_TYPE_MAX + PR_ID_MAX + 16];
 		snprintf(right, sizeof(right), "events %.*s/%.*s", (int)position->type.size,
 			(const char *)position->type.data, (int)position->id.size,
 			(const char *)position->id.data);
-		td_caller_forbid(request, right);
+		td_http_auth_forbid(request, right);
 		return;
 	}
-	if (++request->places.lookups % LOOKUPS_PER_CALL == 0) {
-		td_auth_charge(&request->who.caller);
+	if (++request->positions.lookups % LOOKUPS_PER_CALL == 0) {
+		td_auth_charge(&request->identity.caller);
 	}
 	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 	read.from_seq = position->seq;
 	read.limit = 1;
-	read.wait_ms = request->places.blind ? 0 : TD_PATIENCE_MS;
+	read.wait_ms = request->positions.blind ? 0 : TD_POSITION_WAIT_MS;
 	size_t size = troupe__read_events__get_packed_size(&read);
 	uint8_t *payload = RT_MUST(rt_arena_alloc(&request->arena, size));
 	troupe__read_events__pack(&read, payload);
@@ -54,25 +54,25 @@ static void lookup_ask(struct td_request *request, bool rests)
 		.type = position->type,
 		.id = position->id,
 		.payload = rt_bytes_of(payload, size)};
-	td_request_call_own(request, TD_PATIENCE_MS + 1000);
+	td_request_call_internal(request, TD_POSITION_WAIT_MS + 1000);
 }
 
 /* All that was named, as one position of a feed. */
 static void lookup_end(struct td_request *request, struct rt_bytes *out)
 {
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
-	pr_position_print_marked(request->places.looking->offsets, request->places.looking->marks,
-		SH_SHARDS_MAX, token);
-	request->places.looking = NULL;
+	pr_position_print_marked(request->positions.looking->offsets,
+		request->positions.looking->marks, SH_SHARDS_MAX, token);
+	request->positions.looking = NULL;
 	*out = rt_bytes_of(rt_arena_copy(&request->arena, token, strlen(token)), strlen(token));
 }
 
 /* True: see td_lookup. */
 static bool lookup_go_on(struct td_request *request, const char *header, struct rt_bytes *out)
 {
-	switch (td_position_next(request->places.looking)) {
+	switch (td_position_next(request->positions.looking)) {
 	case TD_POSITION_EVENT:
-		lookup_ask(request, out == &request->places.rests_on);
+		lookup_ask(request, out == &request->positions.depends_on);
 		return true;
 	case TD_POSITION_MALFORMED:
 		ac_exchange_invalid(&request->http, header,
@@ -90,42 +90,43 @@ static bool lookup_begin(struct td_request *request, const char *header, struct 
 	if (out->data != NULL) {
 		return false;
 	}
-	if (request->places.looking == NULL) {
+	if (request->positions.looking == NULL) {
 		const char *text =
-			request->front.known[out == &request->places.sees ? TD_HEADER_POSITION
-									  : TD_HEADER_DEPENDS_ON];
+			request->head
+				.known[out == &request->positions.must_see ? TD_HEADER_POSITION
+									   : TD_HEADER_DEPENDS_ON];
 		if (text == NULL) {
 			*out = rt_bytes_str("");
 			return false;
 		}
-		request->places.looking =
-			RT_MUST(rt_arena_alloc(&request->arena, sizeof(*request->places.looking)));
-		td_position_begin(request->places.looking, text);
+		request->positions.looking = RT_MUST(
+			rt_arena_alloc(&request->arena, sizeof(*request->positions.looking)));
+		td_position_begin(request->positions.looking, text);
 	}
 	return lookup_go_on(request, header, out);
 }
 
 bool td_lookup(struct td_request *request)
 {
-	const struct td_native *native = request->routed.route->native;
-	if (native != NULL && native->open &&
-		!td_caller_may(request, TROUPE__KIND__KIND_TYPES, "", "", "")) {
+	const struct td_builtin_route *builtin = request->match.route->builtin;
+	if (builtin != NULL && builtin->open &&
+		!td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "")) {
 		return false; /* a stranger makes no work */
 	}
-	return lookup_begin(request, "X-Position", &request->places.sees) ||
-	       lookup_begin(request, "X-Depends-On", &request->places.rests_on);
+	return lookup_begin(request, "X-Position", &request->positions.must_see) ||
+	       lookup_begin(request, "X-Depends-On", &request->positions.depends_on);
 }
 
 void td_lookup_answered(struct td_request *request)
 {
-	struct td_position *position = request->places.looking;
+	struct td_position *position = request->positions.looking;
 	struct rt_bytes page = request->call.out.payload;
 	struct pr_event event = {0};
 	bool found = request->call.out.code == TROUPE__CODE__CODE_OK &&
 		     pr_page_next(&page, &event) == 1 && event.seq == position->seq;
 	if (found) {
 		td_position_add(position, (struct pr_place){event.shard, event.offset});
-	} else if (!request->places.blind) {
+	} else if (!request->positions.blind) {
 		troupe_http_fail(&request->http, 504, "there is no event %llu of %.*s|%.*s yet",
 			(unsigned long long)position->seq, (int)position->type.size,
 			(const char *)position->type.data, (int)position->id.size,
@@ -142,18 +143,18 @@ void td_lookup_end(struct td_request *request)
 	read.position = end;
 	read.marked = true;
 	size_t size = troupe__read_feed__pack(&read, payload);
-	request->places.seeks_end = true;
+	request->positions.seeks_end = true;
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
 		.payload = rt_bytes_of(rt_arena_copy(&request->arena, payload, size), size)};
-	td_request_call_own(request, TD_PATIENCE_MS);
+	td_request_call_internal(request, TD_POSITION_WAIT_MS);
 }
 
 void td_lookup_end_answered(struct td_request *request)
 {
 	struct pr_page page;
-	request->places.seeks_end = false;
+	request->positions.seeks_end = false;
 	if (pr_page_read(request->call.out.payload, &page)) {
-		request->places.sees = rt_bytes_of(
+		request->positions.must_see = rt_bytes_of(
 			rt_arena_copy(&request->arena, page.position.data, page.position.size),
 			page.position.size);
 	}

@@ -16,7 +16,7 @@
 
 /* The same key with the same method and path is the same request. Two hashes: the second is of the
  * same text behind the first. */
-static void terms_hash_key(struct td_request *request, const char *method, const char *path,
+static void preconditions_hash_key(struct td_request *request, const char *method, const char *path,
 	const char *key, uint64_t words[2])
 {
 	size_t size = sizeof(*words) + strlen(method) + strlen(path) + strlen(key) + 3;
@@ -29,24 +29,24 @@ static void terms_hash_key(struct td_request *request, const char *method, const
 }
 
 /* A variable that was not set leaves a key without text, which would make one request of all. */
-static bool says_something(const char *key)
+static bool idempotency_key_has_text(const char *key)
 {
 	return key[strspn(key, " \t\"")] != '\0';
 }
 
-static void terms_identify(struct td_request *request, const char *method, const char *path)
+static void preconditions_identify(struct td_request *request, const char *method, const char *path)
 {
-	const char *key = request->front.known[TD_HEADER_IDEMPOTENCY_KEY];
-	struct rt_random *random = &request->gateway->random;
+	const char *key = request->head.known[TD_HEADER_IDEMPOTENCY_KEY];
+	struct rt_random *random = &request->server->random;
 	uint64_t words[2] = {rt_random_next(random), rt_random_next(random)};
 	uint8_t version = 0x40; /* random */
-	if (key != NULL && request->terms.writes && !says_something(key)) {
+	if (key != NULL && request->preconditions.writes && !idempotency_key_has_text(key)) {
 		ac_exchange_invalid(&request->http, "Idempotency-Key",
 			"is empty: give each request that is not a repeat a text of its own");
 	} else if (key != NULL) {
-		terms_hash_key(request, method, path, key, words);
+		preconditions_hash_key(request, method, path, key, words);
 		version = 0x80; /* of our own making */
-		request->terms.keyed = request->terms.writes;
+		request->preconditions.keyed = request->preconditions.writes;
 	}
 	uint8_t *id = request->command_id;
 	memcpy(id, words, sizeof(words));
@@ -83,11 +83,11 @@ static bool take_version(const char **text, uint64_t *out)
 }
 
 /* "1", "3" */
-static bool read_versions(struct td_terms *terms, const char *text)
+static bool read_versions(struct td_preconditions *preconditions, const char *text)
 {
-	while (terms->count < TD_VERSIONS_MAX &&
-		take_version(&text, &terms->versions[terms->count])) {
-		terms->count++;
+	while (preconditions->count < TD_VERSIONS_MAX &&
+		take_version(&text, &preconditions->versions[preconditions->count])) {
+		preconditions->count++;
 		text += strspn(text, " \t");
 		if (*text == '\0') {
 			return true;
@@ -103,64 +103,65 @@ static bool read_versions(struct td_terms *terms, const char *text)
 
 static void read_match(struct td_request *request)
 {
-	struct td_terms *terms = &request->terms;
-	const char *match = request->front.known[TD_HEADER_IF_MATCH];
-	const char *none = request->front.known[TD_HEADER_IF_NONE_MATCH];
-	terms->exists = match != NULL && strcmp(match, "*") == 0;
-	terms->is_new = terms->writes && none != NULL && strcmp(none, "*") == 0;
-	if (match != NULL && !terms->exists && !read_versions(terms, match)) {
+	struct td_preconditions *preconditions = &request->preconditions;
+	const char *match = request->head.known[TD_HEADER_IF_MATCH];
+	const char *none = request->head.known[TD_HEADER_IF_NONE_MATCH];
+	preconditions->exists = match != NULL && strcmp(match, "*") == 0;
+	preconditions->is_new = preconditions->writes && none != NULL && strcmp(none, "*") == 0;
+	if (match != NULL && !preconditions->exists && !read_versions(preconditions, match)) {
 		ac_exchange_invalid(&request->http, "If-Match",
 			"expected a sequence number like \"3\", up to 16 of them, or *");
 	}
-	if (terms->writes && none != NULL && !terms->is_new) {
+	if (preconditions->writes && none != NULL && !preconditions->is_new) {
 		ac_exchange_invalid(&request->http, "If-None-Match",
 			"writes take * only: the entity must not be there yet");
-	} else if (terms->is_new && match != NULL) {
+	} else if (preconditions->is_new && match != NULL) {
 		ac_exchange_invalid(&request->http, "If-None-Match", "contradicts If-Match");
 	}
 }
 
-bool td_terms_useless(struct td_request *request)
+bool td_preconditions_reject_unsupported(struct td_request *request)
 {
-	const struct td_terms *terms = &request->terms;
-	const struct td_route *route = request->routed.route;
+	const struct td_preconditions *preconditions = &request->preconditions;
+	const struct td_route *route = request->match.route;
 	bool commands =
-		route->upload == NULL && (route->native == NULL || route->native->takes_fields);
-	if (commands || !terms->writes || td_terms_expected(terms) == 0) {
+		route->upload == NULL && (route->builtin == NULL || route->builtin->takes_fields);
+	if (commands || !preconditions->writes || td_preconditions_expected(preconditions) == 0) {
 		return false;
 	}
-	ac_exchange_invalid(&request->http, terms->is_new ? "If-None-Match" : "If-Match",
+	ac_exchange_invalid(&request->http, preconditions->is_new ? "If-None-Match" : "If-Match",
 		"what this path writes has no sequence number");
 	return true;
 }
 
-uint64_t td_terms_expected(const struct td_terms *terms)
+uint64_t td_preconditions_expected(const struct td_preconditions *preconditions)
 {
-	return terms->is_new      ? 1
-	       : terms->exists    ? NEVER
-	       : terms->count > 0 ? terms->versions[0] + 1
-				  : 0;
+	return preconditions->is_new      ? 1
+	       : preconditions->exists    ? NEVER
+	       : preconditions->count > 0 ? preconditions->versions[0] + 1
+					  : 0;
 }
 
-bool td_terms_allow(const struct td_terms *terms, uint64_t seq, uint64_t *expected)
+bool td_preconditions_allow(
+	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected)
 {
-	if (terms->exists) {
+	if (preconditions->exists) {
 		*expected = 0; /* what is there once stays there */
 		return seq > 0;
 	}
 	*expected = seq + 1;
-	for (uint32_t i = 1; i < terms->count; i++) {
-		if (terms->versions[i] == seq) {
+	for (uint32_t i = 1; i < preconditions->count; i++) {
+		if (preconditions->versions[i] == seq) {
 			return true;
 		}
 	}
 	return false;
 }
 
-void td_terms_read(struct td_request *request, const char *method, const char *path)
+void td_preconditions_read(struct td_request *request, const char *method, const char *path)
 {
-	request->terms = (struct td_terms){
+	request->preconditions = (struct td_preconditions){
 		.writes = strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0};
-	terms_identify(request, method, path);
+	preconditions_identify(request, method, path);
 	read_match(request);
 }

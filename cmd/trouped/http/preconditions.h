@@ -14,7 +14,7 @@
 
 struct td_request;
 
-struct td_terms {
+struct td_preconditions {
 	bool writes;    /* the method is neither GET nor HEAD */
 	bool keyed;     /* there is an Idempotency-Key */
 	bool differs;   /* and it came with another content before */
@@ -28,13 +28,14 @@ struct td_terms {
 };
 
 /* Reads the headers, and makes the request's uuid and command id. What is malformed is answered. */
-void td_terms_read(struct td_request *request, const char *method, const char *path);
+void td_preconditions_read(struct td_request *request, const char *method, const char *path);
 /* True: answered with 400, since nothing that the route writes has a sequence number. */
-bool td_terms_useless(struct td_request *request);
+bool td_preconditions_reject_unsupported(struct td_request *request);
 /* What the first command expects: sequence number + 1; 0: nothing. */
-uint64_t td_terms_expected(const struct td_terms *terms);
+uint64_t td_preconditions_expected(const struct td_preconditions *preconditions);
 /* The first command met another sequence number. True: the terms allow that one too; then *expected
  * is what to try again with. */
-bool td_terms_allow(const struct td_terms *terms, uint64_t seq, uint64_t *expected);
+bool td_preconditions_allow(
+	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected);
 
 #endif

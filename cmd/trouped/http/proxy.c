@@ -7,7 +7,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
-rt_err td_elsewhere_open(const char *urls, struct troupe_client **out, struct rt_errinfo *info)
+rt_err td_proxy_open(const char *urls, struct troupe_client **out, struct rt_errinfo *info)
 {
 	const struct troupe_client_options options = {.url = urls};
 	char why[200] = "";
@@ -15,7 +15,7 @@ rt_err td_elsewhere_open(const char *urls, struct troupe_client **out, struct rt
 	return *out != NULL ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "http: %s: %s", urls, why);
 }
 
-static void came_back(void *arg, const struct troupe_answer *answer)
+static void proxy_on_answer(void *arg, const struct troupe_answer *answer)
 {
 	struct ac_call *call = arg;
 	uint32_t code = answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
@@ -42,7 +42,7 @@ static void came_back(void *arg, const struct troupe_answer *answer)
 struct name {
 	char text[256];
 };
-static struct name elsewhere_name_of(struct rt_bytes bytes)
+static struct name proxy_name_of(struct rt_bytes bytes)
 {
 	struct name name;
 	snprintf(name.text, sizeof(name.text), "%.*s", (int)bytes.size,
@@ -50,7 +50,7 @@ static struct name elsewhere_name_of(struct rt_bytes bytes)
 	return name;
 }
 
-bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
+bool td_proxy_forward(struct troupe_client *client, struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
 	if (client == NULL ||
@@ -68,8 +68,8 @@ bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
 		return true;
 	}
 	uint64_t now_ms = rt_clock_now_ms();
-	struct name type = elsewhere_name_of(in->type), id = elsewhere_name_of(in->id),
-		    name = elsewhere_name_of(in->name);
+	struct name type = proxy_name_of(in->type), id = proxy_name_of(in->id),
+		    name = proxy_name_of(in->name);
 	const struct troupe_call passed = {.kind = (enum troupe_kind)in->kind,
 		.type = type.text,
 		.id = id.text,
@@ -80,7 +80,7 @@ bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call)
 		.expected = -1,
 		.timeout_ms =
 			call->deadline_ms > now_ms ? (uint32_t)(call->deadline_ms - now_ms) : 1};
-	int refused = troupe_client_submit(client, &passed, came_back, call);
+	int refused = troupe_client_submit(client, &passed, proxy_on_answer, call);
 	if (refused != 0) {
 		ac_call_fail(call,
 			refused >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE

@@ -13,9 +13,9 @@
 
 struct troupe_client;
 
-RT_NODISCARD rt_err td_elsewhere_open(
+RT_NODISCARD rt_err td_proxy_open(
 	const char *urls, struct troupe_client **out, struct rt_errinfo *info);
 /* False: not a call for others. */
-bool td_elsewhere_take(struct troupe_client *client, struct ac_call *call);
+bool td_proxy_forward(struct troupe_client *client, struct ac_call *call);
 
 #endif

@@ -9,7 +9,7 @@
 const char *td_parameters_find(void *arg, const char *name)
 {
 	struct td_request *request = arg;
-	for (const struct td_field *each = request->front.parameters; each != NULL;
+	for (const struct td_field *each = request->head.parameters; each != NULL;
 		each = each->next) {
 		const char *read =
 			strpbrk(each->name, "%+") == NULL
@@ -51,7 +51,7 @@ static void parameters_check_repeats(struct td_request *request)
 {
 	const char *names[TD_PARAMETERS_MAX], *values[TD_PARAMETERS_MAX];
 	size_t count = 0;
-	for (const struct td_field *at = request->front.parameters; at != NULL; at = at->next) {
+	for (const struct td_field *at = request->head.parameters; at != NULL; at = at->next) {
 		names[count] = parameters_decode(request, at->name);
 		values[count] = parameters_decode(request, at->value != NULL ? at->value : "");
 		size_t first = 0;
@@ -69,14 +69,14 @@ static void parameters_check_repeats(struct td_request *request)
 
 void td_parameters_check(struct td_request *request)
 {
-	const struct td_native *native = request->routed.route->native;
-	const struct td_field *first = request->front.parameters;
-	if (first == NULL || (native != NULL && (native->handle == td_figures_metrics ||
-							native->handle == td_openapi_show))) {
+	const struct td_builtin_route *builtin = request->match.route->builtin;
+	const struct td_field *first = request->head.parameters;
+	if (first == NULL || (builtin != NULL && (builtin->handle == td_http_metrics_serve ||
+							 builtin->handle == td_openapi_show))) {
 		return; /* These two read none, and scrapers add lists of their own. */
 	}
 	for (const struct td_field *at = first;
-		at != NULL && (native == NULL || !native->any_parameters); at = at->next) {
+		at != NULL && (builtin == NULL || !builtin->any_parameters); at = at->next) {
 		if (!check_parameter(request, at->name, at->value)) {
 			return;
 		}

@@ -22,17 +22,17 @@
 #include "cmd/trouped/http/router.h"
 #include "cmd/trouped/http/tracing.h"
 
-#define TD_BODY_MAX    (512u * 1024u)       /* JSON */
-#define TD_DRAIN_MAX   (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */
-#define TD_DEADLINE_MS 30000u               /* of one call */
-#define TD_PATIENCE_MS 2000u                /* for what X-Position names */
-#define TD_TEXT_KEPT   4096u                /* a buffer up to there stays with the request */
-#define TD_UUID_CHARS  37u
+#define TD_BODY_MAX         (512u * 1024u)       /* JSON */
+#define TD_DRAIN_MAX        (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */
+#define TD_DEADLINE_MS      30000u               /* of one call */
+#define TD_POSITION_WAIT_MS 2000u                /* for what X-Position names */
+#define TD_TEXT_KEPT        4096u                /* a buffer up to there stays with the request */
+#define TD_UUID_CHARS       37u
 
-struct td_client;
-struct td_gateway;
+struct td_http_conn;
+struct td_http_server;
 struct td_files;
-struct td_stream;
+struct td_sse;
 struct z_stream_s;
 
 enum td_request_state {
@@ -56,8 +56,8 @@ struct td_body {
 };
 
 /* position_lookup.c: what X-Position and X-Depends-On say, as places (proto/places.h); empty: nothing. */
-struct td_places {
-	struct rt_bytes sees, rests_on;
+struct td_request_positions {
+	struct rt_bytes must_see, depends_on;
 	struct td_position *looking; /* one of them is being looked up */
 	bool blind;                  /* the caller must not learn whether that event is there */
 	uint32_t lookups;            /* made so far */
@@ -66,18 +66,18 @@ struct td_places {
 
 struct td_request {
 	struct td_request *next; /* idle ones */
-	struct td_gateway *gateway;
-	struct td_client *client; /* NULL: it has left */
+	struct td_http_server *server;
+	struct td_http_conn *conn; /* NULL: it has left */
 	enum td_request_state state;
 	bool waits;                        /* for events: it is counted as a stream */
 	struct td_principal *stream_owner; /* the token whose share that counts for, or NULL */
 
 	uint64_t began_ns, called_ns; /* the turns of its header and its last call; 0: counted */
 
-	struct td_front front;
+	struct td_parser head;
 	const char *path; /* escaped, without scheme and host */
-	struct td_routed routed;
-	struct td_who who;
+	struct td_route_match match;
+	struct td_http_identity identity;
 	struct td_cors cors;
 	struct rt_arena arena;
 	struct td_body body;
@@ -89,7 +89,7 @@ struct td_request {
 	uint8_t command_id[17]; /* the uuid's bytes, and the step */
 
 	struct ac_call call;
-	struct td_terms terms;
+	struct td_preconditions preconditions;
 	uint64_t content; /* a hash of what was sent; 0: nothing, or the entity will look at it */
 	uint32_t kind; /* of the call that a native handle wants, where http.want does not say it */
 	bool json;     /* its payload and answer are JSON */
@@ -97,27 +97,27 @@ struct td_request {
 	struct pr_text written; /* positions of its commands, for X-Position */
 	uint64_t parked;        /* events that the view lacks which answered it */
 
-	bool limited;             /* the response says that a limit of the token is reached */
-	bool headed;              /* the header of the response is sent */
-	bool heads;               /* HEAD: no content */
-	bool announces;           /* an event says when the stream has caught up */
-	const char *from;         /* where a stream begins; NULL: now */
-	struct td_stream *stream; /* the response follows the feed; NULL: it does not */
+	bool limited;          /* the response says that a limit of the token is reached */
+	bool head_sent;        /* the header of the response is sent */
+	bool is_head;          /* HEAD: no content */
+	bool announces;        /* an event says when the stream has caught up */
+	const char *from;      /* where a stream begins; NULL: now */
+	struct td_sse *stream; /* the response follows the feed; NULL: it does not */
 
-	struct td_places places;
-	struct td_traced traced;
+	struct td_request_positions positions;
+	struct td_request_trace tracing;
 };
 
-/* A header has come, as td_front_size found it. */
-void td_request_begin(struct td_client *client, const char *data, size_t size);
+/* A header has come, as td_parser_head_size found it. */
+void td_request_begin(struct td_http_conn *conn, const char *data, size_t size);
 /* Some of what follows it; says how much. */
-size_t td_request_take(struct td_request *request, const char *data, size_t size);
+size_t td_request_feed_body(struct td_request *request, const char *data, size_t size);
 /* Its client is freed. */
-void td_request_left(struct td_request *request);
+void td_request_disconnected(struct td_request *request);
 /* Nothing more is to be said. */
 void td_request_end(struct td_request *request);
 /* From here on it is counted as a stream. False: there are too many, and the response says so. */
-RT_NODISCARD bool td_request_wait(struct td_request *request, bool follows);
+RT_NODISCARD bool td_request_count_as_stream(struct td_request *request, bool follows);
 /* The call is back: the next step. */
 void td_request_answered(struct td_request *request);
 /* Forgets everything but memory that can be used again; free gives that back too. */
@@ -127,11 +127,11 @@ void td_request_free(struct td_request *request);
 /* Hands request->call, whose `in` is filled, to the node. */
 void td_request_call(struct td_request *request, uint32_t within_ms);
 /* The same on the gateway's own word: the caller is shown nothing of the answer. */
-void td_request_call_own(struct td_request *request, uint32_t within_ms);
+void td_request_call_internal(struct td_request *request, uint32_t within_ms);
 /* Responds so, unless there is a response already. */
 void td_request_fail(struct td_request *request, int status, const char *text);
 /* Tells whether the client asks for server-sent events. */
-bool td_request_follows(const struct td_request *request);
+bool td_request_wants_sse(const struct td_request *request);
 
 /* ---- query_parameters.c ---- */
 /* Returns the decoded value of a query parameter, or NULL; `arg` is the request. */
@@ -143,7 +143,7 @@ void td_parameters_check(struct td_request *request);
 /* Sends what was responded, or the stream's page. The request may have ended afterwards. */
 void td_response_send(struct td_request *request);
 /* The client has taken a page of its stream. */
-void td_response_go_on(struct td_request *request);
+void td_response_continue(struct td_request *request);
 
 /* ---- position_lookup.c ---- */
 /* Before the first step: finds out where the events stand that the headers name. True: a call is
@@ -164,6 +164,6 @@ void td_answer_invalid(struct td_request *request, const char *text, char *out_f
 /* 422: the Idempotency-Key was used before, with another content. */
 void td_answer_reused(struct td_request *request);
 /* Makes request->in.answer of the call's. */
-void td_answer_take(struct td_request *request);
+void td_answer_decode(struct td_request *request);
 
 #endif

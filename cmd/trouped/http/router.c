@@ -204,7 +204,7 @@ static bool router_fits(const struct td_route *route, const char *const *segment
 	return true;
 }
 
-static void router_allow(struct td_routed *out, const char *method)
+static void router_allow(struct td_route_match *out, const char *method)
 {
 	size_t at = strlen(out->allow);
 	bool get = strcmp(method, "GET") == 0;
@@ -215,11 +215,11 @@ static void router_allow(struct td_routed *out, const char *method)
 }
 
 void td_router_find(const struct td_router *router, const char *method, const char *path,
-	struct rt_arena *arena, struct td_routed *out)
+	struct rt_arena *arena, struct td_route_match *out)
 {
 	const char *segments[TD_PATH_SEGMENTS];
 	uint32_t count = 0;
-	*out = (struct td_routed){0};
+	*out = (struct td_route_match){0};
 	if (!router_split(path, arena, segments, &count)) {
 		out->malformed = true;
 		return;

@@ -21,7 +21,7 @@ struct td_request;
 struct td_upload_route;
 
 /* A route of the gateway itself: what it does not get from an aggregate, or passes on as JSON. */
-struct td_native {
+struct td_builtin_route {
 	struct troupe_route route; /* handle is NULL */
 	/* As a route's handle: once with step 0, and again after each call. */
 	void (*handle)(struct td_request *request);
@@ -34,13 +34,13 @@ struct td_native {
 	bool yields; /* to the same route of an application, which may be older than this one */
 };
 
-extern const struct td_native td_natives[]; /* ends with a method that is NULL */
+extern const struct td_builtin_route td_builtin_routes[]; /* ends with a method that is NULL */
 
 struct td_route {
 	/* Given. Where native and upload are NULL the route has a handle. */
 	const char *application; /* NULL: the gateway's own */
 	const struct troupe_route *route;
-	const struct td_native *native;
+	const struct td_builtin_route *builtin;
 	const struct td_upload_route *upload;
 	/* Its path taken apart; a segment that is {name} is NULL. */
 	const char *segments[TD_PATH_SEGMENTS];
@@ -56,7 +56,7 @@ void td_router_free(struct td_router *router);
 RT_NODISCARD rt_err td_router_add(
 	struct td_router *router, const struct td_route *given, struct rt_errinfo *info);
 
-struct td_routed {
+struct td_route_match {
 	const struct td_route *route; /* NULL: none */
 	const char *path[TD_PATH_NAMES];
 	bool malformed; /* the path itself */
@@ -65,7 +65,7 @@ struct td_routed {
 /* path: as it came, without what stands behind the ?. What stood for names is decoded into the
  * arena. HEAD is GET here. */
 void td_router_find(const struct td_router *router, const char *method, const char *path,
-	struct rt_arena *arena, struct td_routed *out);
+	struct rt_arena *arena, struct td_route_match *out);
 
 uint32_t td_router_count(const struct td_router *router);
 const struct td_route *td_router_at(const struct td_router *router, uint32_t index);

@@ -18,7 +18,7 @@
 #define PAGE_BYTES     65536u
 #define TAGS_MAX       16u
 
-struct td_stream {
+struct td_sse {
 	char *position; /* where the next page begins */
 	uint8_t *payload;
 	size_t payload_cap;
@@ -29,22 +29,22 @@ struct td_stream {
 };
 
 /* Where the stream stands whose page is being shown, and where that ends; one for all of them. */
-struct td_paging {
+struct td_sse_cursor {
 	uint64_t offsets[SH_SHARDS_MAX], end_offsets[SH_SHARDS_MAX];
 	uint32_t marks[SH_SHARDS_MAX], end_marks[SH_SHARDS_MAX];
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
 };
 
-static void move_to(struct td_stream *stream, struct rt_bytes position)
+static void move_to(struct td_sse *stream, struct rt_bytes position)
 {
 	free(stream->position);
 	stream->position = RT_MUST(strndup((const char *)position.data, position.size));
 }
 
 /* ---- asking ---- */
-void td_stream_fetch(struct td_request *request)
+void td_sse_fetch(struct td_request *request)
 {
-	struct td_stream *stream = request->stream;
+	struct td_sse *stream = request->stream;
 	const struct troupe_http_feed *feed = &request->http.feed;
 	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 	read.position = stream->position;
@@ -68,40 +68,40 @@ void td_stream_fetch(struct td_request *request)
 	td_request_call(request, STREAM_WAIT_MS + TD_DEADLINE_MS);
 }
 
-void td_stream_put_off(struct td_request *request, const char *why)
+void td_sse_respond_retry(struct td_request *request, const char *why)
 {
 	char text[300];
 	int size = snprintf(text, sizeof(text), "retry: 5000\n: %.200s\n\n", why);
 	ac_exchange_begin(&request->http);
 	troupe_http_header(&request->http, "Cache-Control", "no-store");
-	troupe_http_respond_text(
-		&request->http, 200, "text/event-stream", text, request->heads ? 0 : (size_t)size);
+	troupe_http_respond_text(&request->http, 200, "text/event-stream", text,
+		request->is_head ? 0 : (size_t)size);
 }
 
-void td_stream_start(struct td_request *request, const char *position)
+void td_sse_start(struct td_request *request, const char *position)
 {
-	struct td_gateway *gateway = request->gateway;
-	const char *last = request->front.known[TD_HEADER_LAST_EVENT_ID];
+	struct td_http_server *server = request->server;
+	const char *last = request->head.known[TD_HEADER_LAST_EVENT_ID];
 	if (last != NULL && last[0] != '\0') {
 		position = last;
 	}
-	if (request->heads) {
-		td_stream_put_off(request, "");
+	if (request->is_head) {
+		td_sse_respond_retry(request, "");
 		return;
 	}
-	if (!td_request_wait(request, true)) {
+	if (!td_request_count_as_stream(request, true)) {
 		return;
 	}
-	if (gateway->paging == NULL) {
-		gateway->paging = RT_MUST(calloc(1, sizeof(*gateway->paging)));
+	if (server->sse_cursor == NULL) {
+		server->sse_cursor = RT_MUST(calloc(1, sizeof(*server->sse_cursor)));
 	}
 	request->stream = RT_MUST(calloc(1, sizeof(*request->stream)));
 	position = position == NULL ? "end" : position[0] == '\0' ? "f1." : position;
 	move_to(request->stream, rt_bytes_str(position));
-	td_stream_fetch(request);
+	td_sse_fetch(request);
 }
 
-void td_stream_free(struct td_request *request)
+void td_sse_free(struct td_request *request)
 {
 	if (request->stream != NULL) {
 		free(request->stream->position);
@@ -122,7 +122,7 @@ static const char *sse_word(struct ac_codec *codec, struct rt_bytes bytes)
 
 static void sse_show(struct td_request *request, const struct pr_event *event)
 {
-	struct ac_codec *codec = &request->gateway->codec;
+	struct ac_codec *codec = &request->server->codec;
 	const char *tags[TAGS_MAX];
 	size_t tag_count = 0;
 	struct rt_bytes cursor = event->tags, tag;
@@ -181,35 +181,35 @@ static void put_id(struct td_request *request, const char *position)
 
 /* A mark holds from one place to the next with the same; what lies between two different ones has
  * either, or another. */
-static void move_shard(struct td_paging *paging, uint32_t shard, uint64_t offset)
+static void move_shard(struct td_sse_cursor *sse_cursor, uint32_t shard, uint64_t offset)
 {
-	paging->offsets[shard] = offset;
-	if (offset == paging->end_offsets[shard]) {
-		paging->marks[shard] = paging->end_marks[shard];
-	} else if (paging->marks[shard] != paging->end_marks[shard]) {
-		paging->marks[shard] = 0;
+	sse_cursor->offsets[shard] = offset;
+	if (offset == sse_cursor->end_offsets[shard]) {
+		sse_cursor->marks[shard] = sse_cursor->end_marks[shard];
+	} else if (sse_cursor->marks[shard] != sse_cursor->end_marks[shard]) {
+		sse_cursor->marks[shard] = 0;
 	}
 }
 
 /* Behind the last event of a record. */
 static void end_record(struct td_request *request, const struct pr_event *event)
 {
-	struct td_stream *stream = request->stream;
-	struct td_paging *paging = request->gateway->paging;
+	struct td_sse *stream = request->stream;
+	struct td_sse_cursor *sse_cursor = request->server->sse_cursor;
 	if (event->shard < SH_SHARDS_MAX) {
-		move_shard(paging, event->shard, event->offset);
+		move_shard(sse_cursor, event->shard, event->offset);
 	}
 	if (stream->owes_id) {
 		pr_position_print_marked(
-			paging->offsets, paging->marks, SH_SHARDS_MAX, paging->token);
-		put_id(request, paging->token);
+			sse_cursor->offsets, sse_cursor->marks, SH_SHARDS_MAX, sse_cursor->token);
+		put_id(request, sse_cursor->token);
 	}
 }
 
 /* Once, when all that there was has been told. */
 static void say_caught_up(struct td_request *request)
 {
-	struct td_stream *stream = request->stream;
+	struct td_sse *stream = request->stream;
 	if (!stream->caught_up) {
 		stream->caught_up = true;
 		pr_text_str(&request->http.text, ": caught up\n\n");
@@ -226,23 +226,23 @@ static bool sse_same_record(const struct pr_event *a, const struct pr_event *b)
 }
 
 static bool sse_begin_page(
-	const struct td_stream *stream, struct td_paging *paging, struct rt_bytes end)
+	const struct td_sse *stream, struct td_sse_cursor *sse_cursor, struct rt_bytes end)
 {
-	snprintf(paging->token, sizeof(paging->token), "%.*s", (int)end.size,
+	snprintf(sse_cursor->token, sizeof(sse_cursor->token), "%.*s", (int)end.size,
 		end.size > 0 ? (const char *)end.data : "");
-	return pr_position_parse_marked(
-		       paging->token, paging->end_offsets, paging->end_marks, SH_SHARDS_MAX) &&
+	return pr_position_parse_marked(sse_cursor->token, sse_cursor->end_offsets,
+		       sse_cursor->end_marks, SH_SHARDS_MAX) &&
 	       pr_position_parse_marked(
-		       stream->position, paging->offsets, paging->marks, SH_SHARDS_MAX);
+		       stream->position, sse_cursor->offsets, sse_cursor->marks, SH_SHARDS_MAX);
 }
 
 static bool show_page(struct td_request *request, struct rt_bytes body)
 {
-	struct td_stream *stream = request->stream;
+	struct td_sse *stream = request->stream;
 	struct pr_page page;
 	struct pr_event event, next;
 	if (!pr_page_read(body, &page) ||
-		!sse_begin_page(stream, request->gateway->paging, page.position)) {
+		!sse_begin_page(stream, request->server->sse_cursor, page.position)) {
 		return false;
 	}
 	int more = pr_page_next(&body, &event);
@@ -274,14 +274,14 @@ static bool show_page(struct td_request *request, struct rt_bytes body)
 static void sse_refuse(struct td_request *request)
 {
 	uint32_t code = request->call.out.code;
-	td_stream_free(request);
+	td_sse_free(request);
 	ac_exchange_begin(&request->http);
 	if (code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE ||
 		code == TROUPE__CODE__CODE_TIMEOUT) {
 		char why[200];
 		snprintf(why, sizeof(why), "%.*s", (int)request->call.out.error.size,
 			(const char *)request->call.out.error.data);
-		td_stream_put_off(request, why);
+		td_sse_respond_retry(request, why);
 		request->limited = request->call.guarded.limited;
 		ac_call_clear(&request->call);
 	} else if (!td_answer_failed(request)) {
@@ -292,7 +292,7 @@ static void sse_refuse(struct td_request *request)
 /* Of the first page only the position counts: what is in it comes again at once. */
 static void sse_begin(struct td_request *request)
 {
-	struct td_stream *stream = request->stream;
+	struct td_sse *stream = request->stream;
 	struct rt_bytes rest = request->call.out.payload;
 	struct pr_page page = {0};
 	struct pr_event event;
@@ -314,7 +314,7 @@ static void sse_begin(struct td_request *request)
  * that it does not have to be looked through again. */
 static void say_alive(struct td_request *request)
 {
-	struct td_stream *stream = request->stream;
+	struct td_sse *stream = request->stream;
 	if (rt_clock_now_ms() - stream->id_ms >= STREAM_WAIT_MS) {
 		put_id(request, stream->position);
 	} else {
@@ -338,9 +338,9 @@ static void sse_say_why(struct td_request *request)
 	}
 }
 
-void td_stream_answered(struct td_request *request)
+void td_sse_answered(struct td_request *request)
 {
-	struct td_stream *stream = request->stream;
+	struct td_sse *stream = request->stream;
 	struct troupe_http *http = &request->http;
 	http->text.size = 0;
 	if (!stream->begun && request->call.out.code != TROUPE__CODE__CODE_OK) {
@@ -361,7 +361,7 @@ void td_stream_answered(struct td_request *request)
 	ac_call_clear(&request->call);
 }
 
-bool td_stream_ends(const struct td_request *request)
+bool td_sse_ends(const struct td_request *request)
 {
-	return request->stream->ended || request->gateway->refusing;
+	return request->stream->ended || request->server->stopping;
 }

@@ -20,14 +20,14 @@
 
 /* Starts with http.feed, from Last-Event-ID, `position` or now on. The response begins when the
  * feed has said where that is, so what happens after it is not missed. */
-void td_stream_start(struct td_request *request, const char *position);
+void td_sse_start(struct td_request *request, const char *position);
 /* A page has come, or the first one. */
-void td_stream_answered(struct td_request *request);
+void td_sse_answered(struct td_request *request);
 /* Asks for the next page, unless it ends. */
-void td_stream_fetch(struct td_request *request);
-bool td_stream_ends(const struct td_request *request);
+void td_sse_fetch(struct td_request *request);
+bool td_sse_ends(const struct td_request *request);
 /* Responds with a stream that says when to come again, and ends. */
-void td_stream_put_off(struct td_request *request, const char *why);
-void td_stream_free(struct td_request *request); /* if there is one */
+void td_sse_respond_retry(struct td_request *request, const char *why);
+void td_sse_free(struct td_request *request); /* if there is one */
 
 #endif

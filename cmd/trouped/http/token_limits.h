@@ -13,7 +13,7 @@
 
 struct td_request;
 
-/* Runs after td_caller_identify, whose result is `identified`. Returns false if the request is
+/* Runs after td_http_authenticate, whose result is `identified`. Returns false if the request is
  * rejected; a 429 replaces any other response. */
 bool td_limits_admit(struct td_request *request, bool identified);
 /* Responds with 429, since the token has its share of `what`. */

@@ -6,7 +6,7 @@
 #include "cmd/trouped/http/http_core.h"
 
 /* Two of them are not valid, like a list in one. */
-static const char *span_header(const struct td_field *each)
+static const char *tracing_header(const struct td_field *each)
 {
 	const char *found = NULL;
 	for (; each != NULL; each = each->next) {
@@ -21,39 +21,39 @@ static const char *span_header(const struct td_field *each)
 }
 
 /* Probes and scrapers would fill a collector with traces that nobody reads. */
-static bool span_is_routine(const char *path)
+static bool tracing_is_routine(const char *path)
 {
 	return strncmp(path, "/health", 7) == 0 || strcmp(path, "/metrics") == 0;
 }
 
-void td_span_begin(struct td_request *request)
+void td_tracing_begin(struct td_request *request)
 {
-	struct td_traced *traced = &request->traced;
-	struct td_traces *traces = request->gateway->options.traces;
-	bool readable = request->front.wrong == NULL;
-	const char *header = readable ? span_header(request->front.headers) : NULL;
-	traced->trace = (struct pr_trace){.maker = PR_TRACE_REQUEST};
+	struct td_request_trace *tracing = &request->tracing;
+	struct td_traces *traces = request->server->options.traces;
+	bool readable = request->head.error == NULL;
+	const char *header = readable ? tracing_header(request->head.headers) : NULL;
+	tracing->trace = (struct pr_trace){.maker = PR_TRACE_REQUEST};
 	if (header != NULL) {
-		(void)pr_trace_read(rt_bytes_str(header), &traced->trace);
+		(void)pr_trace_read(rt_bytes_str(header), &tracing->trace);
 	}
-	traced->tls = request->client->tls != NULL;
-	traced->spans = traces != NULL && readable &&
-			(traced->trace.given || !span_is_routine(request->path)) &&
-			td_traces_begin(traces, &traced->trace, &traced->span);
+	tracing->tls = request->conn->tls != NULL;
+	tracing->spans = traces != NULL && readable &&
+			 (tracing->trace.given || !tracing_is_routine(request->path)) &&
+			 td_traces_begin(traces, &tracing->trace, &tracing->span);
 }
 
-void td_span_end(struct td_request *request)
+void td_tracing_end(struct td_request *request)
 {
-	if (!request->traced.spans) {
+	if (!request->tracing.spans) {
 		return;
 	}
-	const struct td_route *route = request->routed.route;
-	const struct td_http_span served = {.method = request->front.method,
-		.scheme = request->traced.tls ? "https" : "http",
+	const struct td_route *route = request->match.route;
+	const struct td_http_span served = {.method = request->head.method,
+		.scheme = request->tracing.tls ? "https" : "http",
 		.path = request->path,
 		.route = route != NULL ? route->route->path : NULL,
-		.status = !request->headed          ? 0
+		.status = !request->head_sent       ? 0
 			  : request->stream != NULL ? 200
 						    : request->http.status};
-	td_traces_served(request->gateway->options.traces, &request->traced.span, &served);
+	td_traces_served(request->server->options.traces, &request->tracing.span, &served);
 }

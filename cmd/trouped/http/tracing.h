@@ -10,14 +10,14 @@
 
 struct td_request;
 
-struct td_traced {
+struct td_request_trace {
 	struct pr_trace trace; /* for its calls */
 	struct td_span span;
 	bool spans, tls;
 };
 
 /* When its header is read. */
-void td_span_begin(struct td_request *request);
-void td_span_end(struct td_request *request);
+void td_tracing_begin(struct td_request *request);
+void td_tracing_end(struct td_request *request);
 
 #endif

@@ -22,7 +22,7 @@
 #define UPLOAD "upload-"
 
 struct td_files {
-	struct td_form *form; /* NULL: the body is one file */
+	struct td_multipart *form; /* NULL: the body is one file */
 	struct td_upload_part parts[TD_UPLOAD_PARTS];
 	char *paths[TD_UPLOAD_PARTS]; /* of files that have to have a name until the end */
 	uint32_t count;
@@ -76,13 +76,13 @@ static struct td_upload_part *begin_part(
 			return NULL;
 		}
 	}
-	if (files->count > 0 && request->routed.route->upload->parts == NULL &&
+	if (files->count > 0 && request->match.route->upload->parts == NULL &&
 		filename[0] != '\0') {
 		ac_exchange_invalid(
 			&request->http, name, "this path takes one file, as the first part");
 		return NULL;
 	}
-	const char *dir = request->gateway->options.spool_dir;
+	const char *dir = request->server->options.spool_dir;
 	dir = dir == NULL ? "/tmp" : dir;
 	int fd = td_files_open(dir, O_TMPFILE, &files->paths[files->count]);
 	if (fd < 0) {
@@ -129,14 +129,14 @@ static bool upload_on_content(void *arg, const char *data, size_t size)
 
 bool td_files_allowed(struct td_request *request)
 {
-	const struct td_route *route = request->routed.route;
+	const struct td_route *route = request->match.route;
 	const char *const *type =
 		route != NULL && route->upload != NULL ? route->upload->commands : NULL;
 	for (; type != NULL && *type != NULL; type++) {
-		if (!td_caller_may(request, TROUPE__KIND__KIND_COMMAND, *type, "*", "*")) {
+		if (!td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND, *type, "*", "*")) {
 			char right[PR_TYPE_MAX + 16];
 			snprintf(right, sizeof(right), "command %s/*", *type);
-			td_caller_forbid(request, right);
+			td_http_auth_forbid(request, right);
 			return false;
 		}
 	}
@@ -145,9 +145,9 @@ bool td_files_allowed(struct td_request *request)
 
 void td_files_begin(struct td_request *request)
 {
-	struct td_gateway *gateway = request->gateway;
-	const char *type = request->front.known[TD_HEADER_CONTENT_TYPE];
-	if (gateway->uploads == TD_UPLOADS_MAX) {
+	struct td_http_server *server = request->server;
+	const char *type = request->head.known[TD_HEADER_CONTENT_TYPE];
+	if (server->uploads == TD_UPLOADS_MAX) {
 		troupe_http_header(&request->http, "Retry-After", "5");
 		td_request_fail(request, 503, "too many files are being sent");
 		return;
@@ -158,12 +158,13 @@ void td_files_begin(struct td_request *request)
 	}
 	struct td_files *files = RT_MUST(calloc(1, sizeof(*files)));
 	request->body.files = files;
-	gateway->uploads++;
+	server->uploads++;
 	files->request = request;
 	if (type != NULL && strncasecmp(type, "multipart/", 10) == 0) {
-		const struct td_form_taker taker = {upload_on_part, upload_on_content, files};
+		const struct td_multipart_callbacks callbacks = {
+			upload_on_part, upload_on_content, files};
 		files->form = RT_MUST(malloc(sizeof(*files->form)));
-		if (!td_form_init(files->form, type, &taker)) {
+		if (!td_multipart_init(files->form, type, &callbacks)) {
 			td_request_fail(
 				request, 415, "expected multipart/form-data with a boundary");
 		}
@@ -172,12 +173,12 @@ void td_files_begin(struct td_request *request)
 	}
 }
 
-void td_files_take(struct td_request *request, const char *data, size_t size)
+void td_files_feed(struct td_request *request, const char *data, size_t size)
 {
 	struct td_files *files = request->body.files;
 	if (files->form == NULL) {
 		(void)write_part(request, &files->parts[0], data, size);
-	} else if (!td_form_take(files->form, data, size)) {
+	} else if (!td_multipart_feed(files->form, data, size)) {
 		td_request_fail(request, 400, "the form is malformed");
 	}
 }
@@ -185,7 +186,7 @@ void td_files_take(struct td_request *request, const char *data, size_t size)
 void td_files_end(struct td_request *request)
 {
 	struct td_files *files = request->body.files;
-	if (files->form != NULL && !td_form_whole(files->form)) {
+	if (files->form != NULL && !td_multipart_complete(files->form)) {
 		td_request_fail(request, 400, "the form is cut off");
 	}
 	for (uint32_t i = 0; i < files->count; i++) {
@@ -211,7 +212,7 @@ void td_files_free(struct td_request *request)
 	}
 	free(files);
 	request->body.files = NULL;
-	request->gateway->uploads--;
+	request->server->uploads--;
 	td_share_release(request->body.owner, TD_SHARE_UPLOADS, 1);
 }
 
@@ -233,7 +234,7 @@ struct td_upload_later *td_upload_later(struct td_upload *upload)
 {
 	struct td_request *request = upload->http->arg;
 	request->state = TD_CALLING;
-	return (struct td_upload_later *)(void *)td_server_promise(request);
+	return (struct td_upload_later *)(void *)td_http_deferred_call(request);
 }
 
 void td_upload_respond(struct td_upload_later *later, int status, const char *json, size_t size)
@@ -246,12 +247,12 @@ void td_upload_respond(struct td_upload_later *later, int status, const char *js
 
 void td_files_serve(struct td_request *request)
 {
-	const struct td_upload_route *route = request->routed.route->upload;
+	const struct td_upload_route *route = request->match.route->upload;
 	struct td_files *files = request->body.files;
 	if (request->in.step > 0) {
 		const struct pr_answer *out = &request->call.out;
 		if (out->seq == 401 || out->seq == 403) {
-			td_caller_challenge(request, (int)out->seq);
+			td_http_auth_challenge(request, (int)out->seq);
 		}
 		troupe_http_respond_text(&request->http, (int)out->seq, NULL,
 			(const char *)out->payload.data, out->payload.size);
@@ -259,8 +260,8 @@ void td_files_serve(struct td_request *request)
 		return;
 	}
 	char token[PR_TOKEN_CHARS + 1] = "";
-	if (request->who.caller.principal != NULL) {
-		(void)!pr_token_read(request->who.token, token);
+	if (request->identity.caller.principal != NULL) {
+		(void)!pr_token_read(request->identity.token, token);
 	}
 	struct td_upload upload = {.request = &request->in,
 		.token = token,

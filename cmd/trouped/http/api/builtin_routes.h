@@ -11,7 +11,7 @@
 
 /* First in a handle that needs what workers have declared of a type, maybe at another node ("": of
  * all; NULL: enough is known). True: the cluster is asked, and the handle runs again from step 0. */
-bool td_v1_learns(struct td_request *request, const char *type);
+bool td_v1_fetch_types(struct td_request *request, const char *type);
 /* A misspelt type would be one without events. NULL and "" are all; other nodes may know more. */
 bool td_v1_is_type(struct td_request *request, const char *type);
 /* A parameter; 0: it is not given. False: it is something else, and the response says so. */
@@ -32,21 +32,21 @@ void td_v1_state(struct td_request *request);
 void td_v1_find(struct td_request *request);
 
 /* ---- projections.c ---- */
-void td_models_list(struct td_request *request);
-void td_models_consumers(struct td_request *request);
-void td_models_pause(struct td_request *request);
-void td_models_resume(struct td_request *request);
-void td_models_rebuild(struct td_request *request);
-void td_models_rebuild_all(struct td_request *request);
+void td_projections_list(struct td_request *request);
+void td_projections_consumers(struct td_request *request);
+void td_projections_pause(struct td_request *request);
+void td_projections_resume(struct td_request *request);
+void td_projections_rebuild(struct td_request *request);
+void td_projections_rebuild_all(struct td_request *request);
 /* These answer as the verbs of projections.h do. An order's verb is the end of its path. */
-void td_models_standings(struct td_request *request);
-void td_models_parked(struct td_request *request);
-void td_models_order(struct td_request *request);
-void td_models_reset(struct td_request *request);
-void td_models_order_parked(struct td_request *request);
+void td_projections_status(struct td_request *request);
+void td_projections_parked(struct td_request *request);
+void td_projections_action(struct td_request *request);
+void td_projections_reset(struct td_request *request);
+void td_projections_parked_action(struct td_request *request);
 
 /* ---- processes.c ---- */
-void td_processes_order(struct td_request *request);
+void td_processes_action(struct td_request *request);
 
 /* ---- timers.c ---- */
 /* Lists and orders: the call of timers.proto is named like the end of the path. */

@@ -61,7 +61,7 @@ static void entities_add_scopes(
 	const struct ac_pattern asked = {rt_bytes_str(type), type[0] == '\0'};
 	const struct ac_pattern all = {rt_bytes_str(""), true};
 	struct pr_text text = {0};
-	td_auth_describe(request->gateway->options.auth, &request->who.caller, &text);
+	td_auth_describe(request->server->options.auth, &request->identity.caller, &text);
 	json_t *caller = json_loadb(text.data, text.size, 0, NULL);
 	const json_t *may = json_object_get(caller, "may");
 	search->scopes = RT_MUST(
@@ -157,7 +157,7 @@ void td_v1_find(struct td_request *request)
 	Troupe__Find__Search search = TROUPE__FIND__SEARCH__INIT;
 	const char *type = entities_parameter(request, "type");
 	uint64_t limit = 0;
-	if (td_v1_learns(request, td_v1_is_type(request, type) ? NULL : type)) {
+	if (td_v1_fetch_types(request, td_v1_is_type(request, type) ? NULL : type)) {
 		return;
 	}
 	if (request->in.step > 0) {

@@ -17,16 +17,17 @@
 #define STALE_MS  1000u  /* and so long while the next is asked for */
 #define STUCK_MS  30000u /* until only a restart helps */
 
-static uint64_t silent_ms(const struct td_gateway *gateway)
+static uint64_t silent_ms(const struct td_http_server *server)
 {
 	uint64_t now = rt_clock_now_ms();
-	uint64_t asked =
-		gateway->asked_ms == 0 || now < gateway->asked_ms ? 0 : now - gateway->asked_ms;
-	uint64_t seen = td_alerts_silent_ms(gateway->options.alerts);
+	uint64_t asked = server->status_asked_ms == 0 || now < server->status_asked_ms
+				 ? 0
+				 : now - server->status_asked_ms;
+	uint64_t seen = td_alerts_silent_ms(server->options.alerts);
 	return asked > seen ? asked : seen;
 }
 
-static void respond_not(struct td_request *request, const char *why)
+static void health_unavailable(struct td_request *request, const char *why)
 {
 	troupe_http_header(&request->http, "Retry-After", "1");
 	troupe_http_fail(&request->http, 503, "%s", why);
@@ -34,13 +35,13 @@ static void respond_not(struct td_request *request, const char *why)
 
 /* The node has no data yet, or opens its store, which may take minutes: it has no workers to
  * ask. */
-static bool say_shut(struct td_request *request)
+static bool health_fail_not_open(struct td_request *request)
 {
-	struct sh_node *node = request->gateway->options.node;
+	struct sh_node *node = request->server->options.node;
 	char why[1024];
 	bool shut = node != NULL && sh_node_shut(node, why, sizeof(why));
 	if (shut) {
-		respond_not(request, why);
+		health_unavailable(request, why);
 	}
 	return shut;
 }
@@ -48,11 +49,11 @@ static bool say_shut(struct td_request *request)
 static bool health_may_see(const struct td_request *request)
 {
 	return !request->cors.unknown_host &&
-	       td_caller_may(request, TROUPE__KIND__KIND_STATUS, "", "", "");
+	       td_http_auth_may(request, TROUPE__KIND__KIND_STATUS, "", "", "");
 }
 
 /* Why not is for those who may see how the node stands. */
-static void health_keep_reasons(struct td_request *request)
+static void health_redact(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
 	if (http->want == AC_EXCHANGE_RESPONSE && http->status == 503 && !health_may_see(request)) {
@@ -69,9 +70,9 @@ bool td_health_is_path(const char *path)
 
 void td_health_started(struct td_request *request)
 {
-	const struct sh_node *node = request->gateway->options.node;
-	if (node != NULL && !sh_node_started(node) && say_shut(request)) {
-		health_keep_reasons(request);
+	const struct sh_node *node = request->server->options.node;
+	if (node != NULL && !sh_node_started(node) && health_fail_not_open(request)) {
+		health_redact(request);
 		return;
 	}
 	troupe_http_respond_text(&request->http, 200, NULL, "{\"started\":true}", 16);
@@ -79,9 +80,9 @@ void td_health_started(struct td_request *request)
 
 void td_health_live(struct td_request *request)
 {
-	if (silent_ms(request->gateway) > STUCK_MS) {
-		respond_not(request, "a worker has not answered for more than 30 s");
-		health_keep_reasons(request);
+	if (silent_ms(request->server) > STUCK_MS) {
+		health_unavailable(request, "a worker has not answered for more than 30 s");
+		health_redact(request);
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, "{\"live\":true}", 13);
 	}
@@ -90,20 +91,20 @@ void td_health_live(struct td_request *request)
 /* ---- ready ---- */
 
 /* A node whose process manager has stopped is not ready: its orders are missing. */
-static bool say_halted(struct td_request *request, const json_t *status)
+static bool health_fail_halted(struct td_request *request, const json_t *status)
 {
 	size_t i, j;
-	json_t *worker, *process;
-	json_array_foreach(json_object_get(status, "workers"), i, worker)
+	json_t *thread, *process;
+	json_array_foreach(json_object_get(status, "workers"), i, thread)
 	{
-		json_array_foreach(json_object_get(worker, "processes"), j, process)
+		json_array_foreach(json_object_get(thread, "processes"), j, process)
 		{
 			if (cmd_text_of(process, "halted")[0] != '\0') {
 				troupe_http_fail(&request->http, 503,
 					"the process manager %s has stopped: %s",
 					cmd_text_of(process, "name"),
-					td_auth_may_see_process(
-						&request->who.caller, cmd_text_of(process, "name"))
+					td_auth_may_see_process(&request->identity.caller,
+						cmd_text_of(process, "name"))
 						? cmd_text_of(process, "halted")
 						: "a token with the role operate is told why");
 				return true;
@@ -115,15 +116,15 @@ static bool say_halted(struct td_request *request, const json_t *status)
 
 /* In these states a projection answers with old data and nobody is told. A pause was ordered by
  * somebody, and a missing database fails each question. */
-static bool stands_still(const char *state)
+static bool health_is_stalled(const char *state)
 {
 	return strcmp(state, "stopped") == 0 || strcmp(state, "outdated") == 0 ||
 	       strcmp(state, "waiting for the feed") == 0;
 }
 
-static bool say_still(struct td_request *request)
+static bool health_fail_stalled(struct td_request *request)
 {
-	const struct td_listener_views *views = &request->gateway->options.views;
+	const struct td_listener_views *views = &request->server->options.views;
 	struct pr_text text = {0};
 	if (views->status == NULL) {
 		return false;
@@ -132,11 +133,11 @@ static bool say_still(struct td_request *request)
 	json_t *list = json_loadb(text.data, text.size, 0, NULL);
 	json_t *view;
 	size_t i;
-	bool still = false;
+	bool stalled = false;
 	json_array_foreach(list, i, view)
 	{
-		still = stands_still(cmd_text_of(view, "state"));
-		if (still) {
+		stalled = health_is_stalled(cmd_text_of(view, "state"));
+		if (stalled) {
 			troupe_http_fail(&request->http, 503, "the view %s stands still: %s",
 				cmd_text_of(view, "name"), cmd_text_of(view, "state"));
 			break;
@@ -144,27 +145,27 @@ static bool say_still(struct td_request *request)
 	}
 	json_decref(list);
 	pr_text_clear(&text);
-	return still;
+	return stalled;
 }
 
 /* As the workers said with the rest: to ask them here would wait for one that is stuck. */
-static bool say_leaderless(struct td_request *request, const json_t *status)
+static bool health_fail_leaderless(struct td_request *request, const json_t *status)
 {
 	size_t i;
 	json_int_t sum = 0;
-	json_t *worker;
-	json_array_foreach(json_object_get(status, "workers"), i, worker)
+	json_t *thread;
+	json_array_foreach(json_object_get(status, "workers"), i, thread)
 	{
-		sum += json_integer_value(json_object_get(worker, "leaderless"));
+		sum += json_integer_value(json_object_get(thread, "leaderless"));
 	}
 	if (sum > 0) {
-		respond_not(request, "not every shard has a leader that is known here");
+		health_unavailable(request, "not every shard has a leader that is known here");
 	}
 	return sum > 0;
 }
 
 /* It takes no commands; in a cluster others do, and lead its shards. */
-static bool say_full(struct td_request *request, const json_t *status)
+static bool health_fail_disk_full(struct td_request *request, const json_t *status)
 {
 	const json_t *store = json_object_get(status, "store");
 	bool low = json_is_true(json_object_get(store, "spaceLow"));
@@ -176,64 +177,67 @@ static bool say_full(struct td_request *request, const json_t *status)
 	return low;
 }
 
-static void health_look(struct td_request *request, bool writes, bool views)
+static void health_evaluate(struct td_request *request, bool writes, bool views)
 {
-	const struct td_gateway_options *options = &request->gateway->options;
+	const struct td_http_server_options *options = &request->server->options;
 	const struct troupe_http_answer *answer = &request->in.answer;
 	json_t *status = json_loadb(answer->json, answer->json_size, 0, NULL);
 	if (json_integer_value(json_object_get(status, "silentMs")) > SILENT_MS &&
 		json_object_get(status, "workers") == NULL) {
-		respond_not(request, "a worker does not answer");
-	} else if (say_leaderless(request, status)) {
+		health_unavailable(request, "a worker does not answer");
+	} else if (health_fail_leaderless(request, status)) {
 		/* Nothing else counts then. */
 	} else if (views && options->settled != NULL && !options->settled(options->views.arg)) {
-		respond_not(request, "the views have not caught up");
-	} else if (!(writes && (say_full(request, status) || say_halted(request, status))) &&
-		   !(views && say_still(request))) {
+		health_unavailable(request, "the views have not caught up");
+	} else if (!(writes && (health_fail_disk_full(request, status) ||
+				       health_fail_halted(request, status))) &&
+		   !(views && health_fail_stalled(request))) {
 		troupe_http_respond_text(&request->http, 200, NULL, "{\"ready\":true}", 14);
 	}
 	json_decref(status);
 }
 
 /* Anybody may ask, so asking often must not keep the workers busy. */
-static bool health_repeats(struct td_request *request, const struct td_verdict *last)
+static bool health_respond_cached(struct td_request *request, const struct td_ready_cache *last)
 {
-	const struct td_gateway *gateway = request->gateway;
+	const struct td_http_server *server = request->server;
 	if (last->at_ms == 0 || health_may_see(request) ||
-		gateway->now_ms - last->at_ms >= (gateway->asked_ms != 0 ? STALE_MS : FRESH_MS)) {
+		server->now_ms - last->at_ms >=
+			(server->status_asked_ms != 0 ? STALE_MS : FRESH_MS)) {
 		return false;
 	}
 	if (last->ready) {
 		troupe_http_respond_text(&request->http, 200, NULL, "{\"ready\":true}", 14);
 	} else {
-		respond_not(request, "");
+		health_unavailable(request, "");
 	}
 	return true;
 }
 
 void td_health_ready(struct td_request *request)
 {
-	struct td_gateway *gateway = request->gateway;
-	const char *role = td_front_value(request->front.parameters, "role");
+	struct td_http_server *server = request->server;
+	const char *role = td_fields_find(request->head.parameters, "role");
 	bool writes = role == NULL || strcmp(role, "write") == 0;
 	bool views = role == NULL || strcmp(role, "view") == 0;
-	struct td_verdict *verdict = &gateway->verdicts[writes && views ? 0 : writes ? 1 : 2];
+	struct td_ready_cache *cached = &server->ready_cache[writes && views ? 0 : writes ? 1 : 2];
 	if (!writes && !views) {
 		troupe_http_invalid(&request->http, "role", "expected write or view");
 	} else if (request->in.step > 0) {
-		health_look(request, writes, views);
-		*verdict = (struct td_verdict){gateway->now_ms, request->http.status == 200};
-	} else if (say_shut(request) || health_repeats(request, verdict)) {
+		health_evaluate(request, writes, views);
+		*cached = (struct td_ready_cache){server->now_ms, request->http.status == 200};
+	} else if (health_fail_not_open(request) || health_respond_cached(request, cached)) {
 		/* No worker is asked. */
-	} else if (!td_auth_ready(gateway->options.auth)) {
-		respond_not(request, "the cluster's tokens are not known here");
+	} else if (!td_auth_ready(server->options.auth)) {
+		health_unavailable(request, "the cluster's tokens are not known here");
 		return; /* which everybody is told, since nobody can show a right now */
-	} else if (silent_ms(gateway) > SILENT_MS) {
-		respond_not(request, "a worker does not answer");
+	} else if (silent_ms(server) > SILENT_MS) {
+		health_unavailable(request, "a worker does not answer");
 	} else {
-		gateway->asked_ms = gateway->asked_ms != 0 ? gateway->asked_ms : rt_clock_now_ms();
+		server->status_asked_ms =
+			server->status_asked_ms != 0 ? server->status_asked_ms : rt_clock_now_ms();
 		troupe_http_query(&request->http, "", "", "", NULL);
 		request->kind = TROUPE__KIND__KIND_STATUS;
 	}
-	health_keep_reasons(request);
+	health_redact(request);
 }

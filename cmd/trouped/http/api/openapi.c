@@ -139,13 +139,13 @@ static void add_parameters(struct pr_text *out, const struct td_route *at, const
 	for (; field != NULL && field->name != NULL; field++) {
 		openapi_add_parameter(out, field->name, strlen(field->name), "query", field->about);
 	}
-	if (at->native != NULL && at->native->any_parameters && strchr(path, '{') != NULL) {
+	if (at->builtin != NULL && at->builtin->any_parameters && strchr(path, '{') != NULL) {
 		pr_text_str(out,
 			"{\"name\":\"fields\",\"in\":\"query\",\"style\":\"form\",\"explode\":true,"
 			"\"schema\":{\"type\":\"object\",\"additionalProperties\":{\"type\":"
 			"\"string\"}}},");
 	}
-	bool orders = at->native != NULL && !openapi_reads(route) && !at->native->takes_fields;
+	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields;
 	if (orders) { /* of operators, which are carried out each time */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
 		pr_text_str(out, "]");
@@ -231,8 +231,8 @@ static void add_body(struct document *document, const struct td_route *at)
 {
 	struct pr_text *out = &document->text;
 	bool files = at->upload != NULL && at->upload->bytes_max > 0;
-	bool any = at->native != NULL && at->native->takes_fields;
-	const char *takes = at->native != NULL ? at->native->takes : NULL;
+	bool any = at->builtin != NULL && at->builtin->takes_fields;
+	const char *takes = at->builtin != NULL ? at->builtin->takes : NULL;
 	if (at->route->body == NULL && !files && !any && takes == NULL) {
 		return;
 	}
@@ -246,7 +246,7 @@ static void add_body(struct document *document, const struct td_route *at)
 	} else {
 		pr_text_str(out, "\"content\":{\"application/json\":{\"schema\":");
 		td_schemas_refer(&document->schemas, at->route->body, TD_SCHEMA_SENT, out);
-		td_schemas_miss(
+		td_schemas_require(
 			&document->schemas, at->route->body, missed_by(document->arena, at->route));
 		pr_text_str(out, "}}");
 	}
@@ -261,20 +261,20 @@ static void add_responses(struct document *document, const struct td_route *at)
 		pr_text_str(out, ",\"content\":{\"application/json\":{\"schema\":");
 		td_schemas_refer(&document->schemas, at->route->response, TD_SCHEMA_ANSWERED, out);
 		pr_text_str(out, "}}");
-	} else if (at->native != NULL && at->native->gives != NULL) {
-		pr_text_printf(out, "," CONTENT(REF("%s")), at->native->gives);
-	} else if (at->native != NULL && at->native->handle == td_figures_metrics) {
+	} else if (at->builtin != NULL && at->builtin->gives != NULL) {
+		pr_text_printf(out, "," CONTENT(REF("%s")), at->builtin->gives);
+	} else if (at->builtin != NULL && at->builtin->handle == td_http_metrics_serve) {
 		pr_text_str(
 			out, ",\"content\":{\"text/plain\":{\"schema\":{\"type\":\"string\"}}}");
 	} else if (openapi_reads(at->route)) {
 		pr_text_str(out, "," CONTENT("{}"));
 	}
 	bool open =
-		at->native != NULL && at->native->open && at->native->handle != td_session_begin;
+		at->builtin != NULL && at->builtin->open && at->builtin->handle != td_login_begin;
 	pr_text_str(out, "}");
-	for (size_t i = 0; document->guarded && !open && td_typed_refusals[i] != NULL; i++) {
+	for (size_t i = 0; document->guarded && !open && td_openapi_auth_statuses[i] != NULL; i++) {
 		pr_text_printf(out, ",\"%s\":{\"$ref\":\"#/components/responses/%s\"}",
-			td_typed_refusals[i], td_typed_refusals[i]);
+			td_openapi_auth_statuses[i], td_openapi_auth_statuses[i]);
 	}
 	pr_text_str(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Refused\"},"
 			 "\"5XX\":{\"$ref\":\"#/components/responses/Failed\"}}");
@@ -294,7 +294,7 @@ static void add_route(struct document *document, const struct td_route *at, cons
 		out, rt_bytes_str(at->application != NULL ? at->application : "troupe"));
 	pr_text_str(out, "],\"summary\":");
 	pr_text_json_string(out, rt_bytes_str(route->about != NULL ? route->about : ""));
-	if (td_typed_is_example(document->registry, at->application)) {
+	if (td_openapi_is_example(document->registry, at->application)) {
 		pr_text_str(out, ",\"x-troupe-source\":\"example\"");
 	}
 	add_operation_id(out, route);
@@ -319,15 +319,15 @@ static bool is_same_path(const struct td_route *a, const struct td_route *b)
 
 void td_openapi_show(struct td_request *request)
 {
-	const struct td_router *router = request->gateway->router;
-	struct document document = {.registry = request->gateway->options.registry,
+	const struct td_router *router = request->server->router;
+	struct document document = {.registry = request->server->options.registry,
 		.arena = &request->arena,
-		.guarded = td_auth_required(request->gateway->options.auth)};
+		.guarded = td_auth_required(request->server->options.auth)};
 	struct pr_text *text = &document.text;
 	const char *path = "";
 	struct pr_text typed = {0};
-	bool general = (request->gateway->groups & TD_GROUP_V1) != 0;
-	if (td_v1_learns(request, general ? "" : NULL)) {
+	bool general = (request->server->groups & TD_GROUP_V1) != 0;
+	if (td_v1_fetch_types(request, general ? "" : NULL)) {
 		return;
 	}
 	pr_text_printf(text,
@@ -349,8 +349,8 @@ void td_openapi_show(struct td_request *request)
 	}
 	pr_text_str(text, "}");
 	if (general) {
-		td_typed_print(
-			request->gateway->options.registry, router, document.guarded, text, &typed);
+		td_openapi_print_aggregates(
+			request->server->options.registry, router, document.guarded, text, &typed);
 	}
 	pr_text_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
 		document.guarded ? guarded : "");

@@ -41,7 +41,7 @@ struct typed {
 	bool guarded;
 };
 
-const char *const td_typed_refusals[] = {"401", "403", "429", NULL};
+const char *const td_openapi_auth_statuses[] = {"401", "403", "429", NULL};
 
 struct typed_field {
 	const char *name;
@@ -71,14 +71,14 @@ static size_t form_field_count(const struct form *form)
 				     : 0;
 }
 
-static json_t *typed_reference(const char *among, const char *name)
+static json_t *openapi_type_reference(const char *among, const char *name)
 {
 	return json_pack("{s:s+++}", "$ref", "#/components/", among, "/", name);
 }
 
 /* ---- names ---- */
 /* Leaves the signs that OpenAPI allows. False: the name is another schema's. */
-static bool typed_claim(struct typed *typed, char *name)
+static bool openapi_type_claim(struct typed *typed, char *name)
 {
 	char folded[NAME_BYTES];
 	size_t size = 0;
@@ -95,24 +95,25 @@ static bool typed_claim(struct typed *typed, char *name)
 }
 
 /* A new schema among the components; returns the reference to it. */
-static json_t *typed_component(
+static json_t *openapi_type_component(
 	struct typed *typed, struct form *form, const char *before, const char *behind)
 {
 	char name[NAME_BYTES];
 	size_t size = (size_t)snprintf(name, sizeof(name), "v1.%s.%s%.255s%s",
 		ac_type_aggregate(typed->type)->name, before, form->name, behind);
-	for (size_t n = json_object_size(typed->references) + 2; !typed_claim(typed, name); n++) {
+	for (size_t n = json_object_size(typed->references) + 2; !openapi_type_claim(typed, name);
+		n++) {
 		snprintf(name + size, sizeof(name) - size, ".%zu", n);
 	}
 	form->schema = json_object();
 	json_object_set_new(typed->schemas, name, form->schema);
 	RT_ARRAY_GROW(typed->empty, typed->cap, typed->count + 1);
 	typed->empty[typed->count++] = *form;
-	return typed_reference("schemas", name);
+	return openapi_type_reference("schemas", name);
 }
 
 /* OpenAPI 3.0 cannot add null to a reference, so what may be null has a schema of its own. */
-static json_t *typed_refer(struct typed *typed, struct form form)
+static json_t *openapi_type_refer(struct typed *typed, struct form form)
 {
 	const char *behind = form.nullable                    ? ".OrNull"
 			     : form.use == TD_SCHEMA_ANSWERED ? ".Answered"
@@ -123,27 +124,27 @@ static json_t *typed_refer(struct typed *typed, struct form form)
 		behind);
 	if (json_object_get(typed->references, key) == NULL) {
 		json_object_set_new(
-			typed->references, key, typed_component(typed, &form, "", behind));
+			typed->references, key, openapi_type_component(typed, &form, "", behind));
 	}
 	return json_incref(json_object_get(typed->references, key));
 }
 
 /* ---- fields ---- */
-static json_t *typed_list(json_t *item)
+static json_t *openapi_type_list(json_t *item)
 {
 	return json_pack("{s:s,s:o}", "type", "array", "items", item);
 }
 
-static struct typed_field typed_protobuf_field(
+static struct typed_field openapi_type_protobuf_field(
 	struct typed *typed, const ProtobufCFieldDescriptor *field, enum td_schema_use use)
 {
 	bool list = field->label == PROTOBUF_C_LABEL_REPEATED;
 	json_t *schema;
 	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-		schema = typed_refer(typed, form_of(NULL, "", field->descriptor, use));
+		schema = openapi_type_refer(typed, form_of(NULL, "", field->descriptor, use));
 	} else if (field->type == PROTOBUF_C_TYPE_ENUM) {
 		const ProtobufCEnumDescriptor *values = field->descriptor;
-		schema = typed_refer(
+		schema = openapi_type_refer(
 			typed, (struct form){.name = values->short_name, .values = values});
 	} else {
 		schema = json_loads(td_schemas_scalar(field->type, use), 0, NULL);
@@ -153,26 +154,27 @@ static struct typed_field typed_protobuf_field(
 				       field->type != PROTOBUF_C_TYPE_MESSAGE &&
 				       (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0);
 	return (struct typed_field){.name = field->name,
-		.schema = list ? typed_list(schema) : schema,
+		.schema = list ? openapi_type_list(schema) : schema,
 		.required = field->label == PROTOBUF_C_LABEL_REQUIRED ||
 			    (written && use == TD_SCHEMA_ANSWERED),
 		.plain = !list && field->type != PROTOBUF_C_TYPE_MESSAGE};
 }
 
-static json_t *typed_json_schema(
+static json_t *openapi_type_json_schema(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field);
 
-static json_t *typed_any_of(struct typed *typed, const Troupe__Work__Type *said,
+static json_t *openapi_type_any_of(struct typed *typed, const Troupe__Work__Type *said,
 	Troupe__Work__Field *const *fields, size_t count)
 {
 	json_t *schemas = json_array();
 	for (size_t i = 0; i < count; i++) {
-		json_array_append_new(schemas, typed_json_schema(typed, said, fields[i]));
+		json_array_append_new(schemas, openapi_type_json_schema(typed, said, fields[i]));
 	}
 	return json_pack("{s:o}", "anyOf", schemas);
 }
 
-static void typed_add_constants(json_t *schema, const Troupe__Work__Field *field, bool nullable)
+static void openapi_type_add_constants(
+	json_t *schema, const Troupe__Work__Field *field, bool nullable)
 {
 	json_t *values = json_array();
 	for (size_t i = 0; i < field->n_constants; i++) {
@@ -187,23 +189,23 @@ static void typed_add_constants(json_t *schema, const Troupe__Work__Field *field
 
 /* Of the value, or of each item of a list or map. OpenAPI 3.0 has no tuples, so each item of one
  * may be of any of its types. */
-static json_t *typed_json_item(
+static json_t *openapi_type_json_item(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
 {
 	struct form form = form_of(said, field->type, NULL, TD_SCHEMA_SENT);
 	int scalar = ac_declared_scalar(field->type);
 	form.nullable = field->nullable && !field->repeated && !field->map;
 	if (form.name != NULL) {
-		return typed_refer(typed, form);
+		return openapi_type_refer(typed, form);
 	}
 	if (field->item != NULL) {
-		return typed_json_schema(typed, said, field->item);
+		return openapi_type_json_schema(typed, said, field->item);
 	}
 	if (field->n_tuple > 0) {
-		return typed_any_of(typed, said, field->tuple, field->n_tuple);
+		return openapi_type_any_of(typed, said, field->tuple, field->n_tuple);
 	}
 	if (field->n_choices > 0) {
-		json_t *schema = typed_any_of(typed, said, field->choices, field->n_choices);
+		json_t *schema = openapi_type_any_of(typed, said, field->choices, field->n_choices);
 		if (form.nullable) {
 			json_array_append_new(json_object_get(schema, "anyOf"),
 				json_pack("{s:s,s:b,s:[n]}", "type", "string", "nullable", 1,
@@ -218,21 +220,21 @@ static json_t *typed_json_item(
 		json_object_set_new(schema, "format", json_string(field->format));
 	}
 	if (field->n_constants > 0) {
-		typed_add_constants(schema, field, form.nullable);
+		openapi_type_add_constants(schema, field, form.nullable);
 	}
 	return schema;
 }
 
 /* Fields nest no deeper than PR_DEPTH_MAX, since the declaration has passed the guard. */
-static json_t *typed_json_schema(
+static json_t *openapi_type_json_schema(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
 {
-	json_t *schema = typed_json_item(typed, said, field);
+	json_t *schema = openapi_type_json_item(typed, said, field);
 	if (field->map) {
 		schema = json_pack("{s:s,s:o}", "type", "object", "additionalProperties", schema);
 	}
 	if (field->repeated) {
-		schema = typed_list(schema);
+		schema = openapi_type_list(schema);
 	}
 	if (field->n_tuple > 0) {
 		json_object_set_new(schema, "minItems", json_integer((json_int_t)field->n_tuple));
@@ -252,26 +254,28 @@ static json_t *typed_json_schema(
 	return schema;
 }
 
-static struct typed_field typed_json_field(
+static struct typed_field openapi_type_json_field(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
 {
 	bool word =
 		ac_declared_scalar(field->type) >= 0 || ac_declared_enum(said, field->type) >= 0;
 	return (struct typed_field){.name = field->name,
-		.schema = typed_json_schema(typed, said, field),
+		.schema = openapi_type_json_schema(typed, said, field),
 		.required = !field->optional,
 		.plain = word && !field->repeated && !field->map};
 }
 
-static struct typed_field typed_field_at(struct typed *typed, const struct form *form, size_t index)
+static struct typed_field openapi_type_field_at(
+	struct typed *typed, const struct form *form, size_t index)
 {
 	return form->message != NULL
-		       ? typed_protobuf_field(typed, &form->message->fields[index], form->use)
-		       : typed_json_field(typed, form->said, form->shape->fields[index]);
+		       ? openapi_type_protobuf_field(
+				 typed, &form->message->fields[index], form->use)
+		       : openapi_type_json_field(typed, form->said, form->shape->fields[index]);
 }
 
 /* ---- schemas ---- */
-static void typed_fill_enum(const struct form *form)
+static void openapi_type_fill_enum(const struct form *form)
 {
 	json_t *list = json_array();
 	for (size_t i = 0; form->values != NULL && i < form->values->n_values; i++) {
@@ -287,11 +291,11 @@ static void typed_fill_enum(const struct form *form)
 		form->schema, json_pack("{s:s,s:o}", "type", "string", "enum", list));
 }
 
-static void typed_fill_message(struct typed *typed, const struct form *form)
+static void openapi_type_fill_message(struct typed *typed, const struct form *form)
 {
 	json_t *properties = json_object(), *required = json_array();
 	for (size_t i = 0; i < form_field_count(form); i++) {
-		struct typed_field field = typed_field_at(typed, form, i);
+		struct typed_field field = openapi_type_field_at(typed, form, i);
 		json_object_set_new(properties, field.name, field.schema);
 		if (field.required) {
 			json_array_append_new(required, json_string(field.name));
@@ -303,14 +307,14 @@ static void typed_fill_message(struct typed *typed, const struct form *form)
 	json_decref(required);
 }
 
-static void typed_fill(struct typed *typed)
+static void openapi_type_fill(struct typed *typed)
 {
 	while (typed->count > 0) {
 		const struct form form = typed->empty[--typed->count];
 		if (form.values != NULL || form.words != NULL) {
-			typed_fill_enum(&form);
+			openapi_type_fill_enum(&form);
 		} else {
-			typed_fill_message(typed, &form);
+			openapi_type_fill_message(typed, &form);
 		}
 		if (form.nullable) {
 			json_object_set_new(form.schema, "nullable", json_true());
@@ -318,7 +322,7 @@ static void typed_fill(struct typed *typed)
 	}
 }
 
-static void typed_add_events(struct typed *typed, const struct ac_registry *registry)
+static void openapi_type_add_events(struct typed *typed, const struct ac_registry *registry)
 {
 	struct ac_catalog_event events[AC_CATALOG_EVENTS];
 	size_t count = ac_catalog_events(registry, typed->type, events);
@@ -330,44 +334,46 @@ static void typed_add_events(struct typed *typed, const struct ac_registry *regi
 		struct form form = form_of(said, said != NULL ? said->events[index]->message : "",
 			event->message, TD_SCHEMA_ANSWERED);
 		form.name = event->name;
-		json_decref(typed_component(typed, &form, "event.", ""));
+		json_decref(openapi_type_component(typed, &form, "event.", ""));
 		json_object_set_new(form.schema, "description",
 			json_sprintf("The data of the event at version %u.", event->version));
 	}
 }
 
 /* ---- paths ---- */
-static json_t *typed_content(json_t *schema)
+static json_t *openapi_type_content(json_t *schema)
 {
 	return json_pack("{s:{s:o}}", "application/json", "schema", schema);
 }
 
 /* False: another route has the path, as that of "events". */
-static bool typed_is_routed(const struct typed *typed, const char *name, bool command)
+static bool openapi_type_is_routed(const struct typed *typed, const char *name, bool command)
 {
 	char path[128];
-	struct td_routed routed;
+	struct td_route_match match;
 	struct rt_arena arena;
 	snprintf(path, sizeof(path), "/v1/%s/0/%s", ac_type_aggregate(typed->type)->name, name);
 	rt_arena_init(&arena, 1024, 0);
-	td_router_find(typed->router, command ? "POST" : "GET", path, &arena, &routed);
+	td_router_find(typed->router, command ? "POST" : "GET", path, &arena, &match);
 	rt_arena_done(&arena);
-	return routed.route != NULL && routed.route->native != NULL &&
-	       routed.route->native->handle == (command ? td_v1_command : td_v1_query);
+	return match.route != NULL && match.route->builtin != NULL &&
+	       match.route->builtin->handle == (command ? td_v1_command : td_v1_query);
 }
 
 /* Takes the schema of the answer; the operation belongs to the paths. */
-static json_t *typed_operation(struct typed *typed, const char *name, bool command, json_t *answer)
+static json_t *openapi_type_operation(
+	struct typed *typed, const char *name, bool command, json_t *answer)
 {
 	const char *type = ac_type_aggregate(typed->type)->name;
 	const char *tag =
 		ac_type_declaration(typed->type) != NULL ? type : ac_type_application(typed->type);
 	json_t *responses = json_pack("{s:{s:s,s:o},s:o,s:o}", "2XX", "description", "Done.",
-		"content", typed_content(answer), "4XX", typed_reference("responses", "Refused"),
-		"5XX", typed_reference("responses", "Failed"));
-	for (size_t i = 0; typed->guarded && td_typed_refusals[i] != NULL; i++) {
-		json_object_set_new(responses, td_typed_refusals[i],
-			typed_reference("responses", td_typed_refusals[i]));
+		"content", openapi_type_content(answer), "4XX",
+		openapi_type_reference("responses", "Refused"), "5XX",
+		openapi_type_reference("responses", "Failed"));
+	for (size_t i = 0; typed->guarded && td_openapi_auth_statuses[i] != NULL; i++) {
+		json_object_set_new(responses, td_openapi_auth_statuses[i],
+			openapi_type_reference("responses", td_openapi_auth_statuses[i]));
 	}
 	json_t *id = json_pack("{s:s,s:s,s:b,s:{s:s}}", "name", "id", "in", "path", "required", 1,
 		"schema", "type", "string");
@@ -387,47 +393,48 @@ static json_t *typed_operation(struct typed *typed, const char *name, bool comma
 	return operation;
 }
 
-static json_t *typed_reply(struct typed *typed, struct form reply)
+static json_t *openapi_type_reply(struct typed *typed, struct form reply)
 {
-	return reply.name != NULL ? typed_refer(typed, reply) : json_object();
+	return reply.name != NULL ? openapi_type_refer(typed, reply) : json_object();
 }
 
-static void typed_add_command(
+static void openapi_type_add_command(
 	struct typed *typed, const char *name, struct form message, struct form reply)
 {
 	static const char *const headers[] = {"Idempotency-Key", "If-Match", "X-Depends-On"};
-	json_t *body = message.name != NULL ? typed_refer(typed, message)
+	json_t *body = message.name != NULL ? openapi_type_refer(typed, message)
 					    : json_pack("{s:s}", "type", "object");
 	json_t *properties = json_pack("{s:o,s:{s:s,s:s},s:o}", "sequenceNr",
-		typed_reference("schemas", "Integer64"), "events", "type", "integer", "format",
-		"int64", "reply", typed_reply(typed, reply));
-	json_t *operation = typed_operation(typed, name, true,
+		openapi_type_reference("schemas", "Integer64"), "events", "type", "integer",
+		"format", "int64", "reply", openapi_type_reply(typed, reply));
+	json_t *operation = openapi_type_operation(typed, name, true,
 		json_pack("{s:s,s:[sss],s:o}", "type", "object", "required", "sequenceNr", "events",
 			"reply", "properties", properties));
 	for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
 		json_array_append_new(json_object_get(operation, "parameters"),
-			typed_reference("parameters", headers[i]));
+			openapi_type_reference("parameters", headers[i]));
 	}
 	json_object_set_new(operation, "requestBody",
-		json_pack("{s:b,s:o}", "required", 1, "content", typed_content(body)));
+		json_pack("{s:b,s:o}", "required", 1, "content", openapi_type_content(body)));
 }
 
-static void typed_add_query(
+static void openapi_type_add_query(
 	struct typed *typed, const char *name, struct form message, struct form reply)
 {
-	json_t *operation = typed_operation(typed, name, false, typed_reply(typed, reply));
+	json_t *operation =
+		openapi_type_operation(typed, name, false, openapi_type_reply(typed, reply));
 	json_t *parameters = json_object_get(operation, "parameters");
 	for (size_t i = 0; i < form_field_count(&message); i++) {
-		struct typed_field field = typed_field_at(typed, &message, i);
+		struct typed_field field = openapi_type_field_at(typed, &message, i);
 		json_array_append_new(parameters,
 			json_pack("{s:s,s:s,s:b,s:o}", "name", field.name, "in", "query",
 				"required", field.required, field.plain ? "schema" : "content",
-				field.plain ? field.schema : typed_content(field.schema)));
+				field.plain ? field.schema : openapi_type_content(field.schema)));
 	}
-	json_array_append_new(parameters, typed_reference("parameters", "X-Position"));
+	json_array_append_new(parameters, openapi_type_reference("parameters", "X-Position"));
 }
 
-static void typed_add_calls(struct typed *typed)
+static void openapi_type_add_calls(struct typed *typed)
 {
 	static const Troupe__Work__Signature none = TROUPE__WORK__SIGNATURE__INIT;
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(typed->type);
@@ -435,8 +442,8 @@ static void typed_add_calls(struct typed *typed)
 	for (size_t i = 0; aggregate->commands[i].name != NULL; i++) {
 		const struct troupe_command_type *command = &aggregate->commands[i];
 		const Troupe__Work__Signature *names = said != NULL ? said->commands[i] : &none;
-		if (typed_is_routed(typed, command->name, true)) {
-			typed_add_command(typed, command->name,
+		if (openapi_type_is_routed(typed, command->name, true)) {
+			openapi_type_add_command(typed, command->name,
 				form_of(said, names->message, command->message, TD_SCHEMA_SENT),
 				form_of(said, names->reply, command->reply, TD_SCHEMA_ANSWERED));
 		}
@@ -444,8 +451,8 @@ static void typed_add_calls(struct typed *typed)
 	for (size_t i = 0; aggregate->queries[i].name != NULL; i++) {
 		const struct troupe_query_type *query = &aggregate->queries[i];
 		const Troupe__Work__Signature *names = said != NULL ? said->queries[i] : &none;
-		if (typed_is_routed(typed, query->name, false)) {
-			typed_add_query(typed, query->name,
+		if (openapi_type_is_routed(typed, query->name, false)) {
+			openapi_type_add_query(typed, query->name,
 				form_of(said, names->message, query->message, TD_SCHEMA_SENT),
 				form_of(said, names->reply, query->reply, TD_SCHEMA_ANSWERED));
 		}
@@ -453,22 +460,22 @@ static void typed_add_calls(struct typed *typed)
 }
 
 /* ---- all types ---- */
-static int typed_write(const char *data, size_t size, void *out)
+static int openapi_type_write(const char *data, size_t size, void *out)
 {
 	pr_text_add(out, data, size);
 	return 0;
 }
 
-static void typed_move_members(json_t *object, struct pr_text *out)
+static void openapi_type_move_members(json_t *object, struct pr_text *out)
 {
 	if (json_object_size(object) > 0) {
 		pr_text_str(out, ",\n");
-		json_dump_callback(object, typed_write, out, JSON_COMPACT | JSON_EMBED);
+		json_dump_callback(object, openapi_type_write, out, JSON_COMPACT | JSON_EMBED);
 	}
 	json_decref(object);
 }
 
-bool td_typed_is_example(const struct ac_registry *registry, const char *application)
+bool td_openapi_is_example(const struct ac_registry *registry, const char *application)
 {
 	for (uint32_t i = 0; application != NULL && i < ac_registry_application_count(registry);
 		i++) {
@@ -481,13 +488,14 @@ bool td_typed_is_example(const struct ac_registry *registry, const char *applica
 }
 
 /* Whose type it is, so that the pages can put the user's own first. */
-static const char *typed_source(const struct ac_registry *registry, const struct ac_type *type)
+static const char *openapi_type_source(
+	const struct ac_registry *registry, const struct ac_type *type)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
 	if (ac_type_declaration(type) != NULL) {
 		return "worker";
 	}
-	if (td_typed_is_example(registry, ac_type_application(type))) {
+	if (td_openapi_is_example(registry, ac_type_application(type))) {
 		return "example";
 	}
 	bool own = aggregate == &sh_cluster_aggregate || aggregate == &ac_progress_aggregate ||
@@ -495,7 +503,7 @@ static const char *typed_source(const struct ac_registry *registry, const struct
 	return own ? "troupe" : "module";
 }
 
-void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
+void td_openapi_print_aggregates(const struct ac_registry *registry, const struct td_router *router,
 	bool guarded, struct pr_text *paths, struct pr_text *schemas)
 {
 	struct typed typed = {.router = router, .guarded = guarded, .taken = json_object()};
@@ -505,16 +513,16 @@ void td_typed_print(const struct ac_registry *registry, const struct td_router *
 		if (ac_release_all_dropped(registry, typed.type)) {
 			continue;
 		}
-		typed.source = typed_source(registry, typed.type);
+		typed.source = openapi_type_source(registry, typed.type);
 		typed.paths = json_object();
 		typed.schemas = json_object();
 		typed.references = json_object();
-		typed_add_calls(&typed);
-		typed_fill(&typed);
-		typed_add_events(&typed, registry);
-		typed_fill(&typed);
-		typed_move_members(typed.paths, paths);
-		typed_move_members(typed.schemas, schemas);
+		openapi_type_add_calls(&typed);
+		openapi_type_fill(&typed);
+		openapi_type_add_events(&typed, registry);
+		openapi_type_fill(&typed);
+		openapi_type_move_members(typed.paths, paths);
+		openapi_type_move_members(typed.schemas, schemas);
 		json_decref(typed.references);
 	}
 	json_decref(typed.taken);

@@ -14,12 +14,12 @@
 #include "cmd/trouped/http/router.h"
 
 /* Statuses of a node that requires tokens, and the names of their responses; ends with NULL. */
-extern const char *const td_typed_refusals[];
+extern const char *const td_openapi_auth_statuses[];
 
 /* Appends members of "paths" and of "schemas", with a comma before each. */
-void td_typed_print(const struct ac_registry *registry, const struct td_router *router,
+void td_openapi_print_aggregates(const struct ac_registry *registry, const struct td_router *router,
 	bool guarded, struct pr_text *paths, struct pr_text *schemas);
 /* Is the application of that name one of the examples? NULL is none. */
-bool td_typed_is_example(const struct ac_registry *registry, const char *application);
+bool td_openapi_is_example(const struct ac_registry *registry, const char *application);
 
 #endif

@@ -49,7 +49,7 @@ void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescript
 	pr_text_str(out, "\"}");
 }
 
-void td_schemas_miss(
+void td_schemas_require(
 	struct td_schemas *schemas, const ProtobufCMessageDescriptor *message, uint64_t missed)
 {
 	for (uint32_t i = 0; i < schemas->count; i++) {

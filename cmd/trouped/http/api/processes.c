@@ -47,14 +47,15 @@ static bool processes_is_listed(const struct troupe_http_answer *answer)
 }
 
 /* The cluster takes a Skip for any name, so a mistyped one is looked up first. */
-void td_processes_order(struct td_request *request)
+void td_processes_action(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
-	const char *verb = strrchr(request->routed.route->route->path, '/') + 1;
+	const char *verb = strrchr(request->match.route->route->path, '/') + 1;
 	/* Without the right, which Continue needs as well, the guard is to refuse the command. */
-	bool looks = strcmp(verb, "skip") == 0 && td_caller_may(request, TROUPE__KIND__KIND_COMMAND,
-							  AC_CONSUMERS_TYPE, name, "Continue");
+	bool looks =
+		strcmp(verb, "skip") == 0 && td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND,
+						     AC_CONSUMERS_TYPE, name, "Continue");
 	if (looks && request->in.step == 0) {
 		troupe_http_query(&request->http, AC_CONSUMERS_TYPE, name, "List", NULL);
 		request->http.payload = rt_bytes_str("{\"kind\":\"process\"}");

@@ -13,7 +13,7 @@
 #include "sharding/shard.h"
 
 /* A verb of projections.h. Takes its fields. */
-static void models_order_with(struct td_request *request, const char *verb, json_t *fields)
+static void projections_api_call_with(struct td_request *request, const char *verb, json_t *fields)
 {
 	const char *database = troupe_http_parameter(&request->http, "database");
 	if (database != NULL) {
@@ -29,13 +29,13 @@ static void models_order_with(struct td_request *request, const char *verb, json
 }
 
 /* name NULL: of none in particular. */
-static void models_order(struct td_request *request, const char *verb, const char *name)
+static void projections_api_call(struct td_request *request, const char *verb, const char *name)
 {
-	models_order_with(request, verb, json_pack("{s:s*}", "projection", name));
+	projections_api_call_with(request, verb, json_pack("{s:s*}", "projection", name));
 }
 
 /* What the last order was answered with; NULL: it was refused, and the response says so. */
-static json_t *models_take_answer(struct td_request *request)
+static json_t *projections_api_take_answer(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	if (!answer->found || answer->refused) {
@@ -49,7 +49,7 @@ static json_t *models_take_answer(struct td_request *request)
 	return json;
 }
 
-static void models_respond(struct td_request *request, int status, json_t *body)
+static void projections_api_respond(struct td_request *request, int status, json_t *body)
 {
 	char *text = RT_MUST(json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY));
 	troupe_http_respond_text(&request->http, status, NULL, text, strlen(text));
@@ -61,53 +61,54 @@ static void models_respond(struct td_request *request, int status, json_t *body)
  * "rebuild"}.
  * A view commits its rows and how far it is together; a model in memory follows the feed. Neither
  * finds gaps to fill in the log of a shard. */
-static json_t *model_of(const json_t *standing)
+static json_t *model_of(const json_t *projection)
 {
-	bool view = json_object_get(standing, "generation") != NULL;
-	json_int_t duplicates = json_integer_value(json_object_get(standing, "duplicates"));
+	bool view = json_object_get(projection, "generation") != NULL;
+	json_int_t duplicates = json_integer_value(json_object_get(projection, "duplicates"));
 	json_t *model = json_pack("{s:O?, s:s, s:O?, s:O?, s:O?, s:O?, s:I, s:i, s:O?}", "name",
-		json_object_get(standing, "name"), "strategy", view ? "transactional" : "feed",
-		"state", json_object_get(standing, "state"), "position",
-		json_object_get(standing, "position"), "lagMs", json_object_get(standing, "lagMs"),
-		"eventsApplied", json_object_get(standing, "applied"), "duplicatesSkipped",
-		duplicates, "gapsFilled", 0, "rebuild", json_object_get(standing, "rebuild"));
+		json_object_get(projection, "name"), "strategy", view ? "transactional" : "feed",
+		"state", json_object_get(projection, "state"), "position",
+		json_object_get(projection, "position"), "lagMs",
+		json_object_get(projection, "lagMs"), "eventsApplied",
+		json_object_get(projection, "applied"), "duplicatesSkipped", duplicates,
+		"gapsFilled", 0, "rebuild", json_object_get(projection, "rebuild"));
 	return RT_MUST(model);
 }
 
-static void respond_list(struct td_request *request, json_t *(*show)(const json_t *standing))
+static void respond_list(struct td_request *request, json_t *(*show)(const json_t *projection))
 {
 	if (request->in.step == 0) {
-		models_order(request, "list", NULL);
+		projections_api_call(request, "list", NULL);
 		return;
 	}
-	json_t *answer = models_take_answer(request);
+	json_t *answer = projections_api_take_answer(request);
 	if (answer == NULL) {
 		return;
 	}
 	json_t *list = json_array();
 	size_t i;
-	const json_t *standing;
-	json_array_foreach(json_object_get(answer, "projections"), i, standing)
+	const json_t *projection;
+	json_array_foreach(json_object_get(answer, "projections"), i, projection)
 	{
-		json_array_append_new(list, show(standing));
+		json_array_append_new(list, show(projection));
 	}
 	json_decref(answer);
-	models_respond(request, 200, list);
+	projections_api_respond(request, 200, list);
 }
 
-void td_models_list(struct td_request *request)
+void td_projections_list(struct td_request *request)
 {
 	respond_list(request, model_of);
 }
 
 /* {"id","offset","head"}: records of all shards together, up to the next one it will see, and up to
  * the end. */
-static json_t *consumer_of(const json_t *standing)
+static json_t *consumer_of(const json_t *projection)
 {
 	uint64_t offsets[SH_SHARDS_MAX] = {0};
-	const char *position = json_string_value(json_object_get(standing, "position"));
-	json_int_t shards = json_integer_value(json_object_get(standing, "shardCount"));
-	const json_t *lag = json_object_get(standing, "lagEvents");
+	const char *position = json_string_value(json_object_get(projection, "position"));
+	json_int_t shards = json_integer_value(json_object_get(projection, "shardCount"));
+	const json_t *lag = json_object_get(projection, "lagEvents");
 	json_int_t sum = 0;
 	if (position != NULL && shards > 0 && shards <= SH_SHARDS_MAX &&
 		pr_position_parse(position, offsets, (uint32_t)shards)) {
@@ -115,118 +116,122 @@ static json_t *consumer_of(const json_t *standing)
 			sum += (json_int_t)offsets[i];
 		}
 	}
-	json_t *consumer = json_pack("{s:O, s:I, s:o}", "id", json_object_get(standing, "name"),
+	json_t *consumer = json_pack("{s:O, s:I, s:o}", "id", json_object_get(projection, "name"),
 		"offset", sum, "head",
 		json_is_integer(lag) ? json_integer(sum + json_integer_value(lag)) : json_null());
 	return RT_MUST(consumer);
 }
 
-void td_models_consumers(struct td_request *request)
+void td_projections_consumers(struct td_request *request)
 {
 	respond_list(request, consumer_of);
 }
 
 /* ---- orders ---- */
-static void order_one(struct td_request *request, const char *verb, int status)
+static void projections_action_one(struct td_request *request, const char *verb, int status)
 {
 	if (request->in.step == 0) {
-		models_order(request, verb, request->in.path[0]);
+		projections_api_call(request, verb, request->in.path[0]);
 		return;
 	}
-	json_t *standing = models_take_answer(request);
-	if (standing != NULL) {
-		models_respond(request, status, model_of(standing));
-		json_decref(standing);
+	json_t *projection = projections_api_take_answer(request);
+	if (projection != NULL) {
+		projections_api_respond(request, status, model_of(projection));
+		json_decref(projection);
 	}
 }
 
-void td_models_pause(struct td_request *request)
+void td_projections_pause(struct td_request *request)
 {
-	order_one(request, "pause", 200);
+	projections_action_one(request, "pause", 200);
 }
 
-void td_models_resume(struct td_request *request)
+void td_projections_resume(struct td_request *request)
 {
-	order_one(request, "resume", 200);
+	projections_action_one(request, "resume", 200);
 }
 
-void td_models_rebuild(struct td_request *request)
+void td_projections_rebuild(struct td_request *request)
 {
-	order_one(request, "rebuild", 202);
+	projections_action_one(request, "rebuild", 202);
 }
 
 /* One after the other; in the request's memory, which are being rebuilt. */
-void td_models_rebuild_all(struct td_request *request)
+void td_projections_rebuild_all(struct td_request *request)
 {
-	const struct ac_registry *registry = request->gateway->options.registry;
+	const struct ac_registry *registry = request->server->options.registry;
 	uint32_t step = request->in.step;
 	uint32_t *count = request->in.keep;
 	for (uint32_t i = 0; step == 0 && i < ac_registry_projection_count(registry); i++) {
 		const char *name = ac_registry_projection_at(registry, i)->name;
-		models_order(request, "rebuild", name);
+		projections_api_call(request, "rebuild", name);
 		const struct pr_call in = {.kind = request->kind,
 			.name = rt_bytes_str(request->http.name),
 			.payload = request->http.payload,
 			.json = true};
-		if (!td_auth_may(request->gateway->options.auth, &request->who.caller, &in)) {
+		if (!td_auth_may(request->server->options.auth, &request->identity.caller, &in)) {
 			return; /* it is refused, before any other is built */
 		}
 		ac_exchange_begin(&request->http);
 	}
 	*count += step > 0 && request->in.answer.found ? 1 : 0;
 	if (step < ac_registry_projection_count(registry)) {
-		models_order(request, "rebuild", ac_registry_projection_at(registry, step)->name);
+		projections_api_call(
+			request, "rebuild", ac_registry_projection_at(registry, step)->name);
 	} else {
-		models_respond(request, 202, json_pack("{s:i}", "rebuilding", (int)*count));
+		projections_api_respond(
+			request, 202, json_pack("{s:i}", "rebuilding", (int)*count));
 	}
 }
 
 /* ---- verbs as they are ---- */
 /* True: the verb has been answered, and that is the response. */
-static bool models_pass_answer(struct td_request *request)
+static bool projections_api_pass_answer(struct td_request *request)
 {
-	json_t *answer = request->in.step == 0 ? NULL : models_take_answer(request);
+	json_t *answer = request->in.step == 0 ? NULL : projections_api_take_answer(request);
 	if (answer != NULL) {
-		models_respond(request, 200, answer);
+		projections_api_respond(request, 200, answer);
 	}
 	return request->in.step > 0;
 }
 
-static void models_order_by_path(struct td_request *request, json_t *fields)
+static void projections_api_call_by_path(struct td_request *request, json_t *fields)
 {
 	json_object_set_new(fields, "projection", json_string(request->in.path[0]));
-	models_order_with(request, strrchr(request->routed.route->route->path, '/') + 1, fields);
+	projections_api_call_with(
+		request, strrchr(request->match.route->route->path, '/') + 1, fields);
 }
 
-void td_models_standings(struct td_request *request)
+void td_projections_status(struct td_request *request)
 {
-	if (!models_pass_answer(request)) {
-		models_order(request, "list", NULL);
+	if (!projections_api_pass_answer(request)) {
+		projections_api_call(request, "list", NULL);
 	}
 }
 
-void td_models_order(struct td_request *request)
+void td_projections_action(struct td_request *request)
 {
-	if (!models_pass_answer(request)) {
-		models_order_by_path(request, json_object());
+	if (!projections_api_pass_answer(request)) {
+		projections_api_call_by_path(request, json_object());
 	}
 }
 
-void td_models_parked(struct td_request *request)
+void td_projections_parked(struct td_request *request)
 {
 	uint64_t limit = 0;
-	if (!models_pass_answer(request) && td_v1_number(request, "limit", INT32_MAX, &limit)) {
-		models_order_by_path(request,
+	if (!projections_api_pass_answer(request) &&
+		td_v1_number(request, "limit", INT32_MAX, &limit)) {
+		projections_api_call_by_path(request,
 			limit > 0 ? json_pack("{s:i}", "limit", (int)limit) : json_object());
 	}
 }
 
-void td_models_reset(struct td_request *request)
+void td_projections_reset(struct td_request *request)
 {
 	const char *to = troupe_http_parameter(&request->http, "to");
 	const char *clear = troupe_http_parameter(&request->http, "clear");
 	uint64_t time_ms = 0;
-	if (models_pass_answer(request) || !td_v1_time(request, "time", &time_ms)) {
+	if (projections_api_pass_answer(request) || !td_v1_time(request, "time", &time_ms)) {
 		return;
 	}
 	if ((to == NULL) == (time_ms == 0)) {
@@ -235,7 +240,7 @@ void td_models_reset(struct td_request *request)
 	} else if (clear != NULL && strcmp(clear, "true") != 0 && strcmp(clear, "false") != 0) {
 		troupe_http_invalid(&request->http, "clear", "expected true or false");
 	} else {
-		models_order_by_path(request,
+		projections_api_call_by_path(request,
 			json_pack("{s:s*, s:o*, s:o*}", "to", to, "time_ms",
 				time_ms > 0 ? json_integer((json_int_t)time_ms) : NULL, "clear",
 				clear != NULL ? json_boolean(clear[0] == 't') : NULL));
@@ -243,7 +248,7 @@ void td_models_reset(struct td_request *request)
 }
 
 /* NULL: it names none. */
-static json_t *models_read_event(const char *text)
+static json_t *projections_api_read_event(const char *text)
 {
 	static const char *const names[] = {"shard", "offset", "index"};
 	if (strcmp(text, "all") == 0) {
@@ -263,17 +268,17 @@ static json_t *models_read_event(const char *text)
 	return fields;
 }
 
-void td_models_order_parked(struct td_request *request)
+void td_projections_parked_action(struct td_request *request)
 {
-	if (models_pass_answer(request)) {
+	if (projections_api_pass_answer(request)) {
 		return;
 	}
 	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
-	json_t *fields = models_read_event(event);
+	json_t *fields = projections_api_read_event(event);
 	if (fields == NULL) {
 		troupe_http_invalid(&request->http, "event",
 			"expected SHARD:OFFSET:INDEX or all in the URL, found \"%s\"", event);
 	} else {
-		models_order_by_path(request, fields);
+		projections_api_call_by_path(request, fields);
 	}
 }

@@ -125,7 +125,7 @@ static bool timers_check_filters(struct td_request *request)
 static void timers_call(
 	struct td_request *request, const char *name, const Troupe__Timers__Ask *ask)
 {
-	if (strcmp(request->routed.route->route->method, "GET") == 0) {
+	if (strcmp(request->match.route->route->method, "GET") == 0) {
 		troupe_http_query(&request->http, AC_TIMERS_TYPE, AC_TIMERS_ALL, name, &ask->base);
 		request->kind = TROUPE__KIND__KIND_QUERY;
 	} else {
@@ -139,7 +139,7 @@ static void timers_call(
  * of its path. */
 static void timers_ask(struct td_request *request)
 {
-	const struct td_route *route = request->routed.route;
+	const struct td_route *route = request->match.route;
 	Troupe__Timers__Ask ask = TROUPE__TIMERS__ASK__INIT;
 	uint64_t limit = 0, times = 0;
 	if (!td_v1_number(request, "limit", ITEMS_MAX, &limit) ||

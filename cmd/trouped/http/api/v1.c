@@ -43,9 +43,9 @@ static void v1_respond_refused(struct td_request *request)
 	v1_respond(request, 422, &text);
 }
 
-bool td_v1_learns(struct td_request *request, const char *type)
+bool td_v1_fetch_types(struct td_request *request, const char *type)
 {
-	struct sh_node *node = request->gateway->options.node;
+	struct sh_node *node = request->server->options.node;
 	char why[1];
 	if (request->in.step > 0) {
 		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
@@ -162,7 +162,7 @@ static const char *parameters_as_json(
 	struct pr_text text = {0};
 	struct fields fields = {.request = request, .type = type, .query = query, .text = &text};
 	pr_text_str(&text, "{");
-	const struct td_field *each = request->front.parameters;
+	const struct td_field *each = request->head.parameters;
 	while (each != NULL && v1_add_field(&fields, each->name, each->value)) {
 		each = each->next;
 	}
@@ -175,7 +175,7 @@ static const char *parameters_as_json(
 /* During a deploy the query may be one that only another program than the shown one has. */
 static const struct ac_type *v1_type_of_query(struct td_request *request, int *out_query)
 {
-	const struct ac_registry *registry = request->gateway->options.registry;
+	const struct ac_registry *registry = request->server->options.registry;
 	const struct ac_type *shown =
 				     ac_registry_known(registry, rt_bytes_str(request->in.path[0])),
 			     *each;
@@ -196,7 +196,7 @@ void td_v1_query(struct td_request *request)
 	const char *const *path = request->in.path;
 	int query = -1;
 	const struct ac_type *type = v1_type_of_query(request, &query);
-	if (td_v1_learns(request, type == NULL ? path[0] : NULL)) {
+	if (td_v1_fetch_types(request, type == NULL ? path[0] : NULL)) {
 		return;
 	}
 	if (request->in.step == 0) {
@@ -312,7 +312,7 @@ void td_v1_events(struct td_request *request)
 	if (td_v1_number(request, "from", UINT64_MAX / 2, &from) &&
 		td_v1_number(request, "limit", UINT32_MAX, &limit) &&
 		v1_read_wait(request, &wait_ms) &&
-		(wait_ms == 0 || td_request_wait(request, false))) {
+		(wait_ms == 0 || td_request_count_as_stream(request, false))) {
 		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 		read.from_seq = from;
 		read.limit = (uint32_t)limit;
@@ -333,8 +333,8 @@ static void v1_follow(struct td_request *request)
 
 bool td_v1_is_type(struct td_request *request, const char *type)
 {
-	return type == NULL || type[0] == '\0' || request->gateway->elsewhere != NULL ||
-	       ac_registry_has_events(request->gateway->options.registry, rt_bytes_str(type));
+	return type == NULL || type[0] == '\0' || request->server->elsewhere != NULL ||
+	       ac_registry_has_events(request->server->options.registry, rt_bytes_str(type));
 }
 
 static bool read_announce(struct td_request *request)
@@ -351,9 +351,9 @@ static bool read_announce(struct td_request *request)
 void td_v1_feed(struct td_request *request)
 {
 	uint64_t limit = 0, wait_ms = 0;
-	const char *accept = request->front.known[TD_HEADER_ACCEPT];
+	const char *accept = request->head.known[TD_HEADER_ACCEPT];
 	const char *type = troupe_http_parameter(&request->http, "type");
-	if (td_v1_learns(request, td_v1_is_type(request, type) ? NULL : type)) {
+	if (td_v1_fetch_types(request, td_v1_is_type(request, type) ? NULL : type)) {
 		return;
 	}
 	if (request->in.step > 0) {
@@ -373,7 +373,7 @@ void td_v1_feed(struct td_request *request)
 		return;
 	}
 	if (td_v1_number(request, "limit", UINT32_MAX, &limit) && v1_read_wait(request, &wait_ms) &&
-		(wait_ms == 0 || td_request_wait(request, false))) {
+		(wait_ms == 0 || td_request_count_as_stream(request, false))) {
 		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 		read.marked = true;
 		read.position = cmd_text_field(troupe_http_parameter(&request->http, "position"));
@@ -421,7 +421,7 @@ void td_v1_cluster(struct td_request *request)
 void td_v1_status(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
-	const struct td_listener_views *views = &request->gateway->options.views;
+	const struct td_listener_views *views = &request->server->options.views;
 	if (request->in.step == 0) {
 		v1_ask(request, TROUPE__KIND__KIND_STATUS, "", "", NULL);
 		return;
@@ -436,8 +436,8 @@ void td_v1_status(struct td_request *request)
 	}
 	struct pr_text told = {0};
 	td_alerts_add_to_status(
-		request->gateway->options.alerts, rt_bytes_of(text.data, text.size), &told);
+		request->server->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
-	td_auth_redact_status(&request->who.caller, &told);
+	td_auth_redact_status(&request->identity.caller, &told);
 	v1_respond(request, 200, &told);
 }

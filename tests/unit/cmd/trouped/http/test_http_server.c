@@ -18,7 +18,7 @@
 #include "tests/unit/cmd/trouped/fake_node.h"
 
 static struct sh_node *node;
-static struct td_gateway *gateway;
+static struct td_http_server *server;
 static struct ac_registry *registry;
 
 /* ---- a route that takes files ---- */
@@ -71,7 +71,7 @@ static int dial(void)
 	struct sockaddr_in to = {.sin_family = AF_INET,
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 		.sin_port = htons(
-			(uint16_t)strtoul(strrchr(td_gateway_url(gateway), ':') + 1, NULL, 10))};
+			(uint16_t)strtoul(strrchr(td_http_server_url(server), ':') + 1, NULL, 10))};
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(fd, (const struct sockaddr *)&to, sizeof(to)), 0);
 	return fd;
@@ -116,7 +116,7 @@ static int set_up(void **state)
 	node = fake_node_new();
 	registry = ac_registry_new();
 	assert_err(ac_registry_add_application(registry, &account_application, NULL), RT_OK);
-	const struct td_gateway_options options = {.address = "127.0.0.1:0",
+	const struct td_http_server_options options = {.address = "127.0.0.1:0",
 		.registry = registry,
 		.node = node,
 		.routes = routes,
@@ -124,14 +124,14 @@ static int set_up(void **state)
 		.requests_max = 4,
 		.connections_max = 8};
 	struct rt_errinfo info = {0};
-	assert_err(td_gateway_open(&options, &gateway, &info), RT_OK);
+	assert_err(td_http_server_open(&options, &server, &info), RT_OK);
 	return 0;
 }
 
 static int tear_down(void **state)
 {
 	(void)state;
-	td_gateway_close(gateway);
+	td_http_server_close(server);
 	fake_node_free(node);
 	ac_registry_free(registry);
 	return 0;
@@ -250,7 +250,7 @@ static void lets_an_event_source_come_again(void **state)
 	for (uint32_t i = 0; i < 4; i++) {
 		assert_null(strstr(hear(fds[i]), "too many"));
 	}
-	td_gateway_stop(gateway);
+	td_http_server_stop(server);
 	assert_comes_again(ask("GET /v1/feed", accept, "", 0));
 }
 
@@ -295,15 +295,15 @@ static void answers_what_is_under_way_before_it_closes(void **state)
 	int fd = dial(), idle = dial();
 	say(fd, query, sizeof(query) - 1);
 	fake_node_wait_seen(node, 1);
-	td_gateway_stop(gateway);
+	td_http_server_stop(server);
 	const char *refused = ask("GET /accounts/y", "", "", 0);
 	assert_non_null(strstr(refused, "HTTP/1.1 503 "));
 	assert_non_null(strstr(refused, "the node is shutting down"));
 	pthread_t thread;
 	pthread_create(&thread, NULL, let_go, NULL);
-	td_gateway_close(gateway);
+	td_http_server_close(server);
 	pthread_join(thread, NULL);
-	gateway = NULL;
+	server = NULL;
 	const char *answer = hear(fd);
 	assert_non_null(strstr(answer, "HTTP/1.1 200 "));
 	assert_non_null(strstr(answer, "Connection: close"));

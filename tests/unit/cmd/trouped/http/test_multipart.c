@@ -25,19 +25,19 @@ static bool on_content(void *arg, const char *data, size_t size)
 
 static const char *parts_of(const char *type, const char *body, size_t step)
 {
-	const struct td_form_taker taker = {on_part, on_content, &seen};
-	struct td_form form;
+	const struct td_multipart_callbacks callbacks = {on_part, on_content, &seen};
+	struct td_multipart form;
 	seen.size = 0;
-	if (!td_form_init(&form, type, &taker)) {
+	if (!td_multipart_init(&form, type, &callbacks)) {
 		return "no form";
 	}
 	for (size_t at = 0, size = strlen(body); at < size; at += step) {
-		if (!td_form_take(&form, body + at, size - at < step ? size - at : step)) {
+		if (!td_multipart_feed(&form, body + at, size - at < step ? size - at : step)) {
 			return "malformed";
 		}
 	}
 	pr_text_add(&seen, "", 1);
-	return td_form_whole(&form) ? seen.data : "cut off";
+	return td_multipart_complete(&form) ? seen.data : "cut off";
 }
 
 static void reads_forms_as_clients_write_them(void **state)

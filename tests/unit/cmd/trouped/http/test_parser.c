@@ -12,7 +12,7 @@
 #define LINE_END "a line of the header does not end with CR LF, or is continued"
 
 static struct rt_arena arena;
-static struct td_front front;
+static struct td_parser head;
 static char body[256];
 static size_t body_size, used;
 
@@ -25,21 +25,21 @@ static const char *read_in_steps(const char *text, size_t size, size_t step)
 	while (used == 0 && come < size) {
 		size_t looked = come;
 		come = size - come < step ? size : come + step;
-		used = td_front_size(text, come, looked);
+		used = td_parser_head_size(text, come, looked);
 	}
 	if (used == 0) {
 		return "no header yet";
 	}
-	td_front_read(&front, &arena, text, used);
-	while (front.wrong == NULL && !front.whole && used < size) {
+	td_parser_read_head(&head, &arena, text, used);
+	while (head.error == NULL && !head.complete && used < size) {
 		struct rt_bytes piece;
-		used += td_front_body(
-			&front, text + used, size - used < step ? size - used : step, &piece);
+		used += td_parser_read_body(
+			&head, text + used, size - used < step ? size - used : step, &piece);
 		memcpy(body + body_size, piece.data, piece.size);
 		body_size += piece.size;
 	}
 	body[body_size] = '\0';
-	return front.wrong != NULL ? front.wrong : front.whole ? "" : "not whole yet";
+	return head.error != NULL ? head.error : head.complete ? "" : "not whole yet";
 }
 #define SAYS(text, what) assert_string_equal(read_in_steps((text), sizeof(text) - 1, 1000), what)
 
@@ -49,16 +49,16 @@ static void tells_what_a_request_says(void **state)
 	SAYS("BREW /a%2Fb/\xc3\xa9?x=1=2&&flag&y= HTTP/1.1\r\nhost:\tb \r\nEmpty:\r\n"
 	     "Content-Length: 2\r\nExpect: 100-Continue\r\n\r\nabGET",
 		"");
-	assert_string_equal(front.method, "BREW");
-	assert_string_equal(front.path, "/a%2Fb/\xc3\xa9");
-	assert_string_equal(td_front_value(front.headers, "Host"), "b");
-	assert_string_equal(td_front_value(front.headers, "empty"), "");
-	assert_string_equal(td_front_value(front.parameters, "x"), "1=2");
-	assert_string_equal(front.parameters->next->name, "flag");
-	assert_null(td_front_value(front.parameters, "flag"));
-	assert_string_equal(td_front_value(front.parameters, "y"), "");
+	assert_string_equal(head.method, "BREW");
+	assert_string_equal(head.path, "/a%2Fb/\xc3\xa9");
+	assert_string_equal(td_fields_find(head.headers, "Host"), "b");
+	assert_string_equal(td_fields_find(head.headers, "empty"), "");
+	assert_string_equal(td_fields_find(head.parameters, "x"), "1=2");
+	assert_string_equal(head.parameters->next->name, "flag");
+	assert_null(td_fields_find(head.parameters, "flag"));
+	assert_string_equal(td_fields_find(head.parameters, "y"), "");
 	assert_string_equal(body, "ab");
-	assert_true(front.expects && !front.closes);
+	assert_true(head.expects && !head.closes);
 	SAYS(POST "Transfer-Encoding: Chunked\r\n\r\n2;a=b\r\nab\r\n1\r\n\n\r\n0\r\nX: y\r\n\r\n",
 		"");
 	assert_string_equal(body, "ab\n");
@@ -68,11 +68,11 @@ static void knows_who_has_more_to_ask(void **state)
 {
 	(void)state;
 	SAYS("GET / HTTP/1.0\r\n\r\n", "");
-	assert_true(front.closes && front.old);
+	assert_true(head.closes && head.http10);
 	SAYS("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n", "");
-	assert_false(front.closes);
+	assert_false(head.closes);
 	SAYS(GET "Connection: TE, close\r\n\r\n", "");
-	assert_true(front.closes);
+	assert_true(head.closes);
 	/* As Java's client asks. */
 	SAYS(POST "Connection: Upgrade\r\nUpgrade: h2c\r\nContent-Length: 2\r\n\r\nab", "");
 	assert_string_equal(body, "ab");
@@ -124,14 +124,14 @@ static void refuses_other_protocols_at_once(void **state)
 	(void)state;
 	SAYS("\x16\x03\x01", "the request does not begin with a method; this is plain HTTP");
 	SAYS("GET / HTTP/2.0\r\nHost: a\r\n\r\n", "this server speaks HTTP/1.1");
-	assert_int_equal(front.status, 505);
+	assert_int_equal(head.status, 505);
 }
 
 static int status_with(const char *before, int count, const char *after)
 {
 	static char text[50000];
 	int size = snprintf(text, sizeof(text), "%s%0*d%s", before, count, 0, after);
-	return read_in_steps(text, (size_t)size, 4096)[0] == '\0' ? 200 : front.status;
+	return read_in_steps(text, (size_t)size, 4096)[0] == '\0' ? 200 : head.status;
 }
 
 static void takes_long_positions_and_nothing_else_that_long(void **state)
@@ -175,9 +175,9 @@ static void reads_the_same_however_the_bytes_come(void **state)
 		assert_int_equal(used, ends);
 		if (said[0] == '\0') {
 			taken++;
-			assert_true(front.content_length > 0 ||
-				    !memcmp(text + used - 4, "\r\n\r\n", 4));
-			assert_true(front.chunked || body_size == front.content_length);
+			assert_true(
+				head.content_length > 0 || !memcmp(text + used - 4, "\r\n\r\n", 4));
+			assert_true(head.chunked || body_size == head.content_length);
 		}
 	}
 	assert_in_range(taken, 3000, 27000);

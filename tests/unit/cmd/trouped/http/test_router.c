@@ -38,7 +38,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static const char *path_for(const char *method, const char *path, struct td_routed *out)
+static const char *path_for(const char *method, const char *path, struct td_route_match *out)
 {
 	td_router_find(router, method, path, &arena, out);
 	return out->route == NULL ? "none" : out->route->route->path;
@@ -47,41 +47,41 @@ static const char *path_for(const char *method, const char *path, struct td_rout
 static void finds_the_most_exact_route(void **state)
 {
 	(void)state;
-	struct td_routed routed;
-	assert_string_equal(path_for("GET", "/", &routed), "/");
-	assert_string_equal(path_for("GET", "/accounts", &routed), "/accounts");
-	assert_string_equal(path_for("GET", "/accounts/richest", &routed), "/accounts/richest");
-	assert_string_equal(path_for("GET", "/accounts/x", &routed), "/accounts/{id}");
-	assert_string_equal(routed.path[0], "x");
-	assert_string_equal(path_for("GET", "/a/b/events", &routed), "/{type}/{id}/events");
-	assert_string_equal(path_for("GET", "/a/b/c", &routed), "/{type}/{id}/{query}");
-	assert_string_equal(routed.path[2], "c");
-	assert_string_equal(path_for("HEAD", "/accounts", &routed), "/accounts");
+	struct td_route_match match;
+	assert_string_equal(path_for("GET", "/", &match), "/");
+	assert_string_equal(path_for("GET", "/accounts", &match), "/accounts");
+	assert_string_equal(path_for("GET", "/accounts/richest", &match), "/accounts/richest");
+	assert_string_equal(path_for("GET", "/accounts/x", &match), "/accounts/{id}");
+	assert_string_equal(match.path[0], "x");
+	assert_string_equal(path_for("GET", "/a/b/events", &match), "/{type}/{id}/events");
+	assert_string_equal(path_for("GET", "/a/b/c", &match), "/{type}/{id}/{query}");
+	assert_string_equal(match.path[2], "c");
+	assert_string_equal(path_for("HEAD", "/accounts", &match), "/accounts");
 }
 
 static void says_which_methods_there_are(void **state)
 {
 	(void)state;
-	struct td_routed routed;
-	assert_string_equal(path_for("DELETE", "/accounts", &routed), "none");
-	assert_string_equal(routed.allow, "GET, HEAD, POST");
-	assert_string_equal(path_for("GET", "/accounts/x/deposits/y", &routed), "none");
-	assert_string_equal(routed.allow, "");
-	assert_string_equal(path_for("GET", "/accounts/", &routed), "none");
-	assert_string_equal(routed.allow, "");
+	struct td_route_match match;
+	assert_string_equal(path_for("DELETE", "/accounts", &match), "none");
+	assert_string_equal(match.allow, "GET, HEAD, POST");
+	assert_string_equal(path_for("GET", "/accounts/x/deposits/y", &match), "none");
+	assert_string_equal(match.allow, "");
+	assert_string_equal(path_for("GET", "/accounts/", &match), "none");
+	assert_string_equal(match.allow, "");
 }
 
 static void decodes_each_piece_for_itself(void **state)
 {
 	(void)state;
-	struct td_routed routed;
-	assert_string_equal(path_for("GET", "/accounts/a%2Fb%c3%a4+", &routed), "/accounts/{id}");
-	assert_string_equal(routed.path[0], "a/b\xc3\xa4+");
+	struct td_route_match match;
+	assert_string_equal(path_for("GET", "/accounts/a%2Fb%c3%a4+", &match), "/accounts/{id}");
+	assert_string_equal(match.path[0], "a/b\xc3\xa4+");
 	const char *const malformed[] = {"/accounts/%", "/accounts/%4", "/accounts/%zz",
 		"/accounts/%00", "/accounts/%ff", "x"};
 	for (size_t i = 0; i < sizeof(malformed) / sizeof(malformed[0]); i++) {
-		assert_string_equal(path_for("GET", malformed[i], &routed), "none");
-		assert_true(routed.malformed);
+		assert_string_equal(path_for("GET", malformed[i], &match), "none");
+		assert_true(match.malformed);
 	}
 	assert_string_equal(td_decode(&arena, "a+b%2B", 6, true), "a b+");
 }
