@@ -8,7 +8,7 @@
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
 #include "cmd/trouped/host_addresses.h"
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/client/url.h"
 #include "runtime/base/assert.h"
 

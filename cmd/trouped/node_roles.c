@@ -5,7 +5,7 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "runtime/base/assert.h"
 
 /* Views cost what they hold, so a node has them when something is said about them. */

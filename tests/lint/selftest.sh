@@ -66,7 +66,7 @@ border sharding/transport transport.h transport_parts.h sharding/cluster cluster
 border sharding/cluster coordinator.h coordinator_core.h sharding/region region.h
 border sharding/region region.h region_core.h sharding/feed feed.h
 border sharding/feed feed.h feed_core.h sharding/node node.h
-border cmd/trouped/rpc listener.h peers.h cmd/trouped/http http_server.h
+border cmd/trouped/rpc rpc_server.h peers.h cmd/trouped/http http_server.h
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/flight/job.h"'
 layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/flight/loads.h"'
 layers 'nobody else does' 1 cmd/trouped/config.c '#include "cmd/flight/loads.h"'
@@ -78,7 +78,7 @@ layers 'the receiver has a socket' 0 proto/queue/receiver.c '#include <nng/nng.h
 layers 'what it sorts with has none' 1 proto/queue/sequence.c '#include <nng/nng.h>'
 layers 'nor a clock' 1 proto/queue/heads.c '#include <time.h>'
 layers 'product reads tests' 1 cmd/troupe/a.c '#include "tests/support/test.h"'
-layers 'tests read everything' 0 tests/unit/cmd/a.c '#include "cmd/trouped/rpc/listener.h"'
+layers 'tests read everything' 0 tests/unit/cmd/a.c '#include "cmd/trouped/rpc/rpc_server.h"'
 layers 'stand-alone fence' 1 runtime/sched/a.c 'atomic_thread_fence(memory_order_acquire);'
 
 printf 'static int answer(void)\n{\n}\n' > "$copy/a.c"

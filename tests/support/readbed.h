@@ -6,7 +6,7 @@
 #define TESTS_SUPPORT_READBED_H
 
 #include "actors/projection/projections.h"
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "tests/support/nodecall.h"
 #include "tests/support/test.h"
 

@@ -8,7 +8,7 @@
 #ifndef CMD_TROUPED_RPC_ADMISSION_H
 #define CMD_TROUPED_RPC_ADMISSION_H
 
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
 
 #define TD_PEER_MESSAGES_MAX 256u
 #define TD_REST_REFUSED_MS   10u /* how long a connection is not read after it lacked a permission */

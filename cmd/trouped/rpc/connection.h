@@ -1,9 +1,9 @@
-/* connection.h - a connection over tcp or ipc, for connection.c and strangers.c; in its hall. */
+/* connection.h - a connection over tcp or ipc, for connection.c and unauthenticated.c; in its hall. */
 #ifndef CMD_TROUPED_RPC_CONNECTION_H
 #define CMD_TROUPED_RPC_CONNECTION_H
 
-#include "cmd/trouped/rpc/channel.h"
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
+#include "cmd/trouped/rpc/socket_io.h"
 
 /*   SERVED --leave--> MOVING --arrive--> SERVED
  *      +-----close--> CLOSING --libuv has let go--> CLOSED --its last message is done--> freed */

@@ -24,7 +24,7 @@
 struct td_route {
 	union {
 		uint8_t hops[4 * TD_HOPS_MAX]; /* a number for each device, then the request id */
-		void *exchange;                /* where nng keeps these: ws.c */
+		void *exchange;                /* where nng keeps these: websocket.c */
 	};
 	uint8_t size; /* of hops, in bytes */
 };

@@ -2,7 +2,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
 
 static bool scheme_is(const char *scheme, const char *const *list)
 {

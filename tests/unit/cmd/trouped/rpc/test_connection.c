@@ -13,7 +13,7 @@
 
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
-#include "tests/unit/cmd/trouped/rpc/house.h"
+#include "tests/unit/cmd/trouped/rpc/fixture.h"
 
 #define HEAD  12u /* length and request id */
 #define LARGE (250u * 1024u)

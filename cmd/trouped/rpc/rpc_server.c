@@ -1,10 +1,10 @@
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"

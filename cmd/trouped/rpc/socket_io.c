@@ -1,4 +1,4 @@
-#include "cmd/trouped/rpc/channel.h"
+#include "cmd/trouped/rpc/socket_io.h"
 
 #include <errno.h>
 #include <sys/socket.h>

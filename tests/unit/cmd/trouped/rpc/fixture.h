@@ -1,10 +1,10 @@
-/* house.h - a listener with two workers in front of a node that echoes, and nng as its client. */
-#ifndef TESTS_UNIT_CMD_TROUPED_RPC_HOUSE_H
-#define TESTS_UNIT_CMD_TROUPED_RPC_HOUSE_H
+/* fixture.h - a listener with two workers in front of a node that echoes, and nng as its client. */
+#ifndef TESTS_UNIT_CMD_TROUPED_RPC_FIXTURE_H
+#define TESTS_UNIT_CMD_TROUPED_RPC_FIXTURE_H
 
 #include <nng/nng.h>
 
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "runtime/base/clock.h"
 #include "tests/unit/cmd/trouped/fake_node.h"
 

@@ -11,7 +11,7 @@
 #include "proto/troupe.pb-c.h"
 #include "tests/support/certificates.h"
 #include "tests/support/test.h"
-#include "tests/unit/cmd/trouped/rpc/house.h"
+#include "tests/unit/cmd/trouped/rpc/fixture.h"
 
 #define OK       TROUPE__CODE__CODE_OK
 #define COMMAND  TROUPE__KIND__KIND_COMMAND

@@ -13,7 +13,7 @@
 
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
-#include "tests/unit/cmd/trouped/rpc/house.h"
+#include "tests/unit/cmd/trouped/rpc/fixture.h"
 
 static char folder[] = "/tmp/troupe-ports-XXXXXX";
 static char path[64], ipc[80];

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"
-#include "tests/unit/cmd/trouped/rpc/house.h"
+#include "tests/unit/cmd/trouped/rpc/fixture.h"
 
 static void answers_every_call_of_a_message_in_its_order(void **state)
 {

@@ -1,15 +1,15 @@
 /*
- * listener_core.h - what the sources of the listener (listener.h) share.
+ * rpc_core.h - what the sources of the listener (rpc_server.h) share.
  *
- *   listener.c    its life and its limits
- *   ports.c       the sockets that it listens on
- *   entrance.c    accepts, and says who is one too many
- *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire, channel.c their TLS
- *   strangers.c   those of them that nobody knows yet
- *   ws.c          the same by nng, for ws
+ *   rpc_server.c    its life and its limits
+ *   listen.c       the sockets that it listens on
+ *   acceptor.c    accepts, and says who is one too many
+ *   connection.c  bytes of tcp and ipc in and out; frames.c knows their wire, socket_io.c their TLS
+ *   unauthenticated.c   those of them that nobody knows yet
+ *   websocket.c          the same by nng, for ws
  *   origins.c     the host names and web origins that are allowed
  *   admission.c   the limits of the node, a connection and a token
- *   door.c        a message becomes calls, and their answers a message
+ *   dispatch.c        a message becomes calls, and their answers a message
  *
  * A hall is the listener's part of one thread. The lobby is the hall of its own thread, which is
  * there before the node's workers and after them, and on a node that has none. A connection is in
@@ -20,15 +20,15 @@
  *
  * So clients that come, go, shake hands, guess or stall cost the workers nothing.
  */
-#ifndef CMD_TROUPED_RPC_LISTENER_CORE_H
-#define CMD_TROUPED_RPC_LISTENER_CORE_H
+#ifndef CMD_TROUPED_RPC_RPC_CORE_H
+#define CMD_TROUPED_RPC_RPC_CORE_H
 
 #include <stdatomic.h>
 #include <sys/queue.h>
 
 #include "cmd/trouped/auth/fair_share.h"
 #include "cmd/trouped/rpc/frames.h"
-#include "cmd/trouped/rpc/listener.h"
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/client/url.h"
 #include "runtime/base/annot.h"
 #include "runtime/tls/handshake_queue.h"
@@ -140,7 +140,7 @@ struct td_listener {
 	_Atomic uint64_t messages, calls, malformed, busy, refused, send_failures;
 };
 
-/* ---- door.c; in the peer's hall ---- */
+/* ---- dispatch.c; in the peer's hall ---- */
 /* One message; route and body are copied. */
 void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_bytes body);
 /* Its connection has ended. */
@@ -151,13 +151,13 @@ void td_door_hung_up(struct td_peer *peer);
 bool td_url_is_nngs(const char *url);
 bool td_url_is_tls(const char *url);
 
-/* ---- ports.c; before the lobby runs ---- */
+/* ---- listen.c; before the lobby runs ---- */
 /* Listens at all addresses of a tcp, tls+tcp, ipc or abstract URL. port: the one that was taken. */
 RT_NODISCARD rt_err td_ports_open(
 	struct td_entrance *entrance, const char *url, int *port, struct rt_errinfo *info);
 void td_port_close(struct td_port *port); /* any thread */
 
-/* ---- entrance.c; in the lobby, or while that does not run ---- */
+/* ---- acceptor.c; in the lobby, or while that does not run ---- */
 /* Also settles options.connections_max. */
 void td_entrance_init(struct td_listener *listener);
 RT_NODISCARD rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info);
@@ -178,14 +178,14 @@ void td_hall_vacate(struct td_hall *hall); /* all go to the lobby */
 bool td_hall_has_unsent(const struct td_hall *hall);
 void td_hall_close_all(struct td_hall *hall);
 
-/* ---- strangers.c; in the lobby ---- */
+/* ---- unauthenticated.c; in the lobby ---- */
 void td_strangers_serve(struct rt_unauth_conn *stranger); /* its turn in the crowd */
 /* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
 bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms);
 /* Likewise the one that the crowd can spare best, for the sake of another. */
 bool td_strangers_dismiss(const struct td_peer *favoured, uint64_t age_ms);
 
-/* ---- ws.c; not in the lobby ---- */
+/* ---- websocket.c; not in the lobby ---- */
 /* Listens by nng. port: the one that was taken, if it has one. */
 RT_NODISCARD rt_err td_ws_listen(
 	struct td_listener *listener, const char *url, int *port, struct rt_errinfo *info);

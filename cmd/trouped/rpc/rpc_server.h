@@ -1,5 +1,5 @@
 /*
- * listener.h - the door for clients: takes their messages, which are batches of calls, apart, hands
+ * rpc_server.h - the door for clients: takes their messages, which are batches of calls, apart, hands
  * the calls to the node, and sends one message of answers back for each.
  *
  * Threads:  open, use, stop and close from one thread that is no worker. Connections begin on a
@@ -12,8 +12,8 @@
  *           newcomers: runtime/tls/handshake_queue.h.
  * Blocking: close waits for the calls under way; the node must still answer them or have done so.
  */
-#ifndef CMD_TROUPED_RPC_LISTENER_H
-#define CMD_TROUPED_RPC_LISTENER_H
+#ifndef CMD_TROUPED_RPC_RPC_SERVER_H
+#define CMD_TROUPED_RPC_RPC_SERVER_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,12 +1,12 @@
 /*
- * channel.h - the socket of a connection, plain or with TLS, and what waits to be written to it.
+ * socket_io.h - the socket of a connection, plain or with TLS, and what waits to be written to it.
  * Nothing else of the listener knows which of the two it is.
  *
  * Memory:   the caller's, zeroed but for `fd` and `offer`. An idle one has no buffer.
  * Blocking: never.
  */
-#ifndef CMD_TROUPED_RPC_CHANNEL_H
-#define CMD_TROUPED_RPC_CHANNEL_H
+#ifndef CMD_TROUPED_RPC_SOCKET_IO_H
+#define CMD_TROUPED_RPC_SOCKET_IO_H
 
 #include "runtime/tls/tls.h"
 

@@ -1,4 +1,4 @@
-#include "tests/unit/cmd/trouped/rpc/house.h"
+#include "tests/unit/cmd/trouped/rpc/fixture.h"
 
 #include <nng/protocol/reqrep0/req.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/container.h"

@@ -13,7 +13,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
 #include "runtime/base/assert.h"
 
 #define BACKLOG      65535        /* the kernel takes net.core.somaxconn if that is less */

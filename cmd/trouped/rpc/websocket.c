@@ -7,7 +7,7 @@
 #include <semaphore.h>
 #include <stdlib.h>
 
-#include "cmd/trouped/rpc/listener_core.h"
+#include "cmd/trouped/rpc/rpc_core.h"
 #include "proto/client/now.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
