@@ -11,13 +11,14 @@
 #define CONNECTIONS 1024u
 
 struct td_local_socket {
-	struct td_listener *listener;
+	struct td_rpc_server *listener;
 	int dir_fd;
 	char url[64]; /* by the descriptor: the address of a socket has room for short paths only */
 };
 
-rt_err td_local_socket_open(const struct td_config *config, const struct td_listener_options *like,
-	const struct td_listener *beside, struct td_local_socket **out, struct rt_errinfo *info)
+rt_err td_local_socket_open(const struct td_config *config,
+	const struct td_rpc_server_options *like, const struct td_rpc_server *beside,
+	struct td_local_socket **out, struct rt_errinfo *info)
 {
 	if (!config->security.encrypts && !config->security.required) {
 		return RT_OK;
@@ -35,14 +36,14 @@ rt_err td_local_socket_open(const struct td_config *config, const struct td_list
 	(void)snprintf(
 		local->url, sizeof(local->url), "ipc:///proc/self/fd/%d/" PR_LOCAL_SOCKET, dir_fd);
 	const char *url = local->url;
-	const struct td_listener_options options = {.urls = &url,
+	const struct td_rpc_server_options options = {.urls = &url,
 		.url_count = 1,
 		.node = like->node,
 		.views = like->views,
 		.auth = like->auth,
 		.beside = beside,
 		.connections_max = CONNECTIONS};
-	rt_err err = td_listener_open(&options, &local->listener, info);
+	rt_err err = td_rpc_server_open(&options, &local->listener, info);
 	if (err != RT_OK) {
 		td_local_socket_close(local);
 		return rt_errinfo_wrap(info, err,
@@ -63,14 +64,14 @@ const char *td_local_socket_url(const struct td_local_socket *local)
 void td_local_socket_stop(struct td_local_socket *local)
 {
 	if (local != NULL) {
-		td_listener_stop(local->listener);
+		td_rpc_server_stop(local->listener);
 	}
 }
 
 void td_local_socket_close(struct td_local_socket *local)
 {
 	if (local != NULL) {
-		td_listener_close(local->listener);
+		td_rpc_server_close(local->listener);
 		close(local->dir_fd);
 		free(local);
 	}

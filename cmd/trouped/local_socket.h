@@ -17,7 +17,7 @@ struct td_local_socket;
 /* like, beside: the listener for all others. *out stays NULL on a node without TLS that asks for no
  * tokens. RT_E_IO. */
 RT_NODISCARD rt_err td_local_socket_open(const struct td_config *config,
-	const struct td_listener_options *like, const struct td_listener *beside,
+	const struct td_rpc_server_options *like, const struct td_rpc_server *beside,
 	struct td_local_socket **out, struct rt_errinfo *info);
 /* Good in this process only. */
 const char *td_local_socket_url(const struct td_local_socket *local);

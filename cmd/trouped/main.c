@@ -62,7 +62,7 @@ struct server {
 	struct td_auth *auth;
 	struct td_alerts *alerts;
 	struct rt_hostnames own_names; /* the hosts in its addresses */
-	struct td_listener *listener;
+	struct td_rpc_server *listener;
 	struct td_local_socket *local;       /* NULL: an open node */
 	struct td_http_server *gateway;      /* NULL: no HTTP */
 	struct td_loads *loads;              /* likewise */
@@ -175,9 +175,9 @@ static void views_status(void *arg, struct pr_text *out)
 }
 
 /* Without a node all calls go that way. */
-static struct td_listener_views view_hooks(struct server *server)
+static struct td_view_hooks view_hooks(struct server *server)
 {
-	return (struct td_listener_views){.take = dispatch_view_call,
+	return (struct td_view_hooks){.take = dispatch_view_call,
 		.status = server->views != NULL || server->node == NULL ? views_status : NULL,
 		.arg = server};
 }
@@ -196,7 +196,7 @@ static void memory_status(void *arg, struct pr_text *fields)
 static uint64_t count_busy(void *arg)
 {
 	const struct server *server = arg;
-	return td_counters_busy(td_listener_tally(server->listener)) +
+	return td_counters_busy(td_rpc_server_counters(server->listener)) +
 	       (server->gateway != NULL ? td_http_server_busy(server->gateway) : 0);
 }
 
@@ -234,7 +234,7 @@ static rt_err open_auth(struct server *server, struct rt_errinfo *info)
 static void own_url(const struct server *server, char out[URLS_MAX])
 {
 	td_address_local(server->local != NULL ? td_local_socket_url(server->local)
-					       : td_listener_url(server->listener, 0),
+					       : td_rpc_server_url(server->listener, 0),
 		out, URLS_MAX);
 }
 
@@ -251,7 +251,7 @@ static struct td_origins origins_of(const struct server *server)
 static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 {
 	td_address_names(&server->config, &server->own_names);
-	const struct td_listener_options options = {
+	const struct td_rpc_server_options options = {
 		.urls = (const char *const *)server->config.rpc.items,
 		.url_count = server->config.rpc.count,
 		.node = server->node,
@@ -266,9 +266,9 @@ static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 		.calls_max = (uint32_t)(rt_budget(RT_BUDGET_CALLS) / RT_BUDGET_CALL_BYTES),
 		.descriptors_wanted = td_memory_budget_http_connections(&server->config),
 	};
-	struct td_listener_stats stats;
-	RT_TRY(td_listener_open(&options, &server->listener, info));
-	td_listener_stats(server->listener, &stats);
+	struct td_rpc_server_stats stats;
+	RT_TRY(td_rpc_server_open(&options, &server->listener, info));
+	td_rpc_server_stats(server->listener, &stats);
 	atomic_store(&server->budget.connections, stats.connections_max);
 	return td_local_socket_open(
 		&server->config, &options, server->listener, &server->local, info);
@@ -467,12 +467,12 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 	RT_TRY(open_listener(server, info));
 	RT_TRY(open_gateway(server, info));
 	char url[URLS_MAX];
-	td_address_advertised(config, td_listener_url(server->listener, 0), url, sizeof(url));
+	td_address_advertised(config, td_rpc_server_url(server->listener, 0), url, sizeof(url));
 	if (config->writes) {
 		sh_node_advertise(server->node, url);
 		RT_TRY(sh_node_start(server->node, info));
 		atomic_store(&server->budget.shards, sh_node_shard_count(server->node));
-		td_listener_use(server->listener, sh_node_workers(server->node));
+		td_rpc_server_use_threads(server->listener, sh_node_workers(server->node));
 		td_certs_attach(server->certs, server->node);
 	} else if (!config->security.lenient) {
 		RT_TRY(wait_for_certificate(server, info));
@@ -542,7 +542,7 @@ static void daemon_stop(struct server *server)
 		td_views_stop(server->views); /* they read events through the listener */
 	}
 	if (server->listener != NULL) {
-		td_listener_stop(server->listener);
+		td_rpc_server_stop(server->listener);
 	}
 	if (server->gateway != NULL) {
 		td_http_server_stop(server->gateway);
@@ -555,13 +555,13 @@ static void daemon_stop(struct server *server)
 	if (answered) {
 		td_http_server_close(server->gateway);
 		td_local_socket_close(server->local);
-		td_listener_close(server->listener);
+		td_rpc_server_close(server->listener);
 	}
 	sh_node_close(server->node);
 	if (!answered) {
 		td_http_server_close(server->gateway);
 		td_local_socket_close(server->local);
-		td_listener_close(server->listener);
+		td_rpc_server_close(server->listener);
 	}
 	td_loads_close(server->loads);
 	td_alerts_free(server->alerts);

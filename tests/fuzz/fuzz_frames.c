@@ -37,7 +37,7 @@ static void check_batch(struct rt_bytes body)
 }
 
 static void check_request(
-	struct run *run, size_t end, const struct td_route *route, struct rt_bytes body)
+	struct run *run, size_t end, const struct td_reply_route *route, struct rt_bytes body)
 {
 	uint8_t head[9 + sizeof(route->hops)];
 	size_t size = td_frames_head_size(&run->frames, route);
@@ -55,7 +55,7 @@ static void feed(struct run *run, size_t size)
 {
 	uint8_t *copy = RT_MUST(malloc(size));
 	struct rt_bytes input = rt_bytes_of(memcpy(copy, run->stream.data + run->used, size), size);
-	struct td_route route;
+	struct td_reply_route route;
 	struct rt_bytes body;
 	enum td_framed found;
 	run->used += size;
@@ -66,7 +66,7 @@ static void feed(struct run *run, size_t size)
 	run->broken = found == TD_FRAMED_BROKEN;
 	if (!run->broken) {
 		RT_ASSERT(input.size == 0 && run->frames.kept_cap <= 2 * run->frames.kept_size);
-		RT_ASSERT(td_frames_waits(&run->frames) || run->frames.kept == NULL);
+		RT_ASSERT(td_frames_incomplete(&run->frames) || run->frames.kept == NULL);
 		RT_ASSERT(!td_frames_route(&run->frames, &route) ||
 			  route.size <= run->frames.kept_size);
 	}
@@ -91,7 +91,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		feed(&cut, piece < cut.stream.size - cut.used ? piece : cut.stream.size - cut.used);
 	}
 	RT_ASSERT(whole.broken == cut.broken && whole.requests == cut.requests);
-	RT_ASSERT(whole.broken || td_frames_waits(&whole.frames) == td_frames_waits(&cut.frames));
+	RT_ASSERT(whole.broken ||
+		  td_frames_incomplete(&whole.frames) == td_frames_incomplete(&cut.frames));
 	td_frames_done(&whole.frames);
 	td_frames_done(&cut.frames);
 	free(stream);

@@ -15,17 +15,17 @@ static const struct troupe_aggregate *const aggregates[] = {&account_aggregate, 
 static void listen_for_calls(struct readbed *bed)
 {
 	const char *urls[] = {bed->feed_url};
-	const struct td_listener_options options = {
+	const struct td_rpc_server_options options = {
 		.urls = urls, .url_count = 1, .node = bed->node.node};
-	assert_err(td_listener_open(&options, &bed->listener, &bed->info), RT_OK);
-	td_listener_use(bed->listener, sh_node_workers(bed->node.node));
+	assert_err(td_rpc_server_open(&options, &bed->listener, &bed->info), RT_OK);
+	td_rpc_server_use_threads(bed->listener, sh_node_workers(bed->node.node));
 }
 
 static void stop_listening(struct readbed *bed)
 {
-	td_listener_stop(bed->listener);
+	td_rpc_server_stop(bed->listener);
 	sh_node_drain(bed->node.node);
-	td_listener_close(bed->listener);
+	td_rpc_server_close(bed->listener);
 }
 
 void readbed_begin_anew(struct readbed *bed)

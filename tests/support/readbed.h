@@ -12,7 +12,7 @@
 
 struct readbed {
 	struct t_node node;
-	struct td_listener *listener;
+	struct td_rpc_server *listener;
 	struct troupe_client *client;
 	struct ac_registry *registry; /* with the projections */
 	struct ac_projections *projections;

@@ -25,9 +25,9 @@ struct td_http_server_options {
 	const char *address; /* HOST:PORT; port 0: any */
 	bool any_port;       /* the port is in use: takes another one and says so */
 	const struct ac_registry *registry;
-	struct sh_node *node;               /* NULL: all calls go to views */
-	const struct td_listener *listener; /* the other door, for /metrics; NULL: none */
-	struct td_listener_views views;
+	struct sh_node *node;                 /* NULL: all calls go to views */
+	const struct td_rpc_server *listener; /* the other door, for /metrics; NULL: none */
+	struct td_view_hooks views;
 	struct td_auth *auth;
 	struct td_traces *traces;   /* NULL: no spans are made */
 	struct td_alerts *alerts;   /* NULL: only those that a status itself shows */

@@ -26,7 +26,7 @@ static void http_metrics_status(void *arg, struct ac_call *call)
 
 static void http_metrics_views(void *arg, struct pr_text *out)
 {
-	const struct td_listener_views *views = &((struct td_http_server *)arg)->options.views;
+	const struct td_view_hooks *views = &((struct td_http_server *)arg)->options.views;
 	if (views->status != NULL) {
 		views->status(views->arg, out);
 	} else {
@@ -38,9 +38,9 @@ static void http_metrics_connections(void *arg, struct td_server_stats *out)
 {
 	const struct td_http_server *server = arg;
 	const struct td_http_metrics *metrics = &server->metrics;
-	struct td_listener_stats rpc = {0};
+	struct td_rpc_server_stats rpc = {0};
 	if (server->options.listener != NULL) {
-		td_listener_stats(server->options.listener, &rpc);
+		td_rpc_server_stats(server->options.listener, &rpc);
 	}
 	*out = (struct td_server_stats){
 		.rpc = {rpc.connections, rpc.connections_max, rpc.refused_connections},
@@ -79,7 +79,7 @@ rt_err td_http_metrics_open(struct td_http_server *server, struct rt_errinfo *in
 		.server_stats = http_metrics_connections,
 		.arg = server,
 		.all_counters = {metrics->counters,
-			given->listener != NULL ? td_listener_tally(given->listener) : NULL}};
+			given->listener != NULL ? td_rpc_server_counters(given->listener) : NULL}};
 	return (server->groups & TD_GROUP_OPERATIONS) == 0
 		       ? RT_OK
 		       : td_metrics_open(&options, &metrics->metrics, info);

@@ -14,33 +14,33 @@
 #include "runtime/base/log.h"
 
 #define ACCEPTS         32u /* before those that are here have their turn */
-#define GUESTS_MAX      1024u
-#define GUEST_MS        100u /* in which a guest can ask and be told */
-#define OUSTED_MAX      4u   /* for one place; a guest that goes leaves none */
+#define OVERFLOW_MAX    1024u
+#define GRACE_MS        100u /* in which a guest can ask and be told */
+#define EVICTIONS_MAX   4u   /* for one place; a guest that goes leaves none */
 #define PAUSE_MS        10u
 #define WARN_EVERY_MS   60000u
 #define DESCRIPTORS_MAX (1u << 24)
 
 /* ---- how many ---- */
 
-static uint32_t entrance_least(uint64_t a, uint64_t b)
+static uint32_t acceptor_min(uint64_t a, uint64_t b)
 {
 	return (uint32_t)(a < b ? a : b);
 }
 
-static void entrance_set_limits(struct td_listener *listener)
+static void acceptor_set_limits(struct td_rpc_server *server)
 {
-	struct td_listener_options *options = &listener->options;
-	struct td_entrance *entrance = &listener->entrance;
+	struct td_rpc_server_options *options = &server->options;
+	struct td_acceptor *acceptor = &server->acceptor;
 	struct rlimit limit = {.rlim_cur = DESCRIPTORS_MAX};
 	(void)getrlimit(RLIMIT_NOFILE, &limit);
-	uint32_t all = entrance_least(limit.rlim_cur, DESCRIPTORS_MAX);
-	entrance->guests_max = entrance_least(all / 32 + 1, GUESTS_MAX);
-	uint32_t most = all - all / 8 - entrance->guests_max;
-	entrance->descriptor_max = (int)most;
+	uint32_t all = acceptor_min(limit.rlim_cur, DESCRIPTORS_MAX);
+	acceptor->overflow_max = acceptor_min(all / 32 + 1, OVERFLOW_MAX);
+	uint32_t most = all - all / 8 - acceptor->overflow_max;
+	acceptor->descriptor_max = (int)most;
 	if (options->connections_max == 0) {
-		options->connections_max = entrance_least(
-			most - entrance_least(options->descriptors_wanted, all / 4),
+		options->connections_max = acceptor_min(
+			most - acceptor_min(options->descriptors_wanted, all / 4),
 			rt_budget(RT_BUDGET_CONNECTIONS) * 2 / 3 / /* the rest is for HTTP */
 				(options->tls != NULL ? RT_BUDGET_TLS_BYTES
 						      : RT_BUDGET_CONNECTION_BYTES));
@@ -52,75 +52,77 @@ static void entrance_set_limits(struct td_listener *listener)
 	}
 }
 
-static int entrance_new_descriptor(void)
+static int acceptor_new_descriptor(void)
 {
 	return open("/", O_PATH | O_CLOEXEC);
 }
 
 /* The kernel gives out the lowest descriptor that is free, so a new one tells how many the process
  * has, whoever holds them. */
-static bool entrance_has_descriptors(const struct td_entrance *entrance)
+static bool acceptor_has_descriptors(const struct td_acceptor *acceptor)
 {
-	int fd = entrance_new_descriptor();
+	int fd = acceptor_new_descriptor();
 	if (fd >= 0) {
 		close(fd);
 	}
-	return fd >= 0 && fd < entrance->descriptor_max;
+	return fd >= 0 && fd < acceptor->descriptor_max;
 }
 
 /* While they are few, each has the time to show a token: else newcomers would oust each other. */
-static bool entrance_oust_stranger(const struct td_peer *peer)
+static bool acceptor_evict_unauthenticated(const struct td_peer *peer)
 {
-	const struct td_entrance *entrance = &peer->listener->entrance;
-	return td_auth_required(peer->listener->options.auth) &&
-	       (td_strangers_dismiss(
-			peer, entrance->crowd.count > entrance->guest_count + entrance->guests_max
-				      ? 0
-				      : GUEST_MS) ||
-		       td_ws_evict(peer->listener->ws, peer, GUEST_MS));
+	const struct td_acceptor *acceptor = &peer->server->acceptor;
+	return td_auth_required(peer->server->options.auth) &&
+	       (td_unauthenticated_evict(peer,
+			acceptor->crowd.count > acceptor->overflow_count + acceptor->overflow_max
+				? 0
+				: GRACE_MS) ||
+		       td_ws_evict(peer->server->ws, peer, GRACE_MS));
 }
 
-static bool entrance_has_place(const struct td_listener *listener)
+static bool acceptor_has_slot(const struct td_rpc_server *server)
 {
-	return atomic_load(&listener->connections) < listener->options.connections_max &&
-	       entrance_has_descriptors(&listener->entrance);
+	return atomic_load(&server->connections) < server->options.connections_max &&
+	       acceptor_has_descriptors(&server->acceptor);
 }
 
-bool td_entrance_admit(struct td_peer *peer)
+bool td_acceptor_admit(struct td_peer *peer)
 {
-	struct td_listener *listener = peer->listener;
-	bool place = entrance_has_place(listener);
-	for (uint32_t i = 0; !place && i < OUSTED_MAX && entrance_oust_stranger(peer); i++) {
-		place = entrance_has_place(listener);
+	struct td_rpc_server *server = peer->server;
+	bool has_slot = acceptor_has_slot(server);
+	for (uint32_t i = 0; !has_slot && i < EVICTIONS_MAX && acceptor_evict_unauthenticated(peer);
+		i++) {
+		has_slot = acceptor_has_slot(server);
 	}
-	peer->admitted = place;
-	atomic_fetch_add(&listener->connections, peer->admitted);
+	peer->admitted = has_slot;
+	atomic_fetch_add(&server->connections, peer->admitted);
 	return peer->admitted;
 }
 
-void td_entrance_greet(struct td_listener *listener, struct td_peer *peer)
+void td_acceptor_add_peer(struct td_rpc_server *server, struct td_peer *peer)
 {
-	struct td_entrance *entrance = &listener->entrance;
-	peer->listener = listener;
-	peer->id = ++entrance->last_id;
-	atomic_init(&peer->hall, listener->lobby);
-	if (td_entrance_admit(peer)) {
+	struct td_acceptor *acceptor = &server->acceptor;
+	peer->server = server;
+	peer->id = ++acceptor->last_id;
+	atomic_init(&peer->loop, server->accept_loop);
+	if (td_acceptor_admit(peer)) {
 		return;
 	}
-	atomic_fetch_add_explicit(&listener->refused, 1, memory_order_relaxed);
-	uint64_t now_ms = rt_thread_now_ms(listener->lobby->worker);
-	if (entrance->warned_ms == 0 || now_ms >= entrance->warned_ms + WARN_EVERY_MS) {
-		entrance->warned_ms = now_ms;
+	atomic_fetch_add_explicit(&server->refused, 1, memory_order_relaxed);
+	uint64_t now_ms = rt_thread_now_ms(server->accept_loop->thread);
+	if (acceptor->warned_ms == 0 || now_ms >= acceptor->warned_ms + WARN_EVERY_MS) {
+		acceptor->warned_ms = now_ms;
 		rt_log(RT_LOG_WARN, "listener",
 			"new clients are told BUSY: %u are connected, of at most %u "
 			"(--connections, "
 			"ulimit -n)",
-			atomic_load(&listener->connections), listener->options.connections_max);
+			atomic_load(&server->connections), server->options.connections_max);
 	}
 }
 
 /* In plain words, which are the only ones that such a client can show to its user. */
-void td_entrance_turn_away(struct td_peer *peer, const struct td_route *route, struct rt_bytes body)
+void td_acceptor_reject_plaintext(
+	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body)
 {
 	struct pr_answer one = {.code = TROUPE__CODE__CODE_UNAUTHENTICATED,
 		.error = rt_bytes_str("this port speaks TLS: use tls+tcp:// in place of tcp://")};
@@ -132,150 +134,150 @@ void td_entrance_turn_away(struct td_peer *peer, const struct td_route *route, s
 		one.call_id = call.call_id;
 		size += pr_answer_size(&one);
 	}
-	uint8_t *at = peer->carrier->room(peer, route, size);
+	uint8_t *at = peer->ops->reserve(peer, route, size);
 	for (; at != NULL && count > 0 && pr_batch_next(&body, &call) == 1; count--) {
 		one.call_id = call.call_id;
 		at = pr_answer_put(at, &one);
 	}
-	peer->carrier->send(peer, route);
+	peer->ops->send(peer, route);
 }
 
 /* ---- accepting ---- */
 
-static void entrance_keep_spares(struct td_entrance *entrance)
+static void acceptor_keep_spares(struct td_acceptor *acceptor)
 {
-	for (int fd; entrance->spare_count < TD_SPARES && (fd = entrance_new_descriptor()) >= 0;) {
-		entrance->spares[entrance->spare_count++] = fd;
+	for (int fd; acceptor->spare_count < TD_SPARES && (fd = acceptor_new_descriptor()) >= 0;) {
+		acceptor->spares[acceptor->spare_count++] = fd;
 	}
 }
 
-static bool entrance_spend_spare(struct td_entrance *entrance)
+static bool acceptor_spend_spare(struct td_acceptor *acceptor)
 {
-	if (entrance->spare_count == 0) {
+	if (acceptor->spare_count == 0) {
 		return false;
 	}
-	close(entrance->spares[--entrance->spare_count]);
+	close(acceptor->spares[--acceptor->spare_count]);
 	return true;
 }
 
-static void entrance_on_port(uv_poll_t *poll, int status, int events);
+static void acceptor_on_readable(uv_poll_t *poll, int status, int events);
 
-static void entrance_resume(struct rt_thread *worker, struct rt_timer *timer)
+static void acceptor_resume(struct rt_thread *thread, struct rt_timer *timer)
 {
-	struct td_entrance *entrance = RT_CONTAINER(timer, struct td_entrance, pause);
-	(void)worker;
-	for (uint32_t i = 0; i < entrance->port_count; i++) {
-		(void)uv_poll_start(&entrance->ports[i].poll, UV_READABLE, entrance_on_port);
+	struct td_acceptor *acceptor = RT_CONTAINER(timer, struct td_acceptor, pause);
+	(void)thread;
+	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
+		(void)uv_poll_start(&acceptor->sockets[i].poll, UV_READABLE, acceptor_on_readable);
 	}
 }
 
 /* A port stays readable while somebody waits there, and the loop would spin. */
-static void entrance_pause(struct td_listener *listener)
+static void acceptor_pause(struct td_rpc_server *server)
 {
-	struct td_entrance *entrance = &listener->entrance;
-	for (uint32_t i = 0; i < entrance->port_count; i++) {
-		(void)uv_poll_stop(&entrance->ports[i].poll);
+	struct td_acceptor *acceptor = &server->acceptor;
+	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
+		(void)uv_poll_stop(&acceptor->sockets[i].poll);
 	}
-	rt_timer_start(listener->lobby->worker, &entrance->pause, PAUSE_MS);
+	rt_timer_start(server->accept_loop->thread, &acceptor->pause, PAUSE_MS);
 }
 
-static int entrance_accept(const struct td_port *port)
+static int acceptor_accept(const struct td_listen_socket *port)
 {
 	return accept4(port->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
-static bool entrance_is_crowded(const struct td_entrance *entrance)
+static bool acceptor_overflow_full(const struct td_acceptor *acceptor)
 {
-	return entrance->guest_count > entrance->guests_max;
+	return acceptor->overflow_count > acceptor->overflow_max;
 }
 
 /* Somebody waits, and is let in whatever it takes. False: nothing can be done now. */
-static bool entrance_let_first_in(struct td_listener *listener, const struct td_port *port)
+static bool acceptor_accept_first(struct td_rpc_server *server, const struct td_listen_socket *port)
 {
-	struct td_entrance *entrance = &listener->entrance;
-	if (entrance_is_crowded(entrance) && !td_hall_dismiss_guest(listener->lobby, GUEST_MS)) {
+	struct td_acceptor *acceptor = &server->acceptor;
+	if (acceptor_overflow_full(acceptor) && !td_overflow_evict(server->accept_loop, GRACE_MS)) {
 		return false;
 	}
-	entrance_keep_spares(entrance);
-	int fd = entrance_accept(port);
+	acceptor_keep_spares(acceptor);
+	int fd = acceptor_accept(port);
 	if (fd < 0 && (errno == EMFILE || errno == ENFILE)) {
-		if (!entrance_spend_spare(entrance) &&
-			!td_hall_dismiss_guest(listener->lobby, GUEST_MS)) {
+		if (!acceptor_spend_spare(acceptor) &&
+			!td_overflow_evict(server->accept_loop, GRACE_MS)) {
 			return false;
 		}
-		fd = entrance_accept(port);
+		fd = acceptor_accept(port);
 	}
 	if (fd < 0) {
 		return errno == EAGAIN || errno == ECONNABORTED || errno == EINTR;
 	}
-	td_connection_open(listener, fd, port);
+	td_connection_open(server, fd, port);
 	return true;
 }
 
-static void entrance_on_port(uv_poll_t *poll, int status, int events)
+static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 {
-	struct td_listener *listener = poll->data;
-	const struct td_port *port = RT_CONTAINER(poll, struct td_port, poll);
+	struct td_rpc_server *server = poll->data;
+	const struct td_listen_socket *port = RT_CONTAINER(poll, struct td_listen_socket, poll);
 	(void)events;
-	if (status != 0 || !entrance_let_first_in(listener, port)) {
-		entrance_pause(listener);
+	if (status != 0 || !acceptor_accept_first(server, port)) {
+		acceptor_pause(server);
 		return;
 	}
 	/* The kernel's queue knows no turns, so nobody is left to wait there for others' handshakes. */
-	uint32_t most = TAILQ_EMPTY(&listener->entrance.crowd.waiting) ? ACCEPTS : 8 * ACCEPTS;
-	for (uint32_t i = 1; i < most && !entrance_is_crowded(&listener->entrance); i++) {
-		int fd = entrance_accept(port);
+	uint32_t most = TAILQ_EMPTY(&server->acceptor.crowd.waiting) ? ACCEPTS : 8 * ACCEPTS;
+	for (uint32_t i = 1; i < most && !acceptor_overflow_full(&server->acceptor); i++) {
+		int fd = acceptor_accept(port);
 		if (fd < 0) {
 			return;
 		}
-		td_connection_open(listener, fd, port);
+		td_connection_open(server, fd, port);
 	}
 }
 
 /* ---- life ---- */
 
-void td_entrance_init(struct td_listener *listener)
+void td_acceptor_init(struct td_rpc_server *server)
 {
-	TAILQ_INIT(&listener->entrance.guests);
-	rt_timer_init(&listener->entrance.pause, entrance_resume);
-	entrance_set_limits(listener);
+	TAILQ_INIT(&server->acceptor.overflow);
+	rt_timer_init(&server->acceptor.pause, acceptor_resume);
+	acceptor_set_limits(server);
 }
 
-rt_err td_entrance_start(struct td_listener *listener, struct rt_errinfo *info)
+rt_err td_acceptor_start(struct td_rpc_server *server, struct rt_errinfo *info)
 {
-	struct td_entrance *entrance = &listener->entrance;
-	const struct td_listener_options *options = &listener->options;
-	entrance->wary = options->beside == NULL &&
-			 (options->tls != NULL || td_auth_required(options->auth));
-	rt_handshake_queue_init(
-		&entrance->crowd, rt_thread_loop(listener->lobby->worker), td_strangers_serve);
-	for (uint32_t i = 0; i < entrance->port_count; i++) {
-		struct td_port *port = &entrance->ports[i];
+	struct td_acceptor *acceptor = &server->acceptor;
+	const struct td_rpc_server_options *options = &server->options;
+	acceptor->uses_handshake_queue = options->beside == NULL &&
+					 (options->tls != NULL || td_auth_required(options->auth));
+	rt_handshake_queue_init(&acceptor->crowd, rt_thread_loop(server->accept_loop->thread),
+		td_unauthenticated_serve);
+	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
+		struct td_listen_socket *port = &acceptor->sockets[i];
 		int failed = uv_poll_init(
-			rt_thread_loop(listener->lobby->worker), &port->poll, port->fd);
+			rt_thread_loop(server->accept_loop->thread), &port->poll, port->fd);
 		if (failed != 0) {
 			return rt_errinfo_set(info, RT_E_IO, "listen: %s", uv_strerror(failed));
 		}
-		port->poll.data = listener;
+		port->poll.data = server;
 	}
-	entrance_keep_spares(entrance);
-	entrance_resume(NULL, &entrance->pause);
+	acceptor_keep_spares(acceptor);
+	acceptor_resume(NULL, &acceptor->pause);
 	return RT_OK;
 }
 
-void td_entrance_stop(struct td_listener *listener)
+void td_acceptor_stop(struct td_rpc_server *server)
 {
-	struct td_entrance *entrance = &listener->entrance;
-	if (listener->running) {
-		rt_timer_stop(listener->lobby->worker, &entrance->pause);
+	struct td_acceptor *acceptor = &server->acceptor;
+	if (server->running) {
+		rt_timer_stop(server->accept_loop->thread, &acceptor->pause);
 	}
-	for (; entrance->port_count > 0; entrance->port_count--) {
-		struct td_port *port = &entrance->ports[entrance->port_count - 1];
+	for (; acceptor->socket_count > 0; acceptor->socket_count--) {
+		struct td_listen_socket *port = &acceptor->sockets[acceptor->socket_count - 1];
 		if (port->poll.data != NULL) {
 			uv_close((uv_handle_t *)&port->poll, NULL);
 		}
-		td_port_close(port);
+		td_listen_close(port);
 	}
-	while (entrance_spend_spare(entrance)) {
+	while (acceptor_spend_spare(acceptor)) {
 	}
 }

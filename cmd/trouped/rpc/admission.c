@@ -17,12 +17,12 @@ void td_admission_reject_message(const struct td_incoming *request, uint32_t cod
 {
 	struct td_peer *peer = request->peer;
 	const struct pr_answer one = {.code = code, .error = rt_bytes_str(text)};
-	atomic_fetch_add_explicit(&peer->listener->malformed, 1, memory_order_relaxed);
-	uint8_t *at = peer->carrier->room(peer, request->route, pr_answer_size(&one));
+	atomic_fetch_add_explicit(&peer->server->malformed, 1, memory_order_relaxed);
+	uint8_t *at = peer->ops->reserve(peer, request->route, pr_answer_size(&one));
 	if (at != NULL) {
 		pr_answer_put(at, &one);
 	}
-	peer->carrier->send(peer, request->route);
+	peer->ops->send(peer, request->route);
 }
 
 void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
@@ -41,21 +41,21 @@ void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
 	for (struct rt_bytes cursor = request->body; pr_batch_next(&cursor, &call) == 1;) {
 		one.call_id = call.call_id;
 		size += pr_answer_size(&one);
-		td_thread_counters_refusal(td_peer_sheet(peer), &call, code);
+		td_thread_counters_refusal(td_peer_counters(peer), &call, code);
 	}
-	atomic_fetch_add_explicit(&peer->listener->busy,
+	atomic_fetch_add_explicit(&peer->server->busy,
 		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE,
 		memory_order_relaxed);
-	uint8_t *at = peer->carrier->room(peer, request->route, size);
+	uint8_t *at = peer->ops->reserve(peer, request->route, size);
 	for (struct rt_bytes cursor = request->body;
 		at != NULL && pr_batch_next(&cursor, &call) == 1;) {
 		one.call_id = call.call_id;
 		at = pr_answer_put(at, &one);
 	}
 	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED) {
-		peer->carrier->rest(peer, TD_REST_REFUSED_MS);
+		peer->ops->pause_reads(peer, TD_REFUSED_PAUSE_MS);
 	}
-	peer->carrier->send(peer, request->route);
+	peer->ops->send(peer, request->route);
 }
 
 bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t count)
@@ -82,19 +82,19 @@ bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t c
 	return err != RT_OK;
 }
 
-static void admission_reject_guest(const struct td_incoming *request)
+static void admission_reject_overflow(const struct td_incoming *request)
 {
-	const struct td_listener *listener = request->peer->listener;
-	uint32_t now = atomic_load(&listener->connections);
-	if (now < listener->options.connections_max) {
-		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+	const struct td_rpc_server *server = request->peer->server;
+	uint32_t now = atomic_load(&server->connections);
+	if (now < server->options.connections_max) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"this node has %u connections, and its limit of open files (ulimit -n) "
 			"allows no more",
 			now);
 	} else {
-		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"this node takes at most %u connections (--connections)",
-			listener->options.connections_max);
+			server->options.connections_max);
 	}
 }
 
@@ -102,7 +102,7 @@ static void admission_reject_guest(const struct td_incoming *request)
  * counters. Returns false if the token has its share. */
 static bool admission_take_share(struct td_message *message, uint32_t calls, uint64_t bytes)
 {
-	uint32_t half = message->listener->options.calls_max / 2;
+	uint32_t half = message->server->options.calls_max / 2;
 	if (calls + message->count <= half && bytes + message->size <= BYTES_MAX / 2) {
 		return true;
 	}
@@ -128,18 +128,17 @@ void td_admission_release_shares(const struct td_message *message)
 
 bool td_admission_own_connection(struct td_peer *peer, const struct td_caller *caller)
 {
-	const struct td_listener *listener = peer->listener;
+	const struct td_rpc_server *server = peer->server;
 	if (peer->trusted || peer->closed) {
 		return true;
 	}
 	struct td_principal *owner = td_share_owner(caller);
-	if (!td_share_has_descriptor(owner, (uint64_t)listener->entrance.descriptor_max) ||
+	if (!td_share_has_descriptor(owner, (uint64_t)server->acceptor.descriptor_max) ||
 		!td_share_take(
-			owner, TD_SHARE_RPC_CONNECTIONS, 1, listener->options.connections_max)) {
+			owner, TD_SHARE_RPC_CONNECTIONS, 1, server->options.connections_max)) {
 		return false;
 	}
-	if (peer->carrier->is_ws &&
-		!td_share_take(owner, TD_SHARE_WS_CLIENTS, 1, TD_WS_CLIENTS_MAX)) {
+	if (peer->ops->is_ws && !td_share_take(owner, TD_SHARE_WS_CLIENTS, 1, TD_WS_CLIENTS_MAX)) {
 		td_share_release(owner, TD_SHARE_RPC_CONNECTIONS, 1);
 		return false;
 	}
@@ -150,26 +149,27 @@ bool td_admission_own_connection(struct td_peer *peer, const struct td_caller *c
 void td_admission_release_connection(struct td_peer *peer)
 {
 	td_share_release(peer->owner, TD_SHARE_RPC_CONNECTIONS, 1);
-	td_share_release(peer->owner, TD_SHARE_WS_CLIENTS, peer->carrier->is_ws);
+	td_share_release(peer->owner, TD_SHARE_WS_CLIENTS, peer->ops->is_ws);
 	peer->owner = NULL;
 }
 
 bool td_admission_reject_excess(const struct td_incoming *request, struct td_message *message)
 {
 	const struct td_peer *peer = request->peer;
-	const struct td_listener *listener = peer->listener;
-	const struct td_listener_options *options = &listener->options;
+	const struct td_rpc_server *server = peer->server;
+	const struct td_rpc_server_options *options = &server->options;
 	/* Calls that fill the node may all wait for what a worker brings. */
-	bool works = message->count == 1 && message->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
-	uint32_t calls = atomic_load_explicit(&listener->open_calls, memory_order_relaxed);
-	uint64_t bytes = atomic_load_explicit(&listener->bytes, memory_order_relaxed);
-	if (atomic_load(&listener->stopping)) {
-		td_admission_reject_calls(request, TROUPE__CODE__CODE_UNAVAILABLE, TD_LATER_MS,
-			"the node is shutting down");
+	bool is_worker =
+		message->count == 1 && message->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
+	uint32_t calls = atomic_load_explicit(&server->open_calls, memory_order_relaxed);
+	uint64_t bytes = atomic_load_explicit(&server->bytes, memory_order_relaxed);
+	if (atomic_load(&server->stopping)) {
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_UNAVAILABLE,
+			TD_RETRY_LATER_MS, "the node is shutting down");
 	} else if (!peer->admitted) {
-		admission_reject_guest(request);
-	} else if (calls + message->count > options->calls_max + (works ? WORKERS_CALLS : 0) ||
-		   bytes + message->size > BYTES_MAX + (works ? WORKERS_BYTES : 0)) {
+		admission_reject_overflow(request);
+	} else if (calls + message->count > options->calls_max + (is_worker ? WORKERS_CALLS : 0) ||
+		   bytes + message->size > BYTES_MAX + (is_worker ? WORKERS_BYTES : 0)) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
 			"too many calls are under way on this node: at most %u, and %zu MiB",
 			options->calls_max, BYTES_MAX / MIB);
@@ -180,7 +180,7 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 			"too many calls of this connection are under way: at most %u, in %u "
 			"messages and %zu MiB",
 			options->client_calls_max, TD_PEER_MESSAGES_MAX, PEER_BYTES_MAX / MIB);
-	} else if (!works && !admission_take_share(message, calls, bytes)) {
+	} else if (!is_worker && !admission_take_share(message, calls, bytes)) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
 			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "calls in flight");
 	} else {
@@ -192,12 +192,12 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 /* Long polls are looked at again with every commit. */
 bool td_admission_reject_poll(struct td_message *message, struct ac_call *call)
 {
-	struct td_listener *listener = message->listener;
-	uint32_t most = listener->options.polls_max;
+	struct td_rpc_server *server = message->server;
+	uint32_t most = server->options.polls_max;
 	if (message->polls) {
 		return false;
 	}
-	if (atomic_fetch_add_explicit(&listener->polls, 1, memory_order_relaxed) >= most) {
+	if (atomic_fetch_add_explicit(&server->polls, 1, memory_order_relaxed) >= most) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
 			"too many readers wait for events: at most %u", most);
 	} else if (!td_share_take(td_share_owner(&message->caller), TD_SHARE_POLLS, 1, most)) {
@@ -207,7 +207,7 @@ bool td_admission_reject_poll(struct td_message *message, struct ac_call *call)
 		message->polls = true;
 		return false;
 	}
-	atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
-	call->out.retry_after_ms = TD_LATER_MS;
+	atomic_fetch_sub_explicit(&server->polls, 1, memory_order_relaxed);
+	call->out.retry_after_ms = TD_RETRY_LATER_MS;
 	return true;
 }

@@ -11,17 +11,17 @@
 #include "cmd/trouped/rpc/rpc_core.h"
 
 #define TD_PEER_MESSAGES_MAX 256u
-#define TD_REST_REFUSED_MS   10u /* how long a connection is not read after it lacked a permission */
-#define TD_LATER_MS          (10 * TD_BUSY_RETRY_MS)
+#define TD_REFUSED_PAUSE_MS  10u /* how long a connection is not read after it lacked a permission */
+#define TD_RETRY_LATER_MS    (10 * TD_BUSY_RETRY_MS)
 
 /* One allocation: this, the calls, and the body that they are views of. */
 struct td_message {
 	struct td_peer *peer;
-	struct td_listener *listener;
-	struct td_route route;
+	struct td_rpc_server *server;
+	struct td_reply_route route;
 	struct rt_post post; /* to the hall of its peer */
 	uint32_t size, count;
-	uint64_t came_ns;
+	uint64_t received_ns;
 	bool polls;            /* counted in listener.polls */
 	bool shared;           /* its calls and bytes are counted in its token's share */
 	struct rt_bytes token; /* a view of the body */
@@ -33,13 +33,13 @@ struct td_message {
 /* A message as it has come. */
 struct td_incoming {
 	struct td_peer *peer;
-	const struct td_route *route;
+	const struct td_reply_route *route;
 	struct rt_bytes body, token;
 };
 
-static inline struct td_thread_counters *td_peer_sheet(const struct td_peer *peer)
+static inline struct td_thread_counters *td_peer_counters(const struct td_peer *peer)
 {
-	return atomic_load_explicit(&peer->hall, memory_order_relaxed)->thread_counters;
+	return atomic_load_explicit(&peer->loop, memory_order_relaxed)->thread_counters;
 }
 
 /* Sends one response for a whole message, whose calls cannot be read. */

@@ -17,21 +17,21 @@ enum connection_state {
 struct td_connection {
 	struct td_peer peer;
 	enum connection_state state;
-	struct td_channel channel;
+	struct td_socket_io sock;
 	bool needs_tls;
 	struct rt_unauth_conn
 		stranger; /* in the lobby's crowd until it is known, if there is one */
 	uv_poll_t poll;
 	int events; /* that it waits for */
 	struct rt_post arrival;
-	struct rt_timer rest;
-	bool rests; /* until that fires it is not read */
+	struct rt_timer pause_reads;
+	bool paused; /* until that fires it is not read */
 	struct td_frames frames;
 
 	/* In the lists of its hall, and in that of the entrance. */
-	TAILQ_ENTRY(td_connection) in_all, in_answered, in_stalled, in_guests;
+	TAILQ_ENTRY(td_connection) in_all, in_answered, in_stalled, in_overflow;
 	bool answered, stalled;
-	uint64_t came_ms, stalled_ms;
+	uint64_t accepted_ms, stalled_ms;
 	size_t progress_bytes; /* since stalled_ms */
 	size_t held_bytes;
 };

@@ -10,14 +10,14 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 
-#define ANSWERS_MAX     (32u << 20) /* of one message */
-#define DEADLINE_MS     30000u      /* of a call that names none */
-#define DEADLINE_MAX_MS (10u * 60u * 1000u)
-#define REST_MS         50u         /* of a connection that is over its token's limit */
-#define DOUBTED_MAX     16u         /* messages of a connection that wait for the guard, */
-#define DOUBTED_BYTES   (32u << 20) /* and of all */
+#define ANSWERS_MAX        (32u << 20) /* of one message */
+#define DEADLINE_MS        30000u      /* of a call that names none */
+#define DEADLINE_MAX_MS    (10u * 60u * 1000u)
+#define LIMITED_PAUSE_MS   50u         /* of a connection that is over its token's limit */
+#define AUTH_PENDING_MAX   16u         /* messages of a connection that wait for the guard, */
+#define AUTH_PENDING_BYTES (32u << 20) /* and of all */
 
-static void door_count(_Atomic uint64_t *counter, uint64_t by)
+static void dispatch_count(_Atomic uint64_t *counter, uint64_t by)
 {
 	atomic_fetch_add_explicit(counter, by, memory_order_relaxed);
 }
@@ -25,21 +25,21 @@ static void door_count(_Atomic uint64_t *counter, uint64_t by)
 /* ---- answers ---- */
 
 /* So a client that does not listen to a refusal takes little from the others. */
-static void door_rest(struct td_peer *peer, uint32_t ms)
+static void dispatch_pause(struct td_peer *peer, uint32_t ms)
 {
 	if (ms > 0) {
-		peer->carrier->rest(peer, ms);
+		peer->ops->pause_reads(peer, ms);
 	}
 }
 
-static uint32_t door_rest_after(const struct ac_call *call)
+static uint32_t dispatch_pause_after(const struct ac_call *call)
 {
 	bool refused = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
 		       call->out.code == TROUPE__CODE__CODE_FORBIDDEN;
-	return call->guarded.limited ? REST_MS : refused ? TD_REST_REFUSED_MS : 0;
+	return call->guarded.limited ? LIMITED_PAUSE_MS : refused ? TD_REFUSED_PAUSE_MS : 0;
 }
 
-static size_t door_answers_size(struct td_message *message)
+static size_t dispatch_answers_size(struct td_message *message)
 {
 	size_t size = 0;
 	for (uint32_t i = 0; i < message->count; i++) {
@@ -61,19 +61,19 @@ static size_t door_answers_size(struct td_message *message)
 }
 
 /* All calls are done: one message with their answers, in the order of the calls. */
-static void door_answer(struct td_message *message)
+static void dispatch_answer(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
-	struct td_listener *listener = message->listener;
-	size_t size = door_answers_size(message);
-	td_thread_counters_calls(td_peer_sheet(peer), message->calls, message->count,
-		rt_clock_now_ns() - message->came_ns);
-	uint8_t *begin = peer->carrier->room(peer, &message->route, size);
+	struct td_rpc_server *server = message->server;
+	size_t size = dispatch_answers_size(message);
+	td_thread_counters_calls(td_peer_counters(peer), message->calls, message->count,
+		rt_clock_now_ns() - message->received_ns);
+	uint8_t *begin = peer->ops->reserve(peer, &message->route, size);
 	uint8_t *at = begin;
-	uint32_t rest_ms = 0;
+	uint32_t pause_ms = 0;
 	for (uint32_t i = 0; i < message->count; i++) {
-		uint32_t ms = door_rest_after(&message->calls[i]);
-		rest_ms = ms > rest_ms ? ms : rest_ms;
+		uint32_t ms = dispatch_pause_after(&message->calls[i]);
+		pause_ms = ms > pause_ms ? ms : pause_ms;
 		at = at == NULL ? NULL : pr_answer_put(at, &message->calls[i].out);
 		ac_call_clear(&message->calls[i]);
 	}
@@ -81,84 +81,85 @@ static void door_answer(struct td_message *message)
 	peer->messages--;
 	peer->calls -= message->count;
 	peer->bytes -= message->size;
-	atomic_fetch_sub_explicit(&listener->open_calls, message->count, memory_order_relaxed);
-	atomic_fetch_sub_explicit(&listener->bytes, message->size, memory_order_relaxed);
+	atomic_fetch_sub_explicit(&server->open_calls, message->count, memory_order_relaxed);
+	atomic_fetch_sub_explicit(&server->bytes, message->size, memory_order_relaxed);
 	if (message->polls) {
-		atomic_fetch_sub_explicit(&listener->polls, 1, memory_order_relaxed);
+		atomic_fetch_sub_explicit(&server->polls, 1, memory_order_relaxed);
 	}
 	if (message->polls || message->shared) {
 		td_admission_release_shares(message);
 	}
-	door_rest(peer, rest_ms);
-	peer->carrier->send(peer, &message->route);
+	dispatch_pause(peer, pause_ms);
+	peer->ops->send(peer, &message->route);
 	free(message);
-	atomic_fetch_sub(&listener->active, 1); /* Last: until then close waits. */
+	atomic_fetch_sub(&server->active, 1); /* Last: until then close waits. */
 }
 
 /* To the thread of its peer. While `posting` is counted the hall that was read stays, and so does the
  * listener. */
-static void door_post(struct td_message *message, void (*run)(struct rt_thread *, struct rt_post *))
+static void dispatch_post(
+	struct td_message *message, void (*run)(struct rt_thread *, struct rt_post *))
 {
-	struct td_listener *listener = message->listener;
-	atomic_fetch_add(&listener->posting, 1);
+	struct td_rpc_server *server = message->server;
+	atomic_fetch_add(&server->posting, 1);
 	message->post = (struct rt_post){.run = run};
-	rt_thread_post(atomic_load(&message->peer->hall)->worker, &message->post);
-	atomic_fetch_sub(&listener->posting, 1);
+	rt_thread_post(atomic_load(&message->peer->loop)->thread, &message->post);
+	atomic_fetch_sub(&server->posting, 1);
 }
 
 /* On any thread, until it is that of the peer, which may move meanwhile. */
-static void door_deliver(struct rt_thread *here, struct rt_post *post)
+static void dispatch_deliver(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
-	if (atomic_load(&message->peer->hall)->worker == here) {
-		door_answer(message);
+	if (atomic_load(&message->peer->loop)->thread == here) {
+		dispatch_answer(message);
 	} else {
-		door_post(message, door_deliver);
+		dispatch_post(message, dispatch_deliver);
 	}
 }
 
 /* Release: the answer is written before the count falls; acquire: the last one sees all answers. */
-static void door_drop(struct td_message *message, uint32_t count)
+static void dispatch_unref(struct td_message *message, uint32_t count)
 {
 	if (atomic_fetch_sub_explicit(&message->remaining, count, memory_order_acq_rel) == count) {
-		door_deliver(rt_thread_self(), &message->post);
+		dispatch_deliver(rt_thread_self(), &message->post);
 	}
 }
 
-static void door_call_done(struct ac_call *call)
+static void dispatch_call_done(struct ac_call *call)
 {
-	door_drop(call->owner, 1);
+	dispatch_unref(call->owner, 1);
 }
 
 /* Adds the numbers of the listener to those of the node, and what is wrong in front. */
-static void door_add_stats(
-	struct td_listener *listener, const struct td_caller *caller, struct ac_call *call)
+static void dispatch_add_stats(
+	struct td_rpc_server *server, const struct td_caller *caller, struct ac_call *call)
 {
 	struct rt_bytes node = call->out.payload;
 	if (node.size < 2 || node.data[node.size - 1] != '}') {
 		return;
 	}
-	struct td_listener_stats stats;
-	td_listener_stats(
-		listener->options.beside != NULL ? listener->options.beside : listener, &stats);
+	struct td_rpc_server_stats stats;
+	td_rpc_server_stats(
+		server->options.beside != NULL ? server->options.beside : server, &stats);
 	struct pr_text text = {0};
 	pr_text_add(&text, (const char *)node.data, node.size - 1);
 	pr_text_printf(&text,
 		",\"rpc\":{\"connections\":%u,\"connectionsMax\":%u,\"messagesUnderWay\":%u,"
 		"\"messages\":%llu,\"calls\":%llu,\"malformed\":%llu,\"busy\":%llu,"
 		"\"refusedConnections\":%llu,\"sendFailures\":%llu}",
-		stats.connections, stats.connections_max, stats.messages_under_way,
+		stats.connections, stats.connections_max, stats.messages_in_flight,
 		(unsigned long long)stats.messages, (unsigned long long)stats.calls,
 		(unsigned long long)stats.malformed, (unsigned long long)stats.busy,
 		(unsigned long long)stats.refused_connections,
 		(unsigned long long)stats.send_failures);
-	if (listener->options.views.status != NULL) {
+	if (server->options.views.status != NULL) {
 		pr_text_str(&text, ",\"projections\":");
-		listener->options.views.status(listener->options.views.arg, &text);
+		server->options.views.status(server->options.views.arg, &text);
 	}
 	pr_text_str(&text, "}");
 	struct pr_text told = {.failed = text.failed};
-	td_alerts_add_to_status(listener->options.alerts, rt_bytes_of(text.data, text.size), &told);
+	td_alerts_add_to_status(server->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_text_clear(&text);
 	td_auth_redact_status(caller, &told);
 	if (told.failed) {
@@ -170,17 +171,17 @@ static void door_add_stats(
 	}
 }
 
-static void door_status_done(struct ac_call *call)
+static void dispatch_status_done(struct ac_call *call)
 {
 	struct td_message *message = call->owner;
-	door_add_stats(message->listener, &message->caller, call);
-	door_drop(message, 1);
+	dispatch_add_stats(message->server, &message->caller, call);
+	dispatch_unref(message, 1);
 }
 
 /* ---- handing calls on ---- */
 
 /* True: answered here. */
-static bool door_answer_at_once(struct td_message *message, struct ac_call *call)
+static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *call)
 {
 	const struct pr_kind *kind = pr_kind_of(call->in.kind);
 	if (kind->by == PR_BY_DOOR) {
@@ -191,11 +192,11 @@ static bool door_answer_at_once(struct td_message *message, struct ac_call *call
 		call->out.error = rt_bytes_str("field kind: no such kind of call");
 		return true;
 	}
-	if (kind->by == PR_BY_VIEWS && message->listener->options.views.take == NULL) {
+	if (kind->by == PR_BY_VIEWS && message->server->options.views.take == NULL) {
 		call->out.code = TROUPE__CODE__CODE_UNAVAILABLE;
 		call->out.error = rt_bytes_str("this node has the write role only; ask one that "
 					       "runs projections");
-		call->out.retry_after_ms = TD_LATER_MS;
+		call->out.retry_after_ms = TD_RETRY_LATER_MS;
 		call->out.lasting = true;
 		return true;
 	}
@@ -206,27 +207,27 @@ static bool door_answer_at_once(struct td_message *message, struct ac_call *call
 
 /* Hands the calls to the node as one chain. The message holds one count of its own until this has
  * returned, because the last answer frees it. */
-static void door_submit(struct td_message *message)
+static void dispatch_submit(struct td_message *message)
 {
-	const struct td_listener_options *options = &message->listener->options;
+	const struct td_rpc_server_options *options = &message->server->options;
 	struct ac_call *chain = NULL;
 	struct ac_call **tail = &chain;
 	atomic_init(&message->remaining, message->count + 1);
 	for (uint32_t i = 0; i < message->count; i++) {
 		struct ac_call *own = &message->calls[i];
 		if (own->in.kind == TROUPE__KIND__KIND_STATUS) {
-			own->done = door_status_done;
+			own->done = dispatch_status_done;
 		}
 		struct ac_call *call = td_auth_admit(options->auth, &message->caller, own);
 		if (call == NULL) {
 			continue;
 		}
-		if (door_answer_at_once(message, call)) {
+		if (dispatch_answer_at_once(message, call)) {
 			call->done(call);
 		} else if (options->node == NULL || pr_kind_of(call->in.kind)->by == PR_BY_VIEWS) {
 			options->views.take(options->views.arg, call);
 		} else if (call->in.kind == TROUPE__KIND__KIND_WORK) {
-			message->peer->works = true;
+			message->peer->is_worker = true;
 			sh_node_work(options->node, call, message->peer->id);
 		} else {
 			*tail = call;
@@ -236,13 +237,13 @@ static void door_submit(struct td_message *message)
 	if (chain != NULL) {
 		sh_node_submit(options->node, chain);
 	}
-	door_drop(message, 1);
+	dispatch_unref(message, 1);
 }
 
 /* ---- taking apart ---- */
 
 /* NULL: no memory. */
-static struct td_message *door_message_new(const struct td_incoming *request, uint32_t count)
+static struct td_message *dispatch_message_new(const struct td_incoming *request, uint32_t count)
 {
 	size_t head = sizeof(struct td_message) + count * sizeof(struct ac_call);
 	struct td_message *message = malloc(head + request->body.size);
@@ -251,7 +252,7 @@ static struct td_message *door_message_new(const struct td_incoming *request, ui
 	}
 	memset(message, 0, head);
 	message->peer = request->peer;
-	message->listener = request->peer->listener;
+	message->server = request->peer->server;
 	message->route = *request->route;
 	message->size = (uint32_t)request->body.size;
 	message->count = count;
@@ -265,11 +266,11 @@ static struct td_message *door_message_new(const struct td_incoming *request, ui
 }
 
 /* False: malformed. */
-static bool door_take_apart(struct td_message *message)
+static bool dispatch_parse_calls(struct td_message *message)
 {
 	struct rt_bytes body = rt_bytes_of(&message->calls[message->count], message->size);
-	message->came_ns = rt_clock_now_ns();
-	uint64_t now_ms = message->came_ns / RT_NS_PER_MS;
+	message->received_ns = rt_clock_now_ns();
+	uint64_t now_ms = message->received_ns / RT_NS_PER_MS;
 	for (uint32_t i = 0; i < message->count; i++) {
 		struct ac_call *call = &message->calls[i];
 		if (pr_batch_next(&body, &call->in) != 1) {
@@ -278,99 +279,101 @@ static bool door_take_apart(struct td_message *message)
 		uint32_t wait_ms = call->in.timeout_ms == 0 ? DEADLINE_MS : call->in.timeout_ms;
 		call->deadline_ms =
 			now_ms + (wait_ms < DEADLINE_MAX_MS ? wait_ms : DEADLINE_MAX_MS);
-		call->done = door_call_done;
+		call->done = dispatch_call_done;
 		call->owner = message;
 		call->out.call_id = call->in.call_id;
 	}
 	return true;
 }
 
-static void door_admit(struct td_message *message)
+static void dispatch_admit(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
-	struct td_listener *listener = message->listener;
+	struct td_rpc_server *server = message->server;
 	peer->messages++;
 	peer->calls += message->count;
 	peer->bytes += message->size;
-	atomic_fetch_add(&listener->active, 1);
-	atomic_fetch_add_explicit(&listener->open_calls, message->count, memory_order_relaxed);
-	door_count(&listener->bytes, message->size);
-	door_submit(message);
+	atomic_fetch_add(&server->active, 1);
+	atomic_fetch_add_explicit(&server->open_calls, message->count, memory_order_relaxed);
+	dispatch_count(&server->bytes, message->size);
+	dispatch_submit(message);
 }
 
 /* ---- who calls ---- */
 
-static void door_judge(const struct td_incoming *request, struct td_message *message, bool waited);
+static void dispatch_authenticate(
+	const struct td_incoming *request, struct td_message *message, bool waited);
 
-static size_t door_doubted_bytes(const struct td_message *message)
+static size_t dispatch_pending_bytes(const struct td_message *message)
 {
 	return sizeof(*message) + message->count * sizeof(struct ac_call) + message->size;
 }
 
-/* On any thread, until it is that of the peer; as door_deliver. */
-static void door_resume(struct rt_thread *here, struct rt_post *post)
+/* On any thread, until it is that of the peer; as dispatch_deliver. */
+static void dispatch_resume(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
-	struct td_listener *listener = message->listener;
+	struct td_rpc_server *server = message->server;
 	struct td_peer *peer = message->peer;
-	if (atomic_load(&peer->hall)->worker != here) {
-		door_post(message, door_resume);
+	if (atomic_load(&peer->loop)->thread != here) {
+		dispatch_post(message, dispatch_resume);
 		return;
 	}
-	const struct td_route route = message->route;
+	const struct td_reply_route route = message->route;
 	const struct td_incoming request = {peer, &route,
 		rt_bytes_of(&message->calls[message->count], message->size), message->token};
 	peer->messages--;
-	peer->doubted--;
+	peer->auth_pending--;
 	atomic_fetch_sub_explicit(
-		&listener->doubted_bytes, door_doubted_bytes(message), memory_order_relaxed);
-	message->calls[0].done = door_call_done;
-	door_judge(&request, message, true);
-	atomic_fetch_sub(&listener->active, 1);
+		&server->auth_pending_bytes, dispatch_pending_bytes(message), memory_order_relaxed);
+	message->calls[0].done = dispatch_call_done;
+	dispatch_authenticate(&request, message, true);
+	atomic_fetch_sub(&server->active, 1);
 }
 
-static void door_waited(struct ac_call *call)
+static void dispatch_on_token(struct ac_call *call)
 {
-	door_resume(rt_thread_self(), &((struct td_message *)call->owner)->post);
+	dispatch_resume(rt_thread_self(), &((struct td_message *)call->owner)->post);
 }
 
 /* Such messages have room of their own: anybody can send them. False: there is none. */
-static bool door_wait(struct td_message *message)
+static bool dispatch_await_token(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
-	struct td_listener *listener = message->listener;
-	size_t bytes = door_doubted_bytes(message);
-	if (message->count == 0 || peer->doubted == DOUBTED_MAX ||
+	struct td_rpc_server *server = message->server;
+	size_t bytes = dispatch_pending_bytes(message);
+	if (message->count == 0 || peer->auth_pending == AUTH_PENDING_MAX ||
 		peer->messages == TD_PEER_MESSAGES_MAX ||
-		atomic_load_explicit(&listener->doubted_bytes, memory_order_relaxed) + bytes >
-			DOUBTED_BYTES) {
+		atomic_load_explicit(&server->auth_pending_bytes, memory_order_relaxed) + bytes >
+			AUTH_PENDING_BYTES) {
 		return false;
 	}
 	peer->messages++;
-	peer->doubted++;
-	atomic_fetch_add_explicit(&listener->doubted_bytes, bytes, memory_order_relaxed);
-	atomic_fetch_add(&listener->active, 1);
-	message->calls[0].done = door_waited;
-	td_auth_await(listener->options.auth, &peer->auth_state, &message->calls[0]);
+	peer->auth_pending++;
+	atomic_fetch_add_explicit(&server->auth_pending_bytes, bytes, memory_order_relaxed);
+	atomic_fetch_add(&server->active, 1);
+	message->calls[0].done = dispatch_on_token;
+	td_auth_await(server->options.auth, &peer->auth_state, &message->calls[0]);
 	return true;
 }
 
 /* Takes the message. */
-static void door_judge(const struct td_incoming *request, struct td_message *message, bool waited)
+static void dispatch_authenticate(
+	const struct td_incoming *request, struct td_message *message, bool waited)
 {
 	struct td_peer *peer = request->peer;
-	struct td_auth *auth = peer->listener->options.auth;
+	struct td_auth *auth = peer->server->options.auth;
 	struct pr_answer refusal;
 	enum td_auth_result found = td_auth_identify(
 		auth, &peer->auth_state, message->token, waited, &message->caller, &refusal);
 	if (found == TD_AUTH_OK && !td_admission_own_connection(peer, &message->caller)) {
 		/* The connection stays unauthenticated, so it gives way to the next one. */
-		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "connections");
 	} else if (found == TD_AUTH_OK) {
 		peer->trusted |= message->caller.principal != NULL || !td_auth_required(auth);
 		if (!td_admission_reject_excess(request, message)) {
-			door_admit(message);
+			dispatch_admit(message);
 			return;
 		}
 	} else if (found == TD_AUTH_DENIED) {
@@ -380,20 +383,21 @@ static void door_judge(const struct td_incoming *request, struct td_message *mes
 		}
 		td_admission_reject_calls(request, refusal.code, refusal.retry_after_ms, "%.*s",
 			(int)refusal.error.size, (const char *)refusal.error.data);
-	} else if (door_wait(message)) {
+	} else if (dispatch_await_token(message)) {
 		return;
 	} else {
-		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"too many messages wait for their tokens to be looked up");
 	}
 	free(message);
 }
 
-void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_bytes body)
+void td_dispatch_message(
+	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body)
 {
 	struct td_incoming request = {.peer = peer, .route = route, .body = body};
 	uint32_t count = 0;
-	door_count(&peer->listener->messages, 1);
+	dispatch_count(&peer->server->messages, 1);
 	/* What is taken apart passes the guard too, unless it has too many fields, of two bytes at
 	 * least. So the guard looks only at large messages, and finds the words for bad ones. */
 	bool plain = pr_batch_count(body, &count, &request.token) && count <= PR_CALLS_MAX &&
@@ -401,27 +405,27 @@ void td_door_take(struct td_peer *peer, const struct td_route *route, struct rt_
 	if (!plain && td_admission_reject_malformed(&request, count)) {
 		return;
 	}
-	door_count(&peer->listener->calls, count);
-	struct td_message *message = door_message_new(&request, count);
+	dispatch_count(&peer->server->calls, count);
+	struct td_message *message = dispatch_message_new(&request, count);
 	if (message == NULL) {
-		td_admission_reject_calls(&request, TROUPE__CODE__CODE_BUSY, TD_LATER_MS,
+		td_admission_reject_calls(&request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"this node has no memory left");
-	} else if (!door_take_apart(message)) {
+	} else if (!dispatch_parse_calls(message)) {
 		free(message);
 		if (!td_admission_reject_malformed(&request, count)) {
 			td_admission_reject_message(
 				&request, TROUPE__CODE__CODE_BAD_REQUEST, "malformed");
 		}
 	} else {
-		door_judge(&request, message, false);
+		dispatch_authenticate(&request, message, false);
 	}
 }
 
-void td_door_hung_up(struct td_peer *peer)
+void td_dispatch_disconnected(struct td_peer *peer)
 {
 	td_admission_release_connection(peer);
 	peer->closed = true;
-	if (peer->works && !atomic_load(&peer->listener->stopping)) {
-		sh_node_hung_up(peer->listener->options.node, peer->id);
+	if (peer->is_worker && !atomic_load(&peer->server->stopping)) {
+		sh_node_hung_up(peer->server->options.node, peer->id);
 	}
 }

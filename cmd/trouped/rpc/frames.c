@@ -76,7 +76,7 @@ static bool frames_keep(struct td_frames *frames, struct rt_bytes part)
 }
 
 /* Takes the route off the front. NOTHING: too many hops. */
-static enum td_framed frames_split(struct rt_bytes *message, struct td_route *route)
+static enum td_framed frames_split(struct rt_bytes *message, struct td_reply_route *route)
 {
 	for (route->size = 0; route->size < sizeof(route->hops);) {
 		struct rt_bytes hop = frames_take(message, HOP_BYTES);
@@ -93,7 +93,7 @@ static enum td_framed frames_split(struct rt_bytes *message, struct td_route *ro
 }
 
 static enum td_framed frames_read_message(struct td_frames *frames, struct rt_bytes *input,
-	struct td_route *route, struct rt_bytes *body)
+	struct td_reply_route *route, struct rt_bytes *body)
 {
 	*body = frames_take(input, frames->wanted - frames->kept_size);
 	if (body->size < frames->wanted) {
@@ -110,7 +110,7 @@ static enum td_framed frames_read_message(struct td_frames *frames, struct rt_by
 }
 
 enum td_framed td_frames_next(struct td_frames *frames, struct rt_bytes *input,
-	struct td_route *route, struct rt_bytes *body)
+	struct td_reply_route *route, struct rt_bytes *body)
 {
 	enum td_framed found = TD_FRAMED_NOTHING;
 	while (found == TD_FRAMED_NOTHING) {
@@ -130,12 +130,12 @@ enum td_framed td_frames_next(struct td_frames *frames, struct rt_bytes *input,
 	return found;
 }
 
-bool td_frames_waits(const struct td_frames *frames)
+bool td_frames_incomplete(const struct td_frames *frames)
 {
 	return !frames->greeted || frames->head_size > 0 || frames->wanted > 0;
 }
 
-bool td_frames_route(const struct td_frames *frames, struct td_route *route)
+bool td_frames_route(const struct td_frames *frames, struct td_reply_route *route)
 {
 	struct rt_bytes part = rt_bytes_of(frames->kept, frames->kept_size);
 	return frames->wanted > 0 && part.size > 0 &&
@@ -149,13 +149,13 @@ void td_frames_done(struct td_frames *frames)
 	frames->kept_size = frames->kept_cap = 0;
 }
 
-size_t td_frames_head_size(const struct td_frames *frames, const struct td_route *route)
+size_t td_frames_head_size(const struct td_frames *frames, const struct td_reply_route *route)
 {
 	return (frames->ipc ? 1 : 0) + LENGTH_BYTES + route->size;
 }
 
-uint8_t *td_frames_head_put(
-	const struct td_frames *frames, uint8_t *at, const struct td_route *route, size_t body_size)
+uint8_t *td_frames_head_put(const struct td_frames *frames, uint8_t *at,
+	const struct td_reply_route *route, size_t body_size)
 {
 	uint64_t length = route->size + body_size;
 	if (frames->ipc) {

@@ -21,7 +21,7 @@
 #define TD_FRAME_BYTES_MAX (PR_FRAME_MAX + 64u) /* with the route */
 
 /* The way back to who asked. */
-struct td_route {
+struct td_reply_route {
 	union {
 		uint8_t hops[4 * TD_HOPS_MAX]; /* a number for each device, then the request id */
 		void *exchange;                /* where nng keeps these: websocket.c */
@@ -47,16 +47,16 @@ enum td_framed {
 /* Takes from the input until a request is whole. Its body borrows the input or `kept`, until the
  * next call; so call until there is nothing. */
 enum td_framed td_frames_next(struct td_frames *frames, struct rt_bytes *input,
-	struct td_route *route, struct rt_bytes *body);
+	struct td_reply_route *route, struct rt_bytes *body);
 /* The greeting or a part of a message is still to come. */
-bool td_frames_waits(const struct td_frames *frames);
+bool td_frames_incomplete(const struct td_frames *frames);
 /* Of the message that is not whole yet. False: there is none, or its route has not come. */
-bool td_frames_route(const struct td_frames *frames, struct td_route *route);
+bool td_frames_route(const struct td_frames *frames, struct td_reply_route *route);
 void td_frames_done(struct td_frames *frames);
 
 /* What stands before the body of an answer. */
-size_t td_frames_head_size(const struct td_frames *frames, const struct td_route *route);
+size_t td_frames_head_size(const struct td_frames *frames, const struct td_reply_route *route);
 uint8_t *td_frames_head_put(const struct td_frames *frames, uint8_t *at,
-	const struct td_route *route, size_t body_size);
+	const struct td_reply_route *route, size_t body_size);
 
 #endif

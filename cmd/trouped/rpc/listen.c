@@ -19,30 +19,31 @@
 #define BACKLOG      65535        /* the kernel takes net.core.somaxconn if that is less */
 #define UNSENT_BYTES (512 * 1024) /* that the kernel keeps for a client which does not read */
 
-static int ports_socket(int family)
+static int listen_socket(int family)
 {
 	return socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 }
 
-static void ports_set(int fd, int level, int name, int value)
+static void listen_set(int fd, int level, int name, int value)
 {
 	(void)setsockopt(fd, level, name, &value, sizeof(value));
 }
 
 /* Listens on a socket that was bound, or closes it. 0, or errno. */
-static int ports_add(struct td_entrance *entrance, int fd, bool bound, bool ipc)
+static int listen_add(struct td_acceptor *acceptor, int fd, bool bound, bool ipc)
 {
 	if (!bound || listen(fd, BACKLOG) != 0) {
 		int code = errno;
 		close(fd);
 		return code;
 	}
-	RT_ASSERT(entrance->port_count < TD_PORTS_MAX);
-	entrance->ports[entrance->port_count++] = (struct td_port){.fd = fd, .ipc = ipc};
+	RT_ASSERT(acceptor->socket_count < TD_LISTEN_SOCKETS_MAX);
+	acceptor->sockets[acceptor->socket_count++] =
+		(struct td_listen_socket){.fd = fd, .ipc = ipc};
 	return 0;
 }
 
-void td_port_close(struct td_port *port)
+void td_listen_close(struct td_listen_socket *port)
 {
 	if (port->path != NULL) {
 		(void)unlink(port->path);
@@ -58,35 +59,35 @@ void td_port_close(struct td_port *port)
 /* ---- tcp ---- */
 
 /* Of IPv6 the port is at the same place. */
-static in_port_t *ports_number_in(void *address)
+static in_port_t *listen_number_in(void *address)
 {
 	return &((struct sockaddr_in *)address)->sin_port;
 }
 
-static int ports_open_address(struct td_entrance *entrance, const struct addrinfo *at, int *port)
+static int listen_open_address(struct td_acceptor *acceptor, const struct addrinfo *at, int *port)
 {
-	int fd = ports_socket(at->ai_family);
+	int fd = listen_socket(at->ai_family);
 	if (fd < 0) {
 		return errno;
 	}
 	/* Connections inherit these. A dead peer would keep its place for ever. */
-	ports_set(fd, SOL_SOCKET, SO_REUSEADDR, 1);
-	ports_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-	ports_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	ports_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES);
+	listen_set(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+	listen_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+	listen_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+	listen_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES);
 	struct sockaddr_storage address = {0};
 	socklen_t size = at->ai_addrlen;
 	memcpy(&address, at->ai_addr, size);
 	if (*port != 0) {
-		*ports_number_in(&address) = htons((uint16_t)*port);
+		*listen_number_in(&address) = htons((uint16_t)*port);
 	}
 	bool bound = bind(fd, (struct sockaddr *)&address, size) == 0 &&
 		     getsockname(fd, (struct sockaddr *)&address, &size) == 0;
-	*port = bound ? ntohs(*ports_number_in(&address)) : *port;
-	return ports_add(entrance, fd, bound, false);
+	*port = bound ? ntohs(*listen_number_in(&address)) : *port;
+	return listen_add(acceptor, fd, bound, false);
 }
 
-static bool ports_came_before(const struct addrinfo *all, const struct addrinfo *at)
+static bool listen_came_before(const struct addrinfo *all, const struct addrinfo *at)
 {
 	for (; all != at; all = all->ai_next) {
 		if (all->ai_addrlen == at->ai_addrlen &&
@@ -98,15 +99,15 @@ static bool ports_came_before(const struct addrinfo *all, const struct addrinfo 
 }
 
 /* At those that are this machine's, and on one port. */
-static int ports_open_addresses(
-	struct td_entrance *entrance, const struct addrinfo *all, uint32_t most, int *port)
+static int listen_open_addresses(
+	struct td_acceptor *acceptor, const struct addrinfo *all, uint32_t most, int *port)
 {
 	uint32_t there = 0;
 	for (const struct addrinfo *at = all; at != NULL && there < most; at = at->ai_next) {
-		if (ports_came_before(all, at)) {
+		if (listen_came_before(all, at)) {
 			continue;
 		}
-		int code = ports_open_address(entrance, at, port);
+		int code = listen_open_address(acceptor, at, port);
 		if (code != 0 && code != EADDRNOTAVAIL && code != EAFNOSUPPORT) {
 			return code;
 		}
@@ -115,7 +116,7 @@ static int ports_open_addresses(
 	return there > 0 ? 0 : EADDRNOTAVAIL;
 }
 
-static const char *ports_why(int code)
+static const char *listen_error_text(int code)
 {
 	return code == 0               ? NULL
 	       : code == EADDRNOTAVAIL ? "this machine has no such address"
@@ -123,7 +124,7 @@ static const char *ports_why(int code)
 }
 
 /* NULL, or what is wrong; so also the next. */
-static const char *ports_open_tcp(struct td_entrance *entrance, const nng_url *url, int *port)
+static const char *listen_open_tcp(struct td_acceptor *acceptor, const nng_url *url, int *port)
 {
 	if ((url->u_path[0] != '\0' && strcmp(url->u_path, "/") != 0) || url->u_query != NULL ||
 		url->u_fragment != NULL || url->u_userinfo != NULL) {
@@ -145,22 +146,22 @@ static const char *ports_open_tcp(struct td_entrance *entrance, const nng_url *u
 	if (failed != 0) {
 		return gai_strerror(failed);
 	}
-	int code = ports_open_addresses(entrance, all, any ? 1 : PR_ADDRESSES_MAX, port);
+	int code = listen_open_addresses(acceptor, all, any ? 1 : PR_ADDRESSES_MAX, port);
 	freeaddrinfo(all);
-	return ports_why(code);
+	return listen_error_text(code);
 }
 
 /* ---- ipc ---- */
 
 /* Nobody listens there, and nothing is lost with the file: a process that was killed left it. */
-static bool ports_is_stale(const struct sockaddr_un *address)
+static bool listen_is_stale(const struct sockaddr_un *address)
 {
 	struct stat file;
 	if (stat(address->sun_path, &file) != 0 ||
 		!(S_ISSOCK(file.st_mode) || (S_ISREG(file.st_mode) && file.st_size == 0))) {
 		return false;
 	}
-	int fd = ports_socket(AF_UNIX);
+	int fd = listen_socket(AF_UNIX);
 	if (fd < 0) {
 		return false;
 	}
@@ -170,36 +171,36 @@ static bool ports_is_stale(const struct sockaddr_un *address)
 	return stale;
 }
 
-static int ports_open_local(
-	struct td_entrance *entrance, const struct sockaddr_un *address, size_t size)
+static int listen_open_local(
+	struct td_acceptor *acceptor, const struct sockaddr_un *address, size_t size)
 {
-	int fd = ports_socket(AF_UNIX);
+	int fd = listen_socket(AF_UNIX);
 	if (fd < 0) {
 		return errno;
 	}
 	bool bound = bind(fd, (const struct sockaddr *)address, (socklen_t)size) == 0;
-	return ports_add(entrance, fd, bound, true);
+	return listen_add(acceptor, fd, bound, true);
 }
 
-static const char *ports_open_file(struct td_entrance *entrance, const char *path)
+static const char *listen_open_file(struct td_acceptor *acceptor, const char *path)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (path[0] == '\0' || strlen(path) >= sizeof(address.sun_path)) {
 		return "its path needs 1 to 107 bytes";
 	}
 	memcpy(address.sun_path, path, strlen(path));
-	int code = ports_open_local(entrance, &address, sizeof(address));
-	if (code == EADDRINUSE && ports_is_stale(&address) && unlink(path) == 0) {
-		code = ports_open_local(entrance, &address, sizeof(address));
+	int code = listen_open_local(acceptor, &address, sizeof(address));
+	if (code == EADDRINUSE && listen_is_stale(&address) && unlink(path) == 0) {
+		code = listen_open_local(acceptor, &address, sizeof(address));
 	}
 	if (code == 0) {
-		entrance->ports[entrance->port_count - 1].path = RT_MUST(strdup(path));
+		acceptor->sockets[acceptor->socket_count - 1].path = RT_MUST(strdup(path));
 	}
-	return ports_why(code);
+	return listen_error_text(code);
 }
 
 /* A name of Linux's that has no file; %XX stands for a byte. Without one the kernel chooses. */
-static const char *ports_open_abstract(struct td_entrance *entrance, const char *name)
+static const char *listen_open_abstract(struct td_acceptor *acceptor, const char *name)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	size_t size = name[0] != '\0' ? 1 : 0;
@@ -218,12 +219,12 @@ static const char *ports_open_abstract(struct td_entrance *entrance, const char 
 		}
 		address.sun_path[size++] = byte;
 	}
-	return ports_why(ports_open_local(
-		entrance, &address, offsetof(struct sockaddr_un, sun_path) + size));
+	return listen_error_text(listen_open_local(
+		acceptor, &address, offsetof(struct sockaddr_un, sun_path) + size));
 }
 
-rt_err td_ports_open(
-	struct td_entrance *entrance, const char *url, int *port, struct rt_errinfo *info)
+rt_err td_listen_open(
+	struct td_acceptor *acceptor, const char *url, int *port, struct rt_errinfo *info)
 {
 	nng_url *parsed = NULL;
 	if (nng_url_parse(&parsed, url) != 0) {
@@ -231,15 +232,15 @@ rt_err td_ports_open(
 	}
 	const char *why = NULL;
 	if (strstr(parsed->u_scheme, "tcp") != NULL) {
-		uint32_t first = entrance->port_count;
-		why = ports_open_tcp(entrance, parsed, port);
-		for (uint32_t i = first; i < entrance->port_count; i++) {
-			entrance->ports[i].tls = td_url_is_tls(url);
+		uint32_t first = acceptor->socket_count;
+		why = listen_open_tcp(acceptor, parsed, port);
+		for (uint32_t i = first; i < acceptor->socket_count; i++) {
+			acceptor->sockets[i].tls = td_url_is_tls(url);
 		}
 	} else if (strcmp(parsed->u_scheme, "abstract") == 0) {
-		why = ports_open_abstract(entrance, parsed->u_path);
+		why = listen_open_abstract(acceptor, parsed->u_path);
 	} else {
-		why = ports_open_file(entrance, parsed->u_path);
+		why = listen_open_file(acceptor, parsed->u_path);
 	}
 	nng_url_free(parsed);
 	return why == NULL ? RT_OK : rt_errinfo_set(info, RT_E_IO, "listen on %s: %s", url, why);

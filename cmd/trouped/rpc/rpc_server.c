@@ -15,36 +15,37 @@
 
 /* ---- steps in a hall ---- */
 
-struct hall_step {
+struct loop_step {
 	struct rt_post post;
-	struct td_hall *hall;
-	void (*run)(struct td_hall *hall, void *arg);
+	struct td_io_loop *loop;
+	void (*run)(struct td_io_loop *loop, void *arg);
 	void *arg;
 	uv_sem_t done;
 };
 
-static void listener_run_step(struct rt_thread *worker, struct rt_post *post)
+static void rpc_server_run_step(struct rt_thread *thread, struct rt_post *post)
 {
-	struct hall_step *step = RT_CONTAINER(post, struct hall_step, post);
-	(void)worker;
+	struct loop_step *step = RT_CONTAINER(post, struct loop_step, post);
+	(void)thread;
 	if (step->run != NULL) {
-		step->run(step->hall, step->arg);
+		step->run(step->loop, step->arg);
 	}
 	uv_sem_post(&step->done);
 }
 
 /* Runs a function on the hall's thread, after all that was posted there, and waits for it. */
-static void listener_step(struct td_hall *hall, void (*run)(struct td_hall *, void *), void *arg)
+static void rpc_server_step(
+	struct td_io_loop *loop, void (*run)(struct td_io_loop *, void *), void *arg)
 {
-	struct hall_step step = {
-		.post.run = listener_run_step, .hall = hall, .run = run, .arg = arg};
+	struct loop_step step = {
+		.post.run = rpc_server_run_step, .loop = loop, .run = run, .arg = arg};
 	RT_ASSERT(uv_sem_init(&step.done, 0) == 0);
-	rt_thread_post(hall->worker, &step.post);
+	rt_thread_post(loop->thread, &step.post);
 	uv_sem_wait(&step.done);
 	uv_sem_destroy(&step.done);
 }
 
-static void listener_wait_for_none(const _Atomic uint32_t *count)
+static void rpc_server_wait_for_none(const _Atomic uint32_t *count)
 {
 	while (atomic_load(count) > 0) {
 		uv_sleep(1);
@@ -53,19 +54,19 @@ static void listener_wait_for_none(const _Atomic uint32_t *count)
 
 /* ---- open ---- */
 
-static void listener_defaults(struct td_listener_options *options)
+static void rpc_server_defaults(struct td_rpc_server_options *options)
 {
 #define OR(field, value) (options->field != 0 ? options->field : (value))
 	options->calls_max = OR(calls_max, 65536);
 	options->client_calls_max = OR(client_calls_max, 16384);
 	options->polls_max = OR(polls_max, 1536);
-	options->patience_ms = OR(patience_ms, 10000);
+	options->stall_timeout_ms = OR(stall_timeout_ms, 10000);
 	options->held_bytes_max = OR(held_bytes_max, rt_budget(RT_BUDGET_HELD));
 #undef OR
 }
 
 /* What clients dial: the port that the system chose in place of 0. */
-static char *listener_dialable(const char *url, int port)
+static char *rpc_server_dialable(const char *url, int port)
 {
 	char *text = NULL;
 	size_t length = strlen(url);
@@ -79,188 +80,189 @@ static char *listener_dialable(const char *url, int port)
 	return text;
 }
 
-static rt_err listener_set_up(struct td_listener *listener, struct rt_errinfo *info)
+static rt_err rpc_server_set_up(struct td_rpc_server *server, struct rt_errinfo *info)
 {
 	const struct rt_system_options one = {.threads = 1, .spin_us = RT_SPIN_NONE};
-	RT_TRY(rt_system_new(&one, &listener->own, info));
-	listener->lobby = RT_MUST(calloc(1, sizeof(*listener->lobby)));
-	td_hall_init(listener->lobby, listener, rt_system_thread(listener->own, 0));
-	for (size_t i = 0; i < listener->options.url_count; i++) {
-		const char *url = listener->options.urls[i];
+	RT_TRY(rt_system_new(&one, &server->own, info));
+	server->accept_loop = RT_MUST(calloc(1, sizeof(*server->accept_loop)));
+	td_io_loop_init(server->accept_loop, server, rt_system_thread(server->own, 0));
+	for (size_t i = 0; i < server->options.url_count; i++) {
+		const char *url = server->options.urls[i];
 		int port = 0;
-		if (td_url_is_tls(url) && listener->options.tls == NULL) {
+		if (td_url_is_tls(url) && server->options.tls == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"listen on %s: that needs --tls auto, or --tls-cert and --tls-key",
 				url);
 		}
-		RT_TRY(td_url_is_nngs(url) ? td_ws_listen(listener, url, &port, info)
-					   : td_ports_open(&listener->entrance, url, &port, info));
-		listener->urls[i] = listener_dialable(url, port);
+		RT_TRY(td_url_is_nngs(url) ? td_ws_listen(server, url, &port, info)
+					   : td_listen_open(&server->acceptor, url, &port, info));
+		server->urls[i] = rpc_server_dialable(url, port);
 	}
-	RT_TRY(td_entrance_start(listener, info));
-	RT_TRY(rt_system_start(listener->own, info));
-	listener->running = true;
+	RT_TRY(td_acceptor_start(server, info));
+	RT_TRY(rt_system_start(server->own, info));
+	server->running = true;
 	return RT_OK;
 }
 
-rt_err td_listener_open(const struct td_listener_options *options, struct td_listener **out,
+rt_err td_rpc_server_open(const struct td_rpc_server_options *options, struct td_rpc_server **out,
 	struct rt_errinfo *info)
 {
 	if (options->url_count == 0 || options->url_count > TD_URLS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "1 to %u URLs", TD_URLS_MAX);
 	}
-	struct td_listener *listener = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*listener)));
-	memset(listener, 0, sizeof(*listener));
-	listener->options = *options;
-	listener_defaults(&listener->options);
-	listener->counters = options->beside != NULL ? options->beside->counters
-						     : td_counters_new("rpc", options->registry);
-	listener->options.alerts =
+	struct td_rpc_server *server = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*server)));
+	memset(server, 0, sizeof(*server));
+	server->options = *options;
+	rpc_server_defaults(&server->options);
+	server->counters = options->beside != NULL ? options->beside->counters
+						   : td_counters_new("rpc", options->registry);
+	server->options.alerts =
 		options->beside != NULL ? options->beside->options.alerts : options->alerts;
-	td_entrance_init(listener);
-	rt_err err = listener_set_up(listener, info);
+	td_acceptor_init(server);
+	rt_err err = rpc_server_set_up(server, info);
 	if (err != RT_OK) {
-		td_listener_close(listener);
+		td_rpc_server_close(server);
 		return err;
 	}
-	*out = listener;
+	*out = server;
 	return RT_OK;
 }
 
-const char *td_listener_url(const struct td_listener *listener, size_t index)
+const char *td_rpc_server_url(const struct td_rpc_server *server, size_t index)
 {
-	return index < listener->options.url_count ? listener->urls[index] : NULL;
+	return index < server->options.url_count ? server->urls[index] : NULL;
 }
 
-static void listener_add_halls(struct td_hall *lobby, void *workers)
+static void rpc_server_add_loops(struct td_io_loop *accept_loop, void *threads)
 {
-	struct td_listener *listener = lobby->listener;
-	uint32_t count = rt_system_thread_count(workers);
-	RT_ASSERT(listener->halls == NULL && !atomic_load(&listener->stopping));
-	listener->halls = RT_MUST(calloc(count, sizeof(*listener->halls)));
-	listener->hall_count = count;
+	struct td_rpc_server *server = accept_loop->server;
+	uint32_t count = rt_system_thread_count(threads);
+	RT_ASSERT(server->loops == NULL && !atomic_load(&server->stopping));
+	server->loops = RT_MUST(calloc(count, sizeof(*server->loops)));
+	server->loop_count = count;
 	for (uint32_t i = 0; i < count; i++) {
-		td_hall_init(&listener->halls[i], listener, rt_system_thread(workers, i));
+		td_io_loop_init(&server->loops[i], server, rt_system_thread(threads, i));
 	}
 }
 
-void td_listener_use(struct td_listener *listener, struct rt_system *workers)
+void td_rpc_server_use_threads(struct td_rpc_server *server, struct rt_system *threads)
 {
-	listener_step(listener->lobby, listener_add_halls, workers);
+	rpc_server_step(server->accept_loop, rpc_server_add_loops, threads);
 }
 
 /* ---- close ---- */
 
-static void listener_stop_accepting(struct td_hall *lobby, void *arg)
+static void rpc_server_stop_accepting(struct td_io_loop *accept_loop, void *arg)
 {
 	(void)arg;
-	td_entrance_stop(lobby->listener);
+	td_acceptor_stop(accept_loop->server);
 }
 
-static void listener_vacate(struct td_hall *hall, void *arg)
+static void rpc_server_evacuate(struct td_io_loop *loop, void *arg)
 {
 	(void)arg;
-	td_hall_vacate(hall);
+	td_io_loop_evacuate(loop);
 }
 
 /* After its step a hall has seen `stopping`. So nothing moves out of the lobby after the first one,
  * and what has moved arrives before the step of its hall. */
-void td_listener_stop(struct td_listener *listener)
+void td_rpc_server_stop(struct td_rpc_server *server)
 {
-	if (atomic_exchange(&listener->stopping, true)) {
+	if (atomic_exchange(&server->stopping, true)) {
 		return;
 	}
-	if (!listener->running) {
-		td_entrance_stop(listener);
+	if (!server->running) {
+		td_acceptor_stop(server);
 		return;
 	}
-	listener_step(listener->lobby, listener_stop_accepting, NULL);
-	for (uint32_t i = 0; i < listener->hall_count; i++) {
-		listener_step(&listener->halls[i], listener_vacate, NULL);
+	rpc_server_step(server->accept_loop, rpc_server_stop_accepting, NULL);
+	for (uint32_t i = 0; i < server->loop_count; i++) {
+		rpc_server_step(&server->loops[i], rpc_server_evacuate, NULL);
 	}
-	for (uint32_t i = 0; i < listener->hall_count; i++) {
-		listener_wait_for_none(&listener->halls[i].count);
+	for (uint32_t i = 0; i < server->loop_count; i++) {
+		rpc_server_wait_for_none(&server->loops[i].count);
 	}
-	listener_wait_for_none(&listener->posting);
-	for (uint32_t i = 0; i < listener->hall_count; i++) {
-		listener_step(&listener->halls[i], NULL, NULL);
+	rpc_server_wait_for_none(&server->posting);
+	for (uint32_t i = 0; i < server->loop_count; i++) {
+		rpc_server_step(&server->loops[i], NULL, NULL);
 	}
 }
 
-static void listener_look_for_unsent(struct td_hall *lobby, void *found)
+static void rpc_server_look_for_unsent(struct td_io_loop *accept_loop, void *found)
 {
-	*(bool *)found = td_hall_has_unsent(lobby) || td_ws_has_unsent(lobby->listener->ws);
+	*(bool *)found =
+		td_io_loop_has_unsent(accept_loop) || td_ws_has_unsent(accept_loop->server->ws);
 }
 
-static void listener_hang_up(struct td_hall *lobby, void *arg)
+static void rpc_server_hang_up(struct td_io_loop *accept_loop, void *arg)
 {
 	(void)arg;
-	td_hall_close_all(lobby);
+	td_io_loop_close_all(accept_loop);
 }
 
-static void listener_send_the_rest(struct td_listener *listener)
+static void rpc_server_send_the_rest(struct td_rpc_server *server)
 {
-	listener_wait_for_none(&listener->active);
-	listener_wait_for_none(&listener->posting);
+	rpc_server_wait_for_none(&server->active);
+	rpc_server_wait_for_none(&server->posting);
 	uint64_t end_ms = rt_clock_now_ms() + SEND_WITHIN_MS;
 	for (bool unsent = true; unsent && rt_clock_now_ms() < end_ms; uv_sleep(unsent ? 1 : 0)) {
-		listener_step(listener->lobby, listener_look_for_unsent, &unsent);
+		rpc_server_step(server->accept_loop, rpc_server_look_for_unsent, &unsent);
 	}
-	if (atomic_load(&listener->connections) > 0) {
+	if (atomic_load(&server->connections) > 0) {
 		/* nng's REQ forgets an answer if the connection ends before it is asked for. */
 		uv_sleep(LINGER_MS);
 	}
-	listener_step(listener->lobby, listener_hang_up, NULL);
-	listener_wait_for_none(&listener->lobby->count);
+	rpc_server_step(server->accept_loop, rpc_server_hang_up, NULL);
+	rpc_server_wait_for_none(&server->accept_loop->count);
 }
 
-void td_listener_close(struct td_listener *listener)
+void td_rpc_server_close(struct td_rpc_server *server)
 {
-	if (listener == NULL) {
+	if (server == NULL) {
 		return;
 	}
-	td_listener_stop(listener);
-	if (listener->running) {
-		listener_send_the_rest(listener);
+	td_rpc_server_stop(server);
+	if (server->running) {
+		rpc_server_send_the_rest(server);
 	}
-	if (listener->ws != NULL && !td_ws_close(listener->ws)) {
+	if (server->ws != NULL && !td_ws_close(server->ws)) {
 		return;
 	}
-	if (listener->own != NULL) {
-		rt_system_stop(listener->own);
+	if (server->own != NULL) {
+		rt_system_stop(server->own);
 	}
-	if (listener->ws != NULL) {
-		td_ws_quiet(listener->ws);
+	if (server->ws != NULL) {
+		td_ws_stop_callbacks(server->ws);
 	}
-	rt_system_free(listener->own);
-	if (listener->ws != NULL) {
-		td_ws_free(listener->ws);
+	rt_system_free(server->own);
+	if (server->ws != NULL) {
+		td_ws_free(server->ws);
 	}
 	for (size_t i = 0; i < TD_URLS_MAX; i++) {
-		free(listener->urls[i]);
+		free(server->urls[i]);
 	}
-	td_counters_free(listener->options.beside == NULL ? listener->counters : NULL);
-	free(listener->halls);
-	free(listener->lobby);
-	free(listener);
+	td_counters_free(server->options.beside == NULL ? server->counters : NULL);
+	free(server->loops);
+	free(server->accept_loop);
+	free(server);
 }
 
-void td_listener_stats(const struct td_listener *listener, struct td_listener_stats *out)
+void td_rpc_server_stats(const struct td_rpc_server *server, struct td_rpc_server_stats *out)
 {
-	*out = (struct td_listener_stats){
-		.connections = atomic_load(&listener->connections),
-		.connections_max = listener->options.connections_max,
-		.messages_under_way = atomic_load(&listener->active),
-		.messages = atomic_load(&listener->messages),
-		.calls = atomic_load(&listener->calls),
-		.malformed = atomic_load(&listener->malformed),
-		.busy = atomic_load(&listener->busy),
-		.refused_connections = atomic_load(&listener->refused),
-		.send_failures = atomic_load(&listener->send_failures),
+	*out = (struct td_rpc_server_stats){
+		.connections = atomic_load(&server->connections),
+		.connections_max = server->options.connections_max,
+		.messages_in_flight = atomic_load(&server->active),
+		.messages = atomic_load(&server->messages),
+		.calls = atomic_load(&server->calls),
+		.malformed = atomic_load(&server->malformed),
+		.busy = atomic_load(&server->busy),
+		.refused_connections = atomic_load(&server->refused),
+		.send_failures = atomic_load(&server->send_failures),
 	};
 }
 
-const struct td_counters *td_listener_tally(const struct td_listener *listener)
+const struct td_counters *td_rpc_server_counters(const struct td_rpc_server *server)
 {
-	return listener->counters;
+	return server->counters;
 }

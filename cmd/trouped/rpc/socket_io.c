@@ -6,115 +6,114 @@
 
 #define OUTPUT_FIRST_BYTES 1000u
 
-static ssize_t channel_receive(int fd, uint8_t *into, size_t room, int flags)
+static ssize_t socket_io_receive(int fd, uint8_t *into, size_t capacity, int flags)
 {
-	ssize_t size = recv(fd, into, room, flags);
+	ssize_t size = recv(fd, into, capacity, flags);
 	return size > 0 ? size : size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
 }
 
 /* 1: it is known now what the client speaks. While there is no certificate TLS is the end. */
-static ssize_t channel_choose(struct td_channel *channel)
+static ssize_t socket_io_choose(struct td_socket_io *sock)
 {
 	uint8_t first = 0;
-	ssize_t size = channel_receive(channel->fd, &first, 1, MSG_PEEK);
+	ssize_t size = socket_io_receive(sock->fd, &first, 1, MSG_PEEK);
 	if (size <= 0) {
 		return size;
 	}
 	if (first == RT_TLS_FIRST_BYTE) {
-		channel->tls = rt_tls_accept(channel->offer, channel->fd, false);
-		if (channel->tls == NULL) {
+		sock->tls = rt_tls_accept(sock->offer, sock->fd, false);
+		if (sock->tls == NULL) {
 			return -1;
 		}
 	}
-	channel->offer = NULL;
+	sock->offer = NULL;
 	return 1;
 }
 
-ssize_t td_channel_read(struct td_channel *channel, uint8_t *into, size_t room)
+ssize_t td_socket_io_read(struct td_socket_io *sock, uint8_t *into, size_t capacity)
 {
-	ssize_t known = channel->offer != NULL ? channel_choose(channel) : 1;
+	ssize_t known = sock->offer != NULL ? socket_io_choose(sock) : 1;
 	if (known <= 0) {
 		return known;
 	}
-	if (channel->tls == NULL) {
-		return channel_receive(channel->fd, into, room, 0);
+	if (sock->tls == NULL) {
+		return socket_io_receive(sock->fd, into, capacity, 0);
 	}
-	const bool shook = td_channel_shakes_hands(channel);
-	ssize_t size = rt_tls_read(channel->tls, into, room);
+	const bool shook = td_socket_io_in_handshake(sock);
+	ssize_t size = rt_tls_read(sock->tls, into, capacity);
 	if (shook) {
-		channel->blocked = rt_tls_wants_write(channel->tls);
+		sock->blocked = rt_tls_wants_write(sock->tls);
 	}
 	return size;
 }
 
-static void channel_drop_output(struct td_channel *channel)
+static void socket_io_drop_output(struct td_socket_io *sock)
 {
-	free(channel->output);
-	channel->output = NULL;
-	channel->output_sent = channel->output_size = channel->output_cap = 0;
+	free(sock->output);
+	sock->output = NULL;
+	sock->output_sent = sock->output_size = sock->output_cap = 0;
 }
 
-uint8_t *td_channel_append(struct td_channel *channel, size_t size)
+uint8_t *td_socket_io_append(struct td_socket_io *sock, size_t size)
 {
-	size_t unsent = td_channel_unsent(channel);
-	if (size > channel->output_cap - channel->output_size) {
+	size_t unsent = td_socket_io_unsent(sock);
+	if (size > sock->output_cap - sock->output_size) {
 		size_t cap = 2 * unsent + size + OUTPUT_FIRST_BYTES;
 		uint8_t *larger = malloc(cap);
 		if (larger == NULL) {
 			return NULL;
 		}
 		if (unsent > 0) {
-			memcpy(larger, channel->output + channel->output_sent, unsent);
+			memcpy(larger, sock->output + sock->output_sent, unsent);
 		}
-		channel_drop_output(channel);
-		channel->output = larger;
-		channel->output_size = unsent;
-		channel->output_cap = cap;
+		socket_io_drop_output(sock);
+		sock->output = larger;
+		sock->output_size = unsent;
+		sock->output_cap = cap;
 	}
-	channel->output_size += size;
-	return channel->output + channel->output_size - size;
+	sock->output_size += size;
+	return sock->output + sock->output_size - size;
 }
 
-static ssize_t channel_write(const struct td_channel *channel, struct rt_bytes bytes)
+static ssize_t socket_io_write(const struct td_socket_io *sock, struct rt_bytes bytes)
 {
-	if (channel->tls != NULL) {
-		return rt_tls_write(channel->tls, bytes);
+	if (sock->tls != NULL) {
+		return rt_tls_write(sock->tls, bytes);
 	}
-	ssize_t size = send(channel->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
+	ssize_t size = send(sock->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
 	return size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : size;
 }
 
-ssize_t td_channel_flush(struct td_channel *channel)
+ssize_t td_socket_io_flush(struct td_socket_io *sock)
 {
-	size_t unsent = td_channel_unsent(channel);
+	size_t unsent = td_socket_io_unsent(sock);
 	/* A handshake goes on by reads, for which strangers queue, unless it waits to write. */
-	if (unsent == 0 || channel->offer != NULL ||
-		(td_channel_shakes_hands(channel) && !channel->blocked)) {
+	if (unsent == 0 || sock->offer != NULL ||
+		(td_socket_io_in_handshake(sock) && !sock->blocked)) {
 		return 0;
 	}
-	ssize_t size =
-		channel_write(channel, rt_bytes_of(channel->output + channel->output_sent, unsent));
+	ssize_t size = socket_io_write(sock, rt_bytes_of(sock->output + sock->output_sent, unsent));
 	if (size < 0) {
 		return -1;
 	}
-	channel->output_sent += (size_t)size;
-	channel->blocked = td_channel_shakes_hands(channel) ? rt_tls_wants_write(channel->tls)
-							    : (size_t)size < unsent;
+	sock->output_sent += (size_t)size;
+	sock->blocked = td_socket_io_in_handshake(sock) ? rt_tls_wants_write(sock->tls)
+							: (size_t)size < unsent;
 	if ((size_t)size == unsent) {
-		channel_drop_output(channel);
+		socket_io_drop_output(sock);
 	}
 	return size;
 }
 
-void td_channel_close(struct td_channel *channel)
+void td_socket_io_close(struct td_socket_io *sock)
 {
-	if (channel->blocked) {
+	if (sock->blocked) {
 		/* Else the kernel goes on offering what it has. */
 		const struct linger at_once = {.l_onoff = 1, .l_linger = 0};
-		(void)setsockopt(channel->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+		(void)setsockopt(sock->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
 	}
-	rt_tls_close(channel->tls);
-	channel->tls = NULL;
-	close(channel->fd);
-	channel_drop_output(channel);
+	rt_tls_close(sock->tls);
+	sock->tls = NULL;
+	close(sock->fd);
+	socket_io_drop_output(sock);
 }

@@ -10,7 +10,7 @@
 
 #include "runtime/tls/tls.h"
 
-struct td_channel {
+struct td_socket_io {
 	int fd;
 	/* Until the client's first byte has told whether it wants that, nothing is written. */
 	struct rt_tls *offer;
@@ -21,33 +21,33 @@ struct td_channel {
 };
 
 /* Both: how many bytes, 0 is "not now", below 0 the end. */
-ssize_t td_channel_read(struct td_channel *channel, uint8_t *into, size_t room);
-ssize_t td_channel_flush(struct td_channel *channel);
+ssize_t td_socket_io_read(struct td_socket_io *sock, uint8_t *into, size_t capacity);
+ssize_t td_socket_io_flush(struct td_socket_io *sock);
 /* Where to put so many bytes for the next flush. NULL: no memory. */
-uint8_t *td_channel_append(struct td_channel *channel, size_t size);
-void td_channel_close(struct td_channel *channel);
+uint8_t *td_socket_io_append(struct td_socket_io *sock, size_t size);
+void td_socket_io_close(struct td_socket_io *sock);
 
-static inline size_t td_channel_unsent(const struct td_channel *channel)
+static inline size_t td_socket_io_unsent(const struct td_socket_io *sock)
 {
-	return channel->output_size - channel->output_sent;
+	return sock->output_size - sock->output_sent;
 }
 
 /* A read would give something although the socket is empty. */
-static inline bool td_channel_has_input(const struct td_channel *channel)
+static inline bool td_socket_io_has_input(const struct td_socket_io *sock)
 {
-	return channel->tls != NULL && rt_tls_has_input(channel->tls);
+	return sock->tls != NULL && rt_tls_has_input(sock->tls);
 }
 
-static inline bool td_channel_shakes_hands(const struct td_channel *channel)
+static inline bool td_socket_io_in_handshake(const struct td_socket_io *sock)
 {
-	return channel->tls != NULL && !rt_tls_established(channel->tls);
+	return sock->tls != NULL && !rt_tls_established(sock->tls);
 }
 
 /* Memory that it keeps because the client does not go on, reading or writing. */
-static inline size_t td_channel_held(const struct td_channel *channel)
+static inline size_t td_socket_io_held(const struct td_socket_io *sock)
 {
-	return (channel->blocked ? channel->output_size : 0) +
-	       (channel->tls != NULL ? rt_tls_buffered(channel->tls) : 0);
+	return (sock->blocked ? sock->output_size : 0) +
+	       (sock->tls != NULL ? rt_tls_buffered(sock->tls) : 0);
 }
 
 #endif

@@ -2,27 +2,28 @@
 #include "cmd/trouped/rpc/connection.h"
 #include "runtime/base/container.h"
 
-static struct td_connection *strangers_connection(struct rt_unauth_conn *stranger)
+static struct td_connection *unauthenticated_connection(struct rt_unauth_conn *stranger)
 {
 	return RT_CONTAINER(stranger, struct td_connection, stranger);
 }
 
-void td_strangers_serve(struct rt_unauth_conn *stranger)
+void td_unauthenticated_serve(struct rt_unauth_conn *stranger)
 {
-	struct td_connection *connection = strangers_connection(stranger);
+	struct td_connection *connection = unauthenticated_connection(stranger);
 	td_connection_receive(connection);
 	struct rt_unauth_conn *other =
-		rt_handshake_queue_set_open(&connection->peer.listener->entrance.crowd, stranger,
-			td_channel_shakes_hands(&connection->channel));
+		rt_handshake_queue_set_open(&connection->peer.server->acceptor.crowd, stranger,
+			td_socket_io_in_handshake(&connection->sock));
 	if (other != NULL) {
-		td_connection_close(strangers_connection(other));
+		td_connection_close(unauthenticated_connection(other));
 	}
 }
 
-bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
+bool td_overflow_evict(struct td_io_loop *accept_loop, uint64_t age_ms)
 {
-	struct td_connection *oldest = TAILQ_FIRST(&lobby->listener->entrance.guests);
-	if (oldest == NULL || oldest->came_ms + age_ms > rt_thread_now_ms(lobby->worker)) {
+	struct td_connection *oldest = TAILQ_FIRST(&accept_loop->server->acceptor.overflow);
+	if (oldest == NULL ||
+		oldest->accepted_ms + age_ms > rt_thread_now_ms(accept_loop->thread)) {
 		return false;
 	}
 	(void)td_connection_flush(oldest);
@@ -30,15 +31,15 @@ bool td_hall_dismiss_guest(struct td_hall *lobby, uint64_t age_ms)
 	return true;
 }
 
-bool td_strangers_dismiss(const struct td_peer *favoured, uint64_t age_ms)
+bool td_unauthenticated_evict(const struct td_peer *favoured, uint64_t age_ms)
 {
-	struct td_listener *listener = favoured->listener;
-	struct rt_unauth_conn *spare = rt_handshake_queue_victim(&listener->entrance.crowd);
-	if (spare == NULL || &strangers_connection(spare)->peer == favoured ||
-		strangers_connection(spare)->came_ms + age_ms >
-			rt_thread_now_ms(listener->lobby->worker)) {
+	struct td_rpc_server *server = favoured->server;
+	struct rt_unauth_conn *spare = rt_handshake_queue_victim(&server->acceptor.crowd);
+	if (spare == NULL || &unauthenticated_connection(spare)->peer == favoured ||
+		unauthenticated_connection(spare)->accepted_ms + age_ms >
+			rt_thread_now_ms(server->accept_loop->thread)) {
 		return false;
 	}
-	td_connection_close(strangers_connection(spare));
+	td_connection_close(unauthenticated_connection(spare));
 	return true;
 }

@@ -25,7 +25,7 @@ struct ws_client {
 	struct td_peer peer;
 	LIST_ENTRY(ws_client) in_bucket;
 	nng_pipe pipe;
-	uint64_t came_ms;
+	uint64_t accepted_ms;
 	bool gone;
 };
 
@@ -49,7 +49,7 @@ struct ws_exchange {
 };
 
 struct td_ws {
-	struct td_listener *listener;
+	struct td_rpc_server *server;
 	nng_socket socket;
 	sem_t closed;
 	_Atomic uint32_t count;     /* of clients */
@@ -64,7 +64,7 @@ struct td_ws {
 
 static void ws_post(struct td_ws *ws, struct rt_post *post)
 {
-	rt_thread_post(ws->listener->lobby->worker, post);
+	rt_thread_post(ws->server->accept_loop->thread, post);
 }
 
 /* ---- clients ---- */
@@ -93,8 +93,8 @@ static void ws_forget(struct td_ws *ws, struct ws_client *client)
 	LIST_REMOVE(client, in_bucket);
 	client->gone = true;
 	atomic_fetch_sub(&ws->count, 1);
-	atomic_fetch_sub(&ws->listener->connections, client->peer.admitted);
-	td_door_hung_up(&client->peer);
+	atomic_fetch_sub(&ws->server->connections, client->peer.admitted);
+	td_dispatch_disconnected(&client->peer);
 	ws_free_if_unused(client);
 }
 
@@ -130,7 +130,7 @@ bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_
 	struct ws_client *oldest =
 		ws != NULL ? ws_oldest_unauthenticated(ws, favoured, true) : NULL;
 	if (oldest == NULL ||
-		oldest->came_ms + age_ms > rt_thread_now_ms(ws->listener->lobby->worker)) {
+		oldest->accepted_ms + age_ms > rt_thread_now_ms(ws->server->accept_loop->thread)) {
 		return false;
 	}
 	ws_cut_off(ws, oldest->pipe);
@@ -138,10 +138,10 @@ bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_
 }
 
 /* nng's threads reject a client when all places are taken, so places are freed before that. */
-static void ws_keep_spare_places(struct td_ws *ws, const struct td_peer *newcomer)
+static void ws_keep_spare_slots(struct td_ws *ws, const struct td_peer *newcomer)
 {
 	if (atomic_load(&ws->count) > TD_WS_CLIENTS_MAX - CLIENTS_SPARE &&
-		td_auth_required(ws->listener->options.auth)) {
+		td_auth_required(ws->server->options.auth)) {
 		const struct ws_client *oldest = ws_oldest_unauthenticated(ws, newcomer, false);
 		if (oldest != NULL) {
 			ws_cut_off(ws, oldest->pipe);
@@ -151,13 +151,13 @@ static void ws_keep_spare_places(struct td_ws *ws, const struct td_peer *newcome
 
 /* ---- messages ---- */
 
-static void ws_moved(struct rt_thread *worker, struct rt_post *post);
+static void ws_on_completion(struct rt_thread *thread, struct rt_post *post);
 
 /* A thread of nng. */
 static void ws_on_aio(void *arg)
 {
 	struct ws_exchange *exchange = arg;
-	exchange->post = (struct rt_post){.run = ws_moved};
+	exchange->post = (struct rt_post){.run = ws_on_completion};
 	ws_post(exchange->ws, &exchange->post);
 }
 
@@ -193,14 +193,14 @@ static void ws_receive(struct td_ws *ws)
 	}
 }
 
-static void ws_rest(struct ws_exchange *exchange)
+static void ws_exchange_release(struct ws_exchange *exchange)
 {
 	exchange->next_idle = exchange->ws->idle;
 	exchange->ws->idle = exchange;
 	ws_receive(exchange->ws);
 }
 
-static uint8_t *ws_room(struct td_peer *peer, const struct td_route *route, size_t size)
+static uint8_t *ws_reserve(struct td_peer *peer, const struct td_reply_route *route, size_t size)
 {
 	struct ws_exchange *exchange = route->exchange;
 	bool gone = RT_CONTAINER(peer, struct ws_client, peer)->gone;
@@ -211,12 +211,12 @@ static uint8_t *ws_room(struct td_peer *peer, const struct td_route *route, size
 	return nng_msg_body(exchange->answer);
 }
 
-static void ws_send(struct td_peer *peer, const struct td_route *route)
+static void ws_send(struct td_peer *peer, const struct td_reply_route *route)
 {
 	struct ws_exchange *exchange = route->exchange;
 	if (exchange->answer == NULL) {
 		nng_pipe_close(exchange->pipe); /* So that a client that is there asks again. */
-		ws_rest(exchange);
+		ws_exchange_release(exchange);
 	} else {
 		atomic_fetch_add(&exchange->ws->unsent, 1);
 		exchange->sending = true;
@@ -232,12 +232,12 @@ static void ws_sent(struct ws_exchange *exchange, int result)
 	struct td_ws *ws = exchange->ws;
 	if (result != 0) {
 		nng_msg_free(exchange->answer);
-		atomic_fetch_add_explicit(&ws->listener->send_failures, 1, memory_order_relaxed);
+		atomic_fetch_add_explicit(&ws->server->send_failures, 1, memory_order_relaxed);
 		ws_cut_off(ws, exchange->pipe);
 	}
 	atomic_fetch_sub(&ws->unsent, 1);
 	if (result != NNG_ECLOSED) {
-		ws_rest(exchange);
+		ws_exchange_release(exchange);
 	}
 }
 
@@ -246,23 +246,23 @@ static void ws_received(struct ws_exchange *exchange, nng_msg *message)
 	exchange->pipe = nng_msg_get_pipe(message);
 	struct ws_client *client = ws_find(exchange->ws, exchange->pipe);
 	if (client == NULL) {
-		ws_rest(exchange);
+		ws_exchange_release(exchange);
 	} else {
 		ws_receive(exchange->ws);
 		if (!client->peer.admitted) {
-			(void)td_entrance_admit(&client->peer);
+			(void)td_acceptor_admit(&client->peer);
 		}
-		td_door_take(&client->peer, &(struct td_route){.exchange = exchange},
+		td_dispatch_message(&client->peer, &(struct td_reply_route){.exchange = exchange},
 			rt_bytes_of(nng_msg_body(message), nng_msg_len(message)));
 	}
 	nng_msg_free(message);
 }
 
-static void ws_moved(struct rt_thread *worker, struct rt_post *post)
+static void ws_on_completion(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ws_exchange *exchange = RT_CONTAINER(post, struct ws_exchange, post);
 	int result = nng_aio_result(exchange->aio);
-	(void)worker;
+	(void)thread;
 	if (exchange->sending) {
 		ws_sent(exchange, result);
 	} else if (result == 0) {
@@ -270,7 +270,7 @@ static void ws_moved(struct rt_thread *worker, struct rt_post *post)
 		ws_received(exchange, nng_aio_get_msg(exchange->aio));
 	} else if (result != NNG_ECLOSED && result != NNG_ECANCELED) {
 		exchange->ws->receiving--;
-		ws_rest(exchange);
+		ws_exchange_release(exchange);
 	}
 }
 
@@ -282,28 +282,28 @@ static void ws_read_on(struct td_peer *peer, uint32_t ms)
 
 /* ---- connections ---- */
 
-static void ws_came(struct rt_thread *worker, struct rt_post *post)
+static void ws_on_connect(struct rt_thread *thread, struct rt_post *post)
 {
-	static const struct td_carrier carrier = {
-		.room = ws_room, .send = ws_send, .rest = ws_read_on, .is_ws = true};
+	static const struct td_peer_ops ops = {
+		.reserve = ws_reserve, .send = ws_send, .pause_reads = ws_read_on, .is_ws = true};
 	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
 	struct td_ws *ws = event->ws;
 	struct ws_client *client = RT_MUST(calloc(1, sizeof(*client)));
 	client->pipe = event->pipe;
-	client->came_ms = rt_thread_now_ms(worker);
-	client->peer.carrier = &carrier;
-	td_entrance_greet(ws->listener, &client->peer);
+	client->accepted_ms = rt_thread_now_ms(thread);
+	client->peer.ops = &ops;
+	td_acceptor_add_peer(ws->server, &client->peer);
 	LIST_INSERT_HEAD(&ws->clients[event->pipe.id % BUCKETS], client, in_bucket);
-	ws_keep_spare_places(ws, &client->peer);
+	ws_keep_spare_slots(ws, &client->peer);
 	ws_receive(ws);
 	free(event);
 }
 
-static void ws_went(struct rt_thread *worker, struct rt_post *post)
+static void ws_on_disconnect(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ws_event *event = RT_CONTAINER(post, struct ws_event, post);
 	struct ws_client *client = ws_find(event->ws, event->pipe);
-	(void)worker;
+	(void)thread;
 	if (client != NULL) {
 		ws_forget(event->ws, client);
 	}
@@ -314,7 +314,7 @@ static void ws_went(struct rt_thread *worker, struct rt_post *post)
  * browsers send the address that they dial as their origin. */
 static const char *ws_check_page(const struct td_ws *ws, const char *origin, const char *host)
 {
-	const struct td_listener_options *options = &ws->listener->options;
+	const struct td_rpc_server_options *options = &ws->server->options;
 	const struct td_sender sender = {
 		.browser = true, .verified = td_auth_required(options->auth)};
 	if (host == NULL || !td_origins_allow_host(&options->origins, host, sender)) {
@@ -363,29 +363,30 @@ static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
 	struct td_ws *ws = arg;
 	bool comes = what == NNG_PIPE_EV_ADD_PRE;
 	if (comes && (atomic_fetch_add(&ws->count, 1) >= TD_WS_CLIENTS_MAX ||
-			     atomic_load(&ws->listener->stopping) || !ws_admit(ws, pipe))) {
+			     atomic_load(&ws->server->stopping) || !ws_admit(ws, pipe))) {
 		atomic_fetch_sub(&ws->count, 1);
-		atomic_fetch_add_explicit(&ws->listener->refused, 1, memory_order_relaxed);
+		atomic_fetch_add_explicit(&ws->server->refused, 1, memory_order_relaxed);
 		nng_pipe_close(pipe);
 		return;
 	}
 	struct ws_event *event = RT_MUST(malloc(sizeof(*event)));
-	*event = (struct ws_event){.post.run = comes ? ws_came : ws_went, .ws = ws, .pipe = pipe};
+	*event = (struct ws_event){
+		.post.run = comes ? ws_on_connect : ws_on_disconnect, .ws = ws, .pipe = pipe};
 	ws_post(ws, &event->post);
 }
 
 /* ---- life ---- */
 
 /* 0, or an error of nng. */
-static int ws_open(struct td_listener *listener)
+static int ws_open(struct td_rpc_server *server)
 {
 	nng_socket socket;
 	int failed = nng_rep0_open(&socket);
 	if (failed != 0) {
 		return failed;
 	}
-	struct td_ws *ws = listener->ws = RT_MUST(calloc(1, sizeof(*ws)));
-	ws->listener = listener;
+	struct td_ws *ws = server->ws = RT_MUST(calloc(1, sizeof(*ws)));
+	ws->server = server;
 	ws->socket = socket;
 	sem_init(&ws->closed, 0, 0);
 	/* Before listening: nng's default is no limit at all. */
@@ -397,12 +398,12 @@ static int ws_open(struct td_listener *listener)
 }
 
 rt_err td_ws_listen(
-	struct td_listener *listener, const char *url, int *port, struct rt_errinfo *info)
+	struct td_rpc_server *server, const char *url, int *port, struct rt_errinfo *info)
 {
 	nng_listener at;
-	int failed = listener->ws == NULL ? ws_open(listener) : 0;
+	int failed = server->ws == NULL ? ws_open(server) : 0;
 	if (failed == 0) {
-		failed = nng_listener_create(&at, listener->ws->socket, url);
+		failed = nng_listener_create(&at, server->ws->socket, url);
 	}
 	if (failed == 0) {
 		(void)nng_listener_set_bool(at, NNG_OPT_TCP_KEEPALIVE, true);
@@ -452,7 +453,7 @@ bool td_ws_close(struct td_ws *ws)
 	return true;
 }
 
-void td_ws_quiet(struct td_ws *ws)
+void td_ws_stop_callbacks(struct td_ws *ws)
 {
 	for (const struct ws_exchange *at = ws->all; at != NULL; at = at->next) {
 		nng_aio_stop(at->aio); /* waits for its callback */

@@ -124,7 +124,7 @@ static bool health_is_stalled(const char *state)
 
 static bool health_fail_stalled(struct td_request *request)
 {
-	const struct td_listener_views *views = &request->server->options.views;
+	const struct td_view_hooks *views = &request->server->options.views;
 	struct pr_text text = {0};
 	if (views->status == NULL) {
 		return false;

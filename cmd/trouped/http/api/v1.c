@@ -421,7 +421,7 @@ void td_v1_cluster(struct td_request *request)
 void td_v1_status(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
-	const struct td_listener_views *views = &request->server->options.views;
+	const struct td_view_hooks *views = &request->server->options.views;
 	if (request->in.step == 0) {
 		v1_ask(request, TROUPE__KIND__KIND_STATUS, "", "", NULL);
 		return;

@@ -6,34 +6,34 @@
 
 #include "tests/support/test.h"
 
-struct house house_open(struct td_listener_options options)
+struct fixture rpc_fixture_open(struct td_rpc_server_options options)
 {
-	struct house house = {.node = fake_node_new()};
+	struct fixture fixture = {.node = fake_node_new()};
 	static const char *const any_port[] = {"tcp://127.0.0.1:0"};
 	options.urls = options.urls != NULL ? options.urls : any_port;
 	options.url_count = 1;
-	options.node = house.node;
+	options.node = fixture.node;
 	struct rt_errinfo info = {0};
-	assert_err(td_listener_open(&options, &house.listener, &info), RT_OK);
+	assert_err(td_rpc_server_open(&options, &fixture.listener, &info), RT_OK);
 	const struct rt_system_options two = {.threads = 2, .spin_us = RT_SPIN_NONE};
-	assert_err(rt_system_new(&two, &house.workers, &info), RT_OK);
-	assert_err(rt_system_start(house.workers, &info), RT_OK);
-	td_listener_use(house.listener, house.workers);
-	return house;
+	assert_err(rt_system_new(&two, &fixture.workers, &info), RT_OK);
+	assert_err(rt_system_start(fixture.workers, &info), RT_OK);
+	td_rpc_server_use_threads(fixture.listener, fixture.workers);
+	return fixture;
 }
 
-void house_stop(struct house *house)
+void rpc_fixture_stop(struct fixture *fixture)
 {
-	td_listener_stop(house->listener);
-	rt_system_stop(house->workers);
-	rt_system_free(house->workers);
+	td_rpc_server_stop(fixture->listener);
+	rt_system_stop(fixture->workers);
+	rt_system_free(fixture->workers);
 }
 
-void house_close(struct house *house)
+void rpc_fixture_close(struct fixture *fixture)
 {
-	house_stop(house);
-	fake_node_free(house->node);
-	td_listener_close(house->listener);
+	rpc_fixture_stop(fixture);
+	fake_node_free(fixture->node);
+	td_rpc_server_close(fixture->listener);
 }
 
 nng_socket dial_url(const char *url)
@@ -48,15 +48,15 @@ nng_socket dial_url(const char *url)
 	return socket;
 }
 
-nng_socket dial(const struct house *house)
+nng_socket dial(const struct fixture *fixture)
 {
-	return dial_url(td_listener_url(house->listener, 0));
+	return dial_url(td_rpc_server_url(fixture->listener, 0));
 }
 
-struct td_listener_stats house_stats(const struct house *house)
+struct td_rpc_server_stats rpc_fixture_stats(const struct fixture *fixture)
 {
-	struct td_listener_stats stats;
-	td_listener_stats(house->listener, &stats);
+	struct td_rpc_server_stats stats;
+	td_rpc_server_stats(fixture->listener, &stats);
 	return stats;
 }
 

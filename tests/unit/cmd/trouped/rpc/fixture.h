@@ -16,20 +16,20 @@
 		assert_true(rt_clock_now_ms() < end_ms);                                     \
 	}
 
-struct house {
+struct fixture {
 	struct sh_node *node;
 	struct rt_system *workers;
-	struct td_listener *listener;
+	struct td_rpc_server *listener;
 };
 
 /* At the one URL of the options, or else at a free port. */
-struct house house_open(struct td_listener_options options);
-void house_stop(struct house *house); /* the listener, and the workers are gone */
-void house_close(struct house *house);
-struct td_listener_stats house_stats(const struct house *house);
+struct fixture rpc_fixture_open(struct td_rpc_server_options options);
+void rpc_fixture_stop(struct fixture *fixture); /* the listener, and the workers are gone */
+void rpc_fixture_close(struct fixture *fixture);
+struct td_rpc_server_stats rpc_fixture_stats(const struct fixture *fixture);
 
 nng_socket dial_url(const char *url);
-nng_socket dial(const struct house *house);
+nng_socket dial(const struct fixture *fixture);
 void send_bytes(nng_socket socket, const void *data, size_t size);
 /* count calls with ids 100, 101, ... and the given payload. */
 void send_calls(nng_socket socket, uint32_t count, uint32_t kind, struct rt_bytes payload);

@@ -43,26 +43,26 @@ static void get(int fd, void *into, size_t size)
 	assert_int_equal(recv(fd, into, size, MSG_WAITALL), size);
 }
 
-static int reach(const struct house *house, int fd)
+static int reach(const struct fixture *fixture, int fd)
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	const char *port = strrchr(td_listener_url(house->listener, 0), ':');
+	const char *port = strrchr(td_rpc_server_url(fixture->listener, 0), ':');
 	to.sin_port = htons((uint16_t)strtol(port + 1, NULL, 10));
 	assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof(to)), 0);
 	return fd;
 }
 
-static int greet(const struct house *house, int fd)
+static int greet(const struct fixture *fixture, int fd)
 {
-	put(reach(house, fd), "\0SP\0\0\x30\0\0", 8);
+	put(reach(fixture, fd), "\0SP\0\0\x30\0\0", 8);
 	get(fd, came, 8);
 	assert_memory_equal(came, "\0SP\0\0\x31\0\0", 8);
 	return fd;
 }
 
-static int enter(const struct house *house)
+static int enter(const struct fixture *fixture)
 {
-	return greet(house, new_socket());
+	return greet(fixture, new_socket());
 }
 
 /* One call in `frame`, whose size is returned. */
@@ -137,8 +137,8 @@ static int allow_all_files(void **state)
 static void returns_the_route_and_passes_over_nine_hops(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	int fd = enter(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	int fd = enter(&fixture);
 	for (uint8_t hops = 9; hops >= 8; hops--) {
 		uint8_t empty[8 + 4 * 9] = {[7] = (uint8_t)(4 * hops), [11] = 5};
 		empty[8 + 4 * (hops - 1)] = 0x80;
@@ -149,7 +149,7 @@ static void returns_the_route_and_passes_over_nine_hops(void **state)
 		}
 	}
 	close(fd);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void ends_a_connection_that_does_not_speak_sp(void **state)
@@ -158,17 +158,18 @@ static void ends_a_connection_that_does_not_speak_sp(void **state)
 	static const uint8_t lengths[][12] = {{0, 0, 0, 2, 0, 0, 0, 0},
 		{0, 0, 0, 0, 0, 0x10, 0, 65}, {0, 0, 0, 0, 0, 0, 0, 3},
 		{0, 0, 0, 0, 0, 0, 0, 4, 0x7f, 0, 0, 1}};
-	struct house house = house_open((struct td_listener_options){.patience_ms = UINT32_MAX});
+	struct fixture fixture =
+		rpc_fixture_open((struct td_rpc_server_options){.stall_timeout_ms = UINT32_MAX});
 	for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
-		int fd = enter(&house);
+		int fd = enter(&fixture);
 		put(fd, lengths[i], sizeof(lengths[i]));
 		expect_end(fd);
 	}
-	int fd = reach(&house, new_socket());
+	int fd = reach(&fixture, new_socket());
 	get(fd, came, 8);
 	put(fd, "\0SP\0\0\x10", 6);
 	expect_end(fd);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 /* ---- threads ---- */
@@ -183,21 +184,21 @@ static void shares_connections_out_among_the_workers(void **state)
 {
 	(void)state;
 	_Atomic(struct rt_thread *) seen = NULL;
-	struct house house = house_open(
-		(struct td_listener_options){.views = {.take = note_thread, .arg = &seen}});
+	struct fixture fixture = rpc_fixture_open(
+		(struct td_rpc_server_options){.views = {.take = note_thread, .arg = &seen}});
 	int fds[6], on[2] = {0};
 	for (int i = 0; i < 6; i++) {
-		fds[i] = enter(&house);
+		fds[i] = enter(&fixture);
 		for (int message = 0; message < 2; message++) {
 			put(fds[i], frame, build(TROUPE__KIND__KIND_VIEW, 0));
 			expect(fds[i], OK);
 		}
-		on[0] += seen == rt_system_thread(house.workers, 0);
-		on[1] += seen == rt_system_thread(house.workers, 1);
+		on[0] += seen == rt_system_thread(fixture.workers, 0);
+		on[1] += seen == rt_system_thread(fixture.workers, 1);
 	}
 	assert_int_equal(on[0], 3);
 	assert_int_equal(on[1], 3);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 	for (int i = 0; i < 6; i++) {
 		expect_end(fds[i]);
 	}
@@ -243,14 +244,14 @@ static void a_worker_has_turns_while_many_connections_are_readable(void **state)
 		CLIENTS = 80
 	};
 	struct turns turns = {.post.run = hold_worker};
-	struct house house = house_open(
-		(struct td_listener_options){.views = {.take = post_at_first_call, .arg = &turns}});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){
+		.views = {.take = post_at_first_call, .arg = &turns}});
 	int fds[CLIENTS];
-	turns.worker = rt_system_thread(house.workers, 0);
+	turns.worker = rt_system_thread(fixture.workers, 0);
 	uv_sem_init(&turns.held, 0);
 	uv_sem_init(&turns.go, 0);
 	for (int i = 0; i < CLIENTS; i++) {
-		fds[i] = enter(&house);
+		fds[i] = enter(&fixture);
 		ask(fds[i], OK);
 		ask(fds[i], OK);
 	}
@@ -264,7 +265,7 @@ static void a_worker_has_turns_while_many_connections_are_readable(void **state)
 		expect(fds[i], OK);
 		close(fds[i]);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 	assert_int_equal(turns.calls, CLIENTS / 2);
 	assert_in_range(turns.calls_before_turn, 1, CLIENTS / 4);
 }
@@ -272,10 +273,10 @@ static void a_worker_has_turns_while_many_connections_are_readable(void **state)
 static void answers_all_that_was_under_way_while_a_connection_moved(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
 	size_t size = build(TROUPE__KIND__KIND_COMMAND, 3);
 	for (int round = 0; round < 200; round++) {
-		int fd = enter(&house);
+		int fd = enter(&fixture);
 		for (int i = 0; i < 10; i++) {
 			put(fd, frame, size);
 		}
@@ -284,7 +285,7 @@ static void answers_all_that_was_under_way_while_a_connection_moved(void **state
 		}
 		close(fd);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 /* ---- clients that stall ---- */
@@ -292,10 +293,11 @@ static void answers_all_that_was_under_way_while_a_connection_moved(void **state
 static void ends_what_stalls_and_keeps_what_is_idle(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.patience_ms = 200});
-	int idle = enter(&house), half = enter(&house);
+	struct fixture fixture =
+		rpc_fixture_open((struct td_rpc_server_options){.stall_timeout_ms = 200});
+	int idle = enter(&fixture), half = enter(&fixture);
 	ask(half, OK);
-	int silent = reach(&house, new_socket());
+	int silent = reach(&fixture, new_socket());
 	put(half, frame, build(TROUPE__KIND__KIND_COMMAND, 100) - 1);
 	expect_said(expect(half, BUSY), "did not come in time");
 	expect_end(half);
@@ -303,22 +305,22 @@ static void ends_what_stalls_and_keeps_what_is_idle(void **state)
 	expect_end(silent);
 	ask(idle, OK);
 	close(idle);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void unfinished_messages_make_room_for_others(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){
-		.patience_ms = UINT32_MAX, .held_bytes_max = 2 * LARGE + 1000});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){
+		.stall_timeout_ms = UINT32_MAX, .held_bytes_max = 2 * LARGE + 1000});
 	size_t size = build(TROUPE__KIND__KIND_COMMAND, LARGE);
 	struct pollfd hogs[3];
 	for (int i = 0; i < 3; i++) {
-		hogs[i] = (struct pollfd){.fd = enter(&house), .events = POLLIN};
+		hogs[i] = (struct pollfd){.fd = enter(&fixture), .events = POLLIN};
 		put(hogs[i].fd, frame, size - 1);
 	}
 	assert_int_equal(poll(hogs, 3, PATIENCE_MS), 1);
-	int other = enter(&house);
+	int other = enter(&fixture);
 	put(other, frame, size);
 	assert_int_equal(expect(other, OK).payload.size, LARGE);
 	for (int i = 0; i < 3; i++) {
@@ -328,7 +330,7 @@ static void unfinished_messages_make_room_for_others(void **state)
 		close(hogs[i].fd);
 	}
 	close(other);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static int narrow_socket(void)
@@ -338,25 +340,26 @@ static int narrow_socket(void)
 	return fd;
 }
 
-static void send_until_cut_off(const struct house *house, int fd, const uint8_t *bytes, size_t size)
+static void send_until_cut_off(
+	const struct fixture *fixture, int fd, const uint8_t *bytes, size_t size)
 {
 	assert_soon(send(fd, bytes, size, MSG_NOSIGNAL) < 0);
 	assert_true(errno == ECONNRESET || errno == EPIPE);
-	assert_soon(house_stats(house).connections == 0);
-	assert_true(house_stats(house).send_failures > 0);
+	assert_soon(rpc_fixture_stats(fixture).connections == 0);
+	assert_true(rpc_fixture_stats(fixture).send_failures > 0);
 	close(fd);
 }
 
 static void cuts_off_a_client_that_never_reads_by_time_and_by_bytes(void **state)
 {
 	(void)state;
-	const struct td_listener_options limits[] = {
-		{.patience_ms = 100}, {.patience_ms = UINT32_MAX, .held_bytes_max = 3 * LARGE}};
+	const struct td_rpc_server_options limits[] = {{.stall_timeout_ms = 100},
+		{.stall_timeout_ms = UINT32_MAX, .held_bytes_max = 3 * LARGE}};
 	for (int i = 0; i < 2; i++) {
-		struct house house = house_open(limits[i]);
-		int fd = greet(&house, narrow_socket());
-		send_until_cut_off(&house, fd, frame, build(TROUPE__KIND__KIND_COMMAND, LARGE));
-		house_close(&house);
+		struct fixture fixture = rpc_fixture_open(limits[i]);
+		int fd = greet(&fixture, narrow_socket());
+		send_until_cut_off(&fixture, fd, frame, build(TROUPE__KIND__KIND_COMMAND, LARGE));
+		rpc_fixture_close(&fixture);
 	}
 }
 
@@ -365,40 +368,40 @@ static void cuts_off_a_client_of_ws_that_never_reads(void **state)
 	(void)state;
 	static uint8_t masked[10 + sizeof(frame)] = {0x82, 0xff};
 	const char *url = "ws://127.0.0.1:0";
-	struct house house = house_open((struct td_listener_options){.urls = &url});
-	int fd = reach(&house, narrow_socket());
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){.urls = &url});
+	int fd = reach(&fixture, narrow_socket());
 	dprintf(fd,
 		"GET / HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
 		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n"
 		"Sec-WebSocket-Protocol: rep.sp.nanomsg.org\r\n\r\n",
-		td_listener_url(house.listener, 0) + strlen("ws://"));
-	assert_soon(house_stats(&house).connections == 1);
+		td_rpc_server_url(fixture.listener, 0) + strlen("ws://"));
+	assert_soon(rpc_fixture_stats(&fixture).connections == 1);
 	size_t size = build(TROUPE__KIND__KIND_COMMAND, LARGE);
 	memcpy(masked + 2, frame, 8); /* the length; then a mask of zeroes */
 	memcpy(masked + 14, frame + 8, size - 8);
-	send_until_cut_off(&house, fd, masked, size + 6);
-	house_close(&house);
+	send_until_cut_off(&fixture, fd, masked, size + 6);
+	rpc_fixture_close(&fixture);
 }
 
 static void a_client_that_reads_late_gets_everything(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	int fd = enter(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	int fd = enter(&fixture);
 	size_t size = build(TROUPE__KIND__KIND_COMMAND, LARGE);
-	fake_node_hold(house.node, true);
+	fake_node_hold(fixture.node, true);
 	for (int i = 0; i < 60; i++) {
 		put(fd, frame, size);
 	}
-	fake_node_wait_seen(house.node, 60);
-	fake_node_hold(house.node, false);
-	assert_soon(house_stats(&house).messages_under_way == 0);
+	fake_node_wait_seen(fixture.node, 60);
+	fake_node_hold(fixture.node, false);
+	assert_soon(rpc_fixture_stats(&fixture).messages_in_flight == 0);
 	for (int i = 0; i < 60; i++) {
 		assert_int_equal(expect(fd, OK).payload.size, LARGE);
 	}
 	ask(fd, OK);
 	close(fd);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 /* ---- too many ---- */
@@ -406,26 +409,28 @@ static void a_client_that_reads_late_gets_everything(void **state)
 static void admits_a_guest_once_there_is_a_place(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.connections_max = 1});
-	int first = enter(&house), guest = enter(&house);
+	struct fixture fixture =
+		rpc_fixture_open((struct td_rpc_server_options){.connections_max = 1});
+	int first = enter(&fixture), guest = enter(&fixture);
 	expect_said(ask(guest, BUSY), "at most 1 connections");
 	close(first);
-	assert_soon(house_stats(&house).connections == 0);
+	assert_soon(rpc_fixture_stats(&fixture).connections == 0);
 	ask(guest, OK);
-	assert_int_equal(house_stats(&house).connections, 1);
-	assert_int_equal(house_stats(&house).refused_connections, 1);
+	assert_int_equal(rpc_fixture_stats(&fixture).connections, 1);
+	assert_int_equal(rpc_fixture_stats(&fixture).refused_connections, 1);
 	close(guest);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void silent_guests_do_not_keep_the_next_from_being_told(void **state)
 {
 	(void)state;
 	allow_files(256); /* nine guests */
-	struct house house = house_open((struct td_listener_options){.connections_max = 1});
+	struct fixture fixture =
+		rpc_fixture_open((struct td_rpc_server_options){.connections_max = 1});
 	int fds[30];
 	for (int i = 0; i < 30; i++) {
-		fds[i] = enter(&house);
+		fds[i] = enter(&fixture);
 	}
 	ask(fds[29], BUSY);
 	expect_end(fds[1]);
@@ -433,7 +438,7 @@ static void silent_guests_do_not_keep_the_next_from_being_told(void **state)
 	for (int i = 0; i < 30; i += i == 0 ? 2 : 1) {
 		close(fds[i]);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void leaves_descriptors_to_the_store_and_to_http(void **state)
@@ -444,10 +449,10 @@ static void leaves_descriptors_to_the_store_and_to_http(void **state)
 	allow_files(2048);
 	for (size_t i = 0; i < sizeof(asked_wanted_got) / sizeof(asked_wanted_got[0]); i++) {
 		const uint32_t *row = asked_wanted_got[i];
-		struct house house = house_open((struct td_listener_options){
+		struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){
 			.connections_max = row[0], .descriptors_wanted = row[1]});
-		assert_int_equal(house_stats(&house).connections_max, row[2]);
-		house_close(&house);
+		assert_int_equal(rpc_fixture_stats(&fixture).connections_max, row[2]);
+		rpc_fixture_close(&fixture);
 	}
 }
 
@@ -455,7 +460,7 @@ static void says_so_when_others_have_taken_all_descriptors(void **state)
 {
 	(void)state;
 	allow_files(256);
-	struct house house = house_open((struct td_listener_options){0});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
 	int fds[20], taken[256], count = 0;
 	for (int i = 0; i < 20; i++) {
 		fds[i] = new_socket();
@@ -464,7 +469,7 @@ static void says_so_when_others_have_taken_all_descriptors(void **state)
 		count++;
 	}
 	for (int i = 0; i < 20; i++) {
-		expect_said(ask(greet(&house, fds[i]), BUSY), "ulimit -n");
+		expect_said(ask(greet(&fixture, fds[i]), BUSY), "ulimit -n");
 	}
 	while (count > 0) {
 		close(taken[--count]);
@@ -473,7 +478,7 @@ static void says_so_when_others_have_taken_all_descriptors(void **state)
 	for (int i = 0; i < 20; i++) {
 		close(fds[i]);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 /* bench/disconnects.py in small: every second client breaks off, at each byte of a message in turn, before
@@ -485,15 +490,15 @@ static void a_crowd_of_which_half_break_off_leaves_nothing_behind(void **state)
 		CROWD = 1500
 	};
 	static int fds[CROWD];
-	struct house house = house_open((struct td_listener_options){0});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
 	uint32_t before = descriptors();
 	for (size_t i = 0; i < CROWD; i++) {
-		fds[i] = enter(&house);
+		fds[i] = enter(&fixture);
 		if (i % 4 < 2) {
 			ask(fds[i], OK);
 		}
 	}
-	assert_int_equal(house_stats(&house).connections, CROWD);
+	assert_int_equal(rpc_fixture_stats(&fixture).connections, CROWD);
 	for (size_t i = 0; i < CROWD; i += 2) {
 		const struct linger reset = {.l_onoff = i % 8 < 4};
 		put(fds[i], frame, 1 + i / 8 % (build(TROUPE__KIND__KIND_COMMAND, 3) - 1));
@@ -501,13 +506,13 @@ static void a_crowd_of_which_half_break_off_leaves_nothing_behind(void **state)
 		setsockopt(fds[i], SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
 		close(fds[i]);
 	}
-	assert_soon(house_stats(&house).connections == CROWD / 2);
-	assert_int_equal(house_stats(&house).messages, CROWD);
+	assert_soon(rpc_fixture_stats(&fixture).connections == CROWD / 2);
+	assert_int_equal(rpc_fixture_stats(&fixture).messages, CROWD);
 	for (size_t i = 1; i < CROWD; i += 2) {
 		close(fds[i]);
 	}
 	assert_soon(descriptors() == before);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 int main(void)

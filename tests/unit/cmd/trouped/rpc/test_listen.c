@@ -39,21 +39,21 @@ static void expect_echoes(const char *url)
 static void expect_served(const char *url, const char *host)
 {
 	char other[80];
-	struct house house = house_open((struct td_listener_options){.urls = &url});
-	const char *said = td_listener_url(house.listener, 0);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){.urls = &url});
+	const char *said = td_rpc_server_url(fixture.listener, 0);
 	snprintf(other, sizeof(other), "%s%s", host != NULL ? host : "", strrchr(said, ':'));
 	expect_echoes(host != NULL ? other : said);
-	assert_soon(house_stats(&house).connections == 0);
-	house_close(&house);
+	assert_soon(rpc_fixture_stats(&fixture).connections == 0);
+	rpc_fixture_close(&fixture);
 }
 
 static void expect_refused(const char *url, const char *why)
 {
-	struct td_listener *listener = NULL;
+	struct td_rpc_server *listener = NULL;
 	struct rt_errinfo info = {0};
 	char expected[sizeof(info.text)];
-	const struct td_listener_options options = {.urls = &url, .url_count = 1};
-	assert_err(td_listener_open(&options, &listener, &info), RT_E_IO);
+	const struct td_rpc_server_options options = {.urls = &url, .url_count = 1};
+	assert_err(td_rpc_server_open(&options, &listener, &info), RT_E_IO);
 	snprintf(expected, sizeof(expected), "listen on %s: %s", url, why);
 	assert_string_equal(info.text, expected);
 }
@@ -134,19 +134,19 @@ static void *run_device(void *arg)
 static void answers_through_a_device(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
 	nng_socket sides[2];
 	pthread_t thread;
 	assert_int_equal(nng_rep0_open_raw(&sides[0]), 0);
 	assert_int_equal(nng_req0_open_raw(&sides[1]), 0);
 	assert_int_equal(nng_listen(sides[0], "inproc://device", NULL, 0), 0);
-	assert_int_equal(nng_dial(sides[1], td_listener_url(house.listener, 0), NULL, 0), 0);
+	assert_int_equal(nng_dial(sides[1], td_rpc_server_url(fixture.listener, 0), NULL, 0), 0);
 	assert_int_equal(pthread_create(&thread, NULL, run_device, sides), 0);
 	expect_echoes("inproc://device");
 	nng_close(sides[0]);
 	nng_close(sides[1]);
 	pthread_join(thread, NULL);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 int main(void)

@@ -15,8 +15,8 @@
 static void answers_every_call_of_a_message_in_its_order(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	nng_socket socket = dial(&fixture);
 	uint32_t counts[] = {1, 2, 15, 16, 17, 128, 1000};
 	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
 		send_calls(socket, counts[i], TROUPE__KIND__KIND_COMMAND, rt_bytes_str("abc"));
@@ -27,31 +27,31 @@ static void answers_every_call_of_a_message_in_its_order(void **state)
 		nng_msg_free(message);
 	}
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void answers_a_ping_while_the_node_hangs(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	fake_node_hold(house.node, true);
-	nng_socket waiting = dial(&house), socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	fake_node_hold(fixture.node, true);
+	nng_socket waiting = dial(&fixture), socket = dial(&fixture);
 	send_calls(waiting, 3, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
-	fake_node_wait_seen(house.node, 3);
+	fake_node_wait_seen(fixture.node, 3);
 	send_calls(socket, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 1, TROUPE__CODE__CODE_OK));
-	fake_node_hold(house.node, false);
+	fake_node_hold(fixture.node, false);
 	nng_msg_free(expect_answers(waiting, 3, TROUPE__CODE__CODE_OK));
 	nng_close(socket);
 	nng_close(waiting);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void adds_its_numbers_to_the_status_and_refuses_unknown_kinds(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	nng_socket socket = dial(&fixture);
 	send_calls(socket, 1, TROUPE__KIND__KIND_STATUS, (struct rt_bytes){0});
 	nng_msg *message = expect_answers(socket, 1, TROUPE__CODE__CODE_OK);
 	struct pr_answer answer = first_of(message);
@@ -61,14 +61,14 @@ static void adds_its_numbers_to_the_status_and_refuses_unknown_kinds(void **stat
 	send_calls(socket, 2, 99, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 2, TROUPE__CODE__CODE_BAD_REQUEST));
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void answers_a_malformed_message_once_and_goes_on(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	nng_socket socket = dial(&fixture);
 	for (int i = 0; i < 10; i++) {
 		send_bytes(socket, "\x0a\x7f\x01", 3);
 		nng_msg *message = NULL;
@@ -90,14 +90,14 @@ static void answers_a_malformed_message_once_and_goes_on(void **state)
 	send_calls(socket, 5, TROUPE__KIND__KIND_QUERY, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 5, TROUPE__CODE__CODE_OK));
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void refuses_a_message_of_too_many_calls(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	nng_socket socket = dial(&fixture);
 	uint8_t bytes[2 * (PR_CALLS_MAX + 1)];
 	for (size_t i = 0; i < sizeof(bytes); i += 2) {
 		bytes[i] = 0x0a; /* an empty call */
@@ -109,14 +109,14 @@ static void refuses_a_message_of_too_many_calls(void **state)
 	assert_int_equal(first_of(message).code, TROUPE__CODE__CODE_TOO_LARGE);
 	nng_msg_free(message);
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void refuses_a_call_of_too_many_fields(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	nng_socket socket = dial(&fixture);
 	static uint8_t bytes[4 + 2 * PR_FIELDS_MAX] = {0x0a};
 	for (uint8_t *at = pr_varint_put(bytes + 1, 2 * PR_FIELDS_MAX); at < bytes + sizeof(bytes);
 		at += 2) {
@@ -128,15 +128,15 @@ static void refuses_a_call_of_too_many_fields(void **state)
 	assert_int_equal(first_of(message).code, TROUPE__CODE__CODE_TOO_LARGE);
 	nng_msg_free(message);
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void says_busy_over_the_limits_and_takes_all_of_it_back(void **state)
 {
 	(void)state;
-	struct house house =
-		house_open((struct td_listener_options){.client_calls_max = 10, .calls_max = 64});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open(
+		(struct td_rpc_server_options){.client_calls_max = 10, .calls_max = 64});
+	nng_socket socket = dial(&fixture);
 	for (int round = 0; round < 20; round++) {
 		send_calls(socket, 11, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 		nng_msg *message = expect_answers(socket, 11, TROUPE__CODE__CODE_BUSY);
@@ -148,24 +148,24 @@ static void says_busy_over_the_limits_and_takes_all_of_it_back(void **state)
 		nng_msg_free(expect_answers(socket, 10, TROUPE__CODE__CODE_OK));
 	}
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void says_busy_to_one_long_poll_too_many(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.polls_max = 3});
-	fake_node_hold(house.node, true);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){.polls_max = 3});
+	fake_node_hold(fixture.node, true);
 	nng_socket pollers[4];
 	for (int i = 0; i < 3; i++) {
-		pollers[i] = dial(&house);
+		pollers[i] = dial(&fixture);
 		send_calls(pollers[i], 1, TROUPE__KIND__KIND_FEED, (struct rt_bytes){0});
 	}
-	fake_node_wait_seen(house.node, 3);
-	pollers[3] = dial(&house);
+	fake_node_wait_seen(fixture.node, 3);
+	pollers[3] = dial(&fixture);
 	send_calls(pollers[3], 1, TROUPE__KIND__KIND_EVENTS, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(pollers[3], 1, TROUPE__CODE__CODE_BUSY));
-	fake_node_hold(house.node, false);
+	fake_node_hold(fixture.node, false);
 	for (int i = 0; i < 3; i++) {
 		nng_msg_free(expect_answers(pollers[i], 1, TROUPE__CODE__CODE_OK));
 	}
@@ -174,7 +174,7 @@ static void says_busy_to_one_long_poll_too_many(void **state)
 	for (int i = 0; i < 4; i++) {
 		nng_close(pollers[i]);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 /* ---- views ---- */
@@ -207,9 +207,9 @@ static void calls_about_views_go_to_who_has_them(void **state)
 {
 	(void)state;
 	uint32_t taken = 0;
-	struct house house = house_open((struct td_listener_options){
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){
 		.views = {.take = take_for_views, .status = say_how_views_stand, .arg = &taken}});
-	nng_socket socket = dial(&house);
+	nng_socket socket = dial(&fixture);
 	send_calls(socket, 1, TROUPE__KIND__KIND_VIEW, (struct rt_bytes){0});
 	expect_payload(socket, "mine");
 	send_calls(socket, 20, TROUPE__KIND__KIND_PROJECTION, (struct rt_bytes){0});
@@ -219,18 +219,18 @@ static void calls_about_views_go_to_who_has_them(void **state)
 	expect_payload(socket, ",\"projections\":[7]}");
 	assert_int_equal(taken, 21);
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void without_views_they_are_to_go_elsewhere(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	nng_socket socket = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	nng_socket socket = dial(&fixture);
 	send_calls(socket, 2, TROUPE__KIND__KIND_VIEW, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 2, TROUPE__CODE__CODE_UNAVAILABLE));
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void without_a_node_all_but_a_ping_goes_to_views(void **state)
@@ -239,12 +239,12 @@ static void without_a_node_all_but_a_ping_goes_to_views(void **state)
 	uint32_t taken = 0;
 	struct rt_errinfo info = {0};
 	const char *any_port[] = {"tcp://127.0.0.1:0"};
-	const struct td_listener_options options = {.urls = any_port,
+	const struct td_rpc_server_options options = {.urls = any_port,
 		.url_count = 1,
 		.views = {.take = take_for_views, .status = say_how_views_stand, .arg = &taken}};
-	struct house house = {0};
-	assert_err(td_listener_open(&options, &house.listener, &info), RT_OK);
-	nng_socket socket = dial(&house);
+	struct fixture fixture = {0};
+	assert_err(td_rpc_server_open(&options, &fixture.listener, &info), RT_OK);
+	nng_socket socket = dial(&fixture);
 	send_calls(socket, 3, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 3, TROUPE__CODE__CODE_OK));
 	send_calls(socket, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
@@ -253,38 +253,39 @@ static void without_a_node_all_but_a_ping_goes_to_views(void **state)
 	send_calls(socket, 1, TROUPE__KIND__KIND_STATUS, (struct rt_bytes){0});
 	expect_payload(socket, "{\"mine\":1,\"rpc\":{");
 	nng_close(socket);
-	td_listener_close(house.listener);
+	td_rpc_server_close(fixture.listener);
 }
 
 static void survives_clients_that_leave_before_the_answer(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
 	for (uint32_t round = 1; round <= 12; round++) {
-		fake_node_hold(house.node, true);
-		nng_socket socket = dial(&house);
+		fake_node_hold(fixture.node, true);
+		nng_socket socket = dial(&fixture);
 		send_calls(socket, 5, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
-		fake_node_wait_seen(house.node, 5 * round);
+		fake_node_wait_seen(fixture.node, 5 * round);
 		nng_close(socket);
-		fake_node_hold(house.node, false);
+		fake_node_hold(fixture.node, false);
 	}
-	nng_socket socket = dial(&house);
+	nng_socket socket = dial(&fixture);
 	send_calls(socket, 5, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(socket, 5, TROUPE__CODE__CODE_OK));
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void tells_a_connection_too_many_the_limit(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){.connections_max = 2});
-	nng_socket first = dial(&house), second = dial(&house);
+	struct fixture fixture =
+		rpc_fixture_open((struct td_rpc_server_options){.connections_max = 2});
+	nng_socket first = dial(&fixture), second = dial(&fixture);
 	send_calls(first, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(first, 1, TROUPE__CODE__CODE_OK));
 	send_calls(second, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(second, 1, TROUPE__CODE__CODE_OK));
-	nng_socket third = dial(&house);
+	nng_socket third = dial(&fixture);
 	send_calls(third, 3, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 	nng_msg *message = expect_answers(third, 3, TROUPE__CODE__CODE_BUSY);
 	assert_true(rt_bytes_equal(first_of(message).error,
@@ -293,28 +294,28 @@ static void tells_a_connection_too_many_the_limit(void **state)
 	nng_close(third);
 	nng_close(second);
 	nng_close(first);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void answers_what_is_under_way_and_nothing_new_after_stop(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	fake_node_hold(house.node, true);
-	nng_socket waiting = dial(&house), late = dial(&house);
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	fake_node_hold(fixture.node, true);
+	nng_socket waiting = dial(&fixture), late = dial(&fixture);
 	send_calls(late, 1, TROUPE__KIND__KIND_PING, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(late, 1, TROUPE__CODE__CODE_OK));
 	send_calls(waiting, 4, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
-	fake_node_wait_seen(house.node, 4);
+	fake_node_wait_seen(fixture.node, 4);
 	/* nng's REQ forgets an answer that is not being waited for when the connection closes. */
 	nng_aio *waiter = NULL;
 	assert_int_equal(nng_aio_alloc(&waiter, NULL, NULL), 0);
 	nng_recv_aio(waiting, waiter);
-	house_stop(&house);
+	rpc_fixture_stop(&fixture);
 	send_calls(late, 2, TROUPE__KIND__KIND_COMMAND, (struct rt_bytes){0});
 	nng_msg_free(expect_answers(late, 2, TROUPE__CODE__CODE_UNAVAILABLE));
-	fake_node_free(house.node);
-	td_listener_close(house.listener);
+	fake_node_free(fixture.node);
+	td_rpc_server_close(fixture.listener);
 	nng_aio_wait(waiter);
 	assert_int_equal(nng_aio_result(waiter), 0);
 	nng_msg *message = nng_aio_get_msg(waiter);
@@ -376,14 +377,14 @@ static void closes_under_load(void **state)
 		ROUNDS = 5
 	};
 	for (uint32_t round = 0; round < ROUNDS; round++) {
-		struct house house = house_open((struct td_listener_options){0});
+		struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
 		struct hammer hammers[HAMMERS] = {0};
 		for (int i = 0; i < HAMMERS; i++) {
-			strcpy(hammers[i].url, td_listener_url(house.listener, 0));
+			strcpy(hammers[i].url, td_rpc_server_url(fixture.listener, 0));
 			pthread_create(&hammers[i].thread, NULL, hammer_on, &hammers[i]);
 		}
-		fake_node_wait_seen(house.node, 20 * HAMMERS * 20);
-		house_close(&house);
+		fake_node_wait_seen(fixture.node, 20 * HAMMERS * 20);
+		rpc_fixture_close(&fixture);
 		uint32_t answered = 0;
 		for (int i = 0; i < HAMMERS; i++) {
 			pthread_join(hammers[i].thread, NULL);
@@ -420,15 +421,15 @@ static void tells_loopback_from_the_rest(void **state)
 static void says_which_address_is_in_use(void **state)
 {
 	(void)state;
-	struct house house = house_open((struct td_listener_options){0});
-	const char *url = td_listener_url(house.listener, 0);
-	struct td_listener_options options = {.urls = &url, .url_count = 1, .node = house.node};
-	struct td_listener *second = NULL;
+	struct fixture fixture = rpc_fixture_open((struct td_rpc_server_options){0});
+	const char *url = td_rpc_server_url(fixture.listener, 0);
+	struct td_rpc_server_options options = {.urls = &url, .url_count = 1, .node = fixture.node};
+	struct td_rpc_server *second = NULL;
 	struct rt_errinfo info = {0};
-	assert_err(td_listener_open(&options, &second, &info), RT_E_IO);
+	assert_err(td_rpc_server_open(&options, &second, &info), RT_E_IO);
 	assert_non_null(strstr(info.text, url));
 	assert_null(second);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 int main(void)

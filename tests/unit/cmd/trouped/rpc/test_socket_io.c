@@ -22,26 +22,26 @@ static struct papers authority, own;
 static struct rt_tls *server, *client;
 static uint8_t bytes[1 << 20];
 
-static struct house house_at(const char *url, struct td_listener_options options)
+static struct fixture house_at(const char *url, struct td_rpc_server_options options)
 {
 	static const char *urls[1];
 	urls[0] = url;
 	options.urls = urls;
 	options.tls = options.tls != NULL ? options.tls : server;
-	return house_open(options);
+	return rpc_fixture_open(options);
 }
 
-static const char *port_of(const struct house *house)
+static const char *port_of(const struct fixture *fixture)
 {
-	return strrchr(td_listener_url(house->listener, 0), ':') + 1;
+	return strrchr(td_rpc_server_url(fixture->listener, 0), ':') + 1;
 }
 
-static nng_socket dial_as(const struct house *house, const char *scheme)
+static nng_socket dial_as(const struct fixture *fixture, const char *scheme)
 {
 	char url[64];
 	nng_socket socket;
 	nng_dialer dialer;
-	snprintf(url, sizeof(url), "%s://localhost:%s", scheme, port_of(house));
+	snprintf(url, sizeof(url), "%s://localhost:%s", scheme, port_of(fixture));
 	if (strncmp(scheme, "tls", 3) != 0) {
 		return dial_url(url);
 	}
@@ -65,10 +65,10 @@ struct hand {
 	struct rt_tls_stream *stream;
 };
 
-static struct hand reach(const struct house *house)
+static struct hand reach(const struct fixture *fixture)
 {
 	const struct sockaddr_in to = {.sin_family = AF_INET,
-		.sin_port = htons((uint16_t)strtol(port_of(house), NULL, 10)),
+		.sin_port = htons((uint16_t)strtol(port_of(fixture), NULL, 10)),
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(fd, (const struct sockaddr *)&to, sizeof(to)), 0);
@@ -142,8 +142,9 @@ static void expect_echo(struct hand hand, size_t size)
 static void nng_calls_with_small_and_large_messages(void **state)
 {
 	(void)state;
-	struct house house = house_at("tls+tcp4://127.0.0.1:0", (struct td_listener_options){0});
-	nng_socket socket = dial_as(&house, "tls+tcp4");
+	struct fixture fixture =
+		house_at("tls+tcp4://127.0.0.1:0", (struct td_rpc_server_options){0});
+	nng_socket socket = dial_as(&fixture, "tls+tcp4");
 	for (size_t size = 1; size <= 250000; size *= 12) {
 		memset(bytes, (int)size, size);
 		send_calls(socket, 4, COMMAND, rt_bytes_of(bytes, size));
@@ -152,17 +153,17 @@ static void nng_calls_with_small_and_large_messages(void **state)
 		nng_msg_free(message);
 	}
 	nng_close(socket);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void plain_clients_are_served_where_that_is_allowed(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 3; i++) {
-		struct house house =
+		struct fixture fixture =
 			house_at(i == 2 ? "tcp://127.0.0.1:0" : "tls+tcp://127.0.0.1:0",
-				(struct td_listener_options){.lenient = i == 1});
-		nng_socket plain = dial_as(&house, "tcp4"), safe = dial_as(&house, "tls+tcp4");
+				(struct td_rpc_server_options){.lenient = i == 1});
+		nng_socket plain = dial_as(&fixture, "tcp4"), safe = dial_as(&fixture, "tls+tcp4");
 		send_calls(plain, 2, COMMAND, rt_bytes_str("x"));
 		nng_msg_free(
 			expect_answers(plain, 2, i == 0 ? TROUPE__CODE__CODE_UNAUTHENTICATED : OK));
@@ -170,7 +171,7 @@ static void plain_clients_are_served_where_that_is_allowed(void **state)
 		nng_msg_free(expect_answers(safe, 2, OK));
 		nng_close(plain);
 		nng_close(safe);
-		house_close(&house);
+		rpc_fixture_close(&fixture);
 	}
 }
 
@@ -179,8 +180,9 @@ static void plain_clients_are_served_where_that_is_allowed(void **state)
 static void input_that_tls_has_taken_moves_along(void **state)
 {
 	(void)state;
-	struct house house = house_at("tls+tcp://127.0.0.1:0", (struct td_listener_options){0});
-	struct hand hand = reach(&house);
+	struct fixture fixture =
+		house_at("tls+tcp://127.0.0.1:0", (struct td_rpc_server_options){0});
+	struct hand hand = reach(&fixture);
 	put(hand, GREETING, 8);
 	assert_true(get(hand, bytes, TD_GREETING_BYTES));
 	setsockopt(hand.fd, IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int));
@@ -192,60 +194,61 @@ static void input_that_tls_has_taken_moves_along(void **state)
 		put(hand, bytes, (size_t)(request(bytes, size) - bytes));
 		expect_echo(hand, size);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 	leave(hand, RT_TLS_CLOSED);
 }
 
 static void a_client_that_reads_late_gets_everything(void **state)
 {
 	(void)state;
-	struct house house = house_at("tls+tcp://127.0.0.1:0", (struct td_listener_options){0});
-	struct hand hand = reach(&house);
+	struct fixture fixture =
+		house_at("tls+tcp://127.0.0.1:0", (struct td_rpc_server_options){0});
+	struct hand hand = reach(&fixture);
 	put(hand, GREETING, 8);
-	fake_node_hold(house.node, true);
+	fake_node_hold(fixture.node, true);
 	for (int i = 0; i < 40; i++) {
 		put(hand, bytes, (size_t)(request(bytes, 200000) - bytes));
 	}
-	fake_node_wait_seen(house.node, 40);
-	fake_node_hold(house.node, false);
-	assert_soon(house_stats(&house).messages_under_way == 0);
+	fake_node_wait_seen(fixture.node, 40);
+	fake_node_hold(fixture.node, false);
+	assert_soon(rpc_fixture_stats(&fixture).messages_in_flight == 0);
 	assert_true(get(hand, bytes, TD_GREETING_BYTES));
 	for (int i = 0; i < 40; i++) {
 		expect_echo(hand, 200000);
 	}
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 	leave(hand, RT_TLS_CLOSED);
 }
 
 static void ends_a_handshake_and_a_record_that_stall(void **state)
 {
 	(void)state;
-	struct house house =
-		house_at("tls+tcp://127.0.0.1:0", (struct td_listener_options){.patience_ms = 500});
-	struct hand inside = reach(&house), silent = reach(&house), shaking = reach(&house);
+	struct fixture fixture = house_at(
+		"tls+tcp://127.0.0.1:0", (struct td_rpc_server_options){.stall_timeout_ms = 500});
+	struct hand inside = reach(&fixture), silent = reach(&fixture), shaking = reach(&fixture);
 	put(inside, GREETING, 8);
 	assert_true(get(inside, bytes, TD_GREETING_BYTES));
 	assert_int_equal(write(inside.fd, "\x17\3\3\1\0", 5), 5);
 	assert_int_equal(write(shaking.fd, "\x16\3\1\1\0\1", 6), 6);
-	assert_soon(house_stats(&house).connections == 0);
+	assert_soon(rpc_fixture_stats(&fixture).connections == 0);
 	leave(inside, RT_TLS_CLOSED);
 	leave(silent, RT_TLS_NOT_TLS);
 	leave(shaking, RT_TLS_NOT_TLS);
-	house_close(&house);
+	rpc_fixture_close(&fixture);
 }
 
 static void closes_tls_until_it_has_a_certificate(void **state)
 {
 	(void)state;
 	struct rt_tls *later = rt_tls_new();
-	struct house house =
-		house_at("tls+tcp://127.0.0.1:0", (struct td_listener_options){.tls = later});
-	leave(reach(&house), RT_TLS_NOT_TLS);
+	struct fixture fixture =
+		house_at("tls+tcp://127.0.0.1:0", (struct td_rpc_server_options){.tls = later});
+	leave(reach(&fixture), RT_TLS_NOT_TLS);
 	const struct rt_tls_settings settings = {
 		.chain = rt_bytes_str(own.pem), .key = rt_bytes_str(own.key_pem)};
 	assert_err(rt_tls_set(later, &settings, NULL), RT_OK);
-	nng_close(dial_as(&house, "tls+tcp4"));
-	house_close(&house);
+	nng_close(dial_as(&fixture, "tls+tcp4"));
+	rpc_fixture_close(&fixture);
 	rt_tls_free(later);
 }
 
