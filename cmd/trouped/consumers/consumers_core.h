@@ -2,8 +2,8 @@
  * consumers_core.h - what the sources of consumers.h share.
  *
  *   consumers.c  calls to $consumers, and the copy of its list
- *   listing.c    the shapes of consumers in STATUS and in the answers of `troupe projection`
- *   verbs.c      the verbs of `troupe projection`
+ *   status_json.c    the shapes of consumers in STATUS and in the answers of `troupe projection`
+ *   projection_verbs.c      the verbs of `troupe projection`
  */
 #ifndef CMD_TROUPED_CONSUMERS_CONSUMERS_CORE_H
 #define CMD_TROUPED_CONSUMERS_CONSUMERS_CORE_H
@@ -11,7 +11,7 @@
 #include <pthread.h>
 
 #include "cmd/trouped/consumers/consumers.h"
-#include "cmd/trouped/views/desk.h"
+#include "cmd/trouped/views/call_pool.h"
 
 struct td_consumers {
 	struct td_consumers_options options;
@@ -37,13 +37,13 @@ void td_consumers_call_views(
 /* Returns the consumers of workers from the copy, in the shape of STATUS. The caller owns them. */
 json_t *td_consumers_of_workers(struct td_consumers *consumers);
 
-/* ---- listing.c; the caller owns each result ---- */
+/* ---- status_json.c; the caller owns each result ---- */
 /* Converts the JSON of a Listing. stale: it is too old to say how they stand. */
 json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale);
 /* Appends the process managers, views and read models of a STATUS to `list`. */
 void td_consumers_add_own(const struct ac_registry *registry, const json_t *status, json_t *list);
 
-/* ---- verbs.c ---- */
+/* ---- projection_verbs.c ---- */
 enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late);
 
 #endif

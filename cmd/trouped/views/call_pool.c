@@ -1,4 +1,4 @@
-#include "cmd/trouped/views/desk.h"
+#include "cmd/trouped/views/call_pool.h"
 
 #include <pthread.h>
 #include <stdlib.h>

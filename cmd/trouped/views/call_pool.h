@@ -1,5 +1,5 @@
 /*
- * desk.h - calls that may block (views, projections) are served by threads of their own, so that
+ * call_pool.h - calls that may block (views, projections) are served by threads of their own, so that
  * neither nng's threads nor workers wait for a database.
  *
  * A call that cannot be answered yet, because its view is behind the position it names, waits here
@@ -12,8 +12,8 @@
  * Blocking: stop waits for calls being served; those that wait are answered UNAVAILABLE, and so are
  *           those that come later.
  */
-#ifndef CMD_TROUPED_VIEWS_DESK_H
-#define CMD_TROUPED_VIEWS_DESK_H
+#ifndef CMD_TROUPED_VIEWS_CALL_POOL_H
+#define CMD_TROUPED_VIEWS_CALL_POOL_H
 
 #include "actors/contract/call.h"
 #include "runtime/base/err.h"
