@@ -153,11 +153,11 @@ static void dispatch_view_call(void *arg, struct ac_call *call)
 		call->done(call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION &&
 		   (server->node != NULL || server->views != NULL)) {
-		td_consumers_take(server->consumers, call);
+		td_consumers_submit(server->consumers, call);
 	} else if (server->node == NULL) {
 		td_node_hooks_dispatch(&server->hooks, call);
 	} else if (server->views != NULL) {
-		td_views_take(server->views, call);
+		td_views_submit(server->views, call);
 	} else {
 		td_consumers_fail_without_views(call);
 		call->done(call);
@@ -185,7 +185,7 @@ static struct td_view_hooks view_hooks(struct server *server)
 static bool have_views_settled(void *arg)
 {
 	uint64_t behind = 0;
-	return td_views_settled(((struct server *)arg)->views, &behind);
+	return td_views_caught_up(((struct server *)arg)->views, &behind);
 }
 
 static void memory_status(void *arg, struct pr_text *fields)
@@ -515,7 +515,7 @@ static void wait_until_caught_up(struct server *server)
 {
 	uint64_t behind = 0;
 	for (uint32_t step = 1;
-		!td_views_settled(server->views, &behind) && td_shutdown_sleep(READY_STEP_MS);
+		!td_views_caught_up(server->views, &behind) && td_shutdown_sleep(READY_STEP_MS);
 		step++) {
 		if (step % (1000 / READY_STEP_MS) == 0) {
 			printf("catching up with %s: ", server->feed);

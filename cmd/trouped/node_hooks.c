@@ -45,7 +45,7 @@ static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *ca
 	pr_text_str(&text, ",\"commandsAt\":");
 	pr_text_json_string(&text, rt_bytes_str(hooks->elsewhere));
 	pr_text_printf(&text, ",\"ready\":%s,",
-		!views || td_views_settled(hooks->views, &behind) ? "true" : "false");
+		!views || td_views_caught_up(hooks->views, &behind) ? "true" : "false");
 	td_traces_status(hooks->traces, &text);
 	td_effects_status(hooks->effects, &text);
 	td_auth_status(hooks->auth, &text);
@@ -61,7 +61,7 @@ static void hooks_dispatch_without_node(void *arg, struct ac_call *call)
 	bool views = hooks->views != NULL;
 	if (views && (pr_kind_of(call->in.kind)->by == PR_BY_VIEWS ||
 			     call->in.kind == TROUPE__KIND__KIND_TYPES)) {
-		td_views_take(hooks->views, call);
+		td_views_submit(hooks->views, call);
 		return;
 	}
 	call->heap = NULL;

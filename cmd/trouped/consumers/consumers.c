@@ -183,7 +183,7 @@ void td_consumers_call_views(
 	struct request *request = consumers_request_new(consumers, "", "list", "{}", deadline_ms);
 	request->awaited = true;
 	request->call.in.kind = TROUPE__KIND__KIND_PROJECTION;
-	td_views_take(consumers->options.views, &request->call);
+	td_views_submit(consumers->options.views, &request->call);
 	request_await(request, deadline_ms, out);
 }
 
@@ -227,9 +227,9 @@ json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status)
 
 /* ---- verbs ---- */
 
-void td_consumers_take(struct td_consumers *consumers, struct ac_call *call)
+void td_consumers_submit(struct td_consumers *consumers, struct ac_call *call)
 {
-	td_desk_take(consumers->desk, call);
+	td_call_pool_submit(consumers->pool, call);
 }
 
 void td_consumers_fail_without_views(struct ac_call *call)
@@ -248,9 +248,9 @@ rt_err td_consumers_open(const struct td_consumers_options *options, struct td_c
 	struct td_consumers *consumers = RT_MUST(calloc(1, sizeof(*consumers)));
 	consumers->options = *options;
 	pr_wait_init(&consumers->lock, &consumers->answered);
-	const struct td_desk_options desk = {
+	const struct td_call_pool_options pool = {
 		.threads = VERB_THREADS, .serve = td_consumers_serve, .arg = consumers};
-	rt_err err = td_desk_open(&desk, &consumers->desk, info);
+	rt_err err = td_call_pool_open(&pool, &consumers->pool, info);
 	if (err == RT_OK && options->submit == NULL) {
 		const struct troupe_client_options client = {.url = options->elsewhere};
 		char why[200] = "";
@@ -268,14 +268,14 @@ rt_err td_consumers_open(const struct td_consumers_options *options, struct td_c
 
 void td_consumers_stop(struct td_consumers *consumers)
 {
-	if (consumers == NULL || consumers->desk == NULL) {
+	if (consumers == NULL || consumers->pool == NULL) {
 		return;
 	}
 	pthread_mutex_lock(&consumers->lock);
 	consumers->stopping = true;
 	pthread_cond_broadcast(&consumers->answered);
 	pthread_mutex_unlock(&consumers->lock);
-	td_desk_stop(consumers->desk);
+	td_call_pool_stop(consumers->pool);
 }
 
 void td_consumers_free(struct td_consumers *consumers)
@@ -284,7 +284,7 @@ void td_consumers_free(struct td_consumers *consumers)
 		return;
 	}
 	td_consumers_stop(consumers);
-	td_desk_close(consumers->desk);
+	td_call_pool_close(consumers->pool);
 	if (consumers->client != NULL) {
 		troupe_client_close(consumers->client);
 	}

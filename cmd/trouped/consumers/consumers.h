@@ -44,7 +44,7 @@ json_t *td_consumers_projections(const json_t *list, const char *name);
 
 /* Answers a call of KIND_PROJECTION, now or later on another thread. What is not about a projection
  * of workers goes to the views. */
-void td_consumers_take(struct td_consumers *consumers, struct ac_call *call);
+void td_consumers_submit(struct td_consumers *consumers, struct ac_call *call);
 /* Fails a call that needs the view role, so that a client tries another node. Does not run done. */
 void td_consumers_fail_without_views(struct ac_call *call);
 

@@ -16,7 +16,7 @@
 struct td_consumers {
 	struct td_consumers_options options;
 	struct troupe_client *client; /* NULL: this process has a node */
-	struct td_desk *desk;         /* its threads serve the verbs */
+	struct td_call_pool *pool;    /* its threads serve the verbs */
 
 	pthread_mutex_t lock; /* of what follows */
 	pthread_cond_t answered;

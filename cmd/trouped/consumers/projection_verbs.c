@@ -217,7 +217,7 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 			"start the node with a --projection that does not name it",
 			name);
 	} else {
-		td_views_take(consumers->options.views, call);
+		td_views_submit(consumers->options.views, call);
 		served = TD_PASSED_ON;
 	}
 	json_decref(args);

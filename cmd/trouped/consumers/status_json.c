@@ -166,13 +166,13 @@ static void listing_add_part(json_t *one, const json_t *part)
 	}
 }
 
-static void listing_add_processes(const json_t *workers, json_t *list)
+static void listing_add_processes(const json_t *threads, json_t *list)
 {
-	json_t *by_name = RT_MUST(json_object()), *worker, *part;
+	json_t *by_name = RT_MUST(json_object()), *thread, *part;
 	size_t i, k;
-	json_array_foreach(workers, i, worker)
+	json_array_foreach(threads, i, thread)
 	{
-		json_array_foreach(json_object_get(worker, "processes"), k, part)
+		json_array_foreach(json_object_get(thread, "processes"), k, part)
 		{
 			const char *name = cmd_text_of(part, "name");
 			json_t *one = json_object_get(by_name, name);

@@ -17,13 +17,13 @@ struct list {
 	struct ac_call *first, **end;
 };
 
-struct td_desk {
-	struct td_desk_options options;
+struct td_call_pool {
+	struct td_call_pool_options options;
 	pthread_mutex_t lock;
 	pthread_cond_t changed; /* there is something to serve, or the end */
 	struct list ready, waiting;
-	uint32_t count;        /* in the lists and being served */
-	uint64_t looked_at_ms; /* when the waiting calls were last made ready */
+	uint32_t count;         /* in the lists and being served */
+	uint64_t retried_at_ms; /* when the waiting calls were last made ready */
 	bool closing;
 	pthread_t threads[THREADS_MAX];
 	uint32_t thread_count;
@@ -64,46 +64,46 @@ static void list_move(struct list *from, struct list *to)
 }
 
 /* ---- serving ---- */
-static void desk_look_again(struct td_desk *desk)
+static void call_pool_wake_waiting(struct td_call_pool *pool)
 {
-	list_move(&desk->waiting, &desk->ready);
-	desk->looked_at_ms = rt_clock_now_ms();
+	list_move(&pool->waiting, &pool->ready);
+	pool->retried_at_ms = rt_clock_now_ms();
 }
 
-static void desk_wait_for_work(struct td_desk *desk)
+static void call_pool_wait_for_work(struct td_call_pool *pool)
 {
-	if (desk->waiting.first == NULL) {
-		pthread_cond_wait(&desk->changed, &desk->lock);
+	if (pool->waiting.first == NULL) {
+		pthread_cond_wait(&pool->changed, &pool->lock);
 		return;
 	}
-	const struct timespec until = pr_wait_until(TD_DESK_LOOK_MS);
-	(void)pthread_cond_timedwait(&desk->changed, &desk->lock, &until);
+	const struct timespec until = pr_wait_until(TD_CALL_POOL_RETRY_MS);
+	(void)pthread_cond_timedwait(&pool->changed, &pool->lock, &until);
 }
 
 /* Calls that wait are looked at again even if the threads always have others to serve. */
-static void look_if_due(struct td_desk *desk)
+static void call_pool_retry_if_due(struct td_call_pool *pool)
 {
-	if (desk->waiting.first != NULL &&
-		rt_clock_now_ms() - desk->looked_at_ms >= TD_DESK_LOOK_MS) {
-		desk_look_again(desk);
+	if (pool->waiting.first != NULL &&
+		rt_clock_now_ms() - pool->retried_at_ms >= TD_CALL_POOL_RETRY_MS) {
+		call_pool_wake_waiting(pool);
 	}
 }
 
 /* With the lock. NULL: the desk closes. */
-static struct ac_call *desk_next_call(struct td_desk *desk)
+static struct ac_call *call_pool_next_call(struct td_call_pool *pool)
 {
-	look_if_due(desk);
-	while (desk->ready.first == NULL && !desk->closing) {
-		desk_wait_for_work(desk);
-		look_if_due(desk);
+	call_pool_retry_if_due(pool);
+	while (pool->ready.first == NULL && !pool->closing) {
+		call_pool_wait_for_work(pool);
+		call_pool_retry_if_due(pool);
 	}
-	return desk->closing ? NULL : list_take(&desk->ready);
+	return pool->closing ? NULL : list_take(&pool->ready);
 }
 
-static enum td_served desk_serve(struct td_desk *desk, struct ac_call *call)
+static enum td_served call_pool_serve(struct td_call_pool *pool, struct ac_call *call)
 {
 	bool late = call->deadline_ms != 0 && rt_clock_now_ms() >= call->deadline_ms;
-	enum td_served served = desk->options.serve(desk->options.arg, call, late);
+	enum td_served served = pool->options.serve(pool->options.arg, call, late);
 	RT_ASSERT(served != TD_LATER || !late);
 	if (served == TD_SERVED) {
 		call->done(call);
@@ -111,115 +111,118 @@ static enum td_served desk_serve(struct td_desk *desk, struct ac_call *call)
 	return served;
 }
 
-static void *desk_run(void *arg)
+static void *call_pool_run(void *arg)
 {
-	struct td_desk *desk = arg;
+	struct td_call_pool *pool = arg;
 	struct ac_call *call;
-	pthread_mutex_lock(&desk->lock);
-	while ((call = desk_next_call(desk)) != NULL) {
-		pthread_mutex_unlock(&desk->lock);
-		enum td_served served = desk_serve(desk, call);
-		pthread_mutex_lock(&desk->lock);
+	pthread_mutex_lock(&pool->lock);
+	while ((call = call_pool_next_call(pool)) != NULL) {
+		pthread_mutex_unlock(&pool->lock);
+		enum td_served served = call_pool_serve(pool, call);
+		pthread_mutex_lock(&pool->lock);
 		if (served == TD_LATER) {
-			list_add(&desk->waiting, call);
+			list_add(&pool->waiting, call);
 		} else {
-			desk->count--;
+			pool->count--;
 		}
 	}
-	pthread_mutex_unlock(&desk->lock);
+	pthread_mutex_unlock(&pool->lock);
 	return NULL;
 }
 
-static void desk_refuse(struct ac_call *call, uint32_t code, uint32_t retry_ms, const char *text)
+static void call_pool_refuse(
+	struct ac_call *call, uint32_t code, uint32_t retry_ms, const char *text)
 {
 	call->out.retry_after_ms = retry_ms;
 	ac_call_fail(call, code, "%s", text);
 	call->done(call);
 }
 
-void td_desk_take(struct td_desk *desk, struct ac_call *call)
+void td_call_pool_submit(struct td_call_pool *pool, struct ac_call *call)
 {
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	pthread_mutex_lock(&desk->lock);
-	bool closing = desk->closing;
-	bool room = desk->count < desk->options.calls_max && !closing;
-	if (room) {
-		desk->count++;
-		list_add(&desk->ready, call);
-		pthread_cond_signal(&desk->changed);
+	pthread_mutex_lock(&pool->lock);
+	bool closing = pool->closing;
+	bool has_capacity = pool->count < pool->options.calls_max && !closing;
+	if (has_capacity) {
+		pool->count++;
+		list_add(&pool->ready, call);
+		pthread_cond_signal(&pool->changed);
 	}
-	pthread_mutex_unlock(&desk->lock);
+	pthread_mutex_unlock(&pool->lock);
 	if (closing) {
-		desk_refuse(call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
-	} else if (!room) {
-		desk_refuse(call, TROUPE__CODE__CODE_BUSY, TD_DESK_LOOK_MS,
+		call_pool_refuse(
+			call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
+	} else if (!has_capacity) {
+		call_pool_refuse(call, TROUPE__CODE__CODE_BUSY, TD_CALL_POOL_RETRY_MS,
 			"too many calls wait for views and projections");
 	}
 }
 
-void td_desk_look_again(struct td_desk *desk)
+void td_call_pool_retry_waiting(struct td_call_pool *pool)
 {
-	pthread_mutex_lock(&desk->lock);
-	if (desk->waiting.first != NULL) {
-		desk_look_again(desk);
-		pthread_cond_broadcast(&desk->changed);
+	pthread_mutex_lock(&pool->lock);
+	if (pool->waiting.first != NULL) {
+		call_pool_wake_waiting(pool);
+		pthread_cond_broadcast(&pool->changed);
 	}
-	pthread_mutex_unlock(&desk->lock);
+	pthread_mutex_unlock(&pool->lock);
 }
 
-rt_err td_desk_open(
-	const struct td_desk_options *options, struct td_desk **out, struct rt_errinfo *info)
+rt_err td_call_pool_open(const struct td_call_pool_options *options, struct td_call_pool **out,
+	struct rt_errinfo *info)
 {
-	struct td_desk *desk = RT_MUST(calloc(1, sizeof(*desk)));
-	desk->options = *options;
+	struct td_call_pool *pool = RT_MUST(calloc(1, sizeof(*pool)));
+	pool->options = *options;
 	RT_ASSERT(options->threads <= THREADS_MAX);
-	desk->options.calls_max = options->calls_max == 0 ? 1024 : options->calls_max;
-	list_init(&desk->ready);
-	list_init(&desk->waiting);
-	pr_wait_init(&desk->lock, &desk->changed);
-	for (; desk->thread_count < options->threads; desk->thread_count++) {
-		int failed =
-			pthread_create(&desk->threads[desk->thread_count], NULL, desk_run, desk);
+	pool->options.calls_max = options->calls_max == 0 ? 1024 : options->calls_max;
+	list_init(&pool->ready);
+	list_init(&pool->waiting);
+	pr_wait_init(&pool->lock, &pool->changed);
+	for (; pool->thread_count < options->threads; pool->thread_count++) {
+		int failed = pthread_create(
+			&pool->threads[pool->thread_count], NULL, call_pool_run, pool);
 		if (failed != 0) {
-			td_desk_close(desk);
+			td_call_pool_close(pool);
 			return rt_errinfo_set(info, RT_E_NOMEM, "no thread for a desk");
 		}
-		pthread_setname_np(desk->threads[desk->thread_count], "desk");
+		pthread_setname_np(pool->threads[pool->thread_count], "desk");
 	}
-	*out = desk;
+	*out = pool;
 	return RT_OK;
 }
 
-void td_desk_stop(struct td_desk *desk)
+void td_call_pool_stop(struct td_call_pool *pool)
 {
-	pthread_mutex_lock(&desk->lock);
-	desk->closing = true;
-	pthread_cond_broadcast(&desk->changed);
-	pthread_mutex_unlock(&desk->lock);
-	for (uint32_t i = 0; i < desk->thread_count; i++) {
-		pthread_join(desk->threads[i], NULL);
+	pthread_mutex_lock(&pool->lock);
+	pool->closing = true;
+	pthread_cond_broadcast(&pool->changed);
+	pthread_mutex_unlock(&pool->lock);
+	for (uint32_t i = 0; i < pool->thread_count; i++) {
+		pthread_join(pool->threads[i], NULL);
 	}
-	desk->thread_count = 0;
+	pool->thread_count = 0;
 	/* Projections still run, and tell the desk when they have moved. */
-	pthread_mutex_lock(&desk->lock);
-	list_move(&desk->waiting, &desk->ready);
-	while (desk->ready.first != NULL) {
-		struct ac_call *call = list_take(&desk->ready);
-		pthread_mutex_unlock(&desk->lock);
-		desk_refuse(call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
-		pthread_mutex_lock(&desk->lock);
+	pthread_mutex_lock(&pool->lock);
+	list_move(&pool->waiting, &pool->ready);
+	while (pool->ready.first != NULL) {
+		struct ac_call *call = list_take(&pool->ready);
+		pthread_mutex_unlock(&pool->lock);
+		call_pool_refuse(
+			call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
+		pthread_mutex_lock(&pool->lock);
 	}
-	pthread_mutex_unlock(&desk->lock);
+	pthread_mutex_unlock(&pool->lock);
 }
 
-void td_desk_close(struct td_desk *desk)
+void td_call_pool_close(struct td_call_pool *pool)
 {
-	if (desk == NULL) {
+	if (pool == NULL) {
 		return;
 	}
-	td_desk_stop(desk);
-	pthread_cond_destroy(&desk->changed);
-	pthread_mutex_destroy(&desk->lock);
-	free(desk);
+	td_call_pool_stop(pool);
+	pthread_cond_destroy(&pool->changed);
+	pthread_mutex_destroy(&pool->lock);
+	free(pool);
 }

@@ -4,7 +4,7 @@
  *
  * A call that cannot be answered yet, because its view is behind the position it names, waits here
  * without a thread. It is looked at again when somebody says that something has changed, every
- * TD_DESK_LOOK_MS as well (another process may write the view), and at its deadline.
+ * TD_CALL_POOL_RETRY_MS as well (another process may write the view), and at its deadline.
  *
  * Threads:  any may call take and look_again; calls are done on the desk's threads, or at once by
  *           take.
@@ -18,9 +18,9 @@
 #include "actors/contract/call.h"
 #include "runtime/base/err.h"
 
-#define TD_DESK_LOOK_MS 20u
+#define TD_CALL_POOL_RETRY_MS 20u
 
-struct td_desk;
+struct td_call_pool;
 
 enum td_served {
 	TD_SERVED,
@@ -28,7 +28,7 @@ enum td_served {
 	TD_PASSED_ON /* somebody else answers it and runs its done */
 };
 
-struct td_desk_options {
+struct td_call_pool_options {
 	uint32_t threads;
 	uint32_t calls_max; /* waiting and being served; 0: 1,024 */
 	/* Fills call->out. TD_LATER: not yet; never when `late`, its deadline has passed. */
@@ -36,12 +36,13 @@ struct td_desk_options {
 	void *arg;
 };
 
-RT_NODISCARD rt_err td_desk_open(
-	const struct td_desk_options *options, struct td_desk **out, struct rt_errinfo *info);
-void td_desk_take(struct td_desk *desk, struct ac_call *call);
+RT_NODISCARD rt_err td_call_pool_open(const struct td_call_pool_options *options,
+	struct td_call_pool **out, struct rt_errinfo *info);
+void td_call_pool_submit(struct td_call_pool *pool, struct ac_call *call);
 /* Something has changed that calls may wait for. */
-void td_desk_look_again(struct td_desk *desk);
-void td_desk_stop(struct td_desk *desk);
-void td_desk_close(struct td_desk *desk); /* stops; nobody takes any more; NULL is a no-op */
+void td_call_pool_retry_waiting(struct td_call_pool *pool);
+void td_call_pool_stop(struct td_call_pool *pool);
+void td_call_pool_close(
+	struct td_call_pool *pool); /* stops; nobody takes any more; NULL is a no-op */
 
 #endif

@@ -19,16 +19,16 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-#define VIEW_THREADS    6u
-#define ORDER_THREADS   2u
-#define LEARN_MS        1000u
-#define LEARN_BEHIND_MS 250u /* until it has caught up */
-#define QUERY_MS        60000u
-#define RETRY_MS        100u
+#define VIEW_THREADS   6u
+#define ACTION_THREADS 2u
+#define POLL_MS        1000u
+#define POLL_BEHIND_MS 250u /* until it has caught up */
+#define QUERY_MS       60000u
+#define RETRY_MS       100u
 
 struct td_views {
 	struct td_views_options options;
-	struct td_desk *questions, *orders;
+	struct td_call_pool *queries, *actions;
 	struct troupe_client *cluster; /* for the catalog; NULL: this process has a node */
 	/* Set by start, before the desks are told of it; the desks' threads only. */
 	_Atomic(struct ac_projections *) serving;
@@ -37,8 +37,8 @@ struct td_views {
 	pthread_cond_t ends;
 	struct ac_projections *projections; /* guarded by lock; NULL: not yet, or no more */
 	bool ending;
-	pthread_t learner;
-	bool learns;
+	pthread_t poller;
+	bool polls;
 };
 
 /* ---- answers ---- */
@@ -118,7 +118,7 @@ static void views_describe(struct td_views *views, struct ac_call *call, bool la
 	}
 }
 
-static enum td_served serve_order(void *arg, struct ac_call *call, bool late)
+static enum td_served views_serve_action(void *arg, struct ac_call *call, bool late)
 {
 	struct td_views *views = arg;
 	struct ac_projections *projections = atomic_load(&views->serving);
@@ -169,7 +169,7 @@ static rt_err views_check_position(struct ac_projections *projections, const cha
 	return err;
 }
 
-static enum td_served serve_question(void *arg, struct ac_call *call, bool late)
+static enum td_served views_serve_query(void *arg, struct ac_call *call, bool late)
 {
 	struct td_views *views = arg;
 	struct ac_projections *projections = atomic_load(&views->serving);
@@ -198,13 +198,13 @@ static enum td_served serve_question(void *arg, struct ac_call *call, bool late)
 static void on_moved(void *arg)
 {
 	struct td_views *views = arg;
-	td_desk_look_again(views->questions);
+	td_call_pool_retry_waiting(views->queries);
 }
 
-void td_views_take(struct td_views *views, struct ac_call *call)
+void td_views_submit(struct td_views *views, struct ac_call *call)
 {
-	td_desk_take(
-		call->in.kind == TROUPE__KIND__KIND_VIEW ? views->questions : views->orders, call);
+	td_call_pool_submit(
+		call->in.kind == TROUPE__KIND__KIND_VIEW ? views->queries : views->actions, call);
 }
 
 /* ---- how they stand ---- */
@@ -214,7 +214,7 @@ static void views_wait_ms(struct td_views *views, uint32_t ms)
 	(void)pthread_cond_timedwait(&views->ends, &views->lock, &until);
 }
 
-static void *views_learn(void *arg)
+static void *views_poll_head(void *arg)
 {
 	struct td_views *views = arg;
 	pthread_mutex_lock(&views->lock);
@@ -226,10 +226,10 @@ static void *views_learn(void *arg)
 			ac_registry_published_count(views->options.registry) > 0) {
 			(void)ac_catalog_fetch(views->options.registry, views->cluster);
 		}
-		bool settled = ac_projections_settled(projections);
+		bool caught_up = ac_projections_settled(projections);
 		pthread_mutex_lock(&views->lock);
 		if (!views->ending) {
-			views_wait_ms(views, settled ? LEARN_MS : LEARN_BEHIND_MS);
+			views_wait_ms(views, caught_up ? POLL_MS : POLL_BEHIND_MS);
 		}
 	}
 	pthread_mutex_unlock(&views->lock);
@@ -259,19 +259,19 @@ void td_views_add_bytes(struct td_views *views, struct pr_text *fields)
 	pr_text_printf(fields, "\"viewBytes\":%" PRIu64 ",", bytes);
 }
 
-bool td_views_settled(struct td_views *views, uint64_t *out_behind)
+bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)
 {
 	struct pr_text ignored = {0};
-	bool settled = false;
+	bool caught_up = false;
 	*out_behind = 0;
 	pthread_mutex_lock(&views->lock);
 	if (views->projections != NULL) {
 		*out_behind = ac_projections_brief(views->projections, &ignored);
-		settled = ac_projections_settled(views->projections);
+		caught_up = ac_projections_settled(views->projections);
 	}
 	pthread_mutex_unlock(&views->lock);
 	pr_text_clear(&ignored);
-	return settled;
+	return caught_up;
 }
 
 /* ---- life ---- */
@@ -281,13 +281,13 @@ rt_err td_views_new(
 	struct td_views *views = RT_MUST(calloc(1, sizeof(*views)));
 	views->options = *options;
 	pr_wait_init(&views->lock, &views->ends);
-	const struct td_desk_options questions = {
-		.threads = VIEW_THREADS, .serve = serve_question, .arg = views};
-	const struct td_desk_options orders = {
-		.threads = ORDER_THREADS, .serve = serve_order, .arg = views};
-	rt_err err = td_desk_open(&questions, &views->questions, info);
+	const struct td_call_pool_options queries = {
+		.threads = VIEW_THREADS, .serve = views_serve_query, .arg = views};
+	const struct td_call_pool_options actions = {
+		.threads = ACTION_THREADS, .serve = views_serve_action, .arg = views};
+	rt_err err = td_call_pool_open(&queries, &views->queries, info);
 	if (err == RT_OK) {
-		err = td_desk_open(&orders, &views->orders, info);
+		err = td_call_pool_open(&actions, &views->actions, info);
 	}
 	if (err == RT_OK && options->elsewhere != NULL) {
 		const struct troupe_client_options client = {.url = options->elsewhere};
@@ -344,10 +344,10 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 	views->projections = projections;
 	pthread_mutex_unlock(&views->lock);
 	atomic_store(&views->serving, projections);
-	td_desk_look_again(views->questions);
-	td_desk_look_again(views->orders);
-	views->learns = pthread_create(&views->learner, NULL, views_learn, views) == 0;
-	return views->learns ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "no thread for views");
+	td_call_pool_retry_waiting(views->queries);
+	td_call_pool_retry_waiting(views->actions);
+	views->polls = pthread_create(&views->poller, NULL, views_poll_head, views) == 0;
+	return views->polls ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "no thread for views");
 }
 
 void td_views_stop(struct td_views *views)
@@ -357,15 +357,15 @@ void td_views_stop(struct td_views *views)
 	views->ending = true;
 	pthread_cond_broadcast(&views->ends);
 	pthread_mutex_unlock(&views->lock);
-	if (views->learns) {
-		pthread_join(views->learner, NULL);
-		views->learns = false;
+	if (views->polls) {
+		pthread_join(views->poller, NULL);
+		views->polls = false;
 	}
-	if (views->questions != NULL) {
-		td_desk_stop(views->questions);
+	if (views->queries != NULL) {
+		td_call_pool_stop(views->queries);
 	}
-	if (views->orders != NULL) {
-		td_desk_stop(views->orders);
+	if (views->actions != NULL) {
+		td_call_pool_stop(views->actions);
 	}
 	pthread_mutex_lock(&views->lock);
 	views->projections = NULL;
@@ -379,8 +379,8 @@ void td_views_free(struct td_views *views)
 		return;
 	}
 	td_views_stop(views);
-	td_desk_close(views->questions);
-	td_desk_close(views->orders);
+	td_call_pool_close(views->queries);
+	td_call_pool_close(views->actions);
 	if (views->cluster != NULL) {
 		troupe_client_close(views->cluster);
 	}

@@ -41,13 +41,13 @@ void td_views_stop(struct td_views *views);
 void td_views_free(struct td_views *views); /* stops; NULL is a no-op */
 
 /* Answers the call, now or later on another thread. */
-void td_views_take(struct td_views *views, struct ac_call *call);
+void td_views_submit(struct td_views *views, struct ac_call *call);
 /* Appends [{"name":...},...]. */
 void td_views_status(struct td_views *views, struct pr_text *out);
 /* Appends "viewBytes":N and a comma: what the views take on this machine. NULL appends nothing. */
 void td_views_add_bytes(struct td_views *views, struct pr_text *fields);
 /* Has every projection that is not paused or stopped been where the events ended when it started?
  * *out_behind: events. */
-bool td_views_settled(struct td_views *views, uint64_t *out_behind);
+bool td_views_caught_up(struct td_views *views, uint64_t *out_behind);
 
 #endif

@@ -12,7 +12,7 @@
 #define CALLS 32u
 
 struct bed {
-	struct td_desk *desk;
+	struct td_call_pool *pool;
 	struct ac_call calls[CALLS];
 	sem_t done[CALLS];
 	_Atomic uint32_t position; /* of the view; a call waits for its expected one */
@@ -60,9 +60,9 @@ static void open_bed(struct bed *bed, uint32_t threads, uint32_t calls_max)
 	sem_init(&bed->entered, 0, 0);
 	sem_init(&bed->leave, 0, 0);
 	bed->taker = pthread_self();
-	struct td_desk_options options = {
+	struct td_call_pool_options options = {
 		.threads = threads, .calls_max = calls_max, .serve = serve, .arg = bed};
-	assert_err(td_desk_open(&options, &bed->desk, NULL), RT_OK);
+	assert_err(td_call_pool_open(&options, &bed->pool, NULL), RT_OK);
 }
 
 /* `after`: the position it waits for. */
@@ -70,12 +70,12 @@ static void take(struct bed *bed, uint32_t i, uint32_t after, uint32_t within_ms
 {
 	bed->calls[i].in.after = after;
 	bed->calls[i].deadline_ms = within_ms == 0 ? 0 : rt_clock_now_ns() / 1000000 + within_ms;
-	td_desk_take(bed->desk, &bed->calls[i]);
+	td_call_pool_submit(bed->pool, &bed->calls[i]);
 }
 
 static void close_bed(struct bed *bed)
 {
-	td_desk_close(bed->desk);
+	td_call_pool_close(bed->pool);
 	for (uint32_t i = 0; i < CALLS; i++) {
 		sem_destroy(&bed->done[i]);
 		ac_call_clear(&bed->calls[i]);
@@ -107,7 +107,7 @@ static void who_waits_takes_no_thread(void **state)
 	take(&bed, 10, 0, 0);
 	sem_wait(&bed.done[10]);
 	atomic_store(&bed.position, 5);
-	td_desk_look_again(bed.desk);
+	td_call_pool_retry_waiting(bed.pool);
 	for (uint32_t i = 0; i < 5; i++) {
 		sem_wait(&bed.done[i]);
 	}
@@ -180,8 +180,8 @@ static void the_end_answers_everybody(void **state)
 	for (uint32_t i = 0; i < 8; i++) {
 		take(&bed, i, 1, 0);
 	}
-	td_desk_close(bed.desk);
-	bed.desk = NULL;
+	td_call_pool_close(bed.pool);
+	bed.pool = NULL;
 	for (uint32_t i = 0; i < 8; i++) {
 		assert_int_equal(sem_trywait(&bed.done[i]), 0);
 		assert_int_equal(bed.calls[i].out.code, TROUPE__CODE__CODE_UNAVAILABLE);
@@ -195,13 +195,13 @@ static void who_comes_after_the_end_is_refused(void **state)
 	struct bed bed;
 	open_bed(&bed, 2, 0);
 	take(&bed, 0, 1, 0);
-	td_desk_stop(bed.desk);
+	td_call_pool_stop(bed.pool);
 	assert_int_equal(sem_trywait(&bed.done[0]), 0);
 	take(&bed, 1, 0, 0);
 	assert_int_equal(sem_trywait(&bed.done[1]), 0);
 	assert_int_equal(bed.calls[1].out.code, TROUPE__CODE__CODE_UNAVAILABLE);
-	td_desk_look_again(bed.desk);
-	td_desk_stop(bed.desk);
+	td_call_pool_retry_waiting(bed.pool);
+	td_call_pool_stop(bed.pool);
 	close_bed(&bed);
 }
 
