@@ -19,9 +19,9 @@
 
 #include "actors/contract/catalog.h"
 #include "actors/contract/codec.h"
+#include "actors/projection/offset_tracker.h"
 #include "actors/projection/page.h"
 #include "actors/projection/poison.h"
-#include "actors/projection/track.h"
 #include "persistence/view/view.h"
 
 #define AC_PROJECTION_TRIES 5u

@@ -1,4 +1,4 @@
-/* model_core.h - what the files of a model share: model.c follows the feed, model_ask.c answers. */
+/* model_core.h - what the files of a model share: model.c follows the feed, model_query.c answers. */
 #ifndef ACTORS_PROJECTION_MODEL_CORE_H
 #define ACTORS_PROJECTION_MODEL_CORE_H
 
@@ -44,7 +44,7 @@ struct ac_model {
 	uint64_t retry_ns;
 };
 
-/* model_ask.c, for model_status.c. The first takes the lock, the others need it. */
+/* model_query.c, for model_status.c. The first takes the lock, the others need it. */
 void ac_model_add_position(struct ac_model *model, struct pr_text *out);
 uint64_t ac_model_lag_ms(const struct ac_model_standing *standing);
 rt_err ac_model_look_until(

@@ -12,7 +12,7 @@
 #ifndef ACTORS_PROJECTION_OWNER_H
 #define ACTORS_PROJECTION_OWNER_H
 
-#include "actors/projection/source.h"
+#include "actors/projection/feed_source.h"
 #include "persistence/view/view.h"
 
 struct ac_projection_owner {

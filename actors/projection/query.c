@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/projection/parameters.h"
+#include "actors/projection/query_parameters.h"
 #include "actors/projection/rows.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"

@@ -30,8 +30,8 @@
 #include <uv.h>
 
 #include "actors/projection/apply.h"
+#include "actors/projection/feed_source.h"
 #include "actors/projection/owner.h"
-#include "actors/projection/source.h"
 
 #define AC_PROJECTION_GONE_TEXT                                                                  \
 	"it is of another history than the store, which was put back from a copy, recovered or " \

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "actors/projection/model.h"
-#include "actors/projection/parameters.h"
+#include "actors/projection/query_parameters.h"
 #include "actors/projection/rows.h"
 #include "cmd/testkit/test.h"
 #include "proto/json_load.h"

@@ -1,11 +1,11 @@
 /*
- * parameters.h - the parameters of a question to a view, as values that the database takes.
+ * query_parameters.h - the parameters of a question to a view, as values that the database takes.
  *
  * Threads: any.
  * Memory:  what the values point to lives in `given` and `fallbacks`.
  */
-#ifndef ACTORS_PROJECTION_PARAMETERS_H
-#define ACTORS_PROJECTION_PARAMETERS_H
+#ifndef ACTORS_PROJECTION_QUERY_PARAMETERS_H
+#define ACTORS_PROJECTION_QUERY_PARAMETERS_H
 
 #include <jansson.h>
 #include <troupe/projection.h>

@@ -1,4 +1,4 @@
-#include "actors/projection/parameters.h"
+#include "actors/projection/query_parameters.h"
 
 #include <errno.h>
 #include <math.h>

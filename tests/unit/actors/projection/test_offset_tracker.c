@@ -1,7 +1,7 @@
 /* Threads: one. */
 #include <string.h>
 
-#include "actors/projection/track.h"
+#include "actors/projection/offset_tracker.h"
 #include "tests/support/test.h"
 
 #define SHARDS 4u

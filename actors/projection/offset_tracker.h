@@ -1,5 +1,5 @@
 /*
- * track.h - how far one instance of a projection is in each shard. Pure.
+ * offset_tracker.h - how far one instance of a projection is in each shard. Pure.
  *
  * It also knows which shards are held back because an event there has causes that the view does not
  * have yet.
@@ -11,8 +11,8 @@
  * Threads: one.
  * Memory:  50 bytes a shard, and a position for each shard that was ever held back.
  */
-#ifndef ACTORS_PROJECTION_TRACK_H
-#define ACTORS_PROJECTION_TRACK_H
+#ifndef ACTORS_PROJECTION_OFFSET_TRACKER_H
+#define ACTORS_PROJECTION_OFFSET_TRACKER_H
 
 #include <stdbool.h>
 #include <stdint.h>

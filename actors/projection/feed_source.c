@@ -1,4 +1,4 @@
-#include "actors/projection/source.h"
+#include "actors/projection/feed_source.h"
 
 #include <jansson.h>
 #include <stdio.h>

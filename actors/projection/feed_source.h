@@ -1,5 +1,5 @@
 /*
- * source.h - pages of the feed for one runner.
+ * feed_source.h - pages of the feed for one runner.
  *
  * One long poll is under way, and its answer is kept until it is taken. Beside it there may be one
  * question that does not wait. The poll goes on meanwhile: if it were given up, the client library
@@ -13,8 +13,8 @@
  * Memory:   at most one answer of each is kept. That of a poll that was dropped is freed.
  * Blocking: open and close (waits for callbacks), and the questions at the end of this file.
  */
-#ifndef ACTORS_PROJECTION_SOURCE_H
-#define ACTORS_PROJECTION_SOURCE_H
+#ifndef ACTORS_PROJECTION_FEED_SOURCE_H
+#define ACTORS_PROJECTION_FEED_SOURCE_H
 
 #include <troupe/client.h>
 #include <uv.h>

@@ -1,4 +1,4 @@
-#include "actors/projection/track.h"
+#include "actors/projection/offset_tracker.h"
 
 #include <stdlib.h>
 #include <string.h>
