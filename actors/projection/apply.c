@@ -23,16 +23,16 @@ void ac_projection_apply_init(struct ac_projection_apply *apply,
 {
 	*apply = (struct ac_projection_apply){.projection = projection};
 	ac_codec_init(&apply->codec, registry);
-	ac_projection_track_init(&apply->track, shard_count);
+	ac_projection_tracker_init(&apply->tracker, shard_count);
 	apply->cause = RT_MUST(calloc(shard_count, sizeof(*apply->cause)));
 }
 
 void ac_projection_apply_done(struct ac_projection_apply *apply)
 {
 	ac_codec_done(&apply->codec);
-	ac_projection_track_done(&apply->track);
+	ac_projection_tracker_done(&apply->tracker);
 	free(apply->cause);
-	ac_projection_apply_forgive(apply);
+	ac_projection_apply_clear_failures(apply);
 	pr_text_clear(&apply->json);
 	*apply = (struct ac_projection_apply){0};
 }
@@ -149,19 +149,19 @@ void ac_projection_apply_rollback(struct ac_projection_apply *apply)
 	if (apply->open) {
 		ps_view_rollback(apply->view);
 		apply->open = false;
-		ac_projection_track_rewind(&apply->track);
+		ac_projection_tracker_rewind(&apply->tracker);
 	}
 	apply->events = apply->records = 0;
 	apply->bytes = 0;
 }
 
-static enum ac_projection_end apply_lost(struct ac_projection_apply *apply, rt_err err)
+static enum ac_projection_result apply_lost(struct ac_projection_apply *apply, rt_err err)
 {
 	ac_projection_apply_rollback(apply);
 	return err == RT_E_FENCED ? AC_PROJECTION_FENCED : AC_PROJECTION_DATABASE;
 }
 
-static enum ac_projection_end apply_begin(struct ac_projection_apply *apply, uint64_t now_ns)
+static enum ac_projection_result apply_begin(struct ac_projection_apply *apply, uint64_t now_ns)
 {
 	struct rt_errinfo info = {0};
 	if (apply->open) {
@@ -172,7 +172,7 @@ static enum ac_projection_end apply_begin(struct ac_projection_apply *apply, uin
 		keep_error(apply, err, &info);
 		return apply_lost(apply, err);
 	}
-	ac_projection_track_begin(&apply->track);
+	ac_projection_tracker_begin(&apply->tracker);
 	apply->open = true;
 	apply->opened_ns = now_ns;
 	apply->events = apply->records = 0;
@@ -181,18 +181,18 @@ static enum ac_projection_end apply_begin(struct ac_projection_apply *apply, uin
 }
 
 /* Did the database fail, rather than refuse what was written or this instance? */
-static bool is_trouble(rt_err err)
+static bool apply_is_database_error(rt_err err)
 {
 	return err != RT_E_INVAL && err != RT_E_VERSION && err != RT_E_FENCED;
 }
 
 static rt_err apply_commit(struct ac_projection_apply *apply)
 {
-	struct ac_projection_track *track = &apply->track;
+	struct ac_projection_tracker *tracker = &apply->tracker;
 	struct rt_errinfo info = {0};
-	for (uint32_t i = 0; i < track->count; i++) {
-		if (ac_projection_track_moved(track, i)) {
-			ps_view_advance_in(apply->view, i, track->applied[i], track->marks[i]);
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		if (ac_projection_tracker_moved(tracker, i)) {
+			ps_view_advance_in(apply->view, i, tracker->applied[i], tracker->marks[i]);
 		}
 	}
 	rt_err err = ps_view_commit(apply->view, &info);
@@ -200,7 +200,7 @@ static rt_err apply_commit(struct ac_projection_apply *apply)
 		keep_error(apply, err, &info);
 		return err;
 	}
-	ac_projection_track_store(track);
+	ac_projection_tracker_store(tracker);
 	apply->open = false;
 	apply->applied += apply->events;
 	apply->batches++;
@@ -209,12 +209,12 @@ static rt_err apply_commit(struct ac_projection_apply *apply)
 	return RT_OK;
 }
 
-enum ac_projection_end ac_projection_apply_commit(struct ac_projection_apply *apply)
+enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply *apply)
 {
-	if (!apply->open && !ac_projection_track_dirty(&apply->track)) {
+	if (!apply->open && !ac_projection_tracker_dirty(&apply->tracker)) {
 		return AC_PROJECTION_PAGE_DONE;
 	}
-	enum ac_projection_end end = apply_begin(apply, 0);
+	enum ac_projection_result end = apply_begin(apply, 0);
 	if (end != AC_PROJECTION_PAGE_DONE) {
 		return end;
 	}
@@ -223,11 +223,11 @@ enum ac_projection_end ac_projection_apply_commit(struct ac_projection_apply *ap
 	if (err == RT_OK) {
 		return AC_PROJECTION_PAGE_DONE;
 	}
-	if (err == RT_E_FENCED || is_trouble(err)) {
+	if (err == RT_E_FENCED || apply_is_database_error(err)) {
 		return apply_lost(apply, err);
 	}
 	ac_projection_apply_rollback(apply);
-	apply->careful = records > 0 ? records : 1;
+	apply->one_by_one = records > 0 ? records : 1;
 	return AC_PROJECTION_AGAIN;
 }
 
@@ -237,10 +237,10 @@ static bool apply_is_poison(const struct ac_projection_apply *apply, const struc
 	return ac_projection_poisons_is(&apply->poisons, record->shard, record->offset);
 }
 
-void ac_projection_apply_forgive(struct ac_projection_apply *apply)
+void ac_projection_apply_clear_failures(struct ac_projection_apply *apply)
 {
 	ac_projection_poisons_clear(&apply->poisons);
-	apply->careful = 0;
+	apply->one_by_one = 0;
 }
 
 bool ac_projection_apply_skip(struct ac_projection_apply *apply)
@@ -309,19 +309,19 @@ static rt_err project_record(struct ac_projection_apply *apply, const struct rec
 }
 
 /* Counts one more failure of the record. RETRY, or STOP if nothing more can be done. */
-static enum ac_projection_end apply_failed(struct ac_projection_apply *apply,
+static enum ac_projection_result apply_failed(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool can_park)
 {
 	static const uint32_t waits_ms[] = {10, 50, 250, 1000};
 	if (!apply_is_poison(apply, record)) {
-		apply->careful = 0;
+		apply->one_by_one = 0;
 	}
 	uint32_t attempts = ac_projection_poisons_failed(
 		&apply->poisons, record->shard, record->offset, index, apply->error);
 	if (!can_park) {
 		return AC_PROJECTION_STOP;
 	}
-	if (attempts < AC_PROJECTION_TRIES) {
+	if (attempts < AC_PROJECTION_ATTEMPTS) {
 		apply->retry_ms = waits_ms[attempts - 1];
 		return AC_PROJECTION_RETRY;
 	}
@@ -333,10 +333,10 @@ static enum ac_projection_end apply_failed(struct ac_projection_apply *apply,
 	return AC_PROJECTION_RETRY;
 }
 
-static enum ac_projection_end apply_alone(
+static enum ac_projection_result apply_alone(
 	struct ac_projection_apply *apply, const struct record *record, uint64_t now_ns)
 {
-	enum ac_projection_end end = ac_projection_apply_commit(apply);
+	enum ac_projection_result end = ac_projection_apply_commit(apply);
 	if (end == AC_PROJECTION_PAGE_DONE) {
 		end = apply_begin(apply, now_ns);
 	}
@@ -347,11 +347,11 @@ static enum ac_projection_end apply_alone(
 	apply->records = 1;
 	rt_err err = project_record(apply, record, &index, &parked);
 	if (err == RT_OK) {
-		apply->track.applied[record->shard] = record->offset;
+		apply->tracker.applied[record->shard] = record->offset;
 		index = AC_PROJECTION_WHOLE_RECORD;
 		err = apply_commit(apply);
 	}
-	if (err != RT_OK && (err == RT_E_FENCED || is_trouble(err))) {
+	if (err != RT_OK && (err == RT_E_FENCED || apply_is_database_error(err))) {
 		return apply_lost(apply, err);
 	}
 	if (err != RT_OK) {
@@ -364,7 +364,7 @@ static enum ac_projection_end apply_alone(
 			apply->projection->name, parked, record->count,
 			apply->poisons.now.given_up[0].error);
 	}
-	apply->careful -= apply->careful > 0;
+	apply->one_by_one -= apply->one_by_one > 0;
 	if (apply_is_poison(apply, record)) {
 		ac_projection_poisons_solved(&apply->poisons);
 	}
@@ -374,27 +374,27 @@ static enum ac_projection_end apply_alone(
 /* ---- a record among others ---- */
 
 /* *out_go false: the record waits for events that its command depends on, and its shard with it. */
-static enum ac_projection_end check_causes(struct ac_projection_apply *apply,
+static enum ac_projection_result check_causes(struct ac_projection_apply *apply,
 	const struct record *record, uint64_t now_ns, bool *out_go)
 {
-	struct ac_projection_track *track = &apply->track;
+	struct ac_projection_tracker *tracker = &apply->tracker;
 	const char *token = record->events[0].depends_on;
 	*out_go = true;
 	if (token[0] == '\0') {
 		return AC_PROJECTION_PAGE_DONE;
 	}
-	if (!ac_projection_track_read(track->count, token, apply->cause)) {
+	if (!ac_projection_parse_position(tracker->count, token, apply->cause)) {
 		snprintf(apply->error, sizeof(apply->error),
 			"%s/%s event %llu: depends_on is no position of this cluster",
 			record->events[0].type, record->events[0].id,
 			(unsigned long long)record->events[0].seq);
 		return AC_PROJECTION_STOP;
 	}
-	*out_go = track->holds[record->shard].ignored == record->offset ||
-		  ac_projection_track_met(track, record->shard, apply->cause);
+	*out_go = tracker->holds[record->shard].ignored == record->offset ||
+		  ac_projection_tracker_met(tracker, record->shard, apply->cause);
 	if (!*out_go) {
-		ac_projection_track_hold(
-			track, record->shard, record->offset, apply->cause, now_ns);
+		ac_projection_tracker_hold(
+			tracker, record->shard, record->offset, apply->cause, now_ns);
 	}
 	return AC_PROJECTION_PAGE_DONE;
 }
@@ -402,12 +402,12 @@ static enum ac_projection_end check_causes(struct ac_projection_apply *apply,
 /* A record failed at its event index (first: none of it was before). What was before it in the
  * transaction is committed, or, when it cannot be told apart, rolled back. */
 /* NOLINTNEXTLINE(readability-function-size): which event, and what may be done */
-static enum ac_projection_end set_aside(struct ac_projection_apply *apply,
+static enum ac_projection_result apply_isolate_failure(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool first, bool can_park)
 {
 	char error[sizeof(apply->error)];
 	memcpy(error, apply->error, sizeof(error));
-	enum ac_projection_end end = AC_PROJECTION_PAGE_DONE;
+	enum ac_projection_result end = AC_PROJECTION_PAGE_DONE;
 	if (first && apply->records > 0) {
 		ps_view_undo(apply->view);
 		apply->events--;
@@ -421,30 +421,31 @@ static enum ac_projection_end set_aside(struct ac_projection_apply *apply,
 		end = others ? AC_PROJECTION_AGAIN : end;
 	}
 	memcpy(apply->error, error, sizeof(error));
-	enum ac_projection_end then = apply_failed(apply, record, index, can_park);
+	enum ac_projection_result then = apply_failed(apply, record, index, can_park);
 	return end == AC_PROJECTION_PAGE_DONE ? then : end;
 }
 
 /* The database took no more into the transaction: the records before this one are committed without
  * it. */
-static enum ac_projection_end apply_make_room(struct ac_projection_apply *apply, bool first)
+static enum ac_projection_result apply_split_transaction(
+	struct ac_projection_apply *apply, bool first)
 {
 	if (!first) {
-		apply->careful = apply->records + 1;
+		apply->one_by_one = apply->records + 1;
 		ac_projection_apply_rollback(apply);
 		return AC_PROJECTION_AGAIN;
 	}
 	ps_view_undo(apply->view);
 	apply->events--;
 	apply->retry_ms = 0;
-	enum ac_projection_end end = ac_projection_apply_commit(apply);
+	enum ac_projection_result end = ac_projection_apply_commit(apply);
 	return end == AC_PROJECTION_PAGE_DONE ? AC_PROJECTION_RETRY : end;
 }
 
-static enum ac_projection_end apply_together(
+static enum ac_projection_result apply_together(
 	struct ac_projection_apply *apply, const struct record *record, uint64_t now_ns)
 {
-	enum ac_projection_end end = apply_begin(apply, now_ns);
+	enum ac_projection_result end = apply_begin(apply, now_ns);
 	if (end != AC_PROJECTION_PAGE_DONE) {
 		return end;
 	}
@@ -453,34 +454,34 @@ static enum ac_projection_end apply_together(
 	rt_err err = project_record(apply, record, &index, &parked);
 	RT_ASSERT(parked == 0);
 	if (err == RT_OK) {
-		apply->track.applied[record->shard] = record->offset;
+		apply->tracker.applied[record->shard] = record->offset;
 		apply->records++;
 		return AC_PROJECTION_PAGE_DONE;
 	}
 	bool first = apply->events == before + 1;
 	if (err == RT_E_IO && apply->records > 0) {
-		return apply_make_room(apply, first);
+		return apply_split_transaction(apply, first);
 	}
-	if (is_trouble(err)) {
+	if (apply_is_database_error(err)) {
 		return apply_lost(apply, err);
 	}
-	return set_aside(apply, record, index, first, err != RT_E_VERSION);
+	return apply_isolate_failure(apply, record, index, first, err != RT_E_VERSION);
 }
 
-static enum ac_projection_end apply_record(
+static enum ac_projection_result apply_record(
 	struct ac_projection_apply *apply, const struct record *record, uint64_t now_ns)
 {
 	if (!wants_any(apply, record)) {
-		apply->track.applied[record->shard] = record->offset;
+		apply->tracker.applied[record->shard] = record->offset;
 		return AC_PROJECTION_PAGE_DONE;
 	}
 	bool go = true;
-	enum ac_projection_end end = check_causes(apply, record, now_ns, &go);
+	enum ac_projection_result end = check_causes(apply, record, now_ns, &go);
 	if (end != AC_PROJECTION_PAGE_DONE || !go) {
 		return end;
 	}
 	ac_projection_poisons_recall(&apply->poisons, record->shard, record->offset);
-	return apply_is_poison(apply, record) || apply->careful > 0
+	return apply_is_poison(apply, record) || apply->one_by_one > 0
 		       ? apply_alone(apply, record, now_ns)
 		       : apply_together(apply, record, now_ns);
 }
@@ -501,11 +502,11 @@ static struct record record_at(const struct ac_projection_page *page, size_t at)
 static bool apply_is_due(struct ac_projection_apply *apply, const struct ac_projection_page *page,
 	const struct record *record)
 {
-	const struct ac_projection_track *track = &apply->track;
-	if (!ac_projection_track_usable(track, page->from, record->shard)) {
+	const struct ac_projection_tracker *tracker = &apply->tracker;
+	if (!ac_projection_tracker_usable(tracker, page->from, record->shard)) {
 		return false;
 	}
-	if (record->offset <= track->applied[record->shard]) {
+	if (record->offset <= tracker->applied[record->shard]) {
 		apply->duplicates += page->again ? 0 : record->count;
 		return false;
 	}
@@ -513,23 +514,24 @@ static bool apply_is_due(struct ac_projection_apply *apply, const struct ac_proj
 }
 
 /* NOLINTNEXTLINE(readability-function-size): one loop with its reasons to end */
-enum ac_projection_end ac_projection_apply_page(
+enum ac_projection_result ac_projection_apply_page(
 	struct ac_projection_apply *apply, struct ac_projection_page *page, uint64_t now_ns)
 {
 	apply->fetched = false;
-	struct ac_projection_track *track = &apply->track;
+	struct ac_projection_tracker *tracker = &apply->tracker;
 	do {
 		while (page->at < page->count) {
 			struct record record = record_at(page, page->at);
-			if (record.shard >= track->count) {
+			if (record.shard >= tracker->count) {
 				snprintf(apply->error, sizeof(apply->error),
 					"the feed has shard %u, the view %u shards", record.shard,
-					track->count);
+					tracker->count);
 				ac_projection_apply_rollback(apply);
 				return AC_PROJECTION_STOP;
 			}
 			if (apply_is_due(apply, page, &record)) {
-				enum ac_projection_end end = apply_record(apply, &record, now_ns);
+				enum ac_projection_result end =
+					apply_record(apply, &record, now_ns);
 				if (end != AC_PROJECTION_PAGE_DONE) {
 					return end;
 				}
@@ -539,9 +541,9 @@ enum ac_projection_end ac_projection_apply_page(
 				return AC_PROJECTION_YIELD;
 			}
 		}
-		ac_projection_track_passed(track, page->from, page->upto, page->marks);
+		ac_projection_tracker_page_done(tracker, page->from, page->upto, page->marks);
 		page->at = 0;
 		page->again = true;
-	} while (track->held > 0 && ac_projection_track_release(track) > 0);
+	} while (tracker->held > 0 && ac_projection_tracker_release(tracker) > 0);
 	return AC_PROJECTION_PAGE_DONE;
 }

@@ -5,7 +5,7 @@
  * clock, thread or feed: the runner brings pages and time, and waits.
  *
  * An event that fails is taken back, what was before it is committed, then its record is tried
- * alone, AC_PROJECTION_TRIES times in all with waits in between, and parked or the reason to stop.
+ * alone, AC_PROJECTION_ATTEMPTS times in all with waits in between, and parked or the reason to stop.
  * A commit that fails because of what is in it is tried again record by record.
  *
  * Threads: the runner's.
@@ -24,9 +24,9 @@
 #include "actors/projection/poison.h"
 #include "persistence/view/view.h"
 
-#define AC_PROJECTION_TRIES 5u
+#define AC_PROJECTION_ATTEMPTS 5u
 
-enum ac_projection_end {
+enum ac_projection_result {
 	AC_PROJECTION_PAGE_DONE,
 	AC_PROJECTION_YIELD,    /* at a record's border, as `interrupt` wished */
 	AC_PROJECTION_RETRY,    /* nothing is open; come again after retry_ms */
@@ -39,7 +39,7 @@ enum ac_projection_end {
 struct ac_projection_apply {
 	const struct troupe_projection *projection;
 	struct ps_view *view; /* NULL while there is none */
-	struct ac_projection_track track;
+	struct ac_projection_tracker tracker;
 	struct ac_codec codec;
 	struct pr_text json;           /* scratch: an event of workers */
 	struct troupe_client *cluster; /* has the catalog; NULL: it is not asked */
@@ -49,7 +49,7 @@ struct ac_projection_apply {
 	uint64_t opened_ns;
 	uint32_t events, records; /* in the transaction */
 	size_t bytes;             /* of their payloads */
-	uint32_t careful;         /* records to be committed one by one */
+	uint32_t one_by_one;      /* records to be committed one by one */
 	uint32_t retry_ms;
 	struct ac_projection_poisons poisons;
 	char error[512];
@@ -69,13 +69,13 @@ void ac_projection_apply_init(struct ac_projection_apply *apply,
 void ac_projection_apply_done(struct ac_projection_apply *apply);
 
 /* Goes on at page->at. */
-enum ac_projection_end ac_projection_apply_page(
+enum ac_projection_result ac_projection_apply_page(
 	struct ac_projection_apply *apply, struct ac_projection_page *page, uint64_t now_ns);
 /* PAGE_DONE, or why not. Nothing open and nothing passed over: done. */
-enum ac_projection_end ac_projection_apply_commit(struct ac_projection_apply *apply);
+enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply *apply);
 void ac_projection_apply_rollback(struct ac_projection_apply *apply);
 /* Forgets what was tried; given-up events too. */
-void ac_projection_apply_forgive(struct ac_projection_apply *apply);
+void ac_projection_apply_clear_failures(struct ac_projection_apply *apply);
 /* The event that made it stop is to be parked when it comes again. False: none did. */
 bool ac_projection_apply_skip(struct ac_projection_apply *apply);
 /* One event alone, in the open transaction, outside the order of the feed (parked ones). RT_OK:

@@ -12,16 +12,16 @@
 
 rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
-	const struct ac_projection_standing *standing = &runner->standing;
+	const struct ac_projection_status *status = &runner->status;
 	if (runner->view != NULL && (!runner->restart || runner->outdated)) {
 		return RT_OK;
 	}
-	if (runner->state != AC_PROJECTION_STOPPED && !standing->feed_waits &&
-		!standing->database_waits) {
+	if (runner->state != AC_PROJECTION_STOPPED && !status->feed_waits &&
+		!status->database_waits) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting");
 	}
 	return rt_errinfo_set(
-		info, RT_E_UNAVAILABLE, "the view is not open: %.400s", standing->error);
+		info, RT_E_UNAVAILABLE, "the view is not open: %.400s", status->error);
 }
 
 /* The view is open, and of this program's version. */
@@ -49,60 +49,60 @@ static rt_err put_setting(struct ac_projection_runner *runner, const char *name,
 }
 
 /* ---- pause and resume ---- */
-static rt_err pause_it(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_pause(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	RT_TRY(ac_projection_need_view(runner, &mail->info));
-	RT_TRY(put_setting(runner, "paused", "1", &mail->info));
+	RT_TRY(ac_projection_need_view(runner, &task->info));
+	RT_TRY(put_setting(runner, "paused", "1", &task->info));
 	if (runner->state == AC_PROJECTION_RUNNING) {
 		ac_projection_runner_drop_page(runner);
-		ac_projection_runner_enter(runner, AC_PROJECTION_PAUSED, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_PAUSED, "");
 		ac_projection_runner_publish(runner);
 	}
 	return RT_OK;
 }
 
 /* From paused or stopped. Events that failed before are tried as if for the first time. */
-static rt_err control_resume(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_resume(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
 	if (runner->view == NULL && runner->state == AC_PROJECTION_STOPPED) {
-		ac_projection_runner_enter(runner, AC_PROJECTION_STARTING, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_STARTING, "");
 		return RT_OK;
 	}
-	RT_TRY(control_need_version(runner, &mail->info));
-	RT_TRY(put_setting(runner, "paused", "", &mail->info));
+	RT_TRY(control_need_version(runner, &task->info));
+	RT_TRY(put_setting(runner, "paused", "", &task->info));
 	if (runner->state == AC_PROJECTION_PAUSED || runner->state == AC_PROJECTION_STOPPED) {
-		ac_projection_apply_forgive(&runner->apply);
+		ac_projection_apply_clear_failures(&runner->apply);
 		ac_projection_runner_fell_behind(runner);
-		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	return RT_OK;
 }
 
-static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	RT_TRY(ac_projection_need_view(runner, &mail->info));
+	RT_TRY(ac_projection_need_view(runner, &task->info));
 	if (runner->state == AC_PROJECTION_STOPPED && ac_projection_apply_skip(&runner->apply)) {
 		ac_projection_runner_fell_behind(runner);
-		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
-	} else if (ac_projection_track_ignore(&runner->apply.track) > 0) {
+		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
+	} else if (ac_projection_tracker_ignore(&runner->apply.tracker) > 0) {
 		ac_projection_runner_drop_page(runner);
 	} else {
-		return rt_errinfo_set(&mail->info, RT_E_INVAL,
+		return rt_errinfo_set(&task->info, RT_E_INVAL,
 			"there is nothing to skip: no event has stopped it and none waits");
 	}
 	return RT_OK;
 }
 
 /* ---- reset ---- */
-static rt_err control_reset(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_reset(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	const struct ac_projection_verb_mail *order = (struct ac_projection_verb_mail *)mail;
-	RT_TRY(control_need_version(runner, &mail->info));
-	RT_TRY(ac_projection_runner_exclude(runner, &mail->info));
-	rt_err err = ps_view_reset(runner->view, order->offsets, order->clear, &mail->info);
-	if (err == RT_OK && runner->standing.gone) {
+	const struct ac_projection_verb_task *action = (struct ac_projection_verb_task *)task;
+	RT_TRY(control_need_version(runner, &task->info));
+	RT_TRY(ac_projection_runner_exclude(runner, &task->info));
+	rt_err err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
+	if (err == RT_OK && runner->status.gone) {
 		/* The operator chose where it goes on: no builder replaces it. */
-		err = put_setting(runner, "gone", NULL, &mail->info);
+		err = put_setting(runner, "gone", NULL, &task->info);
 		if (runner->rebuild.builder != NULL) {
 			ac_projection_runner_stop(runner->rebuild.builder);
 		}
@@ -112,18 +112,18 @@ static rt_err control_reset(struct ac_projection_runner *runner, struct ac_proje
 	ac_projection_runner_fell_behind(runner);
 	runner->restart = true;
 	if (err == RT_OK) {
-		err = ac_projection_runner_restart(runner, &mail->info);
+		err = ac_projection_runner_restart(runner, &task->info);
 	}
 	if (err == RT_OK && runner->state == AC_PROJECTION_STOPPED) {
-		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
-	ac_projection_apply_forgive(&runner->apply);
+	ac_projection_apply_clear_failures(&runner->apply);
 	return err;
 }
 
 /* The store must have the history of the position, else the view would be taken for one of another
  * history and be built anew. */
-static rt_err control_check_position(const struct ac_projection_order *order, const char *text,
+static rt_err control_check_position(const struct ac_projection_action *action, const char *text,
 	uint32_t count, const uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct troupe_answer answer;
@@ -131,9 +131,9 @@ static rt_err control_check_position(const struct ac_projection_order *order, co
 	uint32_t *marks = RT_MUST(calloc(count, sizeof(*marks)));
 	/* Marks stay 0 for SHARD:OFFSET,..., which has none. */
 	(void)pr_position_parse_marked(text, ignored, marks, count);
-	const struct ac_projection_ask ask = {
+	const struct ac_projection_feed_request ask = {
 		.position = offsets, .marks = marks, .shard_count = count, .limit = 1};
-	int code = ac_projection_source_read(order->source, &ask, &answer);
+	int code = ac_projection_source_read(action->source, &ask, &answer);
 	rt_err err = code == TROUPE_GONE
 			     ? rt_errinfo_set(info, RT_E_INVAL, "field to: %.400s", answer.error)
 			     : RT_OK; /* If the feed cannot be asked now, the runner finds out. */
@@ -143,12 +143,12 @@ static rt_err control_check_position(const struct ac_projection_order *order, co
 	return err;
 }
 
-static rt_err reset_position(const struct ac_projection_order *order, uint32_t count,
+static rt_err reset_position(const struct ac_projection_action *action, uint32_t count,
 	uint64_t *offsets, bool *clear, struct rt_errinfo *info)
 {
-	const char *to = json_string_value(json_object_get(order->args, "to"));
-	const json_t *time = json_object_get(order->args, "time_ms");
-	const json_t *wish = json_object_get(order->args, "clear");
+	const char *to = json_string_value(json_object_get(action->args, "to"));
+	const json_t *time = json_object_get(action->args, "time_ms");
+	const json_t *wish = json_object_get(action->args, "clear");
 	rt_err err = RT_OK;
 	*clear = to != NULL && strcmp(to, "beginning") == 0;
 	if ((to == NULL) == (time == NULL) || (time != NULL && !json_is_integer(time))) {
@@ -156,14 +156,14 @@ static rt_err reset_position(const struct ac_projection_order *order, uint32_t c
 			"reset wants \"to\" (beginning, end or a position) or \"time_ms\"");
 	} else if (time != NULL) {
 		err = ac_projection_position_at(
-			order->source, count, (uint64_t)json_integer_value(time), offsets, info);
+			action->source, count, (uint64_t)json_integer_value(time), offsets, info);
 	} else if (strcmp(to, "end") == 0) {
-		err = ac_projection_source_end(order->source, count, offsets, info);
-	} else if (!*clear && !ac_projection_track_read(count, to, offsets)) {
+		err = ac_projection_source_end(action->source, count, offsets, info);
+	} else if (!*clear && !ac_projection_parse_position(count, to, offsets)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"field to: beginning, end or a position, found \"%.60s\"", to);
 	} else if (!*clear) {
-		err = control_check_position(order, to, count, offsets, info);
+		err = control_check_position(action, to, count, offsets, info);
 	}
 	*clear = wish != NULL ? json_is_true(wish) : *clear;
 	return err;
@@ -181,54 +181,55 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 	}
 }
 
-static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	if (runner->placing.stored == NULL) { /* It has no slot yet. */
-		return ac_projection_need_view(runner, &mail->info);
+	if (runner->slot_state.stored == NULL) { /* It has no slot yet. */
+		return ac_projection_need_view(runner, &task->info);
 	}
-	RT_TRY(ac_projection_runner_build(runner, runner->placing.slot, &mail->info));
+	RT_TRY(ac_projection_runner_build(runner, runner->slot_state.slot, &task->info));
 	note_rebuild(runner, "1");
 	return RT_OK;
 }
 
 static rt_err control_take_over(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	RT_TRY(ac_projection_need_view(runner, &mail->info));
-	if (runner->placing.slot == 0) {
-		return rt_errinfo_set(&mail->info, RT_E_EXISTS,
+	RT_TRY(ac_projection_need_view(runner, &task->info));
+	if (runner->slot_state.slot == 0) {
+		return rt_errinfo_set(&task->info, RT_E_EXISTS,
 			"the view %s belongs to this cluster already",
 			runner->options.projection->name);
 	}
-	RT_TRY(ac_projection_runner_may_take_over(runner, &mail->info));
-	return ac_projection_runner_build(runner, 0, &mail->info);
+	RT_TRY(ac_projection_runner_may_take_over(runner, &task->info));
+	return ac_projection_runner_build(runner, 0, &task->info);
 }
 
-static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	const struct ac_projection_order *order = ((struct ac_projection_verb_mail *)mail)->order;
-	RT_TRY(ac_projection_need_view(runner, &mail->info));
+	const struct ac_projection_action *action =
+		((struct ac_projection_verb_task *)task)->action;
+	RT_TRY(ac_projection_need_view(runner, &task->info));
 	ac_projection_runner_reap(runner);
 	rt_err err = runner->rebuild.builder != NULL ? RT_E_AGAIN
-						     : ps_view_drop_old(runner->view, &mail->info);
+						     : ps_view_drop_old(runner->view, &task->info);
 	if (err == RT_E_AGAIN) {
-		return rt_errinfo_set(&mail->info, RT_E_EXISTS,
+		return rt_errinfo_set(&task->info, RT_E_EXISTS,
 			"%s is being rebuilt, or its old generation is in use; try again later",
 			runner->options.projection->name);
 	}
-	if (err == RT_OK && json_is_true(json_object_get(order->args, "all"))) {
-		err = ac_projection_runner_drop_slots(runner, &mail->info);
+	if (err == RT_OK && json_is_true(json_object_get(action->args, "all"))) {
+		err = ac_projection_runner_drop_slots(runner, &task->info);
 	}
 	ac_projection_runner_measure(runner);
 	return err;
 }
 
-static rt_err abort_build(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+static rt_err abort_build(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
 	ac_projection_runner_reap(runner);
 	struct ac_projection_runner *builder = runner->rebuild.builder;
 	if (builder == NULL) {
-		return rt_errinfo_set(&mail->info, RT_E_NOTFOUND, "it is not being rebuilt");
+		return rt_errinfo_set(&task->info, RT_E_NOTFOUND, "it is not being rebuilt");
 	}
 	ac_projection_runner_stop(builder);
 	runner->rebuild.after_ns = UINT64_MAX; /* Only an operator begins the next one. */
@@ -237,27 +238,27 @@ static rt_err abort_build(struct ac_projection_runner *runner, struct ac_project
 }
 
 static rt_err control_swap_back(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
 	const struct ps_view_options options = ac_projection_runner_view_options(runner);
 	ac_projection_runner_reap(runner);
 	if (runner->rebuild.builder != NULL) {
-		return rt_errinfo_set(&mail->info, RT_E_EXISTS, "it is being rebuilt");
+		return rt_errinfo_set(&task->info, RT_E_EXISTS, "it is being rebuilt");
 	}
-	rt_err err = ac_projection_need_view(runner, &mail->info);
+	rt_err err = ac_projection_need_view(runner, &task->info);
 	if (err == RT_OK) {
-		err = ac_projection_runner_exclude(runner, &mail->info);
+		err = ac_projection_runner_exclude(runner, &task->info);
 	}
 	if (err == RT_OK) {
-		err = ps_view_swap_back(&options, &mail->info);
+		err = ps_view_swap_back(&options, &task->info);
 	}
 	if (err == RT_OK) {
 		runner->rebuild.swapped_back = true;
 		ac_projection_runner_include(runner);
 		ac_projection_runner_reopen(runner);
 		runner->outdated = false;
-		ac_projection_apply_forgive(&runner->apply);
-		ac_projection_runner_enter(runner, AC_PROJECTION_STARTING, "");
+		ac_projection_apply_clear_failures(&runner->apply);
+		ac_projection_runner_set_state(runner, AC_PROJECTION_STARTING, "");
 	} else if (err != RT_E_AGAIN) {
 		ac_projection_runner_include(runner);
 	}
@@ -267,9 +268,9 @@ static rt_err control_swap_back(
 /* ---- the table of verbs ---- */
 static const struct verb {
 	const char *name;
-	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
 	bool answers; /* false: the status is the answer */
-} verbs[] = {{"pause", pause_it, false}, {"resume", control_resume, false},
+} verbs[] = {{"pause", control_pause, false}, {"resume", control_resume, false},
 	{"skip", control_skip, false}, {"reset", control_reset, false},
 	{"parked", ac_projection_verb_parked, true}, {"redrive", ac_projection_verb_redrive, true},
 	{"drop", ac_projection_verb_drop, true}, {"rebuild", control_rebuild, false},
@@ -288,71 +289,72 @@ static const struct verb *find_verb(const char *name)
 
 /* Tries again while the view is being opened, or other instances have yet to give up their
  * shards. */
-static rt_err tell_until(struct ac_projection_runner *runner, struct ac_projection_verb_mail *mail)
+static rt_err control_run_with_retry(
+	struct ac_projection_runner *runner, struct ac_projection_verb_task *task)
 {
 	uint64_t until = rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS;
 	for (;;) {
-		mail->mail.info.text[0] = '\0';
-		rt_err err = ac_projection_runner_tell(runner, &mail->mail);
+		task->task.info.text[0] = '\0';
+		rt_err err = ac_projection_runner_run_task(runner, &task->task);
 		if (err != RT_E_AGAIN || rt_clock_now_ns() >= until) {
 			return err;
 		}
 		uv_mutex_lock(&runner->lock);
-		uv_cond_timedwait(&runner->news, &runner->lock, AGAIN_MS * RT_NS_PER_MS);
+		uv_cond_timedwait(&runner->changed, &runner->lock, AGAIN_MS * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
 	}
 }
 
-static rt_err prepare_reset(struct ac_projection_verb_mail *mail, struct rt_errinfo *info)
+static rt_err prepare_reset(struct ac_projection_verb_task *task, struct rt_errinfo *info)
 {
-	const struct ac_projection_order *order = mail->order;
+	const struct ac_projection_action *action = task->action;
 	uint32_t count = 0;
 	RT_TRY(ac_projection_runner_shards(
-		order->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info));
-	mail->offsets = RT_MUST(calloc(count, sizeof(*mail->offsets)));
-	return reset_position(order, count, mail->offsets, &mail->clear, info);
+		action->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info));
+	task->offsets = RT_MUST(calloc(count, sizeof(*task->offsets)));
+	return reset_position(action, count, task->offsets, &task->clear, info);
 }
 
 /* Dropping every parked event needs "all":true. */
-static rt_err check_selection(const struct ac_projection_order *order, struct rt_errinfo *info)
+static rt_err check_selection(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	const json_t *shard = json_object_get(order->args, "shard");
-	if (shard == NULL && strcmp(order->verb, "drop") == 0 &&
-		!json_is_true(json_object_get(order->args, "all"))) {
+	const json_t *shard = json_object_get(action->args, "shard");
+	if (shard == NULL && strcmp(action->verb, "drop") == 0 &&
+		!json_is_true(json_object_get(action->args, "all"))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"drop wants shard, offset and index of one event, or \"all\":true");
 	}
 	if (shard != NULL && (!json_is_integer(shard) ||
-				     !json_is_integer(json_object_get(order->args, "offset")))) {
+				     !json_is_integer(json_object_get(action->args, "offset")))) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "shard, offset and index are whole numbers");
 	}
 	return RT_OK;
 }
 
-rt_err ac_projection_order_run(const struct ac_projection_order *order, struct rt_errinfo *info)
+rt_err ac_projection_action_run(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	if (strcmp(order->verb, "status") == 0) {
-		ac_projection_status(order->runner, order->source, order->out);
+	if (strcmp(action->verb, "status") == 0) {
+		ac_projection_print_status(action->runner, action->source, action->out);
 		return RT_OK;
 	}
-	const struct verb *verb = find_verb(order->verb);
+	const struct verb *verb = find_verb(action->verb);
 	if (verb == NULL) {
 		return rt_errinfo_set(
-			info, RT_E_NOTFOUND, "projections have no verb \"%.40s\"", order->verb);
+			info, RT_E_NOTFOUND, "projections have no verb \"%.40s\"", action->verb);
 	}
-	struct ac_projection_verb_mail mail = {.mail.run = verb->run, .order = order};
-	RT_TRY(check_selection(order, info));
-	rt_err err = verb->run == control_reset ? prepare_reset(&mail, info) : RT_OK;
+	struct ac_projection_verb_task task = {.task.run = verb->run, .action = action};
+	RT_TRY(check_selection(action, info));
+	rt_err err = verb->run == control_reset ? prepare_reset(&task, info) : RT_OK;
 	if (err == RT_OK) {
-		err = tell_until(order->runner, &mail);
+		err = control_run_with_retry(action->runner, &task);
 		if (err != RT_OK && info != NULL) {
-			*info = mail.mail.info;
+			*info = task.task.info;
 		}
 	}
-	free(mail.offsets);
+	free(task.offsets);
 	if (err == RT_OK && !verb->answers) {
-		ac_projection_status(order->runner, order->source, order->out);
+		ac_projection_print_status(action->runner, action->source, action->out);
 	}
 	return err;
 }

@@ -5,9 +5,9 @@
 
 #include "actors/projection/control.h"
 
-struct ac_projection_verb_mail {
-	struct ac_projection_mail mail; /* first */
-	const struct ac_projection_order *order;
+struct ac_projection_verb_task {
+	struct ac_projection_task task; /* first */
+	const struct ac_projection_action *action;
 	uint64_t *offsets; /* reset */
 	bool clear;        /* reset: the tables too */
 };
@@ -17,10 +17,10 @@ RT_NODISCARD rt_err ac_projection_need_view(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 
 RT_NODISCARD rt_err ac_projection_verb_parked(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+	struct ac_projection_runner *runner, struct ac_projection_task *task);
 RT_NODISCARD rt_err ac_projection_verb_drop(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+	struct ac_projection_runner *runner, struct ac_projection_task *task);
 RT_NODISCARD rt_err ac_projection_verb_redrive(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+	struct ac_projection_runner *runner, struct ac_projection_task *task);
 
 #endif

@@ -24,7 +24,7 @@ struct lane {
 struct ac_projection_source {
 	struct troupe_client *client;
 	uv_mutex_t *lock;
-	uv_cond_t *bell;
+	uv_cond_t *wakeup;
 	struct lane lanes[AC_PROJECTION_LANES];
 };
 
@@ -37,13 +37,13 @@ struct flight {
 	uint32_t timeout_ms;
 };
 
-rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *bell,
+rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *wakeup,
 	struct ac_projection_source **out, struct rt_errinfo *info)
 {
 	char error[128] = "";
 	struct ac_projection_source *source = RT_MUST(calloc(1, sizeof(*source)));
 	source->lock = lock;
-	source->bell = bell;
+	source->wakeup = wakeup;
 	source->client = troupe_client_open(
 		&(struct troupe_client_options){.url = url}, error, sizeof(error));
 	if (source->client == NULL) {
@@ -71,7 +71,7 @@ void ac_projection_source_close(struct ac_projection_source *source)
 }
 
 /* A packed ReadFeed, malloc'd. */
-static struct rt_bytes source_pack(const struct ac_projection_ask *ask)
+static struct rt_bytes source_pack(const struct ac_projection_feed_request *ask)
 {
 	static char end[] = "end";
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
@@ -175,7 +175,7 @@ static void source_answered(void *arg, const struct troupe_answer *answer)
 	uv_mutex_lock(source->lock);
 	if (flight->turn == lane->turn && lane->asked && !lane->answered) {
 		source_keep(lane, answer);
-		uv_cond_signal(source->bell);
+		uv_cond_signal(source->wakeup);
 	}
 	uv_mutex_unlock(source->lock);
 	source_land(flight);
@@ -197,8 +197,8 @@ void ac_projection_source_drop(struct ac_projection_source *source)
 	}
 }
 
-void ac_projection_source_ask(struct ac_projection_source *source, enum ac_projection_lane which,
-	const struct ac_projection_ask *ask)
+void ac_projection_source_request(struct ac_projection_source *source,
+	enum ac_projection_lane which, const struct ac_projection_feed_request *ask)
 {
 	struct lane *lane = &source->lanes[which];
 	source_drop(lane);
@@ -270,7 +270,7 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 }
 
 int ac_projection_source_read(struct ac_projection_source *source,
-	const struct ac_projection_ask *ask, struct troupe_answer *out)
+	const struct ac_projection_feed_request *ask, struct troupe_answer *out)
 {
 	struct rt_bytes packed = source_pack(ask);
 	const uint32_t timeout_ms =
@@ -287,7 +287,7 @@ int ac_projection_source_read(struct ac_projection_source *source,
 }
 
 rt_err ac_projection_source_fetch(struct ac_projection_source *source,
-	const struct ac_projection_ask *ask, struct ac_projection_page *page,
+	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
 	struct rt_errinfo *info)
 {
 	struct troupe_answer answer;
@@ -309,7 +309,7 @@ rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 rt_err ac_projection_source_end(struct ac_projection_source *source, uint32_t shard_count,
 	uint64_t *offsets, struct rt_errinfo *info)
 {
-	const struct ac_projection_ask ask = {.shard_count = shard_count, .limit = 1};
+	const struct ac_projection_feed_request ask = {.shard_count = shard_count, .limit = 1};
 	struct ac_projection_page page = {0};
 	rt_err err = ac_projection_source_fetch(source, &ask, &page, info);
 	if (err == RT_E_PROTO ||

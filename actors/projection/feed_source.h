@@ -34,12 +34,12 @@ enum ac_projection_lane {
 };
 
 /* lock and bell are the owner's: the bell is signalled when an answer is there. */
-RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *bell,
+RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *wakeup,
 	struct ac_projection_source **out, struct rt_errinfo *info);
 void ac_projection_source_close(struct ac_projection_source *source); /* without the lock */
 struct troupe_client *ac_projection_source_client(const struct ac_projection_source *source);
 
-struct ac_projection_ask {
+struct ac_projection_feed_request {
 	const uint64_t *position; /* NULL: the end */
 	const uint32_t *marks;    /* of the position; NULL: not known, or of no interest */
 	uint32_t shard_count;
@@ -50,8 +50,8 @@ struct ac_projection_ask {
 	uint32_t timeout_ms; /* of a blocking read, beyond wait_ms; 0: 5,000 */
 };
 /* With the lock. Drops the one before it. */
-void ac_projection_source_ask(struct ac_projection_source *source, enum ac_projection_lane lane,
-	const struct ac_projection_ask *ask);
+void ac_projection_source_request(struct ac_projection_source *source, enum ac_projection_lane lane,
+	const struct ac_projection_feed_request *ask);
 void ac_projection_source_drop(struct ac_projection_source *source); /* both lanes */
 /* Is a poll under way, or an answer there? */
 bool ac_projection_source_busy(
@@ -74,11 +74,11 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 /* Without the lock, blocking: reads one page at once. Whatever it returns, *out is to be freed with
  * troupe_answer_free. */
 int ac_projection_source_read(struct ac_projection_source *source,
-	const struct ac_projection_ask *ask, struct troupe_answer *out);
+	const struct ac_projection_feed_request *ask, struct troupe_answer *out);
 /* The same into *page. RT_E_UNAVAILABLE: the feed did not answer; RT_E_NOMEM. RT_E_PROTO: the page
  * cannot be read, which info does not say. */
 RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *source,
-	const struct ac_projection_ask *ask, struct ac_projection_page *page,
+	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
 	struct rt_errinfo *info);
 /* What "end" means now: offsets[shard_count]. */
 RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source,

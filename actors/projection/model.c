@@ -49,14 +49,14 @@ static bool apply_one(struct ac_model *model, const struct ac_projection_event *
 	rt_arena_reset(&model->codec.arena);
 	if (!good) {
 		uv_mutex_lock(&model->lock);
-		model->standing.stopped = true;
-		snprintf(model->standing.error, sizeof(model->standing.error),
+		model->status.stopped = true;
+		snprintf(model->status.error, sizeof(model->status.error),
 			"it stopped at %s/%s event %llu (%s): %.300s", event->type, event->id,
 			(unsigned long long)event->seq, event->manifest,
 			err == RT_OK ? "that contradicts what it has" : info.text);
 		uv_mutex_unlock(&model->lock);
 		rt_log(RT_LOG_ERROR, "model", "%s: %s", model->options.model->name,
-			model->standing.error);
+			model->status.error);
 	}
 	return good;
 }
@@ -72,7 +72,7 @@ static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 {
 	struct ac_projection_page *page = &model->page;
 	const struct ac_projection_event *events = page->events;
-	size_t end = page->at + AC_MODEL_RUN;
+	size_t end = page->at + AC_MODEL_BATCH_EVENTS;
 	bool good = true;
 	uv_mutex_lock(&model->gate);
 	uv_rwlock_wrlock(&model->state_lock);
@@ -91,27 +91,27 @@ static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 
 static void model_publish(struct ac_model *model, uint64_t applied)
 {
-	struct ac_model_standing *standing = &model->standing;
+	struct ac_model_status *status = &model->status;
 	const struct ac_projection_page *page = &model->page;
 	bool caught_up = true;
 	uv_mutex_lock(&model->lock);
-	for (uint32_t i = 0; i < standing->shard_count; i++) {
-		standing->reached[i] = model->at[i];
+	for (uint32_t i = 0; i < status->shard_count; i++) {
+		status->reached[i] = model->at[i];
 		caught_up = caught_up && model->at[i] >= model->head[i];
 	}
-	standing->more = page->more;
-	standing->applied += applied;
-	if (caught_up && !standing->caught_up) {
-		standing->caught_up = true;
+	status->more = page->more;
+	status->applied += applied;
+	if (caught_up && !status->caught_up) {
+		status->caught_up = true;
 		rt_log(RT_LOG_INFO, "model", "%s: caught up with %llu events in %llu ms",
-			model->options.model->name, (unsigned long long)standing->applied,
-			(unsigned long long)((rt_clock_now_ns() - standing->started_ns) /
+			model->options.model->name, (unsigned long long)status->applied,
+			(unsigned long long)((rt_clock_now_ns() - status->started_ns) /
 					     RT_NS_PER_MS));
 	}
 	if (page->count > 0) {
-		standing->newest_ms = page->events[page->count - 1].time_ms;
+		status->newest_ms = page->events[page->count - 1].time_ms;
 	}
-	uv_cond_broadcast(&model->news);
+	uv_cond_broadcast(&model->changed);
 	uv_mutex_unlock(&model->lock);
 	if (model->options.moved != NULL) {
 		model->options.moved(model->options.arg);
@@ -126,53 +126,53 @@ static void apply_page(struct ac_model *model)
 	while (good && model->page.at < model->page.count) {
 		good = apply_run(model, &applied);
 	}
-	for (uint32_t i = 0; good && i < model->standing.shard_count; i++) {
+	for (uint32_t i = 0; good && i < model->status.shard_count; i++) {
 		model->at[i] = upto[i] > model->at[i] ? upto[i] : model->at[i];
 	}
 	model_publish(model, applied);
 }
 
 /* ---- the feed ---- */
-static void model_trouble(struct ac_model *model, const char *error)
+static void model_feed_failed(struct ac_model *model, const char *error)
 {
 	model->backoff_ms = ac_projection_backoff(model->backoff_ms, BACKOFF_MS, BACKOFF_MAX_MS);
 	model->retry_ns = rt_clock_now_ns() + model->backoff_ms * RT_NS_PER_MS;
 	uv_mutex_lock(&model->lock);
-	model->standing.feed_waits = true;
-	snprintf(model->standing.error, sizeof(model->standing.error), "%s", error);
+	model->status.feed_waits = true;
+	snprintf(model->status.error, sizeof(model->status.error), "%s", error);
 	uv_mutex_unlock(&model->lock);
 }
 
-static void model_relieved(struct ac_model *model)
+static void model_feed_recovered(struct ac_model *model)
 {
 	model->backoff_ms = 0;
 	uv_mutex_lock(&model->lock);
-	if (model->standing.feed_waits) {
-		model->standing.feed_waits = false;
-		model->standing.error[0] = '\0';
+	if (model->status.feed_waits) {
+		model->status.feed_waits = false;
+		model->status.error[0] = '\0';
 	}
 	uv_mutex_unlock(&model->lock);
 }
 
 /* With the lock. */
-static void model_ask(struct ac_model *model, enum ac_projection_lane lane)
+static void model_request_page(struct ac_model *model, enum ac_projection_lane lane)
 {
-	bool caught_up = model->standing.caught_up;
-	const struct ac_projection_ask wanted = {.position = model->next,
+	bool caught_up = model->status.caught_up;
+	const struct ac_projection_feed_request wanted = {.position = model->next,
 		.marks = model->marks,
-		.shard_count = model->standing.shard_count,
+		.shard_count = model->status.shard_count,
 		.types = model->options.model->types,
 		.wait_ms = lane == AC_PROJECTION_PEEK ? 0
 			   : caught_up                ? POLL_MS
 						      : POLL_BEHIND_MS,
 		.max_bytes = caught_up ? PAGE : PAGE_BEHIND};
-	ac_projection_source_ask(model->source, lane, &wanted);
+	ac_projection_source_request(model->source, lane, &wanted);
 }
 
 static void model_forget_all(struct ac_model *model, void *state)
 {
-	struct ac_model_standing *standing = &model->standing;
-	uint32_t count = standing->shard_count;
+	struct ac_model_status *status = &model->status;
+	uint32_t count = status->shard_count;
 	model_close_state(model);
 	model->state = state;
 	memset(model->at, 0, count * sizeof(*model->at));
@@ -180,15 +180,15 @@ static void model_forget_all(struct ac_model *model, void *state)
 	memset(model->marks, 0, count * sizeof(*model->marks));
 	uv_mutex_lock(&model->lock);
 	ac_projection_source_drop(model->source);
-	memset(standing->reached, 0, count * sizeof(*standing->reached));
-	standing->caught_up = false;
-	standing->applied = standing->newest_ms = 0;
-	standing->started_ns = rt_clock_now_ns();
+	memset(status->reached, 0, count * sizeof(*status->reached));
+	status->caught_up = false;
+	status->applied = status->newest_ms = 0;
+	status->started_ns = rt_clock_now_ns();
 	uv_mutex_unlock(&model->lock);
 }
 
 /* The feed does not have the events that this model was built from. */
-static void model_begin_anew(struct ac_model *model)
+static void model_reset(struct ac_model *model)
 {
 	struct rt_errinfo info = {0};
 	void *state = model_open_state(model);
@@ -196,7 +196,7 @@ static void model_begin_anew(struct ac_model *model)
 		"%s: the store was put back from a copy, recovered or made anew: it begins anew",
 		model->options.model->name);
 	if (state == NULL) {
-		model_trouble(model, "no memory");
+		model_feed_failed(model, "no memory");
 		return;
 	}
 	uv_mutex_lock(&model->gate);
@@ -205,27 +205,27 @@ static void model_begin_anew(struct ac_model *model)
 	model_forget_all(model, state);
 	uv_rwlock_wrunlock(&model->state_lock);
 	if (ac_projection_source_end(
-		    model->source, model->standing.shard_count, model->head, &info) != RT_OK) {
-		model_trouble(model, info.text); /* it is ready a little early then */
+		    model->source, model->status.shard_count, model->head, &info) != RT_OK) {
+		model_feed_failed(model, info.text); /* it is ready a little early then */
 	}
 }
 
 /* Makes the answer the page at hand, and asks for the next one. */
 static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane)
 {
-	uint32_t count = model->standing.shard_count;
+	uint32_t count = model->status.shard_count;
 	const uint64_t *upto = model->page.upto;
 	char error[320];
 	int code = ac_projection_source_take_page(model->source, lane, count, &model->page, error);
 	if (code == TROUPE_GONE) {
-		model_begin_anew(model);
+		model_reset(model);
 		return false;
 	}
 	if (code != TROUPE_OK) {
-		model_trouble(model, error);
+		model_feed_failed(model, error);
 		return false;
 	}
-	model_relieved(model);
+	model_feed_recovered(model);
 	for (uint32_t i = 0; i < count; i++) {
 		if (upto[i] >= model->next[i]) {
 			model->next[i] = upto[i];
@@ -235,7 +235,7 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 	if (lane == AC_PROJECTION_POLL) {
 		/* The next page comes while this one is applied. */
 		uv_mutex_lock(&model->lock);
-		model_ask(model, AC_PROJECTION_POLL);
+		model_request_page(model, AC_PROJECTION_POLL);
 		uv_mutex_unlock(&model->lock);
 	}
 	return true;
@@ -251,24 +251,24 @@ static enum ac_projection_lane wait_for_answer(struct ac_model *model)
 	}
 	uint64_t now = rt_clock_now_ns();
 	if (now < model->retry_ns) {
-		uv_cond_timedwait(&model->bell, &model->lock, model->retry_ns - now);
+		uv_cond_timedwait(&model->wakeup, &model->lock, model->retry_ns - now);
 		return AC_PROJECTION_LANES;
 	}
 	if (!ac_projection_source_busy(source, AC_PROJECTION_POLL)) {
-		model_ask(model, AC_PROJECTION_POLL);
+		model_request_page(model, AC_PROJECTION_POLL);
 	}
 	if (model->nudged && !ac_projection_source_busy(source, AC_PROJECTION_PEEK)) {
-		model_ask(model, AC_PROJECTION_PEEK);
+		model_request_page(model, AC_PROJECTION_PEEK);
 	}
 	model->nudged = false;
-	uv_cond_wait(&model->bell, &model->lock);
+	uv_cond_wait(&model->wakeup, &model->lock);
 	return AC_PROJECTION_LANES;
 }
 
 static void model_follow(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);
-	while (!model->closing && !model->standing.stopped) {
+	while (!model->closing && !model->status.stopped) {
 		enum ac_projection_lane lane = wait_for_answer(model);
 		if (lane == AC_PROJECTION_LANES) {
 			continue;
@@ -284,7 +284,7 @@ static void model_follow(struct ac_model *model)
 }
 
 /* Asks where the feed ends now. Returns how many shards there are; 0: info says what failed. */
-static uint32_t model_learn(struct ac_model *model, struct rt_errinfo *info)
+static uint32_t model_fetch_head(struct ac_model *model, struct rt_errinfo *info)
 {
 	uint32_t count = model->options.shard_count;
 	if (count == 0 && ac_projection_source_shards(model->source, &count, info) != RT_OK) {
@@ -300,13 +300,13 @@ static bool model_begin(struct ac_model *model)
 	struct rt_errinfo info = {0};
 	uint32_t count = 0;
 	bool closing = false;
-	while (!closing && (count = model_learn(model, &info)) == 0) {
-		model_trouble(model, info.text);
+	while (!closing && (count = model_fetch_head(model, &info)) == 0) {
+		model_feed_failed(model, info.text);
 		uv_mutex_lock(&model->lock);
 		closing = model->closing;
 		if (!closing) {
 			uv_cond_timedwait(
-				&model->bell, &model->lock, model->backoff_ms * RT_NS_PER_MS);
+				&model->wakeup, &model->lock, model->backoff_ms * RT_NS_PER_MS);
 		}
 		uv_mutex_unlock(&model->lock);
 	}
@@ -319,12 +319,12 @@ static bool model_begin(struct ac_model *model)
 	model->page.upto = RT_MUST(calloc(count, sizeof(*model->page.upto)));
 	model->page.marks = RT_MUST(calloc(count, sizeof(*model->page.marks)));
 	uint64_t *reached = RT_MUST(calloc(count, sizeof(*reached)));
-	model_relieved(model);
+	model_feed_recovered(model);
 	model->retry_ns = 0;
 	uv_mutex_lock(&model->lock);
-	model->standing.shard_count = count;
-	model->standing.reached = reached;
-	uv_cond_broadcast(&model->news);
+	model->status.shard_count = count;
+	model->status.reached = reached;
+	uv_cond_broadcast(&model->changed);
 	uv_mutex_unlock(&model->lock);
 	return true;
 }
@@ -362,12 +362,12 @@ static void model_init(struct ac_model *model, const struct ac_model_options *op
 {
 	model->options = *options;
 	ac_codec_init(&model->codec, options->registry);
-	model->standing.started_ns = rt_clock_now_ns();
+	model->status.started_ns = rt_clock_now_ns();
 	uv_mutex_init(&model->gate);
 	uv_rwlock_init(&model->state_lock);
 	uv_mutex_init(&model->lock);
-	uv_cond_init(&model->bell);
-	uv_cond_init(&model->news);
+	uv_cond_init(&model->wakeup);
+	uv_cond_init(&model->changed);
 }
 
 static void free_model(struct ac_model *model)
@@ -378,12 +378,12 @@ static void free_model(struct ac_model *model)
 	}
 	ac_projection_page_done(&model->page);
 	ac_codec_done(&model->codec);
-	uv_cond_destroy(&model->news);
-	uv_cond_destroy(&model->bell);
+	uv_cond_destroy(&model->changed);
+	uv_cond_destroy(&model->wakeup);
 	uv_mutex_destroy(&model->lock);
 	uv_rwlock_destroy(&model->state_lock);
 	uv_mutex_destroy(&model->gate);
-	free(model->standing.reached);
+	free(model->status.reached);
 	free(model->at);
 	free(model->next);
 	free(model->marks);
@@ -401,7 +401,7 @@ rt_err ac_model_open(
 	rt_err err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "no memory") : RT_OK;
 	if (err == RT_OK) {
 		err = ac_projection_source_open(
-			options->feed_url, &model->lock, &model->bell, &model->source, info);
+			options->feed_url, &model->lock, &model->wakeup, &model->source, info);
 	}
 	if (err == RT_OK && uv_thread_create(&model->thread, model_run, model) != 0) {
 		err = rt_errinfo_set(info, RT_E_NOMEM, "no thread for a model");
@@ -418,8 +418,8 @@ void ac_model_stop(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);
 	model->closing = true;
-	uv_cond_broadcast(&model->bell);
-	uv_cond_broadcast(&model->news);
+	uv_cond_broadcast(&model->wakeup);
+	uv_cond_broadcast(&model->changed);
 	uv_mutex_unlock(&model->lock);
 }
 
@@ -436,6 +436,6 @@ void ac_model_nudge(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);
 	model->nudged = true;
-	uv_cond_signal(&model->bell);
+	uv_cond_signal(&model->wakeup);
 	uv_mutex_unlock(&model->lock);
 }

@@ -13,15 +13,15 @@
  * Order:    questions are answered between events, never in the middle of a command's. What they
  *           see is at least the position that was reached; order between shards is not kept.
  * Blocking: ask waits for the position it names, at most its time; status asks the feed; close
- *           joins the thread. Questions wait for at most AC_MODEL_RUN events to be applied.
+ *           joins the thread. Questions wait for at most AC_MODEL_BATCH_EVENTS events to be applied.
  */
 #ifndef ACTORS_PROJECTION_MODEL_H
 #define ACTORS_PROJECTION_MODEL_H
 
 #include "actors/projection/query.h"
 
-#define AC_MODEL_RUN    256u
-#define AC_MODEL_ANSWER (64u << 20)
+#define AC_MODEL_BATCH_EVENTS 256u
+#define AC_MODEL_RESULT_MAX   (64u << 20)
 
 struct ac_model;
 
@@ -44,24 +44,22 @@ const char *ac_model_name(const struct ac_model *model);
 /* See query.h: the same codes. RT_E_UNAVAILABLE as well when it has stopped. */
 RT_NODISCARD rt_err ac_model_reached(
 	struct ac_model *model, const char *position, struct rt_errinfo *info);
-RT_NODISCARD rt_err ac_model_ask(struct ac_model *model,
-	const struct ac_projection_question *question, struct pr_text *out,
-	struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_model_query(struct ac_model *model,
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
 /* The same of a state that the caller has built, without a position. */
-RT_NODISCARD rt_err ac_model_ask_state(const struct troupe_model *of, void *state,
-	const struct ac_projection_question *question, struct pr_text *out,
-	struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_model_query_state(const struct troupe_model *of, void *state,
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
 
 /* In the words of a projection's status, as far as it has them. source: for blocking reads. */
-void ac_model_status(
+void ac_model_print_status(
 	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out);
-/* Like ac_projection_brief. */
-uint64_t ac_model_brief(
+/* Like ac_projection_summary. */
+uint64_t ac_model_summary(
 	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out);
 /* Makes the model look at once how far the feed is. */
 void ac_model_nudge(struct ac_model *model);
 uint32_t ac_model_shard_count(struct ac_model *model); /* 0: not known yet */
 /* Has it been where the feed's end was when it started, or has it stopped? */
-bool ac_model_settled(struct ac_model *model);
+bool ac_model_caught_up(struct ac_model *model);
 
 #endif

@@ -5,7 +5,7 @@
 #include "actors/projection/model.h"
 
 /* What others see of it; under its lock. */
-struct ac_model_standing {
+struct ac_model_status {
 	bool stopped, feed_waits, caught_up;
 	bool more; /* the feed had more than was applied */
 	char error[512];
@@ -28,10 +28,10 @@ struct ac_model {
 	void *state;
 
 	uv_mutex_t lock;
-	uv_cond_t bell; /* the thread waits for it */
-	uv_cond_t news; /* others wait: it has got on */
+	uv_cond_t wakeup;  /* the thread waits for it */
+	uv_cond_t changed; /* others wait: it has got on */
 	bool closing, nudged;
-	struct ac_model_standing standing;
+	struct ac_model_status status;
 
 	/* The thread's. */
 	struct ac_codec codec;
@@ -46,8 +46,8 @@ struct ac_model {
 
 /* model_query.c, for model_status.c. The first takes the lock, the others need it. */
 void ac_model_add_position(struct ac_model *model, struct pr_text *out);
-uint64_t ac_model_lag_ms(const struct ac_model_standing *standing);
-rt_err ac_model_look_until(
+uint64_t ac_model_lag_ms(const struct ac_model_status *status);
+rt_err ac_model_wait_for(
 	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info);
 
 #endif

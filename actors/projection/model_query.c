@@ -56,11 +56,11 @@ void troupe_text_string(struct troupe_text *out, const char *string)
 void ac_model_add_position(struct ac_model *model, struct pr_text *out)
 {
 	uv_mutex_lock(&model->lock);
-	uint32_t count = model->standing.reached == NULL ? 0 : model->standing.shard_count;
+	uint32_t count = model->status.reached == NULL ? 0 : model->status.shard_count;
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));
 	token[0] = '\0';
 	if (count > 0) {
-		pr_position_print(model->standing.reached, count, token);
+		pr_position_print(model->status.reached, count, token);
 	}
 	uv_mutex_unlock(&model->lock);
 	pr_text_json_string(out, rt_bytes_str(token));
@@ -73,25 +73,25 @@ void troupe_text_position(struct troupe_text *out)
 }
 
 /* With the lock. */
-uint64_t ac_model_lag_ms(const struct ac_model_standing *standing)
+uint64_t ac_model_lag_ms(const struct ac_model_status *status)
 {
 	uint64_t now = rt_clock_wall_ms();
-	bool behind = standing->more || !standing->caught_up;
-	if (standing->newest_ms == 0) {
-		return behind ? (rt_clock_now_ns() - standing->started_ns) / RT_NS_PER_MS : 0;
+	bool behind = status->more || !status->caught_up;
+	if (status->newest_ms == 0) {
+		return behind ? (rt_clock_now_ns() - status->started_ns) / RT_NS_PER_MS : 0;
 	}
-	return behind && now > standing->newest_ms ? now - standing->newest_ms : 0;
+	return behind && now > status->newest_ms ? now - status->newest_ms : 0;
 }
 
 uint64_t troupe_text_lag_ms(const struct troupe_text *out)
 {
 	uv_mutex_lock(&out->model->lock);
-	uint64_t ms = ac_model_lag_ms(&out->model->standing);
+	uint64_t ms = ac_model_lag_ms(&out->model->status);
 	uv_mutex_unlock(&out->model->lock);
 	return ms;
 }
 
-static void model_ask_is_wrong(
+static void model_query_is_wrong(
 	const struct troupe_parameters *parameters, const char *name, const char *kind)
 {
 	if (parameters->wrong[0] == '\0') {
@@ -107,7 +107,7 @@ const char *troupe_parameter_text(
 		return fallback;
 	}
 	if (!json_is_string(value)) {
-		model_ask_is_wrong(parameters, name, "text");
+		model_query_is_wrong(parameters, name, "text");
 		return fallback;
 	}
 	return json_string_value(value);
@@ -129,44 +129,45 @@ int64_t troupe_parameter_integer(
 		strspn(text + (text[0] == '-'), "0123456789") == strlen(text) - (text[0] == '-')) {
 		return strtoll(text, NULL, 10);
 	}
-	model_ask_is_wrong(parameters, name, "a whole number");
+	model_query_is_wrong(parameters, name, "a whole number");
 	return fallback;
 }
 
 /* ---- positions ---- */
 
 /* With the lock. RT_E_AGAIN: not yet. */
-static rt_err model_ask_look(struct ac_model *model, const uint64_t *wants, struct rt_errinfo *info)
+static rt_err model_query_look(
+	struct ac_model *model, const uint64_t *wants, struct rt_errinfo *info)
 {
-	const struct ac_model_standing *standing = &model->standing;
-	if (model->closing || standing->stopped) {
+	const struct ac_model_status *status = &model->status;
+	if (model->closing || status->stopped) {
 		return rt_errinfo_set(info, RT_E_UNAVAILABLE, "model %s: %s",
 			model->options.model->name,
-			standing->stopped ? standing->error : "it is closing");
+			status->stopped ? status->error : "it is closing");
 	}
-	for (uint32_t i = 0; wants != NULL && i < standing->shard_count; i++) {
-		if (standing->reached[i] < wants[i]) {
+	for (uint32_t i = 0; wants != NULL && i < status->shard_count; i++) {
+		if (status->reached[i] < wants[i]) {
 			model->nudged = true;
-			uv_cond_signal(&model->bell);
+			uv_cond_signal(&model->wakeup);
 			return rt_errinfo_set(info, RT_E_AGAIN,
 				"model %s is at %u:%" PRIu64 " only", model->options.model->name, i,
-				standing->reached[i]);
+				status->reached[i]);
 		}
 	}
 	return RT_OK;
 }
 
 /* With the lock: waits until the position is reached or the time is up. */
-rt_err ac_model_look_until(
+rt_err ac_model_wait_for(
 	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info)
 {
 	for (;;) {
-		rt_err err = model_ask_look(model, wants, info);
+		rt_err err = model_query_look(model, wants, info);
 		uint64_t now = rt_clock_now_ns();
 		if (err != RT_E_AGAIN || now >= until_ns) {
 			return err;
 		}
-		uv_cond_timedwait(&model->news, &model->lock, until_ns - now);
+		uv_cond_timedwait(&model->changed, &model->lock, until_ns - now);
 	}
 }
 
@@ -175,14 +176,14 @@ rt_err ac_model_look_until(
 static uint32_t wait_for_shards(struct ac_model *model, uint64_t until_ns)
 {
 	uint64_t now = rt_clock_now_ns();
-	while (model->standing.reached == NULL && !model->closing && now < until_ns) {
-		uv_cond_timedwait(&model->news, &model->lock, until_ns - now);
+	while (model->status.reached == NULL && !model->closing && now < until_ns) {
+		uv_cond_timedwait(&model->changed, &model->lock, until_ns - now);
 		now = rt_clock_now_ns();
 	}
-	return model->standing.reached == NULL ? 0 : model->standing.shard_count;
+	return model->status.reached == NULL ? 0 : model->status.shard_count;
 }
 
-static rt_err model_ask_reach(
+static rt_err model_query_reach(
 	struct ac_model *model, const char *position, uint64_t until_ns, struct rt_errinfo *info)
 {
 	uint64_t *wants = NULL;
@@ -194,13 +195,13 @@ static rt_err model_ask_reach(
 			info, RT_E_AGAIN, "model %s is starting", model->options.model->name);
 	} else if (position[0] != '\0') {
 		wants = RT_MUST(calloc(count, sizeof(*wants)));
-		if (!ac_projection_track_read(count, position, wants)) {
+		if (!ac_projection_parse_position(count, position, wants)) {
 			err = rt_errinfo_set(info, RT_E_INVAL,
 				"position: neither a feed's token nor SHARD:OFFSET");
 		}
 	}
 	if (err == RT_OK) {
-		err = ac_model_look_until(model, wants, until_ns, info);
+		err = ac_model_wait_for(model, wants, until_ns, info);
 	}
 	uv_mutex_unlock(&model->lock);
 	free(wants);
@@ -209,7 +210,7 @@ static rt_err model_ask_reach(
 
 rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_errinfo *info)
 {
-	return model_ask_reach(model, position, 0, info);
+	return model_query_reach(model, position, 0, info);
 }
 
 /* ---- questions ---- */
@@ -232,7 +233,7 @@ static rt_err find_query(
 		info, RT_E_NOTFOUND, "model %s has no query \"%.60s\"%s", model->name, name, names);
 }
 
-static rt_err model_ask_run(struct ac_model *model, uint32_t query, const json_t *given,
+static rt_err model_query_run(struct ac_model *model, uint32_t query, const json_t *given,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	static const rt_err errors[] = {[TROUPE_MODEL_OK] = RT_OK,
@@ -241,7 +242,7 @@ static rt_err model_ask_run(struct ac_model *model, uint32_t query, const json_t
 	char wrong[128] = "";
 	const struct troupe_parameters parameters = {.given = given, .wrong = wrong};
 	struct troupe_text text = {.text = out, .model = model};
-	out->limit = AC_MODEL_ANSWER;
+	out->limit = AC_MODEL_RESULT_MAX;
 	out->size = 0;
 	uv_mutex_lock(&model->gate);
 	uv_rwlock_rdlock(&model->state_lock);
@@ -261,10 +262,10 @@ static rt_err model_ask_run(struct ac_model *model, uint32_t query, const json_t
 	return !out->failed ? RT_OK
 			    : rt_errinfo_set(info, RT_E_TOOLARGE,
 				      "the answer is over %u MiB: ask for less at a time",
-				      AC_MODEL_ANSWER >> 20);
+				      AC_MODEL_RESULT_MAX >> 20);
 }
 
-rt_err ac_model_ask(struct ac_model *model, const struct ac_projection_question *question,
+rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *question,
 	struct pr_text *out, struct rt_errinfo *info)
 {
 	struct rt_bytes text = question->parameters;
@@ -278,28 +279,28 @@ rt_err ac_model_ask(struct ac_model *model, const struct ac_projection_question 
 	if (!json_is_object(given)) {
 		err = rt_errinfo_set(info, RT_E_INVAL, "parameters: expected a JSON object");
 	} else {
-		err = model_ask_reach(model, question->position, until_ns, info);
+		err = model_query_reach(model, question->position, until_ns, info);
 		err = err == RT_E_AGAIN ? RT_E_TIMEOUT : err;
 	}
 	if (err == RT_OK) {
-		err = model_ask_run(model, query, given, out, info);
+		err = model_query_run(model, query, given, out, info);
 	}
 	json_decref(given);
 	return err;
 }
 
-rt_err ac_model_ask_state(const struct troupe_model *of, void *state,
-	const struct ac_projection_question *question, struct pr_text *out, struct rt_errinfo *info)
+rt_err ac_model_query_state(const struct troupe_model *of, void *state,
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info)
 {
 	uint64_t reached = 0;
 	struct ac_model model = {.options.model = of,
 		.state = state,
-		.standing = {.caught_up = true, .shard_count = 1, .reached = &reached}};
+		.status = {.caught_up = true, .shard_count = 1, .reached = &reached}};
 	RT_ASSERT(question->position[0] == '\0');
 	uv_mutex_init(&model.lock);
 	uv_mutex_init(&model.gate);
 	uv_rwlock_init(&model.state_lock);
-	rt_err err = ac_model_ask(&model, question, out, info);
+	rt_err err = ac_model_query(&model, question, out, info);
 	uv_rwlock_destroy(&model.state_lock);
 	uv_mutex_destroy(&model.gate);
 	uv_mutex_destroy(&model.lock);

@@ -14,93 +14,92 @@ const char *ac_model_name(const struct ac_model *model)
 uint32_t ac_model_shard_count(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);
-	uint32_t count = model->standing.shard_count;
+	uint32_t count = model->status.shard_count;
 	uv_mutex_unlock(&model->lock);
 	return count;
 }
 
-bool ac_model_settled(struct ac_model *model)
+bool ac_model_caught_up(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);
-	bool settled = model->standing.caught_up || model->standing.stopped;
+	bool settled = model->status.caught_up || model->status.stopped;
 	uv_mutex_unlock(&model->lock);
 	return settled;
 }
 
 /* With the lock. */
 static uint64_t model_status_behind(
-	const struct ac_model_standing *standing, const uint64_t *head, uint32_t shard_count)
+	const struct ac_model_status *status, const uint64_t *head, uint32_t shard_count)
 {
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < shard_count; i++) {
-		sum += head[i] > standing->reached[i] ? head[i] - standing->reached[i] : 0;
+		sum += head[i] > status->reached[i] ? head[i] - status->reached[i] : 0;
 	}
 	return sum;
 }
 
-static const char *model_status_state_of(const struct ac_model_standing *standing)
+static const char *model_status_state_of(const struct ac_model_status *status)
 {
-	return standing->stopped           ? "stopped"
-	       : standing->feed_waits      ? "waiting for the feed"
-	       : standing->reached == NULL ? "starting"
-					   : "running";
+	return status->stopped           ? "stopped"
+	       : status->feed_waits      ? "waiting for the feed"
+	       : status->reached == NULL ? "starting"
+					 : "running";
 }
 
 /* With the lock; the part that both statuses have. Returns the events it is behind by. */
-static uint64_t add_standing(
+static uint64_t model_status_add_common(
 	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
 {
-	const struct ac_model_standing *standing = &model->standing;
-	bool known =
-		head != NULL && standing->reached != NULL && shard_count == standing->shard_count;
-	uint64_t events = known ? model_status_behind(standing, head, shard_count) : 0;
+	const struct ac_model_status *status = &model->status;
+	bool known = head != NULL && status->reached != NULL && shard_count == status->shard_count;
+	uint64_t events = known ? model_status_behind(status, head, shard_count) : 0;
 	pr_text_str(out, "{\"name\":");
 	pr_text_json_string(out, rt_bytes_str(model->options.model->name));
-	pr_text_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_status_state_of(standing));
-	ac_projection_put_lag(out, known, events, events > 0 ? ac_model_lag_ms(standing) : 0);
-	pr_text_printf(out, ",\"caughtUp\":%s", standing->caught_up ? "true" : "false");
+	pr_text_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_status_state_of(status));
+	ac_projection_put_lag(out, known, events, events > 0 ? ac_model_lag_ms(status) : 0);
+	pr_text_printf(out, ",\"caughtUp\":%s", status->caught_up ? "true" : "false");
 	return events;
 }
 
-uint64_t ac_model_brief(
+uint64_t ac_model_summary(
 	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
 {
 	uv_mutex_lock(&model->lock);
-	const struct ac_model_standing *standing = &model->standing;
-	uint64_t events = add_standing(model, head, shard_count, out), offsets = 0;
-	for (uint32_t i = 0; standing->reached != NULL && i < standing->shard_count; i++) {
-		offsets += standing->reached[i];
+	const struct ac_model_status *status = &model->status;
+	uint64_t events = model_status_add_common(model, head, shard_count, out), offsets = 0;
+	for (uint32_t i = 0; status->reached != NULL && i < status->shard_count; i++) {
+		offsets += status->reached[i];
 	}
 	pr_text_printf(out,
 		",\"applied\":%" PRIu64 ",\"parked\":0,\"offsets\":%" PRIu64 ",\"error\":",
-		standing->applied, offsets);
-	pr_text_json_string(out, rt_bytes_str(standing->error));
+		status->applied, offsets);
+	pr_text_json_string(out, rt_bytes_str(status->error));
 	uv_mutex_unlock(&model->lock);
 	pr_text_str(out, "}");
 	return events;
 }
 
-void ac_model_status(
+void ac_model_print_status(
 	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out)
 {
-	const struct ac_model_standing *standing = &model->standing;
+	const struct ac_model_status *status = &model->status;
 	uint32_t count = ac_model_shard_count(model);
 	uint64_t *head = ac_projection_source_head(source, count, NULL);
 	uv_mutex_lock(&model->lock);
-	if (head != NULL && model_status_behind(standing, head, count) > 0) {
+	if (head != NULL && model_status_behind(status, head, count) > 0) {
 		/* The events may all be of other types: then a look at the feed is enough. */
-		(void)ac_model_look_until(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
+		(void)ac_model_wait_for(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
 	}
-	(void)add_standing(model, head, count, out);
-	double seconds = (double)(rt_clock_now_ns() - standing->started_ns) / 1e9;
+	(void)model_status_add_common(model, head, count, out);
+	double seconds = (double)(rt_clock_now_ns() - status->started_ns) / 1e9;
 	pr_text_printf(out,
 		",\"applied\":%" PRIu64
 		",\"eventsPerSecond\":%.1f,\"shards\":%u,\"shardCount\":%u,\"instances\":1",
-		standing->applied, (double)standing->applied / seconds, count, count);
+		status->applied, (double)status->applied / seconds, count, count);
 	pr_text_str(out, ",\"instance\":");
 	pr_text_json_string(out, rt_bytes_str(model->options.instance));
 	pr_text_str(out, ",\"error\":");
-	pr_text_json_string(out, rt_bytes_str(standing->error));
+	pr_text_json_string(out, rt_bytes_str(status->error));
 	uv_mutex_unlock(&model->lock);
 	pr_text_str(out, ",\"position\":");
 	ac_model_add_position(model, out);

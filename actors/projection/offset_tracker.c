@@ -7,7 +7,7 @@
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 
-bool ac_projection_track_read(uint32_t count, const char *text, uint64_t *offsets)
+bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets)
 {
 	struct pr_places places;
 	if (pr_position_parse(text, offsets, count)) {
@@ -23,113 +23,114 @@ bool ac_projection_track_read(uint32_t count, const char *text, uint64_t *offset
 	return true;
 }
 
-void ac_projection_track_init(struct ac_projection_track *track, uint32_t count)
+void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t count)
 {
-	*track = (struct ac_projection_track){.count = count};
-	track->mine = RT_MUST(calloc(count, sizeof(*track->mine)));
-	track->applied = RT_MUST(calloc(count, sizeof(*track->applied)));
-	track->begun = RT_MUST(calloc(count, sizeof(*track->begun)));
-	track->stored = RT_MUST(calloc(count, sizeof(*track->stored)));
-	track->marks = RT_MUST(calloc(count, sizeof(*track->marks)));
-	track->marked = RT_MUST(calloc(count, sizeof(*track->marked)));
-	track->others = RT_MUST(calloc(count, sizeof(*track->others)));
-	track->holds = RT_MUST(calloc(count, sizeof(*track->holds)));
+	*tracker = (struct ac_projection_tracker){.count = count};
+	tracker->mine = RT_MUST(calloc(count, sizeof(*tracker->mine)));
+	tracker->applied = RT_MUST(calloc(count, sizeof(*tracker->applied)));
+	tracker->begun = RT_MUST(calloc(count, sizeof(*tracker->begun)));
+	tracker->stored = RT_MUST(calloc(count, sizeof(*tracker->stored)));
+	tracker->marks = RT_MUST(calloc(count, sizeof(*tracker->marks)));
+	tracker->marked = RT_MUST(calloc(count, sizeof(*tracker->marked)));
+	tracker->others = RT_MUST(calloc(count, sizeof(*tracker->others)));
+	tracker->holds = RT_MUST(calloc(count, sizeof(*tracker->holds)));
 }
 
-void ac_projection_track_done(struct ac_projection_track *track)
+void ac_projection_tracker_done(struct ac_projection_tracker *tracker)
 {
-	for (uint32_t i = 0; track->holds != NULL && i < track->count; i++) {
-		free(track->holds[i].wants);
+	for (uint32_t i = 0; tracker->holds != NULL && i < tracker->count; i++) {
+		free(tracker->holds[i].wants);
 	}
-	free(track->mine);
-	free(track->applied);
-	free(track->begun);
-	free(track->stored);
-	free(track->marks);
-	free(track->marked);
-	free(track->others);
-	free(track->holds);
-	*track = (struct ac_projection_track){0};
+	free(tracker->mine);
+	free(tracker->applied);
+	free(tracker->begun);
+	free(tracker->stored);
+	free(tracker->marks);
+	free(tracker->marked);
+	free(tracker->others);
+	free(tracker->holds);
+	*tracker = (struct ac_projection_tracker){0};
 }
 
-static void track_lift(struct ac_projection_track *track, uint32_t shard)
+static void tracker_lift(struct ac_projection_tracker *tracker, uint32_t shard)
 {
-	if (track->holds[shard].held) {
-		track->holds[shard].held = false;
-		track->held--;
-	}
-}
-
-static void lift_all(struct ac_projection_track *track)
-{
-	for (uint32_t i = 0; track->held > 0 && i < track->count; i++) {
-		track_lift(track, i);
+	if (tracker->holds[shard].held) {
+		tracker->holds[shard].held = false;
+		tracker->held--;
 	}
 }
 
-void ac_projection_track_restart(struct ac_projection_track *track, const uint64_t *offsets,
+static void lift_all(struct ac_projection_tracker *tracker)
+{
+	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
+		tracker_lift(tracker, i);
+	}
+}
+
+void ac_projection_tracker_restart(struct ac_projection_tracker *tracker, const uint64_t *offsets,
 	const uint32_t *marks, const bool *mine)
 {
-	size_t size = track->count * sizeof(*offsets);
-	for (uint32_t i = 0; i < track->count; i++) {
-		track->marks[i] = track->marked[i] = marks != NULL ? marks[i] : 0;
+	size_t size = tracker->count * sizeof(*offsets);
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		tracker->marks[i] = tracker->marked[i] = marks != NULL ? marks[i] : 0;
 	}
-	memcpy(track->applied, offsets, size);
-	memcpy(track->begun, offsets, size);
-	memcpy(track->stored, offsets, size);
-	memcpy(track->others, offsets, size);
-	memcpy(track->mine, mine, track->count * sizeof(*mine));
-	lift_all(track);
+	memcpy(tracker->applied, offsets, size);
+	memcpy(tracker->begun, offsets, size);
+	memcpy(tracker->stored, offsets, size);
+	memcpy(tracker->others, offsets, size);
+	memcpy(tracker->mine, mine, tracker->count * sizeof(*mine));
+	lift_all(tracker);
 }
 
-void ac_projection_track_mark(struct ac_projection_track *track, const uint64_t *from,
+void ac_projection_tracker_mark(struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, const uint32_t *marks)
 {
-	for (uint32_t i = 0; i < track->count; i++) {
-		if (ac_projection_track_usable(track, from, i) && upto[i] > track->applied[i] &&
-			track->marks[i] != marks[i]) {
-			track->marks[i] = 0;
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		if (ac_projection_tracker_usable(tracker, from, i) &&
+			upto[i] > tracker->applied[i] && tracker->marks[i] != marks[i]) {
+			tracker->marks[i] = 0;
 		}
 	}
 }
 
-void ac_projection_track_begin(struct ac_projection_track *track)
+void ac_projection_tracker_begin(struct ac_projection_tracker *tracker)
 {
-	memcpy(track->begun, track->applied, track->count * sizeof(*track->begun));
+	memcpy(tracker->begun, tracker->applied, tracker->count * sizeof(*tracker->begun));
 }
 
-void ac_projection_track_rewind(struct ac_projection_track *track)
+void ac_projection_tracker_rewind(struct ac_projection_tracker *tracker)
 {
-	memcpy(track->applied, track->begun, track->count * sizeof(*track->begun));
-	lift_all(track);
+	memcpy(tracker->applied, tracker->begun, tracker->count * sizeof(*tracker->begun));
+	lift_all(tracker);
 }
 
-void ac_projection_track_passed(struct ac_projection_track *track, const uint64_t *from,
+void ac_projection_tracker_page_done(struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, const uint32_t *marks)
 {
-	for (uint32_t i = 0; i < track->count; i++) {
-		if (ac_projection_track_usable(track, from, i) && upto[i] >= track->applied[i]) {
-			track->applied[i] = upto[i];
-			track->marks[i] = marks != NULL ? marks[i] : track->marks[i];
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		if (ac_projection_tracker_usable(tracker, from, i) &&
+			upto[i] >= tracker->applied[i]) {
+			tracker->applied[i] = upto[i];
+			tracker->marks[i] = marks != NULL ? marks[i] : tracker->marks[i];
 		}
 	}
 }
 
-void ac_projection_track_next(const struct ac_projection_track *track, const uint64_t *from,
+void ac_projection_tracker_next(const struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, uint64_t *out)
 {
-	for (uint32_t i = 0; i < track->count; i++) {
-		bool ahead = from != NULL && ac_projection_track_usable(track, from, i) &&
-			     upto[i] > track->applied[i];
-		out[i] = ahead ? upto[i] : track->applied[i];
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		bool ahead = from != NULL && ac_projection_tracker_usable(tracker, from, i) &&
+			     upto[i] > tracker->applied[i];
+		out[i] = ahead ? upto[i] : tracker->applied[i];
 	}
 }
 
-bool ac_projection_track_met(
-	const struct ac_projection_track *track, uint32_t shard, const uint64_t *wants)
+bool ac_projection_tracker_met(
+	const struct ac_projection_tracker *tracker, uint32_t shard, const uint64_t *wants)
 {
-	for (uint32_t i = 0; i < track->count; i++) {
-		uint64_t has = track->mine[i] ? track->applied[i] : track->others[i];
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		uint64_t has = tracker->mine[i] ? tracker->applied[i] : tracker->others[i];
 		if (i != shard && has < wants[i]) {
 			return false;
 		}
@@ -137,60 +138,60 @@ bool ac_projection_track_met(
 	return true;
 }
 
-void ac_projection_track_hold(struct ac_projection_track *track, uint32_t shard, uint64_t offset,
-	const uint64_t *wants, uint64_t now_ns)
+void ac_projection_tracker_hold(struct ac_projection_tracker *tracker, uint32_t shard,
+	uint64_t offset, const uint64_t *wants, uint64_t now_ns)
 {
-	struct ac_projection_hold *hold = &track->holds[shard];
+	struct ac_projection_hold *hold = &tracker->holds[shard];
 	RT_ASSERT(!hold->held);
 	if (hold->wants == NULL) {
-		hold->wants = RT_MUST(calloc(track->count, sizeof(*hold->wants)));
+		hold->wants = RT_MUST(calloc(tracker->count, sizeof(*hold->wants)));
 	}
-	memcpy(hold->wants, wants, track->count * sizeof(*wants));
+	memcpy(hold->wants, wants, tracker->count * sizeof(*wants));
 	if (hold->offset != offset) {
 		hold->since_ns = now_ns; /* else the record has come again */
 	}
 	hold->held = true;
 	hold->offset = offset;
-	track->held++;
+	tracker->held++;
 	/* What stands before it was applied or passed over by the filter. Others may wait for just
 	 * that: two shards would wait for each other for ever. */
-	if (track->applied[shard] < offset - 1) {
-		track->applied[shard] = offset - 1;
+	if (tracker->applied[shard] < offset - 1) {
+		tracker->applied[shard] = offset - 1;
 	}
 }
 
-uint32_t ac_projection_track_release(struct ac_projection_track *track)
+uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker)
 {
 	uint32_t released = 0;
-	for (uint32_t i = 0; track->held > 0 && i < track->count; i++) {
-		if (track->holds[i].held &&
-			ac_projection_track_met(track, i, track->holds[i].wants)) {
-			track_lift(track, i);
+	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
+		if (tracker->holds[i].held &&
+			ac_projection_tracker_met(tracker, i, tracker->holds[i].wants)) {
+			tracker_lift(tracker, i);
 			released++;
 		}
 	}
 	return released;
 }
 
-uint32_t ac_projection_track_ignore(struct ac_projection_track *track)
+uint32_t ac_projection_tracker_ignore(struct ac_projection_tracker *tracker)
 {
 	uint32_t lifted = 0;
-	for (uint32_t i = 0; track->held > 0 && i < track->count; i++) {
-		if (track->holds[i].held) {
-			track->holds[i].ignored = track->holds[i].offset;
-			track_lift(track, i);
+	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
+		if (tracker->holds[i].held) {
+			tracker->holds[i].ignored = tracker->holds[i].offset;
+			tracker_lift(tracker, i);
 			lifted++;
 		}
 	}
 	return lifted;
 }
 
-bool ac_projection_track_waits_for_others(const struct ac_projection_track *track)
+bool ac_projection_tracker_waits_for_others(const struct ac_projection_tracker *tracker)
 {
-	for (uint32_t i = 0; track->held > 0 && i < track->count; i++) {
-		const struct ac_projection_hold *hold = &track->holds[i];
-		for (uint32_t k = 0; hold->held && k < track->count; k++) {
-			if (!track->mine[k] && track->others[k] < hold->wants[k]) {
+	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
+		const struct ac_projection_hold *hold = &tracker->holds[i];
+		for (uint32_t k = 0; hold->held && k < tracker->count; k++) {
+			if (!tracker->mine[k] && tracker->others[k] < hold->wants[k]) {
 				return true;
 			}
 		}
@@ -198,25 +199,25 @@ bool ac_projection_track_waits_for_others(const struct ac_projection_track *trac
 	return false;
 }
 
-bool ac_projection_track_moved(const struct ac_projection_track *track, uint32_t shard)
+bool ac_projection_tracker_moved(const struct ac_projection_tracker *tracker, uint32_t shard)
 {
-	return track->mine[shard] && track->applied[shard] != 0 &&
-	       (track->applied[shard] > track->stored[shard] ||
-		       track->marks[shard] != track->marked[shard]);
+	return tracker->mine[shard] && tracker->applied[shard] != 0 &&
+	       (tracker->applied[shard] > tracker->stored[shard] ||
+		       tracker->marks[shard] != tracker->marked[shard]);
 }
 
-bool ac_projection_track_dirty(const struct ac_projection_track *track)
+bool ac_projection_tracker_dirty(const struct ac_projection_tracker *tracker)
 {
-	for (uint32_t i = 0; i < track->count; i++) {
-		if (ac_projection_track_moved(track, i)) {
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		if (ac_projection_tracker_moved(tracker, i)) {
 			return true;
 		}
 	}
 	return false;
 }
 
-void ac_projection_track_store(struct ac_projection_track *track)
+void ac_projection_tracker_store(struct ac_projection_tracker *tracker)
 {
-	memcpy(track->stored, track->applied, track->count * sizeof(*track->stored));
-	memcpy(track->marked, track->marks, track->count * sizeof(*track->marked));
+	memcpy(tracker->stored, tracker->applied, tracker->count * sizeof(*tracker->stored));
+	memcpy(tracker->marked, tracker->marks, tracker->count * sizeof(*tracker->marked));
 }

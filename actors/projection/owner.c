@@ -24,7 +24,7 @@ void ac_projection_owner_done(struct ac_projection_owner *owner)
 rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
 	struct ac_projection_source *source, uint32_t timeout_ms, struct rt_errinfo *info)
 {
-	const struct ac_projection_ask ask = {.marks = owner->marks,
+	const struct ac_projection_feed_request ask = {.marks = owner->marks,
 		.shard_count = owner->shard_count,
 		.limit = 1,
 		.timeout_ms = timeout_ms};
@@ -67,10 +67,10 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 }
 
 rt_err ac_projection_feed_has(struct ac_projection_source *source,
-	const struct ac_projection_ask *position, bool *out, struct rt_errinfo *info)
+	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info)
 {
 	struct troupe_answer answer;
-	struct ac_projection_ask ask = *position;
+	struct ac_projection_feed_request ask = *position;
 	ask.limit = 1;
 	int code = ac_projection_source_read(source, &ask, &answer);
 	rt_err err = code == TROUPE_OK || code == TROUPE_GONE
@@ -116,7 +116,7 @@ static rt_err owner_ask_feed(struct ac_projection_source *source,
 	const struct ac_projection_owner *owner, const struct ps_view_position *rows,
 	struct facts *facts, struct rt_errinfo *info)
 {
-	struct ac_projection_ask ask = {
+	struct ac_projection_feed_request ask = {
 		.position = rows->offsets, .marks = rows->marks, .shard_count = owner->shard_count};
 	RT_TRY(ac_projection_feed_has(source, &ask, &facts->rows_known, info));
 	facts->owner_known = true;
@@ -127,11 +127,11 @@ static rt_err owner_ask_feed(struct ac_projection_source *source,
 }
 
 /* NOLINTNEXTLINE(readability-function-size): one judgement of many facts */
-rt_err ac_projection_owner_judge(const struct ac_projection_owner *self, bool is_private,
+rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self, bool is_private,
 	struct ac_projection_source *source, const struct ps_view_probe *probe,
-	struct ac_projection_judgement *out, struct rt_errinfo *info)
+	struct ac_projection_slot_check *out, struct rt_errinfo *info)
 {
-	*out = (struct ac_projection_judgement){.verdict = AC_SLOT_EMPTY};
+	*out = (struct ac_projection_slot_check){.verdict = AC_SLOT_EMPTY};
 	if (probe->generation == 0) {
 		return RT_OK;
 	}

@@ -38,7 +38,7 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 
 /* *out: the position is in the feed's history. RT_E_UNAVAILABLE: the feed cannot tell now. */
 RT_NODISCARD rt_err ac_projection_feed_has(struct ac_projection_source *source,
-	const struct ac_projection_ask *position, bool *out, struct rt_errinfo *info);
+	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
 
 /* What a slot is to this node. */
 enum ac_projection_verdict {
@@ -51,7 +51,7 @@ enum ac_projection_verdict {
 	AC_SLOT_FOREIGN
 };
 
-struct ac_projection_judgement {
+struct ac_projection_slot_check {
 	enum ac_projection_verdict verdict;
 	bool proven;       /* this running cluster has claimed it or writes it */
 	bool claimed;      /* it has an owner; releases before owners stored none */
@@ -61,8 +61,8 @@ struct ac_projection_judgement {
 };
 
 /* self has the feed's end of a moment ago. is_private: the view lies in the node's data directory. */
-RT_NODISCARD rt_err ac_projection_owner_judge(const struct ac_projection_owner *self,
+RT_NODISCARD rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self,
 	bool is_private, struct ac_projection_source *source, const struct ps_view_probe *probe,
-	struct ac_projection_judgement *out, struct rt_errinfo *info);
+	struct ac_projection_slot_check *out, struct rt_errinfo *info);
 
 #endif

@@ -12,7 +12,7 @@
 
 struct search {
 	struct ac_projection_source *source;
-	struct ac_projection_ask ask; /* of one shard */
+	struct ac_projection_feed_request ask; /* of one shard */
 	struct ac_projection_page page;
 	uint64_t *position;
 	uint32_t shard;
@@ -53,8 +53,8 @@ static rt_err scan_all(struct search *search, uint64_t low, uint64_t high, uint6
  * the ends of equal parts, and into each part that ends as late or in which the clock was set
  * back. */
 /* NOLINTNEXTLINE(misc-no-recursion): each part is 1/32 of the whole */
-static rt_err moment_find(struct search *search, uint64_t low, uint64_t high, uint64_t *out_found,
-	struct rt_errinfo *info)
+static rt_err position_at_find(struct search *search, uint64_t low, uint64_t high,
+	uint64_t *out_found, struct rt_errinfo *info)
 {
 	uint64_t step = (high - low) / PROBES;
 	uint64_t before = low, before_ms = 0; /* of the event at the end of the last part */
@@ -74,7 +74,7 @@ static rt_err moment_find(struct search *search, uint64_t low, uint64_t high, ui
 		bool late = !ends && time_ms >= search->time_ms;
 		bool suspect = ends || late || time_ms + STEP_MS < before_ms;
 		if (suspect && at - 1 > before) {
-			RT_TRY(moment_find(search, before, at - 1, out_found, info));
+			RT_TRY(position_at_find(search, before, at - 1, out_found, info));
 		}
 		if (*out_found == 0 && late) {
 			*out_found = offset;
@@ -94,7 +94,7 @@ rt_err ac_projection_position_at(struct ac_projection_source *source, uint32_t s
 	struct search search = {.source = source, .time_ms = time_ms};
 	bool *shards = RT_MUST(calloc(shard_count, sizeof(*shards)));
 	search.position = RT_MUST(calloc(shard_count, sizeof(*search.position)));
-	search.ask = (struct ac_projection_ask){.position = search.position,
+	search.ask = (struct ac_projection_feed_request){.position = search.position,
 		.shard_count = shard_count,
 		.shards = shards,
 		.max_bytes = PAGE_BYTES};
@@ -103,7 +103,7 @@ rt_err ac_projection_position_at(struct ac_projection_source *source, uint32_t s
 		uint64_t found = 0;
 		search.shard = i;
 		shards[i] = true;
-		err = moment_find(&search, 0, offsets[i], &found, info);
+		err = position_at_find(&search, 0, offsets[i], &found, info);
 		offsets[i] = found != 0 ? found - 1 : offsets[i];
 		shards[i] = false;
 		search.position[i] = 0;

@@ -23,8 +23,8 @@ struct ac_projections {
 	 * are none. */
 	struct ac_projection_source *source;
 	uv_mutex_t lock;
-	uv_cond_t bell;
-	/* The feed's end as ac_projections_learn found it; under the lock. */
+	uv_cond_t wakeup;
+	/* The feed's end as ac_projections_refresh_head found it; under the lock. */
 	uint64_t *head;
 	uint32_t head_count;
 };
@@ -133,12 +133,12 @@ rt_err ac_projections_open(const struct ac_projections_options *options,
 {
 	struct ac_projections *projections = RT_MUST(calloc(1, sizeof(*projections)));
 	uv_mutex_init(&projections->lock);
-	uv_cond_init(&projections->bell);
+	uv_cond_init(&projections->wakeup);
 	projections->view_url = RT_MUST(strdup(options->view_url));
 	projections->feed_url = RT_MUST(strdup(options->feed_url));
 	projections->instance = RT_MUST(strdup(options->instance));
 	rt_err err = ac_projection_source_open(projections->feed_url, &projections->lock,
-		&projections->bell, &projections->source, info);
+		&projections->wakeup, &projections->source, info);
 	if (err == RT_OK) {
 		err = options->names != NULL ? add_named(projections, options, info)
 					     : add_all(projections, options, info);
@@ -176,7 +176,7 @@ void ac_projections_close(struct ac_projections *projections)
 		ac_model_close(projections->models[i]);
 	}
 	ac_projection_source_close(projections->source);
-	uv_cond_destroy(&projections->bell);
+	uv_cond_destroy(&projections->wakeup);
 	uv_mutex_destroy(&projections->lock);
 	free(projections->head);
 	free(projections->instance);
@@ -185,20 +185,20 @@ void ac_projections_close(struct ac_projections *projections)
 	free(projections);
 }
 
-bool ac_projections_settled(struct ac_projections *projections)
+bool ac_projections_caught_up(struct ac_projections *projections)
 {
 	bool all = true;
 	for (uint32_t i = 0; i < projections->count; i++) {
 		struct ac_projection_runner *runner = projections->all[i].runner;
-		const struct ac_projection_standing *standing = &runner->standing;
+		const struct ac_projection_status *status = &runner->status;
 		uv_mutex_lock(&runner->lock);
-		all = all && (standing->caught_up || standing->state == AC_PROJECTION_PAUSED ||
-				     standing->state == AC_PROJECTION_STOPPED ||
-				     standing->state == AC_PROJECTION_OUTDATED);
+		all = all && (status->caught_up || status->state == AC_PROJECTION_PAUSED ||
+				     status->state == AC_PROJECTION_STOPPED ||
+				     status->state == AC_PROJECTION_OUTDATED);
 		uv_mutex_unlock(&runner->lock);
 	}
 	for (uint32_t i = 0; all && i < projections->model_count; i++) {
-		all = ac_model_settled(projections->models[i]);
+		all = ac_model_caught_up(projections->models[i]);
 	}
 	return all;
 }
@@ -209,7 +209,7 @@ uint64_t ac_projections_disk_bytes(struct ac_projections *projections)
 	for (uint32_t i = 0; ps_view_is_on_disk(projections->view_url) && i < projections->count;
 		i++) {
 		struct ac_projection_runner *runner = projections->all[i].runner;
-		const struct ps_view_sizes *sizes = &runner->standing.sizes;
+		const struct ps_view_sizes *sizes = &runner->status.sizes;
 		uv_mutex_lock(&runner->lock);
 		sum += sizes->live + sizes->old + sizes->building + sizes->others;
 		uv_mutex_unlock(&runner->lock);
@@ -244,11 +244,11 @@ static void projections_list(struct ac_projections *projections, struct pr_text 
 	pr_text_str(out, "{\"projections\":[");
 	for (uint32_t i = 0; i < projections->count; i++) {
 		pr_text_str(out, i == 0 ? "" : ",");
-		ac_projection_status(projections->all[i].runner, projections->source, out);
+		ac_projection_print_status(projections->all[i].runner, projections->source, out);
 	}
 	for (uint32_t i = 0; i < projections->model_count; i++) {
 		pr_text_str(out, i + projections->count == 0 ? "" : ",");
-		ac_model_status(projections->models[i], projections->source, out);
+		ac_model_print_status(projections->models[i], projections->source, out);
 	}
 	pr_text_str(out, "]}");
 }
@@ -279,7 +279,7 @@ static rt_err call_model(struct ac_projections *projections, struct ac_model *mo
 			"is nothing to %.40s",
 			ac_model_name(model), verb);
 	}
-	ac_model_status(model, projections->source, out);
+	ac_model_print_status(model, projections->source, out);
 	return RT_OK;
 }
 
@@ -303,12 +303,12 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 	} else if (one == NULL) {
 		err = projections_not_here(projections, which, info);
 	} else {
-		const struct ac_projection_order order = {.runner = one->runner,
+		const struct ac_projection_action action = {.runner = one->runner,
 			.source = projections->source,
 			.verb = name,
 			.args = args,
 			.out = out};
-		err = ac_projection_order_run(&order, info);
+		err = ac_projection_action_run(&action, info);
 		if (strcmp(name, "drop-old") == 0) {
 			ac_projection_queries_trim(one->queries);
 		}
@@ -318,12 +318,12 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 }
 
 rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
-	const struct ac_projection_question *question, struct pr_text *out, struct rt_errinfo *info)
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info)
 {
 	const struct one *one = projections_find(projections, projection);
 	struct ac_model *model = find_model(projections, projection);
-	return model != NULL ? ac_model_ask(model, question, out, info)
-	       : one != NULL ? ac_projection_queries_ask(one->queries, question, out, info)
+	return model != NULL ? ac_model_query(model, question, out, info)
+	       : one != NULL ? ac_projection_queries_run(one->queries, question, out, info)
 			     : projections_not_here(projections, projection, info);
 }
 
@@ -346,7 +346,7 @@ static uint32_t shard_count(struct ac_projections *projections)
 	for (uint32_t i = 0; i < projections->count && count == 0; i++) {
 		struct ac_projection_runner *runner = projections->all[i].runner;
 		uv_mutex_lock(&runner->lock);
-		count = runner->standing.shard_count;
+		count = runner->status.shard_count;
 		uv_mutex_unlock(&runner->lock);
 	}
 	for (uint32_t i = 0; i < projections->model_count && count == 0; i++) {
@@ -362,7 +362,7 @@ static void projections_nudge(struct ac_projections *projections)
 	for (uint32_t i = 0; i < projections->count; i++) {
 		struct ac_projection_runner *runner = projections->all[i].runner;
 		struct pr_text ignored = {0};
-		if (ac_projection_brief(
+		if (ac_projection_summary(
 			    runner, projections->head, projections->head_count, &ignored) > 0) {
 			uv_mutex_lock(&runner->lock);
 			ac_projection_runner_nudge(runner);
@@ -372,7 +372,7 @@ static void projections_nudge(struct ac_projections *projections)
 	}
 	for (uint32_t i = 0; i < projections->model_count; i++) {
 		struct pr_text ignored = {0};
-		if (ac_model_brief(projections->models[i], projections->head,
+		if (ac_model_summary(projections->models[i], projections->head,
 			    projections->head_count, &ignored) > 0) {
 			ac_model_nudge(projections->models[i]);
 		}
@@ -380,7 +380,7 @@ static void projections_nudge(struct ac_projections *projections)
 	}
 }
 
-void ac_projections_learn(struct ac_projections *projections)
+void ac_projections_refresh_head(struct ac_projections *projections)
 {
 	uint32_t count = shard_count(projections);
 	uint64_t *head = ac_projection_source_head(projections->source, count, NULL);
@@ -394,19 +394,19 @@ void ac_projections_learn(struct ac_projections *projections)
 	}
 }
 
-uint64_t ac_projections_brief(struct ac_projections *projections, struct pr_text *out)
+uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_text *out)
 {
 	uint64_t behind = 0;
 	pr_text_str(out, "[");
 	uv_mutex_lock(&projections->lock);
 	for (uint32_t i = 0; i < projections->count; i++) {
 		pr_text_str(out, i == 0 ? "" : ",");
-		behind += ac_projection_brief(projections->all[i].runner, projections->head,
+		behind += ac_projection_summary(projections->all[i].runner, projections->head,
 			projections->head_count, out);
 	}
 	for (uint32_t i = 0; i < projections->model_count; i++) {
 		pr_text_str(out, i + projections->count == 0 ? "" : ",");
-		behind += ac_model_brief(
+		behind += ac_model_summary(
 			projections->models[i], projections->head, projections->head_count, out);
 	}
 	uv_mutex_unlock(&projections->lock);

@@ -56,20 +56,19 @@ RT_NODISCARD rt_err ac_projections_call(struct ac_projections *projections, cons
 	struct rt_bytes json, struct pr_text *out, struct rt_errinfo *info);
 /* See query.h. RT_E_NOTFOUND: no projection of that name runs here. */
 RT_NODISCARD rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
-	const struct ac_projection_question *question, struct pr_text *out,
-	struct rt_errinfo *info);
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
 /* See query.h. */
 RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
 	const char *projection, const char *position, struct rt_errinfo *info);
 /* Asks where the feed's end is, for brief. Blocking; one thread at a time. */
-void ac_projections_learn(struct ac_projections *projections);
+void ac_projections_refresh_head(struct ac_projections *projections);
 /* Appends a short status of each, [{...},...], without asking anybody: as good as what was learnt
  * last. Returns the events that they are behind by, all together. */
-uint64_t ac_projections_brief(struct ac_projections *projections, struct pr_text *out);
+uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_text *out);
 /* What the views take on this machine, in SQLite, as measured last. */
 uint64_t ac_projections_disk_bytes(struct ac_projections *projections);
 /* Has every projection been where the feed's end was when it began to run, or does it not run:
  * paused, stopped, or of another version? */
-bool ac_projections_settled(struct ac_projections *projections);
+bool ac_projections_caught_up(struct ac_projections *projections);
 
 #endif

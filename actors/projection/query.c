@@ -12,10 +12,10 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define LOOK_MS     2u
-#define LOOK_MAX_MS 50u
-#define SHOWN       8u   /* shards that are behind */
-#define GLANCE_MS   500u /* for a look into the database by a caller that must not wait */
+#define RETRY_MS      2u
+#define RETRY_MAX_MS  50u
+#define SHOWN         8u   /* shards that are behind */
+#define CHECK_ONCE_MS 500u /* for a look into the database by a caller that must not wait */
 
 struct ac_projection_queries {
 	struct ac_projection_runner *runner;
@@ -95,7 +95,7 @@ static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_
 		uv_cond_signal(&queries->given_back);
 		uv_mutex_unlock(&queries->lock);
 	} else {
-		ps_view_reader_move(*out, queries->runner->placing.slot);
+		ps_view_reader_move(*out, queries->runner->slot_state.slot);
 	}
 	return err;
 }
@@ -123,7 +123,7 @@ static bool ignore_row(void *arg, const struct ps_view_row *row)
 }
 
 /* The offsets of all shards, as the database has them. */
-static rt_err query_look(struct ac_projection_queries *queries, uint64_t until_ns,
+static rt_err query_read_offsets(struct ac_projection_queries *queries, uint64_t until_ns,
 	uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct ps_view_reader *reader = NULL;
@@ -143,7 +143,7 @@ struct wait {
 /* With the runner's lock: is everything there? */
 static bool is_there(const struct ac_projection_runner *runner, struct wait *wait)
 {
-	bool there = !runner->standing.gone; /* gone: it is of another history */
+	bool there = !runner->status.gone; /* gone: it is of another history */
 	wait->others = false;
 	for (uint32_t i = 0; i < wait->count; i++) {
 		bool mine = runner->published.mine[i];
@@ -171,7 +171,7 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 	char at[SHOWN * 32] = "";
 	size_t size = 0;
 	uint32_t shown = 0;
-	if (runner->standing.gone) {
+	if (runner->status.gone) {
 		return query_fail_gone(runner, err, info);
 	}
 	for (uint32_t i = 0; i < wait->count; i++) {
@@ -188,7 +188,7 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 	uint64_t until_ns, struct rt_errinfo *info)
 {
 	struct ac_projection_runner *runner = queries->runner;
-	uint32_t pause_ms = LOOK_MS;
+	uint32_t pause_ms = RETRY_MS;
 	uv_mutex_lock(&runner->lock);
 	while (!is_there(runner, wait)) {
 		uint64_t now = rt_clock_now_ns();
@@ -206,14 +206,14 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 		if (wait->others && left > pause_ms * RT_NS_PER_MS) {
 			left = pause_ms * RT_NS_PER_MS;
 		}
-		uv_cond_timedwait(&runner->news, &runner->lock, left);
+		uv_cond_timedwait(&runner->changed, &runner->lock, left);
 		if (wait->others) {
 			uv_mutex_unlock(&runner->lock);
-			rt_err err = query_look(queries, until_ns, wait->has, info);
+			rt_err err = query_read_offsets(queries, until_ns, wait->has, info);
 			if (err != RT_OK && err != RT_E_AGAIN) {
 				return err;
 			}
-			pause_ms = ac_projection_backoff(pause_ms, LOOK_MS, LOOK_MAX_MS);
+			pause_ms = ac_projection_backoff(pause_ms, RETRY_MS, RETRY_MAX_MS);
 			uv_mutex_lock(&runner->lock);
 		}
 	}
@@ -222,7 +222,7 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 }
 
 /* Like query_wait_for, without waiting. */
-static rt_err query_glance(
+static rt_err query_check_once(
 	struct ac_projection_queries *queries, struct wait *wait, struct rt_errinfo *info)
 {
 	struct ac_projection_runner *runner = queries->runner;
@@ -233,8 +233,8 @@ static rt_err query_glance(
 	}
 	uv_mutex_unlock(&runner->lock);
 	if (!there && wait->others) {
-		rt_err err = query_look(
-			queries, rt_clock_now_ns() + GLANCE_MS * RT_NS_PER_MS, wait->has, info);
+		rt_err err = query_read_offsets(
+			queries, rt_clock_now_ns() + CHECK_ONCE_MS * RT_NS_PER_MS, wait->has, info);
 		if (err != RT_OK && err != RT_E_AGAIN) { /* AGAIN: there is no view yet. */
 			return err;
 		}
@@ -252,11 +252,11 @@ static rt_err query_glance(
  * the view passes for what it was while the feed or the database is away. */
 static bool is_unsure(const struct ac_projection_runner *runner)
 {
-	const struct ac_projection_standing *standing = &runner->standing;
-	bool unknown = !standing->placed ||
-		       (!standing->confirmed && !standing->gone && !standing->feed_waits);
-	return unknown && !standing->database_waits && standing->state != AC_PROJECTION_STOPPED &&
-	       standing->state != AC_PROJECTION_ENDED && !runner->closing;
+	const struct ac_projection_status *status = &runner->status;
+	bool unknown =
+		!status->placed || (!status->confirmed && !status->gone && !status->feed_waits);
+	return unknown && !status->database_waits && status->state != AC_PROJECTION_STOPPED &&
+	       status->state != AC_PROJECTION_ENDED && !runner->closing;
 }
 
 /* Waits until it is known that the view is of the store's history: no other one is shown. */
@@ -267,15 +267,15 @@ static rt_err check_history(
 	rt_err err = RT_OK;
 	uv_mutex_lock(&runner->lock);
 	while (is_unsure(runner) && (now = rt_clock_now_ns()) < until_ns) {
-		uv_cond_timedwait(&runner->news, &runner->lock, until_ns - now);
+		uv_cond_timedwait(&runner->changed, &runner->lock, until_ns - now);
 	}
-	if (runner->standing.gone) {
+	if (runner->status.gone) {
 		err = query_fail_gone(runner, RT_E_UNAVAILABLE, info);
 	} else if (is_unsure(runner)) {
 		err = rt_errinfo_set(info, RT_E_TIMEOUT, "the projection is starting");
-	} else if (!runner->standing.placed) {
+	} else if (!runner->status.placed) {
 		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "the view is not open: %.400s",
-			runner->standing.error);
+			runner->status.error);
 	}
 	uv_mutex_unlock(&runner->lock);
 	return err;
@@ -286,7 +286,7 @@ static rt_err query_read_position(struct wait *wait, const char *position, struc
 {
 	wait->wants = RT_MUST(calloc(2 * (size_t)wait->count, sizeof(*wait->wants)));
 	wait->has = wait->wants + wait->count;
-	return ac_projection_track_read(wait->count, position, wait->wants)
+	return ac_projection_parse_position(wait->count, position, wait->wants)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL,
 				 "position: neither a feed's token nor SHARD:OFFSET");
@@ -321,7 +321,7 @@ rt_err ac_projection_queries_reached(
 	}
 	rt_err err = query_read_position(&wait, position, info);
 	if (err == RT_OK) {
-		err = query_glance(queries, &wait, info);
+		err = query_check_once(queries, &wait, info);
 	}
 	free(wait.wants);
 	return err;
@@ -349,7 +349,7 @@ static void query_see(struct ac_projection_runner *runner, struct seen *seen, ui
 	for (uint32_t i = 0; i < count; i++) {
 		seen->offsets[i] = runner->published.mine[i] ? runner->published.offsets[i] : 0;
 	}
-	seen->parked = runner->standing.parked;
+	seen->parked = runner->status.parked;
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -411,7 +411,7 @@ static rt_err query_verify(const struct asked *asked, const struct ps_view_posit
 	uint32_t count, struct rt_errinfo *info)
 {
 	struct ac_projection_runner *runner = asked->queries->runner;
-	const struct ac_projection_ask ask = {.position = at->offsets,
+	const struct ac_projection_feed_request ask = {.position = at->offsets,
 		.marks = at->marks,
 		.shard_count = count,
 		.timeout_ms = left_ms(asked->until_ns) + 1};
@@ -427,8 +427,8 @@ static rt_err query_verify(const struct asked *asked, const struct ps_view_posit
 	if (ours) {
 		query_remember(asked->queries, at, count);
 	} else {
-		runner->standing.placed = false;
-		runner->placing.doubted = true;
+		runner->status.placed = false;
+		runner->slot_state.suspect = true;
 		ac_projection_runner_nudge(runner);
 	}
 	uv_mutex_unlock(&runner->lock);
@@ -465,7 +465,7 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 		       ? err
 		       : rt_errinfo_set(info, RT_E_TOOLARGE,
 				 "the answer is over %u MiB: ask for less at a time",
-				 AC_PROJECTION_ANSWER >> 20);
+				 AC_PROJECTION_RESULT_MAX >> 20);
 }
 
 /* Another generation has taken its place, or the database is busy: tried again while there is
@@ -475,21 +475,21 @@ static rt_err run_until(const struct asked *asked, struct pr_text *out, struct r
 	struct ac_projection_runner *runner = asked->queries->runner;
 	uint32_t shard_count = 0;
 	RT_TRY(ac_projection_runner_shards(runner, asked->until_ns, &shard_count, info));
-	for (uint32_t pause_ms = LOOK_MS;;) {
+	for (uint32_t pause_ms = RETRY_MS;;) {
 		RT_TRY(check_history(runner, asked->until_ns, info));
 		rt_err err = query_run(asked, shard_count, out, info);
 		if (err != RT_E_AGAIN || rt_clock_now_ns() >= asked->until_ns) {
 			return err;
 		}
 		uv_mutex_lock(&runner->lock);
-		uv_cond_timedwait(&runner->news, &runner->lock, pause_ms * RT_NS_PER_MS);
+		uv_cond_timedwait(&runner->changed, &runner->lock, pause_ms * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
-		pause_ms = ac_projection_backoff(pause_ms, LOOK_MS, LOOK_MAX_MS);
+		pause_ms = ac_projection_backoff(pause_ms, RETRY_MS, RETRY_MAX_MS);
 	}
 }
 
-rt_err ac_projection_queries_ask(struct ac_projection_queries *queries,
-	const struct ac_projection_question *question, struct pr_text *out, struct rt_errinfo *info)
+rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info)
 {
 	const struct troupe_projection *projection = queries->runner->options.projection;
 	struct asked asked = {.queries = queries,
@@ -512,7 +512,7 @@ rt_err ac_projection_queries_ask(struct ac_projection_queries *queries,
 	if (err == RT_OK && question->position[0] != '\0') {
 		err = wait_for_position(queries, question->position, asked.until_ns, info);
 	}
-	out->limit = AC_PROJECTION_ANSWER;
+	out->limit = AC_PROJECTION_RESULT_MAX;
 	if (err == RT_OK) {
 		err = run_until(&asked, out, info);
 	}

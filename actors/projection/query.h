@@ -5,7 +5,7 @@
  * writes it looks into the view again, at growing intervals.
  *
  * Threads: any; the caller blocks, at most until its time is up.
- * Limits:  AC_PROJECTION_READERS at once, others queue; an answer of AC_PROJECTION_ANSWER bytes.
+ * Limits:  AC_PROJECTION_READERS at once, others queue; an answer of AC_PROJECTION_RESULT_MAX bytes.
  */
 #ifndef ACTORS_PROJECTION_QUERY_H
 #define ACTORS_PROJECTION_QUERY_H
@@ -13,8 +13,8 @@
 #include "actors/projection/runner.h"
 #include "proto/json.h"
 
-#define AC_PROJECTION_READERS 4u
-#define AC_PROJECTION_ANSWER  (8u << 20)
+#define AC_PROJECTION_READERS    4u
+#define AC_PROJECTION_RESULT_MAX (8u << 20)
 
 struct ac_projection_queries;
 
@@ -30,7 +30,7 @@ void ac_projection_queries_trim(struct ac_projection_queries *queries);
 RT_NODISCARD rt_err ac_projection_queries_reached(
 	struct ac_projection_queries *queries, const char *position, struct rt_errinfo *info);
 
-struct ac_projection_question {
+struct ac_projection_query {
 	const char *query;
 	struct rt_bytes parameters; /* a JSON object; empty: none */
 	const char *position;       /* a token, or "shard:offset" of a command's answer; "": any */
@@ -39,8 +39,7 @@ struct ac_projection_question {
 /* {"rows":[...],"position":"..."}. RT_E_NOTFOUND: no such query, RT_E_INVAL: its parameters or
  * position, RT_E_TIMEOUT: the view has not reached the position (info says where it is) or the
  * query took too long, RT_E_TOOLARGE, RT_E_UNAVAILABLE: no database. */
-RT_NODISCARD rt_err ac_projection_queries_ask(struct ac_projection_queries *queries,
-	const struct ac_projection_question *question, struct pr_text *out,
-	struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
+	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
 
 #endif

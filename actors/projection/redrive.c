@@ -47,9 +47,9 @@ static bool add_item(void *arg, const struct ps_view_parked *parked)
 }
 
 static rt_err list_parked(struct ac_projection_runner *runner,
-	struct ac_projection_verb_mail *order, struct parked_list *out, struct rt_errinfo *info)
+	struct ac_projection_verb_task *action, struct parked_list *out, struct rt_errinfo *info)
 {
-	*out = (struct parked_list){.args = order->order->args};
+	*out = (struct parked_list){.args = action->action->args};
 	RT_TRY(ac_projection_need_view(runner, info));
 	return ps_view_parked_each(runner->view, add_item, out, info);
 }
@@ -65,24 +65,24 @@ static rt_err redrive_finish(
 	return err;
 }
 
-rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	struct ac_projection_verb_mail *order = (struct ac_projection_verb_mail *)mail;
+	struct ac_projection_verb_task *action = (struct ac_projection_verb_task *)task;
 	struct parked_list list;
-	rt_err err = list_parked(runner, order, &list, &mail->info);
+	rt_err err = list_parked(runner, action, &list, &task->info);
 	if (err == RT_OK) {
-		err = ps_view_begin(runner->view, &mail->info);
+		err = ps_view_begin(runner->view, &task->info);
 	}
 	if (err == RT_OK) {
 		for (size_t i = 0; err == RT_OK && i < list.count; i++) {
 			err = ps_view_unpark(runner->view, list.items[i].shard,
 				list.items[i].offset, list.items[i].index);
 		}
-		err = redrive_finish(runner, err, &mail->info);
+		err = redrive_finish(runner, err, &task->info);
 	}
 	if (err == RT_OK) {
 		runner->apply.parked -= list.count;
-		pr_text_printf(order->order->out, "{\"dropped\":%zu}", list.count);
+		pr_text_printf(action->action->out, "{\"dropped\":%zu}", list.count);
 		ac_projection_runner_publish(runner);
 	}
 	free(list.items);
@@ -112,7 +112,7 @@ static rt_err redrive_fetch(struct ac_projection_runner *runner, const struct pa
 	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
 	position[item->shard] = item->offset - 1;
 	shards[item->shard] = true;
-	const struct ac_projection_ask ask = {
+	const struct ac_projection_feed_request ask = {
 		.position = position, .shard_count = count, .shards = shards, .limit = 1};
 	rt_err err = ac_projection_source_fetch(runner->feed.source, &ask, page, info);
 	free(position);
@@ -154,22 +154,22 @@ static rt_err redrive_one(struct ac_projection_runner *runner, const struct park
 }
 
 rt_err ac_projection_verb_redrive(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	struct ac_projection_verb_mail *order = (struct ac_projection_verb_mail *)mail;
+	struct ac_projection_verb_task *action = (struct ac_projection_verb_task *)task;
 	struct ac_projection_page page = {0};
 	struct parked_list list;
 	size_t applied = 0;
-	rt_err err = list_parked(runner, order, &list, &mail->info);
+	rt_err err = list_parked(runner, action, &list, &task->info);
 	for (size_t i = 0; err == RT_OK && i < list.count; i++) {
 		bool good = false;
-		err = redrive_one(runner, &list.items[i], &page, &good, &mail->info);
+		err = redrive_one(runner, &list.items[i], &page, &good, &task->info);
 		applied += good;
 	}
 	runner->apply.parked -= applied;
 	ac_projection_runner_publish(runner);
 	if (err == RT_OK) {
-		pr_text_printf(order->order->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
+		pr_text_printf(action->action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
 			list.count - applied);
 	}
 	ac_projection_page_done(&page);
@@ -219,17 +219,18 @@ static bool redrive_show(void *arg, const struct ps_view_parked *parked)
 }
 
 rt_err ac_projection_verb_parked(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	const struct ac_projection_order *order = ((struct ac_projection_verb_mail *)mail)->order;
-	json_int_t limit = json_integer_value(json_object_get(order->args, "limit"));
+	const struct ac_projection_action *action =
+		((struct ac_projection_verb_task *)task)->action;
+	json_int_t limit = json_integer_value(json_object_get(action->args, "limit"));
 	struct shown shown = {.runner = runner,
-		.out = order->out,
+		.out = action->out,
 		.left = limit < 1 || limit > SHOWN_MAX ? SHOWN : (uint64_t)limit,
 		.first = true};
-	RT_TRY(ac_projection_need_view(runner, &mail->info));
-	pr_text_printf(order->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
-	rt_err err = ps_view_parked_each(runner->view, redrive_show, &shown, &mail->info);
-	pr_text_str(order->out, "]}");
+	RT_TRY(ac_projection_need_view(runner, &task->info));
+	pr_text_printf(action->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
+	rt_err err = ps_view_parked_each(runner->view, redrive_show, &shown, &task->info);
+	pr_text_str(action->out, "]}");
 	return err;
 }

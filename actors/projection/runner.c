@@ -8,19 +8,19 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define SHARE_EVERY_MS 2000u
-#define BACKOFF_MIN_MS 50u
-#define BACKOFF_MAX_MS 5000u
-#define MAIL_MS        30000u
+#define SHARE_EVERY_MS  2000u
+#define BACKOFF_MIN_MS  50u
+#define BACKOFF_MAX_MS  5000u
+#define TASK_TIMEOUT_MS 30000u
 
 /* ---- what others see ---- */
-static void runner_sample(struct ac_projection_standing *standing, uint64_t now_ns)
+static void runner_sample(struct ac_projection_status *status, uint64_t now_ns)
 {
-	if (now_ns - standing->sample_ns >= 1000 * RT_NS_PER_MS) {
-		standing->before_ns = standing->sample_ns;
-		standing->before_applied = standing->sample_applied;
-		standing->sample_ns = now_ns;
-		standing->sample_applied = standing->applied;
+	if (now_ns - status->sample_ns >= 1000 * RT_NS_PER_MS) {
+		status->before_ns = status->sample_ns;
+		status->before_applied = status->sample_applied;
+		status->sample_ns = now_ns;
+		status->sample_applied = status->applied;
 	}
 }
 
@@ -33,10 +33,10 @@ static uint64_t oldest_ms(const struct ac_projection_runner *runner)
 	return runner->feed.more ? runner->apply.last_event_ms : 0;
 }
 
-static bool runner_reached(const struct ac_projection_track *track, const uint64_t *position)
+static bool runner_reached(const struct ac_projection_tracker *tracker, const uint64_t *position)
 {
-	for (uint32_t i = 0; i < track->count; i++) {
-		if (track->mine[i] && track->applied[i] < position[i]) {
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		if (tracker->mine[i] && tracker->applied[i] < position[i]) {
 			return false;
 		}
 	}
@@ -46,33 +46,33 @@ static bool runner_reached(const struct ac_projection_track *track, const uint64
 void ac_projection_runner_publish(struct ac_projection_runner *runner)
 {
 	struct ac_projection_apply *apply = &runner->apply;
-	struct ac_projection_standing *standing = &runner->standing;
+	struct ac_projection_status *status = &runner->status;
 	uint32_t count = runner->shard_count;
 	uv_mutex_lock(&runner->lock);
-	standing->applied = apply->applied;
-	standing->batches = apply->batches;
-	standing->duplicates = apply->duplicates;
-	standing->parked = apply->parked;
-	standing->held_shards = apply->track.held;
-	standing->oldest_ms = oldest_ms(runner);
-	runner_sample(standing, rt_clock_now_ns());
-	if (!apply->open && apply->track.count > 0) {
-		memcpy(runner->published.offsets, apply->track.applied,
+	status->applied = apply->applied;
+	status->batches = apply->batches;
+	status->duplicates = apply->duplicates;
+	status->parked = apply->parked;
+	status->held_shards = apply->tracker.held;
+	status->oldest_ms = oldest_ms(runner);
+	runner_sample(status, rt_clock_now_ns());
+	if (!apply->open && apply->tracker.count > 0) {
+		memcpy(runner->published.offsets, apply->tracker.applied,
 			count * sizeof(*runner->published.offsets));
-		memcpy(runner->published.mine, apply->track.mine,
+		memcpy(runner->published.mine, apply->tracker.mine,
 			count * sizeof(*runner->published.mine));
-		standing->caught_up = standing->caught_up ||
-				      (runner->feed.head_known && !runner->restart &&
-					      runner_reached(&apply->track, runner->feed.head));
+		status->caught_up = status->caught_up ||
+				    (runner->feed.head_known && !runner->restart &&
+					    runner_reached(&apply->tracker, runner->feed.head));
 	}
-	uv_cond_broadcast(&runner->news);
+	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 	if (runner->options.moved != NULL) {
 		runner->options.moved(runner->options.arg);
 	}
 }
 
-void ac_projection_runner_enter(
+void ac_projection_runner_set_state(
 	struct ac_projection_runner *runner, enum ac_projection_state state, const char *error)
 {
 	const char *name = runner->options.projection->name;
@@ -81,14 +81,14 @@ void ac_projection_runner_enter(
 	}
 	runner->state = state;
 	uv_mutex_lock(&runner->lock);
-	runner->standing.state = state;
-	snprintf(runner->standing.error, sizeof(runner->standing.error), "%s", error);
-	uv_cond_broadcast(&runner->news);
+	runner->status.state = state;
+	snprintf(runner->status.error, sizeof(runner->status.error), "%s", error);
+	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 }
 
 /* ---- trouble ---- */
-static uint64_t next_try_ns(uint32_t *backoff_ms)
+static uint64_t runner_next_retry_ns(uint32_t *backoff_ms)
 {
 	*backoff_ms = ac_projection_backoff(*backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
 	return rt_clock_now_ns() + *backoff_ms * RT_NS_PER_MS;
@@ -98,34 +98,35 @@ void ac_projection_runner_fell_behind(struct ac_projection_runner *runner)
 {
 	runner->feed.head_known = false;
 	uv_mutex_lock(&runner->lock);
-	runner->standing.caught_up = false;
+	runner->status.caught_up = false;
 	uv_mutex_unlock(&runner->lock);
 }
 
-static void runner_say(struct ac_projection_runner *runner, bool database, const char *error)
+static void runner_report_outage(
+	struct ac_projection_runner *runner, bool database, const char *error)
 {
-	struct ac_projection_standing *standing = &runner->standing;
+	struct ac_projection_status *status = &runner->status;
 	uv_mutex_lock(&runner->lock);
-	bool news = database ? !standing->database_waits : !standing->feed_waits;
-	*(database ? &standing->database_waits : &standing->feed_waits) = true;
-	snprintf(standing->error, sizeof(standing->error), "%s", error);
+	bool changed = database ? !status->database_waits : !status->feed_waits;
+	*(database ? &status->database_waits : &status->feed_waits) = true;
+	snprintf(status->error, sizeof(status->error), "%s", error);
 	uv_mutex_unlock(&runner->lock);
-	if (news) {
+	if (changed) {
 		rt_log(RT_LOG_WARN, "projection", "%s waits for the %s: %s",
 			runner->options.projection->name, database ? "database" : "feed", error);
 	}
 }
 
-void ac_projection_runner_relieved(struct ac_projection_runner *runner, bool database)
+void ac_projection_runner_recovered(struct ac_projection_runner *runner, bool database)
 {
-	struct ac_projection_standing *standing = &runner->standing;
+	struct ac_projection_status *status = &runner->status;
 	uv_mutex_lock(&runner->lock);
-	bool *waits = database ? &standing->database_waits : &standing->feed_waits;
+	bool *waits = database ? &status->database_waits : &status->feed_waits;
 	bool had = *waits;
 	*waits = false;
-	if (had && !standing->feed_waits && !standing->database_waits &&
-		standing->state != AC_PROJECTION_STOPPED) {
-		standing->error[0] = '\0';
+	if (had && !status->feed_waits && !status->database_waits &&
+		status->state != AC_PROJECTION_STOPPED) {
+		status->error[0] = '\0';
 	}
 	uv_mutex_unlock(&runner->lock);
 	if (had) {
@@ -152,7 +153,7 @@ void ac_projection_runner_reopen(struct ac_projection_runner *runner)
 	runner->restart = true;
 	runner->share.renew_ns = 0;
 	uv_mutex_lock(&runner->lock);
-	runner->standing.instances = runner->standing.mine = 0;
+	runner->status.instances = runner->status.mine = 0;
 	if (runner->published.offsets != NULL) {
 		/* The next generation may be behind: callers that wait for a position wait until it
 		 * is open. */
@@ -162,7 +163,7 @@ void ac_projection_runner_reopen(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&runner->lock);
 }
 
-void ac_projection_runner_database_trouble(struct ac_projection_runner *runner, const char *error)
+void ac_projection_runner_database_failed(struct ac_projection_runner *runner, const char *error)
 {
 	ac_projection_runner_drop_page(runner);
 	if (runner->live != NULL) {
@@ -170,23 +171,24 @@ void ac_projection_runner_database_trouble(struct ac_projection_runner *runner, 
 		ac_projection_runner_reopen(runner);
 	}
 	runner->restart = true;
-	runner->retry_ns = next_try_ns(&runner->backoff_ms);
-	runner_say(runner, true, error);
+	runner->retry_ns = runner_next_retry_ns(&runner->backoff_ms);
+	runner_report_outage(runner, true, error);
 }
 
-void ac_projection_runner_feed_trouble(struct ac_projection_runner *runner, const char *error)
+void ac_projection_runner_feed_failed(struct ac_projection_runner *runner, const char *error)
 {
-	runner->feed.retry_ns = next_try_ns(&runner->feed.backoff_ms);
-	runner_say(runner, false, error);
+	runner->feed.retry_ns = runner_next_retry_ns(&runner->feed.backoff_ms);
+	runner_report_outage(runner, false, error);
 }
 
 void ac_projection_runner_fenced(struct ac_projection_runner *runner)
 {
 	ac_projection_runner_reopen(runner);
-	runner->retry_ns = next_try_ns(&runner->backoff_ms);
+	runner->retry_ns = runner_next_retry_ns(&runner->backoff_ms);
 }
 
-bool ac_projection_runner_went_on(struct ac_projection_runner *runner, enum ac_projection_end end)
+bool ac_projection_runner_handle_result(
+	struct ac_projection_runner *runner, enum ac_projection_result end)
 {
 	switch (end) {
 	case AC_PROJECTION_PAGE_DONE:
@@ -195,10 +197,10 @@ bool ac_projection_runner_went_on(struct ac_projection_runner *runner, enum ac_p
 		return true;
 	case AC_PROJECTION_STOP:
 		ac_projection_runner_drop_page(runner);
-		ac_projection_runner_enter(runner, AC_PROJECTION_STOPPED, runner->apply.error);
+		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED, runner->apply.error);
 		return false;
 	case AC_PROJECTION_DATABASE:
-		ac_projection_runner_database_trouble(runner, runner->apply.error);
+		ac_projection_runner_database_failed(runner, runner->apply.error);
 		return false;
 	case AC_PROJECTION_FENCED:
 		ac_projection_runner_fenced(runner);
@@ -210,13 +212,13 @@ bool ac_projection_runner_went_on(struct ac_projection_runner *runner, enum ac_p
 	return false;
 }
 
-bool ac_projection_runner_settle(struct ac_projection_runner *runner)
+bool ac_projection_runner_commit(struct ac_projection_runner *runner)
 {
 	if (runner->view == NULL || runner->restart || runner->outdated) {
 		return true;
 	}
-	bool good =
-		ac_projection_runner_went_on(runner, ac_projection_apply_commit(&runner->apply));
+	bool good = ac_projection_runner_handle_result(
+		runner, ac_projection_apply_commit(&runner->apply));
 	if (good) {
 		runner->backoff_ms = 0;
 		runner->stored_ns = rt_clock_now_ns();
@@ -235,10 +237,10 @@ void ac_projection_runner_wait(
 		bool ready = ac_projection_source_ready(runner->feed.source) != AC_PROJECTION_LANES;
 		bool answered = for_answer && (runner->nudged || ready);
 		if (now >= until_ns || answered || runner->closing ||
-			!TAILQ_EMPTY(&runner->mail.queue) || runner->rebuild.ended) {
+			!TAILQ_EMPTY(&runner->task.queue) || runner->rebuild.ended) {
 			break;
 		}
-		uv_cond_timedwait(&runner->bell, &runner->lock, until_ns - now);
+		uv_cond_timedwait(&runner->wakeup, &runner->lock, until_ns - now);
 	}
 	uv_mutex_unlock(&runner->lock);
 }
@@ -248,9 +250,9 @@ rt_err ac_projection_runner_shards(struct ac_projection_runner *runner, uint64_t
 {
 	uint64_t now = 0;
 	uv_mutex_lock(&runner->lock);
-	while ((*out = runner->standing.shard_count) == 0 && !runner->closing &&
+	while ((*out = runner->status.shard_count) == 0 && !runner->closing &&
 		(now = rt_clock_now_ns()) < until_ns) {
-		uv_cond_timedwait(&runner->news, &runner->lock, until_ns - now);
+		uv_cond_timedwait(&runner->changed, &runner->lock, until_ns - now);
 	}
 	uv_mutex_unlock(&runner->lock);
 	return *out > 0 ? RT_OK : rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting");
@@ -260,78 +262,78 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner)
 {
 	if (!runner->nudged) {
 		runner->nudged = true;
-		uv_cond_signal(&runner->bell);
+		uv_cond_signal(&runner->wakeup);
 	}
 }
 
 /* ---- mail ---- */
-static struct ac_projection_mail *next_mail(struct ac_projection_runner *runner)
+static struct ac_projection_task *runner_next_task(struct ac_projection_runner *runner)
 {
-	struct ac_projection_mail *mail = TAILQ_FIRST(&runner->mail.queue);
-	if (mail != NULL) {
-		TAILQ_REMOVE(&runner->mail.queue, mail, place);
-		mail->begun = true;
+	struct ac_projection_task *task = TAILQ_FIRST(&runner->task.queue);
+	if (task != NULL) {
+		TAILQ_REMOVE(&runner->task.queue, task, place);
+		task->begun = true;
 	}
-	atomic_store_explicit(&runner->mail.attention,
-		!TAILQ_EMPTY(&runner->mail.queue) || runner->closing, memory_order_relaxed);
-	return mail;
+	atomic_store_explicit(&runner->task.attention,
+		!TAILQ_EMPTY(&runner->task.queue) || runner->closing, memory_order_relaxed);
+	return task;
 }
 
-static void serve_mail(struct ac_projection_runner *runner)
+static void runner_serve_tasks(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
-	struct ac_projection_mail *mail;
-	while (!runner->closing && (mail = next_mail(runner)) != NULL) {
+	struct ac_projection_task *task;
+	while (!runner->closing && (task = runner_next_task(runner)) != NULL) {
 		uv_mutex_unlock(&runner->lock);
-		(void)ac_projection_runner_settle(runner);
-		mail->err = mail->run(runner, mail);
+		(void)ac_projection_runner_commit(runner);
+		task->err = task->run(runner, task);
 		uv_mutex_lock(&runner->lock);
-		mail->done = true;
-		uv_cond_broadcast(&runner->news);
+		task->done = true;
+		uv_cond_broadcast(&runner->changed);
 	}
 	uv_mutex_unlock(&runner->lock);
 }
 
 /* The thread ends: fails the mail that it did not serve. */
-static void return_mail(struct ac_projection_runner *runner)
+static void runner_fail_tasks(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
 	runner->closing = true;
-	struct ac_projection_mail *mail;
-	while ((mail = next_mail(runner)) != NULL) {
-		mail->err = rt_errinfo_set(&mail->info, RT_E_CLOSED, "the projection is closing");
-		mail->done = true;
+	struct ac_projection_task *task;
+	while ((task = runner_next_task(runner)) != NULL) {
+		task->err = rt_errinfo_set(&task->info, RT_E_CLOSED, "the projection is closing");
+		task->done = true;
 	}
-	uv_cond_broadcast(&runner->news);
+	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 }
 
-rt_err ac_projection_runner_tell(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail)
+rt_err ac_projection_runner_run_task(
+	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	uint64_t until = rt_clock_now_ns() + MAIL_MS * RT_NS_PER_MS;
+	uint64_t until = rt_clock_now_ns() + TASK_TIMEOUT_MS * RT_NS_PER_MS;
 	uv_mutex_lock(&runner->lock);
 	if (runner->closing) {
 		uv_mutex_unlock(&runner->lock);
-		return rt_errinfo_set(&mail->info, RT_E_CLOSED, "the projection is closing");
+		return rt_errinfo_set(&task->info, RT_E_CLOSED, "the projection is closing");
 	}
-	mail->begun = mail->done = false;
-	TAILQ_INSERT_TAIL(&runner->mail.queue, mail, place);
-	atomic_store_explicit(&runner->mail.attention, true, memory_order_relaxed);
-	uv_cond_signal(&runner->bell);
-	while (!mail->done) {
+	task->begun = task->done = false;
+	TAILQ_INSERT_TAIL(&runner->task.queue, task, place);
+	atomic_store_explicit(&runner->task.attention, true, memory_order_relaxed);
+	uv_cond_signal(&runner->wakeup);
+	while (!task->done) {
 		uint64_t now = rt_clock_now_ns();
-		if (now >= until && !mail->begun) {
-			TAILQ_REMOVE(&runner->mail.queue, mail, place);
-			mail->err = rt_errinfo_set(&mail->info, RT_E_TIMEOUT,
+		if (now >= until && !task->begun) {
+			TAILQ_REMOVE(&runner->task.queue, task, place);
+			task->err = rt_errinfo_set(&task->info, RT_E_TIMEOUT,
 				"the projection is busy: an event or the database takes long");
 			break;
 		}
-		uv_cond_timedwait(&runner->news, &runner->lock,
+		uv_cond_timedwait(&runner->changed, &runner->lock,
 			now < until ? until - now : 1000 * RT_NS_PER_MS);
 	}
 	uv_mutex_unlock(&runner->lock);
-	return mail->err;
+	return task->err;
 }
 
 /* ---- life ---- */
@@ -345,7 +347,7 @@ static bool runner_is_closing(struct ac_projection_runner *runner)
 
 static void runner_turn(struct ac_projection_runner *runner)
 {
-	serve_mail(runner);
+	runner_serve_tasks(runner);
 	ac_projection_runner_reap(runner);
 	if (!ac_projection_runner_prepare(runner)) {
 		return;
@@ -353,7 +355,7 @@ static void runner_turn(struct ac_projection_runner *runner)
 	if (runner->live == NULL && !ac_projection_runner_keep_slot(runner)) {
 		return;
 	}
-	ac_projection_runner_build_anew(runner);
+	ac_projection_runner_auto_rebuild(runner);
 	ac_projection_runner_heartbeat(runner);
 	if (runner->restart && !runner->outdated) {
 		return;
@@ -384,8 +386,8 @@ static void runner_run(void *arg)
 	while (!runner_is_closing(runner) && runner->state != AC_PROJECTION_ENDED) {
 		runner_turn(runner);
 	}
-	(void)ac_projection_runner_settle(runner);
-	return_mail(runner);
+	(void)ac_projection_runner_commit(runner);
+	runner_fail_tasks(runner);
 	if (runner->live != NULL) {
 		ac_projection_runner_build_end(runner);
 	}
@@ -402,7 +404,7 @@ static void runner_run(void *arg)
 	ps_view_close(runner->view);
 	runner->view = NULL;
 	if (runner->state != AC_PROJECTION_ENDED) {
-		ac_projection_runner_enter(
+		ac_projection_runner_set_state(
 			runner, AC_PROJECTION_ENDED, runner->live != NULL ? "aborted" : "");
 	}
 	if (runner->live != NULL) {
@@ -427,12 +429,12 @@ static void free_runner(struct ac_projection_runner *runner)
 	free(runner->published.mine);
 	free(runner->published.terms);
 	ac_projection_owner_done(&runner->published.verified);
-	free(runner->placing.stored);
-	ac_projection_owner_done(&runner->placing.self);
+	free(runner->slot_state.stored);
+	ac_projection_owner_done(&runner->slot_state.self);
 	free(runner->takeover.target);
 	free(runner->takeover.marks);
-	uv_cond_destroy(&runner->news);
-	uv_cond_destroy(&runner->bell);
+	uv_cond_destroy(&runner->changed);
+	uv_cond_destroy(&runner->wakeup);
 	uv_mutex_destroy(&runner->lock);
 	free(runner);
 }
@@ -463,16 +465,16 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	struct ac_projection_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->options = *options;
 	runner->live = live;
-	runner->placing.slot = options->slot;
+	runner->slot_state.slot = options->slot;
 	runner->shard_count = options->shard_count;
-	TAILQ_INIT(&runner->mail.queue);
+	TAILQ_INIT(&runner->task.queue);
 	runner->restart = true;
-	runner->standing.started_ns = rt_clock_now_ns();
+	runner->status.started_ns = rt_clock_now_ns();
 	uv_mutex_init(&runner->lock);
-	uv_cond_init(&runner->bell);
-	uv_cond_init(&runner->news);
+	uv_cond_init(&runner->wakeup);
+	uv_cond_init(&runner->changed);
 	rt_err err = ac_projection_source_open(
-		options->feed_url, &runner->lock, &runner->bell, &runner->feed.source, info);
+		options->feed_url, &runner->lock, &runner->wakeup, &runner->feed.source, info);
 	if (err == RT_OK && uv_thread_create(&runner->thread, runner_run, runner) != 0) {
 		err = rt_errinfo_set(
 			info, RT_E_NOMEM, "projection %s: no thread", options->projection->name);
@@ -489,9 +491,9 @@ void ac_projection_runner_stop(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
 	runner->closing = true;
-	atomic_store_explicit(&runner->mail.attention, true, memory_order_relaxed);
-	uv_cond_signal(&runner->bell);
-	uv_cond_broadcast(&runner->news);
+	atomic_store_explicit(&runner->task.attention, true, memory_order_relaxed);
+	uv_cond_signal(&runner->wakeup);
+	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 }
 

@@ -67,7 +67,7 @@ struct ac_projection_options {
 };
 
 /* What others see of a runner; written by it, under its lock. */
-struct ac_projection_standing {
+struct ac_projection_status {
 	enum ac_projection_state state;
 	bool feed_waits, database_waits; /* it waits for the feed, for the database */
 	char error[512];                 /* the last one; "": none since it went on */
@@ -91,17 +91,17 @@ struct ac_projection_standing {
 };
 
 struct ac_projection_runner;
-struct ac_projection_mail {
-	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+struct ac_projection_task {
+	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
 	rt_err err;
 	struct rt_errinfo info;
 	bool begun, done;
-	TAILQ_ENTRY(ac_projection_mail) place;
+	TAILQ_ENTRY(ac_projection_task) place;
 };
 
 /* ---- guarded by the runner's lock ---- */
-struct ac_projection_mailbox {
-	TAILQ_HEAD(, ac_projection_mail) queue;
+struct ac_projection_task_queue {
+	TAILQ_HEAD(, ac_projection_task) queue;
 	_Atomic bool attention; /* mail or closing: looked at between records, without the lock */
 };
 
@@ -125,7 +125,7 @@ struct ac_projection_rebuild {
 
 /* ---- the thread's ---- */
 /* runner_feed.c: pages from the feed. */
-struct ac_projection_reading {
+struct ac_projection_feed_state {
 	struct ac_projection_source *source;
 	struct ac_projection_page page;
 	bool has_page; /* page is not applied yet */
@@ -149,14 +149,14 @@ struct ac_projection_sharing {
 };
 
 /* runner_slot.c: which slot is this cluster's. */
-struct ac_projection_placing {
+struct ac_projection_slot_state {
 	struct ac_projection_owner self;
 	char *stored;         /* the owner of the open generation, as last verified */
 	bool must_build;      /* the slot was chosen although it lacks this history's rows */
 	uint64_t unproven_ns; /* since when it waits for a slot's writer to show its cluster */
 	uint64_t renew_ns, measure_ns;
 	_Atomic uint32_t slot; /* any thread may read it */
-	_Atomic bool doubted;  /* set by a query that found rows of another history */
+	_Atomic bool suspect;  /* set by a query that found rows of another history */
 };
 
 /* rebuild.c: a builder on its way to being the live view. */
@@ -174,21 +174,21 @@ struct ac_projection_runner {
 	uv_thread_t thread;
 
 	uv_mutex_t lock;
-	uv_cond_t bell; /* the runner waits for it */
-	uv_cond_t news; /* others wait: something was published, or mail is done */
+	uv_cond_t wakeup;  /* the runner waits for it */
+	uv_cond_t changed; /* others wait: something was published, or mail is done */
 	bool closing, nudged;
-	struct ac_projection_mailbox mail;
-	struct ac_projection_standing standing;
+	struct ac_projection_task_queue task;
+	struct ac_projection_status status;
 	struct ac_projection_published published;
 	struct ac_projection_rebuild rebuild;
 
 	/* The thread's. */
 	enum ac_projection_state state;
 	uint32_t shard_count;
-	struct ac_projection_reading feed;
+	struct ac_projection_feed_state feed;
 	struct ac_projection_apply apply;
 	struct ac_projection_sharing share;
-	struct ac_projection_placing placing;
+	struct ac_projection_slot_state slot_state;
 	struct ac_projection_takeover takeover;
 	struct ps_view *view;
 	bool outdated;     /* the view is of another version: it is not written */
@@ -209,8 +209,8 @@ void ac_projection_runner_close(struct ac_projection_runner *runner); /* NULL is
 
 /* Runs the mail on the runner's thread and waits for it. RT_E_CLOSED, RT_E_TIMEOUT: it did not run.
  * Else what run returned, and left in info. */
-RT_NODISCARD rt_err ac_projection_runner_tell(
-	struct ac_projection_runner *runner, struct ac_projection_mail *mail);
+RT_NODISCARD rt_err ac_projection_runner_run_task(
+	struct ac_projection_runner *runner, struct ac_projection_task *task);
 /* How many shards there are, which a runner learns from the feed's node when it starts. RT_E_AGAIN:
  * not known by then. */
 RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *runner,
@@ -229,24 +229,25 @@ static inline uint32_t ac_projection_backoff(uint32_t last_ms, uint32_t least_ms
 /* ---- on the runner's thread ---- */
 /* Commits the open transaction, outside of pages. False: it failed, and the runner has seen to
  * it. */
-bool ac_projection_runner_settle(struct ac_projection_runner *runner);
+bool ac_projection_runner_commit(struct ac_projection_runner *runner);
 void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
 /* Reads offsets and shares anew from the database. */
 RT_NODISCARD rt_err ac_projection_runner_restart(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 /* Closes the view; it is opened again in the next turn. */
 void ac_projection_runner_reopen(struct ac_projection_runner *runner);
-void ac_projection_runner_enter(
+void ac_projection_runner_set_state(
 	struct ac_projection_runner *runner, enum ac_projection_state state, const char *error);
 void ac_projection_runner_publish(struct ac_projection_runner *runner);
 /* Sees to what a transaction ended with. True: it is committed, or goes on. */
-bool ac_projection_runner_went_on(struct ac_projection_runner *runner, enum ac_projection_end end);
+bool ac_projection_runner_handle_result(
+	struct ac_projection_runner *runner, enum ac_projection_result end);
 /* The database failed: drops what was open, waits, longer each time, and reads offsets anew. */
-void ac_projection_runner_database_trouble(struct ac_projection_runner *runner, const char *error);
+void ac_projection_runner_database_failed(struct ac_projection_runner *runner, const char *error);
 /* The feed failed: it is asked again after a while, longer each time. */
-void ac_projection_runner_feed_trouble(struct ac_projection_runner *runner, const char *error);
+void ac_projection_runner_feed_failed(struct ac_projection_runner *runner, const char *error);
 /* The database (or else the feed) answers again. */
-void ac_projection_runner_relieved(struct ac_projection_runner *runner, bool database);
+void ac_projection_runner_recovered(struct ac_projection_runner *runner, bool database);
 /* Another instance has taken shards of this one, or another generation is live: opens the view
  * anew. */
 void ac_projection_runner_fenced(struct ac_projection_runner *runner);
@@ -298,12 +299,12 @@ void ac_projection_runner_gone(struct ac_projection_runner *runner);
 /* The feed has the events that the view has. */
 void ac_projection_runner_confirm(struct ac_projection_runner *runner);
 /* Does what the view's setting "gone" says, which any instance may have written. */
-void ac_projection_runner_hear_gone(struct ac_projection_runner *runner, bool gone);
+void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gone);
 /* Waits while the runner applies nothing, and asks the feed now and then whether it has the events
  * that the view has. */
 void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t until_ns);
 /* Starts a builder if the view is of another history or of an older version. */
-void ac_projection_runner_build_anew(struct ac_projection_runner *runner);
+void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner);
 
 /* ---- rebuild.c, of a builder ---- */
 /* Goes one step towards being the live view, when the feed has little or nothing more. */

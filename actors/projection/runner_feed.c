@@ -24,7 +24,7 @@ static void learn_head(struct ac_projection_runner *runner)
 			ac_projection_source_end(runner->feed.source, runner->shard_count,
 				runner->feed.head, &info) == RT_OK;
 		if (!runner->feed.head_known) {
-			ac_projection_runner_feed_trouble(runner, info.text);
+			ac_projection_runner_feed_failed(runner, info.text);
 		}
 	}
 }
@@ -33,34 +33,34 @@ static void runner_feed_ask(
 	struct ac_projection_runner *runner, enum ac_projection_lane lane, uint32_t wait_ms)
 {
 	const struct troupe_projection *projection = runner->options.projection;
-	const struct ac_projection_track *track = &runner->apply.track;
+	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
 	bool one_type = projection->types != NULL && projection->types[0] != NULL &&
 			projection->types[1] == NULL;
 	bool any = false;
-	for (uint32_t i = 0; i < track->count; i++) {
-		runner->share.mine[i] = track->mine[i] && !track->holds[i].held;
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		runner->share.mine[i] = tracker->mine[i] && !tracker->holds[i].held;
 		any = any || runner->share.mine[i];
 	}
 	if (!any) {
 		ac_projection_runner_confirm(runner); /* This instance has no shard to ask for. */
 		return;
 	}
-	ac_projection_track_next(track, runner->feed.has_page ? runner->feed.page.from : NULL,
+	ac_projection_tracker_next(tracker, runner->feed.has_page ? runner->feed.page.from : NULL,
 		runner->feed.page.upto, runner->feed.asked_from[lane]);
-	for (uint32_t i = 0; i < track->count; i++) {
-		bool ahead = runner->feed.asked_from[lane][i] > track->applied[i];
-		runner->marks[i] = ahead ? runner->feed.page.marks[i] : track->marks[i];
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		bool ahead = runner->feed.asked_from[lane][i] > tracker->applied[i];
+		runner->marks[i] = ahead ? runner->feed.page.marks[i] : tracker->marks[i];
 	}
-	const struct ac_projection_ask wanted = {.position = runner->feed.asked_from[lane],
+	const struct ac_projection_feed_request wanted = {.position = runner->feed.asked_from[lane],
 		.marks = runner->marks,
-		.shard_count = track->count,
+		.shard_count = tracker->count,
 		.shards = runner->share.mine,
 		.type = one_type ? projection->types[0] : NULL,
 		.tag = projection->tag,
 		.wait_ms = wait_ms,
 		.max_bytes = runner->live != NULL ? BUILD_PAGE : LIVE_PAGE};
 	uv_mutex_lock(&runner->lock);
-	ac_projection_source_ask(runner->feed.source, lane, &wanted);
+	ac_projection_source_request(runner->feed.source, lane, &wanted);
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -68,7 +68,7 @@ static void runner_feed_ask(
 static uint32_t poll_ms(const struct ac_projection_runner *runner)
 {
 	bool behind =
-		runner->apply.track.held > 0 || !runner->standing.caught_up || runner->live != NULL;
+		runner->apply.tracker.held > 0 || !runner->status.caught_up || runner->live != NULL;
 	return behind ? POLL_BEHIND_MS : POLL_MS;
 }
 
@@ -79,7 +79,7 @@ static void runner_feed_vouch(struct ac_projection_runner *runner)
 	struct ac_projection_owner *verified = &runner->published.verified;
 	uv_mutex_lock(&runner->lock);
 	for (uint32_t i = 0; i < runner->shard_count; i++) {
-		if (ac_projection_track_usable(&runner->apply.track, page->from, i)) {
+		if (ac_projection_tracker_usable(&runner->apply.tracker, page->from, i)) {
 			verified->offsets[i] = page->upto[i];
 			verified->marks[i] = page->marks[i];
 		}
@@ -99,19 +99,19 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 		return;
 	}
 	if (code != TROUPE_OK) {
-		ac_projection_runner_feed_trouble(runner, error);
+		ac_projection_runner_feed_failed(runner, error);
 		return;
 	}
 	memcpy(page->from, runner->feed.asked_from[lane],
 		runner->shard_count * sizeof(*page->from));
-	ac_projection_track_mark(&runner->apply.track, page->from, page->upto, page->marks);
+	ac_projection_tracker_mark(&runner->apply.tracker, page->from, page->upto, page->marks);
 	runner_feed_vouch(runner);
 	ac_projection_runner_confirm(runner);
 	runner->feed.has_page = true;
 	runner->feed.more = page->more;
 	runner->feed.backoff_ms = 0;
-	if (runner->standing.feed_waits) {
-		ac_projection_runner_relieved(runner, false);
+	if (runner->status.feed_waits) {
+		ac_projection_runner_recovered(runner, false);
 	}
 	page->again = runner->feed.peeked;
 	runner->feed.peeked = lane == AC_PROJECTION_PEEK;
@@ -123,18 +123,18 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 
 static void look_at_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 {
-	struct ac_projection_track *track = &runner->apply.track;
+	struct ac_projection_tracker *tracker = &runner->apply.tracker;
 	struct rt_errinfo info = {0};
-	if (now_ns >= runner->feed.others_ns && ac_projection_track_waits_for_others(track)) {
-		if (ps_view_offsets(runner->view, track->others, &info) != RT_OK) {
-			ac_projection_runner_database_trouble(runner, info.text);
+	if (now_ns >= runner->feed.others_ns && ac_projection_tracker_waits_for_others(tracker)) {
+		if (ps_view_offsets(runner->view, tracker->others, &info) != RT_OK) {
+			ac_projection_runner_database_failed(runner, info.text);
 			return;
 		}
 		runner->feed.others_wait_ms = ac_projection_backoff(
 			runner->feed.others_wait_ms, HELD_LOOK_MS, HELD_LOOK_MAX_MS);
 		runner->feed.others_ns = now_ns + runner->feed.others_wait_ms * RT_NS_PER_MS;
 	}
-	if (ac_projection_track_release(track) > 0) {
+	if (ac_projection_tracker_release(tracker) > 0) {
 		runner->feed.others_wait_ms = 0;
 		uv_mutex_lock(&runner->lock);
 		ac_projection_source_drop(runner->feed.source);
@@ -145,10 +145,10 @@ static void look_at_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 /* Which shards wait too long, for the status. */
 static void tell_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 {
-	const struct ac_projection_track *track = &runner->apply.track;
-	char text[sizeof(runner->standing.held)] = "";
-	for (uint32_t i = 0; track->held > 0 && i < track->count && text[0] == '\0'; i++) {
-		const struct ac_projection_hold *hold = &track->holds[i];
+	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
+	char text[sizeof(runner->status.held)] = "";
+	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count && text[0] == '\0'; i++) {
+		const struct ac_projection_hold *hold = &tracker->holds[i];
 		if (hold->held && now_ns - hold->since_ns >= HELD_BOUND_MS * RT_NS_PER_MS) {
 			snprintf(text, sizeof(text),
 				"shard %u waits since %llu s at offset %llu for events that its "
@@ -160,8 +160,8 @@ static void tell_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 		}
 	}
 	uv_mutex_lock(&runner->lock);
-	runner->standing.held_shards = track->held;
-	memcpy(runner->standing.held, text, sizeof(text));
+	runner->status.held_shards = tracker->held;
+	memcpy(runner->status.held, text, sizeof(text));
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -177,7 +177,7 @@ static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner 
 /* Is the builder close to the feed's end? Under load it never gets to the end itself. */
 static bool runner_feed_is_near(struct ac_projection_runner *runner)
 {
-	const struct ac_projection_track *track = &runner->apply.track;
+	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
 	uint64_t left = 0;
 	if (!runner->feed.more) {
 		return true;
@@ -186,9 +186,9 @@ static bool runner_feed_is_near(struct ac_projection_runner *runner)
 		    runner->feed.source, runner->shard_count, runner->feed.head, NULL) != RT_OK) {
 		return false; /* Asked again after the next page. */
 	}
-	for (uint32_t i = 0; i < track->count; i++) {
-		left += runner->feed.head[i] > track->applied[i]
-				? runner->feed.head[i] - track->applied[i]
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		left += runner->feed.head[i] > tracker->applied[i]
+				? runner->feed.head[i] - tracker->applied[i]
 				: 0;
 	}
 	return left <= NEAR_RECORDS;
@@ -205,10 +205,10 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 {
 	uint64_t now = rt_clock_now_ns();
 	struct ac_projection_apply *apply = &runner->apply;
-	bool dirty = ac_projection_track_dirty(&apply->track);
+	bool dirty = ac_projection_tracker_dirty(&apply->tracker);
 	bool store = (apply->open && !runner_feed_may_wait(runner)) ||
 		     (dirty && now >= runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS);
-	if (store && !ac_projection_runner_settle(runner)) {
+	if (store && !ac_projection_runner_commit(runner)) {
 		return;
 	}
 	if (runner->live != NULL && !runner->feed.more) {
@@ -217,7 +217,7 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 			return;
 		}
 	}
-	if (apply->track.held > 0 || runner->standing.held_shards > 0) {
+	if (apply->tracker.held > 0 || runner->status.held_shards > 0) {
 		look_at_holds(runner, now);
 		tell_holds(runner, now);
 	}
@@ -242,7 +242,7 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 	if (dirty && until > runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS) {
 		until = runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS;
 	}
-	if (apply->track.held > 0 && until > now + HELD_LOOK_MS * RT_NS_PER_MS) {
+	if (apply->tracker.held > 0 && until > now + HELD_LOOK_MS * RT_NS_PER_MS) {
 		until = now + HELD_LOOK_MS * RT_NS_PER_MS;
 	}
 	ac_projection_runner_wait(runner, until, true);
@@ -256,10 +256,10 @@ static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
 	const struct ac_projection_options *options = &runner->options;
 	bool low = runner->feed.more &&
 		   ps_view_free_bytes(options->view_url) < options->reserve_bytes / 2;
-	if (low != (strcmp(runner->standing.error, text) == 0)) { /* Only this thread writes it. */
-		ac_projection_runner_enter(runner, runner->state, low ? text : "");
+	if (low != (strcmp(runner->status.error, text) == 0)) { /* Only this thread writes it. */
+		ac_projection_runner_set_state(runner, runner->state, low ? text : "");
 	}
-	if (low && ac_projection_runner_settle(runner)) {
+	if (low && ac_projection_runner_commit(runner)) {
 		ac_projection_runner_wait(
 			runner, rt_clock_now_ns() + SPACE_LOOK_MS * RT_NS_PER_MS, false);
 	}
@@ -282,9 +282,9 @@ void ac_projection_runner_work(struct ac_projection_runner *runner)
 	if (runner_feed_waits_for_space(runner)) {
 		return;
 	}
-	enum ac_projection_end end =
+	enum ac_projection_result end =
 		ac_projection_apply_page(&runner->apply, &runner->feed.page, rt_clock_now_ns());
-	if (!ac_projection_runner_went_on(runner, end)) {
+	if (!ac_projection_runner_handle_result(runner, end)) {
 		ac_projection_runner_publish(runner);
 		return;
 	}
@@ -293,7 +293,7 @@ void ac_projection_runner_work(struct ac_projection_runner *runner)
 		bool alone = !runner_feed_may_wait(runner) &&
 			     runner_feed_answered(runner) == AC_PROJECTION_LANES;
 		if (runner->apply.open && (alone || ac_projection_runner_is_full(runner))) {
-			(void)ac_projection_runner_settle(runner);
+			(void)ac_projection_runner_commit(runner);
 		} else if (!runner->apply.open) {
 			ac_projection_runner_publish(runner);
 		}
@@ -301,7 +301,7 @@ void ac_projection_runner_work(struct ac_projection_runner *runner)
 			ac_projection_runner_build_step(runner);
 		}
 	} else if (end == AC_PROJECTION_YIELD) {
-		(void)ac_projection_runner_settle(runner);
+		(void)ac_projection_runner_commit(runner);
 	} else {
 		ac_projection_runner_publish(runner);
 		ac_projection_runner_wait(

@@ -16,21 +16,21 @@ static const char gone_text[] = AC_PROJECTION_GONE_TEXT;
 static void runner_history_tell(struct ac_projection_runner *runner, bool gone)
 {
 	uv_mutex_lock(&runner->lock);
-	runner->standing.gone = gone;
+	runner->status.gone = gone;
 	if (gone) {
-		runner->standing.caught_up = false;
+		runner->status.caught_up = false;
 		runner->feed.head_known = false;
 	}
-	uv_cond_broadcast(&runner->news);
+	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 }
 
 void ac_projection_runner_confirm(struct ac_projection_runner *runner)
 {
-	if (!runner->standing.confirmed) { /* Only this thread writes it. */
+	if (!runner->status.confirmed) { /* Only this thread writes it. */
 		uv_mutex_lock(&runner->lock);
-		runner->standing.confirmed = true;
-		uv_cond_broadcast(&runner->news);
+		runner->status.confirmed = true;
+		uv_cond_broadcast(&runner->changed);
 		uv_mutex_unlock(&runner->lock);
 		if (runner->options.moved != NULL) {
 			runner->options.moved(runner->options.arg);
@@ -47,7 +47,7 @@ static void runner_history_begin_anew(struct ac_projection_runner *runner)
 	runner->takeover.known = false;
 	runner->restart = true;
 	if (ps_view_reset(runner->view, runner->offsets, true, &info) != RT_OK) {
-		ac_projection_runner_database_trouble(runner, info.text);
+		ac_projection_runner_database_failed(runner, info.text);
 	}
 }
 
@@ -64,16 +64,16 @@ void ac_projection_runner_gone(struct ac_projection_runner *runner)
 	}
 	/* Other instances learn it from the view: their shards may lack nothing. */
 	if (ps_view_setting_put(runner->view, "gone", "1", &info) != RT_OK) {
-		ac_projection_runner_database_trouble(runner, info.text);
+		ac_projection_runner_database_failed(runner, info.text);
 		return;
 	}
-	ac_projection_runner_hear_gone(runner, true);
+	ac_projection_runner_set_gone(runner, true);
 }
 
-void ac_projection_runner_hear_gone(struct ac_projection_runner *runner, bool gone)
+void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gone)
 {
 	enum ac_projection_state state = runner->state;
-	if (gone && !runner->standing.gone) {
+	if (gone && !runner->status.gone) {
 		/* Before the state changes, so that no status says "another history" with a lag. */
 		runner_history_tell(runner, true);
 	}
@@ -81,13 +81,13 @@ void ac_projection_runner_hear_gone(struct ac_projection_runner *runner, bool go
 		rt_log(RT_LOG_WARN, "projection", "%s: %s", runner->options.projection->name,
 			gone_text);
 		ac_projection_runner_drop_page(runner);
-		ac_projection_apply_forgive(&runner->apply);
-		ac_projection_runner_enter(runner, AC_PROJECTION_GONE, gone_text);
+		ac_projection_apply_clear_failures(&runner->apply);
+		ac_projection_runner_set_state(runner, AC_PROJECTION_GONE, gone_text);
 	} else if (!gone && state == AC_PROJECTION_GONE) {
 		/* Another instance has built it. A builder here finds that out by itself. */
-		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
-	if (!gone && runner->standing.gone) {
+	if (!gone && runner->status.gone) {
 		runner_history_tell(runner, false);
 	}
 }
@@ -95,15 +95,15 @@ void ac_projection_runner_hear_gone(struct ac_projection_runner *runner, bool go
 /* ---- while the runner applies nothing ---- */
 static void runner_history_ask(struct ac_projection_runner *runner)
 {
-	const struct ac_projection_track *track = &runner->apply.track;
-	const struct ac_projection_ask wanted = {
-		.position = runner->outdated ? runner->offsets : track->applied,
-		.marks = runner->outdated ? runner->marks : track->marks,
+	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
+	const struct ac_projection_feed_request wanted = {
+		.position = runner->outdated ? runner->offsets : tracker->applied,
+		.marks = runner->outdated ? runner->marks : tracker->marks,
 		.shard_count = runner->shard_count,
-		.shards = runner->outdated ? NULL : track->mine,
+		.shards = runner->outdated ? NULL : tracker->mine,
 		.limit = 1};
 	uv_mutex_lock(&runner->lock);
-	ac_projection_source_ask(runner->feed.source, AC_PROJECTION_PEEK, &wanted);
+	ac_projection_source_request(runner->feed.source, AC_PROJECTION_PEEK, &wanted);
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -143,7 +143,7 @@ void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t un
 	ac_projection_runner_wait(runner, until_ns, wants);
 }
 
-void ac_projection_runner_build_anew(struct ac_projection_runner *runner)
+void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
 	uint64_t now = rt_clock_now_ns();
@@ -156,7 +156,7 @@ void ac_projection_runner_build_anew(struct ac_projection_runner *runner)
 		runner->rebuild.swapped_back = true; /* An outdated view is built by itself once. */
 	}
 	runner->rebuild.after_ns = now + REBUILD_MS * RT_NS_PER_MS;
-	if (ac_projection_runner_build(runner, runner->placing.slot, &info) != RT_OK) {
-		ac_projection_runner_enter(runner, AC_PROJECTION_STOPPED, info.text);
+	if (ac_projection_runner_build(runner, runner->slot_state.slot, &info) != RT_OK) {
+		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED, info.text);
 	}
 }

@@ -22,7 +22,7 @@
 /* The slots from 0 up to count, as probed and judged. */
 struct survey {
 	struct ps_view_probe probes[PS_VIEW_SLOTS];
-	struct ac_projection_judgement slots[PS_VIEW_SLOTS];
+	struct ac_projection_slot_check slots[PS_VIEW_SLOTS];
 	bool feed_failed; /* after an error: it is the feed's, not the database's */
 	struct rt_errinfo info;
 };
@@ -38,7 +38,7 @@ static void slot_survey_done(struct survey *survey)
 static rt_err slot_learn_self(
 	struct ac_projection_runner *runner, uint32_t timeout_ms, struct rt_errinfo *info)
 {
-	struct ac_projection_owner *self = &runner->placing.self;
+	struct ac_projection_owner *self = &runner->slot_state.self;
 	RT_TRY(ac_projection_owner_fetch(self, runner->options.control, timeout_ms, info));
 	/* Only this thread writes the terms. Another cluster at the feed's address has others. */
 	if (self->cluster[0] == '\0' ||
@@ -61,17 +61,17 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 	uint32_t slot, struct survey *survey)
 {
 	struct ps_view_probe *probe = &survey->probes[slot];
-	struct ac_projection_judgement *judgement = &survey->slots[slot];
+	struct ac_projection_slot_check *check = &survey->slots[slot];
 	ps_view_reader_move(reader, slot);
 	rt_err err = ps_view_probe(reader, IN_USE_MS, probe, &survey->info);
 	if (err != RT_OK && slot > 0 && !slot_is_outage(err)) {
 		/* It is damaged, or not ours to read. */
-		judgement->verdict = AC_SLOT_FOREIGN;
+		check->verdict = AC_SLOT_FOREIGN;
 		return RT_OK;
 	}
 	RT_TRY(err);
-	err = ac_projection_owner_judge(&runner->placing.self, runner->options.is_private,
-		runner->options.control, probe, judgement, &survey->info);
+	err = ac_projection_owner_check_slot(&runner->slot_state.self, runner->options.is_private,
+		runner->options.control, probe, check, &survey->info);
 	survey->feed_failed = err != RT_OK;
 	return err;
 }
@@ -106,7 +106,7 @@ static uint32_t survey_find(const struct survey *survey, enum ac_projection_verd
 {
 	uint32_t found = PS_VIEW_SLOTS;
 	for (uint32_t i = 0; i < PS_VIEW_SLOTS; i++) {
-		const struct ac_projection_judgement *slot = &survey->slots[i];
+		const struct ac_projection_slot_check *slot = &survey->slots[i];
 		bool later =
 			found == PS_VIEW_SLOTS ||
 			(verdict == AC_SLOT_OURS && slot->recency > survey->slots[found].recency);
@@ -121,7 +121,7 @@ static uint32_t survey_best(const struct survey *survey)
 {
 	/* In a rolling upgrade, old nodes that write nothing cannot show their cluster, so new nodes
 	 * build beside them. The last node to be upgraded claims slot 0, and the others follow it. */
-	const struct ac_projection_judgement *first = &survey->slots[0];
+	const struct ac_projection_slot_check *first = &survey->slots[0];
 	bool first_wins = first->proven || (first->verdict == AC_SLOT_OURS && !first->claimed);
 	uint32_t slot = first_wins ? 0 : survey_find(survey, AC_SLOT_OURS);
 	slot = slot < PS_VIEW_SLOTS ? slot : survey_find(survey, AC_SLOT_ABANDONED);
@@ -131,28 +131,28 @@ static uint32_t survey_best(const struct survey *survey)
 /* Is there a slot that may yet turn out to be this cluster's? */
 static bool slot_is_worth_waiting(struct ac_projection_runner *runner, const struct survey *survey)
 {
-	struct ac_projection_placing *placing = &runner->placing;
+	struct ac_projection_slot_state *slot_state = &runner->slot_state;
 	uint64_t now = rt_clock_now_ns();
 	if (survey_find(survey, AC_SLOT_OURS) < PS_VIEW_SLOTS ||
 		survey_find(survey, AC_SLOT_UNPROVEN) == PS_VIEW_SLOTS) {
-		placing->unproven_ns = 0;
+		slot_state->unproven_ns = 0;
 		return false;
 	}
-	placing->unproven_ns = placing->unproven_ns != 0 ? placing->unproven_ns : now;
-	return now - placing->unproven_ns < UNPROVEN_MS * RT_NS_PER_MS;
+	slot_state->unproven_ns = slot_state->unproven_ns != 0 ? slot_state->unproven_ns : now;
+	return now - slot_state->unproven_ns < UNPROVEN_MS * RT_NS_PER_MS;
 }
 
 static void slot_enter(struct ac_projection_runner *runner, uint32_t slot, struct survey *survey)
 {
-	struct ac_projection_placing *placing = &runner->placing;
-	const struct ac_projection_judgement *chosen = &survey->slots[slot];
-	bool moved = slot != placing->slot;
-	free(placing->stored);
-	placing->stored = survey->probes[slot].owner != NULL ? survey->probes[slot].owner
-							     : RT_MUST(strdup(""));
+	struct ac_projection_slot_state *slot_state = &runner->slot_state;
+	const struct ac_projection_slot_check *chosen = &survey->slots[slot];
+	bool moved = slot != slot_state->slot;
+	free(slot_state->stored);
+	slot_state->stored = survey->probes[slot].owner != NULL ? survey->probes[slot].owner
+								: RT_MUST(strdup(""));
 	survey->probes[slot].owner = NULL;
 	/* A further slot is built before it answers: those who ask expect a whole view. */
-	placing->must_build =
+	slot_state->must_build =
 		chosen->rows_foreign || (chosen->verdict == AC_SLOT_EMPTY && slot > 0);
 	if (moved && runner->rebuild.builder != NULL) {
 		ac_projection_runner_stop(runner->rebuild.builder);
@@ -165,9 +165,9 @@ static void slot_enter(struct ac_projection_runner *runner, uint32_t slot, struc
 			runner->options.projection->name, runner->options.projection->name, slot);
 	}
 	uv_mutex_lock(&runner->lock);
-	placing->slot = runner->standing.slot = slot;
-	runner->standing.placed = runner->standing.placed && !moved && !placing->must_build;
-	memcpy(runner->standing.neighbor, survey->slots[0].cluster, AC_PROJECTION_ID_MAX);
+	slot_state->slot = runner->status.slot = slot;
+	runner->status.placed = runner->status.placed && !moved && !slot_state->must_build;
+	memcpy(runner->status.neighbor, survey->slots[0].cluster, AC_PROJECTION_ID_MAX);
 	uv_mutex_unlock(&runner->lock);
 	if (moved) {
 		runner->rebuild.after_ns = 0;
@@ -179,15 +179,15 @@ static bool slot_choose(struct ac_projection_runner *runner, struct survey *surv
 {
 	rt_err err = survey_take(runner, PS_VIEW_SLOTS, survey);
 	if (err != RT_OK && survey->feed_failed) {
-		ac_projection_runner_feed_trouble(runner, survey->info.text);
+		ac_projection_runner_feed_failed(runner, survey->info.text);
 		runner->retry_ns = runner->feed.retry_ns;
 		return false;
 	}
-	if (runner->standing.feed_waits) {
-		ac_projection_runner_relieved(runner, false);
+	if (runner->status.feed_waits) {
+		ac_projection_runner_recovered(runner, false);
 	}
 	if (slot_is_outage(err)) {
-		ac_projection_runner_database_trouble(runner, survey->info.text);
+		ac_projection_runner_database_failed(runner, survey->info.text);
 		return false;
 	}
 	if (err == RT_OK && slot_is_worth_waiting(runner, survey)) {
@@ -197,7 +197,7 @@ static bool slot_choose(struct ac_projection_runner *runner, struct survey *surv
 	/* What cannot be read is opened all the same: that says what is wrong, or recovers it. */
 	uint32_t slot = err == RT_OK ? survey_best(survey) : 0;
 	if (slot == PS_VIEW_SLOTS) {
-		ac_projection_runner_enter(runner, AC_PROJECTION_STOPPED,
+		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED,
 			"its database holds the views of eight other clusters; give this node "
 			"another "
 			"--view, or run `troupe projection drop-old NAME --all` at one of them");
@@ -218,15 +218,15 @@ bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner)
 /* ---- claiming ---- */
 static rt_err slot_store_owner(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
-	struct ac_projection_placing *placing = &runner->placing;
-	char *owner = ac_projection_owner_print(&placing->self);
-	rt_err err = ps_view_owner_put(runner->view, placing->stored, owner, info);
+	struct ac_projection_slot_state *slot_state = &runner->slot_state;
+	char *owner = ac_projection_owner_print(&slot_state->self);
+	rt_err err = ps_view_owner_put(runner->view, slot_state->stored, owner, info);
 	if (err != RT_OK) {
 		free(owner);
 		return err;
 	}
-	free(placing->stored);
-	placing->stored = owner;
+	free(slot_state->stored);
+	slot_state->stored = owner;
 	return RT_OK;
 }
 
@@ -237,24 +237,24 @@ static bool slot_give_up(struct ac_projection_runner *runner, rt_err err, const 
 		ac_projection_runner_fenced(runner);
 	} else {
 		ac_projection_runner_reopen(runner);
-		ac_projection_runner_database_trouble(runner, why);
+		ac_projection_runner_database_failed(runner, why);
 	}
 	return false;
 }
 
 bool ac_projection_runner_claim(struct ac_projection_runner *runner)
 {
-	struct ac_projection_placing *placing = &runner->placing;
+	struct ac_projection_slot_state *slot_state = &runner->slot_state;
 	struct rt_errinfo info = {0};
 	rt_err err = slot_store_owner(runner, &info);
-	if (err == RT_OK && placing->must_build) {
+	if (err == RT_OK && slot_state->must_build) {
 		err = ps_view_setting_put(runner->view, "gone", "1", &info);
 	}
 	if (err != RT_OK) {
 		return slot_give_up(runner, err, info.text);
 	}
-	placing->renew_ns = rt_clock_now_ns() + RENEW_MS * RT_NS_PER_MS;
-	placing->measure_ns = rt_clock_now_ns() + MEASURE_MS * RT_NS_PER_MS;
+	slot_state->renew_ns = rt_clock_now_ns() + RENEW_MS * RT_NS_PER_MS;
+	slot_state->measure_ns = rt_clock_now_ns() + MEASURE_MS * RT_NS_PER_MS;
 	ac_projection_runner_measure(runner);
 	return true;
 }
@@ -263,7 +263,7 @@ rt_err ac_projection_runner_claim_built(
 	struct ac_projection_runner *runner, struct ps_view *built, struct rt_errinfo *info)
 {
 	RT_TRY(slot_learn_self(runner, 0, info));
-	char *owner = ac_projection_owner_print(&runner->placing.self);
+	char *owner = ac_projection_owner_print(&runner->slot_state.self);
 	rt_err err = ps_view_owner_put(built, NULL, owner, info);
 	free(owner);
 	return err;
@@ -275,17 +275,17 @@ rt_err ac_projection_runner_claim_built(
 static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projection_owner *found,
 	char **stored, struct rt_errinfo *info)
 {
-	struct ac_projection_placing *placing = &runner->placing;
-	const struct ac_projection_ask ask = {.position = found->offsets,
+	struct ac_projection_slot_state *slot_state = &runner->slot_state;
+	const struct ac_projection_feed_request ask = {.position = found->offsets,
 		.marks = found->marks,
 		.shard_count = found->shard_count,
 		.timeout_ms = RENEW_CALL_MS};
 	RT_TRY(ps_view_owner_get(runner->view, stored, info));
 	bool ours = ac_projection_owner_parse(found, *stored);
-	if (runner->standing.feed_waits || slot_learn_self(runner, RENEW_CALL_MS, NULL) != RT_OK) {
+	if (runner->status.feed_waits || slot_learn_self(runner, RENEW_CALL_MS, NULL) != RT_OK) {
 		return RT_OK;
 	}
-	if (strcmp(*stored, placing->stored) != 0) {
+	if (strcmp(*stored, slot_state->stored) != 0) {
 		if (ours && ac_projection_feed_has(runner->options.control, &ask, &ours, NULL) !=
 				    RT_OK) {
 			return RT_OK;
@@ -293,11 +293,11 @@ static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projecti
 		if (!ours) {
 			return RT_E_FENCED;
 		}
-		free(placing->stored);
-		placing->stored = *stored;
+		free(slot_state->stored);
+		slot_state->stored = *stored;
 		*stored = NULL;
 	}
-	if (ac_projection_owner_has_terms(&placing->self, found->marks)) {
+	if (ac_projection_owner_has_terms(&slot_state->self, found->marks)) {
 		return RT_OK;
 	}
 	rt_err err = slot_store_owner(runner, info);
@@ -309,7 +309,7 @@ bool ac_projection_runner_reclaim(struct ac_projection_runner *runner)
 	struct rt_errinfo info = {0};
 	char *stored = NULL;
 	rt_err err = ps_view_owner_get(runner->view, &stored, &info);
-	if (err == RT_OK && strcmp(stored, runner->placing.stored) != 0) {
+	if (err == RT_OK && strcmp(stored, runner->slot_state.stored) != 0) {
 		err = RT_E_FENCED;
 	}
 	free(stored);
@@ -338,28 +338,28 @@ void ac_projection_runner_measure(struct ac_projection_runner *runner)
 	struct ps_view_sizes sizes;
 	if (ps_view_sizes(runner->view, &sizes, NULL) == RT_OK) { /* Else the last ones stay. */
 		uv_mutex_lock(&runner->lock);
-		runner->standing.sizes = sizes;
+		runner->status.sizes = sizes;
 		uv_mutex_unlock(&runner->lock);
 	}
 }
 
 bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner)
 {
-	struct ac_projection_placing *placing = &runner->placing;
+	struct ac_projection_slot_state *slot_state = &runner->slot_state;
 	struct rt_errinfo info = {0};
 	uint64_t now = rt_clock_now_ns();
-	if (atomic_exchange(&placing->doubted, false)) {
+	if (atomic_exchange(&slot_state->suspect, false)) {
 		return slot_give_up(runner, RT_E_FENCED, "");
 	}
-	if (now < placing->renew_ns) {
+	if (now < slot_state->renew_ns) {
 		return true;
 	}
-	if (!ac_projection_runner_settle(runner)) {
+	if (!ac_projection_runner_commit(runner)) {
 		return false;
 	}
 	struct ac_projection_owner found;
 	char *stored = NULL;
-	placing->renew_ns = now + RENEW_MS * RT_NS_PER_MS;
+	slot_state->renew_ns = now + RENEW_MS * RT_NS_PER_MS;
 	ac_projection_owner_init(&found, runner->shard_count);
 	rt_err err = slot_renew(runner, &found, &stored, &info);
 	ac_projection_owner_done(&found);
@@ -367,12 +367,12 @@ bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner)
 	if (err == RT_E_FENCED) {
 		return slot_give_up(runner, err, "");
 	}
-	if (err != RT_OK || now < placing->measure_ns) {
+	if (err != RT_OK || now < slot_state->measure_ns) {
 		return true; /* The heartbeat reports a database that fails. */
 	}
-	placing->measure_ns = now + MEASURE_MS * RT_NS_PER_MS;
+	slot_state->measure_ns = now + MEASURE_MS * RT_NS_PER_MS;
 	ac_projection_runner_measure(runner);
-	if (placing->slot > 0 && !runner->standing.feed_waits && slot_first_is_ours(runner)) {
+	if (slot_state->slot > 0 && !runner->status.feed_waits && slot_first_is_ours(runner)) {
 		err = runner->outdated ? RT_OK : ps_view_leave(runner->view, &info);
 		RT_MAYBE(err != RT_OK); /* Then its share expires. */
 		return slot_give_up(runner, RT_E_FENCED, "");
@@ -408,7 +408,7 @@ rt_err ac_projection_runner_drop_slots(struct ac_projection_runner *runner, stru
 	rt_err err = survey_take(runner, PS_VIEW_SLOTS, &survey);
 	for (uint32_t i = 1; i < PS_VIEW_SLOTS && err == RT_OK; i++) {
 		const struct ps_view_probe *probe = &survey.probes[i];
-		if (i != runner->placing.slot && probe->generation != 0 && !probe->in_use) {
+		if (i != runner->slot_state.slot && probe->generation != 0 && !probe->in_use) {
 			err = ps_view_drop_slot(runner->view, i, &survey.info);
 		}
 	}

@@ -43,15 +43,15 @@ static void runner_view_allocate(struct ac_projection_runner *runner)
 	uint64_t *published = RT_MUST(calloc(count, sizeof(uint64_t)));
 	bool *published_mine = RT_MUST(calloc(count, sizeof(bool)));
 	uint32_t *terms = RT_MUST(calloc(count, sizeof(uint32_t)));
-	ac_projection_owner_init(&runner->placing.self, count);
-	runner->placing.self.home = options->home;
+	ac_projection_owner_init(&runner->slot_state.self, count);
+	runner->slot_state.self.home = options->home;
 	uv_mutex_lock(&runner->lock);
 	runner->published.terms = terms;
 	ac_projection_owner_init(&runner->published.verified, count);
 	runner->published.offsets = published;
 	runner->published.mine = published_mine;
-	runner->standing.shard_count = count;
-	uv_cond_broadcast(&runner->news);
+	runner->status.shard_count = count;
+	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -59,7 +59,7 @@ bool ac_projection_runner_is_full(void *arg)
 {
 	struct ac_projection_runner *runner = arg;
 	const struct ac_projection_apply *apply = &runner->apply;
-	if (atomic_load_explicit(&runner->mail.attention, memory_order_relaxed)) {
+	if (atomic_load_explicit(&runner->task.attention, memory_order_relaxed)) {
 		return true;
 	}
 	if (!apply->open) {
@@ -80,7 +80,7 @@ struct ps_view_options ac_projection_runner_view_options(const struct ac_project
 		.shard_count = runner->shard_count,
 		.instance = runner->options.instance,
 		.instead_of = runner->options.instead_of,
-		.slot = runner->placing.slot};
+		.slot = runner->slot_state.slot};
 }
 
 /* Is the setting there, and not empty? */
@@ -101,7 +101,7 @@ static void resume_build(struct ac_projection_runner *runner)
 	bool wanted;
 	if (runner->live == NULL && runner->rebuild.builder == NULL &&
 		runner_view_flag(runner, "rebuild", &wanted, &info) == RT_OK && wanted &&
-		ac_projection_runner_build(runner, runner->placing.slot, &info) != RT_OK) {
+		ac_projection_runner_build(runner, runner->slot_state.slot, &info) != RT_OK) {
 		rt_log(RT_LOG_WARN, "projection", "%s: its rebuild does not go on: %s",
 			runner->options.projection->name, info.text);
 	}
@@ -122,14 +122,14 @@ static void read_places(struct ac_projection_runner *runner)
 static void try_queries(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
-	char text[sizeof(runner->standing.query)] = "";
+	char text[sizeof(runner->status.query)] = "";
 	if (ps_view_try_queries(runner->view, &info) == RT_E_INVAL) {
 		snprintf(text, sizeof(text), "%.250s", info.text);
 		rt_log(RT_LOG_ERROR, "projection", "%s: %s", runner->options.projection->name,
 			text);
 	}
 	uv_mutex_lock(&runner->lock);
-	memcpy(runner->standing.query, text, sizeof(text));
+	memcpy(runner->status.query, text, sizeof(text));
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -143,7 +143,7 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	runner->apply.interrupt = ac_projection_runner_is_full;
 	runner->apply.arg = runner;
 	uv_mutex_lock(&runner->lock);
-	runner->standing.generation = ps_view_generation(runner->view);
+	runner->status.generation = ps_view_generation(runner->view);
 	uv_mutex_unlock(&runner->lock);
 	if (state == PS_VIEW_OLDER) {
 		read_places(runner);
@@ -151,23 +151,23 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	if (state == PS_VIEW_NEWER) {
 		snprintf(text, sizeof(text),
 			"the view is of a newer version than %u, which this program has", version);
-		ac_projection_runner_enter(runner, AC_PROJECTION_STOPPED, text);
+		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED, text);
 	} else if (state == PS_VIEW_OLDER) {
 		snprintf(text, sizeof(text), "the view is of an older version than %u%s", version,
 			runner->rebuild.swapped_back ? ", swapped back; rebuild to go on" : "");
-		ac_projection_runner_enter(runner, AC_PROJECTION_OUTDATED, text);
+		ac_projection_runner_set_state(runner, AC_PROJECTION_OUTDATED, text);
 	} else if (runner->state == AC_PROJECTION_STARTING ||
 		   runner->state == AC_PROJECTION_OUTDATED) {
-		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (runner->live == NULL) {
 		/* Before the first query may run. */
-		if (state != PS_VIEW_NEWER && runner->placing.must_build) {
-			ac_projection_runner_hear_gone(runner, true);
+		if (state != PS_VIEW_NEWER && runner->slot_state.must_build) {
+			ac_projection_runner_set_gone(runner, true);
 		}
 		uv_mutex_lock(&runner->lock);
-		runner->standing.placed = true;
-		uv_cond_broadcast(&runner->news);
+		runner->status.placed = true;
+		uv_cond_broadcast(&runner->changed);
 		uv_mutex_unlock(&runner->lock);
 	}
 	if (state == PS_VIEW_READY && runner->live == NULL) {
@@ -196,12 +196,12 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 	runner->view = NULL;
 	const char *text = info.text[0] != '\0' ? info.text : rt_err_text(err);
 	if (err == RT_E_FENCED) { /* Another instance has built it. */
-		ac_projection_runner_enter(runner, AC_PROJECTION_ENDED, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, "");
 	} else if (err == RT_E_IO || err == RT_E_UNAVAILABLE || err == RT_E_TIMEOUT ||
 		   err == RT_E_AGAIN) {
-		ac_projection_runner_database_trouble(runner, text);
+		ac_projection_runner_database_failed(runner, text);
 	} else {
-		ac_projection_runner_enter(runner,
+		ac_projection_runner_set_state(runner,
 			runner->live != NULL ? AC_PROJECTION_ENDED : AC_PROJECTION_STOPPED, text);
 	}
 	return false;
@@ -215,7 +215,7 @@ static rt_err read_settings(struct ac_projection_runner *runner, struct rt_errin
 	RT_TRY(runner_view_flag(runner, "gone", &gone, info));
 	RT_TRY(runner_view_flag(runner, "paused", &pause, info));
 	RT_TRY(ps_view_setting_get(runner->view, "hold", &held, info));
-	ac_projection_runner_hear_gone(runner, gone);
+	ac_projection_runner_set_gone(runner, gone);
 	/* "TIME NAME": until that wall time only the instance NAME writes. */
 	char *name = NULL;
 	uint64_t until = held != NULL ? strtoull(held, &name, 10) : 0;
@@ -224,10 +224,10 @@ static rt_err read_settings(struct ac_projection_runner *runner, struct rt_errin
 	bool out = until > now && until - now < HOLD_MAX_MS && name != NULL && *name == ' ' &&
 		   strcmp(name + 1, runner->options.instance) != 0;
 	if (runner->state == AC_PROJECTION_RUNNING && pause) {
-		ac_projection_runner_enter(runner, AC_PROJECTION_PAUSED, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_PAUSED, "");
 	} else if (runner->state == AC_PROJECTION_PAUSED && !pause) {
 		ac_projection_runner_fell_behind(runner);
-		ac_projection_runner_enter(runner, AC_PROJECTION_RUNNING, "");
+		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	runner->share.leaving = out;
 	free(held);
@@ -276,17 +276,17 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	uint64_t parked = 0;
 	RT_TRY(ps_view_parked_each(runner->view, count_parked, &parked, info));
 	runner->apply.parked = parked;
-	ac_projection_track_restart(
-		&runner->apply.track, runner->offsets, runner->marks, runner->share.mine);
+	ac_projection_tracker_restart(
+		&runner->apply.tracker, runner->offsets, runner->marks, runner->share.mine);
 	uint32_t mine = runner_view_plan_renewal(runner, instances);
 	runner->stored_ns = rt_clock_now_ns();
 	runner->restart = false;
-	ac_projection_runner_relieved(runner, true);
+	ac_projection_runner_recovered(runner, true);
 	ac_projection_runner_publish(runner);
 	/* After the offsets: with instances, a status says how far behind they are. */
 	uv_mutex_lock(&runner->lock);
-	runner->standing.mine = mine;
-	runner->standing.instances = instances;
+	runner->status.mine = mine;
+	runner->status.instances = instances;
 	uv_mutex_unlock(&runner->lock);
 	return RT_OK;
 }
@@ -296,7 +296,7 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner)
 	if (rt_clock_now_ns() < runner->share.renew_ns || runner->outdated) {
 		return;
 	}
-	if (!ac_projection_runner_settle(runner)) {
+	if (!ac_projection_runner_commit(runner)) {
 		return;
 	}
 	struct rt_errinfo info = {0};
@@ -312,18 +312,19 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner)
 		return;
 	}
 	if (err != RT_OK) {
-		ac_projection_runner_database_trouble(runner, info.text);
+		ac_projection_runner_database_failed(runner, info.text);
 		return;
 	}
-	const struct ac_projection_track *track = &runner->apply.track;
+	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
 	if (runner->share.leaving != was_out ||
-		memcmp(runner->share.mine, track->mine, track->count * sizeof(*track->mine)) != 0) {
+		memcmp(runner->share.mine, tracker->mine,
+			tracker->count * sizeof(*tracker->mine)) != 0) {
 		runner->restart = true;
 		return;
 	}
 	(void)runner_view_plan_renewal(runner, instances);
 	uv_mutex_lock(&runner->lock);
-	runner->standing.instances = instances;
+	runner->status.instances = instances;
 	uv_mutex_unlock(&runner->lock);
 }
 
@@ -332,7 +333,7 @@ static bool learn_shards(struct ac_projection_runner *runner)
 	struct rt_errinfo info = {0};
 	if (runner->shard_count == 0 && ac_projection_source_shards(runner->feed.source,
 						&runner->shard_count, &info) != RT_OK) {
-		ac_projection_runner_feed_trouble(runner, info.text);
+		ac_projection_runner_feed_failed(runner, info.text);
 		runner->retry_ns = runner->feed.retry_ns;
 		return false;
 	}
@@ -360,7 +361,7 @@ bool ac_projection_runner_prepare(struct ac_projection_runner *runner)
 			return false;
 		}
 		if (err != RT_OK) {
-			ac_projection_runner_database_trouble(
+			ac_projection_runner_database_failed(
 				runner, info.text[0] != '\0' ? info.text : rt_err_text(err));
 			return false;
 		}

@@ -13,20 +13,20 @@ static const char *const state_names[] = {
 	"starting", "running", "paused", "held", "stopped", "outdated", "another history", "ended"};
 
 /* A copy of a runner's standing and offsets. */
-struct view_of {
-	struct ac_projection_standing standing;
+struct status_copy {
+	struct ac_projection_status status;
 	uint64_t *at;
 	bool *mine;
 	uint32_t count;
 	bool rebuilding;
 };
 
-static void status_look(struct ac_projection_runner *runner, struct view_of *out)
+static void status_copy_take(struct ac_projection_runner *runner, struct status_copy *out)
 {
 	uv_mutex_lock(&runner->lock);
-	out->standing = runner->standing;
+	out->status = runner->status;
 	out->rebuilding = runner->rebuild.builder != NULL;
-	out->count = runner->published.offsets != NULL ? runner->standing.shard_count : 0;
+	out->count = runner->published.offsets != NULL ? runner->status.shard_count : 0;
 	out->at = RT_MUST(calloc(out->count + 1, sizeof(*out->at)));
 	out->mine = RT_MUST(calloc(out->count + 1, sizeof(*out->mine)));
 	for (uint32_t i = 0; i < out->count; i++) {
@@ -36,13 +36,13 @@ static void status_look(struct ac_projection_runner *runner, struct view_of *out
 	uv_mutex_unlock(&runner->lock);
 }
 
-static void status_forget(struct view_of *view)
+static void status_copy_done(struct status_copy *view)
 {
 	free(view->at);
 	free(view->mine);
 }
 
-static uint64_t status_behind(const struct view_of *view, const uint64_t *head)
+static uint64_t status_behind(const struct status_copy *view, const uint64_t *head)
 {
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < view->count; i++) {
@@ -51,7 +51,7 @@ static uint64_t status_behind(const struct view_of *view, const uint64_t *head)
 	return sum;
 }
 
-static uint64_t status_offsets(const struct view_of *view)
+static uint64_t status_offsets(const struct status_copy *view)
 {
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < view->count; i++) {
@@ -60,24 +60,24 @@ static uint64_t status_offsets(const struct view_of *view)
 	return sum;
 }
 
-static double status_rate(const struct ac_projection_standing *standing)
+static double status_rate(const struct ac_projection_status *status)
 {
 	uint64_t now = rt_clock_now_ns();
-	if (standing->before_ns == 0 || now <= standing->before_ns) {
+	if (status->before_ns == 0 || now <= status->before_ns) {
 		return 0;
 	}
 	/* The last sample is old when nothing was applied for a while: the rate counts from
 	 * there. */
-	bool old = now - standing->sample_ns > 2000 * RT_NS_PER_MS;
-	uint64_t since = old ? standing->sample_ns : standing->before_ns;
-	uint64_t base = old ? standing->sample_applied : standing->before_applied;
-	return (double)(standing->applied - base) * 1e9 / (double)(now - since);
+	bool old = now - status->sample_ns > 2000 * RT_NS_PER_MS;
+	uint64_t since = old ? status->sample_ns : status->before_ns;
+	uint64_t base = old ? status->sample_applied : status->before_applied;
+	return (double)(status->applied - base) * 1e9 / (double)(now - since);
 }
 
 /* Time of the next event after the position, as the feed has it; 0: none. */
-static uint64_t next_event_ms(struct ac_projection_source *source, const struct view_of *view)
+static uint64_t next_event_ms(struct ac_projection_source *source, const struct status_copy *view)
 {
-	const struct ac_projection_ask ask = {
+	const struct ac_projection_feed_request ask = {
 		.position = view->at, .shard_count = view->count, .shards = view->mine, .limit = 1};
 	struct troupe_answer answer;
 	struct pr_event event = {0};
@@ -93,32 +93,32 @@ static uint64_t next_event_ms(struct ac_projection_source *source, const struct 
 /* How far the projection is behind the feed's end. If it is behind, it gets a moment to look at the
  * feed: the events may all be of other types. False: not known. */
 static bool status_lag(struct ac_projection_runner *runner, struct ac_projection_source *source,
-	struct view_of *view, uint64_t *out_events, uint64_t *out_ms)
+	struct status_copy *view, uint64_t *out_events, uint64_t *out_ms)
 {
 	/* An instance without shards is still opening the view. */
-	bool open = view->standing.instances > 0 && !view->standing.gone;
+	bool open = view->status.instances > 0 && !view->status.gone;
 	uint64_t *head = open ? ac_projection_source_head(source, view->count, NULL) : NULL;
 	bool known = head != NULL;
 	uint64_t until = rt_clock_now_ns() + NUDGE_MS * RT_NS_PER_MS;
 	while (known && status_behind(view, head) > 0 &&
-		view->standing.state == AC_PROJECTION_RUNNING && rt_clock_now_ns() < until) {
+		view->status.state == AC_PROJECTION_RUNNING && rt_clock_now_ns() < until) {
 		uv_mutex_lock(&runner->lock);
 		ac_projection_runner_nudge(runner);
-		uv_cond_timedwait(&runner->news, &runner->lock, NUDGE_MS * RT_NS_PER_MS / 5);
+		uv_cond_timedwait(&runner->changed, &runner->lock, NUDGE_MS * RT_NS_PER_MS / 5);
 		uv_mutex_unlock(&runner->lock);
-		status_forget(view);
-		status_look(runner, view);
+		status_copy_done(view);
+		status_copy_take(runner, view);
 	}
 	*out_events = known ? status_behind(view, head) : 0;
 	*out_ms = 0;
 	if (*out_events > 0) {
-		uint64_t oldest = view->standing.oldest_ms;
+		uint64_t oldest = view->status.oldest_ms;
 		uint64_t now = rt_clock_wall_ms();
 		oldest = oldest == 0 ? next_event_ms(source, view) : oldest;
 		*out_ms = oldest != 0 && now > oldest ? now - oldest : 0;
 	}
 	free(head);
-	return known && !view->standing.gone; /* which may have turned out meanwhile */
+	return known && !view->status.gone; /* which may have turned out meanwhile */
 }
 
 static void add_text(struct pr_text *out, const char *name, const char *text)
@@ -127,7 +127,7 @@ static void add_text(struct pr_text *out, const char *name, const char *text)
 	pr_text_json_string(out, rt_bytes_str(text));
 }
 
-static void status_add_position(struct pr_text *out, const struct view_of *view)
+static void status_add_position(struct pr_text *out, const struct status_copy *view)
 {
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(view->count + 1)));
 	pr_position_print(view->at, view->count, token);
@@ -136,48 +136,48 @@ static void status_add_position(struct pr_text *out, const struct view_of *view)
 }
 
 /* The slot that the view has in its database, and what it takes there. */
-static void status_add_storage(struct pr_text *out, const struct ac_projection_standing *standing)
+static void status_add_storage(struct pr_text *out, const struct ac_projection_status *status)
 {
-	const struct ps_view_sizes *sizes = &standing->sizes;
+	const struct ps_view_sizes *sizes = &status->sizes;
 	pr_text_printf(out,
 		",\"bytes\":%" PRIu64 ",\"oldBytes\":%" PRIu64 ",\"rebuildBytes\":%" PRIu64
 		",\"otherBytes\":%" PRIu64 ",\"slot\":%u",
-		sizes->live, sizes->old, sizes->building, sizes->others, standing->slot);
-	if (standing->slot > 0) {
-		add_text(out, "otherCluster", standing->neighbor);
+		sizes->live, sizes->old, sizes->building, sizes->others, status->slot);
+	if (status->slot > 0) {
+		add_text(out, "otherCluster", status->neighbor);
 	}
 }
 
-static const char *status_state_of(const struct ac_projection_standing *standing)
+static const char *status_state_of(const struct ac_projection_status *status)
 {
-	bool runs = standing->state == AC_PROJECTION_RUNNING ||
-		    standing->state == AC_PROJECTION_STARTING;
-	if (standing->database_waits && standing->state != AC_PROJECTION_STOPPED) {
+	bool runs =
+		status->state == AC_PROJECTION_RUNNING || status->state == AC_PROJECTION_STARTING;
+	if (status->database_waits && status->state != AC_PROJECTION_STOPPED) {
 		return "waiting for the database";
 	}
-	return runs && standing->feed_waits ? "waiting for the feed" : state_names[standing->state];
+	return runs && status->feed_waits ? "waiting for the feed" : state_names[status->state];
 }
 
 /* How far the builder is, or how the last rebuild ended. */
 static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner,
 	struct ac_projection_source *source)
 {
-	struct view_of view = {0};
+	struct status_copy view = {0};
 	uv_mutex_lock(&runner->lock);
 	struct ac_projection_runner *builder = runner->rebuild.builder;
-	char last[sizeof(runner->standing.rebuild)];
-	memcpy(last, runner->standing.rebuild, sizeof(last));
+	char last[sizeof(runner->status.rebuild)];
+	memcpy(last, runner->status.rebuild, sizeof(last));
 	if (builder != NULL) {
 		/* The builder's lock is taken inside the live runner's, never the other way
 		 * round. */
-		status_look(builder, &view);
+		status_copy_take(builder, &view);
 	}
 	uv_mutex_unlock(&runner->lock);
 	if (builder == NULL) {
 		add_text(out, "rebuild", last);
 		return;
 	}
-	const struct ac_projection_standing *own = &view.standing;
+	const struct ac_projection_status *own = &view.status;
 	uint64_t sum = status_offsets(&view);
 	uint64_t *head = ac_projection_source_head(source, view.count, NULL);
 	uint64_t events = head != NULL ? status_behind(&view, head) : 0;
@@ -193,7 +193,7 @@ static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner
 		ms);
 	add_text(out, "error", own->error);
 	pr_text_str(out, "}");
-	status_forget(&view);
+	status_copy_done(&view);
 }
 
 void ac_projection_put_lag(struct pr_text *out, bool known, uint64_t events, uint64_t ms)
@@ -207,67 +207,67 @@ void ac_projection_put_lag(struct pr_text *out, bool known, uint64_t events, uin
 	}
 }
 
-uint64_t ac_projection_brief(struct ac_projection_runner *runner, const uint64_t *head,
+uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64_t *head,
 	uint32_t shard_count, struct pr_text *out)
 {
-	struct view_of view;
-	status_look(runner, &view);
-	const struct ac_projection_standing *standing = &view.standing;
-	bool known = head != NULL && standing->state != AC_PROJECTION_STARTING && view.count > 0 &&
-		     view.count == shard_count && !standing->gone;
+	struct status_copy view;
+	status_copy_take(runner, &view);
+	const struct ac_projection_status *status = &view.status;
+	bool known = head != NULL && status->state != AC_PROJECTION_STARTING && view.count > 0 &&
+		     view.count == shard_count && !status->gone;
 	uint64_t events = known ? status_behind(&view, head) : 0;
 	uint64_t now = rt_clock_wall_ms();
 	pr_text_str(out, "{\"name\":");
 	pr_text_json_string(out, rt_bytes_str(runner->options.projection->name));
-	add_text(out, "state", status_state_of(standing));
-	uint64_t since = events > 0 && now > standing->oldest_ms ? standing->oldest_ms : now;
-	bool dated = events == 0 || standing->oldest_ms != 0;
+	add_text(out, "state", status_state_of(status));
+	uint64_t since = events > 0 && now > status->oldest_ms ? status->oldest_ms : now;
+	bool dated = events == 0 || status->oldest_ms != 0;
 	ac_projection_put_lag(out, known, events, dated ? now - since : UINT64_MAX);
 	pr_text_printf(out,
 		",\"caughtUp\":%s,\"applied\":%" PRIu64 ",\"parked\":%" PRIu64
 		",\"offsets\":%" PRIu64 ",\"heldShards\":%u,\"rebuilding\":%s",
-		standing->caught_up ? "true" : "false", standing->applied, standing->parked,
-		status_offsets(&view), standing->held_shards, view.rebuilding ? "true" : "false");
-	add_text(out, "error", standing->error);
-	add_text(out, "waits", standing->held);
-	status_add_storage(out, standing);
+		status->caught_up ? "true" : "false", status->applied, status->parked,
+		status_offsets(&view), status->held_shards, view.rebuilding ? "true" : "false");
+	add_text(out, "error", status->error);
+	add_text(out, "waits", status->held);
+	status_add_storage(out, status);
 	pr_text_str(out, "}");
-	status_forget(&view);
+	status_copy_done(&view);
 	return events;
 }
 
-void ac_projection_status(struct ac_projection_runner *runner, struct ac_projection_source *source,
-	struct pr_text *out)
+void ac_projection_print_status(struct ac_projection_runner *runner,
+	struct ac_projection_source *source, struct pr_text *out)
 {
-	struct view_of view;
+	struct status_copy view;
 	uint64_t events = 0;
 	uint64_t ms = 0;
-	status_look(runner, &view);
+	status_copy_take(runner, &view);
 	bool known = status_lag(runner, source, &view, &events, &ms) &&
-		     view.standing.state != AC_PROJECTION_STARTING;
-	const struct ac_projection_standing *standing = &view.standing;
+		     view.status.state != AC_PROJECTION_STARTING;
+	const struct ac_projection_status *status = &view.status;
 	pr_text_str(out, "{\"name\":");
 	pr_text_json_string(out, rt_bytes_str(runner->options.projection->name));
 	pr_text_printf(out, ",\"version\":%u,\"generation\":%" PRIu64,
-		runner->options.projection->version, standing->generation);
-	add_text(out, "state", status_state_of(standing));
+		runner->options.projection->version, status->generation);
+	add_text(out, "state", status_state_of(status));
 	add_text(out, "instance", runner->options.instance);
-	pr_text_printf(out, ",\"instances\":%u,\"shards\":%u,\"shardCount\":%u",
-		standing->instances, standing->mine, standing->shard_count);
+	pr_text_printf(out, ",\"instances\":%u,\"shards\":%u,\"shardCount\":%u", status->instances,
+		status->mine, status->shard_count);
 	status_add_position(out, &view);
 	ac_projection_put_lag(out, known, events, ms);
 	pr_text_printf(out,
 		",\"caughtUp\":%s,\"applied\":%" PRIu64
 		",\"eventsPerSecond\":%.1f,\"batches\":%" PRIu64 ",\"duplicates\":%" PRIu64
 		",\"parked\":%" PRIu64 ",\"heldShards\":%u",
-		standing->caught_up ? "true" : "false", standing->applied, status_rate(standing),
-		standing->batches, standing->duplicates, standing->parked, standing->held_shards);
+		status->caught_up ? "true" : "false", status->applied, status_rate(status),
+		status->batches, status->duplicates, status->parked, status->held_shards);
 	add_text(out, "error",
-		standing->error[0] != '\0'  ? standing->error
-		: standing->held[0] != '\0' ? standing->held
-					    : standing->query);
-	status_add_storage(out, standing);
+		status->error[0] != '\0'  ? status->error
+		: status->held[0] != '\0' ? status->held
+					  : status->query);
+	status_add_storage(out, status);
 	add_rebuild(out, runner, source);
 	pr_text_str(out, "}");
-	status_forget(&view);
+	status_copy_done(&view);
 }

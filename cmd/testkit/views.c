@@ -137,7 +137,7 @@ static rt_err question_to_projection(struct troupe_test *test,
 static rt_err question_to_model(struct troupe_test *test, const struct troupe_model *model,
 	const struct tk_call *call, const char **out, struct rt_errinfo *info)
 {
-	const struct ac_projection_question question = {
+	const struct ac_projection_query question = {
 		.query = call->name, .parameters = call->payload, .position = ""};
 	struct pr_text text = {0};
 	void *state = RT_MUST(model->open());
@@ -151,7 +151,7 @@ static rt_err question_to_model(struct troupe_test *test, const struct troupe_mo
 			}
 		}
 	}
-	rt_err err = ac_model_ask_state(model, state, &question, &text, info);
+	rt_err err = ac_model_query_state(model, state, &question, &text, info);
 	model->close(state);
 	*out = tk_take(test, &text);
 	return err;

@@ -235,7 +235,7 @@ rt_err readbed_call(struct readbed *bed, const char *verb, const char *projectio
 rt_err readbed_ask(struct readbed *bed, const char *projection, const char *query, const char *json,
 	const char *position)
 {
-	const struct ac_projection_question question = {.query = query,
+	const struct ac_projection_query question = {.query = query,
 		.parameters = rt_bytes_str(json),
 		.position = position,
 		.timeout_ms = 20000};

@@ -185,7 +185,7 @@ static enum td_served views_serve_query(void *arg, struct ac_call *call, bool la
 	} else if (err == RT_OK && late && call->in.position.size == 0) {
 		err = rt_errinfo_set(&info, RT_E_TIMEOUT, "other questions take too long");
 	} else if (err == RT_OK) {
-		const struct ac_projection_question question = {.query = query.text,
+		const struct ac_projection_query question = {.query = query.text,
 			.parameters = call->in.payload,
 			.position = "",
 			.timeout_ms = time_left_ms(call)};
@@ -221,12 +221,12 @@ static void *views_poll_head(void *arg)
 	while (!views->ending) {
 		struct ac_projections *projections = views->projections;
 		pthread_mutex_unlock(&views->lock);
-		ac_projections_learn(projections); /* stop joins us before it closes them */
+		ac_projections_refresh_head(projections); /* stop joins us before it closes them */
 		if (views->cluster != NULL &&
 			ac_registry_published_count(views->options.registry) > 0) {
 			(void)ac_catalog_fetch(views->options.registry, views->cluster);
 		}
-		bool caught_up = ac_projections_settled(projections);
+		bool caught_up = ac_projections_caught_up(projections);
 		pthread_mutex_lock(&views->lock);
 		if (!views->ending) {
 			views_wait_ms(views, caught_up ? POLL_MS : POLL_BEHIND_MS);
@@ -240,7 +240,7 @@ void td_views_status(struct td_views *views, struct pr_text *out)
 {
 	pthread_mutex_lock(&views->lock);
 	if (views->projections != NULL) {
-		(void)ac_projections_brief(views->projections, out);
+		(void)ac_projections_summary(views->projections, out);
 	} else {
 		pr_text_str(out, "[]");
 	}
@@ -266,8 +266,8 @@ bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)
 	*out_behind = 0;
 	pthread_mutex_lock(&views->lock);
 	if (views->projections != NULL) {
-		*out_behind = ac_projections_brief(views->projections, &ignored);
-		caught_up = ac_projections_settled(views->projections);
+		*out_behind = ac_projections_summary(views->projections, &ignored);
+		caught_up = ac_projections_caught_up(views->projections);
 	}
 	pthread_mutex_unlock(&views->lock);
 	pr_text_clear(&ignored);

@@ -53,7 +53,7 @@ static void restart(struct bed *bed)
 	struct rt_errinfo info = {0};
 	assert_err(ps_view_share(bed->apply.view, 10000, mine, NULL, &info), RT_OK);
 	assert_err(ps_view_offsets(bed->apply.view, offsets, &info), RT_OK);
-	ac_projection_track_restart(&bed->apply.track, offsets, NULL, mine);
+	ac_projection_tracker_restart(&bed->apply.tracker, offsets, NULL, mine);
 }
 
 static void begin(struct bed *bed, enum troupe_on_poison on_poison)
@@ -120,7 +120,7 @@ static struct pr_event *event(
 }
 
 /* The events since the last one, as a page from where the view is. */
-static enum ac_projection_end apply(struct bed *bed)
+static enum ac_projection_result apply(struct bed *bed)
 {
 	size_t size = 0;
 	for (uint32_t i = 0; i < bed->count; i++) {
@@ -128,8 +128,8 @@ static enum ac_projection_end apply(struct bed *bed)
 	}
 	uint8_t *bytes = malloc(size + 1);
 	uint8_t *at = bytes;
-	memcpy(bed->page.from, bed->apply.track.applied, SHARDS * sizeof(uint64_t));
-	memcpy(bed->page.upto, bed->apply.track.applied, SHARDS * sizeof(uint64_t));
+	memcpy(bed->page.from, bed->apply.tracker.applied, SHARDS * sizeof(uint64_t));
+	memcpy(bed->page.upto, bed->apply.tracker.applied, SHARDS * sizeof(uint64_t));
 	for (uint32_t i = 0; i < bed->count; i++) {
 		const struct pr_event *one = &bed->events[i];
 		at = pr_event_put(at, one, pr_event_body_size(one));
@@ -142,9 +142,9 @@ static enum ac_projection_end apply(struct bed *bed)
 }
 
 /* Through all waits, and pages asked for anew. */
-static enum ac_projection_end apply_to_the_end(struct bed *bed)
+static enum ac_projection_result apply_to_the_end(struct bed *bed)
 {
-	enum ac_projection_end how = apply(bed);
+	enum ac_projection_result how = apply(bed);
 	for (int turns = 0; turns < 100; turns++) {
 		if (how == AC_PROJECTION_RETRY) {
 			how = ac_projection_apply_page(&bed->apply, &bed->page, 1);
@@ -226,8 +226,8 @@ static void applies_a_page_in_one_transaction(void **state)
 	check(&bed, "60 3");
 	assert_int_equal(calls, 3);
 	restart(&bed);
-	assert_int_equal(bed.apply.track.applied[0], 2);
-	assert_int_equal(bed.apply.track.applied[3], 7);
+	assert_int_equal(bed.apply.tracker.applied[0], 2);
+	assert_int_equal(bed.apply.tracker.applied[3], 7);
 	end(&bed);
 }
 
@@ -239,11 +239,11 @@ static void passes_over_what_the_filter_leaves_out(void **state)
 	event(&bed, 1, 5, 10, "")->type = rt_bytes_str("other");
 	assert_int_equal(apply(&bed), AC_PROJECTION_PAGE_DONE);
 	assert_false(bed.apply.open);
-	assert_int_equal(bed.apply.track.applied[1], 5);
-	assert_true(ac_projection_track_dirty(&bed.apply.track));
+	assert_int_equal(bed.apply.tracker.applied[1], 5);
+	assert_true(ac_projection_tracker_dirty(&bed.apply.tracker));
 	assert_int_equal(ac_projection_apply_commit(&bed.apply), AC_PROJECTION_PAGE_DONE);
 	restart(&bed);
-	assert_int_equal(bed.apply.track.applied[1], 5);
+	assert_int_equal(bed.apply.tracker.applied[1], 5);
 	assert_int_equal(calls, 0);
 	end(&bed);
 }
@@ -262,7 +262,7 @@ static void parks_one_event_among_others(void **state)
 	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_PAGE_DONE);
 	check(&bed, "40 2");
 	check_parked(&bed, "0:2.0 x5 bad;");
-	assert_int_equal(calls, 2 + AC_PROJECTION_TRIES);
+	assert_int_equal(calls, 2 + AC_PROJECTION_ATTEMPTS);
 	end(&bed);
 }
 
@@ -414,12 +414,12 @@ static void an_event_waits_for_its_causes(void **state)
 	event(&bed, 3, 1, 7, "");
 	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_PAGE_DONE);
 	check(&bed, "310 5");
-	assert_int_equal(bed.apply.track.held, 1);
-	assert_int_equal(bed.apply.track.applied[1], 2);
+	assert_int_equal(bed.apply.tracker.held, 1);
+	assert_int_equal(bed.apply.tracker.applied[1], 2);
 	bed.count = 0;
 	event(&bed, 2, 1, 5, "");
 	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_PAGE_DONE);
-	assert_int_equal(bed.apply.track.held, 0);
+	assert_int_equal(bed.apply.tracker.held, 0);
 	bed.count = 0;
 	event(&bed, 1, 3, 1000, "")->depends_on = rt_bytes_str("2:1");
 	event(&bed, 1, 4, 2000, "");
@@ -430,7 +430,7 @@ static void an_event_waits_for_its_causes(void **state)
 	event(&bed, 1, 5, 1, "")->depends_on = rt_bytes_str("2:100");
 	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_PAGE_DONE);
 	check(&bed, "3315 8");
-	assert_int_equal(ac_projection_track_ignore(&bed.apply.track), 1);
+	assert_int_equal(ac_projection_tracker_ignore(&bed.apply.tracker), 1);
 	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_PAGE_DONE);
 	check(&bed, "3316 9");
 	end(&bed);
@@ -450,7 +450,7 @@ static void a_database_that_fails_is_not_the_events_fault(void **state)
 	event(&bed, 0, 1, 10, "");
 	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_DATABASE);
 	assert_false(bed.apply.open);
-	assert_int_equal(bed.apply.track.applied[0], 0);
+	assert_int_equal(bed.apply.tracker.applied[0], 0);
 	assert_int_equal(sqlite3_exec(other, "ROLLBACK", NULL, NULL, NULL), SQLITE_OK);
 	sqlite3_close(other);
 	restart(&bed);

@@ -125,7 +125,7 @@ static void builds_itself_and_follows(void **state)
 			assert_int_equal(readbed_number(&bed, "sum"), 15000 + 5 * i);
 			assert_int_equal(readbed_number(&bed, "lag"), 0);
 		}
-		assert_true(ac_projections_settled(bed.projections));
+		assert_true(ac_projections_caught_up(bed.projections));
 		readbed_stop(&bed);
 	}
 	readbed_done(&bed);
@@ -146,7 +146,7 @@ static void an_answer_is_a_position_to_ask_for(void **state)
 	*strchr(token, '"') = '\0';
 	assert_err(readbed_ask(&bed, "bank", "totals", "", token), RT_OK);
 	free(token);
-	const struct ac_projection_question late = {
+	const struct ac_projection_query late = {
 		.query = "totals", .position = "0:1000000", .timeout_ms = 30};
 	assert_err(ac_projections_query(bed.projections, "bank", &late, &bed.text, &bed.info),
 		RT_E_TIMEOUT);
@@ -214,7 +214,7 @@ static void stops_at_an_event_that_it_cannot_take(void **state)
 	assert_err(readbed_ask(&bed, "bank", "totals", "", ""), RT_E_UNAVAILABLE);
 	assert_non_null(strstr(bed.text.data, "account/a event 2"));
 	assert_err(readbed_ask(&bed, "bank", "totals", "", bed.position), RT_E_UNAVAILABLE);
-	assert_true(ac_projections_settled(bed.projections));
+	assert_true(ac_projections_caught_up(bed.projections));
 	readbed_done(&bed);
 }
 
@@ -230,7 +230,7 @@ static void ask_on(void *arg)
 	struct asker *asker = arg;
 	struct pr_text text = {0};
 	struct rt_errinfo info;
-	const struct ac_projection_question question = {
+	const struct ac_projection_query question = {
 		.query = "totals", .position = "", .timeout_ms = 30000};
 	long long deposits = 0;
 	while (deposits < 5000) {

@@ -57,7 +57,7 @@ static void shows_what_was_answered(void **state)
 	assert_err(ac_projections_call(
 			   bed.projections, "list", rt_bytes_str("{}"), &bed.text, &bed.info),
 		RT_OK);
-	assert_true(ac_projections_settled(bed.projections));
+	assert_true(ac_projections_caught_up(bed.projections));
 	readbed_done(&bed);
 }
 
@@ -112,7 +112,7 @@ static void names_what_is_wrong(void **state)
 	assert_err(readbed_call(&bed, "abort", "account_list", NULL), RT_E_NOTFOUND);
 	assert_err(readbed_call(&bed, "swap-back", "account_list", NULL), RT_E_NOTFOUND);
 	/* A position that is never reached. */
-	const struct ac_projection_question late = {
+	const struct ac_projection_query late = {
 		.query = "accounts", .position = "0:1000000", .timeout_ms = 30};
 	assert_err(
 		ac_projections_query(bed.projections, "account_list", &late, &bed.text, &bed.info),
@@ -131,7 +131,7 @@ static void a_filter_does_not_delay_who_waits_for_a_position(void **state)
 	readbed_do(&bed, "a", "Open", "{}");
 	for (int i = 0; i < 20; i++) {
 		readbed_do(&bed, "a", "Deposit", "{\"amount\":1}");
-		const struct ac_projection_question question = {
+		const struct ac_projection_query question = {
 			.query = "all", .position = bed.position, .timeout_ms = 3000};
 		bed.text.size = 0;
 		assert_err(ac_projections_query(
@@ -279,15 +279,15 @@ static void who_stood_still_has_to_catch_up(void **state)
 	start(&bed, "slow");
 	readbed_wait_status(&bed, "slow", "\"caughtUp\":true");
 	assert_err(readbed_call(&bed, "pause", "slow", NULL), RT_OK);
-	assert_true(ac_projections_settled(bed.projections)); /* who paused it knows */
+	assert_true(ac_projections_caught_up(bed.projections)); /* who paused it knows */
 	readbed_deposit_many(&bed, 300, 10, 1);
 	atomic_store(&sums_pause_ms, 10);
 	assert_err(readbed_call(&bed, "resume", "slow", NULL), RT_OK);
 	assert_non_null(strstr(bed.text.data, "\"caughtUp\":false"));
-	assert_false(ac_projections_settled(bed.projections));
+	assert_false(ac_projections_caught_up(bed.projections));
 	atomic_store(&sums_pause_ms, 0);
 	readbed_wait_status(&bed, "slow", "\"caughtUp\":true");
-	assert_true(ac_projections_settled(bed.projections));
+	assert_true(ac_projections_caught_up(bed.projections));
 	readbed_done(&bed);
 }
 
@@ -396,7 +396,7 @@ static void watch(void *arg)
 {
 	struct watcher *watcher = arg;
 	struct pr_text text = {0};
-	const struct ac_projection_question question = {
+	const struct ac_projection_query question = {
 		.query = "all", .position = "", .timeout_ms = 5000};
 	while (!atomic_load(&watcher->stop)) {
 		struct rt_errinfo info;
@@ -525,8 +525,8 @@ static void a_view_of_another_history_is_refused_until_it_is_made_good(void **st
 	start(&bed, "slow");
 	readbed_wait_status(&bed, "slow", "\"state\":\"another history\"");
 	assert_non_null(strstr(bed.text.data, "\"lagEvents\":null"));
-	assert_false(ac_projections_settled(bed.projections));
-	const struct ac_projection_question question = {
+	assert_false(ac_projections_caught_up(bed.projections));
+	const struct ac_projection_query question = {
 		.query = "all", .position = "", .timeout_ms = 20};
 	assert_err(ac_projections_query(bed.projections, "slow", &question, &bed.text, &bed.info),
 		RT_E_UNAVAILABLE);
